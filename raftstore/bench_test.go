@@ -40,8 +40,8 @@ func BenchmarkPropose(b *testing.B) {
 	}
 }
 
-// BenchmarkLargeEntries tells how large the log's file gets by writes of
-// 512 KiB: run it with -benchtime=10000x.
+// BenchmarkLargeEntries reports the size of the log file after writes of 512 KiB. Run it with
+// -benchtime=10000x.
 func BenchmarkLargeEntries(b *testing.B) {
 	dir := b.TempDir()
 	s := lone(b, dir)
@@ -60,7 +60,7 @@ func BenchmarkLargeEntries(b *testing.B) {
 	b.ReportMetric(float64(info.Size())/(1<<20), "MiB")
 }
 
-// lone runs a member that leads alone and knows of a node n1.
+// lone runs a single-member cluster whose state contains node n1.
 func lone(b *testing.B, dir string) *raftstore.Store {
 	b.Helper()
 	_, link := raft.NewInmemTransport("m1")

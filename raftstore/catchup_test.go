@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/raftstore"
 )
 
-// lossy loses the answer to the first entries that follow a snapshot.
+// lossy drops the response to the first entries that follow a snapshot.
 type lossy struct {
 	raftstore.Transport
 	snapshots atomic.Int64
@@ -63,7 +63,7 @@ func TestFollowerCatchesUpAtOnceAfterALongAbsence(t *testing.T) {
 		l, away := b.members[0], b.members[2]
 		isolate(away, b.members)
 		propose(b, l, node("missed"))
-		time.Sleep(12 * time.Second) // raft would pause for ten seconds by now
+		time.Sleep(12 * time.Second) // raft's backoff would be ten seconds by now
 		heal(b.members)
 		time.Sleep(time.Second)
 		if !has(away, "missed") {

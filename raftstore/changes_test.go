@@ -6,13 +6,13 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// What these tests write; what comes of it is package state's concern.
+// These helpers build the changes that the tests write. Package state tests their effects.
 
 func node(id string) *raftpb.Change {
 	return state.PutNode(&raftpb.PutNode{Id: id, Role: clusterpb.NodeRole_NODE_ROLE_WORKER})
 }
 
-// service is one named web.
+// service returns a change that creates a service named web.
 func service(id string) *raftpb.Change {
 	return state.PutService(&raftpb.PutService{Id: id, Spec: &clusterpb.ServiceSpec{Name: "web"}})
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// compactor keeps the log short in bytes, and follows the snapshot settings of the
-// cluster's spec. Raft counts entries too, but looks only every few minutes.
+// compactor limits the size of the log in bytes and applies the snapshot settings of the cluster
+// spec. Raft also counts entries, but checks only every few minutes.
 type compactor struct {
 	raft   *raft.Raft
 	tuning *tuning
@@ -26,12 +26,12 @@ type compactor struct {
 	disk   *disk
 	logger *slog.Logger
 
-	keep     int    // bytes of entries that stay behind a snapshot
-	trailing uint64 // … and how many they are at most
-	due      int    // bytes of the log that make a snapshot due
+	keep     int    // bytes of entries retained after a snapshot
+	trailing uint64 // maximum number of retained entries
+	due      int    // log size in bytes that triggers a snapshot
 
-	threshold uint64 // entries between snapshots where the spec names none
-	taken     uint64 // index of the newest snapshot that is known
+	threshold uint64 // entries between snapshots if the spec sets no interval
+	taken     uint64 // index of the newest known snapshot
 }
 
 // run compacts the log whenever it has grown too large, until ctx is done.
@@ -82,13 +82,13 @@ func (c *compactor) step() error {
 	if err != nil || len(metas) == 0 {
 		return errors.Join(err, errors.New("the snapshot that was taken is not there"))
 	}
-	// To write snapshots is to take no more than to write the log.
+	// Snapshots must not write more bytes than the log does.
 	c.due = c.log.bytes() + max(c.keep, int(metas[0].Size))
 	return nil
 }
 
-// intervalPassed reports whether the spec names an interval, and as many entries were
-// applied since the newest snapshot.
+// intervalPassed reports whether the spec sets an interval and that many entries have been applied
+// since the newest snapshot.
 func (c *compactor) intervalPassed(now *state.State) bool {
 	interval := now.Cluster().GetSpec().GetSnapshotInterval()
 	if interval == 0 || now.Index < c.taken+interval {
@@ -100,8 +100,8 @@ func (c *compactor) intervalPassed(now *state.State) bool {
 	return now.Index >= c.taken+interval
 }
 
-// configure says when the next snapshot is due, and how many entries and snapshots it
-// leaves behind, whoever takes it.
+// configure sets the snapshot threshold and the number of entries and snapshots to retain. The
+// settings also apply to snapshots that raft triggers.
 func (c *compactor) configure(settings *clusterpb.ClusterSpec) error {
 	if files := c.disk.files; files != nil {
 		files.Snapshots.Retain(1 + int(spec.MaxSnapshots(settings)))

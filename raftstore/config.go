@@ -14,67 +14,68 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Config says how a member of the store runs. All but ID and one of Stream
-// and Transport may be left zero.
+// Config configures a member of the store. ID and either Stream or Transport are required; all
+// other fields are optional.
 type Config struct {
 	// ID of this member: the node's id. It must never change.
 	ID string
 	// Dir is the directory of log and snapshots; empty keeps them in memory.
 	Dir string
-	// Keys seal the files in Dir; nil leaves them in clear text.
+	// Keys encrypt the files in Dir; nil leaves them in clear text.
 	Keys *seal.Keyring
-	// Memory is used when Dir is empty, and made when it is nil. What it holds
-	// outlives the store: for tests of restarts.
+	// Memory is used when Dir is empty, and is created if nil. Its contents outlive the store, for
+	// restart tests.
 	Memory *Memory
-	// Recovered, when set, is what [Recover] has just returned. It spares reading the snapshot.
+	// Recovered, when set, is the result of a preceding [Recover]. It avoids reading the snapshot
+	// again.
 	Recovered *Recovered
 
-	// Stream carries raft between members; its address is the one that others
-	// are told. See package transport.
+	// Stream carries raft traffic between members. Its address is the advertised address. See package
+	// transport.
 	Stream raft.StreamLayer
 	// Transport is used instead of Stream when set: for tests.
 	Transport Transport
 
 	Log *slog.Logger // nothing is logged when nil
-	// Audit, when set, gets the audit records of each entry that is applied, also of those
-	// that are applied again after a restart. It must not block or change them.
+	// Audit, when set, receives the audit records of each applied entry, including entries replayed
+	// after a restart. It must not block or modify them.
 	Audit func([]*auditpb.Record)
 
-	// HeartbeatTimeout is how long a follower waits for its leader before it
-	// stands for election; 500 ms when 0. Elections time out after the same.
+	// HeartbeatTimeout is how long a follower waits for its leader before it starts an election; 500
+	// ms when 0. It is also the election timeout.
 	HeartbeatTimeout time.Duration
-	// LeaderLease is how long a leader acts without hearing from a quorum;
-	// 250 ms when 0, less than HeartbeatTimeout.
+	// LeaderLease is how long a leader remains leader without contact with a quorum; 250 ms when 0.
+	// It must be less than HeartbeatTimeout.
 	LeaderLease time.Duration
 
-	// SnapshotThreshold is how many entries make a snapshot due, unless the cluster's
-	// spec says so; spec.DefaultSnapshotInterval when 0.
+	// SnapshotThreshold is the number of entries that triggers a snapshot, unless the cluster spec
+	// overrides it; spec.DefaultSnapshotInterval when 0.
 	SnapshotThreshold uint64
-	// SnapshotInterval is how often that is looked at; 2 min when 0.
+	// SnapshotInterval is how often the threshold is checked; 2 min when 0.
 	SnapshotInterval time.Duration
-	// TrailingLogs is how many entries stay behind a snapshot for followers
-	// that are slow; 10240 when 0.
+	// TrailingLogs is the number of entries retained after a snapshot for slow followers; 10240 when
+	// 0.
 	TrailingLogs uint64
-	// LogBytes is how many bytes of entries stay behind a snapshot at most. When
-	// as many have come on top, or as many as the last snapshot took if that is
-	// more, another is taken at once. 64 MiB when 0.
+	// LogBytes limits the bytes of entries retained after a snapshot; 64 MiB when 0. A new snapshot
+	// is taken as soon as the log has grown by LogBytes or by the size of the last snapshot,
+	// whichever is larger.
 	LogBytes int
 
-	// WrapLog and WrapStable, when set, are put around the log on disk, and
-	// around what is kept beside it, the vote and the term: for tests of failures.
+	// WrapLog and WrapStable, when set, wrap the log store and the stable store (vote and term), for
+	// fault injection in tests.
 	WrapLog    func(raft.LogStore) raft.LogStore
 	WrapStable func(raft.StableStore) raft.StableStore
-	// WrapTransport is put around the transport likewise.
+	// WrapTransport wraps the transport in the same way.
 	WrapTransport func(Transport) Transport
 	// BeforeSubscribe, when set, is called at the start of every subscription. Each loop of a
 	// leader subscribes first, so tests use it to delay these loops as a busy CPU does.
 	BeforeSubscribe func()
-	// Now is the clock that commands are stamped by; the machine's when nil.
+	// Now is the clock that timestamps commands; the system clock when nil.
 	Now func() time.Time
 }
 
-// Transport is what raft needs of a transport to run without stale leaders
-// disturbing it. Both of raft's own transports have it.
+// Transport is the interface that raft needs to avoid disruption by stale leaders. Both of raft's
+// own transports implement it.
 type Transport interface {
 	raft.Transport
 	raft.WithPreVote
@@ -95,8 +96,8 @@ func (c *Config) raftConfig(notify chan<- bool) (*raft.Config, error) {
 	rc.SnapshotInterval = cmp.Or(c.SnapshotInterval, rc.SnapshotInterval)
 	rc.TrailingLogs = cmp.Or(c.TrailingLogs, rc.TrailingLogs)
 	rc.NotifyCh = notify
-	// A removed member stays a follower that nobody talks to until its daemon
-	// has seen that it is no manager any more and closes the store.
+	// A removed member remains an idle follower until its daemon detects that it is no longer a
+	// manager and closes the store.
 	rc.ShutdownOnRemove = false
 	rc.NoLegacyTelemetry = true
 	rc.Logger = raftLogger(c.log())
@@ -117,8 +118,8 @@ func (c *Config) clock() func() time.Time {
 	return c.Now
 }
 
-// tuning changes the configuration of a running raft. Raft replaces all of it at once, so
-// changes have to take turns.
+// tuning changes the configuration of a running raft. Raft replaces the entire configuration, so
+// changes must be serialized.
 type tuning struct {
 	mu   sync.Mutex
 	raft *raft.Raft

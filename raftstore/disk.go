@@ -27,7 +27,7 @@ type disk struct {
 	close     func() error
 }
 
-// Memory is what a member without a directory has instead of a disk.
+// Memory is the in-memory storage of a member without a directory.
 type Memory struct {
 	Log       *raft.InmemStore // and the vote
 	Snapshots raft.SnapshotStore
@@ -38,8 +38,7 @@ func NewMemory() *Memory {
 	return &Memory{Log: raft.NewInmemStore(), Snapshots: &memorySnapshots{latest: raft.NewInmemSnapshotStore()}}
 }
 
-// Wipe removes all that a member has kept in its directory or its memory. Its
-// store must be closed.
+// Wipe removes all of a member's data from its directory or memory. The store must be closed.
 func (c *Config) Wipe() error {
 	if c.Memory != nil {
 		*c.Memory = *NewMemory()
@@ -90,12 +89,13 @@ func (d *disk) openError(err error) error {
 	return fmt.Errorf("open the raft directory: %w", err)
 }
 
-// damaged says what to do about state that cannot be read.
+// damaged adds recovery instructions to an error about unreadable state.
 func (d *disk) damaged(err error) error {
 	if newer, ok := errors.AsType[*format.UnreadableError](err); ok {
-		return newer // the state is intact: nobody should be told to remove it
+		return newer // the state is intact: do not advise removing it
 	}
-	// Nor if the disk takes no writes. Raft passes on only the text of such an error.
+	// The state is also intact if the disk rejects writes. Raft preserves only the text of such an
+	// error.
 	for _, errno := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS} {
 		if strings.Contains(err.Error(), errno.Error()) {
 			return fmt.Errorf("cannot write to %s (free some space or make it writable, but delete nothing in it): %w", d.dir, err)
@@ -108,8 +108,8 @@ func (d *disk) damaged(err error) error {
 		`then run "muster node rm --force" on another manager and join again, or restore a backup if there is none): %w`, d.dir, err)
 }
 
-// checkSnapshots says what is wrong with those that cannot be restored, for
-// raft only says that none can.
+// checkSnapshots returns an error for each snapshot that cannot be restored. Raft only reports that
+// all of them failed.
 func (d *disk) checkSnapshots() error {
 	metas, err := d.snapshots.List()
 	errs := []error{err}

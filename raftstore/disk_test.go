@@ -23,7 +23,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// restart stops a member and starts it on the directory it has.
+// restart stops a member and starts it again on the same directory.
 func restart(t testing.TB, m *member) {
 	t.Helper()
 	m.stop()
@@ -84,8 +84,8 @@ func TestRequestsAreKnownAfterRestartAndSnapshot(t *testing.T) {
 	}
 }
 
-// TestKilledBetweenAppendAndApply finds an entry in the log that was appended
-// and neither applied nor answered when the process was killed.
+// TestKilledBetweenAppendAndApply starts with a log entry that was appended but neither applied nor
+// acknowledged when the process was killed.
 func TestKilledBetweenAppendAndApply(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, ms := b.T, b.members
@@ -117,7 +117,7 @@ func TestKilledBetweenAppendAndApply(t *testing.T) {
 		if err := m.AwaitLeadership(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		// Who leads has applied it, and the user who tries again learns so.
+		// The leader has applied the entry, and a retry returns its result.
 		if _, ok := m.State().Service("s1"); !ok || !has(m, "a") {
 			t.Error("an entry of the log was not applied")
 		}
@@ -127,7 +127,8 @@ func TestKilledBetweenAppendAndApply(t *testing.T) {
 	})
 }
 
-// open opens a directory and expects that it is refused with all of texts.
+// refused checks that opening the member's directory fails with an error that contains all of
+// texts.
 func refused(t *testing.T, m *member, texts ...string) {
 	t.Helper()
 	_, link := raft.NewInmemTransport("m1")
@@ -170,7 +171,7 @@ func TestTornLogIsRefused(t *testing.T) {
 			write(whole[:size])
 			refused(t, m, "raft.db", "delete it", "join again")
 		}
-		for _, page := range []int{0, 1} { // meta pages: one may be torn, the other is taken
+		for _, page := range []int{0, 1} { // meta pages: if one is torn, the other is used
 			torn := append([]byte(nil), whole...)
 			clear(torn[page*4096 : (page+1)*4096])
 			write(torn)
@@ -210,8 +211,7 @@ func TestLogWithAHoleIsRefused(t *testing.T) {
 	})
 }
 
-// withSnapshot returns the files of the only snapshot, the log before which is
-// gone.
+// withSnapshot returns the files of the only snapshot. The log before it has been compacted.
 func withSnapshot(t *testing.T, m *member) (file, meta string) {
 	t.Helper()
 	m.config.SnapshotThreshold, m.config.SnapshotInterval, m.config.TrailingLogs = 30, time.Second, 1
@@ -353,12 +353,13 @@ func TestFullDiskOfALoneMember(t *testing.T) {
 	})
 }
 
-// fullStable is a disk without room for the term.
+// fullStable is a stable store with no disk space for the term.
 type fullStable struct{ raft.StableStore }
 
 func (fullStable) SetUint64([]byte, uint64) error { return syscall.ENOSPC }
 
-// TestFullDiskIsNotTakenForDamage: the remedy for that would delete an intact state.
+// TestFullDiskIsNotTakenForDamage checks that a full disk is not reported as corruption. The remedy
+// for corruption would delete intact state.
 func TestFullDiskIsNotTakenForDamage(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, m := b.T, b.members[0]

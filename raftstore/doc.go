@@ -1,7 +1,6 @@
 // Package raftstore replicates the state of the cluster between managers.
 //
-// A change goes one way only: [Store.Propose] turns typed changes into one
-// log entry, raft commits it, and package state folds it into the next
-// [state.State]. Everyone else reads immutable States and waits on a
-// [Subscription].
+// There is one write path: [Store.Propose] turns typed changes into one log entry, raft commits it,
+// and package state applies it to produce the next [state.State]. All other code reads immutable
+// States and waits on a [Subscription].
 package raftstore

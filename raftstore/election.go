@@ -8,9 +8,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// electionTimer starts an election as soon as the leader has been silent for the heartbeat
-// timeout. Raft itself looks only at random intervals, so that a follower takes up to three
-// timeouts to notice, and votes for nobody until it has.
+// electionTimer starts an election as soon as the leader has been silent for the heartbeat timeout.
+// Raft itself checks only at random intervals, so a follower takes up to three timeouts to notice,
+// and grants no votes until then.
 type electionTimer struct {
 	store   *Store
 	tuning  *tuning
@@ -38,8 +38,8 @@ func (e electionTimer) run(ctx context.Context) {
 	}
 }
 
-// remaining returns how much longer the leader may be silent. Followers take turns in the
-// order of their ids, more than a heartbeat's interval apart, so that they do not split the vote.
+// remaining returns how much longer the leader may be silent. Followers are staggered in ID order,
+// more than a heartbeat interval apart, so that they do not split the vote.
 func (e electionTimer) remaining() time.Duration {
 	s, wait := e.store, e.timeout
 	_, leader := s.raft.LeaderWithID()
@@ -54,8 +54,8 @@ func (e electionTimer) remaining() time.Duration {
 	return wait - time.Since(s.raft.LastContact())
 }
 
-// expire makes raft check now when it last heard of the leader. It has no call for that,
-// but does so whenever its timeout is lowered.
+// expire makes raft check its last contact with the leader immediately. Raft has no API for this,
+// but checks whenever its timeout is lowered.
 func (e electionTimer) expire() error {
 	return errors.Join(
 		e.tuning.change(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout = e.timeout - time.Nanosecond }),

@@ -9,8 +9,8 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// checkWritable refuses a command that is newer than the cluster's state format. A command
-// that sets the format is judged by that one. Formats only rise, so a stale c is safe.
+// checkWritable rejects a command that is newer than the cluster's state format. A command that
+// sets the format is checked against the new format. Formats only increase, so a stale c is safe.
 func checkWritable(c *clusterpb.Cluster, cmd *raftpb.Command) error {
 	if next := formatSetBy(cmd); next != 0 {
 		return format.CheckReadable(next)
@@ -21,7 +21,7 @@ func checkWritable(c *clusterpb.Cluster, cmd *raftpb.Command) error {
 	return format.Check(c, cmd)
 }
 
-// checkReadable refuses a log entry that sets a format which this program cannot read.
+// checkReadable rejects a log entry that sets a format that this binary cannot read.
 func checkReadable(entry *raft.Log) error {
 	var cmd raftpb.Command
 	if entry.Type == raft.LogCommand && proto.Unmarshal(entry.Data, &cmd) == nil {
@@ -30,7 +30,7 @@ func checkReadable(entry *raft.Log) error {
 	return nil
 }
 
-// formatSetBy returns the state format that a command gives the cluster; 0 for most.
+// formatSetBy returns the state format that a command sets, or 0 if it sets none.
 func formatSetBy(cmd *raftpb.Command) (n uint32) {
 	for _, c := range cmd.GetChanges() {
 		n = max(n, c.GetCreateCluster().GetFormat(), c.GetRaiseFormat().GetFormat())

@@ -25,8 +25,8 @@ import (
 // takes effect once a quorum has committed it.
 const SnapshotEntry = "snapshot"
 
-// FSM folds committed log entries into a state.State. Raft calls Apply from a single
-// goroutine, so the only lock here guards the subscriber set.
+// FSM applies committed log entries to a state.State. Raft calls Apply from a single goroutine, so
+// the only lock here guards the subscriber set.
 type FSM struct {
 	state   atomic.Pointer[state.State]
 	events  journal.Journal
@@ -49,12 +49,12 @@ func NewFSM() *FSM {
 // State returns the latest applied state. It never blocks.
 func (f *FSM) State() *state.State { return f.state.Load() }
 
-// Apply folds one committed entry into the state. Its answer, an Outcome,
-// reaches the proposer; it does not depend on the replica.
+// Apply applies one committed entry to the state. It returns an Outcome for the proposer, which is
+// the same on every replica.
 func (f *FSM) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
-// ApplyBatch folds entries that were committed together: one State is
-// published for them all and subscribers wake once.
+// ApplyBatch applies entries that were committed together. It publishes one State for the batch and
+// wakes subscribers once.
 func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	answers := make([]any, len(logs))
 	next := f.State()
@@ -62,7 +62,7 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	var events []*eventspb.Event
 	for i, l := range logs {
 		if l.Type != raft.LogCommand {
-			continue // raft's own entries tell of its members, not of the state
+			continue // raft's own entries do not change the state
 		}
 		if string(l.Extensions) == SnapshotEntry {
 			imported, err := state.ReadSnapshot(bytes.NewReader(l.Data))
@@ -78,7 +78,7 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 			panic(fmt.Sprintf("raftstore: entry %d is not a command: %v", l.Index, err))
 		}
 		if err := format.CheckReadable(formatSetBy(cmd)); err != nil {
-			// So would ignoring fields of the entries that follow.
+			// Ignoring fields of later entries would also make this replica diverge.
 			panic(fmt.Sprintf("raftstore: entry %d: %v", l.Index, err))
 		}
 		after, out := next.Apply(l.Index, cmd)
@@ -93,6 +93,6 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	}
 	f.state.Store(next)
 	f.publish(touched)
-	f.events.Append(events...) // after the state, so that a follower finds there what it is told
+	f.events.Append(events...) // after the state, so that watchers can read the reported change
 	return answers
 }

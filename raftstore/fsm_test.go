@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// entry makes a log entry as the leader would.
+// entry builds a log entry as the leader would.
 func entry(t testing.TB, index uint64, c ...*raftpb.Change) *raft.Log {
 	t.Helper()
 	at := storetest.Start().Add(time.Duration(index) * time.Second)
@@ -35,7 +35,7 @@ func TestBatchWakesOnce(t *testing.T) {
 	answers := f.ApplyBatch([]*raft.Log{
 		entry(t, 3, node("n1"), task("t1", "s1")),
 		{Index: 4, Type: raft.LogConfiguration},
-		entry(t, 5, node("n1")), // refused
+		entry(t, 5, node("n1")), // rejected
 		entry(t, 6, state.AssignTask("t1", "n1", nil)),
 	})
 	if len(answers) != 4 || answers[1] != nil {

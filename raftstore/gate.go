@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// gate counts the calls into raft that are under way. Raft leaves some of them
-// unanswered when it stops, so it must not stop before they are done.
+// gate counts in-flight calls into raft. Raft never completes some calls when it stops, so it must
+// not stop before they return.
 type gate struct {
 	mu     sync.Mutex
 	closed bool
 	calls  int
-	empty  chan struct{} // made by close, closed once no call is left
+	empty  chan struct{} // created by close, closed once no call is left
 }
 
 // enter reports whether a call may start; if so, leave must follow.
@@ -34,8 +34,7 @@ func (g *gate) leave() {
 	}
 }
 
-// close lets no further call in and reports whether those under way ended in
-// time.
+// close rejects new calls and reports whether the in-flight calls finished within timeout.
 func (g *gate) close(timeout time.Duration) bool {
 	g.mu.Lock()
 	g.closed = true

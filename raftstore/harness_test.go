@@ -21,18 +21,18 @@ type member struct {
 	config raftstore.Config
 	link   *raft.InmemTransport
 	stop   func()
-	// failure is what the error says that Run is to end with; "" for none.
+	// failure is a substring of the error expected from Run, or "" for no error.
 	failure string
 }
 
-// bubble is what run gives to a test.
+// bubble is the fixture that run passes to a test.
 type bubble struct {
 	*testing.T
 	members []*member
 }
 
-// run runs f in a bubble with n members, each with a directory, of which the
-// first was bootstrapped and added the others.
+// run runs f in a synctest bubble with n members, each with its own directory. The first member is
+// bootstrapped and adds the others.
 func run(t *testing.T, n int, f func(b *bubble)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -60,7 +60,7 @@ func run(t *testing.T, n int, f func(b *bubble)) {
 	})
 }
 
-// start opens and runs the store, with whatever its directory holds.
+// start opens and runs the store on the existing contents of its directory.
 func (m *member) start() {
 	m.t.Helper()
 	_, m.link = raft.NewInmemTransport(raft.ServerAddress(m.config.ID))
@@ -101,7 +101,7 @@ func heal(ms []*member) {
 	}
 }
 
-// leader waits for a member of ms that a quorum obeys.
+// leader waits until a quorum confirms a member of ms as the leader.
 func leader(t testing.TB, ms []*member) (l *member) {
 	t.Helper()
 	eventually(t, "a leader", func() bool {

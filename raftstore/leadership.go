@@ -10,10 +10,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// leadership is what this member knows of its own.
+// leadership tracks whether this member is the leader.
 type leadership struct {
-	notify <-chan bool          // from raft, which waits when it is full
-	terms  chan context.Context // the present term of leadership, when not taken yet
+	notify <-chan bool          // from raft, which blocks when it is full
+	terms  chan context.Context // the current leadership term, until it is received
 
 	mu      sync.Mutex
 	term    uint64        // raft's; 0 while not leading
@@ -38,20 +38,20 @@ func (l *leadership) get() (term uint64, changed <-chan struct{}) {
 	return l.term, l.changed
 }
 
-// Leadership tells when this member leads: each context received stands for
-// one term and is done when the term is. When it is received, State holds all
-// that earlier leaders committed. The channel is closed when Run returns; a
-// term that ended before it was received may be left out.
+// Leadership delivers one context for each term in which this member is the leader. The context is
+// done when the term ends. When it is received, State contains everything that earlier leaders
+// committed. The channel is closed when Run returns. A term that ended before it was received may
+// be skipped.
 func (s *Store) Leadership() <-chan context.Context { return s.lead.terms }
 
-// IsLeader reports whether this member leads and its State holds all that
-// earlier leaders committed.
+// IsLeader reports whether this member is the leader and its State contains everything that earlier
+// leaders committed.
 func (s *Store) IsLeader() bool {
 	term, _ := s.lead.get()
 	return term != 0 && !s.stall.resigns()
 }
 
-// AwaitLeadership waits until this member leads.
+// AwaitLeadership waits until this member is the leader.
 func (s *Store) AwaitLeadership(ctx context.Context) error {
 	for {
 		term, changed := s.lead.get()
@@ -66,11 +66,11 @@ func (s *Store) AwaitLeadership(ctx context.Context) error {
 	}
 }
 
-// Leader returns the member that leads as far as this one knows, or empty
-// strings. A member whose disk hangs knows it too: it can still hand calls on.
+// Leader returns the last known leader, or empty strings. It also works while this member's disk
+// hangs, so that the member can still forward calls.
 func (s *Store) Leader() (id, addr string) {
 	if id, addr, ok := s.link.leads(s.raft.CurrentTerm()); ok {
-		return id, addr // raft does not get to that term until it is on the disk
+		return id, addr // raft enters that term only after persisting it
 	}
 	a, i := s.raft.LeaderWithID()
 	if s.stall.resigns() && string(i) == s.id {
@@ -79,7 +79,7 @@ func (s *Store) Leader() (id, addr string) {
 	return string(i), string(a)
 }
 
-// watchLeadership runs terms until ctx is done, or raft is of no more use.
+// watchLeadership starts and ends leadership terms until ctx is done or raft becomes unusable.
 func (s *Store) watchLeadership(ctx context.Context) (err error) {
 	defer close(s.lead.terms)
 	end := func() {}
@@ -94,7 +94,7 @@ func (s *Store) watchLeadership(ctx context.Context) (err error) {
 			resign()
 			return nil
 		case leading := <-s.lead.notify:
-			// Lost and gained again is lost: who acts as leader starts anew.
+			// Regained leadership is treated as lost first, so that the leader's loops restart.
 			if resign(); leading {
 				end, err = s.begin(ctx)
 			}
@@ -102,7 +102,7 @@ func (s *Store) watchLeadership(ctx context.Context) (err error) {
 			resign()
 			if s.stall.resigns() {
 				s.log.ErrorContext(ctx, "a write to the disk hangs: this manager leaves the lead to others", "for", maxWrite)
-			} else if s.raft.State() == raft.Leader { // nobody else has taken it
+			} else if s.raft.State() == raft.Leader { // no other member took over
 				end, err = s.begin(ctx)
 			}
 		}
@@ -110,22 +110,22 @@ func (s *Store) watchLeadership(ctx context.Context) (err error) {
 	return err
 }
 
-// begin starts a term, and returns what ends it, once this member has applied all that came before it:
-// who decides on an older state would do again what was done.
+// begin waits until this member has applied all earlier entries, starts a term, and returns a
+// function that ends it. A leader that acted on stale state would repeat completed work.
 func (s *Store) begin(ctx context.Context) (end func(), err error) {
-	raftTerm := s.raft.CurrentTerm() // read first, so that the barrier is of no earlier term
+	raftTerm := s.raft.CurrentTerm() // read first, so that the barrier is not from an earlier term
 	switch err := s.catchUp(ctx); {
 	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return nil, fmt.Errorf("raft takes no entry because a hand-over of the lead has not ended in %s: start the daemon again", maxHandOver)
 	case err != nil:
-		// The store stops, or leadership is lost again already and raft is about to say so.
+		// The store is stopping, or leadership is already lost again and raft is about to report it.
 		s.log.DebugContext(ctx, "leadership lost at once", "err", err)
 		return func() {}, nil
 	}
 	s.log.InfoContext(ctx, "this manager leads", "node", s.id)
 	term, cancel := context.WithCancel(ctx)
 	select {
-	case <-s.lead.terms: // over before it was taken
+	case <-s.lead.terms: // ended before it was received
 	default:
 	}
 	s.lead.set(raftTerm)
@@ -136,15 +136,16 @@ func (s *Store) begin(ctx context.Context) (end func(), err error) {
 	}, nil
 }
 
-// maxHandOver is longer than any hand-over of the lead that ends. One may not: raft waits
-// without a bound to wake a sender of entries, which may have ended with its term.
+// maxHandOver is longer than any leadership transfer that completes. A transfer can hang: raft
+// waits without a timeout to wake a replication goroutine, which may have exited with its term.
 const maxHandOver = 3 * rpcTimeout
 
-// catchUp waits until a barrier has passed, leadership is lost, or ctx is done. That has no
-// bound: a follower that cannot write still answers heartbeats, and so keeps its leader in office.
+// catchUp waits until a barrier has passed, leadership is lost, or ctx is done. The wait is
+// unbounded: a follower that cannot write still responds to heartbeats, so the leader keeps its
+// leadership.
 //
-// Raft refuses barriers during a hand-over, even one of an earlier term, and does not say when
-// that is over. catchUp returns this refusal only after maxHandOver.
+// Raft rejects barriers during a leadership transfer, even one from an earlier term, and does not
+// report when the transfer ends. catchUp returns this error only after maxHandOver.
 func (s *Store) catchUp(ctx context.Context) error {
 	slow := time.AfterFunc(callTimeout, func() {
 		s.log.WarnContext(ctx, `this manager is elected and waits for its first entry to be committed: see "muster swarm health"`, "for", callTimeout)

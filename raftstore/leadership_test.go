@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/raftstore"
 )
 
-// handTo makes m the leader, unless it is.
+// handTo transfers leadership to m, unless m is already the leader.
 func (b *bubble) handTo(m *member) {
 	b.Helper()
 	if l := leader(b, b.members); l != m {
@@ -24,8 +24,9 @@ func (b *bubble) handTo(m *member) {
 	leader(b, []*member{m})
 }
 
-// TestLeaderThatCannotCommitStops: a follower whose disk is full still votes and answers
-// heartbeats, so its leader stays one, and waits for its first commit without end.
+// TestLeaderThatCannotCommitStops checks that a leader can shut down while it waits for its first
+// commit. A follower with a full disk still votes and responds to heartbeats, so the leader keeps
+// leadership and would wait forever.
 func TestLeaderThatCannotCommitStops(t *testing.T) {
 	run(t, 2, func(b *bubble) {
 		t, ms := b.T, b.members
@@ -46,7 +47,7 @@ func TestLeaderThatCannotCommitStops(t *testing.T) {
 			t.Fatalf("%q is elected; m1 acts as the leader: %t", id, ms[0].IsLeader())
 		}
 
-		room := time.AfterFunc(time.Minute, func() { full.Store(false) }) // or a failure would never end
+		room := time.AfterFunc(time.Minute, func() { full.Store(false) }) // otherwise a failing test would hang
 		defer room.Stop()
 		began := time.Now()
 		ms[0].stop()
@@ -56,7 +57,7 @@ func TestLeaderThatCannotCommitStops(t *testing.T) {
 	})
 }
 
-// lateHandOver is a transport on which the answer to a hand-over of the lead takes that long.
+// lateHandOver is a transport that delays the response to a leadership transfer.
 type lateHandOver struct {
 	raftstore.Transport
 	by time.Duration
@@ -67,7 +68,7 @@ func (l lateHandOver) TimeoutNow(id raft.ServerID, to raft.ServerAddress, req *r
 	return l.Transport.TimeoutNow(id, to, req, resp)
 }
 
-// getLeadBack has m1 hand the lead to m2, whose answer takes that long, and m2 hand it back.
+// getLeadBack transfers leadership from m1 to m2 and back. The response of m2 is delayed by answer.
 func getLeadBack(b *bubble, answer time.Duration) {
 	b.Helper()
 	ms := b.members
@@ -82,8 +83,9 @@ func getLeadBack(b *bubble, answer time.Duration) {
 	}
 }
 
-// TestLeadComesBackBeforeItsHandOverIsAnswered: raft refuses all entries until then, also in a
-// later term, and does not say when it takes them again.
+// TestLeadComesBackBeforeItsHandOverIsAnswered covers a leadership transfer whose response is still
+// pending. Until it arrives, raft rejects all entries, even in a later term, and does not signal
+// when it accepts them again.
 func TestLeadComesBackBeforeItsHandOverIsAnswered(t *testing.T) {
 	run(t, 2, func(b *bubble) {
 		getLeadBack(b, 5*time.Second)
@@ -91,7 +93,8 @@ func TestLeadComesBackBeforeItsHandOverIsAnswered(t *testing.T) {
 	})
 }
 
-// TestHandOverThatNeverEnds: only a new raft takes entries again.
+// TestHandOverThatNeverEnds checks that after a stuck leadership transfer only a new raft instance
+// accepts entries.
 func TestHandOverThatNeverEnds(t *testing.T) {
 	run(t, 2, func(b *bubble) {
 		m1 := b.members[0]
@@ -106,7 +109,8 @@ func TestHandOverThatNeverEnds(t *testing.T) {
 	})
 }
 
-// TestNoHandOverToWhoCannotWrite: it has all that is committed, for nothing is any more.
+// TestNoHandOverToWhoCannotWrite checks that leadership is not transferred to a member that cannot
+// write. That member has every committed entry only because commits have stopped.
 func TestNoHandOverToWhoCannotWrite(t *testing.T) {
 	run(t, 2, func(b *bubble) {
 		m1, m2 := b.members[0], b.members[1]
@@ -127,8 +131,8 @@ func TestNoHandOverToWhoCannotWrite(t *testing.T) {
 	})
 }
 
-// unread is a transport whose entries, once stuck is set, wait as a large snapshot does that
-// nobody reads: for many minutes, or until the connection is closed.
+// unread is a transport that blocks entries once stuck is set, like a large snapshot that the peer
+// never reads. It blocks for many minutes or until the connection is closed.
 type unread struct {
 	raftstore.Transport
 	stuck  atomic.Bool
@@ -179,7 +183,7 @@ func TestStopDoesNotWaitForWhoDoesNotRead(t *testing.T) {
 	})
 }
 
-// lateLog refuses the entry that gives a third member its vote while late is set.
+// lateLog rejects the entry that promotes a third member to voter while late is set.
 type lateLog struct {
 	raft.LogStore
 	late *atomic.Bool
@@ -197,8 +201,8 @@ func (l lateLog) StoreLogs(logs []*raft.Log) error {
 	return l.LogStore.StoreLogs(logs)
 }
 
-// TestLeaderIsLostJustAfterItGaveAVote: of the two that remain, only the new voter has the
-// whole log, and the other does not know that it is a voter.
+// TestLeaderIsLostJustAfterItGaveAVote leaves two members. Only the new voter has the complete log,
+// and the other member has not stored the promotion.
 func TestLeaderIsLostJustAfterItGaveAVote(t *testing.T) {
 	run(t, 2, func(b *bubble) {
 		m1, m2 := b.members[0], b.members[1]
@@ -217,7 +221,7 @@ func TestLeaderIsLostJustAfterItGaveAVote(t *testing.T) {
 		}
 		rest := []*member{m2, m3}
 		isolate(m1, rest)
-		time.Sleep(time.Second) // what was under way is refused
+		time.Sleep(time.Second) // entries in flight are rejected
 		late.Store(false)
 		propose(b, leader(b, rest), node("a"))
 	})

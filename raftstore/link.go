@@ -12,24 +12,23 @@ import (
 	"github.com/muster/muster/raftstore/transport"
 )
 
-// Raft keeps a few connections to each member open, and waits this long for
-// an answer. Heartbeats have their own and do not queue behind entries.
+// Raft keeps poolSize connections to each member open and waits rpcTimeout for a response.
+// Heartbeats have their own connection and do not queue behind entries.
 const (
 	poolSize   = 3
 	rpcTimeout = 10 * time.Second
 )
 
-// returnPoll is how often a member that failed is checked for: as often as heartbeats are sent.
+// returnPoll is the polling interval for a failed member. It equals the heartbeat interval.
 const returnPoll = 100 * time.Millisecond
 
-// maxAppend is how many bytes of entries a message has at most, if they are
-// several: a member that fell behind must get it within rpcTimeout.
+// maxAppend limits the bytes in a message with multiple entries. A lagging member must receive the
+// message within rpcTimeout.
 const maxAppend = 4 << 20
 
-// link is the transport with an ear to it: what members answer to heartbeats
-// tells how far their logs go and when they were last there, and who sends
-// heartbeats leads. Raft itself does not tell the former, nor the latter while
-// the disk hangs.
+// link wraps the raft transport. Heartbeat responses give each follower's last index and last
+// contact; incoming heartbeats identify the leader. Raft itself does not expose the former, nor the
+// latter while the disk hangs.
 type link struct {
 	Transport
 	inbox     *transport.Inbox
@@ -44,7 +43,7 @@ type link struct {
 	leader leader
 }
 
-// contact is what is known of a member that answered.
+// contact records a member's last response.
 type contact struct {
 	at time.Time
 	// lastLog is the last index in the member's log.
@@ -63,10 +62,9 @@ func newLink(c Config, rc *raft.Config) *link {
 		l.Transport = transport.ByID{NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream:  c.Stream,
 			MaxPool: poolSize,
-			// No pipelining. Raft's sender waits for ever to hand a request to a
-			// pipeline whose reader has given up, because the member answered with a
-			// newer term or refused entries: it sends that member nothing any more,
-			// and raft never stops.
+			// No pipelining. A pipeline's reader exits if the member responds with a newer term or
+			// rejects entries. Raft's sender then blocks forever on that pipeline: it sends nothing more
+			// to the member, and raft cannot shut down.
 			MaxRPCsInFlight: 1,
 			Timeout:         rpcTimeout,
 			Logger:          rc.Logger,
@@ -79,7 +77,7 @@ func newLink(c Config, rc *raft.Config) *link {
 	return l
 }
 
-// correct changes the requests that raft would answer wrongly, or answers them.
+// correct rewrites or responds to requests that raft would handle incorrectly.
 func (l *link) correct(rpc raft.RPC) (raft.RPC, bool) {
 	if r := l.raft.Load(); r != nil {
 		rpc = transport.Vouch(rpc, r.GetConfiguration().Configuration().Servers, r.LastIndex())
@@ -119,7 +117,7 @@ func (l *link) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *
 		return errStalled
 	}
 	if fit := fitting(args.Entries, maxAppend); len(fit) < len(args.Entries) {
-		// Raft takes for sent what args say after the call, and sends the rest next.
+		// Raft treats the entries in args after the call as sent, and sends the rest next.
 		args.Entries = fit
 	}
 	sent := ack{args.Term, l.acks.reads.Load()}
@@ -138,9 +136,10 @@ func (l *link) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *
 	return err
 }
 
-// awaitReturn waits until a member that failed answers a heartbeat again, is removed, or the
-// term ends. Raft doubles its pause with each failure to send entries, up to ten seconds, for
-// which a member that is back would be of no use to the quorum. This way it sees one failure.
+// awaitReturn waits until a failed member responds to a heartbeat again, is removed, or the term
+// ends. Raft doubles its backoff with each replication failure, up to ten seconds, and a recovered
+// member would not contribute to the quorum during that time. With this wait, raft sees only one
+// failure.
 func (l *link) awaitReturn(id raft.ServerID, term uint64) {
 	failed, r := time.Now(), l.raft.Load()
 	isMember := func() bool {
@@ -151,7 +150,7 @@ func (l *link) awaitReturn(id raft.ServerID, term uint64) {
 	}
 }
 
-// fitting returns the first entries that take limit bytes at most, one at least.
+// fitting returns the longest prefix of entries that fits in limit bytes, but at least one entry.
 func fitting(entries []*raft.Log, limit int) []*raft.Log {
 	for i, e := range entries {
 		if limit -= sizeOf(e); limit < 0 && i > 0 {
@@ -161,10 +160,10 @@ func fitting(entries []*raft.Log, limit int) []*raft.Log {
 	return entries
 }
 
-// SetHeartbeatHandler implements raft.Transport. Heartbeats do not queue behind
-// other requests, unless they change this member's term or role. Raft would do that
-// behind the back of its main loop: a deposed leader would go on writing entries,
-// now under its successor's term, and apply them in place of the successor's.
+// SetHeartbeatHandler implements raft.Transport. Heartbeats do not queue behind other requests,
+// unless they change this member's term or role. Raft would make that change outside its main loop.
+// A deposed leader would then keep writing entries under its successor's term, and apply them
+// instead of the successor's.
 func (l *link) SetHeartbeatHandler(handle func(raft.RPC)) {
 	l.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
@@ -186,21 +185,21 @@ func (l *link) follow(next leader) {
 	}
 }
 
-// leads returns who leads as of a later term than that, if anybody does.
+// leads returns the leader of a term later than after, if there is one.
 func (l *link) leads(after uint64) (id, addr string, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.leader.id, l.leader.addr, l.leader.term > after
 }
 
-// AppendEntriesPipeline implements raft.Transport: there are none, see newLink.
-// Nor would a leader whose disk hangs be silent on them.
+// AppendEntriesPipeline implements raft.Transport. Pipelines are disabled; see newLink. They would
+// also bypass the silencing of a leader whose disk hangs.
 func (*link) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// TimeoutNow implements raft.Transport: it asks a member to take the lead. Raft
-// does not wait for it when it stops, so the store does.
+// TimeoutNow implements raft.Transport. It requests that a member take over leadership. Raft does
+// not wait for this call on shutdown, so the store does.
 func (l *link) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	if !l.handOvers.enter() {
 		return errors.New("the store is closed")

@@ -11,16 +11,16 @@ import (
 	"github.com/muster/muster/internal/repeat"
 )
 
-// raftLogger returns a logger for raft that writes to log. Raft calls an error
-// what it goes on to retry for ever, and says so several times a second, so
-// levels go down a step and what repeats is logged seldom.
+// raftLogger returns a raft logger that writes to log. Raft logs failures that it retries forever
+// as errors, several times a second. Levels are therefore lowered by one step and repeated messages
+// are rate-limited.
 func raftLogger(log *slog.Logger) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Level: hclog.Off, Output: io.Discard})
 	l.RegisterSink(&logSink{log: log})
 	return l
 }
 
-// logSink passes on what raft logs.
+// logSink forwards raft's log messages.
 type logSink struct {
 	log    *slog.Logger
 	filter repeat.Filter

@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/internal/histogram"
 )
 
-// measuredLog is a log that knows how many bytes its entries take. Raft counts
-// entries, and one may be ten thousand times as large as another.
+// measuredLog is a log store that tracks the size of its entries in bytes. Raft only counts
+// entries, and their sizes can differ by a factor of ten thousand.
 type measuredLog struct {
 	raft.LogStore
 	grown  chan struct{} // receives after something was stored
@@ -29,7 +29,7 @@ type entrySize struct {
 	bytes int
 }
 
-// measure reads all of a log once, and refuses one of a newer state format.
+// measure reads the entire log once. It rejects a log with a newer state format.
 func measure(log raft.LogStore) (*measuredLog, error) {
 	l := &measuredLog{LogStore: log, grown: make(chan struct{}, 1)}
 	first, err := log.FirstIndex()
@@ -42,8 +42,8 @@ func measure(log raft.LogStore) (*measuredLog, error) {
 	}
 	for i := max(first, 1); i <= last; i++ {
 		var entry raft.Log
-		// A snapshot that a leader sent leaves a gap before it. One that matters
-		// raft finds itself.
+		// A snapshot received from the leader leaves a gap before it. Raft itself detects any gap that
+		// matters.
 		if log.GetLog(i, &entry) == nil {
 			if err := checkReadable(&entry); err != nil {
 				return nil, err
@@ -57,7 +57,7 @@ func measure(log raft.LogStore) (*measuredLog, error) {
 
 func sizeOf(entry *raft.Log) int { return len(entry.Data) + len(entry.Extensions) }
 
-// add counts an entry, which replaces those of its index and later ones.
+// add counts an entry. It replaces existing entries with the same or a higher index.
 func (l *measuredLog) add(entry *raft.Log) {
 	for n := len(l.entries); n > 0 && l.entries[n-1].index >= entry.Index; n-- {
 		l.total -= l.entries[n-1].bytes
@@ -112,15 +112,15 @@ func (l *measuredLog) DeleteRange(first, last uint64) error {
 	return nil
 }
 
-// bytes returns what all entries take.
+// bytes returns the total size of all entries.
 func (l *measuredLog) bytes() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.total
 }
 
-// newest returns how many of the newest entries take limit bytes at most, or
-// atMost if they are more.
+// newest returns the number of newest entries that fit in limit bytes, capped at atMost. It returns
+// atMost if the entire log fits.
 func (l *measuredLog) newest(limit int, atMost uint64) (n uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

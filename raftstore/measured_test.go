@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// entriesOf makes entries from index on, of so many bytes each.
+// entriesOf returns entries of the given sizes in bytes, starting at index.
 func entriesOf(index uint64, sizes ...int) (entries []*raft.Log) {
 	for i, n := range sizes {
 		entries = append(entries, &raft.Log{Index: index + uint64(i), Data: make([]byte, n)})
@@ -51,7 +51,7 @@ func TestMeasuredLog(t *testing.T) {
 	expect("compacted", 70, map[int]uint64{70: 100, 69: 1})
 	store(t, l, entriesOf(4, 5))
 	expect("replaced", 35, map[int]uint64{34: 1})
-	store(t, l, entriesOf(90, 7)) // behind a snapshot that a leader sent
+	store(t, l, entriesOf(90, 7)) // after a snapshot from the leader
 	expect("after a gap", 42, map[int]uint64{12: 2, 11: 1})
 	if got := l.newest(41, 2); got != 2 {
 		t.Errorf("%d entries stay, want 2 at most", got)

@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// reachableFor is how long a member counts as reachable after it answered:
-	// heartbeats come every 50–100 ms, and every 250 ms after a failure.
+	// reachableFor is how long a member counts as reachable after its last response. Heartbeats are
+	// sent every 50–100 ms, and every 250 ms after a failure.
 	reachableFor = time.Second
-	// catchUpTimeout bounds the wait for a new member to receive the log.
+	// catchUpTimeout limits the wait for a new member to receive the log.
 	catchUpTimeout = 30 * time.Second
 	catchUpPoll    = 20 * time.Millisecond
 )
 
-// Member is one of the managers that hold the store.
+// Member is a manager that replicates the store.
 type Member struct {
 	ID   string
 	Addr string // HOST:PORT
@@ -30,8 +30,8 @@ type Member struct {
 	Voter bool
 }
 
-// Bootstrap makes this member the only one of a new cluster. It is refused
-// when the member has state.
+// Bootstrap creates a new cluster with this member as its only member. It fails if the member has
+// state.
 func (s *Store) Bootstrap(ctx context.Context) error {
 	err := s.call(ctx, "bootstrap", func(context.Context) error {
 		return s.raft.BootstrapCluster(lone(s.id, s.link)).Error()
@@ -46,12 +46,12 @@ func (s *Store) Bootstrap(ctx context.Context) error {
 	return nil
 }
 
-// lone is the membership of a cluster of one.
+// lone returns the membership of a single-member cluster.
 func lone(id string, t raft.Transport) raft.Configuration {
 	return raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(id), Address: t.LocalAddr()}}}
 }
 
-// Group is the part of a store that knows and changes who its members are.
+// Group is the part of a store that manages raft membership.
 type Group struct {
 	store    *Store
 	changing *semaphore.Weighted // one change at a time
@@ -61,7 +61,7 @@ func errBusy(ctx context.Context) error {
 	return fmt.Errorf("wait for another change of the managers: %w: %w", context.Cause(ctx), errdefs.ErrUnavailable)
 }
 
-// Members returns the members as far as this one knows, ordered by id.
+// Members returns this member's view of the membership, ordered by ID.
 func (g *Group) Members() []Member {
 	var members []Member
 	for _, m := range g.store.raft.GetConfiguration().Configuration().Servers {
@@ -89,8 +89,8 @@ func voters(members []Member) (n int) {
 	return n
 }
 
-// Reachable tells which members answered the leader in the last second. It is
-// nil on others, who do not know.
+// Reachable reports which members responded to the leader in the last second. It returns nil if
+// this member is not the leader.
 func (g *Group) Reachable() map[string]bool {
 	if g.store.raft.State() != raft.Leader {
 		return nil
@@ -102,9 +102,9 @@ func (g *Group) Reachable() map[string]bool {
 	return reachable
 }
 
-// AddVoter adds the member, or changes its address. It first receives the log
-// without a vote, so that a member which cannot be reached never counts: a
-// cluster of one would lose its quorum by it. The member must run its store.
+// AddVoter adds a member or changes its address. A new member first receives the log as a
+// non-voter, so an unreachable member never counts toward the quorum. Otherwise a single-member
+// cluster would lose its quorum. The member's store must be running.
 func (g *Group) AddVoter(ctx context.Context, id, addr string) error {
 	if err := g.changing.Acquire(ctx, 1); err != nil {
 		return errBusy(ctx)
@@ -131,8 +131,8 @@ func (g *Group) AddVoter(ctx context.Context, id, addr string) error {
 	})
 }
 
-// stage adds a member without a vote and waits until it has the log, or
-// removes it again.
+// stage adds a member as a non-voter and waits until it has the log. If that fails, stage removes
+// the member.
 func (g *Group) stage(ctx context.Context, id, addr string) error {
 	g.store.link.forget(id)
 	err := g.store.call(ctx, "add manager "+id, func(ctx context.Context) error {
@@ -145,7 +145,7 @@ func (g *Group) stage(ctx context.Context, id, addr string) error {
 		return nil
 	}
 	err = fmt.Errorf("manager %s at %s: %w", id, addr, err)
-	// ctx may be done, which must not leave the member behind.
+	// The member must be removed even if ctx is done.
 	undo := g.store.call(context.WithoutCancel(ctx), "remove manager "+id, func(ctx context.Context) error {
 		return g.store.raft.RemoveServer(raft.ServerID(id), 0, left(ctx)).Error()
 	})

@@ -14,8 +14,7 @@ import (
 )
 
 func TestCheckRemoval(t *testing.T) {
-	// Members are written as a letter each: upper case is a voter, a trailing !
-	// marks one that does not answer.
+	// Each member is one letter. Upper case is a voter, and a trailing ! marks an unreachable member.
 	tests := map[string]struct {
 		members string
 		id      string

@@ -19,35 +19,32 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// callTimeout bounds a call into raft whose context has no deadline. Raft
-// answers within its lease, unless the disk hangs.
+// callTimeout limits a call into raft whose context has no deadline. Raft responds within its lease
+// unless the disk hangs.
 const callTimeout = 30 * time.Second
 
-// Propose commits changes as one log entry and returns once this member has
-// applied it: after nil, State shows the result. It works on the leader only.
-// Events name who acts in ctx as the cause: see [event.OriginOf]. So does the audit log,
-// if ctx serves an audited call.
+// Propose commits changes as one log entry and returns once this member has applied it. After a nil
+// error, State contains the result. It works only on the leader. Events record the actor in ctx as
+// their origin; see [event.OriginOf]. So does the audit log, if ctx belongs to an audited call.
 //
-// An error of kind Unavailable means that the outcome is unknown or nothing
-// happened: another member leads, leadership was lost on the way, or the store
-// stops. Retry with a request id if twice would hurt. Other kinds are the
-// state machine's refusals, or say that a change is newer than the cluster's state
-// format; nothing was changed.
+// An Unavailable error means that the outcome is unknown or nothing happened: another member is the
+// leader, leadership was lost during the call, or the store is stopping. Retry with a request ID if
+// the change is not idempotent. Other errors mean that the state machine rejected a change, or that
+// a change is newer than the cluster's state format. In those cases nothing was changed.
 func (s *Store) Propose(ctx context.Context, changes ...*raftpb.Change) error {
 	_, err := s.ProposeRequest(ctx, state.Request{}, changes...)
 	return err
 }
 
-// ProposeRequest is Propose for a user's request. A repetition of a request id
-// changes nothing and returns what the first one returned: the id of the first
-// service or node that was changed, or the refusal.
+// ProposeRequest is Propose for a user's request. A repeated request ID changes nothing and returns
+// the original result: the ID of the first service or node that was changed, or the error.
 func (s *Store) ProposeRequest(ctx context.Context, request state.Request, changes ...*raftpb.Change) (objectID string, err error) {
 	if len(changes) == 0 {
 		return "", nil
 	}
 	for i, c := range changes {
 		if c.GetKind() == nil {
-			// Committed, it would end every member, and again at each restart.
+			// If committed, it would crash every member, and again on each restart.
 			return "", fmt.Errorf("change %d says nothing: %w", i+1, errdefs.ErrInvalidArgument)
 		}
 	}
@@ -87,8 +84,8 @@ func (s *Store) ProposeRequest(ctx context.Context, request state.Request, chang
 	return out.ObjectID, out.Err
 }
 
-// DryRun returns the state that proposing a change would lead to, or the error that the
-// proposal would fail with. It commits nothing.
+// DryRun returns the state that a proposed change would produce, or the error that the proposal
+// would fail with. It commits nothing.
 func DryRun(st *state.State, change *raftpb.Change) (*state.State, error) {
 	cmd := &raftpb.Command{ProposedAt: timestamppb.Now(), Changes: []*raftpb.Change{proto.CloneOf(change)}}
 	if _, err := encodeCommand(st.Cluster(), cmd); err != nil {
@@ -98,8 +95,8 @@ func DryRun(st *state.State, change *raftpb.Change) (*state.State, error) {
 	return after, outcome.Err
 }
 
-// encodeCommand returns the log entry of a command that the cluster's state format and the
-// size limit allow.
+// encodeCommand encodes a command as a log entry. It enforces the cluster's state format and the
+// size limit.
 func encodeCommand(cluster *clusterpb.Cluster, cmd *raftpb.Command) ([]byte, error) {
 	if err := checkWritable(cluster, cmd); err != nil {
 		return nil, err
@@ -117,16 +114,16 @@ func encodeCommand(cluster *clusterpb.Cluster, cmd *raftpb.Command) ([]byte, err
 
 func mebibytes(n int) float64 { return float64(n) / (1 << 20) }
 
-// left returns how long ctx, which has a deadline, goes on; never 0, which to
-// raft means for ever.
+// left returns the time until ctx's deadline, which must be set. It never returns 0, which raft
+// treats as no timeout.
 func left(ctx context.Context) time.Duration {
 	deadline, _ := ctx.Deadline()
 	return max(time.Until(deadline), time.Nanosecond)
 }
 
-// call runs f, which waits for raft, for no longer than ctx allows. f is given
-// a context with a deadline, and goes on alone when it ends first. Errors of
-// raft are of kind Unavailable.
+// call runs f, which waits for raft, and returns no later than ctx is done. f receives a context
+// with a deadline, and continues in the background if that context ends first. Raft errors are
+// returned as Unavailable.
 func (s *Store) call(ctx context.Context, what string, f func(ctx context.Context) error) error {
 	if !s.calls.enter() {
 		return fmt.Errorf("%s: the store is closed: %w", what, errdefs.ErrUnavailable)
@@ -139,7 +136,7 @@ func (s *Store) call(ctx context.Context, what string, f func(ctx context.Contex
 	case errors.Is(hangs, errStalled):
 		s.calls.leave()
 		return fmt.Errorf("%s: %w: %w", what, hangs, errdefs.ErrUnavailable)
-	case hangs != nil: // no other manager could take the call, so it gets as long as any write
+	case hangs != nil: // no other manager could take the call, so allow it maxWrite
 		ctx, cancel = context.WithTimeoutCause(ctx, maxWrite, hangs)
 		defer cancel()
 		stalled = nil
@@ -155,7 +152,7 @@ func (s *Store) call(ctx context.Context, what string, f func(ctx context.Contex
 	case <-stalled:
 		return fmt.Errorf("%s: %w: %w", what, errOverdue, errdefs.ErrUnavailable)
 	case <-ctx.Done():
-		// What was handed over may be committed all the same.
+		// An entry that was already submitted may still be committed.
 		if cause := context.Cause(ctx); !errdefs.IsUnavailable(cause) {
 			return fmt.Errorf("%s: %w: %w", what, cause, errdefs.ErrUnavailable)
 		}
@@ -163,7 +160,7 @@ func (s *Store) call(ctx context.Context, what string, f func(ctx context.Contex
 	}
 }
 
-// raftError gives an error of raft its kind and a text that helps.
+// raftError converts a raft error to an Unavailable error with a helpful message.
 func (s *Store) raftError(what string, err error) error {
 	switch {
 	case err == nil:

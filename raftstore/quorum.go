@@ -13,12 +13,12 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// answerPoll is how often a leader looks for an answer that takes one round trip.
+// answerPoll is the leader's polling interval for a response that takes one round trip.
 const answerPoll = time.Millisecond
 
-// RemoveMember takes a member's vote and log away, unless [Group.Removable] objects.
-// A leader that removes itself steps down once that is committed; to
-// avoid an election, transfer leadership first and let the new leader do it.
+// RemoveMember removes a member from the raft group, unless [Group.Removable] returns an error. A
+// leader that removes itself steps down once the removal is committed. To avoid an election,
+// transfer leadership first and remove the member on the new leader.
 func (g *Group) RemoveMember(ctx context.Context, id string) error {
 	if err := g.changing.Acquire(ctx, 1); err != nil {
 		return errBusy(ctx)
@@ -35,15 +35,15 @@ func (g *Group) RemoveMember(ctx context.Context, id string) error {
 	})
 }
 
-// Removable returns an error of kind FailedPrecondition unless a majority of the voters
-// other than these answers now. It takes a second to refuse.
+// Removable returns FailedPrecondition unless a majority of the remaining voters responds now. A
+// rejection takes one second.
 func (g *Group) Removable(ctx context.Context, ids ...string) error {
 	return g.probe(ctx, "check the quorum", func(answered map[string]bool) error {
 		return checkRemoval(g.Members(), answered, ids, g.name)
 	})
 }
 
-// checkRemoval decides whether the members with those ids may go.
+// checkRemoval returns an error if the members with the given IDs cannot be removed.
 func checkRemoval(members []Member, answered map[string]bool, ids []string, name func(id string) string) error {
 	var leaving, silent []string
 	remain := 0
@@ -71,12 +71,12 @@ func checkRemoval(members []Member, answered map[string]bool, ids []string, name
 	return nil
 }
 
-// Quorum is how many of that many voters must agree.
+// Quorum returns the size of a majority of voters.
 func Quorum(voters int) int { return voters/2 + 1 }
 
-// TransferLeadership hands leadership to the first of the candidates that answers and is
-// up to date; without candidates, to any voter. It returns once this member has stepped
-// down. FailedPrecondition means that none could take over, and no write was held up.
+// TransferLeadership transfers leadership to the first candidate that responds and is up to date.
+// Without candidates, any voter qualifies. It returns once this member has stepped down.
+// FailedPrecondition means that no candidate could take over and that no write was delayed.
 func (g *Group) TransferLeadership(ctx context.Context, candidates ...string) error {
 	const what = "transfer leadership"
 	others := slices.DeleteFunc(g.Members(), func(m Member) bool {
@@ -85,7 +85,7 @@ func (g *Group) TransferLeadership(ctx context.Context, candidates ...string) er
 	if len(others) == 0 {
 		return fmt.Errorf("%s: no other manager has a vote: %w", what, errdefs.ErrFailedPrecondition)
 	}
-	// Raft's own choice is the longest log, which in a quiet cluster a dead member has too.
+	// Raft would pick the longest log, but in an idle cluster a dead member's log is just as long.
 	var next Member
 	err := g.probe(ctx, what, func(answered map[string]bool) error {
 		var names []string
@@ -105,10 +105,11 @@ func (g *Group) TransferLeadership(ctx context.Context, candidates ...string) er
 	})
 }
 
-// probe sends heartbeats and waits until check accepts the members that have answered
-// with the log as it is now; after a second it returns check's error. Reachable will not
-// do for this: it includes a member that died a moment ago, and one whose disk hangs. Nor
-// will what is committed, which stands still with the disk of a member that the quorum needs.
+// probe sends heartbeats and waits until check accepts the set of members that responded with an
+// up-to-date log. After one second it returns check's error.
+//
+// Reachable is not sufficient: it includes members that just died or whose disk hangs. Neither is
+// the commit index, which stops advancing when the disk of a member needed for the quorum hangs.
 func (g *Group) probe(ctx context.Context, what string, check func(answered map[string]bool) error) error {
 	s := g.store
 	began, last := time.Now(), s.raft.LastIndex()
@@ -133,7 +134,7 @@ func (g *Group) probe(ctx context.Context, what string, check func(answered map[
 	return s.raftError(what, raft.ErrNotLeader)
 }
 
-// name is how people call a member.
+// name returns the display name of a member.
 func (g *Group) name(id string) string {
 	return state.NodeName(g.store.State(), id)
 }

@@ -8,12 +8,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// VerifyLeader makes a read linearizable: after nil, State holds every write that any
-// member acknowledged before the call. It costs a round trip to a quorum, which
-// concurrent calls share, and writes nothing. Errors are of kind Unavailable.
+// VerifyLeader makes a read linearizable. After a nil error, State contains every write that any
+// member acknowledged before the call. It writes nothing and costs one round trip to a quorum,
+// shared by concurrent calls. Errors are Unavailable.
 //
-// This is the read index of Ongaro's dissertation, section 6.4. It need not wait for
-// entries to be applied, because writes are acknowledged only after that.
+// This is the read index of Ongaro's dissertation, section 6.4. It need not wait for entries to be
+// applied, because writes are acknowledged only after that.
 func (s *Store) VerifyLeader(ctx context.Context) error {
 	term, _ := s.lead.get()
 	read := s.link.acks.reads.Add(1)
@@ -28,8 +28,8 @@ func (s *Store) VerifyLeader(ctx context.Context) error {
 			if s.link.acks.quorum(s.Members(), s.id, ack{term, read}) {
 				return nil
 			}
-			// This only sends heartbeats now and waits for some. Its success proves nothing:
-			// raft also counts members without a vote, and heartbeats sent before the read.
+			// This call only triggers heartbeats and waits for some responses. Its success proves
+			// nothing: raft also counts non-voters, and heartbeats sent before the read.
 			if err := s.raft.VerifyLeader().Error(); err != nil {
 				return err
 			}
@@ -38,13 +38,13 @@ func (s *Store) VerifyLeader(ctx context.Context) error {
 	})
 }
 
-// ack says that a member accepted a message of the leader of a term, which was sent after
-// the read with that number had begun.
+// ack records that a member accepted a message from the leader of term. The message was sent after
+// read number read had started.
 type ack struct{ term, read uint64 }
 
 // acks keeps the latest ack of each member.
 type acks struct {
-	reads atomic.Uint64 // how many have begun
+	reads atomic.Uint64 // number of reads started
 
 	mu     sync.Mutex
 	latest map[string]ack
@@ -58,7 +58,7 @@ func (a *acks) record(member string, next ack) {
 	}
 }
 
-// quorum reports whether most voters still followed the leader after a read began.
+// quorum reports whether a majority of voters still followed the leader after a read started.
 func (a *acks) quorum(members []Member, leader string, want ack) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

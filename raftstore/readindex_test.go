@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/raftstore"
 )
 
-// tapped is a transport whose answers take a while, and to which a test can send heartbeats.
+// tapped is a transport that delays responses and lets a test inject heartbeats.
 type tapped struct {
 	raftstore.Transport
 	delay     atomic.Int64 // a time.Duration
@@ -50,7 +50,7 @@ func TestEarlierHeartbeatsConfirmNoRead(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		l, tap := tapLeader(b)
 		tap.delay.Store(int64(120 * time.Millisecond))
-		time.Sleep(110 * time.Millisecond) // answers of both followers are on their way
+		time.Sleep(110 * time.Millisecond) // both followers' responses are in flight
 		isolate(l, b.members)
 		if l.VerifyLeader(b.Context()) == nil {
 			b.Error("a leader that was cut off before the read began may answer it")
@@ -80,7 +80,8 @@ func TestConcurrentReadsShareHeartbeats(t *testing.T) {
 	})
 }
 
-// An entry under the successor's term could not be told from the successor's own.
+// An entry written in the successor's term would be indistinguishable from the successor's own
+// entries.
 func TestDeposedLeaderWritesNothing(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		l, tap := tapLeader(b)

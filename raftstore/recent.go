@@ -6,19 +6,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// What recentLog keeps at most.
+// The size limits of recentLog.
 const (
 	recentEntries = 512
 	recentBytes   = 8 << 20
 )
 
-// recentLog keeps the newest entries of a log in memory too: the state machine
-// and the sender to each follower read them right after they were stored.
+// recentLog caches the newest log entries in memory. The state machine and the replication to each
+// follower read them right after they are stored.
 type recentLog struct {
 	raft.LogStore
 
 	mu      sync.RWMutex
-	entries []*raft.Log // one index after the other
+	entries []*raft.Log // consecutive indexes
 	bytes   int
 }
 

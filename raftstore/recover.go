@@ -20,23 +20,23 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Recovery is how a member becomes the only one of its cluster.
+// Recovery describes how a member becomes the only member of its cluster.
 type Recovery struct {
-	// Addr is HOST:PORT, at which members that are added later reach this one.
+	// Addr is the HOST:PORT at which future members reach this member.
 	Addr string
-	// From is the state to go on from. If it is nil, that is all that the member's disk
-	// holds, even what was not committed.
+	// From is the state to recover from. If nil, everything on the member's disk is used, including
+	// uncommitted entries.
 	From *state.State
-	// Decide returns the changes to that state, and the log index at which they are made.
-	// It must be above every index that was ever used.
+	// Decide returns the changes to apply to that state, and their log index. The index must be
+	// higher than every index ever used.
 	Decide func(*state.State) (index uint64, changes []*raftpb.Change, err error)
 }
 
-// Recovered is what the snapshot of a recovery holds; see [Config.Recovered].
+// Recovered is the content of a recovery snapshot; see [Config.Recovered].
 type Recovered struct{ snapshot snapshot }
 
-// Recover replaces a member's log by one snapshot in which it is the only member. Its store
-// must be closed. After an error or a crash the disk holds what it did, or the result.
+// Recover replaces a member's log with one snapshot in which it is the only member. The store must
+// be closed. After an error or a crash, the disk contains either the old state or the result.
 func Recover(ctx context.Context, c Config, r Recovery) (*Recovered, error) {
 	d, err := openDisk(ctx, c, raftLogger(c.log()))
 	if err != nil {
@@ -49,7 +49,8 @@ func Recover(ctx context.Context, c Config, r Recovery) (*Recovered, error) {
 	return result, nil
 }
 
-// load puts the snapshot into fsm and reports true, if it is the newest on the disk. r may be nil.
+// load loads the snapshot into fsm if it is the newest on disk, and reports whether it did. r may
+// be nil.
 func (r *Recovered) load(fsm *FSM, d *disk) bool {
 	if r == nil {
 		return false
@@ -62,8 +63,9 @@ func (r *Recovered) load(fsm *FSM, d *disk) bool {
 	return true
 }
 
-// Campaign makes a member that has heard of no leader stand for election now, instead of
-// after one to two heartbeat timeouts. It is for the only member, which has nobody to wait for.
+// Campaign starts an election immediately on a member that has had no contact with a leader,
+// instead of after one to two heartbeat timeouts. It is intended for a sole member, which has no
+// peers to wait for.
 func Campaign(s *Store) error { return s.elect.expire() }
 
 func recoverOn(ctx context.Context, d *disk, c Config, r Recovery) (*Recovered, error) {
@@ -105,7 +107,7 @@ func recoverOn(ctx context.Context, d *disk, c Config, r Recovery) (*Recovered, 
 	return result, d.dropRecoveredLog()
 }
 
-// saveLone writes the snapshot of a recovery, which takes effect when it is complete.
+// saveLone writes the recovery snapshot, which takes effect once it is complete.
 func (d *disk) saveLone(s snapshot, index uint64, id, addr string) error {
 	// Snapshots are ordered by term first. Raft's next term is at least this one.
 	term, err := d.lastTerm()
@@ -113,9 +115,9 @@ func (d *disk) saveLone(s snapshot, index uint64, id, addr string) error {
 		return err
 	}
 	if d.files != nil {
-		d.files.Snapshots.Retain(1) // no log leads on from the older ones
+		d.files.Snapshots.Retain(1) // the log no longer continues from older snapshots
 	}
-	_, encoder := raft.NewInmemTransport(raft.ServerAddress(addr)) // a store wants one, and sends nothing
+	_, encoder := raft.NewInmemTransport(raft.ServerAddress(addr)) // required by the snapshot store, sends nothing
 	sink, err := d.snapshots.Create(raft.SnapshotVersionMax, index, term, lone(id, encoder), index, encoder)
 	if err != nil {
 		return err
@@ -123,7 +125,7 @@ func (d *disk) saveLone(s snapshot, index uint64, id, addr string) error {
 	return s.Persist(sink)
 }
 
-// lastTerm is that of the newest snapshot or entry, and 1 if there is none.
+// lastTerm returns the term of the newest snapshot or entry, or 1 if there is none.
 func (d *disk) lastTerm() (uint64, error) {
 	term := uint64(1)
 	metas, err := d.snapshots.List()
@@ -142,8 +144,8 @@ func (d *disk) lastTerm() (uint64, error) {
 	return max(term, entry.Term), err
 }
 
-// dropRecoveredLog is the second half of a recovery, and a start does it if a crash came
-// between: entries from before must never be sent to a new member.
+// dropRecoveredLog is the second step of a recovery. It also runs at startup, in case of a crash
+// between the steps. Entries from before the recovery must never be sent to a new member.
 func (d *disk) dropRecoveredLog() error {
 	metas, err := d.snapshots.List()
 	if err != nil || len(metas) == 0 || metas[0].Index != metas[0].ConfigurationIndex {
@@ -157,10 +159,9 @@ func (d *disk) dropRecoveredLog() error {
 	return d.log.DeleteRange(first, last)
 }
 
-// Recorded is the state that a member's disk holds, whether its last entries
-// are known to be committed or not: what a manager can go by that no other
-// manager answers, since [Store.State] has entries only once a quorum confirms
-// them. Do not decide by it what the cluster does.
+// Recorded returns the state on a member's disk, including entries not known to be committed. It is
+// a fallback for a manager that cannot reach any other manager, because [Store.State] includes
+// entries only once a quorum confirms them. Do not base cluster decisions on it.
 func Recorded(s *Store) (*state.State, error) {
 	fsm, _, err := s.disk.replay(nil)
 	if err != nil {
@@ -186,8 +187,8 @@ func RecordedIn(ctx context.Context, c Config) (*state.State, error) {
 	return fsm.State(), nil
 }
 
-// RecordedEvents returns the events that led to [Recorded] after a log index, oldest first,
-// as far as the journal keeps them.
+// RecordedEvents returns the events of [Recorded] after a log index, oldest first. It omits events
+// that the journal has dropped.
 func RecordedEvents(s *Store, after uint64) (events []*eventspb.Event, err error) {
 	fsm, _, err := s.disk.replay(nil)
 	if err != nil {
@@ -202,10 +203,10 @@ func RecordedEvents(s *Store, after uint64) (events []*eventspb.Event, err error
 	}
 }
 
-// LastEntry returns the index and the term of the last entry that a member holds, in its
-// log or in a snapshot; zeros if it has none. It does not wait for the disk.
+// LastEntry returns the index and term of a member's last entry, in its log or in a snapshot, or
+// zeros if there is none. It does not wait for the disk.
 func LastEntry(s *Store) (index, term uint64) {
-	stats := s.raft.Stats() // the only place where raft tells the term
+	stats := s.raft.Stats() // the only place where raft exposes the term
 	for _, key := range []string{"last_log_term", "last_snapshot_term"} {
 		n, _ := strconv.ParseUint(stats[key], 10, 64)
 		term = max(term, n)
@@ -213,8 +214,8 @@ func LastEntry(s *Store) (index, term uint64) {
 	return s.raft.LastIndex(), term
 }
 
-// replay applies all that the disk holds, and returns the index of the last entry. audit,
-// which may be nil, is as in [Config].
+// replay applies everything on disk and returns the index of the last entry. audit is as in
+// [Config] and may be nil.
 func (d *disk) replay(audit func([]*auditpb.Record)) (fsm *FSM, index uint64, err error) {
 	fsm = NewFSM()
 	fsm.audit = audit
@@ -236,8 +237,7 @@ func (d *disk) replay(audit func([]*auditpb.Record)) (fsm *FSM, index uint64, er
 	return fsm, max(from, last), nil
 }
 
-// restoreNewest restores the newest snapshot, if there is one, and returns the
-// index that it reaches to.
+// restoreNewest restores the newest snapshot, if there is one, and returns its index.
 func restoreNewest(fsm *FSM, snapshots raft.SnapshotStore) (index uint64, err error) {
 	metas, err := snapshots.List()
 	if err != nil || len(metas) == 0 {

@@ -18,15 +18,15 @@ import (
 // epoch is so high that a loop over the indexes below it would not end.
 const epoch = 1 << 50
 
-// recoveryAt adds a node at that index.
+// recoveryAt returns a recovery that adds a node at index.
 func recoveryAt(m *member, index uint64, add string) raftstore.Recovery {
 	return raftstore.Recovery{Addr: m.config.ID, Decide: func(*state.State) (uint64, []*raftpb.Change, error) {
 		return index, []*raftpb.Change{node(add)}, nil
 	}}
 }
 
-// goesOn starts a recovered member, and wants it to lead alone, and to hand these nodes to a
-// new member, also after a restart.
+// goesOn starts a recovered member. It checks that the member leads alone and, after a restart,
+// replicates the given nodes to a new member.
 func goesOn(t *testing.T, m, other *member, nodes ...string) {
 	t.Helper()
 	m.start()
@@ -47,7 +47,7 @@ func goesOn(t *testing.T, m, other *member, nodes ...string) {
 	})
 }
 
-// undeletable is a log on which a recovery ends as by a crash after its snapshot.
+// undeletable is a log that simulates a crash after a recovery has written its snapshot.
 type undeletable struct{ raft.LogStore }
 
 func (undeletable) DeleteRange(_, _ uint64) error { return errors.New("crash") }

@@ -79,14 +79,14 @@ func TestLosingTheLeaderLosesNothing(t *testing.T) {
 	})
 }
 
-// TestUnansweredWriteAppliesOnce is the story request ids are for: the leader
-// is cut off while it commits, and the user tries again elsewhere.
+// TestUnansweredWriteAppliesOnce covers the purpose of request IDs: the leader is partitioned
+// during a commit, and the user retries on another member.
 func TestUnansweredWriteAppliesOnce(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		t, ms := b.T, b.members
 		old := ms[0]
-		// The leader can hear nobody, but what it sends arrives: the entry is
-		// replicated, and the leader never learns that.
+		// The leader receives nothing, but its own messages arrive. The entry is replicated, and the
+		// leader never gets the acknowledgment.
 		done := make(chan error, 1)
 		go func() {
 			_, err := old.ProposeRequest(t.Context(), state.Request{ID: "r1"}, service("s1"))
@@ -110,8 +110,8 @@ func TestUnansweredWriteAppliesOnce(t *testing.T) {
 	})
 }
 
-// TestLeaderHasWhatWasAcknowledged looks at the state of whoever leads, as a
-// quorum confirms, while leaders come and go: every acknowledged write is there.
+// TestLeaderHasWhatWasAcknowledged checks that, across leader changes, the state of each
+// quorum-confirmed leader contains every acknowledged write.
 func TestLeaderHasWhatWasAcknowledged(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		t, ms := b.T, b.members
@@ -236,7 +236,7 @@ func TestMembers(t *testing.T) {
 		isolate(ms[2], ms)
 		reachable(map[string]bool{"m1": true, "m2": true, "m3": false})
 
-		// With m3 away, m2 is needed.
+		// With m3 unreachable, the quorum needs m2.
 		err := ms[0].RemoveMember(t.Context(), "m2")
 		if !errdefs.IsFailedPrecondition(err) || err.Error() != `without m2 only 1 of 2 managers can be reached, which is no quorum: first bring back m3, or run "muster node demote m3": failed precondition` {
 			t.Errorf("remove m2: %v", err)
@@ -303,9 +303,9 @@ func TestLeaderRemovesItself(t *testing.T) {
 	})
 }
 
-// TestAddressOfAMemberChanges: the member has left its old address. Were it
-// still answering there, raft would read of it while it writes the new one down,
-// which is harmless, but the race detector tells of it.
+// TestAddressOfAMemberChanges stops the member first. If it still responded at its old address,
+// raft would read that address while storing the new one. The race is harmless, but the race
+// detector reports it.
 func TestAddressOfAMemberChanges(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		t, ms := b.T, b.members
@@ -322,8 +322,7 @@ func TestAddressOfAMemberChanges(t *testing.T) {
 	})
 }
 
-// TestNewMemberGetsASnapshot adds a member when the log no longer goes back to
-// its beginning.
+// TestNewMemberGetsASnapshot adds a member after the start of the log has been compacted.
 func TestNewMemberGetsASnapshot(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, ms := b.T, b.members

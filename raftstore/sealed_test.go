@@ -17,13 +17,13 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// snapshotEvery5 founds a cluster with that interval, and 2 older snapshots.
+// snapshotEvery5 creates a cluster with a snapshot interval of 5 that keeps 2 older snapshots.
 func snapshotEvery5() *raftpb.Change {
 	settings := &clusterpb.ClusterSpec{SnapshotInterval: new(uint64(5)), MaxSnapshots: new(uint64(2))}
 	return state.CreateCluster(&raftpb.CreateCluster{Id: "c", Format: format.Newest, Spec: settings})
 }
 
-// grow adds the nodes prefix0 and on, and returns the files of the snapshots.
+// grow adds n nodes named prefix0, prefix1 and so on, and returns the snapshot files.
 func grow(t *testing.T, m *member, prefix string, n int) []string {
 	t.Helper()
 	for i := range n {
@@ -78,7 +78,7 @@ func TestOlderSnapshotStandsInForADamagedOne(t *testing.T) {
 		sealDisk(t, m)
 		propose(t, leader(t, b.members), snapshotEvery5())
 		files := grow(t, m, "a", 20)
-		// No new snapshot is to hide the damaged one.
+		// Prevent a new snapshot from hiding the damaged one.
 		propose(t, m, state.PutClusterSpec(m.State().Cluster().GetVersion(), &clusterpb.ClusterSpec{}))
 		if err := os.Truncate(newest(files), 300); err != nil {
 			t.Fatal(err)

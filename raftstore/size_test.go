@@ -17,13 +17,13 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// large is a change of 512 KiB that leaves the state as large as it was.
+// large returns a 512 KiB change that does not grow the state.
 func large(i int) *raftpb.Change {
 	return state.ObserveNode(&raftpb.ObserveNode{Id: "n1", RaftAddr: fmt.Sprint(i, strings.Repeat("x", 512<<10))})
 }
 
-// TestLogIsBoundedInBytes: few large entries must not fill the disk of any
-// member, and nothing is lost by it.
+// TestLogIsBoundedInBytes checks that a few large entries do not fill any member's disk, and that
+// compaction loses nothing.
 func TestLogIsBoundedInBytes(t *testing.T) {
 	run(t, 2, func(b *bubble) {
 		t, ms := b.T, b.members
@@ -61,7 +61,7 @@ func TestLogIsBoundedInBytes(t *testing.T) {
 	})
 }
 
-// batches is the most bytes that were written to a log at once.
+// batches records the size in bytes of the largest batch written to a log.
 type batches struct {
 	mu   sync.Mutex
 	most int
@@ -87,7 +87,8 @@ func (l batchLog) StoreLogs(logs []*raft.Log) error {
 
 func (l batchLog) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
-// TestMemberThatFellBehindIsSentLittleAtATime: 64 entries may be 96 MiB.
+// TestMemberThatFellBehindIsSentLittleAtATime checks the byte limit on catch-up batches. Without
+// it, 64 entries could be 96 MiB.
 func TestMemberThatFellBehindIsSentLittleAtATime(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		t, ms := b.T, b.members
@@ -115,8 +116,8 @@ func TestMemberThatFellBehindIsSentLittleAtATime(t *testing.T) {
 	})
 }
 
-// TestLargeProposalsTakeTurns: what comes at once is not written at once, for a
-// write that takes longer than maxWrite costs the lead.
+// TestLargeProposalsTakeTurns checks that concurrent large proposals are split across writes,
+// because a write slower than maxWrite costs the leadership.
 func TestLargeProposalsTakeTurns(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, m := b.T, b.members[0]
@@ -136,7 +137,7 @@ func TestLargeProposalsTakeTurns(t *testing.T) {
 		for i := range 60 {
 			writers.Go(func() { propose(t, m, large(i)) })
 		}
-		time.Sleep(time.Second) // all have come
+		time.Sleep(time.Second) // all proposals are queued
 		d.thaw()
 		writers.Wait()
 		if got.most > 8<<20 || got.most < 2<<20 {
@@ -145,8 +146,8 @@ func TestLargeProposalsTakeTurns(t *testing.T) {
 	})
 }
 
-// TestProposalWaitsNoLongerThanItsCaller: it is not proposed when its turn comes
-// after the caller has gone.
+// TestProposalWaitsNoLongerThanItsCaller checks that a queued proposal is dropped if its caller has
+// already returned.
 func TestProposalWaitsNoLongerThanItsCaller(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, m := b.T, b.members[0]
@@ -172,7 +173,7 @@ func TestProposalWaitsNoLongerThanItsCaller(t *testing.T) {
 			t.Fatal(err)
 		}
 		propose(t, m, node("n2"))
-		if n := m.State().Index - before; n > 20 { // 16 were under way, and raft has entries of its own
+		if n := m.State().Index - before; n > 20 { // 16 were in flight, plus raft's own entries
 			t.Errorf("%d entries came after callers had gone", n)
 		}
 	})

@@ -13,8 +13,8 @@ import (
 // Snapshot captures the current State and events; both are immutable, so this is free.
 func (f *FSM) Snapshot() (raft.FSMSnapshot, error) { return snapshot{f.State(), f.events.View()}, nil }
 
-// Restore replaces the state by a snapshot's. A snapshot that is torn, of
-// another format or not one at all is refused and the state stays.
+// Restore replaces the state with a snapshot's. It rejects input that is torn, has another format
+// or is not a snapshot, and then leaves the state unchanged.
 func (f *FSM) Restore(from io.ReadCloser) error {
 	next, events, err := state.ReadSnapshotWithEvents(from)
 	if err != nil {
@@ -22,7 +22,7 @@ func (f *FSM) Restore(from io.ReadCloser) error {
 	}
 	old := f.state.Swap(next)
 	f.events.Restore(events)
-	// Whatever was or is there may differ; readers look it up anyhow.
+	// Any old or new object may have changed. Readers look up each one anyway.
 	f.publish(append(old.Refs(), next.Refs()...))
 	return nil
 }
@@ -40,5 +40,5 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 	return sink.Close()
 }
 
-// Release does nothing: the state is garbage once nobody holds it.
+// Release does nothing: the state is garbage collected once it is unreferenced.
 func (snapshot) Release() {}

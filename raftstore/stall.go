@@ -9,9 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxWrite is how long a leader may take to write its log. A disk that hangs
-// stops raft's main loop and nothing else: heartbeats go on, so that nobody
-// stands for election, while no write gets through.
+// maxWrite is how long a leader may take to write its log. A hung disk blocks only raft's main
+// loop. Heartbeats continue, so no follower starts an election even though no write succeeds.
 const maxWrite = 1250 * time.Millisecond
 
 var (
@@ -19,7 +18,7 @@ var (
 	errStalled = fmt.Errorf("%w: it does not lead until it does", errOverdue)
 )
 
-// watchedLog is a log that notices when a write hangs.
+// watchedLog is a log store that detects hung writes.
 type watchedLog struct {
 	raft.LogStore
 	stall *stall
@@ -34,10 +33,10 @@ func (l watchedLog) StoreLogs(entries []*raft.Log) error {
 	return l.LogStore.StoreLogs(entries)
 }
 
-// stall is whether the disk hangs.
+// stall tracks whether the disk hangs.
 type stall struct {
-	// onlyVoter reports whether no other member could take over. Such a leader stays in
-	// office: resigning would only add to its load.
+	// onlyVoter reports whether no other member could take over. Such a leader does not step down,
+	// because that would only add to its load.
 	onlyVoter func() bool
 
 	mu      sync.Mutex
@@ -50,7 +49,7 @@ func newStall(onlyVoter func() bool) *stall {
 	return &stall{onlyVoter: onlyVoter, began: make(chan struct{}), changed: make(chan struct{}, 1)}
 }
 
-// watch is called before a write; what it returns, after it.
+// watch is called before a write. Call the returned function after the write.
 func (s *stall) watch() (done func()) {
 	told := make(chan struct{})
 	timer := time.AfterFunc(maxWrite, func() {
@@ -63,7 +62,7 @@ func (s *stall) watch() (done func()) {
 	})
 	return func() {
 		if !timer.Stop() {
-			<-told // or a write that ends just then would count as hanging ever after
+			<-told // otherwise a write that ends just now would count as hung forever
 			s.set(nil)
 		}
 	}
@@ -95,7 +94,7 @@ func (s *stall) now() (began <-chan struct{}, err error) {
 	return s.began, s.err
 }
 
-// resigns reports whether a write hangs, and this member must leave the leadership to another.
+// resigns reports whether this member must give up leadership because a write hangs.
 func (s *stall) resigns() bool {
 	_, err := s.now()
 	return errors.Is(err, errStalled)

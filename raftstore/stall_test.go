@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/raftstore"
 )
 
-// hangingLog is a log on a disk that may stand still.
+// hangingLog is a log on a disk that can hang.
 type hangingLog struct {
 	raft.LogStore
 	disk *hangingDisk
@@ -37,7 +37,7 @@ func (d *hangingDisk) thaw() {
 	close(d.ok)
 }
 
-// wait returns when the disk works.
+// wait blocks while the disk hangs.
 func (d *hangingDisk) wait() {
 	d.mu.Lock()
 	ok := d.ok
@@ -52,7 +52,7 @@ func (l hangingLog) StoreLogs(logs []*raft.Log) error {
 
 func (l hangingLog) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
-// hangingStable is what raft keeps beside the log on such a disk.
+// hangingStable is raft's stable store on a disk that can hang.
 type hangingStable struct {
 	raft.StableStore
 	disk *hangingDisk
@@ -80,8 +80,8 @@ func onHangingDisk(m *member) *hangingDisk {
 	return d
 }
 
-// TestLeaderWhoseDiskHangs: others lead within the bound, callers are told,
-// nothing acknowledged is lost, and the leader that was comes back.
+// TestLeaderWhoseDiskHangs checks that another member takes over within the time limit, callers get
+// an error, no acknowledged write is lost, and the old leader rejoins.
 func TestLeaderWhoseDiskHangs(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		t, ms := b.T, b.members
@@ -120,7 +120,7 @@ func TestLeaderWhoseDiskHangs(t *testing.T) {
 	})
 }
 
-// TestLoneMemberWhoseDiskHangs leads again once it writes.
+// TestLoneMemberWhoseDiskHangs checks that a single member leads again once its disk recovers.
 func TestLoneMemberWhoseDiskHangs(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, ms := b.T, b.members
@@ -164,7 +164,8 @@ func TestOnlyVoterKeepsItsTermOverASlowWrite(t *testing.T) {
 	})
 }
 
-// TestOutcomeUnknown: who stops waiting is told that it may have happened.
+// TestOutcomeUnknown checks that a caller that times out gets an error meaning that the write may
+// have been applied.
 func TestOutcomeUnknown(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, ms := b.T, b.members

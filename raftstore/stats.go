@@ -9,30 +9,30 @@ import (
 	"github.com/muster/muster/internal/histogram"
 )
 
-// Stats are the figures of one member.
+// Stats contains the metrics of one member.
 type Stats struct {
 	// Term rises with each election.
 	Term uint64
 	// LastLeader is when it last received a message from a leader, or stepped down as one. It
 	// is zero if neither has happened since it started.
 	LastLeader time.Time
-	// LastIndex, CommitIndex and AppliedIndex are of the last entry that the member
-	// has stored, knows to be on a majority, and has handed to its state machine.
+	// LastIndex, CommitIndex and AppliedIndex are the indexes of the last entry that is stored, known
+	// to be committed, and passed to the state machine, respectively.
 	LastIndex, CommitIndex, AppliedIndex uint64
 	// LogBytes is the size of the entries in its log.
 	LogBytes int
-	// Pending is how many proposals wait for their outcome.
+	// Pending is the number of proposals that are waiting for their outcome.
 	Pending int64
-	// Proposals is how long they waited, Writes how long it took to append to the log
-	// and sync it to disk.
+	// Proposals is the latency of proposals. Writes is the latency of appending to the log and
+	// syncing it to disk.
 	Proposals, Writes histogram.Counts
-	// DiskLatency is the median of the latest Writes. DiskErr says that a write hangs, or
-	// why the last one failed.
+	// DiskLatency is the median of the latest Writes. DiskErr is set if a write hangs or the last
+	// write failed.
 	DiskLatency time.Duration
 	DiskErr     error
 }
 
-// StatsOf returns the figures of a member. It waits neither for raft nor for the disk.
+// StatsOf returns the metrics of a member. It waits for neither raft nor the disk.
 func StatsOf(s *Store) Stats {
 	latency, err := s.compact.log.latest.summary()
 	if _, hangs := s.stall.now(); hangs != nil {
@@ -52,7 +52,7 @@ type proposals struct {
 	took    histogram.Histogram
 }
 
-// begin is called before a proposal; what it returns, after it.
+// begin is called before a proposal. Call the returned function after the proposal.
 func (p *proposals) begin() (done func()) {
 	began := time.Now()
 	p.pending.Add(1)
@@ -62,7 +62,7 @@ func (p *proposals) begin() (done func()) {
 	}
 }
 
-// latestWrites tells how the disk is now, which a histogram of all writes does not.
+// latestWrites tracks current disk latency, which a histogram of all writes does not show.
 type latestWrites struct {
 	mu    sync.Mutex
 	took  [15]time.Duration // a ring

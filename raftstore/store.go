@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Bounds of a stop: what takes longer is cut off.
+// Shutdown timeouts. Work that takes longer is aborted.
 const (
 	transferTimeout = 2 * time.Second
 	drainTimeout    = 5 * time.Second
@@ -28,11 +28,12 @@ const (
 type Store struct {
 	Group
 
-	// Events are those of the commands that this member applied. Only the store writes them.
+	// Events contains the events of the commands that this member applied. Only the store writes to
+	// it.
 	Events *journal.Journal
-	// Digests are hashes of this member's state, for comparison with those of others.
+	// Digests are hashes of this member's state, for comparison with other members.
 	Digests *digest.Recorder
-	// Files are what this member has on disk. Reseal seals them with the current key.
+	// Files are this member's files on disk. Reseal re-encrypts them with the current key.
 	Files interface{ Reseal() error }
 
 	fsm     *FSM
@@ -47,7 +48,7 @@ type Store struct {
 	compact compactor
 	elect   electionTimer
 	now     func() time.Time
-	// room is for the bytes that proposals under way take.
+	// room limits the total bytes of in-flight proposals.
 	room *semaphore.Weighted
 
 	proposals proposals
@@ -55,13 +56,13 @@ type Store struct {
 	beforeSubscribe func() // see Config.BeforeSubscribe
 }
 
-// underWay is how many bytes the proposals under way take at most, so that
-// what raft writes to the log at once is small: others wait their turn.
+// underWay limits the total bytes of in-flight proposals, to keep raft's log write batches small.
+// Additional proposals wait.
 const underWay = 8 << 20
 
-// Open recovers a member from disk and starts it. A member without state waits
-// until it is bootstrapped or added by a leader. Call Run next: it must run
-// for the member to lead, and it closes the store.
+// Open recovers a member from disk and starts it. A member without state waits until it is
+// bootstrapped or added by a leader. Call Run next: the member cannot become the leader without it,
+// and it closes the store.
 func Open(ctx context.Context, c Config) (*Store, error) {
 	notify := make(chan bool, 16)
 	rc, err := c.raftConfig(notify)
@@ -121,7 +122,7 @@ func startRaft(rc *raft.Config, fsm *FSM, d *disk, l *link) (r *raft.Raft, err e
 	return r, nil
 }
 
-// ID is this member's.
+// ID returns this member's ID.
 func (s *Store) ID() string { return s.id }
 
 // State returns the latest state that this member applied. It never blocks.
@@ -140,8 +141,8 @@ func (s *Store) SubscribeTo(match func(state.Ref) bool) *Subscription {
 	return s.fsm.SubscribeTo(match)
 }
 
-// Run tells of leadership until ctx is done, then hands it over, and closes
-// the store. It ends earlier, with an error, if only a new store can go on.
+// Run reports leadership changes until ctx is done, then transfers leadership and closes the store.
+// It returns early with an error if the store must be reopened.
 func (s *Store) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	var loops sync.WaitGroup
@@ -150,7 +151,7 @@ func (s *Store) Run(ctx context.Context) error {
 	err := s.watchLeadership(ctx)
 	stop()
 	err = errors.Join(err, s.close(context.WithoutCancel(ctx)))
-	loops.Wait() // raft answers the compactor when it stops
+	loops.Wait() // raft unblocks the compactor when it stops
 	return errors.Join(err, s.disk.close())
 }
 
@@ -165,8 +166,8 @@ func (s *Store) close(ctx context.Context) error {
 	if !s.calls.close(drainTimeout) {
 		s.log.Warn("stop with proposals unanswered", "in", drainTimeout)
 	}
-	// Raft waits for what it is sending before it closes the connections: for a snapshot that
-	// nobody reads, 40 s for each MiB.
+	// Raft waits for in-flight sends before it closes the connections. For a snapshot that the peer
+	// does not read, that takes 40 s per MiB.
 	hangUp := time.AfterFunc(sendTimeout, func() { _ = s.link.Close() })
 	defer hangUp.Stop()
 	err := s.raft.Shutdown().Error()

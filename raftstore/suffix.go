@@ -6,20 +6,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// suffixLog keeps entries that raft takes off the end of the log until others
-// are written in their place. When that fails, as on a full disk, raft takes
-// them for being there still: it would follow no leader any more, since it does
-// not find them, and leave a hole in the log if it led.
+// suffixLog retains entries that raft truncates from the end of the log until their replacements
+// are written. If that write fails, for example on a full disk, raft assumes that the old entries
+// still exist. Without them it could no longer follow any leader, and as the leader it would leave
+// a hole in the log.
 type suffixLog struct {
 	raft.LogStore
-	// pending tells entries that no snapshot can hold yet; may be nil.
+	// pending reports whether an entry cannot be in a snapshot yet. It may be nil.
 	pending func(index uint64) bool
 
 	mu   sync.Mutex
-	gone []*raft.Log // not on the disk any more, in the order of the log
+	gone []*raft.Log // deleted from disk, in log order
 }
 
-// taken returns the entries that are gone.
+// taken returns the truncated entries.
 func (l *suffixLog) taken() []*raft.Log {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -60,7 +60,7 @@ func (l *suffixLog) StoreLogs(entries []*raft.Log) error {
 	if len(gone) == 0 || len(entries) == 0 {
 		return l.LogStore.StoreLogs(entries)
 	}
-	// What they do not replace is part of the log again.
+	// Truncated entries that are not replaced become part of the log again.
 	if err := l.LogStore.StoreLogs(append(before(gone, entries[0].Index), entries...)); err != nil {
 		return err
 	}
@@ -68,8 +68,8 @@ func (l *suffixLog) StoreLogs(entries []*raft.Log) error {
 	return nil
 }
 
-// DeleteRange implements raft.LogStore. Entries at the beginning are deleted
-// when a snapshot holds them, those at the end to be replaced.
+// DeleteRange implements raft.LogStore. Raft deletes entries at the start once a snapshot covers
+// them, and entries at the end in order to replace them.
 func (l *suffixLog) DeleteRange(from, to uint64) error {
 	first, err := l.FirstIndex()
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// fullStore is a log that takes nothing while it is full.
+// fullStore is a log that rejects writes while full is set.
 type fullStore struct {
 	*raft.InmemStore
 	full bool
@@ -21,7 +21,7 @@ func (s *fullStore) StoreLogs(entries []*raft.Log) error {
 	return s.InmemStore.StoreLogs(entries)
 }
 
-// logs makes entries of a term.
+// logs returns entries first through last of a term.
 func logs(term, first, last uint64) (all []*raft.Log) {
 	for i := first; i <= last; i++ {
 		all = append(all, &raft.Log{Index: i, Term: term})
@@ -50,8 +50,8 @@ func has(t *testing.T, l raft.LogStore) (all string) {
 	return all
 }
 
-// TestSuffix: what is to be replaced stays until it is, whatever comes next;
-// the disk never has a hole, nor an older entry behind a newer one.
+// TestSuffix checks that entries marked for replacement stay until they are replaced, whatever
+// operation follows. The disk never has a gap, or an older entry after a newer one.
 func TestSuffix(t *testing.T) {
 	tests := []struct {
 		name         string

@@ -7,9 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TestDiskIsFullWhileTheLogIsReplaced: a leader wrote what the others never
-// got, and when they send it theirs instead, its disk is full. It follows once
-// there is room, also after a restart.
+// TestDiskIsFullWhileTheLogIsReplaced fills the disk of a former leader just as its unreplicated
+// entries are overwritten. The member catches up once space is free, and also after a restart.
 func TestDiskIsFullWhileTheLogIsReplaced(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		t, ms := b.T, b.members
@@ -46,7 +45,8 @@ func TestDiskIsFullWhileTheLogIsReplaced(t *testing.T) {
 	})
 }
 
-// refusingLog tells that something was not written after its place was cleared.
+// refusingLog records that a range was deleted while the disk was too full to write its
+// replacement.
 type refusingLog struct {
 	fullLog
 	refused *atomic.Bool

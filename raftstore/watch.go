@@ -36,7 +36,7 @@ func (f *FSM) SubscribeTo(match func(state.Ref) bool) *Subscription {
 	return s
 }
 
-// Take returns what changed. A State read afterwards includes those changes.
+// Take returns the changed Refs. A State read afterwards includes those changes.
 func (s *Subscription) Take() map[state.Ref]struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()

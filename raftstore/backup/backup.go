@@ -14,15 +14,15 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Origin is what a manifest says that the state does not; see [archive.Manifest].
+// Origin holds the manifest fields that are not derived from the state; see [archive.Manifest].
 type Origin struct {
 	Time                    time.Time
 	Hostname, MusterVersion string
 	Stale                   bool
 }
 
-// Write writes an archive of all of s, with its keys and secrets in clear. A state without
-// a cluster is refused with an error of kind FailedPrecondition.
+// Write writes an archive of all of s, with its keys and secrets in clear text. It returns
+// FailedPrecondition for a state without a cluster.
 func Write(to io.Writer, s *state.State, o Origin) error {
 	if s.Cluster() == nil {
 		return errdefs.ErrFailedPrecondition.WithMessage("this manager has not received the cluster's state yet")
@@ -49,16 +49,16 @@ func count[T any](objects iter.Seq[T]) (n int) {
 	return n
 }
 
-// Read reads and checks all of an archive. The state has a cluster and its secrets.
+// Read reads and verifies an entire archive. The returned state has a cluster and its secrets.
 //
-// An error of from is returned as it is. A backup that needs a newer version of muster is
-// of kind FailedPrecondition, and any other fault of it of kind InvalidArgument.
+// Errors of the reader are returned unchanged. Read returns FailedPrecondition if the backup needs
+// a newer version of muster, and InvalidArgument for any other defect.
 func Read(from io.Reader) (*state.State, archive.Manifest, error) {
 	return read(from, state.ReadSnapshot)
 }
 
-// ReadHead is [Read] for the objects of [state.ReadSnapshotHead]. It verifies the checksum
-// of all, in a fraction of the time.
+// ReadHead is [Read] for the objects of [state.ReadSnapshotHead]. It still verifies the checksum of
+// the entire archive, but takes a fraction of the time.
 func ReadHead(from io.Reader) (*state.State, archive.Manifest, error) {
 	return read(from, state.ReadSnapshotHead)
 }
@@ -80,7 +80,7 @@ func read(from io.Reader, decode func(io.Reader) (*state.State, error)) (*state.
 	return s, m, nil
 }
 
-// check makes sure that the state is the one which "backup inspect" shows.
+// check verifies that the state matches the manifest that "backup inspect" shows.
 func check(s *state.State, m archive.Manifest) error {
 	switch {
 	case s.Cluster() == nil || s.Secrets() == nil:

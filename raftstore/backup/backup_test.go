@@ -49,7 +49,8 @@ func archiveOf(t testing.TB, s *state.State) []byte {
 	return b.Bytes()
 }
 
-// TestGoldenArchive: people keep backups for years, so this file is never written again.
+// TestGoldenArchive reads an archive that must never be regenerated, because users keep backups for
+// years.
 func TestGoldenArchive(t *testing.T) {
 	const path = "testdata/small.archive.v1"
 	want := small(t)
@@ -79,7 +80,7 @@ func TestGoldenArchive(t *testing.T) {
 	}
 }
 
-// forge makes an archive with a right checksum of whatever it is given.
+// forge builds an archive with a valid checksum from arbitrary content.
 func forge(t testing.TB, m archive.Manifest, snapshot []byte) io.Reader {
 	t.Helper()
 	var b bytes.Buffer
@@ -117,7 +118,8 @@ func TestUnusableStates(t *testing.T) {
 	}
 }
 
-// FuzzRead mutates the snapshot behind the checksum, which would stop nearly every input.
+// FuzzRead mutates the snapshot and recomputes the checksum, which would otherwise reject nearly
+// every input.
 func FuzzRead(f *testing.F) {
 	s := small(f)
 	f.Add(storetest.Snapshot(f, s))

@@ -1,5 +1,5 @@
-// Package digest hashes the state at log indexes that all replicas choose alike, so that
-// they can compare their copies without writing to the log.
+// Package digest hashes the state at log indexes that all replicas choose identically, so that they
+// can compare their states without writing to the log.
 package digest
 
 import (
@@ -16,7 +16,7 @@ import (
 // Period is the time between checkpoints of a state that keeps changing.
 const Period = time.Minute
 
-// kept is how many digests a replica remembers.
+// kept is the number of digests that a replica retains.
 const kept = 8
 
 // Of returns the SHA-256 of the state's snapshot, which does not depend on whether the
@@ -27,7 +27,7 @@ func Of(s *state.State) ([]byte, error) {
 	return h.Sum(nil), err
 }
 
-// Set has digests by the index of their state.
+// Set maps state indexes to digests.
 type Set map[uint64][]byte
 
 // Recorder keeps the latest digests of one replica. The zero value is ready for use.
@@ -39,17 +39,17 @@ type Recorder struct {
 	digests Set
 }
 
-// Applied is told of each command, and costs next to nothing. The first state of each
-// Period is a checkpoint: its time comes from the log, so it is the same everywhere.
+// Applied is called for each command and is cheap. The first state of each Period is a checkpoint.
+// Its time comes from the log, so it is the same on every replica.
 func (r *Recorder) Applied(before, after *state.State) {
 	if !before.Time.Truncate(Period).Equal(after.Time.Truncate(Period)) {
 		r.checkpoint.Store(after)
 	}
 }
 
-// Update hashes the latest checkpoint. If that is done, it hashes the current state
-// provided that has not changed since the last call: all replicas come to rest at the
-// same index. No state is hashed twice. Call it twice a Period.
+// Update hashes the latest checkpoint. If none is pending, it hashes the current state, provided
+// that it has not changed since the last call: idle replicas all converge on the same index. No
+// state is hashed twice. Call Update twice per Period.
 func (r *Recorder) Update(current *state.State) error {
 	s := r.due(current)
 	if s == nil {
@@ -83,8 +83,8 @@ func (r *Recorder) due(current *state.State) *state.State {
 	return s
 }
 
-// Skip is called instead of Update while there is nobody to compare with. It lets go of
-// the checkpoint.
+// Skip is called instead of Update while there is no other replica to compare with. It releases the
+// checkpoint.
 func (r *Recorder) Skip() { r.checkpoint.Store(nil) }
 
 // Digests returns the latest digests.

@@ -18,8 +18,8 @@ import (
 )
 
 func TestJudge(t *testing.T) {
-	// A word is a voter, the first the one that judges. A letter is its digest at the
-	// index 1, 2, ...; a dash stands for none.
+	// Each word is a voter, and the first runs the comparison. Each letter is the voter's digest at
+	// index 1, 2, ...; a dash means no digest.
 	for replicas, want := range map[string]string{
 		"aa aa aa":  "{[] 0}",
 		"a- -b -b":  "{[] 0}",
@@ -51,8 +51,8 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// Replicas that never rest, look at different times, and of which one keeps restoring
-// snapshots, have the same digests.
+// Replicas compute the same digests even if they are never idle, update at different times, and one
+// keeps restoring snapshots.
 func TestReplicasChooseTheSameCheckpoints(t *testing.T) {
 	replay := func(phase uint64, restore bool) digest.Set {
 		var r digest.Recorder

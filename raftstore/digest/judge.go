@@ -6,20 +6,20 @@ import (
 	"slices"
 )
 
-// Verdict is what a replica concludes from the digests of others.
+// Verdict is the result of comparing a replica's digests with those of the other replicas.
 type Verdict struct {
-	// Differ are the replicas whose state is not this one's at some index, sorted.
+	// Differ lists the replicas whose state differs from this replica's at some index, sorted.
 	Differ []string
-	// Outvoted is an index at which a majority of the voters has another state than this
-	// replica, all the same one; 0 if there is none.
+	// Outvoted is an index at which a majority of the voters agrees on a state that differs from this
+	// replica's, or 0 if there is none.
 	Outvoted uint64
 }
 
-// Judge compares a replica's digests with those of the other voters that answered, by
-// their names. voters counts all, also those that did not.
+// Judge compares a replica's digests with those of the other voters that responded, keyed by name.
+// voters is the total number of voters, including those that did not respond.
 //
-// The majority must agree at every index that its members share. Otherwise replicas that
-// were odd at different indexes could outvote each other until no quorum is left.
+// The majority must agree at every index that its members share. Otherwise replicas that diverged
+// at different indexes could outvote each other until no quorum is left.
 func Judge(own Set, others map[string]Set, voters int) (v Verdict) {
 	for _, name := range slices.Sorted(maps.Keys(others)) {
 		if own.conflicts(others[name]) {

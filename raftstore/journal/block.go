@@ -13,8 +13,8 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
-// blockEvents is how many events are compressed together. Neighbours repeat most of
-// each other's ids and names.
+// blockEvents is the number of events that are compressed together. Adjacent events share most of
+// their IDs and names.
 const blockEvents = 256
 
 func compress(events []*eventspb.Event) *eventspb.Block {

@@ -9,11 +9,11 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
-// What a journal keeps at most. Whichever bound is reached first drops the oldest events.
+// The size limits of a journal. When either is reached, the oldest events are dropped.
 const (
-	// MaxEvents bounds their number.
+	// MaxEvents limits the number of events.
 	MaxEvents = 32 << 10
-	// maxBytes bounds the compressed blocks.
+	// maxBytes limits the total size of the compressed blocks.
 	maxBytes = 2 << 20
 )
 
@@ -21,7 +21,7 @@ const (
 type Journal struct {
 	mu      sync.Mutex
 	view    View
-	changed chan struct{} // nil while nobody waits
+	changed chan struct{} // nil while there are no waiters
 }
 
 // View returns the events that are kept now.
@@ -41,8 +41,8 @@ func (j *Journal) Changed() <-chan struct{} {
 	return j.changed
 }
 
-// Append adds events, which follow those that are there and must not be changed any
-// more. What is kept does not depend on how events are grouped into calls.
+// Append adds events after the existing ones. The caller must not modify them afterwards. Retention
+// does not depend on how events are grouped into calls.
 func (j *Journal) Append(events ...*eventspb.Event) {
 	if len(events) == 0 {
 		return
@@ -75,10 +75,11 @@ func (j *Journal) wake() {
 	}
 }
 
-// seal compresses the oldest recent events, and makes room for them.
+// seal compresses the oldest recent events into a block, and drops old blocks to stay within the
+// limits.
 func (j *Journal) seal() {
 	v := &j.view
-	// Both slices are copied, so that no array keeps alive what was dropped.
+	// Both slices are copied, so that no backing array keeps dropped events alive.
 	v.blocks = append(slices.Clip(v.blocks), compress(v.recent[:blockEvents]))
 	v.recent = slices.Clone(v.recent[blockEvents:])
 	for (len(v.blocks)+2)*blockEvents > MaxEvents || size(v.blocks) > maxBytes {

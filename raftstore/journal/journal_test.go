@@ -12,7 +12,7 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
-// fill appends n events of one time, each at the next index.
+// fill appends n events with the same timestamp at consecutive indexes.
 func fill(j *Journal, n int, at time.Duration, reason func() string) {
 	stamp := timestamppb.New(time.Unix(0, 0).Add(at))
 	for range n {
@@ -22,7 +22,8 @@ func fill(j *Journal, n int, at time.Duration, reason func() string) {
 
 func nothing() string { return "" }
 
-// count reads all events after an index. They must follow it, or the gap, one by one.
+// count reads all events after index. They must be consecutive, starting after the index or the
+// gap.
 func count(t *testing.T, v View, index uint64) (n int) {
 	t.Helper()
 	for {
@@ -47,7 +48,7 @@ func TestReadFromAnywhere(t *testing.T) {
 	var j Journal
 	fill(&j, 1000, 0, nothing)
 	v := j.View()
-	fill(&j, 300, 0, nothing) // a view stays as it is
+	fill(&j, 300, 0, nothing) // must not affect the view
 	for _, after := range []int{0, 255, 256, 257, 512, 999, 1000} {
 		if n := count(t, v, uint64(after)); n != 1000-after {
 			t.Errorf("%d events after %d", n, after)

@@ -10,15 +10,15 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
-// View is what a journal held at one moment. It is immutable, and so is all that it
-// hands out. Errors of its methods mean that a snapshot held a damaged block.
+// View is a point-in-time view of a journal. The view and all values that it returns are immutable.
+// An error from its methods means that a snapshot contained a damaged block.
 type View struct {
 	gap    *eventspb.Gap
 	blocks []*eventspb.Block
 	recent []*eventspb.Event
 }
 
-// Saved returns the view as snapshots hold it.
+// Saved returns the view in its snapshot format.
 func (v View) Saved() *eventspb.Journal {
 	return &eventspb.Journal{Gap: v.gap, Blocks: v.blocks, Recent: v.recent}
 }
@@ -31,8 +31,8 @@ func (v View) Last() *eventspb.Position {
 	return v.recent[len(v.recent)-1].GetPosition()
 }
 
-// Since returns the view as if the events before a time had been dropped. A block stays
-// whole as long as any of its events does.
+// Since returns the view without the events before t. A block is kept entirely if any of its events
+// is kept.
 func (v View) Since(t time.Time) View {
 	for len(v.blocks) > 0 && v.blocks[0].GetTime().AsTime().Before(t) {
 		v = v.withoutOldestBlock()
@@ -48,8 +48,8 @@ func (v View) withoutOldestBlock() View {
 	return v
 }
 
-// After returns the next events after a position, at most 256, and none only at the
-// end. The gap is set if events between the position and these were dropped.
+// After returns up to 256 events after a position. The result is empty only at the end of the view.
+// The gap is set if events between the position and the result were dropped.
 func (v View) After(p *eventspb.Position) (events []*eventspb.Event, gap *eventspb.Gap, err error) {
 	if event.Before(p, v.gap.GetThrough()) {
 		gap = v.gap
@@ -59,8 +59,8 @@ func (v View) After(p *eventspb.Position) (events []*eventspb.Event, gap *events
 	return slices.Clip(events[:min(len(events), blockEvents)]), gap, err
 }
 
-// Tail returns the position after which the last n matching events come; index 0 if
-// it takes all events to find them.
+// Tail returns the position that precedes the last n matching events, or index 0 if the search
+// reaches the start of the view.
 func (v View) Tail(n uint32, match func(*eventspb.Event) bool) (*eventspb.Position, error) {
 	for i := len(v.blocks); i >= 0; i-- {
 		events, err := v.part(i)

@@ -7,28 +7,27 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// Outcome is what became of a command.
+// Outcome is the result of a command.
 type Outcome struct {
 	// ObjectID is the first service or node that the command created or
 	// changed; empty when it did neither.
 	ObjectID string
-	// Err is why the command was refused: one of errdefs' kinds with a text
-	// that a user can read. Nothing of a refused command is in the state.
+	// Err is the reason why the command was rejected: an errdefs kind with a user-readable message.
+	// None of a rejected command's changes are applied.
 	Err error
 	// Touched names the objects that changed.
 	Touched []Ref
 }
 
-// Apply returns the state that follows s by one command, which is folded in
-// wholly or not at all. The messages in cmd become part of the state: the
-// caller must not change them any more.
+// Apply applies one command to s atomically and returns the resulting state. The messages in cmd
+// become part of the state, so the caller must not modify them afterwards.
 //
-// Apply is pure. It panics on a kind of change it does not know, for a replica
-// that skipped one would differ from the others.
+// Apply is pure. It panics on an unknown kind of change, because a replica that skipped it would
+// diverge.
 func (s *State) Apply(index uint64, cmd *raftpb.Command) (*State, Outcome) {
 	now := cmd.GetProposedAt().AsTime()
 	if done, ok := s.Applied(cmd.GetRequestId()); ok {
-		// The same answer, and no change but that time goes on.
+		// Return the original result. Only the time advances.
 		tx := s.begin(index, now)
 		return tx.commit(), Outcome{ObjectID: done.GetObjectId(), Err: AppliedError(done, cmd.GetRequestOf()), Touched: tx.touched}
 	}
@@ -36,11 +35,11 @@ func (s *State) Apply(index uint64, cmd *raftpb.Command) (*State, Outcome) {
 	tx := s.begin(index, now)
 	err := tx.applyAll(cmd.GetChanges())
 	if err == nil && cmd.GetRequestId() != "" && !tx.changed {
-		// The cluster looks again at what it sees undone; a user waits for an answer.
+		// Controllers retry on their own if a change had no effect, but a user needs a response.
 		err = refuse(conflict, "another change came first, and left nothing of this one to be made")
 	}
 	if err != nil {
-		tx = s.begin(index, now) // forget what the first changes did
+		tx = s.begin(index, now) // discard the earlier changes
 	}
 	out := Outcome{ObjectID: tx.answer, Err: err, Touched: tx.touched}
 	if cmd.GetRequestId() != "" {
@@ -49,8 +48,8 @@ func (s *State) Apply(index uint64, cmd *raftpb.Command) (*State, Outcome) {
 	return tx.commit(), out
 }
 
-// Note asks for an event that no change of an object would cause, or explains another
-// change of the same command. It changes nothing in the state.
+// Note requests an event that no object change would produce, or explains another change in the
+// same command. It does not modify the state.
 func Note(n *eventspb.Note) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_Note{Note: n}}
 }
@@ -64,13 +63,13 @@ func (tx *tx) applyAll(changes []*raftpb.Change) error {
 	return nil
 }
 
-// apply is a table of contents: one line per change, one file per object.
+// apply dispatches a change: one case per change, one file per object type.
 func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // as long as there are changes
 	switch k := c.GetKind().(type) {
 	case *raftpb.Change_SetClock:
-		return nil // begin has done it
+		return nil // already done by begin
 	case *raftpb.Change_Note:
-		tx.changed = true // no object differs, but the command has its effect
+		tx.changed = true // no object changes, but the command has an effect
 		return nil
 	case *raftpb.Change_CreateCluster:
 		return tx.createCluster(k.CreateCluster)
@@ -160,7 +159,7 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // as long as ther
 	case *raftpb.Change_DeleteTask:
 		return tx.deleteTask(k.DeleteTask)
 	default:
-		// A newer leader wrote this. Stop rather than drift; see DESIGN.md.
+		// A newer leader wrote this. Stop rather than diverge; see DESIGN.md.
 		panic(fmt.Sprintf("raft entry %d: unknown change %T", tx.index, k))
 	}
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// populate returns a state with so many running tasks on 100 nodes.
+// populate returns a state with the given number of running tasks on 100 nodes.
 func populate(t testing.TB, tasks int) *state.State {
 	t.Helper()
 	spec := &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{
@@ -58,11 +58,11 @@ func BenchmarkDigest(b *testing.B) {
 
 func taskID(i int) string { return fmt.Sprintf("%025d", i) }
 
-// BenchmarkApply folds statuses of 10,000 tasks, one a command, as they come
+// BenchmarkApply applies status updates to a state of 10,000 tasks, one per command, as they arrive
 // from the log.
 func BenchmarkApply(b *testing.B) {
 	s := populate(b, 10_000)
-	// Two rounds in turn, for a status that is known already is skipped.
+	// Alternate two rounds, because an unchanged status is skipped.
 	var rounds [2][][]byte
 	for turn := range rounds {
 		for i := range 64 {
@@ -110,7 +110,7 @@ func BenchmarkSnapshot(b *testing.B) {
 	})
 }
 
-// heap is how many bytes are in use.
+// heap returns the number of heap bytes in use.
 func heap() uint64 {
 	runtime.GC()
 	var m runtime.MemStats
@@ -118,9 +118,8 @@ func heap() uint64 {
 	return m.HeapAlloc
 }
 
-// BenchmarkSecretMemory measures how many times a manager's state holds a secret of
-// 500 KiB that 100 tasks have. It is read from a snapshot, so that it shares nothing
-// with what was proposed.
+// BenchmarkSecretMemory measures how many copies of a 500 KiB secret a manager's state stores when
+// 100 tasks use it. The state is read from a snapshot, so it shares no memory with the proposals.
 func BenchmarkSecretMemory(b *testing.B) {
 	const size, tasks = 500 << 10, 100
 	s := storetest.State(b, secret("f1", "key", strings.Repeat("x", size)), state.PutService(&raftpb.PutService{
@@ -147,7 +146,7 @@ func BenchmarkSecretMemory(b *testing.B) {
 	}
 }
 
-// BenchmarkStateMemory measures what a running task takes.
+// BenchmarkStateMemory measures the memory used per running task.
 func BenchmarkStateMemory(b *testing.B) {
 	const tasks = 20_000
 	for b.Loop() {

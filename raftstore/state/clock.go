@@ -9,28 +9,27 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// Each leader goes by its own clock, and where the last one's was ahead, what it
-// wrote would not have happened yet: whoever waits for a while to pass since then
-// would wait until the clock gets there. So a command that was proposed before
-// the last one sets the clock back: every time that something waits by moves
-// with it, and all that passed between them stays as it was. Times that are only
-// shown stay as they were written.
+// Each leader uses its own clock. If the previous leader's clock was ahead, its timestamps are in
+// the future, and any delay measured from them would last until the clock catches up. A command
+// proposed earlier than the previous one therefore sets the clock back. Every timestamp that drives
+// a delay is shifted, which preserves the intervals between them. Timestamps that are only
+// displayed stay unchanged.
 
-// slack is by how much a command may be behind the last one and time just stands
-// still: a leader's proposals overtake each other, and clocks that are kept right
-// differ by less.
+// slack is how far a command may be behind the previous one without setting the clock back. Within
+// it, time stands still. It covers reordered proposals from one leader and the skew between
+// synchronized clocks.
 const slack = time.Second
 
 // IsAhead reports whether the last command is so far ahead of now that the clock
 // has to be set back.
 func (s *State) IsAhead(now time.Time) bool { return s.Time.Sub(now) > slack }
 
-// SetClock says nothing but what time it is.
+// SetClock returns a change that only carries the current time.
 func SetClock() *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_SetClock{SetClock: &raftpb.SetClock{}}}
 }
 
-// start makes now the time of tx, the command that follows s.
+// start sets the time of tx, the command that follows s, from now.
 func start(tx *tx, s *State, now time.Time) {
 	switch {
 	case s.IsAhead(now):
@@ -45,12 +44,12 @@ func start(tx *tx, s *State, now time.Time) {
 	}
 }
 
-// setBack moves the times that the objects of the table wait by.
+// setBack shifts the timestamps that drive delays in the table's objects.
 func (t *table[T]) setBack(tx *tx, by time.Duration) {
 	if t.kind.setBack == nil {
 		return
 	}
-	// Collected first, for the table must not be written while it is read.
+	// Collect first, because the table must not be written during iteration.
 	for _, old := range slices.Collect(t.all()) {
 		v := t.kind.setBack(old, by)
 		t.put(v)
@@ -58,7 +57,7 @@ func (t *table[T]) setBack(tx *tx, by time.Duration) {
 	}
 }
 
-// earlier moves times that are there.
+// earlier shifts each non-nil timestamp back.
 func earlier(by time.Duration, times ...**timestamppb.Timestamp) {
 	for _, at := range times {
 		if *at != nil {

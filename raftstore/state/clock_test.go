@@ -13,21 +13,22 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// shown are the times that nothing waits by: they stay as they were written.
+// shown lists the timestamps that no timer depends on. They are not adjusted when the clock is set
+// back.
 var shown = []string{
 	"cluster.created_at", "cluster.updated_at", "cluster.recovery.at",
-	"cluster.removed_nodes.expires_at", // of a certificate, whatever anybody's clock says
+	"cluster.removed_nodes.expires_at", // certificate expiry, independent of any clock
 	"network.created_at", "network.updated_at",
 	"file.created_at", "file.updated_at", "file.revisions.created_at",
 	"stack.created_at", "stack.updated_at", "stack.revisions.created_at",
-	"user.created_at", "user.updated_at", "user.credentials.created_at", "user.credentials.expires_at", // the date that its user was told
+	"user.created_at", "user.updated_at", "user.credentials.created_at", "user.credentials.expires_at", // the date shown to the user
 	"user.identity.issued_at", "cluster.spent_id_tokens", // by the identity provider's clock
 	"node.created_at", "node.updated_at",
 	"volume.created_at", "volume.updated_at", "node.volumes.created_at", "node.volumes.used_at", // the latter by the node's clock
 	"volume.copies.created_at", "volume.copies.used_at", // by the node's clock, and compared with its reports
-	"volume.move.started_at", // both passes must go by the same time
+	"volume.move.started_at", // both passes must use the same time
 	"service.created_at", "service.updated_at", "service.history.created_at",
-	"service.job.checked_at", "service.job.next_at", // times of the calendar, which must not fire twice
+	"service.job.checked_at", "service.job.next_at", // calendar times, which must not fire twice
 	"service.job.skipped_at", "service.job.runs.scheduled_at", "service.job.queue.scheduled_at",
 	"service.update.started_at", "service.update.completed_at", "service.autoscale.decisions.at",
 	"task.status.at", "task.status.health.log.start", "task.status.health.log.end", // by the node's clock
@@ -36,7 +37,7 @@ var shown = []string{
 	"task.status.containers.readiness.log.start", "task.status.containers.readiness.log.end",
 }
 
-// times calls visit with each time that a message can hold, after making it.
+// times calls visit for each timestamp field of m, creating the field if it is unset.
 func times(m protoreflect.Message, path string, visit func(path string, at *timestamppb.Timestamp)) {
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
@@ -61,8 +62,8 @@ func times(m protoreflect.Message, path string, visit func(path string, at *time
 	}
 }
 
-// TestClockIsSetBack: each time in the state moves with the clock, or is one
-// that nothing waits by.
+// TestClockIsSetBack checks that each timestamp in the state either moves with the clock or is
+// listed in shown.
 func TestClockIsSetBack(t *testing.T) {
 	start := time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)
 	const ahead = 24 * time.Hour
@@ -73,7 +74,7 @@ func TestClockIsSetBack(t *testing.T) {
 		}
 		item := itemOf(field)
 		if item.GetTask() != nil {
-			item.GetTask().NodeId = "n1" // which observes it
+			item.GetTask().NodeId = "n1" // the node reports the status
 		}
 		object := func(i *raftpb.SnapshotItem) protoreflect.Message { return i.ProtoReflect().Mutable(field).Message() }
 		times(object(item), string(field.Name()), func(_ string, at *timestamppb.Timestamp) {
@@ -108,7 +109,7 @@ func TestClockIsSetBack(t *testing.T) {
 	}
 }
 
-// changesWithClock reports whether the kind has times that are not only shown.
+// changesWithClock reports whether the kind has timestamps that are not listed in shown.
 func changesWithClock(field protoreflect.FieldDescriptor) (changes bool) {
 	times(itemOf(field).ProtoReflect().Mutable(field).Message(), string(field.Name()), func(path string, _ *timestamppb.Timestamp) {
 		changes = changes || !slices.Contains(shown, path)
@@ -116,8 +117,8 @@ func changesWithClock(field protoreflect.FieldDescriptor) (changes bool) {
 	return changes
 }
 
-// TestUnassignedTaskIsSetBack: what managers observed of a task without a node
-// is by their clock.
+// TestUnassignedTaskIsSetBack checks that the status time of an unassigned task follows the
+// managers' clock.
 func TestUnassignedTaskIsSetBack(t *testing.T) {
 	at := timestamppb.New(time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC))
 	for _, node := range []string{"", "n1"} {
@@ -132,8 +133,8 @@ func TestUnassignedTaskIsSetBack(t *testing.T) {
 	}
 }
 
-// TestTimeStandsStill: proposals of one leader overtake each other, and clocks
-// that are kept right differ a little. No time is before one that was written.
+// TestTimeStandsStill checks that the state's time ignores small backward steps. One leader's
+// proposals can be reordered, and synchronized clocks still differ slightly.
 func TestTimeStandsStill(t *testing.T) {
 	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	s := NewState()
@@ -152,8 +153,9 @@ func TestTimeStandsStill(t *testing.T) {
 	}
 }
 
-// TestClockIsNoChange: a user's change that comes too late is refused, and one
-// that is answered names its own object, though the clock moved others.
+// TestClockIsNoChange checks that a clock adjustment does not affect a request's outcome. A stale
+// change is still rejected, and a successful one returns its own object, although the clock moved
+// others.
 func TestClockIsNoChange(t *testing.T) {
 	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	s := NewState()
@@ -177,8 +179,8 @@ func TestClockIsNoChange(t *testing.T) {
 	}
 }
 
-// TestRequestsAreForgottenAfterAClockThatWasAhead: one of them had held up the
-// pruning of all that came later.
+// TestRequestsAreForgottenAfterAClockThatWasAhead is a regression test: a request with a future
+// timestamp blocked the pruning of all later requests.
 func TestRequestsAreForgottenAfterAClockThatWasAhead(t *testing.T) {
 	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	tx := NewState().begin(1, start.Add(24*time.Hour))

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// KindCluster is of the cluster itself, of which there is one.
+// KindCluster is the kind of the singleton cluster object.
 const KindCluster Kind = "cluster"
 
 func clusterKind() *kind[*clusterpb.Cluster] {
@@ -31,21 +31,21 @@ func clusterKind() *kind[*clusterpb.Cluster] {
 	}
 }
 
-// Cluster returns the cluster object, or nil before the cluster was made.
+// Cluster returns the cluster object, or nil before the cluster is created.
 func (s *State) Cluster() *clusterpb.Cluster { return s.cluster.one() }
 
-// CreateCluster founds the cluster and makes its secrets.
+// CreateCluster creates the cluster object and its secrets.
 func CreateCluster(c *raftpb.CreateCluster) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_CreateCluster{CreateCluster: c}}
 }
 
-// PutClusterSpec replaces the cluster's spec at the version named.
+// PutClusterSpec replaces the cluster's spec at the given version.
 func PutClusterSpec(version uint64, next *clusterpb.ClusterSpec) *raftpb.Change {
 	return PutLockedClusterSpec(version, next, "")
 }
 
-// PutLockedClusterSpec is PutClusterSpec that also replaces the unlock key, unless that
-// is empty. A spec that turns autolock on needs one.
+// PutLockedClusterSpec is like PutClusterSpec, but also replaces the unlock key if unlockKey is not
+// empty. A spec that enables autolock requires a key.
 func PutLockedClusterSpec(version uint64, next *clusterpb.ClusterSpec, unlockKey string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_PutClusterSpec{
 		PutClusterSpec: &raftpb.PutClusterSpec{Version: version, Spec: next, UnlockKey: unlockKey},
@@ -101,8 +101,8 @@ func (tx *tx) putClusterSpec(p *raftpb.PutClusterSpec) error {
 	return setUnlockKey(tx, p.GetUnlockKey())
 }
 
-// RaiseFormat moves the cluster to a newer state format, provided that all managers are
-// among the readers, which are node ids.
+// RaiseFormat moves the cluster to a newer state format, provided that readers contains the node
+// IDs of all managers.
 func RaiseFormat(to uint32, readers []string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_RaiseFormat{RaiseFormat: &raftpb.RaiseFormat{Format: to, Readers: readers}}}
 }
@@ -126,7 +126,7 @@ func raiseFormat(tx *tx, r *raftpb.RaiseFormat) error {
 	return nil
 }
 
-// StartRootRotation begins to replace the root certificate.
+// StartRootRotation starts replacing the root certificate.
 func StartRootRotation(r *raftpb.StartRootRotation) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_StartRootRotation{StartRootRotation: r}}
 }
@@ -149,8 +149,8 @@ func startRootRotation(tx *tx, r *raftpb.StartRootRotation) error {
 	return nil
 }
 
-// finishRootRotation looks at the nodes itself: one may have joined, or another rotation
-// begun, since the leader looked.
+// finishRootRotation rechecks the nodes, because a node may have joined or another rotation may
+// have started since the leader's check.
 func finishRootRotation(tx *tx, f *raftpb.FinishRootRotation) error {
 	old := tx.cluster.one()
 	if !rootca.MayFinish(old, tx.nodes.all()) {
@@ -173,11 +173,11 @@ func finishRootRotation(tx *tx, f *raftpb.FinishRootRotation) error {
 	secrets.WorkerSecret, secrets.ManagerSecret = f.GetWorkerSecret(), f.GetManagerSecret()
 	set(tx, &tx.cluster, c)
 	tx.setSecrets(secrets)
-	outdateGossipKeys(tx) // they were stored beside the old root's key
+	outdateGossipKeys(tx) // they were stored together with the old root key
 	return nil
 }
 
-// SetRecovery records the cluster's last recovery, and which nodes have not been told of it.
+// SetRecovery records the cluster's last recovery and the nodes that have not been notified of it.
 func SetRecovery(r *clusterpb.Recovery) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_SetRecovery{SetRecovery: &raftpb.SetRecovery{Recovery: r}}}
 }
@@ -203,14 +203,13 @@ func (tx *tx) revoked(nodeID string) bool {
 	})
 }
 
-// maxRemovedNodes bounds how many removed nodes are remembered. Whoever knows the
-// token can join and leave as often as it likes, and certificates live for months.
-// A node that is not remembered is none of the cluster's all the same: the leader goes
-// by the nodes that there are.
+// maxRemovedNodes limits the list of removed nodes. Anyone with the join token can join and leave
+// repeatedly, and certificates are valid for months. A node that is dropped from the list is still
+// not a cluster member, because the leader checks the list of existing nodes.
 const maxRemovedNodes = 4_000
 
-// revoke keeps a removed node out until its certificate has expired, and
-// forgets those whose has: the list would grow for ever otherwise.
+// revoke blocks a removed node until its certificate expires. It also prunes expired entries, so
+// that the list does not grow forever.
 func (tx *tx) revoke(nodeID string, expiresAt *timestamppb.Timestamp) {
 	old := tx.cluster.one()
 	if old == nil {
@@ -243,15 +242,15 @@ func IsBackupSecret(c *clusterpb.Cluster, f *clusterpb.File) bool {
 	return f.GetSpec().GetKind() == clusterpb.FileKind_FILE_KIND_SECRET && f.GetSpec().GetName() == c.GetBackups().GetSpec().GetS3Secret()
 }
 
-// BackupSecret returns the present content of the secret that b names. It is empty if
-// a driver keeps it.
+// BackupSecret returns the current content of the secret that b names. The content is empty if a
+// driver stores the secret.
 func BackupSecret(s *State, b *clusterpb.BackupSpec) (content []byte, exists bool) {
 	f, exists := s.FileByName(clusterpb.FileKind_FILE_KIND_SECRET, b.GetS3Secret())
 	content, _ = s.FileContent(f.GetId(), file.Present(f).GetNumber())
 	return content, exists
 }
 
-// putBackupSpec leaves the cluster's version alone, which is that of its spec.
+// putBackupSpec does not change the cluster's version, which tracks only the cluster spec.
 func putBackupSpec(tx *tx, next *clusterpb.BackupSpec) error {
 	old := tx.cluster.one()
 	if old == nil {
@@ -286,7 +285,7 @@ func recordBackup(tx *tx, r *raftpb.RecordBackup) {
 	set(tx, &tx.cluster, c)
 }
 
-// setBackBackups moves the attempts, from which the next one is counted.
+// setBackBackups shifts the attempt times, from which the next attempt is scheduled.
 func setBackBackups(old *clusterpb.Cluster, by time.Duration) *clusterpb.Cluster {
 	if old.GetBackups() == nil {
 		return old

@@ -15,13 +15,13 @@ func enter(task, networkID string, addrs ...string) *raftpb.Change {
 	return state.ConnectTask(&raftpb.ConnectTask{Id: task, NetworkId: networkID, Aliases: []string{"probe"}, Addresses: addrs})
 }
 
-// TestConnectGolden: a task enters a network and leaves it while it runs.
+// TestConnectGolden connects a running task to a network and disconnects it.
 func TestConnectGolden(t *testing.T) {
 	s := restoreGolden(t, "connect", commands([][]*raftpb.Change{
 		{node("n1"), network("x1", "front", "10.0.0.0/24"), network("x2", "side", "10.1.0.0/24", "fd00::/64")},
 		{inNetworks("s1", "web", "front"), task("t1", "s1"), in("t1", "x1", "10.0.0.2"), task("t2", "s1"), in("t2", "x1", "10.0.0.3")},
 		{enter("t1", "x2"), enter("t2", "x2", "10.1.0.9")},
-		{enter("t2", "x2")}, // refused
+		{enter("t2", "x2")}, // rejected
 		{state.DisconnectTask("t2", "x2")},
 	}))
 	one, _ := s.Task("t1")

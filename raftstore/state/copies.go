@@ -48,9 +48,9 @@ func volumeCopies(o *objects, name string) (copies []*clusterpb.VolumeCopy) {
 	return append(copies, volume.Missing(v)...)
 }
 
-// hasRejoined reports whether a later node has brought n's copy of a volume. That happens
-// when a machine leaves without reaching a manager, and joins again. If n stayed connected after
-// that node joined, the later node is a clone, whose copy is out of date.
+// hasRejoined reports whether a node that joined later has n's copy of a volume. That happens when
+// a host leaves without reaching a manager and then rejoins. If n stayed connected after that node
+// joined, the later node is a clone, and its copy is out of date.
 func hasRejoined(n *clusterpb.Node, name string, holders []*clusterpb.Node) bool {
 	if lifecycle.Connected(n) {
 		return false

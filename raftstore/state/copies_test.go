@@ -113,7 +113,7 @@ func TestVolumeCopiesGolden(t *testing.T) {
 	}
 }
 
-// A cloned machine brings the same copy as one that joins again, but the original goes on writing.
+// A cloned host reports the same copy as a node that rejoins, but the original keeps writing.
 func TestCloneDoesNotReplaceOriginal(t *testing.T) {
 	status := func(to clusterpb.NodeStatus_State) *raftpb.Change {
 		return state.ObserveNode(&raftpb.ObserveNode{Id: "n1", Status: &clusterpb.NodeStatus{State: to}})

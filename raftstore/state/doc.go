@@ -1,7 +1,7 @@
-// Package state is the replicated state machine of the cluster: what is in a
-// [State], and what each change makes of it ([State.Apply]).
+// Package state is the cluster's replicated state machine. It defines the contents of a [State] and
+// the effect of each change ([State.Apply]).
 //
-// It is pure. What is in a State must follow from the log alone: nothing here
-// reads a clock but the command's, draws a random number, does I/O, or orders
-// anything by map iteration. DESIGN.md tells why and what follows from it.
+// The package is pure: a State must depend only on the log. It uses no clock except the command's
+// timestamp, no random numbers and no I/O, and never depends on map iteration order. DESIGN.md
+// explains the reasons and consequences.
 package state

@@ -7,9 +7,8 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// refusal is the state machine's answer to a change that its rules do not
-// allow. It is the same on every replica and is kept, as cause and text, with
-// the request it answered.
+// refusal is the error for a change that violates the state machine's rules. It is the same on
+// every replica. Its cause and text are stored with the request.
 type refusal struct {
 	cause cause
 	text  string
@@ -23,7 +22,7 @@ func refuse(c cause, format string, args ...any) error {
 	return &refusal{cause: c, text: fmt.Sprintf(format, args...)}
 }
 
-// cause is the sort of a refusal. Its text is part of the snapshot format.
+// cause is the category of a refusal. Its text is part of the snapshot format.
 type cause string
 
 const (
@@ -35,7 +34,7 @@ const (
 	exhausted     cause = "resource exhausted"
 )
 
-// sentinel returns the errdefs kind that callers ask for.
+// sentinel returns the errdefs kind that callers test for.
 func (c cause) sentinel() error {
 	switch c {
 	case notFound:
@@ -55,7 +54,7 @@ func (c cause) sentinel() error {
 	}
 }
 
-// split takes an error of a rule apart, to be remembered.
+// split returns the cause and text of a refusal, for storage.
 func split(err error) (c cause, text string) {
 	if r, ok := errors.AsType[*refusal](err); ok {
 		return r.cause, r.text
@@ -63,9 +62,9 @@ func split(err error) (c cause, text string) {
 	return "", ""
 }
 
-// checkVersion refuses a write made against anything but the current version,
-// which is 0 of an object that does not exist: then the write must create it.
-// what names the object as people do: `service "web"`.
+// checkVersion rejects a write that is not based on the current version. An object that does not
+// exist has version 0, and the write must create it. what is the object's display name, such as
+// `service "web"`.
 func checkVersion(what string, current, claimed uint64) error {
 	switch {
 	case current == claimed:

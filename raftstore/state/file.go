@@ -21,7 +21,7 @@ import (
 
 const fileByName = 0
 
-// KindFile is of secrets and configs, KindFileContent of what is in them.
+// KindFile is the kind of secrets and configs. KindFileContent is the kind of their content.
 const (
 	KindFile        Kind = "file"
 	KindFileContent Kind = "file_content"
@@ -53,7 +53,7 @@ func fileContentKind() *kind[*clusterpb.FileContent] {
 	}
 }
 
-// contentID is what the content of a file's revision is known by.
+// contentID returns the key of a revision's content.
 func contentID(fileID string, revision uint64) string { return fmt.Sprintf("%s.%d", fileID, revision) }
 
 // File returns the secret or config with that id.
@@ -78,15 +78,15 @@ func (o *objects) Files(kind clusterpb.FileKind) iter.Seq[*clusterpb.File] {
 	}
 }
 
-// FileContent returns what is in a revision of a secret or config. Whoever is
-// told may keep it to themselves.
+// FileContent returns the content of a revision of a secret or config. The content may be
+// confidential.
 func (o *objects) FileContent(fileID string, revision uint64) ([]byte, bool) {
 	c, ok := o.contents.get(contentID(fileID, revision))
 	return c.GetContent(), ok
 }
 
-// fileIndex returns the ids of the files that a service names, now or in its
-// history.
+// fileIndex returns the IDs of the secrets and configs that a service references, currently or in
+// its history.
 func fileIndex(s *clusterpb.Service) []string {
 	ids := fileIDs(s.GetFiles())
 	for _, r := range s.GetHistory() {
@@ -95,7 +95,7 @@ func fileIndex(s *clusterpb.Service) []string {
 	return ids
 }
 
-// taskFileIndex returns the ids of the files that an unfinished task has.
+// taskFileIndex returns the IDs of the secrets and configs that an unfinished task uses.
 func taskFileIndex(t *clusterpb.Task) []string {
 	if lifecycle.Ended(t.GetStatus().GetState()) {
 		return nil
@@ -128,9 +128,9 @@ func (o *objects) TasksWith(fileID string) iter.Seq[*clusterpb.Task] {
 	return o.tasks.with(taskByFile, fileID)
 }
 
-// resolveFiles returns the revisions that new tasks get of the files which the
-// spec of next names: those that next asks for, else those that the service has
-// had, else the present ones. What was removed since is no revision any more.
+// resolveFiles returns the revision that new tasks get of each secret or config in next's spec. It
+// prefers the revision that next requests, then the revision that the service already used. It
+// falls back to the current revision if there is neither, or if the selected one has been removed.
 func (o *objects) resolveFiles(old *clusterpb.Service, next *raftpb.PutService) (resolved []*clusterpb.ResolvedFile, err error) {
 	for _, c := range next.GetSpec().GetTask().GetContainers() {
 		for _, ref := range c.GetFiles() {
@@ -151,7 +151,7 @@ func (o *objects) resolveFiles(old *clusterpb.Service, next *raftpb.PutService) 
 	return resolved, nil
 }
 
-// ResolveFile returns the present revision of a file as services have it.
+// ResolveFile returns the current revision of a secret or config in the form that services store.
 func ResolveFile(f *clusterpb.File) *clusterpb.ResolvedFile {
 	return &clusterpb.ResolvedFile{
 		Kind: f.GetSpec().GetKind(), Name: f.GetSpec().GetName(), FileId: f.GetId(),
@@ -159,20 +159,20 @@ func ResolveFile(f *clusterpb.File) *clusterpb.ResolvedFile {
 	}
 }
 
-// PutFile creates the secret or config at version 0, or replaces spec and
-// content of the version named.
+// PutFile creates the secret or config at version 0, or replaces its spec and content at the given
+// version.
 func PutFile(p *raftpb.PutFile) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_PutFile{PutFile: p}}
 }
 
-// DeleteFile removes a secret or config that nobody uses.
+// DeleteFile removes an unused secret or config.
 func DeleteFile(id string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_DeleteFile{DeleteFile: &raftpb.DeleteFile{Id: id}}}
 }
 
-// putFile creates the file at version 0, or replaces spec and content at the
-// version named. The same content again is no new revision, but brings services
-// to it that have an earlier one, unless the write is one of other labels.
+// putFile creates the secret or config at version 0, or replaces its spec and content at the given
+// version. Identical content creates no new revision. It still updates services that use an earlier
+// revision, unless the write changes the labels.
 func (tx *tx) putFile(p *raftpb.PutFile) error {
 	old, _ := tx.files.get(p.GetId())
 	f, err := storeFile(tx, p)
@@ -189,8 +189,8 @@ func (tx *tx) putFile(p *raftpb.PutFile) error {
 	return nil
 }
 
-// storeFile writes the file and leaves its users as they are. The same bytes are a new
-// revision when tasks are to read them in another way, such as a template.
+// storeFile writes the secret or config without updating the services that use it. Identical
+// content creates a new revision if tasks must interpret it differently, for example as a template.
 func storeFile(tx *tx, p *raftpb.PutFile) (*clusterpb.File, error) {
 	kind, name := p.GetSpec().GetKind(), p.GetSpec().GetName()
 	if p.GetId() == "" || name == "" {
@@ -219,9 +219,9 @@ func storeFile(tx *tx, p *raftpb.PutFile) (*clusterpb.File, error) {
 	return f, nil
 }
 
-// spreadFiles gives the present revisions of files to the services that have other ones,
-// as one update of each unless that is not wanted. A job has them when it runs the next
-// time: another password is no reason to do its work again.
+// spreadFiles updates services to the current revisions of the changed secrets and configs. Each
+// service gets one rolling update, unless noRoll is set. A job gets the revisions on its next run,
+// because a new password is not a reason to rerun it.
 func spreadFiles(tx *tx, changed []*clusterpb.File, noRoll bool) error {
 	var users []string
 	for _, f := range changed {
@@ -258,7 +258,8 @@ func spreadFiles(tx *tx, changed []*clusterpb.File, noRoll bool) error {
 	return nil
 }
 
-// forgetRevisions removes what was in a file and nobody has or may go back to.
+// forgetRevisions deletes the revisions of a secret or config that are neither in use nor available
+// for a rollback.
 func forgetRevisions(tx *tx, f *clusterpb.File) {
 	used := map[uint64]bool{file.Present(f).GetNumber(): true}
 	note := func(list []*clusterpb.ResolvedFile) {
@@ -295,8 +296,8 @@ func forgetContent(tx *tx, fileID string, revision uint64) {
 	}
 }
 
-// deleteFile removes the file and what is in it, unless a service names it, a task
-// that has not ended has it, or a rollout may still go back to it.
+// deleteFile removes a secret or config and its content. It fails if a service references it, an
+// unfinished task uses it, or a rollout may still roll back to it.
 func (tx *tx) deleteFile(d *raftpb.DeleteFile) error {
 	f, ok := tx.files.get(d.GetId())
 	if !ok {

@@ -31,7 +31,7 @@ func config(id, content string) *raftpb.Change {
 	return state.PutFile(&raftpb.PutFile{Id: id, Spec: &clusterpb.FileSpec{Kind: file.Config, Name: "key"}, Content: []byte(content)})
 }
 
-// contents are what is kept of a file, oldest first.
+// contents returns the stored revisions of a secret or config, oldest first.
 func contents(s *state.State, id string) (all []string) {
 	f, _ := s.File(id)
 	for _, r := range f.GetRevisions() {
@@ -47,7 +47,7 @@ func contents(s *state.State, id string) (all []string) {
 func TestFiles(t *testing.T) {
 	s := storetest.State(t, secret("f2", "key", "one"), config("f1", "a=1"))
 	created := timestamppb.New(s.Time)
-	for range 2 { // the same content again is no other revision, and nobody needs the first
+	for range 2 { // identical content adds no revision; the unused first one is pruned
 		s = storetest.Apply(t, s, secretAt("f2", "key", s.Index, "two"))
 	}
 	want := &clusterpb.File{
@@ -73,7 +73,7 @@ func TestFiles(t *testing.T) {
 	}
 }
 
-// having is a service with secrets.
+// having returns a change that stores a service with the given secrets.
 func having(id, name string, version uint64, secrets ...string) *raftpb.Change {
 	c := serviceAt(id, name, version)
 	for _, s := range secrets {
@@ -83,7 +83,7 @@ func having(id, name string, version uint64, secrets ...string) *raftpb.Change {
 	return c
 }
 
-// revisions are those that the new tasks of service s1 get.
+// revisions returns the secret revisions that new tasks of service s1 get.
 func revisions(s *state.State) (list []uint64) {
 	svc, _ := s.Service("s1")
 	for _, r := range svc.GetFiles() {
@@ -92,7 +92,7 @@ func revisions(s *state.State) (list []uint64) {
 	return list
 }
 
-// revise gives secret f1 another content.
+// revise sets new content for secret f1.
 func revise(t *testing.T, s *state.State, content string, noRoll bool) *state.State {
 	t.Helper()
 	f, _ := s.File("f1")
@@ -101,8 +101,8 @@ func revise(t *testing.T, s *state.State, content string, noRoll bool) *state.St
 	return storetest.Apply(t, s, c)
 }
 
-// TestNewContentIsAnUpdate: services that have a secret roll to its next revision,
-// and their history leads back to the one before.
+// TestNewContentIsAnUpdate checks that services that use a secret roll to its next revision, and
+// that a rollback restores the previous one.
 func TestNewContentIsAnUpdate(t *testing.T) {
 	s := storetest.State(t, secret("f1", "key", "one"), secret("f2", "other", "x"), having("s1", "web", 0, "other", "key"), having("s2", "db", 0, "other"))
 	before, _ := s.Service("s1")
@@ -118,7 +118,7 @@ func TestNewContentIsAnUpdate(t *testing.T) {
 	if !cmp.Equal(before.GetSpec(), web.GetSpec(), protocmp.Transform()) {
 		t.Error("the spec was changed")
 	}
-	// Whatever else changes, the service keeps what it has.
+	// Other changes to the service keep its current revision.
 	back := web.GetHistory()[0]
 	s = storetest.Apply(t, s, state.RollBack("s1", web.GetSpecVersion(), web.GetUpdate(), back))
 	web, _ = s.Service("s1")
@@ -126,15 +126,15 @@ func TestNewContentIsAnUpdate(t *testing.T) {
 	if got := revisions(s); !slices.Equal(got, []uint64{1}) {
 		t.Errorf("after a rollback web has revisions %v", got)
 	}
-	// The same content again brings it to the present one.
+	// Storing the same content again moves the service to the current revision.
 	s = revise(t, s, "two", false)
 	if got := revisions(s); !slices.Equal(got, []uint64{2}) || !slices.Equal(contents(s, "f1"), []string{"one", "two"}) {
 		t.Errorf("web has revisions %v, there are %q", got, contents(s, "f1"))
 	}
 }
 
-// TestSecretStaysForTheWayBack: as long as an update may fail, nobody removes the
-// secret that it would go back to.
+// TestSecretStaysForTheWayBack checks that a secret needed for a rollback cannot be removed while
+// the update can still fail.
 func TestSecretStaysForTheWayBack(t *testing.T) {
 	s := storetest.State(t, secret("f1", "old", "one"), secret("f2", "new", "two"), having("s1", "web", 0, "old"))
 	s = storetest.Apply(t, s, having("s1", "web", 1, "new"))
@@ -147,7 +147,7 @@ func TestSecretStaysForTheWayBack(t *testing.T) {
 	storetest.Apply(t, s, state.DeleteFile("f1"))
 }
 
-// TestNewContentForNewTasks leaves the tasks that there are alone, and what they have.
+// TestNewContentForNewTasks checks that existing tasks keep running and keep their revision.
 func TestNewContentForNewTasks(t *testing.T) {
 	s := storetest.State(t, secret("f1", "key", "one"), having("s1", "web", 0, "key"))
 	before, _ := s.Service("s1")
@@ -172,7 +172,7 @@ func TestFileGolden(t *testing.T) {
 		{secretAt("f1", "key", 1, "example 2")},
 		{secret("f4", "key", "refused")},
 		{state.DeleteFile("f3"), having("s1", "web", 0, "key")},
-		{state.DeleteFile("f1")}, // refused
+		{state.DeleteFile("f1")}, // rejected
 		{secretAt("f1", "key", 2, "example 3")},
 	}))
 	if got := contents(s, "f1"); !slices.Equal(got, []string{"example 2", "example 3"}) || !slices.Equal(revisions(s), []uint64{3}) {
@@ -180,8 +180,7 @@ func TestFileGolden(t *testing.T) {
 	}
 }
 
-// TestOneCopyForAllTasks: what is in a secret takes its size once, however many
-// tasks have it.
+// TestOneCopyForAllTasks checks that a secret's content is stored once, however many tasks use it.
 func TestOneCopyForAllTasks(t *testing.T) {
 	const size = 500 << 10
 	s := storetest.State(t, secret("f1", "key", strings.Repeat("x", size)), having("s1", "web", 0, "key"))

@@ -22,15 +22,15 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files of the present format")
 
-// Golden files of format 1: the log testdata/NAME.log.v1 gives the snapshot
-// testdata/NAME.snapshot.v1. They are never written again once released: what
-// is in them must be understood for ever. A new kind of object brings its own.
+// Golden files of format 1: the log testdata/NAME.log.v1 produces the snapshot
+// testdata/NAME.snapshot.v1. Released files are never regenerated and must stay readable forever.
+// Each new kind of object adds its own files.
 const (
 	goldenLog      = ".log.v1"
 	goldenSnapshot = ".snapshot.v1"
 )
 
-// commands makes a log of what each entry changes.
+// commands builds a log from the changes of each entry.
 func commands(log [][]*raftpb.Change) (commands []*raftpb.Command) {
 	for i, c := range log {
 		cmd := &raftpb.Command{
@@ -57,8 +57,8 @@ func encode(t testing.TB, commands []*raftpb.Command) []byte {
 	return log.Bytes()
 }
 
-// restoreGolden returns the state of a golden snapshot, which its log must
-// still give. With -update both are made anew from story.
+// restoreGolden returns the state of a golden snapshot and checks that its log still produces that
+// state. With -update, both files are regenerated from story.
 func restoreGolden(t *testing.T, name string, story []*raftpb.Command) *state.State {
 	t.Helper()
 	path := filepath.Join("testdata", name)
@@ -87,7 +87,7 @@ func restoreGolden(t *testing.T, name string, story []*raftpb.Command) *state.St
 	return restored
 }
 
-// goldenFiles returns the files that end so, by name.
+// goldenFiles returns the files with the suffix end, keyed by name.
 func goldenFiles(t *testing.T, end string) map[string][]byte {
 	t.Helper()
 	files := make(map[string][]byte)
@@ -105,7 +105,8 @@ func goldenFiles(t *testing.T, end string) map[string][]byte {
 	return files
 }
 
-// TestGoldenFilesAreWhole: what they lack may change its meaning unseen.
+// TestGoldenFilesAreWhole checks that the golden files cover every kind. A missing kind could
+// change its meaning unnoticed.
 func TestGoldenFilesAreWhole(t *testing.T) {
 	said := make(map[string]bool)
 	note := func(m proto.Message) {

@@ -36,9 +36,9 @@ func setJobStatus(tx *tx, c *raftpb.SetJobStatus) error {
 	return nil
 }
 
-// jobAfterPut returns the status of a job that was old and becomes svc. A job with
-// a schedule waits for its time, unless it is restarted; one without runs whenever
-// its tasks change.
+// jobAfterPut returns the status of a job that is updated from old to svc. A scheduled job waits
+// for its next run time, unless it is restarted. A job without a schedule runs whenever its task
+// spec changes.
 func jobAfterPut(tx *tx, old, svc *clusterpb.Service, rollback bool) *clusterpb.JobStatus {
 	status := job.Clone(old.GetJob())
 	status.Version = tx.index
@@ -53,14 +53,14 @@ func jobAfterPut(tx *tx, old, svc *clusterpb.Service, rollback bool) *clusterpb.
 	case svc.GetSpecVersion() != old.GetSpecVersion():
 		job.Begin(status, &clusterpb.JobRun{Trigger: clusterpb.JobRun_TRIGGER_UPDATE}, tx.now)
 	case job.IsOpen(svc) && spec.Replicas(svc.GetSpec()) != spec.Replicas(old.GetSpec()):
-		// In the same write, so that nobody takes the old outcome for the new one.
+		// Set in the same write, so that no reader mistakes the old outcome for the new one.
 		job.SetState(job.Current(status), job.Running, tx.now)
 	}
 	return status
 }
 
-// setJobBack moves the times of runs, which their TTL counts from. Those of the
-// schedule stay: a time that has fired must not fire again.
+// setJobBack shifts the times of runs, from which their TTL is measured. Schedule times stay
+// unchanged, because a time that has fired must not fire again.
 func setJobBack(old *clusterpb.JobStatus, by time.Duration) *clusterpb.JobStatus {
 	status := proto.CloneOf(old)
 	for _, r := range job.All(status) {

@@ -10,7 +10,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestJobGolden: changes made from a status that has moved on are skipped.
+// TestJobGolden checks that changes based on a stale status are skipped.
 func TestJobGolden(t *testing.T) {
 	put := func(name string) *raftpb.Change {
 		return state.PutService(&raftpb.PutService{Id: name, Spec: &clusterpb.ServiceSpec{

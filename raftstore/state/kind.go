@@ -8,50 +8,50 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// Kind names a kind of object. The constants stand in the files of the kinds.
+// Kind names a kind of object. Each constant is declared in the file for its kind.
 type Kind string
 
-// Ref names one object that changed. It carries no value: look it up in the
-// State you hold, where it may have changed again or be gone.
+// Ref identifies an object that changed. It carries no value. Look the object up in a State, where
+// it may have changed again or been deleted.
 type Ref struct {
 	Kind Kind
-	// ID is empty for the cluster and its secrets, of which there is one.
+	// ID is empty for the cluster and its secrets, which are singletons.
 	ID string
 	// Owner is the service a task belongs to, Node the node it is assigned
 	// to. Both are empty for other kinds, and Node before the assignment.
 	Owner, Node string
 }
 
-// kind describes one kind of object. What is done to all kinds alike (begin
-// and commit a command, snapshot, restore, tell watchers) follows from it.
+// kind describes one kind of object. It drives the generic operations: begin and commit a command,
+// snapshot, restore and notify watchers.
 type kind[T comparable] struct {
-	// name is what Refs and errors call it.
+	// name identifies the kind in Refs and errors.
 	name Kind
 	// key is unique and never changes; it must not contain a zero byte. It is
 	// nil when there is only one object of the kind.
 	key func(T) string
-	// indexes each map an object to the values it is found by, none to leave
-	// it out. Several objects may have the same value.
+	// indexes each return an object's index values, or none to omit the object. Several objects may
+	// have the same value.
 	indexes []func(T) []string
 
-	// item and object put an object into a snapshot's item and take it out;
-	// object returns nil for the items of other kinds.
+	// item wraps an object in a snapshot item, and object unwraps it. object returns nil for items of
+	// other kinds.
 	item   func(T) *raftpb.SnapshotItem
 	object func(*raftpb.SnapshotItem) T
 	// restore, when set, completes an object that was read from a snapshot. The
 	// kinds before this one are restored already, but not indexed.
 	restore func(*tx, T)
 
-	// setBack, when set, returns the object with the times that something waits by
-	// moved into the past.
+	// setBack, when set, returns the object with the timestamps that drive delays shifted into the
+	// past.
 	setBack func(v T, by time.Duration) T
 
 	// belongs, when set, names the service and the node of an object.
 	belongs func(T) (owner, node string)
-	// unwatched: nobody is told of changes.
+	// unwatched disables change notifications.
 	unwatched bool
-	// answers: a command is answered with the id of the first object of such a
-	// kind that it created or changed.
+	// answers makes a command return the ID of the first object of such a kind that it created or
+	// changed.
 	answers bool
 }
 
@@ -71,18 +71,18 @@ func (k *kind[T]) ref(v T) Ref {
 	return r
 }
 
-// anyTable is a table whatever the kind of its objects.
+// anyTable is a table of any kind of object.
 type anyTable interface {
 	begin()
 	commit()
-	// items yields the objects as snapshots hold them, ordered by key.
+	// items yields the objects as snapshot items, ordered by key.
 	items() iter.Seq[*raftpb.SnapshotItem]
-	// take puts an object of a snapshot back; not ok when it is of another kind.
+	// take restores an object from a snapshot item. ok is false if the item has another kind.
 	take(*tx, *raftpb.SnapshotItem) (ok bool, err error)
-	// buildIndexes indexes what was put back.
+	// buildIndexes indexes the restored objects.
 	buildIndexes()
 	setBack(tx *tx, by time.Duration)
-	// refs yields what watchers are told of each object.
+	// refs yields the Ref of each object, for watchers.
 	refs() iter.Seq[Ref]
 }
 
@@ -144,7 +144,7 @@ func remove[T comparable](tx *tx, t *table[T], v T) {
 	touch(tx, t.kind, v)
 }
 
-// touch notes that the command changed the object.
+// touch records that the command changed the object.
 func touch[T comparable](tx *tx, k *kind[T], v T) {
 	if k.unwatched {
 		return
@@ -156,7 +156,7 @@ func touch[T comparable](tx *tx, k *kind[T], v T) {
 	}
 }
 
-// tell has watchers look at the object.
+// tell queues a watcher notification for the object.
 func tell[T comparable](tx *tx, k *kind[T], v T) {
 	if !k.unwatched {
 		tx.touched = append(tx.touched, k.ref(v))

@@ -35,8 +35,8 @@ func itemOf(field protoreflect.FieldDescriptor) *raftpb.SnapshotItem {
 	return item
 }
 
-// TestEveryItemIsOfAKind: each kind of object that snapshots know comes back
-// from one, is told to watchers, and is found twice at most once.
+// TestEveryItemIsOfAKind checks that each kind of snapshot item is restored, is reported to
+// watchers, and is rejected as a duplicate.
 func TestEveryItemIsOfAKind(t *testing.T) {
 	for _, field := range oneof(new(raftpb.SnapshotItem)) {
 		if field.Name() == "end" {
@@ -78,7 +78,7 @@ func TestEveryItemIsOfAKind(t *testing.T) {
 	}
 }
 
-// TestEveryTableIsListed: a table that tables() lacks would be in no snapshot.
+// TestEveryTableIsListed fails for a table missing from tables(), which snapshots would omit.
 func TestEveryTableIsListed(t *testing.T) {
 	o := newObjects()
 	listed := make(map[any]bool)
@@ -100,13 +100,14 @@ func TestEveryTableIsListed(t *testing.T) {
 	}
 }
 
-// TestEveryChangeIsHandled: apply ends the process at a change that it lacks.
+// TestEveryChangeIsHandled applies every kind of change, because apply terminates the process on an
+// unknown one.
 func TestEveryChangeIsHandled(t *testing.T) {
 	for _, field := range oneof(new(raftpb.Change)) {
 		t.Run(string(field.Name()), func(t *testing.T) {
 			change := new(raftpb.Change)
 			change.ProtoReflect().Set(field, change.ProtoReflect().NewField(field))
-			_ = NewState().begin(1, time.Time{}).apply(change) // refused or skipped, but known
+			_ = NewState().begin(1, time.Time{}).apply(change) // rejected or skipped, but recognized
 		})
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 const networkByName = 0
 
-// KindNetwork is of networks.
+// KindNetwork is the kind of networks.
 const KindNetwork Kind = "network"
 
 func networkKind() *kind[*clusterpb.Network] {
@@ -53,8 +53,8 @@ func (o *objects) NetworkByName(name string) (*clusterpb.Network, bool) {
 	return nil, false
 }
 
-// Networks yields every network, ordered by id: also that of published ports when it
-// was removed.
+// Networks yields every network, ordered by ID. It includes the ingress network even after its
+// removal.
 func (s *State) Networks() iter.Seq[*clusterpb.Network] { return s.networks.all() }
 
 // ServicesIn yields the services whose specs name the network, ordered by id.
@@ -79,8 +79,7 @@ func (o *objects) TasksIn(networkID string) iter.Seq[*clusterpb.Task] {
 	}
 }
 
-// tasksWith yields the tasks with a predefined network that have not ended, by the ids
-// of their services.
+// tasksWith yields the unfinished tasks in a predefined network, ordered by service ID.
 func tasksWith(o *objects, predefined string) iter.Seq[*clusterpb.Task] {
 	return func(yield func(*clusterpb.Task) bool) {
 		for svc := range o.ServicesIn(predefined) {
@@ -101,8 +100,8 @@ func networkIndex(s *clusterpb.Service) (names []string) {
 	return names
 }
 
-// attachmentIndex returns the ids of the networks that an unfinished task is in,
-// but for ingress: all are in that.
+// attachmentIndex returns the IDs of an unfinished task's networks. It omits ingress, which all
+// tasks are in.
 func attachmentIndex(t *clusterpb.Task) (ids []string) {
 	if lifecycle.Ended(t.GetStatus().GetState()) {
 		return nil
@@ -118,7 +117,7 @@ func CreateNetwork(c *raftpb.CreateNetwork) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_CreateNetwork{CreateNetwork: c}}
 }
 
-// DeleteNetwork removes a network that nobody uses.
+// DeleteNetwork removes an unused network.
 func DeleteNetwork(id string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_DeleteNetwork{DeleteNetwork: &raftpb.DeleteNetwork{Id: id}}}
 }
@@ -158,10 +157,10 @@ func (tx *tx) createNetwork(c *raftpb.CreateNetwork) error {
 	return nil
 }
 
-// encryptAll encrypts every network, as published ports are by now. Nothing does the
-// opposite: nobody is to find that what was secret is sent in plain text since.
+// encryptAll enables encryption on every network, once the ingress network is encrypted. There is
+// no inverse, so that encrypted traffic never unexpectedly reverts to plain text.
 func encryptAll(tx *tx) {
-	// Collected first, for the table must not be written while it is read.
+	// Collect first, because the table must not be written during iteration.
 	for _, old := range slices.Collect(tx.networks.all()) {
 		if !old.GetEncrypted() {
 			n := shallow(old)
@@ -171,7 +170,7 @@ func encryptAll(tx *tx) {
 	}
 }
 
-// others yields all networks but the one with that id.
+// otherNetworks yields all networks except the one with the given ID.
 func otherNetworks(o *objects, id string) iter.Seq[*clusterpb.Network] {
 	return func(yield func(*clusterpb.Network) bool) {
 		for n := range o.networks.all() {
@@ -182,8 +181,8 @@ func otherNetworks(o *objects, id string) iter.Seq[*clusterpb.Network] {
 	}
 }
 
-// inhabited returns those of the former subnets in which a task that has not ended has
-// an address for published ports that is in none of the present ones.
+// inhabited returns the former subnets that are still in use: an unfinished task has an ingress
+// address in them that is not in any present subnet.
 func inhabited(tx *tx, former, present []string) (list []string) {
 	for _, subnet := range former {
 		for t := range tx.TasksIn(network.Ingress) {
@@ -207,8 +206,8 @@ func answersIn(t *clusterpb.Task, subnet string, but []string) bool {
 	})
 }
 
-// releaseSubnets gives up the subnets that the network of published ports had before
-// it was made anew, when the task that has ended was the last in one.
+// releaseSubnets releases a former subnet of a recreated ingress network when the last task in that
+// subnet has ended.
 func releaseSubnets(tx *tx, ended *clusterpb.Task) {
 	old, _ := tx.networks.get(network.Ingress)
 	if !slices.ContainsFunc(old.GetFormer(), func(subnet string) bool { return answersIn(ended, subnet, old.GetSubnets()) }) {
@@ -221,9 +220,9 @@ func releaseSubnets(tx *tx, ended *clusterpb.Task) {
 	}
 }
 
-// checkSubnets refuses a new network what is no prefix, or what another network
-// has a part of: an address says which network it is of. A conflict means that
-// the creator looked at an older state.
+// checkSubnets rejects a new network's subnets if they are not valid prefixes or overlap another
+// network, because an address must identify its network. A conflict means that the creator read a
+// stale state.
 func checkSubnets(name string, subnets []string, others iter.Seq[*clusterpb.Network]) error {
 	var mine []netip.Prefix
 	for _, text := range subnets {
@@ -297,8 +296,7 @@ func (tx *tx) deleteNetwork(d *raftpb.DeleteNetwork) error {
 	return nil
 }
 
-// servicesNamed names the first services, each once, and says how many more there
-// are.
+// servicesNamed lists the first few distinct service names and the number of remaining ones.
 func servicesNamed(names []string) string {
 	const most = 3
 	slices.Sort(names)
@@ -312,12 +310,12 @@ func servicesNamed(names []string) string {
 	return "services " + strings.Join(names, ", ")
 }
 
-// ConnectTask puts a task into one more network.
+// ConnectTask connects a task to an additional network.
 func ConnectTask(c *raftpb.ConnectTask) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_ConnectTask{ConnectTask: c}}
 }
 
-// DisconnectTask takes a task out of a network.
+// DisconnectTask disconnects a task from a network.
 func DisconnectTask(id, networkID string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_DisconnectTask{DisconnectTask: &raftpb.DisconnectTask{Id: id, NetworkId: networkID}}}
 }
@@ -334,7 +332,8 @@ func connectTask(tx *tx, c *raftpb.ConnectTask) error {
 	if err := tx.checkAliases(old.GetServiceId(), old.GetServiceName(), &clusterpb.AttachmentSpec{Network: name, Aliases: c.GetAliases()}); err != nil {
 		return err
 	}
-	// Like a service's: a free one from the top, which rested for long.
+	// As for a VIP, allocate from the top of the subnet, where addresses have been unused for a long
+	// time.
 	own, err := ownAddress(tx, n, nil, c.GetAddresses())
 	if err != nil {
 		return err
@@ -362,8 +361,8 @@ func disconnectTask(tx *tx, d *raftpb.DisconnectTask) error {
 	return nil
 }
 
-// connected returns a task that has addresses, and a network that it can enter or
-// leave.
+// connected returns a task that has addresses, and a network that it can be connected to or
+// disconnected from.
 func connected(tx *tx, taskID, networkID string) (*clusterpb.Task, *clusterpb.Network, error) {
 	t, ok := tx.tasks.get(taskID)
 	switch {

@@ -41,7 +41,7 @@ func TestNetworks(t *testing.T) {
 func TestNetworkGolden(t *testing.T) {
 	s := restoreGolden(t, "network", commands([][]*raftpb.Change{
 		{network("x1", "front", "10.0.0.0/16", "fd00::/64"), network("x2", "back", "10.1.0.0/16")},
-		{network("x3", "other", "10.1.2.0/24")}, // refused
+		{network("x3", "other", "10.1.2.0/24")}, // rejected
 		{node("n1"), task("t1", "s1"), state.AssignTask("t1", "n1", []*clusterpb.Attachment{
 			{NetworkId: "x1", Addresses: []string{"10.0.0.2", "fd00::2"}}, {NetworkId: "x2", Addresses: []string{"10.1.0.2"}},
 		})},
@@ -54,7 +54,7 @@ func TestNetworkGolden(t *testing.T) {
 	}
 }
 
-// inNetworks is a service whose tasks are in these networks.
+// inNetworks returns a change that stores a service attached to the given networks.
 func inNetworks(id, name string, networks ...string) *raftpb.Change {
 	c := service(id, name)
 	c.GetPutService().GetSpec().GetTask().Networks = storetest.Networks(networks...)
@@ -66,14 +66,14 @@ func in(id, networkID, addr string) *raftpb.Change {
 	return state.AssignTask(id, "n1", []*clusterpb.Attachment{{NetworkId: networkID, Addresses: []string{addr}}})
 }
 
-// TestRemovedNetworkGolden: a network goes when the last of its users has gone.
+// TestRemovedNetworkGolden checks that a network can be removed only after its last user is gone.
 func TestRemovedNetworkGolden(t *testing.T) {
 	s := restoreGolden(t, "network-removed", commands([][]*raftpb.Change{
 		{node("n1"), network("x1", "front", "10.0.0.0/16"), network("x2", "back", "10.1.0.0/16")},
 		{inNetworks("s1", "web", "front", "back"), task("t1", "s1"), in("t1", "x1", "10.0.0.2")},
-		{state.DeleteNetwork("x1")}, // refused
+		{state.DeleteNetwork("x1")}, // rejected
 		{state.DeleteService("s1")},
-		{state.DeleteNetwork("x1")}, // refused
+		{state.DeleteNetwork("x1")}, // rejected
 		{observe("t1", lifecycle.Shutdown)},
 		{state.DeleteNetwork("x1")},
 	}))
@@ -86,8 +86,8 @@ func TestRemovedNetworkGolden(t *testing.T) {
 	}
 }
 
-// TestEncryptedNetworks: where published ports are encrypted all networks are, and
-// each other one whose spec says so.
+// TestEncryptedNetworks checks that an encrypted ingress network encrypts all networks. Otherwise
+// each network follows its own spec.
 func TestEncryptedNetworks(t *testing.T) {
 	for _, all := range []bool{false, true} {
 		create := func(id string, encrypted bool) *raftpb.Change {
@@ -103,8 +103,8 @@ func TestEncryptedNetworks(t *testing.T) {
 	}
 }
 
-// TestIngressGolden: the network of published ports is removed when none is published,
-// another takes its place, and subnets that it had go with the last task there.
+// TestIngressGolden removes the ingress network once no port is published and creates a
+// replacement. The old subnets are released with their last task.
 func TestIngressGolden(t *testing.T) {
 	published := func() *raftpb.Change {
 		c := service("s1", "web")
@@ -122,17 +122,17 @@ func TestIngressGolden(t *testing.T) {
 	story := [][]*raftpb.Change{
 		{node("n1"), create("ingress", false, "10.0.0.0/16", "fd00::/64"), network("x1", "back", "10.1.0.0/16")},
 		{published(), task("t1", "s2"), in("t1", ournetwork.Ingress, "10.0.0.2"), task("t2", "s2"), in("t2", ournetwork.Ingress, "10.0.200.2")},
-		{remove}, // refused
+		{remove}, // rejected
 		{state.DeleteService("s1")},
-		{create("mesh", false, "10.2.0.0/16")}, // refused
+		{create("mesh", false, "10.2.0.0/16")}, // rejected
 		{remove},
-		{remove},                               // refused
-		{published()},                          // refused
-		{network("x2", "late", "10.0.9.0/24")}, // refused
+		{remove},                               // rejected
+		{published()},                          // rejected
+		{network("x2", "late", "10.0.9.0/24")}, // rejected
 		{create("mesh", true, "10.0.0.0/17")},
 		{published()},
 		{task("t3", "s1"), in("t3", ournetwork.Ingress, "10.0.0.3"), observe("t1", lifecycle.Shutdown)},
-		{network("x2", "late", "10.0.200.0/24")}, // refused
+		{network("x2", "late", "10.0.200.0/24")}, // rejected
 	}
 	s := restoreGolden(t, "network-ingress", commands(story))
 	n, _ := s.NetworkByName("mesh")

@@ -21,7 +21,7 @@ const maxNodeIndex = 32254
 
 const nodeByIndex = 0
 
-// KindNode is of nodes.
+// KindNode is the kind of nodes.
 const KindNode Kind = "node"
 
 func nodeKind() *kind[*clusterpb.Node] {
@@ -61,32 +61,31 @@ func NodeName(s *State, id string) string {
 	return cmp.Or(lifecycle.NodeName(n), id)
 }
 
-// PutNode creates the node at version 0, or replaces spec, role and raft_addr
-// of the version named.
+// PutNode creates the node at version 0, or replaces its spec, role and raft_addr at the given
+// version.
 func PutNode(p *raftpb.PutNode) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_PutNode{PutNode: p}}
 }
 
-// ObserveNode records what was seen of a node; unset fields stay.
+// ObserveNode records a node's observed state. Unset fields are left unchanged.
 func ObserveNode(o *raftpb.ObserveNode) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_ObserveNode{ObserveNode: o}}
 }
 
-// DeleteNode removes a node, revokes its certificate, which is remembered until
-// it expires, and orphans its tasks.
+// DeleteNode removes a node, revokes its certificate and orphans its tasks. The revocation is
+// stored until the certificate expires.
 func DeleteNode(id string, expiresAt *timestamppb.Timestamp) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_DeleteNode{DeleteNode: &raftpb.DeleteNode{Id: id, ExpiresAt: expiresAt}}}
 }
 
-// ForgetNode removes a node and revokes its certificate for as long as one may
-// live that was renewed just now.
+// ForgetNode removes a node and revokes its certificate for the maximum lifetime of a certificate
+// that was just renewed.
 func ForgetNode(s *State, id string, now time.Time) *raftpb.Change {
 	return DeleteNode(id, timestamppb.New(now.Add(spec.LongestCertExpiry(s.Cluster()))))
 }
 
-// putNode creates the node at version 0, or replaces spec, role and raft_addr
-// at the version named. Observations do not move a node's version, so that
-// who edits a spec is not disturbed by them.
+// putNode creates the node at version 0, or replaces its spec, role and raft_addr at the given
+// version. Observations do not change a node's version, so they do not conflict with spec edits.
 func (tx *tx) putNode(p *raftpb.PutNode) error {
 	if p.GetId() == "" {
 		return refuse(invalid, "a node needs an id")
@@ -109,7 +108,7 @@ func (tx *tx) putNode(p *raftpb.PutNode) error {
 	return nil
 }
 
-// newNode returns what a new node has from the start.
+// newNode returns a new node with its initial fields.
 func (tx *tx) newNode(id string) (*clusterpb.Node, error) {
 	if tx.revoked(id) {
 		return nil, refuse(precondition, "node %s was removed from the cluster: it can only join anew", id)
@@ -126,8 +125,8 @@ func (tx *tx) newNode(id string) (*clusterpb.Node, error) {
 	return &clusterpb.Node{Id: id, CreatedAt: timestamppb.New(tx.now), Index: index}, nil
 }
 
-// nextNodeIndex goes up to the end before it gives an index a second time:
-// routes and links of a removed node may linger on nodes that were away.
+// nextNodeIndex exhausts the range before it reuses an index, because routes and links of a removed
+// node may linger on nodes that were offline.
 func (tx *tx) nextNodeIndex() (uint32, error) {
 	last := tx.cluster.one().GetLastNodeIndex()
 	for i := last + 1; i <= maxNodeIndex; i++ {
@@ -147,8 +146,8 @@ func (tx *tx) nodeIndexUsed(index uint32) bool {
 	return tx.nodes.has(nodeByIndex, nodeIndexKey(index))
 }
 
-// observeNode records what was seen of a node; what is unset stays. It is
-// skipped when the node is gone or nothing differs.
+// observeNode records a node's observed state and leaves unset fields unchanged. It is a no-op if
+// the node no longer exists or nothing differs.
 func (tx *tx) observeNode(o *raftpb.ObserveNode) error {
 	old, ok := tx.nodes.get(o.GetId())
 	if !ok {
@@ -188,9 +187,9 @@ func (tx *tx) observeNode(o *raftpb.ObserveNode) error {
 	return nil
 }
 
-// nodeStatus fills in what the writer left out: since is the time of the last
-// change of state, and the address stays that of the last session, since a node
-// that is away for a moment still meets the constraints on it.
+// nodeStatus fills in omitted fields. Since defaults to the time of the last state change. The
+// address defaults to the last session's address, so that a briefly disconnected node still meets
+// address constraints.
 func (tx *tx) nodeStatus(old, next *clusterpb.NodeStatus) *clusterpb.NodeStatus {
 	if next.GetSince() != nil && next.GetAddr() != "" {
 		return next

@@ -136,8 +136,8 @@ func TestRemovedNodesAreForgottenOnceExpired(t *testing.T) {
 	}
 }
 
-// TestRemovedNodesAreBounded: one that joins and leaves without end makes the
-// state no larger, and the last to be removed are remembered.
+// TestRemovedNodesAreBounded checks that a node that joins and leaves repeatedly does not grow the
+// state, and that the most recent removals are kept.
 func TestRemovedNodesAreBounded(t *testing.T) {
 	const most = 4_000
 	s, late := storetest.State(t, cluster()), timestamppb.New(storetest.Start().Add(time.Hour))

@@ -5,8 +5,8 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// objects is all that a State holds. A kind of object has a line here and in
-// the two functions below, and is described in its own file.
+// objects holds all tables of a State. Each kind of object is listed here and in the two functions
+// below, and is described in its own file.
 type objects struct {
 	cluster  table[*clusterpb.Cluster]
 	secrets  table[*clusterpb.ClusterSecrets]
@@ -39,8 +39,7 @@ func newObjects() objects {
 	}
 }
 
-// tables lists every table, in the order in which snapshots hold them: what
-// refers to another comes after it.
+// tables lists every table in snapshot order. A table comes after the tables that it refers to.
 func (o *objects) tables() []anyTable {
 	return []anyTable{&o.cluster, &o.secrets, &o.networks, &o.files, &o.contents, &o.volumes, &o.nodes, &o.services, &o.stacks, &o.tasks, &o.users, &o.requests}
 }

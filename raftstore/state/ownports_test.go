@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// TestOwnPorts: nobody takes the ports that the cluster itself is reached by,
-// whichever they are.
+// TestOwnPorts checks that a service cannot publish the cluster's own ports, whatever their
+// numbers.
 func TestOwnPorts(t *testing.T) {
 	nodes := []*raftpb.Change{
 		state.CreateCluster(&raftpb.CreateCluster{Id: "c", DataPathPort: 30000}),
@@ -65,8 +65,9 @@ func TestOwnPorts(t *testing.T) {
 	}
 }
 
-// TestNodeComesToAPublishedPort: it is left out there, and that keeps nobody from
-// changing the service, which holds on to its ports. Nobody else gets them.
+// TestNodeComesToAPublishedPort adds a node that listens on a published port. The port is skipped
+// on that node. The service can still be updated and keeps its ports, and no other service gets
+// them.
 func TestNodeComesToAPublishedPort(t *testing.T) {
 	before := storetest.State(t, cluster(), service("s1", "web", ingress(9000), udp(ingress(9001)), host(9002), target(81, ingress(0))))
 	comes := func(id string, control, gossip uint32) []*raftpb.Change {

@@ -13,7 +13,7 @@ func TestPauseGolden(t *testing.T) {
 	s := restoreGolden(t, "pause", commands([][]*raftpb.Change{
 		{state.PutService(&raftpb.PutService{Id: "web", Spec: &clusterpb.ServiceSpec{Name: "web"}})},
 		{state.PauseService(created, true)},
-		{state.PauseService(created, false)}, // of a version that is gone
+		{state.PauseService(created, false)}, // stale version
 		{state.PutService(&raftpb.PutService{Id: "web", Version: 2, Spec: &clusterpb.ServiceSpec{Name: "web"}, Restarts: 1})},
 	}))
 	if svc, _ := s.Service("web"); !svc.GetPausedToZero() || svc.GetUpdate().GetState() != clusterpb.UpdateStatus_STATE_COMPLETED {

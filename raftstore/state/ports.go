@@ -19,9 +19,9 @@ func (s *State) PublishedBy(key port.Key) (*clusterpb.Service, bool) {
 	return nil, false
 }
 
-// publishPorts returns the ports of spec with every published port of mode
-// ingress filled in: as written, else as given or had for the same target,
-// else the lowest free one. It refuses ports that others have.
+// publishPorts returns the ports of spec with a published number for every ingress-mode port. It
+// uses the number in the spec, else a given or previous number for the same target, else the lowest
+// free one. It rejects ports that are already in use.
 func (o *objects) publishPorts(old *clusterpb.Service, spec *clusterpb.ServiceSpec, given []*clusterpb.Port) ([]*clusterpb.Port, error) {
 	if n, _ := o.networks.get(network.Ingress); n.GetRemoved() && slices.ContainsFunc(spec.GetPorts(), isForAllNodes) {
 		return nil, refuse(precondition, "no port can be published: the network that they lead into was removed; "+
@@ -50,7 +50,7 @@ func (o *objects) publishPorts(old *clusterpb.Service, spec *clusterpb.ServiceSp
 
 func isForAllNodes(p *clusterpb.Port) bool { return !port.HasHostMode(p) }
 
-// portChoice is what is known while the ports of one service are chosen.
+// portChoice holds the allocation state while the ports of one service are chosen.
 type portChoice struct {
 	preferred []*clusterpb.Port
 	taken     map[port.Key]bool                  // ports that the service has now
@@ -98,9 +98,9 @@ func (o *objects) portFree(key port.Key, serviceID string) bool {
 	return true
 }
 
-// checkPorts refuses ports of own, and what Docker refuses: a port published by
-// two services, or twice by one. Only between ports of mode host of different
-// services the scheduler decides, by node.
+// checkPorts rejects the ports in own. Like Docker, it also rejects a port that is published by two
+// services, or twice by one. The exception is host-mode ports of different services, which the
+// scheduler resolves per node.
 func (o *objects) checkPorts(serviceID string, ports []*clusterpb.Port, own map[port.Key]string) error {
 	keys := publishedKeys(ports)
 	slices.SortFunc(keys, port.Key.Compare)
@@ -123,11 +123,11 @@ func (o *objects) checkPorts(serviceID string, ports []*clusterpb.Port, own map[
 	return nil
 }
 
-// limitPorts notes with the tasks of a service by which addresses its ports are called
-// now, and by whom. That replaces no task, and tasks keep a port for a while that the
-// service gives up: it must not be for everybody again.
+// limitPorts copies the current host IP and allow list of a service's ports to its tasks. Changing
+// them replaces no task, and tasks keep a port for a while after the service drops it. That port
+// must not become open to all clients again.
 func limitPorts(tx *tx, serviceID string, ports []*clusterpb.Port) {
-	// Collected first, for the table must not be written while it is read.
+	// Collect first, because the table must not be written during iteration.
 	for _, old := range slices.Collect(tx.tasks.with(taskByService, serviceID)) {
 		limited := slices.Clone(old.GetPorts())
 		for i, p := range limited {
@@ -147,7 +147,7 @@ func limitPorts(tx *tx, serviceID string, ports []*clusterpb.Port) {
 	}
 }
 
-// publishes reports whether every node answers for the service on the port.
+// publishes reports whether the service publishes the port on every node.
 func publishes(s *clusterpb.Service, key port.Key) bool {
 	return slices.ContainsFunc(s.GetPorts(), func(p *clusterpb.Port) bool {
 		return !port.HasHostMode(p) && port.Of(p) == key
@@ -166,7 +166,7 @@ func publishedKeys(ports []*clusterpb.Port) []port.Key {
 	return keys
 }
 
-// portIndex returns the service's ports as its index knows them.
+// portIndex returns the index values of the service's ports.
 func portIndex(s *clusterpb.Service) (texts []string) {
 	for _, key := range publishedKeys(s.GetPorts()) {
 		texts = append(texts, key.String())
@@ -174,13 +174,13 @@ func portIndex(s *clusterpb.Service) (texts []string) {
 	return texts
 }
 
-// ownPorts returns the ports on which nodes listen for the cluster itself, each
-// with who does. A service that took one would cut the cluster off from its
-// nodes, and itself from whoever wants to remove it.
+// ownPorts returns the ports that nodes use for the cluster itself, each with a description of its
+// use. A service that published one would disconnect the nodes from the cluster, and could then not
+// be removed.
 //
-// Those that old has are not among them, unless next has them in another mode: a
-// node that came to listen there afterwards is left out of the mesh on that
-// port, and nobody else suffers from it.
+// Ports that old already publishes are omitted, unless next changes their mode. A node that later
+// started to listen on such a port is excluded from the routing mesh for that port, which affects
+// no other node.
 func (o *objects) ownPorts(old *clusterpb.Service, next *clusterpb.ServiceSpec) map[port.Key]string {
 	own := make(map[port.Key]string)
 	for n := range o.nodes.all() {
@@ -202,9 +202,8 @@ func (o *objects) ownPorts(old *clusterpb.Service, next *clusterpb.ServiceSpec) 
 	return own
 }
 
-// Contested returns the ports of node n, on which it says that it listens for
-// the cluster, that a service publishes: those of mode ingress that way reach
-// no task by way of that node.
+// Contested returns the ports that node n reports as its cluster ports and that a service also
+// publishes in ingress mode. On these ports, no task is reachable through n.
 func (s *State) Contested(n *clusterpb.Node) (ports []port.Key) {
 	for _, key := range port.OfNode(n) {
 		if _, ok := s.PublishedBy(key); ok {

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// TestImportsArePure: a package that is not in this list may bring a clock, chance
-// or I/O into the state machine, and replicas would differ by it. Of package time
-// only the types may be used; the linter looks after that.
+// TestImportsArePure restricts imports to this list. Another package could bring a clock,
+// randomness or I/O into the state machine and make replicas diverge. Only the types of package
+// time are allowed; the linter enforces that.
 func TestImportsArePure(t *testing.T) {
 	pure := []string{
 		"bufio", "bytes", "cmp", "encoding/binary", "encoding/hex", "errors", "fmt", "io", "iter", "maps", "net/netip", "slices", "strconv", "strings", "time",

@@ -29,8 +29,8 @@ func TestRecoveryIsRecorded(t *testing.T) {
 	}
 }
 
-// TestCancelVolumeOrders: a removal, the last phase of a move and the sweep of a stack would
-// each have a node delete data.
+// TestCancelVolumeOrders covers three operations that make a node delete data: a removal, the last
+// phase of a move and a stack sweep.
 func TestCancelVolumeOrders(t *testing.T) {
 	move := &clusterpb.VolumeMove{Id: "m", Source: "n1", Target: "n2", Phase: volume.Copying}
 	s := storetest.State(t, node("n1"), node("n2"), keeps("n1", "moved", "removed", "retired"),

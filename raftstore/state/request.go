@@ -9,8 +9,8 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// A request is remembered while it is among the last keepRequests, and for
-// keepRequestsFor at least: longer than any client retries.
+// A request is retained while it is among the last keepRequests, and for at least keepRequestsFor,
+// which is longer than any client retries.
 const (
 	keepRequests    = 4096
 	keepRequestsFor = 10 * time.Minute
@@ -51,17 +51,17 @@ func appliedOrder(r *raftpb.AppliedRequest) string {
 	return string(text)
 }
 
-// Request is a user's: a repetition of it changes nothing.
+// Request identifies a user's request and makes it idempotent.
 type Request struct {
-	// ID is the same for all repetitions; empty for what the cluster does itself.
+	// ID is the same for all retries. It is empty for the cluster's own changes.
 	ID string
-	// Of says what is asked for and by whom. It is part of the request: the same
-	// id with another one is no repetition, and refused.
+	// Of identifies the operation and its caller. A request with the same ID but a different Of is
+	// not a retry, and is rejected.
 	Of string
 }
 
-// Applied returns what became of the user's request with that id. Ids are
-// forgotten after 4096 further ones, but not before 10 minutes have passed.
+// Applied returns the outcome of the user's request with that ID. An ID expires after 4096 newer
+// requests, but not before 10 minutes have passed.
 func (s *State) Applied(requestID string) (*raftpb.AppliedRequest, bool) {
 	if requestID == "" {
 		return nil, false
@@ -69,8 +69,8 @@ func (s *State) Applied(requestID string) (*raftpb.AppliedRequest, bool) {
 	return s.requests.get(requestID)
 }
 
-// remember keeps the outcome for a repetition of the request, and forgets what
-// is too old to be repeated.
+// remember stores the outcome for retries of the request, and deletes requests that are too old to
+// be retried.
 func (tx *tx) remember(r Request, out Outcome) {
 	c, text := split(out.Err)
 	set(tx, &tx.requests, &raftpb.AppliedRequest{
@@ -82,7 +82,7 @@ func (tx *tx) remember(r Request, out Outcome) {
 		Error:     text,
 		ObjectId:  out.ObjectID,
 	})
-	// At most a few a command go, so that no command pays for all.
+	// Each command deletes only a few requests, to spread the cost.
 	for range 2 {
 		oldest, ok := tx.requests.first(requestByIndex)
 		if !ok || tx.requests.len() <= keepRequests || tx.now.Sub(oldest.GetAt().AsTime()) < keepRequestsFor {
@@ -92,9 +92,8 @@ func (tx *tx) remember(r Request, out Outcome) {
 	}
 }
 
-// AppliedError returns the refusal that the request was answered with, or nil
-// when it succeeded. of is what the repetition asks for: ErrInvalidArgument if
-// that is something else.
+// AppliedError returns the error that the request failed with, or nil if it succeeded. of is the
+// retry's Request.Of. If it differs from the original, the result is ErrInvalidArgument.
 func AppliedError(r *raftpb.AppliedRequest, of string) error {
 	if r.GetOf() != of {
 		return refuse(invalid, "request id %q was used already, for another request: use a new one for each", r.GetRequestId())

@@ -42,8 +42,8 @@ func TestRepeatedRequestIsAnsweredAlike(t *testing.T) {
 	}
 }
 
-// TestSkippedRequestIsTold: a batch of the cluster's own needs no answer to what
-// was overtaken, a user does.
+// TestSkippedRequestIsTold checks that a skipped stale change is a conflict for a user request, but
+// not an error for an internal batch.
 func TestSkippedRequestIsTold(t *testing.T) {
 	s := storetest.State(t, service("s1", "web"))
 	late := state.SetUpdateStatus(&clusterpb.Service{Id: "s1", SpecVersion: 99}, &clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_PAUSED})
@@ -64,7 +64,7 @@ func TestRefusedRequestStaysRefused(t *testing.T) {
 	if !errdefs.IsAlreadyExists(first.Err) {
 		t.Fatalf("first: %v", first.Err)
 	}
-	// The name is free now, but the user was told that it was not.
+	// The name is free now, but the first attempt already returned an error.
 	s = storetest.Apply(t, s, state.DeleteService("s1"))
 	s, again := request(s, "r1", now, node("n1"), service("s2", "web"))
 	if !errdefs.IsAlreadyExists(again.Err) || again.Err.Error() != first.Err.Error() {
@@ -119,7 +119,7 @@ func TestRequestsAreForgottenByNumberAndTime(t *testing.T) {
 			t.Fatalf("r%d known: %v", n, known(n))
 		}
 	}
-	// However old, the last ones stay.
+	// The most recent requests are kept regardless of age.
 	do(6001, now.Add(24*time.Hour))
 	if !known(6001) || !known(6000) || !known(6001-4095) {
 		t.Error("fewer than 4096 are known")

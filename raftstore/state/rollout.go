@@ -11,12 +11,12 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// SetUpdateStatus records the progress of the rollout of svc's spec_version.
-// A status cloned from svc's carries the version it was made from and is a
-// conflict when another has been written since; version 0 overwrites.
+// SetUpdateStatus records the progress of the rollout of svc's spec_version. A status cloned from
+// svc's carries the original's version, and conflicts if another status has been written since.
+// Version 0 overwrites unconditionally.
 //
-// Only the slots in which status differs from svc's travel, so that the cost of
-// a step grows with the step, not with the service.
+// The change contains only the slots in which status differs from svc's, so the cost of a step
+// depends on the step's size, not the service's.
 func SetUpdateStatus(svc *clusterpb.Service, status *clusterpb.UpdateStatus) *raftpb.Change {
 	set := &raftpb.SetUpdateStatus{ServiceId: svc.GetId(), SpecVersion: svc.GetSpecVersion(), Status: status}
 	if status.GetVersion() != 0 {
@@ -26,10 +26,9 @@ func SetUpdateStatus(svc *clusterpb.Service, status *clusterpb.UpdateStatus) *ra
 	return setUpdateStatus(set)
 }
 
-// RollBack records the progress of a rollout that begins anew and puts a spec
-// back, with what its images and files were resolved to and its restarts then;
-// spec_version moves. When a port of that spec was given away meanwhile, the rollout is paused
-// instead and its message says so.
+// RollBack records the status of a new rollout and restores an earlier spec, with its resolved
+// images and files and its restart count. spec_version changes. If a port of that spec has since
+// been taken, the rollout is paused instead, with the reason in its message.
 func RollBack(serviceID string, specVersion uint64, status *clusterpb.UpdateStatus, earlier *clusterpb.SpecRecord) *raftpb.Change {
 	return setUpdateStatus(&raftpb.SetUpdateStatus{
 		ServiceId: serviceID, SpecVersion: specVersion, Status: status,
@@ -41,11 +40,11 @@ func setUpdateStatus(u *raftpb.SetUpdateStatus) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_SetUpdateStatus{SetUpdateStatus: u}}
 }
 
-// setUpdateStatus records a rollout's progress, and with a spec the step back
-// to that. It is skipped when spec_version is no longer the service's.
+// setUpdateStatus records a rollout's progress. If the change has a spec, it also rolls back to
+// that spec. It is a no-op if spec_version is no longer the service's.
 //
-// A status made from one that has changed since is a conflict: a rollout that
-// was paused meanwhile must not go on, so the whole command must not apply.
+// A status based on an outdated status is a conflict, which rejects the entire command: a rollout
+// that was paused in the meantime must not continue.
 func (tx *tx) setUpdateStatus(u *raftpb.SetUpdateStatus) error {
 	old, ok := tx.services.get(u.GetServiceId())
 	if !ok || old.GetSpecVersion() != u.GetSpecVersion() {
@@ -57,7 +56,7 @@ func (tx *tx) setUpdateStatus(u *raftpb.SetUpdateStatus) error {
 	status := shallow(u.GetStatus())
 	was := old.GetUpdate()
 	if u.GetStatus().GetVersion() == 0 || u.GetSpec() != nil {
-		was = nil // its progress is whole
+		was = nil // the change carries the full progress
 	}
 	status.Progress = rollout.Merge(was.GetProgress(), u.GetStatus().GetProgress(), u.GetDropped())
 	status.Version = old.GetUpdate().GetVersion()
@@ -79,7 +78,7 @@ func (tx *tx) setUpdateStatus(u *raftpb.SetUpdateStatus) error {
 
 // promoteCanaries lets the service's canaries take over.
 func (tx *tx) promoteCanaries(svc *clusterpb.Service) {
-	// Collected first, for the table must not be written while it is read.
+	// Collect first, because the table must not be written during iteration.
 	promoted, replaced := rollout.TakeOver(svc, slices.Collect(tx.tasks.with(taskByService, svc.GetId())))
 	for _, old := range promoted {
 		t := shallow(old)
@@ -91,9 +90,9 @@ func (tx *tx) promoteCanaries(svc *clusterpb.Service) {
 	}
 }
 
-// rollBack replaces the spec of a service whose update status is set already.
-// When that cannot be, since a port it needs was given away, the rollout
-// stops where it is and says so: trying again would not help.
+// rollBack replaces the spec of a service whose update status is already set. If that fails, for
+// example because a required port has been taken, the rollout stops and records the error. Retrying
+// would not help.
 func (tx *tx) rollBack(svc *clusterpb.Service, u *raftpb.SetUpdateStatus) *clusterpb.Service {
 	back, err := tx.respec(svc, &raftpb.PutService{
 		Spec: u.GetSpec(), Images: u.GetImages(), Restarts: u.GetRestarts(), Files: u.GetFiles(), Rollback: true,

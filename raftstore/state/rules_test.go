@@ -76,7 +76,7 @@ func observe(id string, to clusterpb.TaskState) *raftpb.Change {
 
 func changes(c ...*raftpb.Change) []*raftpb.Change { return c }
 
-// TestRefusals holds what the rules refuse, by kind and by what users read.
+// TestRefusals checks the error kind and message of each rejected change.
 func TestRefusals(t *testing.T) {
 	expiry := timestamppb.New(storetest.Start().Add(time.Hour))
 	tests := map[string]struct {
@@ -346,7 +346,7 @@ func TestRefusals(t *testing.T) {
 			if len(tt.before) > 0 {
 				s = storetest.Apply(t, s, tt.before...)
 			}
-			// All or nothing: what comes before in the command must not stay.
+			// Commands are atomic: earlier changes in the command must be discarded.
 			next, err := storetest.TryAt(s, storetest.Start(), node("before"), tt.change)
 			if !tt.is(err) || err.Error() != tt.text {
 				t.Errorf("got %q (%v)\nwant %q", err, errdefs.Resolve(err), tt.text)
@@ -361,8 +361,8 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestOvertaken holds the statements that are skipped: nothing may change and
-// nobody may be woken.
+// TestOvertaken covers stale changes, which are skipped. They must not change the state or wake a
+// watcher.
 func TestOvertaken(t *testing.T) {
 	running := changes(node("n1"), task("t1", "s1"), state.AssignTask("t1", "n1", nil), observe("t1", lifecycle.Running))
 	tests := map[string]struct {

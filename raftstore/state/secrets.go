@@ -10,7 +10,7 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// KindSecrets is of the cluster's secrets, of which there is one set.
+// KindSecrets is the kind of the cluster's singleton set of secrets.
 const KindSecrets Kind = "secrets"
 
 func secretsKind() *kind[*clusterpb.ClusterSecrets] {
@@ -28,7 +28,7 @@ func secretsKind() *kind[*clusterpb.ClusterSecrets] {
 	}
 }
 
-// Secrets returns what only managers may know, or nil before it was made.
+// Secrets returns the cluster's manager-only secrets, or nil before they are created.
 func (s *State) Secrets() *clusterpb.ClusterSecrets { return s.secrets.one() }
 
 // RotateJoinSecret replaces the secret with which nodes join in a role.
@@ -38,7 +38,7 @@ func RotateJoinSecret(role clusterpb.NodeRole, secret string) *raftpb.Change {
 	}}
 }
 
-// RotateGossipKeys replaces the gossip keys of that version of the secrets.
+// RotateGossipKeys replaces the gossip keys at the given version of the secrets.
 func RotateGossipKeys(version uint64, keys [][]byte) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_RotateGossipKeys{
 		RotateGossipKeys: &raftpb.RotateGossipKeys{Version: version, Keys: keys},
@@ -80,8 +80,8 @@ func (tx *tx) rotateGossipKeys(r *raftpb.RotateGossipKeys) error {
 	return nil
 }
 
-// setUnlockKey sees to it that there is an unlock key exactly while the cluster's spec has
-// autolock: the one given, or else the one there is.
+// setUnlockKey ensures that an unlock key exists if and only if the cluster's spec enables
+// autolock. It uses the given key, or else the existing one.
 func setUnlockKey(tx *tx, given string) error {
 	old, key := tx.secrets.one(), ""
 	if tx.cluster.one().GetSpec().GetAutolock() {
@@ -97,8 +97,8 @@ func setUnlockKey(tx *tx, given string) error {
 	return nil
 }
 
-// outdateGossipKeys says that somebody knows all gossip keys who may not. Each
-// rotation makes one new, and they are three at most.
+// outdateGossipKeys marks all gossip keys as known to an unauthorized party. There are at most
+// three keys, and each rotation replaces one.
 func outdateGossipKeys(tx *tx) {
 	old := tx.secrets.one()
 	if old == nil {

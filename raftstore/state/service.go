@@ -25,14 +25,14 @@ const (
 	serviceByNetwork
 	serviceByAlias
 	serviceByAddress
-	serviceByFile // also of its history
+	serviceByFile // includes its history
 	serviceByCaller
 	serviceByDependency
 	serviceByStack
 	serviceGlobal
 )
 
-// KindService is of services.
+// KindService is the kind of services.
 const KindService Kind = "service"
 
 func serviceKind() *kind[*clusterpb.Service] {
@@ -65,8 +65,8 @@ func serviceKind() *kind[*clusterpb.Service] {
 	}
 }
 
-// setServiceBack moves the times of a rollout, but for when it began and ended:
-// these are shown, and tell it from others.
+// setServiceBack shifts the times of a rollout, except for its start and end times. Those are
+// displayed and identify the rollout.
 func setServiceBack(old *clusterpb.Service, by time.Duration) *clusterpb.Service {
 	svc := shallow(old)
 	if svc.GetRebalance() != nil {
@@ -89,14 +89,13 @@ func setServiceBack(old *clusterpb.Service, by time.Duration) *clusterpb.Service
 	return svc
 }
 
-// nameKey is what a name is known by. Names differ by more than the case of their
-// letters: those that do not are one in DNS.
+// nameKey returns the index key of a name. Names are case-insensitive, as in DNS.
 func nameKey(name string) string { return strings.ToLower(name) }
 
 // Service returns the service with that id.
 func (s *State) Service(id string) (*clusterpb.Service, bool) { return s.services.get(id) }
 
-// ServiceByName returns the service with that name, however it is capitalised.
+// ServiceByName returns the service with that name, ignoring case.
 func (o *objects) ServiceByName(name string) (*clusterpb.Service, bool) {
 	for svc := range o.services.with(serviceByName, nameKey(name)) {
 		return svc, true
@@ -104,8 +103,7 @@ func (o *objects) ServiceByName(name string) (*clusterpb.Service, bool) {
 	return nil, false
 }
 
-// ServicesCalledBy yields the services that allow calls of those named so, ordered
-// by id.
+// ServicesCalledBy yields the services whose allow list contains name, ordered by ID.
 func (s *State) ServicesCalledBy(name string) iter.Seq[*clusterpb.Service] {
 	return s.services.with(serviceByCaller, nameKey(name))
 }
@@ -115,7 +113,7 @@ func (o *objects) GlobalServices() iter.Seq[*clusterpb.Service] {
 	return o.services.with(serviceGlobal, "")
 }
 
-// callerIndex returns whom the service names as its callers, each once.
+// callerIndex returns the distinct callers in the service's allow list.
 func callerIndex(s *clusterpb.Service) (keys []string) {
 	for _, c := range s.GetSpec().GetAllowFrom() {
 		if key := nameKey(c.GetFrom()); !slices.Contains(keys, key) {
@@ -125,7 +123,7 @@ func callerIndex(s *clusterpb.Service) (keys []string) {
 	return keys
 }
 
-// Dependents returns the services that depend on the one named so, ordered by id.
+// Dependents returns the services that depend on the named service, ordered by ID.
 func (s *State) Dependents(name string) []*clusterpb.Service {
 	return slices.Collect(s.services.with(serviceByDependency, nameKey(name)))
 }
@@ -138,8 +136,7 @@ func dependencyIndex(s *clusterpb.Service) (keys []string) {
 	return keys
 }
 
-// CheckServiceName refuses, as AlreadyExists, a name that another service than
-// the one with that id has.
+// CheckServiceName returns AlreadyExists if a service other than id has the name.
 func (o *objects) CheckServiceName(name, id string) error {
 	for other := range o.services.with(serviceByName, nameKey(name)) {
 		switch have := other.GetSpec().GetName(); {
@@ -156,8 +153,7 @@ func (o *objects) CheckServiceName(name, id string) error {
 // Services yields every service, ordered by id.
 func (s *State) Services() iter.Seq[*clusterpb.Service] { return s.services.all() }
 
-// PutService creates the service at version 0, or replaces the spec of the
-// version named.
+// PutService creates the service at version 0, or replaces its spec at the given version.
 func PutService(p *raftpb.PutService) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_PutService{PutService: p}}
 }
@@ -167,9 +163,8 @@ func DeleteService(id string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_DeleteService{DeleteService: &raftpb.DeleteService{Id: id}}}
 }
 
-// putService creates the service at version 0, or replaces spec at the version
-// named. The progress of a rollout does not move the version, so that who
-// edits a spec is not disturbed by it.
+// putService creates the service at version 0, or replaces its spec at the given version. Rollout
+// progress does not change the version, so it does not conflict with spec edits.
 func (tx *tx) putService(p *raftpb.PutService) error {
 	name := p.GetSpec().GetName()
 	if p.GetId() == "" || name == "" {
@@ -194,7 +189,7 @@ func (tx *tx) putService(p *raftpb.PutService) error {
 		svc.Job = jobAfterPut(tx, old, svc, p.GetRollback())
 	case exists && svc.GetSpecVersion() != old.GetSpecVersion():
 		svc.Update = rollout.Begin(p.GetRollback(), p.GetMessage(), tx.now)
-		if isStopped(tx, svc) { // nothing is there to replace: it resumes with this spec
+		if isStopped(tx, svc) { // no tasks to replace: it resumes with this spec
 			svc.Update = rollout.Complete(svc.GetUpdate(), tx.now)
 		}
 		svc.Update.Version = tx.index
@@ -206,9 +201,8 @@ func (tx *tx) putService(p *raftpb.PutService) error {
 	return nil
 }
 
-// respec returns what old becomes with another spec and what stands beside it:
-// the old one goes into history, and spec_version moves when tasks must be
-// replaced.
+// respec returns a copy of old with a new spec and its associated fields. The old spec is added to
+// the history, and spec_version changes if tasks must be replaced.
 func (tx *tx) respec(old *clusterpb.Service, next *raftpb.PutService) (*clusterpb.Service, error) {
 	if cycle := dependency.Cycle(next.GetSpec(), tx.ServiceByName); cycle != nil {
 		return nil, refuse(invalid, "the dependencies would form a cycle: %s", strings.Join(cycle, " -> "))
@@ -227,7 +221,7 @@ func (tx *tx) respec(old *clusterpb.Service, next *raftpb.PutService) (*clusterp
 	}
 	svc := shallow(old)
 	svc.Spec, svc.Images, svc.Restarts = next.GetSpec(), next.GetImages(), next.GetRestarts()
-	if old.GetAutoscale() != nil { // a rollback brings back a spec, but not the load of its time
+	if old.GetAutoscale() != nil { // a rollback restores the spec, but keeps the autoscaled replicas
 		svc.Spec = withReplicas(svc.GetSpec(), spec.Replicas(old.GetSpec()))
 	}
 	svc.Ports, svc.Virtual, svc.Files = ports, virtual, files
@@ -244,8 +238,8 @@ func (tx *tx) respec(old *clusterpb.Service, next *raftpb.PutService) (*clusterp
 	return svc, nil
 }
 
-// replacesTasks reports whether tasks made from the old spec, images, files and
-// restarts are out of date under the next.
+// replacesTasks reports whether tasks created from old's spec, images, files and restarts are out
+// of date under next.
 func replacesTasks(old, next *clusterpb.Service) bool {
 	return !spec.SameTask(old.GetSpec().GetTask(), next.GetSpec().GetTask(), old.GetImages(), next.GetImages()) ||
 		!spec.SamePorts(old.GetPorts(), next.GetPorts()) || !file.Same(old.GetFiles(), next.GetFiles()) ||
@@ -265,8 +259,8 @@ func (tx *tx) deleteService(d *raftpb.DeleteService) error {
 	return nil
 }
 
-// SetRebalanceStatus begins a rebalance of the service or records its progress,
-// unless another such change comes first.
+// SetRebalanceStatus starts a rebalance of the service or records its progress, unless another such
+// change is applied first.
 func SetRebalanceStatus(svc *clusterpb.Service, status *clusterpb.RebalanceStatus) *raftpb.Change {
 	status = shallow(status)
 	status.Version = svc.GetRebalance().GetVersion()
@@ -290,16 +284,16 @@ func setRebalanceStatus(tx *tx, c *raftpb.SetRebalanceStatus) error {
 	return nil
 }
 
-// PauseService pauses svc to zero tasks, or resumes it. It is a conflict when the
-// service has changed since it was read.
+// PauseService pauses svc to zero tasks, or resumes it. It fails with a conflict if the service has
+// changed since it was read.
 func PauseService(svc *clusterpb.Service, paused bool) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_PauseService{
 		PauseService: &raftpb.PauseService{Id: svc.GetId(), Version: svc.GetVersion(), Paused: paused},
 	}}
 }
 
-// pauseService also sees to it that the time of the pause counts neither towards
-// the deadlines of a rollout nor as missed by a schedule.
+// pauseService also ensures that paused time counts neither toward a rollout's deadlines nor as
+// missed runs of a schedule.
 func pauseService(tx *tx, p *raftpb.PauseService) error {
 	old, ok := tx.services.get(p.GetId())
 	if !ok {
@@ -323,8 +317,8 @@ func pauseService(tx *tx, p *raftpb.PauseService) error {
 	return nil
 }
 
-// isStopped reports whether the service is paused to zero, and all of its tasks
-// have been asked to stop.
+// isStopped reports whether the service is paused to zero and the desired state of all its tasks is
+// to stop.
 func isStopped(tx *tx, svc *clusterpb.Service) bool {
 	return svc.GetPausedToZero() && !slices.ContainsFunc(slices.Collect(tx.tasks.with(taskByService, svc.GetId())), lifecycle.Wanted)
 }
@@ -332,9 +326,9 @@ func isStopped(tx *tx, svc *clusterpb.Service) bool {
 // maxDecisions is how many of the autoscaler's decisions a service keeps.
 const maxDecisions = 10
 
-// AutoscaleService gives svc a policy and a number of replicas, with the reason if that
-// is another. A nil policy switches autoscaling off and leaves the replicas. It is a
-// conflict when the service has changed since it was read.
+// AutoscaleService sets svc's policy and replica count, and records the reason if the count
+// changes. A nil policy disables autoscaling and keeps the replicas. It fails with a conflict if
+// the service has changed since it was read.
 func AutoscaleService(svc *clusterpb.Service, policy *clusterpb.AutoscalePolicy, replicas uint32, reason string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_AutoscaleService{AutoscaleService: &raftpb.AutoscaleService{
 		Id: svc.GetId(), Version: svc.GetVersion(), Policy: policy, Replicas: replicas, Reason: reason,

@@ -48,7 +48,7 @@ func setImage(image string) func(*clusterpb.Service) {
 	return func(s *clusterpb.Service) { pod.Main(s.Spec.Task).Image = image }
 }
 
-// resolved is service s1 with its image resolved.
+// resolved returns a change that stores service s1 with a resolved image.
 func resolved(pinned string) *raftpb.Change {
 	c := service("s1", "web", ingress(80))
 	c.GetPutService().Images = nginx(pinned)
@@ -171,7 +171,7 @@ func TestPauseIsNotOverwrittenByOlderProgress(t *testing.T) {
 	if _, ok := next.Task("t1"); !ok {
 		t.Error("the step that went with older progress was taken")
 	}
-	// Version 0 is for who means it whatever is there.
+	// Version 0 makes the write unconditional.
 	s = storetest.Apply(t, s, state.SetUpdateStatus(&clusterpb.Service{Id: "s1", SpecVersion: 2}, status(clusterpb.UpdateStatus_STATE_UPDATING, 0)))
 	if got := get(t, s).GetUpdate().GetState(); got != clusterpb.UpdateStatus_STATE_UPDATING {
 		t.Errorf("state %v", got)
@@ -247,8 +247,8 @@ func TestRollBackToAPortGivenAwayPauses(t *testing.T) {
 	}
 }
 
-// TestPromotion writes a task as SLOT:STATE, a leading c for a canary; what
-// comes of it as SLOT:DESIRED. The canaries are all replicas from 2 on.
+// TestPromotion writes each task as SLOT:STATE, with a leading c for a canary, and each result as
+// SLOT:DESIRED. With 2 or more canaries, their number equals the replica count.
 func TestPromotion(t *testing.T) {
 	tests := map[string]struct {
 		have, want string
@@ -312,14 +312,14 @@ func TestHistory(t *testing.T) {
 	for _, r := range history {
 		numbers = append(numbers, r.GetNumber())
 	}
-	// The first stays though it is oldest: it is the only way back.
+	// The oldest record is kept because it is the only rollback target.
 	if d := cmp.Diff([]uint64{1, 5, 6, 7, 8, 9, 10, 11, 12, 13}, numbers); d != "" {
 		t.Errorf("numbers (-want +got):\n%s", d)
 	}
 	if r := history[0]; r.GetSpecVersion() != 1 || pod.Main(r.GetSpec().GetTask()).GetImage() != "nginx" || r.GetCreatedAt() == nil {
 		t.Errorf("first: %v", r)
 	}
-	// And goes once another was rolled out whole.
+	// It is dropped once another rollout has completed.
 	for outcome, first := range map[clusterpb.UpdateStatus_State]uint64{
 		clusterpb.UpdateStatus_STATE_UPDATING: 1, clusterpb.UpdateStatus_STATE_COMPLETED: 5,
 	} {
@@ -369,7 +369,7 @@ func TestPublishedPortsStay(t *testing.T) {
 	if got := get(t, s).GetPorts()[0].GetPublished(); got != 30001 {
 		t.Errorf("published on %d, want 30001 as before", got)
 	}
-	// What the writer gives is preferred.
+	// A port set by the caller takes precedence.
 	s = edit(t, s, func(svc *clusterpb.Service) { svc.Ports[0].Published = 31000 })
 	if svc, ok := s.PublishedBy(port.Key{Protocol: clusterpb.Port_PROTOCOL_TCP, Number: 31000}); !ok || svc.GetId() != "s1" {
 		t.Errorf("31000 is published by %v", svc)
@@ -405,8 +405,8 @@ func TestPortRangeExhausted(t *testing.T) {
 	}
 }
 
-// TestScaledAtCanaries: what is scaled, or asks for other canaries, is not to be
-// promoted from that index on, until the updater has seen to it.
+// TestScaledAtCanaries checks that a change to the replica or canary count blocks promotion from
+// that index until the updater has processed it.
 func TestScaledAtCanaries(t *testing.T) {
 	waits := &clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_CANARY, Message: "1 canary waits"}
 	for name, tt := range map[string]struct {

@@ -17,12 +17,12 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// MaxCommand is how long a command may be once encoded, in bytes: followers get
-// log entries whole, and a long one holds up heartbeats and memory.
+// MaxCommand is the maximum size of an encoded command in bytes. Followers receive each log entry
+// in one piece, so a large entry delays heartbeats and ties up memory.
 const MaxCommand = 3 << 19 // 1.5 MiB
 
-// maxItem bounds one object of a snapshot: a service holds up to eleven specs
-// of the size that fits a command.
+// maxItem limits the size of one snapshot object. A service contains up to eleven specs, each as
+// large as a command.
 const maxItem = 16 * MaxCommand
 
 // WriteSnapshot writes the state: a SnapshotHeader and SnapshotItems, each preceded by
@@ -75,14 +75,15 @@ func ReadSnapshotWithEvents(from io.Reader) (*State, *eventspb.Journal, error) {
 	return readSnapshot(from, func(*raftpb.SnapshotItem) bool { return false })
 }
 
-// ReadSnapshotHead reads a snapshot up to its first service or task. So the state has the
-// cluster with its secrets, the networks and the nodes, and lacks most of what takes time to read.
+// ReadSnapshotHead reads a snapshot up to its first service or task. The resulting state has the
+// cluster with its secrets, the networks and the nodes, but omits most of the data that is slow to
+// read.
 func ReadSnapshotHead(from io.Reader) (*State, error) {
 	s, _, err := readSnapshot(from, func(item *raftpb.SnapshotItem) bool { return item.GetService() != nil || item.GetTask() != nil })
 	return s, err
 }
 
-// readSnapshot reads to the end, or to the first item at which it is to stop.
+// readSnapshot reads to the end, or to the first item for which stop returns true.
 func readSnapshot(from io.Reader, stop func(*raftpb.SnapshotItem) bool) (*State, *eventspb.Journal, error) {
 	r := snapshotReader{from: bufio.NewReader(from)}
 	var header raftpb.SnapshotHeader
@@ -118,8 +119,8 @@ type snapshotReader struct {
 	buf  bytes.Buffer
 }
 
-// read reads one message. It makes room only for what is there: a length that
-// is garbled must not cost memory.
+// read reads one message. The buffer grows only as data arrives, so that a corrupt length cannot
+// cause a large allocation.
 func (r *snapshotReader) read(m proto.Message) error {
 	size, err := binary.ReadUvarint(r.from)
 	if err == nil && size > maxItem {

@@ -19,7 +19,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// story is a log in which many kinds of change occur.
+// story returns a log with many kinds of change.
 func story() []*raftpb.Command {
 	start := storetest.Start()
 	expiry := timestamppb.New(start.Add(1000 * time.Hour))
@@ -30,7 +30,7 @@ func story() []*raftpb.Command {
 		{task("t1", "s1"), task("t2", "s1"), task("t3", "s2")},
 		{state.AssignTask("t1", "n1", storetest.Attached("10.0.0.1", "fd00::1")), state.AssignTask("t2", "n2", nil)},
 		{observe("t1", lifecycle.Running), observe("t2", lifecycle.Failed), state.SetDesired("t2", lifecycle.Remove, "")},
-		{service("s9", "web")}, // refused
+		{service("s9", "web")}, // rejected
 		{serviceAt("s1", "web", 2, ingress(8111))},
 		{state.SetUpdateStatus(&clusterpb.Service{Id: "s1", SpecVersion: 7}, updating)},
 		{state.ObserveNode(&raftpb.ObserveNode{
@@ -53,7 +53,7 @@ func story() []*raftpb.Command {
 	return commands(log)
 }
 
-// replay folds a log of length-delimited commands.
+// replay applies a log of length-delimited commands.
 func replay(t testing.TB, log []byte) *state.State {
 	t.Helper()
 	r := bytes.NewReader(log)
@@ -181,8 +181,8 @@ func TestWrongSnapshotIsRefused(t *testing.T) {
 	}
 }
 
-// FuzzApply looks for commands that end the state machine: one that was
-// committed would end every member, and again at each restart.
+// FuzzApply looks for commands that crash the state machine. Once committed, such a command would
+// crash every member, and again at each restart.
 func FuzzApply(f *testing.F) {
 	for _, cmd := range story() {
 		raw, err := proto.Marshal(cmd)
@@ -199,7 +199,7 @@ func FuzzApply(f *testing.F) {
 		}
 		for _, c := range cmd.GetChanges() {
 			if c.GetKind() == nil {
-				return // refused before it is proposed
+				return // rejected before it is proposed
 			}
 		}
 		s, _ := base.Apply(base.Index+1, proto.CloneOf(cmd))
@@ -210,8 +210,8 @@ func FuzzApply(f *testing.F) {
 	})
 }
 
-// FuzzRestore looks for snapshots that are not refused but cannot be written
-// back, and for any that end the process.
+// FuzzRestore looks for snapshots that are accepted but cannot be written back, and for snapshots
+// that crash the process.
 func FuzzRestore(f *testing.F) {
 	f.Add(storetest.Snapshot(f, replay(f, storyLog(f))))
 	f.Add(items(f, &raftpb.SnapshotHeader{Format: 1}, &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_End{End: &raftpb.SnapshotEnd{}}}))

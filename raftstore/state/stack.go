@@ -23,7 +23,7 @@ const (
 	stackRetiring
 )
 
-// KindStack is of the records of stacks.
+// KindStack is the kind of stack records.
 const KindStack Kind = "stack"
 
 func stackKind() *kind[*clusterpb.Stack] {
@@ -89,8 +89,8 @@ func StackServices(s *State, name string) []*clusterpb.Service {
 	})
 }
 
-// ChangeStack changes a stack and its objects together. In place of an object's id,
-// the command is answered with the number of the stack's revision afterwards.
+// ChangeStack changes a stack and its objects atomically. Instead of an object ID, the command
+// returns the stack's resulting revision number.
 func ChangeStack(c *raftpb.ChangeStack) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_ChangeStack{ChangeStack: c}}
 }
@@ -137,7 +137,8 @@ func changeStack(tx *tx, c *raftpb.ChangeStack) error {
 	return nil
 }
 
-// putResources writes what services refer to, and returns the files among that.
+// putResources writes the networks, secrets, configs and volumes that services refer to. It returns
+// the secrets and configs.
 func putResources(tx *tx, c *raftpb.ChangeStack) (files []*clusterpb.File, err error) {
 	for _, n := range c.GetNetworks() {
 		if err := tx.createNetwork(n); err != nil {
@@ -184,9 +185,9 @@ func putServices(tx *tx, c *raftpb.ChangeStack) error {
 	return nil
 }
 
-// stageServices replaces each service by a placeholder with its next spec and ports, and
-// returns the real ones by id. So each is checked against what the others are about to
-// become: there is no order in which two services could swap ports one after the other.
+// stageServices replaces each service with a placeholder that has its next spec and ports, and
+// returns the originals by ID. Each service is thus validated against the future state of the
+// others. Without this, two services could not swap ports in either order.
 func stageServices(tx *tx, puts []*raftpb.PutService) map[string]*clusterpb.Service {
 	claimed := make(map[port.Key]bool)
 	for _, p := range puts {
@@ -207,8 +208,8 @@ func stageServices(tx *tx, puts []*raftpb.PutService) map[string]*clusterpb.Serv
 	return before
 }
 
-// putStaged writes a service in place of its placeholder. old is nil for a new one, and
-// policy for one that is not autoscaled.
+// putStaged writes a service in place of its placeholder. old is nil for a new service, and policy
+// is nil if the service is not autoscaled.
 func putStaged(tx *tx, old *clusterpb.Service, p *raftpb.PutService, policy *clusterpb.AutoscalePolicy) error {
 	tx.services.delete(p.GetId())
 	if old != nil {
@@ -226,8 +227,8 @@ func putStaged(tx *tx, old *clusterpb.Service, p *raftpb.PutService, policy *clu
 	})
 }
 
-// stackRollouts returns the rollouts of a new revision: those that the command has begun,
-// and those of the previous revision that no other has followed.
+// stackRollouts returns the rollouts of a new revision: those that the command started, and those
+// from the previous revision that have not been superseded.
 func stackRollouts(tx *tx, previous, next *clusterpb.StackRevision) map[string]*clusterpb.StackRollout {
 	rollouts := make(map[string]*clusterpb.StackRollout)
 	for name, r := range previous.GetRollouts() {
@@ -243,8 +244,8 @@ func stackRollouts(tx *tx, previous, next *clusterpb.StackRevision) map[string]*
 	return rollouts
 }
 
-// noteFallback records that the cluster has rolled back a rollout, if a stack began it.
-// The next deploy must not take that for a change by hand.
+// noteFallback records that the cluster has rolled back a rollout that a stack started. The next
+// deploy must not mistake the rollback for a manual change.
 func noteFallback(tx *tx, failed, back *clusterpb.Service) {
 	old, ok := tx.stacks.get(stack.Of(failed.GetSpec()))
 	if !ok {

@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestStackGolden pins what the log means. The rules are tested through manager/api/stack.
+// TestStackGolden pins the meaning of the log. The rules are tested through manager/api/stack.
 func TestStackGolden(t *testing.T) {
 	deploy := func(version uint64, content string, a, b uint32) *raftpb.ChangeStack {
 		c := &raftpb.ChangeStack{

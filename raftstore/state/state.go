@@ -11,13 +11,13 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// State is the whole cluster after one log entry. It is immutable, and so are
-// the objects it hands out: clone before changing one.
+// State is the complete cluster state after one log entry. The State and the objects that it
+// returns are immutable: clone an object before changing it.
 type State struct {
-	// Index of the last command in it; 0 before the first.
+	// Index is the index of the last applied command, or 0 before the first.
 	Index uint64
-	// Time is when the leader proposed that command, by the leader's clock. It steps
-	// back when that clock is behind the last one's, and what waits steps with it.
+	// Time is when the leader proposed that command, by the leader's clock. It steps back if that
+	// clock is behind the previous leader's, and the timestamps that drive delays step back with it.
 	Time time.Time
 
 	objects
@@ -26,7 +26,7 @@ type State struct {
 // NewState returns the state before the first command.
 func NewState() *State { return &State{objects: newObjects()} }
 
-// Refs names every object.
+// Refs returns a Ref for every object.
 func (s *State) Refs() []Ref {
 	var refs []Ref
 	for _, t := range s.tables() {
@@ -37,7 +37,7 @@ func (s *State) Refs() []Ref {
 	return refs
 }
 
-// items yields every object as snapshots hold it.
+// items yields every object as a snapshot item.
 func (s *State) items() iter.Seq[*raftpb.SnapshotItem] {
 	return func(yield func(*raftpb.SnapshotItem) bool) {
 		for _, t := range s.tables() {
@@ -50,16 +50,16 @@ func (s *State) items() iter.Seq[*raftpb.SnapshotItem] {
 	}
 }
 
-// tx builds the State that follows another by one command.
+// tx builds the next State by applying one command.
 type tx struct {
 	index uint64
-	now   time.Time // when the command was proposed, not when it is applied: no time before was later
+	now   time.Time // proposal time, not apply time; no earlier timestamp exceeds it
 
 	objects
 
-	touched []Ref  // what differs, by the command or by the clock
+	touched []Ref  // objects changed by the command or by the clock
 	changed bool   // the command changed something
-	answer  string // the id that the command is answered with
+	answer  string // the ID that the command returns
 }
 
 func (s *State) begin(index uint64, now time.Time) *tx {
@@ -78,7 +78,7 @@ func (tx *tx) commit() *State {
 	return &State{Index: tx.index, Time: tx.now, objects: tx.objects}
 }
 
-// restore puts one object back as it was.
+// restore restores one object from a snapshot item.
 func (tx *tx) restore(item *raftpb.SnapshotItem) error {
 	for _, t := range tx.tables() {
 		if ok, err := t.take(tx, item); ok {
@@ -89,7 +89,7 @@ func (tx *tx) restore(item *raftpb.SnapshotItem) error {
 	return errors.New("an object of a kind that this version of muster does not know")
 }
 
-// restored is commit for a state whose objects were put back.
+// restored is like commit, for a state that was restored from a snapshot.
 func restored(tx *tx) *State {
 	for _, t := range tx.tables() {
 		t.buildIndexes()
@@ -97,9 +97,8 @@ func restored(tx *tx) *State {
 	return tx.commit()
 }
 
-// shallow copies a message but not the messages within it, which the copy
-// shares. That is safe because nothing in a State is ever changed, and it
-// keeps one copy of a task's spec in memory however often its status moves.
+// shallow copies a message but shares its nested messages. That is safe because a State is
+// immutable. It keeps one copy of a task's spec in memory, however often its status changes.
 func shallow[M proto.Message](m M) M {
 	from := m.ProtoReflect()
 	to := from.New()

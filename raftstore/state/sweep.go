@@ -21,8 +21,8 @@ func SweepStack(name string) *raftpb.Change {
 // RetiringStacks yields the stacks that have retired objects, ordered by name.
 func RetiringStacks(s *State) iter.Seq[*clusterpb.Stack] { return s.stacks.with(stackRetiring, "") }
 
-// TrySweep reports whether [SweepStack] would change anything, and why each object that
-// it would leave has to wait.
+// TrySweep reports whether [SweepStack] would change anything, and returns the reason why each
+// remaining object has to wait.
 func TrySweep(s *State, name string) (due bool, waiting []string) {
 	tx := s.begin(s.Index+1, s.Time)
 	waiting = sweepStack(tx, name)
@@ -36,7 +36,7 @@ func sweepStack(tx *tx, name string) (waiting []string) {
 	}
 	s := shallow(old)
 	s.Version, s.Retired = tx.index, nil
-	// Users come before what they use.
+	// Sweep dependents before their dependencies.
 	for _, of := range []clusterpb.ObjectRef_Kind{stack.Service, stack.Volume, stack.Secret, stack.Config, stack.Network} {
 		for _, ref := range old.GetRetired() {
 			if ref.GetKind() != of {
@@ -57,8 +57,9 @@ func sweepStack(tx *tx, name string) (waiting []string) {
 	return waiting
 }
 
-// sweepObject removes a retired object, or returns why it has to wait. One that a service
-// names again is left alone and waits no longer. s lists those that wait so far.
+// sweepObject removes a retired object, or returns the reason why it has to wait. An object that a
+// service references again is kept and stops waiting. s lists the objects found to be waiting so
+// far.
 func sweepObject(tx *tx, s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
 	switch ref.GetKind() {
 	case stack.Service:
@@ -78,7 +79,7 @@ func sweepObject(tx *tx, s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
 }
 
 func sweepVolume(tx *tx, s *clusterpb.Stack, name string) error {
-	// Once it was removed by hand, a later volume of that name is another one.
+	// If it was removed manually, a later volume with the same name is a different volume.
 	if v, _ := tx.Volume(name); v.GetRemoved() || !isKnown(tx, name) {
 		return nil
 	}
@@ -109,7 +110,7 @@ func sweepNetwork(tx *tx, s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
 	return tx.deleteNetwork(&raftpb.DeleteNetwork{Id: ref.GetId()})
 }
 
-// sweepFile, unlike a removal by hand, leaves the contents that a stack may roll back to.
+// sweepFile, unlike a manual removal, keeps the contents that a stack may roll back to.
 func sweepFile(tx *tx, s *clusterpb.Stack, fileID string) error {
 	f, ok := tx.files.get(fileID)
 	if !ok || IsBackupSecret(tx.cluster.one(), f) {
@@ -135,8 +136,8 @@ func sweepFile(tx *tx, s *clusterpb.Stack, fileID string) error {
 	return nil
 }
 
-// isDismantled reports whether a stack's objects were removed one by one, as "docker
-// stack rm" does. That leaves volumes, so it cannot be told of a stack of volumes alone.
+// isDismantled reports whether a stack's objects were removed one by one, as "docker stack rm"
+// does. That command keeps volumes, so this cannot be detected for a stack that has only volumes.
 func isDismantled(tx *tx, s *clusterpb.Stack) bool {
 	declared := stack.Present(s).GetObjects()
 	if tx.services.has(serviceByStack, s.GetId()) || declared != nil && stack.Len(declared) == len(declared.GetVolumes()) {
@@ -155,12 +156,12 @@ func isDismantled(tx *tx, s *clusterpb.Stack) bool {
 	return true
 }
 
-// isInHistory reports whether a revision of some stack has that content of a file.
+// isInHistory reports whether any stack revision references that revision of a secret or config.
 func isInHistory(tx *tx, fileID string, revision uint64) bool {
 	return tx.stacks.has(stackByContent, contentID(fileID, revision))
 }
 
-// releaseContents forgets the contents that only the former history of a stack has kept.
+// releaseContents deletes the contents that only a stack's former history referenced.
 func releaseContents(tx *tx, former *clusterpb.Stack) {
 	for _, r := range former.GetRevisions() {
 		for _, kept := range r.GetFiles() {

@@ -8,11 +8,10 @@ import (
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 )
 
-// table holds the objects of one kind, found by key or by a secondary index.
+// table holds the objects of one kind, by key and by secondary indexes.
 //
-// In a State it never changes. A command changes a copy, from begin to commit;
-// copies share all they can, so taking one is free, and a command pays only
-// for the tables it writes to.
+// A table in a State is immutable. A command changes a copy between begin and commit. Copies share
+// structure, so copying is free and a command pays only for the tables that it writes to.
 type table[T comparable] struct {
 	kind    *kind[T]
 	rows    *iradix.Tree[T]
@@ -22,7 +21,7 @@ type table[T comparable] struct {
 	txn  *writing[T] // nil before the first write
 }
 
-// writing is what a command has written to a table so far.
+// writing holds a command's uncommitted writes to a table.
 type writing[T comparable] struct {
 	rows    *iradix.Txn[T]
 	indexes []*iradix.Txn[T]
@@ -45,7 +44,7 @@ func (t *table[T]) get(key string) (T, bool) {
 	return t.rows.Get([]byte(key))
 }
 
-// one returns the object of a kind of which there is only one, or nil.
+// one returns the object of a singleton kind, or nil.
 func (t *table[T]) one() T {
 	v, _ := t.get("")
 	return v
@@ -72,10 +71,10 @@ func (t *table[T]) with(index int, value string) iter.Seq[T] {
 	return under(t.index(index), value+"\x00")
 }
 
-// after is all from the first key above that on.
+// after is like all, but starts after key.
 func (t *table[T]) after(key string) iter.Seq[T] { return above(t.rows.Root(), "", key) }
 
-// withAfter is with from the first key above that on.
+// withAfter is like with, but starts after key.
 func (t *table[T]) withAfter(index int, value, key string) iter.Seq[T] {
 	return above(t.index(index), value+"\x00", key)
 }
@@ -131,7 +130,7 @@ func under[T any](root *iradix.Node[T], prefix string) iter.Seq[T] {
 	}
 }
 
-// above yields what is under prefix from the first key above that on.
+// above yields the objects under prefix whose keys are greater than key.
 func above[T any](root *iradix.Node[T], prefix, key string) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		it := root.Iterator()
@@ -147,14 +146,14 @@ func above[T any](root *iradix.Node[T], prefix, key string) iter.Seq[T] {
 // begin makes the table a command's copy.
 func (t *table[T]) begin() { t.open = true }
 
-// commit ends what begin began.
+// commit finishes the command's copy and makes it immutable.
 func (t *table[T]) commit() {
 	t.open = false
 	if t.txn == nil {
 		return
 	}
 	t.rows = t.txn.rows.CommitOnly()
-	t.indexes = nil // shared with the State before
+	t.indexes = nil // shared with the previous State
 	for _, index := range t.txn.indexes {
 		t.indexes = append(t.indexes, index.CommitOnly())
 	}
@@ -187,8 +186,8 @@ func (t *table[T]) load(key string, v T) {
 	t.txn.size++
 }
 
-// buildIndexes fills the empty indexes. It inserts in the order of their keys: a transaction
-// remembers only the last few thousand nodes that it made, and copies any other to change it.
+// buildIndexes fills the empty indexes. It inserts in key order, because a transaction tracks only
+// the last few thousand nodes that it created and must copy any other node to change it.
 func (t *table[T]) buildIndexes() {
 	type entry struct {
 		key    []byte

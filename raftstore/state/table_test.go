@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// row is found by id and by its colours.
+// row is indexed by ID and by color.
 type row struct {
 	id      string
 	colours []string
@@ -31,8 +31,8 @@ func ids(seq func(func(*row) bool)) []string {
 	return out
 }
 
-// TestTableAgreesWithAMap compares a table with the plainest thing that does
-// the same, before and after commits, and old tables with what they were.
+// TestTableAgreesWithAMap compares a table with a plain map, before and after commits. It also
+// checks that old versions of the table do not change.
 func TestTableAgreesWithAMap(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	colours := []string{"", "red", "reddish", "green", "blue"}

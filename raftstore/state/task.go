@@ -20,12 +20,12 @@ const (
 	taskByService = iota
 	taskByNode
 	taskByAddress // tasks that have not ended
-	taskByNetwork // likewise; none is under ingress, where all are
+	taskByNetwork // likewise; omits ingress, which all tasks are in
 	taskByFile    // likewise
 	taskUnassigned
 )
 
-// KindTask is of tasks.
+// KindTask is the kind of tasks.
 const KindTask Kind = "task"
 
 func taskKind() *kind[*clusterpb.Task] {
@@ -65,8 +65,8 @@ func taskKind() *kind[*clusterpb.Task] {
 	}
 }
 
-// setTaskBack moves the times of a task that leaders wrote. When the task itself
-// was observed is a matter of its node's clock.
+// setTaskBack shifts the task timestamps that leaders wrote. An assigned task's observation time
+// comes from its node's clock and stays unchanged.
 func setTaskBack(old *clusterpb.Task, by time.Duration) *clusterpb.Task {
 	t := shallow(old)
 	earlier(by, &t.CreatedAt, &t.DesiredAt, &t.StartAfter, &t.RunningAt)
@@ -87,8 +87,8 @@ func (s *State) Task(id string) (*clusterpb.Task, bool) { return s.tasks.get(id)
 // Tasks yields every task, ordered by id.
 func (s *State) Tasks() iter.Seq[*clusterpb.Task] { return s.tasks.all() }
 
-// TasksAfter yields the tasks with an id above that, ordered by id: those of a
-// service, else those assigned to a node, else all.
+// TasksAfter yields the tasks with an ID greater than id, ordered by ID. It filters by serviceID if
+// that is set, or else by nodeID if that is set.
 func (s *State) TasksAfter(id, serviceID, nodeID string) iter.Seq[*clusterpb.Task] {
 	switch {
 	case serviceID != "":
@@ -110,8 +110,7 @@ func (s *State) TasksOn(nodeID string) iter.Seq[*clusterpb.Task] {
 	return s.tasks.with(taskByNode, nodeID)
 }
 
-// UnassignedTasks yields the tasks that wait for a node and are still wanted,
-// ordered by id.
+// UnassignedTasks yields the tasks that are waiting for a node and should still run, ordered by ID.
 func (s *State) UnassignedTasks() iter.Seq[*clusterpb.Task] {
 	return s.tasks.with(taskUnassigned, "")
 }
@@ -132,19 +131,19 @@ func AssignTask(id, nodeID string, attachments []*clusterpb.Attachment) *raftpb.
 	}}
 }
 
-// SetDesired raises the desired state of a task; reason is shown to people.
+// SetDesired raises the desired state of a task. reason is shown to users.
 func SetDesired(id string, desired clusterpb.TaskState, reason string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_SetDesired{SetDesired: &raftpb.SetDesired{Id: id, Desired: desired, Reason: reason}}}
 }
 
-// PreemptTask asks a task to stop in order to make room for the task with the id by.
+// PreemptTask requests that a task stop, to free resources for the task whose ID is by.
 func PreemptTask(id, by, reason string) *raftpb.Change {
 	c := SetDesired(id, lifecycle.Shutdown, reason)
 	c.GetSetDesired().PreemptedBy = by
 	return c
 }
 
-// ObserveTask records what was seen of a task; status replaces the one known.
+// ObserveTask records a task's observed status, which replaces the stored status.
 func ObserveTask(id string, status *clusterpb.TaskStatus) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_ObserveTask{ObserveTask: &raftpb.ObserveTask{Id: id, Status: status}}}
 }
@@ -170,8 +169,8 @@ func (tx *tx) createTask(c *raftpb.CreateTask) error {
 	tx.shareSpec(t)
 	now := timestamppb.New(tx.now)
 	if t.GetCreatedAt() == nil {
-		// Orchestrators give it: later than the slot's other tasks, though this
-		// leader's clock may be behind the last one's.
+		// Orchestrators normally set it, so that it is later than that of the slot's other tasks even
+		// if this leader's clock is behind the previous leader's.
 		t.CreatedAt = now
 	}
 	t.DesiredIndex, t.DesiredAt = tx.index, now
@@ -184,16 +183,16 @@ func (tx *tx) createTask(c *raftpb.CreateTask) error {
 	return nil
 }
 
-// shareSpec lets the tasks of a service have one spec in memory between them.
+// shareSpec makes the tasks of a service share one spec in memory.
 func (tx *tx) shareSpec(t *clusterpb.Task) {
 	if svc, ok := tx.services.get(t.GetServiceId()); ok && proto.Equal(svc.GetSpec().GetTask(), t.GetSpec()) {
 		t.Spec = svc.GetSpec().GetTask()
 	}
 }
 
-// assignTask places a task. It is skipped when the task has a node, is gone or
-// is not wanted any more, and when the node is gone: whoever schedules sees it
-// still unassigned and chooses again.
+// assignTask assigns a task to a node. It is a no-op if the task is already assigned, deleted or
+// should no longer run. It is also a no-op if the node was deleted: the scheduler then sees the
+// task as unassigned and chooses again.
 func (tx *tx) assignTask(a *raftpb.AssignTask) error {
 	old, ok := tx.tasks.get(a.GetId())
 	if !ok || old.GetNodeId() != "" || !lifecycle.Wanted(old) {
@@ -214,8 +213,8 @@ func (tx *tx) assignTask(a *raftpb.AssignTask) error {
 	return nil
 }
 
-// attach gives the task its addresses in each network. A conflict means that
-// the allocator looked at an older state.
+// attach gives the task its addresses in each network. A conflict means that the allocator read a
+// stale state.
 func (tx *tx) attach(t *clusterpb.Task, attachments []*clusterpb.Attachment) error {
 	t.Attachments = nil
 	for _, a := range attachments {
@@ -235,8 +234,7 @@ func (tx *tx) attach(t *clusterpb.Task, attachments []*clusterpb.Attachment) err
 	return nil
 }
 
-// claimAddress returns the address in the one form that addresses are compared
-// in, unless the task or another has it.
+// claimAddress returns the canonical form of an address. It fails if the address is already in use.
 func (tx *tx) claimAddress(t *clusterpb.Task, text string) (string, error) {
 	addr, err := netip.ParseAddr(text)
 	if err != nil {
@@ -274,8 +272,8 @@ func (tx *tx) raise(old *clusterpb.Task, d *raftpb.SetDesired) {
 	tx.setTask(t)
 }
 
-// observeTask records what was seen of a task; it is skipped when that is
-// behind what is known, or nothing new, or when the task is gone.
+// observeTask records a task's observed status. It is a no-op if the status is stale or unchanged,
+// or if the task no longer exists.
 func (tx *tx) observeTask(o *raftpb.ObserveTask) error {
 	old, ok := tx.tasks.get(o.GetId())
 	status := o.GetStatus()
@@ -284,8 +282,8 @@ func (tx *tx) observeTask(o *raftpb.ObserveTask) error {
 	}
 	next := shallow(status)
 	if next.GetState() == lifecycle.Shutdown && old.GetDesired() < lifecycle.Shutdown {
-		// Nobody asked for it: it is a matter for the restart policy, which waits
-		// before the next attempt.
+		// The shutdown was not requested. Treat it as a failure, so that the restart policy delays the
+		// next attempt.
 		next.State, next.Err = lifecycle.Failed, cmp.Or(next.GetErr(), "its node stopped it, and nobody had asked for that")
 	}
 	next.AppliedAt = old.GetStatus().GetAppliedAt()
@@ -306,7 +304,7 @@ func (tx *tx) observeTask(o *raftpb.ObserveTask) error {
 
 // orphanTasks ends the tasks of a node that is being removed.
 func (tx *tx) orphanTasks(n *clusterpb.Node) {
-	// Collected first, for the table must not be written while it is read.
+	// Collect first, because the table must not be written during iteration.
 	for _, old := range slices.Collect(tx.tasks.with(taskByNode, n.GetId())) {
 		if lifecycle.Ended(old.GetStatus().GetState()) {
 			continue

@@ -41,7 +41,7 @@ func TestTaskLife(t *testing.T) {
 	want.Status = &clusterpb.TaskStatus{State: lifecycle.Assigned, At: at(1), AppliedAt: at(1)}
 	check(want)
 
-	// The worker's clock is not the leader's; a state keeps the time it began.
+	// The worker's clock differs from the leader's. AppliedAt keeps the time when the state began.
 	s = storetest.Apply(t, s, state.ObserveTask("t1", &clusterpb.TaskStatus{State: lifecycle.Preparing, At: at(500), Message: "pulling"}))
 	s = storetest.Apply(t, s, state.ObserveTask("t1", &clusterpb.TaskStatus{State: lifecycle.Preparing, At: at(501), Message: "42 %"}))
 	want.Version = 4
@@ -58,8 +58,8 @@ func TestTaskLife(t *testing.T) {
 	}
 }
 
-// TestPlacementGolden: where a task went and what it got of its node's resources, and
-// what users said about where tasks go.
+// TestPlacementGolden covers a task's assigned node and resources, and the placement rules that
+// users set.
 func TestPlacementGolden(t *testing.T) {
 	gpu := func(names ...string) []*clusterpb.GenericResource {
 		return []*clusterpb.GenericResource{{Kind: "gpu", Names: names}}
@@ -88,8 +88,8 @@ func TestPlacementGolden(t *testing.T) {
 	}
 }
 
-// TestStopThatNobodyAskedFor has failed: managers follow it with a back-off, as
-// any failure, and not at once for as long as a node says so.
+// TestStopThatNobodyAskedFor checks that an unrequested stop counts as a failure. Managers then
+// restart the task with backoff instead of immediately after each report.
 func TestStopThatNobodyAskedFor(t *testing.T) {
 	for desired, want := range map[clusterpb.TaskState]clusterpb.TaskState{
 		lifecycle.Running:  lifecycle.Failed,

@@ -12,12 +12,12 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// KindUser is of users. Their id is their name.
+// KindUser is the kind of users. A user's ID is its name.
 const KindUser Kind = "user"
 
 const userByCredential = 0
 
-// maxUsers bounds the users: an identity provider can add one with each login.
+// maxUsers limits the number of users, because an identity provider can add one with each login.
 const maxUsers = 10_000
 
 func userKind() *kind[*clusterpb.User] {
@@ -60,7 +60,7 @@ func (u Users) Owner(credentialID string) *clusterpb.User {
 	return nil
 }
 
-// PutUser creates a user of version 0, or replaces the one of its version.
+// PutUser creates a user if its version is 0, or replaces the user at that version.
 func PutUser(u *clusterpb.User) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_PutUser{PutUser: &raftpb.PutUser{User: u}}}
 }
@@ -90,8 +90,9 @@ func putUser(tx *tx, next *clusterpb.User) error {
 	return nil
 }
 
-// conform holds a provider's user to the settings. Done here, a change of the settings takes
-// effect with its own log entry, and a login that was decided before it is no exception.
+// conform applies the OIDC settings to an identity provider's user. Doing this in the state machine
+// makes a settings change effective with its own log entry, even for a login that was authorized
+// before it.
 func conform(tx *tx, u *clusterpb.User) *clusterpb.User {
 	return oidc.Conform(u, tx.cluster.one().GetSpec().GetOidc(), tx.now)
 }
@@ -104,7 +105,8 @@ func conformUsers(tx *tx) {
 	}
 }
 
-// replaceUser takes nil for a user that does not exist, before or after.
+// replaceUser creates, replaces or removes a user. old is nil on creation, and next is nil on
+// removal.
 func replaceUser(tx *tx, old, next *clusterpb.User) {
 	switch {
 	case next != nil:
@@ -122,7 +124,7 @@ func deleteUser(tx *tx, name string) error {
 		return refuse(notFound, "no user %q", name)
 	}
 	remove(tx, &tx.users, u)
-	// The user was all that kept its ID token from being used again.
+	// Only the user record prevented a replay of its ID token.
 	if issued := u.GetIdentity().GetIssuedAt(); oidc.Replayable(u, tx.now) && issued.AsTime().After(tx.cluster.one().GetSpentIdTokens().AsTime()) {
 		c := shallow(tx.cluster.one())
 		c.SpentIdTokens = issued

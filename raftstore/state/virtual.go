@@ -13,14 +13,12 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// virtualAddresses returns the own addresses of a service whose spec becomes next.
-// Clients may go on with an address for as long as they live, whatever names say by
-// then. So a service keeps one that its name does not stand for any more: in a network
-// that it names the last one, behind the present one, and in others all, until its
-// last task there has ended.
+// virtualAddresses returns the VIPs of a service whose spec becomes next. Clients may keep using an
+// address for their entire lifetime, regardless of DNS. A service therefore keeps VIPs that its
+// name no longer resolves to. In a network that the spec lists, it keeps the previous VIP, ordered
+// after the current one. In other networks it keeps all VIPs until its last task there has ended.
 //
-// It refuses networks that are not there, and names and addresses in them that others
-// have.
+// It rejects unknown networks, and names and addresses that are already in use in them.
 func virtualAddresses(tx *tx, old *clusterpb.Service, next *clusterpb.ServiceSpec) (virtual []*clusterpb.Attachment, err error) {
 	var former []*clusterpb.Attachment
 	for _, a := range next.GetTask().GetNetworks() {
@@ -60,8 +58,9 @@ func virtualAddresses(tx *tx, old *clusterpb.Service, next *clusterpb.ServiceSpe
 	return virtual, nil
 }
 
-// ownAddress returns what a service is to have in a network: what it has, if that is
-// what is asked for, else what is asked for, and a free one where nothing is.
+// ownAddress returns a service's VIPs in a network. It keeps the existing attachment if that
+// includes all requested addresses. Otherwise it uses the requested addresses, and allocates free
+// ones for the other address families.
 func ownAddress(tx *tx, n *clusterpb.Network, old *clusterpb.Service, asked []string) (*clusterpb.Attachment, error) {
 	for _, had := range old.GetVirtual() {
 		lacks := func(addr string) bool { return !slices.Contains(had.GetAddresses(), addr) }
@@ -94,7 +93,7 @@ func ownAddress(tx *tx, n *clusterpb.Network, old *clusterpb.Service, asked []st
 
 func isIPv6(addr string) bool { return strings.Contains(addr, ":") }
 
-// checkAsked refuses an address that a service cannot have in the network.
+// checkAsked rejects a requested address that a service cannot have in the network.
 func (o *objects) checkAsked(n *clusterpb.Network, text string) error {
 	addr, err := netip.ParseAddr(text)
 	if err != nil || addr.String() != text {
@@ -113,9 +112,9 @@ func (o *objects) checkAsked(n *clusterpb.Network, text string) error {
 	return nil
 }
 
-// chooseVirtual returns free addresses of a network for a service: the next below
-// those that a service was given last, and from the top again at the end. So what was
-// given back is left alone for as long as can be: clients may still call it.
+// chooseVirtual allocates free VIPs in a network. It searches downward from the last allocation and
+// wraps around to the top. This delays the reuse of released addresses as long as possible, because
+// clients may still use them.
 func chooseVirtual(tx *tx, n *clusterpb.Network) (*clusterpb.Attachment, error) {
 	hosts := network.HostsOf(n)
 	var last uint32
@@ -126,7 +125,7 @@ func chooseVirtual(tx *tx, n *clusterpb.Network) (*clusterpb.Attachment, error) 
 		if a := network.Attach(n.GetId(), addrs); !slices.ContainsFunc(a.GetAddresses(), tx.AddressUsed) {
 			next := shallow(n)
 			next.LastVirtual = a.GetAddresses()[0]
-			tx.networks.put(next) // a note for the next choice: nobody else need look
+			tx.networks.put(next) // allocation cursor only: watchers are not notified
 			return a, nil
 		}
 	}
@@ -143,8 +142,8 @@ func (o *objects) AddressUsed(addr string) bool {
 	return err == nil && o.services.has(serviceByAddress, addressKey(a))
 }
 
-// releaseVirtual takes from a service its addresses in those networks that its
-// spec does not name any more, when the task that has ended was the last there.
+// releaseVirtual releases a service's VIPs in networks that its spec no longer lists, once its last
+// task in such a network has ended.
 func (tx *tx) releaseVirtual(ended *clusterpb.Task) {
 	old, ok := tx.services.get(ended.GetServiceId())
 	if !ok {
@@ -173,8 +172,8 @@ func hasTasksIn(o *objects, serviceID, networkID string) bool {
 	return false
 }
 
-// checkAliases refuses names that would stand for two services in a network.
-// Several may share an alias: it stands for all of them.
+// checkAliases rejects a service name that collides with another service's alias in a network, and
+// the reverse. Several services may share an alias, which then resolves to all of them.
 func (o *objects) checkAliases(serviceID, name string, a *clusterpb.AttachmentSpec) error {
 	for other := range o.services.with(serviceByAlias, aliasKey(a.GetNetwork(), name)) {
 		if other.GetId() != serviceID {
@@ -192,7 +191,7 @@ func (o *objects) checkAliases(serviceID, name string, a *clusterpb.AttachmentSp
 	return nil
 }
 
-// virtualIndex returns the service's own addresses as its index knows them.
+// virtualIndex returns the index values of the service's VIPs.
 func virtualIndex(s *clusterpb.Service) (keys []string) {
 	for _, text := range network.Addresses(s.GetVirtual()) {
 		if addr, err := netip.ParseAddr(text); err == nil {
@@ -202,7 +201,7 @@ func virtualIndex(s *clusterpb.Service) (keys []string) {
 	return keys
 }
 
-// addressKey is what the index knows an address by.
+// addressKey returns the index value of an address.
 func addressKey(a netip.Addr) string {
 	b := a.As16()
 	return hex.EncodeToString(b[:])

@@ -19,14 +19,14 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// aliased is a service in a network where it has further names.
+// aliased returns a change that stores a service with aliases in a network.
 func aliased(id, name, network string, aliases ...string) *raftpb.Change {
 	c := inNetworks(id, name, network)
 	c.GetPutService().GetSpec().GetTask().GetNetworks()[0].Aliases = aliases
 	return c
 }
 
-// virtual are a service's own addresses, with the networks that they are of.
+// virtual returns a service's VIPs with their network IDs.
 func virtual(s *state.State, id string) string {
 	svc, _ := s.Service(id)
 	var all []string
@@ -80,8 +80,8 @@ func TestVirtualAddresses(t *testing.T) {
 	}
 }
 
-// TestVirtualAddressesGoRound: what was given back is used again when the lower
-// ones have been, and what is reserved or a task's is not used.
+// TestVirtualAddressesGoRound checks that a released VIP is reused only after the lower addresses,
+// and that reserved and task addresses are skipped.
 func TestVirtualAddressesGoRound(t *testing.T) {
 	small := network("x1", "front", "10.0.0.0/29") // .2 to .6
 	small.GetCreateNetwork().Spec.Subnets = []*clusterpb.SubnetSpec{{Subnet: "10.0.0.0/29", Reserved: map[string]string{"10.0.0.5": "router"}}}
@@ -93,7 +93,7 @@ func TestVirtualAddressesGoRound(t *testing.T) {
 	}
 }
 
-// TestAskedAddresses: a service has the address that it asks for, or is refused.
+// TestAskedAddresses checks that a service gets the address it requests or is rejected.
 func TestAskedAddresses(t *testing.T) {
 	s := storetest.State(t, node("n1"), network("x1", "front", "10.0.0.0/24", "fd00::/64"),
 		inNetworks("s0", "other", "front"), inNetworks("s1", "web", "front"), task("t1", "s0"), in("t1", "x1", "10.0.0.2"))
@@ -132,7 +132,7 @@ func TestAskedAddresses(t *testing.T) {
 	}
 }
 
-// TestRollbackToANetworkThatIsGone stops and says so.
+// TestRollbackToANetworkThatIsGone checks that the rollout pauses with an explanatory message.
 func TestRollbackToANetworkThatIsGone(t *testing.T) {
 	s := storetest.State(t, network("x1", "front", "10.0.0.0/24"), inNetworks("s1", "web", "front"))
 	earlier := &clusterpb.SpecRecord{Spec: get(t, s).GetSpec()}
@@ -151,10 +151,10 @@ func TestVirtualGolden(t *testing.T) {
 	s := restoreGolden(t, "virtual", commands([][]*raftpb.Change{
 		{node("n1"), network("x1", "front", "10.0.0.0/24", "fd00::/64"), network("x2", "back", "10.1.0.0/24")},
 		{aliased("s1", "web", "front", "www")},
-		{inNetworks("s2", "www", "front")}, // refused
+		{inNetworks("s2", "www", "front")}, // rejected
 		{inNetworks("s2", "db", "front", "back"), byTasks},
 		{task("t1", "s1"), in("t1", "x1", "10.0.0.2"), task("t2", "s2"), in("t2", "x1", "10.0.0.3")},
-		{task("t3", "s1"), in("t3", "x1", "10.0.0.253")}, // refused
+		{task("t3", "s1"), in("t3", "x1", "10.0.0.253")}, // rejected
 	}))
 	s = edit(t, s, setNetworks("back"))
 	if got, want := virtual(s, "s1")+"; "+virtual(s, "s2")+"; "+virtual(s, "s3"),
@@ -163,8 +163,8 @@ func TestVirtualGolden(t *testing.T) {
 	}
 }
 
-// TestNoAddressIsDoubled: whatever comes and goes, an address is one's alone, and
-// every service has one in each network that it names.
+// TestNoAddressIsDoubled checks, under random changes, that each address has one owner and that
+// every service has an address in each of its networks.
 func TestNoAddressIsDoubled(t *testing.T) {
 	networks := []string{"a", "b", "c"}
 	rapid.Check(t, func(t *rapid.T) {
@@ -177,13 +177,13 @@ func TestNoAddressIsDoubled(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range 60 {
-			s, _ = storetest.TryAt(s, s.Time.Add(time.Second), anything(t, s, i, networks)) // refusals change nothing
+			s, _ = storetest.TryAt(s, s.Time.Add(time.Second), anything(t, s, i, networks)) // a rejected change has no effect
 			checkAddresses(t, s)
 		}
 	})
 }
 
-// anything draws a change that concerns addresses.
+// anything draws a random change that affects addresses.
 func anything(t *rapid.T, s *state.State, i int, networks []string) *raftpb.Change {
 	id := fmt.Sprintf("s%d", rapid.IntRange(0, 9).Draw(t, "service"))
 	taskID := fmt.Sprintf("t%d", rapid.IntRange(0, i).Draw(t, "task"))
@@ -235,7 +235,7 @@ func checkAddresses(t *rapid.T, s *state.State) {
 		for task := range s.TasksOf(svc.GetId()) {
 			for _, a := range task.GetAttachments() {
 				if !lifecycle.Ended(task.GetStatus().GetState()) {
-					named[a.GetNetworkId()] = named[a.GetNetworkId()] // may be had still
+					named[a.GetNetworkId()] = named[a.GetNetworkId()] // the VIP may remain
 				}
 			}
 		}
@@ -251,7 +251,7 @@ func checkAddresses(t *rapid.T, s *state.State) {
 	}
 }
 
-// BenchmarkPutServiceInANetwork is a service more where 10,000 are.
+// BenchmarkPutServiceInANetwork adds one service to a network with 10,000 services.
 func BenchmarkPutServiceInANetwork(b *testing.B) {
 	all := changes(network("x1", "front", "10.0.0.0/16"))
 	for i := range 10_000 {

@@ -19,7 +19,7 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// KindVolume is of volumes of which users said something.
+// KindVolume is the kind of volume records, which hold the users' settings for a volume.
 const KindVolume Kind = "volume"
 
 func volumeKind() *kind[*clusterpb.Volume] {
@@ -41,14 +41,14 @@ func volumeKind() *kind[*clusterpb.Volume] {
 	}
 }
 
-// Volume returns what users said of the volume with that name.
+// Volume returns the record of the named volume.
 func (o *objects) Volume(name string) (*clusterpb.Volume, bool) { return o.volumes.get(name) }
 
-// Volumes yields the volumes of which users said something, ordered by name.
+// Volumes yields all volume records, ordered by name.
 func (o *objects) Volumes() iter.Seq[*clusterpb.Volume] { return o.volumes.all() }
 
-// VolumeHolders returns the nodes that have a volume, the one that used it last first.
-// Of the two copies during a move, one counts.
+// VolumeHolders returns the nodes that have a volume, most recently used first. During a move, only
+// one of the two copies counts.
 func VolumeHolders(s *State, name string) []*clusterpb.Node { return volumeHolders(&s.objects, name) }
 
 func volumeHolders(o *objects, name string) (holders []*clusterpb.Node) {
@@ -64,8 +64,8 @@ func volumeHolders(o *objects, name string) (holders []*clusterpb.Node) {
 	return holders
 }
 
-// VolumeTasks returns the tasks that have a node and have not ended, by the names of their
-// volumes. It looks at every task.
+// VolumeTasks returns the assigned, unfinished tasks, keyed by the names of their volumes. It scans
+// all tasks.
 func VolumeTasks(s *State) map[string][]*clusterpb.Task { return volumeTasks(&s.objects) }
 
 func volumeTasks(o *objects) map[string][]*clusterpb.Task {
@@ -80,8 +80,8 @@ func volumeTasks(o *objects) map[string][]*clusterpb.Task {
 	return tasks
 }
 
-// VolumeUsers returns the names of the services that use each volume, in order: by a task
-// that has not ended, or because the next task of a slot would mount it.
+// VolumeUsers returns the sorted names of the services that use each volume. A service uses a
+// volume if an unfinished task mounts it or the next task of a slot would mount it.
 func (o *objects) VolumeUsers() map[string][]string {
 	users := make(map[string][]string)
 	note := func(t *clusterpb.Task) {
@@ -105,7 +105,7 @@ func (o *objects) VolumeUsers() map[string][]string {
 	return users
 }
 
-// CreateVolume says how nodes make a volume, and who may use it. The policy may be nil.
+// CreateVolume records how nodes create a volume, and its access policy. The policy may be nil.
 func CreateVolume(s *clusterpb.VolumeSpec, p *clusterpb.VolumePolicy) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_CreateVolume{CreateVolume: &raftpb.CreateVolume{Spec: s, Policy: p}}}
 }
@@ -115,19 +115,19 @@ func UpdateVolume(u *raftpb.UpdateVolume) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_UpdateVolume{UpdateVolume: u}}
 }
 
-// StartVolumeMove begins to move volumes that only the move's source has and uses.
+// StartVolumeMove starts moving volumes that only the source node has and uses.
 func StartVolumeMove(names []string, m *clusterpb.VolumeMove) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_StartVolumeMove{StartVolumeMove: &raftpb.StartVolumeMove{Names: names, Move: m}}}
 }
 
-// AdvanceVolumeMove takes a move to a later phase, unless it has left the one that it has
-// in m. why is the reason of a failure.
+// AdvanceVolumeMove advances a move to a later phase, unless it is no longer in m's phase. why is
+// the reason for a failure.
 func AdvanceVolumeMove(m *clusterpb.VolumeMove, to clusterpb.VolumeMove_Phase, why string) *raftpb.Change {
 	a := &raftpb.AdvanceVolumeMove{Id: m.GetId(), From: m.GetPhase(), To: to, Err: why}
 	return &raftpb.Change{Kind: &raftpb.Change_AdvanceVolumeMove{AdvanceVolumeMove: a}}
 }
 
-// RemoveVolume has nodes remove a volume that nobody uses.
+// RemoveVolume makes nodes remove an unused volume.
 func RemoveVolume(name string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_RemoveVolume{RemoveVolume: &raftpb.RemoveVolume{Name: name}}}
 }
@@ -164,8 +164,9 @@ func putVolume(tx *tx, v *clusterpb.Volume) {
 	set(tx, &tx.volumes, v)
 }
 
-// editVolume returns a copy of a volume to change. One that only nodes know of gets its
-// first record. That goes to all nodes, so it leaves out what a node says it has mounted.
+// editVolume returns a mutable copy of a volume's record. It creates a record for a volume that
+// exists only on nodes. Records are sent to all nodes, so the new record omits the mount options
+// that a node reported.
 func editVolume(tx *tx, name string) (*clusterpb.Volume, error) {
 	if v, ok := tx.Volume(name); ok {
 		if v.GetRemoved() {
@@ -241,7 +242,7 @@ func advanceVolumeMove(tx *tx, a *raftpb.AdvanceVolumeMove) error {
 	return nil
 }
 
-// isKnown reports whether there is a volume, by what users said or on a node.
+// isKnown reports whether a volume has a record or exists on a node.
 func isKnown(tx *tx, name string) bool {
 	_, ok := tx.Volume(name)
 	return ok || isHeld(tx, name)
@@ -256,7 +257,7 @@ func isHeld(tx *tx, name string) bool {
 	return false
 }
 
-// removeVolume marks a volume that nobody uses, for nodes to remove it.
+// removeVolume marks an unused volume for removal by the nodes.
 func removeVolume(tx *tx, r *raftpb.RemoveVolume) error {
 	name := r.GetName()
 	if !isKnown(tx, name) {
@@ -280,7 +281,7 @@ func removeVolume(tx *tx, r *raftpb.RemoveVolume) error {
 	return nil
 }
 
-// forgetVolumes ends the removal of volumes that no node has any more.
+// forgetVolumes deletes the records of removed volumes that no longer exist on any node.
 func forgetVolumes(tx *tx) {
 	for _, v := range slices.Collect(tx.Volumes()) {
 		if v.GetRemoved() && !isHeld(tx, v.GetSpec().GetName()) {
@@ -324,7 +325,8 @@ func VolumeOrders(s *State) (names []string) {
 
 func isVolume(ref *clusterpb.ObjectRef) bool { return ref.GetKind() == stack.Volume }
 
-// cancelVolumeOrders leaves it to what nodes report where each volume is.
+// cancelVolumeOrders cancels pending moves and removals, so that node reports alone determine where
+// each volume is.
 func cancelVolumeOrders(tx *tx) {
 	for _, old := range slices.Collect(tx.Volumes()) {
 		switch {
@@ -341,7 +343,7 @@ func cancelVolumeOrders(tx *tx) {
 			s := shallow(old)
 			s.Version, s.Retired = tx.index, slices.DeleteFunc(slices.Clone(old.GetRetired()), isVolume)
 			set(tx, &tx.stacks, s)
-			sweepStack(tx, s.GetId()) // its record goes if only volumes were left
+			sweepStack(tx, s.GetId()) // removes its record if only volumes were left
 		}
 	}
 }

@@ -22,7 +22,7 @@ func withVolume(name string) *clusterpb.TaskSpec {
 	}}}}}
 }
 
-// keeps is what a node says of its volumes.
+// keeps returns a node's report of its volumes.
 func keeps(node string, names ...string) *raftpb.Change {
 	o := &raftpb.ObserveNode{Id: node, Volumes: &raftpb.NodeVolumes{}}
 	for _, name := range names {
@@ -31,7 +31,7 @@ func keeps(node string, names ...string) *raftpb.Change {
 	return state.ObserveNode(o)
 }
 
-// refusal is why a change is not made.
+// refusal returns the error with which s rejects c.
 func refusal(s *state.State, c *raftpb.Change) error {
 	_, err := storetest.TryAt(s, s.Time, c)
 	return err
@@ -48,8 +48,8 @@ func remembered(s *state.State) (list []string) {
 	return list
 }
 
-// TestVolumes: a volume that is removed is gone once no node has it, and nobody gets it
-// before.
+// TestVolumes checks that a removed volume is deleted once no node has it, and cannot be used in
+// the meantime.
 func TestVolumes(t *testing.T) {
 	db := service("s1", "db")
 	db.GetPutService().GetSpec().Task = withVolume("data")
@@ -99,7 +99,8 @@ func TestVolumeGolden(t *testing.T) {
 	}
 }
 
-// TestMoveGuardsAssignments against a scheduler that decided on an older state.
+// TestMoveGuardsAssignments checks that a move blocks assignments that a scheduler computed from
+// stale state.
 func TestMoveGuardsAssignments(t *testing.T) {
 	s := storetest.State(t, node("n1"), node("n2"), keeps("n1", "data"),
 		state.CreateTask(&clusterpb.Task{Id: "t", ServiceId: "s", Slot: 1, Desired: lifecycle.Running, Spec: withVolume("data")}),

@@ -22,9 +22,9 @@ type Dir struct {
 	Snapshots *Snapshots
 }
 
-// Open opens or creates a raft directory. FailedPrecondition when another process uses
-// it. DataLoss when it is damaged, or holds less than it did: a member that has forgotten
-// entries or its vote must not vote.
+// Open opens or creates a raft directory. It returns FailedPrecondition if another process uses the
+// directory, and DataLoss if it is damaged or has lost data. A member that has lost entries or its
+// vote must not vote.
 func Open(path string, keys *seal.Keyring, log hclog.Logger) (d *Dir, err error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, err
@@ -48,7 +48,8 @@ func Open(path string, keys *seal.Keyring, log hclog.Logger) (d *Dir, err error)
 	return d, nil
 }
 
-// lostLog goes by the directory of snapshots, which is made after the log.
+// lostLog reports whether the log is missing or empty although the snapshot directory, which is
+// created after the log, exists.
 func lostLog(path string) bool {
 	_, snapshotsErr := os.Stat(filepath.Join(path, snapshotsDir))
 	info, err := os.Stat(filepath.Join(path, logFile))
@@ -81,9 +82,9 @@ func (d *Dir) checkNewestSnapshot() error {
 	return nil
 }
 
-// dropDamagedSnapshots removes the newest snapshots if they are damaged, and an older one
-// and the log hold all that they did. Raft would start from the older one too, but it sends
-// followers only the newest, and a change of keys could never be finished.
+// dropDamagedSnapshots removes the newest snapshots if they are damaged and an older snapshot plus
+// the log cover them. Raft would also start from the older snapshot, but it sends only the newest
+// to followers, and a key rotation could never finish.
 func (d *Dir) dropDamagedSnapshots(log hclog.Logger) error {
 	metas, err := d.Snapshots.List()
 	if err != nil || len(metas) < 2 {

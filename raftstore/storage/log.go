@@ -19,7 +19,7 @@ const (
 	bucketStable  = "conf" // term and vote
 )
 
-// Log holds the log, the term and the vote. An entry is sealed whole, for its index.
+// Log stores the log, the term and the vote. Each entry is sealed as a unit and bound to its index.
 type Log struct {
 	*sealdb.DB
 	msgpack codec.MsgpackHandle
@@ -43,7 +43,7 @@ func OpenLog(path string, keys *seal.Keyring) (*Log, error) {
 
 func encodeNumber(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
-// decodeNumber returns 0 for nothing.
+// decodeNumber returns 0 for empty input.
 func decodeNumber(b []byte) (uint64, error) {
 	switch len(b) {
 	case 0:

@@ -59,7 +59,7 @@ func (s *sink) Cancel() error {
 	return errors.Join(s.SnapshotSink.Cancel(), s.end())
 }
 
-// end removes the draft, which raft leaves behind when the disk is full.
+// end removes the temporary directory, which raft leaves behind when the disk is full.
 func (s *sink) end() error {
 	s.store.mu.Lock()
 	defer s.store.mu.Unlock()

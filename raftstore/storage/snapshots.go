@@ -25,8 +25,8 @@ const (
 	draftSuffix  = ".tmp"
 )
 
-// Snapshots is a raft.SnapshotStore. The content of a snapshot is sealed for what its
-// meta.json says, so the seal covers both and takes the place of raft's checksum.
+// Snapshots is a raft.SnapshotStore. The sealed content of a snapshot is bound to the metadata in
+// its meta.json, so the seal covers both and replaces raft's checksum.
 type Snapshots struct {
 	files *raft.FileSnapshotStore
 	dir   string
@@ -37,9 +37,9 @@ type Snapshots struct {
 	writing int // open sinks
 }
 
-// OpenSnapshots opens the snapshots of a raft directory that no other process uses. All
-// are kept until [Snapshots.Retain] is called. DataLoss if none of them has a description:
-// raft would pass over them and begin with an empty state.
+// OpenSnapshots opens the snapshots of a raft directory that no other process uses. All snapshots
+// are kept until [Snapshots.Retain] is called. It returns DataLoss if none of them has readable
+// metadata, because raft would skip them and start with an empty state.
 func OpenSnapshots(dir string, keys *seal.Keyring, log hclog.Logger) (*Snapshots, error) {
 	files, err := raft.NewFileSnapshotStoreWithLogger(dir, math.MaxInt, log)
 	if err != nil {
@@ -69,7 +69,7 @@ func (s *Snapshots) scan() (metas []*raft.SnapshotMeta, unlisted []string, err e
 			unlisted = append(unlisted, e.Name())
 		}
 	}
-	// Ids become paths, so a garbled one must not get through.
+	// IDs become paths, so corrupt IDs must be filtered out.
 	return slices.DeleteFunc(metas, func(m *raft.SnapshotMeta) bool { return !dirs[m.ID] }), unlisted, err
 }
 
@@ -80,7 +80,7 @@ func find(metas []*raft.SnapshotMeta, id string) *raft.SnapshotMeta {
 	return nil
 }
 
-// place is part of the format on disk.
+// place encodes the metadata that a snapshot's seal is bound to. It is part of the on-disk format.
 func place(m *raft.SnapshotMeta) string {
 	p := fmt.Appendf(nil, "snapshot %d %d %d %d", m.Version, m.Index, m.Term, m.ConfigurationIndex)
 	for _, s := range m.Configuration.Servers {
@@ -134,15 +134,15 @@ func (s *Snapshots) open(meta *raft.SnapshotMeta) (io.ReadCloser, *seal.Key, err
 	}{content, f}, key, nil
 }
 
-// Retain keeps only the n newest snapshots from now on; n is at least 1. Surplus ones
-// go when the next snapshot is complete.
+// Retain keeps only the n newest snapshots from now on; n is at least 1. Excess snapshots are
+// removed when the next snapshot is complete.
 func (s *Snapshots) Retain(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.retain = n
 }
 
-// reap removes the snapshots that are too many.
+// reap removes the snapshots beyond the retention limit.
 func (s *Snapshots) reap() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -153,8 +153,8 @@ func (s *Snapshots) reap() error {
 	return err
 }
 
-// Reseal seals each snapshot with the current key. It removes those that cannot be read
-// and are not needed. While one is being written it fails: try again.
+// Reseal seals each snapshot with the current key. It removes unreadable snapshots that are not
+// needed. It fails while a snapshot is being written, and the caller should retry.
 func (s *Snapshots) Reseal() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -178,7 +178,7 @@ func (s *Snapshots) Reseal() error {
 	return err
 }
 
-// verify reads a snapshot through.
+// verify reads an entire snapshot to check its integrity.
 func (s *Snapshots) verify(meta *raft.SnapshotMeta) error {
 	content, _, err := s.open(meta)
 	if err != nil {

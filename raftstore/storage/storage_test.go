@@ -64,7 +64,7 @@ func write(t *testing.T, log logStore, snapshots raft.SnapshotStore) {
 		begin(t, snapshots, 1).Close(), begin(t, snapshots, 9).Close())
 }
 
-// check expects what write wrote.
+// check verifies the data stored by write.
 func check(t *testing.T, log logStore, snapshots raft.SnapshotStore) {
 	t.Helper()
 	first, err1 := log.FirstIndex()
@@ -111,7 +111,7 @@ func TestMigrationLeavesNoClearText(t *testing.T) {
 	dir, key := t.TempDir(), seal.NewKey()
 	log, snapshots := previous(t, dir)
 	write(t, log, snapshots)
-	begin(t, snapshots, 10) // a crash has left it
+	begin(t, snapshots, 10) // left behind by a crash
 	must(t, log.Close())
 
 	d := open(t, dir, seal.NewKeyring(key, nil))
@@ -130,7 +130,7 @@ func TestMigrationLeavesNoClearText(t *testing.T) {
 	check(t, d.Log, d.Snapshots)
 }
 
-// The log ends before the newest snapshot, so the older one is no way out.
+// The log ends before the newest snapshot, so the older snapshot is not a usable fallback.
 func TestDamagedDirectoryIsRefused(t *testing.T) {
 	replace := func(from, to string) func([]byte) []byte {
 		return func(b []byte) []byte { return bytes.ReplaceAll(b, []byte(from), []byte(to)) }
@@ -165,7 +165,7 @@ func TestDamagedDirectoryIsRefused(t *testing.T) {
 	}
 }
 
-// BenchmarkSealedWrite tells what sealing adds to an append, the sync included.
+// BenchmarkSealedWrite measures the overhead of sealing on an append, including the sync.
 func BenchmarkSealedWrite(b *testing.B) {
 	for _, size := range []int{300, 64 << 10} {
 		for _, key := range []*seal.Key{nil, seal.NewKey()} {
@@ -180,7 +180,7 @@ func BenchmarkSealedWrite(b *testing.B) {
 	}
 }
 
-// BenchmarkReseal tells how long writes wait when a log of 20,000 entries gets a new key.
+// BenchmarkReseal measures how long writes wait when a log of 20,000 entries gets a new key.
 func BenchmarkReseal(b *testing.B) {
 	keys := seal.NewKeyring(seal.NewKey())
 	d := open(b, b.TempDir(), keys)

@@ -7,7 +7,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Ingress creates the network of published ports with subnets.
+// Ingress creates the ingress network with the given subnets.
 func Ingress(subnets ...string) *raftpb.Change {
 	return Network(network.Ingress, network.Ingress, subnets...)
 }
@@ -17,7 +17,7 @@ func Network(id, name string, subnets ...string) *raftpb.Change {
 	return state.CreateNetwork(&raftpb.CreateNetwork{Id: id, Spec: &clusterpb.NetworkSpec{Name: name}, Subnets: subnets})
 }
 
-// Networks is how the spec of a task names networks.
+// Networks returns a task spec's attachments to the named networks.
 func Networks(names ...string) (list []*clusterpb.AttachmentSpec) {
 	for _, name := range names {
 		list = append(list, &clusterpb.AttachmentSpec{Network: name})
@@ -25,7 +25,7 @@ func Networks(names ...string) (list []*clusterpb.AttachmentSpec) {
 	return list
 }
 
-// Attached is an attachment to that network with addresses, or none without.
+// Attached returns an ingress attachment with the given addresses, or nil if there are none.
 func Attached(addresses ...string) []*clusterpb.Attachment {
 	if len(addresses) == 0 {
 		return nil

@@ -6,8 +6,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// PutService writes a service back whose spec, or what stands beside it, was
-// edited since it was read, or creates it.
+// PutService creates a service, or writes back a service whose spec or associated fields were
+// edited after it was read.
 func PutService(svc *clusterpb.Service) *raftpb.Change {
 	return state.PutService(&raftpb.PutService{
 		Id: svc.GetId(), Version: svc.GetVersion(), Spec: svc.GetSpec(), Ports: svc.GetPorts(),

@@ -1,5 +1,5 @@
-// Package storetest runs the replicated store, or only its state machine, for
-// tests of what is built on it.
+// Package storetest runs the replicated store, or only its state machine, for tests of the packages
+// that use it.
 package storetest
 
 import (
@@ -16,9 +16,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// New returns a store of one member in memory, which leads, with the timeouts
-// of production: in a synctest bubble they cost nothing. It stops when the
-// test ends.
+// New returns an in-memory, single-member store that is the leader. It uses the production
+// timeouts, which cost nothing in a synctest bubble. It stops when the test ends.
 func New(t testing.TB) *raftstore.Store {
 	t.Helper()
 	_, link := raft.NewInmemTransport("m1")
@@ -49,9 +48,8 @@ func New(t testing.TB) *raftstore.Store {
 // Start is the time of the first command that Apply applies.
 func Start() time.Time { return time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC) }
 
-// Apply returns the state after one command with these changes, proposed a
-// second after the last one. It needs no raft and no goroutine. The test fails
-// when the command is refused.
+// Apply returns the state after one command with these changes, proposed one second after the
+// previous command. It needs no raft and no goroutine. The test fails if the command is rejected.
 func Apply(t testing.TB, s *state.State, changes ...*raftpb.Change) *state.State {
 	t.Helper()
 	now := s.Time.Add(time.Second)
@@ -71,8 +69,8 @@ func ApplyAt(t testing.TB, s *state.State, now time.Time, changes ...*raftpb.Cha
 	return next
 }
 
-// TryAt returns the state after one command, and why it was refused if it was.
-// The changes stay the caller's.
+// TryAt returns the state after one command, and the error if the command was rejected. The caller
+// keeps ownership of the changes.
 func TryAt(s *state.State, now time.Time, changes ...*raftpb.Change) (*state.State, error) {
 	cmd := proto.CloneOf(&raftpb.Command{ProposedAt: timestamppb.New(now), Changes: changes})
 	next, out := s.Apply(s.Index+1, cmd)

@@ -10,13 +10,13 @@ import (
 // maxSilence is how long a sender may pause within a request.
 const maxSilence = 5 * time.Second
 
-// accepted is a connection on which requests arrive, each after the answer to the one before.
-// It is closed when one breaks off. Raft would wait for the rest without a bound, and for
-// that of a snapshot in its main loop: a leader that freezes just then would keep this member
-// from voting for its successor.
+// accepted is an inbound connection, on which each request follows the response to the previous
+// one. It is closed if a request stalls partway. Raft would wait indefinitely for the rest, and for
+// a snapshot it waits in its main loop. A leader that froze at that moment would keep this member
+// from voting for a successor.
 type accepted struct {
 	net.Conn
-	unanswered atomic.Bool // a request has begun to arrive
+	unanswered atomic.Bool // a request has started to arrive
 }
 
 // Read implements net.Conn.

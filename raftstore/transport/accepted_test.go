@@ -13,8 +13,9 @@ import (
 	"github.com/muster/muster/raftstore/transport"
 )
 
-// TestSenderFallsSilentWithinASnapshot: raft reads a snapshot in its main loop, which is also
-// what votes. A connection may be silent between requests for any time.
+// TestSenderFallsSilentWithinASnapshot checks that a stalled snapshot times out. Raft reads a
+// snapshot in its main loop, which also handles votes. Between requests a connection may be idle
+// indefinitely.
 func TestSenderFallsSilentWithinASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{listeners: make(map[string]*bufconn.Listener), conns: make(map[string][]net.Conn)}
@@ -40,7 +41,7 @@ func TestSenderFallsSilentWithinASnapshot(t *testing.T) {
 
 		body, sender := io.Pipe()
 		defer sender.Close()
-		thaw := time.AfterFunc(time.Minute, func() { _ = sender.Close() }) // or a failure would never end
+		thaw := time.AfterFunc(time.Minute, func() { _ = sender.Close() }) // otherwise a failing test would hang
 		defer thaw.Stop()
 		go func() {
 			request := &raft.InstallSnapshotRequest{RPCHeader: header, SnapshotVersion: raft.SnapshotVersionMax, Size: 1 << 20}

@@ -6,9 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ByID is raft's network transport, told whom it is to find at an address: a
-// manager that was set up anew at its old address is not the member that voted
-// there, and what it answers must not count as that one's.
+// ByID is raft's network transport, with the expected member ID added to each address. A manager
+// that was reinstalled at its old address is a different member, and its responses must not count
+// for the old one.
 type ByID struct{ *raft.NetworkTransport }
 
 // AppendEntriesPipeline implements raft.Transport.

@@ -6,18 +6,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Inbox is the queue of requests that raft's main loop reads. Unlike that of raft's own
-// transports, it can be added to.
+// Inbox is the request queue that raft's main loop reads. Unlike the queue of raft's own
+// transports, it lets callers add requests.
 type Inbox struct {
-	// Close ends the inbox. It may be called more than once.
+	// Close stops the inbox. It is idempotent.
 	Close func()
 
 	requests chan raft.RPC
 	closed   <-chan struct{}
 }
 
-// NewInbox returns an inbox that passes on the requests of a transport, as far as filter
-// lets them through, until it is closed.
+// NewInbox returns an inbox that forwards the transport's requests that pass filter, until it is
+// closed.
 func NewInbox(from <-chan raft.RPC, filter func(raft.RPC) (raft.RPC, bool)) *Inbox {
 	closed := make(chan struct{})
 	in := &Inbox{Close: sync.OnceFunc(func() { close(closed) }), requests: make(chan raft.RPC), closed: closed}
@@ -36,7 +36,7 @@ func NewInbox(from <-chan raft.RPC, filter func(raft.RPC) (raft.RPC, bool)) *Inb
 	return in
 }
 
-// Requests is what raft reads.
+// Requests returns the channel that raft reads.
 func (in *Inbox) Requests() <-chan raft.RPC { return in.requests }
 
 // Put waits until raft has taken the request, or the inbox is closed.

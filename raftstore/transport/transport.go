@@ -1,5 +1,5 @@
-// Package transport carries raft between managers over connections that its
-// caller makes and accepts, so that it knows nothing of TLS or ports.
+// Package transport carries raft traffic between managers. The caller dials and accepts the
+// connections, so the package is independent of TLS and ports.
 package transport
 
 import (
@@ -30,11 +30,9 @@ type Layer struct {
 
 var _ raft.StreamLayer = (*Layer)(nil)
 
-// New returns a layer that accepts from listener and connects by dial, which
-// must have authenticated the other side as the manager of that id when it
-// returns.
-// advertise is the HOST:PORT by which others reach the listener. The layer
-// closes the listener.
+// New returns a layer that accepts connections from listener and opens them with dial. Before dial
+// returns, it must authenticate the peer as the manager with that ID. advertise is the HOST:PORT at
+// which peers reach the listener. The layer closes the listener.
 func New(listener net.Listener, advertise string, dial func(ctx context.Context, id, addr string) (net.Conn, error)) *Layer {
 	return &Layer{listener: listener, advertise: address(advertise), dial: dial, conns: make(map[*conn]struct{})}
 }
@@ -51,13 +49,12 @@ func (l *Layer) Accept() (net.Conn, error) {
 // Addr returns the advertised address.
 func (l *Layer) Addr() net.Addr { return l.advertise }
 
-// Named is the address at which the member of that id is to be found: raft
-// hands a StreamLayer addresses alone.
+// Named combines a member's ID and address, because raft passes only addresses to a StreamLayer.
 func Named(id raft.ServerID, addr raft.ServerAddress) raft.ServerAddress {
 	return raft.ServerAddress(string(id) + "@" + string(addr))
 }
 
-// Dial implements raft.StreamLayer, for addresses that Named made.
+// Dial implements raft.StreamLayer for addresses returned by Named.
 func (l *Layer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	if l.isClosed() {
 		return nil, net.ErrClosed
@@ -75,8 +72,8 @@ func (l *Layer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, 
 	return l.track(c)
 }
 
-// Close closes the listener and every connection. Raft leaves those it has
-// open when it stops, and a node that is no manager any more lives on.
+// Close closes the listener and every connection. Raft leaves its connections open when it stops,
+// and a demoted node keeps running.
 func (l *Layer) Close() error {
 	l.mu.Lock()
 	l.closed = true
@@ -84,7 +81,7 @@ func (l *Layer) Close() error {
 	l.mu.Unlock()
 	err := l.listener.Close()
 	for _, c := range conns {
-		_ = c.Close() // it may be closed by its user already
+		_ = c.Close() // its user may have closed it already
 	}
 	return err
 }
@@ -95,8 +92,8 @@ func (l *Layer) isClosed() bool {
 	return l.closed
 }
 
-// track keeps the connection to be closed, which happens at once when the
-// layer was closed while the connection was made.
+// track registers a connection for Close. If the layer was closed in the meantime, it closes the
+// connection immediately.
 func (l *Layer) track(nc net.Conn) (net.Conn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -115,8 +112,8 @@ type conn struct {
 	layer *Layer
 }
 
-// Read implements net.Conn. A connection that this node has closed, such as an idle one
-// of a replaced root, is no error for raft to warn of.
+// Read implements net.Conn. It returns io.EOF if this node closed the connection, such as an idle
+// connection after a root rotation, so that raft does not log a warning.
 func (c *conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if errors.Is(err, net.ErrClosed) {

@@ -25,7 +25,7 @@ type network struct {
 	mu        sync.Mutex
 	listeners map[string]*bufconn.Listener
 	unplugged string
-	conns     map[string][]net.Conn // by both ends
+	conns     map[string][]net.Conn // indexed by both endpoints
 }
 
 func (n *network) layer(addr string) *transport.Layer {
@@ -83,9 +83,8 @@ func (n *network) start(t *testing.T, id string, on ...disk) *raftstore.Store {
 
 func node(id string) *raftpb.Change { return state.PutNode(&raftpb.PutNode{Id: id}) }
 
-// TestMembersOverConnections runs members over connections, cuts their leader
-// off, and has everything closed at the end: synctest fails the test if a
-// goroutine is left.
+// TestMembersOverConnections runs members over connections, partitions the leader and closes
+// everything at the end. synctest fails the test if a goroutine leaks.
 func TestMembersOverConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		wire := &network{listeners: make(map[string]*bufconn.Listener), conns: make(map[string][]net.Conn)}
@@ -135,8 +134,8 @@ func TestMembersOverConnections(t *testing.T) {
 	})
 }
 
-// disk is held by whoever writes to it, and by the test while it stands still.
-// Time goes on while one waits for it, unlike for a mutex.
+// disk is a lock held during each write, and by the test to simulate a hang. Unlike a mutex, it
+// lets synctest time advance while a goroutine waits.
 type disk chan struct{}
 
 func (d disk) lock()   { d <- struct{}{} }
@@ -164,8 +163,8 @@ func (s slowStable) SetUint64(key []byte, val uint64) error {
 	return s.StableStore.SetUint64(key, val)
 }
 
-// TestWhoLeadsIsKnownWithoutADisk: a member whose disk stands still, whether it
-// led or followed, learns who leads, though raft cannot write the term down.
+// TestWhoLeadsIsKnownWithoutADisk checks that a leader or follower with a hung disk still
+// identifies the new leader, although raft cannot persist the term.
 func TestWhoLeadsIsKnownWithoutADisk(t *testing.T) {
 	for _, led := range []bool{true, false} {
 		t.Run(fmt.Sprintf("it led: %t", led), func(t *testing.T) {
@@ -192,7 +191,7 @@ func TestWhoLeadsIsKnownWithoutADisk(t *testing.T) {
 				} else {
 					for _, m := range others {
 						if m.IsLeader() {
-							// It goes to the one that has all.
+							// Leadership goes to the member with the complete log.
 							if err := errors.Join(m.Propose(t.Context(), node("during")), m.TransferLeadership(t.Context())); err != nil {
 								t.Error(err)
 							}

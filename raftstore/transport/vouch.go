@@ -6,20 +6,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Vouch returns a request for a vote so that raft judges it by term and log alone, if the
-// receiver may have missed that the candidate was given a vote. members and last, the index of
-// the last entry, are the receiver's.
+// Vouch rewrites a vote request so that raft evaluates only its term and log, if the receiver may
+// have missed that the candidate became a voter. members is the receiver's configuration, and last
+// is the index of its last entry.
 //
-// Raft refuses a candidate that it does not know as a voter. If the leader was lost before that
-// news arrived, and the candidate has the longest log, nobody can win, ever. Section 4.1 of
-// Ongaro's dissertation therefore has votes granted whatever the configuration.
+// Raft rejects a candidate that is not a voter in its configuration. If the leader was lost before
+// the configuration change arrived, and the candidate has the longest log, no member can ever win.
+// Section 4.1 of Ongaro's dissertation therefore grants votes regardless of the configuration.
 func Vouch(rpc raft.RPC, members []raft.Server, last uint64) raft.RPC {
 	voter := slices.IndexFunc(members, func(s raft.Server) bool { return s.Suffrage == raft.Voter })
 	if voter < 0 {
 		return rpc
 	}
-	// Raft uses the id for this refusal only, and records a vote by the candidate's address.
-	// An empty id would pass in a vote, but not in a pre-vote.
+	// Raft uses the ID only for this check, and records a vote by the candidate's address. An empty
+	// ID would be accepted in a vote, but not in a pre-vote.
 	vouch := func(h *raft.RPCHeader, lastLog uint64) {
 		i := slices.IndexFunc(members, func(s raft.Server) bool { return s.ID == raft.ServerID(h.ID) })
 		if i < 0 && lastLog > last || i >= 0 && members[i].Suffrage != raft.Voter {

@@ -28,10 +28,10 @@ func (a attributes) changed(names []string) {
 	}
 }
 
-// fields returns the paths of the fields in which two messages of one type differ,
-// such as task.containers.env. It tells no value, nor the key of a map.
+// fields returns the paths of the fields in which two messages of one type differ, such as
+// task.containers.env. Paths never include values or map keys.
 func fields(old, now proto.Message) (paths []string) {
-	if old == now { // states share what did not change
+	if old == now { // states share unchanged messages
 		return nil
 	}
 	a, b := old.ProtoReflect(), now.ProtoReflect()
@@ -52,8 +52,8 @@ func fields(old, now proto.Message) (paths []string) {
 	return paths
 }
 
-// fieldsWithin is fields for two values of f. It returns nothing where f counts as a
-// whole: a scalar, a map, a duration, a list of another length.
+// fieldsWithin is fields for two values of f. It returns nothing if f is compared as a unit: a
+// scalar, a map, a duration, or a list whose length changed.
 func fieldsWithin(f protoreflect.FieldDescriptor, a, b protoreflect.Value) (paths []string) {
 	switch {
 	case f.Message() == nil || f.IsMap() || f.Message().ParentFile().Package() == "google.protobuf":
@@ -67,8 +67,8 @@ func fieldsWithin(f protoreflect.FieldDescriptor, a, b protoreflect.Value) (path
 	return paths
 }
 
-// word is an enum's value as people write it, "drain" for AVAILABILITY_DRAIN, and empty
-// when it is unset.
+// word returns the display name of an enum value, such as "drain" for AVAILABILITY_DRAIN, or "" if
+// it is unset.
 func word(value fmt.Stringer) string {
 	name := strings.ToLower(value.String())
 	return strings.TrimPrefix(name[strings.LastIndexByte(name, '_')+1:], "unspecified")
@@ -76,7 +76,7 @@ func word(value fmt.Stringer) string {
 
 func number[T int32 | uint32 | uint64](n T) string { return strconv.FormatInt(int64(n), 10) }
 
-// missing returns the elements of list whose key no element of from has.
+// missing returns the elements of list whose key does not occur in from.
 func missing[T comparable](list, from []T, key func(T) string) []T {
 	if len(list) == 0 || slices.Equal(list, from) {
 		return nil

@@ -6,7 +6,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// backupEvents tells of changes to the backup schedule, and of each attempt. Attempts are
+// backupEvents adds events for changes to the backup schedule and for each attempt. Attempts are
 // not compared by their times, which move when the clock is set back.
 func backupEvents(d *diff, s subject, old, now *clusterpb.BackupSchedule, rotated bool) {
 	a := attributes{"destination": now.GetSpec().GetDestination()}

@@ -31,7 +31,7 @@ func clusterEvents(d *diff, old, now *clusterpb.Cluster) {
 	}
 }
 
-// keyEvents tells which of the cluster's own secrets were replaced.
+// keyEvents adds an event for each cluster secret that was rotated.
 func keyEvents(d *diff, old, now *clusterpb.ClusterSecrets) {
 	if old == nil {
 		return

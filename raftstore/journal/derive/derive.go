@@ -1,8 +1,8 @@
-// Package derive finds the events of a command by comparing the states before and
-// after it. It is pure, so all managers find the same events in the same order.
+// Package derive computes the events of a command by comparing the states before and after it. It
+// is pure, so all managers derive the same events in the same order.
 //
-// An event holds only values that are picked here one by one. Of everything else in a
-// spec it names the fields that changed, so that no credential can get into it.
+// An event contains only values that this package selects explicitly. For the rest of a spec it
+// lists only the names of changed fields, so that no credential can leak into it.
 package derive
 
 import (
@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Events returns the events of cmd, which led from before to after with that outcome.
-// A command that was refused, or repeats an earlier request, has none.
+// Events returns the events of cmd, given the states before and after it and its outcome. A command
+// that was rejected or repeats an earlier request has no events.
 func Events(before, after *state.State, cmd *raftpb.Command, out state.Outcome) []*eventspb.Event {
 	if _, repeated := before.Applied(cmd.GetRequestId()); repeated || out.Err != nil {
 		return nil
@@ -61,7 +61,7 @@ func (d *diff) compare(o object) {
 		keyEvents(d, d.before.Secrets(), d.after.Secrets())
 	case state.KindFile:
 		compareBy(d, o.id, (*state.State).File, fileEvents)
-	case state.KindFileContent: // shows as a revision of its file
+	case state.KindFileContent: // reported as a revision of its secret or config
 	case state.KindNetwork:
 		compareBy(d, o.id, (*state.State).Network, networkEvents)
 	case state.KindNode:
@@ -76,12 +76,12 @@ func (d *diff) compare(o object) {
 		compareBy(d, o.id, userNamed, userEvents)
 	case state.KindVolume:
 		compareBy(d, o.id, (*state.State).Volume, volumeEvents)
-	default: // a kind without a rule of its own must not change unseen
+	default: // a kind without its own rule still gets an event
 		d.add(subject{kind: string(o.kind), id: o.id}, event.Update, "", nil)
 	}
 }
 
-// compareBy hands an object's two versions to its rule. At most one of them is nil.
+// compareBy passes both versions of an object to its rule. At most one of them is nil.
 func compareBy[T any](d *diff, key string, get func(*state.State, string) (*T, bool), rule func(d *diff, old, now *T)) {
 	old, _ := get(d.before, key)
 	if now, _ := get(d.after, key); old != now {
@@ -89,7 +89,8 @@ func compareBy[T any](d *diff, key string, get func(*state.State, string) (*T, b
 	}
 }
 
-// latest returns an object as it is, or as it was if the command removed it; else nil.
+// latest returns the current version of an object, or the previous version if the command removed
+// it. It returns nil if neither exists.
 func latest[T any](d *diff, key string, get func(*state.State, string) (*T, bool)) *T {
 	o, ok := get(d.after, key)
 	if !ok {
@@ -114,7 +115,7 @@ func (d *diff) note(n *eventspb.Note, proposer *eventspb.Origin) {
 	}
 }
 
-// subject is what all events of one object say about it.
+// subject holds the fields that all events of one object share.
 type subject struct {
 	kind, id, name                        string
 	serviceID, serviceName, nodeID, image string
@@ -133,15 +134,15 @@ func (d *diff) add(s subject, action, reason string, a attributes) {
 	d.events = append(d.events, e)
 }
 
-// update adds an update event if a holds any difference.
+// update adds an update event if a is not empty.
 func (d *diff) update(s subject, reason string, a attributes) {
 	if len(a) > 0 {
 		d.add(s, event.Update, reason, a)
 	}
 }
 
-// by names who caused an event. A command without an origin holds what nodes reported,
-// each about itself and what it runs.
+// by returns the actor of an event. A command without an origin contains node reports, each about
+// the reporting node and its workloads.
 func (d *diff) by(s subject) string {
 	switch o := d.origin; {
 	case o.GetComponent() != "":
@@ -160,7 +161,7 @@ func (d *diff) by(s subject) string {
 	return "manager"
 }
 
-// nodeName is a node's hostname, or its id while that is not known.
+// nodeName returns a node's hostname, or its ID if the hostname is not known yet.
 func (d *diff) nodeName(nodeID string) string {
 	return cmp.Or(lifecycle.NodeName(latest(d, nodeID, (*state.State).Node)), nodeID)
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// TestEvents follows one state through what the command line cannot bring about at
-// will. integration/scripts/events.txtar has the rest.
+// TestEvents applies state changes that the CLI cannot trigger on demand.
+// integration/scripts/events.txtar covers the rest.
 func TestEvents(t *testing.T) {
 	task := func(name, predecessor string) *raftpb.Change {
 		return state.CreateTask(&clusterpb.Task{
@@ -51,7 +51,7 @@ func TestEvents(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
-	expect("", task("t", ""), note("t"), task("", "")) // refused
+	expect("", task("t", ""), note("t"), task("", "")) // rejected
 	expect("create; noted", task("t", ""), note("t"))
 	expect("", task("t", "")) // skipped
 	expect("noted", note("t"), note("gone"))

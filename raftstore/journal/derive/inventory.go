@@ -8,11 +8,11 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// maxInventoryEvents bounds the events of one report of images and volumes. The lists
-// are the node's own, and one report must not push all history out of the journal.
+// maxInventoryEvents limits the events for one report of images and volumes. The node controls
+// these lists, and one report must not evict all history from the journal.
 const maxInventoryEvents = 50
 
-// inventoryEvents tells which volumes and images came to a node's disk or left it.
+// inventoryEvents adds events for volumes and images that were added to or removed from a node.
 func inventoryEvents(d *diff, old, now *clusterpb.Node) {
 	var count uint32
 	add := func(s subject, action string) {

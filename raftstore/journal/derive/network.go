@@ -13,7 +13,8 @@ func networkSubject(n *clusterpb.Network) subject {
 	return subject{kind: event.Network, id: n.GetId(), name: n.GetSpec().GetName(), labels: n.GetSpec().GetLabels()}
 }
 
-// networkEvents: the network of published ports stays in the state when it is removed.
+// networkEvents adds the events of a network. It checks the Removed flag, because the ingress
+// network stays in the state after its removal.
 func networkEvents(d *diff, old, now *clusterpb.Network) {
 	switch was, is := old != nil && !old.GetRemoved(), now != nil && !now.GetRemoved(); {
 	case is && !was:

@@ -46,7 +46,8 @@ func nodeChanges(old, now *clusterpb.Node) attributes {
 	return a
 }
 
-// whyNodeChanged returns the message of a new state, else the node's new troubles.
+// whyNodeChanged returns the status message if the state changed, and otherwise the node's new
+// conditions and warnings.
 func whyNodeChanged(old, now *clusterpb.Node) string {
 	if old.GetStatus().GetState() != now.GetStatus().GetState() {
 		return now.GetStatus().GetMessage()

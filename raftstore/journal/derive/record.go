@@ -20,9 +20,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Records returns what the audit log holds of cmd: the change that an audited call made,
-// or the copies of the records that a node has reported. Like [Events], it returns nothing
-// for a command that was refused or repeated.
+// Records returns the audit records of cmd: the change made by an audited call, or copies of
+// records that a node reported. Like [Events], it returns nothing for a rejected or repeated
+// command.
 func Records(before, after *state.State, cmd *raftpb.Command, out state.Outcome) (records []*auditpb.Record) {
 	if _, repeated := before.Applied(cmd.GetRequestId()); repeated || out.Err != nil {
 		return nil
@@ -30,7 +30,7 @@ func Records(before, after *state.State, cmd *raftpb.Command, out state.Outcome)
 	d := &diff{before: before, after: after}
 	if cmd.GetCall() != nil {
 		records = append(records, &auditpb.Record{
-			// An index alone comes again in a cluster that was restored.
+			// The index alone is not unique: a restored cluster reuses indexes.
 			Id:   fmt.Sprintf("%d-%x", after.Index, cmd.GetProposedAt().AsTime().UnixNano()),
 			Time: timestamppb.New(after.Time), Call: proto.CloneOf(cmd.GetCall()), Result: audit.OK, Objects: d.objects(out.Touched),
 		})
@@ -55,8 +55,8 @@ func Records(before, after *state.State, cmd *raftpb.Command, out state.Outcome)
 	return records
 }
 
-// distinctName is a node's host name, or its id if another node has that name too. A node
-// chooses its own name, and must not report calls as if a manager had taken them.
+// distinctName returns a node's hostname, or its ID if another node has the same hostname. A node
+// chooses its own name, and must not be able to attribute calls to a manager.
 func (d *diff) distinctName(nodeID string) string {
 	name := d.nodeName(nodeID)
 	for other := range d.after.Nodes() {
@@ -82,8 +82,9 @@ func WithRecords(events []*eventspb.Event, after *state.State, records []*auditp
 	return events
 }
 
-// objects lists what a command changed, a stack before its members. Tasks count only
-// where nothing else changed: those of a removed node are a consequence.
+// objects lists the objects that a command changed, with stacks before their members. Tasks are
+// listed only if nothing else changed, because changes such as those to a removed node's tasks are
+// side effects.
 func (d *diff) objects(touched []state.Ref) []*auditpb.Object {
 	isTask := func(ref state.Ref) bool { return ref.Kind == state.KindTask }
 	if others := slices.DeleteFunc(slices.Clone(touched), isTask); len(others) > 0 {
@@ -93,12 +94,12 @@ func (d *diff) objects(touched []state.Ref) []*auditpb.Object {
 	seen := make(map[object]bool, len(touched))
 	for _, ref := range touched {
 		key := object{ref.Kind, ref.ID}
-		if seen[key] || ref.Kind == state.KindFileContent { // which shows as a revision of its file
+		if seen[key] || ref.Kind == state.KindFileContent { // reported as a revision of its secret or config
 			continue
 		}
 		seen[key] = true
 		switch o := d.object(key); {
-		case o.GetType() == event.Cluster && len(o.GetChanges()) == 0: // it only keeps count
+		case o.GetType() == event.Cluster && len(o.GetChanges()) == 0: // bookkeeping only
 		case ref.Kind == state.KindStack:
 			stacks = append(stacks, o)
 		default:
@@ -136,12 +137,13 @@ func (d *diff) object(key object) *auditpb.Object {
 		describeBy(d, o, userNamed, "grants credentials disabled identity")
 	case state.KindVolume:
 		describeBy(d, o, (*state.State).Volume, "spec policy move removed")
-	default: // a kind without a line here must not change unseen
+	default: // a kind without a case is still recorded
 	}
 	return o
 }
 
-// serviceFields has the status of a rollout or a job only if a call changed nothing else.
+// serviceFields returns the service fields to audit. It selects the rollout and job status only if
+// the call changed nothing else.
 func serviceFields(d *diff, serviceID string) string {
 	const asked = "spec images restarts files paused_to_zero autoscale"
 	old, _ := d.before.Service(serviceID)
@@ -157,7 +159,7 @@ type message interface {
 	proto.Message
 }
 
-// describeBy is describe for the object of o's id, which it returns.
+// describeBy calls describe for the object with o's ID and returns that object.
 func describeBy[M message](d *diff, o *auditpb.Object, get func(*state.State, string) (M, bool), names string) M {
 	old, _ := get(d.before, o.GetId())
 	now, _ := get(d.after, o.GetId())
@@ -165,7 +167,7 @@ func describeBy[M message](d *diff, o *auditpb.Object, get func(*state.State, st
 	return cmp.Or(now, old)
 }
 
-// describe sets the action of o, and its changes in the fields of these names.
+// describe sets the action of o and its changes to the named fields.
 func describe[M message](o *auditpb.Object, old, now M, names string) {
 	var none M
 	switch none {
@@ -180,7 +182,7 @@ func describe[M message](o *auditpb.Object, old, now M, names string) {
 	})
 }
 
-// only returns a shallow copy of m with the fields of these names.
+// only returns a shallow copy of m that has only the named fields.
 func only(m proto.Message, names string) proto.Message {
 	from := m.ProtoReflect()
 	to := from.Type().New()

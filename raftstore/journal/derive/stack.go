@@ -8,7 +8,8 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// stackEvents tells of new revisions and of the removal. The members have their own events.
+// stackEvents adds events for a stack's new revisions and its removal. Its members have their own
+// events.
 func stackEvents(d *diff, old, now *clusterpb.Stack) {
 	name := cmp.Or(now, old).GetId()
 	s := subject{kind: event.Stack, id: name, name: name, labels: map[string]string{stack.Label: name}}

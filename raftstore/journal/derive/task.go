@@ -64,8 +64,8 @@ func whyEnded(t *clusterpb.Task) string {
 	return t.GetStatus().GetErr()
 }
 
-// statusEvents tells of a new state, or of a new obstacle in the same one. Progress
-// within a state, such as that of a pull, is no event.
+// statusEvents adds an event for a new state, or for a new error in the same state. Progress within
+// a state, such as pull progress, produces no event.
 func statusEvents(d *diff, s subject, old *clusterpb.TaskStatus, t *clusterpb.Task) {
 	now := t.GetStatus()
 	entered := old.GetState() != now.GetState()
@@ -107,7 +107,8 @@ func containerEvents(d *diff, s subject, old, now *clusterpb.Task) {
 	}
 }
 
-// attached returns the networks that a task is in now, without the one that all are in.
+// attached returns a task's current network attachments, except for the network that all tasks
+// share.
 func attached(t *clusterpb.Task) []*clusterpb.Attachment {
 	if lifecycle.Ended(t.GetStatus().GetState()) {
 		return nil
@@ -115,7 +116,7 @@ func attached(t *clusterpb.Task) []*clusterpb.Attachment {
 	return network.Own(t.GetAttachments())
 }
 
-// attachmentEvents adds an event of each network that is in list and not in from.
+// attachmentEvents adds an event for each network that is in list but not in from.
 func attachmentEvents(d *diff, task subject, action string, list, from []*clusterpb.Attachment) {
 	for _, a := range missing(list, from, (*clusterpb.Attachment).GetNetworkId) {
 		s := networkSubject(latest(d, a.GetNetworkId(), (*state.State).Network))

@@ -18,8 +18,8 @@ func volumeSubject(v *clusterpb.VolumeSpec) subject {
 	return subject{kind: event.Volume, id: v.GetName(), name: v.GetName(), labels: v.GetLabels()}
 }
 
-// volumeEvents tells what users did to a volume. One that a service made has no object
-// until somebody changes, moves or removes it.
+// volumeEvents adds events for user actions on a volume. A volume created by a service has no
+// object until a user updates, moves or removes it.
 func volumeEvents(d *diff, old, now *clusterpb.Volume) {
 	s := volumeSubject(cmp.Or(now, old).GetSpec())
 	switch move := now.GetMove(); {

@@ -1,7 +1,7 @@
-// Command figures prints how large the source is: lines, functions, types,
-// packages, and how much of it is tests, the worst of each first.
+// Command figures prints source code metrics, worst first: the sizes of files, functions, types and
+// packages, and the share of tests.
 //
-// usage: go run ./tools/figures [-n LINES]    (from the root of the repository)
+// usage: go run ./tools/figures [-n LINES] (from the root of the repository)
 package main
 
 import (

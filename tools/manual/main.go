@@ -1,5 +1,5 @@
-// Command manual writes muster's man pages and shell completions, laid out as in
-// /usr/share. It is a program of its own so that muster carries no Markdown converter.
+// Command manual writes muster's man pages and shell completions, laid out as in /usr/share. It is
+// a separate binary so that muster does not link a Markdown converter.
 //
 //	manual VERSION DIR
 //

@@ -20,7 +20,7 @@ type component struct {
 	Name    string `json:"name"`
 	Version string `json:"version"`
 	URL     string `json:"purl,omitempty"`
-	// dir holds its licence.
+	// dir contains its license.
 	dir string
 }
 
@@ -35,7 +35,7 @@ func debianPackage(name, version string) component {
 // toolchain is where Go keeps source code.
 type toolchain struct{ GOROOT, GOMODCACHE string }
 
-// capital matches what the module cache escapes: https://go.dev/ref/mod#module-cache.
+// capital matches the letters that the module cache escapes: https://go.dev/ref/mod#module-cache.
 var capital = regexp.MustCompile(`[A-Z]`)
 
 // componentsOf lists the standard library and the third-party modules in a program.
@@ -56,7 +56,7 @@ func (t toolchain) componentsOf(program string) ([]component, error) {
 
 var licenseFile = regexp.MustCompile(`(?i)^((un)?licen[cs]e|copying|copyright|notice|patents)`)
 
-// appendLicenses appends the component's licences and notices, each under a heading.
+// appendLicenses appends the component's licenses and notices, each under a heading.
 func (c component) appendLicenses(to *bytes.Buffer) error {
 	entries, err := os.ReadDir(c.dir)
 	if err != nil {

@@ -1,6 +1,6 @@
-// Command sbom lists what Go programs are made of, by the build information in them.
-// It writes sbom.cdx.json (CycloneDX 1.5) and THIRD-PARTY-LICENSES, whose texts come
-// from the module cache. A component without a licence is an error.
+// Command sbom lists the components of Go binaries, based on their build information. It writes
+// sbom.cdx.json (CycloneDX 1.5) and THIRD-PARTY-LICENSES, whose texts come from the module cache. A
+// component without a license is an error.
 //
 //	sbom -version VERSION -out DIR [-deb PACKAGE=VERSION]... PROGRAM...
 package main

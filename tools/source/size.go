@@ -12,7 +12,7 @@ type Size struct {
 	N    int
 }
 
-// FileLines returns the lines of each written file, largest first.
+// FileLines returns the line count of each non-generated file, largest first.
 func FileLines(pkgs []Package, tests bool) []Size {
 	return sizes(pkgs, func(p Package, add func(string, int)) {
 		for _, f := range p.Written(tests) {
@@ -21,7 +21,7 @@ func FileLines(pkgs []Package, tests bool) []Size {
 	})
 }
 
-// FuncLines returns the lines of each function that is no test, largest first.
+// FuncLines returns the line count of each non-test function, largest first.
 func FuncLines(pkgs []Package) []Size {
 	return sizes(pkgs, func(p Package, add func(string, int)) {
 		for _, f := range p.Written(false) {
@@ -50,8 +50,7 @@ func TypeMethods(pkgs []Package) []Size {
 	})
 }
 
-// PackageFiles returns the number of files of each package, tests left out,
-// largest first.
+// PackageFiles returns the number of non-test files in each package, largest first.
 func PackageFiles(pkgs []Package) []Size {
 	return sizes(pkgs, func(p Package, add func(string, int)) {
 		if n := len(p.Written(false)); n > 0 {
@@ -70,7 +69,7 @@ func sizes(pkgs []Package, each func(p Package, add func(what string, n int))) (
 	return all
 }
 
-// Median returns the one in the middle of sizes, which are sorted.
+// Median returns the median of sizes, which must be sorted.
 func Median(sizes []Size) int {
 	if len(sizes) == 0 {
 		return 0
@@ -78,7 +77,7 @@ func Median(sizes []Size) int {
 	return sizes[len(sizes)/2].N
 }
 
-// Lines counts the lines of a package or of several by what they are for.
+// Lines counts the lines of one or more packages by purpose.
 type Lines struct {
 	What                   string
 	Code, Tests, Generated int
@@ -92,8 +91,7 @@ func (l Lines) Ratio() float64 {
 	return float64(l.Tests) / float64(l.Code)
 }
 
-// CountLines counts the lines of pkgs together. Whatever serves tests alone
-// counts as tests.
+// CountLines sums the lines of pkgs. Test-only packages count as tests.
 func CountLines(pkgs ...Package) (sum Lines) {
 	for _, p := range pkgs {
 		for _, f := range p.Files {
@@ -110,8 +108,8 @@ func CountLines(pkgs ...Package) (sum Lines) {
 	return sum
 }
 
-// PackageLines counts the lines of each package with code and the tests beside
-// it, fewest tests for its code first.
+// PackageLines counts the code and test lines of each package that has code, lowest test ratio
+// first.
 func PackageLines(pkgs []Package) (all []Lines) {
 	for _, p := range pkgs {
 		if l := CountLines(p); l.Code > 0 {

@@ -1,6 +1,5 @@
-// Package source reads the Go source of this repository as the rules about it
-// see it: packages, files, functions, imports. All of it is parsed, none of it
-// built, and generated files are told from written ones.
+// Package source reads this repository's Go packages, files, functions and imports for the source
+// rules. It parses the code without building it, and distinguishes generated files from the others.
 package source
 
 import (
@@ -17,13 +16,13 @@ import (
 	"strings"
 )
 
-// Module is the import path of the repository's root, with a slash behind it.
+// Module is the import path of the repository's root, with a trailing slash.
 const Module = "github.com/muster/muster/"
 
 // Package is a directory with Go files.
 type Package struct {
 	Dir   string // from the root of the repository, as in "manager/control"
-	Name  string // as its files that are no tests declare it; empty if it has tests alone
+	Name  string // as declared by its non-test files; empty if it has only tests
 	Files []File // sorted by name
 }
 
@@ -32,7 +31,7 @@ type File struct {
 	Path      string // from the root of the repository
 	Lines     int
 	Test      bool     // its name ends in _test.go
-	Generated bool     // it says so, as generated files do
+	Generated bool     // it has the standard generated-code comment
 	Doc       string   // the package comment
 	Imports   []string // of this module, as directories from the root; others by their import path
 	Funcs     []Func
@@ -56,23 +55,23 @@ func (f Func) String() string {
 	return fmt.Sprintf("%s:%d %s", f.File, f.Line, name)
 }
 
-// Written returns the files of p that people wrote, tests or no tests.
+// Written returns the non-generated files of p: either its test files or its non-test files.
 func (p Package) Written(tests bool) []File {
 	return slices.DeleteFunc(slices.Clone(p.Files), func(f File) bool { return f.Generated || f.Test != tests })
 }
 
-// Generated reports whether p holds nothing that people wrote.
+// Generated reports whether p contains only generated files.
 func (p Package) Generated() bool { return len(p.Written(false)) == 0 && len(p.Written(true)) == 0 }
 
-// ForTests reports whether p serves tests alone: the test bench in integration
-// and the packages whose names end in "test".
+// ForTests reports whether p is used only by tests: the test harness in integration, and packages
+// whose names end in "test".
 func (p Package) ForTests() bool {
 	top, _, _ := strings.Cut(p.Dir, "/")
 	return top == "integration" || strings.HasSuffix(p.Dir, "test")
 }
 
-// Load reads the packages of the module at root, sorted by directory. Modules
-// within it and testdata are left out, as Go itself leaves them out.
+// Load reads the packages of the module at root, sorted by directory. Like Go, it skips nested
+// modules and testdata.
 func Load(root string) ([]Package, error) {
 	byDir := make(map[string]*Package)
 	err := filepath.WalkDir(root, func(name string, entry fs.DirEntry, err error) error {
@@ -101,7 +100,7 @@ func Load(root string) ([]Package, error) {
 	return pkgs, nil
 }
 
-// skipped reports whether Go does not look into a directory.
+// skipped reports whether Go ignores a directory.
 func skipped(dir string) bool {
 	base := filepath.Base(dir)
 	if base == "testdata" || strings.HasPrefix(base, ".") || strings.HasPrefix(base, "_") {

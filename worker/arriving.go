@@ -8,26 +8,25 @@ import (
 	"github.com/muster/muster/internal/sharded"
 )
 
-// arriving keeps the resolver from naming virtual addresses that the kernel does
-// not hold yet: who looked one up a moment too early would find no route there.
-// Until then the name of a service that gets one means what it did. Only one
-// goroutine may use it, but for waits.
+// arriving keeps a new VIP out of DNS until it is programmed in the kernel. Otherwise a client
+// could resolve it and find no route. Until then, the service's name resolves as before. Only waits
+// may be used concurrently.
 type arriving struct {
-	services sharded.Map[*service] // as managers said them at the last look
-	index    uint64                // of that
+	services sharded.Map[*service] // as sent by managers, at the last check
+	index    uint64                // index of the last check
 	earlier  map[string]earlier    // by state.ServiceKey
-	waits    atomic.Bool           // there are some: look again when the kernel holds more
+	waits    atomic.Bool           // VIPs are pending: recheck when the kernel advances
 }
 
-// earlier is a service as it was before the state of an index gave it an address.
+// earlier is a service as it was before the state at index gave it a VIP.
 type earlier struct {
 	*service
 	index uint64
 }
 
-// hold has the directory of an index name those services as they were whose new
-// addresses the kernel, which holds another index, may lack. It returns up to which
-// index the directory knows everything.
+// hold makes the directory at index serve the previous version of each service whose new VIPs may
+// be missing from the kernel. kernel is the index that the kernel has applied. hold returns the
+// index up to which the directory is complete.
 func (a *arriving) hold(d *directory, index, kernel uint64) (whole uint64) {
 	if index != a.index {
 		a.note(d.services, index)
@@ -45,7 +44,7 @@ func (a *arriving) hold(d *directory, index, kernel uint64) (whole uint64) {
 	return whole
 }
 
-// note finds the services that got an address since the last look.
+// note finds the services that gained a VIP since the last check.
 func (a *arriving) note(services sharded.Map[*service], index uint64) {
 	for _, key := range services.Since(a.services) {
 		before, now := a.services.Get(key), services.Get(key)

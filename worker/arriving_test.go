@@ -9,8 +9,7 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// early is a resolver that notes which virtual addresses it was told of before
-// the kernel.
+// early is a resolver that records each VIP it receives before the VIP is programmed in the kernel.
 type early struct {
 	*resolver
 	told []string
@@ -27,8 +26,8 @@ func (e *early) Change(u *names.Update) error {
 	return e.resolver.Change(u)
 }
 
-// TestNameWaitsForTheKernel: a service whose name stood for its tasks gets an
-// address of its own. Nobody hears of it before it leads somewhere.
+// TestNameWaitsForTheKernel gives a VIP to a service whose name resolved to its tasks. DNS must not
+// return the VIP before it is routable.
 func TestNameWaitsForTheKernel(t *testing.T) {
 	on(t, func(m *machine) {
 		r := &early{resolver: &resolver{m: m, table: names.Empty()}}
@@ -37,7 +36,7 @@ func TestNameWaitsForTheKernel(t *testing.T) {
 		m.start()
 		client := web("t1", lifecycle.Running)
 		client.Attachments = append(client.Attachments, &clusterpb.Attachment{NetworkId: "shop", Addresses: []string{"10.1.0.2"}})
-		// answer is what the client hears, and the index has to be acknowledged.
+		// answer returns the client's DNS response and checks that the index was acknowledged.
 		answer := func(virtual ...string) string {
 			t.Helper()
 			index := m.manager.Assign("n1", &dispatchpb.Assignments{

@@ -9,9 +9,8 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// BenchmarkOneServiceOfMany is what a node makes of one endpoint's change beside
-// 10,000 services of three endpoints: what its kernel should hold, and what its
-// resolver is told.
+// BenchmarkOneServiceOfMany measures how a node processes one endpoint change among 10,000 services
+// with three endpoints each. It computes the desired kernel state and the resolver update.
 func BenchmarkOneServiceOfMany(b *testing.B) {
 	service := func(i, endpoints int) *dispatchpb.MeshService {
 		s := &dispatchpb.MeshService{ServiceId: fmt.Sprint("s", i), NetworkId: "x1", Name: fmt.Sprint("web", i), Virtual: []string{fmt.Sprintf("10.1.%d.%d", 128+i>>8, i&255)}}

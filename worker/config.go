@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/worker/state"
 )
 
-// Plane is the node's data plane; ingress.Plane implements it. It must call
-// [Worker.Applied] with the index of each Want the kernel holds.
+// Plane is the node's data plane; ingress.Plane implements it. It must call [Worker.Applied] with
+// the index of each Want that it has programmed in the kernel.
 type Plane interface {
 	Set(w *ingress.Want)
 	Connections(ctx context.Context, addrs []netip.Addr) (int, error)
@@ -26,11 +26,11 @@ type Plane interface {
 
 // Images is the node's image store.
 type Images interface {
-	// Held returns the images the node holds.
+	// Held returns the images stored on the node.
 	Held(ctx context.Context) ([]*clusterpb.NodeImage, error)
-	// Changed tells its one reader that Held may return something else.
+	// Changed notifies its single reader that the result of Held may have changed.
 	Changed() <-chan struct{}
-	// Order tells which images managers want the node to hold; Run does so until
+	// Order sets the images that managers want stored on the node. Run carries out the orders until
 	// ctx is done.
 	Order(o *dispatchpb.ImageOrders)
 	Run(ctx context.Context) error
@@ -38,26 +38,26 @@ type Images interface {
 
 // Logs are the logs of the node's tasks; tasklog.Reader implements it.
 type Logs interface {
-	// Read calls emit for each message of a task's log that opts ask for, oldest
-	// first, and returns nil after the last. An error of emit ends the reading.
-	// While a pattern is searched for, messages without data are signs of progress.
+	// Read calls emit for each message of a task's log that opts select, oldest first, and returns
+	// nil after the last. An error from emit stops the read. During a pattern search, messages
+	// without data indicate progress.
 	Read(ctx context.Context, taskID string, opts *logspb.LogOptions, emit func(*logspb.LogMessage) error) error
 }
 
-// Config is what a Worker needs. Fields are required unless they say otherwise.
+// Config configures a Worker. Fields are required unless documented otherwise.
 type Config struct {
 	NodeID   string
 	Executor executor.Executor
 	// Freezer may be nil if no task is ever paused.
 	Freezer executor.Freezer
-	// State is the node's memory; the caller closes it after Run.
+	// State is the node's persistent state. The caller closes it after Run.
 	State *state.DB
 	Plane Plane
 	// Names may be nil: then tasks have no resolver.
 	Names Names
 	// Images may be nil: then the node offers none to others.
 	Images Images
-	// Volumes may be nil: then the node tells of none.
+	// Volumes may be nil: then the node reports no volumes.
 	Volumes Volumes
 	// LocateVolume returns the directory of a named volume and the spec that it was
 	// created with. If it is nil, volumes are compared by their mounts alone.
@@ -65,28 +65,27 @@ type Config struct {
 	// Logs are the logs of the node's tasks; nil when it keeps none.
 	Logs Logs
 
-	// Managers are control addresses, HOST:PORT, to try beside those the
-	// cluster told. Local is the one of this node's own manager, or "".
+	// Managers are control addresses (HOST:PORT) to try in addition to those received from the
+	// cluster. Local is the address of this node's own manager, or "".
 	Managers []string
 	Local    string
 	Dial     func(ctx context.Context, addr string) (*grpc.ClientConn, error)
-	// Recovery returns the epoch of the last recovery that the node knows of, and the managers
-	// that announced it; Announced receives when they have. Both may be nil.
+	// Recovery returns the epoch of the last recovery known to the node, and the managers that
+	// announced it. Announced signals each announcement. Both may be nil.
 	Recovery  func() (epoch uint64, managers []string)
 	Announced <-chan struct{}
-	// Own are the ports on which the node listens for the cluster, but for that of
-	// the traffic between nodes, which managers tell.
+	// Own are the node's cluster ports, except for the data path port, which managers send.
 	Own []port.Key
-	// Describe returns what the node tells about itself. DataAddr must be set.
+	// Describe returns the description that the node reports. DataAddr must be set.
 	Describe func(ctx context.Context) (*clusterpb.NodeDescription, error)
-	// Troubles tell that Describe may return other troubles; nil if it never does.
+	// Troubles signals that the node conditions from Describe may have changed. It is nil if they
+	// never change.
 	Troubles <-chan struct{}
-	// Renewed returns a channel that is closed when the node next has other credentials,
-	// whose roots Describe tells; may be nil.
+	// Renewed returns a channel that is closed when the node's credentials next change. Describe
+	// reports their roots. Renewed may be nil.
 	Renewed func() <-chan struct{}
-	// Heard is called with the cluster's settings and the other nodes, at the
-	// start with those remembered and whenever managers sent any. It must not
-	// block. It may be nil.
+	// Heard is called with the cluster's settings and the other nodes: at startup with the stored
+	// values, and whenever managers send any. It must not block. It may be nil.
 	Heard func(settings *dispatchpb.Settings, peers []*dispatchpb.Peer)
 	Log   *slog.Logger
 }

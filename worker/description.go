@@ -12,33 +12,33 @@ import (
 )
 
 const (
-	// describePeriod is how often the node looks at itself: its addresses
-	// change, and so does containerd.
+	// describePeriod is how often the node refreshes its description. Its addresses and containerd
+	// can change.
 	describePeriod = 15 * time.Second
-	// describeTimeout bounds one look.
+	// describeTimeout limits one refresh.
 	describeTimeout = 5 * time.Second
-	// registerPatience is how long a registration waits for what may hang: a new
-	// leader waits 6 s before it takes a node for lost, and may be found by way of
-	// others.
+	// registerPatience is how long a registration waits for a call that may hang. A new leader waits
+	// only 6 s before it considers a node lost, and the node may have to find it through other
+	// managers.
 	registerPatience = 500 * time.Millisecond
 )
 
-// describer tells managers what the node is, when it changes.
+// describer reports the node's description to managers when it changes.
 type describer struct {
 	describe func(ctx context.Context) (*clusterpb.NodeDescription, error)
-	troubles <-chan struct{}        // receives when they may have changed
+	troubles <-chan struct{}        // signals that node conditions may have changed
 	renewed  func() <-chan struct{} // see Config.Renewed
-	stopping latch                  // set once the machine shuts down
+	stopping latch                  // set once the host shuts down
 	log      *slog.Logger
-	// changed is called when there is something to tell.
+	// changed is called when there is an update to report.
 	changed func()
 
 	mu   sync.Mutex
 	told *clusterpb.NodeDescription
-	news *clusterpb.NodeDescription // not told yet
+	news *clusterpb.NodeDescription // not reported yet
 }
 
-// atRegistration returns what to register with.
+// atRegistration returns the description to register with.
 func (d *describer) atRegistration(ctx context.Context) (*clusterpb.NodeDescription, error) {
 	ctx, cancel := context.WithTimeout(ctx, registerPatience)
 	defer cancel()
@@ -52,7 +52,7 @@ func (d *describer) atRegistration(ctx context.Context) (*clusterpb.NodeDescript
 	return desc, nil
 }
 
-// now returns what the node is.
+// now returns the node's current description.
 func (d *describer) now(ctx context.Context) (*clusterpb.NodeDescription, error) {
 	desc, err := d.describe(ctx)
 	if err != nil {
@@ -67,7 +67,7 @@ func (d *describer) now(ctx context.Context) (*clusterpb.NodeDescription, error)
 	return desc, nil
 }
 
-// take returns what is to be told now, or nil.
+// take returns the pending description update, or nil.
 func (d *describer) take() *clusterpb.NodeDescription {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -78,7 +78,7 @@ func (d *describer) take() *clusterpb.NodeDescription {
 	return news
 }
 
-// run looks at the node from time to time until ctx is done.
+// run refreshes the description periodically until ctx is done.
 func (d *describer) run(ctx context.Context) error {
 	look := time.NewTicker(describePeriod)
 	defer look.Stop()
@@ -102,8 +102,7 @@ func (d *describer) run(ctx context.Context) error {
 	}
 }
 
-// look finds out whether there is news. What was never told is left to the
-// registration.
+// look checks whether the description has changed. The first report is left to the registration.
 func (d *describer) look(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()

@@ -12,8 +12,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestDescriberTellsWhatChanged: an address that comes or goes is told once,
-// without a new session.
+// TestDescriberTellsWhatChanged checks that an added or removed address is reported once, without a
+// new session.
 func TestDescriberTellsWhatChanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var (
@@ -34,7 +34,7 @@ func TestDescriberTellsWhatChanged(t *testing.T) {
 		defer cancel()
 		go d.run(ctx) //nolint:errcheck // it returns nil
 		after := func() *clusterpb.NodeDescription {
-			time.Sleep(describePeriod + time.Second) // of the fake clock
+			time.Sleep(describePeriod + time.Second) // fake clock
 			synctest.Wait()
 			return d.take()
 		}

@@ -18,29 +18,30 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// directory is what the resolver of the node's tasks should know. It keeps what
-// managers said as they said it: of ten thousand services, those that did not
-// change are not looked at (since).
+// directory is the desired state of the DNS resolver for the node's tasks. It keeps services in the
+// form that managers sent, so that unchanged services, of possibly ten thousand, can be skipped
+// (since).
 type directory struct {
 	networks map[string]*dispatchpb.Network
 	clients  map[string]names.Client
-	// used are the networks that clients are in: nobody here asks for names of others.
+	// used are the networks that clients are in. No client on this node queries names in other
+	// networks.
 	used map[string]bool
-	// stacks are those of the clients. Their services are needed in all networks,
-	// because their aliases hide those of other stacks.
+	// stacks are the clients' stacks. Their services are needed in all networks, because their
+	// aliases shadow those of other stacks.
 	stacks map[string]bool
-	// services are all that managers named, by state.ServiceKey. Those in serving are
-	// to be told with fewer endpoints.
+	// services are all services that managers sent, by state.ServiceKey. An entry in serving
+	// overrides a service with fewer endpoints.
 	services sharded.Map[*service]
 	serving  map[string]*service
 }
 
-// hostNames are what tasks know their node by: Docker's name for it, and ours.
+// hostNames are the DNS names by which tasks reach their node: Docker's and muster's.
 var hostNames = []string{"host.docker.internal", "host.muster.internal"} //nolint:gochecknoglobals // a constant
 
-// directoryOf returns what tasks can look up, by what managers say and what the
-// node itself knows better, namely its own tasks. It is nil for a node that has
-// no data plane either (see wantOf).
+// directoryOf returns the names that tasks can resolve. It combines the data from managers with the
+// node's more current view of its own tasks. It returns nil for a node that also has no data plane
+// (see wantOf).
 func directoryOf(h *held, tasks map[string]task.Snapshot, nodeID, dataAddr string, netns func(taskID string) string) *directory {
 	if h.settings.GetSelfIndex() == 0 {
 		return nil
@@ -75,7 +76,7 @@ func directoryOf(h *held, tasks map[string]task.Snapshot, nodeID, dataAddr strin
 	return d
 }
 
-// client returns what the resolver should know of a task that asks.
+// client returns the resolver's client configuration for a task.
 func (d *directory) client(t *clusterpb.Task) names.Client {
 	c := names.Client{ID: t.GetId()}
 	for _, a := range network.Own(t.GetAttachments()) {
@@ -104,7 +105,7 @@ func (d *directory) stackOf(t *clusterpb.Task, networks []string) (name string, 
 // needs reports whether a service can affect the answer to a client.
 func (d *directory) needs(s *service) bool { return d.used[s.GetNetworkId()] || d.stacks[s.GetStack()] }
 
-// service returns what is to be told of a service; nil for nothing.
+// service returns the version of a service to give to the resolver, or nil if it needs none.
 func (d *directory) service(key string) *dispatchpb.MeshService {
 	s := d.services.Get(key)
 	if s == nil || !d.needs(s) {
@@ -116,7 +117,7 @@ func (d *directory) service(key string) *dispatchpb.MeshService {
 	return s.MeshService
 }
 
-// named returns a service as the resolver should know it.
+// named converts a service to the resolver's format.
 func named(s *dispatchpb.MeshService) names.Service {
 	n := names.Service{Key: nameOf(s), Aliases: s.GetAliases(), Stack: s.GetStack(), Virtual: parseAddrs(s.GetVirtual())}
 	for _, e := range s.GetEndpoints() {

@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// inNetworks is a task that is in the network of published ports, and in others.
+// inNetworks returns a task attached to the ingress network and to the given networks.
 func inNetworks(id string, networks ...string) task.Snapshot {
 	t := &clusterpb.Task{Id: id, Attachments: attached("10.0.0.9"), Spec: &clusterpb.TaskSpec{}}
 	for _, n := range networks {
@@ -34,7 +34,7 @@ func TestClients(t *testing.T) {
 	leaves.Attached = false
 	tests := map[string]struct {
 		task task.Snapshot
-		want *names.Client // but for what all have
+		want *names.Client // without the fields common to all clients
 	}{
 		"without a network of its own": {inNetworks("t"), &names.Client{}},
 		"in one":                       {inNetworks("t", "open"), &names.Client{Networks: []string{"open"}}},
@@ -66,8 +66,8 @@ func TestClients(t *testing.T) {
 	}
 }
 
-// TestSince: what changed leads from any directory to any other, and is no more
-// than that.
+// TestSince checks that the delta transforms any directory into any other and contains only the
+// changes.
 func TestSince(t *testing.T) {
 	service := func(in, name, addr string) *dispatchpb.MeshService {
 		return &dispatchpb.MeshService{ServiceId: name, NetworkId: in, Name: name, Aliases: []string{"other-" + name}, Virtual: []string{addr}}
@@ -120,8 +120,8 @@ func TestSince(t *testing.T) {
 	}
 }
 
-// TestNamesOfServices asks for a service in a network, in every way that it can be
-// found, as a task there and as one that is not.
+// TestNamesOfServices resolves every name of a service, from a task inside its network and from a
+// task outside.
 func TestNamesOfServices(t *testing.T) {
 	endpoints := []*dispatchpb.ServiceEndpoint{
 		{TaskId: "t1", NodeId: "n1", Slot: 1, Addresses: []string{"10.1.0.1"}},

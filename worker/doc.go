@@ -1,10 +1,9 @@
-// Package worker is the node agent: it makes a node what managers say it
-// should be, and tells them what came of it.
+// Package worker is the node agent. It reconciles a node with the desired state that managers send,
+// and reports the result.
 //
-// [Worker.Run] composes the parts: a session with the leader
-// (dispatcher/agent), one controller per task (worker/task), what the node
-// remembers over a restart (worker/state), what it still has to report
-// (worker/report), and the part of the mesh that this node wants in its
-// kernel. It never stops a container because it is itself stopped, or because
-// no manager answers. DESIGN.md tells what happens when.
+// [Worker.Run] composes the parts: a session with the leader (dispatcher/agent), one controller per
+// task (worker/task), the state that persists across restarts (worker/state), the queue of status
+// reports (worker/report), and the desired state of the mesh in this node's kernel. The worker
+// never stops a container because the worker itself is stopped, or because no manager responds.
+// DESIGN.md describes the behavior in each case.
 package worker

@@ -11,9 +11,9 @@ import (
 // evacuationPeriod is how often the tasks that are left are counted.
 const evacuationPeriod = 100 * time.Millisecond
 
-// Evacuate tells managers that the machine shuts down, and waits until they have
-// moved or stopped its tasks, or ctx is done. The node says so for the rest of
-// this run.
+// Evacuate notifies managers that the host is shutting down. It waits until they have moved or
+// stopped its tasks, or ctx is done. The node keeps reporting the shutdown for the rest of this
+// run.
 func (w *Worker) Evacuate(ctx context.Context) error {
 	w.describer.stopping.set()
 	tick := time.NewTicker(evacuationPeriod)

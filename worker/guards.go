@@ -14,16 +14,16 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// guards returns who may call the node's tasks in those networks where not
-// everybody may. They are there before a task is attached, and until it has ended.
+// guards returns the network policies for the node's tasks, in networks where access is restricted.
+// A policy exists from before its task is attached until the task has ended.
 func guards(h *held, tasks map[string]task.Snapshot) (list []ingress.Guard) {
 	here := make(map[string]*clusterpb.Task)
 	for id, a := range h.tasks {
-		if t := a.GetTask(); !lifecycle.Ended(t.GetStatus().GetState()) { // else its address may be another's
+		if t := a.GetTask(); !lifecycle.Ended(t.GetStatus().GetState()) { // an ended task's address may have been reused
 			here[id] = t
 		}
 	}
-	for id, s := range tasks { // also one that managers have given up, and which still stops
+	for id, s := range tasks { // includes unassigned tasks that are still stopping
 		if s.Attached && !lifecycle.Ended(s.Status.GetState()) {
 			here[id] = s.Task
 		}
@@ -34,12 +34,12 @@ func guards(h *held, tasks map[string]task.Snapshot) (list []ingress.Guard) {
 	return list
 }
 
-// guardsOf returns those of one task.
+// guardsOf returns the network policies of one task.
 func guardsOf(h *held, t *clusterpb.Task) (list []ingress.Guard) {
 	for _, a := range network.Own(t.GetAttachments()) {
 		s := h.services.Get(state.ServiceKey(&dispatchpb.MeshService{ServiceId: t.GetServiceId(), NetworkId: a.GetNetworkId()}))
 		switch {
-		case s == nil: // it was removed, and nobody knows any more whom it allowed
+		case s == nil: // the service was removed, so its allow list is unknown
 			list = append(list, ingress.Guard{Tasks: parseAddrs(a.GetAddresses())})
 		case s.GetGuarded():
 			list = append(list, ingress.Guard{Tasks: parseAddrs(a.GetAddresses()), Callers: s.callers})

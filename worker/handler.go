@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// handler is the worker as its session with a manager sees it.
+// handler adapts the worker to its session with a manager.
 type handler Worker
 
 var _ agent.Handler = (*handler)(nil)
@@ -33,7 +33,7 @@ func (h *handler) Register(ctx context.Context) (*dispatchpb.Register, error) {
 	return &dispatchpb.Register{Description: desc, Images: h.images.atRegistration(ctx), Volumes: volumes, Instance: h.instance, Epoch: epoch}, nil
 }
 
-// newInstance names a run of the daemon.
+// newInstance returns an ID for one run of the daemon.
 func newInstance() string { return id.New() }
 
 // Connected implements agent.Handler.
@@ -52,7 +52,8 @@ func (h *handler) refused(why error) {
 	h.refusal = why
 }
 
-// failed records why an attempt to register failed. A rejected description is a refusal too.
+// failed records why an attempt to register failed. An invalid description also counts as a
+// rejection of the node.
 func (h *handler) failed(err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -87,8 +88,8 @@ func (h *handler) Outgoing() (msgs []*dispatchpb.SessionRequest) {
 	return msgs
 }
 
-// acknowledged returns the index to acknowledge, and whether that is news to
-// the manager.
+// acknowledged returns the index to acknowledge, and whether it has not been sent to the manager
+// yet.
 func (h *handler) acknowledged() (index uint64, news bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -100,7 +101,8 @@ func (h *handler) acknowledged() (index uint64, news bool) {
 
 // Assignments implements agent.Handler.
 func (h *handler) Assignments(a *dispatchpb.Assignments) error {
-	// Such a manager refuses the session, unless it is of an older version or had it already.
+	// A manager from before the recovery rejects the session, unless it runs an older version or the
+	// session already existed.
 	if epoch, _ := (*Worker)(h).recovery(); a.GetSettings().GetEpoch() < epoch {
 		return fmt.Errorf("they are from before the cluster was recovered: %w", errdefs.ErrFailedPrecondition)
 	}
@@ -108,9 +110,9 @@ func (h *handler) Assignments(a *dispatchpb.Assignments) error {
 	if err != nil {
 		return err
 	}
-	// On disk before anything is done about it: a container never exists
-	// without the node knowing why. Nor is it held before: what was taken away
-	// would not be found gone when it is heard again.
+	// Persist before acting, so that a container never exists without a stored assignment. h.held is
+	// also updated only afterwards. Otherwise, if the write failed, removals would not be detected
+	// when the assignments are resent.
 	if err := h.cfg.State.Apply(a); err != nil {
 		return fmt.Errorf("remember assignments: %w", err)
 	}
@@ -130,8 +132,8 @@ func (h *handler) Assignments(a *dispatchpb.Assignments) error {
 	return nil
 }
 
-// restate queues what this node knows of its tasks and managers do not: what
-// happened while none could be reached.
+// restate queues the task statuses that managers are missing: changes that happened while no
+// manager was reachable.
 func (h *handler) restate(assigned []*dispatchpb.TaskAssignment) {
 	now := h.tasks.snapshots()
 	for _, a := range assigned {
@@ -143,8 +145,8 @@ func (h *handler) restate(assigned []*dispatchpb.TaskAssignment) {
 	}
 }
 
-// ahead reports whether a node's own status of a task is newer than the one that managers
-// know. Readiness and the progress of a pod change without a change of state.
+// ahead reports whether a node's own status of a task is newer than the managers' status. Readiness
+// and the progress of a pod change without a change of state.
 func ahead(own, known *clusterpb.TaskStatus) bool {
 	if own.GetState() != known.GetState() {
 		return own.GetState() > known.GetState()

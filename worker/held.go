@@ -14,21 +14,21 @@ import (
 	"github.com/muster/muster/worker/state"
 )
 
-// held is what managers said the node should be, as far as it was heard. It
-// is immutable: apply returns the next one.
+// held is the node's desired state, as last received from managers. It is immutable: apply returns
+// the next version.
 type held struct {
-	// index is 0 until a manager has spoken since the daemon started.
+	// index is 0 until the first assignments arrive after the daemon starts.
 	index    uint64
 	tasks    map[string]*dispatchpb.TaskAssignment
 	peers    map[string]*peer
 	ports    map[port.Key]*dispatchpb.MeshPort
 	services sharded.Map[*service] // by state.ServiceKey
-	// virtual are those services that have addresses of their own, as the kernel needs them.
+	// virtual holds the services that have VIPs, in the data plane's format.
 	virtual  sharded.Map[ingress.Service]
 	settings *dispatchpb.Settings // nil before the first contact ever
 }
 
-// remembered returns what the daemon was told before it was restarted.
+// remembered returns the desired state that was saved before the daemon restarted.
 func remembered(s *state.Saved) *held {
 	h := &held{
 		tasks: s.Tasks, settings: s.Settings,
@@ -44,8 +44,7 @@ func remembered(s *state.Saved) *held {
 	return h
 }
 
-// own adds to the ports on which the node listens for the cluster that of the
-// traffic between nodes.
+// own adds the data path port to the node's cluster ports.
 func (h *held) own(ports []port.Key) []port.Key {
 	if n := h.settings.GetDataPathPort(); n != 0 {
 		ports = append(slices.Clip(ports), port.UDP(n))
@@ -61,7 +60,7 @@ func (h *held) peerList() []*dispatchpb.Peer {
 	return peers
 }
 
-// localNetworks returns the ids of the networks that end at the node.
+// localNetworks returns the IDs of the node-local networks.
 func (h *held) localNetworks() map[string]bool {
 	local := make(map[string]bool)
 	for _, n := range h.settings.GetNetworks() {
@@ -72,8 +71,8 @@ func (h *held) localNetworks() map[string]bool {
 	return local
 }
 
-// apply returns what is held after a, and the tasks that are gone with it.
-// FailedPrecondition when a is a difference to something else than h.
+// apply returns the desired state after a, and the tasks that a removes. It returns
+// FailedPrecondition if a is a delta against a different index than h's.
 func (h *held) apply(a *dispatchpb.Assignments) (next *held, gone []string, err error) {
 	next = &held{index: a.GetIndex(), settings: a.GetSettings()}
 	switch {
@@ -113,7 +112,7 @@ func (h *held) apply(a *dispatchpb.Assignments) (next *held, gone []string, err 
 	return next, gone, nil
 }
 
-// applyServices takes in that some services have changed and some are gone.
+// applyServices applies service updates and removals.
 func (h *held) applyServices(changed, gone []*dispatchpb.MeshService) {
 	put := make(map[string]*service, len(changed))
 	for _, s := range changed {

@@ -75,7 +75,7 @@ func TestApply(t *testing.T) {
 	}
 }
 
-// What a daemon remembers after a restart is what it held before.
+// The state that a daemon loads after a restart equals its earlier in-memory state.
 func TestDiskTakesAssignmentsInAsMemoryDoes(t *testing.T) {
 	db, err := state.Open(filepath.Join(t.TempDir(), "worker.db"), nil)
 	if err != nil {
@@ -127,8 +127,8 @@ func assigned(ids ...string) (list []*dispatchpb.TaskAssignment) {
 	return list
 }
 
-// TestWantPorts says which endpoints the node's kernel gets, by what the node
-// knows of its own task t1.
+// TestWantPorts checks which endpoints are programmed in the kernel, depending on the local state
+// of task t1.
 func TestWantPorts(t *testing.T) {
 	h := &held{
 		settings: &dispatchpb.Settings{SelfIndex: 1},
@@ -168,8 +168,8 @@ func TestWantPorts(t *testing.T) {
 	}
 }
 
-// TestWantLimitsOfPorts: by which addresses a port is called, and by whom, is told
-// the kernel for ports of all nodes and of this one.
+// TestWantLimitsOfPorts checks that a port's bind address and allow list reach the kernel, for both
+// ingress and host ports.
 func TestWantLimitsOfPorts(t *testing.T) {
 	h := &held{settings: &dispatchpb.Settings{SelfIndex: 1}, ports: map[port.Key]*dispatchpb.MeshPort{
 		port.TCP(80): {Protocol: 1, Published: 80, HostIp: "10.0.0.5", Allow: []string{"10.0.0.0/8"}},
@@ -186,9 +186,9 @@ func TestWantLimitsOfPorts(t *testing.T) {
 	}
 }
 
-// TestGuards: who may call the node's tasks is told the kernel before these are
-// attached, and no more once they have ended. Nobody begins to call a task whose service
-// is gone, also when managers have forgotten the task.
+// TestGuards checks that a task's network policy is programmed before the task is attached and
+// removed after it exits. A task whose service is gone accepts no new connections, even after the
+// managers have deleted the task.
 func TestGuards(t *testing.T) {
 	attachments := func(ip string) []*clusterpb.Attachment {
 		return []*clusterpb.Attachment{{NetworkId: "ingress", Addresses: []string{"10.0.0.1"}}, {NetworkId: "x1", Addresses: []string{ip}}, {NetworkId: "x2", Addresses: []string{"10.2.0.1"}}}
@@ -221,8 +221,8 @@ func TestGuards(t *testing.T) {
 	}
 }
 
-// TestWantServices says where the virtual addresses of service web lead, by what
-// the node knows of its own task t1.
+// TestWantServices checks the endpoints behind the VIPs of service web, depending on the local
+// state of task t1.
 func TestWantServices(t *testing.T) {
 	h, _, err := remembered(&state.Saved{}).apply(&dispatchpb.Assignments{
 		Full: true, Settings: &dispatchpb.Settings{SelfIndex: 1},

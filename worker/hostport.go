@@ -13,14 +13,13 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// chooseHostPorts returns the ports of t in host mode with the node's ports
-// filled in, given the other tasks on the node, the cluster's mesh, and own, the
-// ports on which the node itself listens for the cluster. AlreadyExists when
-// another task, or the node, has one that t asks for.
+// chooseHostPorts returns t's host-mode ports with their published numbers filled in. It considers
+// the node's other tasks, the routing mesh, and own, the node's cluster ports. It returns
+// AlreadyExists if another task or the node uses a port that t requests.
 func chooseHostPorts(
 	t *clusterpb.Task, tasks map[string]task.Snapshot, mesh map[port.Key]*dispatchpb.MeshPort, own []port.Key,
 ) ([]*clusterpb.Port, error) {
-	used := make(map[port.Key]string) // by whom
+	used := make(map[port.Key]string) // port to its user
 	for _, key := range own {
 		used[key] = "the cluster"
 	}
@@ -53,7 +52,7 @@ func chooseHostPorts(
 	return chosen, nil
 }
 
-// freePort returns the lowest port nobody has, or 0.
+// freePort returns the lowest unused port, or 0.
 func freePort(protocol clusterpb.Port_Protocol, used map[port.Key]string, mesh map[port.Key]*dispatchpb.MeshPort) uint32 {
 	for n := port.HostRange().First; n <= port.HostRange().Last; n++ {
 		k := port.Key{Protocol: protocol, Number: n}

@@ -10,26 +10,26 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// imagesTimeout bounds how long the runtime is asked for its images, and is
-// how often it is asked again after it did not answer.
+// imagesTimeout is the timeout for listing the runtime's images, and the retry interval after a
+// failure.
 const imagesTimeout = 3 * time.Second
 
-// imageReporter tells managers which images the node holds.
+// imageReporter reports the node's images to managers.
 type imageReporter struct {
 	images Images // nil when the node keeps no store
 	log    *slog.Logger
-	// changed is called when there is something to tell.
+	// changed is called when there is an update to report.
 	changed func()
 
 	mu    sync.Mutex
-	known []*clusterpb.NodeImage   // as made last
-	due   bool                     // the list has to be made again
-	news  *dispatchpb.ReportImages // not told yet
+	known []*clusterpb.NodeImage   // the last successful listing
+	due   bool                     // the list must be refreshed
+	news  *dispatchpb.ReportImages // not reported yet
 }
 
-// atRegistration returns the images to register with. A runtime that restarts
-// or hangs must not keep the node from the cluster: then it registers with those
-// that it held last, and the list follows once it is known.
+// atRegistration returns the images to register with. A runtime that restarts or hangs must not
+// block registration. In that case the node registers with the last known list, and reports the
+// current list once it is available.
 func (r *imageReporter) atRegistration(ctx context.Context) []*clusterpb.NodeImage {
 	ctx, cancel := context.WithTimeout(ctx, registerPatience)
 	defer cancel()
@@ -41,8 +41,8 @@ func (r *imageReporter) atRegistration(ctx context.Context) []*clusterpb.NodeIma
 	return list
 }
 
-// held returns what the node holds; empty when it keeps no store. On an error it
-// is what the node held last.
+// held returns the node's images, or nothing if it has no image store. On an error it returns the
+// last known list.
 func (r *imageReporter) held(ctx context.Context) ([]*clusterpb.NodeImage, error) {
 	if r.images == nil {
 		return nil, nil
@@ -58,7 +58,7 @@ func (r *imageReporter) held(ctx context.Context) ([]*clusterpb.NodeImage, error
 	return r.known, err
 }
 
-// take returns what is to be told now, or nil.
+// take returns the pending image report, or nil.
 func (r *imageReporter) take() *dispatchpb.ReportImages {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -67,14 +67,14 @@ func (r *imageReporter) take() *dispatchpb.ReportImages {
 	return news
 }
 
-// order passes on what managers want; nil is nothing new.
+// order forwards the managers' image orders. nil means no change.
 func (r *imageReporter) order(o *dispatchpb.ImageOrders) {
 	if r.images != nil && o != nil {
 		r.images.Order(o)
 	}
 }
 
-// keep has the store carry out orders.
+// keep runs the image store, which carries out the orders.
 func (r *imageReporter) keep(ctx context.Context) error {
 	if r.images == nil {
 		return nil
@@ -82,8 +82,7 @@ func (r *imageReporter) keep(ctx context.Context) error {
 	return r.images.Run(ctx)
 }
 
-// run makes the list again when the node's images change, and when it could
-// not be made before.
+// run refreshes the list when the node's images change, and retries after a failure.
 func (r *imageReporter) run(ctx context.Context) error {
 	if r.images == nil {
 		<-ctx.Done()

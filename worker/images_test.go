@@ -15,11 +15,11 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// store is an image store that may be away.
+// store is an image store that can be unavailable.
 type store struct {
 	mu      sync.Mutex
 	away    bool
-	hang    atomic.Bool // nothing is answered
+	hang    atomic.Bool // calls block
 	names   []string
 	changed chan struct{}
 	orders  []*dispatchpb.ImageOrders
@@ -54,7 +54,7 @@ func (s *store) Held(ctx context.Context) (list []*clusterpb.NodeImage, err erro
 
 func (s *store) Changed() <-chan struct{} { return s.changed }
 
-// become changes the store, and says so if tell is set.
+// become changes the store and signals the change if tell is set.
 func (s *store) become(away, tell bool, names ...string) {
 	s.mu.Lock()
 	s.away, s.names = away, names
@@ -64,7 +64,7 @@ func (s *store) become(away, tell bool, names ...string) {
 	}
 }
 
-// TestImageReporter tells what managers hear of a node's images.
+// TestImageReporter checks the image reports that a node sends to the managers.
 func TestImageReporter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		images := &store{changed: make(chan struct{}, 1)}
@@ -119,7 +119,7 @@ func TestImageReporter(t *testing.T) {
 	})
 }
 
-// TestNoImageStore: a node may keep none.
+// TestNoImageStore checks that the image store is optional.
 func TestNoImageStore(t *testing.T) {
 	r := &imageReporter{log: slog.New(slog.DiscardHandler)}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -143,7 +143,7 @@ func imageNames(r *dispatchpb.ReportImages) (all string) {
 	return all
 }
 
-// TestImageOrders reach the store as they come, and nothing else does.
+// TestImageOrders checks that orders reach the store unchanged and that nil orders do not.
 func TestImageOrders(t *testing.T) {
 	images := &store{}
 	r := &imageReporter{images: images}

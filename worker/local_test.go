@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// TestLocalNetworksEndAtTheNode: of a local network a node knows its own tasks alone,
-// in its kernel and by name.
+// TestLocalNetworksEndAtTheNode checks that for a local network a node's kernel and DNS contain
+// only its own tasks.
 func TestLocalNetworksEndAtTheNode(t *testing.T) {
 	for _, local := range []bool{false, true} {
 		db := &dispatchpb.MeshService{ServiceId: "db", NetworkId: "x1", Name: "db", Virtual: []string{"10.1.0.254"}, Local: local, Endpoints: []*dispatchpb.ServiceEndpoint{

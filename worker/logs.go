@@ -19,15 +19,14 @@ import (
 )
 
 const (
-	// logWindow is how long a line that is followed waits for earlier ones of
-	// other tasks of this node.
+	// logWindow is how long a line is held in follow mode, to wait for earlier lines from other tasks
+	// on this node.
 	logWindow = 100 * time.Millisecond
 )
 
 var errNoLogs = errors.New("this node keeps no logs")
 
-// logPublisher answers the log subscriptions of the manager that the node has
-// a session with.
+// logPublisher serves the log subscriptions of the manager that the node has a session with.
 type logPublisher struct {
 	nodeID string
 	logs   Logs // nil when the node keeps none
@@ -42,7 +41,7 @@ type logPublisher struct {
 	wg      sync.WaitGroup
 }
 
-// logSubscription is one that may be extended; its streams end with ctx.
+// logSubscription is a subscription that can be extended. Its streams end with ctx.
 type logSubscription struct {
 	ctx    context.Context //nolint:containedctx // a later message adds streams to it
 	cancel context.CancelFunc
@@ -70,7 +69,7 @@ func (p *logPublisher) cancelAll() {
 	p.subs = make(map[string]logSubscription)
 }
 
-// connected starts anew with another manager, which knows nothing of earlier
+// connected resets the publisher for a new session. The new manager has no record of earlier
 // subscriptions.
 func (p *logPublisher) connected(ctx context.Context, conn grpc.ClientConnInterface) {
 	p.mu.Lock()
@@ -79,8 +78,7 @@ func (p *logPublisher) connected(ctx context.Context, conn grpc.ClientConnInterf
 	p.session, p.conn = ctx, conn
 }
 
-// take starts, extends or ends a subscription. Each message with tasks is
-// answered by one stream.
+// take starts, extends or ends a subscription. Each message with tasks opens one stream.
 func (p *logPublisher) take(sub *dispatchpb.LogSubscription) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -116,7 +114,7 @@ func (p *logPublisher) publish(ctx context.Context, conn grpc.ClientConnInterfac
 	if err != nil {
 		return fmt.Errorf("open stream: %w", err)
 	}
-	// The manager must know of the stream even when there is nothing to read.
+	// Announce the stream to the manager even if there is nothing to read.
 	if err := stream.Send(&logspb.PublishLogsRequest{SubscriptionId: sub.GetId()}); err != nil {
 		return ended(stream, err)
 	}
@@ -129,13 +127,13 @@ func (p *logPublisher) publish(ctx context.Context, conn grpc.ClientConnInterfac
 		return ended(stream, err)
 	}
 	if err := ctx.Err(); err != nil {
-		return err // the readers were stopped: an end of the stream would say that nothing more comes
+		return err // the readers were stopped: a clean close would signal complete logs
 	}
 	_, err = stream.CloseAndRecv()
 	return err
 }
 
-// taskLogs are the logs of several tasks, read all at the same time.
+// taskLogs reads the logs of several tasks concurrently.
 type taskLogs struct {
 	merge     *logmerge.Merge
 	failed    chan string   // why a task's logs cannot be read
@@ -146,9 +144,9 @@ type taskLogs struct {
 // containerLog names the log of one container; the main one has no name.
 type containerLog struct{ taskID, name string }
 
-// loggedContainers returns the names of the containers of a task whose logs are to be
-// read: all, unless only names one. Those that a pod ended without starting are left
-// out, since a reader that follows would wait for them in vain.
+// loggedContainers returns the names of the task's containers whose logs are to be read: all of
+// them, unless only names one. It omits containers that never started in a pod that has ended,
+// because a following reader would wait for them forever.
 func loggedContainers(t task.Snapshot, only string) (names []string) {
 	of := t.Task.GetSpec()
 	over := pod.Several(of) && lifecycle.Ended(t.Status.GetState())
@@ -179,7 +177,7 @@ func (p *logPublisher) readAll(ctx context.Context, sub *dispatchpb.LogSubscript
 	for _, of := range wanted {
 		source := r.merge.Join()
 		r.readers.Go(func() {
-			// After the error: when all sources have ended, all errors are there.
+			// Close after sending the error, so that all errors are queued once all sources have ended.
 			defer source.Close()
 			if err := p.read(ctx, of, sub.GetOptions(), source, r.searching); err != nil && ctx.Err() == nil {
 				r.failed <- fmt.Sprintf("task %s: %v", pod.ContainerID(of.taskID, of.name), err)
@@ -189,7 +187,7 @@ func (p *logPublisher) readAll(ctx context.Context, sub *dispatchpb.LogSubscript
 	return r
 }
 
-// pass sends lines in order of time, until all are read or ctx is done.
+// pass sends lines in timestamp order until all are read or ctx is done.
 func (r *taskLogs) pass(ctx context.Context, send func(*logspb.PublishLogsRequest) error) error {
 	for ctx.Err() == nil {
 		done := r.merge.Done()
@@ -221,7 +219,7 @@ func (r *taskLogs) pass(ctx context.Context, send func(*logspb.PublishLogsReques
 	return nil
 }
 
-// ended returns why a stream ended: Send only says that it did.
+// ended returns the reason why a stream ended. Send only reports that it ended.
 func ended(stream logspb.LogsService_PublishLogsClient, err error) error {
 	if _, why := stream.CloseAndRecv(); why != nil {
 		return why
@@ -229,7 +227,7 @@ func ended(stream logspb.LogsService_PublishLogsClient, err error) error {
 	return err
 }
 
-// read passes one container's logs on; it waits when they are not sent as fast.
+// read forwards one container's logs. It blocks if the sender is slower.
 func (p *logPublisher) read(ctx context.Context, of containerLog, opts *logspb.LogOptions, source *logmerge.Source, searching chan struct{}) error {
 	if p.logs == nil {
 		return errNoLogs

@@ -61,7 +61,7 @@ func TestLogsArePublished(t *testing.T) {
 	})
 }
 
-// reading is a log of one line a task that is followed until its reader ends.
+// reading is a fake log with one line per task. A follow blocks until it is canceled.
 type reading struct{ now atomic.Int32 }
 
 func (r *reading) Read(ctx context.Context, taskID string, opts *logspb.LogOptions, emit func(*logspb.LogMessage) error) error {
@@ -74,7 +74,7 @@ func (r *reading) Read(ctx context.Context, taskID string, opts *logspb.LogOptio
 	return ctx.Err()
 }
 
-// keepingLogs is a node whose daemon reads logs.
+// keepingLogs calls f with a node whose daemon reads logs.
 func keepingLogs(t *testing.T, f func(*machine, *reading)) {
 	t.Helper()
 	on(t, func(m *machine) {
@@ -98,7 +98,7 @@ func follow(id string, tasks ...string) *dispatchpb.LogSubscription {
 	return &dispatchpb.LogSubscription{Id: id, TaskIds: tasks, Options: &logspb.LogOptions{Follow: true}}
 }
 
-// published lists the lines that came, as SUBSCRIPTION/TASK, and errors.
+// published lists the published lines, as SUBSCRIPTION/TASK, and errors.
 func (m *machine) published() string {
 	var got []string
 	for _, p := range m.manager.Published() {
@@ -142,7 +142,7 @@ func TestFollowedLogs(t *testing.T) {
 	}
 }
 
-// The manager counts the nodes that answer, so one without logs must too.
+// The manager counts responses, so a node without logs must respond too.
 func TestNodeWithoutLogsSaysSo(t *testing.T) {
 	on(t, func(m *machine) {
 		m.ask(&dispatchpb.LogSubscription{Id: "s", TaskIds: []string{"t1"}})
@@ -164,8 +164,8 @@ func TestSubscriptionIsAnsweredThoughNothingIsRead(t *testing.T) {
 	})
 }
 
-// The lines of a node's tasks go out in order of time, in messages that are
-// bounded, and what failed is said before the end.
+// The lines of a node's tasks are sent in timestamp order, in messages of limited size. Failures
+// are reported before the stream ends.
 func TestLinesOfTasksAreMerged(t *testing.T) {
 	p := &logPublisher{nodeID: "n1", tasks: &tasks{}, logs: logsFunc(func(_ context.Context, taskID string, _ *logspb.LogOptions, emit func(*logspb.LogMessage) error) error {
 		first, _ := strconv.Atoi(taskID)
@@ -198,7 +198,7 @@ func TestLinesOfTasksAreMerged(t *testing.T) {
 	}
 }
 
-// Reading stops when nobody takes the lines any more.
+// Reading stops when the lines have no consumer.
 func TestReaderIsToldThatItsLinesAreNotWanted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -209,7 +209,7 @@ func TestReaderIsToldThatItsLinesAreNotWanted(t *testing.T) {
 	})}
 	source := logmerge.New(0).Join()
 	for source.Put(ctx, &logspb.LogMessage{Data: make([]byte, 16<<10)}) == nil {
-		continue // until there is no room
+		continue // until the buffer is full
 	}
 	_ = p.read(ctx, containerLog{taskID: "t1"}, nil, source, nil)
 	if !errors.Is(got, context.Canceled) {

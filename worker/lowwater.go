@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// lowWaterMark is the lowest index that every live node has acknowledged, as far as
-// this node heard.
+// lowWaterMark is the lowest index that every live node has acknowledged, as last reported to this
+// node.
 type lowWaterMark struct {
 	mu    sync.Mutex
 	index uint64
@@ -16,8 +16,8 @@ type lowWaterMark struct {
 
 func newLowWaterMark() *lowWaterMark { return &lowWaterMark{moved: make(chan struct{})} }
 
-// raise notes what a manager said. A new leader starts from nothing, but what
-// once was acknowledged stays so.
+// raise records an index from a manager. It never lowers the mark: a new leader starts from zero,
+// but earlier acknowledgments remain valid.
 func (m *lowWaterMark) raise(index uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

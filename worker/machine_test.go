@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/worker/state"
 )
 
-// machine is one node that outlives its daemon, and a manager.
+// machine is a manager and one node whose state survives daemon restarts.
 type machine struct {
 	t       *testing.T
 	fake    *executortest.Fake
@@ -29,15 +29,15 @@ type machine struct {
 	manager *dispatchertest.Manager
 	path    string
 	logs    Logs
-	adjust  func(*Config) // of the daemon to start, or nil
+	adjust  func(*Config) // modifies the next daemon's config, or nil
 
-	worker  *Worker // of the daemon that runs
+	worker  *Worker // of the running daemon
 	wg      sync.WaitGroup
-	stop    func() // the daemon
-	stopped func() // the manager
+	stop    func() // stops the daemon
+	stopped func() // stops the manager
 }
 
-// on calls f inside a bubble with a node whose daemon runs.
+// on calls f in a synctest bubble with a node whose daemon is running.
 func on(t *testing.T, f func(*machine)) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "worker.db")
@@ -100,7 +100,7 @@ func (m *machine) start() {
 	m.settle()
 }
 
-// settle lets everything that takes no time happen.
+// settle waits for all immediate work to finish.
 func (m *machine) settle() { time.Sleep(50 * time.Millisecond); synctest.Wait() }
 
 func attached(addr string) []*clusterpb.Attachment {
@@ -117,8 +117,8 @@ func web(id string, desired clusterpb.TaskState) *clusterpb.Task {
 	}
 }
 
-// assign sends tasks, and a mesh of all those that should run plus one task
-// elsewhere.
+// assign sends the tasks, and a mesh with those whose desired state is running plus one remote
+// task.
 func (m *machine) assign(tasks ...*clusterpb.Task) uint64 {
 	port := &dispatchpb.MeshPort{Protocol: clusterpb.Port_PROTOCOL_TCP, Published: 8111, Endpoints: []*dispatchpb.MeshEndpoint{
 		{TaskId: "r1", NodeId: "n2", Addresses: []string{"10.0.9.1"}, Target: 80},

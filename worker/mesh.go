@@ -13,23 +13,22 @@ import (
 )
 
 const (
-	// maxPause bounds how long changes of the mesh are gathered under load.
+	// maxPause limits how long mesh changes are batched under load.
 	maxPause = 20 * time.Millisecond
-	// upTimeout bounds how long a task waits for the node's network.
+	// upTimeout limits how long a task waits for the node's network.
 	upTimeout = 60 * time.Second
 )
 
-// mesh is the worker's dealings with the data plane: it says what the kernel
-// should hold, and tells tasks what they need to know of the network. It
-// implements task.Mesh.
+// mesh is the worker's interface to the data plane. It sets the kernel's desired state and provides
+// network status to tasks. It implements task.Mesh.
 type mesh struct {
 	plane    Plane
-	due      chan struct{} // what the kernel should hold may have changed
+	due      chan struct{} // the kernel's desired state may have changed
 	up       latch         // tasks can be attached
-	held     *lowWaterMark // the highest index of a Want that the kernel held all of
+	held     *lowWaterMark // the highest index of a Want that was fully applied
 	lowWater *lowWaterMark
-	// guardOf reports whether not everybody may call a task, as the Want of the index
-	// says, and all that come after it.
+	// guardOf reports whether a network policy restricts a task, and the index of the first Want that
+	// is certain to contain the policy.
 	guardOf func(taskID string) (index uint64, guarded bool)
 	naming  *naming
 }
@@ -41,10 +40,9 @@ func newMesh(plane Plane, names *naming) *mesh {
 	}
 }
 
-// run hands the data plane what the kernel should hold, whenever that may have
-// changed. It pauses for as long as the last round took, at most 20 ms, so that
-// many changes at a time cost no more than half a core. want returns nil for as
-// long as the kernel is to stay as it is.
+// run passes the desired state to the data plane whenever it may have changed. After each round it
+// sleeps for as long as the round took, at most 20 ms, so that a burst of changes uses no more than
+// half a core. want returns nil while the kernel is to stay unchanged.
 func (m *mesh) run(ctx context.Context, want func() *ingress.Want) error {
 	wake(m.due)
 	for {
@@ -67,7 +65,7 @@ func (m *mesh) run(ctx context.Context, want func() *ingress.Want) error {
 	}
 }
 
-// applied notes that the kernel holds the Want of an index.
+// applied records that the Want of an index is programmed in the kernel.
 func (m *mesh) applied(index uint64) {
 	m.held.raise(index)
 	m.up.set()
@@ -83,7 +81,7 @@ func (m *mesh) Up(ctx context.Context, taskID string) error {
 	}
 	index, guarded := m.guardOf(taskID)
 	if !guarded || ctx.Err() != nil {
-		return ctx.Err() // where the network is not up attaching will fail, and say why
+		return ctx.Err() // if the network is not up, attaching fails with the reason
 	}
 	if err := m.held.wait(waiting, index); err != nil || waiting.Err() != nil {
 		return cmp.Or(ctx.Err(), fmt.Errorf("after %s this node's kernel does not hold yet who may call the task: %w", upTimeout, errdefs.ErrUnavailable))

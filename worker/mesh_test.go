@@ -30,12 +30,12 @@ func background(t *testing.T, f func(context.Context) error) {
 	t.Cleanup(func() { cancel(); wg.Wait() })
 }
 
-// Many changes at a time take at most half of the time, and no change waits
-// for longer than 20 ms.
+// Under constant change, mesh updates use at most half of the time, and no change is delayed by
+// more than 20 ms.
 func TestMeshIsSetAsOftenAsThatCostsHalfTheTime(t *testing.T) {
 	tests := map[string]struct {
-		cost time.Duration // of making out what the kernel should hold
-		want int           // times in a second in which it changes all the time
+		cost time.Duration // time to compute the desired state
+		want int           // updates per second under constant change
 	}{
 		"cheap":  {5 * time.Millisecond, 100},
 		"costly": {20 * time.Millisecond, 25},
@@ -62,7 +62,7 @@ func TestMeshIsSetAsOftenAsThatCostsHalfTheTime(t *testing.T) {
 	}
 }
 
-// A burst costs two rounds at most: one at its first change and one behind its last.
+// A burst costs at most two rounds: one at its first change and one after its last.
 func TestManyChangesAtATimeAreGathered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		plane := ingresstest.New()
@@ -97,12 +97,12 @@ func TestManyChangesAtATimeAreGathered(t *testing.T) {
 	})
 }
 
-// A task waits for the node's network for a while, and then tries: that fails
-// with the reason.
+// A task waits for the node's network until a timeout. It then proceeds and fails with the actual
+// error.
 func TestTaskWaitsForTheNetwork(t *testing.T) {
 	tests := map[string]struct {
-		after time.Duration // the network is up, or never if negative
-		end   time.Duration // of the task's patience, or never if 0
+		after time.Duration // until the network is up; never if negative
+		end   time.Duration // the task's timeout; none if 0
 		want  time.Duration
 		err   error
 	}{
@@ -135,7 +135,7 @@ func TestTaskWaitsForTheNetwork(t *testing.T) {
 	}
 }
 
-// What all nodes once acknowledged stays so, whatever a new leader says.
+// The low-water mark never decreases, even if a new leader reports a lower one.
 func TestLowWaterMarkOnlyRises(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(ingresstest.New(), nil)
@@ -151,7 +151,7 @@ func TestLowWaterMarkOnlyRises(t *testing.T) {
 		}
 		for _, step := range []struct {
 			mark uint64
-			want int64 // of the five
+			want int64 // finished waits, out of five
 		}{{0, 1}, {3, 2}, {1, 2}, {4, 2}, {5, 4}, {0, 4}, {12, 5}} {
 			m.lowWater.raise(step.mark)
 			synctest.Wait()
@@ -177,12 +177,12 @@ func TestWaitForTheMarkSaysWhatItWaitedFor(t *testing.T) {
 	}
 }
 
-// TestGuardedTaskWaits: a task that not everybody may call has no network, and runs no
-// process, until the kernel knows who may. Others do not wait for that.
+// TestGuardedTaskWaits checks that a task with a network policy gets no network and runs no process
+// until the policy is in the kernel. Other tasks do not wait.
 func TestGuardedTaskWaits(t *testing.T) {
 	on(t, func(m *machine) {
 		applied := m.plane.Applied
-		m.plane.Applied = nil // the kernel takes its time
+		m.plane.Applied = nil // the kernel update is delayed
 		in := func(id, service string) *clusterpb.Task {
 			task := web(id, lifecycle.Running)
 			task.ServiceId = service
@@ -195,7 +195,7 @@ func TestGuardedTaskWaits(t *testing.T) {
 			Settings: &dispatchpb.Settings{SelfIndex: 1, Managers: []string{"m1"}},
 		})
 		m.settle()
-		m.worker.Applied(index - 1) // what the kernel was told before
+		m.worker.Applied(index - 1) // the previous update
 		m.settle()
 		if n := m.fake.Count("Prepare", "t1"); n != 0 {
 			t.Error("the task got a network before the kernel knew who may call it")

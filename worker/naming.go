@@ -9,47 +9,46 @@ import (
 	"github.com/muster/muster/ingress/dns/names"
 )
 
-// Names answers what the node's tasks look up; [dns.Feed] is told what it
-// should answer. It must have [Worker.Named] called with the index of each
-// update that it answers by.
+// Names is the DNS resolver for the node's tasks; [dns.Feed] receives the records to serve. It must
+// call [Worker.Named] with the index of each update that it has applied.
 type Names interface {
-	// Change takes in what changed, without waiting. The first change is the whole.
-	// The error is about what is not sound and left out.
+	// Change accepts an update without blocking. The first update is the complete state. The error
+	// describes invalid entries, which are skipped.
 	Change(u *names.Update) error
 	// Netns is the path of a task's network namespace.
 	Netns(taskID string) string
 }
 
 const (
-	// lagLimit is how long an index waits for the resolver: as long as a task that
-	// stops waits for a node (leaveTimeout in worker/task). After that only the
-	// kernel counts, until the resolver is there again.
+	// lagLimit is how long the acknowledgment of an index waits for the resolver. It equals the time
+	// that a stopping task waits for a node (leaveTimeout in worker/task). After that, only the
+	// kernel counts until the resolver catches up.
 	lagLimit = 5 * time.Second
-	// knownTimeout bounds how long a task's start waits for the resolver.
+	// knownTimeout limits how long a task's start waits for the resolver.
 	knownTimeout = 5 * time.Second
 )
 
-// naming is the worker's dealings with the resolver of the node's tasks. It
-// counts what it says; the resolver gives the number back as the update's index.
+// naming is the worker's interface to the resolver of the node's tasks. It numbers its updates, and
+// the resolver acknowledges each number as the update's index.
 type naming struct {
-	resolver Names // nil where tasks have none
+	resolver Names // nil if tasks have no resolver
 	log      *slog.Logger
-	changed  func() // holds may return something else
+	changed  func() // called when the result of holds may have changed
 
 	mu   sync.Mutex
 	told *directory // nil before the first
 	said uint64     // the number of the last update
-	held uint64     // that of the last one that the resolver answers by
-	// open are the updates that it does not answer by yet, index is that of the
-	// last state of which it knows everything.
+	held uint64     // the number of the last update that the resolver applied
+	// open lists the updates that the resolver has not applied yet. index is the index of the last
+	// state that it has fully applied.
 	open  []saying
 	index uint64
-	// since is by which update each task came to be known.
+	// since maps each task to the update that first included it.
 	since map[string]uint64
 	moved chan struct{} // closed when held or since change
 }
 
-// saying is an update, and the index of the state that it leads to.
+// saying is a pending update and the index of the state that it produces.
 type saying struct {
 	number, index uint64
 	at            time.Time
@@ -59,8 +58,7 @@ func newNaming(resolver Names, log *slog.Logger, changed func()) *naming {
 	return &naming{resolver: resolver, log: log, changed: changed, since: make(map[string]uint64), moved: make(chan struct{})}
 }
 
-// tell tells the resolver what changed up to the state of an index. Only one
-// goroutine may call it.
+// tell sends the resolver the changes up to the state at index. Only one goroutine may call it.
 func (n *naming) tell(d *directory, index uint64) {
 	if n.resolver == nil || d == nil {
 		return
@@ -73,7 +71,7 @@ func (n *naming) tell(d *directory, index uint64) {
 	n.changed()
 }
 
-// note returns what to say, nil for nothing.
+// note returns the update to send, or nil if nothing changed.
 func (n *naming) note(d *directory, index uint64) *names.Update {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -102,13 +100,13 @@ func (n *naming) note(d *directory, index uint64) *names.Update {
 	return u
 }
 
-// wake tells who waits; n.mu is held.
+// wake wakes all waiters. n.mu must be held.
 func (n *naming) wake() {
 	close(n.moved)
 	n.moved = make(chan struct{})
 }
 
-// named notes that the resolver answers by the update of a number.
+// named records that the resolver has applied the update with that number.
 func (n *naming) named(number uint64) {
 	n.mu.Lock()
 	n.held = number
@@ -120,8 +118,8 @@ func (n *naming) named(number uint64) {
 	n.changed()
 }
 
-// holds returns up to which index names mean what they should, given the one
-// that the kernel holds.
+// holds returns the index up to which both the resolver and the kernel are current. kernel is the
+// index that the kernel has applied.
 func (n *naming) holds(kernel uint64) uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -131,7 +129,7 @@ func (n *naming) holds(kernel uint64) uint64 {
 	return min(kernel, n.index)
 }
 
-// known waits until a task can look up names, or has waited for too long.
+// known waits until a task can resolve names, for at most knownTimeout.
 func (n *naming) known(ctx context.Context, taskID string) {
 	if n.resolver == nil {
 		return

@@ -15,8 +15,7 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// resolver is one without a process: it answers by each update at once, unless
-// it hangs.
+// resolver is an in-process resolver. It acknowledges each update immediately, unless it hangs.
 type resolver struct {
 	m     *machine
 	table *names.Table
@@ -37,8 +36,7 @@ func (r *resolver) proceed() {
 
 func (*resolver) Netns(taskID string) string { return filepath.Join("/run/netns", taskID) }
 
-// ask returns the addresses of a name as a task sees it; "-" where that is for
-// others to answer.
+// ask returns the addresses that a task gets for a name, or "-" if the query would go upstream.
 func (r *resolver) ask(task, name string) (found string) {
 	a := r.table.Answer(r.table.Client(task), dns.Question{Name: name + ".", Qtype: dns.TypeA, Qclass: dns.ClassINET})
 	if !a.Ours {
@@ -83,12 +81,12 @@ func TestTasksAreClientsOfTheResolver(t *testing.T) {
 	})
 }
 
-// TestAcknowledgedOnceNamesAre: an index counts when the kernel and the resolver
-// hold it. A resolver that hangs holds it up for as long as a task waits for a
-// node that stops, and no longer.
+// TestAcknowledgedOnceNamesAre checks that an index is acknowledged once both the kernel and the
+// resolver have applied it. A hung resolver delays that at most as long as a task waits for a
+// stopping node.
 func TestAcknowledgedOnceNamesAre(t *testing.T) {
 	withResolver(t, func(m *machine, r *resolver) {
-		// networks tells the node of as many.
+		// networks assigns n networks to the node.
 		networks := func(n int) uint64 {
 			settings := &dispatchpb.Settings{SelfIndex: 1, Managers: []string{"m1"}}
 			for i := range n {
@@ -121,8 +119,8 @@ func TestAcknowledgedOnceNamesAre(t *testing.T) {
 	})
 }
 
-// TestStartWaitsForTheResolver: a program's first look-up finds somebody who
-// answers, if there is anybody.
+// TestStartWaitsForTheResolver checks that a task starts only once the resolver can serve its first
+// query, or after a timeout.
 func TestStartWaitsForTheResolver(t *testing.T) {
 	withResolver(t, func(m *machine, r *resolver) {
 		r.hangs.Store(true)
@@ -142,8 +140,8 @@ func TestStartWaitsForTheResolver(t *testing.T) {
 	})
 }
 
-// TestRestartForgetsNoClient: the first that a resolver hears of the next daemon
-// is all that the node remembers.
+// TestRestartForgetsNoClient checks that a restarted daemon's first update to the resolver contains
+// the node's complete saved state.
 func TestRestartForgetsNoClient(t *testing.T) {
 	withResolver(t, func(m *machine, r *resolver) {
 		m.assign(web("t1", lifecycle.Running))

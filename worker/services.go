@@ -12,13 +12,13 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// service is a service in one of its networks: as managers said it, and as the
-// kernel needs it. That is made once for each, and not for each want: a cluster
-// may have ten thousand, of which one has changed.
+// service is a service in one of its networks, both as managers sent it and in the data plane's
+// format. It is converted once rather than for each Want, because a cluster may have ten thousand
+// services of which only one changed.
 type service struct {
 	*dispatchpb.MeshService
 	kernel  ingress.Service
-	callers []ingress.Caller // of a guarded one
+	callers []ingress.Caller // the allow list, if access is restricted
 }
 
 func newService(s *dispatchpb.MeshService) *service {
@@ -32,8 +32,7 @@ func newService(s *dispatchpb.MeshService) *service {
 	return &service{s, k, callers(s.GetCallers())}
 }
 
-// serving returns the service with those endpoints that take new connections from
-// this node.
+// serving returns the service with only the endpoints that accept new connections from this node.
 func (s *service) serving(tasks map[string]task.Snapshot, nodeID string) *service {
 	idle := func(e *dispatchpb.ServiceEndpoint) bool {
 		return !takes(e, nodeID, tasks) || s.GetLocal() && e.GetNodeId() != nodeID
@@ -46,9 +45,9 @@ func (s *service) serving(tasks map[string]task.Snapshot, nodeID string) *servic
 	return newService(now)
 }
 
-// servingNow returns those services, by state.ServiceKey, of which an endpoint takes no
-// new connections from this node right now, without it. It looks for those on this
-// node among its own tasks: of ten thousand services few are there.
+// servingNow returns the services, by state.ServiceKey, that have endpoints that currently accept
+// no new connections from this node. Those endpoints are removed. It finds local endpoints through
+// the node's own tasks, because few of possibly ten thousand services run here.
 func servingNow(h *held, tasks map[string]task.Snapshot, nodeID string) map[string]*service {
 	fewer := make(map[string]*service)
 	if slices.ContainsFunc(h.settings.GetNetworks(), (*dispatchpb.Network).GetLocal) {
@@ -77,8 +76,8 @@ func servingNow(h *held, tasks map[string]task.Snapshot, nodeID string) map[stri
 	return fewer
 }
 
-// withVirtual returns the services that have addresses of their own after some
-// services have changed.
+// withVirtual applies changed services to the map of services that have VIPs, and returns the
+// result.
 func withVirtual(virtual sharded.Map[ingress.Service], changed map[string]*service) sharded.Map[ingress.Service] {
 	put := make(map[string]ingress.Service, len(changed))
 	var without []string

@@ -2,7 +2,7 @@ package worker
 
 import "sync"
 
-// wake leaves a message that there is something to do; one is enough.
+// wake signals c without blocking. One pending signal is enough.
 func wake(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:

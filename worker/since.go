@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/ingress/dns/names"
 )
 
-// since returns what changed since an earlier directory, nil for nothing. Since
-// none it is the whole.
+// since returns the changes since an earlier directory, or nil if there are none. If earlier is
+// nil, it returns a complete update.
 func (d *directory) since(earlier *directory) *names.Update {
 	u := &names.Update{Whole: earlier == nil}
 	if earlier == nil {
@@ -36,8 +36,7 @@ func (d *directory) since(earlier *directory) *names.Update {
 	return u
 }
 
-// touched returns the services of which something else may be to be told than
-// earlier.
+// touched returns the keys of the services whose records may differ from those in earlier.
 func (d *directory) touched(earlier *directory) map[string]bool {
 	keys := make(map[string]bool)
 	for _, serving := range []map[string]*service{d.serving, earlier.serving} {
@@ -58,7 +57,7 @@ func (d *directory) touched(earlier *directory) map[string]bool {
 	return keys
 }
 
-// same compares what managers said: most of it is the very same.
+// same reports whether two messages from managers are equal. Most are the same pointer.
 func same[M interface {
 	comparable
 	proto.Message
@@ -66,8 +65,7 @@ func same[M interface {
 	return a == b || proto.Equal(a, b)
 }
 
-// changes returns what is new or another than before, and the keys of what is
-// gone.
+// changes returns the new or changed values, and the keys of the removed ones.
 func changes[K comparable, V any](before, now map[K]V, same func(a, b V) bool) (changed []V, gone []K) {
 	for k, v := range now {
 		if old, ok := before[k]; !ok || !same(old, v) {

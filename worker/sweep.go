@@ -14,13 +14,13 @@ import (
 	"github.com/muster/muster/worker/executor"
 )
 
-// sweeper removes what exists on the node although no manager knows it: left
-// by a daemon that lost its state, or stopped between two steps.
+// sweeper removes containers that belong to no assigned task. They are left by a daemon that lost
+// its state or stopped between two steps.
 type sweeper struct {
 	tasks    *tasks
 	executor executor.Executor
 	log      *slog.Logger
-	due      chan struct{} // managers have told everything
+	due      chan struct{} // managers have sent the full assignments
 }
 
 func (s *sweeper) run(ctx context.Context) error {
@@ -53,10 +53,10 @@ func (s *sweeper) sweep(ctx context.Context) error {
 	}
 	var failed error
 	stuck := make(map[string]bool)
-	for _, f := range slices.Backward(found) { // the main container of a pod goes last
-		// A task is known before anything of it exists, so one that is unknown
-		// once the list is made stays unknown. One that was known before the list
-		// was made is being removed by its controller.
+	for _, f := range slices.Backward(found) { // remove the main container of a pod last
+		// A task is registered before any of its resources exist, so a task that is unknown after the
+		// listing stays unknown. A task that was known before the listing is being removed by its
+		// controller.
 		id := pod.TaskID(f.TaskID)
 		if _, was := before[id]; was || stuck[id] || s.tasks.has(id) {
 			continue

@@ -24,8 +24,8 @@ import (
 type leftovers struct {
 	executor.Executor
 	ids     []string
-	list    func() error            // asked before each list
-	remove  func(task string) error // asked before each removal
+	list    func() error            // called before each List
+	remove  func(task string) error // called before each Remove
 	removed []string
 }
 
@@ -51,7 +51,7 @@ func (l *leftovers) Remove(_ context.Context, id string) error {
 	return nil
 }
 
-// knowing returns the sweeper of a node that knows some tasks.
+// knowing returns the sweeper of a node that has the given tasks.
 func knowing(l *leftovers, ids ...string) *sweeper {
 	log := slog.New(slog.DiscardHandler)
 	known := &tasks{cfg: task.Config{Log: log}, byID: make(map[string]*task.Controller)}
@@ -65,7 +65,7 @@ func TestSweepRemovesWhatNobodyKnows(t *testing.T) {
 	away := errors.New("the runtime restarts")
 	tests := map[string]struct {
 		leftovers
-		come    string // is assigned while the list is made
+		come    string // assigned during the List call
 		removed string
 		err     error
 	}{
@@ -102,8 +102,8 @@ func TestSweepRemovesWhatNobodyKnows(t *testing.T) {
 	}
 }
 
-// Nothing is swept before managers have told everything, and what failed is
-// tried again without another word of theirs.
+// Nothing is swept before the managers have sent a full set of assignments. A failed sweep is
+// retried without another message from them.
 func TestSweepIsTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tries := 0
@@ -155,8 +155,8 @@ func TestTaskGoesOnFromWhatIsKnownOfIt(t *testing.T) {
 	}
 }
 
-// A manager that gave a task up replaced it: here it has to stop, though its
-// desired state says nothing of that.
+// A manager has already replaced an orphaned task, so the node must stop it regardless of its
+// desired state.
 func TestOrphanIsOrderedToStop(t *testing.T) {
 	tests := map[string]struct{ observed, desired, want clusterpb.TaskState }{
 		"it runs":              {lifecycle.Running, lifecycle.Running, lifecycle.Running},

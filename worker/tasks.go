@@ -17,9 +17,9 @@ import (
 
 // tasks are the tasks on the node, each with its controller.
 type tasks struct {
-	// cfg is what the controllers share; its HostPorts is set for each of them.
+	// cfg is the controllers' shared configuration. HostPorts is set for each controller.
 	cfg task.Config
-	// forgotten is called with each task of which nothing is left.
+	// forgotten is called for each task that has been completely removed.
 	forgotten func(id string)
 
 	mu    sync.Mutex
@@ -27,14 +27,14 @@ type tasks struct {
 	start func(*task.Controller) // runs a controller; nil before run
 	// chosen are the host ports of tasks about to start.
 	chosen map[string][]*clusterpb.Port
-	// mesh are the ports that every node answers on.
+	// mesh are the ports that are published on every node.
 	mesh map[port.Key]*dispatchpb.MeshPort
 	// own are the ports on which the node listens for the cluster.
 	own []port.Key
 }
 
-// initialStatus returns what a task was last observed in: by this node, or as
-// managers know it, whichever is further.
+// initialStatus returns a task's last observed status: this node's or the managers', whichever is
+// more advanced.
 func initialStatus(t *clusterpb.Task, own *clusterpb.TaskStatus) *clusterpb.TaskStatus {
 	if own != nil && own.GetState() >= t.GetStatus().GetState() {
 		return own
@@ -45,8 +45,8 @@ func initialStatus(t *clusterpb.Task, own *clusterpb.TaskStatus) *clusterpb.Task
 	return t.GetStatus()
 }
 
-// order returns the task as its controller should see it: what managers gave
-// up on must stop, although they no longer say so by its desired state.
+// order returns the assignment to pass to the task's controller. An orphaned task must stop, even
+// if its desired state does not specify that.
 func order(a *dispatchpb.TaskAssignment) *dispatchpb.TaskAssignment {
 	if t := a.GetTask(); t.GetStatus().GetState() == lifecycle.Orphaned && t.GetDesired() < lifecycle.Shutdown {
 		a = proto.CloneOf(a)
@@ -55,8 +55,8 @@ func order(a *dispatchpb.TaskAssignment) *dispatchpb.TaskAssignment {
 	return a
 }
 
-// add makes the controller of a task, which was last observed by this node in
-// status, or never when that is nil. t.mu is held, or nobody else knows t yet.
+// add creates the controller of a task. status is the task's last status on this node, or nil if it
+// has none. t.mu must be held, unless t is not shared yet.
 func (t *tasks) add(a *dispatchpb.TaskAssignment, status *clusterpb.TaskStatus) *task.Controller {
 	cfg := t.cfg
 	cfg.HostPorts = t.hostPorts
@@ -65,7 +65,7 @@ func (t *tasks) add(a *dispatchpb.TaskAssignment, status *clusterpb.TaskStatus) 
 	return c
 }
 
-// run runs the controllers in g, those that are known and all that will be.
+// run runs all current and future controllers in g.
 func (t *tasks) run(ctx context.Context, g *errgroup.Group) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -91,8 +91,8 @@ func (t *tasks) forget(id string) {
 	t.forgotten(id)
 }
 
-// steer tells controllers what managers want of their tasks, and which ports
-// are not for them to choose from now on.
+// steer passes the managers' assignments to the controllers, and updates the ports that they must
+// not choose as host ports.
 func (t *tasks) steer(assigned []*dispatchpb.TaskAssignment, gone []string, mesh map[port.Key]*dispatchpb.MeshPort, own []port.Key) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -146,9 +146,8 @@ func (t *tasks) has(id string) bool {
 	return t.byID[id] != nil
 }
 
-// hostPorts chooses the ports of a task in host mode. Only one task at a time
-// may choose, and its choice is seen by the next once it is reported; so the
-// choice is noted here until then.
+// hostPorts chooses a task's host-mode ports. Only one task may choose at a time. Other tasks see
+// the choice only once it is reported, so it is recorded here until then.
 func (t *tasks) hostPorts(of *clusterpb.Task) ([]*clusterpb.Port, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -12,26 +12,27 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// Volumes are the node's; volumes.Agent implements it.
+// Volumes manages the node's volumes; volumes.Agent implements it.
 type Volumes interface {
-	// Held returns the volumes with a name that the node has, ordered by it.
+	// Held returns the node's named volumes, ordered by name.
 	Held() ([]*clusterpb.NodeVolume, error)
-	// Changed tells its one reader that Held may return something else.
+	// Changed notifies its single reader that the result of Held may have changed.
 	Changed() <-chan struct{}
-	// Order tells what users said of volumes: how they are made, or that they go.
+	// Order sets the volume records, which specify how volumes are created or that they must be
+	// removed.
 	Order(list []*clusterpb.Volume) error
 	// Run does the node's part of moves until ctx is done.
 	Run(ctx context.Context) error
 }
 
-// volumeReporter tells managers which volumes the node has.
+// volumeReporter reports the node's volumes to managers.
 type volumeReporter struct {
 	volumes Volumes // nil when the node keeps none
 	log     *slog.Logger
-	changed func() // called when there is something to tell
+	changed func() // called when there is an update to report
 
 	mu   sync.Mutex
-	news *dispatchpb.ReportVolumes // not told yet
+	news *dispatchpb.ReportVolumes // not reported yet
 }
 
 // held lists the volumes. An error must not be reported as an empty list: managers would
@@ -54,7 +55,7 @@ func (r *volumeReporter) run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// relistDelay is the pause after the volumes could not be listed.
+// relistDelay is the retry delay after listing the volumes failed.
 const relistDelay = 30 * time.Second
 
 func (r *volumeReporter) watch(ctx context.Context) error {
@@ -79,7 +80,7 @@ func (r *volumeReporter) watch(ctx context.Context) error {
 	}
 }
 
-// take returns what is to be told now, or nil.
+// take returns the pending volume report, or nil.
 func (r *volumeReporter) take() *dispatchpb.ReportVolumes {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -88,7 +89,7 @@ func (r *volumeReporter) take() *dispatchpb.ReportVolumes {
 	return news
 }
 
-// order passes on what users said, before any task is made of it.
+// order forwards the volume records, before any task that uses them is created.
 func (r *volumeReporter) order(s *dispatchpb.Settings) {
 	if r.volumes == nil {
 		return

@@ -13,11 +13,10 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// wantOf returns what the node's kernel should hold: what managers say, with
-// what the node itself knows better, namely its own tasks. It is nil for a
-// node without an index: before a manager has ever told it who it is, and once
-// it is removed from the cluster. own are the ports on which the node itself
-// listens beside that of the traffic between nodes.
+// wantOf returns the desired state of the node's kernel. It combines the data from managers with
+// the node's more current view of its own tasks. It returns nil for a node without an index: before
+// a manager has assigned one, and after the node is removed from the cluster. own are the node's
+// cluster ports, except for the data path port.
 func wantOf(h *held, tasks map[string]task.Snapshot, nodeID, dataAddr string, own ...port.Key) *ingress.Want {
 	if h.settings.GetSelfIndex() == 0 {
 		return nil
@@ -61,8 +60,8 @@ func wantOf(h *held, tasks map[string]task.Snapshot, nodeID, dataAddr string, ow
 	return w
 }
 
-// peer is another node: as managers said it, and as the kernel needs it. The
-// addresses of its tasks are parsed once, and not for each want.
+// peer is another node, both as managers sent it and in the data plane's format. Its task addresses
+// are parsed once rather than for each Want.
 type peer struct {
 	*dispatchpb.Peer
 	kernel ingress.Node
@@ -77,7 +76,7 @@ func newPeer(p *dispatchpb.Peer) *peer {
 	return &peer{p, n}
 }
 
-// targets returns the ports on which a task with these published ports answers.
+// targets returns the target ports of a task's published ports.
 func targets(ports []*clusterpb.Port) (list []ingress.Listener) {
 	for _, p := range ports {
 		list = append(list, ingress.Listener{Protocol: port.IPProtocol(p.GetProtocol()), Port: uint16(p.GetTarget())})
@@ -85,20 +84,20 @@ func targets(ports []*clusterpb.Port) (list []ingress.Listener) {
 	return list
 }
 
-// endpointed is what managers say of a task that takes connections.
+// endpointed is an endpoint from managers: a task that accepts connections.
 type endpointed interface {
 	GetNodeId() string
 	GetTaskId() string
 }
 
-// takes reports whether an endpoint that managers name takes new connections. Of
-// this node's only those do that serve right now: a task that stops or turned
-// unhealthy leaves before managers have heard of it.
+// takes reports whether an endpoint accepts new connections. A local endpoint does so only if its
+// task is serving right now, so a stopping or unhealthy task is removed before managers learn of
+// it.
 func takes(e endpointed, nodeID string, tasks map[string]task.Snapshot) bool {
 	return e.GetNodeId() != nodeID || tasks[e.GetTaskId()].Serving
 }
 
-// meshPorts returns the ports that every node answers on.
+// meshPorts returns the ports that are published on every node.
 func meshPorts(h *held, tasks map[string]task.Snapshot, nodeID string) (ports []ingress.Port) {
 	for _, p := range slices.SortedFunc(maps.Values(h.ports), port.Compare) {
 		meshed := published(p)
@@ -123,13 +122,13 @@ func published(p interface {
 	GetAllow() []string
 },
 ) ingress.Port {
-	at, _ := port.ParseHostIP(p.GetHostIp()) // without one all
+	at, _ := port.ParseHostIP(p.GetHostIp()) // no host IP means all addresses
 	return ingress.Port{
 		Protocol: port.IPProtocol(p.GetProtocol()), Published: uint16(p.GetPublished()), At: at, Allow: parsePrefixes(p.GetAllow()),
 	}
 }
 
-// hostPorts returns the ports that only this node answers on.
+// hostPorts returns the ports that are published only on this node.
 func hostPorts(tasks map[string]task.Snapshot) (ports []ingress.Port) {
 	found := make(map[port.Key]*ingress.Port)
 	var keys []port.Key
@@ -154,7 +153,7 @@ func hostPorts(tasks map[string]task.Snapshot) (ports []ingress.Port) {
 	return ports
 }
 
-// Attachments returns attachments in the data plane's words.
+// Attachments converts attachments to the data plane's format.
 func Attachments(list []*clusterpb.Attachment) (attachments []ingress.Attachment) {
 	for _, a := range list {
 		attachments = append(attachments, ingress.Attachment{Network: a.GetNetworkId(), Addrs: parseAddrs(a.GetAddresses())})
@@ -173,8 +172,8 @@ func endpoint(addresses []string, target uint32) (e ingress.Endpoint) {
 	return e
 }
 
-// parseAddr returns the address, or the invalid one, which the data plane
-// refuses by name.
+// parseAddr returns the address, or the invalid address if s does not parse. The data plane rejects
+// that with an error that names it.
 func parseAddr(s string) netip.Addr {
 	a, _ := netip.ParseAddr(s)
 	return a.Unmap()

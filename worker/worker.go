@@ -37,20 +37,20 @@ type Worker struct {
 	sweeper   *sweeper
 	reports   *report.Queue
 
-	due     chan struct{} // the session may have something to say
+	due     chan struct{} // the session may have something to send
 	routing latch         // see Routing
 	session latch         // see AwaitSession
 
 	mu   sync.Mutex
 	held *held
-	// applied is the highest index the kernel holds, acked what was said of it
+	// applied is the highest index programmed in the kernel. acked is the highest index acknowledged
 	// in this session.
 	applied, acked uint64
 	refusal        error // see Refusal
 	failure        error // see AwaitSession
 }
 
-// New returns a worker that goes on from what cfg.State remembers.
+// New returns a worker that resumes from cfg.State.
 func New(cfg Config) (*Worker, error) {
 	saved, err := cfg.State.Load()
 	if err != nil {
@@ -109,8 +109,8 @@ func (w *Worker) newTasks(saved *state.Saved) *tasks {
 	return t
 }
 
-// Routing is closed once the kernel holds what a manager has said in this run:
-// the node answers on the cluster's ports as the others do.
+// Routing is closed once the kernel has applied a desired state that was received in this run. The
+// node then serves published ports like the other nodes.
 func (w *Worker) Routing() <-chan struct{} { return w.routing.closed }
 
 // AwaitSession waits until a manager has accepted a session in this run. If ctx ends first, it
@@ -126,8 +126,8 @@ func (w *Worker) AwaitSession(ctx context.Context) error {
 	return cmp.Or(w.refusal, w.failure, context.Cause(ctx))
 }
 
-// Run makes the node what managers say until ctx is done. Containers, network
-// and mesh stay as they are then.
+// Run reconciles the node with the managers' desired state until ctx is done. It then leaves
+// containers, network and mesh unchanged.
 func (w *Worker) Run(ctx context.Context) error {
 	desc, err := w.cfg.Describe(ctx)
 	if err != nil {
@@ -138,7 +138,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	w.passOn(w.told())
 
 	g, ctx := errgroup.WithContext(ctx)
-	// The mesh first: tasks that run already must not leave it.
+	// Start the mesh first: tasks that are already running must not drop out of it.
 	g.Go(func() error { return w.mesh.run(ctx, w.look) })
 	w.tasks.run(ctx, g)
 	g.Go(func() error { return w.writers.watchStrays(ctx) })
@@ -158,8 +158,8 @@ func (w *Worker) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// Applied tells that the kernel holds the Want of the index, which is 0 for one
-// made of what the node remembers.
+// Applied reports that the Want of the index is programmed in the kernel. The index is 0 for a Want
+// built from the node's saved state.
 func (w *Worker) Applied(index uint64) {
 	w.mesh.applied(index)
 	if index > 0 {
@@ -174,14 +174,14 @@ func (w *Worker) Applied(index uint64) {
 	w.wake()
 }
 
-// kernelHolds returns the highest index that the kernel holds.
+// kernelHolds returns the highest index programmed in the kernel.
 func (w *Worker) kernelHolds() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.applied
 }
 
-// Named tells that tasks are answered by the update of that index.
+// Named reports that the resolver has applied the update with that index.
 func (w *Worker) Named(index uint64) { w.naming.named(index) }
 
 // Observed yields each task on the node with the status that the node observed last.
@@ -193,37 +193,38 @@ func (w *Worker) Observed(yield func(*clusterpb.Task, *clusterpb.TaskStatus) boo
 	}
 }
 
-// Networks returns the cluster's networks as the node last heard of them.
+// Networks returns the cluster's networks as last received from managers.
 func (w *Worker) Networks() []*dispatchpb.Network { return w.told().settings.GetNetworks() }
 
-// Peers returns the other nodes as the node last heard of them.
+// Peers returns the other nodes as last received from managers.
 func (w *Worker) Peers() []*dispatchpb.Peer { return w.told().peerList() }
 
-// Refusal is why a manager has denied this node a session since it last had one, or nil.
+// Refusal returns the error with which a manager has rejected this node since its last session, or
+// nil.
 func (w *Worker) Refusal() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.refusal
 }
 
-// Unrecorded is how many statuses of tasks wait for managers to record them.
+// Unrecorded returns the number of task statuses that managers have not recorded yet.
 func (w *Worker) Unrecorded() int { return w.reports.Len() }
 
-// wake makes the session look for something to say.
+// wake makes the session check for outgoing messages.
 func (w *Worker) wake() { wake(w.due) }
 
-// told returns what managers said last.
+// told returns the desired state last received from managers.
 func (w *Worker) told() *held {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.held
 }
 
-// look returns what the node's kernel should hold now, and tells the resolver
-// what names mean by then.
+// look returns the current desired state of the node's kernel, and sends the matching records to
+// the resolver.
 func (w *Worker) look() *ingress.Want {
-	// Tasks first: a task is attached before it is held ready, so a want never
-	// lacks one that an older one had.
+	// Read tasks first. A task is attached before it is held ready, so a Want never omits a task that
+	// an older Want had.
 	snapshots := w.tasks.snapshots()
 	h := w.told()
 	if w.cfg.Names != nil {
@@ -234,7 +235,8 @@ func (w *Worker) look() *ingress.Want {
 	return wantOf(h, snapshots, w.cfg.NodeID, w.dataAddr, w.cfg.Own...)
 }
 
-// recovery returns the epoch before which no manager is followed, and who announced it.
+// recovery returns the minimum epoch that a manager must have, and the managers that announced the
+// recovery.
 func (w *Worker) recovery() (epoch uint64, managers []string) {
 	if w.cfg.Recovery != nil {
 		epoch, managers = w.cfg.Recovery()
@@ -242,8 +244,8 @@ func (w *Worker) recovery() (epoch uint64, managers []string) {
 	return max(epoch, w.told().settings.GetEpoch()), managers
 }
 
-// managers returns the managers to try: those the cluster named last, unless it was
-// recovered since, those that announced that, and those the daemon was given.
+// managers returns the manager addresses to try: the last list from the cluster (unless the cluster
+// was recovered since), the managers that announced the recovery, and the configured ones.
 func (w *Worker) managers() (all []string) {
 	epoch, announced := w.recovery()
 	named := w.told().settings
@@ -258,8 +260,7 @@ func (w *Worker) managers() (all []string) {
 	return all
 }
 
-// passOn tells the rest of the daemon the settings and peers that managers
-// sent.
+// passOn forwards the settings and peers from managers to the rest of the daemon.
 func (w *Worker) passOn(h *held) {
 	if w.cfg.Heard == nil || h.settings == nil {
 		return
@@ -267,7 +268,7 @@ func (w *Worker) passOn(h *held) {
 	w.cfg.Heard(h.settings, h.peerList())
 }
 
-// forget drops what is remembered of a task of which nothing is left.
+// forget deletes the stored state of a task that has been completely removed.
 func (w *Worker) forget(id string) {
 	w.reports.Forget(id)
 	w.writers.forget(id)

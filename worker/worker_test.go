@@ -39,8 +39,8 @@ func TestTasksRunAndAreAcknowledged(t *testing.T) {
 	})
 }
 
-// TestRestartAdopts restarts the daemon while no manager answers: nothing is
-// restarted, and the mesh never has a gap.
+// TestRestartAdopts restarts the daemon while no manager is reachable. No task is restarted, and
+// the mesh never has a gap.
 func TestRestartAdopts(t *testing.T) {
 	on(t, func(m *machine) {
 		m.assign(web("t1", lifecycle.Running), web("t2", lifecycle.Running), web("t3", lifecycle.Running))
@@ -50,7 +50,7 @@ func TestRestartAdopts(t *testing.T) {
 			t.Error("no good-bye")
 		}
 		m.fake.End("t3", executor.Exit{Code: 5})
-		m.stopped() // the manager is away too
+		m.stopped() // the manager is down too
 		before := len(m.plane.Wants())
 		m.start()
 		for i, w := range m.plane.Wants()[before:] {
@@ -85,8 +85,8 @@ func endpoints(w *ingress.Want) string {
 	return s
 }
 
-// TestManagersAway: tasks go on, what ends leaves the mesh, and is reported
-// later.
+// TestManagersAway checks that tasks keep running without managers. A task that exits leaves the
+// mesh and is reported later.
 func TestManagersAway(t *testing.T) {
 	on(t, func(m *machine) {
 		m.assign(web("t1", lifecycle.Running), web("t2", lifecycle.Running))
@@ -108,8 +108,8 @@ func TestManagersAway(t *testing.T) {
 	})
 }
 
-// TestRoutingIsTold: that the kernel holds what the node remembers is not
-// enough.
+// TestRoutingIsTold checks that Routing requires assignments from a manager. Programming the kernel
+// from saved state is not enough.
 func TestRoutingIsTold(t *testing.T) {
 	on(t, func(m *machine) {
 		routing := func() bool {
@@ -135,7 +135,7 @@ func TestRoutingIsTold(t *testing.T) {
 	})
 }
 
-// What was acknowledged to one manager says nothing to the next.
+// An acknowledgment to one manager must be repeated to the next.
 func TestNextManagerIsToldWhatTheKernelHolds(t *testing.T) {
 	on(t, func(m *machine) {
 		m.assign(web("t1", lifecycle.Running))
@@ -154,8 +154,8 @@ func TestNextManagerIsToldWhatTheKernelHolds(t *testing.T) {
 	})
 }
 
-// The rest of the daemon lives on what was heard last, also after a restart
-// while no manager answers.
+// The rest of the daemon uses the last received settings and peers, even after a restart with no
+// manager reachable.
 func TestSettingsAndPeersArePassedOn(t *testing.T) {
 	on(t, func(m *machine) {
 		var heard []string
@@ -170,7 +170,7 @@ func TestSettingsAndPeersArePassedOn(t *testing.T) {
 		}
 		restart := func() { m.stop(); heard = nil; m.start() }
 		m.stopped()
-		m.path += "2" // of a node that has never heard of a manager
+		m.path += "2" // a node that has never reached a manager
 		restart()
 		if len(heard) > 0 {
 			t.Errorf("before any manager spoke: heard %q", heard)
@@ -191,8 +191,8 @@ func TestSettingsAndPeersArePassedOn(t *testing.T) {
 	})
 }
 
-// Two tasks that start at the same time must not choose one port of the node,
-// although neither has reported its choice.
+// Two tasks that start concurrently must not choose the same host port, even though neither has
+// reported its choice.
 func TestTasksThatStartTogetherChooseDifferentHostPorts(t *testing.T) {
 	on(t, func(m *machine) {
 		var tasks []*clusterpb.Task
@@ -256,8 +256,8 @@ func TestNodeThatCannotDescribeItselfDoesNotRun(t *testing.T) {
 	}
 }
 
-// TestEndIsReportedByTheNextLife: a task ends while no manager answers, and
-// the daemon restarts before it could tell.
+// TestEndIsReportedByTheNextLife covers a task that exits while no manager is reachable, with a
+// daemon restart before the exit is reported.
 func TestEndIsReportedByTheNextLife(t *testing.T) {
 	on(t, func(m *machine) {
 		m.assign(web("t1", lifecycle.Running))
@@ -276,8 +276,8 @@ func TestEndIsReportedByTheNextLife(t *testing.T) {
 	})
 }
 
-// TestPartitionHeals: meanwhile managers replaced one task, deleted another,
-// and want a new one.
+// TestPartitionHeals covers a partition during which the managers replaced one task, deleted
+// another and added a new one.
 func TestPartitionHeals(t *testing.T) {
 	on(t, func(m *machine) {
 		m.assign(web("t1", lifecycle.Running), web("t2", lifecycle.Running), web("t3", lifecycle.Running))
@@ -301,12 +301,12 @@ func TestPartitionHeals(t *testing.T) {
 	})
 }
 
-// TestNothingIsForgottenThatWasNotRemembered: assignments that could not be
-// written to disk are heard again, and what they took away still goes.
+// TestNothingIsForgottenThatWasNotRemembered checks that assignments that could not be written to
+// disk are received again, and that their removals still take effect.
 func TestNothingIsForgottenThatWasNotRemembered(t *testing.T) {
 	on(t, func(m *machine) {
 		m.assign(web("t1", lifecycle.Running), web("t2", lifecycle.Running))
-		// Nothing is kept under no name: this takes t1 away and cannot be written.
+		// An empty ID cannot be stored, so this update, which removes t1, fails to persist.
 		m.manager.Assign("n1", &dispatchpb.Assignments{
 			Tasks: []*dispatchpb.TaskAssignment{{Task: web("t2", lifecycle.Running)}}, Peers: []*dispatchpb.Peer{{}},
 			Settings: &dispatchpb.Settings{SelfIndex: 1},
@@ -320,8 +320,8 @@ func TestNothingIsForgottenThatWasNotRemembered(t *testing.T) {
 	})
 }
 
-// TestDrain: a task that should stop leaves this node's mesh at once, waits
-// for all nodes to say the same, then for its connections.
+// TestDrain checks that a stopping task leaves this node's mesh immediately, waits for all nodes to
+// remove it, then waits for its connections to close.
 func TestDrain(t *testing.T) {
 	on(t, func(m *machine) {
 		m.assign(web("t1", lifecycle.Running))
@@ -348,7 +348,7 @@ func TestDrain(t *testing.T) {
 			t.Fatal("signalled with a connection open")
 		}
 		m.plane.SetConnections(addr, 0)
-		time.Sleep(150 * time.Millisecond) // well before the bound of 5 s for the mesh
+		time.Sleep(150 * time.Millisecond) // well within the 5 s mesh timeout
 		m.wantState("t1", lifecycle.Shutdown)
 		if len(m.plane.Want().Tasks) != 0 {
 			t.Error("a stopped task still has a network")
@@ -356,8 +356,8 @@ func TestDrain(t *testing.T) {
 	})
 }
 
-// TestImageSourcesReachTheExecutor: a task is prepared with what managers said
-// of its image.
+// TestImageSourcesReachTheExecutor checks that a task is prepared with the image sources sent by
+// the managers.
 func TestImageSourcesReachTheExecutor(t *testing.T) {
 	on(t, func(m *machine) {
 		source := &dispatchpb.ImageSource{Image: "web", Digest: "sha256:1", Addrs: []string{"n2:2377"}}
@@ -380,7 +380,7 @@ func TestSilentManagerIsLeft(t *testing.T) {
 		m.manager.Assign("n1", &dispatchpb.Assignments{Settings: &dispatchpb.Settings{SelfIndex: 1, Managers: []string{"m2"}}})
 		m.settle()
 		m.manager.Silence(true)
-		time.Sleep(4 * time.Second) // three periods, and the beat that notices
+		time.Sleep(4 * time.Second) // three periods, plus the heartbeat that detects it
 		for range 100 {
 			if second.Connected("n1") {
 				return
@@ -402,7 +402,7 @@ func TestUnknownContainersAreRemoved(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		// The node lost its memory; managers know only one of the two.
+		// The node has lost its state file. The managers have a record of only one of the two tasks.
 		m.path += "2"
 		t8 := web("t8", lifecycle.Running)
 		t8.Status = &clusterpb.TaskStatus{State: lifecycle.Running}

@@ -181,7 +181,7 @@ func TestTaskWaitsForUnhealthyWriter(t *testing.T) {
 	})
 }
 
-// stuckRuntime cannot end a process while stuck is set.
+// stuckRuntime cannot stop a process while stuck is set.
 type stuckRuntime struct {
 	*executortest.Fake
 	stuck atomic.Bool

@@ -45,8 +45,8 @@ func (c container) ended() bool {
 	return pod.Ended(c.status()) || lifecycle.Ended(c.observed.GetState())
 }
 
-// narrowed returns a copy of the task with this container alone, and its templates and
-// hostname filled in. What cannot be filled in stays as written: the task fails by it.
+// narrowed returns a copy of the task with only this container, and with its templates and hostname
+// expanded. Values that cannot be expanded stay as written; they make the task fail.
 func (c container) narrowed(nodeName string) *clusterpb.Task {
 	t := pod.Narrow(c.task, c.index)
 	if expanded, err := spec.Expand(t, runconfig.Node(nodeName)); err == nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// LocateContainer resolves a name. The node's own containers come first, so that a name
-// means on a manager what it would mean to Docker.
+// LocateContainer resolves a name. The node's own containers take precedence, so that a name
+// resolves on a manager as it would in Docker.
 func (s *Server) LocateContainer(_ context.Context, r *containerspb.LocateContainerRequest) (*containerspb.LocateContainerResponse, error) {
 	name, own := r.GetName(), s.all()
 	found := called(own, name)
@@ -34,7 +34,7 @@ func (s *Server) LocateContainer(_ context.Context, r *containerspb.LocateContai
 	return nil, fmt.Errorf("container %s is ambiguous: %d match; use more of the id: %w", text.Quote(name), len(found), errdefs.ErrInvalidArgument)
 }
 
-// called returns the containers of which name is the id, its beginning, or the full name.
+// called returns the containers whose ID, ID prefix or full name matches name.
 func called(list []container, name string) (found []container) {
 	for _, c := range list {
 		if id := c.id(); id == name || strings.HasPrefix(pod.DistinctID(id), name) || c.name() == name {
@@ -44,8 +44,8 @@ func called(list []container, name string) (found []container) {
 	return found
 }
 
-// withHostname returns the main container of the one running task that has a hostname.
-// A hostname that replicas share names none: it is often their service's name too.
+// withHostname returns the main container of the only running task with the hostname. A hostname
+// shared by replicas matches nothing, because it is often also their service's name.
 func withHostname(list []container, hostname, nodeName string) (found []container) {
 	for _, c := range list {
 		if c.index == 0 && c.task.GetSpec().GetHostname() != "" && c.started() && !c.ended() && c.narrowed(nodeName).GetSpec().GetHostname() == hostname {

@@ -19,10 +19,10 @@ import (
 	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
-// waitPeriod is how often a container that is waited for is looked at.
+// waitPeriod is the polling interval while waiting for a container.
 const waitPeriod = 100 * time.Millisecond
 
-// ReadLog streams what a container has printed.
+// ReadLog streams a container's logs.
 func (s *Server) ReadLog(r *containerspb.ReadLogRequest, stream containerspb.ContainerService_ReadLogServer) error {
 	c, _, err := s.find(r.GetContainerId())
 	switch {
@@ -71,8 +71,8 @@ func (s *Server) measure(c container) (*statspb.Sample, error) {
 	return sample, err
 }
 
-// WaitContainer returns once a container has ended. It holds on to the task's controller,
-// which knows the exit status even after the node has forgotten the task.
+// WaitContainer returns once a container has exited. It keeps a reference to the task's controller,
+// which retains the exit status even after the node has deleted the task.
 func (s *Server) WaitContainer(ctx context.Context, r *containerspb.WaitContainerRequest) (*containerspb.WaitContainerResponse, error) {
 	c, controller, err := s.find(r.GetContainerId())
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package containers shows the containers of a node's tasks one by one: what they are,
-// print and use. It answers from what the node itself knows, so it needs no manager.
+// Package containers serves the details, logs and resource usage of the individual containers of a
+// node's tasks. It uses only node-local data, so it needs no manager.
 package containers
 
 import (
@@ -23,7 +23,7 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// runtimeTimeout bounds the questions of one call to a containerd that hangs.
+// runtimeTimeout limits the containerd requests of one call, in case containerd hangs.
 const runtimeTimeout = time.Minute
 
 // Logs are the logs of the node's containers, as in worker.Logs.
@@ -36,7 +36,7 @@ type Server struct {
 	containerspb.UnimplementedContainerServiceServer
 
 	NodeName string
-	// Controllers returns those of the node's tasks, by task id.
+	// Controllers returns the controllers of the node's tasks, by task ID.
 	Controllers func() map[string]*task.Controller
 	// Networks returns the cluster's networks.
 	Networks func() []*dispatchpb.Network
@@ -58,8 +58,8 @@ func (s *Server) all() (list []container) {
 	return list
 }
 
-// find returns a container and the controller of its task. No id reaches the disk that
-// has not passed here.
+// find returns a container and the controller of its task. Every ID is validated here before it is
+// used on disk.
 func (s *Server) find(id string) (container, *task.Controller, error) {
 	if controller := s.Controllers()[pod.TaskID(id)]; controller != nil {
 		now := controller.Snapshot()

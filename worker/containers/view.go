@@ -21,13 +21,13 @@ import (
 	"github.com/muster/muster/worker/runconfig"
 )
 
-// viewer holds what it takes to describe some containers.
+// viewer holds the data needed to describe a set of containers.
 type viewer struct {
 	nodeName string
 	networks []*dispatchpb.Network
-	// images are by reference. One that the node no longer holds is the zero value.
+	// images is keyed by reference. An image that the node no longer has is the zero value.
 	images map[string]images.Stored
-	// written is the size of each container's writable layer; nil unless it was asked for.
+	// written is the size of each container's writable layer. It is nil unless sizes were requested.
 	written map[string]int64
 }
 
@@ -72,7 +72,7 @@ func (v viewer) view(c container) *containerspb.Container {
 	return out
 }
 
-// complete fills in what the spec of a narrowed task leaves to the image.
+// complete fills in the image's defaults in the spec of a narrowed task.
 func complete(t *clusterpb.Task, img *dockerspec.DockerOCIImageConfig) {
 	c := pod.Main(t.GetSpec())
 	c.Command, c.Args = runconfig.Command(c, img)

@@ -1,5 +1,4 @@
-// Package describe finds out what a node is: what it tells managers when it
-// connects.
+// Package describe builds the node description that a node sends to managers when it connects.
 package describe
 
 import (
@@ -13,32 +12,32 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Given is what the node cannot find out about itself.
+// Given holds the values that the node cannot discover itself.
 type Given struct {
-	// Hostname overrides the machine's when it is not empty.
+	// Hostname overrides the system hostname when it is not empty.
 	Hostname string
 	// Version of muster, and of the containerd it uses.
 	Version, ContainerdVersion string
 	// Labels given to the daemon.
 	Labels map[string]string
-	// Generic are the generic resources that the daemon was told to offer.
+	// Generic are the generic resources that the daemon is configured to offer.
 	Generic []*clusterpb.GenericResource
 	// Devices are as in NodeDescription.
 	Devices []string
 	// ControlAddr and GossipAddr are HOST:PORT, DataAddr an IP address.
 	ControlAddr, DataAddr, GossipAddr string
-	// Addresses are further IP addresses of the node.
+	// Addresses are additional IP addresses of the node.
 	Addresses []string
-	// Networks are the prefixes that the machine has addresses in.
+	// Networks are the prefixes in which the host has addresses.
 	Networks []string
-	// MTU is the size of the largest packet between its tasks and others', in bytes, and
-	// EncryptedMTU the same in encrypted networks.
+	// MTU is the largest packet size in bytes between this node's tasks and other nodes' tasks.
+	// EncryptedMTU is the same for encrypted networks.
 	MTU, EncryptedMTU uint32
-	// WireguardKey is the public key by which others encrypt what they send here.
+	// WireguardKey is the public key with which peers encrypt traffic to this node.
 	WireguardKey []byte
 }
 
-// Node describes this machine.
+// Node describes this host.
 func Node(g Given) (*clusterpb.NodeDescription, error) {
 	hostname := g.Hostname
 	if hostname == "" {
@@ -60,8 +59,8 @@ func Node(g Given) (*clusterpb.NodeDescription, error) {
 		Hostname: hostname,
 		Platform: &clusterpb.Platform{Os: runtime.GOOS, Architecture: runtime.GOARCH},
 		Resources: &clusterpb.Resources{
-			// NumCPU is what this process may use: a daemon confined to some
-			// cores offers only these.
+			// NumCPU counts the CPUs available to this process, so a daemon confined to some cores offers
+			// only those.
 			NanoCpus: int64(runtime.NumCPU()) * 1e9, MemoryBytes: memory, Generic: g.Generic,
 		},
 		Version: g.Version, ContainerdVersion: g.ContainerdVersion, Labels: g.Labels,
@@ -71,7 +70,7 @@ func Node(g Given) (*clusterpb.NodeDescription, error) {
 	}, nil
 }
 
-// memory returns the machine's memory in bytes.
+// memory returns the host's memory in bytes.
 func memory() (int64, error) {
 	var info unix.Sysinfo_t
 	if err := unix.Sysinfo(&info); err != nil {

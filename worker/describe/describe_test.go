@@ -29,7 +29,7 @@ func TestNode(t *testing.T) {
 		t.Errorf("platform %v", p)
 	}
 
-	// The kernel's own figures, read another way.
+	// Compare with the kernel's values, read from another source.
 	release, err := os.ReadFile("/proc/sys/kernel/osrelease")
 	if err != nil {
 		t.Fatal(err)

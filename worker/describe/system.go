@@ -7,7 +7,7 @@ import (
 	"github.com/containerd/cgroups/v3"
 )
 
-// OperatingSystem returns the distribution's name for people, or "" if it is not known.
+// OperatingSystem returns the distribution's display name, or "" if it is not known.
 func OperatingSystem() string {
 	release, _ := os.ReadFile("/etc/os-release") // empty on an error
 	for line := range strings.Lines(string(release)) {

@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/proto/resource"
 )
 
-// Catalog is the node's CDI specs. They are read at each use: vendors' tools write
-// them anew when drivers change. The zero value has none.
+// Catalog provides the node's CDI specs. They are read on each use, because vendor tools regenerate
+// them when drivers change. The zero value has no specs.
 type Catalog struct {
 	// Dirs hold the specs; a later one overrides an earlier one.
 	Dirs []string
@@ -30,18 +30,18 @@ func (c Catalog) read() *cdi.Cache {
 	return cache
 }
 
-// Check returns what is wrong with specs. The others are used all the same.
+// Check returns the errors of invalid specs. Valid specs are still used.
 func (c Catalog) Check(context.Context) error {
 	var errs []error
 	bySpec := c.read().GetErrors()
-	for _, path := range slices.Sorted(maps.Keys(bySpec)) { // the same words each time are no news
+	for _, path := range slices.Sorted(maps.Keys(bySpec)) { // stable order, so that the error text does not change
 		errs = append(errs, bySpec[path]...)
 	}
 	return errors.Join(errs...)
 }
 
-// Describe returns the node's devices for NodeDescription.devices, and its generic
-// resources: those given, and each further kind of CDI device that fits their bounds.
+// Describe returns the node's devices for NodeDescription.devices, and its generic resources. Those
+// are the given resources, plus each additional kind of CDI device that fits within the limits.
 func (c Catalog) Describe(given []*clusterpb.GenericResource) (names []string, offer []*clusterpb.GenericResource) {
 	cache := c.read()
 	names = slices.Concat(paths(os.DirFS("/")), cache.ListDevices())

@@ -6,17 +6,17 @@ import (
 	"unicode/utf8"
 )
 
-// maxListed bounds the paths in bytes: every manager keeps them for every node.
+// maxListed limits the total bytes of the paths, because every manager stores them for every node.
 const maxListed = 16 << 10
 
-// unlisted are directories that change all the time, hold no devices, or only have
-// further names for each one.
+// unlisted returns the directories that change constantly, contain no devices, or contain only
+// aliases of devices.
 func unlisted() []string {
 	return []string{"dev/block", "dev/char", "dev/cpu", "dev/hugepages", "dev/mqueue", "dev/pts", "dev/shm"}
 }
 
-// paths lists the devices and links in dev of root. What cannot be listed is
-// represented by its directory, with a slash at the end.
+// paths lists the devices and links under dev in root. Entries that cannot be listed are
+// represented by their directory, with a trailing slash.
 func paths(root fs.FS) (list []string) {
 	size := 0
 	err := fs.WalkDir(root, "dev", func(path string, d fs.DirEntry, err error) error {

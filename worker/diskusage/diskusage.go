@@ -1,5 +1,5 @@
-// Package diskusage tells the leader what takes space on this node, and removes the images
-// that the leader has found unused.
+// Package diskusage reports this node's disk usage to the leader, and removes the images that the
+// leader has found unused.
 package diskusage
 
 import (
@@ -60,7 +60,7 @@ func (s Server) measure(ctx context.Context, kind systempb.Kind) ([]*systempb.It
 	return nil, nil
 }
 
-// measureImages returns one item for each content, however many names it has.
+// measureImages returns one item for each digest, regardless of how many names it has.
 func (s Server) measureImages(ctx context.Context) ([]*systempb.Item, error) {
 	records, view, err := s.Images.List(ctx)
 	if err != nil {
@@ -122,7 +122,7 @@ func (s Server) DeleteImage(ctx context.Context, r *systempb.DeleteImageRequest)
 	if s.Images == nil {
 		return nil, fmt.Errorf("this node keeps no images: %w", errdefs.ErrNotFound)
 	}
-	// The leader, who would be asked, is the caller and has just looked.
+	// Skip the usage query: it would go to the leader, which is the caller and has just checked.
 	noUsers := func(context.Context, *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error) {
 		return &dispatchpb.FindImageUsersResponse{}, nil
 	}

@@ -10,9 +10,9 @@ import (
 // blockSize is the unit of st_blocks in stat(2).
 const blockSize = 512
 
-// usage returns the bytes that the files below dir take on disk. It follows no symbolic
-// link and counts hard links once. Tasks write meanwhile, so what cannot be read is
-// skipped, where containerd's DiskUsage would fail; the only error is that of ctx.
+// usage returns the disk usage in bytes of the files below dir. It does not follow symbolic links,
+// and counts hard links once. Tasks write concurrently, so it skips unreadable files, where
+// containerd's DiskUsage would fail. The only error is ctx's.
 func usage(ctx context.Context, dir string) (total int64, err error) {
 	linked := make(map[uint64]bool)
 	err = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, unread error) error {

@@ -1,6 +1,6 @@
-// Package examine collects what only a node knows about itself: its troubles, what
-// its network probes find, its clock, and what a task printed last. It serves
-// "node doctor" and the "why" commands, and judges nothing.
+// Package examine collects diagnostics that are available only on the node: node conditions,
+// network probe results, its clock, and a task's last log lines. It serves "node doctor" and the
+// "why" commands, and does not interpret the results.
 package examine
 
 import (
@@ -27,7 +27,7 @@ import (
 )
 
 const (
-	// timeout bounds an examination.
+	// timeout limits an examination.
 	timeout = 10 * time.Second
 	// tail is how many lines of a log are read.
 	tail = 10
@@ -70,7 +70,7 @@ type Server struct {
 	Replica func() *quorumpb.Replica
 }
 
-// Examine answers with all that it finds out in time, and says what is missing.
+// Examine returns all results that are available within the timeout, and lists the missing ones.
 func (s *Server) Examine(ctx context.Context, r *whypb.ExamineRequest) (*whypb.ExamineResponse, error) {
 	if err := check(r); err != nil {
 		return nil, err
@@ -111,11 +111,11 @@ func check(r *whypb.ExamineRequest) error {
 	return nil
 }
 
-// part fills in one part of an answer, if the request asks for it.
+// part fills in one part of the response, if it was requested.
 type part func(ctx context.Context, r *whypb.ExamineRequest, resp *whypb.ExamineResponse) error
 
-// start runs a part in a goroutine of its own, since a call into a disk or a kernel
-// that hangs cannot be cancelled. wait returns when ctx is done at the latest.
+// start runs a part in its own goroutine, because a hung disk or kernel call cannot be canceled.
+// wait returns no later than ctx is done.
 func start(ctx context.Context, name string, fill part, r *whypb.ExamineRequest) (wait func() *whypb.ExamineResponse) {
 	done := make(chan *whypb.ExamineResponse, 1)
 	go func() {
@@ -123,7 +123,7 @@ func start(ctx context.Context, name string, fill part, r *whypb.ExamineRequest)
 		if err := fill(ctx, r, resp); err != nil {
 			resp.Incomplete = []string{name + ": " + err.Error()}
 		}
-		if ctx.Err() == nil { // a probe that was cut short takes everything for silent
+		if ctx.Err() == nil { // an aborted probe reports everything as unresponsive
 			done <- resp
 		}
 	}()
@@ -159,7 +159,7 @@ func (s *Server) lastLines(ctx context.Context, r *whypb.ExamineRequest, resp *w
 		return nil
 	}
 	return s.Logs.Read(ctx, r.GetContainerId(), &logspb.LogOptions{Tail: tail}, func(m *logspb.LogMessage) error {
-		// A long line comes in many pieces.
+		// A long line arrives in many pieces.
 		resp.LastLines = append(resp.LastLines[max(0, len(resp.LastLines)+1-tail):], strings.TrimRight(string(m.GetData()), "\r\n"))
 		return nil
 	})
@@ -186,7 +186,7 @@ func (s *Server) conflictingPorts(_ context.Context, r *whypb.ExamineRequest, re
 	}
 	var ports []ingress.Port
 	for _, p := range r.GetPublished() {
-		at, _ := port.ParseHostIP(p.GetHostIp()) // not valid, which means all addresses, without a host IP
+		at, _ := port.ParseHostIP(p.GetHostIp()) // no host IP: the invalid address means all addresses
 		ports = append(ports, ingress.Port{Protocol: port.IPProtocol(port.Protocol(p)), Published: uint16(p.GetPublished()), At: at})
 	}
 	resp.ConflictingPorts, err = s.Conflicts(ports)

@@ -19,7 +19,7 @@ import (
 	"github.com/muster/muster/worker/trouble"
 )
 
-// stuckKernel has logs, and a kernel that answers once it is closed.
+// stuckKernel serves logs, but its Diff blocks until the channel is closed.
 type stuckKernel chan struct{}
 
 func (k stuckKernel) Diff(context.Context) ([]string, error) { <-k; return nil, nil }

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/worker/trouble"
 )
 
-// Diagnose returns where the kernel differs from what it should hold, and all else
-// that is wrong with the node. Unlike Examine it takes as long as that needs.
+// Diagnose returns the differences between the kernel and its desired state, and all other problems
+// of the node. Unlike Examine, it has no timeout.
 func (s *Server) Diagnose(ctx context.Context) (differences []string, findings []*whypb.Finding, err error) {
 	if differences, err = standing(ctx, s.Plane.Diff); err != nil {
 		return nil, nil, err
@@ -35,10 +35,10 @@ func (s *Server) network(ctx context.Context) (findings []*whypb.Finding) {
 	return findings
 }
 
-// withTroubles puts the node's failing checks before what probes found, each thing once.
+// withTroubles lists the node's failing checks before the probe findings, without duplicates.
 func withTroubles(failures []trouble.Failure, probed []*whypb.Finding) (all []*whypb.Finding) {
 	for _, f := range failures {
-		// What the probe covers is left to it: the check may have looked a minute ago.
+		// Prefer the probe's result where it covers a check, which may be a minute old.
 		if _, covered := errors.AsType[*ingress.Finding](f.Err); !covered {
 			all = append(all, &whypb.Finding{Cause: causeOfFailure(f), Text: f.String()})
 		}

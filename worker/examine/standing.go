@@ -6,13 +6,12 @@ import (
 	"time"
 )
 
-// settles is how long the data plane is given for what it is about to change, or
-// to put right.
+// settles is how long the data plane has to finish pending changes and repairs.
 const settles = time.Second
 
-// standing looks for differences, and again at what is found after a while. What
-// is gone by then was just being changed, as when tasks come and go, or was put
-// right: who asks what is wrong with a node need not know of it.
+// standing checks for differences twice, with a delay, and returns those found both times. The
+// others were transient, for example while tasks start and stop, or have been repaired. They are
+// irrelevant to a diagnosis.
 func standing(ctx context.Context, look func(context.Context) ([]string, error)) ([]string, error) {
 	first, err := look(ctx)
 	if err != nil || len(first) == 0 {

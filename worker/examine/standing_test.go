@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 )
 
-// TestDoctorTellsWhatStays: what passes by itself, as while a node is drained, is
-// not told.
+// TestDoctorTellsWhatStays checks that transient differences, such as during a node drain, are not
+// reported.
 func TestDoctorTellsWhatStays(t *testing.T) {
 	broken := errors.New("broken")
 	tests := map[string]struct {

@@ -11,20 +11,20 @@ import (
 	"github.com/muster/muster/proto/port"
 )
 
-// Trace finds out what becomes of connections of a node's tasks; [ingress.Trace] is
-// one. A protocol is its number in an IP header.
+// Trace diagnoses the connections of a node's tasks; [ingress.Trace] implements it. Protocols are
+// IP protocol numbers.
 type Trace interface {
-	// Connect tries a connection from within a task, and returns why there is none.
+	// Connect attempts a connection from inside a task, and returns the reason if it fails.
 	Connect(ctx context.Context, taskID string, protocol uint8, to netip.AddrPort) error
-	// Listening returns on which addresses a task listens on a port; the unspecified
-	// one stands for all.
+	// Listening returns the addresses on which a task listens on a port. The unspecified address
+	// means all addresses.
 	Listening(ctx context.Context, taskID string, protocol uint8, number uint16) ([]netip.Addr, error)
-	// Ways lists what is wrong with the tunnels to some nodes, and what drops what
-	// this one forwards.
+	// Ways lists problems with the tunnels to the given nodes, and any cause of drops in the traffic
+	// that this node forwards.
 	Ways(ctx context.Context, nodeIDs []string) []string
 }
 
-// Tracer tells the leader what becomes of connections of this node's tasks.
+// Tracer reports connection diagnostics for this node's tasks to the leader.
 type Tracer struct {
 	nodepb.UnimplementedTraceServiceServer
 	Trace Trace
@@ -34,7 +34,7 @@ type Tracer struct {
 	}
 }
 
-// LookUpName asks for a name as a task does.
+// LookUpName resolves a name as a task does.
 func (t Tracer) LookUpName(ctx context.Context, r *nodepb.LookUpNameRequest) (*nodepb.LookUpNameResponse, error) {
 	if t.Names == nil {
 		return &nodepb.LookUpNameResponse{Failure: "this node has no resolver for tasks"}, nil
@@ -60,7 +60,7 @@ func (t Tracer) TryConnection(ctx context.Context, r *nodepb.TryConnectionReques
 	return resp, nil
 }
 
-// FindListeners tells where a task listens on a port.
+// FindListeners returns the addresses on which a task listens on a port.
 func (t Tracer) FindListeners(ctx context.Context, r *nodepb.FindListenersRequest) (*nodepb.FindListenersResponse, error) {
 	if r.GetPort() == 0 || r.GetPort() > port.Max {
 		return nil, fmt.Errorf("port %d: want 1 to %d: %w", r.GetPort(), port.Max, errdefs.ErrInvalidArgument)
@@ -69,7 +69,7 @@ func (t Tracer) FindListeners(ctx context.Context, r *nodepb.FindListenersReques
 	return &nodepb.FindListenersResponse{Addresses: texts(at)}, err
 }
 
-// CheckWays looks at the tunnels to other nodes.
+// CheckWays checks the tunnels to other nodes.
 func (t Tracer) CheckWays(ctx context.Context, r *nodepb.CheckWaysRequest) (*nodepb.CheckWaysResponse, error) {
 	return &nodepb.CheckWaysResponse{Findings: t.Trace.Ways(ctx, r.GetNodeIds())}, nil
 }

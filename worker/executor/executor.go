@@ -1,12 +1,11 @@
-// Package executor says what a container runtime must do for a worker.
+// Package executor defines the interface between a worker and a container runtime.
 //
-// Every method is idempotent: a worker that restarts calls them again and
-// gets the same outcome. Containers outlive the worker and the runtime.
+// Every method is idempotent: a worker that restarts calls them again and gets the same outcome.
+// Containers outlive the worker and the runtime.
 //
-// An executor handles one container at a time. The tasks that it is given are
-// narrowed to one container (pod.Narrow), so their ids are those of containers. What
-// the containers of a pod share is made with the first that is prepared and freed
-// with the main one, which is therefore released last.
+// An executor handles one container at a time. Its tasks are narrowed to one container
+// (pod.Narrow), so their IDs are container IDs. A pod's shared resources are created with the first
+// container that is prepared and freed with the main container, which is therefore released last.
 package executor
 
 import (
@@ -17,77 +16,77 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// ErrCommand is the kind of an error of Start when the program is not in the image,
-// or cannot be executed.
+// ErrCommand is the kind of error that Start returns if the binary is not in the image or cannot be
+// executed.
 var ErrCommand = errors.New("the command cannot be executed")
 
 // Executor runs the containers of tasks on this node.
 type Executor interface {
-	// Prepare makes everything the task's process needs: the image, the
-	// network namespace with the task's addresses, the container. progress
-	// takes one short line at a time for people ("pulling image 42 %").
+	// Prepare creates everything that the task's process needs: the image, the network namespace with
+	// the task's addresses, and the container. progress receives short, human-readable lines
+	// ("pulling image 42 %").
 	Prepare(ctx context.Context, r Request, progress func(message string)) error
 
-	// Start runs the process of a prepared container, unless it was started before,
-	// and tells about it.
+	// Start runs the process of a prepared container, unless it was started before, and returns its
+	// status.
 	Start(ctx context.Context, t *clusterpb.Task) (*clusterpb.ContainerStatus, error)
 
-	// Wait blocks until the process of the container has ended and says
-	// how. It survives a restart of the runtime. NotFound when there is no process.
+	// Wait blocks until the container's process has exited and returns its exit status. It survives a
+	// restart of the runtime. It returns NotFound if there is no process.
 	Wait(ctx context.Context, taskID string) (Exit, error)
 
 	// Signal sends the stop signal of the task (spec, image, SIGTERM).
 	Signal(ctx context.Context, t *clusterpb.Task) error
 
-	// Kill ends the process at once.
+	// Kill kills the process immediately.
 	Kill(ctx context.Context, taskID string) error
 
-	// Release frees what a stopped task still holds: process, container,
-	// snapshot, network. Logs stay.
+	// Release frees the remaining resources of a stopped task: process, container, snapshot and
+	// network. Logs are kept.
 	Release(ctx context.Context, taskID string) error
 
-	// Remove releases the task and deletes its logs. Those that its log driver has yet
-	// to deliver go later, and List shows the task until then.
+	// Remove releases the task and deletes its logs. Logs that its log driver has not delivered yet
+	// are deleted later, and List includes the task until then.
 	Remove(ctx context.Context, taskID string) error
 
-	// List returns every container that has left a trace on this node, running or
-	// not, whoever started it, in order of ids: a main container before the rest of its pod.
+	// List returns every container that has resources on this node, running or not, regardless of
+	// which daemon started it. The result is ordered by ID, so a main container precedes the rest of
+	// its pod.
 	List(ctx context.Context) ([]Found, error)
 }
 
-// Request asks for a task to be prepared.
+// Request is a request to prepare a task.
 type Request struct {
 	Task *clusterpb.Task
-	// Sources say which other nodes hold the task's images; an image without one
-	// comes from its registry, if it is not here already.
+	// Sources lists the other nodes that have the task's images. An image without a source is pulled
+	// from its registry, unless it is already present.
 	Sources []*dispatchpb.ImageSource
 }
 
-// Exit is how a process ended.
+// Exit describes how a process exited.
 type Exit struct {
 	Code      int32
 	OOMKilled bool
-	// Reason is why the program could not be executed, "" if it was.
+	// Reason is why the binary could not be executed, or "" if it was executed.
 	Reason string
 }
 
 // Found is a task that exists on this node.
 type Found struct {
 	TaskID string
-	// Running: its process lives.
+	// Running reports whether its process is alive.
 	Running bool
 	// Pid of the process, 0 when there is none.
 	Pid uint32
 }
 
-// Prober finds out whether tasks are ready to serve; an optional ability.
+// Prober is an optional interface for checking whether tasks are ready to serve.
 type Prober interface {
 	// HealthCheck returns the check that applies to the task: the spec's
 	// merged over the image's, with Docker's defaults filled in, or nil when
 	// there is none.
 	HealthCheck(ctx context.Context, t *clusterpb.Task) (*clusterpb.HealthCheck, error)
-	// Exposed returns the TCP ports on which the image of a prepared task says that
-	// it listens.
+	// Exposed returns the TCP ports that the image of a prepared task exposes.
 	Exposed(ctx context.Context, taskID string) ([]uint16, error)
 	// Exec runs argv inside the task's container as its user and returns the
 	// exit status and at most 4 KiB of output.
@@ -96,12 +95,12 @@ type Prober interface {
 
 // Network gives tasks their network namespaces; ingress implements it.
 type Network interface {
-	// Attach makes the namespace with these attachments and returns its path.
+	// Attach creates the namespace with these attachments and returns its path.
 	Attach(ctx context.Context, taskID string, attachments []*clusterpb.Attachment) (netns string, err error)
-	// Adopt has Attach use the namespace at a path instead of making one.
+	// Adopt makes Attach use the namespace at a path instead of creating one.
 	Adopt(taskID, netns string) error
-	// Detach removes it.
+	// Detach removes the task's namespace.
 	Detach(ctx context.Context, taskID string) error
-	// Attached lists the tasks that have one.
+	// Attached lists the tasks that have a namespace.
 	Attached() ([]string, error)
 }

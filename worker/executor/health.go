@@ -10,18 +10,18 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// MergeHealth returns the health check that applies to a task: what own
-// sets, else what the image's check sets, else Docker's defaults. It is nil
-// when there is no check or when the test is NONE. Both arguments may be nil.
+// MergeHealth returns the health check that applies to a task. Each field comes from own, else from
+// the image's check, else from Docker's defaults. The result is nil if there is no check or the
+// test is NONE. Both arguments may be nil.
 //
-// An own one that names a check of its own (test, http or tcp) replaces the
-// image's test but, as in Docker, inherits its timing.
+// If own specifies a check (test, http or tcp), it replaces the image's test but, as in Docker,
+// inherits its timing.
 func MergeHealth(own, image *clusterpb.HealthCheck) *clusterpb.HealthCheck {
 	h := &clusterpb.HealthCheck{}
 	if image != nil {
 		h = proto.CloneOf(image)
 		for _, d := range []**durationpb.Duration{&h.Interval, &h.Timeout, &h.StartPeriod, &h.StartInterval} {
-			if (*d).AsDuration() < spec.MinHealthTime { // an image may say anything
+			if (*d).AsDuration() < spec.MinHealthTime { // an image may contain invalid values
 				*d = nil
 			}
 		}

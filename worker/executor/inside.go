@@ -9,19 +9,19 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// Freezer pauses containers. Both methods may be repeated.
+// Freezer pauses containers. Both methods are idempotent.
 type Freezer interface {
 	Freeze(ctx context.Context, id string) error
 	// Thaw does nothing to a container that has ended.
 	Thaw(ctx context.Context, id string) error
 }
 
-// Inside lets users reach into running containers, which are named by pod.ContainerID.
-// Unlike those of an Executor, its methods may be called at any time.
+// Inside gives users access to running containers, which are identified by pod.ContainerID. Unlike
+// an Executor's methods, its methods may be called at any time.
 type Inside interface {
 	Freezer
-	// Open starts or attaches to the process of the session with that id. progress
-	// takes lines for people until it returns. The error may be a *NotExecuted.
+	// Open starts or attaches to the process of the session with that ID. progress receives
+	// human-readable lines until Open returns. The error may be a *NotExecuted.
 	Open(ctx context.Context, sessionID string, start *insidepb.Start, progress func(string)) (Process, error)
 	// Sweep removes the debug containers of sessions that are not open, as after a crash.
 	Sweep(ctx context.Context, open func(sessionID string) bool) error
@@ -52,27 +52,26 @@ type Process interface {
 	CloseStdin(ctx context.Context) error
 	Resize(ctx context.Context, size *insidepb.Size) error
 	Signal(ctx context.Context, sig syscall.Signal) error
-	// Wait passes on its output until it has ended, and returns its exit status. When ctx
-	// ends first, a command is hung up; one that was started detached, or an attached
-	// container, runs on.
+	// Wait forwards the process's output until it exits, and returns its exit status. If ctx ends
+	// first, a command is hung up. A detached command or an attached container keeps running.
 	Wait(ctx context.Context, out Output) (int32, error)
-	// Close frees what the session holds.
+	// Close frees the session's resources.
 	Close(ctx context.Context) error
 }
 
-// Output takes what a process prints. Its methods may block, may be called at the same
-// time, and do not keep their arguments.
+// Output receives the output of a process. Its methods may block, may be called concurrently, and
+// do not retain their arguments.
 type Output interface {
 	Stdout(data []byte)
 	Stderr(data []byte)
-	// Dropped says that output is missing here, because it was taken too slowly.
+	// Dropped signals that output was dropped here because it was consumed too slowly.
 	Dropped()
 }
 
-// NotExecuted is the error of a command whose program could not be run.
+// NotExecuted is the error of a command whose binary could not be run.
 type NotExecuted struct {
 	Reason string
-	// Missing says that there is no such program.
+	// Missing reports that the binary does not exist.
 	Missing bool
 }
 

@@ -1,9 +1,8 @@
-// Package files gives tasks their secrets and configs as files, which are in
-// memory alone: on a tmpfs that is there only while a task needs one, and that
-// the kernel does not swap out, if it can (Linux 6.4).
+// Package files provides secrets and configs to tasks as in-memory files. They are stored on a
+// tmpfs that is mounted only while a task needs it, and that is never swapped out if the kernel
+// supports that (Linux 6.4).
 //
-// A node asks for a content once, however many of its tasks have it. Who needs
-// it is counted by the file system: each task has a hard link to it, and a
-// content without one is removed. So nothing has to be remembered, and neither a
-// restart of the daemon nor one that broke off in between leaves anything behind.
+// A node fetches each content once, however many of its tasks use it. The file system counts the
+// references: each task has a hard link to the content, and content without such a link is removed.
+// No other state is needed, so neither a daemon restart nor an interruption leaks anything.
 package files

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mount mounts the tmpfs unless it is there.
+// mount mounts the tmpfs unless it is already mounted.
 func (s *Store) mount() error {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return fmt.Errorf("make directory of secrets: %w", err)
@@ -29,7 +29,7 @@ func (s *Store) mount() error {
 	return nil
 }
 
-// mounted reports whether dir is a file system of its own.
+// mounted reports whether dir is a mount point.
 func (s *Store) mounted() (bool, error) {
 	var own, above unix.Stat_t
 	if err := errors.Join(unix.Stat(s.dir, &own), unix.Stat(filepath.Dir(s.dir), &above)); err != nil {
@@ -38,8 +38,8 @@ func (s *Store) mounted() (bool, error) {
 	return own.Dev != above.Dev, nil
 }
 
-// unmount ends the tmpfs, if there is one, which holds nothing any more. Whoever
-// looks around there must not keep a task from ending, so it is detached.
+// unmount unmounts the now empty tmpfs, if it is mounted. The unmount is lazy, so that a process
+// with open files there cannot block a task from stopping.
 func (s *Store) unmount() error {
 	err := unix.Unmount(s.dir, unix.MNT_DETACH)
 	if err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
@@ -48,7 +48,7 @@ func (s *Store) unmount() error {
 	return nil
 }
 
-// isLinked reports whether a file has another name than this.
+// isLinked reports whether a file has more than one hard link.
 func isLinked(path string) (bool, error) {
 	var st unix.Stat_t
 	err := unix.Stat(path, &st)

@@ -21,26 +21,25 @@ import (
 	"github.com/muster/muster/proto/template"
 )
 
-// Fetch asks the managers for what is in a revision of a secret or config.
+// Fetch requests the content of a secret or config revision from the managers.
 type Fetch func(ctx context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error)
 
-// Store has the files of a node's tasks. Its methods may be called at the same
-// time, for one task one after another.
+// Store manages the secrets and configs of a node's tasks. Its methods may be called concurrently
+// for different tasks, but calls for one task must be serialized.
 type Store struct {
 	dir   string
 	fetch Fetch
 
 	flights singleflight.Group
-	mu      sync.Mutex // of what is in dir: between a content and its first link nobody may tidy up
+	mu      sync.Mutex // guards dir: no cleanup between writing content and linking it
 }
 
 // New returns a store that mounts its tmpfs at dir.
 func New(dir string, fetch Fetch) *Store { return &Store{dir: dir, fetch: fetch} }
 
-// In the tmpfs there is a directory for contents, by revision, and one for each
-// task. That has for its file number N a link N.content, and N itself: the same, or a
-// copy where the container is to see another owner, other rights, templates
-// filled in, or a tree unpacked.
+// The tmpfs has one directory for contents, by revision, and one for each task. For file number N,
+// the task's directory contains the hard link N.content and N itself. N is the same file, or a copy
+// if the container needs a different owner or mode, an expanded template or an unpacked tree.
 func (s *Store) contents() string { return filepath.Join(s.dir, "contents") }
 
 func (s *Store) tasks() string { return filepath.Join(s.dir, "tasks") }
@@ -51,8 +50,8 @@ func (s *Store) at(taskID string, n int) string {
 
 func (s *Store) link(taskID string, n int) string { return s.at(taskID, n) + ".content" }
 
-// Fetch has the node hold what is in the files of a task, and asks the managers
-// for what it lacks. Unavailable means that none could answer.
+// Fetch ensures that the node has the contents of a task's secrets and configs, requesting missing
+// ones from the managers. It returns Unavailable if no manager responds.
 func (s *Store) Fetch(ctx context.Context, t *clusterpb.Task) error {
 	for n, ref := range pod.Main(t.GetSpec()).GetFiles() {
 		if err := s.hold(ctx, pod.TaskID(t.GetId()), file.Resolved(t.GetFiles(), ref), s.link(t.GetId(), n)); err != nil {
@@ -62,7 +61,7 @@ func (s *Store) Fetch(ctx context.Context, t *clusterpb.Task) error {
 	return nil
 }
 
-// hold makes a link to a revision. What a driver answers is for one task alone.
+// hold creates a link to a revision. Content from a driver is specific to one task.
 func (s *Store) hold(ctx context.Context, taskID string, r *clusterpb.ResolvedFile, at string) error {
 	name := fmt.Sprintf("%s.%d", r.GetFileId(), r.GetRevision())
 	request := &dispatchpb.FetchFileRequest{FileId: r.GetFileId(), Revision: r.GetRevision()}
@@ -73,7 +72,7 @@ func (s *Store) hold(ctx context.Context, taskID string, r *clusterpb.ResolvedFi
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	// Who comes first may go before the answer is there: the others want it still.
+	// The first caller may cancel before the response arrives, while others still need it.
 	asked := s.flights.DoChan(name, func() (any, error) {
 		return s.fetch(context.WithoutCancel(ctx), request)
 	})
@@ -89,8 +88,8 @@ func (s *Store) hold(ctx context.Context, taskID string, r *clusterpb.ResolvedFi
 	}
 }
 
-// keep makes a link to a content. Where that is not there it is written, if it was
-// got; else ErrNotExist says that it is needed.
+// keep creates a link to a content. Missing content is written from got. If got is nil, keep
+// returns ErrNotExist, and the caller must fetch the content.
 func (s *Store) keep(name, at string, got *dispatchpb.FetchFileResponse) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -119,7 +118,7 @@ func (s *Store) put(path string, content []byte) error {
 	return write(path, content, &clusterpb.FileReference{})
 }
 
-// link gives a file a further name, unless it has that.
+// link creates a hard link unless it already exists.
 func link(from, to string) error {
 	if err := os.Link(from, to); !errors.Is(err, fs.ErrExist) {
 		return err
@@ -127,7 +126,7 @@ func link(from, to string) error {
 	return nil
 }
 
-// write makes a file wholly or not at all, with the owner and the rights of ref.
+// write creates a file atomically, with the owner and mode of ref.
 func write(path string, content []byte, ref *clusterpb.FileReference) error {
 	half := path + ".half"
 	if err := os.WriteFile(half, content, 0o600); err != nil {
@@ -142,9 +141,8 @@ func write(path string, content []byte, ref *clusterpb.FileReference) error {
 	return os.Rename(half, path)
 }
 
-// Make makes the files of a task as its container is to see them, and returns how
-// they are bound into it, where nobody can write to them. Fetch was called before,
-// and the templates of t's own spec are filled in.
+// Make creates the files that a task's container sees and returns their read-only bind mounts.
+// Fetch must have been called, and the templates in t's spec must already be expanded.
 func (s *Store) Make(t *clusterpb.Task, node template.Node) (mounts []specs.Mount, err error) {
 	refs := pod.Main(t.GetSpec()).GetFiles()
 	for n, ref := range refs {
@@ -153,7 +151,7 @@ func (s *Store) Make(t *clusterpb.Task, node template.Node) (mounts []specs.Moun
 		}
 		mounts = append(mounts, specs.Mount{
 			Destination: file.Path(ref), Type: "bind", Source: s.at(t.GetId(), n),
-			// Scripts are configs too, so what has the right may be executed, as in Docker.
+			// Configs can be scripts, so files with the execute bit may be run, as in Docker.
 			Options: []string{"rbind", "rprivate", "ro", "nosuid", "nodev"},
 		})
 	}
@@ -181,7 +179,7 @@ func (s *Store) make(t *clusterpb.Task, node template.Node, n int) error {
 	return write(s.at(t.GetId(), n), content, ref)
 }
 
-// Release removes the files of a task, and what no other task has.
+// Release removes a task's files and any content that no other task uses.
 func (s *Store) Release(taskID string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

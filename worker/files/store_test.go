@@ -25,7 +25,7 @@ import (
 	"github.com/muster/muster/worker/files"
 )
 
-// managers know what is in f1 and f2, a template, and count who asks.
+// managers serves the content of f1 and of the template f2, and counts requests.
 type managers struct{ asked atomic.Int32 }
 
 func (m *managers) fetch(_ context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
@@ -39,8 +39,7 @@ func (m *managers) fetch(_ context.Context, r *dispatchpb.FetchFileRequest) (*di
 	return nil, errdefs.ErrPermissionDenied
 }
 
-// open returns a store in a directory that nothing is mounted at once the test
-// has ended.
+// open returns a store, and checks at the end of the test that nothing is mounted on its directory.
 func open(t *testing.T) (*files.Store, *managers, string) {
 	t.Helper()
 	needs.Root(t, "a tmpfs")
@@ -53,7 +52,7 @@ func open(t *testing.T) (*files.Store, *managers, string) {
 	return files.New(dir, m.fetch), m, dir
 }
 
-// having is a task with these files.
+// having returns a task with the given secrets and configs.
 func having(id string, revision uint64, refs ...*clusterpb.FileReference) *clusterpb.Task {
 	t := &clusterpb.Task{
 		Id: id, Spec: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Env: []string{"A=1"}, Files: refs}}},
@@ -68,8 +67,7 @@ func having(id string, revision uint64, refs ...*clusterpb.FileReference) *clust
 
 func key() *clusterpb.FileReference { return &clusterpb.FileReference{Kind: file.Secret, Name: "key"} }
 
-// give makes the files of a task and returns what is in them, by their paths in
-// the container.
+// give creates a task's secrets and configs and returns their contents, keyed by container path.
 func give(t *testing.T, s *files.Store, of *clusterpb.Task) map[string]string {
 	t.Helper()
 	if err := s.Fetch(t.Context(), of); err != nil {
@@ -104,7 +102,7 @@ func TestFilesOfATask(t *testing.T) {
 	one := having("t1", 1, key(),
 		&clusterpb.FileReference{Kind: file.Secret, Name: "key", Target: "/etc/key", Uid: 33, Gid: 34, Mode: new(uint32(0o400))},
 		&clusterpb.FileReference{Kind: file.Config, Name: "conf"})
-	for range 2 { // a daemon that was killed in between does it again
+	for range 2 { // repeated, as after a daemon crash
 		got := give(t, s, one)
 		for path, want := range map[string]string{
 			"/run/secrets/key": "s3cret 1 -r--r--r-- 0:0",
@@ -121,13 +119,13 @@ func TestFilesOfATask(t *testing.T) {
 	}
 }
 
-// TestOnceForANode: a node asks once, whoever has the content, and keeps it as
-// long as somebody does.
+// TestOnceForANode checks that a node fetches content once for all tasks and keeps it while any
+// task uses it.
 func TestOnceForANode(t *testing.T) {
 	_, m, dir := open(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := files.New(dir, func(ctx context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
-			time.Sleep(time.Second) // until all wait for the answer
+			time.Sleep(time.Second) // until all callers are waiting
 			return m.fetch(ctx, r)
 		})
 		var all sync.WaitGroup
@@ -167,12 +165,12 @@ func TestOnceForANode(t *testing.T) {
 	if held() != 0 {
 		t.Error("a content that no task has is still there")
 	}
-	if err := s.Release("t0"); err != nil { // again, and on a node that has had none
+	if err := s.Release("t0"); err != nil { // idempotent, even with nothing stored
 		t.Error(err)
 	}
 }
 
-// TestNoTmpfsStays: with the last task its tmpfs goes, whatever happened there.
+// TestNoTmpfsStays checks that the tmpfs is unmounted with the last task, whatever state it is in.
 func TestNoTmpfsStays(t *testing.T) {
 	for name, meanwhile := range map[string]func(t *testing.T, dir string){
 		"somebody looks around": func(t *testing.T, dir string) {
@@ -201,7 +199,7 @@ func TestNoTmpfsStays(t *testing.T) {
 	}
 }
 
-// TestRefusals: what managers do not give makes a task fail, and nothing stays.
+// TestRefusals checks that a task fails and leaves nothing behind if the managers deny a fetch.
 func TestRefusals(t *testing.T) {
 	s, _, _ := open(t)
 	one := having("t1", 1, key(), &clusterpb.FileReference{Kind: file.Config, Name: "foreign"})

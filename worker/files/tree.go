@@ -10,11 +10,10 @@ import (
 	"github.com/muster/muster/proto/file"
 )
 
-// unpack makes the config tree that is in the file content at path, wholly or not
-// at all.
+// unpack atomically extracts the config tree in the file content to path.
 func unpack(content, path string, ref *clusterpb.FileReference) error {
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
-		return err // if it is there, a container may have it mounted
+		return err // if it exists, a container may have it mounted
 	}
 	archive, err := os.ReadFile(content)
 	if err != nil {

@@ -33,7 +33,7 @@ func TestTree(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for range 2 { // a daemon that was killed in between does it again
+	for range 2 { // repeated, as after a daemon crash
 		mounts, err := s.Make(task, template.Node{})
 		if err != nil {
 			t.Fatal(err)

@@ -18,8 +18,7 @@ import (
 // unknown is the exit code of a check that timed out or could not run.
 const unknown = -1
 
-// maxHeader is how many bytes of header an answer may have: the rest of it is not
-// read.
+// maxHeader limits the size of a response header, in bytes. The rest of the response is not read.
 const maxHeader = 256 << 10
 
 // Exec runs argv inside the task's container.
@@ -30,15 +29,15 @@ type Checker struct {
 	TaskID string
 	// Check has all defaults filled in.
 	Check *clusterpb.HealthCheck
-	// Addresses of the task; the first is called by http and tcp checks.
+	// Addresses are the task's addresses. HTTP and TCP checks use the first.
 	Addresses []string
 	Exec      Exec
-	// Dial replaces net.Dialer in tests; nil is the network.
+	// Dial replaces net.Dialer in tests; nil uses the real network.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
-// Run checks until ctx is done or the task turned unhealthy, and calls changed
-// after every check.
+// Run runs checks until ctx is done or the task becomes unhealthy, and calls changed after every
+// check.
 func (c *Checker) Run(ctx context.Context, t *Tracker, changed func(*Tracker)) {
 	timer := time.NewTimer(t.Wait(time.Now()))
 	defer timer.Stop()
@@ -50,7 +49,7 @@ func (c *Checker) Run(ctx context.Context, t *Tracker, changed func(*Tracker)) {
 		}
 		r, ok := c.once(ctx)
 		if ctx.Err() != nil {
-			return // the task is being stopped: what failed was not its fault
+			return // the task is stopping, so a failure does not count
 		}
 		if !ok {
 			timer.Reset(t.Wait(time.Now()))
@@ -65,8 +64,8 @@ func (c *Checker) Run(ctx context.Context, t *Tracker, changed func(*Tracker)) {
 	}
 }
 
-// once performs one check within its timeout. It is not ok when the runtime
-// was away: that says nothing about the task.
+// once performs one check within its timeout. ok is false if the runtime was unavailable, which
+// does not reflect the task's health.
 func (c *Checker) once(ctx context.Context) (r Result, ok bool) {
 	timeout := c.Check.GetTimeout().AsDuration()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -78,7 +77,7 @@ func (c *Checker) once(ctx context.Context) (r Result, ok bool) {
 	case errdefs.IsUnavailable(err):
 		return r, false
 	case err == nil && code == 0:
-		// It answered: what it left running may take longer than the timeout.
+		// The check passed, even if processes that it left running outlast the timeout.
 		r.Output = output
 	case ctx.Err() != nil:
 		r.ExitCode, r.Output = unknown, fmt.Sprintf("health check exceeded timeout (%v)", timeout)
@@ -104,7 +103,7 @@ func (c *Checker) perform(ctx context.Context) (int32, string, error) {
 	return c.Exec(ctx, c.TaskID, argv)
 }
 
-// command returns what to run for Docker's form of a test.
+// command converts a test in Docker's format to a command line.
 func command(test []string) ([]string, error) {
 	if len(test) >= 2 {
 		switch test[0] {
@@ -117,7 +116,7 @@ func command(test []string) ([]string, error) {
 	return nil, fmt.Errorf("health check %q is not [CMD, arg…] or [CMD-SHELL, line]: %w", test, errdefs.ErrInvalidArgument)
 }
 
-// http asks PORT[/PATH] of the task; any status below 400 is healthy.
+// http sends a GET request to the task's PORT[/PATH]. Any status below 400 is healthy.
 func (c *Checker) http(ctx context.Context, target string) (int32, string, error) {
 	host, err := c.address()
 	if err != nil {
@@ -134,7 +133,7 @@ func (c *Checker) http(ctx context.Context, target string) (int32, string, error
 	req.Close = true
 	client := http.Client{
 		Transport: &http.Transport{DialContext: c.dial, DisableKeepAlives: true, MaxResponseHeaderBytes: maxHeader},
-		// A redirect is an answer; where it leads is not the task's health.
+		// A redirect counts as a response. Its target does not reflect the task's health.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	resp, err := client.Do(req)

@@ -1,5 +1,5 @@
-// Package health finds out whether tasks can serve.
+// Package health runs the health checks of tasks.
 //
-// [Tracker] is the pure part: Docker's rules of start period and retries,
-// given one result at a time. [Checker] performs the checks on time.
+// [Tracker] is the pure part: it applies Docker's rules for start period and retries to one result
+// at a time. [Checker] runs the checks on schedule.
 package health

@@ -91,7 +91,7 @@ func TestTrackerKeepsTheLastFive(t *testing.T) {
 	}
 }
 
-// TestCheckerKeepsTime runs the loop on a fake clock and notes when checks ran.
+// TestCheckerKeepsTime runs the loop on a fake clock and records when checks ran.
 func TestCheckerKeepsTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
@@ -112,7 +112,7 @@ func TestCheckerKeepsTime(t *testing.T) {
 		}
 		tr := NewTracker(c.Check, start)
 		c.Run(t.Context(), tr, func(tr *Tracker) { states = append(states, tr.Status().GetState()) })
-		// 5 s and 10 s in the start period, its end at 12 s, then by interval.
+		// At 5 s and 10 s in the start period, at its end at 12 s, then once per interval.
 		want := []time.Duration{5 * time.Second, 10 * time.Second, 12 * time.Second, 42 * time.Second}
 		if d := cmp.Diff(want, at); d != "" {
 			t.Errorf("checks ran at (-want +got):\n%s", d)
@@ -126,8 +126,8 @@ func TestCheckerKeepsTime(t *testing.T) {
 	})
 }
 
-// TestCheckThatLeavesSomethingBehind: it answered, and what goes on of it does
-// not count, however long freeing it takes.
+// TestCheckThatLeavesSomethingBehind checks that a health check's result stands, however long the
+// cleanup of its leftover processes takes.
 func TestCheckThatLeavesSomethingBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -163,7 +163,7 @@ func TestCheckerStopsWithoutBlame(t *testing.T) {
 	})
 }
 
-// TestCheckerWaitsForTheRuntime has a runtime that is away for a while.
+// TestCheckerWaitsForTheRuntime uses a runtime that is temporarily unavailable.
 func TestCheckerWaitsForTheRuntime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := 0
@@ -249,7 +249,7 @@ func TestNetworkChecks(t *testing.T) {
 	})
 }
 
-// last is the output of the last check.
+// last returns the output of the last check.
 func last(t *Tracker) string {
 	log := t.Status().GetLog()
 	if len(log) == 0 {
@@ -258,8 +258,8 @@ func last(t *Tracker) string {
 	return log[len(log)-1].GetOutput()
 }
 
-// TestHTTPCheckStaysWithItsTask: a target that leads elsewhere, as an old record
-// may hold, makes the node call nobody but the task.
+// TestHTTPCheckStaysWithItsTask checks that the node connects only to the task, even if a target
+// from an old record names another host.
 func TestHTTPCheckStaysWithItsTask(t *testing.T) {
 	for target, want := range map[string]string{
 		"80@evil.example:90/x": "", "evil.example:80": "", "80/../x": "192.0.2.1:80", "80/@evil.example:90": "192.0.2.1:80",

@@ -12,7 +12,7 @@ import (
 const (
 	// logLength is how many results are kept.
 	logLength = 5
-	// maxOutput bounds the output kept of one check.
+	// maxOutput limits the output stored for one check.
 	maxOutput = 4 << 10
 )
 
@@ -24,9 +24,9 @@ type Result struct {
 	Output   string
 }
 
-// Tracker turns results into a state by Docker's rules: a success makes the
-// task healthy at once and ends the start period; failures count towards
-// retries only outside of it; retries failures in a row make it unhealthy.
+// Tracker derives a health state from results by Docker's rules. A success makes the task healthy
+// immediately and ends the start period. Failures count only outside the start period. The task is
+// unhealthy after retries consecutive failures.
 type Tracker struct {
 	check *clusterpb.HealthCheck
 	start time.Time
@@ -61,17 +61,17 @@ func (t *Tracker) Next(r Result) clusterpb.HealthStatus_State {
 	return t.state
 }
 
-// starting reports whether failures are still forgiven at the time.
+// starting reports whether failures at the given time are still ignored.
 func (t *Tracker) starting(at time.Time) bool {
 	return t.state == clusterpb.HealthStatus_STATE_STARTING && at.Before(t.start.Add(t.check.GetStartPeriod().AsDuration()))
 }
 
-// Wait returns how long to wait before the next check, seen at now: the start
-// interval during the start period, the interval else.
+// Wait returns the delay from now until the next check: the start interval during the start period,
+// and the regular interval otherwise.
 func (t *Tracker) Wait(now time.Time) time.Duration {
 	interval := t.check.GetInterval().AsDuration()
 	if left := t.start.Add(t.check.GetStartPeriod().AsDuration()).Sub(now); t.starting(now) {
-		// The period's end must not hide behind a long start interval.
+		// A long start interval must not run past the end of the start period.
 		return min(t.check.GetStartInterval().AsDuration(), max(left, time.Millisecond), interval)
 	}
 	return interval
@@ -88,6 +88,5 @@ func (t *Tracker) Status() *clusterpb.HealthStatus {
 	return s
 }
 
-// Resume lets the tracker go on with a task that was found healthy before, by
-// the daemon that ran before.
+// Resume marks the task as healthy, for a task that the previous daemon found healthy.
 func (t *Tracker) Resume() { t.state = clusterpb.HealthStatus_STATE_HEALTHY }

@@ -23,8 +23,8 @@ type archived struct {
 	target ocispec.Descriptor
 }
 
-// readArchive takes the content of an archive into the store and returns what the
-// archive names. Nothing is named yet: a lease of ctx has to hold it.
+// readArchive imports an archive's content into the store and returns the images that it names. No
+// image records exist yet, so ctx must carry a lease that protects the content.
 func readArchive(ctx context.Context, cs content.Store, tar io.Reader) ([]archived, error) {
 	desc, err := archive.ImportIndex(ctx, cs, tar)
 	if err != nil {
@@ -51,8 +51,8 @@ func readArchive(ctx context.Context, cs content.Store, tar io.Reader) ([]archiv
 	return list, nil
 }
 
-// nameOf returns what an archive calls an image. ok is false where that says
-// nothing about the repository, as a tag alone.
+// nameOf returns an image's name in an archive. ok is false if the name has no repository, such as
+// a bare tag.
 func nameOf(m ocispec.Descriptor) (ref image.Ref, ok bool, err error) {
 	name := m.Annotations[images.AnnotationImageName]
 	if name == "" {
@@ -80,9 +80,9 @@ func hasRepository(name string) bool {
 	return false
 }
 
-// link tells containerd what belongs to an image, so that naming it keeps all
-// of it. What an archive leaves out, as tools do with other platforms, is left
-// out; that this node's is whole shows when it is unpacked.
+// link sets containerd's child labels, so that an image record retains all of the image's content.
+// It skips content that the archive omits, as tools do for other platforms. Unpacking later
+// verifies that this node's platform is complete.
 func link(ctx context.Context, cs content.Store, target ocispec.Descriptor) error {
 	var children images.HandlerFunc = func(ctx context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
 		list, err := images.Children(ctx, cs, desc)
@@ -94,13 +94,13 @@ func link(ctx context.Context, cs content.Store, target ocispec.Descriptor) erro
 	return images.Walk(ctx, images.SetChildrenLabels(cs, images.FilterPlatforms(children, platforms.Default())), target)
 }
 
-// checkPlatform refuses content that is for other machines than this, by what
-// an index says of it and by what it says of itself.
+// checkPlatform rejects an image for another platform, based on both its index entry and its own
+// configuration.
 func checkPlatform(ctx context.Context, cs content.Store, target ocispec.Descriptor) error {
-	target.Platform = nil // what it says of itself counts, not what an index says of it
+	target.Platform = nil // use the image's own platform, not the index entry's
 	have, err := images.Platforms(ctx, cs, target)
 	if errdefs.IsNotFound(err) || len(have) == 0 {
-		return nil // some of it is missing; whether that matters shows later
+		return nil // incomplete; a later step fails if that matters
 	}
 	if err != nil {
 		return err
@@ -116,8 +116,8 @@ func checkPlatform(ctx context.Context, cs content.Store, target ocispec.Descrip
 	return foreignError(strings.Join(others, ", "))
 }
 
-// checkConfig refuses an image whose configuration is of another platform than
-// its entry in an index, as builds by hand and scripts that copy entries leave it.
+// checkConfig rejects an image whose configuration has a different platform than its index entry.
+// Manual builds and scripts that copy entries can cause this.
 func checkConfig(ctx context.Context, cs content.Store, target ocispec.Descriptor) error {
 	desc, err := images.Config(ctx, cs, target, platforms.Default())
 	if errdefs.IsNotFound(err) {

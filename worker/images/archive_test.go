@@ -27,7 +27,7 @@ func peerFetcher(client nodepb.PeerServiceClient) images.Fetcher {
 	return images.PeerClient{Dial: func(string) (nodepb.PeerServiceClient, error) { return client, nil }}
 }
 
-// built returns an image that says that it is for a platform.
+// built returns an image whose config declares the given architecture.
 func built(t *testing.T, architecture string) v1.Image {
 	t.Helper()
 	img := sample(t)
@@ -55,7 +55,7 @@ func many(t *testing.T, built map[string]v1.Image) v1.ImageIndex {
 	return index
 }
 
-// packed returns an OCI layout as tools write it, without what is left out.
+// packed returns an OCI layout as build tools write it, omitting the images in left.
 func packed(t *testing.T, name string, what mutate.Appendable, left ...v1.Image) []byte {
 	t.Helper()
 	return packedIndex(t, mutate.AppendManifests(empty.Index, mutate.IndexAddendum{Add: what, Descriptor: v1.Descriptor{
@@ -89,14 +89,14 @@ func packedIndex(t *testing.T, index v1.ImageIndex, left ...v1.Image) []byte {
 	return b.Bytes()
 }
 
-// TestLoadWhatToolsWrite loads archives and layouts as they come.
+// TestLoadWhatToolsWrite loads archives and layouts in the forms that tools produce.
 func TestLoadWhatToolsWrite(t *testing.T) {
 	s := store(t, nil)
 	amd, other, arm := sample(t), built(t, "386"), built(t, "arm64")
 	zeros := "web@sha256:" + strings.Repeat("0", 64)
 	tests := map[string]struct {
 		archive []byte
-		wantErr string // a part of it
+		wantErr string // a substring of the error
 	}{
 		"all platforms":            {packed(t, "web:1", many(t, map[string]v1.Image{"amd64": amd, "arm64": arm})), ""},
 		"others left out":          {packed(t, "web:1", many(t, map[string]v1.Image{"amd64": amd, "386": other, "arm64": arm}), other, arm), ""},

@@ -20,8 +20,8 @@ const (
 	lz4Magic   = "\x04\x22\x4D\x18"
 )
 
-// decompress returns what a stream holds: gzip, zstd, xz and bzip2 are read, as
-// by "docker load"; anything else is taken as it is.
+// decompress returns a stream's decompressed content. Like "docker load", it supports gzip, zstd,
+// xz and bzip2, and treats anything else as uncompressed.
 func decompress(r io.Reader) (io.ReadCloser, error) {
 	in := bufio.NewReader(r)
 	head, err := in.Peek(len(xzMagic))

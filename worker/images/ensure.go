@@ -12,10 +12,9 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// Ensure returns the image that name stands for, ready to run: the one that is
-// here, else the copy of the nodes that source names, else the registry's. A
-// name with a digest means exactly that content. Callers that want the same image share
-// one transfer.
+// Ensure returns the named image, ready to run. It tries the local store, then the nodes in source,
+// then the registry. A name with a digest matches exactly that content. Concurrent callers for the
+// same image share one transfer.
 func (s *Store) Ensure(ctx context.Context, name string, source Source, auth string,
 	progress func(Progress),
 ) (*Image, error) {
@@ -39,8 +38,8 @@ func (s *Store) Ensure(ctx context.Context, name string, source Source, auth str
 	})
 }
 
-// Pull brings the image that name stands for in its registry, whatever is
-// here. Only a name with a digest that is here already is left alone.
+// Pull pulls the named image from its registry, even if it is present locally. Only a name with a
+// digest that is already present is skipped.
 func (s *Store) Pull(ctx context.Context, name, auth string, progress func(Progress)) (*clusterpb.NodeImage, error) {
 	r, err := image.Parse(name)
 	if err != nil {
@@ -70,7 +69,7 @@ func (s *Store) Pull(ctx context.Context, name, auth string, progress func(Progr
 	return s.held(ctx, record), nil
 }
 
-// contentKey is the content that r means, or what is called so.
+// contentKey returns r's digest, or its name if r is not pinned.
 func contentKey(r image.Ref) string {
 	if r.IsPinned() {
 		return r.Digest.String()
@@ -78,7 +77,7 @@ func contentKey(r image.Ref) string {
 	return r.Name()
 }
 
-// remembered returns an image that is known to be here by its digest.
+// remembered returns the cached image for r's digest, or nil.
 func (s *Store) remembered(r image.Ref) *Image {
 	if !r.IsPinned() {
 		return nil
@@ -123,7 +122,7 @@ func (s *Store) fetch(ctx context.Context, r image.Ref, source Source, auth stri
 	return images.Image{}, fmt.Errorf("%w, %s (%w)", err, image.LoadRemedy, errPeers)
 }
 
-// holds reports whether what the source's nodes hold is what r means.
+// holds reports whether the source's nodes have the image that r refers to.
 func (s Source) holds(r image.Ref) bool {
 	return len(s.Addrs) > 0 && (!r.IsPinned() || s.Digest == r.Digest)
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/opencontainers/go-digest"
 )
 
-// Shelf is the shelf of a store as the tests with a containerd use it.
+// Shelf exposes a store's shelf interface to the tests that use containerd.
 type Shelf struct{ s *Store }
 
 func ShelfOf(s *Store) Shelf { return Shelf{s} }

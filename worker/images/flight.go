@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// Progress is how far the work on an image is.
+// Progress is a progress report for an image operation.
 type Progress struct {
 	// Stage is waiting, resolving, fetching, unpacking, pushing or done.
 	Stage string
@@ -15,12 +15,12 @@ type Progress struct {
 	Warning string
 }
 
-// subject is what callers share the work on: an image, and the login to get it
-// by, for what one caller may have is not for all.
+// subject is the key by which callers share work: an image and the credentials used to get it. One
+// caller's access must not extend to the others.
 type subject struct{ image, auth string }
 
-// flights lets callers that want the same image share one run of the work.
-// The run is bound to all of them: it is cancelled when the last one gives up.
+// flights lets callers that want the same image share one run of the work. The run is canceled when
+// the last caller cancels.
 type flights struct {
 	mu      sync.Mutex
 	running map[subject]*flight
@@ -34,13 +34,13 @@ type flight struct {
 
 	mu      sync.Mutex
 	waiters map[*waiter]struct{}
-	last    *Progress // what was told last, for those who come later
+	last    *Progress // latest progress, for callers that join later
 }
 
-// waiter is a caller who waits for a run and hears how far it is.
+// waiter is a caller that waits for a run and receives its progress.
 type waiter struct{ progress func(Progress) }
 
-// do runs work for key, or waits for the run that is under way.
+// do runs work for key, or waits for the run in progress.
 func (f *flights) do(ctx context.Context, key subject, progress func(Progress),
 	work func(context.Context, func(Progress)) (*Image, error),
 ) (*Image, error) {
@@ -57,8 +57,8 @@ func (f *flights) do(ctx context.Context, key subject, progress func(Progress),
 	}
 }
 
-// join finds the run for key or begins it. Either may be further already than
-// its beginning, so the caller hears where it is.
+// join finds or starts the run for key. The run may already have made progress, so the caller
+// receives the latest report.
 func (f *flights) join(ctx context.Context, key subject, w *waiter,
 	work func(context.Context, func(Progress)) (*Image, error),
 ) *flight {
@@ -88,9 +88,8 @@ func (f *flights) join(ctx context.Context, key subject, w *waiter,
 	return fl
 }
 
-// leave gives up on a run: the caller hears nothing more of it. It reports
-// whether the caller was the last one; then the run is cancelled, and the caller
-// must wait for its end.
+// leave removes a caller from a run and stops its progress reports. It reports whether that was the
+// last caller. If so, the run is canceled and the caller must wait for it to finish.
 func (f *flights) leave(key subject, fl *flight, w *waiter) (last bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -100,7 +99,7 @@ func (f *flights) leave(key subject, fl *flight, w *waiter) (last bool) {
 	if len(fl.waiters) > 0 {
 		return false
 	}
-	// Whoever comes now must not join a run that is cancelled.
+	// New callers must not join a canceled run.
 	if f.running[key] == fl {
 		delete(f.running, key)
 	}
@@ -116,7 +115,7 @@ func (f *flights) end(key subject, fl *flight) {
 	}
 }
 
-// tell passes progress on to everyone who waits.
+// tell sends progress to all waiters.
 func (fl *flight) tell(p Progress) {
 	fl.mu.Lock()
 	defer fl.mu.Unlock()

@@ -9,12 +9,12 @@ import (
 	"testing/synctest"
 )
 
-// run is work whose steps the test takes.
+// run is a unit of work that the test drives step by step.
 type run struct {
 	begun int
 	tell  func(Progress)
 	end   chan error
-	ctx   context.Context // what the work was given
+	ctx   context.Context // the context passed to work
 }
 
 func newRun() *run { return &run{end: make(chan error)} }
@@ -30,7 +30,7 @@ func (r *run) work(ctx context.Context, tell func(Progress)) (*Image, error) {
 	}
 }
 
-// caller wants an image.
+// caller is a client that requests an image.
 type caller struct {
 	heard  []string
 	cancel context.CancelFunc
@@ -39,7 +39,7 @@ type caller struct {
 	err    error
 }
 
-// call begins a caller, and returns once it waits.
+// call starts a caller and returns once it is blocked.
 func call(t *testing.T, wg *sync.WaitGroup, f *flights, key string, r *run) *caller {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -84,7 +84,7 @@ func TestCallersForOneImageShareTheWork(t *testing.T) {
 						t.Errorf("caller %d: done %t with %v, heard %v", i, c.done, c.err, c.heard)
 					}
 				}
-				next := newRun() // what came or failed once is not remembered here
+				next := newRun() // earlier results are not cached
 				call("web", next)
 				next.end <- nil
 				if next.begun != 1 {
@@ -112,8 +112,8 @@ func TestWorkGoesOnWhileSomebodyWaits(t *testing.T) {
 	})
 }
 
-// TestWhoComesLaterHearsWhereItIs: also the caller that began the work comes
-// later than its first word, where the work is quicker than it.
+// TestWhoComesLaterHearsWhereItIs checks that a late caller receives the current progress. Even the
+// caller that started the work can miss its first update.
 func TestWhoComesLaterHearsWhereItIs(t *testing.T) {
 	flying(t, func(call func(string, *run) *caller) {
 		r := newRun()
@@ -131,7 +131,7 @@ func TestWhoComesLaterHearsWhereItIs(t *testing.T) {
 	})
 }
 
-// A task that was given up must not go on telling of its image.
+// A canceled task must not keep reporting image progress.
 func TestWhoGaveUpHearsNoMore(t *testing.T) {
 	flying(t, func(call func(string, *run) *caller) {
 		r := newRun()
@@ -158,7 +158,7 @@ func TestWorkThatNobodyWaitsForEnds(t *testing.T) {
 		if !first.done || !second.done || r.ctx.Err() == nil {
 			t.Errorf("done: %t and %t; the work: %v", first.done, second.done, r.ctx.Err())
 		}
-		next := newRun() // does not join what ends
+		next := newRun() // must not join the canceled work
 		c := call("web", next)
 		next.end <- nil
 		synctest.Wait()
@@ -168,8 +168,8 @@ func TestWorkThatNobodyWaitsForEnds(t *testing.T) {
 	})
 }
 
-// TestFlightsOfDifferentLogins: what one caller's login is refused for does not
-// come from another's.
+// TestFlightsOfDifferentLogins checks that a caller whose login is rejected does not get the image
+// through another caller's login.
 func TestFlightsOfDifferentLogins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var f flights
@@ -197,7 +197,7 @@ func TestFlightsOfDifferentLogins(t *testing.T) {
 	})
 }
 
-// TestTurn lets no more than so many transfers run, and each who waits give up.
+// TestTurn checks the limit on concurrent transfers, and that a waiting caller can cancel.
 func TestTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := make(turns, maxTransfers)

@@ -15,16 +15,16 @@ import (
 
 // Image is an image that is unpacked on this node.
 type Image struct {
-	// Name is the full reference it is kept under, REPOSITORY@DIGEST.
+	// Name is the full reference that the image is stored under, REPOSITORY@DIGEST.
 	Name string
-	// Digest of the manifest or index that the name stands for.
+	// Digest is the digest of the manifest or index that the name resolves to.
 	Digest digest.Digest
-	// ChainID is the key of the snapshot that containers are made from.
+	// ChainID is the key of the snapshot that containers are created from.
 	ChainID string
-	// CreatedAt is when the image was built, zero when it does not say.
+	// CreatedAt is when the image was built, or zero if unknown.
 	CreatedAt time.Time
-	// Config is what the image says about its process. Unlike the OCI type it
-	// has Docker's health check.
+	// Config is the image's process configuration. Unlike the OCI type, it includes Docker's health
+	// check.
 	Config dockerspec.DockerOCIImageConfig
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// Inspect describes the image that a reference, a digest or the beginning of one stands for.
+// Inspect describes the image that matches a reference, a digest or a digest prefix.
 func Inspect(ctx context.Context, s *Store, name string) (*controlpb.GetImageResponse, error) {
 	ctx = s.inNamespace(ctx)
 	found, err := s.records().match(ctx, name)
@@ -47,8 +47,8 @@ type Stored struct {
 	SizeBytes int64
 }
 
-// Lookup returns the image that a task names if the node holds it, and NotFound
-// otherwise. Unlike [Store.Ensure] it fetches nothing.
+// Lookup returns a task's image if it is present on the node, and NotFound otherwise. Unlike
+// [Store.Ensure], it never fetches.
 func Lookup(ctx context.Context, s *Store, name string) (Stored, error) {
 	r, err := image.Parse(name)
 	if err != nil {

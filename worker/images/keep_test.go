@@ -24,7 +24,7 @@ func load(t *testing.T, s *images.Store, name string, img v1.Image) (dgst string
 	return loaded[0].GetDigest()
 }
 
-// collect makes containerd drop what nothing names.
+// collect makes containerd garbage collect unreferenced content.
 func collect(t *testing.T, s *images.Store) {
 	t.Helper()
 	load(t, s, "other:1", sample(t))
@@ -45,14 +45,15 @@ func TestMovedTagKeepsContentOfTheFirstRelease(t *testing.T) {
 	wantHeld(t, s, "web:1", "web@"+first)
 }
 
-// TestMovedTagKeepsContent: a service may go back to what a tag stood for.
+// TestMovedTagKeepsContent checks that a tag's previous content is kept, because a service may roll
+// back to it.
 func TestMovedTagKeepsContent(t *testing.T) {
 	var cfg images.Config
 	s := store(t, func(c *images.Config) { cfg = *c })
 	first := load(t, s, "web:1", sample(t))
 	second := load(t, s, "web:1", sample(t))
 	collect(t, s)
-	restarted := images.New(cfg) // remembers nothing
+	restarted := images.New(cfg) // no in-memory state
 	for _, dgst := range []string{first, second} {
 		img, err := restarted.Ensure(t.Context(), "web:1@"+dgst, images.Source{}, "", quiet)
 		if err != nil || img.Digest.String() != dgst || img.Name != "docker.io/library/web@"+dgst {
@@ -81,13 +82,13 @@ func TestMovedTagKeepsContent(t *testing.T) {
 	})
 }
 
-// nobody needs an image.
+// nobody reports that no service uses the image.
 func nobody(context.Context, *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error) {
 	return nil, nil
 }
 
-// TestRemoveWhatTheClusterNeeds: what a service names, or may go back to, may be
-// on this node alone. Managers know, and are asked when it is removed.
+// TestRemoveWhatTheClusterNeeds checks that Remove queries the managers first. This node may have
+// the only copy of an image that a service uses or may roll back to.
 func TestRemoveWhatTheClusterNeeds(t *testing.T) {
 	const forced = "; --force removes it from this node all the same"
 	tests := map[string]struct {
@@ -125,8 +126,8 @@ func TestRemoveWhatTheClusterNeeds(t *testing.T) {
 	})
 }
 
-// TestRemoveOneOfTwoTags takes the name alone: the cluster is asked about that,
-// and the content stays.
+// TestRemoveOneOfTwoTags checks that only the tag is checked with the managers and removed. The
+// content stays.
 func TestRemoveOneOfTwoTags(t *testing.T) {
 	s, img := store(t, nil), sample(t)
 	dgst := load(t, s, "web:1", img)
@@ -152,7 +153,7 @@ func TestRemoveOneOfTwoTags(t *testing.T) {
 	}
 }
 
-// wantHeld checks what the node holds, by short names.
+// wantHeld checks the node's images by their short names.
 func wantHeld(t *testing.T, s *images.Store, want ...string) {
 	t.Helper()
 	held, err := s.Held(t.Context())
@@ -169,8 +170,8 @@ func wantHeld(t *testing.T, s *images.Store, want ...string) {
 	}
 }
 
-// TestCopyOfALoadedImage is known for one on its node as well, and does not
-// take a tag from what was loaded there.
+// TestCopyOfALoadedImage checks that a copy is marked as loaded on its node too, and does not take
+// a tag from an image loaded there.
 func TestCopyOfALoadedImage(t *testing.T) {
 	from := store(t, nil)
 	first, second := load(t, from, "web:1", sample(t)), load(t, from, "web:1", sample(t))
@@ -193,8 +194,8 @@ func TestCopyOfALoadedImage(t *testing.T) {
 	}
 }
 
-// TestCopiesAndWhatMayGo: a node fetches what it is told to, and drops what was
-// neither named on it nor is wanted.
+// TestCopiesAndWhatMayGo checks that a node fetches the images assigned to it and drops images that
+// are neither tagged locally nor needed.
 func TestCopiesAndWhatMayGo(t *testing.T) {
 	from := store(t, nil)
 	dgst := load(t, from, "web:1", sample(t))

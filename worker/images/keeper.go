@@ -13,39 +13,37 @@ import (
 )
 
 const (
-	// keepUnneeded is how long content stays of which managers say that nobody
-	// names it: who removes a service may soon want it again.
+	// keepUnneeded is how long content is kept once the managers no longer list it as needed. A user
+	// who removes a service may soon recreate it.
 	keepUnneeded = time.Hour
-	// keeperPeriod is how often the node looks whether something may go.
+	// keeperPeriod is how often the node checks for images to remove.
 	keeperPeriod = 10 * time.Minute
-	// copies that fail are tried again after firstRetry, later and later up to
-	// lastRetry.
+	// Failed copies are retried with a backoff from firstRetry up to lastRetry.
 	firstRetry, lastRetry = 15 * time.Second, 10 * time.Minute
 )
 
-// keeper carries out what managers order beside the images of tasks: it fetches
-// copies, and drops what nobody needs.
+// keeper carries out the managers' image orders, apart from the pulls for tasks. It fetches copies
+// and garbage-collects unneeded images.
 type keeper struct {
 	shelf shelf
 	log   *slog.Logger
 	due   chan struct{}
 
 	mu     sync.Mutex
-	orders *dispatchpb.ImageOrders // nil before any came
+	orders *dispatchpb.ImageOrders // nil until the first orders arrive
 
-	// Of the one who runs it:
+	// Owned by the run goroutine:
 	retries map[digest.Digest]retry
-	idle    map[digest.Digest]time.Time // since when nobody needs it
+	idle    map[digest.Digest]time.Time // when the content became unneeded
 }
 
-// shelf is the part of the Store that the keeper works on.
+// shelf is the part of the Store that the keeper uses.
 type shelf interface {
-	// copy fetches content from other nodes, if it is not here.
+	// copy fetches content from other nodes unless it is present.
 	copy(ctx context.Context, name string, source Source) error
-	// spare returns the content that no user of this node named and no container
-	// uses.
+	// spare returns the content that no user has tagged on this node and no container uses.
 	spare(ctx context.Context) ([]digest.Digest, error)
-	// discard drops all records of content.
+	// discard deletes all records of content.
 	discard(ctx context.Context, content digest.Digest) error
 }
 
@@ -78,7 +76,7 @@ func (k *keeper) ordered() *dispatchpb.ImageOrders {
 	return k.orders
 }
 
-// run carries out orders until ctx is done. Then nobody orders any more.
+// run carries out orders until ctx is done, and then clears them.
 func (k *keeper) run(ctx context.Context) error {
 	defer k.order(nil)
 	wait := time.NewTimer(keeperPeriod)
@@ -99,8 +97,8 @@ func (k *keeper) run(ctx context.Context) error {
 	}
 }
 
-// fetch brings what is ordered, one after the other, and returns when to try
-// again what did not come.
+// fetch fetches the ordered images sequentially and returns the delay until failed ones should be
+// retried.
 func (k *keeper) fetch(ctx context.Context, orders []*dispatchpb.ImageSource) (next time.Duration) {
 	next = keeperPeriod
 	wanted := make(map[digest.Digest]retry)
@@ -127,8 +125,8 @@ func (k *keeper) fetch(ctx context.Context, orders []*dispatchpb.ImageSource) (n
 	return next
 }
 
-// tidy drops what has been needed by nobody for long, and returns when the next
-// may go.
+// tidy removes content that has been unneeded for keepUnneeded and returns the delay until the next
+// removal.
 func (k *keeper) tidy(ctx context.Context, keep []string) (next time.Duration) {
 	next = keeperPeriod
 	spare, err := k.shelf.spare(ctx)

@@ -15,7 +15,7 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// rack is a shelf whose content is a list.
+// rack is a fake shelf backed by a list of digests.
 type rack struct {
 	mu      sync.Mutex
 	content []digest.Digest
@@ -47,7 +47,7 @@ func (r *rack) discard(_ context.Context, content digest.Digest) error {
 	return nil
 }
 
-// becomes has copies fail or not, and returns how many were tried.
+// becomes sets whether copies fail and returns the number of attempts so far.
 func (r *rack) becomes(failing bool) (tried int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -76,8 +76,8 @@ func keeping(t *testing.T, r *rack, test func(k *keeper)) {
 	})
 }
 
-// TestKeeperDropsWhatNobodyNeeds after an hour, and nothing that managers want
-// kept, nor anything before they said what.
+// TestKeeperDropsWhatNobodyNeeds checks that unneeded images are dropped after an hour. Images on
+// the managers' keep list stay, and nothing is dropped before the first list arrives.
 func TestKeeperDropsWhatNobodyNeeds(t *testing.T) {
 	r := &rack{content: []digest.Digest{"old", "kept", "back"}}
 	keeping(t, r, func(k *keeper) {
@@ -104,8 +104,8 @@ func TestKeeperDropsWhatNobodyNeeds(t *testing.T) {
 	})
 }
 
-// TestKeeperFetches what is ordered; what does not come is tried later and
-// later, however often orders come.
+// TestKeeperFetches checks that requested images are fetched, and that failures are retried with
+// backoff however often orders arrive.
 func TestKeeperFetches(t *testing.T) {
 	r := &rack{failing: true}
 	keeping(t, r, func(k *keeper) {

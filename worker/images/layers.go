@@ -7,8 +7,7 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// WritableLayers returns how many bytes each container of the node has written on top
-// of its image, by the container's id.
+// WritableLayers returns the size in bytes of each container's writable layer, by container ID.
 func WritableLayers(ctx context.Context, s *Store) (map[string]int64, error) {
 	ctx = s.inNamespace(ctx)
 	containers, err := s.cfg.Client.ContainerService().List(ctx)

@@ -34,9 +34,8 @@ func (s *Store) Held(ctx context.Context) ([]*clusterpb.NodeImage, error) {
 	return held, nil
 }
 
-// List returns the records of the images of the node, ordered by name, and what
-// describes one as its user sees it. That reads the image's content, so it is for
-// those alone that are shown.
+// List returns the node's image records, sorted by name, and a function that describes a record for
+// users. That function reads the image's content, so call it only for records that are shown.
 func (s *Store) List(ctx context.Context) (records []images.Image, view func(images.Image) *controlpb.LocalImage, err error) {
 	ctx = s.inNamespace(ctx)
 	if records, err = s.cfg.Client.ImageService().List(ctx); err != nil {
@@ -53,8 +52,8 @@ func (s *Store) List(ctx context.Context) (records []images.Image, view func(ima
 	}, nil
 }
 
-// seen describes a record of which so many containers are made. What cannot be
-// read is shown as unknown: the list must not fail for one broken image.
+// seen describes a record; used is the number of containers that use it. Unreadable fields are
+// shown as unknown, so that one broken image does not fail the list.
 func seen(ctx context.Context, s *Store, record images.Image, used int) *controlpb.LocalImage {
 	local := &controlpb.LocalImage{
 		Name:      record.Name,
@@ -76,10 +75,10 @@ func seen(ctx context.Context, s *Store, record images.Image, used int) *control
 	return local
 }
 
-// maxLabels bounds the labels of an image that are told, in bytes.
+// maxLabels limits the total size of an image's reported labels, in bytes.
 const maxLabels = 64 << 10
 
-// bounded returns labels that are not too large to tell.
+// bounded returns labels, or nil if they exceed maxLabels.
 func bounded(labels map[string]string) map[string]string {
 	n := 0
 	for k, v := range labels {
@@ -104,7 +103,7 @@ func (s *Store) held(ctx context.Context, record images.Image) *clusterpb.NodeIm
 	}
 }
 
-// declaredVolumes returns those of an image; none when it cannot be read.
+// declaredVolumes returns the volumes that an image declares, or nil if it cannot be read.
 func declaredVolumes(ctx context.Context, s *Store, record images.Image) []string {
 	s.mu.Lock()
 	paths, ok := s.volumes[record.Target.Digest]
@@ -123,7 +122,7 @@ func declaredVolumes(ctx context.Context, s *Store, record images.Image) []strin
 	return paths
 }
 
-// size returns the bytes of the image's content, 0 when it cannot be read.
+// size returns the size of the image's content in bytes, or 0 if it cannot be read.
 func (s *Store) size(ctx context.Context, record images.Image) int64 {
 	s.mu.Lock()
 	n, ok := s.sizes[record.Target.Digest]
@@ -142,7 +141,7 @@ func (s *Store) size(ctx context.Context, record images.Image) int64 {
 	return n
 }
 
-// usedBy returns the containers made from each content.
+// usedBy returns the IDs of containers, by image digest.
 func (s *Store) usedBy(ctx context.Context) (map[digest.Digest][]string, error) {
 	list, err := s.cfg.Client.ContainerService().List(ctx)
 	if err != nil {

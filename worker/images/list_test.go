@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/proto/page"
 )
 
-// manyImages is containerd's records of very many images. Calls that the tests do
-// not expect panic, here and below.
+// manyImages is a fake containerd image store with many records. Unexpected calls panic, here and
+// in the fakes below.
 type manyImages struct {
 	images.Store
 	n int
@@ -39,8 +39,7 @@ type noContainers struct{ containers.Store }
 
 func (noContainers) List(context.Context, ...string) ([]containers.Container, error) { return nil, nil }
 
-// counted is content that cannot be read, and counts of how many images somebody
-// tried.
+// counted is a content store that fails every read and records the requested digests.
 type counted struct {
 	content.Store
 	of map[digest.Digest]struct{}
@@ -56,8 +55,8 @@ func (c counted) Info(_ context.Context, d digest.Digest) (content.Info, error) 
 	return content.Info{}, errdefs.ErrNotFound
 }
 
-// TestListReadsWhatIsShown: a page of the images costs the content of those on
-// it, not of all.
+// TestListReadsWhatIsShown checks that listing a page reads the content of only the images on that
+// page.
 func TestListReadsWhatIsShown(t *testing.T) {
 	read := counted{of: make(map[digest.Digest]struct{})}
 	c, err := client.New("", client.WithServices(

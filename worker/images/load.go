@@ -16,10 +16,9 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Load reads a docker-archive or an OCI layout from a tar stream, compressed
-// or not, and unpacks its images. It returns them by their full names. Images for
-// other platforms are skipped, with a [Progress.Warning] each, unless there is no other image.
-// After any error, no image is named.
+// Load reads a docker-archive or an OCI layout from an optionally compressed tar stream and unpacks
+// its images. It returns them with their full names. Images for other platforms are skipped with a
+// [Progress.Warning] each, unless no usable image remains. On error, no image is tagged.
 func (s *Store) Load(ctx context.Context, r io.Reader, progress func(Progress)) ([]*clusterpb.NodeImage, error) {
 	ctx = s.inNamespace(ctx)
 	counted := &countingReader{r: r, progress: progress}
@@ -29,7 +28,7 @@ func (s *Store) Load(ctx context.Context, r io.Reader, progress func(Progress)) 
 	}
 	defer func() { _ = tar.Close() }()
 
-	// The lease keeps what is read from being collected before it is named.
+	// The lease protects imported content from garbage collection until it has a record.
 	ctx, done, err := s.cfg.Client.WithLease(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("load image: %w", err)
@@ -88,7 +87,7 @@ func unpackAll(ctx context.Context, s *Store, list []archived) (usable []archive
 	return usable, skipped, nil
 }
 
-// bindAll names what an archive holds.
+// bindAll creates the records for the images of an archive.
 func (s *Store) bindAll(ctx context.Context, list []archived) ([]*clusterpb.NodeImage, error) {
 	labels := taggedNow()
 	labels[loadedLabel] = "true"
@@ -103,12 +102,12 @@ func (s *Store) bindAll(ctx context.Context, list []archived) ([]*clusterpb.Node
 	return loaded, nil
 }
 
-// unreadable says what is wrong with an archive.
+// unreadable returns an error that explains why an archive cannot be read.
 func unreadable(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case strings.Contains(err.Error(), syscall.ENOSPC.Error()): // containerd hands over no more than text
+	case strings.Contains(err.Error(), syscall.ENOSPC.Error()): // containerd returns only text
 		return fmt.Errorf("the disk of this node is full: %w: %w", err, errdefs.ErrResourceExhausted)
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return fmt.Errorf("image archive ends too early: is it whole, and a docker-archive or OCI layout? (%w): %w", err, errdefs.ErrInvalidArgument)
@@ -118,7 +117,7 @@ func unreadable(ctx context.Context, err error) error {
 	return fmt.Errorf("image archive is not a docker-archive or OCI layout: %w: %w", err, errdefs.ErrInvalidArgument)
 }
 
-// incomplete says that an archive lacks a part of what it names.
+// incomplete converts NotFound to an error that reports an incomplete archive.
 func incomplete(err error) error {
 	if errdefs.IsNotFound(err) {
 		return fmt.Errorf("image archive lacks a part: %w: %w", err, errdefs.ErrInvalidArgument)
@@ -126,12 +125,12 @@ func incomplete(err error) error {
 	return err
 }
 
-// taggedNow are the labels of an image that somebody named just now.
+// taggedNow returns the labels for an image that a user has just tagged.
 func taggedNow() map[string]string {
 	return map[string]string{taggedAtLabel: strconv.FormatInt(time.Now().UnixNano(), 10)}
 }
 
-// countingReader reports how many bytes were read, at most each MiB.
+// countingReader reports how many bytes were read, at most once per MiB.
 type countingReader struct {
 	r           io.Reader
 	progress    func(Progress)

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// match finds the records that name stands for: a reference, a digest, or the
-// beginning of one as lists show it.
+// match finds the records that match name: a reference, a digest, or a digest prefix as shown in
+// lists.
 func (rs records) match(ctx context.Context, name string) ([]images.Image, error) {
 	if dgst, err := digest.Parse(name); err == nil {
 		records, err := rs.List(ctx, fmt.Sprintf("target.digest==%s", dgst))
@@ -80,8 +80,8 @@ func (rs records) called(ctx context.Context, name string) (images.Image, error)
 	return record, err
 }
 
-// find looks in the local store: by digest if the reference has one, whatever
-// name the content is kept under, else by name.
+// find searches the local store. If the reference has a digest, it matches by digest under any
+// name. Otherwise it matches by name.
 func (rs records) find(ctx context.Context, r image.Ref) (images.Image, error) {
 	if !r.IsPinned() {
 		return rs.Get(ctx, r.Name())
@@ -96,7 +96,7 @@ func (rs records) find(ctx context.Context, r image.Ref) (images.Image, error) {
 	return records[0], nil
 }
 
-// isHex reports whether s may be the beginning of a digest's hexadecimal part.
+// isHex reports whether s could be a prefix of a digest's hexadecimal part.
 func isHex(s string) bool {
 	return s != "" && strings.Trim(s, "0123456789abcdef") == ""
 }

@@ -19,29 +19,28 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// maxManifest bounds what a node may claim to be a manifest: 8 MiB, as
-// containerd's own limit for reading one.
+// maxManifest limits the size of a manifest received from a node. 8 MiB is containerd's own limit
+// for reading one.
 const maxManifest = 8 << 20
 
-// Source says which other nodes hold an image; the zero value, that none does.
+// Source specifies which other nodes have an image. The zero value means none.
 type Source struct {
 	// Digest of the image's manifest or index on those nodes.
 	Digest digest.Digest
 	// Addrs are the nodes' control addresses, HOST:PORT, best first.
 	Addrs []string
-	// Loaded: the image came from an archive, not from a registry.
+	// Loaded is true if the image came from an archive rather than a registry.
 	Loaded bool
 }
 
-// Fetcher reads content of other nodes.
+// Fetcher reads content from other nodes.
 type Fetcher interface {
-	// FetchBlob returns the content from offset on and the size of the whole.
-	// The error is NotFound when the node does not hold it.
+	// FetchBlob returns the content starting at offset, and the blob's total size. It returns
+	// NotFound if the node does not have the blob.
 	FetchBlob(ctx context.Context, addr, digest string, offset int64) (io.ReadCloser, int64, error)
 }
 
-// fromPeers fetches an image from the nodes that hold it and keeps it under
-// its digest.
+// fromPeers fetches an image from the nodes that have it and stores it under its digest.
 func (s *Store) fromPeers(ctx context.Context, r image.Ref, source Source, progress func(Progress)) (images.Image, error) {
 	r = r.Pin(source.Digest)
 	// Each node gets its turn before the whole transfer counts as stalled.
@@ -51,31 +50,31 @@ func (s *Store) fromPeers(ctx context.Context, r image.Ref, source Source, progr
 	return s.pull(ctx, r, p, stall, progress)
 }
 
-// peers resolves one image from nodes. Every blob may come from another node
-// than the last; the content store checks each against its digest.
+// peers resolves one image from other nodes. Each blob may come from a different node; the content
+// store verifies it against its digest.
 type peers struct {
 	fetcher Fetcher
 	name    string
 	digest  digest.Digest
-	// patience is how long a node may give nothing before the next one is asked.
+	// patience is how long a node may send no data before the next one is tried.
 	patience time.Duration
 
 	mu    sync.Mutex
-	addrs []string // in the order in which they are asked
+	addrs []string // in the order to try them
 }
 
-// errSilent is why a node is given up.
+// errSilent is the error for a node that timed out.
 var errSilent = errors.New("it gives nothing")
 
-// order returns the nodes as they are to be asked now.
+// order returns the nodes in the order to try them.
 func (p *peers) order() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Clone(p.addrs)
 }
 
-// silent has a node asked last from now on: the next blob should not wait for it
-// again.
+// silent moves an unresponsive node to the end of the list, so that the next blob does not wait for
+// it again.
 func (p *peers) silent(addr string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -86,9 +85,10 @@ func (p *peers) silent(addr string) {
 
 var _ remotes.Resolver = (*peers)(nil)
 
-// Resolve implements remotes.Resolver: it finds out what the digest is.
+// Resolve implements remotes.Resolver. It fetches the digest's content to determine its media type
+// and size.
 func (p *peers) Resolve(ctx context.Context, _ string) (string, ocispec.Descriptor, error) {
-	// Managers pass on what a node says that it holds.
+	// Managers forward the digest as a node reported it.
 	if err := p.digest.Validate(); err != nil {
 		return "", ocispec.Descriptor{}, fmt.Errorf("the nodes hold it as %q: %w: %w", p.digest, err, errdefs.ErrInvalidArgument)
 	}
@@ -120,8 +120,8 @@ func (p *peers) Pusher(context.Context, string) (remotes.Pusher, error) {
 	return nil, fmt.Errorf("push to nodes: %w", errdefs.ErrNotImplemented)
 }
 
-// mediaTypeOf tells an index from a manifest. Docker's and OCI's are both
-// allowed to leave the field out; then the shape decides.
+// mediaTypeOf distinguishes an index from a manifest. Both Docker and OCI allow the mediaType field
+// to be omitted; the other fields then determine the type.
 func mediaTypeOf(raw []byte) (string, error) {
 	var m struct {
 		MediaType string            `json:"mediaType"`
@@ -143,24 +143,24 @@ func mediaTypeOf(raw []byte) (string, error) {
 	}
 }
 
-// peerBody reads one blob; when a node fails or falls silent it goes on with the
-// next one from where it is.
+// peerBody reads one blob. If a node fails or times out, it resumes from the same offset on the
+// next node.
 type peerBody struct {
-	// ctx bounds the reads.
+	// ctx applies to all reads.
 	ctx    context.Context //nolint:containedctx // an io.Reader has no other place for it
 	peers  *peers
 	digest digest.Digest
-	want   int64 // its size; 0 when that is not known
+	want   int64 // expected size; 0 if unknown
 
 	offset int64
 	size   int64
 	left   []string // the nodes to try next
-	asked  bool     // left is known
-	from   *turn    // nil while none is read from
+	asked  bool     // left is initialized
+	from   *turn    // current node, or nil
 	failed error
 }
 
-// turn is a node that a blob is read from.
+// turn is a read of a blob from one node.
 type turn struct {
 	addr   string
 	body   io.ReadCloser
@@ -183,10 +183,10 @@ func (b *peerBody) Read(p []byte) (int, error) {
 		switch {
 		case err == nil:
 			return n, nil
-		case b.offset >= b.size: // all of it is here, however the node ended
+		case b.offset >= b.size: // complete, so ignore the node's error
 			return n, io.EOF
 		}
-		// Cut short: remember why, and let the next node go on.
+		// The read was interrupted. Record the error and resume on the next node.
 		b.failed = errors.Join(b.failed, fmt.Errorf("node %s: %w", from.addr, noEOF(err)))
 		_ = b.Close()
 		if n > 0 {
@@ -195,7 +195,7 @@ func (b *peerBody) Read(p []byte) (int, error) {
 	}
 }
 
-// open asks the next node for the blob.
+// open requests the blob from the next node.
 func (b *peerBody) open() error {
 	if !b.asked {
 		b.left, b.asked = b.peers.order(), true
@@ -218,7 +218,7 @@ func (b *peerBody) open() error {
 	return b.failed
 }
 
-// openAt asks one node for the blob.
+// openAt requests the blob from one node.
 func (b *peerBody) openAt(addr string) error {
 	ctx, cancel := context.WithCancelCause(b.ctx)
 	next := &turn{addr: addr, cancel: cancel}
@@ -239,8 +239,8 @@ func (b *peerBody) openAt(addr string) error {
 	return nil
 }
 
-// listen breaks a node's turn off when it says nothing for too long. It returns
-// what is told when it did say something, and gives the reason back.
+// listen cancels a node's turn if the node sends nothing for too long. Call the returned function
+// with the result of the read. It stops the timer and annotates the error if the timeout caused it.
 func (b *peerBody) listen(to *turn) (heard func(error) error) {
 	timer := time.AfterFunc(b.peers.patience, func() { to.cancel(errSilent) })
 	return func(err error) error {
@@ -252,7 +252,7 @@ func (b *peerBody) listen(to *turn) (heard func(error) error) {
 	}
 }
 
-// Seek implements io.Seeker for a transfer that is taken up again.
+// Seek implements io.Seeker so that a transfer can be resumed.
 func (b *peerBody) Seek(offset int64, whence int) (int64, error) {
 	if whence != io.SeekStart {
 		return 0, errors.ErrUnsupported
@@ -275,7 +275,7 @@ func (b *peerBody) Close() error {
 	return from.body.Close()
 }
 
-// noEOF makes an early end readable as the error it is.
+// noEOF converts io.EOF to io.ErrUnexpectedEOF.
 func noEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF

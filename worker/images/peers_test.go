@@ -17,10 +17,9 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// cluster is nodes that hold one blob, each with what happens when it is read:
-// "ok", "away", "hangs", "falls silent" (in the middle), "lacks it", "weak" (breaks off in the middle), "short" (ends
-// there as if that were all), "cut" (says that the half is all) or "forged"
-// (another content).
+// cluster is a set of nodes that store one blob. Each node has a read behavior: "ok", "away",
+// "hangs", "falls silent" (hangs halfway), "lacks it", "weak" (fails halfway), "short" (returns EOF
+// halfway), "cut" (reports half the blob as its full size) or "forged" (returns other content).
 type cluster struct {
 	blob  []byte
 	nodes map[string]string
@@ -58,7 +57,7 @@ func (c *cluster) FetchBlob(ctx context.Context, addr, _ string, offset int64) (
 	return &closer{rest, func() { c.open-- }}, int64(len(content)), nil
 }
 
-// silence is what a node says that hangs.
+// silence is the response body of a node that hangs.
 type silence struct{ ctx context.Context }
 
 func (s silence) Read([]byte) (int, error) {
@@ -73,7 +72,7 @@ type closer struct {
 
 func (c *closer) Close() error { c.closed(); return nil }
 
-// holding returns nodes n0, n1 … that behave so, and what resolves from them.
+// holding returns nodes n0, n1 … with the given behaviors, and a resolver that reads from them.
 func holding(blob string, nodes ...string) (*cluster, *peers) {
 	c := &cluster{blob: []byte(blob), nodes: make(map[string]string)}
 	p := &peers{fetcher: c, name: "docker.io/library/web:1", digest: digest.FromString(blob), patience: time.Second}
@@ -84,12 +83,12 @@ func holding(blob string, nodes ...string) (*cluster, *peers) {
 	return c, p
 }
 
-// A blob goes on from the next node where the last one left it.
+// A blob transfer resumes on the next node at the offset where the previous node stopped.
 func TestBlobIsReadFromWhicheverNodeAnswers(t *testing.T) {
 	tests := map[string]struct {
 		nodes []string
 		asked string
-		err   string // part of it, or "" when the blob is whole
+		err   string // a substring, or "" if the blob is complete
 	}{
 		"the first":                 {[]string{"ok", "ok"}, "n0@0", ""},
 		"the second":                {[]string{"away", "ok"}, "n0@0 n1@0", ""},
@@ -130,7 +129,7 @@ func TestBlobIsReadFromWhicheverNodeAnswers(t *testing.T) {
 	}
 }
 
-// A node that hangs costs a moment, and only once in a transfer.
+// A node that hangs costs one timeout per transfer.
 func TestNodeThatHangs(t *testing.T) {
 	for _, how := range []string{"hangs", "falls silent"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -150,8 +149,7 @@ func TestNodeThatHangs(t *testing.T) {
 	}
 }
 
-// A transfer that is taken up again goes on from where its content ends, and
-// asks all nodes again.
+// A resumed transfer continues at the end of the stored content and tries all nodes again.
 func TestBlobIsTakenUpAgain(t *testing.T) {
 	c, p := holding("01234567", "weak", "ok")
 	body := &peerBody{ctx: t.Context(), peers: p, digest: p.digest}
@@ -187,7 +185,7 @@ func TestReadingEndsWithItsCaller(t *testing.T) {
 	}
 }
 
-// What nodes say is believed only as far as the digest bears it out.
+// Responses from nodes are trusted only if they match the digest.
 func TestResolveFromNodes(t *testing.T) {
 	const (
 		index    = `{"manifests":[]}`
@@ -229,7 +227,8 @@ func TestResolveFromNodes(t *testing.T) {
 	}
 }
 
-// TestNodeThatNamesNoDigest must not end the daemon of those who ask it.
+// TestNodeThatNamesNoDigest checks that an invalid digest from a node does not crash the requesting
+// daemon.
 func TestNodeThatNamesNoDigest(t *testing.T) {
 	for _, named := range []digest.Digest{"", "web", "sha256:", "sha256:00", "md5:d41d8cd98f00b204e9800998ecf8427e"} {
 		c, p := holding(`{"config":{}}`, "ok")

@@ -18,8 +18,8 @@ import (
 // chunk is how much of a blob one message carries.
 const chunk = 256 << 10
 
-// PeerServer gives the node's content to other nodes. Whoever may call it is
-// decided by the mTLS server it is registered with.
+// PeerServer serves the node's content to other nodes. The mTLS server that it is registered with
+// authorizes the callers.
 type PeerServer struct {
 	nodepb.UnimplementedPeerServiceServer
 	store *Store
@@ -71,8 +71,8 @@ func send(stream nodepb.PeerService_FetchBlobServer, blob content.ReaderAt, offs
 
 // PeerClient is a Fetcher over the nodes' control ports.
 type PeerClient struct {
-	// Dial returns a client of the node at addr. Who dials keeps the
-	// connection and closes it.
+	// Dial returns a client for the node at addr. The implementation owns the connection and closes
+	// it.
 	Dial func(addr string) (nodepb.PeerServiceClient, error)
 }
 

@@ -23,7 +23,7 @@ import (
 	"github.com/muster/muster/worker/images"
 )
 
-// must is for what only a mistake in the test makes fail.
+// must unwraps the result of a call that fails only if the test is wrong.
 func must[T any](v T, err error) T {
 	if err != nil {
 		panic(err)
@@ -37,8 +37,8 @@ func tiny(architecture string, layer v1.Layer) v1.Image {
 	return must(mutate.AppendLayers(must(mutate.ConfigFile(empty.Image, config)), layer))
 }
 
-// TestTagSavePush takes the hard case: an image for two platforms, of which the node has
-// unpacked the layer before, from another blob.
+// TestTagSavePush covers the hard case: an image for two platforms whose layer the node has already
+// unpacked from another blob.
 func TestTagSavePush(t *testing.T) {
 	ctx, s, emptyTar := t.Context(), store(t, nil), make([]byte, 1024)
 	opener := func(data []byte) tarball.Opener {

@@ -24,14 +24,14 @@ import (
 const (
 	// maxUploads is how many layers of an image are sent at the same time.
 	maxUploads = 3
-	// pushPatience is how many times longer than a pull a push may stall: registries
-	// verify and move a layer before they answer.
+	// pushPatience is the factor by which a push may stall longer than a pull. Registries verify and
+	// move a layer before they respond.
 	pushPatience = 30
 )
 
-// Push sends a tag, or all tags of a repository, to their registry. It returns each name
-// with the digest and size of its manifest there. Of an image for several platforms, the
-// node holds and pushes only its own.
+// Push sends a tag, or all tags of a repository, to their registry. It returns each name with the
+// digest and size of its manifest in the registry. For a multi-platform image, the node stores and
+// pushes only its own platform.
 func Push(ctx context.Context, s *Store, r *controlpb.PushImageRequest, progress func(Progress)) (pushed []*clusterpb.NodeImage, err error) {
 	login, err := credential.Parse(r.GetRegistryAuth())
 	if err != nil {
@@ -61,8 +61,8 @@ func Push(ctx context.Context, s *Store, r *controlpb.PushImageRequest, progress
 	return pushed, nil
 }
 
-// notePushed lets the registry say what a tag stands for, as after a pull, unless the tag
-// was moved during the upload.
+// notePushed makes the registry authoritative for a tag, as after a pull, unless the tag was moved
+// during the upload.
 func notePushed(ctx context.Context, rs records, pushed images.Image) error {
 	now, err := rs.Get(ctx, pushed.Name)
 	if err != nil || now.Target.Digest != pushed.Target.Digest {
@@ -103,7 +103,7 @@ func push(ctx context.Context, cfg Config, record images.Image, login credential
 		watchdog.Reset(stall)
 		progress(Progress{Stage: "pushing", Done: min(done.Add(int64(n)), total), Total: total})
 	}}
-	ref, _ := image.Parse(record.Name) // it was found by a reference
+	ref, _ := image.Parse(record.Name) // valid: it was looked up by reference
 	if manifest, err = upload(ctx, registryOf(ctx, cfg.CertsDir, ref, login), source, ref, record.Target, manifest); err == nil {
 		return manifest, nil
 	}
@@ -116,14 +116,15 @@ func push(ctx context.Context, cfg Config, record images.Image, login credential
 	return manifest, fmt.Errorf("image %q: %w", ref.Familiar(), err)
 }
 
-// upload returns what the tag then stands for: the whole image if the repository has
-// that already, so that a tag keeps its other platforms, and otherwise this node's manifest.
+// upload pushes a tag and returns the descriptor that it now resolves to. If the repository already
+// has the complete index, that is used, so the tag keeps its other platforms. Otherwise this node's
+// manifest is used.
 func upload(ctx context.Context, registry remotes.Resolver, source content.Provider, tag image.Ref, whole, own ocispec.Descriptor) (ocispec.Descriptor, error) {
 	if images.IsIndexType(whole.MediaType) {
 		_, _, err := registry.Resolve(ctx, tag.Pin(whole.Digest).Exact())
 		if err == nil {
 			own = whole
-		} else if !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(refusal(tag, err)) { // a new repository may be either
+		} else if !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(refusal(tag, err)) { // a new repository may return either
 			return own, err
 		}
 	}
@@ -138,8 +139,8 @@ func upload(ctx context.Context, registry remotes.Resolver, source content.Provi
 	return own, remotes.PushContent(ctx, pusher, own, source, semaphore.NewWeighted(maxUploads), platforms.All, nil)
 }
 
-// platformManifest returns an image's manifest for this node's platform, and the size of
-// its content in bytes. FailedPrecondition if a part of it is missing.
+// platformManifest returns an image's manifest for this node's platform, and the size of its
+// content in bytes. It returns FailedPrecondition if any part is missing.
 func platformManifest(ctx context.Context, cs content.Store, record images.Image) (manifest ocispec.Descriptor, size int64, err error) {
 	var check images.HandlerFunc = func(ctx context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
 		if size += desc.Size; images.IsManifestType(desc.MediaType) {
@@ -156,7 +157,7 @@ func platformManifest(ctx context.Context, cs content.Store, record images.Image
 	return manifest, size, err
 }
 
-// meteredProvider tells how many bytes are read from its content.
+// meteredProvider counts the bytes read from its content.
 type meteredProvider struct {
 	content.InfoReaderProvider
 	count func(n int)

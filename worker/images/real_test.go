@@ -208,8 +208,8 @@ func dial(t *testing.T, s *images.Store) nodepb.PeerServiceClient {
 	return nodepb.NewPeerServiceClient(conn)
 }
 
-// brittle is a fetcher whose node "dead" is away and whose node "weak" breaks
-// off in the middle of every blob.
+// brittle is a fetcher whose node "dead" is unreachable and whose node "weak" fails halfway through
+// every blob.
 type brittle struct {
 	images.Fetcher
 	weak atomic.Int64
@@ -227,7 +227,7 @@ func (b *brittle) FetchBlob(ctx context.Context, addr, digest string, offset int
 	return body, size, err
 }
 
-// cut breaks off after left bytes.
+// cut fails after left bytes.
 type cut struct {
 	io.ReadCloser
 	left int64
@@ -306,7 +306,7 @@ func TestPeerServer(t *testing.T) {
 	}
 }
 
-// hub is a registry on a loopback address that asks for a login.
+// hub starts a registry on a loopback address that requires a login.
 func hub(t *testing.T, img v1.Image) (host string) {
 	t.Helper()
 	plain := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
@@ -411,8 +411,7 @@ func TestPull(t *testing.T) {
 	})
 }
 
-// TestSilentRegistry pulls from a registry that takes connections and says
-// nothing.
+// TestSilentRegistry pulls from a registry that accepts connections and never responds.
 func TestSilentRegistry(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

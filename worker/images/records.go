@@ -12,18 +12,18 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// Content is kept under its digest, REPOSITORY@DIGEST, and a tag is a second
-// record beside it. containerd collects what no record names; thus what a tag
-// stood for stays when the tag moves on, as long as it is not removed.
+// Content is stored under its digest, REPOSITORY@DIGEST, and a tag is a second record. containerd
+// garbage-collects content that no record references. A tag's previous content therefore remains
+// after the tag moves, until it is removed.
 
-// records are the names of the node's content.
+// records is the node's store of image records.
 type records struct{ images.Store }
 
-// bind makes the tag of r stand for target, as somebody said now. The labels
-// replace what the tag had.
+// bind points the tag of r at target, at a user's request. The labels replace the tag's existing
+// labels.
 func (rs records) bind(ctx context.Context, r image.Ref, target ocispec.Descriptor, labels map[string]string) (images.Image, error) {
 	kept := images.Image{Name: r.Pin(target.Digest).Exact(), Target: target, Labels: labels}
-	if r.Name() == kept.Name { // without a tag, the content itself is what was named
+	if r.Name() == kept.Name { // no tag: the reference names the content itself
 		return rs.put(ctx, kept)
 	}
 	if err := rs.keep(ctx, kept.Name, target, labels[loadedLabel]); err != nil {
@@ -38,8 +38,8 @@ func (rs records) bind(ctx context.Context, r image.Ref, target ocispec.Descript
 	return rs.put(ctx, images.Image{Name: r.Name(), Target: target, Labels: labels})
 }
 
-// adopt keeps a copy that was fetched for r. The tag follows, unless somebody
-// said on this node what it stands for.
+// adopt stores a copy that was fetched for r. It also moves the tag, unless a user set that tag on
+// this node.
 func (rs records) adopt(ctx context.Context, r image.Ref, target ocispec.Descriptor, loaded bool) (images.Image, error) {
 	var labels map[string]string
 	if loaded {
@@ -62,8 +62,8 @@ func (rs records) adopt(ctx context.Context, r image.Ref, target ocispec.Descrip
 	return rs.put(ctx, images.Image{Name: r.Name(), Target: target, Labels: labels})
 }
 
-// keep makes sure that a record of that name, with a digest, holds target. What
-// is known of it stays.
+// keep ensures that the record name, which includes a digest, exists for target. Existing labels
+// are preserved.
 func (rs records) keep(ctx context.Context, name string, target ocispec.Descriptor, loaded string) error {
 	record := images.Image{Name: name, Target: target}
 	var fields []string
@@ -81,13 +81,13 @@ func (rs records) keep(ctx context.Context, name string, target ocispec.Descript
 	return nil
 }
 
-// put writes a record, whatever there was under its name.
+// put creates or overwrites a record.
 func (rs records) put(ctx context.Context, record images.Image) (images.Image, error) {
 	put, err := rs.Update(ctx, record, "target", "labels")
 	if errdefs.IsNotFound(err) {
 		put, err = rs.Create(ctx, record)
 	}
-	if errdefs.IsAlreadyExists(err) { // a copy came in between
+	if errdefs.IsAlreadyExists(err) { // a concurrent copy created it
 		put, err = rs.Update(ctx, record, "target", "labels")
 	}
 	if err != nil {
@@ -96,7 +96,7 @@ func (rs records) put(ctx context.Context, record images.Image) (images.Image, e
 	return put, nil
 }
 
-// drop deletes a record; what no other record names is collected at once.
+// drop deletes a record. Content that no other record references is garbage-collected immediately.
 func (rs records) drop(ctx context.Context, record images.Image) error {
 	err := rs.Delete(ctx, record.Name, images.SynchronousDelete())
 	if err != nil && !errdefs.IsNotFound(err) {
@@ -105,17 +105,16 @@ func (rs records) drop(ctx context.Context, record images.Image) error {
 	return nil
 }
 
-// keptAs is the name that content is kept under, of a record with any name.
+// keptAs returns the REPOSITORY@DIGEST name that a record's content is stored under.
 func keptAs(record images.Image) string {
 	r, err := image.Parse(record.Name)
 	if err != nil {
-		return record.Name // nobody but us names images; shown as it is
+		return record.Name // only muster names images; show it unchanged
 	}
 	return r.Pin(record.Target.Digest).Exact()
 }
 
-// named leaves out the records that only keep what a tag of the same
-// repository stands for as well.
+// named filters out the digest records whose content also has a tag in the same repository.
 func named(records []images.Image) []images.Image {
 	tagged := make(map[string]bool)
 	for _, record := range records {
@@ -132,8 +131,7 @@ func named(records []images.Image) []images.Image {
 	return list
 }
 
-// contentOf is the content that a container's image name means; "" for a name
-// without a digest.
+// contentOf returns the digest in a container's image name, or "" if it has none.
 func contentOf(name string) digest.Digest {
 	r, err := image.Parse(name)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// rival is containerd's records, in which another writer makes each record a
-// moment before Create does.
+// rival is a fake containerd image store in which another writer creates each record just before
+// Create does.
 type rival struct {
 	images.Store // a call the test did not expect panics
 
@@ -31,8 +31,8 @@ func (s rival) Update(_ context.Context, record images.Image, _ ...string) (imag
 	return record, nil
 }
 
-// TestPutBesideAnotherWriter: an image is loaded while its copy comes from
-// another node.
+// TestPutBesideAnotherWriter simulates loading an image while a copy of it arrives from another
+// node.
 func TestPutBesideAnotherWriter(t *testing.T) {
 	s := rival{records: make(map[string]images.Image)}
 	want := images.Image{Name: "docker.io/library/web:1", Target: ocispec.Descriptor{Digest: digest.FromString("web")}}

@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// fromRegistry pulls r and keeps it under its digest.
+// fromRegistry pulls r and stores it under its digest.
 func (s *Store) fromRegistry(ctx context.Context, r image.Ref, auth string, progress func(Progress)) (images.Image, error) {
 	login, err := credential.Parse(auth)
 	if err != nil {
@@ -27,7 +27,7 @@ func (s *Store) fromRegistry(ctx context.Context, r image.Ref, auth string, prog
 	return record, nil
 }
 
-// registryOf talks to registries and to the mirrors that hosts.toml names.
+// registryOf returns a resolver for registries and for the mirrors configured in hosts.toml.
 func registryOf(ctx context.Context, certsDir string, r image.Ref, login credential.Login) remotes.Resolver {
 	return docker.NewResolver(docker.ResolverOptions{
 		Hosts: config.ConfigureHosts(ctx, config.HostOptions{

@@ -16,15 +16,14 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// Users asks the cluster why an image has to stay. A node in no cluster gets an
-// answer that names nobody.
+// Users queries the cluster for the users of an image. The response is empty if the node is not in
+// a cluster.
 type Users func(context.Context, *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error)
 
-// Remove forgets the image with that name, or every name of that digest, and
-// returns what went. The content goes with its last tag. What containers are
-// made from, or the cluster needs, stays unless force is set; then the content
-// stays for as long as the containers do. What went before an error is returned
-// with it.
+// Remove removes the image with the given name, or all names of the given digest, and returns what
+// was removed. Content is deleted with its last tag. An image that containers use or the cluster
+// needs is kept unless force is set. Even then, its content remains as long as the containers do.
+// On error, the response lists the removals that succeeded.
 func (s *Store) Remove(ctx context.Context, name string, force bool, users Users) (*controlpb.RemoveImageResponse, error) {
 	ctx = s.inNamespace(ctx)
 	records, err := s.records().match(ctx, name)
@@ -58,19 +57,19 @@ func (s *Store) Remove(ctx context.Context, name string, force bool, users Users
 	return went, errors.Join(errs...)
 }
 
-// removal is what is to go of one content.
+// removal describes the records to remove for one digest.
 type removal struct {
 	content digest.Digest
-	// asked are the records to remove, tags first; rest keep the content and
-	// go as well, if no tag is left.
+	// asked are the records to remove, tags first. rest are the digest records, which are also
+	// removed if no tag is left.
 	asked, rest []images.Image
 	// left is a tag that stays, "" for none.
 	left string
-	// containers is how many of the node's are made from it.
+	// containers is the number of this node's containers that use the content.
 	containers int
 }
 
-// removals sorts what is asked for by content.
+// removals groups the requested records by content.
 func removals(asked, all []images.Image) (list []removal) {
 	for _, record := range asked {
 		content := record.Target.Digest
@@ -90,7 +89,7 @@ func removals(asked, all []images.Image) (list []removal) {
 				r.rest = append(r.rest, other)
 			}
 		}
-		if len(r.asked) == 0 { // content without a tag is asked for by its own name
+		if len(r.asked) == 0 { // untagged content was requested by digest
 			r.asked, r.rest = r.rest, nil
 		}
 		list = append(list, r)
@@ -98,10 +97,10 @@ func removals(asked, all []images.Image) (list []removal) {
 	return list
 }
 
-// tagged reports whether tags are to go, and not content that has none.
+// tagged reports whether the removal is for tags rather than untagged content.
 func (r removal) tagged() bool { return keptAs(r.asked[0]) != r.asked[0].Name }
 
-// check refuses what this node itself needs.
+// check rejects the removal of an image that this node needs.
 func (r removal) check(force bool) error {
 	name := image.Familiar(r.asked[0].Name)
 	switch {
@@ -116,7 +115,7 @@ func (r removal) check(force bool) error {
 	return nil
 }
 
-// mayGo refuses what the cluster needs, and what it cannot be asked about.
+// mayGo rejects the removal if the cluster needs the image or cannot be queried.
 func (r removal) mayGo(ctx context.Context, users Users) error {
 	question := &dispatchpb.FindImageUsersRequest{}
 	for _, record := range r.asked {
@@ -140,7 +139,7 @@ func (r removal) mayGo(ctx context.Context, users Users) error {
 	return nil
 }
 
-// list tells which services use an image.
+// list formats the services that use an image.
 func list(a *dispatchpb.FindImageUsersResponse) string {
 	word, more := "services ", ""
 	if len(a.GetServices()) == 1 && a.GetMore() == 0 {
@@ -152,7 +151,7 @@ func list(a *dispatchpb.FindImageUsersResponse) string {
 	return word + strings.Join(a.GetServices(), ", ") + more
 }
 
-// remove carries out a removal and adds what is gone to went.
+// remove performs a removal and records the result in went.
 func (s *Store) remove(ctx context.Context, r removal, went *controlpb.RemoveImageResponse) error {
 	defer s.Forget(&Image{Digest: r.content})
 	for _, record := range r.asked {

@@ -16,9 +16,9 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// Save writes images as a tar that is both a docker-archive and an OCI layout, with the
-// layers for this node's platform. A name without a tag stands for all tags of its
-// repository, an id for all names of its image. Nothing is written if one is not here.
+// Save writes images as a tar that is both a docker-archive and an OCI layout, with the layers for
+// this node's platform. A name without a tag selects all tags of its repository, and an ID selects
+// all names of its image. Nothing is written if any image is missing.
 func Save(ctx context.Context, s *Store, names []string, w io.Writer) error {
 	if len(names) == 0 || len(names) > id.Most {
 		return fmt.Errorf("%d images to save: name 1 to %d: %w", len(names), id.Most, errdefs.ErrInvalidArgument)
@@ -42,7 +42,7 @@ func Save(ctx context.Context, s *Store, names []string, w io.Writer) error {
 	}
 	defer release()
 	cs := s.cfg.Client.ContentStore()
-	for _, record := range all { // or else the export would skip what is missing of this platform too
+	for _, record := range all { // otherwise the export would also skip missing parts of this platform
 		if _, _, err := platformManifest(ctx, cs, record); err != nil {
 			return err
 		}
@@ -65,7 +65,7 @@ func hold(ctx context.Context, s *Store, list []images.Image) (release func(), e
 	if err != nil {
 		return nil, fmt.Errorf("lease images: %w", err)
 	}
-	release = func() { _ = done(context.WithoutCancel(ctx)) } // it also expires by itself
+	release = func() { _ = done(context.WithoutCancel(ctx)) } // the lease also expires automatically
 	lease, _ := leases.FromContext(ctx)
 	for _, record := range list {
 		resource := leases.Resource{Type: "content", ID: record.Target.Digest.String()}

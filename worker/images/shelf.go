@@ -13,13 +13,13 @@ import (
 
 var _ shelf = stock{}
 
-// Order tells which images managers want the node to hold.
+// Order sets the images that the managers want the node to have.
 func (s *Store) Order(o *dispatchpb.ImageOrders) { s.keeper.order(o) }
 
-// Run carries out what managers order until ctx is done.
+// Run carries out the managers' orders until ctx is done.
 func (s *Store) Run(ctx context.Context) error { return s.keeper.run(s.inNamespace(ctx)) }
 
-// stock is the Store as its keeper sees it.
+// stock adapts the Store for its keeper.
 type stock struct{ *Store }
 
 func (s stock) copy(ctx context.Context, name string, source Source) error {

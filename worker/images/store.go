@@ -15,18 +15,18 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// taggedAtLabel holds when somebody tied the image's name to its digest on
-// this node, in Unix nanoseconds. Copies fetched for a task do not have it.
+// taggedAtLabel records when a user bound the image's name to its digest on this node, in Unix
+// nanoseconds. Copies fetched for a task do not have it.
 const taggedAtLabel = "io.muster.tagged-at"
 
 // loadedLabel marks an image that came from an archive.
 const loadedLabel = "io.muster.loaded"
 
-// defaultStall is how long a registry or a node may give nothing.
+// defaultStall is how long a registry or a node may send no data.
 const defaultStall = 10 * time.Second
 
-// maxTransfers is how many images are fetched at the same time; each fetches
-// three pieces at once. The others wait.
+// maxTransfers is how many images are fetched concurrently; the others wait. Each transfer fetches
+// three blobs concurrently.
 const maxTransfers = 4
 
 // Config of a Store.
@@ -37,35 +37,34 @@ type Config struct {
 	Namespace string
 	// Snapshotter unpacks images; "overlayfs" when empty.
 	Snapshotter string
-	// CertsDir holds HOST/hosts.toml files that name mirrors, certificates and
-	// plain-HTTP registries; "/etc/muster/certs.d" when empty.
+	// CertsDir contains HOST/hosts.toml files that configure mirrors, certificates and plain-HTTP
+	// registries; "/etc/muster/certs.d" when empty.
 	CertsDir string
 	// Fetcher reaches other nodes. Without one, images come from archives and
 	// registries only.
 	Fetcher Fetcher
-	// Stall is how long a registry or a node may give nothing before the
-	// transfer fails; 10 s when 0.
+	// Stall is how long a registry or a node may send no data before the transfer fails; 10 s when 0.
 	Stall time.Duration
 	Log   *slog.Logger
 }
 
-// Store is the images of one node. Its methods may be called at the same time.
+// Store manages the images of one node. It is safe for concurrent use.
 type Store struct {
 	cfg     Config
 	changed chan struct{}
 	flights flights
-	// transfers has room for those that may run at the same time.
+	// transfers limits the number of concurrent transfers.
 	transfers turns
 	keeper    *keeper
 
 	mu sync.Mutex
-	// ready holds unpacked images by digest.
+	// ready caches unpacked images by digest.
 	ready   map[digest.Digest]*Image
 	sizes   map[digest.Digest]int64
-	volumes map[digest.Digest][]string // that images declare
+	volumes map[digest.Digest][]string // volumes that each image declares
 }
 
-// New returns the store over a containerd.
+// New returns a store backed by containerd.
 func New(cfg Config) *Store {
 	if cfg.Snapshotter == "" {
 		cfg.Snapshotter = "overlayfs"
@@ -91,11 +90,11 @@ func New(cfg Config) *Store {
 	return s
 }
 
-// Changed tells its one reader that the images of the node may be others than
-// before.
+// Changed returns a channel that signals that the node's images may have changed. It supports a
+// single reader.
 func (s *Store) Changed() <-chan struct{} { return s.changed }
 
-// notify wakes the reader of Changed; one pending wake-up stands for all.
+// notify wakes the reader of Changed. Pending notifications are coalesced.
 func (s *Store) notify() {
 	select {
 	case s.changed <- struct{}{}:
@@ -109,19 +108,19 @@ func (s *Store) inNamespace(ctx context.Context) context.Context {
 	return namespaces.WithNamespace(ctx, s.cfg.Namespace)
 }
 
-// records are the node's names of images.
+// records returns the node's image records.
 func (s *Store) records() records { return records{s.cfg.Client.ImageService()} }
 
-// Forget drops what the store remembers of an image, so that the next Ensure
-// looks again. The executor calls it when a snapshot turns out to be gone.
+// Forget evicts an image from the cache, so that the next Ensure checks containerd again. The
+// executor calls it when a snapshot is missing.
 func (s *Store) Forget(img *Image) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.ready, img.Digest)
 }
 
-// prepare unpacks the image and reads its config, once for each digest. The
-// result is called by its digest, whatever the record is called.
+// prepare unpacks the image and reads its config, once per digest. The result is named by its
+// digest, regardless of the record's name.
 func (s *Store) prepare(ctx context.Context, record images.Image) (*Image, error) {
 	s.mu.Lock()
 	img, ok := s.ready[record.Target.Digest]
@@ -145,7 +144,7 @@ func (s *Store) prepare(ctx context.Context, record images.Image) (*Image, error
 	return img, nil
 }
 
-// unpack makes the image's snapshot unless it exists.
+// unpack creates the image's snapshot unless it exists.
 func (s *Store) unpack(ctx context.Context, record images.Image) (*Image, error) {
 	handle := client.NewImage(s.cfg.Client, record)
 	unpacked, err := handle.IsUnpacked(ctx, s.cfg.Snapshotter)

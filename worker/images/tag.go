@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// Tag gives the image that source stands for a further name, NAME[:TAG]. No registry
-// knows it by that name, so it counts as loaded until it is pushed.
+// Tag adds the name NAME[:TAG] to the image that source resolves to. No registry has the image
+// under that name, so it counts as loaded until it is pushed.
 func Tag(ctx context.Context, s *Store, source, name string) error {
 	r, err := parseTag(name)
 	if err != nil {
@@ -26,7 +26,7 @@ func Tag(ctx context.Context, s *Store, source, name string) error {
 	return err
 }
 
-// parseTag reads a reference that must not have a digest.
+// parseTag parses a reference that must not have a digest.
 func parseTag(name string) (image.Ref, error) {
 	r, err := image.Parse(name)
 	if err == nil && (r.IsPinned() || r.FamiliarName() == "sha256") {

@@ -17,12 +17,11 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// errStalled ends a transfer that gets nothing any more.
+// errStalled aborts a transfer that no longer receives data.
 var errStalled = errors.New("no progress")
 
-// transfer is one image on its way into the content store, from a registry or
-// from other nodes: both are resolvers. It counts bytes and ends the work when
-// nothing moves for too long.
+// transfer is the download of one image into the content store. Registries and other nodes are both
+// accessed as resolvers. It counts bytes and cancels the download if it stalls.
 type transfer struct {
 	stall    time.Duration
 	progress func(Progress)
@@ -31,12 +30,12 @@ type transfer struct {
 	mu    sync.Mutex
 	total map[digest.Digest]int64
 	done  int64
-	// reported is how many bytes the last report told.
+	// reported is the byte count in the last progress report.
 	reported int64
 }
 
-// pull brings the image that resolver gives for ref into the store, unpacked,
-// under its digest. It ends when nothing has come for the stall time.
+// pull downloads the image that resolver returns for ref, unpacks it and stores it under its
+// digest. It fails if no data arrives for the stall time.
 func (s *Store) pull(ctx context.Context, ref image.Ref, resolver remotes.Resolver, stall time.Duration, progress func(Progress)) (images.Image, error) {
 	if err := s.transfers.take(ctx, progress); err != nil {
 		return images.Image{}, err
@@ -50,8 +49,8 @@ func (s *Store) pull(ctx context.Context, ref image.Ref, resolver remotes.Resolv
 		client.WithResolver(&guardedResolver{Resolver: resolver, t: t, ref: ref}),
 		client.WithImageHandler(images.HandlerFunc(t.seen)),
 		client.WithPullSnapshotter(s.cfg.Snapshotter),
-		// Also layers that are unpacked here already, from a blob that was compressed in
-		// another way: without them the image could not be saved, pushed or handed on.
+		// Also fetch layers that are already unpacked from a differently compressed blob. Without them
+		// the image could not be saved, pushed or served to other nodes.
 		client.WithUnpackOpts([]client.UnpackOpt{client.WithUnpackFetchAllContent()}),
 		client.WithPullUnpack)
 	if err != nil {
@@ -63,11 +62,10 @@ func (s *Store) pull(ctx context.Context, ref image.Ref, resolver remotes.Resolv
 	return img.Metadata(), nil
 }
 
-// turns has room for those who may work at the same time.
+// turns is a semaphore that limits concurrent transfers.
 type turns chan struct{}
 
-// take waits until there is room for one more transfer, which the caller gives
-// back.
+// take waits for a free transfer slot. The caller must release it.
 func (t turns) take(ctx context.Context, progress func(Progress)) error {
 	select {
 	case t <- struct{}{}:
@@ -83,7 +81,7 @@ func (t turns) take(ctx context.Context, progress func(Progress)) error {
 	}
 }
 
-// seen adds a piece of the image to what has to come.
+// seen adds a blob to the expected total.
 func (t *transfer) seen(_ context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -91,7 +89,7 @@ func (t *transfer) seen(_ context.Context, desc ocispec.Descriptor) ([]ocispec.D
 	return nil, nil
 }
 
-// received counts bytes and reports about once a percent.
+// received counts bytes and reports progress about once per percent.
 func (t *transfer) received(n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -107,14 +105,13 @@ func (t *transfer) received(n int) {
 	t.progress(Progress{Stage: "fetching", Done: t.done, Total: total})
 }
 
-// watch ends the transfer unless the returned function is called before the
-// stall time is over.
+// watch cancels the transfer unless the returned function is called within the stall time.
 func (t *transfer) watch() (stop func() bool) {
 	return time.AfterFunc(t.stall, func() { t.stop(errStalled) }).Stop
 }
 
-// guardedResolver watches over everything that waits for the other side. It
-// names what is found by its digest: no tag moves before all of it is here.
+// guardedResolver applies the stall timeout to every call that waits for the remote side. It names
+// the result by its digest, so no tag moves before the image is complete.
 type guardedResolver struct {
 	remotes.Resolver
 	t   *transfer
@@ -159,7 +156,7 @@ func (b *guardedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// seekableBody can go on where an earlier transfer stopped.
+// seekableBody can resume where an earlier transfer stopped.
 type seekableBody struct {
 	*guardedBody
 	io.Seeker

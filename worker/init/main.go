@@ -1,11 +1,9 @@
-// Command muster-init is the first process of a container whose service asks
-// for one (service create --init). It runs the service's program, passes on to
-// it every signal that it gets, frees all processes that end in the container,
-// and ends as the program does.
+// Command muster-init is PID 1 in containers whose service requests an init (service create
+// --init). It runs the service's command, forwards signals to it, reaps all processes that exit in
+// the container, and exits with the command's status.
 //
-// It is a program of its own, and not a command of muster, because it is in
-// every such container: it has a twentieth of muster's size, and counts as much
-// less against the task's limits.
+// It is a separate binary rather than a muster subcommand because it runs in every such container.
+// It is a twentieth of muster's size and counts correspondingly less against the task's limits.
 package main
 
 import (
@@ -16,19 +14,19 @@ import (
 )
 
 func main() {
-	runtime.GOMAXPROCS(1) // the task's limit of processes counts threads
+	runtime.GOMAXPROCS(1) // threads count against the task's PID limit
 	os.Exit(run(os.Args[1:]))
 }
 
-// run runs the program and arguments behind "--", and returns its exit status
-// as a shell would: 128 and the number of the signal that ended it, 127 when
-// there is no such program, 126 when it cannot be run.
+// run runs the command and arguments after "--" and returns the exit status as a shell would: 128
+// plus the number of a fatal signal, 127 if the command is not found, and 126 if it cannot be
+// executed.
 func run(args []string) int {
 	if len(args) < 2 || args[0] != "--" {
 		return fail(2, "usage: muster-init -- PROGRAM [ARGUMENT...]")
 	}
-	// Before the program runs, so that no signal is lost. One of SIGCHLD is
-	// enough: whatever has ended by then is found.
+	// Subscribe before starting the command, so that no signal is lost. One pending SIGCHLD is
+	// enough, because reap collects every exited process.
 	passed := toPass()
 	signals, ended := make(chan os.Signal, len(passed)), make(chan os.Signal, 1)
 	signal.Notify(signals, passed...)
@@ -49,7 +47,7 @@ func run(args []string) int {
 	}
 }
 
-// fail tells why the program does not run, where its own output would be.
+// fail writes the reason that the command cannot run to stderr, and returns status.
 func fail(status int, why string) int {
 	_, _ = os.Stderr.WriteString("muster-init: " + why + "\n")
 	return status

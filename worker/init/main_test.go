@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/integration/needs"
 )
 
-// asInit makes this test program behave as the one that is tested.
+// asInit is the environment variable that makes the test binary run as the init.
 const asInit = "MUSTER_TEST_INIT"
 
 func TestMain(m *testing.M) {
@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// first is the init with a program, as the first process of its own pid namespace.
+// first returns a command that runs the init with argv, as PID 1 of a new PID namespace.
 func first(t *testing.T, argv ...string) *exec.Cmd {
 	t.Helper()
 	needs.Root(t, "pid namespaces")
@@ -33,7 +33,7 @@ func first(t *testing.T, argv ...string) *exec.Cmd {
 	return cmd
 }
 
-// TestRun: the init ends as its program does.
+// TestRun checks that the init exits with its child's status.
 func TestRun(t *testing.T) {
 	notProgram := filepath.Join(t.TempDir(), "text")
 	if err := os.WriteFile(notProgram, []byte("text"), 0o644); err != nil {
@@ -69,7 +69,7 @@ func TestRun(t *testing.T) {
 	}
 }
 
-// TestSignals: what the init is sent, the program gets.
+// TestSignals checks that the init forwards signals to its child.
 func TestSignals(t *testing.T) {
 	for _, name := range []string{"HUP", "INT", "QUIT", "TERM", "USR1", "USR2", "WINCH", "TSTP", "CONT", "PIPE", "ALRM"} {
 		t.Run(name, func(t *testing.T) {
@@ -96,7 +96,7 @@ func TestSignals(t *testing.T) {
 	}
 }
 
-// TestZombies: the init frees children that are not its program's.
+// TestZombies checks that the init reaps orphaned processes.
 func TestZombies(t *testing.T) {
 	const script = `for i in $(seq 50); do (sleep 0 &); done
 for i in $(seq 200); do

@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// start runs the program in a process group of its own, in front of the
-// terminal if there is one: what a terminal sends to the group in front is for
-// the program alone. It returns the pid, or 0 and the exit status.
+// start runs the command in its own process group. If there is a terminal, that group becomes the
+// foreground group, so terminal signals reach only the command. It returns the PID, or 0 and the
+// exit status.
 func start(argv []string) (pid, status int) {
 	path, err := exec.LookPath(argv[0])
 	if err == nil || errors.Is(err, exec.ErrDot) {
@@ -39,13 +39,13 @@ func terminal(fd int) bool {
 	return err == nil
 }
 
-// toPass are the signals that the program is given: all but those that are
-// about this process.
+// toPass returns the signals to forward to the command: all except those that concern the init
+// process itself.
 func toPass() (signals []os.Signal) {
 	for s := syscall.Signal(1); s <= 64; s++ {
 		switch s {
 		case syscall.SIGCHLD, syscall.SIGTTIN, syscall.SIGTTOU:
-		case syscall.SIGURG: // Go's runtime sends itself these
+		case syscall.SIGURG: // used internally by the Go runtime
 		default:
 			signals = append(signals, s)
 		}
@@ -53,15 +53,15 @@ func toPass() (signals []os.Signal) {
 	return signals
 }
 
-// pass gives a signal to the program.
+// pass forwards a signal to the command.
 func pass(pid int, s os.Signal) {
 	if number, ok := s.(syscall.Signal); ok {
-		_ = syscall.Kill(pid, number) // it may have changed to a user that may not be signalled
+		_ = syscall.Kill(pid, number) // may fail if it switched to another user
 	}
 }
 
-// reap frees every process that has ended, whoever's child it was before. When
-// the program is among them, it is over.
+// reap reaps every exited process, including adopted orphans. over is true if the command is among
+// them.
 func reap(program int) (status int, over bool) {
 	for {
 		var ws syscall.WaitStatus

@@ -18,7 +18,7 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errdefs.ErrInvalidArgument)
 }
 
-// checkStart refuses a session that no container could have.
+// checkStart rejects a session request that is invalid for any container.
 func checkStart(start *insidepb.Start) error {
 	exec, debug := start.GetExec(), start.GetDebug()
 	switch args := exec.GetCommand().GetArgs(); {
@@ -58,7 +58,7 @@ func checkSize(s *insidepb.Size) error {
 	return nil
 }
 
-// admits refuses a session that this container cannot have.
+// admits rejects a session that this container does not support.
 func (c container) admits(start *insidepb.Start) error {
 	switch attach := start.GetAttach() != nil; {
 	case start.GetDebug() != nil:

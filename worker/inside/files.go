@@ -18,7 +18,8 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// withRoot calls f with a container's files, and names container and path in its error.
+// withRoot calls f with a container's root file system, and adds the container and path to its
+// error.
 func (s *Server) withRoot(ctx context.Context, id, path string, f func(container, archive.Root) error) error {
 	c, err := s.running(id)
 	if err != nil {

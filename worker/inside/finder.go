@@ -21,17 +21,17 @@ import (
 type Finder struct {
 	insidepb.UnimplementedFinderServiceServer
 
-	// Tasks are those that this node knows of. Scope is added to the error for a name that
-	// is not among them.
+	// Tasks yields the tasks visible to this node. Scope is appended to the error for a name that
+	// matches none of them.
 	Tasks func() iter.Seq[*clusterpb.Task]
 	Scope string
 	// Hostname returns the name of a node.
 	Hostname func(nodeID string) string
-	// Image resolves an image. If it is nil, nodes take their own copy or the registry's.
+	// Image resolves an image. If it is nil, nodes use their local copy or pull from the registry.
 	Image func(context.Context, *insidepb.FindImageRequest) (*insidepb.Image, error)
 }
 
-// FindImage tells which content an image stands for and where a node can fetch it.
+// FindImage resolves an image to its content and the sources that a node can fetch it from.
 func (f Finder) FindImage(ctx context.Context, r *insidepb.FindImageRequest) (*insidepb.FindImageResponse, error) {
 	if f.Image == nil {
 		return &insidepb.FindImageResponse{Image: &insidepb.Image{Reference: r.GetImage()}}, nil
@@ -64,10 +64,10 @@ func (f Finder) FindContainer(_ context.Context, r *insidepb.FindContainerReques
 	return nil, fmt.Errorf("container %s: task %s has %s: %w", text.Quote(container), pod.ShortName(t), strings.Join(names, ", "), errdefs.ErrInvalidArgument)
 }
 
-// choose picks one of the tasks that a name stands for. While nothing changes it picks
-// the same one, so that a user's commands see each other's effects.
+// choose picks one of the tasks that match a name. The choice is stable while the tasks are
+// unchanged, so a user's commands see each other's effects.
 func choose(tasks []*clusterpb.Task, name string, exact bool) (*clusterpb.Task, error) {
-	// Several ids may begin alike, and several nodes may say that they have one name.
+	// Several IDs may share a prefix, and several nodes may report the same name.
 	some := tasks[0]
 	inOtherSlot := func(t *clusterpb.Task) bool { return pod.ShortName(t) != pod.ShortName(some) }
 	if name != some.GetServiceName() && name != some.GetServiceId() && slices.ContainsFunc(tasks, inOtherSlot) {
@@ -85,7 +85,7 @@ func choose(tasks []*clusterpb.Task, name string, exact bool) (*clusterpb.Task, 
 	return best, nil
 }
 
-// How fit a task is to be chosen.
+// Fitness levels for choosing a task, from worst to best.
 const (
 	unreachable = iota
 	stopping

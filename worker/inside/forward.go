@@ -22,7 +22,7 @@ import (
 	"github.com/muster/muster/worker/executor"
 )
 
-// ForwardPort carries one TCP connection into a task.
+// ForwardPort forwards one TCP connection to a task.
 func (s *Server) ForwardPort(stream insidepb.InsideService_ForwardPortServer) error {
 	r, err := first(stream.Recv)
 	if err != nil {
@@ -49,7 +49,7 @@ func (s *Server) ForwardPort(stream insidepb.InsideService_ForwardPortServer) er
 	return cmp.Or(stream.Send(&insidepb.ForwardPortResponse{Eof: true}), <-written)
 }
 
-// dial tries loopback and then the task's addresses: a program may listen on any one.
+// dial tries loopback and then the task's addresses, because a process may listen on any of them.
 func (s *Server) dial(ctx context.Context, id, number string) (executor.Conn, error) {
 	c, err := s.running(id)
 	if err := cmp.Or(err, c.checkNotPaused()); err != nil {
@@ -70,13 +70,13 @@ func (s *Server) dial(ctx context.Context, id, number string) (executor.Conn, er
 	return nil, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("port %s of %s: %v", number, c, err))
 }
 
-// recent keeps a browser's many connections from pushing other events out.
+// recent deduplicates events, so that a browser's many connections do not push out other events.
 type recent struct {
 	mu    sync.Mutex
 	since map[string]time.Time
 }
 
-// add reports whether the key is new within the last minute.
+// add records key and reports whether it was not already recorded within the last minute.
 func (r *recent) add(key string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -8,11 +8,11 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// progressPeriod limits how often a client hears of an image that is being pulled.
+// progressPeriod limits how often image pull progress is sent to a client.
 const progressPeriod = time.Second
 
-// output sends to a session's client. It has no buffer, so a slow client slows the
-// process down. Once the call has ended it discards.
+// output sends to a session's client. It is unbuffered, so a slow client slows the process down.
+// After the call has ended, output is discarded.
 type output struct {
 	mu           sync.Mutex
 	stream       insidepb.InsideService_OpenSessionServer // nil once the call has ended

@@ -1,5 +1,5 @@
-// Package inside answers the calls with which users reach into the running tasks of a
-// node: exec, attach, debug, cp, port-forward, top, kill and pause. See DESIGN.md.
+// Package inside serves the calls that give users access to a node's running tasks: exec, attach,
+// debug, cp, port-forward, top, kill and pause. See DESIGN.md.
 package inside
 
 import (
@@ -24,10 +24,10 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// runtimeTimeout bounds a question to a runtime that hangs.
+// runtimeTimeout limits calls to the runtime in case it hangs.
 const runtimeTimeout = 30 * time.Second
 
-// explainTimeout says of the runtime's error who was waited for.
+// explainTimeout annotates a runtime timeout to identify containerd as the cause.
 func explainTimeout(err error) error {
 	if errdefs.IsDeadlineExceeded(err) {
 		return fmt.Errorf("containerd on the task's node does not answer: %w", err)
@@ -40,9 +40,9 @@ type Server struct {
 	insidepb.UnimplementedInsideServiceServer
 
 	Runtime executor.Inside
-	// Controllers returns those of the node's tasks, by task id.
+	// Controllers returns the controllers of the node's tasks, by task ID.
 	Controllers func() map[string]*task.Controller
-	// Record makes an event of what the caller in ctx did to a task. It does not block.
+	// Record emits an event for an action on a task by the caller in ctx. It does not block.
 	Record func(ctx context.Context, taskID, action string, attributes map[string]string)
 	Log    *slog.Logger
 
@@ -50,8 +50,8 @@ type Server struct {
 	forwards recent
 }
 
-// Run removes what the sessions of an earlier daemon have left. When ctx is done it hangs
-// up all sessions.
+// Run cleans up after the sessions of an earlier daemon. When ctx is done, it hangs up all
+// sessions.
 func (s *Server) Run(ctx context.Context) error {
 	_, err := backoff.Retry(ctx, func() (struct{}, error) { return struct{}{}, s.Runtime.Sweep(ctx, s.sessions.has) })
 	if err != nil && ctx.Err() == nil {
@@ -62,7 +62,7 @@ func (s *Server) Run(ctx context.Context) error {
 	return nil
 }
 
-// Tasks yields the node's tasks as the node itself sees them.
+// Tasks yields the node's tasks with their locally observed status.
 func (s *Server) Tasks() iter.Seq[*clusterpb.Task] {
 	return func(yield func(*clusterpb.Task) bool) {
 		for _, c := range s.Controllers() {
@@ -87,7 +87,7 @@ type container struct {
 	spec *clusterpb.ContainerSpec
 }
 
-// String names it as users do.
+// String returns the container's user-facing name.
 func (c container) String() string {
 	if c.spec.GetName() == "" {
 		return pod.ShortName(c.task)
@@ -95,7 +95,7 @@ func (c container) String() string {
 	return pod.ShortName(c.task) + ":" + c.spec.GetName()
 }
 
-// checkNotPaused refuses what would hang in a frozen container.
+// checkNotPaused rejects operations that would hang in a frozen container.
 func (c container) checkNotPaused() error {
 	if c.task.GetStatus().GetPaused() {
 		return fmt.Errorf("task %[1]s is paused: run \"muster unpause %[1]s\" first: %w", pod.ShortName(c.task), errdefs.ErrFailedPrecondition)
@@ -103,7 +103,7 @@ func (c container) checkNotPaused() error {
 	return nil
 }
 
-// running finds a container. No id reaches the runtime that has not passed here.
+// running finds a running container. Every ID is validated here before it reaches the runtime.
 func (s *Server) running(id string) (container, error) {
 	var t *clusterpb.Task
 	if controller := s.Controllers()[pod.TaskID(id)]; controller != nil {
@@ -125,7 +125,7 @@ func (s *Server) running(id string) (container, error) {
 	return container{}, errdefs.ErrNotFound.WithMessage("this node has no container " + text.Quote(id))
 }
 
-// record makes an event. The attributes are keys and values in turn.
+// record emits an event. attributes are alternating keys and values.
 func (s *Server) record(ctx context.Context, c container, action string, attributes ...string) {
 	all := make(map[string]string)
 	for i := 0; i+1 < len(attributes); i += 2 {
@@ -137,7 +137,7 @@ func (s *Server) record(ctx context.Context, c container, action string, attribu
 	s.Record(ctx, c.task.GetId(), action, all)
 }
 
-// first receives the message that opens a stream, and checks it as the gate checks requests.
+// first receives the first message of a stream and validates it as the gate validates requests.
 func first[M proto.Message](recv func() (M, error)) (M, error) {
 	m, err := recv()
 	if err != nil {
@@ -159,7 +159,7 @@ func (s *Server) ListProcesses(ctx context.Context, r *insidepb.ListProcessesReq
 	return list, explainTimeout(err)
 }
 
-// KillContainer sends a signal to a container's first process.
+// KillContainer sends a signal to a container's main process.
 func (s *Server) KillContainer(ctx context.Context, r *insidepb.KillContainerRequest) (*insidepb.KillContainerResponse, error) {
 	sig, err := spec.Signal(r.GetSignal())
 	if err != nil {
@@ -175,7 +175,7 @@ func (s *Server) KillContainer(ctx context.Context, r *insidepb.KillContainerReq
 	return &insidepb.KillContainerResponse{}, explainTimeout(s.Runtime.Kill(ctx, c.id, sig))
 }
 
-// ResizeContainer sets the size of the terminal of a container's first process.
+// ResizeContainer sets the terminal size of a container's main process.
 func (s *Server) ResizeContainer(ctx context.Context, r *insidepb.ResizeContainerRequest) (*insidepb.ResizeContainerResponse, error) {
 	if err := checkSize(r.GetSize()); err != nil {
 		return nil, err

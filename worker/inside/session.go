@@ -19,7 +19,7 @@ import (
 	"github.com/muster/muster/worker/executor"
 )
 
-// maxReason bounds why a program was not executed, in bytes.
+// maxReason limits the length of the reason that a command could not be executed, in bytes.
 const maxReason = 1 << 10
 
 // session is a user's connection to a process. It outlives its call if the user detaches.
@@ -66,7 +66,8 @@ func (s *Server) OpenSession(stream insidepb.InsideService_OpenSessionServer) er
 	return one.converse(stream, ended)
 }
 
-// open starts the process. ended receives once all of its output and its exit were sent.
+// open starts the process. The returned channel receives a value once all output and the exit
+// status have been sent.
 func (s *session) open(ctx context.Context) (_ <-chan error, err error) {
 	var life context.Context
 	life, s.hangUp = context.WithCancel(context.WithoutCancel(ctx))
@@ -80,7 +81,7 @@ func (s *session) open(ctx context.Context) (_ <-chan error, err error) {
 	s.started.Store(true)
 	s.recordStart(ctx)
 	if size := s.start.GetSize(); s.attaches() && size != nil {
-		_ = s.process.Resize(ctx, size) // usable all the same
+		_ = s.process.Resize(ctx, size) // the session works regardless
 	}
 	s.out.send(&insidepb.OpenSessionResponse{Kind: &insidepb.OpenSessionResponse_SessionId{SessionId: s.id}})
 	ended := make(chan error, 1)
@@ -96,7 +97,7 @@ func (s *session) open(ctx context.Context) (_ <-chan error, err error) {
 
 func (s *session) attaches() bool { return s.start.GetAttach() != nil }
 
-// recordStart names the program only: arguments and variables may hold passwords.
+// recordStart records only the command name, because arguments and variables may contain passwords.
 func (s *session) recordStart(ctx context.Context) {
 	cmd, attributes := commandOf(s.start), []string{"execID", s.id}
 	if cmd.GetUser() != "" {
@@ -128,12 +129,12 @@ func (s *session) wait(ctx context.Context) error {
 	return err
 }
 
-// converse serves the client until the process ends or the client leaves.
+// converse serves the client until the process exits or the client disconnects.
 func (s *session) converse(stream insidepb.InsideService_OpenSessionServer, ended <-chan error) (err error) {
 	left := make(chan error, 1)
 	go func() {
 		if err := s.feed(stream); errors.Is(err, io.EOF) {
-			_ = s.process.CloseStdin(stream.Context()) // it may have ended
+			_ = s.process.CloseStdin(stream.Context()) // it may have exited
 		} else {
 			left <- err
 		}
@@ -153,7 +154,7 @@ func (s *session) converse(stream insidepb.InsideService_OpenSessionServer, ende
 	return err
 }
 
-// feed passes on the client's input. It returns nil when the client detaches.
+// feed forwards the client's input. It returns nil when the client detaches.
 func (s *session) feed(stream insidepb.InsideService_OpenSessionServer) error {
 	for {
 		r, err := stream.Recv()
@@ -162,7 +163,7 @@ func (s *session) feed(stream insidepb.InsideService_OpenSessionServer) error {
 		case err != nil:
 			return err
 		case isInput && s.start.GetStdin():
-			_, _ = s.process.Write(r.GetStdin()) // a process may close its input and go on
+			_, _ = s.process.Write(r.GetStdin()) // a process may close stdin and keep running
 		case r.GetDetach() && s.start.GetDebug() == nil:
 			return nil
 		default:

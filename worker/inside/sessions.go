@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	// maxSessions bounds the sessions of a node, detached ones included.
+	// maxSessions limits the sessions on a node, including detached ones.
 	maxSessions = 512
 	// maxOfTask keeps one task from taking them all.
 	maxOfTask = 64
-	// shutDownTimeout is how long a daemon that stops waits for its sessions. The next one
-	// removes what is left.
+	// shutDownTimeout is how long a stopping daemon waits for its sessions. The next daemon cleans up
+	// the rest.
 	shutDownTimeout = 3 * time.Second
 )
 
-// sessions are those of a node, each until its process is freed. The zero value has none.
+// sessions tracks a node's sessions until their processes are freed. The zero value is empty.
 type sessions struct {
 	mu     sync.Mutex
 	byID   map[string]*session
@@ -67,8 +67,8 @@ func (all *sessions) has(id string) bool {
 	return all.byID[id] != nil
 }
 
-// started returns a session that has a process. Users find only their own: the ids of
-// sessions are in events.
+// started returns a session that has a process. Users can access only their own sessions, because
+// session IDs are visible in events.
 func (all *sessions) started(by call.Principal, id string) (*session, error) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -78,7 +78,7 @@ func (all *sessions) started(by call.Principal, id string) (*session, error) {
 	return nil, fmt.Errorf("no session %s: %w", text.Quote(id), errdefs.ErrNotFound)
 }
 
-// shutDown hangs up all sessions and takes no new ones.
+// shutDown hangs up all sessions and rejects new ones.
 func (all *sessions) shutDown() {
 	all.mu.Lock()
 	all.closed = true

@@ -13,24 +13,24 @@ import (
 	"github.com/muster/muster/worker/tasklog"
 )
 
-// checkpointName is the file beside a container's log that holds its checkpoint.
+// checkpointName is the name of the checkpoint file next to a container's log.
 const checkpointName = "delivered"
 
-// checkpoint says how far a log has been delivered. Its size is fixed, so that one
-// write replaces it, even on a full disk.
+// checkpoint records how far a log has been delivered. Its size is fixed, so one write replaces it,
+// even on a full disk.
 type checkpoint struct {
 	At             tasklog.Position
 	Stdout, Stderr openLine
 }
 
-// openLine is a line of which some pieces were delivered, or none if Pieces is 0.
+// openLine is a partially delivered line. Pieces is 0 if there is no such line.
 type openLine struct {
 	Began  int64 // in Unix nanoseconds
 	Pieces uint32
 }
 
-// loadCheckpoint returns the beginning of the log if there is no checkpoint to be
-// read: lines are sent twice rather than lost.
+// loadCheckpoint returns the start of the log if no checkpoint can be read, so lines are duplicated
+// rather than lost.
 func loadCheckpoint(dir string) (c checkpoint) {
 	raw, _ := os.ReadFile(filepath.Join(dir, checkpointName))
 	if _, err := binary.Decode(raw, binary.LittleEndian, &c); err != nil {

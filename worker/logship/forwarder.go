@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// gather is the pause after a batch that was not full, so that a container that
-	// prints steadily does not cause a request for each line.
+	// gather is the delay after a batch that was not full, so that a container that logs steadily
+	// does not cause one request per line.
 	gather = 100 * time.Millisecond
-	// maxRetryWait is the longest pause between two attempts, unless the first is longer.
+	// maxRetryWait is the maximum backoff, unless the initial backoff is longer.
 	maxRetryWait = 5 * time.Second
-	// stopGrace is how long a batch on its way may take when the daemon stops. One
-	// that is interrupted is sent again.
+	// stopGrace is how long an in-flight batch may take when the daemon stops. An interrupted batch
+	// is sent again.
 	stopGrace = time.Second
 )
 
@@ -42,20 +42,20 @@ type forwarder struct {
 	health *health
 	// removed is closed when the container is removed, after deadline and size are set.
 	removed chan struct{}
-	// deadline is when delivery is given up; size is that of the files, in bytes.
+	// deadline is when delivery is abandoned. size is the size of the log files, in bytes.
 	deadline time.Time
 	size     int64
 
-	// The rest belongs to run.
+	// The remaining fields are owned by run.
 	done    checkpoint
 	unsaved bool // the last attempt to save done has failed
-	// portion is the most lines to send at a time. It is halved when that is too much
-	// for the receiver, and grows by one with each success.
+	// portion is the maximum number of lines per send. It is halved when the receiver cannot handle
+	// that many, and grows by one with each success.
 	portion int
 }
 
-// run ships lines until ctx is done, or until the container is removed and its log
-// is no longer needed, which it reports.
+// run ships lines until ctx is done, or until the container is removed and its log is no longer
+// needed. It returns true in the latter case.
 func (f *forwarder) run(ctx context.Context) (finished bool) {
 	defer f.driver.Close()
 	shipping, giveUp := context.WithCancel(ctx)
@@ -90,13 +90,13 @@ func (f *forwarder) isRemoved() bool {
 	}
 }
 
-// follow returns nil once the container is removed and all is delivered. present
-// is done with ctx, and also when the container is removed.
+// follow returns nil once the container is removed and all lines are delivered. present is done
+// when ctx is done or the container is removed.
 func (f *forwarder) follow(ctx, present context.Context) error {
 	cursor := f.reader.Cursor(f.source.ID, f.done.At)
 	defer cursor.Close()
 	for {
-		removed := f.isRemoved() // asked before reading, so that the last lines are read
+		removed := f.isRemoved() // check before reading, so that the last lines are read
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -122,7 +122,7 @@ func (f *forwarder) follow(ctx, present context.Context) error {
 	}
 }
 
-// deliver sends a batch until the receiver has it, and moves the checkpoint past it.
+// deliver sends a batch, retrying until the receiver has it, and advances the checkpoint.
 func (f *forwarder) deliver(ctx context.Context, batch tasklog.Batch) error {
 	lines, next := f.done.advance(f.source.ID, batch)
 	if batch.Missed > 0 {
@@ -154,8 +154,8 @@ func (f *forwarder) deliver(ctx context.Context, batch tasklog.Batch) error {
 	return nil
 }
 
-// send makes one attempt and returns the lines that remain. Those that can never be
-// delivered are dropped, so that they do not hold up the rest.
+// send makes one attempt and returns the remaining lines. Undeliverable lines are dropped, so that
+// they do not block the rest.
 func (f *forwarder) send(ctx context.Context, lines []driver.Line) ([]driver.Line, error) {
 	sending, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -204,7 +204,7 @@ func (f *forwarder) abandon() {
 	defer cursor.Close()
 	var lines uint64
 	for more := true; more; {
-		batch, _ := cursor.Next() // what cannot be read cannot be counted
+		batch, _ := cursor.Next() // unreadable lines cannot be counted
 		lines, more = lines+batch.Missed+uint64(len(batch.Messages)), batch.More
 	}
 	f.health.clear(f.source)

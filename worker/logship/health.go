@@ -18,16 +18,16 @@ import (
 )
 
 const (
-	// dropsShownFor is how long drops are reported after the last one of a service.
+	// dropsShownFor is how long a service's drops are reported after its last drop.
 	dropsShownFor = time.Hour
 	// dropsLoggedEvery limits the daemon's log to a line a minute for each service.
 	dropsLoggedEvery = time.Minute
-	// maxFindings is how many problems are named, maxReason the bytes of each reason.
+	// maxFindings is how many problems are listed. maxReason limits each reason, in bytes.
 	maxFindings = 3
 	maxReason   = 300
 )
 
-// health collects what goes wrong with shipping, for the operator.
+// health collects log shipping problems for the operator.
 type health struct {
 	log *slog.Logger
 
@@ -40,7 +40,7 @@ type health struct {
 type drops struct {
 	lines, unlogged uint64
 	firstReason     string
-	reason, detail  string // of the last
+	reason, detail  string // of the last drop
 	last, logged    time.Time
 }
 
@@ -48,8 +48,8 @@ func newHealth(log *slog.Logger) *health {
 	return &health{log: log, failing: make(map[string]string), drops: make(map[string]*drops)}
 }
 
-// describe words a failure alike for all attempts and containers, without local
-// ports: every change of a node's warnings is a write to the cluster's state.
+// describe formats a failure identically for all attempts and containers, without local ports.
+// Every change to a node's warnings is a write to the cluster state.
 func describe(cfg logdriver.Config, err error) string {
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		err = op.Err
@@ -116,8 +116,9 @@ func (d *drops) String() string {
 	return fmt.Sprintf("%d or more lines dropped: %s", least, d.firstReason)
 }
 
-// Trouble says which services' lines cannot be delivered now, and how many were
-// dropped of services that lost some within the last hour. It is nil if all is well.
+// Trouble returns an error that lists the services whose logs cannot currently be delivered, and
+// the drop counts of services that lost lines within the last hour. It returns nil if there are no
+// problems.
 func (s *Shipper) Trouble(context.Context) error {
 	h := s.health
 	h.mu.Lock()

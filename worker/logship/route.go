@@ -18,21 +18,21 @@ import (
 	"github.com/muster/muster/worker/logship/driver"
 )
 
-// routeName is the file beside a container's log that holds its route.
+// routeName is the name of the route file next to a container's log.
 const routeName = "driver.json"
 
-// Container is what the executor knows about a container that it creates.
+// Container describes a container that the executor creates.
 type Container struct {
 	// Task is narrowed to the container; see pod.Narrow.
 	Task        *clusterpb.Task
 	Node        template.Node
 	ImageDigest string
-	// Labels and Env (NAME=VALUE) include those of the image.
+	// Labels and Env (NAME=VALUE) include the image's values.
 	Labels map[string]string
 	Env    []string
 }
 
-// route is all that it takes to ship a container's lines, even after its task is gone.
+// route contains everything needed to ship a container's logs, even after its task is gone.
 type route struct {
 	Driver               string
 	Options, Credentials map[string]string
@@ -55,7 +55,7 @@ func routeOf(c Container) (route, error) {
 	}}, nil
 }
 
-// forwards reports whether lines go anywhere beside the node's own log files.
+// forwards reports whether lines are sent anywhere besides the node's own log files.
 func (r route) forwards() bool { return r.Driver != logdriver.Local && r.Driver != logdriver.None }
 
 func (r route) config() (logdriver.Config, error) {
@@ -76,7 +76,7 @@ func (r route) save(dir string) error {
 	return f.Close()
 }
 
-// loadRoute returns that of the default driver for a container that has none.
+// loadRoute reads a container's route. It returns the default driver's route if none is stored.
 func loadRoute(dir string) (route, error) {
 	r := route{Driver: logdriver.Local}
 	raw, err := os.ReadFile(filepath.Join(dir, routeName))

@@ -1,6 +1,5 @@
-// Package logship runs the log drivers. It reads the files that package tasklog
-// writes, sends their lines to receivers and records how far it got, so that a
-// receiver can never block a task: see DESIGN.md.
+// Package logship runs the log drivers. It reads the files that package tasklog writes, sends their
+// lines to receivers and records its position, so a receiver can never block a task. See DESIGN.md.
 package logship
 
 import (
@@ -19,8 +18,8 @@ import (
 	"github.com/muster/muster/worker/tasklog"
 )
 
-// The undelivered log of a removed container is kept for keepRemoved. If there are
-// too many of those, or the node leaves its cluster, it only gets lastChance.
+// The undelivered log of a removed container is kept for keepRemoved. If there are too many such
+// logs, or the node leaves its cluster, it is kept only for lastChance.
 const (
 	keepRemoved     = time.Hour
 	lastChance      = 5 * time.Second
@@ -28,17 +27,17 @@ const (
 	maxRemovedBytes = 1 << 30
 )
 
-// Config is what a Shipper needs. All fields are required.
+// Config configures a Shipper. All fields are required.
 type Config struct {
-	// StateDir is that of the executor.
+	// StateDir is the executor's state directory.
 	StateDir string
-	// Limits are the node's, for json-file in services that set none.
+	// Limits are the node's default json-file limits, for services that set none.
 	Limits tasklog.Limits
 	Log    *slog.Logger
 }
 
-// Shipper ships the logs of a node's containers. Its methods may be called at the
-// same time, for one container one after another.
+// Shipper ships the logs of a node's containers. Its methods may be called concurrently for
+// different containers, but calls for one container must be serialized.
 type Shipper struct {
 	cfg    Config
 	reader *tasklog.Reader
@@ -50,8 +49,8 @@ type Shipper struct {
 	unstarted  []*forwarder
 }
 
-// New returns a shipper that, once it runs, goes on where the last one stopped.
-// Damaged files do not keep the node from working: they are logged.
+// New returns a shipper that resumes where the previous one stopped once it is run. Damaged files
+// are logged and do not keep the node from working.
 func New(cfg Config) *Shipper {
 	s := &Shipper{
 		cfg: cfg, reader: &tasklog.Reader{StateDir: cfg.StateDir}, health: newHealth(cfg.Log),
@@ -75,8 +74,7 @@ func New(cfg Config) *Shipper {
 
 func (s *Shipper) dir(id string) string { return tasklog.TaskDir(s.cfg.StateDir, id) }
 
-// Add sets up the log driver of a container, without contacting its receiver. It
-// may be repeated.
+// Add sets up the log driver of a container, without contacting its receiver. It is idempotent.
 func (s *Shipper) Add(c Container) error {
 	r, err := routeOf(c)
 	if err != nil || !r.forwards() && len(r.Source.Details()) == 0 {
@@ -88,7 +86,7 @@ func (s *Shipper) Add(c Container) error {
 	return s.forward(r)
 }
 
-// forward gives a route a forwarder, if it needs one and has none.
+// forward creates a forwarder for a route that needs one and has none.
 func (s *Shipper) forward(r route) error {
 	cfg, err := r.config()
 	if err != nil || !r.forwards() {
@@ -138,8 +136,8 @@ func (s *Shipper) Run(ctx context.Context) error {
 	}
 }
 
-// discard deletes a forwarder and its log. A log that stays is found by the worker's
-// next search for leftovers.
+// discard deletes a forwarder and its log. If that fails, the worker's next scan for leftovers
+// finds the log.
 func (s *Shipper) discard(f *forwarder) {
 	s.mu.Lock()
 	delete(s.forwarders, f.source.ID)
@@ -149,9 +147,9 @@ func (s *Shipper) discard(f *forwarder) {
 	}
 }
 
-// Remove deletes the log of a container that has stopped for good: at once, or in
-// the background when its last lines are delivered. It may be repeated, and must be
-// if the log is still there after a restart.
+// Remove deletes the log of a permanently stopped container, either immediately or in the
+// background once its last lines are delivered. It is idempotent, and must be called again if the
+// log still exists after a restart.
 func (s *Shipper) Remove(id string) error {
 	dir := s.dir(id)
 	if s.markRemoved(id, tasklog.Trim(dir, loadCheckpoint(dir).At)) {
@@ -160,7 +158,8 @@ func (s *Shipper) Remove(id string) error {
 	return tasklog.Remove(s.cfg.StateDir, id)
 }
 
-// markRemoved tells the forwarder of a container, and reports whether there is one.
+// markRemoved notifies a container's forwarder of the removal, and reports whether the forwarder
+// exists.
 func (s *Shipper) markRemoved(id string, size int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -183,7 +182,7 @@ func (s *Shipper) markRemoved(id string, size int64) bool {
 	return true
 }
 
-// Drain delivers what it can within five seconds and deletes the logs. It is for a
+// Drain delivers as many lines as possible within five seconds and deletes the logs. It is for a
 // node that leaves its cluster, after Run has returned and all containers are removed.
 func (s *Shipper) Drain(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lastChance)
@@ -203,12 +202,12 @@ func (s *Shipper) Drain(ctx context.Context) {
 	wg.Wait()
 }
 
-// Read is [tasklog.Reader.Read], and adds the container's attributes if they are asked for.
+// Read is like [tasklog.Reader.Read], but adds the container's attributes if requested.
 func (s *Shipper) Read(ctx context.Context, id string, o *logspb.LogOptions, emit func(*logspb.LogMessage) error) error {
 	if !o.GetDetails() {
 		return s.reader.Read(ctx, id, o, emit)
 	}
-	// Not before the first line: a container that is followed may not exist yet.
+	// Load on the first line, because a followed container may not exist yet.
 	details := sync.OnceValues(func() (map[string]string, error) {
 		r, err := loadRoute(s.dir(id))
 		return r.Source.Details(), err

@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/worker/tasklog"
 )
 
-// node has the container t1 of the service web, which has ended, and is its driver.
+// node has one exited container, t1 of service web, and acts as its log driver.
 type node struct {
 	*Shipper
 	t        *testing.T
@@ -78,7 +78,7 @@ func (n *node) open() {
 	n.Shipper = New(Config{StateDir: n.stateDir, Log: slog.New(slog.NewTextHandler(&n.log, nil))})
 }
 
-// write makes the log file of the records first to last, each of which is its number.
+// write creates a log file with the records first to last. Each record's text is its number.
 func (n *node) write(first, last int, flag string) {
 	var b []byte
 	for i := first; i <= last; i++ {

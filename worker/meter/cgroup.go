@@ -6,9 +6,8 @@ import (
 	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
-// readV1 reads a cgroup of version 1; see the kernel's admin-guide/cgroup-v1. The one
-// file that must exist comes last, so that a cgroup which is removed meanwhile does
-// not pass for one without controllers.
+// readV1 reads a v1 cgroup; see the kernel's admin-guide/cgroup-v1. The only required file is read
+// last, so that a cgroup removed in the meantime is not mistaken for a cgroup without controllers.
 func readV1(mount, cgroup string) (*statspb.Sample, error) {
 	var r reader
 	path := func(file string) string {
@@ -49,6 +48,6 @@ func readV2(dir string) (*statspb.Sample, error) {
 	return s, r.err
 }
 
-// workingSet leaves out the page cache that the kernel would drop first, as Docker and
-// Kubernetes do. The two numbers are not of the same moment.
+// workingSet excludes the page cache that the kernel would reclaim first, as Docker and Kubernetes
+// do. The two numbers are not read at the same instant.
 func workingSet(usage, inactiveFile uint64) uint64 { return usage - min(usage, inactiveFile) }

@@ -1,9 +1,9 @@
-// Package meter reads what containers use from the kernel: cgroups of version 1 or 2,
-// and the network devices of a task.
+// Package meter reads container resource usage from the kernel: cgroups v1 or v2, and a task's
+// network devices.
 //
-// It reads the few files that a sample needs by itself. containerd's cgroups library
-// reads some forty for each container, which would take 2.6 % of a core for 500 tasks,
-// and asking containerd takes twice that and fails while it hangs.
+// It directly reads the few files that a sample needs. containerd's cgroups library reads about
+// forty per container, which would take 2.6 % of a core for 500 tasks. Querying containerd takes
+// twice that, and fails while containerd hangs.
 package meter
 
 import (
@@ -19,9 +19,9 @@ import (
 	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
-// Meter measures the containers of this machine. It implements stats.Meter.
+// Meter measures the containers on this host. It implements stats.Meter.
 type Meter struct {
-	cgroups, proc string // where they are mounted
+	cgroups, proc string // mount points
 	unified       bool
 	parent        string
 }
@@ -31,8 +31,8 @@ func New(parent string) Meter {
 	return Meter{cgroups: "/sys/fs/cgroup", proc: "/proc", unified: cgroups.Mode() == cgroups.Unified, parent: parent}
 }
 
-// Container measures container i of a task. What the kernel has no controller for is 0.
-// The error is fs.ErrNotExist if the container has no cgroup.
+// Container measures container i of a task. Values whose controller is missing are 0. It returns
+// fs.ErrNotExist if the container has no cgroup.
 func (m Meter) Container(t *clusterpb.Task, i int) (*statspb.Sample, error) {
 	cgroup := filepath.Join(m.parent, pod.ContainerID(t.GetId(), pod.At(t.GetSpec(), i).GetName()))
 	if m.unified {
@@ -41,8 +41,8 @@ func (m Meter) Container(t *clusterpb.Task, i int) (*statspb.Sample, error) {
 	return readV1(m.cgroups, cgroup)
 }
 
-// Network measures the device by which the task of a process is attached. Loopback is
-// no traffic, and tunnels that the task makes would count it twice.
+// Network measures the device that attaches the task of process pid. Loopback does not count as
+// traffic, and tunnels that the task creates would count traffic twice.
 func (m Meter) Network(_ *clusterpb.Task, pid uint32) (*statspb.Sample, error) {
 	var r reader
 	s := new(statspb.Sample)
@@ -59,7 +59,7 @@ func (m Meter) Network(_ *clusterpb.Task, pid uint32) (*statspb.Sample, error) {
 	return s, r.err
 }
 
-// NodeMemory is the size of the machine's memory in bytes.
+// NodeMemory returns the host's total memory in bytes.
 func (Meter) NodeMemory() int64 {
 	var info unix.Sysinfo_t
 	_ = unix.Sysinfo(&info) // it fails only for a bad pointer

@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxFile is how much of a file is read: a task can make any number of network devices.
+// maxFile limits how much of a file is read, because a task can create any number of network
+// devices.
 const maxFile = 256 << 10
 
 // reader reads numbers from the kernel's files and keeps the first error.
@@ -19,7 +20,7 @@ type reader struct{ err error }
 func (r *reader) required(path string) string {
 	text, err := readFile(path)
 	if errors.Is(err, unix.ENODEV) || errors.Is(err, unix.ESRCH) {
-		err = fs.ErrNotExist // the cgroup or the process went while it was read
+		err = fs.ErrNotExist // the cgroup or process disappeared during the read
 	}
 	if err != nil && r.err == nil {
 		r.err = &fs.PathError{Op: "read", Path: path, Err: err}
@@ -27,7 +28,7 @@ func (r *reader) required(path string) string {
 	return text
 }
 
-// optional reads a file; one that does not exist is empty.
+// optional reads a file, treating a missing file as empty.
 func (r *reader) optional(path string) string {
 	var one reader
 	text := one.required(path)
@@ -50,7 +51,7 @@ func (r *reader) number(text string) uint64 {
 	return n
 }
 
-// sum adds up the numbers behind each key that begins a word. Files about block I/O
+// sum adds up the numbers after each occurrence of key at the start of a word. Block I/O files
 // repeat a key for each device; the others have it once.
 func (r *reader) sum(text, key string) (sum uint64) {
 	for {
@@ -65,8 +66,8 @@ func (r *reader) sum(text, key string) (sum uint64) {
 	}
 }
 
-// readFile takes less than half the system calls of os.ReadFile, which registers a
-// file of a cgroup with the poller and asks for a size that it does not have.
+// readFile needs fewer than half the system calls of os.ReadFile, which registers a cgroup file
+// with the poller and queries a size that the file does not have.
 func readFile(path string) (string, error) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -81,7 +82,7 @@ func readFile(path string) (string, error) {
 			return "", err
 		}
 		text.Write(buf[:n])
-		if n < len(buf)/2 { // the kernel gives all the lines that fit, so there are no more
+		if n < len(buf)/2 { // the kernel returns all lines that fit, so this is the end
 			break
 		}
 	}

@@ -1,6 +1,5 @@
-// Package notes reports to the leader the events that only this node sees, such as exec
-// and cp in its tasks. The user never waits for it: a cluster without a leader is when a
-// shell is needed most.
+// Package notes reports node-local events to the leader, such as exec and cp in the node's tasks.
+// Users never wait for the report, because a shell is needed most when the cluster has no leader.
 package notes
 
 import (
@@ -21,9 +20,9 @@ import (
 )
 
 const (
-	// maxQueued is how many notes wait for a leader. Further ones are only counted.
+	// maxQueued is how many notes can wait for a leader. Additional notes are only counted.
 	maxQueued = 1000
-	// reportTimeout bounds one attempt, maxDelay the pause before the next.
+	// reportTimeout limits one attempt; maxDelay is the maximum backoff.
 	reportTimeout = 5 * time.Second
 	maxDelay      = 5 * time.Second
 )
@@ -50,10 +49,10 @@ func New(ask Ask, log *slog.Logger) *Recorder {
 	return &Recorder{report: report, log: log, queue: make(chan *eventspb.Note, maxQueued)}
 }
 
-// Record notes that the caller of ctx did something to a task. It never blocks. Action
-// and attributes are shown to whoever reads events, so they must hold no credential.
-// The action must be [event.Reportable].
-// The attribute "at" is added: the event's own time is when it reached the leader.
+// Record records an action on a task by the caller in ctx. It never blocks. The action and
+// attributes are visible to all readers of events, so they must not contain credentials. The action
+// must be [event.Reportable]. Record adds the attribute "at", because the event's own timestamp is
+// when it reached the leader.
 func (r *Recorder) Record(ctx context.Context, taskID, action string, attributes map[string]string) {
 	n := &eventspb.Note{
 		Type: event.Task, Id: taskID, Action: action, Origin: event.OriginOf(ctx),
@@ -64,7 +63,7 @@ func (r *Recorder) Record(ctx context.Context, taskID, action string, attributes
 	r.Add(n)
 }
 
-// Add queues a note that is within the bounds of [event.BoundNote]. It never blocks.
+// Add queues a note that is within the limits of [event.BoundNote]. It never blocks.
 func (r *Recorder) Add(n *eventspb.Note) {
 	select {
 	case r.queue <- n:
@@ -89,8 +88,8 @@ func (r *Recorder) Run(ctx context.Context) error {
 	}
 }
 
-// deliver tries until the leader takes a report or finds it invalid. All attempts have
-// one request id, so the report is recorded once.
+// deliver retries until the leader accepts a report or rejects it as invalid. All attempts share
+// one request ID, so the report is recorded once.
 func (r *Recorder) deliver(ctx context.Context, report *eventspb.ReportEventsRequest) {
 	ctx = call.WithRequestID(ctx, id.New())
 	delays := backoff.NewExponentialBackOff()

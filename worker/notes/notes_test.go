@@ -15,7 +15,8 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
-// TestWithoutALeader: nobody waits, the queue is bounded, and what did not fit is counted.
+// TestWithoutALeader checks that callers never block, the queue is limited, and dropped events are
+// counted.
 func TestWithoutALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var (

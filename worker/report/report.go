@@ -1,5 +1,5 @@
-// Package report keeps what a node observed of its tasks until managers have
-// written it down.
+// Package report queues the task statuses that a node observed until the managers have recorded
+// them.
 package report
 
 import (
@@ -14,11 +14,10 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// Queue holds at most one status per task: the newest, which says all that
-// the ones before it said, since observed state only grows. A state that has
-// ended is never replaced and only leaves once it is recorded or its task is
-// forgotten, so memory is bounded by the number of tasks. It is safe for use
-// by several goroutines.
+// Queue stores at most one status per task. The newest supersedes earlier ones, since observed
+// state only advances. A terminal state is never replaced, and is removed only once it is recorded
+// or its task is deleted. Memory is therefore bounded by the number of tasks. Queue is safe for
+// concurrent use.
 type Queue struct {
 	wake func()
 
@@ -30,7 +29,7 @@ type Queue struct {
 // entry is a status that is not known to be recorded.
 type entry struct {
 	status *clusterpb.TaskStatus
-	// sentIn is the sequence of the batch it went out in; 0 when it waits.
+	// sentIn is the sequence number of the batch it was sent in; 0 while unsent.
 	sentIn uint64
 }
 
@@ -38,8 +37,8 @@ type entry struct {
 // may be something to send.
 func New(wake func()) *Queue { return &Queue{wake: wake, entries: make(map[string]*entry)} }
 
-// Put queues a status, which the caller must not change afterwards. A status
-// that is behind the one that waits is dropped.
+// Put queues a status, which the caller must not modify afterward. A status that is behind the
+// queued one is dropped.
 func (q *Queue) Put(taskID string, status *clusterpb.TaskStatus) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -52,8 +51,8 @@ func (q *Queue) Put(taskID string, status *clusterpb.TaskStatus) {
 	q.wake()
 }
 
-// Restate queues a status that was read a moment ago, unless the task has one in the
-// queue: that may be newer.
+// Restate queues a recently read status, unless the task already has a queued status, which may be
+// newer.
 func (q *Queue) Restate(taskID string, status *clusterpb.TaskStatus) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -63,15 +62,14 @@ func (q *Queue) Restate(taskID string, status *clusterpb.TaskStatus) {
 	}
 }
 
-// Forget drops what is known of a task that managers no longer know.
+// Forget drops the status of a task that the managers no longer have.
 func (q *Queue) Forget(taskID string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	delete(q.entries, taskID)
 }
 
-// Batch returns what waits to be sent, in order of task ids, and nil when
-// nothing does.
+// Batch returns the unsent statuses, sorted by task ID, or nil if there are none.
 func (q *Queue) Batch() *dispatchpb.ReportStatuses {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -90,7 +88,7 @@ func (q *Queue) Batch() *dispatchpb.ReportStatuses {
 	return &dispatchpb.ReportStatuses{Sequence: q.sequence, Reports: reports}
 }
 
-// Recorded drops what went out in batches up to sequence: it is replicated.
+// Recorded drops the statuses sent in batches up to sequence, which have been replicated.
 func (q *Queue) Recorded(sequence uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -101,8 +99,7 @@ func (q *Queue) Recorded(sequence uint64) {
 	}
 }
 
-// Resend lets everything that is not recorded be sent again: the session it
-// went out in is gone.
+// Resend marks all unrecorded statuses as unsent, after the session they were sent in has ended.
 func (q *Queue) Resend() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

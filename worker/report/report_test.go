@@ -42,11 +42,11 @@ func TestQueue(t *testing.T) {
 	q.Put("a", status(lifecycle.Failed, "first"))
 	q.Put("a", status(lifecycle.Shutdown, "ended is final"))
 	wantBatch(t, q, "1 a:failed b:running")
-	wantBatch(t, q, "nothing") // on its way
+	wantBatch(t, q, "nothing") // in flight
 
 	q.Put("b", status(lifecycle.Complete, ""))
 	wantBatch(t, q, "2 b:complete")
-	q.Recorded(1) // a is; b's newer status went out later
+	q.Recorded(1) // records a; b's newer status was sent later
 	q.Resend()
 	wantBatch(t, q, "3 b:complete")
 	q.Recorded(3)
@@ -58,8 +58,8 @@ func TestQueue(t *testing.T) {
 	wantBatch(t, q, "nothing")
 }
 
-// TestQueueLosesNoEnd puts, sends, loses sessions and records at random: in
-// the end every task's last state has been recorded, and none went backwards.
+// TestQueueLosesNoEnd randomly puts, sends and records statuses and drops sessions. Every task's
+// final state must be recorded, and no state may regress.
 func TestQueueLosesNoEnd(t *testing.T) {
 	states := []clusterpb.TaskState{
 		lifecycle.Accepted, lifecycle.Preparing, lifecycle.Ready,
@@ -67,7 +67,7 @@ func TestQueueLosesNoEnd(t *testing.T) {
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		q := New(func() {})
-		highest := map[string]clusterpb.TaskState{} // what a task reached
+		highest := map[string]clusterpb.TaskState{} // highest state per task
 		recorded := map[string]clusterpb.TaskState{}
 		var sent []*dispatchpb.ReportStatuses // in this session
 		record := func() {

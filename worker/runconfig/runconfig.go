@@ -1,5 +1,5 @@
-// Package runconfig merges what a task's spec, its image and its node say about a
-// container's process. The executor runs the result, and worker/containers shows it.
+// Package runconfig merges the settings for a container's process from the task's spec, its image
+// and its node. The executor runs the result, and worker/containers displays it.
 package runconfig
 
 import (
@@ -24,9 +24,9 @@ import (
 
 const defaultPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// Command merges the image's entrypoint and command with the spec's as
-// Docker does: an entrypoint of the spec drops the image's command too, and
-// one that is a single empty word leaves none.
+// Command merges the image's entrypoint and command with the spec's, as Docker does. An entrypoint
+// in the spec also discards the image's command. An entrypoint that is a single empty string means
+// no entrypoint.
 func Command(spec *clusterpb.ContainerSpec, image *dockerspec.DockerOCIImageConfig) (entrypoint, command []string) {
 	entrypoint, command = spec.GetCommand(), spec.GetArgs()
 	if len(entrypoint) == 0 {
@@ -41,7 +41,7 @@ func Command(spec *clusterpb.ContainerSpec, image *dockerspec.DockerOCIImageConf
 	return entrypoint, command
 }
 
-// Arguments is the whole command line. InvalidArgument if it names no program.
+// Arguments returns the full command line, or InvalidArgument if it has no command.
 func Arguments(spec *clusterpb.ContainerSpec, image *dockerspec.DockerOCIImageConfig) ([]string, error) {
 	entrypoint, command := Command(spec, image)
 	args := slices.Concat(entrypoint, command)
@@ -52,8 +52,8 @@ func Arguments(spec *clusterpb.ContainerSpec, image *dockerspec.DockerOCIImageCo
 	return args, nil
 }
 
-// Environment merges the defaults, the image's and the spec's variables; later
-// ones win. A spec entry without "=" takes the variable away.
+// Environment merges the default, image and spec variables; later ones win. A spec entry without
+// "=" unsets the variable.
 func Environment(spec *clusterpb.ContainerSpec, image []string, hostname string, given ...string) []string {
 	defaults := []string{defaultPath, "HOSTNAME=" + hostname}
 	if spec.GetTty() {
@@ -65,7 +65,7 @@ func Environment(spec *clusterpb.ContainerSpec, image []string, hostname string,
 		key, _, assigned := strings.Cut(entry, "=")
 		at, known := places[key]
 		switch {
-		case key == "": // an image may say so, but no process can be given one
+		case key == "": // possible in an image, but invalid for a process
 		case !assigned && known:
 			env[at] = ""
 			delete(places, key)
@@ -80,7 +80,7 @@ func Environment(spec *clusterpb.ContainerSpec, image []string, hostname string,
 	return slices.DeleteFunc(env, func(entry string) bool { return entry == "" })
 }
 
-// Workdir is where the process begins; runc makes the directory.
+// Workdir returns the process's working directory. runc creates it if necessary.
 func Workdir(spec *clusterpb.ContainerSpec, image string) (string, error) {
 	dir := spec.GetDir()
 	if dir == "" {
@@ -95,7 +95,7 @@ func Workdir(spec *clusterpb.ContainerSpec, image string) (string, error) {
 	return path.Clean(dir), nil
 }
 
-// Hostname is the spec's, or the short id of the task.
+// Hostname returns the spec's hostname, or the task's short ID.
 func Hostname(t *clusterpb.Task) string {
 	if h := t.GetSpec().GetHostname(); h != "" {
 		return h
@@ -103,8 +103,8 @@ func Hostname(t *clusterpb.Task) string {
 	return id.Short(pod.TaskID(t.GetId()))
 }
 
-// WithMachineHostname gives the machine's hostname to a task that shares its UTS or
-// network namespace and has no hostname of its own. It does not change t.
+// WithMachineHostname gives the host's hostname to a task that shares the host's UTS or network
+// namespace and has no hostname of its own. It does not modify t.
 func WithMachineHostname(t *clusterpb.Task) (_ *clusterpb.Task, err error) {
 	ofNode := t.GetSpec().GetUts() == clusterpb.NamespaceMode_NAMESPACE_MODE_HOST || network.Instead(t.GetSpec()) == network.Host
 	if ofNode && t.GetSpec().GetHostname() == "" {
@@ -116,7 +116,7 @@ func WithMachineHostname(t *clusterpb.Task) (_ *clusterpb.Task, err error) {
 	return t, nil
 }
 
-// Node is what templates are told about this node, but for its id.
+// Node returns the template data for this node, without its ID.
 func Node(name string) template.Node {
 	return template.Node{Hostname: name, Platform: template.Platform{OS: runtime.GOOS, Architecture: constraint.Uname(runtime.GOARCH)}}
 }

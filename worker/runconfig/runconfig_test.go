@@ -65,7 +65,8 @@ func TestEnvironment(t *testing.T) {
 	}
 }
 
-// TestGenericResourcesAreTold: a task is told what it has, whatever its spec says.
+// TestGenericResourcesAreTold checks that a task's environment lists its assigned resources,
+// overriding the spec.
 func TestGenericResourcesAreTold(t *testing.T) {
 	got := Environment(&clusterpb.ContainerSpec{Env: []string{"A=1", "DOCKER_RESOURCE_GPU=all"}}, nil, "h", "DOCKER_RESOURCE_GPU=u1,u2")
 	if diff := cmp.Diff([]string{defaultPath, "HOSTNAME=h", "A=1", "DOCKER_RESOURCE_GPU=u1,u2"}, got); diff != "" {

@@ -1,6 +1,5 @@
-// Package state is a node's memory on disk: what it was told to be and what
-// became of its tasks. With it a worker goes on after a restart before any
-// manager answers.
+// Package state persists a node's assignments and task statuses on disk. It lets a worker resume
+// after a restart before any manager responds.
 package state
 
 import (
@@ -19,7 +18,7 @@ import (
 	"github.com/muster/muster/proto/port"
 )
 
-// format is the version of the file's layout. A file of another one is refused.
+// format is the version of the file's layout. A file with a different version is rejected.
 const format = 1
 
 // The buckets. Tasks, statuses and peers are keyed by id, ports by protocol
@@ -36,15 +35,15 @@ const (
 	keySettings = "settings"
 )
 
-// ServiceKey is what a service in one of its networks is known by.
+// ServiceKey returns the key of a service in one of its networks.
 func ServiceKey(s *dispatchpb.MeshService) string { return s.GetServiceId() + "/" + s.GetNetworkId() }
 
 // DB is the open file.
 type DB struct{ file *sealdb.DB }
 
-// Open opens or creates the file at path, sealed with keys. FailedPrecondition when
-// another process has it open, or when a newer version of muster wrote it; DataLoss
-// when it is damaged.
+// Open opens or creates the file at path, sealed with keys. It returns FailedPrecondition if
+// another process has the file open or a newer version of muster wrote it, and DataLoss if it is
+// damaged.
 func Open(path string, keys *seal.Keyring) (*DB, error) {
 	file, err := sealdb.Open(path, keys)
 	if errdefs.IsDataLoss(err) {
@@ -58,7 +57,7 @@ func Open(path string, keys *seal.Keyring) (*DB, error) {
 	return &DB{file}, nil
 }
 
-// checkFormat refuses a file of another format, and marks a new one.
+// checkFormat rejects a file with a different format, and sets the format of a new file.
 func checkFormat(tx *sealdb.Tx) error {
 	want := binary.BigEndian.AppendUint32(nil, format)
 	got, err := tx.Get(bucketMeta, keyFormat)
@@ -77,14 +76,14 @@ func (db *DB) Close() error { return db.file.Close() }
 // Reseal seals the file with the current key: see [sealdb.DB.Reseal].
 func (db *DB) Reseal() error { return db.file.Reseal() }
 
-// Saved is everything a node remembers.
+// Saved is a node's complete persisted state.
 type Saved struct {
 	Tasks    map[string]*dispatchpb.TaskAssignment
 	Statuses map[string]*clusterpb.TaskStatus
 	Peers    []*dispatchpb.Peer
 	Ports    []*dispatchpb.MeshPort
 	Services []*dispatchpb.MeshService
-	// Settings is nil on a node that no manager has talked to yet.
+	// Settings is nil until the node has received settings from a manager.
 	Settings *dispatchpb.Settings
 }
 
@@ -131,8 +130,7 @@ func each[T any, M interface {
 	})
 }
 
-// SaveStatus remembers what was last observed of a task. It returns once that
-// is on disk.
+// SaveStatus stores a task's last observed status. It returns once the status is on disk.
 func (db *DB) SaveStatus(taskID string, status *clusterpb.TaskStatus) error {
 	err := db.file.Batch(func(tx *sealdb.Tx) error { return put(tx, bucketStatuses, taskID, status) })
 	if err != nil {
@@ -141,8 +139,8 @@ func (db *DB) SaveStatus(taskID string, status *clusterpb.TaskStatus) error {
 	return nil
 }
 
-// Apply remembers what the managers sent, by the rules of the message: a full
-// set replaces everything, a difference changes what was there.
+// Apply stores the assignments that the managers sent. A full set replaces everything; a delta
+// updates the stored state.
 func (db *DB) Apply(a *dispatchpb.Assignments) error {
 	err := db.file.Update(func(tx *sealdb.Tx) error {
 		if a.GetFull() {
@@ -203,7 +201,7 @@ func put(tx *sealdb.Tx, bucket, key string, m proto.Message) error {
 	return tx.Put(bucket, key, data)
 }
 
-// Forget drops a task and its status.
+// Forget deletes a task and its status.
 func (db *DB) Forget(taskID string) error {
 	err := db.file.Batch(func(tx *sealdb.Tx) error {
 		return errors.Join(

@@ -93,7 +93,7 @@ func TestSurvivesReopening(t *testing.T) {
 		t.Errorf("loaded state (-want +got):\n%s", d)
 	}
 
-	// A full set leaves nothing of what was.
+	// A full set replaces all previous state.
 	if err := db.Apply(&dispatchpb.Assignments{Full: true, Tasks: []*dispatchpb.TaskAssignment{assigned("z", 0)}}); err != nil {
 		t.Fatal(err)
 	}
@@ -169,7 +169,7 @@ func TestDamagedFile(t *testing.T) {
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := open(t, path).Close(); err != nil { // a disk that was full left it empty
+	if err := open(t, path).Close(); err != nil { // left empty by a full disk
 		t.Error(err)
 	}
 }

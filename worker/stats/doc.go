@@ -1,7 +1,7 @@
-// Package stats measures what the tasks of a node use, keeps an hour of it in memory,
-// and answers stats.v1.StatsService.
+// Package stats measures the resource usage of a node's tasks, keeps an hour of history in memory,
+// and serves stats.v1.StatsService.
 //
-// Tasks are measured every usage.Period and whenever somebody asks, so an answer is
-// never older than half a second. Only one measurement per period goes into the history.
-// Times are kept by the monotonic clock: setting the node's clock distorts no rate.
+// Tasks are measured every usage.Period and on each request, so a response is never more than half
+// a second old. Only one measurement per period goes into the history. Times use the monotonic
+// clock, so setting the node's clock does not distort rates.
 package stats

@@ -36,8 +36,8 @@ func (s *Sampler) ListStats(_ context.Context, r *statspb.ListStatsRequest) (*st
 	return &statspb.ListStatsResponse{Tasks: tasks, NextPageToken: next}, nil
 }
 
-// Running measures all tasks that run, and returns each with its last two samples;
-// none while an earlier measurement hangs.
+// Running measures all running tasks and returns each with its last two samples. It returns nil
+// while an earlier measurement hangs.
 func (s *Sampler) Running() (tasks []*statspb.TaskStats) {
 	if !s.lock() {
 		return nil
@@ -64,7 +64,7 @@ func validateSpan(name string, span *durationpb.Duration) error {
 	return nil
 }
 
-// find measures the tasks that r asks for, and returns them ordered by id. s is locked.
+// find measures the tasks that r selects and returns them sorted by ID. s must be locked.
 func (s *Sampler) find(r *statspb.ListStatsRequest) (found []*task) {
 	s.refresh(r)
 	for _, t := range s.tasks {
@@ -76,7 +76,7 @@ func (s *Sampler) find(r *statspb.ListStatsRequest) (found []*task) {
 	return found
 }
 
-// view returns a task with the samples that r asks for.
+// view returns a task with the samples that r requests.
 func (s *Sampler) view(t *task, r *statspb.ListStatsRequest) *statspb.TaskStats {
 	clock := time.Now()
 	now := clock.Sub(s.epoch)

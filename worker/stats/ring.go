@@ -20,16 +20,16 @@ func numbers(s *statspb.Sample) [width]*uint64 {
 	}
 }
 
-// point is a sample as it is kept.
+// point is a sample in its stored form.
 type point struct {
-	at     time.Duration // since the sampler was made
+	at     time.Duration // since the sampler was created
 	values [width]uint64
 }
 
-// ring is the history of a task. Only its first and last points are kept whole. Each
-// point after the first is stored as its difference from the one before, in varints:
-// the time, a bit for each value that changed, and those changes. That takes 6 bytes
-// for an idle task and about 35 for a busy one, instead of 112.
+// ring is the history of a task. Only its first and last points are stored in full. Each point
+// after the first is stored as a varint-encoded delta from the previous one: the time, a bit for
+// each value that changed, and the changes. That takes 6 bytes for an idle task and about 35 for a
+// busy one, instead of 112.
 type ring struct {
 	first, last point
 	deltas      []byte

@@ -16,29 +16,28 @@ import (
 	"github.com/muster/muster/proto/usage"
 )
 
-// maxEnded is how many tasks keep their history after they ended: a job may run
-// thousands in an hour.
+// maxEnded is how many finished tasks keep their history. A job may run thousands in an hour.
 const maxEnded = 500
 
 // parallel is how many tasks are measured at a time.
 const parallel = 4
 
-// lockTimeout is how long a caller waits for the measurements of others.
+// lockTimeout is how long a caller waits for other callers' measurements.
 const lockTimeout = 3 * time.Second
 
-// Meter reads the counters of a machine; meter.Meter is one. Its samples have no time,
-// and belong to the caller. fs.ErrNotExist means that the container has just gone.
-// It must be safe for concurrent use.
+// Meter reads a host's counters; meter.Meter implements it. Its samples have no timestamp and are
+// owned by the caller. fs.ErrNotExist means that the container was just removed. Implementations
+// must be safe for concurrent use.
 type Meter interface {
 	// Container measures container i of a task, without the network.
 	Container(t *clusterpb.Task, i int) (*statspb.Sample, error)
-	// Network measures the traffic of a task, of which pid is a process.
+	// Network measures a task's traffic. pid is one of the task's processes.
 	Network(t *clusterpb.Task, pid uint32) (*statspb.Sample, error)
-	// NodeMemory is the size of the machine's memory in bytes.
+	// NodeMemory returns the host's total memory in bytes.
 	NodeMemory() int64
 }
 
-// Config is what a Sampler needs. All fields are required.
+// Config configures a Sampler. All fields are required.
 type Config struct {
 	NodeName string
 	// Tasks yields the tasks on the node, each with the status that the node observed last.
@@ -52,13 +51,13 @@ type Sampler struct {
 	statspb.UnimplementedStatsServiceServer
 
 	cfg   Config
-	epoch time.Time // from which points count their time
+	epoch time.Time // point times are relative to this
 
 	locked chan struct{} // guards tasks; see lock
 	tasks  map[string]*task
 }
 
-// New returns a sampler, which measures only when asked unless it is run.
+// New returns a sampler. Until Run is called, it measures only on request.
 func New(cfg Config) *Sampler {
 	return &Sampler{cfg: cfg, epoch: time.Now(), locked: make(chan struct{}, 1), tasks: make(map[string]*task)}
 }
@@ -78,8 +77,8 @@ func (s *Sampler) Run(ctx context.Context) error {
 	}
 }
 
-// lock reports whether it got the sampler within lockTimeout. A read that hangs in the
-// kernel cannot be cancelled, but others need not pile up behind it.
+// lock reports whether it acquired the lock within lockTimeout. A read that hangs in the kernel
+// cannot be canceled, but other callers need not pile up behind it.
 func (s *Sampler) lock() bool {
 	select {
 	case s.locked <- struct{}{}:
@@ -91,7 +90,8 @@ func (s *Sampler) lock() bool {
 
 func (s *Sampler) unlock() { <-s.locked }
 
-// refresh measures the tasks that r selects, and notes which have ended. s is locked.
+// refresh measures the tasks that r selects and records which tasks have finished. s must be
+// locked.
 func (s *Sampler) refresh(r *statspb.ListStatsRequest) {
 	statuses := make(map[string]*clusterpb.TaskStatus, len(s.tasks))
 	// A scrape waits for all of them, and each takes the kernel some 100 µs.
@@ -122,7 +122,7 @@ func (s *Sampler) refresh(r *statspb.ListStatsRequest) {
 	s.retire(statuses)
 }
 
-// retire ends the series of tasks that run no more, and forgets the oldest of them.
+// retire closes the series of tasks that are no longer running, and deletes the oldest of them.
 func (s *Sampler) retire(statuses map[string]*clusterpb.TaskStatus) {
 	now := time.Since(s.epoch)
 	var ended []*task

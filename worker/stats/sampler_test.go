@@ -22,7 +22,7 @@ import (
 	"github.com/muster/muster/proto/usage"
 )
 
-// machine is a node whose containers each keep one core busy and have 100 bytes.
+// machine is a node whose containers each use one core and 100 bytes.
 type machine struct {
 	*Sampler
 	t     *testing.T
@@ -77,7 +77,7 @@ func (m *machine) list(r *statspb.ListStatsRequest) []*statspb.TaskStats {
 	return answer.GetTasks()
 }
 
-// want compares an answer with a text: each task's id and the ages of its samples.
+// want compares a response with a string of each task's ID and the ages of its samples.
 func (m *machine) want(r *statspb.ListStatsRequest, want string) {
 	m.t.Helper()
 	var words []string

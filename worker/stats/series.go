@@ -14,8 +14,8 @@ const minInterval = 500 * time.Millisecond
 // series is the points of one task.
 type series struct {
 	history ring
-	// latest is the last point, and previous one that is minInterval older or more.
-	// They are the same until there is such a one.
+	// latest is the last point, and previous is a point at least minInterval older. They are equal
+	// until such a point exists.
 	previous, latest point
 }
 
@@ -24,7 +24,7 @@ func newSeries(p point) *series { return &series{history: newRing(p), previous: 
 // due reports whether a point at that time would add anything.
 func (s *series) due(at time.Duration) bool { return at-s.latest.at >= minInterval || s.lacks(at) }
 
-// lacks reports whether the history has no point yet in the period of that time.
+// lacks reports whether the history has no point yet for the period that contains at.
 func (s *series) lacks(at time.Duration) bool {
 	return at/usage.Period > s.history.last.at/usage.Period
 }
@@ -42,7 +42,7 @@ func (s *series) add(p point) {
 	}
 }
 
-// lastTwo returns the points of which the current rate is computed.
+// lastTwo returns the points from which the current rate is computed.
 func (s *series) lastTwo() []point { return slices.Compact([]point{s.previous, s.latest}) }
 
 // since returns the last point at or before from, the first point of each step after
@@ -55,7 +55,7 @@ func (s *series) since(from, step time.Duration) []point {
 	var points []point
 	for p := range s.history.all() {
 		switch {
-		case s.latest.at-p.at < minInterval: // the latest stands in for it
+		case s.latest.at-p.at < minInterval: // superseded by the latest point
 		case p.at <= from || len(points) == 0:
 			points = append(points[:0], p)
 		case p.at/step > points[len(points)-1].at/step:

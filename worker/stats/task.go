@@ -11,20 +11,20 @@ import (
 	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
-// task is what is known of one task's use.
+// task is the recorded resource usage of one task.
 type task struct {
-	// about is the task in an answer, but for its samples.
+	// about is the task's entry in a response, without its samples.
 	about *statspb.TaskStats
-	// parts are the last measurement of each container by its index, and that of the
-	// network. Those of containers that ended stay, so that no counter goes back.
+	// parts are the last measurements of each container, by index, and of the network. Exited
+	// containers keep their entries, so that counters never decrease.
 	parts map[int]*statspb.Sample
 	// series is nil until a container was measured.
 	series *series
-	// logged: a failure to measure it is in the log.
+	// logged is true once a measurement failure has been logged.
 	logged bool
 }
 
-// networkPart is the key in task.parts of what all containers share.
+// networkPart is the key in task.parts for the network, which all containers share.
 const networkPart = -1
 
 func newTask(cfg Config, t *clusterpb.Task) *task {
@@ -51,8 +51,8 @@ func limit(spec *clusterpb.TaskSpec, amount func(*clusterpb.Resources) int64) (s
 	return sum
 }
 
-// measure adds a point, if a container runs. A part that cannot be read keeps its
-// last values; that it has just gone is no error.
+// measure adds a point if any container is running. A part that cannot be read keeps its last
+// values. A part that has just disappeared is not an error.
 func (t *task) measure(m Meter, of *clusterpb.Task, status *clusterpb.TaskStatus, at time.Duration) error {
 	var errs []error
 	keep := func(part int, sample *statspb.Sample, err error) {
@@ -83,8 +83,8 @@ func (t *task) measure(m Meter, of *clusterpb.Task, status *clusterpb.TaskStatus
 	return errors.Join(errs...)
 }
 
-// settle notes that a container has ended. Its cgroup goes with it, so only its
-// status tells of a kill for lack of memory.
+// settle records that a container has exited. Its cgroup is removed with it, so only its status
+// shows an OOM kill.
 func (t *task) settle(part int, c *clusterpb.ContainerStatus) {
 	last := t.parts[part]
 	if last == nil {
@@ -96,7 +96,7 @@ func (t *task) settle(part int, c *clusterpb.ContainerStatus) {
 	}
 }
 
-// end adds the last point. status is nil if the node has forgotten the task.
+// end adds the last point. status is nil if the node no longer has the task.
 func (t *task) end(status *clusterpb.TaskStatus, at time.Duration) {
 	for part := range t.parts {
 		if part != networkPart {

@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// lookPeriod is how often a child's run directory is looked at.
+// lookPeriod is how often a child's run directory is checked.
 const lookPeriod = time.Second
 
-// attend returns nil once the child has ended. It ends one whose run directory
-// was emptied, or whose sockets are gone: nobody reaches it any more.
+// attend returns nil once the child has exited. It stops a child whose run directory was emptied or
+// whose sockets are gone, because that child is unreachable.
 func (c *Child) attend(ctx context.Context, p *process) error {
 	for {
 		look, cancel := context.WithTimeout(ctx, lookPeriod)
@@ -32,17 +32,17 @@ func (c *Child) attend(ctx context.Context, p *process) error {
 	}
 }
 
-// mark is a file that is in the run directory since the child was started: while
-// it is there, nobody has emptied the directory. It holds served once all that
-// the child listens at was there.
+// mark returns the path of a marker file that is created in the run directory when the child
+// starts. Its presence shows that the directory has not been emptied. It contains served once all
+// of the child's sockets have existed.
 func (c *Child) mark() string { return filepath.Join(c.cfg.RunDir, c.cfg.Name+".started") }
 
-// served in the mark says that a socket which is not there was taken away. A
-// child without it may still be starting.
+// served in the marker file means that a missing socket was removed. Without it, the child may
+// still be starting.
 const served = "served"
 
-// reachable reports whether the child's run directory is as the child left it.
-// A directory that cannot be looked at counts as such.
+// reachable reports whether the child's run directory is intact. An unreadable directory counts as
+// intact.
 func (c *Child) reachable() bool {
 	if c.cfg.RunDir == "" {
 		return true
@@ -55,12 +55,12 @@ func (c *Child) reachable() bool {
 		return string(noted) != served
 	}
 	if string(noted) != served {
-		_ = c.note(served) // the next look tries again
+		_ = c.note(served) // retried on the next check
 	}
 	return true
 }
 
-// note writes the mark.
+// note writes the marker file.
 func (c *Child) note(state string) error {
 	if c.cfg.RunDir == "" {
 		return nil

@@ -10,13 +10,13 @@ import (
 	"time"
 )
 
-// beforeFile names the child that runs on until the one in its place is ready.
-// Whichever daemon comes next finds it by that.
+// beforeFile returns the PID file of the previous child, which keeps running until its replacement
+// is ready. Any later daemon finds it through this file.
 func (c *Child) beforeFile() string { return filepath.Join(c.cfg.StateDir, c.cfg.Name+".before.pid") }
 
-// keepBefore has the child that runs be the one before the next. It reports
-// false where one before that runs still: that one does the work then, and the
-// child that runs never did.
+// keepBefore records the running child as the previous child. It returns false if an older child is
+// still running. In that case the older child is still doing the work, and the current one never
+// took over.
 func (c *Child) keepBefore() bool {
 	if p, _, err := adopt(c.beforeFile()); err == nil {
 		p.close()
@@ -25,8 +25,8 @@ func (c *Child) keepBefore() bool {
 	return os.Rename(c.pidFile(), c.beforeFile()) == nil
 }
 
-// retire ends the child before the one with that process id once the latter is
-// ready, in the background until stop is called.
+// retire stops the previous child once the child with the given PID is ready. It runs in the
+// background until stop is called.
 func (c *Child) retire(ctx context.Context, pid int) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var retiring sync.WaitGroup
@@ -50,7 +50,7 @@ func (c *Child) retire(ctx context.Context, pid int) (stop func()) {
 	}
 }
 
-// endBefore ends the child before the one that runs, if there is one.
+// endBefore stops the previous child, if there is one.
 func (c *Child) endBefore(ctx context.Context, grace time.Duration) error {
 	if p, _, err := adopt(c.beforeFile()); err == nil {
 		defer p.close()

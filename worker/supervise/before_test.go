@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// runs reports whether a process does.
+// runs reports whether a process is running.
 func runs(pid int) bool {
 	_, err := startTime(pid)
 	return err == nil
 }
 
-// TestSuccession: a child of another version runs on until the next one is
-// ready, through the end of that one, of the daemon, and of its patience.
+// TestSuccession checks that a child of another version keeps running until its successor is ready,
+// even if the wait for readiness fails, the successor exits or the daemon stops.
 func TestSuccession(t *testing.T) {
 	cfg := shell(t, "exec sleep 1000")
 	ready := make(chan error)
@@ -54,7 +54,7 @@ func TestSuccession(t *testing.T) {
 	if !runs(first) || !runs(second) {
 		t.Fatal("the daemon's end is that of a child")
 	}
-	// A third version comes before the second was ready: the first works on.
+	// A third version arrives before the second is ready. The first keeps running.
 	c, _ = next("two")
 	eventually(t, "the end of the second", func() bool { return !runs(second) })
 	if !runs(first) || !runs(c.Pid()) {

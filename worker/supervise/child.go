@@ -21,8 +21,7 @@ import (
 const (
 	firstRestart = 100 * time.Millisecond
 	lastRestart  = 10 * time.Second
-	// settled is how long a child must have lived for its next restart to be
-	// the first in a row.
+	// settled is how long a child must have run for its restart backoff to be reset.
 	settled = 10 * time.Second
 	// replaceGrace is how long a child that is replaced gets to stop.
 	replaceGrace = 5 * time.Second
@@ -32,32 +31,29 @@ const (
 type Config struct {
 	// Name of the child, for logs and its pid file.
 	Name string
-	// Command is the absolute path of the program and its arguments.
+	// Command is the absolute path of the binary and its arguments.
 	Command []string
 	// Env is added to the environment of the daemon.
 	Env []string
-	// Holds, if set, returns a file that each new process keeps open without using it, so
-	// that the next daemon can have it back ([Child.Held]). The Child closes its copy.
+	// Holds, if set, returns a file that each new process keeps open without using it, so that the
+	// next daemon can retrieve it ([Child.Held]). The Child closes its copy.
 	Holds func() (*os.File, error)
-	// RunDir is where the child's sockets are. A child that runs while this
-	// directory was emptied cannot be reached: it is started anew. "" for a child
-	// that goes on all the same.
+	// RunDir contains the child's sockets. If it is emptied, the running child is unreachable and is
+	// restarted. Leave it empty for a child that keeps working regardless.
 	RunDir string
-	// Sockets are the paths at which the child listens once it serves, in RunDir. A
-	// child that served and lost one is started anew too.
+	// Sockets are the paths in RunDir on which the child listens once it is serving. A child that has
+	// served and then loses a socket is also restarted.
 	Sockets []string
-	// FirstRestart is how long the child is down that ended for the first time in a
-	// row; 100 ms when 0.
+	// FirstRestart is the initial restart backoff; 100 ms when 0.
 	FirstRestart time.Duration
-	// Succeed, if set, has a child of another version, or with other options, run on
-	// beside the one that replaces it until Succeed returns nil: the process with
-	// that id then does all that the other one did. Until then the other one is
-	// found by NAME.before.pid.
+	// Succeed, if set, keeps a child with a different version or options running alongside its
+	// replacement until Succeed returns nil. That result means that the process with the given PID
+	// has fully taken over. Until then the old child is tracked in NAME.before.pid.
 	Succeed func(ctx context.Context, pid int) error
-	// StateDir holds NAME.pid, by which a child is found even then.
+	// StateDir contains NAME.pid, which identifies the child even if RunDir was emptied.
 	StateDir string
-	// LogFile takes what the child prints. Once it is larger than LogSize bytes
-	// (10 MiB when 0) it is moved to LogFile.1, replacing the one before.
+	// LogFile receives the child's output. Once it exceeds LogSize bytes (10 MiB when 0), it is
+	// rotated to LogFile.1, replacing the previous one.
 	LogFile string
 	LogSize int64
 	Log     *slog.Logger
@@ -72,7 +68,7 @@ type Child struct {
 	stopping bool
 }
 
-// New returns a child that is not running yet, or not yet known to be.
+// New returns a child that has not yet been started or adopted.
 func New(cfg Config) *Child {
 	if cfg.LogSize == 0 {
 		cfg.LogSize = 10 << 20
@@ -94,9 +90,8 @@ func (c *Child) Pid() int {
 	return c.pid
 }
 
-// Run takes over the child that runs, or starts it, and starts it again
-// whenever it ends, until ctx is done or Stop was called. The child keeps
-// running when ctx is done.
+// Run adopts the running child or starts one, and restarts it whenever it exits, until ctx is done
+// or Stop is called. The child keeps running when ctx is done.
 func (c *Child) Run(ctx context.Context) error {
 	if err := c.makeDirs(); err != nil {
 		return err
@@ -130,7 +125,7 @@ func (c *Child) Run(ctx context.Context) error {
 	}
 }
 
-// once runs the child until it ends and says how, or until ctx is done.
+// once runs the child until it exits or ctx is done. The error describes how it exited.
 func (c *Child) once(ctx context.Context) error {
 	p, err := c.takeOver(ctx)
 	if err != nil {
@@ -142,7 +137,7 @@ func (c *Child) once(ctx context.Context) error {
 			return err
 		}
 		if p, err = open(cmd.Process.Pid); err != nil {
-			// It has ended already.
+			// It has already exited.
 			return errors.Join(err, cmd.Wait())
 		}
 		c.cfg.Log.InfoContext(ctx, "started child", "pid", p.pid)
@@ -169,8 +164,8 @@ func (c *Child) once(ctx context.Context) error {
 	return errors.New("exit status 0")
 }
 
-// takeOver refers to the child that runs; nil when none does. One of another
-// version, or with other options, is ended instead.
+// takeOver adopts the running child, or returns nil if there is none. A child with a different
+// version or options is replaced instead.
 func (c *Child) takeOver(ctx context.Context) (*process, error) {
 	p, runs, err := adopt(c.pidFile())
 	if err != nil {
@@ -190,8 +185,7 @@ func (c *Child) takeOver(ctx context.Context) (*process, error) {
 	return nil, c.end(ctx, p, replaceGrace)
 }
 
-// runs stands for what the child runs: its program as it is now, and all that it
-// is given.
+// runs returns a fingerprint of the child's current binary, arguments and environment.
 func (c *Child) runs() string {
 	h := sha256.New()
 	for _, s := range slices.Concat(c.cfg.Command, c.cfg.Env) {
@@ -203,8 +197,8 @@ func (c *Child) runs() string {
 	return hex.EncodeToString(h.Sum(nil)[:8])
 }
 
-// start begins a new process in a session of its own, so that no signal meant
-// for the daemon's terminal or group reaches it.
+// start starts a new process in its own session, so that signals for the daemon's terminal or
+// process group do not reach it.
 func (c *Child) start() (*exec.Cmd, error) {
 	if err := c.makeDirs(); err != nil {
 		return nil, err
@@ -231,15 +225,15 @@ func (c *Child) start() (*exec.Cmd, error) {
 		return nil, fmt.Errorf("start child: %w", err)
 	}
 	if err := errors.Join(writePidFile(c.pidFile(), cmd.Process.Pid, c.runs()), c.note("")); err != nil {
-		// Nobody would find it again.
+		// The process could not be found again.
 		_ = cmd.Process.Kill()
 		return nil, errors.Join(err, cmd.Wait())
 	}
 	return cmd, nil
 }
 
-// Stop ends the child, also one that an earlier daemon started: SIGTERM, and
-// SIGKILL after grace. It returns once the child is gone.
+// Stop stops the child, even if an earlier daemon started it. It sends SIGTERM, then SIGKILL after
+// grace, and returns once the child has exited.
 func (c *Child) Stop(ctx context.Context, grace time.Duration) error {
 	c.mu.Lock()
 	c.stopping = true
@@ -247,13 +241,13 @@ func (c *Child) Stop(ctx context.Context, grace time.Duration) error {
 	before := c.endBefore(ctx, grace)
 	p, _, err := adopt(c.pidFile())
 	if err != nil {
-		return before // none runs
+		return before // no child is running
 	}
 	defer p.close()
 	return errors.Join(before, c.end(ctx, p, grace))
 }
 
-// end ends the child that the pid file names.
+// end stops the child recorded in the PID file.
 func (c *Child) end(ctx context.Context, p *process, grace time.Duration) error {
 	if err := c.kill(ctx, p, grace); err != nil {
 		return err
@@ -261,7 +255,7 @@ func (c *Child) end(ctx context.Context, p *process, grace time.Duration) error 
 	return c.gone()
 }
 
-// kill ends a process: SIGTERM, and SIGKILL after grace.
+// kill stops a process with SIGTERM, then SIGKILL after grace.
 func (c *Child) kill(ctx context.Context, p *process, grace time.Duration) error {
 	if err := p.signal(syscall.SIGTERM); err != nil {
 		return fmt.Errorf("stop %s: %w", c.cfg.Name, err)

@@ -22,7 +22,7 @@ func shell(t *testing.T, script string) Config {
 	}
 }
 
-// running runs c until the test ends or stop is called; then it ends the child.
+// running runs c until the test ends or stop is called. Test cleanup stops the child.
 func running(t *testing.T, c *Child) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -92,8 +92,8 @@ func TestChildOutlivesItsDaemonAndIsAdopted(t *testing.T) {
 	}
 }
 
-// TestChildOfAnotherVersionIsReplaced: what the daemon was told, or updated to,
-// would otherwise have no effect until somebody kills the child.
+// TestChildOfAnotherVersionIsReplaced checks that a changed command restarts the child. Otherwise
+// new daemon options or an upgrade would have no effect until the child is killed.
 func TestChildOfAnotherVersionIsReplaced(t *testing.T) {
 	before := shell(t, "exec sleep 1000")
 	first := New(before)
@@ -115,9 +115,8 @@ func TestChildOfAnotherVersionIsReplaced(t *testing.T) {
 	}
 }
 
-// TestRunDirectoryIsEmptied empties the directory under a child that is attended
-// to, and under one that the next daemon finds: it is started anew, and never
-// runs twice.
+// TestRunDirectoryIsEmptied empties the run directory while a daemon supervises the child, and
+// between two daemons. The child is restarted and never runs twice.
 func TestRunDirectoryIsEmptied(t *testing.T) {
 	for name, restart := range map[string]bool{"under a daemon": false, "between two daemons": true} {
 		t.Run(name, func(t *testing.T) {
@@ -144,8 +143,8 @@ func TestRunDirectoryIsEmptied(t *testing.T) {
 	}
 }
 
-// TestSocketIsRemoved takes away what a child listens at, and no more: under a
-// daemon, and between two. A child that has not made it yet is left alone.
+// TestSocketIsRemoved removes only the child's socket, both while a daemon runs and between two
+// daemons. A child that has not created its socket yet is left running.
 func TestSocketIsRemoved(t *testing.T) {
 	for name, restart := range map[string]bool{"under a daemon": false, "between two daemons": true} {
 		t.Run(name, func(t *testing.T) {
@@ -187,7 +186,7 @@ func TestSocketIsRemoved(t *testing.T) {
 
 func TestAnotherProcessIsNotAdopted(t *testing.T) {
 	c := New(shell(t, "exec sleep 1000"))
-	// Our own pid, but started at another time.
+	// The PID file names a live process with a different start time.
 	now, err := startTime(1)
 	if err != nil {
 		t.Fatal(err)
@@ -254,7 +253,7 @@ func TestRotate(t *testing.T) {
 	}
 }
 
-// TestRotateWhereNothingCanBeCopied: a log grows no further on a full disk.
+// TestRotateWhereNothingCanBeCopied checks that a log stops growing on a full disk.
 func TestRotateWhereNothingCanBeCopied(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "log")
 	if err := os.WriteFile(path, []byte("0123456789"), 0o640); err != nil {
@@ -271,7 +270,7 @@ func TestRotateWhereNothingCanBeCopied(t *testing.T) {
 	}
 }
 
-// lines sends what is written to it.
+// lines is a writer that sends each write on the channel.
 type lines chan string
 
 func (l lines) Write(p []byte) (int, error) {
@@ -279,7 +278,7 @@ func (l lines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// TestFirstRestart: who must not be missed is back sooner than others.
+// TestFirstRestart checks that FirstRestart shortens the first restart delay of a critical child.
 func TestFirstRestart(t *testing.T) {
 	cfg := shell(t, "exit 1")
 	cfg.FirstRestart = 10 * time.Microsecond

@@ -11,9 +11,9 @@ import (
 // heldFD is the descriptor of the first of exec.Cmd.ExtraFiles.
 const heldFD = 3
 
-// Held returns a copy of the file that the running child was given by [Config.Holds],
-// also by an earlier daemon. A child that was given none may have any file in its place,
-// so the caller must check what it gets.
+// Held returns a copy of the file that the running child received from [Config.Holds], possibly
+// from an earlier daemon. A child that received none may have any file at that descriptor, so the
+// caller must validate the result.
 func (c *Child) Held() (*os.File, error) {
 	p, _, err := adopt(c.pidFile())
 	if err != nil {

@@ -13,15 +13,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// process is a process by its pidfd, which never stands for another one.
+// process refers to a process by its pidfd, which is unaffected by PID reuse.
 type process struct {
 	pid  int
 	file *os.File
-	// adopted: no exec.Cmd waits for it.
+	// adopted is true if no exec.Cmd waits for the process.
 	adopted bool
 }
 
-// open refers to a process that runs.
+// open opens a pidfd for a running process.
 func open(pid int) (*process, error) {
 	fd, err := unix.PidfdOpen(pid, unix.PIDFD_NONBLOCK)
 	if err != nil {
@@ -30,8 +30,8 @@ func open(pid int) (*process, error) {
 	return &process{pid: pid, file: os.NewFile(uintptr(fd), "pidfd")}, nil
 }
 
-// adopt refers to the process that a pid file names, if it still is the one
-// that the file was written for, and returns what the file says it runs.
+// adopt opens the process in a PID file, if it is still the process that the file was written for.
+// It also returns the fingerprint stored in the file.
 func adopt(pidFile string) (p *process, runs string, err error) {
 	raw, err := os.ReadFile(pidFile)
 	if err != nil {
@@ -45,8 +45,7 @@ func adopt(pidFile string) (p *process, runs string, err error) {
 	if p, err = open(pid); err != nil {
 		return nil, "", err
 	}
-	// The comparison comes after the open: whatever has that start time then
-	// is what the pidfd stands for.
+	// Compare after opening: if the start time still matches, the pidfd refers to the right process.
 	if now, err := startTime(pid); err != nil || now != started+" "+boot {
 		p.close()
 		return nil, "", fmt.Errorf("process %d is another one than before", pid)
@@ -55,8 +54,8 @@ func adopt(pidFile string) (p *process, runs string, err error) {
 	return p, runs, nil
 }
 
-// writePidFile notes a process with its start time, since numbers are reused,
-// and what it runs, a word.
+// writePidFile records a PID with its start time, since PIDs are reused, and the fingerprint runs,
+// which must be a single word.
 func writePidFile(path string, pid int, runs string) error {
 	started, err := startTime(pid)
 	if err != nil {
@@ -72,14 +71,14 @@ func writePidFile(path string, pid int, runs string) error {
 	return nil
 }
 
-// startTime returns when a process started, in ticks since the boot, and which
-// boot that is. A zombie counts as gone.
+// startTime returns a process's start time in ticks since boot, followed by the boot ID. A zombie
+// counts as exited.
 func startTime(pid int) (string, error) {
 	raw, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
 		return "", fmt.Errorf("look at process %d: %w", pid, err)
 	}
-	// The name in parentheses may hold anything; state is the field after it.
+	// The name in parentheses may contain any character; state is the field after it.
 	fields := strings.Fields(string(raw[strings.LastIndexByte(string(raw), ')')+1:]))
 	if len(fields) < 20 || fields[0] == "Z" || fields[0] == "X" {
 		return "", fmt.Errorf("process %d has ended", pid)
@@ -91,7 +90,7 @@ func startTime(pid int) (string, error) {
 	return fields[19] + " " + strings.TrimSpace(string(boot)), nil
 }
 
-// wait returns nil once the process has ended.
+// wait returns nil once the process has exited.
 func (p *process) wait(ctx context.Context) error {
 	_ = p.file.SetReadDeadline(time.Time{})
 	stop := context.AfterFunc(ctx, func() { _ = p.file.SetReadDeadline(time.Unix(1, 0)) })
@@ -110,7 +109,7 @@ func (p *process) wait(ctx context.Context) error {
 	return err
 }
 
-// signal sends a signal; a process that has ended needs none.
+// signal sends a signal. It is not an error if the process has already exited.
 func (p *process) signal(sig syscall.Signal) error {
 	raw, err := p.file.SyscallConn()
 	if err != nil {
@@ -124,7 +123,7 @@ func (p *process) signal(sig syscall.Signal) error {
 	return errors.Join(err, sent)
 }
 
-// close also reaps an adopted process that has ended: a daemon that restarted by exec is
+// close also reaps an adopted process that has exited, because a daemon that restarted by exec is
 // still its parent.
 func (p *process) close() {
 	if raw, err := p.file.SyscallConn(); err == nil && p.adopted {

@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// rotateEvery is how often the size of the log is looked at.
+// rotateEvery is how often the size of the log is checked.
 const rotateEvery = 30 * time.Second
 
-// rotate keeps the log of the child bounded.
+// rotate limits the size of the child's log.
 func (c *Child) rotate(ctx context.Context) {
 	ticker := time.NewTicker(rotateEvery)
 	defer ticker.Stop()
@@ -28,11 +28,11 @@ func (c *Child) rotate(ctx context.Context) {
 	}
 }
 
-// rotateFile copies a file that is larger than size to PATH.1, at most its last
-// twice as many bytes, and empties it. It cannot be renamed: the child has it open, and outlives who could
-// tell it to open another. The child appends, so it goes on at the beginning; what
-// it writes between copy and truncation is lost. So is what cannot be copied: a
-// disk that is full must not stay so for a log.
+// rotateFile copies the last 2*size bytes of a file larger than size to PATH.1 and truncates the
+// file. Renaming does not work: the child has the file open, and outlives the daemon that could
+// make it reopen the file. The child appends, so it continues at the start. Output written between
+// the copy and the truncation is lost. The file is truncated even if the copy fails, so that a log
+// cannot keep the disk full.
 func rotateFile(path string, size int64) error {
 	stat, err := os.Stat(path)
 	if errors.Is(err, os.ErrNotExist) || (err == nil && stat.Size() <= size) {
@@ -44,7 +44,7 @@ func rotateFile(path string, size int64) error {
 	return errors.Join(copyEnd(path, max(0, stat.Size()-2*size), 2*size), os.Truncate(path, 0))
 }
 
-// copyEnd makes PATH.1 of what a file has from an offset on, most bytes at most.
+// copyEnd copies up to most bytes of a file, starting at offset, to PATH.1.
 func copyEnd(path string, offset, most int64) error {
 	from, err := os.Open(path)
 	if err != nil {

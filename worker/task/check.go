@@ -20,16 +20,16 @@ import (
 const (
 	passing = clusterpb.HealthStatus_STATE_HEALTHY
 	failing = clusterpb.HealthStatus_STATE_UNHEALTHY
-	// briefOutput bounds in bytes what is kept of the output of all checks but the main
-	// container's liveness check, so that managers accept the status of the largest pod.
+	// briefOutput limits the stored output, in bytes, of all checks except the main container's
+	// liveness check. This keeps the status of the largest pod small enough for managers to accept.
 	briefOutput = 512
 )
 
 var errNoExec = errors.New("this runtime cannot run health checks inside containers")
 
-// startChecks runs the liveness and readiness checks of container i. A container
-// without a liveness check counts as running at once; a main one with neither, when it
-// listens.
+// startChecks runs the liveness and readiness checks of container i. A container without a liveness
+// check counts as running immediately. A main container with neither check counts as running once
+// it listens.
 func (w *watcher) startChecks(ctx context.Context, i int) {
 	liveness, err := w.livenessCheck(ctx, pod.Narrow(w.of, i))
 	if err != nil {
@@ -56,7 +56,7 @@ func (w *watcher) startChecks(ctx context.Context, i int) {
 	}
 }
 
-// running reports that container i runs, with a remark for the user that may be empty.
+// running reports that container i is running, with an optional message for the user.
 func (w *watcher) running(i int, remark string) {
 	if w.processes[i].gone() {
 		return
@@ -81,15 +81,15 @@ func (w *watcher) livenessCheck(ctx context.Context, t *clusterpb.Task) (check *
 	return check, err
 }
 
-// check repeats a check of container i until ctx is done, and hands each outcome to
-// take. passed says that an earlier daemon has seen it pass.
+// check repeats a check of container i until ctx is done, and passes each result to take. passed is
+// true if the check passed under an earlier daemon.
 func (w *watcher) check(ctx context.Context, i int, check *clusterpb.HealthCheck, passed bool, take func(int, *clusterpb.HealthStatus)) {
 	tracker := health.NewTracker(check, pod.StatusAt(w.Snapshot().Status, i).GetStartedAt().AsTime())
 	if passed {
 		tracker.Resume()
 	}
 	checker := &health.Checker{TaskID: w.processes[i].id, Check: check, Addresses: answersAt(w.of), Exec: w.exec}
-	for ctx.Err() == nil { // Run returns when the check has failed, but readiness may come back
+	for ctx.Err() == nil { // Run returns on failure, but readiness may recover
 		checker.Run(ctx, tracker, func(tr *health.Tracker) {
 			outcome := tr.Status()
 			w.post(ctx, func() { take(i, outcome) })
@@ -101,7 +101,7 @@ func (w *watcher) check(ctx context.Context, i int, check *clusterpb.HealthCheck
 func (w *watcher) takeLiveness(i int, h *clusterpb.HealthStatus) {
 	write := w.update
 	if old := pod.Health(w.Snapshot().Status, i); h.GetState() == old.GetState() && h.GetFailingStreak() == old.GetFailingStreak() {
-		write = w.amend // one more success is no news for managers
+		write = w.amend // a repeated success needs no report
 	}
 	write(func(s *clusterpb.TaskStatus) {
 		if i == 0 {
@@ -118,8 +118,8 @@ func (w *watcher) takeLiveness(i int, h *clusterpb.HealthStatus) {
 	}
 }
 
-// takeReadiness acts on the outcome of a readiness check. It may fail for days, so
-// managers hear only of changes.
+// takeReadiness acts on the result of a readiness check. The check may fail for days, so only
+// changes are reported to managers.
 func (w *watcher) takeReadiness(i int, h *clusterpb.HealthStatus) {
 	write := w.update
 	if h.GetState() == pod.StatusAt(w.Snapshot().Status, i).GetReadiness().GetState() {
@@ -128,14 +128,14 @@ func (w *watcher) takeReadiness(i int, h *clusterpb.HealthStatus) {
 	write(func(s *clusterpb.TaskStatus) { statusOf(s, i).Readiness = brief(h) })
 }
 
-// brief returns an outcome with only the beginning of its last result.
+// brief returns a health status with only its last result, truncated.
 func brief(h *clusterpb.HealthStatus) *clusterpb.HealthStatus {
 	last := proto.CloneOf(h.GetLog()[len(h.GetLog())-1])
 	last.Output = text.Clean(last.GetOutput(), briefOutput)
 	return &clusterpb.HealthStatus{State: h.GetState(), FailingStreak: h.GetFailingStreak(), Log: []*clusterpb.HealthResult{last}}
 }
 
-// lastOutput returns what the last check printed, on one line: it ends up in tables.
+// lastOutput returns the output of the last check on one line, for display in tables.
 func lastOutput(h *clusterpb.HealthStatus) string {
 	if n := len(h.GetLog()); n > 0 {
 		return strings.Join(strings.Fields(h.GetLog()[n-1].GetOutput()), " ")
@@ -143,8 +143,8 @@ func lastOutput(h *clusterpb.HealthStatus) string {
 	return ""
 }
 
-// exec runs a check's command. A runtime that is away is waited for within the
-// check's timeout; it says nothing about the task.
+// exec runs a check's command. It waits for an unavailable runtime within the check's timeout,
+// because that does not reflect the task's health.
 func (w *watcher) exec(ctx context.Context, id string, argv []string) (status int32, output string, err error) {
 	prober, ok := w.cfg.Executor.(executor.Prober)
 	if !ok {

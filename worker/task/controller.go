@@ -17,35 +17,32 @@ import (
 	"github.com/muster/muster/worker/executor"
 )
 
-// Mesh is what a task's life has to do with the node's network.
+// Mesh is the part of the node's network that the task lifecycle depends on.
 type Mesh interface {
-	// Up waits until a task can be attached, and the node's kernel knows who may call
-	// it. The error says that it does not: then the task must not be attached.
+	// Up waits until a task can be attached and its network policy is programmed in the node's
+	// kernel. On error the policy is not in place, and the task must not be attached.
 	Up(ctx context.Context, taskID string) error
-	// Known waits until a task that is held ready can look up names, though not
-	// for ever.
+	// Known waits for a limited time until a task in the ready state can resolve names.
 	Known(ctx context.Context, taskID string)
-	// Left waits until every live node's mesh holds the state of the index, so
-	// that none sends new connections to tasks that should stop by then.
+	// Left waits until the mesh of every live node has applied the state at index. No node then sends
+	// new connections to tasks that were set to stop by that index.
 	Left(ctx context.Context, index uint64) error
-	// Silent returns those of the ports on which nothing in the task listens for
-	// TCP yet.
+	// Silent returns the given TCP ports on which the task is not listening yet.
 	Silent(ctx context.Context, taskID string, ports []uint16) ([]uint16, error)
-	// Connections counts the connections that still lead to the addresses of a
-	// task of this node.
+	// Connections counts the remaining connections to the addresses of a task on this node.
 	Connections(ctx context.Context, addrs []netip.Addr) (int, error)
 }
 
-// Config is what the controllers of a node share.
+// Config is shared by all controllers of a node.
 type Config struct {
 	Executor executor.Executor
 	Freezer  executor.Freezer
 	Mesh     Mesh
-	// Save remembers a status on this node; Report tells it to the managers.
-	// Neither may wait for a manager. They may keep the status.
+	// Save stores a status on this node; Report sends it to the managers. Neither may block on a
+	// manager. Both may retain the status.
 	Save   func(taskID string, status *clusterpb.TaskStatus) error
 	Report func(taskID string, status *clusterpb.TaskStatus)
-	// Changed tells that Snapshot may return something else.
+	// Changed signals that the result of Snapshot may have changed.
 	Changed func()
 	// HostPorts chooses the node's ports for the task's ports in host mode.
 	HostPorts func(t *clusterpb.Task) ([]*clusterpb.Port, error)
@@ -55,14 +52,14 @@ type Config struct {
 	Log   *slog.Logger
 }
 
-// Controller brings one task along.
+// Controller drives the lifecycle of one task.
 type Controller struct {
 	cfg Config
 	log *slog.Logger
 	id  string
 
-	// unwanted is closed once the task should stop, gone once managers do not
-	// know it any more. ordered receives when the order changed.
+	// unwanted is closed once the task should stop, and gone once the managers no longer have the
+	// task. ordered receives when the assignment changes.
 	unwanted, gone       chan struct{}
 	setUnwanted, setGone func()
 	ordered              chan struct{}
@@ -74,16 +71,16 @@ type Controller struct {
 	status *clusterpb.TaskStatus
 	// sources are where the task's images may be fetched from.
 	sources []*dispatchpb.ImageSource
-	// leaving: no new connections from this node's mesh.
+	// leaving is true once this node's mesh must send it no new connections.
 	leaving  bool
 	released bool
-	lastNews time.Time // of progress, to limit it
+	lastNews time.Time // last progress report, for rate limiting
 
-	// What follows belongs to Run.
+	// The remaining fields are owned by Run.
 	memory   *memory
 	prepared bool // since the daemon started
 	cause    error
-	// processes are those of the containers, in the order of the spec: the main one first.
+	// processes are the containers' processes in spec order, with the main container first.
 	processes []*process
 }
 
@@ -106,7 +103,7 @@ func New(cfg Config, a *dispatchpb.TaskAssignment, status *clusterpb.TaskStatus)
 	return c
 }
 
-// Order tells what managers want of the task now.
+// Order updates the task's assignment, including its desired state.
 func (c *Controller) Order(a *dispatchpb.TaskAssignment) {
 	c.mu.Lock()
 	c.task, c.sources = a.GetTask(), a.GetSources()
@@ -121,26 +118,26 @@ func (c *Controller) Order(a *dispatchpb.TaskAssignment) {
 	c.cfg.Changed()
 }
 
-// Discard ends a task that managers do not know any more: it is stopped
-// without draining, removed with all it left, and not reported.
+// Discard terminates a task that the managers no longer have. The task is stopped without draining,
+// removed with all its resources, and not reported.
 func (c *Controller) Discard() {
 	c.setUnwanted()
 	c.setGone()
 	c.cfg.Changed()
 }
 
-// Snapshot is what others need to know of a task now.
+// Snapshot is the current state of a task, for use by other components.
 type Snapshot struct {
 	Task   *clusterpb.Task
 	Status *clusterpb.TaskStatus
-	// Serving: the mesh of this node may send it new connections.
+	// Serving is true if this node's mesh may send the task new connections.
 	Serving bool
-	// Attached: it has a network namespace.
+	// Attached is true if the task has a network namespace.
 	Attached bool
-	// Stopping: it is shutting down, on request or by itself, and is not released yet.
-	// Its status may be final while a process is left: only the release rules that out.
+	// Stopping is true if the task is shutting down, on request or on its own, and is not released
+	// yet. Its status may be final while a process remains; only the release rules that out.
 	Stopping bool
-	// Released: it has no process and no mount any more.
+	// Released is true once the task has no processes or mounts left.
 	Released bool
 }
 
@@ -159,7 +156,7 @@ func (c *Controller) Snapshot() Snapshot {
 	}
 }
 
-// stopping reports whether the task is not wanted any more.
+// stopping reports whether the task should stop.
 func (c *Controller) stopping() bool {
 	select {
 	case <-c.unwanted:
@@ -178,8 +175,8 @@ func (c *Controller) discarded() bool {
 	}
 }
 
-// Run brings the task along until ctx is done, which leaves its process
-// running, or until it was discarded and nothing of it is left.
+// Run drives the task until ctx is done, or until the task has been discarded and fully removed.
+// Canceling ctx leaves the task's process running.
 func (c *Controller) Run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	now := c.Snapshot()
@@ -236,8 +233,7 @@ func (c *Controller) observed() clusterpb.TaskState {
 	return c.status.GetState()
 }
 
-// await waits for one of the channels and says whether it came before ctx
-// was done.
+// await waits for one of the channels. It returns false if ctx is done first.
 func (c *Controller) await(ctx context.Context, chans ...<-chan struct{}) bool {
 	second := (<-chan struct{})(nil)
 	if len(chans) > 1 {
@@ -252,21 +248,21 @@ func (c *Controller) await(ctx context.Context, chans ...<-chan struct{}) bool {
 	return true
 }
 
-// advance reports next when err is nil, and notes the cause otherwise.
+// advance reports next if err is nil, and otherwise records err as the cause.
 func (c *Controller) advance(ctx context.Context, next clusterpb.TaskState, edit func(*clusterpb.TaskStatus), err error) {
 	switch {
 	case ctx.Err() != nil:
 	case err == nil:
 		c.report(next, edit)
 	default:
-		// When the task is unwanted by now, step goes by that and not by the
-		// error that cutting the work short gave.
+		// If the task should stop by now, step acts on that rather than on the error caused by the
+		// cancellation.
 		c.cause = err
 	}
 }
 
-// amend changes details of the status that managers need not hear of at once. They
-// go with the next report.
+// amend changes status details that managers do not need immediately. They are sent with the next
+// report.
 func (c *Controller) amend(edit func(*clusterpb.TaskStatus)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -275,9 +271,9 @@ func (c *Controller) amend(edit func(*clusterpb.TaskStatus)) {
 	text.CleanMessage(c.status)
 }
 
-// report moves the observed state on, with what edit changes beside it. It does
-// nothing where that would be a step back: a transfer that several tasks share
-// may tell of its progress after one of them has ended.
+// report advances the observed state and applies edit to the status. It does nothing if the state
+// would go backward: a transfer shared by several tasks may report progress after one of them has
+// finished.
 func (c *Controller) report(state clusterpb.TaskState, edit func(*clusterpb.TaskStatus)) {
 	c.mu.Lock()
 	if !lifecycle.Advances(c.status.GetState(), state) {
@@ -295,7 +291,7 @@ func (c *Controller) report(state clusterpb.TaskState, edit func(*clusterpb.Task
 	if edit != nil {
 		edit(next)
 	}
-	text.CleanMessage(next) // what checks print and errors quote comes from anywhere
+	text.CleanMessage(next) // check output and error text are untrusted
 	c.status = next
 	c.mu.Unlock()
 

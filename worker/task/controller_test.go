@@ -23,7 +23,7 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// node is what one controller under test runs on.
+// node is the environment of one controller under test.
 type node struct {
 	t    *testing.T
 	fake *executortest.Fake
@@ -34,12 +34,12 @@ type node struct {
 	lowWater      uint64
 	lowWaterMoved chan struct{}
 	connections   int
-	uncountable   error // what Connections returns
+	uncountable   error // returned by Connections
 	counts        int
 	listensAt     time.Time
 
 	ctl  *Controller
-	stop func() // the daemon, not the task
+	stop func() // stops the daemon, not the task
 }
 
 func (n *node) Up(context.Context, string) error { return nil }
@@ -88,7 +88,7 @@ func newNode(t *testing.T) *node {
 	return &node{t: t, fake: executortest.New(), lowWaterMoved: make(chan struct{})}
 }
 
-// order tells the controller what managers want of its task.
+// order passes a new assignment to the controller.
 func (n *node) order(t *clusterpb.Task) { n.ctl.Order(&dispatchpb.TaskAssignment{Task: t}) }
 
 // run starts a controller, as the daemon does.
@@ -276,8 +276,8 @@ func TestHealth(t *testing.T) {
 	})
 }
 
-// TestWhatAProcessPrintsIsData: a check that prints what no message can hold
-// is reported like any other, and saved.
+// TestWhatAProcessPrintsIsData checks that a health check result is reported and saved even if its
+// output is not valid message text.
 func TestWhatAProcessPrintsIsData(t *testing.T) {
 	for name, output := range map[string]string{
 		"not UTF-8": "\377\376 it works", "cut inside of a character": strings.Repeat("éx", 2100), "a terminal's orders": "\x1b[2J\x00",
@@ -349,8 +349,8 @@ func TestAdoption(t *testing.T) {
 	}
 }
 
-// TestAdoptedTaskIsPastItsStartPeriod: failures are not forgiven anew because
-// the daemon restarted.
+// TestAdoptedTaskIsPastItsStartPeriod checks that a daemon restart does not restart the health
+// check's start period.
 func TestAdoptedTaskIsPastItsStartPeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)

@@ -1,6 +1,6 @@
-// Package task brings one task along on a node: from assigned to running,
-// and from there to an end that is seen, drained and cleaned up.
+// Package task drives the lifecycle of one task on a node: from assigned to running, and then to a
+// terminal state, including draining and cleanup.
 //
-// What to do next is a pure table ([step]). A [Controller] is one goroutine
-// per task that does it on the executor and tells what came of it.
+// A pure table ([step]) decides the next action. A [Controller] is one goroutine per task that
+// performs the action on the executor and reports the result.
 package task

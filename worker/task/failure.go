@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/worker/executor"
 )
 
-// failureOf returns the kind of the cause that ended a task. Managers get only the
-// text of the cause, so it is classified here, where it still has its type.
+// failureOf classifies the cause that ended a task. Managers receive only the text of the cause, so
+// it is classified here, while it still has its type.
 func failureOf(cause error) clusterpb.TaskStatus_Failure {
 	var (
 		part    failed

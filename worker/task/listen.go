@@ -13,22 +13,21 @@ import (
 )
 
 const (
-	// listenTimeout bounds how long a task without a health check may take to
-	// listen on its published ports before it counts as running.
+	// listenTimeout limits how long a task without a health check may take to listen on its published
+	// ports before it counts as running.
 	listenTimeout = 10 * time.Second
-	// exposedTimeout bounds the same for a task that is found by its name, on the
-	// ports of its image. Not all that runs of an image is a server: who waits for
-	// one that is none must not wait for long.
+	// exposedTimeout is the same limit for a task that is reached by name, on its image's exposed
+	// ports. It is short, because not every container of such an image runs a server.
 	exposedTimeout = 3 * time.Second
-	// listenPoll is how often is looked at first; then ever less often, up to listenPause.
+	// listenPoll is the initial polling interval. It backs off up to listenPause.
 	listenPoll  = 10 * time.Millisecond
 	listenPause = 250 * time.Millisecond
 )
 
-// awaitListeners waits until the task listens: who is sent to it before that is
-// refused. It has to on all its published TCP ports; one that has none, and is
-// found by its name, on one of those that its image tells of. It returns what to
-// say of a task that does not, or "".
+// awaitListeners waits until the task listens, because earlier connections would be refused. The
+// task must listen on all its published TCP ports. If it has none and is reached by name, it must
+// listen on one of its image's exposed ports. The result is a status message for a task that does
+// not listen, or "".
 func awaitListeners(ctx context.Context, mesh Mesh, run executor.Executor, t *clusterpb.Task) string {
 	var ports []uint16
 	for _, p := range t.GetPorts() {
@@ -38,7 +37,7 @@ func awaitListeners(ctx context.Context, mesh Mesh, run executor.Executor, t *cl
 	}
 	if len(ports) == 0 {
 		if prober, ok := run.(executor.Prober); ok && named(t) {
-			exposed, _ := prober.Exposed(ctx, t.GetId()) // one that cannot be asked is not waited for
+			exposed, _ := prober.Exposed(ctx, t.GetId()) // on error, do not wait
 			_, _ = awaitPorts(ctx, mesh, t.GetId(), exposed, len(exposed)-1, exposedTimeout)
 		}
 		return ""
@@ -53,8 +52,8 @@ func awaitListeners(ctx context.Context, mesh Mesh, run executor.Executor, t *cl
 	return ""
 }
 
-// awaitPorts waits until the task listens on all of the ports but some. It
-// returns on which it does not, and why that is not known.
+// awaitPorts waits until the task listens on the ports, allowing up to but exceptions. On timeout
+// it returns the ports without a listener, and the error of the last check.
 func awaitPorts(ctx context.Context, mesh Mesh, taskID string, ports []uint16, but int, limit time.Duration) ([]uint16, error) {
 	if len(ports) == 0 {
 		return nil, nil
@@ -74,7 +73,7 @@ func awaitPorts(ctx context.Context, mesh Mesh, taskID string, ports []uint16, b
 	}
 }
 
-// list writes ports as people do: "80/tcp, 443/tcp".
+// list formats ports as "80/tcp, 443/tcp".
 func list(ports []uint16) string {
 	var names []string
 	for _, p := range slices.Sorted(slices.Values(ports)) {

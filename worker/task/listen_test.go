@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// Silent implements Mesh: the task listens on 80, and on nothing else, as of a time.
+// Silent implements Mesh. From listensAt on, the task listens on port 80 only.
 func (n *node) Silent(_ context.Context, _ string, ports []uint16) ([]uint16, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -22,14 +22,14 @@ func (n *node) Silent(_ context.Context, _ string, ports []uint16) ([]uint16, er
 	return slices.DeleteFunc(slices.Clone(ports), func(p uint16) bool { return p == 80 }), nil
 }
 
-// TestRunsOnceItListens: a task without a health check takes traffic when
-// somebody listens on its published port, and is said not to when nobody does.
+// TestRunsOnceItListens checks that a task without a health check gets traffic once it listens on
+// its published port. If it never listens, its status reports that.
 func TestRunsOnceItListens(t *testing.T) {
 	for name, tt := range map[string]struct {
 		after, running time.Duration
 		message        string
 		ports          []*clusterpb.Port
-		exposed        []uint16 // by the image of a task that is found by its name
+		exposed        []uint16 // by the image of a task reached through DNS
 	}{
 		"at once":                  {0, 0, "", web(lifecycle.Running).GetPorts(), nil},
 		"later":                    {2 * time.Second, 2250 * time.Millisecond, "", web(lifecycle.Running).GetPorts(), nil},

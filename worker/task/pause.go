@@ -15,22 +15,22 @@ import (
 )
 
 const (
-	// freezeTimeout bounds freezing or thawing all containers of a task.
+	// freezeTimeout limits how long freezing or thawing all containers of a task may take.
 	freezeTimeout = 20 * time.Second
-	// pauseNotice is the time that other nodes are given to hear that a task is paused.
+	// pauseNotice is the time allowed for a task's paused status to reach other nodes.
 	pauseNotice = time.Second
-	// pauseDrain bounds how long its established connections may go on after that.
+	// pauseDrain limits how long established connections may continue after that.
 	pauseDrain = 2 * time.Second
 )
 
-// pauseRequest asks the controller's goroutine to pause or unpause its task.
+// pauseRequest is a request to the controller's goroutine to pause or unpause its task.
 type pauseRequest struct {
 	paused bool
 	done   chan<- error
 }
 
-// SetPaused freezes or thaws the task of a controller. A task that is not running, or is
-// stopping, is FailedPrecondition.
+// SetPaused freezes or thaws a controller's task. It returns FailedPrecondition if the task is not
+// running or is stopping.
 func SetPaused(ctx context.Context, c *Controller, paused bool) error {
 	now := c.Snapshot()
 	refuse := func(state string) error {
@@ -44,15 +44,15 @@ func SetPaused(ctx context.Context, c *Controller, paused bool) error {
 	case c.pauses <- pauseRequest{paused, done}:
 		return <-done
 	case <-c.unwanted:
-	case <-time.After(freezeTimeout): // it has failed, and managers have not noticed
+	case <-time.After(freezeTimeout): // the task failed and managers have not noticed
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 	return refuse("stopping")
 }
 
-// setPaused runs while no check does. The status says paused for all the time that a
-// process may be frozen, so a daemon that restarts checks none and forgets to thaw none.
+// setPaused must be called while no check is running. The status is paused whenever a process may
+// be frozen, so a restarted daemon neither health-checks a frozen process nor fails to thaw it.
 func (w *watcher) setPaused(ctx context.Context, paused bool) error {
 	if !paused {
 		err := eachRunning(ctx, w.Controller, w.cfg.Freezer.Thaw)
@@ -68,13 +68,13 @@ func (w *watcher) setPaused(ctx context.Context, paused bool) error {
 		w.idle(ctx, w.of, min(pauseDrain, spec.DrainTimeout(pod.Main(w.of.GetSpec()))))
 	}
 	if err := eachRunning(ctx, w.Controller, w.cfg.Freezer.Freeze); err != nil {
-		_ = w.setPaused(ctx, false) // failing that, it counts as paused
+		_ = w.setPaused(ctx, false) // if this fails too, the task stays paused
 		return fmt.Errorf("freeze task %s: %w", pod.ShortName(w.of), err)
 	}
 	return nil
 }
 
-// refreeze completes a pause that the daemon before may have left half done.
+// refreeze completes a pause that the previous daemon may have left unfinished.
 func (w *watcher) refreeze(ctx context.Context) {
 	if !w.Snapshot().Status.GetPaused() {
 		return
@@ -84,7 +84,7 @@ func (w *watcher) refreeze(ctx context.Context) {
 	}
 }
 
-// thawToStop lets a paused task answer its connections and its stop signal.
+// thawToStop thaws a paused task so that it can handle its connections and its stop signal.
 func thawToStop(ctx context.Context, c *Controller) {
 	if !c.Snapshot().Status.GetPaused() {
 		return
@@ -95,7 +95,7 @@ func thawToStop(ctx context.Context, c *Controller) {
 	}
 }
 
-// eachRunning calls f for all containers that have not ended, and returns the first error.
+// eachRunning calls f for all containers that have not exited, and returns the first error.
 func eachRunning(ctx context.Context, c *Controller, f func(ctx context.Context, id string) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, freezeTimeout)
 	defer cancel()

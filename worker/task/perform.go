@@ -19,16 +19,16 @@ import (
 )
 
 const (
-	// runtimeTimeout is how long a runtime that does not answer, such as a
-	// containerd that restarts, is waited for before a task fails for it.
+	// runtimeTimeout is how long to wait for an unavailable runtime, such as a restarting containerd,
+	// before failing a task.
 	runtimeTimeout = 60 * time.Second
-	// forever is the wait for a runtime where a running task is at stake.
+	// forever is how long to wait for the runtime when a running task is at stake.
 	forever = 365 * 24 * time.Hour
-	// progressPeriod limits how often progress is told to managers.
+	// progressPeriod limits how often progress is reported to managers.
 	progressPeriod = time.Second
 )
 
-// while returns a context that also ends once the channel is closed.
+// while returns a context that is also canceled when c is closed.
 func while(ctx context.Context, c <-chan struct{}) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
@@ -63,7 +63,7 @@ func persist(ctx context.Context, timeout time.Duration, f func(ctx context.Cont
 	}
 }
 
-// prepare makes all containers, as long as the task is wanted.
+// prepare creates all containers. It is canceled if the task should stop.
 func (c *Controller) prepare(ctx context.Context, t *clusterpb.Task) error {
 	ctx, cancel := while(ctx, c.unwanted)
 	defer cancel()
@@ -74,7 +74,7 @@ func (c *Controller) prepare(ctx context.Context, t *clusterpb.Task) error {
 	}
 	for i := range c.processes {
 		err := persist(ctx, runtimeTimeout, func(ctx context.Context) error {
-			// Another try may know of other nodes with the image.
+			// A retry may have new source nodes for the image.
 			return c.cfg.Executor.Prepare(ctx, executor.Request{Task: pod.Narrow(t, i), Sources: c.imageSources()}, c.progress)
 		})
 		if err != nil {
@@ -91,7 +91,7 @@ func (c *Controller) imageSources() []*dispatchpb.ImageSource {
 	return c.sources
 }
 
-// progress reports a line about the preparation, not more than once a period.
+// progress reports a preparation message, at most once per progressPeriod.
 func (c *Controller) progress(message string) {
 	c.mu.Lock()
 	tell := time.Since(c.lastNews) >= progressPeriod && c.status.GetState() == lifecycle.Preparing
@@ -119,12 +119,11 @@ func startFirstContainer(ctx context.Context, c *Controller, t *clusterpb.Task) 
 	return c.start(ctx, t, pod.StartOrder(t.GetSpec())[0])
 }
 
-// start runs the process of container i, as long as the task is wanted, and returns
-// what to report beside the state.
+// start starts the process of container i, unless the task should stop. It returns the status edit
+// to report with the new state.
 func (c *Controller) start(ctx context.Context, t *clusterpb.Task, i int) (edit func(*clusterpb.TaskStatus), err error) {
 	if !c.prepared {
-		// It was prepared before the daemon restarted; a restart of the machine may
-		// have undone that.
+		// The task was prepared before the daemon restarted, and a host reboot may have undone that.
 		if err := c.prepare(ctx, t); err != nil {
 			return nil, err
 		}
@@ -136,7 +135,7 @@ func (c *Controller) start(ctx context.Context, t *clusterpb.Task, i int) (edit 
 	wanted, cancel := while(ctx, c.unwanted)
 	defer cancel()
 	if len(t.GetAttachments()) > 0 {
-		c.cfg.Mesh.Known(wanted, c.id) // many a program ends when its first look-up fails
+		c.cfg.Mesh.Known(wanted, c.id) // many applications exit if their first DNS lookup fails
 	}
 	var started *clusterpb.ContainerStatus
 	err = persist(wanted, runtimeTimeout, func(ctx context.Context) (err error) {
@@ -157,7 +156,7 @@ func (c *Controller) start(ctx context.Context, t *clusterpb.Task, i int) (edit 
 	}, nil
 }
 
-// hostPorts returns the ports of the node for the task, as chosen before.
+// hostPorts returns the task's host ports, reusing any that were already chosen.
 func (c *Controller) hostPorts(t *clusterpb.Task) ([]*clusterpb.Port, error) {
 	c.mu.Lock()
 	ports := c.status.GetHostPorts()
@@ -168,9 +167,8 @@ func (c *Controller) hostPorts(t *clusterpb.Task) ([]*clusterpb.Port, error) {
 	return c.cfg.HostPorts(t)
 }
 
-// finish reports the end of a task whose process is gone, and frees what it
-// holds. The end is on disk before anything is freed: afterwards nobody could
-// tell how it ended.
+// finish reports the final state of a task whose process is gone, and frees its resources. The
+// state is saved to disk first, because the exit status cannot be recovered afterward.
 func (c *Controller) finish(ctx context.Context, t *clusterpb.Task, next clusterpb.TaskState) {
 	if c.released {
 		return
@@ -189,8 +187,8 @@ func (c *Controller) finish(ctx context.Context, t *clusterpb.Task, next cluster
 	c.cfg.Changed()
 }
 
-// end stops the containers that still run, the last one started first, and reports a
-// final state with its reason.
+// end stops the containers that are still running, in reverse start order, and reports a final
+// state with its reason.
 func (c *Controller) end(ctx context.Context, t *clusterpb.Task, next clusterpb.TaskState) {
 	if c.observed() >= lifecycle.Starting {
 		for _, i := range slices.Backward(pod.StartOrder(t.GetSpec())) {
@@ -207,8 +205,8 @@ func (c *Controller) end(ctx context.Context, t *clusterpb.Task, next clusterpb.
 	})
 }
 
-// free releases or removes every container. The main one goes last, and with it what
-// all of them share.
+// free releases or removes every container. The main container goes last, together with the shared
+// resources.
 func (c *Controller) free(ctx context.Context, what string, f func(ctx context.Context, id string) error) {
 	for _, p := range slices.Backward(c.processes) {
 		if c.untilDone(ctx, what, func(ctx context.Context) error { return f(ctx, p.id) }); ctx.Err() != nil {
@@ -217,7 +215,7 @@ func (c *Controller) free(ctx context.Context, what string, f func(ctx context.C
 	}
 }
 
-// untilDone repeats what must not be left undone, until it is or ctx is done.
+// untilDone retries a mandatory operation until it succeeds or ctx is done.
 func (c *Controller) untilDone(ctx context.Context, what string, f func(context.Context) error) {
 	b := backoff.NewExponentialBackOff()
 	b.InitialInterval, b.MaxInterval, b.Multiplier = 100*time.Millisecond, 10*time.Second, 2

@@ -12,11 +12,11 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// How far a pod has come is all in its status, which is on disk: a daemon that
-// restarts goes on from there. The rules in this file read and write nothing else.
+// A pod's progress is recorded entirely in its status, which is on disk, so a restarted daemon
+// resumes from there. The rules in this file read and write nothing else.
 
-// pending returns the first container, in start order, that those after it wait for:
-// an init container that has not exited, or another that does not run yet.
+// pending returns the first container, in start order, that blocks the later ones: an init
+// container that has not exited, or any other container that is not running yet.
 func pending(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (i int, ok bool) {
 	for _, i := range pod.StartOrder(t) {
 		goal := pod.Running
@@ -30,8 +30,8 @@ func pending(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (i int, ok bool) {
 	return 0, false
 }
 
-// obstacle reports whether anything keeps a task from taking connections, and what to
-// say about it.
+// obstacle reports whether anything prevents a task from accepting connections, and returns a
+// message that explains it.
 func obstacle(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (message string, found bool) {
 	if cause := recordedCause(s); cause != nil {
 		return "stopping: " + cmp.Or(cause.Error(), "the main container has completed"), true
@@ -41,7 +41,7 @@ func obstacle(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (message string, f
 	}
 	if i, ok := pending(t, s); ok {
 		if i == 0 {
-			return "", true // the state of the task says it
+			return "", true // evident from the task's state
 		}
 		return "waiting for " + pod.Describe(pod.At(t, i)), true
 	}
@@ -57,9 +57,8 @@ func obstacle(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (message string, f
 	return "", false
 }
 
-// summarize derives the state of a started task from those of its containers. It is
-// running from the first time that nothing is in the way, and unready whenever
-// something is after that.
+// summarize derives the state of a started task from its containers' states. The task becomes
+// running the first time there is no obstacle. After that, it is unready whenever there is one.
 func summarize(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) {
 	message, found := obstacle(t, s)
 	switch {
@@ -70,8 +69,8 @@ func summarize(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) {
 	}
 }
 
-// exitCause returns what it means for a task that the process of container i has ended
-// as it has: nil when the task goes on.
+// exitCause returns why the task ends, given how the process of container i exited. It returns nil
+// if the task continues.
 func exitCause(t *clusterpb.TaskSpec, i int, how error) error {
 	switch {
 	case i == 0 || !succeeded(how):
@@ -94,8 +93,8 @@ func blame(t *clusterpb.TaskSpec, i int, err error) error {
 	return failed{pod.Describe(pod.At(t, i)) + ": " + err.Error(), failureOf(err)}
 }
 
-// recordedCause returns why a pod has begun to shut down by itself, or nil. Without it
-// a daemon that restarts would take the exits that it brought about for the reason.
+// recordedCause returns why a pod has started to shut down on its own, or nil. Without it, a
+// restarted daemon would mistake the exits caused by the shutdown for its reason.
 func recordedCause(s *clusterpb.TaskStatus) error {
 	for _, c := range s.GetContainers() {
 		if reason := c.GetErr(); reason != "" {
@@ -108,7 +107,7 @@ func recordedCause(s *clusterpb.TaskStatus) error {
 	return nil
 }
 
-// statusOf returns the status of container i, making room for it if need be.
+// statusOf returns the status of container i, creating it if necessary.
 func statusOf(s *clusterpb.TaskStatus, i int) *clusterpb.ContainerStatus {
 	for len(s.GetContainers()) <= i {
 		s.Containers = append(s.Containers, &clusterpb.ContainerStatus{})
@@ -116,7 +115,7 @@ func statusOf(s *clusterpb.TaskStatus, i int) *clusterpb.ContainerStatus {
 	return s.GetContainers()[i]
 }
 
-// noteEnd writes down how the process of a container has ended.
+// noteEnd records how a container's process exited.
 func noteEnd(c *clusterpb.ContainerStatus, state clusterpb.ContainerStatus_State, how error) {
 	c.State, c.Pid, c.FinishedAt, c.ExitCode = state, 0, timestamppb.Now(), -1
 	if exit, ok := errors.AsType[exited](how); ok {
@@ -124,8 +123,8 @@ func noteEnd(c *clusterpb.ContainerStatus, state clusterpb.ContainerStatus_State
 	}
 }
 
-// withContainerState completes a status from a build whose containers had no state:
-// the only container of a task is as far as the task.
+// withContainerState fills in a status written by a build that had no per-container state. The
+// state of the task's only container is derived from the task's state.
 func withContainerState(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) *clusterpb.TaskStatus {
 	if pod.Several(t) || pod.MainStatus(s).GetState() != pod.Waiting || s.GetState() < lifecycle.Starting || lifecycle.Ended(s.GetState()) {
 		return s

@@ -35,7 +35,7 @@ func webPod(desired clusterpb.TaskState) *clusterpb.Task {
 	return t
 }
 
-// newPodNode has images for webPod with which each phase takes two seconds.
+// newPodNode returns a node on which each phase of webPod takes two seconds.
 func newPodNode(t *testing.T) *node {
 	t.Helper()
 	n := newNode(t)
@@ -46,7 +46,7 @@ func newPodNode(t *testing.T) *node {
 	return n
 }
 
-// calls lists for which containers a method was called, in order.
+// calls lists the containers for which a method was called, in order.
 func (n *node) calls(method string) (names []string) {
 	for _, c := range n.fake.Calls() {
 		if _, name, _ := strings.Cut(c.TaskID, "."); c.Method == method {
@@ -84,8 +84,8 @@ func TestPodStartsAndStopsInOrder(t *testing.T) {
 	})
 }
 
-// TestPodEnds: a pod comes to the same end, and starts nothing twice, in whichever
-// second the daemon restarts and finds the runtime away.
+// TestPodEnds checks that a pod reaches the same final state and starts nothing twice, whenever the
+// daemon restarts and finds the runtime unavailable.
 func TestPodEnds(t *testing.T) {
 	const all = "proxy setup logs main"
 	exits := func(code int32) behaviour {
@@ -160,8 +160,8 @@ func TestPodStopsDuringInit(t *testing.T) {
 	})
 }
 
-// TestReadiness: the check of any container takes the task out of the mesh and back in,
-// across restarts of the daemon, and never stops it.
+// TestReadiness checks that any container's readiness check removes the task from the mesh and adds
+// it back, across daemon restarts, and never stops it.
 func TestReadiness(t *testing.T) {
 	for i, want := range []string{"not ready: busy", "sidecar proxy: not ready: busy"} {
 		synctest.Test(t, func(t *testing.T) {

@@ -14,13 +14,13 @@ import (
 	"github.com/muster/muster/worker/executor"
 )
 
-// process is how a controller learns of the end of a container's process.
+// process tracks the exit of a container's process for a controller.
 type process struct {
 	exec executor.Executor
 	id   string
 	once sync.Once
 	wg   sync.WaitGroup
-	// ended is closed once the process has ended; then cause says how.
+	// ended is closed once the process has exited and cause is set.
 	ended chan struct{}
 	cause error
 }
@@ -34,13 +34,13 @@ func newProcesses(exec executor.Executor, t *clusterpb.Task) []*process {
 	return all
 }
 
-// follow starts waiting for the end; once.
+// follow starts waiting for the process to exit. It is idempotent.
 func (p *process) follow(ctx context.Context) {
 	p.once.Do(func() { p.wg.Go(func() { p.wait(ctx) }) })
 }
 
-// wait asks for the end for as long as the runtime cannot tell: a runtime
-// that restarts takes no process with it.
+// wait waits for the process to exit and retries on runtime errors, because processes survive a
+// runtime restart.
 func (p *process) wait(ctx context.Context) {
 	b := backoff.NewExponentialBackOff()
 	b.InitialInterval, b.MaxInterval, b.Multiplier = 100*time.Millisecond, 5*time.Second, 2
@@ -66,13 +66,13 @@ func (p *process) wait(ctx context.Context) {
 	}
 }
 
-// join waits for the goroutine of follow, whose context has ended.
+// join waits for the goroutine started by follow. Its context must be done.
 func (p *process) join() { p.wg.Wait() }
 
 // errGone is the cause of a process that left no exit status.
 var errGone = errors.New("the process is gone and left no exit status: its shim was killed, or the machine restarted")
 
-// within waits up to d for the end of the process.
+// within waits up to d for the process to exit.
 func (p *process) within(ctx context.Context, d time.Duration) (ended bool) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -85,7 +85,7 @@ func (p *process) within(ctx context.Context, d time.Duration) (ended bool) {
 	return false
 }
 
-// gone reports whether the process is known to have ended.
+// gone reports whether the process is known to have exited.
 func (p *process) gone() bool {
 	select {
 	case <-p.ended:

@@ -7,11 +7,11 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// saveTimeout is how long managers are kept waiting for the node's own disk. A
-// disk that hangs must not hide from them that a task has ended.
+// saveTimeout is how long a report to the managers waits for the node's disk. A hung disk must not
+// hide from them that a task has ended.
 const saveTimeout = time.Second
 
-// memory saves a task's statuses on this node, one after the other.
+// memory saves a task's statuses on this node, one at a time.
 type memory struct {
 	save   func(*clusterpb.TaskStatus) error
 	newest func() *clusterpb.TaskStatus
@@ -22,8 +22,8 @@ func newMemory(save func(*clusterpb.TaskStatus) error, newest func() *clusterpb.
 	return &memory{save: save, newest: newest, busy: make(chan struct{}, 1)}
 }
 
-// remember saves the newest status, and returns when it is on disk or will be
-// once the disk answers.
+// remember saves the newest status. It returns when the status is on disk, or after saveTimeout, in
+// which case the save completes once the disk responds.
 func (m *memory) remember() error {
 	timeout := time.NewTimer(saveTimeout)
 	defer timeout.Stop()
@@ -42,7 +42,7 @@ func (m *memory) remember() error {
 	}
 }
 
-// catchUp saves until nothing newer has come meanwhile.
+// catchUp saves repeatedly until the saved status is the newest.
 func (m *memory) catchUp(saved chan<- error) {
 	defer func() { <-m.busy }()
 	for {

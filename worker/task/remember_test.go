@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// TestDiskThatHangs: what happened is told after a moment, and is on disk, the
-// newest last, once it answers.
+// TestDiskThatHangs checks that a status is reported after a short delay even if the disk hangs.
+// Once the disk recovers, the newest status is written last.
 func TestDiskThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex

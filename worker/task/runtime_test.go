@@ -93,8 +93,8 @@ func TestRuntimeRestarts(t *testing.T) {
 	})
 }
 
-// TestLateProgress: a transfer that tasks share tells of its progress when one of
-// them has gone on.
+// TestLateProgress checks that progress from a shared image transfer is ignored by a task that has
+// already advanced.
 func TestLateProgress(t *testing.T) {
 	for want, end := range map[string]bool{
 		"accepted preparing ready starting running":          false,

@@ -9,28 +9,28 @@ import (
 	"github.com/muster/muster/worker/executor"
 )
 
-// action is what a controller does next.
+// action is a controller's next operation.
 type action int
 
 const (
-	// rest: nothing, until the order changes.
+	// rest does nothing until the assignment changes.
 	rest action = iota
-	// note: nothing but to report the next state.
+	// note only reports the next state.
 	note
-	// prepare makes the containers, start runs the first of them.
+	// prepare creates the containers; start starts the first of them.
 	prepare
 	start
 	// watch starts the others in turn, and follows their processes and checks.
 	watch
-	// stop drains the task, lets its process end, and cleans up.
+	// stop drains the task, stops its process, and cleans up.
 	stop
-	// evict is stop for a task that managers did not ask to stop.
+	// evict is stop for a task whose shutdown the managers did not request.
 	evict
-	// clean stops the sidecars of a task whose main process is gone, and frees what it holds.
+	// clean stops the sidecars of a task whose main process is gone, and frees its resources.
 	clean
 )
 
-// exited is the cause that the main process has ended by itself.
+// exited is the cause when the main process exits on its own.
 type exited struct{ executor.Exit }
 
 func (e exited) Error() string {
@@ -46,7 +46,7 @@ func (e exited) Error() string {
 	}
 }
 
-// unhealthy is the cause that health checks failed.
+// unhealthy is the cause when health checks fail.
 type unhealthy struct{ output string }
 
 func (e unhealthy) Error() string {
@@ -56,8 +56,8 @@ func (e unhealthy) Error() string {
 	return "unhealthy: " + e.output
 }
 
-// failed is the cause that a container has failed while others may still run. It
-// wraps nothing: the exit of a sidecar must not be taken for that of the task.
+// failed is the cause when a container fails while others may still be running. It wraps no error,
+// so that a sidecar's exit is not mistaken for the task's.
 type failed struct {
 	reason string
 	kind   clusterpb.TaskStatus_Failure
@@ -65,14 +65,13 @@ type failed struct {
 
 func (e failed) Error() string { return e.reason }
 
-// unstarted is the cause that the process of a prepared task did not start.
+// unstarted is the cause when the process of a prepared task fails to start.
 type unstarted struct{ error }
 
 func (e unstarted) Unwrap() error { return e.error }
 
-// step decides what to do next with a task that should be in desired, was
-// last observed in observed, and met cause since; and which state to report
-// once that is done.
+// step returns a task's next action and the state to report once it is done. It decides from the
+// desired state, the last observed state, and any cause that has occurred since.
 func step(desired, observed clusterpb.TaskState, cause error) (action, clusterpb.TaskState) {
 	switch {
 	case lifecycle.Ended(observed):
@@ -98,7 +97,7 @@ func step(desired, observed clusterpb.TaskState, cause error) (action, clusterpb
 	}
 }
 
-// stopped is the step of a task that should stop.
+// stopped returns the step for a task that should stop.
 func stopped(observed clusterpb.TaskState, cause error) (action, clusterpb.TaskState) {
 	var exit exited
 	if observed < lifecycle.Starting || errors.As(cause, &exit) {
@@ -107,7 +106,7 @@ func stopped(observed clusterpb.TaskState, cause error) (action, clusterpb.TaskS
 	return stop, lifecycle.Shutdown
 }
 
-// broken is the step of a task that met cause and was not asked to stop.
+// broken returns the step for a task that has a cause to end, although no stop was requested.
 func broken(observed clusterpb.TaskState, cause error) (action, clusterpb.TaskState) {
 	var (
 		exit exited

@@ -72,8 +72,8 @@ func TestStep(t *testing.T) {
 	}
 }
 
-// TestStepEnds shows that from any state, with any desired state and cause,
-// the table leads forward and never in circles.
+// TestStepEnds checks that for every state, desired state and cause, the transition table moves
+// forward and never loops.
 func TestStepEnds(t *testing.T) {
 	causes := []error{nil, errOther, exit0, exit1, exitOOM, unhealthy{}, unstarted{errOther}, errGone}
 	for d := range clusterpb.TaskState_name {

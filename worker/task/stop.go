@@ -14,25 +14,24 @@ import (
 )
 
 const (
-	// sickDrain bounds how long established connections to a task that turned
-	// unhealthy may go on: what it still holds is most likely stuck.
+	// sickDrain limits how long established connections to an unhealthy task may continue. They are
+	// most likely stuck.
 	sickDrain = 2 * time.Second
-	// leaveTimeout bounds the wait for every node's mesh to let go.
+	// leaveTimeout limits the wait for every node's mesh to remove the task.
 	leaveTimeout = 5 * time.Second
 	// pollPeriod is how often connections are counted.
 	pollPeriod = 100 * time.Millisecond
-	// maxPoll bounds how long the next count waits after some that failed.
+	// maxPoll is the maximum backoff after failed counts.
 	maxPoll = 2 * time.Second
-	// killTimeout bounds the wait for a killed process to be gone, before it
-	// is tried again.
+	// killTimeout limits the wait for a killed process to exit before the kill is retried.
 	killTimeout = 10 * time.Second
-	// toldPause is how long a task that is found by name waits for calls by who was
-	// told its address a moment before it left the tables.
+	// toldPause is how long a task that is reached by name waits for clients that resolved its
+	// address just before it left the tables.
 	toldPause = 500 * time.Millisecond
 )
 
-// stop takes the task out of the mesh, lets its connections end, and ends its
-// processes. It leaves the cleaning up to finish.
+// stop removes the task from the mesh, drains its connections, and stops its processes. Cleanup is
+// left to finish.
 func (c *Controller) stop(ctx context.Context, t *clusterpb.Task, act action, next clusterpb.TaskState) {
 	c.processes[0].follow(ctx)
 	c.leave()
@@ -43,13 +42,13 @@ func (c *Controller) stop(ctx context.Context, t *clusterpb.Task, act action, ne
 	c.end(ctx, t, next)
 }
 
-// reached reports whether others may have connections to the task: by published
-// ports, or in networks where they find it by name.
+// reached reports whether clients may have connections to the task, through published ports or by
+// name in one of its networks.
 func reached(t *clusterpb.Task) bool { return len(t.GetPorts()) > 0 || named(t) }
 
 func named(t *clusterpb.Task) bool { return len(network.Own(t.GetAttachments())) > 0 }
 
-// leave takes the task out of this node's mesh at once, before managers say so.
+// leave removes the task from this node's mesh immediately, without waiting for the managers.
 func (c *Controller) leave() {
 	c.mu.Lock()
 	c.leaving = true
@@ -57,8 +56,8 @@ func (c *Controller) leave() {
 	c.cfg.Changed()
 }
 
-// drain waits until no node sends new connections to the task, and then until
-// those it has are done; both bounded, both cut short by the process's end.
+// drain waits until no node sends new connections to the task, and then until its existing
+// connections close. Both waits are limited and end early if the process exits.
 func (c *Controller) drain(ctx context.Context, t *clusterpb.Task, act action) {
 	ctx, cancel := while(ctx, c.processes[0].ended)
 	defer cancel()
@@ -67,8 +66,8 @@ func (c *Controller) drain(ctx context.Context, t *clusterpb.Task, act action) {
 
 	limit := spec.DrainTimeout(pod.Main(t.GetSpec()))
 	if act == evict {
-		// Managers hear of the bad health and take the task out of the other
-		// nodes' meshes; which index that is nobody knows yet.
+		// Managers remove the task from the other nodes' meshes once they receive its health status.
+		// The index of that change is not known yet.
 		limit = min(limit, sickDrain)
 	} else {
 		left, done := context.WithTimeout(ctx, leaveTimeout)
@@ -87,7 +86,7 @@ func (c *Controller) drain(ctx context.Context, t *clusterpb.Task, act action) {
 	c.idle(ctx, t, limit)
 }
 
-// idle waits up to limit until no connection leads to the task.
+// idle waits up to limit until the task has no connections.
 func (c *Controller) idle(ctx context.Context, t *clusterpb.Task, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -99,7 +98,7 @@ func (c *Controller) idle(ctx context.Context, t *clusterpb.Task, limit time.Dur
 			return
 		case err == nil:
 			wait, told = pollPeriod, ""
-		case ctx.Err() == nil: // what cannot be counted is waited for
+		case ctx.Err() == nil: // keep waiting if the count fails
 			wait = min(2*wait, maxPoll)
 			if reason := err.Error(); reason != told {
 				told = reason
@@ -113,7 +112,7 @@ func (c *Controller) idle(ctx context.Context, t *clusterpb.Task, limit time.Dur
 	}
 }
 
-// connections counts what leads to the task.
+// connections counts the connections to the task.
 func (c *Controller) connections(ctx context.Context, t *clusterpb.Task) (int, error) {
 	var addrs []netip.Addr
 	for _, a := range network.Addresses(t.GetAttachments()) {
@@ -124,8 +123,9 @@ func (c *Controller) connections(ctx context.Context, t *clusterpb.Task) (int, e
 	return c.cfg.Mesh.Connections(ctx, addrs)
 }
 
-// stopContainer ends the process of container i and notes how it ended. One that is
-// not known to have started is asked too: the daemon may have died before it noted that.
+// stopContainer stops the process of container i and records how it exited. It also signals a
+// container that is not known to have started, because the daemon may have died before recording
+// the start.
 func (c *Controller) stopContainer(ctx context.Context, t *clusterpb.Task, i int) {
 	known := pod.StatusAt(c.Snapshot().Status, i)
 	if pod.Ended(known) || ctx.Err() != nil {
@@ -139,8 +139,8 @@ func (c *Controller) stopContainer(ctx context.Context, t *clusterpb.Task, i int
 	}
 }
 
-// terminate asks the process to end and kills it when it does not. t is narrowed to
-// its container.
+// terminate sends the stop signal and kills the process if it does not exit. t is narrowed to its
+// container.
 func (p *process) terminate(ctx context.Context, t *clusterpb.Task) error {
 	if p.gone() {
 		return nil

@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// db is a task that others find by its name alone.
+// db returns a task that is reachable only through DNS.
 func db(desired clusterpb.TaskState) *clusterpb.Task {
 	t := web(desired)
 	t.Ports = nil
@@ -22,8 +22,8 @@ func db(desired clusterpb.TaskState) *clusterpb.Task {
 	return t
 }
 
-// TestWhoWasToldTheAddressMayCall: a task that is found by name gives those a
-// moment who were told its address just before it left the tables.
+// TestWhoWasToldTheAddressMayCall checks that a task reached through DNS delays its stop for
+// clients that resolved its address just before it was removed.
 func TestWhoWasToldTheAddressMayCall(t *testing.T) {
 	for name, tt := range map[string]struct {
 		task func(clusterpb.TaskState) *clusterpb.Task
@@ -34,7 +34,7 @@ func TestWhoWasToldTheAddressMayCall(t *testing.T) {
 				n := newNode(t)
 				n.run(n.fake, tt.task(lifecycle.Running), assigned)
 				defer func() { n.stop() }()
-				n.raise(100) // every node's tables are as new as they can be
+				n.raise(100) // every node's tables are up to date
 				time.Sleep(time.Minute)
 				ordered := time.Now()
 				n.order(tt.task(lifecycle.Shutdown))
@@ -52,8 +52,8 @@ func TestWhoWasToldTheAddressMayCall(t *testing.T) {
 	}
 }
 
-// TestStopDrains walks through the whole handshake, of a task with published
-// ports and of one that is found by its name alone.
+// TestStopDrains runs the complete drain handshake for a task with published ports and for a task
+// reachable only through DNS.
 func TestStopDrains(t *testing.T) {
 	for name, task := range map[string]func(clusterpb.TaskState) *clusterpb.Task{"published": web, "found by name": db} {
 		t.Run(name, func(t *testing.T) { testStopDrains(t, task) })
@@ -104,8 +104,8 @@ func testStopDrains(t *testing.T, task func(clusterpb.TaskState) *clusterpb.Task
 	})
 }
 
-// TestStopWithoutCounts: connections that cannot be counted are waited for, and
-// counted again less and less often.
+// TestStopWithoutCounts checks that a stop keeps waiting if connections cannot be counted, and
+// retries the count with backoff.
 func TestStopWithoutCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
@@ -133,7 +133,8 @@ func TestStopWithoutCounts(t *testing.T) {
 	})
 }
 
-// TestStopIsBounded has every party stuck: mesh, connections and process.
+// TestStopIsBounded checks that a stop finishes when the mesh, the connections and the process are
+// all stuck.
 func TestStopIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
@@ -159,8 +160,8 @@ func TestStopIsBounded(t *testing.T) {
 	})
 }
 
-// TestStopOfWhatNobodyReachesIsAtOnce: a task without published ports, and in no
-// network but theirs.
+// TestStopOfWhatNobodyReachesIsAtOnce checks that a task with no published ports and no network
+// besides ingress stops immediately.
 func TestStopOfWhatNobodyReachesIsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)

@@ -10,13 +10,13 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// lastWord is how long the main container may take to complete once a sidecar has
-// exited: jobs tell their sidecars to quit just before they do, and a daemon that
-// restarts hears of both exits in any order.
+// lastWord is how long the main container may take to complete after a sidecar has exited. Jobs
+// stop their sidecars just before they exit, and a restarted daemon observes both exits in any
+// order.
 const lastWord = time.Second
 
-// watcher follows the containers of a task. Its goroutines only wait and check; what
-// they find is acted on by the controller's own goroutine.
+// watcher monitors the containers of a task. Its goroutines only wait and run checks; the
+// controller's goroutine acts on the results.
 type watcher struct {
 	*Controller
 	of     *clusterpb.Task
@@ -34,7 +34,7 @@ func (c *Controller) watch(ctx context.Context, t *clusterpb.Task) {
 	}
 }
 
-// run returns once no check runs any more, with the request that ended it, if one did.
+// run returns once no check is running, with the pause request that interrupted it, if any.
 func (w *watcher) run(ctx context.Context) *pauseRequest {
 	c, t := w.Controller, w.of
 	defer w.wg.Wait()
@@ -42,7 +42,7 @@ func (w *watcher) run(ctx context.Context) *pauseRequest {
 	defer cancel()
 	follow := func(i int) {
 		if s := pod.StatusAt(c.Snapshot().Status, i); s.GetState() != pod.Waiting && !pod.Ended(s) && c.cause == nil {
-			c.processes[i].follow(ctx) // beyond the watch: a stop waits for it too
+			c.processes[i].follow(ctx) // outlives the watch: stop also waits on it
 			w.observe(watching, i)
 		}
 	}
@@ -67,10 +67,10 @@ func (w *watcher) run(ctx context.Context) *pauseRequest {
 	return nil
 }
 
-// post has the controller's goroutine call handle.
+// post runs handle on the controller's goroutine.
 func (w *watcher) post(ctx context.Context, handle func()) {
 	if ctx.Err() != nil {
-		return // what was cut short has found nothing
+		return // a canceled operation has no result
 	}
 	select {
 	case w.events <- handle:
@@ -88,7 +88,7 @@ func (w *watcher) launch(ctx context.Context, i int) {
 	}
 }
 
-// observe waits for the end of container i and runs its checks.
+// observe waits for container i to exit and runs its checks.
 func (w *watcher) observe(ctx context.Context, i int) {
 	w.wg.Go(func() {
 		select {
@@ -102,7 +102,7 @@ func (w *watcher) observe(ctx context.Context, i int) {
 	}
 }
 
-// exited acts on the end of the process of container i.
+// exited handles the exit of container i's process.
 func (w *watcher) exited(ctx context.Context, i int) {
 	if main := w.processes[0]; i > 0 && pod.MainStatus(w.Snapshot().Status).GetState() != pod.Waiting {
 		w.leave()
@@ -121,9 +121,8 @@ func (w *watcher) exited(ctx context.Context, i int) {
 	}
 }
 
-// conclude ends the watch because of container i; edit may be nil. A pod takes time to
-// stop, so the cause is saved and reported first. A single container goes without
-// that write.
+// conclude ends the watch because of container i; edit may be nil. A pod takes time to stop, so the
+// cause is saved and reported first. A single-container task skips that write.
 func (w *watcher) conclude(i int, cause error, edit func(*clusterpb.TaskStatus)) {
 	w.cause = cause
 	write := w.amend
@@ -138,7 +137,7 @@ func (w *watcher) conclude(i int, cause error, edit func(*clusterpb.TaskStatus))
 	})
 }
 
-// update reports a change of containers together with what it means for the task.
+// update reports a change to container statuses, together with the resulting task status.
 func (w *watcher) update(edit func(*clusterpb.TaskStatus)) {
 	w.report(w.observed(), func(s *clusterpb.TaskStatus) {
 		edit(s)

@@ -15,8 +15,8 @@ const (
 	batchBytes   = 128 << 10
 )
 
-// Cursor reads one log in batches, for a consumer that stores its position and
-// needs to know what it missed. It is for one goroutine.
+// Cursor reads one log in batches, for a consumer that stores its position and must detect missed
+// records. It is not safe for concurrent use.
 type Cursor struct {
 	records  scanner
 	notifier *notifier
@@ -31,9 +31,9 @@ type Batch struct {
 	Missed uint64
 	// End is the position after the batch.
 	End Position
-	// More says that the batch is full, and more may be waiting.
+	// More is true if the batch is full and more records may be available.
 	More bool
-	// Idle says that all is read and the container does not run.
+	// Idle is true if all records are read and the container is not running.
 	Idle bool
 }
 
@@ -42,10 +42,9 @@ func (r *Reader) Cursor(taskID string, at Position) *Cursor {
 	return &Cursor{records: scanner{dir: TaskDir(r.StateDir, taskID), at: at}, notifier: &r.notifier}
 }
 
-// Next returns what follows the last batch, which may be nothing. After an error
-// the cursor can only be closed.
+// Next returns the next batch, which may be empty. After an error, the cursor can only be closed.
 func (c *Cursor) Next() (Batch, error) {
-	// Asked before reading: what comes before the mark is then read.
+	// Check before reading, so that everything written before the end marker is read.
 	ended := exists(filepath.Join(c.records.dir, endName))
 	b := Batch{End: c.records.at, More: true}
 	for size := 0; b.More && size < batchBytes && len(b.Messages) < batchRecords; {

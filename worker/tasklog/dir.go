@@ -14,7 +14,7 @@ const (
 	// fileExt ends the names of log files: NUMBER.log. The number is that of the
 	// file's first record, counted from 1 over all files.
 	fileExt = ".log"
-	// endName is the file that says that a task will print no more.
+	// endName is the marker file that indicates that a task's log is complete.
 	endName = "ended"
 )
 
@@ -47,8 +47,8 @@ func Remove(stateDir, taskID string) error {
 	return nil
 }
 
-// Trim deletes the log files in dir that lie wholly before a position, as far as it
-// can, and returns the size of the others in bytes.
+// Trim deletes, on a best-effort basis, the log files in dir that lie entirely before a position.
+// It returns the size of the remaining files in bytes.
 func Trim(dir string, to Position) (size int64) {
 	numbers, _ := files(dir)
 	for _, n := range numbers {
@@ -86,8 +86,7 @@ func filePath(dir string, number uint64) string {
 	return filepath.Join(dir, strconv.FormatUint(number, 10)+fileExt)
 }
 
-// begun reports whether dir has a log file. That of a container which is only
-// prepared has none.
+// begun reports whether dir contains a log file. A container that is only prepared has none.
 func begun(dir string) bool {
 	numbers, _ := files(dir)
 	return len(numbers) > 0

@@ -1,5 +1,5 @@
-// Package tasklog keeps what tasks print. One logger process for each node reads
-// the pipes of all its tasks, stamps every line and writes it to rotated files;
-// a [Reader] reads them back, following them while the task runs. The logger
-// outlives the daemon, and the tasks outlive the logger: see DESIGN.md.
+// Package tasklog stores the logs of tasks. One logger process per node reads the pipes of all its
+// tasks, timestamps every line and writes it to rotated files. A [Reader] reads the files back and
+// can follow them while the task runs. The logger outlives the daemon, and the tasks outlive the
+// logger; see DESIGN.md.
 package tasklog

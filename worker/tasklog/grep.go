@@ -11,7 +11,7 @@ import (
 const (
 	// maxPieces is how many pieces of a line are matched together: up to 1 MiB.
 	maxPieces = 64
-	// progressBytes is how much is searched between two signs of progress.
+	// progressBytes is how many bytes are searched between progress messages.
 	progressBytes = 64 << 10
 )
 
@@ -21,7 +21,7 @@ type grep struct {
 	pattern loggrep.Pattern
 	// from is the end of the first line that may be selected.
 	from Position
-	// held are the pieces of unfinished lines, by stream.
+	// held buffers the pieces of unfinished lines, by stream.
 	held [stderr + 1][]*logspb.LogMessage
 }
 
@@ -53,9 +53,9 @@ func (g *grep) finish(stream logspb.LogMessage_Stream, end Position) []*logspb.L
 	return pieces
 }
 
-// seekMatches has the follower select only the last n matching lines and those
-// that come later. That takes a pass of its own: keeping the lines instead of
-// their positions could take as much memory as the log is long.
+// seekMatches makes the follower select only the last n matching lines and later ones. It needs a
+// separate pass, because storing the lines instead of their positions could use as much memory as
+// the entire log.
 func (f *follower) seekMatches(n int64) error {
 	search := grep{pattern: f.grep.pattern}
 	var last []Position
@@ -78,8 +78,8 @@ func (f *follower) seekMatches(n int64) error {
 	return nil
 }
 
-// progress counts bytes that were searched, and now and then emits a message
-// without data, so that a long search is not taken for a node that hangs.
+// progress counts searched bytes and periodically emits a message without data, so that a long
+// search is not mistaken for a hung node.
 func (f *follower) progress(n int) error {
 	if f.grep == nil || f.caughtUp {
 		return nil

@@ -11,8 +11,8 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// store appends one record a second to the log of t1, as a logger that has just
-// started. A text without newline is a piece; "E:" marks standard error.
+// store appends one record per second to the log of t1, like a newly started logger. Text without a
+// newline is a partial line; "E:" marks standard error.
 func (p *place) store(t *testing.T, l Limits, texts ...string) {
 	t.Helper()
 	var records []byte

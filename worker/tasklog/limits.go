@@ -9,18 +9,17 @@ import (
 	"path/filepath"
 )
 
-// limitsExt ends the name of the file beside a task's pipes that tells the logger
-// of its Limits.
+// limitsExt is the suffix of the file next to a task's pipes that passes its Limits to the logger.
 const limitsExt = ".limits"
 
-// Limits bound what is kept of one task. A zero is what the logger keeps of all.
+// Limits restricts the stored logs of one task. A zero field selects the logger's default.
 type Limits struct {
-	// MaxSize of a log file in bytes, MaxFiles of the task.
+	// MaxSize is the size of a log file in bytes; MaxFiles is the number of files per task.
 	MaxSize  int64
 	MaxFiles int
 }
 
-// write leaves the limits for the logger, which reads them once it sees the pipes.
+// write stores the limits for the logger, which reads them when it finds the pipes.
 func (l Limits) write(path string) error {
 	draft := path + ".new"
 	err := os.WriteFile(draft, fmt.Appendln(nil, l.MaxSize, l.MaxFiles), 0o600)
@@ -33,8 +32,7 @@ func (l Limits) write(path string) error {
 	return nil
 }
 
-// limits returns those of a task. One that has none of its own, or none that can be
-// read, has what holds for all.
+// limits returns a task's limits. The logger's defaults apply if they are unset or unreadable.
 func (l *logger) limits(taskID string) Limits {
 	var own Limits
 	f, err := os.Open(filepath.Join(PipeDir(l.cfg.RunDir), taskID+limitsExt))

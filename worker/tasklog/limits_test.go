@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// limited is task with limits of its own.
+// limited is like task, with per-task limits.
 func (p *place) limited(t *testing.T, id string, l Limits) *writers {
 	t.Helper()
 	hold, err := PipesOf(p.RunDir, id, false).Create(l)
@@ -22,8 +22,8 @@ func (p *place) limited(t *testing.T, id string, l Limits) *writers {
 	return p.open(t, id)
 }
 
-// TestLimits: each task has its own, also for the next logger, and the others what
-// holds for all.
+// TestLimits checks that per-task limits apply and survive a logger restart, and that other tasks
+// get the defaults.
 func TestLimits(t *testing.T) {
 	p := newPlace(t)
 	p.MaxSize, p.MaxFiles = 4096, 4
@@ -39,7 +39,7 @@ func TestLimits(t *testing.T) {
 	}
 	print := func() {
 		for _, task := range tasks {
-			for i := range 250 { // at 56 bytes
+			for i := range 250 { // 56 bytes each
 				task.w.print(t, "line number %03d\n", i)
 			}
 		}
@@ -65,7 +65,7 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// TestLimitsThatCannotBeRead: the task is logged all the same.
+// TestLimitsThatCannotBeRead checks that a task with an unreadable limits file is still logged.
 func TestLimitsThatCannotBeRead(t *testing.T) {
 	p := newPlace(t)
 	if err := os.MkdirAll(PipeDir(p.RunDir), 0o700); err != nil {
@@ -83,7 +83,7 @@ func TestLimitsThatCannotBeRead(t *testing.T) {
 	}
 }
 
-// TestNowhere: there is nothing to make, and nobody to wait for.
+// TestNowhere checks that discarded output needs no pipes and no logger.
 func TestNowhere(t *testing.T) {
 	for _, tty := range []bool{false, true} {
 		hold, err := Nowhere(tty, true).Create(Limits{MaxFiles: 1})

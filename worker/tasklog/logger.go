@@ -17,20 +17,20 @@ import (
 const (
 	defaultMaxSize  = 10 << 20
 	defaultMaxFiles = 3
-	// readSize is how much is read at once: as much as a pipe holds.
+	// readSize is the size of one read, equal to the capacity of a pipe.
 	readSize = 64 << 10
-	// burst is how often one pipe is read before the others have their turn.
+	// burst is how many times one pipe is read before the others get a turn.
 	burst = 4
 )
 
 // Config of the logger.
 type Config struct {
-	// RunDir and StateDir are those of the executor: the first has the pipes,
-	// the second takes the logs.
+	// RunDir and StateDir are the executor's directories. RunDir contains the pipes and StateDir the
+	// logs.
 	RunDir   string
 	StateDir string
-	// MaxSize of a log file in bytes, 10 MiB when 0; MaxFiles a task, 3 when 0. A
-	// task may have Limits of its own.
+	// MaxSize is the size of a log file in bytes, 10 MiB when 0. MaxFiles is the number of files per
+	// task, 3 when 0. A task may have its own Limits.
 	MaxSize  int64
 	MaxFiles int
 	Log      *slog.Logger
@@ -71,7 +71,7 @@ func RunLogger(ctx context.Context, cfg Config) error {
 	return errors.Join(err, l.close())
 }
 
-// lock makes sure that no other logger takes lines away from this one.
+// lock ensures that no other logger reads from the same pipes.
 func lock(path string) (unlock func(), err error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -89,7 +89,7 @@ type logger struct {
 	epoll int
 	// event wakes the loop when the logger should stop.
 	event int
-	// watch is of dir, the directory of pipes as it was found.
+	// watch monitors the pipe directory; dir identifies that directory as it was found.
 	watch *watch
 	dir   os.FileInfo
 	pipes map[int32]*pipe // by file descriptor
@@ -109,7 +109,7 @@ type pipe struct {
 	splitter
 }
 
-// open prepares the loop and takes up the pipes that are there.
+// open prepares the loop and opens the existing pipes.
 func (l *logger) open() (err error) {
 	l.epoll, l.event, l.taps = -1, -1, make(taps)
 	if l.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
@@ -136,8 +136,8 @@ func (l *logger) wake() {
 	_, _ = unix.Write(l.event, []byte{1, 0, 0, 0, 0, 0, 0, 0})
 }
 
-// loop serves whatever is ready. New pipes come first, so that a task whose
-// one stream has ended is known by its other.
+// loop serves ready file descriptors. New pipes are handled first, so that a task with one closed
+// stream is still tracked through its other stream.
 func (l *logger) loop(ctx context.Context) error {
 	events := make([]unix.EpollEvent, 128)
 	looked := time.Now()
@@ -170,8 +170,8 @@ func (l *logger) loop(ctx context.Context) error {
 	return nil
 }
 
-// scan takes up every pipe, and marks the logs of tasks that have none as
-// ended: their pipes went while no logger ran.
+// scan opens every pipe. It marks the logs of tasks without pipes as ended, because their pipes
+// were removed while no logger was running.
 func (l *logger) scan() error {
 	entries, err := os.ReadDir(PipeDir(l.cfg.RunDir))
 	if err != nil {
@@ -194,8 +194,8 @@ func (l *logger) scan() error {
 	return nil
 }
 
-// take opens a pipe. One that cannot be opened is lost to the logs, not to the
-// others; one whose logs cannot be stored is read all the same.
+// take opens a pipe. A failure loses that pipe's output but does not affect other pipes. A pipe
+// whose logs cannot be stored is still read.
 func (l *logger) take(name string) {
 	l.taps.take(PipeDir(l.cfg.RunDir), name)
 	taskID, stream, ok := parsePipe(name)
@@ -216,7 +216,7 @@ func (l *logger) takePipe(p *pipe) (err error) {
 	if err != nil {
 		return fmt.Errorf("open pipe: %w", err)
 	}
-	// Tells whoever holds the pipe that it is read; see Hold.Await.
+	// The lock signals to the pipe's holder that it is being read; see Hold.Await.
 	if err := unix.Flock(p.fd, unix.LOCK_SH); err != nil {
 		return errors.Join(fmt.Errorf("lock pipe: %w", err), unix.Close(p.fd))
 	}
@@ -232,13 +232,13 @@ func (l *logger) takePipe(p *pipe) (err error) {
 		l.drop(p)
 		return err
 	}
-	// Epoll says nothing about a pipe whose writers are gone already.
+	// Epoll reports no event for a pipe whose writers are already gone.
 	l.read(p)
 	return nil
 }
 
-// has reports whether the pipe with that name is open. A name that stands for
-// a new pipe is not: the task's start was tried again.
+// has reports whether the named pipe is open. It returns false if the name now refers to a new
+// pipe, as after a retried task start.
 func (l *logger) has(name string) bool {
 	for _, p := range l.pipes {
 		if p.name == name && l.isAt(p) {
@@ -248,7 +248,7 @@ func (l *logger) has(name string) bool {
 	return false
 }
 
-// isAt reports whether the name in the directory still stands for the open pipe.
+// isAt reports whether the name in the directory still refers to the open pipe.
 func (l *logger) isAt(p *pipe) bool {
 	var opened, named unix.Stat_t
 	if unix.Fstat(p.fd, &opened) != nil || unix.Stat(filepath.Join(PipeDir(l.cfg.RunDir), p.name), &named) != nil {
@@ -257,7 +257,7 @@ func (l *logger) isAt(p *pipe) bool {
 	return opened.Dev == named.Dev && opened.Ino == named.Ino
 }
 
-// read takes what a pipe holds. No data and no writer is the end of the stream.
+// read reads the available data from a pipe. The stream ends when there is no data and no writer.
 func (l *logger) read(p *pipe) {
 	defer func() { l.unfinished.note(p, time.Now()) }()
 	for range burst {
@@ -282,19 +282,19 @@ func (l *logger) read(p *pipe) {
 	}
 }
 
-// write stores records. When the disk is full they are lost: a task must not
-// hang because its logs cannot be kept.
+// write stores records. If the disk is full they are lost, because a task must not hang when its
+// logs cannot be stored.
 func (l *logger) write(p *pipe, records []byte) {
 	l.out = records[:0]
 	if len(records) == 0 {
 		return
 	}
-	l.unfinished.forget(p) // what it holds now is the beginning of another line
+	l.unfinished.forget(p) // any buffered data now starts a new line
 	s := l.sinks[p.taskID]
 	l.stored(p.taskID, s, s.write(records))
 }
 
-// stored logs why what a task prints could not be stored, once for each reason.
+// stored logs a failure to store a task's output, once per reason.
 func (l *logger) stored(taskID string, s *sink, err error) {
 	reason := ""
 	if err != nil {
@@ -306,13 +306,13 @@ func (l *logger) stored(taskID string, s *sink, err error) {
 	s.told = reason
 }
 
-// drop closes a pipe and removes it, and ends the logs with the last one.
+// drop closes and removes a pipe. After a task's last pipe, it marks the log as ended.
 func (l *logger) drop(p *pipe) {
 	if l.isAt(p) {
 		_ = os.Remove(filepath.Join(PipeDir(l.cfg.RunDir), p.name))
 	}
 	delete(l.pipes, int32(p.fd))
-	p.rest = nil // what it holds has nowhere to go any more
+	p.rest = nil // buffered data can no longer be stored
 	_ = unix.Close(p.fd)
 	s := l.sinks[p.taskID]
 	s.pipes--
@@ -326,8 +326,8 @@ func (l *logger) drop(p *pipe) {
 	}
 }
 
-// close leaves the pipes to the next logger. Beginnings of lines are stored,
-// since nobody else has them.
+// close leaves the pipes to the next logger. It stores buffered partial lines, which would
+// otherwise be lost.
 func (l *logger) close() error {
 	l.taps.close()
 	for _, p := range l.pipes {

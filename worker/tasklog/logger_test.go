@@ -15,7 +15,7 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// place is the directories of one node and the logger on it.
+// place holds one node's directories and its logger.
 type place struct {
 	Config
 	stop func()
@@ -50,14 +50,13 @@ func (p *place) start(t *testing.T) {
 // writers are the ends of a task's pipes that a shim holds.
 type writers struct{ out, err *os.File }
 
-// task makes the pipes of a task and holds them as a shim does: open at both
-// ends.
+// task creates a task's pipes and opens them for reading and writing, as a shim does.
 func (p *place) task(t *testing.T, id string) *writers {
 	t.Helper()
 	return p.limited(t, id, Limits{})
 }
 
-// open opens the ends of pipes that were made.
+// open opens a task's existing pipes.
 func (p *place) open(t *testing.T, id string) *writers {
 	t.Helper()
 	pipes := PipesOf(p.RunDir, id, false)
@@ -84,7 +83,7 @@ func (w *writers) print(t *testing.T, format string, args ...any) {
 	}
 }
 
-// read returns the text of a task's logs; it waits for their end with Follow.
+// read returns the text of a task's logs. With Follow it waits until they end.
 func (p *place) read(t *testing.T, id string, o *logspb.LogOptions) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -110,7 +109,7 @@ func (p *place) read(t *testing.T, id string, o *logspb.LogOptions) string {
 	return b.String()
 }
 
-// all follows the logs from their beginning to their end.
+// all returns options that follow the logs from start to end.
 func all() *logspb.LogOptions { return &logspb.LogOptions{Tail: -1, Follow: true} }
 
 func TestLogsOfATask(t *testing.T) {
@@ -137,7 +136,7 @@ func TestLogsOfATask(t *testing.T) {
 	}
 }
 
-// What never ends its line is read all the same, and its line goes on.
+// A line without a newline is still readable, and later output continues it.
 func TestUnfinishedLineArrivesWhileTheTaskRuns(t *testing.T) {
 	p := newPlace(t)
 	p.start(t)
@@ -163,7 +162,7 @@ func TestUnfinished(t *testing.T) {
 	a.rest, b.rest = []byte("a"), []byte("b")
 	u.note(a, now)
 	u.note(b, now.Add(300*time.Millisecond))
-	u.note(a, now.Add(500*time.Millisecond)) // it has waited since its first
+	u.note(a, now.Add(500*time.Millisecond)) // the wait still counts from the first call
 	if got := u.wait(now.Add(500 * time.Millisecond)); got != 501 {
 		t.Errorf("waits for %d ms", got)
 	}
@@ -211,8 +210,8 @@ func TestLinesArriveWhileTheTaskRuns(t *testing.T) {
 	}
 }
 
-// TestRestart checks that a task neither blocks nor loses lines while the
-// logger is away, and that the logs of a task which ended meanwhile end too.
+// TestRestart checks that a task neither blocks nor loses lines while the logger is down, and that
+// the logs of a task that exited meanwhile are closed.
 func TestRestart(t *testing.T) {
 	p := newPlace(t)
 	p.start(t)
@@ -243,7 +242,7 @@ func TestRestart(t *testing.T) {
 	}
 }
 
-// eventually waits until the logs hold want.
+// eventually waits until the logs equal want.
 func (p *place) eventually(t *testing.T, id, want string) {
 	t.Helper()
 	deadline := time.Now().Add(10 * time.Second)
@@ -272,12 +271,12 @@ func TestRotation(t *testing.T) {
 	p.MaxSize, p.MaxFiles = 4096, 3
 	p.start(t)
 	w := p.task(t, "t1")
-	const lines = 500 // at 56 bytes: seven files, of which three are kept
+	const lines = 500 // 56 bytes each: seven files, three kept
 	for i := range lines {
 		w.print(t, "line number %03d\n", i)
 	}
 	w.close()
-	p.read(t, "t1", all()) // ends once the last line is there; it may see files that rotate away meanwhile
+	p.read(t, "t1", all()) // waits for the last line; may see files that are then rotated out
 	got := p.read(t, "t1", all())
 	kept := strings.Count(got, "\n")
 	if kept < 100 || kept > 3*4096/50 {
@@ -381,15 +380,15 @@ func TestHalfARecordIsPassedOver(t *testing.T) {
 	}
 }
 
-// TestLogsThatCannotBeStored: a task must not hang because nobody reads what it
-// prints, and its logs go on once there is a place for them.
+// TestLogsThatCannotBeStored checks that a task does not block when its logs cannot be stored, and
+// that logging resumes once they can.
 func TestLogsThatCannotBeStored(t *testing.T) {
 	p := newPlace(t)
 	dir := TaskDir(p.StateDir, "t1")
 	if err := os.MkdirAll(filepath.Dir(dir), 0o750); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(dir, nil, 0o640); err != nil { // no directory can be made there
+	if err := os.WriteFile(dir, nil, 0o640); err != nil { // blocks creating the directory
 		t.Fatal(err)
 	}
 	p.start(t)
@@ -431,8 +430,8 @@ func TestFollowEndsWhenLogsAreDeleted(t *testing.T) {
 	}
 }
 
-// TestMemory lets 200 tasks print and measures what each of them costs the
-// process that the logger runs in: at most 1 MB is allowed.
+// TestMemory measures the logger's memory per task with 200 tasks writing logs. The limit is 1 MB
+// per task.
 func TestMemory(t *testing.T) {
 	p := newPlace(t)
 	p.start(t)
@@ -461,7 +460,7 @@ func TestMemory(t *testing.T) {
 	}
 }
 
-// resident is the memory of this process in bytes.
+// resident returns the resident memory of this process in bytes.
 func resident(t *testing.T) int64 {
 	t.Helper()
 	raw, err := os.ReadFile("/proc/self/statm")

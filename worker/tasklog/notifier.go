@@ -10,13 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// notifier tells readers when something happens in the directories that they
-// follow. It has one inotify for all: a user may have few, and readers follow
-// hundreds of tasks. Its zero value is ready.
+// notifier notifies readers of changes in the directories that they follow. All readers share one
+// inotify instance, because instances per user are limited and readers follow hundreds of tasks.
+// The zero value is ready to use.
 type notifier struct {
 	mu    sync.Mutex
-	watch *watch                  // nil while nobody follows
-	of    map[int][]*subscription // by inotify's number of the directory
+	watch *watch                  // nil while there are no subscriptions
+	of    map[int][]*subscription // by inotify watch descriptor
 }
 
 // subscription is one reader's interest in a directory.
@@ -26,12 +26,12 @@ type subscription struct {
 	news     chan struct{}
 }
 
-// followed is what readers are told of: a file that comes or grows, and the end
-// of the directory.
+// followed is the set of events that wake readers: a file is created or modified, or the directory
+// is deleted.
 const followed = unix.IN_MODIFY | unix.IN_CREATE | unix.IN_DELETE_SELF
 
-// subscribe follows a directory until the subscription is closed. It returns
-// ENOENT if there is none.
+// subscribe watches a directory until the subscription is closed. It returns ENOENT if the
+// directory does not exist.
 func (n *notifier) subscribe(dir string) (*subscription, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -52,7 +52,7 @@ func (n *notifier) subscribe(dir string) (*subscription, error) {
 	return s, nil
 }
 
-// run tells subscriptions until w is closed.
+// run notifies subscriptions until w is closed.
 func (n *notifier) run(w *watch) {
 	buf := make([]byte, 8<<10)
 	for {
@@ -66,7 +66,7 @@ func (n *notifier) run(w *watch) {
 	}
 }
 
-// tell wakes those whom a change concerns; all, if changes were lost.
+// tell wakes the subscriptions affected by a change, or all of them if events were lost.
 func (n *notifier) tell(w *watch, c change) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -85,7 +85,7 @@ func (n *notifier) tell(w *watch, c change) {
 	}
 }
 
-// rest gives inotify back when nobody follows.
+// rest closes the inotify instance if there are no subscriptions.
 func (n *notifier) rest() error {
 	if len(n.of) > 0 {
 		return nil
@@ -113,6 +113,6 @@ func (s *subscription) close() error {
 		return nil
 	}
 	delete(n.of, s.wd)
-	_, _ = unix.InotifyRmWatch(n.watch.fd, uint32(s.wd)) // it ends with its directory, too
+	_, _ = unix.InotifyRmWatch(n.watch.fd, uint32(s.wd)) // already gone if the directory was deleted
 	return n.rest()
 }

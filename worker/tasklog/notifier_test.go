@@ -13,7 +13,7 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// inotifies counts this process's instances.
+// inotifies counts this process's inotify instances.
 func inotifies(t *testing.T) (n int) {
 	t.Helper()
 	fds, err := filepath.Glob("/proc/self/fd/*")
@@ -28,8 +28,8 @@ func inotifies(t *testing.T) (n int) {
 	return n
 }
 
-// TestManyAreFollowed: readers of hundreds of tasks share one inotify, each hears
-// of its own task, and nothing is held once they are done.
+// TestManyAreFollowed checks that readers of hundreds of tasks share one inotify instance, each is
+// notified of its own task, and nothing leaks afterward.
 func TestManyAreFollowed(t *testing.T) {
 	const many = 200
 	p := newPlace(t)

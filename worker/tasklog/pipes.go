@@ -15,7 +15,7 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// Endings of the pipes' names, by stream.
+// Suffixes of the pipe names, by stream.
 const (
 	stdoutExt = ".stdout"
 	stderrExt = ".stderr"
@@ -30,7 +30,7 @@ type Pipes struct {
 	Stdout, Stderr string
 }
 
-// PipesOf names the pipes of a task.
+// PipesOf returns the paths of a task's pipes.
 func PipesOf(runDir, taskID string, tty bool) Pipes {
 	p := Pipes{Stdout: filepath.Join(PipeDir(runDir), taskID+stdoutExt)}
 	if !tty {
@@ -39,8 +39,9 @@ func PipesOf(runDir, taskID string, tty bool) Pipes {
 	return p
 }
 
-// Nowhere is what a process writes to of which nothing is kept: the null device
-// itself, but where the shim copies, from a terminal or to its input, a pipe to it.
+// Nowhere returns the outputs for a process whose logs are discarded. The process writes directly
+// to the null device, unless the shim has to copy from a terminal or to stdin. In that case it
+// writes to a pipe that the shim copies to the null device.
 func Nowhere(tty, stdin bool) Pipes {
 	switch {
 	case tty:
@@ -51,10 +52,8 @@ func Nowhere(tty, stdin bool) Pipes {
 	return Pipes{}
 }
 
-// Create makes the pipes anew and holds both their ends open: whoever opens
-// them meanwhile does not have to wait for the other side, and nothing written
-// to them is lost. The logger keeps to the limits. For Nowhere there is nothing to
-// make.
+// Create recreates the pipes and holds both ends open, so that opening them does not block and no
+// output is lost. The logger enforces limits. Create does nothing for the result of Nowhere.
 func (p Pipes) Create(limits Limits) (*Hold, error) {
 	h := &Hold{}
 	task, kept := strings.CutSuffix(p.Stdout, stdoutExt)
@@ -88,7 +87,7 @@ type Hold struct {
 	fds []int
 }
 
-// Close lets go of the pipes.
+// Close releases the pipes.
 func (h *Hold) Close() {
 	for _, fd := range h.fds {
 		_ = unix.Close(fd)
@@ -96,8 +95,8 @@ func (h *Hold) Close() {
 	h.fds = nil
 }
 
-// Await waits until the logger reads the pipes, at most timeout. What a task
-// writes before that is gone when the task ends first.
+// Await waits up to timeout until the logger is reading the pipes. Output written before that is
+// lost if the task exits first.
 func (h *Hold) Await(ctx context.Context, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout,
 		fmt.Errorf("the logger does not read after %v: %w", timeout, errdefs.ErrUnavailable))
@@ -114,8 +113,8 @@ func (h *Hold) Await(ctx context.Context, timeout time.Duration) error {
 	return nil
 }
 
-// taken reports whether the logger has the pipe open: it keeps a shared lock
-// on it, which goes with the logger.
+// taken reports whether the logger has the pipe open. The logger holds a shared lock on it, which
+// is released when the logger exits.
 func taken(fd int) bool {
 	if unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB) != nil {
 		return true
@@ -124,8 +123,8 @@ func taken(fd int) bool {
 	return false
 }
 
-// makePipe makes one pipe and opens both of its ends. It gets its name last,
-// so that the logger never sees one that nobody holds.
+// makePipe creates a pipe and opens both ends. It renames the pipe into place last, so the logger
+// never sees a pipe that is not held open.
 func makePipe(path string) (int, error) {
 	draft := path + ".new"
 	_ = os.Remove(draft)
@@ -143,8 +142,8 @@ func makePipe(path string) (int, error) {
 	return fd, nil
 }
 
-// RemovePipes removes a task's pipes and limits. What the task wrote before is still read
-// by a logger that has them open.
+// RemovePipes removes a task's pipes and limits. A logger that has the pipes open still reads the
+// remaining output.
 func RemovePipes(runDir, taskID string) error {
 	var errs []error
 	for _, ext := range []string{stdoutExt, stderrExt, limitsExt} {
@@ -177,7 +176,7 @@ const (
 	stderr = logspb.LogMessage_STREAM_STDERR
 )
 
-// parsePipe tells whose pipe a file is.
+// parsePipe returns the task and stream for a pipe's file name.
 func parsePipe(name string) (taskID string, stream logspb.LogMessage_Stream, ok bool) {
 	if taskID, ok = strings.CutSuffix(name, stdoutExt); ok {
 		return taskID, stdout, true

@@ -9,19 +9,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lookPeriod is how often the logger looks whether the directory of pipes is
-// still the one that it watches: not all that replaces it is told.
+// lookPeriod is how often the logger checks that the pipe directory is still the one it watches.
+// Not every replacement generates an event.
 const lookPeriod = 5 * time.Second
 
-// follow watches the directory of pipes that is there now, which it makes if
-// need be, and takes up the pipes in it. Those that are open stay so: their
-// tasks go on printing to them, whatever became of their names.
+// follow watches the current pipe directory, creating it if necessary, and opens the pipes in it.
+// Open pipes stay open, because their tasks keep writing to them even if their names are gone.
 func (l *logger) follow() error {
 	path := PipeDir(l.cfg.RunDir)
 	if err := os.MkdirAll(path, 0o711); err != nil {
 		return fmt.Errorf("make directory of the pipes: %w", err)
 	}
-	dir, err := os.Stat(path) // before the watch: if it is replaced between, the next look finds it
+	dir, err := os.Stat(path) // before the watch, so the next check detects a replacement in between
 	if err != nil {
 		return fmt.Errorf("look at the pipes: %w", err)
 	}
@@ -42,8 +41,8 @@ func (l *logger) follow() error {
 	return l.scan()
 }
 
-// look follows another directory of pipes once one is in the place of the
-// first, as when the run directory was emptied.
+// look switches to a new pipe directory if the old one was replaced, such as after the run
+// directory was emptied.
 func (l *logger) look() {
 	now, err := os.Stat(PipeDir(l.cfg.RunDir))
 	if err == nil && os.SameFile(now, l.dir) {
@@ -55,7 +54,7 @@ func (l *logger) look() {
 	}
 }
 
-// changed looks at what happened to the directory of pipes.
+// changed handles the inotify events of the pipe directory.
 func (l *logger) changed() error {
 	changes, err := l.watch.read()
 	if err != nil {
@@ -76,8 +75,8 @@ func (l *logger) changed() error {
 	return nil
 }
 
-// sooner is the time for epoll, in milliseconds, that ends by both; ms is -1
-// for no end.
+// sooner returns the shorter of ms and d as an epoll timeout in milliseconds. An ms of -1 means no
+// timeout.
 func sooner(ms int, d time.Duration) int {
 	other := max(0, int(d.Milliseconds())+1)
 	if ms < 0 {

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestRunDirectoryIsEmptied: tasks print on, and are read, when the names of
-// their pipes are gone; so are those that start later.
+// TestRunDirectoryIsEmptied checks that logs are still collected after the pipes are unlinked, from
+// running tasks and from tasks started later.
 func TestRunDirectoryIsEmptied(t *testing.T) {
 	for name, empty := range map[string]func(runDir string) error{
 		"removed": os.RemoveAll,

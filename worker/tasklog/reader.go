@@ -17,19 +17,18 @@ import (
 
 // Reader reads the logs of tasks.
 type Reader struct {
-	// StateDir is that of the executor.
+	// StateDir is the executor's state directory.
 	StateDir string
 
 	notifier notifier
 }
 
-// Read calls emit for each message of a task's logs, oldest first, with task
-// id, time, stream and data set. It returns nil after the last one: when all is
-// read, or when following once the task has ended, its logs are deleted, or ctx
-// is done. A task without logs has no messages; when following they are
-// waited for. An error of emit ends the reading and is returned.
+// Read calls emit for each message of a task's logs, oldest first, with task ID, time, stream and
+// data set. It returns nil after the last message. When following, it returns once the task has
+// ended, its logs are deleted, or ctx is done. A task without logs has no messages; when following,
+// Read waits for them. An error from emit stops the read and is returned.
 //
-// While a pattern is searched for, messages without data are signs of progress.
+// During a pattern search, messages without data indicate progress.
 func (r *Reader) Read(ctx context.Context, taskID string, o *logspb.LogOptions, emit func(*logspb.LogMessage) error) error {
 	dir := TaskDir(r.StateDir, taskID)
 	f := &follower{dir: dir, taskID: taskID, o: o, emit: emit, records: scanner{dir: dir}}
@@ -51,11 +50,11 @@ func (r *Reader) Read(ctx context.Context, taskID string, o *logspb.LogOptions, 
 	return nil
 }
 
-// errUntil ends the reading at the first line that is too late.
+// errUntil stops the read at the first line after the requested time range.
 var errUntil = errors.New("past the end of the time asked for")
 
-// awaitDir waits for the directory of a task that has printed nothing yet. It
-// reports false when ctx was done first.
+// awaitDir waits for the log directory of a task that has no output yet. It returns false if ctx is
+// done first.
 func awaitDir(ctx context.Context, n *notifier, parent, name string) (bool, error) {
 	w, err := n.subscribe(parent)
 	if errors.Is(err, unix.ENOENT) {
@@ -78,7 +77,7 @@ func awaitDir(ctx context.Context, n *notifier, parent, name string) (bool, erro
 	return true, nil
 }
 
-// follower emits the part of one task's log that was asked for.
+// follower emits the requested part of one task's log.
 type follower struct {
 	dir     string
 	taskID  string
@@ -87,8 +86,8 @@ type follower struct {
 	records scanner
 
 	grep     *grep // nil without a pattern
-	searched int   // bytes since the last sign of progress
-	caughtUp bool  // all that was there at the start is read
+	searched int   // bytes since the last progress message
+	caughtUp bool  // the initial content has been read
 }
 
 func (f *follower) run(ctx context.Context, n *notifier) error {
@@ -106,7 +105,7 @@ func (f *follower) run(ctx context.Context, n *notifier) error {
 	if ok, err := awaitDir(ctx, n, filepath.Dir(f.dir), f.taskID); !ok {
 		return err
 	}
-	// Watching begins before reading, so that nothing falls between.
+	// Start watching before reading, so that no write is missed.
 	watch, err := n.subscribe(f.dir)
 	if errors.Is(err, unix.ENOENT) {
 		return nil
@@ -119,20 +118,20 @@ func (f *follower) run(ctx context.Context, n *notifier) error {
 		return err
 	}
 	for {
-		// Asked before reading: what comes before the mark is then read.
+		// Check before reading, so that everything written before the end marker is read.
 		ended := exists(filepath.Join(f.dir, endName))
 		if err := f.scan(f.take); err != nil {
 			return err
 		}
 		if ended || ctx.Err() != nil || !exists(f.dir) {
-			return nil // whoever reads has enough
+			return nil // a normal end for the reader
 		}
 		f.caughtUp = true
 		watch.wait(ctx)
 	}
 }
 
-// seek skips what comes before the tail that was asked for.
+// seek skips to the start of the requested tail.
 func (f *follower) seek() (err error) {
 	if f.grep != nil && f.o.GetTail() > 0 {
 		return f.seekMatches(f.o.GetTail())
@@ -144,8 +143,8 @@ func (f *follower) seek() (err error) {
 	return err
 }
 
-// scan calls each for the messages of the time that was asked for, up to where
-// the log ends now: a task may print faster than it is read.
+// scan calls each for the messages in the requested time range. It stops at the log's current end,
+// because a task may write faster than it is read.
 func (f *follower) scan(each func(*logspb.LogMessage) error) error {
 	for end := endOf(f.dir); f.records.at.before(end); {
 		record, err := f.records.next()
@@ -176,7 +175,7 @@ func (f *follower) scan(each func(*logspb.LogMessage) error) error {
 	return nil
 }
 
-// take emits a message, unless a pattern holds it back or leaves it out.
+// take emits a message, unless the pattern filter buffers or drops it.
 func (f *follower) take(m *logspb.LogMessage) error {
 	if f.grep == nil {
 		return f.emit(m)
@@ -184,7 +183,7 @@ func (f *follower) take(m *logspb.LogMessage) error {
 	return f.emitAll(f.grep.add(m, f.records.at))
 }
 
-// flush emits the matching lines that never ended.
+// flush emits the matching lines that are still unterminated.
 func (f *follower) flush() error {
 	if f.grep == nil {
 		return nil

@@ -10,13 +10,13 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// A record is one line of a log file, in the format that Kubernetes' CRI
-// defines, so that it can be read without muster:
+// A record is one line of a log file. It uses the Kubernetes CRI log format, so it can be read
+// without muster:
 //
 //	2026-11-24T08:15:00.000000000Z stdout F text
 //
-// F ends a line of the task; P is a piece of one that goes on or never ended.
-// All before the text has the same length in every record.
+// F ends a line of output; P is a partial line that continues or was never terminated. The prefix
+// before the text has the same length in every record.
 const (
 	timeFormat = "2006-01-02T15:04:05.000000000Z"
 	flagAt     = len(timeFormat) + len(" stdout ")
@@ -74,17 +74,17 @@ func recordTime(line []byte) (time.Time, error) {
 
 func isPiece(line []byte) bool { return len(line) >= headLen && line[flagAt] == piece }
 
-// wanted reports whether a record is of the time that o asks for. What a crash
-// left half-written is not.
+// wanted reports whether a record is in the time range that o requests. A record torn by a crash is
+// not.
 func wanted(line []byte, o *logspb.LogOptions) bool {
 	if o.GetSince() == nil && o.GetUntil() == nil {
-		return true // nothing to look at
+		return true // no time range
 	}
 	at, err := recordTime(line)
 	return err == nil && !early(at, o) && !late(at, o)
 }
 
-// early and late report whether a time is before or after what o asks for.
+// early and late report whether a time is before or after the range that o requests.
 func early(at time.Time, o *logspb.LogOptions) bool {
 	return o.GetSince() != nil && at.Before(o.GetSince().AsTime())
 }

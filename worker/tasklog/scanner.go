@@ -14,7 +14,7 @@ type Position struct {
 	// File is the number of the file, Offset the byte in it.
 	File   uint64
 	Offset int64
-	// Records is how many were written before it, including those in deleted files.
+	// Records is the number of records before the position, including those in deleted files.
 	Records uint64
 }
 
@@ -22,8 +22,8 @@ func (p Position) before(q Position) bool {
 	return cmp.Or(cmp.Compare(p.File, q.File), cmp.Compare(p.Offset, q.Offset)) < 0
 }
 
-// endOf returns where the log in dir ends. If that cannot be found out, it is a
-// position that no scanner reaches.
+// endOf returns the end of the log in dir. If that cannot be determined, it returns a position that
+// no scanner reaches.
 func endOf(dir string) Position {
 	if numbers, _ := files(dir); len(numbers) > 0 {
 		newest := numbers[len(numbers)-1]

@@ -9,17 +9,17 @@ import (
 	"path/filepath"
 )
 
-// sink is the log files of one task.
+// sink writes the log files of one task.
 type sink struct {
 	dir     string
 	maxSize int64
 	keep    int
 
-	file   *os.File // nil while there is none that can be written
+	file   *os.File // nil while no file is writable
 	number uint64
 	size   int64
 	pipes  int    // streams that have not ended
-	told   string // why nothing could be stored, as was logged last
+	told   string // last logged storage error
 
 	// inherited is how many bytes the file had when it was opened, written how many
 	// records were added since.
@@ -31,12 +31,12 @@ func newSink(stateDir, taskID string, l Limits) *sink {
 	return &sink{dir: TaskDir(stateDir, taskID), maxSize: l.MaxSize, keep: l.MaxFiles}
 }
 
-// begin goes on with the newest file of the task, or begins the first.
+// begin reopens the task's newest file, or creates the first.
 func (s *sink) begin() error {
 	if err := os.MkdirAll(s.dir, 0o750); err != nil {
 		return fmt.Errorf("make directory of logs: %w", err)
 	}
-	// A task whose start was tried again is not at its end any more.
+	// If the task's start was retried, its log is no longer ended.
 	if err := os.Remove(filepath.Join(s.dir, endName)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("reopen logs: %w", err)
 	}
@@ -51,8 +51,8 @@ func (s *sink) begin() error {
 	return s.open()
 }
 
-// open opens the file s.number. If an earlier logger died in the middle of a
-// record, that record is ended so that the next one begins a line.
+// open opens the file s.number. If an earlier logger died in the middle of a record, open
+// terminates that record so that the next one starts on a new line.
 func (s *sink) open() error {
 	f, err := os.OpenFile(filePath(s.dir, s.number), os.O_APPEND|os.O_CREATE|os.O_RDWR, 0o640)
 	if err != nil {
@@ -74,8 +74,8 @@ func (s *sink) open() error {
 	return nil
 }
 
-// write appends whole records. After a failure, which may leave half a record,
-// the next write opens the file anew.
+// write appends complete records. A failure may leave a partial record, so the next write reopens
+// the file.
 func (s *sink) write(records []byte) error {
 	if s.file == nil {
 		if err := s.begin(); err != nil {
@@ -90,7 +90,7 @@ func (s *sink) write(records []byte) error {
 	return err
 }
 
-// append appends whole records, in the next file once this one is full.
+// append appends complete records, rotating when the file is full.
 func (s *sink) append(records []byte) error {
 	for len(records) > 0 {
 		n := fit(records, s.maxSize-s.size)
@@ -101,7 +101,7 @@ func (s *sink) append(records []byte) error {
 			continue
 		}
 		if n == 0 {
-			// Larger than a whole file may be: it gets one of its own.
+			// The record exceeds the file size limit, so it gets its own file.
 			n = bytes.IndexByte(records, '\n') + 1
 		}
 		written, err := s.file.Write(records[:n])
@@ -123,7 +123,7 @@ func fit(records []byte, room int64) int {
 	return bytes.LastIndexByte(records[:max(0, room)], '\n') + 1
 }
 
-// rotate goes on to the next file and deletes what is too old.
+// rotate switches to the next file and deletes the oldest files beyond the limit.
 func (s *sink) rotate() error {
 	inherited, err := countRecords(io.NewSectionReader(s.file, 0, s.inherited))
 	if err != nil {
@@ -162,7 +162,7 @@ func countRecords(r io.Reader) (count uint64, err error) {
 	}
 }
 
-// end says that the task prints no more and closes the file.
+// end marks the log as ended and closes the file.
 func (s *sink) end() error {
 	err := markEnded(s.dir)
 	if s.file != nil {
@@ -171,7 +171,7 @@ func (s *sink) end() error {
 	return err
 }
 
-// markEnded leaves the mark that lets followers stop.
+// markEnded creates the marker file that stops followers.
 func markEnded(dir string) error {
 	f, err := os.OpenFile(filepath.Join(dir, endName), os.O_CREATE|os.O_WRONLY, 0o640)
 	if errors.Is(err, os.ErrNotExist) {

@@ -7,15 +7,15 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// splitter makes records of what a task prints on one stream.
+// splitter splits one output stream of a task into records.
 type splitter struct {
 	stream logspb.LogMessage_Stream
-	// rest is the beginning of a line that has not ended, shorter than maxLine.
+	// rest is the start of an unterminated line, shorter than maxLine.
 	rest []byte
 }
 
-// split appends the records of data to out. Their times are a nanosecond apart, so
-// that a reader who was interrupted among them can resume by time.
+// split appends the records of data to out. Their timestamps are a nanosecond apart, so that an
+// interrupted reader can resume among them by time.
 func (s *splitter) split(out []byte, at time.Time, data []byte) []byte {
 	for ; len(data) > 0; at = at.Add(time.Nanosecond) {
 		end := bytes.IndexByte(data, '\n')
@@ -35,7 +35,7 @@ func (s *splitter) split(out []byte, at time.Time, data []byte) []byte {
 	return out
 }
 
-// finish appends what is left once the stream has ended.
+// finish appends the buffered partial line once the stream has ended.
 func (s *splitter) finish(out []byte, at time.Time) []byte {
 	if len(s.rest) == 0 {
 		return out
@@ -43,14 +43,13 @@ func (s *splitter) finish(out []byte, at time.Time) []byte {
 	return s.record(out, at, piece, nil)
 }
 
-// record appends a record of the rest and more.
+// record appends a record that consists of s.rest followed by more.
 func (s *splitter) record(out []byte, at time.Time, flag byte, more []byte) []byte {
 	if len(s.rest) == 0 {
 		return appendRecord(out, at, s.stream, flag, more)
 	}
 	out = appendRecord(out, at, s.stream, flag, append(s.rest, more...))
-	// Most tasks print whole lines: let the memory go rather than keep it for
-	// every stream.
+	// Most tasks write complete lines, so free the buffer rather than keep one for every stream.
 	s.rest = nil
 	return out
 }

@@ -88,7 +88,7 @@ func TestMessageHasTheBytesOfTheTask(t *testing.T) {
 	}
 }
 
-// A program that writes in blocks always leaves the beginning of a line, but not the same.
+// A process that writes in blocks always leaves a partial line, but a different one each time.
 func TestEachLineWaitsForItsOwnEnd(t *testing.T) {
 	s := newSink(t.TempDir(), "t1", Limits{MaxSize: 1 << 20, MaxFiles: 1})
 	defer func() { _ = s.end() }()

@@ -13,10 +13,9 @@ import (
 // tailChunk is how much is read at a time from the end of a file.
 const tailChunk = 64 << 10
 
-// seekTail finds where the last lines that o asks for begin in the logs in dir:
-// the number of the file, 0 when there is none, and the offset in it. Only lines
-// of the time asked for count, since only they are shown. Pieces of a line count
-// as one with it.
+// seekTail finds the start of the tail that o requests in the logs in dir. It returns the file
+// number, or 0 if there is no file, and the offset in that file. Only lines in the requested time
+// range count, since only they are shown. The pieces of a line count as one line.
 func seekTail(dir string, o *logspb.LogOptions) (number uint64, offset int64, err error) {
 	numbers, err := files(dir)
 	if err != nil || len(numbers) == 0 {
@@ -43,9 +42,8 @@ func seekTail(dir string, o *logspb.LogOptions) (number uint64, offset int64, er
 	return numbers[0], 0, nil
 }
 
-// tailFile finds where the last n lines of a file that are of the time in o
-// begin. When it has fewer, found says how many. For none it is behind the last
-// of them.
+// tailFile finds the start of a file's last n lines in o's time range. If there are fewer, found is
+// their number. If n is 0, the offset is after the last of them.
 func tailFile(path string, n int64, o *logspb.LogOptions) (offset, found int64, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -57,7 +55,7 @@ func tailFile(path string, n int64, o *logspb.LogOptions) (offset, found int64, 
 		return 0, 0, err
 	}
 	back := &backward{f: f, offset: end}
-	// What follows the last newline is a record being written.
+	// Any data after the last newline is a record being written.
 	start, _, err := back.previous(end)
 	if err != nil {
 		return 0, 0, err
@@ -84,8 +82,8 @@ type backward struct {
 	offset int64
 }
 
-// previous returns the record that ends before end, until the next call, and
-// where it begins.
+// previous returns the record that ends before end, and its start offset. The record is valid until
+// the next call.
 func (b *backward) previous(end int64) (start int64, record []byte, err error) {
 	for {
 		if have := b.buf[:max(0, end-b.offset)]; len(have) > 0 || b.offset == 0 {
@@ -100,8 +98,7 @@ func (b *backward) previous(end int64) (start int64, record []byte, err error) {
 	}
 }
 
-// more reads the chunk before what is there; what lies after end is not needed
-// any more.
+// more reads the chunk before the buffered data, and discards the data after end.
 func (b *backward) more(end int64) error {
 	size := min(tailChunk, b.offset)
 	keep := b.buf[:max(0, min(int64(len(b.buf)), end-b.offset))]

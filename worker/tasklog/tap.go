@@ -15,27 +15,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A tap is a named pipe, TASK@RANDOM.tap, into which the logger copies what a task prints
-// as it comes. It carries frames: a kind, a length of four bytes, and that much data.
+// A tap is a named pipe, TASK@RANDOM.tap, into which the logger copies a task's live output. It
+// carries frames: a kind, a four-byte length, and that much data.
 const (
 	tapExt      = ".tap"
 	frameHeader = 5
-	// frameDropped is the one kind beside stdout and stderr.
+	// frameDropped is the only frame kind besides stdout and stderr.
 	frameDropped = 0xff
 
-	// tapSize is what the pipe holds, and tapBacklog how much may wait in it. Its pages are
-	// at least half full, so there is room for one more frame and none is ever torn.
+	// tapSize is the pipe's capacity, and tapBacklog the limit on unread data in it. Its pages are at
+	// least half full, so there is always room for one more frame and no frame is torn.
 	tapSize    = 1 << 20
 	tapBacklog = 384 << 10
 
-	// tapTimeout is how long a logger that is being restarted is waited for.
+	// tapTimeout is how long to wait for a logger that is restarting.
 	tapTimeout = 5 * time.Second
 )
 
-// Tap is what a task prints from now on, byte for byte and without waiting for lines.
+// Tap is a task's live output, byte for byte and without line buffering.
 type Tap struct {
 	pipe *os.File
-	// writer keeps the pipe from ending when the logger restarts.
+	// writer prevents EOF on the pipe when the logger restarts.
 	writer *os.File
 }
 
@@ -57,15 +57,15 @@ func OpenTap(ctx context.Context, runDir, taskID string) (*Tap, error) {
 	return t, nil
 }
 
-// TapOutput takes what a tap carries, and does not keep it.
+// TapOutput receives a tap's output. It must not retain the data.
 type TapOutput interface {
 	Stdout(data []byte)
 	Stderr(data []byte)
-	// Dropped says that output is missing here: a task never waits for a tap.
+	// Dropped reports a gap in the output. A task never blocks on a tap.
 	Dropped()
 }
 
-// CopyTo passes the output on until Close, or after Finish until all has come.
+// CopyTo forwards the output to out until Close, or after Finish until the pipe is drained.
 func (t *Tap) CopyTo(out TapOutput) {
 	var header [frameHeader]byte
 	buf := make([]byte, readSize)
@@ -88,10 +88,10 @@ func (t *Tap) CopyTo(out TapOutput) {
 	}
 }
 
-// Finish tells that the task has ended.
+// Finish signals that the task has exited.
 func (t *Tap) Finish() { _ = t.writer.Close() }
 
-// Close removes the tap. It may be repeated.
+// Close removes the tap. It is idempotent.
 func (t *Tap) Close() {
 	t.Finish()
 	_ = t.pipe.Close()

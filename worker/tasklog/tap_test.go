@@ -11,8 +11,8 @@ func (t *tapped) Stdout(data []byte) { t.out.Write(data) }
 func (t *tapped) Stderr(data []byte) { t.err.Write(data) }
 func (t *tapped) Dropped()           { t.out.WriteString("[dropped]") }
 
-// A tap that nobody reads holds up neither task nor logger, and says what it lacks. It
-// outlives the logger.
+// An unread tap blocks neither the task nor the logger, and reports dropped output. It survives a
+// logger restart.
 func TestTap(t *testing.T) {
 	p := newPlace(t)
 	p.start(t)

@@ -2,18 +2,18 @@ package tasklog
 
 import "time"
 
-// unfinishedFor is how long the beginning of a line waits for its end. What
-// draws its progress, or asks a question, never ends its line.
+// unfinishedFor is how long a partial line waits for its newline. Progress bars and prompts never
+// terminate their lines.
 const unfinishedFor = time.Second
 
-// unfinished are the pipes that hold the beginning of a line, since when, and
-// when to look at them again. Its zero value is none.
+// unfinished tracks the pipes that have a buffered partial line, since when, and when to check them
+// next. The zero value is empty.
 type unfinished struct {
 	since map[*pipe]time.Time
 	look  time.Time
 }
 
-// note keeps what a pipe holds after it was read.
+// note records whether a pipe has a partial line after a read.
 func (u *unfinished) note(p *pipe, now time.Time) {
 	if len(p.rest) == 0 {
 		u.forget(p)
@@ -33,8 +33,7 @@ func (u *unfinished) note(p *pipe, now time.Time) {
 
 func (u *unfinished) forget(p *pipe) { delete(u.since, p) }
 
-// due returns the pipes that have held the beginning of a line for long enough,
-// and forgets them.
+// due removes and returns the pipes whose partial line has waited for unfinishedFor.
 func (u *unfinished) due(now time.Time) (pipes []*pipe) {
 	if len(u.since) == 0 || now.Before(u.look) {
 		return nil
@@ -53,8 +52,8 @@ func (u *unfinished) due(now time.Time) (pipes []*pipe) {
 	return pipes
 }
 
-// wait is how long until some are due, in milliseconds as epoll has it: -1 when
-// there are none.
+// wait returns the time until the next pipe is due, as an epoll timeout in milliseconds. It returns
+// -1 if there are none.
 func (u *unfinished) wait(now time.Time) int {
 	if len(u.since) == 0 {
 		return -1
@@ -62,8 +61,7 @@ func (u *unfinished) wait(now time.Time) int {
 	return int(max(0, u.look.Sub(now)).Milliseconds()) + 1
 }
 
-// writeUnfinished stores beginnings of lines that have waited for long enough,
-// as pieces.
+// writeUnfinished stores overdue partial lines as pieces.
 func (l *logger) writeUnfinished(now time.Time) {
 	for _, p := range l.unfinished.due(now) {
 		l.write(p, p.finish(l.out[:0], now))

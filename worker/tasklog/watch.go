@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// watch tells what happens in directories. Its descriptor never blocks: the logger
-// polls it with its own epoll, the notifier waits for it with Go's.
+// watch is an inotify instance that reports directory changes. Its descriptor is nonblocking: the
+// logger polls it with its own epoll, and the notifier with Go's poller.
 type watch struct {
 	fd   int
 	file *os.File
@@ -19,12 +19,12 @@ type watch struct {
 
 // change is one event of inotify.
 type change struct {
-	wd   int // what add returned; -1 for none
+	wd   int // watch descriptor from add; -1 for none
 	mask uint32
 	name string
 }
 
-// newWatch makes an inotify instance, of which a user has 128 by default.
+// newWatch creates an inotify instance. The default limit is 128 per user.
 func newWatch() (*watch, error) {
 	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
 	if err != nil {
@@ -33,7 +33,7 @@ func newWatch() (*watch, error) {
 	return &watch{fd: fd, file: os.NewFile(uintptr(fd), "inotify")}, nil
 }
 
-// add begins to tell of what happens in a directory.
+// add starts watching a directory.
 func (w *watch) add(dir string, mask uint32) (wd int, err error) {
 	if wd, err = unix.InotifyAddWatch(w.fd, dir, mask); err != nil {
 		return -1, fmt.Errorf("watch %s: %w", dir, err)
@@ -41,7 +41,7 @@ func (w *watch) add(dir string, mask uint32) (wd int, err error) {
 	return wd, nil
 }
 
-// read returns what has happened since the last call.
+// read returns the events since the last call.
 func (w *watch) read() ([]change, error) {
 	buf := make([]byte, 8<<10)
 	n, err := unix.Read(w.fd, buf)
@@ -54,8 +54,8 @@ func (w *watch) read() ([]change, error) {
 	return parseChanges(buf[:n]), nil
 }
 
-// parseChanges reads struct inotify_event: watch, mask, cookie and length of
-// the name, 32 bits each, then the name, filled up with zeros.
+// parseChanges parses struct inotify_event: watch, mask, cookie and name length, 32 bits each, then
+// the zero-padded name.
 func parseChanges(raw []byte) []change {
 	var changes []change
 	for len(raw) >= unix.SizeofInotifyEvent {

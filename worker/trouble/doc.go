@@ -1,7 +1,6 @@
-// Package trouble finds out what keeps a node from doing its work, so that
-// managers give it none, and people read why.
+// Package trouble detects node conditions that keep a node from working, so that managers assign it
+// no work and users can see why.
 //
-// Whatever the node needs has a [Check], which asks it for a sign of life. A
-// thing that hangs is a trouble like one that fails, and costs no more than
-// its own check.
+// Each dependency of the node has a [Check] that probes it. A hung dependency counts as failed and
+// blocks only its own check.
 package trouble

@@ -11,28 +11,29 @@ import (
 )
 
 const (
-	// Period is how often a check looks, unless it says otherwise.
+	// Period is the default interval between the probes of a check.
 	Period = 5 * time.Second
-	// Timeout bounds one look.
+	// Timeout limits one probe.
 	Timeout = 3 * time.Second
-	// grace lets a look that has timed out return its own error, which says more.
+	// grace lets a probe that has timed out return its own, more specific error.
 	grace = 500 * time.Millisecond
-	// patience is how many looks in a row must find trouble before it is told:
-	// what has passed by the next look was none.
+	// patience is the failure threshold: how many consecutive probes must fail before a condition is
+	// reported. A single failure is treated as transient.
 	patience = 2
 )
 
-// Check looks at one thing that the node needs.
+// Check probes one dependency of the node.
 type Check struct {
-	// Name says what is looked at, such as "containerd".
+	// Name identifies the dependency, such as "containerd".
 	Name string
-	// Look returns what is wrong, or nil. While a look hangs no other begins.
+	// Look probes the dependency and returns an error if it is unhealthy. No new probe starts while
+	// one hangs.
 	Look func(ctx context.Context) error
-	// Period is how often to look; the constant if zero.
+	// Period is the probe interval; the package constant Period if zero.
 	Period time.Duration
-	// Warning: the node does its work all the same, if not all of it.
+	// Warning is true if the node keeps working despite a failure, possibly degraded.
 	Warning bool
-	// Cause is what "node why" calls a failure; unset where it has no name of its own.
+	// Cause is how "node why" classifies a failure. It is unset if there is no specific cause.
 	Cause whypb.Cause
 }
 
@@ -43,12 +44,12 @@ type Watch struct {
 	changed chan struct{}
 
 	mu    sync.Mutex
-	found []finding // as checks
+	found []finding // indexed like checks
 }
 
-// finding is what a check found out.
+// finding is the latest result of a check.
 type finding struct {
-	inARow int // looks that found trouble
+	inARow int // consecutive failures
 	err    error
 }
 
@@ -57,7 +58,7 @@ func New(log *slog.Logger, checks ...Check) *Watch {
 	return &Watch{log: log, checks: checks, changed: make(chan struct{}, 1), found: make([]finding, len(checks))}
 }
 
-// Run looks until ctx is done.
+// Run runs the checks until ctx is done.
 func (w *Watch) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	for i := range w.checks {
@@ -74,7 +75,7 @@ type Failure struct {
 	Err error
 }
 
-// String is one line for people.
+// String returns a human-readable one-line description.
 func (f Failure) String() string { return fmt.Sprintf("%s: %v", f.Name, f.Err) }
 
 // Failures returns the checks that keep failing, in their order.
@@ -89,8 +90,8 @@ func (w *Watch) Failures() (list []Failure) {
 	return list
 }
 
-// Now returns what is wrong now, in the order of the checks: what keeps the
-// node from its work, and what does not.
+// Now returns the current failures in check order. troubles keep the node from working; warnings do
+// not.
 func (w *Watch) Now() (troubles, warnings []string) {
 	for _, f := range w.Failures() {
 		if f.Warning {
@@ -102,7 +103,8 @@ func (w *Watch) Now() (troubles, warnings []string) {
 	return troubles, warnings
 }
 
-// Changed tells its one reader that Now may return something else.
+// Changed returns a channel that signals that the result of Now may have changed. It supports a
+// single reader.
 func (w *Watch) Changed() <-chan struct{} { return w.changed }
 
 func (w *Watch) run(ctx context.Context, i int) {
@@ -113,9 +115,9 @@ func (w *Watch) run(ctx context.Context, i int) {
 	}
 	tick := time.NewTicker(period)
 	defer tick.Stop()
-	var hanging chan error // of a look that has not returned
+	var hanging chan error // result of a probe that has not returned
 	for {
-		if hanging == nil || len(hanging) > 0 { // a late answer was counted as a timeout, and is out of date
+		if hanging == nil || len(hanging) > 0 { // a late result is stale and was counted as a timeout
 			hanging = make(chan error, 1)
 			go look(ctx, c, hanging)
 		}
@@ -137,18 +139,18 @@ func (w *Watch) run(ctx context.Context, i int) {
 	}
 }
 
-// look has a goroutine of its own: a call into a disk or a kernel that hangs
-// cannot be broken off.
+// look runs one probe. It needs its own goroutine, because a hung disk or kernel call cannot be
+// canceled.
 func look(ctx context.Context, c Check, done chan<- error) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	done <- c.Look(ctx)
 }
 
-// note keeps what a look found and tells when that changes what is said.
+// note records a probe's result and signals if the reported condition changes.
 func (w *Watch) note(ctx context.Context, i int, err error) {
 	if ctx.Err() != nil {
-		return // it was broken off with everything else
+		return // canceled by shutdown
 	}
 	w.mu.Lock()
 	before := w.found[i]

@@ -65,8 +65,8 @@ func TestTroubleIsToldOnceItLasts(t *testing.T) {
 	})
 }
 
-// TestHangingCheck: what cannot be broken off is trouble, holds up no other
-// check, and is not asked again meanwhile.
+// TestHangingCheck checks that a check that ignores cancellation is reported as a node condition,
+// blocks no other check, and is not called again while it hangs.
 func TestHangingCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked, others atomic.Int32

@@ -17,8 +17,8 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// Agent is a store as a member of a cluster has it: it also does the node's part of
-// moves, as the managers' orders say, and reports how far it is with the volumes it holds.
+// Agent wraps the store of a cluster member. It also performs the node's part of the volume moves
+// that the managers order, and reports their progress along with the node's volumes.
 type Agent struct {
 	store  *Store
 	nodeID string
@@ -27,11 +27,11 @@ type Agent struct {
 	wake   chan struct{}
 
 	mu        sync.Mutex
-	incoming  map[string]*clusterpb.Volume // what is to move here, by name
+	incoming  map[string]*clusterpb.Volume // volumes moving to this node, by name
 	transfers map[string]*transfer         // by name; only Run changes it
 }
 
-// NewAgent returns the agent of a node. dial connects to the control port of another one.
+// NewAgent returns the agent of a node. dial connects to another node's control port.
 func NewAgent(s *Store, nodeID string, dial func(nodeID, addr string) (*grpc.ClientConn, error), log *slog.Logger) *Agent {
 	return &Agent{store: s, nodeID: nodeID, dial: dial, log: log, wake: make(chan struct{}, 1), transfers: make(map[string]*transfer)}
 }
@@ -51,7 +51,8 @@ func (a *Agent) Held() ([]*clusterpb.NodeVolume, error) {
 	return list, nil
 }
 
-// Changed tells its one reader that Held may return something else.
+// Changed returns a channel that signals that the result of Held may have changed. It supports a
+// single reader.
 func (a *Agent) Changed() <-chan struct{} { return a.store.Changed() }
 
 // Order is Store.Order. A volume that has moved away is removed like any other.
@@ -59,7 +60,7 @@ func (a *Agent) Order(list []*clusterpb.Volume) error {
 	list = slices.Clone(list)
 	incoming := make(map[string]*clusterpb.Volume)
 	for i, v := range list {
-		if len(v.GetCopies()) > 0 { // the store is concerned with this node's only
+		if len(v.GetCopies()) > 0 { // the store needs only this node's copies
 			list[i] = proto.CloneOf(v)
 			list[i].Copies = slices.DeleteFunc(list[i].GetCopies(), func(c *clusterpb.VolumeCopy) bool { return c.GetNodeId() != a.nodeID })
 		}
@@ -106,7 +107,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 }
 
-// stopExcept ends the transfers whose move is over or in another phase, and waits for them.
+// stopExcept stops the transfers whose move is over or in another phase, and waits for them.
 func (a *Agent) stopExcept(incoming map[string]*clusterpb.Volume) {
 	for name, t := range a.transfers {
 		if proto.Equal(t.volume.GetMove(), incoming[name].GetMove()) {
@@ -120,7 +121,7 @@ func (a *Agent) stopExcept(incoming map[string]*clusterpb.Volume) {
 	}
 }
 
-// removeCopiesExcept removes what was received for moves that are over.
+// removeCopiesExcept removes the data received for moves that are over.
 func (a *Agent) removeCopiesExcept(incoming map[string]*clusterpb.Volume) error {
 	wanted := make(map[string]bool)
 	for _, v := range incoming {

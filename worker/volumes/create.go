@@ -12,12 +12,13 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// draftDir begins the names of directories with a volume that is being made.
+// draftDir is the name prefix of directories that contain a volume being created.
 const draftDir = ".new-"
 
-// ensure makes a volume unless it is there, and returns how it was made: as the service
-// says, or else as users did. One that is there and is to be made of something else is
-// refused: nobody would know which of the two has the data.
+// ensure creates a volume unless it exists, and returns the spec it was created with. It uses the
+// service's options if there are any, and otherwise the spec of the user-created volume. An
+// existing volume with different options is rejected, because it would be unclear which of the two
+// has the data.
 func (s *Store) ensure(v directory, want *clusterpb.VolumeSpec) (*clusterpb.VolumeSpec, error) {
 	order := s.ordered(want.GetName())
 	if order != nil && !order.GetRemoved() && len(want.GetOptions()) == 0 {
@@ -43,8 +44,8 @@ func (s *Store) ensure(v directory, want *clusterpb.VolumeSpec) (*clusterpb.Volu
 	return made, err
 }
 
-// draft makes an empty volume under a name that nobody looks at, and has it on disk.
-// The caller renames or removes it.
+// draft creates an empty volume under a hidden name and syncs it to disk. The caller renames or
+// removes it.
 func (s *Store) draft(want *clusterpb.VolumeSpec, policy *clusterpb.VolumePolicy) (_ directory, err error) {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return "", err
@@ -69,7 +70,7 @@ func (s *Store) draft(want *clusterpb.VolumeSpec, policy *clusterpb.VolumePolicy
 	return directory(dir), directory(dir).init(want)
 }
 
-// install gives a complete volume its name. how are the flags of renameat2(2).
+// install renames a complete volume into place. how contains the renameat2(2) flags.
 func (s *Store) install(next directory, name string, how uint) error {
 	defer signal(s.changed)
 	next.touch()
@@ -77,8 +78,9 @@ func (s *Store) install(next directory, name string, how uint) error {
 }
 
 // checkPresent fails if a volume with data has disappeared from the disk, so that it is not
-// silently created again, empty. It fails once for a loss that managers have not recorded, which
-// makes the node report it, and for writers as long as the record stands. The store is locked.
+// silently recreated empty. For a loss that managers have not recorded, it fails once, which makes
+// the node report the loss. For writers, it keeps failing as long as the loss is on record. The
+// store must be locked.
 func checkPresent(s *Store, name string, writable bool) error {
 	if exists(s.named(name).notes()) {
 		return nil

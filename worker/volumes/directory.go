@@ -16,15 +16,16 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// directory is that of a volume: how it was made, and its content, beside which no
-// container sees anything. Docker's volumes look alike.
+// directory is a volume's directory. It contains the volume's spec and its content; containers see
+// only the content. Docker's volumes have a similar layout.
 type directory string
 
 func (v directory) data() string { return filepath.Join(string(v), "_data") }
 
 func (v directory) notes() string { return filepath.Join(string(v), "volume.json") }
 
-// spec returns how the volume was made; ErrNotExist when it is not there.
+// spec returns the spec that the volume was created with, or ErrNotExist if the volume does not
+// exist.
 func (v directory) spec() (*clusterpb.VolumeSpec, error) {
 	raw, err := os.ReadFile(v.notes())
 	if err != nil {
@@ -43,20 +44,20 @@ func (v directory) init(want *clusterpb.VolumeSpec) error {
 	if err != nil {
 		return err
 	}
-	// The modification time of the notes identifies this copy, so it gets the full precision
-	// of the clock instead of the kernel's tick.
+	// The modification time of volume.json identifies this copy, so set it with the clock's full
+	// precision instead of the kernel's tick.
 	return cmp.Or(os.Mkdir(v.data(), 0o755), os.WriteFile(v.notes(), raw, 0o600), os.Chtimes(v.notes(), time.Time{}, time.Now()),
 		synced(v.notes()), synced(string(v)))
 }
 
-// touch notes that the volume is used now, if it is there.
+// touch updates the volume's last-used time, if the volume exists.
 func (v directory) touch() {
 	now := time.Now()
 	_ = os.Chtimes(string(v), now, now)
 }
 
-// markWritten is touch for a writer. The first mark is durable before the task starts, because
-// a copy without one never attracts a task.
+// markWritten is touch for a writer. The first mark is synced before the task starts, because an
+// unmarked copy never attracts a task.
 func (v directory) markWritten() error {
 	info, err := os.Stat(string(v))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -72,8 +73,8 @@ func (v directory) markWritten() error {
 	return cmp.Or(os.Chtimes(string(v), time.Time{}, time.Now()), synced(string(v)))
 }
 
-// rename moves the volume so that a power failure does not undo it. how are the flags of
-// renameat2(2).
+// rename moves the volume durably, so that a power failure does not undo it. how contains the
+// renameat2(2) flags.
 func (v directory) rename(to directory, how uint) error {
 	if err := unix.Renameat2(unix.AT_FDCWD, string(v), unix.AT_FDCWD, string(to), how); err != nil {
 		return &os.LinkError{Op: "rename", Old: string(v), New: string(to), Err: err}
@@ -81,7 +82,7 @@ func (v directory) rename(to directory, how uint) error {
 	return synced(filepath.Dir(string(to)))
 }
 
-// synced has a file or directory on the disk.
+// synced syncs a file or directory to disk.
 func synced(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -90,8 +91,8 @@ func synced(path string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// remove removes the volume with what is in it, if it is there. What is on a device or
-// a server is not in it, and stays.
+// remove removes the volume and its content, if it exists. Data on a device or a server is not
+// deleted.
 func (v directory) remove() error {
 	made, err := v.spec()
 	if errors.Is(err, fs.ErrNotExist) {

@@ -1,7 +1,7 @@
-// Package volumes keeps what outlives tasks on a node's disk, and mounts what tasks
-// have of volumes and images where their containers can be given it.
+// Package volumes stores persistent volumes on a node's disk, and mounts the volumes and images
+// that tasks use so that they can be bound into containers.
 //
-// Who has what is in the file system: a task has a directory, and in it one for each
-// of its mounts. So nothing has to be remembered, and neither a restart of the daemon
-// nor one of the machine loses a volume or leaves anything mounted for nobody.
+// Usage is tracked in the file system: each task has a directory, with a subdirectory for each
+// mount. No other state is needed, so neither a daemon restart nor a reboot loses a volume or leaks
+// a mount.
 package volumes

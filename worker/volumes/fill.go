@@ -14,16 +14,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// What is copied into a volume goes into a directory there first, which gets another
-// name once it is whole, and then to its place. So a copy that broke off is begun
-// anew, one that was whole is completed, and nothing that is there is overwritten.
+// Content is first copied to a temporary directory in the volume. That directory is renamed once
+// the copy is complete, and its entries are then moved into place. An interrupted copy is therefore
+// restarted, an interrupted move is finished, and existing files are never overwritten.
 const (
 	halfCopy  = ".muster-filling"
 	wholeCopy = ".muster-filled"
 )
 
-// IsEmpty reports whether a volume is still to be filled: nothing is in it yet, or only a
-// part of a copy has been put in its place. A subpath that is no directory is not.
+// IsEmpty reports whether a volume still needs to be filled: it is empty, or a copy has been only
+// partly moved into place. It returns false for a subpath that is not a directory.
 func IsEmpty(dir string) (bool, error) {
 	if exists(filepath.Join(dir, wholeCopy)) {
 		return true, nil
@@ -36,15 +36,15 @@ func IsEmpty(dir string) (bool, error) {
 		return false, err
 	}
 	defer f.Close()
-	names, err := f.Readdirnames(2) // one more than a copy has
+	names, err := f.Readdirnames(2) // one more than a copy in progress has
 	if err != nil && !errors.Is(err, io.EOF) {
 		return false, err
 	}
 	return !slices.ContainsFunc(names, func(name string) bool { return name != halfCopy }), nil
 }
 
-// Fill gives the volume in a directory the owner, mode and content of another one,
-// unless something is in it.
+// Fill copies the owner, mode and content of from to the volume in dir, unless the volume already
+// has content.
 func (s *Store) Fill(dir, from string) error {
 	_, err, _ := s.fills.Do(dir, func() (any, error) { return nil, confined(dir, from, s.dir, fill) })
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.EROFS) {
@@ -67,7 +67,7 @@ func fill(dir, from string) error {
 	if err := os.RemoveAll(half); err != nil {
 		return err
 	}
-	// Not every file system keeps every attribute.
+	// Not every file system supports every extended attribute.
 	if err := continuity.CopyDir(half, from, continuity.WithAllowXAttrErrors()); err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func fill(dir, from string) error {
 	return settle(dir)
 }
 
-// settle puts a whole copy into its place.
+// settle moves a complete copy into place.
 func settle(dir string) error {
 	whole := filepath.Join(dir, wholeCopy)
 	info, err := os.Lstat(whole)
@@ -101,7 +101,7 @@ func settle(dir string) error {
 	for _, e := range entries {
 		to := filepath.Join(dir, e.Name())
 		if _, err := os.Lstat(to); !errors.Is(err, fs.ErrNotExist) {
-			continue // somebody has put it there meanwhile
+			continue // created in the meantime
 		}
 		if err := os.Rename(filepath.Join(whole, e.Name()), to); err != nil {
 			return err
@@ -110,10 +110,10 @@ func settle(dir string) error {
 	return os.RemoveAll(whole)
 }
 
-// confined calls f with two directories of this machine in a thread that sees nothing
-// else of it. Other tasks may have the volume, and turn a directory into a link while
-// something is copied there: it leads nowhere. room is a directory that is covered for
-// that thread alone.
+// confined calls f with two host directories on a thread that can see nothing else of the host.
+// Another task that uses the volume could replace a directory with a symlink during the copy, and
+// that link must not lead to host files. room is a directory that is mounted over for that thread
+// only.
 func confined(dir, from, room string, f func(dir, from string) error) error {
 	return onThreadThatEnds(func() error {
 		if err := enter(dir, from, room); err != nil {
@@ -123,19 +123,19 @@ func confined(dir, from, room string, f func(dir, from string) error) error {
 	})
 }
 
-// onThreadThatEnds calls f on a thread that nothing else is done on afterwards.
+// onThreadThatEnds calls f on a thread that is discarded afterward.
 func onThreadThatEnds(f func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread()
 		if unix.Gettid() == unix.Getpid() {
-			// The first thread of a process stays to its end, and is what /proc/self tells
-			// of. While it waits here, another one does it.
+			// The main thread lives as long as the process, and /proc/self describes it. Block it here so
+			// that f runs on another thread.
 			defer runtime.UnlockOSThread()
 			done <- onThreadThatEnds(f)
 			return
 		}
-		done <- f() // never unlocked: the thread ends with what it sees
+		done <- f() // never unlocked, so the thread and its mounts are discarded
 	}()
 	return <-done
 }
@@ -147,7 +147,7 @@ func enter(dir, from, room string) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 		return fmt.Errorf("keep mounts to the thread: %w", err)
 	}
-	// What is in room is out of sight once it is covered.
+	// Open these first: paths under room are hidden once it is mounted over.
 	fds := make(map[string]int)
 	for name, path := range map[string]string{"to": dir, "from": from} {
 		fd, err := unix.Open(path, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)

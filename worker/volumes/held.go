@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// Held returns the volumes with a name that the node has, ordered by it.
+// Held returns the node's named volumes, sorted by name.
 func (s *Store) Held() (list []*clusterpb.NodeVolume, err error) {
 	dirs, err := readDir(s.dir)
 	if err != nil {
@@ -28,10 +28,10 @@ func (s *Store) Held() (list []*clusterpb.NodeVolume, err error) {
 		v := s.named(d.Name())
 		made, err := v.spec()
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) {
-			continue // it is being removed, or none of ours
+			continue // being removed, or not a volume
 		}
 		if err != nil {
-			// Still the node's: its tasks must fail here, not start empty somewhere else.
+			// Still report it: its tasks must fail here, not start empty on another node.
 			made = new(clusterpb.VolumeSpec)
 		}
 		used, errUsed := os.Stat(string(v))
@@ -46,7 +46,7 @@ func (s *Store) Held() (list []*clusterpb.NodeVolume, err error) {
 	return list, nil
 }
 
-// remember notes the volumes with data, for checkPresent.
+// remember records the volumes with data, for checkPresent.
 func remember(s *Store, list []*clusterpb.NodeVolume) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -57,10 +57,11 @@ func remember(s *Store, list []*clusterpb.NodeVolume) {
 	}
 }
 
-// Changed tells its one reader that Held may return something else.
+// Changed returns a channel that signals that the result of Held may have changed. It supports a
+// single reader.
 func (s *Store) Changed() <-chan struct{} { return s.changed }
 
-// signal wakes the reader of a channel with room for one.
+// signal wakes the reader of a channel with a buffer of one.
 func signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -68,8 +69,8 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// Order tells how volumes are made that a service only names, and removes those that
-// are to go. What a task has stays until it is released.
+// Order sets the specs for volumes that services reference only by name, and deletes the volumes
+// marked as removed. A volume in use is kept until its tasks release it.
 func (s *Store) Order(list []*clusterpb.Volume) (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,8 +92,8 @@ func (s *Store) Order(list []*clusterpb.Volume) (err error) {
 	return err
 }
 
-// discard takes a volume out of sight and removes it. Another one may have its name by
-// the time that all of it is gone.
+// discard hides a volume by renaming it, and deletes it in the background. Its name may be reused
+// before the deletion finishes.
 func (s *Store) discard(v directory) error {
 	made, err := v.spec()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -113,15 +114,16 @@ func (s *Store) discard(v directory) error {
 		return err
 	}
 	go s.sweep()
-	return synced(s.dir) // or a power failure brings back what managers were told is gone
+	return synced(s.dir) // otherwise a power failure could restore a volume reported as removed
 }
 
-// goneDir begins the names of directories with a volume that was taken out of sight.
+// goneDir is the name prefix of directories that contain a discarded volume.
 const goneDir = ".gone-"
 
-// sweep removes those, also what a daemon before was about to, and the drafts that it left.
+// sweep deletes discarded volumes, including an earlier daemon's, and the drafts that such a daemon
+// left behind.
 func (s *Store) sweep() {
-	dirs, _ := readDir(s.dir) // it is looked at again with the next volume that goes
+	dirs, _ := readDir(s.dir) // retried when the next volume is discarded
 	for _, d := range dirs {
 		gone := filepath.Join(s.dir, d.Name())
 		stale := strings.HasPrefix(d.Name(), draftDir) && !strings.HasPrefix(d.Name(), s.drafts)
@@ -131,7 +133,7 @@ func (s *Store) sweep() {
 	}
 }
 
-// ordered returns what managers last said of a volume, or nil.
+// ordered returns the managers' latest order for a volume, or nil.
 func (s *Store) ordered(name string) *clusterpb.Volume {
 	s.mu.Lock()
 	defer s.mu.Unlock()

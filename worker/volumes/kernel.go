@@ -10,17 +10,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Kernel is what a store needs of the machine beyond ordinary files.
+// Kernel provides the host operations that a store needs beyond ordinary file access.
 type Kernel interface {
-	// Mount mounts what the options type, device and o say.
+	// Mount mounts the file system specified by the options type, device and o.
 	Mount(ctx context.Context, options map[string]string, at string) error
-	// Limit bounds what an empty directory can hold from now on, in bytes.
+	// Limit sets a size quota, in bytes, on an empty directory.
 	Limit(dir string, size int64) error
-	// Sync writes everything to disk that is in the file system of a directory.
+	// Sync flushes the file system that contains dir to disk.
 	Sync(dir string) error
 }
 
-// linux is the Kernel of this machine.
+// linux implements Kernel for this host.
 type linux struct{}
 
 func (linux) Sync(dir string) error {
@@ -32,7 +32,7 @@ func (linux) Sync(dir string) error {
 	return os.NewSyscallError("syncfs", unix.Syncfs(int(f.Fd())))
 }
 
-// checkFree refuses a directory on whose disk less than so many bytes are free.
+// checkFree returns an error if the disk that contains dir has fewer than required bytes free.
 func checkFree(dir string, required int64) error {
 	var disk unix.Statfs_t
 	if err := unix.Statfs(dir, &disk); err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// Location says where the content of a volume is.
+// Location describes where a volume's content is stored.
 type Location struct {
 	// ID is the volume's name, or TASK/MOUNT for a task's own volume.
 	ID string
@@ -15,8 +15,8 @@ type Location struct {
 	Path string
 }
 
-// Locate returns the directory that has the content of a named volume, and the spec that
-// the volume was created with. That is want if the volume does not exist.
+// Locate returns the content directory of a named volume and the spec that the volume was created
+// with. The spec is want if the volume does not exist.
 func Locate(s *Store, want *clusterpb.VolumeSpec) (dir string, actual *clusterpb.VolumeSpec) {
 	v := s.named(want.GetName())
 	if made, err := v.spec(); err == nil {
@@ -25,7 +25,7 @@ func Locate(s *Store, want *clusterpb.VolumeSpec) (dir string, actual *clusterpb
 	return v.data(), want
 }
 
-// Locations lists the node's volumes, also those without a name.
+// Locations lists the node's volumes, including anonymous ones.
 func (s *Store) Locations() (list []Location, err error) {
 	add := func(name string, v directory) {
 		if made, err := v.spec(); err == nil && volume.IsExternal(made) {

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// isMounted reports whether something is mounted at a path. A look at the path itself
-// could wait for a server that is gone.
+// isMounted reports whether a path is a mount point. It does not stat the path, which could hang on
+// an unreachable server.
 func isMounted(path string) (bool, error) {
 	above, err := filepath.EvalSymlinks(filepath.Dir(path))
 	if err != nil {
@@ -27,8 +27,8 @@ func isMounted(path string) (bool, error) {
 	return len(found) > 0, err
 }
 
-// unmount ends all that is mounted at a path, if anything is. Whoever has it still
-// keeps it, and a server that is gone holds up nobody.
+// unmount lazily unmounts everything mounted at a path, if anything. Existing users keep their
+// access, and an unreachable server does not block the call.
 func unmount(path string) error {
 	for {
 		err := unix.Unmount(path, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
@@ -41,7 +41,7 @@ func unmount(path string) error {
 	}
 }
 
-// removeEmpty removes what something was mounted at, and never what is in it.
+// removeEmpty removes a mount point, but never its content.
 func removeEmpty(path string) error {
 	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -49,9 +49,8 @@ func removeEmpty(path string) error {
 	return nil
 }
 
-// part mounts a part of what is in the directory root at a path of its own and returns
-// that. Whatever links a container has put there, nothing outside of root is reached,
-// also while it changes them.
+// part bind-mounts a subpath of root at the path at, and returns that path. Symlinks created by a
+// container cannot escape root, even if they change concurrently.
 func part(root, subpath, at string) (string, error) {
 	if there, err := isMounted(at); there || err != nil {
 		return at, err
@@ -73,7 +72,7 @@ func part(root, subpath, at string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// A directory can be mounted only at one, and a file at a file.
+	// A directory can be mounted only on a directory, and a file only on a file.
 	if err := removeEmpty(at); err != nil {
 		return "", err
 	}
@@ -104,7 +103,7 @@ func (linux) Mount(ctx context.Context, options map[string]string, at string) er
 	}
 	err = m.Mount(at)
 	if errno, ok := errors.AsType[unix.Errno](err); ok {
-		err = errno // the words around it have the options, and those may have a password
+		err = errno // the full message includes the options, which may contain a password
 	}
 	if err != nil {
 		return fmt.Errorf("mount %s of type %s: %w", m.Source, m.Type, err)
@@ -112,8 +111,8 @@ func (linux) Mount(ctx context.Context, options map[string]string, at string) er
 	return nil
 }
 
-// device is what the options type, device and o of a volume mean. The kernel takes the
-// address of a server, not its name; lookup finds it.
+// device converts the volume options type, device and o to a mount. The kernel needs a server's
+// address rather than its name, so lookup resolves it.
 func device(options map[string]string, lookup func(host string) (string, error)) (mount.Mount, error) {
 	m := mount.Mount{Type: options["type"], Source: options["device"]}
 	if o := options["o"]; o != "" {

@@ -21,7 +21,7 @@ func must(t *testing.T, errs ...error) {
 	}
 }
 
-// TestSecretsAreMountOptions: the kernel gets them, and nobody else does.
+// TestSecretsAreMountOptions checks that secrets in mount options reach only the kernel.
 func TestSecretsAreMountOptions(t *testing.T) {
 	s, content := open(t), "4711\n"
 	s.Fetch = func(context.Context, *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
@@ -48,7 +48,8 @@ func limited(name string) *clusterpb.VolumeMount {
 	return &clusterpb.VolumeMount{Volume: &clusterpb.VolumeSpec{Name: name, Options: map[string]string{"size": "2m"}}}
 }
 
-// TestDiskThatCannotHaveAVolume: no volume is made without its limit or its room.
+// TestDiskThatCannotHaveAVolume checks that a volume is not created if its size limit cannot be
+// enforced or its required space is not available.
 func TestDiskThatCannotHaveAVolume(t *testing.T) {
 	s := open(t)
 	must(t, os.Mkdir(s.dir, 0o700), unix.Mount("tmpfs", s.dir, "tmpfs", 0, "size=4m"))

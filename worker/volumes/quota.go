@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// From linux/quota.h, linux/dqblk_xfs.h and linux/fs.h, which package unix lacks.
+// Constants from linux/quota.h, linux/dqblk_xfs.h and linux/fs.h that package unix does not define.
 const (
 	prjQuota       = 2
 	qGetQuota      = 0x800007
@@ -46,14 +46,14 @@ type fsxattr struct {
 	_       [3]uint32
 }
 
-// Project ids are taken from a range of this length that begins at this number, far
-// above those that administrators and Docker hand out.
+// Project IDs come from a range that starts at this number and has this length, far above the IDs
+// that administrators and Docker assign.
 const projectRange = 1 << 30
 
 var errNoQuota = errors.New("a size limit needs project quotas, which the node's disk does not enforce: " +
 	"put its state directory on XFS or ext4 mounted with prjquota (Linux 5.14 or later), or leave the limit out")
 
-// Limit makes the directory a project of its own, and gives that a quota.
+// Limit assigns the directory its own project ID and sets a quota on that project.
 func (linux) Limit(dir string, size int64) error {
 	f, err := os.Open(dir)
 	if err != nil {
@@ -78,8 +78,8 @@ func (linux) Limit(dir string, size int64) error {
 	return ioctl(f, iocFSSetXattr, &attr)
 }
 
-// freeProject returns an id that no file has. The search starts at the directory's inode
-// number, so volumes that are made at the same time get different ones.
+// freeProject returns a project ID that no file uses. The search starts at the directory's inode
+// number, so concurrently created volumes get different IDs.
 func freeProject(dir *os.File) (uint32, error) {
 	var stat unix.Stat_t
 	if err := unix.Fstat(int(dir.Fd()), &stat); err != nil {

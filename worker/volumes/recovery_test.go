@@ -8,7 +8,8 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// TestDamagedVolumeIsStillHeld, or its task would start empty on another node.
+// TestDamagedVolumeIsStillHeld checks that a damaged volume is still reported. Otherwise its task
+// would start empty on another node.
 func TestDamagedVolumeIsStillHeld(t *testing.T) {
 	s := open(t)
 	give(t, s, "a", 0, named("data"))
@@ -42,7 +43,8 @@ func TestOnlyDraftsOfACrashAreSwept(t *testing.T) {
 	}
 }
 
-// TestNodeGuardsWhatTasksHave, whatever managers believe.
+// TestNodeGuardsWhatTasksHave checks that a node protects volumes in use by tasks, regardless of
+// the managers' state.
 func TestNodeGuardsWhatTasksHave(t *testing.T) {
 	s := open(t)
 	server := Server{Store: s}

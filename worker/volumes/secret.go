@@ -12,17 +12,17 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// Fetch asks the managers for the content of a secret.
+// Fetch requests the content of a secret from the managers.
 type Fetch = func(ctx context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error)
 
-// fetchTimeout bounds asking for the secrets of a volume.
+// fetchTimeout limits how long fetching a volume's secrets may take.
 const fetchTimeout = 30 * time.Second
 
 // withSecrets returns the options of a volume with KEY=CONTENT added to the option o for
 // each of its secrets. The result is for the kernel alone: it must not be stored or shown.
 func withSecrets(ctx context.Context, fetch Fetch, options map[string]string, v *clusterpb.Volume) (map[string]string, error) {
 	if !maps.Equal(options, v.GetSpec().GetOptions()) {
-		return options, nil // a service names another server, which is not to learn them
+		return options, nil // the service specifies another server, which must not get the secrets
 	}
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()

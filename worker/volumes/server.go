@@ -29,8 +29,8 @@ type Server struct {
 	Store *Store
 }
 
-// ExportVolume streams a volume as an archive. Unless the request is live, it fails if a
-// task had the volume at any time during the call.
+// ExportVolume streams a volume as an archive. Unless the request is live, it fails if a task used
+// the volume at any time during the call.
 func (s Server) ExportVolume(r *nodepb.ExportVolumeRequest, stream nodepb.VolumeDataService_ExportVolumeServer) error {
 	if !r.GetLive() {
 		s.awaitRelease(stream.Context(), r.GetName())
@@ -41,15 +41,16 @@ func (s Server) ExportVolume(r *nodepb.ExportVolumeRequest, stream nodepb.Volume
 	})
 }
 
-// A task that has ended gets releaseTimeout to give a volume back, which is checked every
+// A finished task gets releaseTimeout to release a volume. The release is polled every
 // releasePeriod.
 const (
 	releaseTimeout = 30 * time.Second
 	releasePeriod  = 100 * time.Millisecond
 )
 
-// awaitRelease waits a while until no task has a volume. Managers hear of a task's end
-// before its containers are removed, so a call right after a drain may come too early.
+// awaitRelease waits up to releaseTimeout until no task uses a volume. A task's exit is reported to
+// the managers before its containers are removed, so a call right after a drain may arrive too
+// early.
 func (s Server) awaitRelease(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
@@ -62,8 +63,8 @@ func (s Server) awaitRelease(ctx context.Context, name string) {
 	}
 }
 
-// timeResolution is more than that of the timestamps of any file system that is copied
-// in two passes: a file that is changed twice within it may keep its stamp.
+// timeResolution exceeds the timestamp resolution of every file system that is copied in two
+// passes. A file that changes twice within it may keep its timestamp.
 const timeResolution = 2 * time.Second
 
 // FetchVolume streams one pass of a move to its target.
@@ -78,7 +79,7 @@ func (s Server) FetchVolume(r *nodepb.FetchVolumeRequest, stream nodepb.VolumeDa
 	}
 	var since time.Time
 	if r.GetPass() != nodepb.FetchVolumeRequest_PASS_FULL && stampsMappedWrites(s.Store.dir) {
-		since = m.GetStartedAt().AsTime().Add(-2 * timeResolution) // twice: that is by the leader's clock
+		since = m.GetStartedAt().AsTime().Add(-2 * timeResolution) // doubled, because the time is from the leader's clock
 	}
 	send := func(data []byte) error { return stream.Send(&nodepb.FetchVolumeResponse{Data: data}) }
 	return chunk.Send(send, func(w io.Writer) error {
@@ -95,15 +96,15 @@ func (s Server) writeBase(w io.Writer, dir string, since time.Time) error {
 	if latest := time.Now().Add(-timeResolution); since.After(latest) {
 		since = latest
 	}
-	// A write through mmap(2) changes a file's stamp only if the page was clean.
+	// A write through mmap(2) changes a file's timestamp only if the page was clean.
 	if err := s.Store.Kernel.Sync(dir); err != nil {
 		return err
 	}
 	return archive.WriteBase(w, dir, since)
 }
 
-// read calls f with the content of a volume. It fails if the volume was removed or
-// replaced meanwhile or, unless live, if a task had it.
+// read calls f with a volume's content directory. It fails if the volume was removed or replaced in
+// the meantime or, unless live, if a task used it.
 func (s Server) read(name string, live bool, f func(dir string) error) error {
 	if err := spec.ValidateVolume(&clusterpb.VolumeSpec{Name: name}); err != nil {
 		return err
@@ -131,8 +132,8 @@ func (s Server) read(name string, live bool, f func(dir string) error) error {
 	return err
 }
 
-// check refuses a volume that is not on the node's disk or, unless live, that a task has.
-// The store is locked.
+// check rejects a volume that is not on the node's disk or, unless live, is in use by a task. The
+// store must be locked.
 func (s Server) check(name string, live bool) error {
 	switch made, err := s.Store.named(name).spec(); {
 	case !live && s.Store.isClaimed(name):
@@ -146,8 +147,8 @@ func (s Server) check(name string, live bool) error {
 	}
 }
 
-// ImportVolume makes a new volume from an archive, out of sight, and once all of that is
-// on disk gives it the volume's name in one step.
+// ImportVolume creates a hidden volume from an archive, syncs it to disk, and then atomically
+// renames it into place.
 func (s Server) ImportVolume(stream nodepb.VolumeDataService_ImportVolumeServer) error {
 	r, err := stream.Recv()
 	if err != nil {
@@ -165,7 +166,7 @@ func (s Server) ImportVolume(stream nodepb.VolumeDataService_ImportVolumeServer)
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(string(next)) // in the end, the old content
+	defer os.RemoveAll(string(next)) // contains the old content after a replacement
 	if err := archive.Extract(stream.Context(), chunk.Receive(stream.Recv), next.data(), ""); err != nil {
 		return err
 	}

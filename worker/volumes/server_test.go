@@ -12,7 +12,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// discardedExport is the stream of a backup that nobody keeps.
+// discardedExport is a backup stream that discards its data.
 type discardedExport struct {
 	nodepb.VolumeDataService_ExportVolumeServer
 }

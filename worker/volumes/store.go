@@ -18,38 +18,38 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// Store has the volumes of a node. Its methods may be called at the same time, for
-// one task one after another.
+// Store manages the volumes of a node. Its methods may be called concurrently for different tasks,
+// but calls for one task must be serialized.
 type Store struct {
-	// Kernel is this machine's unless it is replaced before the first call.
+	// Kernel defaults to the host's. It may be replaced before the first call.
 	Kernel Kernel
 	// Fetch must be set before the first call if volumes may have secrets.
 	Fetch Fetch
 
 	dir    string
-	drafts string // begins the names of this store's drafts; others are left from a crash
+	drafts string // name prefix of this store's drafts; others are crash leftovers
 
-	devices, fills singleflight.Group // by volume: a server may take minutes to answer
-	changed        chan struct{}      // other volumes, or other tasks with them
+	devices, fills singleflight.Group // by volume; a server may take minutes to respond
+	changed        chan struct{}      // signals changes to the volumes or their users
 
-	mu     sync.Mutex // of who has which volume, and of unmounting and removing those that nobody has
+	mu     sync.Mutex // guards volume claims, and unmounting and removing unclaimed volumes
 	orders map[string]*clusterpb.Volume
 	listed map[string]*clusterpb.NodeVolume // the volumes with data that Held has returned, by name
 }
 
-// New returns a store in the directory dir, which is made when it is needed.
+// New returns a store in dir, which is created on demand.
 func New(dir string) *Store {
 	return &Store{Kernel: linux{}, dir: dir, drafts: draftDir + id.New(), changed: make(chan struct{}, 1), listed: make(map[string]*clusterpb.NodeVolume)}
 }
 
-// In the directory there is one for each volume, by its name, and one for the tasks,
-// which no volume can be called. There, in a directory for each mount, is
+// The store's directory has a subdirectory for each named volume, and one for the tasks, whose name
+// is not a valid volume name. Each task has a directory per mount, with these entries:
 const (
 	tasksDir = ".tasks"
-	nameFile = "name"   // which volume the task has, for one with a name
-	ownDir   = "volume" // the volume itself, for one without
-	imageDir = "image"  // where an image is mounted
-	partPath = "part"   // where a part of a volume or an image is mounted
+	nameFile = "name"   // the volume's name, for a named volume
+	ownDir   = "volume" // the volume itself, for an anonymous volume
+	imageDir = "image"  // mount point of an image
+	partPath = "part"   // mount point of a volume or image subpath
 )
 
 func (s *Store) named(name string) directory { return directory(filepath.Join(s.dir, name)) }
@@ -60,9 +60,9 @@ func (s *Store) mountDir(taskID string, n int) string {
 	return filepath.Join(s.task(taskID), strconv.Itoa(n))
 }
 
-// Volume returns where on this node the volume is that mount number n of a task is
-// of. It is made if it is not there, and mounted if it is of a device or a server.
-// All of this holds until Release.
+// Volume returns the host path of the volume for a task's mount number n. It creates the volume if
+// necessary, and mounts it if it is backed by a device or a server. The volume stays available
+// until Release.
 func (s *Store) Volume(ctx context.Context, taskID string, n int, m *clusterpb.VolumeMount) (string, error) {
 	return s.acquire(ctx, taskID, n, m, true)
 }
@@ -98,7 +98,7 @@ func (s *Store) acquire(ctx context.Context, taskID string, n int, m *clusterpb.
 	return path, err
 }
 
-// claim notes that a task has a volume, which from then on is not unmounted.
+// claim records that a task uses a volume, which prevents the volume from being unmounted.
 func (s *Store) claim(at, name string, writable bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -114,7 +114,7 @@ func (s *Store) claim(at, name string, writable bool) error {
 	return nil
 }
 
-// open makes a volume ready and returns where its content is.
+// open prepares a volume and returns its content directory.
 func (s *Store) open(ctx context.Context, v directory, want *clusterpb.VolumeSpec, writable bool) (string, error) {
 	made, err := s.ensure(v, want)
 	if err == nil && (writable || volume.IsExternal(made)) {
@@ -123,8 +123,8 @@ func (s *Store) open(ctx context.Context, v directory, want *clusterpb.VolumeSpe
 	if err != nil || !volume.IsExternal(made) {
 		return v.data(), err
 	}
-	// Who comes first may go before a server has answered: the others want it still. What
-	// is mounted then for nobody goes with the next task that has the volume.
+	// The first caller may cancel before the server responds, while others still need the mount. A
+	// mount left unused is cleaned up with the next task that uses the volume.
 	mounted := s.devices.DoChan(string(v), func() (any, error) {
 		if there, err := isMounted(v.data()); there || err != nil {
 			return nil, err
@@ -144,12 +144,12 @@ func (s *Store) open(ctx context.Context, v directory, want *clusterpb.VolumeSpe
 	}
 }
 
-// Image returns where what is in an image is mounted, for mount number n of a task.
-// layers says how, and is not asked again after it did. It holds until Release.
+// Image mounts an image for a task's mount number n and returns the path. layers provides the
+// mounts, and is not called again once the image is mounted. The mount lasts until Release.
 func (s *Store) Image(taskID string, n int, subpath string, layers func() ([]mount.Mount, error)) (string, error) {
 	at := s.mountDir(taskID, n)
 	root := filepath.Join(at, imageDir)
-	if err := os.MkdirAll(root, 0o700); err != nil { // first: by it Release knows of the layers
+	if err := os.MkdirAll(root, 0o700); err != nil { // first, so that Release can find the layers
 		return "", fmt.Errorf("make directory of the task's mounts: %w", err)
 	}
 	there, err := isMounted(root)
@@ -171,8 +171,8 @@ func (s *Store) Image(taskID string, n int, subpath string, layers func() ([]mou
 	return part(root, subpath, filepath.Join(at, partPath))
 }
 
-// Release ends what a task has mounted, and removes its own volumes. Others stay.
-// free is called for each mount of an image once that is not mounted any more.
+// Release unmounts a task's mounts and removes its anonymous volumes. Named volumes are kept. free
+// is called for each image mount after it is unmounted.
 func (s *Store) Release(taskID string, free func(n int) error) error {
 	mounts, err := readDir(s.task(taskID))
 	if err != nil {
@@ -190,8 +190,8 @@ func (s *Store) Release(taskID string, free func(n int) error) error {
 	return os.RemoveAll(s.task(taskID))
 }
 
-// release ends one mount. Nothing may be removed of what is still mounted: what is in
-// the way is an error.
+// release releases one mount. It must never delete content that is still mounted, so a mount point
+// that is not empty is an error.
 func (s *Store) release(at string, free func() error) error {
 	some, image := filepath.Join(at, partPath), filepath.Join(at, imageDir)
 	if err := errors.Join(unmount(some), removeEmpty(some)); err != nil {
@@ -224,22 +224,22 @@ func (s *Store) release(at string, free func() error) error {
 	return err
 }
 
-// letGo unmounts a volume that no task has any more, and removes it if it is to go.
+// letGo unmounts a volume that no task uses anymore, and deletes it if it is marked as removed.
 func (s *Store) letGo(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.isClaimed(name) {
 		return
 	}
-	_ = unmount(s.named(name).data()) // else the next task finds it mounted
+	_ = unmount(s.named(name).data()) // on failure, the next task finds it mounted
 	if s.orders[name].GetRemoved() {
-		_ = s.discard(s.named(name)) // else the next order does it, and tells why not
+		_ = s.discard(s.named(name)) // on failure, the next order retries and reports the error
 	}
 }
 
-// isClaimed reports whether a task has the volume.
+// isClaimed reports whether any task uses the volume.
 func (s *Store) isClaimed(name string) bool {
-	tasks, _ := s.Tasks() // what cannot be read is nobody's
+	tasks, _ := s.Tasks() // unreadable claims are ignored
 	for _, taskID := range tasks {
 		mounts, _ := readDir(s.task(taskID))
 		for _, m := range mounts {
@@ -260,7 +260,7 @@ func (s *Store) Tasks() (ids []string, err error) {
 	return ids, err
 }
 
-// readDir lists a directory that may not be there.
+// readDir lists a directory that may not exist.
 func readDir(dir string) ([]os.DirEntry, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -22,9 +22,9 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// A volume that moves here is put together in incomingDir/MOVE/NAME. Each pass is extracted
-// into partialDir there, and renamed once it is on disk: the first to baseDir, the second to
-// the volume's content. So a daemon that starts again sees which passes are done.
+// A volume that moves to this node is assembled in incomingDir/MOVE/NAME. Each pass is extracted
+// into partialDir there and renamed once it is on disk: the first to baseDir, the second to the
+// volume's content directory. A restarted daemon can therefore see which passes are done.
 const (
 	incomingDir = ".incoming"
 	partialDir  = "partial"
@@ -32,10 +32,11 @@ const (
 )
 
 const (
-	// transferTries is how often a phase fails, within about 20 s, before that is reported.
-	// The source may hear of a phase later than this node, or its daemon may restart.
+	// transferTries is how many times a phase may fail, over about 20 s, before the failure is
+	// reported. The source may receive a phase change later than this node, or its daemon may
+	// restart.
 	transferTries = 12
-	// progressPeriod is the least time between reports of progress, each a write to raft.
+	// progressPeriod is the minimum interval between progress reports, each of which is a raft write.
 	progressPeriod = 2 * time.Second
 )
 
@@ -69,7 +70,7 @@ func (t *transfer) report() *clusterpb.VolumeTransfer {
 	return proto.CloneOf(t.status)
 }
 
-// run tries until it succeeds or is stopped: it is for the leader to give a move up.
+// run retries until it succeeds or is stopped. Only the leader may abandon a move.
 func (t *transfer) run(ctx context.Context) {
 	delays := backoff.NewExponentialBackOff()
 	delays.InitialInterval, delays.MaxInterval = 100*time.Millisecond, 30*time.Second
@@ -103,7 +104,7 @@ func (t *transfer) conclude(err error) {
 	signal(t.agent.store.changed)
 }
 
-// Write counts what is received.
+// Write counts the received bytes.
 func (t *transfer) Write(p []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -115,7 +116,7 @@ func (t *transfer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// work does whatever is still missing for the phase.
+// work performs the remaining steps of the phase.
 func (t *transfer) work(ctx context.Context) error {
 	s, name, phase := t.agent.store, t.volume.GetId(), t.volume.GetMove().GetPhase()
 	if exists(string(s.named(name))) {
@@ -135,8 +136,8 @@ func (t *transfer) work(ctx context.Context) error {
 	if err != nil && !errors.Is(err, archive.ErrNoBase) && !errors.Is(err, unix.ENOSPC) && !errors.Is(err, unix.EDQUOT) {
 		return err
 	}
-	// The base has served, is incomplete, or takes the room. In the first case the full
-	// pass finds its work done.
+	// The base is no longer needed, is incomplete, or takes up needed space. In the first case the
+	// full pass has nothing left to do.
 	if err := os.RemoveAll(base); err != nil {
 		return err
 	}
@@ -146,7 +147,7 @@ func (t *transfer) work(ctx context.Context) error {
 	return s.install(t.dir, name, unix.RENAME_NOREPLACE)
 }
 
-// prepare makes the directory of the copy, without content.
+// prepare creates the copy's directory, without content.
 func (t *transfer) prepare() error {
 	if exists(string(t.dir)) {
 		return nil
@@ -162,7 +163,7 @@ func (t *transfer) prepare() error {
 	return os.Rename(string(next), string(t.dir))
 }
 
-// fetch makes the directory into from one pass, unless it is there.
+// fetch creates the directory into from one pass, unless it already exists.
 func (t *transfer) fetch(ctx context.Context, pass nodepb.FetchVolumeRequest_Pass, into, base string) error {
 	if exists(into) {
 		return synced(string(t.dir))

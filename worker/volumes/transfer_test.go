@@ -20,19 +20,19 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// unsynced is a kernel that does not wait for what other tests have written.
+// unsynced is a kernel whose Sync is a no-op, so it does not wait for other tests' writes.
 type unsynced struct{ linux }
 
 func (unsynced) Sync(string) error { return nil }
 
-// fromTarget is a call of the node "target".
+// fromTarget is a stream whose caller is the node "target".
 type fromTarget struct{ grpc.ServerStream }
 
 func (s fromTarget) Context() context.Context {
 	return call.NewContext(s.ServerStream.Context(), call.Principal{Kind: call.Worker, NodeID: "target"})
 }
 
-// serve returns how to reach the server of a store.
+// serve starts the server of a store and returns a dial function for it.
 func serve(t *testing.T, s *Store) func(_, _ string) (*grpc.ClientConn, error) {
 	t.Helper()
 	l := bufconn.Listen(1 << 16)
@@ -48,8 +48,8 @@ func serve(t *testing.T, s *Store) func(_, _ string) (*grpc.ClientConn, error) {
 	}
 }
 
-// TestTransfer: what the first pass brought is not sent again while tasks are stopped, even
-// with a new daemon in each phase. A change that the clock hides leads to a full pass.
+// TestTransfer checks that data from the first pass is not resent while tasks are stopped, even
+// with a new daemon in each phase. A change hidden by the clock causes a full pass.
 func TestTransfer(t *testing.T) {
 	if !stampsMappedWrites(t.TempDir()) {
 		t.Skip("two passes need TMPDIR on ext4, XFS or Btrfs")

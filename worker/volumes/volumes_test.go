@@ -16,7 +16,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// open returns a store in a directory where nothing is mounted once the test has ended.
+// open returns a store, and checks at the end of the test that nothing is mounted in its directory.
 func open(t *testing.T) *Store {
 	t.Helper()
 	needs.Root(t, "mounts")
@@ -38,7 +38,7 @@ func named(name string, options ...string) *clusterpb.VolumeMount {
 	return v
 }
 
-// give has a task have a volume and returns where it is.
+// give acquires a volume for a task and returns its path.
 func give(t *testing.T, s *Store, taskID string, n int, m *clusterpb.VolumeMount) string {
 	t.Helper()
 	at, err := s.Volume(t.Context(), taskID, n, m)
@@ -71,8 +71,8 @@ func read(t *testing.T, dir, name string) string {
 	return string(raw)
 }
 
-// TestVolumesOutliveTasks: one with a name is there for the next task, also one that
-// another daemon starts; one without is each task's own.
+// TestVolumesOutliveTasks checks that a named volume persists for the next task, even across a
+// daemon restart. An anonymous volume belongs to one task.
 func TestVolumesOutliveTasks(t *testing.T) {
 	s := open(t)
 	first := give(t, s, "t1", 0, named("data"))
@@ -100,8 +100,8 @@ func TestVolumesOutliveTasks(t *testing.T) {
 	}
 }
 
-// TestDevices: what a volume is of is mounted for as long as a task has it, and stays
-// when the volume of a task goes.
+// TestDevices checks that a volume's device stays mounted while a task uses it, and that its data
+// survives the removal of a task's volume.
 func TestDevices(t *testing.T) {
 	s, device := open(t), t.TempDir()
 	write(t, device, "x", "theirs")
@@ -136,7 +136,7 @@ func TestDevices(t *testing.T) {
 	release(t, s, "d")
 }
 
-// TestParts: a part of a volume is in the volume, whatever links are there.
+// TestParts checks that a subpath stays inside its volume, regardless of symlinks.
 func TestParts(t *testing.T) {
 	s, outside := open(t), t.TempDir()
 	write(t, outside, "x", "outside")
@@ -176,7 +176,7 @@ func TestParts(t *testing.T) {
 	}
 }
 
-// TestImages: the layers of an image are freed once nothing of it is mounted.
+// TestImages checks that an image's layers are freed once none of it is mounted.
 func TestImages(t *testing.T) {
 	s, root := open(t), t.TempDir()
 	if err := os.Mkdir(filepath.Join(root, "a"), 0o755); err != nil {
@@ -211,7 +211,7 @@ func TestFill(t *testing.T) {
 	}
 	write(t, filepath.Join(image, "sub"), "x", "new")
 	at := give(t, s, "t1", 0, named("data"))
-	// An earlier copy that broke off, and one that was whole but not in its place.
+	// Simulate an earlier copy that was interrupted.
 	if err := errors.Join(os.Mkdir(filepath.Join(at, halfCopy), 0o700), os.WriteFile(filepath.Join(at, halfCopy, "torn"), nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
@@ -236,8 +236,8 @@ func TestFill(t *testing.T) {
 	release(t, s, "t1")
 }
 
-// TestFillAgain: a whole copy that was not in its place yet is put there, and what came
-// meanwhile stays.
+// TestFillAgain checks that a complete copy that was not yet moved into place is moved, and that
+// files written meanwhile are kept.
 func TestFillAgain(t *testing.T) {
 	dir := t.TempDir()
 	whole := filepath.Join(dir, wholeCopy)
@@ -255,8 +255,8 @@ func TestFillAgain(t *testing.T) {
 	}
 }
 
-// TestFillIsConfined: a link that another task puts into a volume leads nowhere else
-// while something is copied.
+// TestFillIsConfined checks that a copy cannot escape the volume through a symlink created by
+// another task.
 func TestFillIsConfined(t *testing.T) {
 	s, outside := open(t), t.TempDir()
 	at := give(t, s, "t1", 0, named("data"))
@@ -300,7 +300,8 @@ func TestDeviceOptions(t *testing.T) {
 	}
 }
 
-// TestFirstThread: whatever is done elsewhere, the process sees what it saw.
+// TestFirstThread checks that unsharing on other threads does not change the process's mount
+// namespace.
 func TestFirstThread(t *testing.T) {
 	needs.Root(t, "mounts")
 	before, err := os.Readlink("/proc/self/ns/mnt")
@@ -312,7 +313,7 @@ func TestFirstThread(t *testing.T) {
 	}
 }
 
-// TestImpatience: who waits for a volume no more gets an answer.
+// TestImpatience checks that Volume returns when its caller cancels.
 func TestImpatience(t *testing.T) {
 	s := open(t)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -325,8 +326,8 @@ func TestImpatience(t *testing.T) {
 	release(t, s, "t2")
 }
 
-// TestOrders: what users said of a volume is how a service gets one that it only names,
-// and what is to go goes once no task has it.
+// TestOrders checks that a volume's user-defined spec applies when a service references it only by
+// name, and that a removed volume is deleted once no task uses it.
 func TestOrders(t *testing.T) {
 	s, device := open(t), t.TempDir()
 	write(t, device, "x", "theirs")

@@ -11,9 +11,9 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Apply confines the main container of a task as its spec says, Docker's defaults
-// where it says nothing. s has the process and its user, and containerd's default
-// mounts. Devices are looked up; nothing but s is changed.
+// Apply confines the main container of a task according to its spec, using Docker's defaults for
+// unset fields. s must already contain the process, its user and containerd's default mounts. Apply
+// looks up devices on the host and modifies only s.
 func Apply(ctx context.Context, s *specs.Spec, t *clusterpb.TaskSpec, m Machine) error {
 	c := pod.Main(t)
 	add := c.GetCapAdd()
@@ -25,7 +25,7 @@ func Apply(ctx context.Context, s *specs.Spec, t *clusterpb.TaskSpec, m Machine)
 		return err
 	}
 	s.Process.Capabilities = capabilities(caps, s.Process.User.UID)
-	// Docker lets set-user-id programs work unless told otherwise.
+	// Docker allows setuid binaries by default.
 	s.Process.NoNewPrivileges = c.GetNoNewPrivileges()
 	if c.GetOpenPaths() || c.GetPrivileged() {
 		s.Linux.MaskedPaths, s.Linux.ReadonlyPaths = nil, nil
@@ -46,8 +46,7 @@ func Apply(ctx context.Context, s *specs.Spec, t *clusterpb.TaskSpec, m Machine)
 	return err
 }
 
-// change applies containerd's own changes to a spec; they need neither client nor
-// container.
+// change applies containerd spec options that need neither a client nor a container.
 func change(ctx context.Context, s *specs.Spec, opts ...oci.SpecOpts) error {
 	for _, o := range opts {
 		if err := o(ctx, nil, nil, s); err != nil {
@@ -57,7 +56,7 @@ func change(ctx context.Context, s *specs.Spec, opts ...oci.SpecOpts) error {
 	return nil
 }
 
-// profile has the kernel's AppArmor keep the process to a profile.
+// profile sets the AppArmor profile of the process.
 func profile(s *specs.Spec, c *clusterpb.ContainerSpec, m Machine) error {
 	name := c.GetApparmor()
 	if name == "" || name == spec.Unconfined {

@@ -12,8 +12,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// TestMachines: what other machines than the one of the tests do with a task, and for
-// what they reject it.
+// TestMachines checks how hosts with other features than the test host configure or reject a task.
 func TestMachines(t *testing.T) {
 	limits := func(r *clusterpb.Resources) func(*clusterpb.TaskSpec) {
 		return func(s *clusterpb.TaskSpec) { s.Limits = r }

@@ -8,10 +8,9 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// mergeCaps returns Docker's default capabilities with add and drop applied.
-// Names are taken in any case, with or without CAP_; ALL stands for all of known.
-// Adding all and dropping some leaves the others; dropping all and adding some
-// leaves those.
+// mergeCaps returns Docker's default capabilities with add and drop applied. Names are
+// case-insensitive and the CAP_ prefix is optional. ALL expands to known. Adding ALL grants
+// everything except drop; dropping ALL grants only add.
 func mergeCaps(known, add, drop []string) ([]string, error) {
 	add, err := normaliseCaps(add)
 	if err != nil {
@@ -55,8 +54,8 @@ func dedupe(names []string) []string {
 	return slices.Compact(names)
 }
 
-// capabilities gives a process its capabilities. A process that is not root's
-// only keeps them as a bound, which is what execve would leave it.
+// capabilities returns the capability sets of a process. A non-root process gets only the bounding
+// set, since execve would clear the others.
 func capabilities(caps []string, uid uint32) *specs.LinuxCapabilities {
 	if uid != 0 {
 		return &specs.LinuxCapabilities{Bounding: caps}
@@ -64,8 +63,8 @@ func capabilities(caps []string, uid uint32) *specs.LinuxCapabilities {
 	return &specs.LinuxCapabilities{Bounding: caps, Effective: caps, Permitted: caps}
 }
 
-// ApplyToCommand sets the capabilities of a further process in a container. p is a copy
-// of the container's own process, perhaps with another user.
+// ApplyToCommand sets the capabilities of an additional process in a container. p is a copy of the
+// container's main process, possibly with a different user.
 func ApplyToCommand(p *specs.Process, privileged bool, m Machine) {
 	caps := p.Capabilities.Bounding
 	if privileged {

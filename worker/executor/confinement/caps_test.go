@@ -51,8 +51,8 @@ func TestMergeCaps(t *testing.T) {
 	}
 }
 
-// TestCapabilitiesOfTheLibrary: containerd, which knows them by number, has the
-// same.
+// TestCapabilitiesOfTheLibrary checks that the capability list matches containerd's, which is
+// indexed by number.
 func TestCapabilitiesOfTheLibrary(t *testing.T) {
 	if got, want := spec.Capabilities(), cap.Known(); !slices.Equal(got, want) {
 		t.Errorf("capabilities %q, want %q", got, want)

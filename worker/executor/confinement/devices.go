@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// devices gives the container those that its spec names, or all.
+// devices adds the devices in the container's spec, or all host devices if it is privileged.
 func devices(ctx context.Context, s *specs.Spec, c *clusterpb.ContainerSpec) error {
 	if c.GetPrivileged() {
 		if err := change(ctx, s, oci.WithHostDevices, oci.WithAllDevicesAllowed, oci.WithWriteableSysfs, oci.WithWriteableCgroupfs); err != nil {
@@ -25,7 +25,7 @@ func devices(ctx context.Context, s *specs.Spec, c *clusterpb.ContainerSpec) err
 	}
 	for _, d := range c.GetDevices() {
 		if device.IsCDI(d.GetPath()) {
-			continue // worker/devices knows the specs
+			continue // handled by worker/devices
 		}
 		path, err := find(d.GetPath())
 		if err != nil {
@@ -45,7 +45,7 @@ func devices(ctx context.Context, s *specs.Spec, c *clusterpb.ContainerSpec) err
 	return nil
 }
 
-// find follows the links that many devices are named by.
+// find resolves a device path, which is often a symlink.
 func find(name string) (path string, err error) {
 	path, err = filepath.EvalSymlinks(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -54,7 +54,7 @@ func find(name string) (path string, err error) {
 	return path, err
 }
 
-// rule reads "TYPE MAJOR:MINOR PERMISSIONS", where "*" is any.
+// rule parses "TYPE MAJOR:MINOR PERMISSIONS", where "*" matches any number.
 func rule(text string) specs.LinuxDeviceCgroup {
 	kind, rest, _ := strings.Cut(text, " ")
 	numbers, access, _ := strings.Cut(rest, " ")

@@ -1,4 +1,4 @@
-// Package confinement writes into an OCI spec what a container may do to its node,
-// see of it and have of it: capabilities, system calls, devices, namespaces and
-// cgroups. What the node cannot do is refused with the reason.
+// Package confinement writes a container's isolation settings and resource limits into an OCI spec:
+// capabilities, system calls, devices, namespaces and cgroups. A setting that the node does not
+// support is rejected with the reason.
 package confinement

@@ -10,12 +10,10 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// cpuPeriod is the time in microseconds over which the use of cores is
-// limited: the kernel's default.
+// cpuPeriod is the CPU quota period in microseconds. It is the kernel's default.
 const cpuPeriod = 100_000
 
-// limit sets what the task may have of the node. runc writes it in the terms of
-// either version of cgroups.
+// limit sets the task's resource limits. runc translates them for cgroups v1 or v2.
 func limit(s *specs.Spec, l *clusterpb.Resources, m Machine) (err error) {
 	r := s.Linux.Resources
 	if r.Memory, err = memory(l, m); err != nil {
@@ -58,14 +56,14 @@ func memory(l *clusterpb.Resources, m Machine) (*specs.LinuxMemory, error) {
 	case swap < 0:
 		out.Swap = new(int64(-1))
 	default:
-		// Both together: by default a task must not swap its way around its limit.
+		// The value is memory plus swap. By default a task must not evade its memory limit by swapping.
 		out.Swap = new(bytes + swap)
 	}
 	return out, nil
 }
 
-// protect has the kernel reclaim reserved memory last (memory.low). Version 1 of
-// cgroups has only a soft limit, which is deprecated and which new kernels ignore.
+// protect makes the kernel reclaim reserved memory last (memory.low). Cgroups v1 has only a soft
+// limit, which is deprecated and ignored by recent kernels.
 func protect(memory *specs.LinuxMemory, reserved int64, m Machine) {
 	if memory.Limit != nil {
 		reserved = min(reserved, *memory.Limit)
@@ -78,7 +76,7 @@ func protect(memory *specs.LinuxMemory, reserved int64, m Machine) {
 func cpu(l *clusterpb.Resources, m Machine) (*specs.LinuxCPU, error) {
 	out := &specs.LinuxCPU{Cpus: l.GetCpusetCpus(), Mems: l.GetCpusetMems()}
 	if nano := l.GetNanoCpus(); nano > 0 {
-		// The kernel refuses quotas below a millisecond.
+		// The kernel rejects quotas below a millisecond.
 		out.Quota, out.Period = new(max(nano*cpuPeriod/1e9, 1000)), new(uint64(cpuPeriod))
 	}
 	if n := l.GetCpuShares(); n > 0 {
@@ -128,7 +126,7 @@ func blockIO(l *clusterpb.Resources) (*specs.LinuxBlockIO, error) {
 	return out, nil
 }
 
-// disk returns the numbers of a block device.
+// disk returns the major and minor numbers of a block device.
 func disk(device string) (major, minor int64, err error) {
 	path, err := find(device)
 	if err != nil {

@@ -15,25 +15,25 @@ import (
 
 const cgroupRoot = "/sys/fs/cgroup"
 
-// Machine is what a node has to confine containers with.
+// Machine describes the confinement features that a host supports.
 type Machine struct {
-	// Unified: cgroups are version 2.
+	// Unified is true if the host uses cgroups v2.
 	Unified bool
-	// Swap: the use of swap can be limited.
+	// Swap is true if swap usage can be limited.
 	Swap bool
-	// Seccomp: the kernel filters system calls.
+	// Seccomp is true if the kernel can filter system calls.
 	Seccomp bool
-	// Caps are the capabilities that processes can be given here: not all where the
-	// machine is a container itself.
+	// Caps are the capabilities that can be granted on this host. Some may be missing if the host is
+	// itself a container.
 	Caps []string
-	// AppArmor: it has profiles for programs.
+	// AppArmor is true if the kernel has AppArmor enabled.
 	AppArmor bool
-	// CPUs and Mems are the cores and memory nodes that tasks may use, as the kernel
-	// lists them; "" when that is not known.
+	// CPUs and Mems are the cores and memory nodes available to tasks, in the kernel's list format.
+	// They are empty if unknown.
 	CPUs, Mems string
 }
 
-// Inspect looks at the machine.
+// Inspect detects the confinement features of the host.
 func Inspect() Machine {
 	caps, err := cap.Current()
 	if err != nil {
@@ -46,7 +46,7 @@ func Inspect() Machine {
 		AppArmor: strings.HasPrefix(read("/sys/module/apparmor/parameters/enabled"), "Y"),
 	}
 	if m.Unified {
-		// The root has no limits of its own; any child tells.
+		// The root cgroup has no limit files, so check a child.
 		m.Swap = exists(filepath.Join(cgroupRoot, "init.scope/memory.swap.max")) || exists(filepath.Join(cgroupRoot, "system.slice/memory.swap.max"))
 		m.CPUs, m.Mems = read(filepath.Join(cgroupRoot, "cpuset.cpus.effective")), read(filepath.Join(cgroupRoot, "cpuset.mems.effective"))
 		return m
@@ -67,7 +67,7 @@ func read(path string) string {
 	return strings.TrimSpace(string(raw))
 }
 
-// lacks makes an error of what the node does not have for a service.
+// lacks returns an error for a feature that a service needs and the node does not provide.
 func lacks(format string, args ...any) error {
 	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errdefs.ErrInvalidArgument)
 }

@@ -15,11 +15,11 @@ const (
 	without = clusterpb.NamespaceMode_NAMESPACE_MODE_NONE
 )
 
-// shm is where processes find shared memory.
+// shm is the mount point for shared memory.
 const shm = "/dev/shm"
 
-// share takes namespaces of its own from the container where it is to be in the
-// node's, and gives it shared memory.
+// share removes the namespaces that the container shares with the host from the spec, and
+// configures its shared memory.
 func share(s *specs.Spec, t *clusterpb.TaskSpec) {
 	for kind, mode := range map[specs.LinuxNamespaceType]clusterpb.NamespaceMode{
 		specs.PIDNamespace: t.GetPid(), specs.IPCNamespace: t.GetIpc(), specs.UTSNamespace: t.GetUts(), specs.CgroupNamespace: t.GetCgroupns(),
@@ -29,9 +29,9 @@ func share(s *specs.Spec, t *clusterpb.TaskSpec) {
 		}
 	}
 	if t.GetUts() == onHost {
-		s.Hostname = "" // it would be the node's new one
+		s.Hostname = "" // it would change the host's hostname
 	}
-	// What the service itself mounts there stays.
+	// Keep any mount that the service itself specifies at this path.
 	at := slices.IndexFunc(s.Mounts, func(m specs.Mount) bool { return m.Destination == shm && m.Source == "shm" })
 	switch {
 	case at < 0:

@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// filter is the service's profile of system calls, for the capabilities in s, or
-// Docker's. nil filters nothing.
+// filter returns the service's seccomp profile, or Docker's default, for the capabilities in s. A
+// nil profile disables filtering.
 func filter(s *specs.Spec, c *clusterpb.ContainerSpec, m Machine) (*specs.LinuxSeccomp, error) {
 	switch own := c.GetSeccomp(); {
 	case own == spec.Unconfined:
@@ -32,10 +32,10 @@ func filter(s *specs.Spec, c *clusterpb.ContainerSpec, m Machine) (*specs.LinuxS
 	}
 }
 
-// defaultFilter is moby's default profile for the capabilities in s, but without
-// the x32 calls of x86-64, which the distributions' kernels do not know either: a
-// program that makes one is killed. runc compiles the profile at each start of
-// a container, and a third of that start's time of a core would go into x32.
+// defaultFilter returns moby's default profile for the capabilities in s, without the x32 ABI of
+// x86-64. Distribution kernels do not support x32 either. A process that makes an x32 call is
+// killed. runc compiles the profile on every container start, and x32 would account for a third of
+// the start's CPU time.
 func defaultFilter(s *specs.Spec) (*specs.LinuxSeccomp, error) {
 	profile, err := seccomp.GetDefaultProfile(s)
 	if err != nil {

@@ -20,18 +20,16 @@ import (
 )
 
 const (
-	// together is how many tasks are started at once.
+	// together is the number of tasks started concurrently.
 	together = 20
-	// turns is how often each contender starts as many: 100 containers in all.
+	// turns is the number of rounds per variant, for 100 containers in total.
 	turns = 5
 )
 
-// BenchmarkStart compares, on one containerd, how many containers a second are
-// made and started: by the executor; by containerd's own client given the same
-// OCI spec; and by that client with its default spec, which has neither a
-// seccomp profile nor logs. The client does four at a time, which is as many as
-// help on two cores. They take turns, so that whatever else the machine does
-// weighs on all alike.
+// BenchmarkStart compares containers created and started per second on one containerd. It measures
+// the executor, containerd's client with the same OCI spec, and that client with its default spec,
+// which has no seccomp profile and no logs. The client starts four at a time; more do not help on
+// two cores. The variants alternate so that other load on the host affects them equally.
 //
 //	go test -run - -bench Start -benchtime 1x ./worker/executor/containerd
 func BenchmarkStart(b *testing.B) {
@@ -87,7 +85,7 @@ func (n *node) startOurs(b *testing.B) time.Duration {
 	return took
 }
 
-// leanSpec is what containerd's client makes by itself.
+// leanSpec returns the default spec of containerd's client.
 func (n *node) leanSpec(img client.Image) client.NewContainerOpts {
 	return client.WithNewSpec(oci.WithImageConfig(img), oci.WithProcessArgs("/bin/sleep", "1000"),
 		func(_ context.Context, _ oci.Client, made *containers.Container, s *oci.Spec) error {
@@ -96,7 +94,7 @@ func (n *node) leanSpec(img client.Image) client.NewContainerOpts {
 		})
 }
 
-// sameSpec is what the executor makes.
+// sameSpec returns the spec that the executor generates.
 func (n *node) sameSpec(b *testing.B) func(client.Image) client.NewContainerOpts {
 	b.Helper()
 	one := task(box, "exec sleep 1000")
@@ -122,7 +120,7 @@ func (n *node) sameSpec(b *testing.B) func(client.Image) client.NewContainerOpts
 	}
 }
 
-// startBare starts as many containers with containerd's own client.
+// startBare starts the same number of containers with containerd's own client.
 func (n *node) startBare(b *testing.B, spec func(client.Image) client.NewContainerOpts) time.Duration {
 	b.Helper()
 	ctx := namespaces.WithNamespace(b.Context(), containerd.Namespace)

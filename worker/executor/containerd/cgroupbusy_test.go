@@ -11,8 +11,7 @@ import (
 	"github.com/muster/muster/integration/needs"
 )
 
-// TestCgroupThatIsBusy: a cgroup whose last process is about to end is removed
-// once it has.
+// TestCgroupThatIsBusy checks that a busy cgroup is removed once its last process exits.
 func TestCgroupThatIsBusy(t *testing.T) {
 	needs.Root(t, "cgroups")
 	dir := filepath.Join(cgroupRoot, "pids")

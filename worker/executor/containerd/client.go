@@ -13,23 +13,22 @@ import (
 	"google.golang.org/grpc/connectivity"
 )
 
-// Namespace of containerd that muster uses unless told otherwise.
+// Namespace is the containerd namespace that muster uses by default.
 const Namespace = "muster"
 
 const (
-	// readyTimeout is how long a call waits for a containerd that restarts.
+	// readyTimeout is how long a call waits for containerd to restart.
 	readyTimeout = 15 * time.Second
-	// A killed containerd is back within a second; gRPC's own 1 s to 120 s
-	// between attempts would be the longest part of the outage.
+	// A killed containerd is back within a second. gRPC's default backoff of 1 s to 120 s would
+	// dominate the outage.
 	reconnectFirst = 50 * time.Millisecond
 	reconnectLast  = time.Second
 )
 
-// Connect returns a client of the containerd at address, a Unix socket. It
-// does not wait for it: calls do, for at most 15 s each.
+// Connect returns a client for the containerd at address, a Unix socket. It does not wait for the
+// connection; each call waits for up to 15 s.
 func Connect(address, namespace string) (*client.Client, error) {
-	// containerd's packages also write what they return as errors to a logger of
-	// the whole process.
+	// containerd's packages also log the errors they return to a process-wide logger.
 	if err := log.SetLevel("fatal"); err != nil { //nolint:forbidigo // this turns the log off
 		return nil, fmt.Errorf("silence containerd's client: %w", err)
 	}
@@ -70,7 +69,7 @@ func awaitStream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn
 	return open(ctx, desc, cc, method, opts...)
 }
 
-// await holds a call back until the connection is there.
+// await blocks until the connection is ready.
 func await(ctx context.Context, cc *grpc.ClientConn) error {
 	if cc.GetState() == connectivity.Ready {
 		return nil
@@ -92,7 +91,7 @@ func await(ctx context.Context, cc *grpc.ClientConn) error {
 	}
 }
 
-// retried repeats an idempotent step that a restart of containerd cut short.
+// retried retries an idempotent step that a containerd restart interrupted.
 func retried(ctx context.Context, step func() error) error {
 	const attempts = 4
 	var err error

@@ -23,7 +23,7 @@ const (
 	without = clusterpb.NamespaceMode_NAMESPACE_MODE_NONE
 )
 
-// own is what a link or file of /proc/self says of this process.
+// own returns the target of a link, or the content of a file, in /proc/self.
 func own(t *testing.T, name string) string {
 	t.Helper()
 	if target, err := os.Readlink("/proc/self/" + name); err == nil {
@@ -36,7 +36,7 @@ func own(t *testing.T, name string) string {
 	return string(raw)
 }
 
-// TestConfinement has tasks look at what they may do to their node, and see of it.
+// TestConfinement checks from inside a task which host resources it can see and modify.
 func TestConfinement(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
@@ -44,7 +44,7 @@ func TestConfinement(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var control unix.Stat_t // a device that no container has unless it asks
+	var control unix.Stat_t // a device that containers get only on request
 	if err := unix.Stat("/dev/loop-control", &control); err != nil {
 		t.Skip(err)
 	}
@@ -124,7 +124,7 @@ func TestConfinement(t *testing.T) {
 	}
 }
 
-// TestShares has tasks read from their cgroups what they may have of their node.
+// TestShares checks the resource limits that tasks read from their cgroups.
 func TestShares(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
@@ -133,7 +133,7 @@ func TestShares(t *testing.T) {
 		t.Skip(err)
 	}
 	numbers := fmt.Sprintf("%d:%d", unix.Major(disk.Rdev), unix.Minor(disk.Rdev))
-	// What is asked for, and by which version of cgroups it is where and what.
+	// Each case has the requested limits and the expected file and value for each cgroup version.
 	tests := map[string]struct {
 		limits    *clusterpb.Resources
 		v1, want1 string
@@ -174,8 +174,8 @@ func block(l *clusterpb.BlockLimit) *clusterpb.Resources {
 	return &clusterpb.Resources{Blocks: []*clusterpb.BlockLimit{l}}
 }
 
-// TestWhatANodeLacks: a task that asks for what its node does not have is rejected,
-// and says why.
+// TestWhatANodeLacks checks that a task is rejected, with the reason, if it requests something that
+// its node does not have.
 func TestWhatANodeLacks(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
@@ -201,7 +201,7 @@ func TestWhatANodeLacks(t *testing.T) {
 			want   string
 		}{func(s *clusterpb.TaskSpec) { pod.Main(s).Apparmor = "web" }, "the AppArmor profile web, and this node's kernel has no AppArmor"}
 	}
-	n.output(t, task(box, "true")) // this node does well
+	n.output(t, task(box, "true")) // the node itself is healthy
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			err := n.Prepare(t.Context(), executor.Request{Task: task(box, "true", tt.change)}, func(string) {})
@@ -212,8 +212,8 @@ func TestWhatANodeLacks(t *testing.T) {
 	}
 }
 
-// TestProcessesOfTheNode: what a task among its node's processes leaves behind ends
-// with it.
+// TestProcessesOfTheNode checks that the leftover processes of a task in the host PID namespace
+// exit with the task.
 func TestProcessesOfTheNode(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
@@ -226,7 +226,7 @@ func TestProcessesOfTheNode(t *testing.T) {
 	if exit := n.wait(t, one.GetId()); exit.Code != 137 {
 		t.Errorf("exit = %+v, want 137", exit)
 	}
-	if err := n.Release(t.Context(), one.GetId()); err != nil { // the end of the test looks for its cgroup
+	if err := n.Release(t.Context(), one.GetId()); err != nil { // test cleanup checks for its cgroup
 		t.Error(err)
 	}
 }

@@ -25,8 +25,8 @@ import (
 	"github.com/muster/muster/worker/images"
 )
 
-// debugInfix stands between task and session in the id of a debug container. No container
-// of a pod has a dot in its name.
+// debugInfix separates the task ID from the session ID in a debug container's ID. The names of pod
+// containers never contain a dot.
 const debugInfix = ".debug."
 
 func (in inside) debug(ctx context.Context, sessionID string, start *insidepb.Start, progress func(string)) (executor.Process, error) {
@@ -68,7 +68,7 @@ func (in inside) Sweep(ctx context.Context, open func(sessionID string) bool) er
 	return err
 }
 
-// debugContainer is what a container in the namespaces of another one is made from.
+// debugContainer describes a container that runs in another container's namespaces.
 type debugContainer struct {
 	x      *Executor
 	task   *clusterpb.Task
@@ -77,7 +77,7 @@ type debugContainer struct {
 	size   *insidepb.Size
 }
 
-// create makes the container's snapshot, record and process.
+// create creates the container's snapshot, record and process.
 func (d debugContainer) create(ctx context.Context, io session.Stdio) error {
 	x, id := d.x, d.task.GetId()
 	var opts []snapshots.Opt

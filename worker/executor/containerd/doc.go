@@ -1,5 +1,4 @@
-// Package containerd runs tasks with containerd: it makes containers whose
-// process sees what Docker's would, follows them across restarts of muster and
-// of containerd, and frees everything they held. It also writes the lean
-// configuration of the containerd that muster manages itself.
+// Package containerd runs tasks with containerd. It creates containers with the same environment as
+// Docker's, tracks them across restarts of muster and containerd, and frees all their resources. It
+// also writes the minimal configuration for the containerd that muster manages.
 package containerd

@@ -18,12 +18,12 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// maxOutput is how much of what a health check prints is kept: Docker's 4 KiB.
+// maxOutput is how much health check output is kept: 4 KiB, as in Docker.
 const maxOutput = 4096
 
-// Exec implements executor.Prober. When ctx ends first, the process is killed.
-// One that is still being started then is waited for a moment, and ends as soon
-// as it has started.
+// Exec implements executor.Prober. If ctx is done first, the process is killed. If the process is
+// still starting at that point, Exec waits briefly, and the process is killed as soon as it has
+// started.
 func (x *Executor) Exec(ctx context.Context, taskID string, argv []string) (int32, string, error) {
 	ctx = x.inNamespace(ctx)
 	ended := make(chan outcome, 1)
@@ -41,7 +41,7 @@ func (x *Executor) Exec(ctx context.Context, taskID string, argv []string) (int3
 	}
 }
 
-// outcome is what came of a check's process.
+// outcome is the result of a health check process.
 type outcome struct {
 	code   int32
 	output string
@@ -50,7 +50,7 @@ type outcome struct {
 
 func failed(err error) outcome { return outcome{code: -1, err: err} }
 
-// runCheck runs the process to its end, or to that of ctx, and frees it.
+// runCheck runs the process until it exits or ctx is done, then deletes it.
 func runCheck(ctx context.Context, x *Executor, taskID string, argv []string) outcome {
 	spec, err := x.execSpec(ctx, taskID, argv)
 	if err != nil {
@@ -83,22 +83,21 @@ func runCheck(ctx context.Context, x *Executor, taskID string, argv []string) ou
 	return outcome{code, out.String(), err}
 }
 
-// startTimeout bounds how long a check's process may take to be made, and to
-// be started: a busy machine takes seconds. When it is over the shim kills runc
-// half-way, and knows nothing of a process that runc has begun.
+// startTimeout limits how long creating, and then starting, a check's process may take. A busy host
+// needs seconds. On timeout the shim kills runc midway and loses track of any process that runc has
+// already started.
 const startTimeout = time.Minute
 
-// endTimeout bounds each step of a process's end, and how long Exec waits for
-// all of them.
+// endTimeout limits each step of stopping a process, and how long Exec waits for all the steps.
 const endTimeout = 5 * time.Second
 
-// uncut is for steps that go on in the shim when their caller gives up: what
-// comes of them then is nobody's, and runs for as long as it likes.
+// uncut returns a context that ignores the caller's cancellation. It is for steps that continue in
+// the shim after a cancellation, which would leave an orphaned process running indefinitely.
 func uncut(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), startTimeout)
 }
 
-// storedSpec returns the OCI spec that a container was made with.
+// storedSpec returns the OCI spec that a container was created with.
 func storedSpec(ctx context.Context, x *Executor, taskID string) (*specs.Spec, error) {
 	c, err := x.containers().Get(ctx, taskID)
 	if err != nil {
@@ -111,7 +110,7 @@ func storedSpec(ctx context.Context, x *Executor, taskID string) (*specs.Spec, e
 	return &spec, nil
 }
 
-// execSpec is the task's process with other arguments.
+// execSpec returns the task's process spec with its arguments replaced by argv.
 func (x *Executor) execSpec(ctx context.Context, taskID string, argv []string) (*specs.Process, error) {
 	spec, err := storedSpec(ctx, x, taskID)
 	if err != nil {
@@ -125,11 +124,11 @@ func (x *Executor) execSpec(ctx context.Context, taskID string, argv []string) (
 	return p, nil
 }
 
-// wait starts the process and waits for its end. It asks for the end first:
-// it may come before the start has returned.
+// wait starts the process and waits for it to exit. It subscribes to the exit first, because the
+// process may exit before Start returns.
 func wait(ctx context.Context, p client.Process) (int32, error) {
-	// Without ctx's deadline: containerd would keep to it as well and say so a moment
-	// before ctx does, and the process would be taken for one that ended by itself.
+	// Drop ctx's deadline. containerd would enforce it too and report it just before ctx does, so the
+	// timeout would be mistaken for a normal exit.
 	waiting, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	ended, err := p.Wait(waiting)
@@ -156,12 +155,12 @@ func wait(ctx context.Context, p client.Process) (int32, error) {
 	}
 }
 
-// lingering is how long the output of an ended process may take to arrive.
+// lingering is how long to wait for output after a process has exited.
 const lingering = 500 * time.Millisecond
 
-// awaitOutput waits until all that the ended process printed has arrived:
-// freeing it closes its pipes, read or not. The wait has a bound, because the
-// process may have left others that hold them.
+// awaitOutput waits for all output of the exited process, because deleting the process closes its
+// pipes even if they have unread data. The wait is limited, because child processes may keep the
+// pipes open.
 func awaitOutput(ctx context.Context, p client.Process) {
 	read := make(chan struct{})
 	go func() {
@@ -175,20 +174,19 @@ func awaitOutput(ctx context.Context, p client.Process) {
 	}
 }
 
-// killGroup ends a process that took too long, and with it those that it waits
-// for: runc makes it the leader of a group. Left alone they would go on for as
-// long as they like, and more with each check.
+// killGroup kills a process that timed out, along with its children: runc makes it a process group
+// leader. Otherwise the children would run indefinitely and accumulate with each check.
 func killGroup(ctx context.Context, containerd tasks.TasksClient, taskID, execID string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endTimeout)
 	defer cancel()
-	// The caller may have given up before the start told which pid it is.
+	// The caller may have canceled before Start returned the PID.
 	resp, err := containerd.Get(ctx, &tasks.GetRequest{ContainerID: taskID, ExecID: execID})
 	if pid := int(resp.GetProcess().GetPid()); err == nil && pid > 1 {
 		_ = syscall.Kill(-pid, syscall.SIGKILL)
 	}
 }
 
-// deleteExec ends and frees the process, also when the caller has given up.
+// deleteExec kills and deletes the process, even if ctx is canceled.
 func deleteExec(ctx context.Context, p client.Process, log *slog.Logger) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endTimeout)
 	defer cancel()

@@ -10,7 +10,7 @@ import (
 	"github.com/containerd/containerd/v2/client"
 )
 
-// punctual is a process whose containerd keeps to deadlines, and is ahead of us.
+// punctual is a process whose containerd enforces a deadline before the local context expires.
 type punctual struct{ client.Process }
 
 func (punctual) Start(context.Context) error { return nil }
@@ -23,8 +23,8 @@ func (punctual) Wait(ctx context.Context) (<-chan client.ExitStatus, error) {
 	return ended, nil
 }
 
-// TestWaitIsCutShortByItsCaller: who takes the end of a wait for the end of the
-// process kills that alone, and leaves what it has started.
+// TestWaitIsCutShortByItsCaller checks that a timed-out wait is not mistaken for a process exit.
+// The caller would then kill only that process and leave its children running.
 func TestWaitIsCutShortByItsCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -34,7 +34,7 @@ import (
 // runtimeName is containerd's shim for runc.
 const runtimeName = "io.containerd.runc.v2"
 
-// Labels of the containers that muster makes.
+// Labels on the containers that muster creates.
 const (
 	taskLabel       = "io.muster.task"
 	serviceLabel    = "io.muster.service"
@@ -42,7 +42,7 @@ const (
 	stopSignalLabel = "io.muster.stop-signal"
 )
 
-// Images gives images that are ready to run; images.Store implements it.
+// Images provides images that are ready to run; images.Store implements it.
 type Images interface {
 	Ensure(ctx context.Context, name string, source images.Source, auth string,
 		progress func(images.Progress)) (*images.Image, error)
@@ -55,56 +55,56 @@ type Config struct {
 	Client *client.Client
 	// Namespace of containerd; "muster" when empty.
 	Namespace string
-	// Snapshotter makes root file systems; "overlayfs" when empty.
+	// Snapshotter creates root file systems; "overlayfs" when empty.
 	Snapshotter string
-	// StateDir keeps what must survive a restart of the machine: hosts files
-	// and logs. RunDir keeps what must not: the pipes of the logger.
+	// StateDir stores data that must survive a reboot: hosts files and logs. RunDir stores data that
+	// must not: the logger's pipes.
 	StateDir string
 	RunDir   string
 	// CgroupParent is the cgroup that tasks are put under, such as
 	// "/muster/NODE".
 	CgroupParent string
-	// ShimSocket is where the shim of a task listens; nil when that is not known.
+	// ShimSocket returns the socket path of a task's shim. It is nil if the path is unknown.
 	ShimSocket func(taskID string) string
-	// NodeName is told to containers by a label.
+	// NodeName is set as a label on containers.
 	NodeName string
-	// Network gives tasks their network namespaces, NameServer is the address at
-	// which they look up names there.
+	// Network provides the network namespaces of tasks. NameServer is the DNS server address inside
+	// them.
 	Network    executor.Network
 	NameServer netip.Addr
 	Images     Images
-	// Files give tasks their secrets and configs.
+	// Files provides the secrets and configs of tasks.
 	Files *files.Store
-	// Volumes keep what outlives them.
+	// Volumes stores data that outlives tasks.
 	Volumes *volumes.Store
 	// Logs runs the log drivers.
 	Logs *logship.Shipper
-	// Devices are those that CDI describes.
+	// Devices is the catalog of CDI devices.
 	Devices devices.Catalog
-	// Init is the program that is the first process of containers that ask for
-	// one (worker/init); "" when this machine has none.
+	// Init is the binary that runs as PID 1 in containers that request an init (worker/init). It is
+	// empty if the host has none.
 	Init string
-	// Parallel is how many containers are started or freed at a time; twice
-	// the number of cores when 0.
+	// Parallel is how many containers are started or released concurrently; twice the number of cores
+	// when 0.
 	Parallel int
 	Log      *slog.Logger
 }
 
-// Executor runs tasks with containerd. Its methods may be called at the same
-// time, for one task one after another.
+// Executor runs tasks with containerd. Its methods may be called concurrently for different tasks,
+// but calls for one task must be serialized.
 type Executor struct {
 	cfg  Config
 	host host
-	node template.Node // what templates are told about it, but for its id
-	// slots bounds the work at hand: more starts at a time than the machine
-	// has cores for only make each of them later.
+	node template.Node // template data, without the node ID
+	// slots limits concurrency. Starting more containers than the host's cores can handle only delays
+	// each of them.
 	slots chan struct{}
-	// ranges are the ids of user namespaces.
+	// ranges allocates ID ranges for user namespaces.
 	ranges userns.Pool
 
 	mu    sync.Mutex
 	users map[userKey]specs.User
-	// stale are the health checks of the daemon before, by task.
+	// stale lists the health checks left by the previous daemon, by task.
 	stale map[string][]string
 }
 
@@ -113,7 +113,7 @@ var (
 	_ executor.Prober   = (*Executor)(nil)
 )
 
-// New returns an executor over a containerd.
+// New returns an executor backed by containerd.
 func New(cfg Config) (*Executor, error) {
 	if cfg.Namespace == "" {
 		cfg.Namespace = Namespace
@@ -150,7 +150,7 @@ func New(cfg Config) (*Executor, error) {
 	}, nil
 }
 
-// acquire takes one of the slots; the caller gives it back by calling release.
+// acquire takes a slot. The caller must call release to free it.
 func (x *Executor) acquire(ctx context.Context) (release func(), err error) {
 	select {
 	case x.slots <- struct{}{}:
@@ -172,7 +172,7 @@ func (x *Executor) snapshots() snapshots.Snapshotter {
 	return x.cfg.Client.SnapshotService(x.cfg.Snapshotter)
 }
 
-// taskDir holds the files that are bound into a task's container.
+// taskDir returns the directory of the files that are bind-mounted into a task's container.
 func (x *Executor) taskDir(taskID string) string {
 	return filepath.Join(x.cfg.StateDir, "tasks", taskID)
 }
@@ -182,7 +182,7 @@ func (x *Executor) cgroup(taskID string) string {
 	return filepath.Join(x.cfg.CgroupParent, taskID)
 }
 
-// native gives an error from gRPC its errdefs kind; others have theirs.
+// native converts a gRPC error to its errdefs kind. Other errors are returned unchanged.
 func native(err error) error {
 	var fromGRPC interface{ GRPCStatus() *status.Status }
 	if errors.As(err, &fromGRPC) {

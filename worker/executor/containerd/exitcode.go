@@ -8,14 +8,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// witness refers to a process by a pidfd. A containerd that starts forgets
-// tasks whose process ended while it was away, and their exit status with
-// them; the kernel tells it to whoever held a pidfd (Linux 6.15 and later).
+// witness holds a pidfd for a process. On startup, containerd discards tasks that exited while it
+// was down, including their exit status. The kernel still reports the status through a pidfd (Linux
+// 6.15 and later).
 type witness struct {
 	fd int // negative when there is none
 }
 
-// watch begins to follow a process that runs.
+// watch opens a pidfd for a running process.
 func watch(pid uint32) witness {
 	if pid == 0 {
 		return witness{fd: -1}
@@ -27,8 +27,8 @@ func watch(pid uint32) witness {
 	return witness{fd: fd}
 }
 
-// exitCode returns the status of the process as containerd would have given
-// it. It reports false when the process lives or the kernel does not tell.
+// exitCode returns the exit status as containerd would have reported it. It returns false if the
+// process is still running or the kernel does not provide the status.
 func (w witness) exitCode() (int32, bool) {
 	if w.fd < 0 {
 		return 0, false
@@ -44,8 +44,8 @@ func (w witness) exitCode() (int32, bool) {
 	return int32(status.ExitStatus()), true
 }
 
-// await waits until the process has ended; none has. It returns ctx's error when
-// that is done first.
+// await waits until the process has exited, and returns immediately if there is no process. It
+// returns ctx's error if ctx is done first.
 func (w witness) await(ctx context.Context) error {
 	for w.lives() {
 		select {

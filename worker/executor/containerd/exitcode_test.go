@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestExitCode asks for the end of a process that somebody else has waited for.
+// TestExitCode reads the exit code of a process that has already been reaped.
 func TestExitCode(t *testing.T) {
 	self, err := unix.PidfdOpen(unix.Getpid(), 0)
 	if err != nil {

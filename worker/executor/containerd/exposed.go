@@ -12,15 +12,14 @@ import (
 )
 
 const (
-	// exposedLabel is where a container keeps on which ports its image says that it
-	// listens, as "80 443".
+	// exposedLabel is the container label that stores the image's exposed ports, such as "80 443".
 	exposedLabel = "io.muster.exposed"
-	// maxExposed bounds how many an image may say.
+	// maxExposed limits how many exposed ports are taken from an image.
 	maxExposed = 16
 )
 
-// exposed writes the single TCP ports of an image's configuration, which may say
-// anything.
+// exposed formats the single TCP ports in an image's configuration, which may contain arbitrary
+// values.
 func exposed(ports map[string]struct{}) string {
 	var numbers []string
 	for _, p := range slices.Sorted(maps.Keys(ports)) {
@@ -33,7 +32,7 @@ func exposed(ports map[string]struct{}) string {
 	return strings.Join(numbers, " ")
 }
 
-// Exposed implements executor.Prober. It reads what the container keeps.
+// Exposed implements executor.Prober. It reads the ports from the container's label.
 func (x *Executor) Exposed(ctx context.Context, taskID string) (ports []uint16, err error) {
 	c, err := x.containers().Get(x.inNamespace(ctx), taskID)
 	if err != nil {

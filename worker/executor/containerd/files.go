@@ -15,15 +15,15 @@ import (
 	"github.com/muster/muster/worker/runconfig"
 )
 
-// What a container has of its task, over the image's.
+// Per-task files that are mounted over the image's copies.
 const (
 	hostnameFile = "/etc/hostname"
 	hostsFile    = "/etc/hosts"
 	resolvFile   = "/etc/resolv.conf"
 )
 
-// writeFiles writes hostname, hosts and resolv.conf of a task and returns how
-// they are bound into its containers, which share them.
+// writeFiles writes a task's hostname, hosts and resolv.conf files and returns their bind mounts.
+// All containers of the task share them.
 func (x *Executor) writeFiles(t *clusterpb.Task) ([]specs.Mount, error) {
 	dir := x.taskDir(pod.TaskID(t.GetId()))
 	if err := os.MkdirAll(dir, 0o711); err != nil {
@@ -47,14 +47,13 @@ func (x *Executor) writeFiles(t *clusterpb.Task) ([]specs.Mount, error) {
 	return mounts, nil
 }
 
-// ownHosts are the names that every task has.
+// ownHosts are the default /etc/hosts entries of every task.
 const ownHosts = "127.0.0.1\tlocalhost\n" +
 	"::1\tlocalhost ip6-localhost ip6-loopback\n" +
 	"fe00::0\tip6-localnet\nff00::0\tip6-mcastprefix\nff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n"
 
-// hosts is the content of /etc/hosts: localhost, the task itself under the
-// addresses that others know it by, and what the spec adds. A task in its node's own
-// network has what the node knows.
+// hosts returns the content of /etc/hosts: localhost, the addresses at which other tasks reach this
+// one, and the spec's extra entries. A task on the host network also gets the host's entries.
 func hosts(t *clusterpb.Task) string {
 	var b strings.Builder
 	if network.Instead(t.GetSpec()) == network.Host {
@@ -71,8 +70,8 @@ func hosts(t *clusterpb.Task) string {
 	return b.String()
 }
 
-// namesOf is whom the task asks for names: server, or whom its node asks, where it has no
-// network of its own and says nothing else.
+// namesOf returns the task's resolv.conf, which normally points to server. A task on the host
+// network uses the host's name servers unless its spec overrides them.
 func namesOf(t *clusterpb.Task, server string) string {
 	dns := t.GetSpec().GetDns()
 	if network.Instead(t.GetSpec()) != network.Host {
@@ -90,9 +89,9 @@ func namesOf(t *clusterpb.Task, server string) string {
 	return resolvConf(servers, dns)
 }
 
-// resolvConf is the content of /etc/resolv.conf. The resolver knows all names, and
-// whom else to ask: the servers of the spec, or the machine's. As with Docker a
-// name without dots is looked up as it is before any search domain.
+// resolvConf returns the content of /etc/resolv.conf. The embedded resolver handles all names and
+// forwards queries to the spec's servers or the host's. As in Docker, a name without dots is looked
+// up as is before any search domain is tried.
 func resolvConf(servers []string, dns *clusterpb.DNSConfig) string {
 	options := dns.GetOptions()
 	if !slices.ContainsFunc(options, func(o string) bool { return strings.HasPrefix(o, "ndots:") }) {

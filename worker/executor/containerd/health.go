@@ -16,12 +16,12 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// checkExtension is where a container keeps its check. A task that runs must
-// not depend on its image's record, which others may take away or replace.
+// checkExtension is the container extension that stores the health check. A running task must not
+// depend on its image record, which may be deleted or replaced.
 const checkExtension = "io.muster.health"
 
-// rememberedCheck is the check of a task, for its container to keep; empty when
-// there is none.
+// rememberedCheck encodes a task's health check for storage in its container. The result is empty
+// if the task has no check.
 func rememberedCheck(t *clusterpb.Task, img *images.Image) (*anypb.Any, error) {
 	check := executor.MergeHealth(pod.Main(t.GetSpec()).GetHealth(), imageHealth(img.Config.Healthcheck))
 	if check == nil {
@@ -34,7 +34,7 @@ func rememberedCheck(t *clusterpb.Task, img *images.Image) (*anypb.Any, error) {
 	return kept, nil
 }
 
-// HealthCheck implements executor.Prober. It reads what the container keeps.
+// HealthCheck implements executor.Prober. It reads the check stored in the container.
 func (x *Executor) HealthCheck(ctx context.Context, t *clusterpb.Task) (*clusterpb.HealthCheck, error) {
 	c, err := x.containers().Get(x.inNamespace(ctx), t.GetId())
 	if err != nil {
@@ -54,8 +54,8 @@ func (x *Executor) HealthCheck(ctx context.Context, t *clusterpb.Task) (*cluster
 	return check, nil
 }
 
-// checkFromImage derives the check of a container of release c45c217, which did not store
-// it. A missing image is no reason to end the task: the spec's own check applies then.
+// checkFromImage derives the check for a container created by release c45c217, which did not store
+// it. A missing image must not stop the task, so the spec's own check applies in that case.
 func checkFromImage(ctx context.Context, x *Executor, t *clusterpb.Task) (*clusterpb.HealthCheck, error) {
 	main := pod.Main(t.GetSpec())
 	img, err := x.cfg.Images.Ensure(ctx, pod.Image(t.GetSpec(), t.GetImages()), images.Source{}, main.GetRegistryAuth(), func(images.Progress) {})
@@ -66,7 +66,7 @@ func checkFromImage(ctx context.Context, x *Executor, t *clusterpb.Task) (*clust
 	return executor.MergeHealth(main.GetHealth(), imageHealth(img.Config.Healthcheck)), nil
 }
 
-// imageHealth is the check that an image brings.
+// imageHealth converts an image's health check.
 func imageHealth(h *dockerspec.HealthcheckConfig) *clusterpb.HealthCheck {
 	if h == nil {
 		return nil

@@ -21,22 +21,22 @@ const (
 	killed = 137
 )
 
-// host is what the machine allows.
+// host describes the features and limits of the host.
 type host struct {
 	confinement.Machine
 	cores int
-	// cgroups is where they are mounted.
+	// cgroups is the cgroup mount point.
 	cgroups string
-	// recursive: what is below a mount can be made read-only with it (Linux 5.12).
+	// recursive is true if recursive read-only mounts are supported (Linux 5.12).
 	recursive bool
-	// files is how many open files a process may be allowed.
+	// files is the highest open file limit that a process can be given.
 	files uint64
-	// oomFloor is the least oom_score_adj that a process may be given here.
+	// oomFloor is the lowest oom_score_adj that can be set on this host.
 	oomFloor int
 }
 
-// oomFloor is -1000, and what this process has where it may not go lower: it
-// lacks CAP_SYS_RESOURCE inside of some containers.
+// oomFloor returns -1000, or this process's own oom_score_adj if it cannot go lower. That happens
+// without CAP_SYS_RESOURCE, as in some containers.
 func oomFloor() int {
 	const capSysResource = 24 // linux/capability.h
 	for line := range strings.Lines(readFile("/proc/self/status")) {
@@ -54,7 +54,7 @@ func oomFloor() int {
 	return own
 }
 
-// inspectHost looks at the machine.
+// inspectHost detects the features and limits of the host.
 func inspectHost() host {
 	return host{
 		Machine: confinement.Inspect(), cores: runtime.NumCPU(), cgroups: cgroupRoot, files: openFiles(), oomFloor: oomFloor(),
@@ -62,8 +62,8 @@ func inspectHost() host {
 	}
 }
 
-// openFiles is Docker's limit of open files, or what this machine allows: a
-// process without CAP_SYS_RESOURCE cannot raise the limit it has.
+// openFiles returns Docker's open file limit, capped at the host's maximum. A process without
+// CAP_SYS_RESOURCE cannot raise its hard limit.
 func openFiles() uint64 {
 	var own unix.Rlimit
 	held, err := cap.Current()
@@ -78,9 +78,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// oomKilled reports whether the kernel killed a process of the cgroup for want
-// of memory. The counter lives as long as the cgroup, which goes with the
-// task's release, so there is no event to miss.
+// oomKilled reports whether a process in the cgroup was OOM-killed. The counter exists until the
+// task is released and its cgroup removed, so no event can be missed.
 func (h host) oomKilled(cgroup string) bool {
 	path := filepath.Join(h.cgroups, "memory", cgroup, "memory.oom_control")
 	if h.Unified {

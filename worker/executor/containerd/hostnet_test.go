@@ -10,8 +10,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestSharedNetwork: a container in the node's own network has no other, and leaves
-// the node's settings alone.
+// TestSharedNetwork checks that a container in the host network has no network namespace and does
+// not change the host's settings.
 func TestSharedNetwork(t *testing.T) {
 	s := &specs.Spec{Linux: &specs.Linux{
 		Namespaces: []specs.LinuxNamespace{{Type: specs.PIDNamespace}, {Type: specs.NetworkNamespace}},
@@ -23,7 +23,8 @@ func TestSharedNetwork(t *testing.T) {
 	}
 }
 
-// TestNodesOwnNames: it looks up names as its node does, unless its service says how.
+// TestNodesOwnNames checks that a task in the host network uses the host's DNS settings unless its
+// service specifies its own.
 func TestNodesOwnNames(t *testing.T) {
 	own, err := os.ReadFile(resolvFile)
 	if err != nil {

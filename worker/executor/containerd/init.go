@@ -8,11 +8,11 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 )
 
-// initPath is where a container has its init. /dev is never the image's, so
-// that there is room on a read-only root and nothing of the image is hidden.
+// initPath is the path of the init binary in a container. /dev never comes from the image, so the
+// mount works on a read-only root and hides no image files.
 const initPath = "/dev/muster-init"
 
-// addInit puts the init before the arguments of the container's process.
+// addInit prepends the init binary to the arguments of the container's process.
 func (r recipe) addInit(s *specs.Spec) error {
 	if r.init == "" {
 		return fmt.Errorf("the service asks for an init, and this node has no muster-init beside its containerd or muster: %w", errdefs.ErrInvalidArgument)

@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// withInit lets a task ask for an init, beside other changes.
+// withInit enables the init process for a task and applies the other changes.
 func withInit(more ...func(*clusterpb.ContainerSpec)) func(*clusterpb.TaskSpec) {
 	return func(s *clusterpb.TaskSpec) {
 		pod.Main(s).Init = new(true)
@@ -25,8 +25,8 @@ func withInit(more ...func(*clusterpb.ContainerSpec)) func(*clusterpb.TaskSpec) 
 	}
 }
 
-// TestInit: with an init a task sees, prints and ends as without, under a first
-// process that is not its own.
+// TestInit checks that a task has the same environment, output and exit status with an init as
+// without, except that it is not PID 1.
 func TestInit(t *testing.T) {
 	needs.Runtime(t, "muster-init")
 	n := startNode(t)
@@ -90,8 +90,8 @@ func TestInit(t *testing.T) {
 	})
 }
 
-// TestZombiesOfChecks: checks that take too long leave nothing behind where an
-// init frees what they left.
+// TestZombiesOfChecks checks that timed-out health checks leave no zombies when an init reaps their
+// children.
 func TestZombiesOfChecks(t *testing.T) {
 	needs.Runtime(t, "muster-init")
 	n := startNode(t)

@@ -28,15 +28,15 @@ import (
 // inside implements executor.Inside.
 type inside struct{ x *Executor }
 
-// Inside returns the way into the containers of an executor. The executor's namespace
-// must be the default of its client.
+// Inside returns the interface for accessing an executor's containers. The executor's namespace
+// must be its client's default namespace.
 func Inside(x *Executor) executor.Inside { return inside{x} }
 
 func (in inside) ref(id, execID string) session.Ref {
 	return session.Ref{Tasks: in.x.tasks(), Container: id, Exec: execID}
 }
 
-// pid returns that of a running container's first process.
+// pid returns the PID of a running container's main process.
 func (in inside) pid(ctx context.Context, id string) (uint32, error) {
 	p, err := in.x.process(ctx, id)
 	if errdefs.IsNotFound(err) || err == nil && !running(p) {
@@ -94,7 +94,7 @@ func (in inside) exec(ctx context.Context, execID string, start *insidepb.Start)
 	}
 	return startSession(ctx, session.Config{
 		Ref: in.ref(id, execID), TTY: p.Terminal, Stdin: start.GetStdin(), Detached: start.GetExec().GetDetached(),
-		Dir: filepath.Join(execDir(in.x.cfg.RunDir, id), execID), // where staleExecs looks
+		Dir: filepath.Join(execDir(in.x.cfg.RunDir, id), execID), // scanned by staleExecs
 		Create: func(ctx context.Context, io session.Stdio) error {
 			_, err := in.x.tasks().Exec(ctx, &tasks.ExecProcessRequest{
 				ContainerID: id, ExecID: execID, Spec: spec, Terminal: p.Terminal, Stdin: io.Stdin, Stdout: io.Stdout, Stderr: io.Stderr,
@@ -118,7 +118,7 @@ func startSession(ctx context.Context, cfg session.Config) (executor.Process, er
 	return p, nil
 }
 
-// commandSpec is the container's process with what the command says otherwise.
+// commandSpec returns the container's process spec with the overrides in cmd applied.
 func (in inside) commandSpec(ctx context.Context, id string, cmd *insidepb.Command) (*specs.Process, error) {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
@@ -212,8 +212,8 @@ func (in inside) Thaw(ctx context.Context, id string) error {
 	return native(err)
 }
 
-// thawOrphan thaws a container that containerd lost. With cgroups v1 it could not even
-// be killed otherwise.
+// thawOrphan thaws a container that containerd has lost track of. With cgroups v1, a frozen
+// container cannot even be killed.
 func (in inside) thawOrphan(id string) error {
 	path, thawed := filepath.Join(in.x.host.cgroups, "freezer", in.x.cgroup(id), "freezer.state"), "THAWED"
 	if in.x.host.Unified {

@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/worker/executor/confinement"
 )
 
-// unifiedRoot is where cgroups of version 2 are mounted here; beside those of
-// version 1 it holds no controllers, which does not matter.
+// unifiedRoot returns the cgroup v2 mount point. On a host that also has v1 it has no controllers,
+// which does not matter here.
 func unifiedRoot(t *testing.T) string {
 	t.Helper()
 	for _, path := range []string{cgroupRoot, filepath.Join(cgroupRoot, "unified")} {
@@ -28,9 +28,9 @@ func unifiedRoot(t *testing.T) string {
 	return ""
 }
 
-// TestOrphansOfUnifiedCgroups: where cgroups are of version 2, what containerd
-// lost is found and ended as well, also in cgroups that the task made itself, and
-// also what starts others while it is killed.
+// TestOrphansOfUnifiedCgroups checks that processes lost by containerd are found and killed under
+// cgroup v2. This includes cgroups that the task created and processes that fork while being
+// killed.
 func TestOrphansOfUnifiedCgroups(t *testing.T) {
 	needs.Root(t, "cgroups")
 	root := unifiedRoot(t)

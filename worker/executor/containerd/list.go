@@ -78,9 +78,9 @@ func (x *Executor) networkIDs(context.Context) ([]string, error) {
 	return ids, nil
 }
 
-// fileIDs lists the tasks with files, secrets, mounts, pipes or logs. Files are made right
-// after the snapshot, so a snapshot without files is the rarest of leftovers;
-// making the container again finds and uses it.
+// fileIDs lists the tasks with files, secrets, mounts, pipes or logs. Files are created right after
+// the snapshot, so a snapshot without files is very rarely left behind. Recreating the container
+// finds and reuses it.
 func (x *Executor) fileIDs(context.Context) ([]string, error) {
 	ids, err := tasklog.Tasks(x.cfg.StateDir)
 	if err != nil {
@@ -108,7 +108,7 @@ func (x *Executor) fileIDs(context.Context) ([]string, error) {
 	return slices.Concat(ids, piped, kept, mounting), nil
 }
 
-// running reports whether the process was started and lives.
+// running reports whether the process has started and not yet exited.
 func running(p *taskpb.Process) bool {
 	switch p.GetStatus() {
 	case taskpb.Status_RUNNING, taskpb.Status_PAUSED, taskpb.Status_PAUSING:
@@ -118,5 +118,5 @@ func running(p *taskpb.Process) bool {
 	}
 }
 
-// stopped reports whether the process has ended.
+// stopped reports whether the process has exited.
 func stopped(p *taskpb.Process) bool { return p.GetStatus() == taskpb.Status_STOPPED }

@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// TestNothingIsKept: a task whose log driver is none runs and ends like others, and
-// leaves neither pipes nor logs.
+// TestNothingIsKept checks that a task with the log driver none runs and exits normally and leaves
+// no pipes or logs.
 func TestNothingIsKept(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
@@ -34,7 +34,7 @@ func TestNothingIsKept(t *testing.T) {
 	}
 }
 
-// TestLogLimits: a service's own size and number of log files get to the logger.
+// TestLogLimits checks that a service's log file size and count reach the logger.
 func TestLogLimits(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)

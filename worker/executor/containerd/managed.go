@@ -20,12 +20,12 @@ import (
 // for: containers belong to their shims.
 const stopGrace = 5 * time.Second
 
-// ManagedConfig says where a containerd of our own lives.
+// ManagedConfig specifies the directories of a managed containerd.
 type ManagedConfig struct {
-	// BinDir holds containerd, containerd-shim-runc-v2 and runc.
+	// BinDir contains containerd, containerd-shim-runc-v2 and runc.
 	BinDir string
-	// StateDir keeps images and snapshots; RunDir the socket and what does not
-	// survive a restart of the machine.
+	// StateDir stores images and snapshots. RunDir stores the socket and other state that does not
+	// survive a reboot.
 	StateDir string
 	RunDir   string
 	Log      *slog.Logger
@@ -38,8 +38,7 @@ type Managed struct {
 	child *supervise.Child
 }
 
-// NewManaged writes the configuration of a containerd of our own. Nothing runs
-// until Run.
+// NewManaged writes the configuration of a managed containerd. Nothing runs until Run is called.
 func NewManaged(cfg ManagedConfig) (*Managed, error) {
 	program := filepath.Join(cfg.BinDir, "containerd")
 	if _, err := os.Stat(program); err != nil {
@@ -58,10 +57,8 @@ func NewManaged(cfg ManagedConfig) (*Managed, error) {
 	m.child = supervise.New(supervise.Config{
 		Name:    "containerd",
 		Command: []string{program, "--config", config},
-		// The shim is found beside containerd, and runc by the shim, before
-		// whatever else the machine has.
-		// Collecting twice as often costs an idle containerd nothing and saves
-		// it a fifth of its memory.
+		// BinDir comes first in PATH, so the bundled shim and runc take precedence over the host's.
+		// GOGC=50 costs an idle containerd nothing and saves a fifth of its memory.
 		Env:    []string{"PATH=" + cfg.BinDir + ":" + os.Getenv("PATH"), "GOGC=50"},
 		RunDir: cfg.RunDir, StateDir: cfg.StateDir, Sockets: []string{m.Address(), m.ttrpcAddress()},
 		LogFile: filepath.Join(cfg.StateDir, "containerd.log"),
@@ -73,19 +70,19 @@ func NewManaged(cfg ManagedConfig) (*Managed, error) {
 // Address is the path of containerd's socket.
 func (m *Managed) Address() string { return filepath.Join(m.cfg.RunDir, "containerd.sock") }
 
-// ttrpcAddress is the path of the socket at which shims tell of their tasks.
+// ttrpcAddress returns the path of the socket to which shims send task events.
 func (m *Managed) ttrpcAddress() string { return m.Address() + ".ttrpc" }
 
-// Pid is containerd's process, 0 while it does not run.
+// Pid returns containerd's PID, or 0 if it is not running.
 func (m *Managed) Pid() int { return m.child.Pid() }
 
-// Run keeps containerd running until ctx is done; it then runs on by itself.
+// Run supervises containerd until ctx is done. containerd keeps running afterward.
 func (m *Managed) Run(ctx context.Context) error { return m.child.Run(ctx) }
 
-// Stop ends containerd. Containers run on under their shims.
+// Stop stops containerd. Containers keep running under their shims.
 func (m *Managed) Stop(ctx context.Context) error { return m.child.Stop(ctx, stopGrace) }
 
-// Ready waits until containerd serves, at most timeout.
+// Ready waits up to timeout for containerd to start serving.
 func Ready(ctx context.Context, c *client.Client, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout,
 		fmt.Errorf("containerd is not ready after %v: see its log", timeout))
@@ -102,8 +99,8 @@ func Ready(ctx context.Context, c *client.Client, timeout time.Duration) error {
 	}
 }
 
-// config is lean: no CRI, no plugins for what muster does not use, and garbage
-// is collected soon after images are removed.
+// config returns a minimal configuration: CRI and unused plugins are disabled, and garbage
+// collection runs soon after images are removed.
 func (m *Managed) config() string {
 	return fmt.Sprintf(`# Written by muster at every start: changes are lost.
 version = 4
@@ -149,12 +146,11 @@ no_prometheus = true
 		m.Address(), m.ttrpcAddress(), m.shimConfig())
 }
 
-// maxSocketDir is the longest directory, in bytes, that containerd takes for the
-// sockets of shims.
+// maxSocketDir is the longest directory path, in bytes, that containerd accepts for shim sockets.
 const maxSocketDir = 42
 
-// shimSockets keeps the sockets of shims with our own, where a path so short
-// allows it.
+// shimSockets returns the directory for shim sockets. It is under RunDir if that path is short
+// enough.
 func (m *Managed) shimSockets() string {
 	dir := filepath.Join(m.cfg.RunDir, "s")
 	if !filepath.IsAbs(dir) || len(dir) > maxSocketDir {
@@ -163,8 +159,8 @@ func (m *Managed) shimSockets() string {
 	return dir
 }
 
-// ShimSocket is where the shim of a task of this containerd, in Namespace,
-// listens: containerd names it by a digest.
+// ShimSocket returns the socket path of the shim for a task in Namespace. containerd derives the
+// name from a digest.
 func (m *Managed) ShimSocket(taskID string) string {
 	key := sha256.Sum256([]byte(filepath.Join(m.Address(), Namespace, taskID)))
 	return filepath.Join(m.shimSockets(), hex.EncodeToString(key[:]))

@@ -27,17 +27,17 @@ import (
 	"github.com/muster/muster/worker/volumes"
 )
 
-// mounted is a mount of a container, and where on this node is what it mounts.
+// mounted is a container mount together with its source path on this node.
 type mounted struct {
 	*clusterpb.Mount
 	at string
-	// declared: the image asks for it, not the service.
+	// declared is true if the mount comes from the image rather than the service.
 	declared bool
 }
 
-// hold has ready on this node what the service's containers mount: also after a
-// restart of the machine, which leaves the container but nothing that was mounted.
-// Servers and registries may take their time, so it needs no slot.
+// hold prepares the sources of the service's mounts on this node. This is also needed after a
+// reboot, which preserves the container but not its mounts. It runs without a slot, because file
+// servers and registries can be slow.
 func (x *Executor) hold(ctx context.Context, r executor.Request, progress func(string)) ([]mounted, error) {
 	list := make([]mounted, 0, len(pod.Main(r.Task.GetSpec()).GetMounts()))
 	for n, m := range pod.Main(r.Task.GetSpec()).GetMounts() {
@@ -66,8 +66,8 @@ func (x *Executor) hold(ctx context.Context, r executor.Request, progress func(s
 	return list, nil
 }
 
-// podVolume makes a directory that the containers of a task share, and returns its
-// path. They may run as any user; its parent keeps the users of the node out.
+// podVolume creates a directory shared by a task's containers and returns its path. The containers
+// may run as any user; the parent directory keeps host users out.
 func podVolume(taskDir, name string) (string, error) {
 	if err := os.MkdirAll(taskDir, 0o711); err != nil {
 		return "", err
@@ -77,7 +77,7 @@ func podVolume(taskDir, name string) (string, error) {
 		return "", err
 	}
 	if exists(dir) {
-		return dir, nil // with the mode that an init container may have given it
+		return dir, nil // keep any mode set by an init container
 	}
 	half, err := os.MkdirTemp(filepath.Dir(dir), ".half")
 	if err != nil {
@@ -89,11 +89,11 @@ func podVolume(taskDir, name string) (string, error) {
 	return dir, os.Rename(half, dir)
 }
 
-// viewKey is the snapshot of the image that mount number n of a task is of. No
-// container has an underscore in its name, so none has such a key.
+// viewKey returns the snapshot key for a task's image mount number n. Container names never contain
+// an underscore, so it cannot collide with a container's key.
 func viewKey(taskID string, n int) string { return taskID + "_mount_" + strconv.Itoa(n) }
 
-// layers returns how the image of a mount is mounted, and fetches it if need be.
+// layers returns the snapshot mounts for an image mount, pulling the image if necessary.
 func layers(ctx context.Context, x *Executor, r executor.Request, n int, m *clusterpb.ImageMount, progress func(string)) ([]mount.Mount, error) {
 	key := viewKey(r.Task.GetId(), n)
 	found, err := x.snapshots().Mounts(ctx, key)
@@ -105,12 +105,12 @@ func layers(ctx context.Context, x *Executor, r executor.Request, n int, m *clus
 		return nil, err
 	}
 	if found, err = x.snapshots().View(ctx, key, img.ChainID, rooted()); errdefs.IsNotFound(err) {
-		x.cfg.Images.Forget(img) // it was removed behind the store's back: the next try fetches it
+		x.cfg.Images.Forget(img) // removed externally; the next attempt pulls it
 	}
 	return found, err
 }
 
-// bindSource returns the path of the node that is mounted, if that can be done.
+// bindSource validates a bind mount and returns its source path on the host.
 func bindSource(b *clusterpb.BindMount) (string, error) {
 	source := filepath.Clean(b.GetSource())
 	_, err := os.Stat(source)
@@ -144,7 +144,7 @@ func bindSource(b *clusterpb.BindMount) (string, error) {
 	return "", fmt.Errorf("bind-propagation %s: %s, where %s is, is not mounted as shared on this node", word(b.GetPropagation()), on.Mountpoint, source)
 }
 
-// word is a propagation as mount(8) has it.
+// word returns the mount(8) name of a propagation mode.
 func word(p clusterpb.BindMount_Propagation) string {
 	if p == clusterpb.BindMount_PROPAGATION_UNSPECIFIED {
 		return ""
@@ -152,8 +152,8 @@ func word(p clusterpb.BindMount_Propagation) string {
 	return strings.ToLower(strings.TrimPrefix(p.String(), "PROPAGATION_"))
 }
 
-// rootPropagation is what the root of a container must be for a mount in it to be of a
-// propagation; "" where that does not matter.
+// rootPropagation returns the rootfs propagation required by a mount with the given propagation, or
+// "" if any will do.
 func rootPropagation(of string) string {
 	switch of {
 	case "shared", "rshared":
@@ -164,9 +164,9 @@ func rootPropagation(of string) string {
 	return ""
 }
 
-// withDeclared adds a volume of the task's own for each that its image declares, as
-// Docker's anonymous ones. What the service mounts at that path or above it is what is
-// to be kept of it, so there it has none.
+// withDeclared adds an anonymous volume for each volume that the image declares, as Docker does. It
+// skips a path if the service has a mount at or above it, because that mount already stores the
+// data.
 func withDeclared(ctx context.Context, x *Executor, taskID string, list []mounted, img *images.Image) ([]mounted, error) {
 	own := list
 	for _, p := range imageref.Volumes(img.Config.Volumes) {
@@ -183,7 +183,7 @@ func withDeclared(ctx context.Context, x *Executor, taskID string, list []mounte
 	return list, fill(ctx, x, taskID, list)
 }
 
-// fill gives volumes in which nothing is yet what the image has at their paths.
+// fill populates empty volumes with the image's content at their target paths.
 func fill(ctx context.Context, x *Executor, taskID string, list []mounted) error {
 	var empty []mounted
 	for _, m := range list {
@@ -205,7 +205,7 @@ func fill(ctx context.Context, x *Executor, taskID string, list []mounted) error
 	if err != nil {
 		return fmt.Errorf("find root file system: %w", err)
 	}
-	var failed error // without the words that the mount would put before it
+	var failed error // kept apart so that the temp mount does not prefix it
 	err = mount.WithReadonlyTempMount(ctx, layers, func(root string) error {
 		for _, m := range empty {
 			if err := fillVolume(x.cfg.Volumes, m, root); err != nil {
@@ -225,19 +225,19 @@ func (m mounted) name() string {
 	return "mount at " + m.GetTarget()
 }
 
-// taken reports whether a container has at a path what is not the image's: /dev itself,
-// everything below /proc and /sys, and files.
+// taken reports whether a container path does not come from the image: /dev itself, /proc and /sys
+// and everything below them, and the files that muster mounts.
 func taken(at string) bool {
 	return at == "/dev" || slices.ContainsFunc([]string{"/proc", "/sys", initPath, hostnameFile, hostsFile, resolvFile}, func(p string) bool {
 		return at == p || strings.HasPrefix(at, p+"/")
 	})
 }
 
-// fillVolume makes a volume like the directory that there is at its path of the image:
-// owner, mode and content.
+// fillVolume copies the owner, mode and content of the image's directory at the target path to a
+// volume.
 func fillVolume(s *volumes.Store, m mounted, root string) error {
 	source, err := continuity.RootPath(root, m.GetTarget())
-	if failed := (*fs.PathError)(nil); errors.As(err, &failed) { // which is of this machine, and may be long
+	if failed := (*fs.PathError)(nil); errors.As(err, &failed) { // omit the host path, which may be long
 		return fmt.Errorf("find it in the image: %w: %w", failed.Err, errdefs.ErrInvalidArgument)
 	}
 	if err != nil {
@@ -245,7 +245,7 @@ func fillVolume(s *volumes.Store, m mounted, root string) error {
 	}
 	if inside := strings.TrimPrefix(source, root); taken(inside) {
 		if !m.declared {
-			return nil // the service wants something else there
+			return nil // the service overrides this path on purpose
 		}
 		return fmt.Errorf("at %s a container has what is no image's: %w", inside, errdefs.ErrInvalidArgument)
 	}
@@ -261,7 +261,7 @@ func fillVolume(s *volumes.Store, m mounted, root string) error {
 	return s.Fill(m.at, source)
 }
 
-// mountsOf says to the runtime how to mount what a container has.
+// mountsOf converts a container's mounts to OCI mounts.
 func mountsOf(list []mounted, h host, stateDir string) ([]specs.Mount, error) {
 	out := make([]specs.Mount, 0, len(list))
 	for _, m := range list {
@@ -278,7 +278,7 @@ func mountsOf(list []mounted, h host, stateDir string) ([]specs.Mount, error) {
 	return out, nil
 }
 
-// options are those of mount(8).
+// options returns the mount(8) options.
 func (m mounted) options(h host, stateDir string) ([]string, error) {
 	if t := m.GetTmpfs(); t != nil {
 		return tmpfsOptions(t, m.GetReadOnly()), nil
@@ -289,13 +289,14 @@ func (m mounted) options(h host, stateDir string) ([]string, error) {
 		bind = "bind"
 	}
 	if b != nil && word(b.GetPropagation()) == "" && strings.HasPrefix(stateDir+"/", strings.TrimSuffix(m.at, "/")+"/") {
-		// Other tasks' file systems are there: it must not keep them when they end.
+		// The source contains other tasks' file systems. This mount must not pin them after those tasks
+		// exit.
 		propagation = "rslave"
 	}
 	options := []string{bind, propagation}
 	switch {
 	case !m.GetReadOnly() && m.GetImage() == nil:
-		return options, nil // "rw" would let it write to what is mounted read-only on the node
+		return options, nil // "rw" would make a read-only host mount writable
 	case bind == "bind" || b.GetRecursion() == clusterpb.BindMount_RECURSION_WRITABLE:
 		return append(options, "ro"), nil
 	case h.recursive:
@@ -320,8 +321,8 @@ func tmpfsOptions(t *clusterpb.TmpfsMount, readOnly bool) []string {
 	return options
 }
 
-// among puts mounts among those that any container has: in the place of what is at the
-// same path, and each behind what is above it.
+// among merges mounts into a container's default mounts. Each replaces a default at the same path,
+// and parents are ordered before their children.
 func among(has, mounts []specs.Mount) []specs.Mount {
 	has = slices.DeleteFunc(has, func(h specs.Mount) bool {
 		return slices.ContainsFunc(mounts, func(m specs.Mount) bool {
@@ -335,8 +336,8 @@ func among(has, mounts []specs.Mount) []specs.Mount {
 	return all
 }
 
-// rootOf is what the root of a container with these mounts must be for others to see
-// what is mounted in them.
+// rootOf returns the rootfs propagation that a container needs for the propagation of these mounts
+// to work.
 func rootOf(mounts []specs.Mount) string {
 	root := "rprivate"
 	for _, m := range mounts {

@@ -47,7 +47,7 @@ func hostFile(t *testing.T, name, content string) (dir string) {
 	return dir
 }
 
-// TestMounts runs tasks that look at what they mount. One node does for all of them.
+// TestMounts runs tasks that inspect their mounts. All subtests share one node.
 func TestMounts(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
@@ -59,7 +59,7 @@ func TestMounts(t *testing.T) {
 	}
 }
 
-// testSeenMounts: a task looks at all that it mounts.
+// testSeenMounts checks that a task sees each of its mounts.
 func testSeenMounts(t *testing.T, n *node) {
 	t.Helper()
 	host, made := hostFile(t, "x", "of the node\n"), filepath.Join(t.TempDir(), "a", "b")
@@ -97,7 +97,7 @@ func testSeenMounts(t *testing.T, n *node) {
 		},
 	}
 	n.busybox(t, "data:1")
-	for _, name := range []string{ // one after the other: volumes stay
+	for _, name := range []string{ // in order, because volumes persist
 		"of the node", "of the node, made", "a file", "in memory", "a volume with what is in the image", "the same volume later",
 		"a volume of a device", "an image", "memory for all processes", "over a container's own",
 	} {
@@ -115,7 +115,8 @@ func testSeenMounts(t *testing.T, n *node) {
 	}
 }
 
-// testRejectedMounts: what only the node knows is said when the task comes.
+// testRejectedMounts checks that errors only the node can detect are reported when the task is
+// prepared.
 func testRejectedMounts(t *testing.T, n *node) {
 	t.Helper()
 	for want, m := range map[string]*clusterpb.Mount{
@@ -134,8 +135,8 @@ func testRejectedMounts(t *testing.T, n *node) {
 	}
 }
 
-// testMountsAfterReboot: a container that was prepared before the machine restarted
-// finds its volume, and not an empty directory in the place of the device.
+// testMountsAfterReboot checks that a container prepared before a host reboot gets its volume, not
+// the empty mount point.
 func testMountsAfterReboot(t *testing.T, n *node) {
 	t.Helper()
 	one := task(box, "cat /a/x", mounting(volumeAt("/a", "rebooted", "none", hostFile(t, "x", "here\n"), "bind")))
@@ -150,8 +151,8 @@ func testMountsAfterReboot(t *testing.T, n *node) {
 	}
 }
 
-// testMountAboveADeclaredVolume: what a service mounts above a volume of the image is
-// where its data go.
+// testMountAboveADeclaredVolume checks that data goes to a service's mount when it is above a
+// volume declared by the image.
 func testMountAboveADeclaredVolume(t *testing.T, n *node) {
 	t.Helper()
 	n.busybox(t, "db:1", func(c *v1.Config) { c.Volumes = map[string]struct{}{"/var/lib/db/data": {}} })
@@ -175,7 +176,7 @@ func testReadOnlyUse(t *testing.T, n *node) {
 	}
 }
 
-// testPropagation: a container sees what is mounted later, if it asks for that.
+// testPropagation checks that a container with mount propagation sees later mounts.
 func testPropagation(t *testing.T, n *node) {
 	t.Helper()
 	host := t.TempDir()

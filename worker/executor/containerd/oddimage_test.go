@@ -21,8 +21,8 @@ func declares(paths ...string) func(*v1.Config) {
 	}
 }
 
-// TestOddImages: an image may say anything of itself. It runs, or its tasks are
-// refused with a sentence before anything starts.
+// TestOddImages checks that an image with arbitrary metadata either runs or is rejected with a
+// clear error before anything starts.
 func TestOddImages(t *testing.T) {
 	n := startNode(t)
 	long, entries := strings.Repeat("x", 200<<10), make([]string, 0, 70_000)
@@ -33,7 +33,7 @@ func TestOddImages(t *testing.T) {
 	}
 	tests := map[string]struct {
 		change  func(*v1.Config)
-		refused string // or it runs
+		refused string // empty if the image runs
 	}{
 		"volume for devices":              {declares("/dev"), `volume "/dev" of the image: at /dev a container has`},
 		"volume among devices":            {declares("/dev/data", "/dev/shm"), ""},

@@ -18,8 +18,7 @@ import (
 	taskpb "github.com/containerd/containerd/api/types/task"
 )
 
-// hierarchies lists where cgroups are mounted: one place for version 2, one for
-// each controller for version 1.
+// hierarchies lists the cgroup mount points: one for v2, one per controller for v1.
 func (h host) hierarchies() ([]string, error) {
 	if h.Unified {
 		return []string{h.cgroups}, nil
@@ -35,7 +34,7 @@ func (h host) hierarchies() ([]string, error) {
 	return roots, nil
 }
 
-// directories lists where a cgroup is: nowhere, or in some hierarchies.
+// directories lists a cgroup's directory in each hierarchy in which it exists.
 func (h host) directories(cgroup string) (paths []string, err error) {
 	roots, err := h.hierarchies()
 	if err != nil {
@@ -49,8 +48,8 @@ func (h host) directories(cgroup string) (paths []string, err error) {
 	return paths, nil
 }
 
-// TasksWithCgroup lists the tasks that have a cgroup below parent, whether
-// containerd knows them or not.
+// TasksWithCgroup lists the tasks that have a cgroup below parent, whether or not containerd tracks
+// them.
 func TasksWithCgroup(parent string) (taskIDs []string, err error) {
 	paths, err := inspectHost().directories(parent)
 	if err != nil {
@@ -71,8 +70,8 @@ func TasksWithCgroup(parent string) (taskIDs []string, err error) {
 	return slices.Compact(taskIDs), nil
 }
 
-// Lost returns an error that tells how many tasks run that containerd does not
-// know, and have done so for longer than a start takes.
+// Lost returns an error with the number of running tasks that containerd does not track. It ignores
+// tasks younger than start, the time that a start may take.
 func Lost(ctx context.Context, x *Executor, start time.Duration) error {
 	ids, err := TasksWithCgroup(x.cfg.CgroupParent)
 	if err != nil || len(ids) == 0 {
@@ -95,7 +94,7 @@ func Lost(ctx context.Context, x *Executor, start time.Duration) error {
 	return nil
 }
 
-// made is when a cgroup was made; the zero time if there is none.
+// made returns a cgroup's creation time, or the zero time if it does not exist.
 func (h host) made(cgroup string) (at time.Time) {
 	paths, err := h.directories(cgroup)
 	if err != nil || len(paths) == 0 {
@@ -107,9 +106,9 @@ func (h host) made(cgroup string) (at time.Time) {
 	return at
 }
 
-// orphan returns the main process of a task that containerd lost, or 0 when it
-// does not run. It is the first of its own process namespace; of a task that is in
-// its node's, the oldest that leads a session there.
+// orphan returns the main process of a task that containerd lost, or 0 if it is not running. That
+// is PID 1 of the task's PID namespace or, for a task in the host's PID namespace, its oldest
+// session leader.
 func orphan(x *Executor, taskID string) (pid uint32) {
 	paths, err := x.host.directories(x.cgroup(taskID))
 	if err != nil || len(paths) == 0 {
@@ -134,8 +133,8 @@ func orphan(x *Executor, taskID string) (pid uint32) {
 	return pid
 }
 
-// standing reports whether a process with this status is the first of a process
-// namespace right below ours, or in ours.
+// standing reports whether a process with this status is PID 1 of a direct child of our PID
+// namespace, and whether it is in our own.
 func standing(status string) (first, onNode bool) {
 	for line := range strings.Lines(status) {
 		if ids, ok := strings.CutPrefix(line, "NSpid:"); ok {
@@ -146,9 +145,9 @@ func standing(status string) (first, onNode bool) {
 	return false, false
 }
 
-// began reads from /proc/PID/stat (proc(5)) a process's session and when it started.
+// began parses a process's session ID and start time from /proc/PID/stat (proc(5)).
 func began(stat string) (session, start uint64) {
-	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:]) // the name before it may be anything
+	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:]) // the command name may contain any character
 	if len(fields) < 20 {
 		return 0, 0
 	}
@@ -157,8 +156,8 @@ func began(stat string) (session, start uint64) {
 	return session, start
 }
 
-// signalOrphan sends a signal to the main process of a task that containerd
-// lost; one that does not run needs none.
+// signalOrphan sends a signal to the main process of a task that containerd lost. It does nothing
+// if the process is not running.
 func signalOrphan(x *Executor, taskID string, sig syscall.Signal) error {
 	pid := orphan(x, taskID)
 	if pid == 0 {
@@ -170,10 +169,9 @@ func signalOrphan(x *Executor, taskID string, sig syscall.Signal) error {
 	return nil
 }
 
-// endOrphans ends what is left of a task that containerd knows nothing of: its
-// notes and sockets are lost when the run directory is emptied, or when it is
-// killed while it deletes the task; shim and processes run on. Where the task
-// has a cgroup, or its shim a socket, something is left.
+// endOrphans cleans up a task that containerd has no record of. containerd loses its state and
+// sockets if the run directory is emptied, or if it is killed while deleting the task. The shim and
+// the processes keep running. A remaining cgroup or shim socket indicates such leftovers.
 func endOrphans(x *Executor, taskID string) error {
 	left, err := x.host.directories(x.cgroup(taskID))
 	if err != nil {
@@ -198,7 +196,7 @@ func endOrphans(x *Executor, taskID string) error {
 	return removeShimSocket(x, taskID)
 }
 
-// shimSocket is where the task's shim listens; "" when that is not known.
+// shimSocket returns the socket path of the task's shim, or "" if it is unknown.
 func shimSocket(x *Executor, taskID string) string {
 	if x.cfg.ShimSocket == nil {
 		return ""
@@ -206,7 +204,7 @@ func shimSocket(x *Executor, taskID string) string {
 	return x.cfg.ShimSocket(taskID)
 }
 
-// removeShimSocket removes what a shim that was killed has left.
+// removeShimSocket removes the socket that a killed shim left behind.
 func removeShimSocket(x *Executor, taskID string) error {
 	path := shimSocket(x, taskID)
 	if path == "" {
@@ -218,8 +216,8 @@ func removeShimSocket(x *Executor, taskID string) error {
 	return nil
 }
 
-// killShims kills the shims of a task, known by their arguments, of a containerd
-// below runDir.
+// killShims kills a task's shims, identified by their arguments. It only matches shims of a
+// containerd whose socket is below runDir.
 func killShims(taskID, namespace, runDir string) error {
 	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {
@@ -228,7 +226,7 @@ func killShims(taskID, namespace, runDir string) error {
 	for _, file := range files {
 		raw, err := os.ReadFile(file)
 		if err != nil || !isShim(strings.Split(string(raw), "\x00"), taskID, namespace, runDir) {
-			continue // it has ended, or is another's
+			continue // exited, or not this task's shim
 		}
 		if err := killPid(filepath.Base(filepath.Dir(file))); err != nil {
 			return fmt.Errorf("end the shim of task %s: %w", taskID, err)
@@ -250,8 +248,8 @@ func isShim(args []string, taskID, namespace, runDir string) bool {
 		value("-namespace") == namespace && strings.HasPrefix(value("-address"), runDir+"/")
 }
 
-// within lists a cgroup's directory and those in it, the innermost first. One
-// that is gone has none.
+// within lists a cgroup's directory and its subdirectories, innermost first. The list is empty if
+// the cgroup does not exist.
 func within(path string) (dirs []string) {
 	//nolint:errcheck // what vanishes is no longer within
 	filepath.WalkDir(path, func(dir string, e fs.DirEntry, err error) error {
@@ -267,8 +265,8 @@ func within(path string) (dirs []string) {
 	return dirs
 }
 
-// killCgroup kills all processes of a cgroup and of those in it, also those that
-// they start meanwhile, and removes them.
+// killCgroup kills all processes in a cgroup and its descendants, including any forked in the
+// meantime, and removes the cgroups.
 func killCgroup(path string, deadline time.Time) error {
 	for ; ; <-time.After(20 * time.Millisecond) {
 		var errs []error
@@ -292,7 +290,7 @@ func killProcesses(dir string) error {
 	return nil
 }
 
-// killPid kills a process; one that has ended needs none.
+// killPid kills a process. It is not an error if the process has already exited.
 func killPid(pid string) error {
 	n, err := strconv.Atoi(pid)
 	if err != nil || n <= 1 {

@@ -20,8 +20,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// empty takes away all that is in the node's run directory, and waits for another
-// containerd.
+// empty deletes the contents of the node's run directory and waits for a new containerd.
 func (n *node) empty(t *testing.T) {
 	t.Helper()
 	first, run := n.managed.Pid(), filepath.Join(n.dir, "run")
@@ -36,7 +35,7 @@ func (n *node) empty(t *testing.T) {
 	}
 	for range 10 {
 		if err = os.RemoveAll(run); !errors.Is(err, syscall.ENOTEMPTY) {
-			break // else containerd wrote to it meanwhile
+			break // ENOTEMPTY means containerd wrote concurrently
 		}
 	}
 	if err != nil {
@@ -45,7 +44,7 @@ func (n *node) empty(t *testing.T) {
 	n.awaitAnother(t, first)
 }
 
-// awaitAnother waits until a containerd other than the first serves.
+// awaitAnother waits until a containerd with a PID other than first is ready.
 func (n *node) awaitAnother(t *testing.T, first int) {
 	t.Helper()
 	deadline := time.Now().Add(20 * time.Second)
@@ -60,15 +59,15 @@ func (n *node) awaitAnother(t *testing.T, first int) {
 	}
 }
 
-// TestTasksThatContainerdLost: the run directory is emptied under tasks. A new
-// containerd does not know them; they go on, and are stopped, started and
-// released as others are: nothing runs twice, nothing is left.
+// TestTasksThatContainerdLost empties the run directory while tasks run. The new containerd has no
+// record of them. They keep running and can be stopped, started and released normally, with no
+// duplicates or leftovers.
 func TestTasksThatContainerdLost(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
 	polite := task(box, "trap 'echo bye; exit 5' TERM; echo up; while :; do sleep 0.1; done")
 	released, again := task(box, "echo up; sleep 1000"), task(box, "echo up; exec sleep 1000", func(s *clusterpb.TaskSpec) {
-		s.Pid = clusterpb.NamespaceMode_NAMESPACE_MODE_HOST // it is found among its node's processes
+		s.Pid = clusterpb.NamespaceMode_NAMESPACE_MODE_HOST // must be found in the host PID namespace
 	})
 	pids := make(map[*clusterpb.Task]int)
 	for _, one := range []*clusterpb.Task{polite, released, again} {
@@ -99,7 +98,7 @@ func TestTasksThatContainerdLost(t *testing.T) {
 		t.Fatalf("the task was given up: %s", how)
 	default:
 	}
-	n.open(t) // the daemon is another one
+	n.open(t) // simulate a daemon restart
 	later := make(chan string, 1)
 	go func() {
 		exit, err := n.Wait(t.Context(), polite.GetId())
@@ -110,7 +109,7 @@ func TestTasksThatContainerdLost(t *testing.T) {
 	}
 	time.AfterFunc(300*time.Millisecond, func() { n.stop(t, polite) })
 	for _, c := range []chan string{ended, later} {
-		if how := <-c; how != "5 <nil>" && !strings.Contains(how, "not found") { // as kernels before 6.15 have it
+		if how := <-c; how != "5 <nil>" && !strings.Contains(how, "not found") { // "not found" on kernels before 6.15
 			t.Errorf("it ended with %s, want 5", how)
 		}
 	}
@@ -133,14 +132,14 @@ func TestTasksThatContainerdLost(t *testing.T) {
 	}
 }
 
-// alive reports whether a process runs: it may be dead and not asked for yet.
+// alive reports whether a process is running. An unreaped zombie does not count.
 func alive(pid int) bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	return err == nil && !strings.Contains(string(stat), ") Z ")
 }
 
-// TestContainerdKilledInARelease kills containerd at all moments of releases. What
-// is left is ended by their repetition; the end of the test looks for it.
+// TestContainerdKilledInARelease kills containerd at various points during releases. Retrying a
+// release must remove the remains; test cleanup checks for leftovers.
 func TestContainerdKilledInARelease(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)

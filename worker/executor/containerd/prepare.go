@@ -26,8 +26,8 @@ import (
 	"github.com/muster/muster/worker/runconfig"
 )
 
-// rootLabel keeps a snapshot from being collected before its container
-// exists; containerd reads it. A lease would cost two more writes a task.
+// rootLabel prevents containerd from garbage-collecting a snapshot before its container exists. A
+// lease would cost two more writes per task.
 const rootLabel = "containerd.io/gc.root"
 
 // maxLabel is containerd's limit for a key and its value.
@@ -69,7 +69,7 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 	defer release()
 	err = x.create(ctx, t, img, mounts)
 	if errdefs.IsNotFound(err) {
-		// The image's snapshot was removed behind the store's back.
+		// The image's snapshot was removed without going through the store.
 		x.cfg.Images.Forget(img)
 		if img, err = x.ensureImage(ctx, r, pod.Main(t.GetSpec()).GetImage(), progress); err != nil {
 			return err
@@ -79,20 +79,20 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 	return err
 }
 
-// ensureImage brings an image, which is named as the task's spec writes it.
+// ensureImage makes an image available. written is its reference as it appears in the task's spec.
 func (x *Executor) ensureImage(ctx context.Context, r executor.Request, written string, progress func(string)) (*images.Image, error) {
 	name, auth := pod.Pinned(r.Task.GetImages(), written), spec.ImageLogin(pod.Main(r.Task.GetSpec()), written)
 	from := source(r.Sources, name)
-	// A tag follows the content that is fetched for it, and other services go by that tag.
-	// Where the spec's author chose the digest, nobody has checked that the two belong together.
+	// Pulling moves the tag to the pulled content, and other services rely on that tag. If the spec's
+	// author chose the digest, nothing has verified that it matches the tag.
 	if ref, err := image.Parse(written); err == nil && ref.IsPinned() {
 		name = ref.Exact()
 	}
 	return x.cfg.Images.Ensure(ctx, name, from, auth, func(p images.Progress) { progress(describe(p)) })
 }
 
-// source returns where an image may be fetched from; the zero Source when no
-// other node is known to hold it.
+// source returns where an image can be fetched from, or the zero Source if no other node is known
+// to have it.
 func source(sources []*dispatchpb.ImageSource, name string) images.Source {
 	for _, s := range sources {
 		if s.GetImage() == name {
@@ -102,7 +102,7 @@ func source(sources []*dispatchpb.ImageSource, name string) images.Source {
 	return images.Source{}
 }
 
-// describe says in a few words how far an image is.
+// describe returns a short progress message for an image pull.
 func describe(p images.Progress) string {
 	switch {
 	case p.Stage == "fetching" && p.Total > 0:
@@ -114,8 +114,7 @@ func describe(p images.Progress) string {
 	}
 }
 
-// create makes namespaces, snapshot, files and container. Each step may
-// have been done before.
+// create creates the namespaces, snapshot, files and container. Each step is idempotent.
 func (x *Executor) create(ctx context.Context, t *clusterpb.Task, img *images.Image, mounts []mounted) error {
 	users, netns, err := namespacesOf(ctx, x, t)
 	if err != nil {
@@ -164,7 +163,7 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, img *images.Im
 	return nil
 }
 
-// rooted keeps a snapshot until it is removed.
+// rooted protects a snapshot from garbage collection until it is removed.
 func rooted() snapshots.Opt {
 	return snapshots.WithLabels(map[string]string{rootLabel: time.Now().UTC().Format(time.RFC3339)})
 }
@@ -215,9 +214,8 @@ func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, img *images.Imag
 	}.spec(ctx)
 }
 
-// labels are the image's, the spec's and muster's own; later ones win. What is
-// too long for containerd, or has no name, stays out, and so does what would steer
-// containerd's own collection of garbage.
+// labels merges the image's, the spec's and muster's labels; later ones win. It drops labels that
+// are too long for containerd, have an empty key, or could affect containerd's garbage collection.
 func (x *Executor) labels(t *clusterpb.Task, img *images.Image) map[string]string {
 	all := maps.Clone(img.Config.Labels)
 	if all == nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/worker/images"
 )
 
-// askedImages remembers what it was last asked for.
+// askedImages records the last request.
 type askedImages struct {
 	Images
 	name   string
@@ -25,8 +25,9 @@ func (a *askedImages) Ensure(_ context.Context, name string, source images.Sourc
 	return new(images.Image), nil
 }
 
-// TestASpecCannotGiveATagOtherContent: a node would remember agent:1 as the digest of a deployer's
-// own image, and a manager would resolve an admin's agent:1 to it while the registry is away.
+// TestASpecCannotGiveATagOtherContent checks that a spec cannot poison a tag. Otherwise a node
+// would store agent:1 with the digest of a deployer's own image, and a manager would resolve an
+// admin's agent:1 to it while the registry is unreachable.
 func TestASpecCannotGiveATagOtherContent(t *testing.T) {
 	at := "@sha256:" + strings.Repeat("a", 64)
 	for written, want := range map[string]string{"agent:1": "agent:1" + at, "agent:1" + at: "docker.io/library/agent" + at} {

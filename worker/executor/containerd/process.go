@@ -16,7 +16,7 @@ import (
 // defaultFiles is Docker's limit of open files.
 const defaultFiles = 1048576
 
-// rlimits are the spec's limits over the default number of open files.
+// rlimits returns the spec's ulimits, merged over the default open file limit.
 func rlimits(limits []*clusterpb.Ulimit, files uint64) []specs.POSIXRlimit {
 	out := []specs.POSIXRlimit{{Type: "RLIMIT_NOFILE", Soft: files, Hard: files}}
 	for _, l := range limits {
@@ -42,11 +42,11 @@ func unlimited(n int64) uint64 {
 	return uint64(n)
 }
 
-// maxWords is what Linux takes of all arguments and variables (execve(2)).
+// maxWords is Linux's limit on the total size of arguments and environment (execve(2)).
 const maxWords = 6 << 20
 
-// checkWords refuses what no process can be given. A service's own words were
-// checked with it, one by one; an image may say anything.
+// checkWords rejects values that cannot be passed to a process. The service's own values were
+// validated individually with its spec, but an image may contain anything.
 func checkWords(p *specs.Process) error {
 	all := 0
 	for _, of := range []struct {

@@ -51,7 +51,8 @@ type node struct {
 	stopLogger func()
 }
 
-// scratch is a directory with a short path: sockets have at most 108 characters.
+// scratch returns a directory with a short path, because socket paths are limited to 108
+// characters.
 func scratch(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/tmp", "rt-") //nolint:usetesting // the names of t.TempDir are too long for sockets
@@ -66,14 +67,13 @@ func scratch(t testing.TB) string {
 	return dir
 }
 
-// startNode runs a containerd until the test ends, and checks that nothing is
-// left of what ran on it.
+// startNode runs a containerd until the test ends, then checks for leftovers.
 func startNode(t testing.TB) *node {
 	t.Helper()
 	return startNodeOf(t, needs.Runtime(t))
 }
 
-// startNodeOf is startNode with the programs in the directory bin.
+// startNodeOf is startNode with the binaries in the directory bin.
 func startNodeOf(t testing.TB, bin string) *node {
 	t.Helper()
 	dir := scratch(t)
@@ -110,7 +110,7 @@ func startNodeOf(t testing.TB, bin string) *node {
 	return n
 }
 
-// open makes the executor, as a daemon that starts anew does.
+// open creates the executor, as a restarted daemon does.
 func (n *node) open(t testing.TB) {
 	t.Helper()
 	x, err := containerd.New(containerd.Config{
@@ -186,8 +186,7 @@ func checkUnmounted(t testing.TB, dir string) {
 	}
 }
 
-// busybox loads an image of Debian's static busybox under name and returns its
-// digest.
+// busybox loads an image of Debian's static busybox under the name image.
 func (n *node) busybox(t testing.TB, image string, change ...func(*v1.Config)) {
 	t.Helper()
 	if _, err := n.images.Load(t.Context(), archive(t, image, change...), func(images.Progress) {}); err != nil {
@@ -237,8 +236,8 @@ func busyboxImage(t testing.TB, change ...func(*v1.Config)) v1.Image {
 	return img
 }
 
-// busyboxLayer is a root file system of busybox, links for its applets, and
-// the files of users.
+// busyboxLayer returns a root file system with busybox, links for its applets, and the user
+// database files.
 func busyboxLayer(t testing.TB) []byte {
 	t.Helper()
 	var b bytes.Buffer
@@ -293,7 +292,7 @@ func (n *node) run(t testing.TB, task *clusterpb.Task) {
 	}
 }
 
-// stop asks the task's process to end, if it is there.
+// stop sends the stop signal to the task's process, if it exists.
 func (n *node) stop(t *testing.T, task *clusterpb.Task) {
 	t.Helper()
 	if err := n.Signal(t.Context(), task); err != nil {
@@ -301,7 +300,7 @@ func (n *node) stop(t *testing.T, task *clusterpb.Task) {
 	}
 }
 
-// wait returns how the task's process ended.
+// wait returns the exit status of the task's process.
 func (n *node) wait(t testing.TB, taskID string) executor.Exit {
 	t.Helper()
 	ctx, cancel := context.WithTimeoutCause(t.Context(), 30*time.Second, fmt.Errorf("task %s did not end in time", taskID))
@@ -313,7 +312,7 @@ func (n *node) wait(t testing.TB, taskID string) executor.Exit {
 	return exit
 }
 
-// output runs a task to its end and returns what it printed.
+// output runs a task to completion and returns its logs.
 func (n *node) output(t testing.TB, task *clusterpb.Task) string {
 	t.Helper()
 	n.run(t, task)
@@ -321,7 +320,7 @@ func (n *node) output(t testing.TB, task *clusterpb.Task) string {
 	return n.logs(t, task.GetId())
 }
 
-// logs returns what a task has printed, once it has ended.
+// logs returns a task's logs once it has exited.
 func (n *node) logs(t testing.TB, taskID string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)

@@ -19,15 +19,15 @@ import (
 )
 
 const (
-	// killTimeout is how long the kernel may take to end a killed process, which
-	// is long only when it hangs in the kernel.
+	// killTimeout is how long a killed process may take to exit. This is only slow if the process is
+	// stuck in the kernel.
 	killTimeout = 10 * time.Second
-	// deleteTimeout bounds freeing a shim whose process has ended.
+	// deleteTimeout limits how long deleting a shim may take after its process has exited.
 	deleteTimeout = 10 * time.Second
 )
 
-// Release implements executor.Executor. The order matters: what a step needs
-// is freed after it, so that a release which stops half-way can be repeated.
+// Release implements executor.Executor. The order matters: each resource is freed after the steps
+// that need it, so an interrupted release can be retried.
 func (x *Executor) Release(ctx context.Context, taskID string) error {
 	release, err := x.acquire(ctx)
 	if err != nil {
@@ -79,7 +79,7 @@ func (x *Executor) Release(ctx context.Context, taskID string) error {
 	return nil
 }
 
-// deleteTask ends the process and frees its shim.
+// deleteTask kills the process and deletes its shim.
 func (x *Executor) deleteTask(ctx context.Context, taskID string) error {
 	p, err := x.processRetried(ctx, taskID)
 	if errdefs.IsNotFound(err) {
@@ -98,9 +98,8 @@ func (x *Executor) deleteTask(ctx context.Context, taskID string) error {
 			return fmt.Errorf("wait for the end of the process: %w", err)
 		}
 	}
-	// containerd forgets a task before its shim has ended: a delete that is
-	// broken off between, because the daemon stops, leaves a shim that nothing
-	// lists any more.
+	// containerd drops its record of a task before the shim has exited. If a daemon shutdown
+	// interrupted the delete in between, it would leak an untracked shim.
 	whole, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
 	defer cancel()
 	err = retried(whole, func() error {
@@ -113,7 +112,7 @@ func (x *Executor) deleteTask(ctx context.Context, taskID string) error {
 	return removeShimSocket(x, taskID)
 }
 
-// processRetried reports whether the task's process may still live.
+// processRetried reports whether the task's process may still be running.
 func (x *Executor) processRetried(ctx context.Context, taskID string) (lives bool, err error) {
 	err = retried(ctx, func() error {
 		p, err := x.process(ctx, taskID)
@@ -148,11 +147,11 @@ func (x *Executor) RemoveCgroups() error {
 	return errors.Join(errs...)
 }
 
-// emptying is how long a cgroup may be busy after its last process was killed:
-// the kernel takes a process out of it only once it is through with it.
+// emptying is how long a cgroup may stay busy after its last process was killed. The kernel removes
+// a process from the cgroup only after tearing it down.
 const emptying = 5 * time.Second
 
-// removeCgroup removes a cgroup, if it is there, once it is empty.
+// removeCgroup removes a cgroup, if it exists, as soon as it is empty.
 func removeCgroup(path string, deadline time.Time) error {
 	for ; ; <-time.After(20 * time.Millisecond) {
 		err := os.Remove(path)

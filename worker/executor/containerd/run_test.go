@@ -28,7 +28,7 @@ func container(f func(*clusterpb.ContainerSpec)) func(*clusterpb.TaskSpec) {
 	return func(s *clusterpb.TaskSpec) { f(pod.Main(s)) }
 }
 
-// TestInside looks at what the process of a task sees.
+// TestInside checks the environment that a task's process sees.
 func TestInside(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box, func(c *v1.Config) { c.WorkingDir = "/tmp" })
@@ -136,8 +136,8 @@ func TestInside(t *testing.T) {
 	}
 }
 
-// TestVolumes runs an image that declares volumes: one that it fills, one that
-// is not in it, one inside of another.
+// TestVolumes runs an image that declares three volumes: one with content, one whose path is not in
+// the image, and one nested in another.
 func TestVolumes(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box, func(c *v1.Config) {
@@ -240,7 +240,7 @@ func TestExits(t *testing.T) {
 			if exit := n.wait(t, tt.task.GetId()); exit != tt.want {
 				t.Errorf("exit = %+v, want %+v", exit, tt.want)
 			}
-			// Signals to a process that has ended are no error.
+			// Signaling a process that has exited is not an error.
 			n.stop(t, tt.task)
 		})
 	}
@@ -321,7 +321,7 @@ func TestHealth(t *testing.T) {
 	if diff := cmp.Diff(want, got, protocmp.Transform()); diff != "" || err != nil {
 		t.Errorf("HealthCheck: %v, -want +got\n%s", err, diff)
 	}
-	// Another build takes the name, and the record of the one that runs is gone.
+	// Another build takes the name, which removes the record of the running image.
 	if _, err := n.images.Remove(t.Context(), box, true, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -365,8 +365,8 @@ func TestHealth(t *testing.T) {
 	})
 }
 
-// TestContainerdKilled kills containerd while a task runs, and lets another end
-// while it is away.
+// TestContainerdKilled kills containerd while one task runs. A second task exits while containerd
+// is down.
 func TestContainerdKilled(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
@@ -393,13 +393,13 @@ func TestContainerdKilled(t *testing.T) {
 			t.Errorf("exit = %+v, want 6", exit)
 		}
 	case err := <-errs:
-		// Older kernels do not tell how a process ended that ended while
-		// containerd was away.
+		// Older kernels do not report the exit status of a process that exited while containerd was
+		// down.
 		if !errdefs.IsNotFound(err) {
 			t.Errorf("wait: %v", err)
 		}
 	}
-	// The daemon is another one too.
+	// Simulate a daemon restart too.
 	n.open(t)
 	found, err := n.List(t.Context())
 	if err != nil {
@@ -441,7 +441,7 @@ func TestLogsThroughARestartOfTheLogger(t *testing.T) {
 	n.run(t, one)
 	n.awaitLine(t, one.GetId(), "line 50\n")
 	n.stopLogger()
-	time.Sleep(200 * time.Millisecond) // lines come while no logger runs
+	time.Sleep(200 * time.Millisecond) // lines are written while no logger runs
 	n.startLogger(t)
 	n.wait(t, one.GetId())
 	var want strings.Builder

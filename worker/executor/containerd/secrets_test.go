@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// fetchFile has "ID of SERVICE" for the content of each file, with a template, but
-// for a script.
+// fetchFile returns the template "ID of SERVICE" as the content of each secret or config, except
+// for the script.
 func fetchFile(_ context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
 	if r.GetFileId() == "script" {
 		return &dispatchpb.FetchFileResponse{Content: []byte("#!/bin/sh\necho executed\n")}, nil
@@ -22,8 +22,8 @@ func fetchFile(_ context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.F
 	return &dispatchpb.FetchFileResponse{Content: []byte(r.GetFileId() + " of {{.Service.Name}}\n")}, nil
 }
 
-// TestSecrets: a task looks at its secrets and configs: what is in them, whose
-// they are, and that they are in memory and read-only.
+// TestSecrets checks from inside a task the content and ownership of its secrets and configs, and
+// that they are in memory and read-only.
 func TestSecrets(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)

@@ -22,26 +22,26 @@ import (
 	"github.com/muster/muster/worker/runconfig"
 )
 
-// recipe is all that a container's OCI spec is made from.
+// recipe contains all inputs to a container's OCI spec.
 type recipe struct {
 	task  *clusterpb.Task
 	image *images.Image
 	host  host
 	user  specs.User
-	// netns is the path of the network namespace; "" is one of its own.
+	// netns is the path of the network namespace; "" creates a new one.
 	netns  string
 	cgroup string
-	// files are those bound over the image's; mounts are the service's and the image's.
+	// files are bind-mounted over the image's files. mounts come from the service and the image.
 	files, mounts []specs.Mount
-	// init is the program for containers that ask for one.
+	// init is the init binary for containers that request one.
 	init string
 }
 
-// spec makes the OCI spec. It makes nothing else, and looks at devices alone.
+// spec builds the OCI spec. It has no side effects and inspects only devices on the host.
 func (r recipe) spec(ctx context.Context) (*specs.Spec, error) {
 	c := pod.Main(r.task.GetSpec())
-	// containerd's defaults ask the context for a namespace, for the cgroup
-	// that is replaced below.
+	// containerd's defaults need a namespace in the context to derive the cgroup, which is overridden
+	// below.
 	ctx = namespaces.WithNamespace(ctx, Namespace)
 	s, err := oci.GenerateSpec(ctx, nil, &containers.Container{ID: r.task.GetId()},
 		oci.WithoutRunMount,
@@ -70,7 +70,7 @@ func (r recipe) spec(ctx context.Context) (*specs.Spec, error) {
 	return s, confinement.Apply(ctx, s, r.task.GetSpec(), r.host.Machine)
 }
 
-// process fills in what is run and as whom.
+// process sets the command to run and its user.
 func (r recipe) process(s *specs.Spec) (err error) {
 	c, p := pod.Main(r.task.GetSpec()), s.Process
 	if p.Args, err = runconfig.Arguments(c, &r.image.Config); err != nil {
@@ -91,14 +91,14 @@ func (r recipe) process(s *specs.Spec) (err error) {
 	p.User = r.user
 	p.Terminal = c.GetTty()
 	p.Rlimits = rlimits(c.GetUlimits(), r.host.files)
-	// Always: without a value the process inherits the shim's, which the kernel
-	// spares when memory runs out.
+	// Always set a value. Otherwise the process inherits the shim's, which protects it from the OOM
+	// killer.
 	adj := max(int(c.GetOomScoreAdj()), r.host.oomFloor)
 	p.OOMScoreAdj = &adj
 	return nil
 }
 
-// sysctls are the spec's over Docker's, which let anybody in the container
+// sysctls merges the spec's sysctls over Docker's defaults, which let any user in the container
 // bind low ports and send pings.
 func sysctls(own map[string]string) map[string]string {
 	all := map[string]string{
@@ -109,8 +109,7 @@ func sysctls(own map[string]string) map[string]string {
 	return all
 }
 
-// shareNetwork leaves the container in the node's own network, whose settings stay as
-// they are.
+// shareNetwork puts the container on the host network, without changing the host's network sysctls.
 func shareNetwork(s *specs.Spec) {
 	s.Linux.Namespaces = slices.DeleteFunc(s.Linux.Namespaces, func(n specs.LinuxNamespace) bool { return n.Type == specs.NetworkNamespace })
 	maps.DeleteFunc(s.Linux.Sysctl, func(key, _ string) bool { return strings.HasPrefix(key, "net.") })

@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/worker/images"
 )
 
-// TestFirstBadWord: of several bad words the same is named each time.
+// TestFirstBadWord checks that with several invalid strings the error always names the same one.
 func TestFirstBadWord(t *testing.T) {
 	const bad = "a\x00b"
 	for range 50 {
@@ -102,7 +102,7 @@ func TestReason(t *testing.T) {
 	}
 }
 
-// TestMountOptions: what the runtime is told about each kind of mount.
+// TestMountOptions checks the options passed to the runtime for each kind of mount.
 func TestMountOptions(t *testing.T) {
 	bind := func(source string, change ...func(*clusterpb.BindMount)) *clusterpb.Mount {
 		b := &clusterpb.BindMount{Source: source}
@@ -144,7 +144,8 @@ func TestMountOptions(t *testing.T) {
 	}
 }
 
-// TestAmong: a mount comes behind what is above it and takes the place of what is there.
+// TestAmong checks that a mount is ordered after its parents and replaces existing mounts at its
+// target.
 func TestAmong(t *testing.T) {
 	list := func(paths string) (mounts []specs.Mount) {
 		for p := range strings.FieldsSeq(paths) {

@@ -14,12 +14,12 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// execDir has the pipes of a task's checks and commands. It is in the run directory,
-// and tells the next daemon which checks a daemon that crashed has left.
+// execDir returns the directory for the pipes of a task's checks and exec commands. It is in the
+// run directory, so the next daemon can find the checks that a crashed daemon left behind.
 func execDir(runDir, taskID string) string { return filepath.Join(runDir, "exec", taskID) }
 
-// staleExecs lists the ids of the checks that ran when the daemon before
-// crashed, by task.
+// staleExecs lists, by task, the IDs of the checks that were running when the previous daemon
+// crashed.
 func staleExecs(runDir string) (map[string][]string, error) {
 	// "exec/TASK/RANDOM/ID-stdout", as containerd's client names them
 	pipes, err := filepath.Glob(filepath.Join(execDir(runDir, "*"), "*", "*-stdout"))
@@ -34,9 +34,9 @@ func staleExecs(runDir string) (map[string][]string, error) {
 	return stale, nil
 }
 
-// endStaleExecs ends the checks of a task that the daemon before has left, once.
-// Nobody else would: they have no timeout but the daemon's, and containerd keeps
-// those that have ended until they are deleted.
+// endStaleExecs cleans up, once, the checks of a task that the previous daemon left behind. Nothing
+// else would: only the daemon enforces their timeout, and containerd keeps exited processes until
+// they are deleted.
 func endStaleExecs(ctx context.Context, x *Executor, taskID string) {
 	x.mu.Lock()
 	ids := x.stale[taskID]
@@ -49,7 +49,7 @@ func endStaleExecs(ctx context.Context, x *Executor, taskID string) {
 	}
 }
 
-// staleTimeout bounds how long a killed check may take to be gone.
+// staleTimeout limits how long a killed check may take to exit.
 const staleTimeout = 5 * time.Second
 
 func endStaleExec(ctx context.Context, x *Executor, taskID, id string) error {

@@ -22,8 +22,8 @@ import (
 	"github.com/muster/muster/worker/executor/containerd"
 )
 
-// TestChecksOfACrashedDaemon: checks that ran when a daemon crashed end with the
-// next one, which follows their task: processes, containerd's records and pipes.
+// TestChecksOfACrashedDaemon checks that the next daemon cleans up health checks that were running
+// at a crash: their processes, containerd records and pipes.
 func TestChecksOfACrashedDaemon(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
@@ -75,8 +75,8 @@ func TestChecksOfACrashedDaemon(t *testing.T) {
 	}
 }
 
-// TestCheckCutShort: a check whose time is up while it is being made or started
-// leaves nothing that runs.
+// TestCheckCutShort checks that a health check that times out while being created or started leaves
+// no process running.
 func TestCheckCutShort(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
@@ -97,8 +97,8 @@ func TestCheckCutShort(t *testing.T) {
 	})
 }
 
-// TestCheckCutShortOnABusyMachine: a check whose process takes long to be started
-// is given up in time, and leaves nothing that runs.
+// TestCheckCutShortOnABusyMachine checks that a health check that is slow to start is canceled in
+// time and leaves no process running.
 func TestCheckCutShortOnABusyMachine(t *testing.T) {
 	real := needs.Runtime(t)
 	bin := t.TempDir()
@@ -139,7 +139,7 @@ func TestCheckCutShortOnABusyMachine(t *testing.T) {
 	eventually(t, "the task to be alone", func() bool { return pids() == 1 })
 }
 
-// crashedCheck makes a check whose daemon will not end it.
+// crashedCheck creates a health check process that no daemon will clean up.
 func (n *node) crashedCheck(ctx context.Context, t *testing.T, taskID, pipes, script string) client.Process {
 	t.Helper()
 	c, err := n.client.LoadContainer(ctx, taskID)

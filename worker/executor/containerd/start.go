@@ -31,8 +31,8 @@ import (
 // loggerTimeout is how long a start waits for a logger that is being restarted.
 const loggerTimeout = time.Second
 
-// Start implements executor.Executor. A process that has ended is not started
-// again: Wait tells how it ended.
+// Start implements executor.Executor. A process that has exited is not restarted; Wait returns its
+// exit status.
 func (x *Executor) Start(ctx context.Context, t *clusterpb.Task) (*clusterpb.ContainerStatus, error) {
 	release, err := x.acquire(ctx)
 	if err != nil {
@@ -47,8 +47,8 @@ func (x *Executor) Start(ctx context.Context, t *clusterpb.Task) (*clusterpb.Con
 	return x.run(ctx, t.GetId())
 }
 
-// createTask makes shim and container, with the process held before its first
-// instruction. AlreadyExists when that was done before.
+// createTask creates the shim and container, with the process paused before its first instruction.
+// It returns AlreadyExists if they already exist.
 func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) error {
 	if _, err := x.process(ctx, t.GetId()); !errdefs.IsNotFound(err) {
 		if err == nil {
@@ -56,7 +56,7 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) error {
 		}
 		return err
 	}
-	// A process that was made before is beyond reach: it must not run beside this one.
+	// An earlier process may still run untracked. It must not run alongside this one.
 	if err := endOrphans(x, t.GetId()); err != nil {
 		return err
 	}
@@ -92,15 +92,15 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) error {
 	if _, err := x.tasks().Create(ctx, req); err != nil {
 		return err
 	}
-	// By now the logger has had the time of a process's creation.
+	// The logger has already had as long as the process took to create.
 	if err := hold.Await(ctx, loggerTimeout); err != nil {
 		x.cfg.Log.WarnContext(ctx, "the first output of the task may be lost", "task", t.GetId(), "err", err)
 	}
 	return nil
 }
 
-// optionsOfRunc give a container's pipes to its root, who could not open /dev/stdout
-// in a user namespace otherwise.
+// optionsOfRunc returns options that make the container's root user the owner of its pipes.
+// Otherwise it could not open /dev/stdout in a user namespace.
 func optionsOfRunc(x *Executor, t *clusterpb.Task) (*anypb.Any, error) {
 	root, err := userns.Root(x.taskDir(pod.TaskID(t.GetId())))
 	if err != nil {
@@ -109,8 +109,8 @@ func optionsOfRunc(x *Executor, t *clusterpb.Task) (*anypb.Any, error) {
 	return typeurl.MarshalAnyToProto(&options.Options{Root: runcRoot(x), IoUid: root, IoGid: root})
 }
 
-// openInput makes the pipe from which the shim passes on what attached users write,
-// if the process's input is to be open. The shim holds it open, so it does not end.
+// openInput creates the pipe from which the shim forwards the input of attached users, if the spec
+// keeps stdin open. The shim keeps the pipe open, so it never reaches EOF.
 func openInput(x *Executor, t *clusterpb.Task) (path string, err error) {
 	if !pod.Main(t.GetSpec()).GetStdin() {
 		return "", nil
@@ -126,11 +126,11 @@ func inputPipe(x *Executor, id string) string {
 	return filepath.Join(x.taskDir(pod.TaskID(id)), id+".stdin")
 }
 
-// runcRoot is where runc's notes about containers are: with our own, not in
+// runcRoot returns runc's state directory, which is in muster's run directory rather than
 // /run/containerd.
 func runcRoot(x *Executor) string { return filepath.Join(x.cfg.RunDir, "runc") }
 
-// run starts the process that createTask made, unless it was started before.
+// run starts the process that createTask created, unless it was already started.
 func (x *Executor) run(ctx context.Context, taskID string) (*clusterpb.ContainerStatus, error) {
 	resp, err := x.tasks().Start(ctx, &tasks.StartRequest{ContainerID: taskID})
 	if err == nil {
@@ -138,14 +138,14 @@ func (x *Executor) run(ctx context.Context, taskID string) (*clusterpb.Container
 	}
 	p, errGet := x.process(ctx, taskID)
 	if errGet != nil || p.GetStatus() == taskpb.Status_CREATED || p.GetPid() == 0 {
-		// Whatever is there can never run; the next attempt begins anew.
+		// The process can never run. Delete it so that the next attempt starts from scratch.
 		_, _ = x.tasks().Delete(context.WithoutCancel(ctx), &tasks.DeleteTaskRequest{ContainerID: taskID})
 		return nil, fmt.Errorf("start process: %w", reason(native(err)))
 	}
 	return &clusterpb.ContainerStatus{Id: taskID, Pid: p.GetPid(), ExitCode: int32(p.GetExitStatus())}, nil
 }
 
-// process asks for the state of the task's process.
+// process returns the state of the task's process.
 func (x *Executor) process(ctx context.Context, taskID string) (*taskpb.Process, error) {
 	resp, err := x.tasks().Get(ctx, &tasks.GetRequest{ContainerID: taskID})
 	if err != nil {
@@ -168,7 +168,7 @@ func (x *Executor) Signal(ctx context.Context, t *clusterpb.Task) error {
 	if name := c.Labels[stopSignalLabel]; name != "" {
 		if own, err := spec.Signal(name); err == nil {
 			sig = own
-		} else { // images may say anything; the task has to end all the same
+		} else { // the image's value may be invalid; stop the task anyway
 			x.cfg.Log.WarnContext(ctx, "stop with SIGTERM: the image's stop signal is none", "task", t.GetId(), "signal", name)
 		}
 	}
@@ -180,8 +180,8 @@ func (x *Executor) Kill(ctx context.Context, taskID string) error {
 	return x.kill(x.inNamespace(ctx), taskID, syscall.SIGKILL)
 }
 
-// kill sends a signal; a process that is not there needs none. One that
-// containerd lost is sent it all the same.
+// kill sends a signal to the process, even if containerd has lost track of it. A missing process is
+// not an error.
 func (x *Executor) kill(ctx context.Context, taskID string, sig syscall.Signal) error {
 	err := retried(ctx, func() error {
 		_, err := x.tasks().Kill(ctx, &tasks.KillRequest{ContainerID: taskID, Signal: uint32(sig)})
@@ -196,13 +196,13 @@ func (x *Executor) kill(ctx context.Context, taskID string, sig syscall.Signal) 
 	return nil
 }
 
-// runcPrefixes are the steps that shim and runc put before what went wrong.
+// runcPrefixes matches the prefixes that the shim and runc add to the underlying error.
 var runcPrefixes = regexp.MustCompile(`^(failed to create shim task|failed to start shim|OCI runtime (create|start|exec) failed|exec failed|` +
 	`runc (create|start) failed|unable to start container process|error during container init|` +
 	`failed to create task for container|cannot start a container that has stopped): `)
 
-// reason shortens an error of containerd to what the user can act on: `exec:
-// "foo": executable file not found in $PATH`. It keeps the kind.
+// reason shortens a containerd error to the part that the user can act on, such as `exec: "foo":
+// executable file not found in $PATH`. It preserves the error kind.
 func reason(err error) error {
 	text := err.Error()
 	for {
@@ -219,7 +219,7 @@ func reason(err error) error {
 	return &shortError{text: text, err: err}
 }
 
-// shortError is err in fewer words.
+// shortError wraps err with a shorter message.
 type shortError struct {
 	text string
 	err  error

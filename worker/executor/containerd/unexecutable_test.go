@@ -19,8 +19,8 @@ import (
 	"github.com/muster/muster/worker/images"
 )
 
-// TestUnexecutable: a program that the kernel does not execute is told from one
-// that exits with 255, and what is wrong with it is said.
+// TestUnexecutable checks that a binary the kernel cannot execute is distinguished from one that
+// exits with 255, and that the error gives the cause.
 func TestUnexecutable(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
 		t.Skip("the programs are made for amd64")
@@ -28,7 +28,7 @@ func TestUnexecutable(t *testing.T) {
 	n := startNode(t)
 	native, foreign := header(elf.EM_X86_64, "/lib/ld-nosuch.so"), header(elf.EM_AARCH64, "")
 	tests := map[string]struct {
-		script string // makes /x of what is in the box
+		script string // content of /x in the image
 		want   string // "" runs and exits with 255
 	}{
 		"for another machine":          {"", `exec "/x": exec format error: it is for arm64, this node is amd64`},
@@ -64,7 +64,7 @@ func TestUnexecutable(t *testing.T) {
 	}
 }
 
-// boxWith loads busybox with executable files at the top.
+// boxWith loads busybox with executable files in its root directory.
 func (n *node) boxWith(t *testing.T, files map[string]string, change func(*v1.Config)) {
 	t.Helper()
 	var b bytes.Buffer
@@ -101,8 +101,8 @@ func (n *node) boxWith(t *testing.T, files map[string]string, change func(*v1.Co
 	}
 }
 
-// header is the beginning of a program, which is all that the kernel looks at
-// before it refuses one.
+// header returns the start of an ELF binary. The kernel reads no more than that before rejecting
+// it.
 func header(machine elf.Machine, loader string) []byte {
 	h := elf.Header64{
 		Type: uint16(elf.ET_EXEC), Machine: uint16(machine), Version: 1, Phoff: 64, Ehsize: 64, Phentsize: 56, Phnum: 1,

@@ -19,15 +19,14 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// userKey is what the user of a process depends on: the image's passwd and
-// group files, and the names.
+// userKey contains the inputs that determine a process's user: the image's passwd and group files,
+// and the names.
 type userKey struct {
 	chainID, user, groups string
 }
 
-// user finds the ids of NAME|UID[:GROUP|GID] and of additional groups in the
-// root file system of a snapshot. Looking costs reading two files through the
-// snapshotter, so the answer is kept for the image.
+// user resolves NAME|UID[:GROUP|GID] and additional groups to IDs in a snapshot's root file system.
+// The lookup reads two files through the snapshotter, so the result is cached per image.
 func (x *Executor) user(ctx context.Context, chainID, snapshot, name string, groups []string) (specs.User, error) {
 	if err := checkUser(name); err != nil {
 		return specs.User{}, err
@@ -57,12 +56,11 @@ func (x *Executor) user(ctx context.Context, chainID, snapshot, name string, gro
 	return s.Process.User, nil
 }
 
-// maxAccounts bounds the files that users and groups are looked up in.
+// maxAccounts limits the size of /etc/passwd and /etc/group.
 const maxAccounts = 16 << 20
 
-// checkAccounts refuses the root file system of an image whose users cannot be
-// looked up in a moment: what opens or reads a FIFO or a device may never return,
-// and holds a start slot.
+// checkAccounts rejects a root file system whose users cannot be looked up quickly. Opening or
+// reading a FIFO or a device could block forever while holding a start slot.
 func checkAccounts(root string) error {
 	for _, name := range []string{"/etc/passwd", "/etc/group"} {
 		path, err := continuity.RootPath(root, name)
@@ -90,8 +88,7 @@ func userOpts(name string, groups []string) []oci.SpecOpts {
 	} else {
 		opts = append(opts, oci.WithUser(name))
 	}
-	// Docker gives the groups that the account is a member of, unless a group
-	// is named.
+	// Docker adds the account's supplementary groups unless a group is specified.
 	if group == "" {
 		opts = append(opts, memberships(account))
 	}
@@ -101,8 +98,8 @@ func userOpts(name string, groups []string) []oci.SpecOpts {
 	return opts
 }
 
-// memberships adds the groups of an account. An account given by number may
-// not be in the image's passwd file: it has no groups then.
+// memberships adds the groups of an account. A numeric account that is missing from the image's
+// passwd file has no groups.
 func memberships(account string) oci.SpecOpts {
 	return func(ctx context.Context, client oci.Client, c *containers.Container, s *oci.Spec) error {
 		if _, err := strconv.Atoi(account); err == nil {
@@ -112,10 +109,10 @@ func memberships(account string) oci.SpecOpts {
 	}
 }
 
-// maxUser bounds the names that are looked up.
+// maxUser limits the length of a user name.
 const maxUser = 253
 
-// checkUser refuses what is no user, whatever the image's files say.
+// checkUser rejects names that are invalid regardless of the image's files.
 func checkUser(name string) error {
 	if len(name) > maxUser {
 		return fmt.Errorf("user %s has %d bytes, at most %d are allowed: %w", text.Quote(name), len(name), maxUser, errdefs.ErrInvalidArgument)

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestCheckAccounts makes /etc/group what images may have there.
+// TestCheckAccounts tries the file types that an image may have at /etc/group.
 func TestCheckAccounts(t *testing.T) {
 	fifo := func(path string) error { return unix.Mkfifo(path, 0o600) }
 	tests := map[string]struct {
@@ -29,7 +29,7 @@ func TestCheckAccounts(t *testing.T) {
 			}
 			return os.Symlink("/etc/pipe", path)
 		}, false},
-		"a link to the host's": {func(path string) error { return os.Symlink("/dev/zero", path) }, true}, // there is none in the image
+		"a link to the host's": {func(path string) error { return os.Symlink("/dev/zero", path) }, true}, // the target is not in the image
 		"a link in a circle":   {func(path string) error { return os.Symlink("group", path) }, false},
 		"too large": {func(path string) error {
 			return errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, maxAccounts+1))

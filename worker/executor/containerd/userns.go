@@ -17,8 +17,8 @@ import (
 // remapIDs is the capability of a snapshotter that can idmap layers.
 const remapIDs = "remap-ids"
 
-// namespacesOf makes the namespaces that the containers of a task share. users is nil
-// if they have the node's users; netns is "" if they are in none of the cluster's networks.
+// namespacesOf creates the namespaces that a task's containers share. users is nil if they use the
+// host's user namespace. netns is "" if they are not on any cluster network.
 func namespacesOf(ctx context.Context, x *Executor, t *clusterpb.Task) (users *userns.Namespace, netns string, err error) {
 	id, attached := pod.TaskID(t.GetId()), network.Instead(t.GetSpec()) == ""
 	if t.GetSpec().GetUserns() {
@@ -54,8 +54,8 @@ func userNamespace(ctx context.Context, x *Executor, taskID string, attached boo
 	})
 }
 
-// unmapped are the mounts that keep the node's ids in a user namespace: the init,
-// which anybody may run, and images, for the kernel cannot idmap an overlay.
+// unmapped returns the mounts that keep host IDs in a user namespace: the init binary, which any
+// user may run, and images, because the kernel cannot idmap an overlay.
 func unmapped(mounts []mounted) []string {
 	paths := []string{initPath}
 	for _, m := range mounts {

@@ -13,13 +13,13 @@ import (
 	"github.com/muster/muster/worker/executor/program"
 )
 
-// rewait is the pause before asking again after containerd went away, and
-// between two looks at a process that it lost.
+// rewait is the retry delay when containerd is unavailable, and the polling interval for a process
+// that containerd lost.
 const rewait = 100 * time.Millisecond
 
-// Wait implements executor.Executor. The shim remembers how the process ended
-// until it is released; for a process that ends while containerd is away, or that
-// it lost, there is the kernel's word.
+// Wait implements executor.Executor. The shim stores the exit status until the task is released. If
+// the process exits while containerd is down, or containerd lost it, the status comes from the
+// kernel.
 func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, error) {
 	ctx = x.inNamespace(ctx)
 	process := witness{fd: -1}
@@ -33,8 +33,7 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 		if err == nil {
 			exit := executor.Exit{
 				Code: int32(resp.GetExitStatus()),
-				// A child that was killed is the task's own business as long as
-				// its main process goes on.
+				// An OOM-killed child process does not count as long as the main process keeps running.
 				OOMKilled: resp.GetExitStatus() == killed && x.host.oomKilled(x.cgroup(taskID)),
 			}
 			if exit.Code == notExecuted {
@@ -69,12 +68,12 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 	}
 }
 
-// notExecuted is what a process exits with that runc made and that did not
-// become the program it was to be. Programs exit with it too.
+// notExecuted is the exit code of a process that runc created but that failed to exec its binary.
+// Applications can exit with it too.
 const notExecuted = 255
 
-// unexecutable says why the program of a task that exited with notExecuted
-// cannot be executed, "" when nothing is wrong with it.
+// unexecutable returns why the binary of a task that exited with notExecuted cannot be executed, or
+// "" if nothing is wrong with it.
 func unexecutable(ctx context.Context, x *Executor, taskID string) (why string) {
 	spec, err := storedSpec(ctx, x, taskID)
 	if err != nil {

@@ -1,6 +1,6 @@
-// Package enter looks into a running container from its node: at its files, users,
-// processes and network. It runs nothing in the container, and so needs nothing of the
-// image and trusts nothing in it. It knows no containerd.
+// Package enter accesses a running container's files, users, processes and network from the host.
+// It runs nothing in the container, so it neither needs nor trusts anything in the image. It does
+// not depend on containerd.
 package enter
 
 import (
@@ -17,15 +17,15 @@ import (
 	"github.com/muster/muster/internal/thread"
 )
 
-// Container is a container, held by its first process.
+// Container is a handle to a container, based on its main process.
 type Container struct {
-	// Spec is what it was made from.
+	// Spec is the container's OCI spec.
 	Spec *specs.Spec
-	proc *os.File // /proc/PID, which does not pass to another process with the pid
+	proc *os.File // /proc/PID; unaffected by PID reuse
 }
 
-// Open returns the container whose first process has that pid. The caller checks
-// afterwards that the container still runs, as the pid might have been reused.
+// Open returns the container whose main process is pid. The caller must check afterward that the
+// container is still running, because the PID might have been reused.
 func Open(pid uint32, spec *specs.Spec) (*Container, error) {
 	proc, err := os.Open(fmt.Sprintf("/proc/%d", pid))
 	if err != nil {
@@ -34,21 +34,21 @@ func Open(pid uint32, spec *specs.Spec) (*Container, error) {
 	return &Container{Spec: spec, proc: proc}, nil
 }
 
-// Close lets go of the container. Roots and connections stay open.
+// Close releases the handle. Roots and connections stay open.
 func (c *Container) Close() error { return c.proc.Close() }
 
-// namespace returns a path of a namespace that other processes can open too, until Close.
+// namespace returns a namespace path that other processes can also open. It is valid until Close.
 func (c *Container) namespace(name string) string {
 	return fmt.Sprintf("/proc/%d/fd/%d/ns/%s", os.Getpid(), c.proc.Fd(), name)
 }
 
-// Namespaces returns those of a second container that shares all but mounts and cgroups
-// with this one. They are valid until Close.
+// Namespaces returns the namespaces for a second container that shares all but the mount and cgroup
+// namespaces with this one. They are valid until Close.
 func (c *Container) Namespaces() (shared []specs.LinuxNamespace) {
 	for _, n := range c.Spec.Linux.Namespaces {
 		switch n.Type {
 		case specs.MountNamespace, specs.CgroupNamespace:
-		case specs.UserNamespace: // it has a path already, and runc takes one in /proc/PID for that process's own
+		case specs.UserNamespace: // already has a path; runc treats one in /proc/PID as that process's own
 		case specs.NetworkNamespace:
 			n.Path = c.namespace("net")
 		default:
@@ -77,8 +77,8 @@ func (c *Container) in(name string, f func() error) error {
 	})
 }
 
-// Root opens the root of the container's mount namespace. /proc/PID/root would be another
-// directory for a program that calls chroot, as HAProxy does.
+// Root opens the root of the container's mount namespace. /proc/PID/root would be a different
+// directory if the process calls chroot, as HAProxy does.
 func (c *Container) Root() (archive.Root, error) {
 	root := archive.Root{IDs: c.ids()}
 	err := c.in("mnt", func() (err error) {

@@ -18,15 +18,15 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// These keep a list within one message. Lengths are in bytes.
+// These limits keep a process list within one message. Lengths are in bytes.
 const (
 	maxProcesses = 2000
 	maxCommand   = 1 << 10
 	maxUserName  = 64
 )
 
-// Processes describes the container's processes, given their pids on the node. Those that
-// end meanwhile are left out.
+// Processes describes the container's processes, given their host PIDs. It omits processes that
+// exit in the meantime.
 func (c *Container) Processes(pids []int) *insidepb.ListProcessesResponse {
 	shown := slices.Sorted(slices.Values(pids))[:min(len(pids), maxProcesses)]
 	list := &insidepb.ListProcessesResponse{Omitted: uint32(len(pids) - len(shown))}
@@ -43,7 +43,7 @@ func (c *Container) Processes(pids []int) *insidepb.ListProcessesResponse {
 	return list
 }
 
-// describe reads a process from the node's /proc. The parent's pid is still the node's.
+// describe reads a process from the host's /proc. The parent PID in the result is still a host PID.
 func (c *Container) describe(pid int, names map[int]string) (*insidepb.Process, error) {
 	proc, err := procfs.NewProc(pid)
 	if err != nil {
@@ -58,7 +58,7 @@ func (c *Container) describe(pid int, names map[int]string) (*insidepb.Process, 
 	if err != nil {
 		return nil, err
 	}
-	uid := c.ids().Inner(int(status.UIDs[1])) // the effective one
+	uid := c.ids().Inner(int(status.UIDs[1])) // the effective UID
 	p := &insidepb.Process{
 		Pid: uint32(pid), NodePid: uint32(pid), ParentPid: uint32(stat.PPID), State: stat.State,
 		User:          text.Clean(cmp.Or(names[uid], strconv.Itoa(uid)), maxUserName),

@@ -15,10 +15,10 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// maxAccounts bounds /etc/passwd and /etc/group, in bytes.
+// maxAccounts limits the size of /etc/passwd and /etc/group, in bytes.
 const maxAccounts = 4 << 20
 
-// accounts reads a file of users or groups as it is now. A missing one is empty.
+// accounts reads the current content of a passwd or group file. A missing file is treated as empty.
 func (c *Container) accounts(path string) (io.Reader, error) {
 	root, err := c.Root()
 	if err != nil {
@@ -32,7 +32,7 @@ func (c *Container) accounts(path string) (io.Reader, error) {
 	return bytes.NewReader(content), nil
 }
 
-// User looks up NAME|UID[:GROUP|GID]. An unknown name is InvalidArgument.
+// User looks up NAME|UID[:GROUP|GID]. It returns InvalidArgument for an unknown name.
 func (c *Container) User(name string) (specs.User, error) {
 	users, errUsers := c.accounts("/etc/passwd")
 	groups, errGroups := c.accounts("/etc/group")

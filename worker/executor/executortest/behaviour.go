@@ -8,40 +8,39 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Behaviour is what the tasks of one image do. The zero value prepares and
-// starts at once, runs until it is stopped, and then ends at once with
-// status 0.
+// Behaviour configures the tasks of one image. With the zero value, a task prepares and starts
+// immediately, runs until it is stopped, and then exits immediately with status 0.
 type Behaviour struct {
-	// PrepareDelay is how long Prepare takes; PrepareErr is how it then fails.
+	// PrepareDelay is how long Prepare takes; PrepareErr is the error it then returns.
 	PrepareDelay time.Duration
 	PrepareErr   error
-	// StartDelay is how long Start takes; StartErr is how it then fails.
+	// StartDelay is how long Start takes; StartErr is the error it then returns.
 	StartDelay time.Duration
 	StartErr   error
 
-	// ExitAfter is how long the process runs before it ends by itself with
-	// Exit; 0 is for ever unless ExitAtOnce is set.
+	// ExitAfter is how long the process runs before it exits with Exit. 0 means forever, unless
+	// ExitAtOnce is set.
 	ExitAfter  time.Duration
 	ExitAtOnce bool
 	Exit       executor.Exit
 
-	// StopDelay is the time from the stop signal to the end with StopCode.
+	// StopDelay is the time from the stop signal until the process exits with StopCode.
 	StopDelay time.Duration
 	StopCode  int32
-	// IgnoreStop lets only Kill end the process.
+	// IgnoreStop makes the process ignore the stop signal, so only Kill stops it.
 	IgnoreStop bool
 
-	// Exposed are the TCP ports that the image says it listens on.
+	// Exposed are the TCP ports that the image exposes.
 	Exposed []uint16
 	// Health is the image's own health check.
 	Health *clusterpb.HealthCheck
-	// HealthyAfter is how long after its start Exec begins to answer 0, and
-	// UnhealthyAfter when it answers 1 again; 0 is never.
+	// HealthyAfter is how long after the start Exec begins to return 0. UnhealthyAfter is when it
+	// returns 1 again; 0 means never.
 	HealthyAfter   time.Duration
 	UnhealthyAfter time.Duration
-	// Failing is a command line for which Exec answers 1 whatever the time.
+	// Failing is a command line for which Exec always returns 1.
 	Failing string
-	// Output is what each Exec prints; whether it is healthy if empty.
+	// Output is the output of each Exec. If empty, Exec prints the health status.
 	Output string
 	// ExecDelay is how long each Exec takes.
 	ExecDelay time.Duration

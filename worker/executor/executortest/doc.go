@@ -1,4 +1,4 @@
-// Package executortest has a container runtime made of memory and timers, for
-// tests of everything above the executor. It follows the executor contract,
-// runs under testing/synctest, and does what each image's [Behaviour] says.
+// Package executortest provides a fake in-memory container runtime for testing the layers above the
+// executor. It follows the executor contract, runs under testing/synctest, and simulates each
+// image's [Behaviour].
 package executortest

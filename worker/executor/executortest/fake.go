@@ -18,7 +18,7 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// killedCode is the exit status of a process ended by SIGKILL.
+// killedCode is the exit status of a process killed by SIGKILL.
 const killedCode = 128 + 9
 
 // Fake is the runtime of one node. Like the real one it outlives the worker:
@@ -48,7 +48,7 @@ type Call struct {
 // process is a task on the node.
 type process struct {
 	behaviour Behaviour
-	sources   []*dispatchpb.ImageSource // it was prepared with
+	sources   []*dispatchpb.ImageSource // as passed to Prepare
 	pid       uint32                    // 0 before Start
 	startedAt time.Time
 	exit      executor.Exit
@@ -57,21 +57,21 @@ type process struct {
 	frozen    atomic.Bool
 }
 
-// New returns a runtime with nothing on it.
+// New returns an empty runtime.
 func New() *Fake {
 	return &Fake{behaviours: make(map[string]Behaviour), tasks: make(map[string]*process)}
 }
 
-// Script sets what tasks of the image, named as in their spec, do from now
-// on. Tasks that are prepared already keep what they have.
+// Script sets the behavior of future tasks of an image, named as in their spec. Tasks that are
+// already prepared are not affected.
 func (f *Fake) Script(image string, b Behaviour) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.behaviours[image] = b
 }
 
-// Change replaces the behaviour of one task that is on the node; timers that
-// run already are not affected. It reports whether the task is there.
+// Change replaces the behavior of one existing task. Timers that are already running are not
+// affected. It reports whether the task exists.
 func (f *Fake) Change(taskID string, b Behaviour) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -82,8 +82,7 @@ func (f *Fake) Change(taskID string, b Behaviour) bool {
 	return ok
 }
 
-// End ends the task's process from outside, as a crash would. It reports
-// whether there was one.
+// End terminates the task's process, as a crash would. It reports whether the process was running.
 func (f *Fake) End(taskID string, exit executor.Exit) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -91,8 +90,7 @@ func (f *Fake) End(taskID string, exit executor.Exit) bool {
 	return ok && p.end(exit)
 }
 
-// Reboot ends every process and forgets all but the logs, as a restart of the
-// machine does.
+// Reboot kills every process and discards everything except the logs, as a host reboot does.
 func (f *Fake) Reboot() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -102,8 +100,7 @@ func (f *Fake) Reboot() {
 	}
 }
 
-// Sources returns where the task's images could have been fetched from when it
-// was prepared.
+// Sources returns the image sources that the task was prepared with.
 func (f *Fake) Sources(taskID string) []*dispatchpb.ImageSource {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -132,7 +129,7 @@ func (f *Fake) Count(method, taskID string) int {
 	return n
 }
 
-// Running returns the tasks whose process lives, sorted.
+// Running returns the sorted IDs of the tasks whose process is running.
 func (f *Fake) Running() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -173,8 +170,8 @@ func (f *Fake) Prepare(ctx context.Context, r executor.Request, progress func(st
 	return nil
 }
 
-// Start implements executor.Executor. A process that has ended is not started
-// again: Wait tells how it ended.
+// Start implements executor.Executor. A process that has exited is not restarted; Wait returns its
+// exit status.
 func (f *Fake) Start(ctx context.Context, t *clusterpb.Task) (*clusterpb.ContainerStatus, error) {
 	f.record("Start", t.GetId())
 	p, err := f.process(t.GetId())
@@ -321,7 +318,7 @@ func (f *Fake) record(method, taskID string) {
 	f.calls = append(f.calls, Call{Method: method, TaskID: taskID, At: time.Now()})
 }
 
-// endAfter lets the process end later, unless it has ended by then.
+// endAfter makes the process exit after d, unless it has already exited by then.
 func (f *Fake) endAfter(p *process, d time.Duration, exit executor.Exit) {
 	time.AfterFunc(d, func() {
 		f.mu.Lock()
@@ -342,7 +339,7 @@ func (p *process) running() bool {
 	}
 }
 
-// end ends a running process; it reports false when there was none.
+// end terminates a running process. It returns false if the process was not running.
 func (p *process) end(exit executor.Exit) bool {
 	if !p.running() {
 		return false
@@ -352,7 +349,7 @@ func (p *process) end(exit executor.Exit) bool {
 	return true
 }
 
-// pause waits for d, or less when ctx ends.
+// pause waits for d or until ctx is done.
 func pause(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
 		return ctx.Err()

@@ -34,7 +34,7 @@ func start(t *testing.T, f *executortest.Fake, task *clusterpb.Task) {
 func TestExit(t *testing.T) {
 	tests := map[string]struct {
 		behaviour executortest.Behaviour
-		// act is done once the task runs.
+		// act is called once the task is running.
 		act   func(f *executortest.Fake, task *clusterpb.Task)
 		exit  executor.Exit
 		after time.Duration

@@ -21,8 +21,8 @@ import (
 	"github.com/muster/muster/worker/executor"
 )
 
-// Inside is the way into the containers of a Fake. Each has a directory for its files, no
-// open port, and the programs echo, hostname, stty, cat and sh.
+// Inside provides access to the containers of a Fake. Each container has a directory for its files,
+// no open ports, and the commands echo, hostname, stty, cat and sh.
 type Inside struct {
 	Fake *Fake
 	// Dir holds the containers' files.
@@ -52,7 +52,7 @@ func (in Inside) Thaw(_ context.Context, container string) error {
 // Sweep implements executor.Inside.
 func (Inside) Sweep(context.Context, func(string) bool) error { return nil }
 
-// Kill implements executor.Inside. Only SIGHUP is survived.
+// Kill implements executor.Inside. Every signal except SIGHUP terminates the process.
 func (in Inside) Kill(_ context.Context, container string, sig syscall.Signal) error {
 	if sig != syscall.SIGHUP {
 		in.Fake.End(container, executor.Exit{Code: 128 + int32(sig)})
@@ -86,7 +86,7 @@ func (Inside) Processes(context.Context, string) (*insidepb.ListProcessesRespons
 	}}, nil
 }
 
-// Open implements executor.Inside. A container's own process is a shell.
+// Open implements executor.Inside. A container's main process is a shell.
 func (Inside) Open(_ context.Context, _ string, start *insidepb.Start, _ func(string)) (executor.Process, error) {
 	cmd := start.GetExec().GetCommand()
 	if cmd == nil {
@@ -112,7 +112,7 @@ func (Inside) Open(_ context.Context, _ string, start *insidepb.Start, _ func(st
 	return s, nil
 }
 
-// shell runs one line, or without one the lines of its input.
+// shell runs line or, if line is empty, the lines of its input.
 type shell struct {
 	*io.PipeWriter
 	in         *io.PipeReader

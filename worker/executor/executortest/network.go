@@ -9,11 +9,10 @@ import (
 	"github.com/muster/muster/worker/executor"
 )
 
-// Network is an executor.Network that only remembers. Its zero value is
-// ready to use.
+// Network is an executor.Network that only records attachments. Its zero value is ready to use.
 type Network struct {
-	// Path gives the path that Attach returns; "" when unset, which means
-	// a namespace of the container's own with no links but lo.
+	// Path provides the path that Attach returns. If it is nil, Attach returns "", which means a
+	// private namespace with only lo.
 	Path func(taskID string) string
 
 	mu       sync.Mutex
@@ -36,7 +35,8 @@ func (n *Network) Attach(_ context.Context, taskID string, _ []*clusterpb.Attach
 	return n.Path(taskID), nil
 }
 
-// Adopt implements executor.Network. Path alone says which namespace a task has.
+// Adopt implements executor.Network. It does nothing, because only Path determines a task's
+// namespace.
 func (*Network) Adopt(_, _ string) error { return nil }
 
 // Detach implements executor.Network.

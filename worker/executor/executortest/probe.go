@@ -40,8 +40,7 @@ func (f *Fake) Exposed(_ context.Context, taskID string) ([]uint16, error) {
 	return p.behaviour.Exposed, nil
 }
 
-// Exec implements executor.Prober: it answers 0 while the task is healthy
-// and 1 otherwise.
+// Exec implements executor.Prober. It returns 0 while the task is healthy and 1 otherwise.
 func (f *Fake) Exec(ctx context.Context, taskID string, argv []string) (int32, string, error) {
 	f.record("Exec", taskID)
 	p, err := f.process(taskID)

@@ -1,6 +1,5 @@
-// Package program says why the kernel does not execute a file of an image. It
-// says "exec format error" or "no such file or directory" of all that is told
-// apart here.
+// Package program diagnoses why the kernel cannot execute a file in an image. The kernel reports
+// all the cases distinguished here as "exec format error" or "no such file or directory".
 package program
 
 import (
@@ -23,14 +22,14 @@ const (
 	// headSize is how much of a file is read: the kernel reads 256 bytes of
 	// scripts, and linkers put the name of the loader into the first page.
 	headSize = 4096
-	// maxInterpreters is how many scripts may be each other's interpreter
-	// (BINPRM in Linux' fs/exec.c).
+	// maxInterpreters is the maximum depth of nested script interpreters (BINPRM in Linux's
+	// fs/exec.c).
 	maxInterpreters = 5
 )
 
-// Unexecutable says why the program of a process cannot be executed whose root
-// file system, without what is mounted there, is at root; "" when nothing is
-// wrong with it, or the image does not tell what it is.
+// Unexecutable returns why a process's binary cannot be executed. root is the path of its root file
+// system, without any mounts. The result is "" if nothing is wrong, or if the binary cannot be
+// identified from the image.
 func Unexecutable(root string, spec *specs.Spec) string {
 	if spec.Process == nil || len(spec.Process.Args) == 0 {
 		return ""
@@ -46,7 +45,7 @@ func Unexecutable(root string, spec *specs.Spec) string {
 	return ""
 }
 
-// places are where the process's program may be, in order (execvp(3)).
+// places returns the candidate paths of the process's binary, in search order (execvp(3)).
 func places(p *specs.Process) (names []string) {
 	program := p.Args[0]
 	if strings.Contains(program, "/") {
@@ -69,8 +68,7 @@ func places(p *specs.Process) (names []string) {
 	return names
 }
 
-// covered reports whether something is mounted where the file is, so that the
-// image does not tell what it was.
+// covered reports whether a mount hides the file, in which case the image's copy is irrelevant.
 func covered(name string, mounts []specs.Mount) bool {
 	for _, m := range mounts {
 		if at := path.Clean(m.Destination); name == at || strings.HasPrefix(name, at+"/") {
@@ -80,8 +78,7 @@ func covered(name string, mounts []specs.Mount) bool {
 	return false
 }
 
-// read reads the beginning of an executable file of the image, which may
-// be anything.
+// read reads the start of an executable file in the image. The file is untrusted.
 func read(root, name string) (head []byte, ok bool) {
 	resolved, err := continuity.RootPath(root, name)
 	if err != nil {
@@ -99,7 +96,7 @@ func read(root, name string) (head []byte, ok bool) {
 	return head, err == nil
 }
 
-// unexecutable says why a file of the image cannot be executed.
+// unexecutable returns why a file in the image cannot be executed.
 func unexecutable(root, name string, head []byte, interpreters int) string {
 	interpreter, kind := "", "loader"
 	switch {
@@ -132,20 +129,19 @@ func unexecutable(root, name string, head []byte, interpreters int) string {
 	return unexecutable(root, interpreter, next, interpreters-1)
 }
 
-// beginning is what the beginning of an ELF file tells.
+// beginning is the information parsed from the start of an ELF file.
 type beginning struct {
 	machine elf.Machine
-	loader  string // of a dynamic one, as far as it is in the beginning
+	loader  string // dynamic loader, if named in the bytes read
 }
 
-// readELF reads no more than it is given: debug/elf is not made for files of
-// strangers.
+// readELF parses only the given bytes. debug/elf is not designed for untrusted files.
 func readELF(head []byte) (beginning, error) {
 	var order binary.ByteOrder = binary.LittleEndian
 	if len(head) > elf.EI_DATA && elf.Data(head[elf.EI_DATA]) == elf.ELFDATA2MSB {
 		order = binary.BigEndian
 	}
-	var h elf.Header64 // e_machine is at the same place in those of 32 bits
+	var h elf.Header64 // e_machine has the same offset in 32-bit headers
 	if err := binary.Read(bytes.NewReader(head), order, &h); err != nil {
 		return beginning{}, err
 	}
@@ -157,7 +153,7 @@ func readELF(head []byte) (beginning, error) {
 		var segment elf.Prog64
 		at := min(h.Phoff+i*uint64(h.Phentsize), uint64(len(head)))
 		if n, _ := binary.Decode(head[at:], order, &segment); n == 0 {
-			break // it is not in the beginning
+			break // beyond the bytes read
 		}
 		if elf.ProgType(segment.Type) != elf.PT_INTERP {
 			continue
@@ -169,7 +165,7 @@ func readELF(head []byte) (beginning, error) {
 	return p, nil
 }
 
-// architecture is Go's name of a machine, or the file format's.
+// architecture returns Go's name for an architecture, falling back to the ELF name.
 func architecture(m elf.Machine) string {
 	switch m {
 	case elf.EM_X86_64:
@@ -191,8 +187,8 @@ func architecture(m elf.Machine) string {
 	}
 }
 
-// runsHere reports whether the node's machines may run such programs. Those of
-// 32 bits are up to the kernel.
+// runsHere reports whether this node's architecture can run such binaries. Support for 32-bit
+// binaries is left to the kernel.
 func runsHere(m elf.Machine) bool {
 	switch name := architecture(m); runtime.GOARCH {
 	case "amd64":

@@ -14,15 +14,15 @@ import (
 	"github.com/muster/muster/worker/tasklog"
 )
 
-// attached is a container's first process.
+// attached is a container's main process.
 type attached struct {
 	Ref
 	input
 	tap *tasklog.Tap
 }
 
-// Attach connects to the first process of a container. runDir is the logger's; stdin is
-// the pipe of the process's input, or "" to send none.
+// Attach connects to the main process of a container. runDir is the logger's run directory. stdin
+// is the path of the process's input pipe, or "" to send no input.
 func Attach(ctx context.Context, ref Ref, runDir, stdin string) (_ executor.Process, err error) {
 	a := &attached{Ref: ref}
 	if stdin != "" {
@@ -37,7 +37,7 @@ func Attach(ctx context.Context, ref Ref, runDir, stdin string) (_ executor.Proc
 	return a, nil
 }
 
-// CloseStdin implements executor.Process. The input stays open for whoever attaches next.
+// CloseStdin implements executor.Process. The input stays open for the next client that attaches.
 func (*attached) CloseStdin(context.Context) error { return nil }
 
 // Signal implements executor.Process.

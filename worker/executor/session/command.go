@@ -26,12 +26,12 @@ const hangUpGrace = 2 * time.Second
 // Config describes a command to start.
 type Config struct {
 	Ref
-	// Dir is made for its pipes, and removed with them.
+	// Dir is created for the command's pipes and removed with them.
 	Dir string
-	// Detached is for a command without input and output, which is never hung up.
+	// A Detached command has no input or output and is never hung up.
 	TTY, Stdin, Detached bool
-	// Create makes the process without starting it. Delete frees it, and is also called
-	// when it could not be made.
+	// Create creates the process without starting it. Delete frees it, and is also called if Create
+	// fails.
 	Create func(context.Context, Stdio) error
 	Delete func(context.Context) error
 }
@@ -42,11 +42,11 @@ type command struct {
 	input
 	outlets []*outlet   // stdout, and stderr if there is one
 	pid     int         // runc makes it the leader of a session and a process group
-	leader  *os.Process // by a pidfd, which tells whether pid is still its own
+	leader  *os.Process // uses a pidfd, which detects PID reuse
 	ended   atomic.Bool
 }
 
-// Start starts a command. ctx should not end half-way, as the shim goes on regardless.
+// Start starts a command. ctx should not be canceled midway, because the shim continues regardless.
 func Start(ctx context.Context, cfg Config) (executor.Process, error) {
 	c := &command{Config: cfg}
 	if err := c.start(ctx); err != nil {
@@ -79,20 +79,20 @@ func (c *command) start(ctx context.Context) error {
 	if err != nil {
 		return errgrpc.ToNative(err)
 	}
-	if c.pid = int(started.GetPid()); c.pid <= 1 { // signals to its group would go to ours, or to all
+	if c.pid = int(started.GetPid()); c.pid <= 1 { // group signals would hit our group or every process
 		return fmt.Errorf("containerd says that the process has the pid %d", c.pid)
 	}
 	if c.leader, err = os.FindProcess(c.pid); err != nil || paths.Stdin == "" {
 		return err
 	}
-	// This waits for the shim's end: input that is written and closed before would be lost.
+	// This blocks until the shim opens its end. Input written and closed before that would be lost.
 	if c.pipe, err = fifo.OpenFifo(ctx, paths.Stdin, unix.O_WRONLY, 0); err != nil {
 		return errors.Join(fmt.Errorf("open the input: %w", err), c.Signal(ctx, unix.SIGKILL))
 	}
 	return nil
 }
 
-// classify recognises that runc could not execute the program, which it tells only in words.
+// classify detects that runc could not execute the binary, which runc reports only as text.
 func classify(err error) error {
 	_, rest, found := strings.Cut(err.Error(), `exec: "`)
 	if !found {
@@ -114,7 +114,7 @@ func (c *command) CloseStdin(ctx context.Context) error {
 	return errgrpc.ToNative(err)
 }
 
-// Signal implements executor.Process. It goes to the process group, as Ctrl-C does.
+// Signal implements executor.Process. It signals the process group, as Ctrl-C does.
 func (c *command) Signal(_ context.Context, sig syscall.Signal) error {
 	if !c.lives() {
 		return nil
@@ -149,7 +149,7 @@ func (c *command) Wait(ctx context.Context, out executor.Output) (int32, error) 
 	return code, err
 }
 
-// hangUp ends the command and what it has started, unless that has left its session.
+// hangUp terminates the command and its descendants, except those that have left its session.
 func (c *command) hangUp(ctx context.Context) (int32, error) {
 	ctx, cancel := context.WithTimeout(ctx, hangUpGrace+stepTimeout)
 	defer cancel()
@@ -165,7 +165,7 @@ func (c *command) hangUp(ctx context.Context) (int32, error) {
 func (c *command) signalSession(ctx context.Context, sig syscall.Signal) {
 	groups := make(map[int]bool)
 	pids, err := c.Pids(ctx)
-	if err != nil && c.lives() { // without containerd, the one group has to do
+	if err != nil && c.lives() { // without containerd, fall back to the leader's group
 		groups[c.pid] = true
 	}
 	for _, pid := range pids {
@@ -183,7 +183,7 @@ func (c *command) signalSession(ctx context.Context, sig syscall.Signal) {
 // Close implements executor.Process.
 func (c *command) Close(ctx context.Context) error {
 	if !c.ended.Load() {
-		return nil // it was started detached, and is freed with its container
+		return nil // detached; freed with its container
 	}
 	ctx, cancel := context.WithTimeout(ctx, freeTimeout)
 	defer cancel()
@@ -198,5 +198,5 @@ func (c *command) Close(ctx context.Context) error {
 	return errors.Join(c.Delete(ctx), os.RemoveAll(c.Dir))
 }
 
-// freeTimeout is above the 10 s that a shim waits for pipes which others keep open.
+// freeTimeout exceeds the 10 s that a shim waits for pipes that other processes keep open.
 const freeTimeout = 15 * time.Second

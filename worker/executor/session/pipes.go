@@ -12,10 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Stdio are the paths of a process's streams, as a shim wants them; "" is none.
+// Stdio contains the paths of a process's streams, as the shim expects them. An empty path means no
+// stream.
 type Stdio struct{ Stdin, Stdout, Stderr string }
 
-// makePipes makes the named pipes of a command.
+// makePipes creates the named pipes of a command.
 func makePipes(cfg Config) (Stdio, error) {
 	switch {
 	case cfg.Detached && cfg.TTY:
@@ -39,14 +40,14 @@ func makePipes(cfg Config) (Stdio, error) {
 	return paths, nil
 }
 
-// lingering is how long, in all, more output is waited for once a process has ended:
-// what it left in the background may keep its pipes open for ever.
+// lingering is the total time to wait for more output after a process has exited. Its background
+// processes could keep the pipes open forever.
 const lingering = 2 * time.Second
 
-// maxLate bounds the bytes that are read by then. It is more than the pipes can have held.
+// maxLate limits the bytes read after the process has exited. It exceeds the capacity of the pipes.
 const maxLate = 2 << 20
 
-// outlet is the reading end of a pipe that a process prints to.
+// outlet is the read end of a process's output pipe.
 type outlet struct {
 	file  *os.File
 	ended atomic.Bool
@@ -57,8 +58,8 @@ func openOutlet(path string) (*outlet, error) {
 	return &outlet{file: f}, err
 }
 
-// copyTo passes on what arrives. The time that emit takes does not count as lingering, so
-// a slow client loses nothing.
+// copyTo passes output to emit. Time spent in emit does not count toward lingering, so a slow
+// client loses nothing.
 func (o *outlet) copyTo(emit func([]byte)) {
 	buf := make([]byte, 32<<10)
 	for left, late := lingering, 0; late < maxLate; {
@@ -77,7 +78,7 @@ func (o *outlet) copyTo(emit func([]byte)) {
 	}
 }
 
-// end tells that the process has ended.
+// end records that the process has exited.
 func (o *outlet) end() {
 	o.ended.Store(true)
 	_ = o.file.SetReadDeadline(time.Now().Add(lingering))
@@ -89,7 +90,7 @@ func (o *outlet) discard() {
 	_, _ = io.Copy(io.Discard, o.file)
 }
 
-// input is the writing end of a process's input. The zero value is that of one without.
+// input is the write end of a process's stdin. The zero value represents a process without stdin.
 type input struct{ pipe io.WriteCloser }
 
 // Write implements executor.Process.

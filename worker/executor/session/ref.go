@@ -1,5 +1,5 @@
-// Package session connects a user to a process that a shim of containerd runs: a
-// command in a container, a debug container, or a container's first process.
+// Package session connects a user to a process run by a containerd shim: a command in a container,
+// a debug container, or a container's main process.
 package session
 
 import (
@@ -15,17 +15,17 @@ import (
 )
 
 const (
-	// stepTimeout bounds a call that a shim answers at once.
+	// stepTimeout limits shim calls that should return immediately.
 	stepTimeout = 5 * time.Second
-	// rewait is the pause before waiting again after containerd went away.
+	// rewait is the retry delay when containerd is unavailable.
 	rewait = time.Second
 )
 
-// Ref names a process to containerd.
+// Ref identifies a process in containerd.
 type Ref struct {
 	// Tasks has the container's namespace as its default.
 	Tasks tasks.TasksClient
-	// Exec is empty for the first process of the container.
+	// Exec is empty for the container's main process.
 	Container, Exec string
 }
 
@@ -37,7 +37,7 @@ func (r Ref) Resize(ctx context.Context, size *insidepb.Size) error {
 	return errgrpc.ToNative(err)
 }
 
-// Pids lists all processes of the container by their pids on the node.
+// Pids lists the host PIDs of all processes in the container.
 func (r Ref) Pids(ctx context.Context) (pids []int, err error) {
 	resp, err := r.Tasks.ListPids(ctx, &tasks.ListPidsRequest{ContainerID: r.Container})
 	if err != nil {
@@ -49,7 +49,7 @@ func (r Ref) Pids(ctx context.Context) (pids []int, err error) {
 	return pids, nil
 }
 
-// exitStatus waits for the end of the process, also across a restart of containerd.
+// exitStatus waits for the process to exit, even across a containerd restart.
 func (r Ref) exitStatus(ctx context.Context) (int32, error) {
 	for {
 		resp, err := r.Tasks.Wait(ctx, &tasks.WaitRequest{ContainerID: r.Container, ExecID: r.Exec})

@@ -9,15 +9,15 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 )
 
-// pingGroups is the sysctl that says which groups may send pings.
+// pingGroups is the sysctl that specifies which groups may send pings.
 const pingGroups = "net.ipv4.ping_group_range"
 
 func (ns *Namespace) mapping() []specs.LinuxIDMapping {
 	return []specs.LinuxIDMapping{{HostID: ns.Root, Size: size}}
 }
 
-// SnapshotOpts have an image's layers mounted with the namespace's ids, without a
-// copy. A nil Namespace has none.
+// SnapshotOpts returns options that mount an image's layers with the namespace's IDs, without
+// copying them. It returns nil for a nil Namespace.
 func (ns *Namespace) SnapshotOpts() []snapshots.Opt {
 	if ns == nil {
 		return nil
@@ -25,9 +25,9 @@ func (ns *Namespace) SnapshotOpts() []snapshots.Opt {
 	return []snapshots.Opt{client.WithUserNSRemapperLabels(ns.mapping(), ns.mapping())}
 }
 
-// Apply puts a container into the namespace; a nil Namespace changes nothing. Its bind
-// mounts are idmapped, except those at the destinations in unmapped: files have the
-// same owners inside as on the disk, whichever range the next task gets.
+// Apply puts a container into the namespace; a nil Namespace changes nothing. Bind mounts are
+// idmapped, except those whose destination is in unmapped. Files therefore have the same owners in
+// the container as on disk, whichever range the next task gets.
 func (ns *Namespace) Apply(s *specs.Spec, unmapped []string) {
 	if ns == nil {
 		return
@@ -35,7 +35,7 @@ func (ns *Namespace) Apply(s *specs.Spec, unmapped []string) {
 	s.Linux.Namespaces = append(s.Linux.Namespaces, specs.LinuxNamespace{Type: specs.UserNamespace, Path: ns.path})
 	s.Linux.UIDMappings, s.Linux.GIDMappings = ns.mapping(), ns.mapping()
 	var first, last int64
-	if _, err := fmt.Sscan(s.Linux.Sysctl[pingGroups], &first, &last); err == nil { // the kernel refuses groups that are not mapped
+	if _, err := fmt.Sscan(s.Linux.Sysctl[pingGroups], &first, &last); err == nil { // the kernel rejects unmapped groups
 		s.Linux.Sysctl[pingGroups] = fmt.Sprint(first, min(last, size-1))
 	}
 	for i, m := range s.Mounts {

@@ -1,9 +1,9 @@
-// Package userns gives tasks user namespaces, each with a range of the node's user
-// and group ids that no other task has.
+// Package userns gives tasks user namespaces, each with an exclusive range of host user and group
+// IDs.
 //
-// All that is known of a namespace is in its task's directory: a link that names the
-// range, and a mount that keeps the namespace alive. So both outlive the daemon, and
-// the range is free when the directory is gone.
+// All state of a namespace is in its task's directory: a symlink that records the range, and a
+// mount that keeps the namespace alive. Both outlive the daemon, and removing the directory frees
+// the range.
 package userns
 
 import (
@@ -26,28 +26,28 @@ import (
 const (
 	// size is how many users, and how many groups, a task has.
 	size = spec.UsernsIDs
-	// The ranges lie in a block that neither useradd nor systemd hands out:
+	// The ranges are in a block that neither useradd nor systemd allocates:
 	// https://systemd.io/UIDS-GIDS/.
 	firstID, endID = 0x7000_0000, 0x7ffe_0000
 
-	// Files in a task's directory. A link is written in one step, so it is never half there.
+	// Files in a task's directory. The range is a symlink because symlinks are created atomically.
 	rangeLink, namespaceFile = "userns-root", "userns"
 )
 
 // Namespace is the user namespace of a task.
 type Namespace struct {
-	// Root is the node's id of the namespace's user and group 0.
+	// Root is the host ID of the namespace's user and group 0.
 	Root uint32
 	path string
 }
 
-// Pool hands out the ranges. The zero value is ready to use.
+// Pool allocates ID ranges. The zero value is ready to use.
 type Pool struct{ mu sync.Mutex }
 
-// Ensure returns the namespace of the task with the directory dir, which lies beside
-// those of all other tasks. If it has to be made, adopt is called with the path of a
-// new network namespace, valid during the call: only in one that its user namespace
-// owns can a container mount /sys or set sysctls.
+// Ensure returns the namespace of the task whose directory is dir. All task directories must have
+// the same parent. If the namespace has to be created, Ensure calls adopt with the path of a new
+// network namespace, valid during the call. A container can mount /sys or set sysctls only in a
+// network namespace that its user namespace owns.
 func (p *Pool) Ensure(dir string, adopt func(netns string) error) (*Namespace, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -67,7 +67,7 @@ func (p *Pool) Ensure(dir string, adopt func(netns string) error) (*Namespace, e
 		if err := os.WriteFile(ns.path, nil, 0o600); err != nil {
 			return err
 		}
-		return unix.Mount(fmt.Sprintf("/proc/%d/ns/user", pid), ns.path, "", unix.MS_BIND, "") // last: it says that all is done
+		return unix.Mount(fmt.Sprintf("/proc/%d/ns/user", pid), ns.path, "", unix.MS_BIND, "") // last, because it marks completion
 	})
 	if err != nil {
 		return nil, fmt.Errorf("make user namespace: %w", err)
@@ -75,10 +75,10 @@ func (p *Pool) Ensure(dir string, adopt func(netns string) error) (*Namespace, e
 	return ns, nil
 }
 
-// withProcess calls f with a process in new user and network namespaces: a program
-// with threads cannot make them for itself. Being traced, the process stops before its
-// first instruction. containerd's helper for this makes the task's root the owner of
-// the namespace; runc then cannot set ulimits on a node without CAP_SYS_RESOURCE.
+// withProcess calls f with a process in new user and network namespaces, which a multithreaded
+// process cannot create for itself. The process is traced, so it stops before its first
+// instruction. containerd's helper is not used, because it makes the task's root the owner of the
+// namespace. runc then cannot set ulimits on a node without CAP_SYS_RESOURCE.
 func withProcess(root uint32, f func(pid int) error) error {
 	runtime.LockOSThread() // tracing and Pdeathsig are tied to the thread
 	defer runtime.UnlockOSThread()
@@ -94,7 +94,7 @@ func withProcess(root uint32, f func(pid int) error) error {
 	return errors.Join(f(p.Pid), kill(p.Pid))
 }
 
-// kill ends a traced child and collects it, which may first report that it has stopped.
+// kill kills and reaps a traced child. The child may first be reported as stopped.
 func kill(pid int) error {
 	err := unix.Kill(pid, unix.SIGKILL)
 	for err == nil || errors.Is(err, unix.EINTR) {
@@ -106,7 +106,7 @@ func kill(pid int) error {
 	return err
 }
 
-// claim returns the first id of the task's range, which it chooses if there is none.
+// claim returns the first ID of the task's range, allocating a range if necessary.
 func claim(dir string) (uint32, error) {
 	if root, err := Root(dir); root != 0 || err != nil {
 		return root, err
@@ -134,7 +134,7 @@ func claim(dir string) (uint32, error) {
 	return 0, fmt.Errorf("all %d ranges of this node are in use: %w", (endID-firstID)/size, errdefs.ErrResourceExhausted)
 }
 
-// Root returns the node's id of a task's root: 0 if it has no user namespace.
+// Root returns the host ID of a task's root user, or 0 if the task has no user namespace.
 func Root(dir string) (uint32, error) {
 	text, err := os.Readlink(filepath.Join(dir, rangeLink))
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) {
@@ -147,7 +147,7 @@ func Root(dir string) (uint32, error) {
 	return uint32(root), err
 }
 
-// Release lets go of a task's namespace, if it has one, so that dir can be removed.
+// Release unmounts a task's namespace, if it has one, so that dir can be removed.
 func Release(dir string) error {
 	err := unix.Unmount(filepath.Join(dir, namespaceFile), unix.MNT_DETACH)
 	if err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.EINVAL) {

@@ -1,5 +1,5 @@
-// Package driver speaks the protocols of log receivers. A [Driver] makes one attempt
-// to deliver a batch; buffering and retrying are up to package logship.
+// Package driver implements the protocols of log receivers. A [Driver] makes one attempt to deliver
+// a batch; package logship handles buffering and retries.
 package driver
 
 import (
@@ -15,22 +15,22 @@ import (
 	"github.com/muster/muster/proto/logdriver"
 )
 
-// Driver delivers the lines of one container. It is for one goroutine.
+// Driver delivers the lines of one container. It is not safe for concurrent use.
 type Driver interface {
-	// Send returns nil once the receiver has the lines, as far as the protocol can
-	// tell. After an error some may have arrived, and all can be sent again, unless
-	// it is a [*RejectedError].
+	// Send returns nil once the receiver has the lines, as far as the protocol can confirm. After an
+	// error, some lines may have arrived. All can be sent again, unless the error is a
+	// [*RejectedError].
 	Send(ctx context.Context, lines []Line) error
-	// Close frees the connection. A later Send makes a new one.
+	// Close closes the connection. A later Send opens a new one.
 	Close()
 }
 
-// RejectedError says that a receiver will never accept some lines of a batch. It
-// has the others.
+// RejectedError reports that a receiver permanently rejected some lines of a batch. It accepted the
+// others.
 type RejectedError struct {
 	Lines  int
 	Reason string
-	// TooLarge says that it may accept them after all, if fewer are sent at a time.
+	// TooLarge is true if the receiver may accept the lines in smaller batches.
 	TooLarge bool
 }
 
@@ -42,11 +42,11 @@ type Line struct {
 	Stderr bool
 	// Text has no newline.
 	Text []byte
-	// Piece is nil for a whole line.
+	// Piece is nil for a complete line.
 	Piece *Piece
 }
 
-// Piece tells a receiver how to join the pieces of a line.
+// Piece is the metadata that a receiver needs to reassemble a split line.
 type Piece struct {
 	// ID is the same for all pieces of a line; Ordinal counts them from 1.
 	ID      string
@@ -77,13 +77,13 @@ type Source struct {
 	ID, Name, Image string
 	// Service and Node are names.
 	Service, Node string
-	// Tag is the option "tag" filled in, or empty.
+	// Tag is the expanded "tag" option, or empty.
 	Tag string
 	// Attrs are the labels and environment variables that the options select.
 	Attrs map[string]string
 }
 
-// Details returns the attributes, and among them the tag if one is set.
+// Details returns the attributes, including the tag if one is set.
 func (s Source) Details() map[string]string {
 	details := maps.Collect(maps.All(s.Attrs))
 	if s.Tag != "" {
@@ -95,8 +95,8 @@ func (s Source) Details() map[string]string {
 // tag defaults to the short id, as in Docker.
 func (s Source) tag() string { return cmp.Or(s.Tag, id.Short(s.ID)) }
 
-// New returns the driver that cfg names, without connecting. json-file writes into
-// dir, and needs the limits of cfg set.
+// New returns the driver that cfg specifies, without connecting. json-file writes into dir and
+// requires the limits in cfg to be set.
 func New(cfg logdriver.Config, src Source, dir string) (Driver, error) {
 	switch cfg.Name {
 	case logdriver.JSONFile:

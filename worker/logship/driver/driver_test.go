@@ -46,7 +46,7 @@ func equal[T any](t *testing.T, got, want T) {
 	}
 }
 
-// open makes the driver "NAME KEY=VALUE ...".
+// open creates a driver from "NAME KEY=VALUE ...".
 func open(t *testing.T, format string, args ...any) Driver {
 	t.Helper()
 	words := strings.Fields(fmt.Sprintf(format, args...))
@@ -87,7 +87,8 @@ func gunzip(t *testing.T, packed []byte) []byte {
 	return plain
 }
 
-// The write itself succeeds: the sender's kernel takes what the receiver's does not.
+// The write itself succeeds, because the sender's kernel buffers the data that the receiver does
+// not accept.
 func TestWhatTheReceiverDoesNotTakeIsNotDelivered(t *testing.T) {
 	t.Parallel()
 	addr := serve(t, func(conn net.Conn) {

@@ -19,7 +19,7 @@ const maxFieldName = 64
 // go-systemd is not used, as its writes cannot be cancelled when journald hangs.
 type journald struct {
 	socket
-	fields map[string]string // those that all entries have
+	fields map[string]string // common to all entries
 }
 
 func newJournald(cfg logdriver.Config, src Source) *journald {
@@ -58,7 +58,7 @@ func (j *journald) entry(l Line) (b []byte) {
 	if l.continued() {
 		fields["CONTAINER_PARTIAL_MESSAGE"] = "true"
 	}
-	for name, value := range fields { // in the form that takes any bytes
+	for name, value := range fields { // in the binary-safe format
 		b = append(append(b, name...), '\n')
 		b = binary.LittleEndian.AppendUint64(b, uint64(len(value)))
 		b = append(append(b, value...), '\n')
@@ -66,7 +66,8 @@ func (j *journald) entry(l Line) (b []byte) {
 	return b
 }
 
-// fieldName makes a name of capitals, digits and underscores that starts with a capital.
+// fieldName converts s to a name of uppercase letters, digits and underscores that starts with a
+// letter.
 func fieldName(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' {

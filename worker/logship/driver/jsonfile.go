@@ -47,7 +47,7 @@ func (j *jsonFile) Send(_ context.Context, lines []Line) (err error) {
 	}
 }
 
-// fill appends lines until the file has reached its size, and returns the rest.
+// fill appends lines until the file reaches its size limit, and returns the rest.
 func (j *jsonFile) fill(lines []Line) (rest []Line, err error) {
 	f, err := os.OpenFile(j.path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o640)
 	if err != nil {

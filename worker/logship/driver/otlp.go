@@ -61,12 +61,12 @@ func (o *otlp) Send(ctx context.Context, lines []Line) error {
 	case status == http.StatusBadRequest, status == http.StatusRequestEntityTooLarge, status == http.StatusUnprocessableEntity:
 		return &RejectedError{Lines: len(lines), Reason: reason, TooLarge: status == http.StatusRequestEntityTooLarge}
 	case status/100 != 2:
-		// OTLP would also drop the lines on 401, 404 or 500. Those are no fault of
-		// the lines, and waiting for a repair costs nothing here.
+		// OTLP would also drop the lines on 401, 404 or 500. Those errors are not caused by the lines,
+		// and waiting for a fix costs nothing here.
 		return fmt.Errorf("the receiver answers %s", reason)
 	}
 	var response collector.ExportLogsServiceResponse
-	_ = proto.Unmarshal(answer, &response) // the status says that they are accepted
+	_ = proto.Unmarshal(answer, &response) // the status already confirms acceptance
 	if p := response.GetPartialSuccess(); p.GetRejectedLogRecords() > 0 {
 		return &RejectedError{Lines: int(min(p.GetRejectedLogRecords(), int64(len(lines)))), Reason: p.GetErrorMessage()}
 	}

@@ -23,7 +23,7 @@ import (
 	"github.com/muster/muster/integration/needs"
 )
 
-// daemon runs a program until the test ends.
+// daemon runs a process until the test ends.
 func daemon(t *testing.T, name string, args ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), name, args...)
@@ -83,7 +83,7 @@ func TestRsyslog(t *testing.T) {
 	needs.Root(t, "rsyslogd")
 	needs.Programs(t, "rsyslogd")
 	dir, pid := t.TempDir(), os.Getpid()
-	host := net.IPv4(127, 128|byte(pid>>16), byte(pid>>8), byte(pid)) // whose ports no other test takes
+	host := net.IPv4(127, 128|byte(pid>>16), byte(pid>>8), byte(pid)) // an address that no other test uses
 	fill := strings.NewReplacer("DIR", dir, "HOST", host.String()).Replace
 	writeCertificate(t, dir, host)
 	must(t, os.WriteFile(dir+"/config", []byte(fill(rsyslogConfig)), 0o600))
@@ -129,7 +129,7 @@ func TestJournald(t *testing.T) {
 	const program = "/lib/systemd/systemd-journald"
 	needs.Root(t, "a mount namespace")
 	needs.Programs(t, program, "journalctl", "unshare")
-	// A journal namespace leaves the kernel's log alone, and the mounts this machine's journal.
+	// The journal namespace avoids the kernel log, and the mounts protect the host's journal.
 	dir := t.TempDir()
 	must(t, os.Mkdir(dir+"/etc", 0o755))
 	must(t, os.WriteFile(dir+"/etc/machine-id", []byte(strings.Repeat("1", 32)+"\n"), 0o644))

@@ -16,26 +16,26 @@ import (
 )
 
 const (
-	// refusalWait is how long a new TCP connection is watched before it is used. A
-	// proxy without a backend accepts and then closes it, and TLS 1.3 refuses a
-	// client's certificate only after the handshake.
+	// refusalWait is how long a new TCP connection is watched before it is used. A proxy without a
+	// backend accepts the connection and then closes it, and TLS 1.3 rejects a client certificate
+	// only after the handshake.
 	refusalWait = 200 * time.Millisecond
-	// udpBurst datagrams are followed by a pause of udpPause, in which the receiver
-	// can empty its buffer, or its host report a closed port.
+	// udpBurst datagrams are followed by a delay of udpPause, so that the receiver can drain its
+	// buffer or its host can report a closed port.
 	udpBurst = 100
 	udpPause = 10 * time.Millisecond
 )
 
 var errClosed = errors.New("the receiver closed the connection")
 
-// socket is a connection to a receiver that is made when it is needed.
+// socket is a connection to a receiver, opened on demand.
 type socket struct {
 	cfg  logdriver.Config
-	conn net.Conn     // nil while there is none
-	tcp  *net.TCPConn // conn or what lies under it; nil on other networks
+	conn net.Conn     // nil while disconnected
+	tcp  *net.TCPConn // conn's underlying connection; nil unless TCP
 }
 
-// use calls f while there is a connection. A failure closes it.
+// use connects if necessary and calls f. A failure closes the connection.
 func (s *socket) use(ctx context.Context, f func() error) error {
 	if s.tcp != nil && !established(s.tcp) {
 		s.Close()
@@ -86,7 +86,7 @@ func (s *socket) dial(ctx context.Context) (err error) {
 	return s.awaitRefusal(refusalWait)
 }
 
-// awaitRefusal returns nil if the receiver stays silent for d, as it should.
+// awaitRefusal returns nil if the receiver sends nothing for d, which is the expected behavior.
 func (s *socket) awaitRefusal(d time.Duration) error {
 	if err := s.conn.SetReadDeadline(time.Now().Add(d)); err != nil {
 		return err
@@ -144,8 +144,8 @@ func (s *socket) Close() {
 	s.conn, s.tcp = nil, nil
 }
 
-// awaitAcknowledged waits until the receiver's kernel has all that was written, or
-// the connection is closed. A write alone also succeeds when the network is down.
+// awaitAcknowledged waits until the receiver's kernel has acknowledged all written data, or the
+// connection is closed. A write alone succeeds even when the network is down.
 func awaitAcknowledged(c *net.TCPConn) error {
 	for pause := time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
 		info, err := tcpInfo(c)

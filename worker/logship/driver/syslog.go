@@ -66,7 +66,8 @@ func (s *syslog) Send(ctx context.Context, lines []Line) error {
 	return s.write(ctx, messages...)
 }
 
-// syslogName makes a field of at most limit printable ASCII characters, none of which is forbidden.
+// syslogName converts s to at most limit printable ASCII characters, replacing any that are in
+// forbidden.
 func syslogName(s string, limit int, forbidden string) string {
 	s = strings.Map(func(r rune) rune {
 		if r <= ' ' || r > '~' || strings.ContainsRune(forbidden, r) {

@@ -9,7 +9,7 @@ import (
 	"github.com/muster/muster/proto/logdriver"
 )
 
-// maxPEM is the size of the largest file of certificates, in bytes.
+// maxPEM limits the size of a PEM file, in bytes.
 const maxPEM = 4 << 20
 
 // tlsConfig reads the files each time, so that a new connection uses a renewed certificate.
@@ -43,7 +43,7 @@ func tlsConfig(o logdriver.TLS) (*tls.Config, error) {
 	return config, nil
 }
 
-// readPEM refuses devices and pipes, which could hang the daemon or fill its memory.
+// readPEM rejects devices and pipes, which could hang the daemon or exhaust its memory.
 func readPEM(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil {

@@ -44,8 +44,8 @@ func plannedActions() []action {
 			s.manager(n).MustMuster("service", "scale", fmt.Sprintf("web=%d", s.replicas))
 		}},
 		{name: "preempt a task on", planned: true, do: preempt},
-		{name: "rebalance after a drain of", planned: true, do: rebalance},
-		{name: "drain", planned: true, do: func(s *soak, n *nodes.Node) {
+		{name: "rebalance after a drain of", planned: true, on: (*soak).stateless, do: rebalance},
+		{name: "drain", planned: true, on: (*soak).stateless, do: func(s *soak, n *nodes.Node) {
 			by := s.manager(n)
 			by.MustMuster("node", "update", "--availability", "drain", "--wait", n.Name)
 			by.MustMuster("node", "update", "--availability", "active", n.Name)

@@ -3,6 +3,7 @@ package soak
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -55,6 +56,13 @@ func databaseActions() []action {
 		actions[i].on = func(s *soak) *nodes.Node { return s.db.node }
 	}
 	return actions
+}
+
+// stateless returns a node that a drain can empty. The database keeps running on a drained
+// node, because no other node can take it.
+func (s *soak) stateless() *nodes.Node {
+	others := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *nodes.Node) bool { return n == s.db.node })
+	return others[s.rand.IntN(len(others))]
 }
 
 func moveDatabase(s *soak, n *nodes.Node) {

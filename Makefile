@@ -42,12 +42,12 @@ build: $(BIN)/muster $(RUNTIME) ## Build muster and the container runtime it man
 # Go knows best what is up to date, so it is always asked.
 .PHONY: $(BIN)/muster
 $(BIN)/muster:
-	go build -ldflags '-s -w -X main.version=$(VERSION)' -o $@ ./cli/muster
+	go build -ldflags '-s -w -X main.version=$(VERSION)' -o $@ ./cmd/muster
 
 # The init of containers that ask for one: in each of them, so it is small.
 .PHONY: $(BIN)/muster-init
 $(BIN)/muster-init:
-	go build -ldflags '-s -w' -o $@ ./worker/init
+	go build -ldflags '-s -w' -o $@ ./cmd/muster-init
 
 RUNTIME_MODULE := tools/runtime/go.mod tools/runtime/go.sum
 CONTAINERD := github.com/containerd/containerd/v2/cmd
@@ -107,8 +107,15 @@ proto-check: $(TOOLS)/buf $(TOOLS)/gofumpt ## Check that proto/ is formatted, so
 	tools/proto-check $(TOOLS)/buf $(TOOLS)/gofumpt
 
 .PHONY: compat
-compat: $(TOOLS)/buf $(TOOLS)/compat ## Check that everything the releases offered is still there. Needs the git history.
+compat: $(TOOLS)/buf $(TOOLS)/compat $(TOOLS)/forward ## Check that everything the releases offered is still there. Needs the git history.
+	$(TOOLS)/forward -check $(RELEASE_SOURCES)
 	tools/compat/check $(TOOLS)/buf $(TOOLS)/compat
+
+RELEASE_SOURCES = $$(awk '/^[0-9a-f]/ && $$2 > 0 { print $$1 }' RELEASES | xargs -n 1 tools/release/released source)
+
+.PHONY: forward
+forward: $(TOOLS)/forward ## Generate the forwarders for the moves in tools/forward/moves. Needs the git history.
+	$(TOOLS)/forward $(RELEASE_SOURCES)
 
 .PHONY: fmt
 fmt: $(TOOLS)/golangci-lint ## Format the Go code.
@@ -192,7 +199,7 @@ cover: ## Report the coverage of the unit tests.
 
 .PHONY: bench
 bench: setup-tests build ## Measure the figures that the README and docs/performance.md quote.
-	go test -run '^$$' -bench . -benchtime 1x -p 1 -timeout 60m ./integration/bench/... ./cli/daemon/metrics ./ingress/... ./manager ./manager/api/events ./manager/scheduler
+	go test -run '^$$' -bench . -benchtime 1x -p 1 -timeout 60m ./integration/bench/... ./daemon/metrics ./ingress/... ./manager ./manager/api/events ./manager/scheduler
 
 .PHONY: demo
 demo: setup build ## Start three nodes and a service on this machine, lose a node, watch it heal.
@@ -241,8 +248,8 @@ $(ARCHES:%=programs-%): programs-%:
 golden: setup build ## Have the newest release in RELEASES write its golden state directories, backup and contexts: needs root.
 	MUSTER_WRITE_GOLDEN=1 go test -vet=off -count=1 -v -run '^TestWriteGolden$$' ./integration/nodes/stories
 
-.PHONY: $(PACKERS) $(TOOLS)/compat
-$(PACKERS) $(TOOLS)/compat: $(TOOLS)/%:
+.PHONY: $(PACKERS) $(TOOLS)/compat $(TOOLS)/forward
+$(PACKERS) $(TOOLS)/compat $(TOOLS)/forward: $(TOOLS)/%:
 	go build -ldflags '-s -w' -o $@ ./tools/$*
 
 $(TOOLS)/nfpm: tools/packaging/go.mod tools/packaging/go.sum

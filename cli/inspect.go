@@ -15,7 +15,6 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/file"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/image"
 	"github.com/muster/muster/cli/network"
 	"github.com/muster/muster/cli/node"
@@ -23,6 +22,7 @@ import (
 	"github.com/muster/muster/cli/service"
 	"github.com/muster/muster/cli/taskcmd"
 	"github.com/muster/muster/cli/volume"
+	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/text"
 )
 

@@ -13,7 +13,6 @@ import (
 	"github.com/muster/muster/cli/contextcmd"
 	"github.com/muster/muster/cli/dashboard"
 	"github.com/muster/muster/cli/file"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/help"
 	"github.com/muster/muster/cli/image"
 	"github.com/muster/muster/cli/inside"
@@ -28,6 +27,8 @@ import (
 	"github.com/muster/muster/cli/taskcmd"
 	"github.com/muster/muster/cli/user"
 	"github.com/muster/muster/cli/volume"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/text"
 )
 
@@ -61,11 +62,11 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	// These flags default to empty because environment variables take precedence over the real
 	// defaults.
 	fs.StringVarP(&env.Host, "host", "H", env.Host, "daemon to connect to: unix:///PATH, tcp://HOST[:PORT] or ssh://[USER@]HOST [$MUSTER_HOST]")
-	flags.Default(fs.Lookup("host"), command.DefaultHost)
+	flags.Default(fs.Lookup("host"), client.DefaultHost)
 	fs.StringVar(&env.Context, "context", env.Context, "context to use instead of the current one [$MUSTER_CONTEXT]")
 	command.CompleteFlagFrom(env, root, "context", contextcmd.Names)
 	fs.StringVar(&env.Identity, "identity", env.Identity, "directory of the node certificate to show to a tcp host [$MUSTER_IDENTITY]")
-	flags.Default(fs.Lookup("identity"), command.DefaultIdentity)
+	flags.Default(fs.Lookup("identity"), client.DefaultIdentity)
 	help.Install(root, func() int { return help.Width(env.Getenv("COLUMNS"), env.Width) })
 	return root
 }

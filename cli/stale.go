@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/proto/call"
 )
 

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	"github.com/muster/muster/cli/dashboard/session"
+	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"

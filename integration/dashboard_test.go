@@ -15,8 +15,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/muster/muster/cli/dashboard"
-	"github.com/muster/muster/cli/dashboard/session"
+	"github.com/muster/muster/gateway/dashboard"
+	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/worker/executor/executortest"
 )

@@ -28,8 +28,8 @@ import (
 	"github.com/moby/moby/api/types/system"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/dockerapi"
+	"github.com/muster/muster/client"
+	dockerapi "github.com/muster/muster/gateway/docker"
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -42,11 +42,11 @@ import (
 // dockerBody sends a GET to a node's Engine API, expects 200, and returns the body.
 func dockerBody(ctx context.Context, t *testing.T, n *cluster.Node, path string) io.Reader {
 	t.Helper()
-	client := http.Client{Transport: &http.Transport{
+	api := http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext:       func(context.Context, string, string) (net.Conn, error) { return cluster.DialDocker(ctx, n) },
 	}}
-	r, err := client.Get("http://docker" + path)
+	r, err := api.Get("http://docker" + path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,8 +173,8 @@ func TestReadAccessGivesNothingElse(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		})
-		list, _ := command.Services(ctx, services(conn))
-		tasks, _ := command.Tasks(ctx, controlpb.NewTaskServiceClient(conn), &controlpb.ListTasksRequest{})
+		list, _ := client.ListServices(ctx, services(conn))
+		tasks, _ := client.ListTasks(ctx, controlpb.NewTaskServiceClient(conn), &controlpb.ListTasksRequest{})
 		if len(list) != 1 || len(tasks) != 3 || strings.Contains(list[0].String()+tasks[0].String(), login) {
 			t.Errorf("want the service and its tasks without the login: %v, %v", list, tasks)
 		}
@@ -184,7 +184,7 @@ func TestReadAccessGivesNothingElse(t *testing.T) {
 			t.Errorf("want the events of its own tasks only: %+v", out)
 		}
 		c.Leader().Muster(ctx, "node", "update", "--label-rm", "muster.access", "w1")
-		if _, err := command.Services(ctx, services(conn)); !errdefs.IsPermissionDenied(err) {
+		if _, err := client.ListServices(ctx, services(conn)); !errdefs.IsPermissionDenied(err) {
 			t.Errorf("on a connection that outlasts the grant: %v", err)
 		}
 	})
@@ -258,9 +258,9 @@ func TestEngineAPIOverTLSNamesItsCaller(t *testing.T) {
 				},
 			}
 		}
-		removeWorker := func(client *http.Transport) (status int) {
+		removeWorker := func(api *http.Transport) (status int) {
 			request, _ := http.NewRequest(http.MethodDelete, "https://m1/nodes/w1?force=1", nil)
-			r, err := client.RoundTrip(request)
+			r, err := api.RoundTrip(request)
 			if err != nil {
 				return 0
 			}
@@ -280,7 +280,7 @@ func TestEngineAPIOverTLSNamesItsCaller(t *testing.T) {
 		bob, eve := as(certificateOf(t, addUser(ctx, c, "bob", "deployer,name=mine"))), as(certificateOf(t, addUser(ctx, c, "eve", "viewer")))
 		synctest.Wait()
 		for _, tt := range []struct {
-			client           *http.Transport
+			api              *http.Transport
 			path, has, lacks string
 		}{
 			{eve, "/services", "theirs", "denied"},
@@ -290,7 +290,7 @@ func TestEngineAPIOverTLSNamesItsCaller(t *testing.T) {
 			{bob, "/info", "NodeID", "WARNING"},
 			{as(certificateOf(t, userkey.NewToken())), "/_ping", "unknown to this cluster", "OK"},
 		} {
-			r, err := (&http.Client{Transport: tt.client}).Get("https://m1" + tt.path)
+			r, err := (&http.Client{Transport: tt.api}).Get("https://m1" + tt.path)
 			if err != nil {
 				t.Fatal(err)
 			}

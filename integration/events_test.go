@@ -11,7 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/cli/eventstream"
+	"github.com/muster/muster/client"
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/event"
@@ -43,10 +43,10 @@ func TestEventsOutliveLeaders(t *testing.T) {
 		defer followers.Wait()
 		defer stop()
 		for _, m := range c.Managers() {
-			client := eventspb.NewEventServiceClient(c.On(m))
+			api := eventspb.NewEventServiceClient(c.On(m))
 			request := &eventspb.WatchEventsRequest{After: &eventspb.Position{Index: c.Service("web").GetVersion()}, Filters: []string{"service=web"}}
 			followers.Go(func() {
-				err := eventstream.Follow(following, client, request, func(r *eventspb.WatchEventsResponse) error {
+				err := client.FollowEvents(following, api, request, func(r *eventspb.WatchEventsResponse) error {
 					mu.Lock()
 					defer mu.Unlock()
 					for _, e := range r.GetEvents() {
@@ -112,7 +112,7 @@ func TestNodeReportsOnlyItsOwnTasks(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		client := eventspb.NewEventServiceClient(conn)
+		api := eventspb.NewEventServiceClient(conn)
 		report := &eventspb.ReportEventsRequest{Dropped: 10, Notes: []*eventspb.Note{
 			{Type: event.Task, Id: own.GetId(), Action: "kill", Origin: &eventspb.Origin{User: "root", NodeId: c.Leader().ID}},
 			{Type: event.Task, Id: own.GetId(), Action: "kill", Origin: &eventspb.Origin{Component: "scheduler"}},
@@ -122,7 +122,7 @@ func TestNodeReportsOnlyItsOwnTasks(t *testing.T) {
 			{Type: event.Service, Id: svc.GetId(), Action: "kill"},
 		}}
 		for i := 0; err == nil && i < 100; i++ {
-			_, err = client.ReportEvents(call.WithRequestID(ctx, "again"), report)
+			_, err = api.ReportEvents(call.WithRequestID(ctx, "again"), report)
 		}
 		if !errdefs.IsResourceExhausted(err) {
 			t.Errorf("a flood of reports: %v", err)

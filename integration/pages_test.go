@@ -7,7 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client"
 	"github.com/muster/muster/integration/cluster"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
@@ -31,7 +31,7 @@ func TestPagesAcrossManagers(t *testing.T) {
 			}
 			token = r.GetNextPageToken()
 		}
-		all, err := command.Services(ctx, services(c.Control()))
+		all, err := client.ListServices(ctx, services(c.Control()))
 		if len(seen) != 5 || len(all) != 5 || err != nil {
 			t.Errorf("%d services by pages, %d in all, %v", len(seen), len(all), err)
 		}

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/logprint"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/proto/audit"
 	auditpb "github.com/muster/muster/proto/audit/v1"
 )

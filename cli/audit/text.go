@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/eventstream"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/proto/audit"
 	auditpb "github.com/muster/muster/proto/audit/v1"
 	"github.com/muster/muster/proto/id"
@@ -85,7 +86,7 @@ func (r record) text() string {
 		}
 	}
 	head := []string{r.Time.Local().Format(eventstream.TimeLayout), word(r.Result), word(cmp.Or(r.Method, "-")), "(" + strings.Join(pairs, ", ") + ")"}
-	lines := []string{strings.Join(append(head, render.Pairs(r.Request)...), " ")}
+	lines := []string{strings.Join(append(head, human.Pairs(r.Request)...), " ")}
 	for _, o := range r.Objects {
 		lines = append(lines, fmt.Sprintf("  %s %s %s", cmp.Or(o.Action, "in"), o.Type, cmp.Or(o.Name, o.ID)))
 		for _, c := range o.Changes {

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/contexts"
-	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/client/contexts"
+	"github.com/muster/muster/convert/flags"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	oidcpb "github.com/muster/muster/proto/oidc/v1"
 	"github.com/muster/muster/proto/userkey"

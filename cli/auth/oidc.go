@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
-	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -157,7 +157,7 @@ func update(ctx context.Context, env *command.Env, done string, edit func(*clust
 	if err != nil {
 		return err
 	}
-	err = noun.Update(ctx,
+	err = client.Update(ctx,
 		func() (*controlpb.GetClusterResponse, error) {
 			return cluster.GetCluster(ctx, &controlpb.GetClusterRequest{})
 		},

@@ -10,7 +10,7 @@ import (
 
 	"github.com/muster/muster/cli/backupfile"
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/convert/flags"
 )
 
 type options struct {

@@ -19,20 +19,21 @@ import (
 
 	"github.com/muster/muster/cli/backup"
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client"
 	archive "github.com/muster/muster/proto/backup"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 )
 
 // client runs the commands in a directory with the key pair "key", against a server.
-type client struct{ *command.Env }
+type terminal struct{ *command.Env }
 
-func newClient(t testing.TB, s backuppb.BackupServiceServer) client {
+func newClient(t testing.TB, s backuppb.BackupServiceServer) terminal {
 	t.Helper()
 	l, server := bufconn.Listen(1<<20), grpc.NewServer()
 	backuppb.RegisterBackupServiceServer(server, s)
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(server.Stop)
-	conn, err := command.NewConn(func(ctx context.Context) (net.Conn, error) { return l.DialContext(ctx) })
+	conn, err := client.NewConn(func(ctx context.Context) (net.Conn, error) { return l.DialContext(ctx) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,14 +41,14 @@ func newClient(t testing.TB, s backuppb.BackupServiceServer) client {
 	env, _ := command.NewEnv(strings.NewReader(""), os.Stdout, os.Stderr, "test")
 	env.Dir, env.Width, env.Err = t.TempDir(), 0, io.Discard
 	env.Control = func() (grpc.ClientConnInterface, error) { return conn, nil }
-	c := client{env}
+	c := terminal{env}
 	if _, err := c.run(t.Context(), "keygen key"); err != nil {
 		t.Fatal(err)
 	}
 	return c
 }
 
-func (c client) run(ctx context.Context, line string) (string, error) {
+func (c terminal) run(ctx context.Context, line string) (string, error) {
 	var out strings.Builder
 	c.Out = &out
 	cmd := backup.New(c.Env)

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client"
 	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/proto/backup"
 	backuppb "github.com/muster/muster/proto/backup/v1"
@@ -72,7 +73,7 @@ func (s source) fetch(ctx context.Context, notices io.Writer) (archive []byte, m
 	}
 	if s.stale {
 		err = ask()
-	} else if err = command.AwaitLeader(ctx, notices, ask); errdefs.IsUnavailable(err) {
+	} else if err = client.AwaitLeader(ctx, notices, ask); errdefs.IsUnavailable(err) {
 		err = fmt.Errorf("no backup was taken (--stale on a manager needs no quorum): %w", err)
 	}
 	return archive, m, err

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/proto/backup"
 	"github.com/muster/muster/proto/format"
 )
@@ -54,7 +55,7 @@ func verify(ctx context.Context, env *command.Env, keys *backupfile.Decryption, 
 func writeManifest(w io.Writer, m backup.Manifest, now time.Time) {
 	field, o := render.Fields(w), m.Objects
 	field("Cluster", command.Printable(m.ClusterID))
-	field("Taken", fmt.Sprintf("%s (%s)", m.CreatedAt.Format(time.RFC3339), render.Ago(timestamppb.New(m.CreatedAt), now)))
+	field("Taken", fmt.Sprintf("%s (%s)", m.CreatedAt.Format(time.RFC3339), human.Ago(timestamppb.New(m.CreatedAt), now)))
 	field("Manager", command.Printable(m.Hostname+", muster "+m.MusterVersion))
 	field("Log index", m.Index)
 	if m.Stale {

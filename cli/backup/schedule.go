@@ -10,9 +10,9 @@ import (
 
 	"github.com/muster/muster/cli/backupfile"
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
-	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/proto/backup"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -96,7 +96,7 @@ func runSet(ctx context.Context, env *command.Env, spec *clusterpb.BackupSpec, d
 		return fmt.Errorf("the schedule is set and the leader keeps trying, but the first backup failed on %s: %s", b.GetLastFailure().GetHostname(), b.GetLastFailure().GetErr())
 	}
 	fmt.Fprintf(env.Out, "%s stored %s (%s) in %s.\nThe next backup is due at %s.\n",
-		command.Printable(first.GetHostname()), first.GetName(), render.Size(first.GetSizeBytes()), spec.GetDestination(), inZone(spec, backup.NextAttempt(b)))
+		command.Printable(first.GetHostname()), first.GetName(), human.Size(first.GetSizeBytes()), spec.GetDestination(), inZone(spec, backup.NextAttempt(b)))
 	return nil
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/proto/backup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
@@ -98,13 +99,13 @@ func writeSchedule(w io.Writer, c *clusterpb.Cluster, now time.Time) {
 		field("Keep", "all")
 	}
 	for _, key := range s.GetRecipients() {
-		field("Recipient", render.Ellipsis(key, 70)) // a post-quantum key would fill the screen
+		field("Recipient", human.Ellipsis(key, 70)) // a post-quantum key would fill the screen
 	}
 	when := func(a *clusterpb.BackupAttempt) string {
-		return render.Ago(a.GetAt(), now) + " on " + command.Printable(a.GetHostname())
+		return human.Ago(a.GetAt(), now) + " on " + command.Printable(a.GetHostname())
 	}
 	if a := b.GetLastSuccess(); a != nil {
-		field("Last success", fmt.Sprintf("%s: %s (%s)", when(a), a.GetName(), render.Size(a.GetSizeBytes())))
+		field("Last success", fmt.Sprintf("%s: %s (%s)", when(a), a.GetName(), human.Size(a.GetSizeBytes())))
 	}
 	field("Warning", backup.Outdated(c))
 	if a := b.GetLastFailure(); a != nil {
@@ -121,5 +122,5 @@ func writeSchedule(w io.Writer, c *clusterpb.Cluster, now time.Time) {
 }
 
 func inZone(s *clusterpb.BackupSpec, t time.Time) string {
-	return render.InZone(timestamppb.New(t), s.GetTimeZone())
+	return human.InZone(timestamppb.New(t), s.GetTimeZone())
 }

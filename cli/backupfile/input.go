@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/convert/flags"
 )
 
 // Stdio is the file name that means standard input or output.

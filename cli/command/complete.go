@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/muster/muster/client"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -72,7 +73,7 @@ func NodeNames(ctx context.Context, env *Env) ([]string, error) {
 		return nil, err
 	}
 	nodes := controlpb.NewNodeServiceClient(conn)
-	all, err := Nodes(ctx, nodes)
+	all, err := client.ListNodes(ctx, nodes)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +96,7 @@ func ServiceNames(ctx context.Context, env *Env) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := Services(ctx, controlpb.NewServiceServiceClient(conn))
+	all, err := client.ListServices(ctx, controlpb.NewServiceServiceClient(conn))
 	var names []string
 	for _, s := range all {
 		names = append(names, s.GetService().GetSpec().GetName())
@@ -109,7 +110,7 @@ func NetworkNames(ctx context.Context, env *Env) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := Networks(ctx, controlpb.NewNetworkServiceClient(conn))
+	all, err := client.ListNetworks(ctx, controlpb.NewNetworkServiceClient(conn))
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +130,7 @@ func FileNames(kind clusterpb.FileKind) func(context.Context, *Env) ([]string, e
 		if err != nil {
 			return nil, err
 		}
-		all, err := Files(ctx, controlpb.NewFileServiceClient(conn), kind)
+		all, err := client.ListFiles(ctx, controlpb.NewFileServiceClient(conn), kind)
 		if err != nil {
 			return nil, err
 		}
@@ -147,7 +148,7 @@ func VolumeNames(ctx context.Context, env *Env) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := Volumes(ctx, controlpb.NewVolumeServiceClient(conn))
+	all, err := client.ListVolumes(ctx, controlpb.NewVolumeServiceClient(conn))
 	if err != nil {
 		return nil, err
 	}
@@ -160,11 +161,11 @@ func VolumeNames(ctx context.Context, env *Env) ([]string, error) {
 
 // TargetNames lists the services that have tasks, and their slots.
 func TargetNames(ctx context.Context, env *Env) (names []string, err error) {
-	client, err := Client(env, controlpb.NewTaskServiceClient)()
+	api, err := Client(env, controlpb.NewTaskServiceClient)()
 	if err != nil {
 		return nil, err
 	}
-	tasks, err := Tasks(ctx, client, &controlpb.ListTasksRequest{})
+	tasks, err := client.ListTasks(ctx, api, &controlpb.ListTasksRequest{})
 	for _, t := range tasks {
 		if lifecycle.Wanted(t) {
 			names = append(names, t.GetServiceName(), pod.ShortName(t))

@@ -1,39 +1,16 @@
 package command
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"io"
 	"net"
-	"slices"
 	"sync"
-	"sync/atomic"
-	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/keepalive"
 
-	"github.com/muster/muster/cli/contexts"
-	"github.com/muster/muster/cli/endpoint"
-	"github.com/muster/muster/dispatcher/rpcerror"
-	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/contexts"
+	systempb "github.com/muster/muster/proto/system/v1"
 )
-
-// dialTimeout limits how long a command waits to connect to its daemon, unless the Env overrides
-// it.
-const dialTimeout = 5 * time.Second
-
-// timeoutOf returns the dial timeout. It is longer for ssh, where the user may have to type a
-// password.
-func timeoutOf(to endpoint.Endpoint) time.Duration {
-	if to.Scheme == endpoint.SSH {
-		return time.Minute
-	}
-	return dialTimeout
-}
 
 // link is a command's only connection. It is dialed on first use.
 type link struct {
@@ -50,15 +27,12 @@ func (l *link) dial() (*grpc.ClientConn, error) {
 	if l.conn != nil {
 		return l.conn, nil
 	}
-	c, err := l.env.Selected()
+	c, err := client.Connect(context.Background(), l.env.ClientConfig())
 	if err != nil {
 		return nil, err
 	}
-	if err := checkCredential(l.env, c); err != nil {
-		return nil, err
-	}
-	l.conn, err = Connect(context.Background(), l.env, c)
-	return l.conn, err
+	l.conn = c.ClientConn
+	return l.conn, nil
 }
 
 // dialLocal is like dial, for the APIs that a daemon serves only on its socket.
@@ -82,117 +56,47 @@ func (l *link) close() error {
 	return l.conn.Close()
 }
 
-// Connect connects to one of a context's daemons or returns the reason that it cannot. gRPC alone
-// would dial lazily and report only "unavailable". Most commands should use [Env.Control].
+// ClientConfig returns the client settings that the flags and the environment select.
+func (e *Env) ClientConfig() client.Config {
+	return client.Config{
+		Host: e.Host, Context: e.Context, Identity: e.Identity, Timeout: e.Patience, Version: e.Version,
+		Notices: e.Err, Dial: e.Dial, Getenv: e.Getenv, Now: e.Now,
+	}
+}
+
+// Contexts returns the user's stored contexts.
+func (e *Env) Contexts() contexts.Store { return e.ClientConfig().Contexts() }
+
+// Override returns the name of the flag or variable that overrides "context use", or "".
+func (e *Env) Override() string { return e.ClientConfig().Override() }
+
+// Selected returns the context that commands use; see [client.Config.Selected].
+func (e *Env) Selected() (contexts.Context, error) { return e.ClientConfig().Selected() }
+
+// Connect connects to one of a context's daemons. Most commands should use [Env.Control].
 func Connect(ctx context.Context, env *Env, c contexts.Context) (*grpc.ClientConn, error) {
-	to := c.Hosts[0]
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(env.Patience, timeoutOf(to)))
-	defer cancel()
-	switch to.Scheme {
-	case endpoint.TCP:
-		return connectTCP(ctx, env, c)
-	case endpoint.SSH:
-		return connectSSH(ctx, env, to)
-	}
-	if err := probe(ctx, env, to, insecure.NewCredentials()); err != nil {
-		return nil, unreachable(to, err)
-	}
-	return socketClient(env.Err, func(ctx context.Context) (net.Conn, error) { return reach(ctx, env, to) }, userAgent(env))
-}
-
-func connectTCP(ctx context.Context, env *Env, c contexts.Context) (*grpc.ClientConn, error) {
-	creds, err := credentialsOf(env, c)
-	if err != nil {
-		return nil, err
-	}
-	first, err := firstToAnswer(ctx, env, c.Hosts, creds)
-	if err != nil {
-		return nil, err
-	}
-	return newClient(env.Err, append(withFailover(env, c.Hosts, first),
-		grpc.WithTransportCredentials(creds), userAgent(env),
-		// A manager that loses power does not close its connections.
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: dialTimeout}),
-	)...)
-}
-
-// connectSSH passes its first connection to gRPC, so that ssh prompts for a password only once.
-func connectSSH(ctx context.Context, env *Env, to endpoint.Endpoint) (*grpc.ClientConn, error) {
-	first, err := endpoint.DialSSH(ctx, to.Addr)
-	if err != nil {
-		return nil, unreachable(to, err)
-	}
-	var used atomic.Bool
-	conn, err := socketClient(env.Err, func(ctx context.Context) (net.Conn, error) {
-		if used.Swap(true) {
-			return endpoint.DialSSH(ctx, to.Addr)
-		}
-		return first, nil
-	}, userAgent(env))
-	if err != nil {
-		return nil, errors.Join(err, first.Close())
-	}
-	conn.Connect()
-	return conn, nil
-}
-
-// NewConn returns a connection to a daemon's socket for a long-running client. Like a command's
-// connection, it assigns request IDs to writes, waits for a leader and returns errdefs errors. It
-// dials on first use.
-func NewConn(dial func(context.Context) (net.Conn, error)) (*grpc.ClientConn, error) {
-	return socketClient(io.Discard, dial)
-}
-
-func socketClient(notices io.Writer, dial func(context.Context) (net.Conn, error), more ...grpc.DialOption) (*grpc.ClientConn, error) {
-	return newClient(notices, append(more,
-		grpc.WithTransportCredentials(insecure.NewCredentials()), // the socket's file mode controls access
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return dial(ctx) }),
-	)...)
-}
-
-// userAgent sends the client's version, which the daemon includes in its error for an unknown
-// method.
-func userAgent(env *Env) grpc.DialOption { return grpc.WithUserAgent(call.UserAgent(env.Version)) }
-
-// targetScheme makes gRPC pass addresses to the dialer unresolved.
-const targetScheme = "passthrough"
-
-// newClient creates a connection that writes a message to notices when it waits for a leader.
-func newClient(notices io.Writer, transport ...grpc.DialOption) (*grpc.ClientConn, error) {
-	options := []grpc.DialOption{
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(call.MaxMessage)),
-		grpc.WithChainUnaryInterceptor(identify(), retryUnavailable(notices)),
-	}
-	// Error translation is innermost, so that the interceptors above receive errdefs errors.
-	conn, err := grpc.NewClient(targetScheme+":///localhost", slices.Concat(options, transport, rpcerror.DialOptions())...)
-	if err != nil {
-		return nil, fmt.Errorf("prepare a connection: %w", err)
-	}
-	return conn, nil
-}
-
-// reach dials a unix or tcp endpoint.
-func reach(ctx context.Context, env *Env, to endpoint.Endpoint) (net.Conn, error) {
-	dial := env.Dial
-	if dial == nil {
-		dial = new(net.Dialer).DialContext
-	}
-	return dial(ctx, to.Scheme, to.Addr)
+	return client.DialContext(ctx, env.ClientConfig(), c)
 }
 
 // DialSocket returns a raw connection to the local daemon.
 func DialSocket(ctx context.Context, env *Env) (net.Conn, error) {
-	c, err := env.Selected()
+	return client.DialSocket(ctx, env.ClientConfig())
+}
+
+// Repeatable returns a context that makes a command idempotent; see [client.Repeatable].
+func Repeatable(ctx context.Context, env *Env) (context.Context, error) {
+	return client.Repeatable(ctx, env.ClientConfig())
+}
+
+// Items lists the items that the cluster stores and warns about nodes that did not respond.
+func Items(ctx context.Context, env *Env, request *systempb.ListItemsRequest) ([]*systempb.Item, error) {
+	api, err := Client(env, systempb.NewSystemServiceClient)()
 	if err != nil {
 		return nil, err
 	}
-	to := c.Hosts[0]
-	if to.Scheme != endpoint.Unix {
-		return nil, Misusef("this command needs a unix:// host, not %s", to)
+	items, warnings, err := client.ListItems(ctx, api, request, env.Err)
+	for _, w := range warnings {
+		env.Warn("left out: " + w)
 	}
-	conn, err := reach(ctx, env, to)
-	if err != nil {
-		return nil, unreachable(to, err)
-	}
-	return conn, nil
+	return items, err
 }

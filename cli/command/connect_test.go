@@ -142,7 +142,7 @@ func TestDaemonThatCannotBeReached(t *testing.T) {
 			if err == nil || !strings.HasPrefix(err.Error(), "cannot reach the muster daemon at "+tt.host) || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("error = %v, want %q", err, tt.want)
 			}
-			if ExitStatus(err) != ExitFailure || time.Since(start) > dialTimeout+2*time.Second {
+			if ExitStatus(err) != ExitFailure || time.Since(start) > 7*time.Second {
 				t.Errorf("exit status %d after %s", ExitStatus(err), time.Since(start))
 			}
 		})

@@ -1,4 +1,4 @@
 // Package command provides only the code that every command needs: the command's environment (Env),
-// the cluster connection, argument validation, and the single mapping from errors to messages and
-// exit statuses.
+// which connects through package client, argument validation, and the single mapping from errors to
+// messages and exit statuses.
 package command

@@ -62,7 +62,7 @@ type Env struct {
 	// Host and Context hold the --host and --context flags; see [Env.Selected].
 	Host, Context string
 	// Identity is the directory of the node certificate presented to a tcp Host. Empty means
-	// DefaultIdentity.
+	// client.DefaultIdentity.
 	Identity string
 }
 

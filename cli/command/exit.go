@@ -3,9 +3,10 @@ package command
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/errtext"
 )
 
 // Exit statuses. Scripts depend on them: never change what one means.
@@ -54,17 +55,8 @@ func (e *StatusError) Unwrap() error { return e.Err }
 // Exit returns an error that only sets the exit status: [Report] prints nothing for it.
 func Exit(status int) error { return &StatusError{Status: status, Err: errors.New("")} }
 
-// misuse is a usage error: an invalid argument error whose message has no kind suffix.
-type misuse struct{ error }
-
-// Is makes a misuse match errdefs.ErrInvalidArgument.
-func (misuse) Is(target error) bool { return target == errdefs.ErrInvalidArgument }
-
-// Unwrap returns the cause.
-func (m misuse) Unwrap() error { return m.error }
-
 // Misusef returns a usage error for an invalid flag, argument or value.
-func Misusef(format string, args ...any) error { return misuse{fmt.Errorf(format, args...)} }
+func Misusef(format string, args ...any) error { return errtext.Invalidf(format, args...) }
 
 // ExitStatus returns the process exit status for err.
 func ExitStatus(err error) int {

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/spf13/pflag"
+
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/text"
 )
 
 // Report prints err for the user, one line per error. It prints nothing for an interrupt, which the
@@ -39,36 +42,19 @@ func flatten(err error) []error {
 
 // Text returns the message of err as one printable line, without error kind names that only repeat
 // the rest of the message.
-func Text(err error) string {
-	s := Printable(strings.Join(strings.Fields(err.Error()), " "))
-	for _, kind := range []error{
-		errdefs.ErrInvalidArgument, errdefs.ErrFailedPrecondition, errdefs.ErrUnavailable, errdefs.ErrOutOfRange, errdefs.ErrAlreadyExists,
-		errdefs.ErrConflict, errdefs.ErrResourceExhausted,
-	} {
-		s = strings.TrimSuffix(strings.TrimPrefix(s, kind.Error()+": "), ": "+kind.Error())
-	}
-	if doing, ok := strings.CutSuffix(s, ": "+context.Canceled.Error()); ok {
-		return doing + ": interrupted"
-	}
-	if missing.MatchString(s) {
-		s = strings.TrimSuffix(s, ": "+errdefs.ErrNotFound.Error())
-	}
-	return s
-}
+func Text(err error) string { return errtext.Line(err) }
 
-// missing matches a message that already states that something was not found.
-var missing = regexp.MustCompile(`((^|: )no [a-z ]+ ("[^"]*"|\S+)| has no .+): not found$`)
+// Printable returns s with nonprintable characters escaped as in Go strings: \n, \x1b. Text
+// reported by nodes and containers must not be able to control the user's terminal.
+func Printable(s string) string { return text.Printable(s) }
 
 // FlagError converts a flag parser error to a usage error that names the flag, the value and the
 // allowed values.
 func FlagError(path string, err error) error {
-	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
-		return Misusef("--%s %q: %w", invalid.GetFlag().Name, invalid.GetValue(), invalid.Unwrap())
-	}
 	if why, ok := flagGap(path, err); ok {
 		return Misusef("%w: %s; see %q", err, why, path+" --help")
 	}
-	return Misusef("%w; see %q", err, path+" --help")
+	return flags.Error(path, err)
 }
 
 // Misused converts parser errors for flags before the command name to usage errors. Those errors

@@ -7,9 +7,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/contexts"
-	"github.com/muster/muster/cli/endpoint"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/contexts"
+	"github.com/muster/muster/client/endpoint"
 	capb "github.com/muster/muster/proto/ca/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
@@ -32,7 +32,7 @@ func (p clusterParts) fetch(ctx context.Context, conn grpc.ClientConnInterface, 
 }
 
 func managers(ctx context.Context, conn grpc.ClientConnInterface) (hosts []endpoint.Endpoint, _ error) {
-	nodes, err := command.Nodes(ctx, controlpb.NewNodeServiceClient(conn))
+	nodes, err := client.ListNodes(ctx, controlpb.NewNodeServiceClient(conn))
 	for _, n := range nodes {
 		if addr := n.GetNode().GetDescription().GetControlAddr(); addr != "" && n.GetManager() != controlpb.NodeView_REACHABILITY_UNSPECIFIED {
 			hosts = append(hosts, endpoint.Endpoint{Scheme: endpoint.TCP, Addr: addr})

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/contexts"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/client/contexts"
+	"github.com/muster/muster/convert/flags"
 )
 
 // New returns "muster context".

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/contexts"
-	"github.com/muster/muster/cli/endpoint"
-	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/client/contexts"
+	"github.com/muster/muster/client/endpoint"
+	"github.com/muster/muster/convert/flags"
 )
 
 // edits holds the flags that set parts of a context.

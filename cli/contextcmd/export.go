@@ -13,9 +13,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/contexts"
-	"github.com/muster/muster/cli/endpoint"
-	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/client/contexts"
+	"github.com/muster/muster/client/endpoint"
+	"github.com/muster/muster/convert/flags"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"

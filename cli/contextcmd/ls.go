@@ -10,9 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/contexts"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client/contexts"
+	"github.com/muster/muster/client/filter"
 )
 
 // view is a context without its secrets.
@@ -63,7 +64,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 				{Field: "Expires", Header: "EXPIRES"},
 			}
 		},
-		Find: func(_ context.Context, store contexts.Store, _ []string, _ render.Filters) (views []view, _ error) {
+		Find: func(_ context.Context, store contexts.Store, _ []string, _ filter.Values) (views []view, _ error) {
 			names, err := store.Names()
 			if err != nil {
 				return nil, err

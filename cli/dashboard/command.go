@@ -1,3 +1,5 @@
+// Package dashboard implements "muster dashboard", which opens the dashboard of the local daemon or
+// serves one on loopback. The server is in gateway/dashboard.
 package dashboard
 
 import (
@@ -18,8 +20,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/dashboard/session"
-	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/gateway/dashboard"
+	"github.com/muster/muster/gateway/dashboard/session"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
@@ -85,7 +88,7 @@ func serveHere(ctx context.Context, env *command.Env, opts options) error {
 		return fmt.Errorf("%w; choose another address with --listen", err)
 	}
 	defer l.Close()
-	server, err := New(Config{Addr: netip.MustParseAddrPort(l.Addr().String()), Connect: env.Control, Log: slog.New(slog.DiscardHandler)})
+	server, err := dashboard.New(dashboard.Config{Addr: netip.MustParseAddrPort(l.Addr().String()), Connect: env.Control, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return err
 	}

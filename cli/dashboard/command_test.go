@@ -54,6 +54,7 @@ func TestCommandServesUntilInterrupted(t *testing.T) {
 }
 
 func TestRedirectIsPrivate(t *testing.T) {
+	const origin = "http://127.0.0.1:2378"
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	file, err := writeRedirect(origin + "/login?token=T")
 	if err != nil {

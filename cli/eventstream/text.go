@@ -1,3 +1,4 @@
+// Package eventstream writes the cluster's events as text.
 package eventstream
 
 import (
@@ -6,7 +7,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
@@ -21,7 +22,7 @@ func Line(e *eventspb.Event) string {
 	delete(details, "service.id")
 	delete(details, "node.id")
 	return fmt.Sprintf("%s %s %s %s (%s)",
-		e.GetTime().AsTime().Local().Format(TimeLayout), e.GetType(), e.GetAction(), e.GetId(), strings.Join(render.Pairs(details), ", "))
+		e.GetTime().AsTime().Local().Format(TimeLayout), e.GetType(), e.GetAction(), e.GetId(), strings.Join(human.Pairs(details), ", "))
 }
 
 // GapText describes which events are missing.
@@ -30,7 +31,7 @@ func GapText(g *eventspb.Gap) string {
 		g.GetTime().AsTime().Local().Format(time.RFC3339), event.FormatPosition(g.GetThrough()))
 }
 
-// Warn returns a callback that warns the user that Follow was interrupted.
+// Warn returns a callback that warns the user that client.FollowEvents was interrupted.
 func Warn(env *command.Env) func(error) {
 	return func(err error) { env.Warn("waiting for a manager that leads: " + command.Text(err)) }
 }

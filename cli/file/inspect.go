@@ -13,10 +13,11 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/configtree"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/docker"
 	"github.com/muster/muster/proto/file"
 )
 
@@ -61,11 +62,11 @@ func pretty(w io.Writer, r *controlpb.GetFileResponse, now time.Time) {
 	if len(labels) > 0 {
 		fmt.Fprintln(w, "Labels:")
 	}
-	for _, label := range render.Pairs(labels) {
+	for _, label := range human.Pairs(labels) {
 		fmt.Fprintf(w, " %s\n", command.Printable(label))
 	}
-	line("Created", render.Ago(f.GetCreatedAt(), now))
-	line("Updated", render.Ago(f.GetUpdatedAt(), now))
+	line("Created", human.Ago(f.GetCreatedAt(), now))
+	line("Updated", human.Ago(f.GetUpdatedAt(), now))
 	line("Revision", file.Present(f).GetNumber())
 	if name := f.GetSpec().GetDriver(); name != "" {
 		line("Driver", name)
@@ -94,7 +95,7 @@ func listTree(w io.Writer, archive []byte) {
 		if e.Type == fs.ModeSymlink {
 			fmt.Fprintf(w, " %s\n", command.Printable(e.Path+" -> "+string(e.Content)))
 		} else if e.Type.IsRegular() {
-			fmt.Fprintf(w, " %s (%s)\n", command.Printable(e.Path), render.Size(int64(len(e.Content))))
+			fmt.Fprintf(w, " %s (%s)\n", command.Printable(e.Path), human.Size(int64(len(e.Content))))
 		}
 	}
 }

@@ -11,9 +11,11 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/filters"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/human"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
 )
@@ -23,9 +25,9 @@ func (g group) newListCommand() *cobra.Command {
 	return noun.List[controlpb.FileServiceClient, *controlpb.FileView]{
 		Connect: g.connect,
 		Table:   table,
-		Filters: filters.Files(),
-		Find: func(ctx context.Context, files controlpb.FileServiceClient, _ []string, _ render.Filters) ([]*controlpb.FileView, error) {
-			all, err := command.Files(ctx, files, g.kind)
+		Filters: filter.Files(),
+		Find: func(ctx context.Context, files controlpb.FileServiceClient, _ []string, _ filter.Values) ([]*controlpb.FileView, error) {
+			all, err := client.ListFiles(ctx, files, g.kind)
 			if err != nil {
 				return nil, fmt.Errorf("list %ss: %w", g.word, err)
 			}
@@ -57,7 +59,7 @@ func table() render.Table {
 func row(v *controlpb.FileView, now time.Time) render.Row {
 	f := v.GetFile()
 	at := func(t *timestamppb.Timestamp) render.Cell {
-		return render.Cell{Value: t.AsTime().Format(time.RFC3339), Shown: render.Ago(t, now)}
+		return render.Cell{Value: t.AsTime().Format(time.RFC3339), Shown: human.Ago(t, now)}
 	}
 	return render.Row{
 		"ID":        f.GetId(),
@@ -66,7 +68,7 @@ func row(v *controlpb.FileView, now time.Time) render.Row {
 		"CreatedAt": at(f.GetCreatedAt()),
 		"UpdatedAt": at(f.GetUpdatedAt()),
 		"Services":  users(v),
-		"Labels":    strings.Join(render.Pairs(f.GetSpec().GetLabels()), ","),
+		"Labels":    strings.Join(human.Pairs(f.GetSpec().GetLabels()), ","),
 		"Driver":    f.GetSpec().GetDriver(),
 	}
 }

@@ -1,18 +1,10 @@
 package help
 
-import "github.com/spf13/pflag"
+import (
+	"github.com/spf13/pflag"
 
-// groupKey is the annotation that holds the group of a flag.
-const groupKey = "muster-help-group"
-
-// Group puts a flag under the heading "HEADING options". Ungrouped flags come first. Groups follow
-// in the order in which they appear in an unsorted flag set.
-func Group(f *pflag.Flag, heading string) {
-	if f.Annotations == nil {
-		f.Annotations = make(map[string][]string)
-	}
-	f.Annotations[groupKey] = []string{heading}
-}
+	"github.com/muster/muster/convert/flags"
+)
 
 type group struct {
 	heading string // empty for the flags in no group
@@ -25,7 +17,7 @@ func groups(fs *pflag.FlagSet) []group {
 	byHeading := map[string]*pflag.FlagSet{"": list[0].flags}
 	fs.VisitAll(func(f *pflag.Flag) {
 		heading := ""
-		if a := f.Annotations[groupKey]; len(a) > 0 {
+		if a := f.Annotations[flags.GroupAnnotation]; len(a) > 0 {
 			heading = a[0]
 		}
 		if byHeading[heading] == nil {

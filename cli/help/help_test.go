@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/convert/flags"
 )
 
 func TestWidth(t *testing.T) {
@@ -45,9 +45,9 @@ func TestLayout(t *testing.T) {
 	sub := &cobra.Command{Use: "sub ARG", Aliases: []string{"under"}, Short: "Do one thing", Run: func(*cobra.Command, []string) {}}
 	sub.DisableFlagsInUseLine = true
 	sub.Flags().SortFlags = false
-	Group(flags.Var(sub.Flags(), "zeal", "", "of a group", flags.Text, func(string) {}), "spirit")
-	Group(flags.Var(sub.Flags(), "ardour", "", "of the same group", flags.Text, func(string) {}), "spirit")
-	Group(flags.Var(sub.Flags(), "cost", "", "of another", flags.Text, func(string) {}), "money")
+	flags.Group(flags.Var(sub.Flags(), "zeal", "", "of a group", flags.Text, func(string) {}), "spirit")
+	flags.Group(flags.Var(sub.Flags(), "ardour", "", "of the same group", flags.Text, func(string) {}), "spirit")
+	flags.Group(flags.Var(sub.Flags(), "cost", "", "of another", flags.Text, func(string) {}), "money")
 	flags.Repeatable(flags.Var(sub.Flags(), "name", "n", "of none", flags.Text, func(string) {}))
 	root.AddCommand(sub)
 	Install(root, func() int { return 80 })

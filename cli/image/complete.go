@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/convert/human"
 )
 
 // imageNames lists the images on this node as users write them.
@@ -12,13 +14,13 @@ func imageNames(ctx context.Context, env *command.Env) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := command.Images(ctx, node)
+	all, err := client.ListImages(ctx, node)
 	if err != nil {
 		return nil, err
 	}
 	var names []string
 	for _, i := range all {
-		if repository, tag := split(i.GetName()); tag != none {
+		if repository, tag := human.SplitImage(i.GetName()); tag != human.NoTag {
 			names = append(names, repository+":"+tag)
 		}
 	}

@@ -11,9 +11,12 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/convert/human"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -28,18 +31,18 @@ func newHistoryCommand(env *command.Env) *cobra.Command {
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, imageNames),
 	}
-	var human, noTrunc bool
-	cmd.Flags().BoolVar(&human, "human", true, "round sizes and times")
+	var readable, noTrunc bool
+	cmd.Flags().BoolVar(&readable, "human", true, "round sizes and times")
 	flags.On(cmd.Flags(), &noTrunc, "no-trunc", "", "do not shorten output")
 	return noun.List[controlpb.ImageServiceClient, dockerimage.HistoryResponseItem]{
 		Connect: env.Images,
 		Table:   historyTable,
-		Find: func(ctx context.Context, node controlpb.ImageServiceClient, args []string, _ render.Filters) ([]dockerimage.HistoryResponseItem, error) {
-			d, err := Describe(ctx, node, args[0])
+		Find: func(ctx context.Context, node controlpb.ImageServiceClient, args []string, _ filter.Values) ([]dockerimage.HistoryResponseItem, error) {
+			d, err := client.DescribeImage(ctx, node, args[0])
 			return d.Steps(), err
 		},
 		Rows: noun.Each(func(step dockerimage.HistoryResponseItem) render.Row {
-			return historyRow(step, env.Now(), human, noTrunc)
+			return historyRow(step, env.Now(), readable, noTrunc)
 		}),
 	}.Command(env, cmd)
 }
@@ -55,17 +58,17 @@ func historyTable() render.Table {
 	}
 }
 
-func historyRow(step dockerimage.HistoryResponseItem, now time.Time, human, noTrunc bool) render.Row {
+func historyRow(step dockerimage.HistoryResponseItem, now time.Time, readable, noTrunc bool) render.Row {
 	id, by := step.ID, strings.Join(strings.Fields(step.CreatedBy), " ")
 	if !noTrunc {
-		id, by = render.ID(strings.TrimPrefix(id, "sha256:"), false), render.Ellipsis(by, commandWidth)
+		id, by = human.ID(strings.TrimPrefix(id, "sha256:"), false), human.Ellipsis(by, commandWidth)
 	}
-	row := render.Row{"ID": id, "CreatedBy": by, "Size": render.Size(step.Size), "Comment": step.Comment, "CreatedSince": "", "CreatedAt": ""}
+	row := render.Row{"ID": id, "CreatedBy": by, "Size": human.Size(step.Size), "Comment": step.Comment, "CreatedSince": "", "CreatedAt": ""}
 	if step.Created > 0 {
 		created := time.Unix(step.Created, 0).UTC()
-		row["CreatedSince"], row["CreatedAt"] = render.Ago(timestamppb.New(created), now), created.Format(time.RFC3339)
+		row["CreatedSince"], row["CreatedAt"] = human.Ago(timestamppb.New(created), now), created.Format(time.RFC3339)
 	}
-	if !human {
+	if !readable {
 		row["CreatedSince"], row["Size"] = row["CreatedAt"], strconv.FormatInt(step.Size, 10)
 	}
 	return row

@@ -4,13 +4,14 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
-	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/human"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -38,11 +39,11 @@ type details struct {
 func (d details) Id() string { return d.ID }
 
 func inspect(ctx context.Context, node controlpb.ImageServiceClient, name string) (details, error) {
-	all, err := command.Images(ctx, node)
+	all, err := client.ListImages(ctx, node)
 	if err != nil {
 		return details{}, fmt.Errorf("list images: %w", err)
 	}
-	i, err := find(all, name)
+	i, err := filter.FindImage(all, name)
 	if err != nil {
 		return details{}, err
 	}
@@ -51,25 +52,8 @@ func inspect(ctx context.Context, node controlpb.ImageServiceClient, name string
 	if i.GetCreatedAt() != nil {
 		d.Created = i.GetCreatedAt().AsTime()
 	}
-	d.RepoTags, d.RepoDigests = Names(all, d.ID)
+	d.RepoTags, d.RepoDigests = human.ImageNames(all, d.ID)
 	return d, nil
-}
-
-// Names returns Docker's RepoTags and RepoDigests of the image with a digest. all is
-// ordered by name. Neither result is nil.
-func Names(all []*controlpb.LocalImage, digest string) (tags, digests []string) {
-	tags, digests = []string{}, []string{}
-	for _, i := range all {
-		if i.GetDigest() != digest {
-			continue
-		}
-		repository, tag := split(i.GetName())
-		digests = slices.Compact(append(digests, repository+"@"+digest))
-		if tag != none {
-			tags = append(tags, repository+":"+tag)
-		}
-	}
-	return tags, digests
 }
 
 func pretty(w io.Writer, d details, _ time.Time) {
@@ -80,7 +64,7 @@ func pretty(w io.Writer, d details, _ time.Time) {
 	}
 	line("ID", d.ID)
 	line("Tags", d.RepoTags...)
-	line("Size", render.Size(d.Size))
+	line("Size", human.Size(d.Size))
 	line("Platforms", d.Platforms...)
-	line("Labels", render.Pairs(d.Config.Labels)...)
+	line("Labels", human.Pairs(d.Config.Labels)...)
 }

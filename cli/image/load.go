@@ -2,17 +2,14 @@ package image
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
-	"github.com/muster/muster/internal/chunk"
-	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/proto/image"
 )
 
@@ -65,7 +62,7 @@ func runLoad(ctx context.Context, env *command.Env, opts loadOptions) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	progress, err := Upload(ctx, node, in)
+	progress, err := client.LoadImage(ctx, node, in)
 	if err != nil {
 		return err
 	}
@@ -90,34 +87,4 @@ func open(path string) (*os.File, error) {
 		return nil, command.Misusef("load image: %s is a directory: name a tar archive, such as \"docker save\" writes", path)
 	}
 	return f, nil
-}
-
-// Upload sends an archive to a node, until ctx is done. progress returns the node's progress
-// reports, and io.EOF once the images are loaded. After any other error, a Read of in may still be
-// in progress.
-func Upload(ctx context.Context, node controlpb.ImageServiceClient, in io.Reader) (progress func() (*controlpb.ImageProgress, error), err error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	stream, err := node.LoadImage(ctx)
-	if err != nil {
-		cancel(nil)
-		return nil, err
-	}
-	sent := make(chan struct{})
-	go func() {
-		defer close(sent)
-		err := chunk.Copy(func(data []byte) error { return stream.Send(&controlpb.LoadImageRequest{Data: data}) }, in)
-		if err != nil && !errors.Is(err, io.EOF) { // after io.EOF, the response carries the node's error
-			cancel(fmt.Errorf("read: %w", err))
-		}
-		_ = stream.CloseSend()
-	}()
-	return func() (*controlpb.ImageProgress, error) {
-		r, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			<-sent // read the input to its end
-		} else if err != nil && ctx.Err() != nil {
-			err = context.Cause(ctx)
-		}
-		return r.GetProgress(), err
-	}, nil
 }

@@ -3,8 +3,6 @@ package image
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -12,11 +10,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/convert/human"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/image"
 )
 
 func newListCommand(env *command.Env) *cobra.Command {
@@ -35,36 +35,15 @@ func newListCommand(env *command.Env) *cobra.Command {
 	return noun.List[controlpb.ImageServiceClient, *controlpb.LocalImage]{
 		Connect: env.Images,
 		Table:   func() render.Table { return listTable(digests) },
-		Filters: Filters(env.Now),
-		Find: func(ctx context.Context, node controlpb.ImageServiceClient, args []string, f render.Filters) ([]*controlpb.LocalImage, error) {
-			return List(ctx, node, args, f, env.Now())
+		Filters: filter.Images(env.Now),
+		Find: func(ctx context.Context, node controlpb.ImageServiceClient, args []string, f filter.Values) ([]*controlpb.LocalImage, error) {
+			return client.FindImages(ctx, node, args, f, env.Now())
 		},
 		Compare: func(a, b *controlpb.LocalImage) int {
 			return cmp.Or(b.GetCreatedAt().AsTime().Compare(a.GetCreatedAt().AsTime()), cmp.Compare(a.GetName(), b.GetName()))
 		},
 		Rows: noun.Each(func(i *controlpb.LocalImage) render.Row { return listRow(env, i, noTrunc) }),
 	}.Command(env, cmd)
-}
-
-// List returns all images, or those that match the shell pattern in args. It applies those
-// [Filters] that have no Match.
-func List(ctx context.Context, node controlpb.ImageServiceClient, args []string, f render.Filters, now time.Time) ([]*controlpb.LocalImage, error) {
-	if len(args) > 0 {
-		if err := checkPattern(args[0]); err != nil {
-			return nil, err
-		}
-	}
-	all, err := command.Images(ctx, node)
-	if err != nil {
-		return nil, fmt.Errorf("list images: %w", err)
-	}
-	within, err := bounds(f, all, now)
-	if err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(all, func(i *controlpb.LocalImage) bool {
-		return !within(i) || len(args) > 0 && !fits(args[0], i.GetName())
-	}), nil
 }
 
 func listTable(digests bool) render.Table {
@@ -82,11 +61,11 @@ func listTable(digests bool) render.Table {
 }
 
 func listRow(env *command.Env, i *controlpb.LocalImage, noTrunc bool) render.Row {
-	repository, tag := split(i.GetName())
+	repository, tag := human.SplitImage(i.GetName())
 	imageID := i.GetDigest()
 	if !noTrunc {
 		_, hex, _ := strings.Cut(imageID, ":")
-		imageID = render.ID(hex, false)
+		imageID = human.ID(hex, false)
 	}
 	created := i.GetCreatedAt() // unset if the image has no build time
 	row := render.Row{
@@ -94,8 +73,8 @@ func listRow(env *command.Env, i *controlpb.LocalImage, noTrunc bool) render.Row
 		"Tag":          tag,
 		"Digest":       i.GetDigest(),
 		"ID":           imageID,
-		"CreatedSince": render.Ago(created, env.Now()),
-		"Size":         render.Size(i.GetSizeBytes()),
+		"CreatedSince": human.Ago(created, env.Now()),
+		"Size":         human.Size(i.GetSizeBytes()),
 		"Containers":   strconv.FormatUint(uint64(i.GetUsedBy()), 10),
 		"Platforms":    strings.Join(i.GetPlatforms(), ", "),
 		"CreatedAt":    "",
@@ -104,16 +83,4 @@ func listRow(env *command.Env, i *controlpb.LocalImage, noTrunc bool) render.Row
 		row["CreatedAt"] = created.AsTime().Format(time.RFC3339)
 	}
 	return row
-}
-
-// none is shown as the tag of an untagged image.
-const none = "<none>"
-
-// split returns the repository and tag of a name, in familiar form.
-func split(name string) (repository, tag string) {
-	ref, err := image.Parse(name)
-	if err != nil {
-		return name, none
-	}
-	return ref.FamiliarName(), cmp.Or(ref.Tag, none)
 }

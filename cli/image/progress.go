@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/convert/human"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
@@ -39,7 +39,7 @@ func watch(env *command.Env, quiet bool, recv func() (*controlpb.ImageProgress, 
 		case env.Screen != nil:
 			open = true
 			columns, _ := env.Screen()
-			fmt.Fprintf(env.Err, "\r\x1b[2K%s", render.Ellipsis(line(p), columns))
+			fmt.Fprintf(env.Err, "\r\x1b[2K%s", human.Ellipsis(line(p), columns))
 		case p.GetStage() != stage:
 			fmt.Fprintln(env.Err, p.GetStage())
 		}
@@ -50,9 +50,9 @@ func watch(env *command.Env, quiet bool, recv func() (*controlpb.ImageProgress, 
 func line(p *controlpb.ImageProgress) string {
 	switch {
 	case p.GetTotalBytes() > 0:
-		return fmt.Sprintf("%s %s of %s", p.GetStage(), render.Size(p.GetDoneBytes()), render.Size(p.GetTotalBytes()))
+		return fmt.Sprintf("%s %s of %s", p.GetStage(), human.Size(p.GetDoneBytes()), human.Size(p.GetTotalBytes()))
 	case p.GetDoneBytes() > 0:
-		return fmt.Sprintf("%s %s", p.GetStage(), render.Size(p.GetDoneBytes()))
+		return fmt.Sprintf("%s %s", p.GetStage(), human.Size(p.GetDoneBytes()))
 	}
 	return p.GetStage()
 }

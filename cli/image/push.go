@@ -7,11 +7,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
-	"github.com/muster/muster/cli/login"
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/login"
+	"github.com/muster/muster/convert/flags"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/image"
 )
 
 func newPushCommand(env *command.Env) *cobra.Command {
@@ -51,20 +50,10 @@ func runPush(ctx context.Context, env *command.Env, r *controlpb.PushImageReques
 		return r.GetProgress(), err
 	})
 	for _, i := range pushed {
-		if notice := PushNotice(ctx, node, i); notice != "" {
+		if notice := client.PushNotice(ctx, node, i); notice != "" {
 			env.Warn(notice)
 		}
 		fmt.Fprintf(env.Out, "%s@%s\n", i.GetName(), i.GetDigest())
 	}
 	return err
-}
-
-// PushNotice returns a warning if only one platform of an image was pushed, and "" if the entire
-// image was.
-func PushNotice(ctx context.Context, node controlpb.ImageServiceClient, pushed *clusterpb.NodeImage) string {
-	d, err := Describe(ctx, node, pushed.GetName())
-	if err != nil || d.Digest == pushed.GetDigest() {
-		return ""
-	}
-	return fmt.Sprintf("%s was pushed for %s/%s only: this node holds no other platform", image.Familiar(pushed.GetName()), d.OS, d.Architecture)
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
-	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/internal/archive"
 )
 
@@ -35,7 +35,7 @@ func newCopyCommand(env *command.Env) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			copied, err := runCopy(cmd.Context(), env, parseLocation(args[0]), parseLocation(args[1]), opts)
 			if err == nil && env.Screen != nil && !opts.quiet && args[1] != "-" {
-				fmt.Fprintf(env.Err, "Copied %s to %s\n", render.Size(copied), command.Printable(args[1]))
+				fmt.Fprintf(env.Err, "Copied %s to %s\n", human.Size(copied), command.Printable(args[1]))
 			}
 			return err
 		},

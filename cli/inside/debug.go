@@ -6,8 +6,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
-	"github.com/muster/muster/cli/login"
+	"github.com/muster/muster/client/login"
+	"github.com/muster/muster/convert/flags"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 

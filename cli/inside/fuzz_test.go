@@ -2,6 +2,8 @@ package inside
 
 import (
 	"testing"
+
+	"github.com/muster/muster/convert/flags"
 )
 
 // FuzzArguments: no input causes a panic.
@@ -12,6 +14,6 @@ func FuzzArguments(f *testing.F) {
 	f.Fuzz(func(_ *testing.T, s string) {
 		parseLocation(s)
 		_, _ = parsePortPair(s)
-		_, _ = ParseKeys(s)
+		_, _ = flags.ParseKeys(s)
 	})
 }

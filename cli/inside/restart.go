@@ -3,21 +3,12 @@ package inside
 import (
 	"context"
 	"errors"
-	"fmt"
-	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
-	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/lifecycle"
-	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/client"
 )
-
-// restartPoll is the polling interval for a restart.
-const restartPoll = 250 * time.Millisecond
 
 func newRestartCommand(env *command.Env) *cobra.Command {
 	return forEachTask(env, &cobra.Command{
@@ -34,49 +25,9 @@ func newRestartCommand(env *command.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err = Restart(ctx, conn, t.GetTaskId(), t.GetName()); err != nil && ctx.Err() != nil {
+		if err = client.RestartTask(ctx, conn, t.GetTaskId(), t.GetName()); err != nil && ctx.Err() != nil {
 			return &command.StatusError{Status: command.ExitInterrupted, Err: errors.New("interrupted: a restart that has begun goes on in the background")}
 		}
 		return err
 	})
-}
-
-// Restart replaces a task and waits for the result. name identifies the task in errors. No timeout
-// is needed, because managers apply the service's progress deadline to the new task.
-func Restart(ctx context.Context, conn grpc.ClientConnInterface, taskID, name string) error {
-	begun, err := controlpb.NewTaskServiceClient(conn).RestartTask(ctx, &controlpb.RestartTaskRequest{Task: taskID})
-	if err != nil {
-		return err
-	}
-	for {
-		r, err := controlpb.NewServiceServiceClient(conn).GetService(ctx, &controlpb.GetServiceRequest{Service: begun.GetServiceId()})
-		if err != nil {
-			return err
-		}
-		switch status := r.GetService().GetRebalance(); {
-		case status.GetRestart() != taskID:
-			return checkReplaced(ctx, conn, taskID, name)
-		case status.GetErr() != "":
-			return fmt.Errorf("the restart of %s failed: %s", name, status.GetErr())
-		case !rollout.IsRebalancing(r.GetService()):
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(restartPoll):
-		}
-	}
-}
-
-// checkReplaced determines the result of a restart whose status a later restart has overwritten.
-func checkReplaced(ctx context.Context, conn grpc.ClientConnInterface, taskID, name string) error {
-	r, err := controlpb.NewTaskServiceClient(conn).GetTask(ctx, &controlpb.GetTaskRequest{Task: taskID})
-	switch {
-	case errdefs.IsNotFound(err):
-		return nil
-	case err == nil && lifecycle.Wanted(r.GetTask()):
-		return fmt.Errorf("the restart of %s failed: the old task runs on", name)
-	}
-	return err
 }

@@ -1,40 +1,21 @@
 package inside
 
 import (
-	"errors"
 	"fmt"
 	"os"
-	"slices"
-	"strings"
 
-	mobyterm "github.com/moby/term"
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/convert/flags"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// DefaultDetachKeys are Docker's.
-const DefaultDetachKeys = "ctrl-p,ctrl-q"
-
 func addDetachKeys(fs *pflag.FlagSet, keys *[]byte) {
-	*keys, _ = ParseKeys(DefaultDetachKeys)
-	kind := flags.Kind[[]byte]{Name: "keys", Parse: ParseKeys}
-	flags.Default(flags.Var(fs, "detach-keys", "", `keys that leave a terminal and let the process run on; "" for none`, kind, flags.Into(keys)), DefaultDetachKeys)
-}
-
-// ParseKeys reads a sequence of keys such as [DefaultDetachKeys]; "" is none.
-func ParseKeys(s string) ([]byte, error) {
-	if s == "" {
-		return nil, nil
-	}
-	keys, err := mobyterm.ToBytes(s)
-	if err != nil || slices.Contains(strings.Split(s, ","), "") {
-		return nil, errors.New("must be characters or ctrl-LETTER, separated by commas, such as " + DefaultDetachKeys)
-	}
-	return keys, nil
+	*keys, _ = flags.ParseKeys(flags.DefaultDetachKeys)
+	kind := flags.Kind[[]byte]{Name: "keys", Parse: flags.ParseKeys}
+	flags.Default(flags.Var(fs, "detach-keys", "", `keys that leave a terminal and let the process run on; "" for none`, kind, flags.Into(keys)), flags.DefaultDetachKeys)
 }
 
 // keyboard returns the descriptor of standard input if that is a terminal.

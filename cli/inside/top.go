@@ -11,6 +11,8 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/human"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
@@ -18,7 +20,7 @@ func newTopCommand(env *command.Env) *cobra.Command {
 	return noun.List[grpc.ClientConnInterface, *insidepb.Process]{
 		Connect: env.Control,
 		Table:   processTable,
-		Find: func(ctx context.Context, _ grpc.ClientConnInterface, args []string, _ render.Filters) ([]*insidepb.Process, error) {
+		Find: func(ctx context.Context, _ grpc.ClientConnInterface, args []string, _ filter.Values) ([]*insidepb.Process, error) {
 			t, err := find(ctx, env, args[0], anyTask)
 			if err != nil {
 				return nil, err
@@ -32,7 +34,7 @@ func newTopCommand(env *command.Env) *cobra.Command {
 		Rows: noun.Each(func(p *insidepb.Process) render.Row {
 			return render.Row{
 				"User": p.GetUser(), "PID": fmt.Sprint(p.GetPid()), "PPID": fmt.Sprint(p.GetParentPid()), "NodePID": fmt.Sprint(p.GetNodePid()),
-				"State": p.GetState(), "Started": render.Ago(p.GetStartedAt(), env.Now()), "RSS": render.Memory(p.GetResidentBytes()),
+				"State": p.GetState(), "Started": human.Ago(p.GetStartedAt(), env.Now()), "RSS": human.Memory(p.GetResidentBytes()),
 				"Time": p.GetCpuTime().AsDuration().Round(time.Millisecond).String(), "Command": p.GetCommand(),
 			}
 		}),

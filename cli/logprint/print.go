@@ -12,11 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/containerd/errdefs"
-
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/cli/task"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/convert/human"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	logspb "github.com/muster/muster/proto/logs/v1"
@@ -70,6 +69,12 @@ type stream struct {
 	kind            logspb.LogMessage_Stream
 }
 
+// Follow prints the logs that request selects; see [client.FollowLogs].
+func (p *Printer) Follow(ctx context.Context, api controlpb.LogServiceClient, request *controlpb.SubscribeLogsRequest) error {
+	defer p.endLine()
+	return client.FollowLogs(ctx, api, request, p.Lookup, func(r *controlpb.SubscribeLogsResponse) error { return p.printResponse(ctx, r) })
+}
+
 // Copy prints all messages until the stream ends. Warnings about unreachable nodes go to Err.
 func (p *Printer) Copy(ctx context.Context, in controlpb.LogService_SubscribeLogsClient) error {
 	defer p.endLine()
@@ -81,15 +86,27 @@ func (p *Printer) Copy(ctx context.Context, in controlpb.LogService_SubscribeLog
 		if err != nil {
 			return err
 		}
-		if r.GetPrinting() != nil {
-			p.Printing = r.GetPrinting().GetTaskIds()
-		}
-		if r.GetWarning() != "" {
-			p.Warn(r.GetWarning())
-		}
-		if err := p.Print(ctx, r.GetMessages()...); err != nil {
+		if err := p.printResponse(ctx, r); err != nil {
 			return err
 		}
+	}
+}
+
+func (p *Printer) printResponse(ctx context.Context, r *controlpb.SubscribeLogsResponse) error {
+	if r.GetPrinting() != nil {
+		p.Printing = r.GetPrinting().GetTaskIds()
+	}
+	if r.GetWarning() != "" {
+		p.Warn(r.GetWarning())
+	}
+	return p.Print(ctx, r.GetMessages()...)
+}
+
+// WarnOfGone warns about those of the given tasks that no longer exist, because their last log
+// lines may not have arrived.
+func (p *Printer) WarnOfGone(ctx context.Context, tasks []string) {
+	if warning := client.RemovedTasksWarning(ctx, p.Lookup, tasks); warning != "" {
+		p.Warn(warning)
 	}
 }
 
@@ -102,25 +119,6 @@ func (p *Printer) Warn(text string) {
 	p.endLine()
 	fmt.Fprintf(p.Err, "muster: warning: %s\n", command.Printable(text))
 }
-
-// WarnOfGone warns about those of the given tasks that no longer exist, because their last log
-// lines may not have arrived.
-func (p *Printer) WarnOfGone(ctx context.Context, tasks []string) {
-	ctx, cancel := context.WithTimeout(ctx, goneTimeout)
-	defer cancel()
-	var gone []string
-	for _, id := range tasks {
-		if _, err := p.Lookup(ctx, id); errdefs.IsNotFound(err) {
-			gone = append(gone, id)
-		}
-	}
-	if len(gone) > 0 {
-		p.Warn("removed while no manager was heard: their last lines may be missing: tasks " + strings.Join(gone, ", "))
-	}
-}
-
-// goneTimeout limits the lookups in WarnOfGone.
-const goneTimeout = 5 * time.Second
 
 // Print writes messages in as few writes as their order allows. A partial line is continued without
 // a prefix by its next fragment, unless another stream intervenes. Print fails if the output has no
@@ -242,7 +240,7 @@ func (p *Printer) from(ctx context.Context, m *logspb.LogMessage) string {
 	if t != nil {
 		name = p.Names.Task(t)
 	}
-	if id := render.ID(m.GetTaskId(), p.NoTrunc); !p.NoTaskIDs || name == "" {
+	if id := human.ID(m.GetTaskId(), p.NoTrunc); !p.NoTaskIDs || name == "" {
 		name = strings.TrimPrefix(name+"."+id, ".")
 	}
 	if m.GetContainer() != "" {

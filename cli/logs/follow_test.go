@@ -3,7 +3,6 @@ package logs
 import (
 	"bytes"
 	"context"
-	"errors"
 	"io"
 	"strings"
 	"testing"
@@ -70,7 +69,7 @@ func TestManagersThatFallSilent(t *testing.T) {
 				p := &logprint.Printer{Out: &out, Err: &warned, Options: logprint.Options{Raw: true}}
 				began := time.Now()
 				err := Copy(t.Context(), &silentLogs{after: tt.after}, p, &controlpb.SubscribeLogsRequest{Options: &logspb.LogOptions{Follow: tt.follow}})
-				if !errors.Is(err, errSilent) || time.Since(began) > tt.took {
+				if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "sent nothing for 10s") || time.Since(began) > tt.took {
 					t.Errorf("ended after %v with %v", time.Since(began), err)
 				}
 				if tt.follow && !strings.Contains(warned.String(), "warning: the managers have sent nothing for 10s, asking again\n") {
@@ -81,21 +80,6 @@ func TestManagersThatFallSilent(t *testing.T) {
 				}
 			})
 		})
-	}
-}
-
-// The requested range may already be complete when a manager is lost.
-func TestGoOnEndsAtUntil(t *testing.T) {
-	at := time.Unix(100, 0)
-	for until, want := range map[time.Duration]bool{0: false, 1: true, time.Second: true} {
-		o := &logspb.LogOptions{Until: timestamppb.New(at.Add(until))}
-		if got := goOn(o, at); got != want {
-			t.Errorf("until %v after the last line: goes on %v, want %v", until, got, want)
-		}
-	}
-	o := &logspb.LogOptions{Tail: 3}
-	if !goOn(o, at) || o.GetTail() != -1 || !o.GetSince().AsTime().Equal(at.Add(1)) {
-		t.Errorf("goes on with %v", o)
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/logprint"
+	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/proto/loggrep"
 	logspb "github.com/muster/muster/proto/logs/v1"
 )

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/logprint"
 	"github.com/muster/muster/cli/task"
+	"github.com/muster/muster/client"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/pod"
@@ -52,7 +53,7 @@ func find(ctx context.Context, env *command.Env, name string) (*selection, error
 // selectServices selects one or more services.
 func selectServices(ctx context.Context, conn grpc.ClientConnInterface, services ...*clusterpb.Service) (s *selection, err error) {
 	s = &selection{conn: conn, services: services}
-	s.tasks, err = command.Tasks(ctx, controlpb.NewTaskServiceClient(conn), &controlpb.ListTasksRequest{ServiceIds: s.serviceIDs()})
+	s.tasks, err = client.ListTasks(ctx, controlpb.NewTaskServiceClient(conn), &controlpb.ListTasksRequest{ServiceIds: s.serviceIDs()})
 	if err != nil {
 		return nil, fmt.Errorf("list tasks: %w", err)
 	}

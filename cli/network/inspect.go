@@ -8,10 +8,11 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/convert/flags"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/docker"
 )
 
 func newInspectCommand(env *command.Env) *cobra.Command {
@@ -65,7 +66,7 @@ func get(ctx context.Context, conn grpc.ClientConnInterface, name string) (view,
 		return v, err
 	}
 	v.GetNetworkResponse = r
-	all, err := command.Nodes(ctx, controlpb.NewNodeServiceClient(conn))
+	all, err := client.ListNodes(ctx, controlpb.NewNodeServiceClient(conn))
 	if err != nil {
 		return v, fmt.Errorf("list nodes: %w", err)
 	}

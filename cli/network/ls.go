@@ -11,12 +11,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/filters"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/convert/human"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/docker"
 )
 
 func newListCommand(env *command.Env) *cobra.Command {
@@ -31,8 +33,8 @@ func newListCommand(env *command.Env) *cobra.Command {
 	return noun.List[controlpb.NetworkServiceClient, *controlpb.NetworkView]{
 		Connect: command.Client(env, controlpb.NewNetworkServiceClient),
 		Table:   table,
-		Filters: filters.Networks(),
-		Find: func(ctx context.Context, networks controlpb.NetworkServiceClient, _ []string, _ render.Filters) ([]*controlpb.NetworkView, error) {
+		Filters: filter.Networks(),
+		Find: func(ctx context.Context, networks controlpb.NetworkServiceClient, _ []string, _ filter.Values) ([]*controlpb.NetworkView, error) {
 			return list(ctx, networks)
 		},
 		Compare: func(a, b *controlpb.NetworkView) int { return cmp.Compare(name(a), name(b)) },
@@ -41,7 +43,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 }
 
 func list(ctx context.Context, networks controlpb.NetworkServiceClient) ([]*controlpb.NetworkView, error) {
-	all, err := command.Networks(ctx, networks)
+	all, err := client.ListNetworks(ctx, networks)
 	if err != nil {
 		return nil, fmt.Errorf("list networks: %w", err)
 	}
@@ -70,14 +72,14 @@ func table() render.Table {
 func row(v *controlpb.NetworkView, noTrunc bool) render.Row {
 	n := docker.NetworkOf(v.GetNetwork())
 	return render.Row{
-		"ID":        render.ID(n.ID, noTrunc),
+		"ID":        human.ID(n.ID, noTrunc),
 		"Name":      n.Name,
 		"Driver":    n.Driver,
 		"Scope":     n.Scope,
 		"IPv4":      n.EnableIPv4,
 		"IPv6":      n.EnableIPv6,
 		"Internal":  n.Internal,
-		"Labels":    strings.Join(render.Pairs(n.Labels), ","),
+		"Labels":    strings.Join(human.Pairs(n.Labels), ","),
 		"CreatedAt": n.Created.Format(time.RFC3339),
 		"Subnets":   strings.Join(v.GetNetwork().GetSubnets(), ", "),
 		"Services":  strconv.FormatUint(uint64(v.GetServices()), 10),

@@ -11,7 +11,8 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/render"
-	"github.com/muster/muster/proto/docker"
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/network"
 )
@@ -25,12 +26,12 @@ func pretty(w io.Writer, v view, now time.Time) {
 	if len(n.Labels) > 0 {
 		fmt.Fprintln(w, "Labels:")
 	}
-	for _, label := range render.Pairs(n.Labels) {
+	for _, label := range human.Pairs(n.Labels) {
 		fmt.Fprintf(w, " %s\n", command.Printable(label))
 	}
-	line("Created", render.Ago(v.GetNetwork().GetCreatedAt(), now))
+	line("Created", human.Ago(v.GetNetwork().GetCreatedAt(), now))
 	line("Internal", n.Internal)
-	for _, option := range render.Pairs(n.Options) {
+	for _, option := range human.Pairs(n.Options) {
 		line("Option", strings.TrimSuffix(option, "="))
 	}
 	for _, c := range n.IPAM.Config {

@@ -11,11 +11,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/filters"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
-	"github.com/muster/muster/cli/prune"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/flags"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -27,9 +26,9 @@ func newPruneCommand(env *command.Env) *cobra.Command {
 	}
 	var force bool
 	flags.On(cmd.Flags(), &force, "force", "f", "do not ask")
-	filter := render.PruneFlag(cmd.Flags(), "label", "label!", "until")
+	selection := render.PruneFlag(cmd.Flags(), "label", "label!", "until")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		fits, err := prune.Filter(filter, env.Now())
+		fits, err := filter.Prune(selection, env.Now())
 		if err != nil {
 			return err
 		}
@@ -49,7 +48,7 @@ func runPrune(ctx context.Context, env *command.Env, fits func(map[string]string
 		return err
 	}
 	all = slices.DeleteFunc(all, func(v *controlpb.NetworkView) bool {
-		return !filters.UnusedNetwork(v) || !fits(v.GetNetwork().GetSpec().GetLabels(), v.GetNetwork().GetCreatedAt().AsTime())
+		return !filter.UnusedNetwork(v) || !fits(v.GetNetwork().GetSpec().GetLabels(), v.GetNetwork().GetCreatedAt().AsTime())
 	})
 	if len(all) == 0 {
 		return nil
@@ -65,7 +64,7 @@ func runPrune(ctx context.Context, env *command.Env, fits func(map[string]string
 	fmt.Fprintln(env.Out, "Deleted Networks:")
 	return noun.ForEach(all, func(v *controlpb.NetworkView) error {
 		_, err := networks.RemoveNetwork(ctx, &controlpb.RemoveNetworkRequest{Network: v.GetNetwork().GetId()})
-		if prune.Overtaken(err) {
+		if filter.LostRace(err) {
 			return nil
 		}
 		if err == nil {

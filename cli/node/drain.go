@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/task"
+	"github.com/muster/muster/client"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -62,7 +63,7 @@ func progressOf(left int, waits string) string {
 
 // tasksLeft lists the non-terminal tasks on a node.
 func tasksLeft(ctx context.Context, tasks controlpb.TaskServiceClient, node string) ([]*clusterpb.Task, error) {
-	all, err := command.Tasks(ctx, tasks, &controlpb.ListTasksRequest{NodeIds: []string{node}})
+	all, err := client.ListTasks(ctx, tasks, &controlpb.ListTasksRequest{NodeIds: []string{node}})
 	return slices.DeleteFunc(all, func(t *clusterpb.Task) bool { return lifecycle.Ended(t.GetStatus().GetState()) }), err
 }
 
@@ -77,7 +78,7 @@ func waitsFor(ctx context.Context, tasks controlpb.TaskServiceClient, names task
 	}
 	slices.Sort(r.ServiceIds)
 	r.ServiceIds = slices.Compact(r.ServiceIds)
-	all, err := command.Tasks(ctx, tasks, r)
+	all, err := client.ListTasks(ctx, tasks, r)
 	if err != nil {
 		return "", err
 	}

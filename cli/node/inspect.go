@@ -7,8 +7,8 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/convert/docker"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/docker"
 )
 
 func newInspectCommand(env *command.Env) *cobra.Command {

@@ -10,9 +10,11 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/docker"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/docker"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
@@ -21,9 +23,9 @@ func newListCommand(env *command.Env) *cobra.Command {
 	return noun.List[controlpb.NodeServiceClient, *controlpb.NodeView]{
 		Connect: command.Client(env, controlpb.NewNodeServiceClient),
 		Table:   listTable,
-		Filters: ListFilters(),
-		Find: func(ctx context.Context, nodes controlpb.NodeServiceClient, _ []string, _ render.Filters) ([]*controlpb.NodeView, error) {
-			all, err := command.Nodes(ctx, nodes)
+		Filters: filter.Nodes(),
+		Find: func(ctx context.Context, nodes controlpb.NodeServiceClient, _ []string, _ filter.Values) ([]*controlpb.NodeView, error) {
+			all, err := client.ListNodes(ctx, nodes)
 			if err != nil {
 				return nil, fmt.Errorf("list nodes: %w", err)
 			}
@@ -41,25 +43,6 @@ func newListCommand(env *command.Env) *cobra.Command {
 		Short:   "List nodes",
 		Args:    command.NoArgs,
 	})
-}
-
-// ListFilters returns the filters for a node list.
-func ListFilters() []noun.Filter[*controlpb.NodeView] {
-	text := func(of func(*clusterpb.Node) string) func(*controlpb.NodeView) string {
-		return func(v *controlpb.NodeView) string { return of(v.GetNode()) }
-	}
-	labels := func(of func(*clusterpb.Node) map[string]string) func(*controlpb.NodeView) map[string]string {
-		return func(v *controlpb.NodeView) map[string]string { return of(v.GetNode()) }
-	}
-	return []noun.Filter[*controlpb.NodeView]{
-		noun.Prefix("id", text((*clusterpb.Node).GetId)),
-		noun.Labels("label", labels(func(n *clusterpb.Node) map[string]string { return n.GetDescription().GetLabels() })),
-		// A node is accepted when it joins with its token, so none is pending.
-		noun.Word("membership", func(*controlpb.NodeView) string { return "accepted" }, "accepted", "pending"),
-		noun.Prefix("name", text(hostname)),
-		noun.Labels("node.label", labels(func(n *clusterpb.Node) map[string]string { return n.GetSpec().GetLabels() })),
-		noun.Word("role", text(func(n *clusterpb.Node) string { return string(docker.Role(n.GetRole())) }), "manager", "worker"),
-	}
 }
 
 // notes returns each node's status message: why it is not ready, or which problem it has despite

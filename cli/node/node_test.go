@@ -10,9 +10,9 @@ import (
 
 	"github.com/muster/muster/cli/clitest"
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/convert/docker/dockertest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/docker/dockertest"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 

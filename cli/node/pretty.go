@@ -11,16 +11,17 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/convert/human"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/docker"
 	"github.com/muster/muster/proto/resource"
 )
 
 // amounts writes the resources that a node offers to tasks.
 func amounts(line func(key string, value any), r *clusterpb.Resources) {
 	line(" CPUs", float64(r.GetNanoCpus())/1e9)
-	line(" Memory", render.Memory(r.GetMemoryBytes()))
+	line(" Memory", human.Memory(r.GetMemoryBytes()))
 	for _, g := range r.GetGeneric() {
 		line(" Generic", resource.Format(g))
 	}
@@ -56,11 +57,11 @@ func pretty(w io.Writer, v *controlpb.NodeView, now time.Time) {
 	for _, taint := range n.Spec.Taints {
 		line("Taint", taint)
 	}
-	line("Joined", render.Ago(v.GetNode().GetCreatedAt(), now))
+	line("Joined", human.Ago(v.GetNode().GetCreatedAt(), now))
 	line("Role", n.Spec.Role)
 	fmt.Fprintln(w, "Status:")
 	line(" State", title(string(n.Status.State)))
-	line(" Since", render.Ago(v.GetNode().GetStatus().GetSince(), now))
+	line(" Since", human.Ago(v.GetNode().GetStatus().GetSince(), now))
 	line(" Message", n.Status.Message)
 	line(" Availability", title(string(n.Spec.Availability)))
 	line(" Address", n.Status.Addr)
@@ -83,6 +84,6 @@ func pretty(w io.Writer, v *controlpb.NodeView, now time.Time) {
 		fmt.Fprintln(w, "Images:")
 	}
 	for _, i := range n.Images {
-		fmt.Fprintf(w, " - %s (%s)\n", command.Printable(i.Name), render.Size(i.Size))
+		fmt.Fprintf(w, " - %s (%s)\n", command.Printable(i.Name), human.Size(i.Size))
 	}
 }

@@ -12,9 +12,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
-	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/task"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/convert/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -92,7 +92,7 @@ func runUpdate(ctx context.Context, env *command.Env, opts updateOptions) error 
 
 // write changes the spec of the node, and returns its id.
 func (o updateOptions) write(ctx context.Context, env *command.Env, nodes controlpb.NodeServiceClient) (id string, err error) {
-	err = noun.Update(ctx,
+	err = client.Update(ctx,
 		func() (*controlpb.NodeView, error) { return get(ctx, env, nodes, o.node) },
 		func(v *controlpb.NodeView) error {
 			n := v.GetNode()

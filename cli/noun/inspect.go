@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/convert/flags"
 )
 
 // Inspect defines the inspect command for objects of type T, which are read with a client C.

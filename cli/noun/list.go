@@ -9,8 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/flags"
 )
 
 // List defines the list command for objects of type T, which are found with a client C.
@@ -20,10 +21,10 @@ type List[C, T any] struct {
 	// Table returns the columns. A list with an ID column also has --quiet.
 	Table func() render.Table
 	// Filters are the keys of --filter. The flag is defined only if there are any.
-	Filters []Filter[T]
+	Filters []filter.Filter[T]
 	// Find returns the objects that the arguments name. A list that it returns
 	// together with an error is shown before the error, even an empty one.
-	Find func(ctx context.Context, client C, args []string, filters render.Filters) ([]T, error)
+	Find func(ctx context.Context, client C, args []string, filters filter.Values) ([]T, error)
 	// Compare orders the objects; nil leaves them as they were found.
 	Compare func(a, b T) int
 	// Rows converts the objects to rows. See Each for one row per object.
@@ -36,7 +37,7 @@ type List[C, T any] struct {
 // own.
 func (l List[C, T]) Command(env *command.Env, cmd *cobra.Command) *cobra.Command {
 	var (
-		filters render.Filters
+		filters filter.Values
 		format  string
 		quiet   bool
 	)
@@ -49,7 +50,7 @@ func (l List[C, T]) Command(env *command.Env, cmd *cobra.Command) *cobra.Command
 		flags.On(fs, &quiet, "quiet", "q", "show only IDs")
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := Check(l.Filters, filters); err != nil {
+		if err := filter.Check(l.Filters, filters); err != nil {
 			return err
 		}
 		if err := l.Table().Check(format); err != nil {
@@ -63,7 +64,7 @@ func (l List[C, T]) Command(env *command.Env, cmd *cobra.Command) *cobra.Command
 	return cmd
 }
 
-func (l List[C, T]) run(ctx context.Context, env *command.Env, args []string, filters render.Filters, format string) error {
+func (l List[C, T]) run(ctx context.Context, env *command.Env, args []string, filters filter.Values, format string) error {
 	client, err := l.Connect()
 	if err != nil {
 		return err
@@ -72,7 +73,7 @@ func (l List[C, T]) run(ctx context.Context, env *command.Env, args []string, fi
 	if err != nil && found == nil {
 		return err
 	}
-	found = slices.DeleteFunc(found, func(t T) bool { return !Selected(l.Filters, filters, t) })
+	found = slices.DeleteFunc(found, func(t T) bool { return !filter.Selected(l.Filters, filters, t) })
 	if l.Compare != nil {
 		slices.SortFunc(found, l.Compare)
 	}

@@ -7,10 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -18,6 +16,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client/filter"
 )
 
 // fruit is an example object type, and orchard is its store.
@@ -50,13 +49,13 @@ func run(t *testing.T, cmd *cobra.Command, env *command.Env, args ...string) (st
 	return out.String(), err
 }
 
-func listFruit(env *command.Env, find func(context.Context, orchard, []string, render.Filters) ([]fruit, error)) *cobra.Command {
+func listFruit(env *command.Env, find func(context.Context, orchard, []string, filter.Values) ([]fruit, error)) *cobra.Command {
 	return List[orchard, fruit]{
 		Connect: connect,
 		Table:   func() render.Table { return render.Table{{Field: "ID", Header: "ID"}, {Field: "Name", Header: "NAME"}} },
-		Filters: []Filter[fruit]{
-			Prefix("name", func(f fruit) string { return f.Name }),
-			Word("colour", func(f fruit) string { return f.Colour }, "red", "green"),
+		Filters: []filter.Filter[fruit]{
+			filter.Prefix("name", func(f fruit) string { return f.Name }),
+			filter.Word("colour", func(f fruit) string { return f.Colour }, "red", "green"),
 		},
 		Find:    find,
 		Compare: func(a, b fruit) int { return cmp.Compare(a.Name, b.Name) },
@@ -65,7 +64,7 @@ func listFruit(env *command.Env, find func(context.Context, orchard, []string, r
 }
 
 func TestList(t *testing.T) {
-	all := func(_ context.Context, o orchard, _ []string, _ render.Filters) (list []fruit, err error) {
+	all := func(_ context.Context, o orchard, _ []string, _ filter.Values) (list []fruit, err error) {
 		for _, f := range o {
 			list = append(list, f)
 		}
@@ -96,7 +95,7 @@ func TestList(t *testing.T) {
 func TestListRefusesBeforeItAsks(t *testing.T) {
 	for _, args := range [][]string{{"-f", "colour=blue"}, {"-f", "taste=sweet"}, {"--format", "{{.Taste}}"}} {
 		env, asked := new(command.Env), false
-		out, err := run(t, listFruit(env, func(context.Context, orchard, []string, render.Filters) ([]fruit, error) {
+		out, err := run(t, listFruit(env, func(context.Context, orchard, []string, filter.Values) ([]fruit, error) {
 			asked = true
 			return nil, nil
 		}), env, args...)
@@ -119,7 +118,7 @@ func TestListShowsWhatThereIs(t *testing.T) {
 	broken := errors.New("broken")
 	for want, found := range map[string][]fruit{"": nil, "ID        NAME\n": {}, "ID        NAME\na1        apple\n": {{ID: "a1", Name: "apple"}}} {
 		env := new(command.Env)
-		out, err := run(t, listFruit(env, func(context.Context, orchard, []string, render.Filters) ([]fruit, error) {
+		out, err := run(t, listFruit(env, func(context.Context, orchard, []string, filter.Values) ([]fruit, error) {
 			return found, broken
 		}), env)
 		if !errors.Is(err, broken) || out != want {
@@ -179,40 +178,5 @@ func TestConnectionThatCannotBeMade(t *testing.T) {
 	cmd := Remove[orchard]{Connect: func() (orchard, error) { return nil, refused }}.Command(env, &cobra.Command{Use: "rm"})
 	if _, err := run(t, cmd, env, "pear", "apple"); err != refused { //nolint:errorlint // once, not once a name
 		t.Errorf("error = %v, want %v once", err, refused)
-	}
-}
-
-func TestUpdate(t *testing.T) {
-	lasting := errors.New("lasting")
-	tests := map[string]struct {
-		outcomes []error // write results; the last one repeats
-		writes   int
-		want     error
-	}{
-		"at once":          {[]error{nil}, 1, nil},
-		"after a conflict": {[]error{errdefs.ErrConflict, nil}, 2, nil},
-		"never":            {[]error{errdefs.ErrConflict}, maxConflicts, errdefs.ErrConflict},
-		"another error":    {[]error{lasting}, 1, lasting},
-		"after many":       {append(slices.Repeat([]error{errdefs.ErrConflict}, 12), nil), 13, nil},
-	}
-	for name, tt := range tests {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				version, writes := 0, 0
-				err := Update(t.Context(), func() (int, error) { version++; return version, nil }, func(v int) error {
-					if v != version {
-						t.Errorf("written from %d, read %d last", v, version)
-					}
-					writes++
-					return tt.outcomes[min(writes, len(tt.outcomes))-1]
-				})
-				if !errors.Is(err, tt.want) || writes != tt.writes {
-					t.Errorf("%v after %d writes, want %v after %d", err, writes, tt.want, tt.writes)
-				}
-			})
-		})
-	}
-	if err := Update(t.Context(), func() (int, error) { return 0, lasting }, func(int) error { t.Error("written"); return nil }); !errors.Is(err, lasting) {
-		t.Errorf("what cannot be read: %v", err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client/converge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -23,7 +24,7 @@ var errDependency = errors.New("a service that it depends on has failed")
 // Target is a service to wait for.
 type Target struct {
 	Service *clusterpb.Service
-	Goal    Goal
+	Goal    converge.Goal
 }
 
 // FollowAll is [Follow] for several services concurrently. When one fails, it keeps waiting for the

@@ -8,7 +8,8 @@ import (
 	"sync"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client/converge"
+	"github.com/muster/muster/convert/human"
 )
 
 // board shows the progress of several services, each drawn by a goroutine of its own.
@@ -47,17 +48,17 @@ func (b *board) Write(text []byte) (int, error) {
 
 func (b *board) close() { fmt.Fprint(b.w, b.below.String()) }
 
-type drawFunc func(Report)
+type drawFunc func(converge.Report)
 
-func (f drawFunc) draw(r Report) { f(r) }
+func (f drawFunc) draw(r converge.Report) { f(r) }
 
 // drawer returns the drawer of service number i.
 func (b *board) drawer(i int, v view) drawer {
 	if b.screen == nil {
 		return &plain{view: v, w: b, slots: make(map[string]string)}
 	}
-	return drawFunc(func(r Report) {
-		p := panel{headline: v.headline(r), over: r.Verdict != Waiting}
+	return drawFunc(func(r converge.Report) {
+		p := panel{headline: v.headline(r), over: r.Verdict != converge.Waiting}
 		for _, s := range r.Slots {
 			if !s.Done && len(p.pending) < maxLines {
 				p.pending = append(p.pending, v.slot(s))
@@ -69,7 +70,7 @@ func (b *board) drawer(i int, v view) drawer {
 		columns, rows := b.screen.size()
 		lines := arrange(b.panels, usableRows(rows))
 		for n, line := range lines {
-			lines[n] = render.Ellipsis(line, columns)
+			lines[n] = human.Ellipsis(line, columns)
 		}
 		b.screen.redraw(lines)
 	})

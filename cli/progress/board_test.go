@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client/converge"
 )
 
 func TestArrange(t *testing.T) {
@@ -23,9 +24,9 @@ func TestArrange(t *testing.T) {
 func TestBoardKeepsTextOutOfTheFrame(t *testing.T) {
 	var out strings.Builder
 	b := newBoard(&command.Env{Err: &out, Screen: func() (int, int) { return 18, 24 }}, 2, false)
-	b.drawer(1, view{service: "web"}).draw(Report{Running: 1, Desired: 1})
+	b.drawer(1, view{service: "web"}).draw(converge.Report{Running: 1, Desired: 1})
 	fmt.Fprintln(b, "web: converged")
-	b.drawer(0, view{service: "db"}).draw(Report{Desired: 1})
+	b.drawer(0, view{service: "db"}).draw(converge.Report{Desired: 1})
 	b.close()
 	const web = "\x1b[2Kweb: 1 of 1 runni…\n\x1b[J"
 	if want := web + "\x1b[1A\x1b[2Kdb: 0 of 1 running\n" + web + "web: converged\n"; out.String() != want {

@@ -6,7 +6,8 @@ import (
 	"strings"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client/converge"
+	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/rollout"
 )
@@ -23,7 +24,7 @@ type view struct {
 }
 
 // headline returns the summary line.
-func (v view) headline(r Report) string {
+func (v view) headline(r converge.Report) string {
 	s := v.service + ": " + count(r)
 	if phase := rollout.Name(r.Phase); phase != "" {
 		s += ", " + phase
@@ -32,7 +33,7 @@ func (v view) headline(r Report) string {
 }
 
 // count summarizes the serving tasks. Both old and new tasks of a rollout count.
-func count(r Report) string {
+func count(r converge.Report) string {
 	if r.Job {
 		return fmt.Sprintf("%d of %d complete, %d running", r.Completed, r.Desired, r.Running)
 	}
@@ -44,7 +45,7 @@ func count(r Report) string {
 }
 
 // slot is the line of one slot.
-func (v view) slot(s Slot) string {
+func (v view) slot(s converge.Slot) string {
 	name := v.service + "." + s.Name
 	if s.Canary {
 		name += " (canary)"
@@ -61,7 +62,7 @@ func (v view) slot(s Slot) string {
 
 // lines returns the headline and the slot lines. It shows all slots if there are at most limit, and
 // otherwise up to limit unfinished ones.
-func (v view) lines(r Report, limit int) []string {
+func (v view) lines(r converge.Report, limit int) []string {
 	out := []string{v.headline(r)}
 	hidden := 0
 	for _, s := range r.Slots {
@@ -80,12 +81,12 @@ func (v view) lines(r Report, limit int) []string {
 }
 
 // drawer shows reports as they come.
-type drawer interface{ draw(Report) }
+type drawer interface{ draw(converge.Report) }
 
 // silent is --quiet.
 type silent struct{}
 
-func (silent) draw(Report) {}
+func (silent) draw(converge.Report) {}
 
 // screen redraws in place.
 type screen struct {
@@ -105,18 +106,18 @@ func usableRows(rows int) int {
 }
 
 // fit returns the lines of a report that fit on a screen.
-func (s *screen) fit(r Report, columns, rows int) []string {
+func (s *screen) fit(r converge.Report, columns, rows int) []string {
 	room := usableRows(rows)
 	lines := s.lines(r, max(0, min(maxLines, room-2))) // leave room for the headline and the "more" line
 	lines = lines[:min(len(lines), room)]
 	for i, line := range lines {
 		// A wrapped line would make the cursor-up count wrong.
-		lines[i] = render.Ellipsis(line, columns)
+		lines[i] = human.Ellipsis(line, columns)
 	}
 	return lines
 }
 
-func (s *screen) draw(r Report) {
+func (s *screen) draw(r converge.Report) {
 	columns, rows := s.size()
 	s.redraw(s.fit(r, columns, rows))
 }
@@ -143,7 +144,7 @@ type plain struct {
 	slots    map[string]string
 }
 
-func (p *plain) draw(r Report) {
+func (p *plain) draw(r converge.Report) {
 	if head := p.headline(r); head != p.headLine {
 		p.headLine = head
 		fmt.Fprintln(p.w, head)

@@ -15,9 +15,24 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client/converge"
+	"github.com/muster/muster/internal/servicetest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	logspb "github.com/muster/muster/proto/logs/v1"
+)
+
+const (
+	none       = clusterpb.UpdateStatus_STATE_UNSPECIFIED
+	updating   = clusterpb.UpdateStatus_STATE_UPDATING
+	canary     = clusterpb.UpdateStatus_STATE_CANARY
+	paused     = clusterpb.UpdateStatus_STATE_PAUSED
+	completed  = clusterpb.UpdateStatus_STATE_COMPLETED
+	rollPaused = clusterpb.UpdateStatus_STATE_ROLLBACK_PAUSED
+	rolledBack = clusterpb.UpdateStatus_STATE_ROLLBACK_COMPLETED
+
+	// reconnectLimit is how long client.Wait continues without a manager.
+	reconnectLimit = 30 * time.Second
 )
 
 // step is one stream event: after a delay, the stream sends a view or fails.
@@ -109,13 +124,13 @@ func (s *scene) follow(ctx context.Context, opts Options, streams ...[]step) err
 	env := &command.Env{Out: &s.out, Err: &s.err}
 	began := time.Now()
 	defer func() { s.took = time.Since(began) }()
-	return newFollower(env, clients{s.control, s.control, s.control}, service(1, 1, none), opts).run(ctx)
+	return newFollower(env, clients{s.control, s.control, s.control}, servicetest.Service(1, 1, none), opts).run(ctx)
 }
 
 func TestFollowUntilNodesRoute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s scene
-		svc, tasks := service(1, 1, completed), parseTasks(t, "1:running@1")
+		svc, tasks := servicetest.Service(1, 1, completed), servicetest.ParseTasks(t, "1:running@1")
 		err := s.follow(t.Context(), Options{Quiet: true}, []step{
 			{svc: svc, tasks: tasks, unrouted: true},
 			{after: 20 * time.Millisecond, svc: svc, tasks: tasks},
@@ -124,7 +139,7 @@ func TestFollowUntilNodesRoute(t *testing.T) {
 			t.Errorf("ended after %s: %v, %q", s.took, err, s.err.String())
 		}
 		err = s.follow(t.Context(), Options{Quiet: true}, []step{{svc: svc, tasks: tasks, unrouted: true}})
-		if err != nil || s.took != routeLimit || !strings.Contains(s.err.String(), "not every node has confirmed in 5s") {
+		if err != nil || s.took != converge.RouteLimit || !strings.Contains(s.err.String(), "not every node has confirmed in 5s") {
 			t.Errorf("without them, ended after %s: %v, %q", s.took, err, s.err.String())
 		}
 	})
@@ -133,12 +148,12 @@ func TestFollowUntilNodesRoute(t *testing.T) {
 func TestFollowUntilConverged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s scene
-		svc := service(1, 1, none)
+		svc := servicetest.Service(1, 1, none)
 		svc.Spec.Update = nil // monitored for 5 s
 		err := s.follow(t.Context(), Options{}, []step{
 			{svc: svc},
-			{after: time.Second, svc: svc, tasks: parseTasks(t, "1:preparing@1")},
-			{after: time.Second, svc: svc, tasks: parseTasks(t, "1:running@1")},
+			{after: time.Second, svc: svc, tasks: servicetest.ParseTasks(t, "1:preparing@1")},
+			{after: time.Second, svc: svc, tasks: servicetest.ParseTasks(t, "1:running@1")},
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -169,9 +184,9 @@ func TestFollowEndsWithTheRollout(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var s scene
-				svc := service(1, 2, tt.state)
+				svc := servicetest.Service(1, 2, tt.state)
 				svc.Update.Progress, svc.Update.Message = failed, "why"
-				err := s.follow(t.Context(), Options{Quiet: true}, []step{{svc: svc, tasks: parseTasks(t, "1:failed@2!")}})
+				err := s.follow(t.Context(), Options{Quiet: true}, []step{{svc: svc, tasks: servicetest.ParseTasks(t, "1:failed@2!")}})
 				if got := command.ExitStatus(err); got != tt.status {
 					t.Errorf("exit status = %d, want %d", got, tt.status)
 				}
@@ -197,7 +212,7 @@ func TestFollowTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s scene
 		err := s.follow(t.Context(), Options{Timeout: time.Minute}, []step{
-			{svc: service(1, 1, none), tasks: parseTasks(t, "1:failed@1! 1:pending@1")},
+			{svc: servicetest.Service(1, 1, none), tasks: servicetest.ParseTasks(t, "1:failed@1! 1:pending@1")},
 		})
 		if got := command.ExitStatus(err); got != command.ExitTimeout || s.took != time.Minute {
 			t.Errorf("exit status %d after %s, want %d after 1m: %v", got, s.took, command.ExitTimeout, err)
@@ -218,15 +233,15 @@ func TestFollowGivesUpWithoutHeadway(t *testing.T) {
 		var steps []step
 		for range 200 {
 			steps = append(steps,
-				step{after: 5 * time.Second, svc: service(2, 1, none), tasks: parseTasks(t, "1:running@1 2:running@1")[:1]},
-				step{after: 5 * time.Second, svc: service(2, 1, none), tasks: parseTasks(t, "1:starting@1")},
+				step{after: 5 * time.Second, svc: servicetest.Service(2, 1, none), tasks: servicetest.ParseTasks(t, "1:running@1 2:running@1")[:1]},
+				step{after: 5 * time.Second, svc: servicetest.Service(2, 1, none), tasks: servicetest.ParseTasks(t, "1:starting@1")},
 			)
 		}
 		err := s.follow(t.Context(), Options{Quiet: true}, steps)
 		if got := command.ExitStatus(err); got != command.ExitTimeout {
 			t.Errorf("exit status = %d, want %d: %v", got, command.ExitTimeout, err)
 		}
-		if limit := patience(service(2, 1, none).GetSpec()); s.took < limit || s.took > limit+time.Minute {
+		if limit := stallLimit(servicetest.Service(2, 1, none).GetSpec()); s.took < limit || s.took > limit+time.Minute {
 			t.Errorf("gave up after %s, want about %s", s.took, limit)
 		}
 	})
@@ -237,7 +252,7 @@ func TestFollowIsInterrupted(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(3*time.Second, cancel)
 		var s scene
-		err := s.follow(ctx, Options{}, []step{{svc: service(1, 1, none)}})
+		err := s.follow(ctx, Options{}, []step{{svc: servicetest.Service(1, 1, none)}})
 		if got := command.ExitStatus(err); got != command.ExitInterrupted || s.took != 3*time.Second {
 			t.Errorf("exit status %d after %s, want %d after 3s", got, s.took, command.ExitInterrupted)
 		}
@@ -250,12 +265,12 @@ func TestFollowIsInterrupted(t *testing.T) {
 func TestFollowSurvivesAChangeOfLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s scene
-		svc := service(1, 1, none)
+		svc := servicetest.Service(1, 1, none)
 		err := s.follow(t.Context(), Options{Quiet: true},
 			[]step{{svc: svc}, {after: time.Second, err: errdefs.ErrUnavailable}},
 			[]step{{err: errdefs.ErrUnavailable}},
 			[]step{{svc: svc}, {after: time.Minute, err: io.EOF}},
-			[]step{{svc: svc, tasks: parseTasks(t, "1:running@1")}},
+			[]step{{svc: svc, tasks: servicetest.ParseTasks(t, "1:running@1")}},
 		)
 		if err != nil || s.control.calls != 4 {
 			t.Errorf("after %d streams: %v, want success with the fourth", s.control.calls, err)
@@ -266,7 +281,7 @@ func TestFollowSurvivesAChangeOfLeader(t *testing.T) {
 func TestFollowWithoutAManagerIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s scene
-		err := s.follow(t.Context(), Options{Quiet: true}, []step{{svc: service(1, 1, none)}, {err: errdefs.ErrUnavailable}})
+		err := s.follow(t.Context(), Options{Quiet: true}, []step{{svc: servicetest.Service(1, 1, none)}, {err: errdefs.ErrUnavailable}})
 		if !errdefs.IsUnavailable(err) || s.took < reconnectLimit || s.took > reconnectLimit+5*time.Second {
 			t.Errorf("after %s: %v, want unavailable after %s", s.took, err, reconnectLimit)
 		}
@@ -276,7 +291,7 @@ func TestFollowWithoutAManagerIsBounded(t *testing.T) {
 func TestFollowAServiceThatIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s scene
-		err := s.follow(t.Context(), Options{Quiet: true}, []step{{svc: service(1, 1, none)}, {svc: nil}})
+		err := s.follow(t.Context(), Options{Quiet: true}, []step{{svc: servicetest.Service(1, 1, none)}, {svc: nil}})
 		if err == nil || !strings.Contains(err.Error(), "was removed") || command.ExitStatus(err) != command.ExitFailure {
 			t.Errorf("error = %v, want removed", err)
 		}
@@ -290,8 +305,8 @@ func TestFollowAServiceThatIsRemoved(t *testing.T) {
 func TestScreenRedrawsInPlace(t *testing.T) {
 	var b bytes.Buffer
 	s := &screen{view: view{"web", func(string) string { return "alpha" }}, w: &b, size: func() (int, int) { return 30, 24 }}
-	s.draw(NewTracker(Goal{}).Look(routed(service(2, 1, none), parseTasks(t, "1:starting@1")), start))
-	s.draw(NewTracker(Goal{}).Look(routed(service(1, 1, none), parseTasks(t, "1:running@1")), start))
+	s.draw(converge.NewTracker(converge.Goal{}).Look(servicetest.Routed(servicetest.Service(2, 1, none), servicetest.ParseTasks(t, "1:starting@1")), servicetest.Start))
+	s.draw(converge.NewTracker(converge.Goal{}).Look(servicetest.Routed(servicetest.Service(1, 1, none), servicetest.ParseTasks(t, "1:running@1")), servicetest.Start))
 	want := "\x1b[2Kweb: 0 of 2 running\n\x1b[2K  web.1  starting   on alpha\n\x1b[2K  web.2  new        no task y…\n\x1b[J" +
 		"\x1b[3A\x1b[2Kweb: 1 of 1 running\n\x1b[2K  web.1  running    on alpha\n\x1b[J"
 	if b.String() != want {
@@ -301,7 +316,7 @@ func TestScreenRedrawsInPlace(t *testing.T) {
 
 // No frame is taller than the screen, whose last row is the cursor's.
 func TestScreenHasRows(t *testing.T) {
-	r := NewTracker(Goal{}).Look(routed(service(20, 1, none), nil), start)
+	r := converge.NewTracker(converge.Goal{}).Look(servicetest.Routed(servicetest.Service(20, 1, none), nil), servicetest.Start)
 	for rows, want := range map[int]string{
 		0: "21 lines", 50: "21 lines", 24: "21 lines", 10: "9 lines,   and 13 more", 4: "3 lines,   and 19 more",
 		3: "2 lines,   and 20 more", 2: "1 lines", 1: "1 lines",
@@ -315,29 +330,4 @@ func TestScreenHasRows(t *testing.T) {
 			t.Errorf("of %d rows it takes %s, want %s", rows, got, want)
 		}
 	}
-}
-
-// A deadline propagated to the managers would close the stream there first, with an error that does
-// not distinguish the timeout from a failure.
-func TestTheStreamHasNoDeadline(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	services := &deadlineServices{}
-	f := &follower{ask: clients{services: services}, tracker: NewTracker(Goal{}), drawer: silent{}}
-	if _, err := f.attach(ctx); !errdefs.IsNotFound(err) {
-		t.Fatalf("error = %v, want what the call returned", err)
-	}
-	if services.hasDeadline {
-		t.Error("the call carries the deadline of the wait")
-	}
-}
-
-type deadlineServices struct {
-	controlpb.ServiceServiceClient
-	hasDeadline bool
-}
-
-func (c *deadlineServices) FollowService(ctx context.Context, _ *controlpb.FollowServiceRequest, _ ...grpc.CallOption) (grpc.ServerStreamingClient[controlpb.FollowServiceResponse], error) {
-	_, c.hasDeadline = ctx.Deadline()
-	return nil, errdefs.ErrNotFound
 }

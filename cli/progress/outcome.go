@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/converge"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
 	logspb "github.com/muster/muster/proto/logs/v1"
@@ -25,17 +27,10 @@ const (
 	explainTimeout = 5 * time.Second
 )
 
-func orEnded(err error) error {
-	if errors.Is(err, io.EOF) {
-		return errEnded
-	}
-	return err
-}
-
 // outcome converts the verdict to the command's result.
 func (f *follower) outcome(ctx context.Context) error {
 	if f.report.Unrouted {
-		fmt.Fprintf(f.env.Err, "%s: not every node has confirmed in %s that it routes to the tasks as they are; see \"muster node doctor\"\n", f.name, routeLimit)
+		fmt.Fprintf(f.env.Err, "%s: not every node has confirmed in %s that it routes to the tasks as they are; see \"muster node doctor\"\n", f.name, converge.RouteLimit)
 	}
 	f.warnDeferred()
 	message := ""
@@ -43,12 +38,12 @@ func (f *follower) outcome(ctx context.Context) error {
 		message = ": " + strings.TrimPrefix(f.report.Message, "rollback completed, after: ")
 	}
 	switch f.report.Verdict {
-	case Converged, Waiting:
+	case converge.Converged, converge.Waiting:
 		if !f.opts.Quiet {
-			fmt.Fprintf(f.env.Err, "%s: %s\n", f.name, f.report.reached())
+			fmt.Fprintf(f.env.Err, "%s: %s\n", f.name, reached(f.report))
 		}
 		return nil
-	case Canary:
+	case converge.Canary:
 		what := "the canaries are running; let them take over"
 		if f.report.Desired == 0 {
 			what = "it has no replicas, so its canaries start once it is scaled up; let the update go on without them"
@@ -57,10 +52,10 @@ func (f *follower) outcome(ctx context.Context) error {
 			fmt.Fprintf(f.env.Err, "%s: %s with \"muster service promote %s\", or go back with \"muster service rollback %s\"\n", f.name, what, f.name, f.name)
 		}
 		return nil
-	case RolledBack:
+	case converge.RolledBack:
 		f.explain(ctx)
 		return &command.StatusError{Status: command.ExitRolledBack, Err: fmt.Errorf("service %s: the update failed and was rolled back%s", f.name, message)}
-	case Paused:
+	case converge.Paused:
 		f.explain(ctx)
 		why := f.report.Message
 		if phase := rollout.Name(f.report.Phase); !strings.HasPrefix(why, phase) { // the managers' message may already name the phase
@@ -68,10 +63,10 @@ func (f *follower) outcome(ctx context.Context) error {
 		}
 		return &command.StatusError{Status: command.ExitPaused, Err: fmt.Errorf("service %s: %s; continue with \"muster service resume %s\"%s",
 			f.name, why, f.name, f.back())}
-	case Flawed:
+	case converge.Flawed:
 		f.explain(ctx)
 		return fmt.Errorf("service %s%s", f.name, message)
-	case Ended:
+	case converge.Ended:
 		if f.report.Failure.TaskID == "" {
 			if !f.opts.Quiet {
 				fmt.Fprintf(f.env.Err, "%s: its tasks have ended and are not restarted\n", f.name)
@@ -84,14 +79,14 @@ func (f *follower) outcome(ctx context.Context) error {
 			return &command.StatusError{Status: status, Err: err}
 		}
 		return err
-	case Removed:
+	case converge.Removed:
 	}
 	return fmt.Errorf("service %s was removed while waiting for it", f.name)
 }
 
 // warnDeferred reports the slots that still have no node, also with --quiet.
 func (f *follower) warnDeferred() {
-	slots := f.report.deferred()
+	slots := deferred(f.report)
 	for _, s := range slots[:min(len(slots), maxDeferred)] {
 		f.env.Warn(fmt.Sprintf("%s.%s is still pending, as before the update: %s", f.name, s.Name, command.Printable(s.Reason)))
 	}
@@ -100,12 +95,12 @@ func (f *follower) warnDeferred() {
 	}
 }
 
-func (r Report) deferred() []Slot {
-	return slices.DeleteFunc(slices.Clone(r.Slots), func(s Slot) bool { return !s.Deferred })
+func deferred(r converge.Report) []converge.Slot {
+	return slices.DeleteFunc(slices.Clone(r.Slots), func(s converge.Slot) bool { return !s.Deferred })
 }
 
 // reached returns the message for a service that has reached its desired state.
-func (r Report) reached() string {
+func reached(r converge.Report) string {
 	switch {
 	case r.Idle:
 		return r.Message
@@ -115,7 +110,7 @@ func (r Report) reached() string {
 		return "converged; no node fits it, so it has no tasks until one does"
 	case r.Desired == 0:
 		return "converged; it has no replicas, so nothing shows that they would run"
-	case len(r.deferred()) > 0:
+	case len(deferred(r)) > 0:
 		return "converged; " + count(r)
 	default:
 		return "converged"
@@ -217,7 +212,7 @@ func (f *follower) learnNodes(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
 	defer cancel()
-	nodes, err := command.Nodes(ctx, f.ask.nodes)
+	nodes, err := client.ListNodes(ctx, f.ask.nodes)
 	if err != nil {
 		return
 	}

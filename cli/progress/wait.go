@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/convert/flags"
 )
 
 // Wait holds the flags that control whether and how a command waits for services.

@@ -3,12 +3,11 @@ package render
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/spf13/pflag"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client/filter"
 )
 
 var fruit = Table{
@@ -156,7 +155,7 @@ func TestInspect(t *testing.T) {
 	}
 }
 
-func filters(t *testing.T, args ...string) (Filters, error) {
+func filters(t *testing.T, args ...string) (filter.Values, error) {
 	t.Helper()
 	fs := pflag.NewFlagSet("test", pflag.ContinueOnError)
 	f := FilterFlag(fs, "", "name", "label")
@@ -195,53 +194,6 @@ func TestUnknownFilter(t *testing.T) {
 		_, err := filters(t, "--filter", arg)
 		if err == nil || !strings.Contains(err.Error(), "must be KEY=VALUE with one of the keys name, label") {
 			t.Errorf("filter %q: %v, want the allowed keys", arg, err)
-		}
-	}
-}
-
-func TestText(t *testing.T) {
-	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	ago := func(d time.Duration) string { return Ago(timestamppb.New(now.Add(-d)), now) }
-	tests := map[string]struct{ got, want string }{
-		"id":             {ID("0123456789abcdef", false), "0123456789ab"},
-		"whole id":       {ID("0123456789abcdef", true), "0123456789abcdef"},
-		"short id":       {ID("01", false), "01"},
-		"minutes":        {ago(2 * time.Minute), "2 minutes ago"},
-		"now":            {ago(0), "less than a second ago"},
-		"the future":     {ago(-time.Minute), "less than a second ago"},
-		"never":          {Ago(nil, now), ""},
-		"size":           {Size(187_000_000), "187MB"},
-		"memory":         {Memory(64 << 20), "64MiB"},
-		"ellipsis":       {Ellipsis("abcdef", 4), "abc…"},
-		"fits":           {Ellipsis("abcd", 4), "abcd"},
-		"unknown width":  {Ellipsis("abcd", 0), "abcd"},
-		"other alphabet": {Ellipsis("äöüß", 3), "äö…"},
-	}
-	for name, tt := range tests {
-		t.Run(name, func(t *testing.T) {
-			if tt.got != tt.want {
-				t.Errorf("got %q, want %q", tt.got, tt.want)
-			}
-		})
-	}
-}
-
-func TestImage(t *testing.T) {
-	digest := "@sha256:" + strings.Repeat("0", 64)
-	tests := map[string]string{
-		"nginx":                              "nginx",
-		"nginx:1.29" + digest:                "nginx:1.29",
-		"docker.io/library/nginx:1" + digest: "nginx:1",
-		"nginx" + digest:                     "nginx" + digest,
-		"registry.example.com/a/b:2":         "registry.example.com/a/b:2",
-		"Not An Image":                       "Not An Image",
-	}
-	for in, want := range tests {
-		if got := Image(in, false); got != want {
-			t.Errorf("Image(%q) = %q, want %q", in, got, want)
-		}
-		if got := Image(in, true); got != in {
-			t.Errorf("Image(%q, whole) = %q", in, got)
 		}
 	}
 }

@@ -7,11 +7,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
-	"github.com/muster/muster/cli/login"
-	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/progress"
-	"github.com/muster/muster/cli/service/edit"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/converge"
+	"github.com/muster/muster/client/login"
+	"github.com/muster/muster/convert/edit"
+	"github.com/muster/muster/convert/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
@@ -72,13 +73,13 @@ func runCreate(ctx context.Context, env *command.Env, opts createOptions) error 
 	}
 	services := controlpb.NewServiceServiceClient(conn)
 	request := &controlpb.CreateServiceRequest{Spec: s, Resolve: resolveImages(true, opts.noResolve), KeepImageVolumes: opts.keepVolumes}
-	response, err := noun.CreateService(ctx, services, request, opts.name == "")
+	response, err := client.CreateService(ctx, services, request, opts.name == "")
 	if err != nil {
 		return err
 	}
 	warn(env, response.GetWarnings())
 	fmt.Fprintln(env.Out, response.GetService().GetId())
-	return wait(ctx, env, opts.Wait, response.GetService(), progress.Goal{})
+	return wait(ctx, env, opts.Wait, response.GetService(), converge.Goal{})
 }
 
 // newSpec builds and validates the spec before any call is made.
@@ -96,7 +97,7 @@ func newSpec(ctx context.Context, env *command.Env, opts createOptions) (*cluste
 		Mode: &clusterpb.ServiceSpec_Replicated{Replicated: &clusterpb.ReplicatedMode{Replicas: 1}},
 	}
 	if s.Name == "" {
-		s.Name = noun.RandomName()
+		s.Name = client.RandomName()
 	}
 	opts.edits.Apply(s)
 	if err := spec.ValidateService(s); err != nil {

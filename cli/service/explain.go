@@ -9,9 +9,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/flags"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -45,7 +46,7 @@ func newExplainCommand(env *command.Env) *cobra.Command {
 				{Field: "Why", Header: "WHY"},
 			}
 		},
-		Find: func(ctx context.Context, services controlpb.ServiceServiceClient, args []string, _ render.Filters) ([]render.Row, error) {
+		Find: func(ctx context.Context, services controlpb.ServiceServiceClient, args []string, _ filter.Values) ([]render.Row, error) {
 			r := &controlpb.ExplainServiceRequest{Service: args[0], Node: node, Most: oneScreen}
 			if all {
 				r.Most = 0

@@ -10,12 +10,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/convert/human"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/docker"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
@@ -32,7 +34,7 @@ func newHistoryCommand(env *command.Env) *cobra.Command {
 	return noun.List[controlpb.ServiceServiceClient, entry]{
 		Connect: command.Client(env, controlpb.NewServiceServiceClient),
 		Table:   historyTable,
-		Find: func(ctx context.Context, services controlpb.ServiceServiceClient, args []string, _ render.Filters) ([]entry, error) {
+		Find: func(ctx context.Context, services controlpb.ServiceServiceClient, args []string, _ filter.Values) ([]entry, error) {
 			svc, err := getService(ctx, services, args[0], 0)
 			if err != nil {
 				return nil, err
@@ -61,10 +63,10 @@ func historyRows(list []entry, noTrunc bool, now time.Time) (rows []render.Row) 
 		rows = append(rows, render.Row{
 			"Number":    strconv.FormatUint(r.GetNumber(), 10),
 			"Current":   i == len(list)-1,
-			"Created":   render.Ago(r.GetCreatedAt(), now),
+			"Created":   human.Ago(r.GetCreatedAt(), now),
 			"CreatedAt": r.GetCreatedAt().AsTime().Format(time.RFC3339),
 			"Outcome":   string(r.outcome),
-			"Image":     render.Image(pod.Image(r.GetSpec().GetTask(), r.GetImages()), noTrunc),
+			"Image":     human.Image(pod.Image(r.GetSpec().GetTask(), r.GetImages()), noTrunc),
 			"Replicas":  replicas(r.GetSpec()),
 		})
 	}

@@ -11,10 +11,11 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
-	"github.com/muster/muster/cli/service/text"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/convert/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/docker"
 	"github.com/muster/muster/proto/pod"
 )
 
@@ -60,7 +61,7 @@ func inspect(ctx context.Context, conn grpc.ClientConnInterface, name string) (i
 	if err != nil || !pod.Several(svc.GetSpec().GetTask()) {
 		return inspected{Service: svc}, err
 	}
-	tasks, err := command.Tasks(ctx, controlpb.NewTaskServiceClient(conn), &controlpb.ListTasksRequest{ServiceIds: []string{svc.GetId()}})
+	tasks, err := client.ListTasks(ctx, controlpb.NewTaskServiceClient(conn), &controlpb.ListTasksRequest{ServiceIds: []string{svc.GetId()}})
 	if err != nil {
 		return inspected{}, fmt.Errorf("list tasks: %w", err)
 	}

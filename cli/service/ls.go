@@ -10,12 +10,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/filters"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
-	"github.com/muster/muster/cli/service/text"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/convert/text"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/docker"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
 )
@@ -34,15 +36,15 @@ func List(env *command.Env) noun.List[controlpb.ServiceServiceClient, *controlpb
 	return noun.List[controlpb.ServiceServiceClient, *controlpb.ServiceView]{
 		Connect: command.Client(env, controlpb.NewServiceServiceClient),
 		Table:   listTable,
-		Filters: filters.Services(),
+		Filters: filter.Services(),
 		Find:    list,
 		Compare: func(a, b *controlpb.ServiceView) int { return cmp.Compare(name(a), name(b)) },
 		Rows:    noun.Each(func(v *controlpb.ServiceView) render.Row { return listRow(env, v) }),
 	}
 }
 
-func list(ctx context.Context, services controlpb.ServiceServiceClient, _ []string, _ render.Filters) ([]*controlpb.ServiceView, error) {
-	all, err := command.Services(ctx, services)
+func list(ctx context.Context, services controlpb.ServiceServiceClient, _ []string, _ filter.Values) ([]*controlpb.ServiceView, error) {
+	all, err := client.ListServices(ctx, services)
 	if err != nil {
 		return nil, fmt.Errorf("list services: %w", err)
 	}
@@ -67,16 +69,16 @@ func listTable() render.Table {
 func listRow(env *command.Env, v *controlpb.ServiceView) render.Row {
 	svc := v.GetService()
 	return render.Row{
-		"ID":          render.ID(svc.GetId(), false),
+		"ID":          human.ID(svc.GetId(), false),
 		"Name":        svc.GetSpec().GetName(),
 		"Mode":        strings.ReplaceAll(spec.Mode(svc.GetSpec()), "-", " "), // as Docker shows it
 		"Replicas":    text.Replicas(v),
-		"Image":       render.Image(pod.Image(svc.GetSpec().GetTask(), svc.GetImages()), false),
+		"Image":       human.Image(pod.Image(svc.GetSpec().GetTask(), svc.GetImages()), false),
 		"Ports":       text.Ports(svc.GetPorts()),
 		"UpdateState": string(docker.UpdateState(svc.GetUpdate().GetState())),
 		"CreatedAt": render.Cell{
 			Value: svc.GetCreatedAt().AsTime().Format(time.RFC3339),
-			Shown: render.Ago(svc.GetCreatedAt(), env.Now()),
+			Shown: human.Ago(svc.GetCreatedAt(), env.Now()),
 		},
 	}
 }

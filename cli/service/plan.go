@@ -7,11 +7,11 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/render"
-	"github.com/muster/muster/cli/service/text"
 	"github.com/muster/muster/cli/task"
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/convert/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/docker"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/spec"
 )

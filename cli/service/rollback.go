@@ -9,12 +9,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/progress"
-	"github.com/muster/muster/cli/service/text"
+	"github.com/muster/muster/client/converge"
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/convert/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/docker"
 )
 
 type rollbackOptions struct {
@@ -62,7 +63,7 @@ func runRollback(ctx context.Context, env *command.Env, opts rollbackOptions) er
 	if !opts.Quiet {
 		fmt.Fprintf(env.Err, "%s: back to %s: %s\n", opts.service, target(response.GetTo()), changed(before, response.GetService()))
 	}
-	return wait(ctx, env, opts.Wait, response.GetService(), progress.Goal{Before: before, Rollback: true})
+	return wait(ctx, env, opts.Wait, response.GetService(), converge.Goal{Before: before, Rollback: true})
 }
 
 func target(number uint64) string {

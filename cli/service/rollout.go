@@ -7,8 +7,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/progress"
+	"github.com/muster/muster/client/converge"
+	"github.com/muster/muster/convert/flags"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -87,7 +88,7 @@ func runRollout(ctx context.Context, env *command.Env, opts rolloutOptions) erro
 		return err
 	}
 	services := controlpb.NewServiceServiceClient(conn)
-	var goal progress.Goal
+	var goal converge.Goal
 	if opts.action == controlpb.ControlRolloutRequest_ACTION_RESTART || opts.action == controlpb.ControlRolloutRequest_ACTION_RESUME {
 		before, err := getService(ctx, services, opts.service, 0)
 		if err != nil {

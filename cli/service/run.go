@@ -8,6 +8,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/progress"
+	"github.com/muster/muster/client/converge"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -44,6 +45,6 @@ func runJob(ctx context.Context, env *command.Env, request *controlpb.RunService
 		return nil
 	}
 	return progress.Follow(ctx, env, response.GetService(), progress.Options{
-		Goal: progress.Goal{Run: response.GetRun()}, Quiet: opts.Quiet, Timeout: opts.Timeout, ExitStatus: true,
+		Goal: converge.Goal{Run: response.GetRun()}, Quiet: opts.Quiet, Timeout: opts.Timeout, ExitStatus: true,
 	})
 }

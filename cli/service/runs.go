@@ -13,9 +13,11 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/convert/human"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/docker"
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/spec"
 )
@@ -33,7 +35,7 @@ func newRunsCommand(env *command.Env) *cobra.Command {
 	})
 }
 
-func findRuns(ctx context.Context, services controlpb.ServiceServiceClient, args []string, _ render.Filters) ([]*clusterpb.JobRun, error) {
+func findRuns(ctx context.Context, services controlpb.ServiceServiceClient, args []string, _ filter.Values) ([]*clusterpb.JobRun, error) {
 	svc, err := getService(ctx, services, args[0], 0)
 	if err != nil {
 		return nil, err
@@ -63,7 +65,7 @@ func runRow(r *clusterpb.JobRun, now time.Time) render.Row {
 		if t == nil {
 			return render.Cell{}
 		}
-		return render.Cell{Value: t.AsTime().Format(time.RFC3339), Shown: render.Ago(t, now)}
+		return render.Cell{Value: t.AsTime().Format(time.RFC3339), Shown: human.Ago(t, now)}
 	}
 	duration := ""
 	if r.GetEndedAt() != nil {

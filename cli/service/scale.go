@@ -10,9 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/progress"
+	"github.com/muster/muster/client/converge"
+	"github.com/muster/muster/convert/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
@@ -65,7 +66,7 @@ func runScale(ctx context.Context, env *command.Env, opts scaleOptions) error {
 		return nil
 	})
 	return errors.Join(err, noun.ForEach(scaled, func(svc *clusterpb.Service) error {
-		return wait(ctx, env, opts.Wait, svc, progress.Goal{Before: svc})
+		return wait(ctx, env, opts.Wait, svc, converge.Goal{Before: svc})
 	}))
 }
 

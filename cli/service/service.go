@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/cli/service/autoscale"
 	"github.com/muster/muster/cli/stats"
 	"github.com/muster/muster/cli/why"
+	"github.com/muster/muster/client/converge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"
 	whypb "github.com/muster/muster/proto/why/v1"
@@ -45,7 +46,7 @@ func New(env *command.Env) *cobra.Command {
 }
 
 // wait follows svc unless the command is detached.
-func wait(ctx context.Context, env *command.Env, o progress.Wait, svc *clusterpb.Service, goal progress.Goal) error {
+func wait(ctx context.Context, env *command.Env, o progress.Wait, svc *clusterpb.Service, goal converge.Goal) error {
 	if o.Detach {
 		return nil
 	}

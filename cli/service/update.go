@@ -10,11 +10,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
-	"github.com/muster/muster/cli/login"
-	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/progress"
-	"github.com/muster/muster/cli/service/edit"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/converge"
+	"github.com/muster/muster/client/login"
+	"github.com/muster/muster/convert/edit"
+	"github.com/muster/muster/convert/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
@@ -111,9 +112,9 @@ func runUpdate(ctx context.Context, env *command.Env, opts updateOptions) error 
 		return err
 	}
 	if opts.ifVersion != 0 { // an explicit version must not be retried on a newer one
-		err = noun.Once(read, write)
+		err = client.UpdateOnce(read, write)
 	} else {
-		err = noun.Update(ctx, read, write)
+		err = client.Update(ctx, read, write)
 	}
 	if err != nil {
 		return err
@@ -123,7 +124,7 @@ func runUpdate(ctx context.Context, env *command.Env, opts updateOptions) error 
 		return showPlan(ctx, env, before, response)
 	}
 	fmt.Fprintln(env.Out, opts.service)
-	return wait(ctx, env, opts.Wait, response.GetService(), progress.Goal{Before: before})
+	return wait(ctx, env, opts.Wait, response.GetService(), converge.Goal{Before: before})
 }
 
 // nameNetworks replaces the network IDs that the user gave with names. An unknown network is an

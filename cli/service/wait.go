@@ -6,8 +6,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/progress"
+	"github.com/muster/muster/client/converge"
+	"github.com/muster/muster/convert/flags"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/spec"
@@ -51,6 +52,6 @@ func runWait(ctx context.Context, env *command.Env, name string, opts progress.O
 	if run == 0 && job.IsScheduled(svc.GetSpec()) {
 		run = svc.GetJob().GetLastNumber() + 1
 	}
-	opts.Goal, opts.ExitStatus = progress.Goal{Version: svc.GetVersion(), Run: run}, true
+	opts.Goal, opts.ExitStatus = converge.Goal{Version: svc.GetVersion(), Run: run}, true
 	return progress.Follow(ctx, env, svc, opts)
 }

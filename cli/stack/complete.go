@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client"
 )
 
 func stackNames(ctx context.Context, env *command.Env) (names []string, err error) {
@@ -13,7 +14,7 @@ func stackNames(ctx context.Context, env *command.Env) (names []string, err erro
 	if err != nil {
 		return nil, err
 	}
-	all, err := command.Stacks(ctx, stacks)
+	all, err := client.ListStacks(ctx, stacks)
 	for _, v := range all {
 		names = append(names, v.GetStack().GetId())
 	}

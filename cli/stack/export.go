@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/compose"
-	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/convert/compose"
+	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/proto/configtree"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )

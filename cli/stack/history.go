@@ -11,9 +11,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/convert/human"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/stack"
@@ -34,7 +36,7 @@ func newHistoryCommand(env *command.Env) *cobra.Command {
 	return noun.List[controlpb.StackServiceClient, *clusterpb.StackRevision]{
 		Connect: command.Client(env, controlpb.NewStackServiceClient),
 		Table:   historyTable,
-		Find: func(ctx context.Context, stacks controlpb.StackServiceClient, args []string, _ render.Filters) ([]*clusterpb.StackRevision, error) {
+		Find: func(ctx context.Context, stacks controlpb.StackServiceClient, args []string, _ filter.Values) ([]*clusterpb.StackRevision, error) {
 			r, err := stacks.GetStack(ctx, &controlpb.GetStackRequest{Stack: args[0]})
 			return r.GetStack().GetStack().GetRevisions(), err
 		},
@@ -68,10 +70,10 @@ func historyRows(list []*clusterpb.StackRevision, noTrunc bool, now time.Time) (
 		rows = append(rows, render.Row{
 			"Number":     strconv.FormatUint(r.GetNumber(), 10),
 			"Current":    i == len(list)-1,
-			"Created":    render.Ago(r.GetCreatedAt(), now),
+			"Created":    human.Ago(r.GetCreatedAt(), now),
 			"CreatedAt":  r.GetCreatedAt().AsTime().Format(time.RFC3339),
 			"Cause":      cause,
-			"Changes":    render.Ellipsis(changes(r), width),
+			"Changes":    human.Ellipsis(changes(r), width),
 			"RolledBack": strings.Join(stack.RolledBack(r), " "),
 		})
 	}

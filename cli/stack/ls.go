@@ -11,6 +11,9 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/human"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/stack"
 )
@@ -19,8 +22,8 @@ func newListCommand(env *command.Env) *cobra.Command {
 	return noun.List[controlpb.StackServiceClient, *controlpb.StackView]{
 		Connect: command.Client(env, controlpb.NewStackServiceClient),
 		Table:   listTable,
-		Find: func(ctx context.Context, stacks controlpb.StackServiceClient, _ []string, _ render.Filters) ([]*controlpb.StackView, error) {
-			return command.Stacks(ctx, stacks)
+		Find: func(ctx context.Context, stacks controlpb.StackServiceClient, _ []string, _ filter.Values) ([]*controlpb.StackView, error) {
+			return client.ListStacks(ctx, stacks)
 		},
 		Rows: noun.Each(func(v *controlpb.StackView) render.Row { return listRow(v, env.Now()) }),
 	}.Command(env, &cobra.Command{
@@ -53,6 +56,6 @@ func listRow(v *controlpb.StackView, now time.Time) render.Row {
 		"Services": strconv.FormatUint(uint64(v.GetServices()), 10),
 		"Replicas": fmt.Sprintf("%d/%d", v.GetRunning(), v.GetDesired()),
 		"Revision": revision,
-		"Updated":  render.Ago(s.GetUpdatedAt(), now),
+		"Updated":  human.Ago(s.GetUpdatedAt(), now),
 	}
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/compose"
-	"github.com/muster/muster/cli/flags"
-	"github.com/muster/muster/cli/login"
+	"github.com/muster/muster/client/login"
+	"github.com/muster/muster/convert/compose"
+	"github.com/muster/muster/convert/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/configtree"
 	controlpb "github.com/muster/muster/proto/control/v1"

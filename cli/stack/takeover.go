@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/compose"
+	"github.com/muster/muster/convert/compose"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 )

@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/progress"
+	"github.com/muster/muster/client/converge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/job"
@@ -59,7 +60,7 @@ func targets(plan *controlpb.StackPlan, services []*controlpb.ServiceView, rollb
 
 // target returns the wait target for one service. rolled is set if the command started a rollout.
 func target(svc *clusterpb.Service, rolled bool) progress.Target {
-	goal := progress.Goal{Version: svc.GetVersion(), Rollout: svc.GetUpdate().GetVersion(), Run: awaitedRun(svc).GetNumber()}
+	goal := converge.Goal{Version: svc.GetVersion(), Rollout: svc.GetUpdate().GetVersion(), Run: awaitedRun(svc).GetNumber()}
 	if !rolled && rollout.IsOver(svc.GetUpdate().GetState()) {
 		goal.Before = svc // ignore the outcome of the previous rollout
 	}

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -41,7 +41,7 @@ type answer struct {
 }
 
 func (q *query) listNodes(ctx context.Context) error {
-	views, err := command.Nodes(ctx, controlpb.NewNodeServiceClient(q.conn))
+	views, err := client.ListNodes(ctx, controlpb.NewNodeServiceClient(q.conn))
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (q *query) locateServices(ctx context.Context) error {
 	if len(q.serviceIDs) == 0 {
 		return nil
 	}
-	tasks, err := command.Tasks(ctx, controlpb.NewTaskServiceClient(q.conn), &controlpb.ListTasksRequest{ServiceIds: q.serviceIDs})
+	tasks, err := client.ListTasks(ctx, controlpb.NewTaskServiceClient(q.conn), &controlpb.ListTasksRequest{ServiceIds: q.serviceIDs})
 	if err != nil {
 		return err
 	}

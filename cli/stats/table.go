@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/convert/human"
 	statspb "github.com/muster/muster/proto/stats/v1"
 	"github.com/muster/muster/proto/usage"
 )
@@ -69,11 +70,11 @@ func historyRows(tasks []*statspb.TaskStats, noTrunc bool) (rows []render.Row) {
 }
 
 func taskRow(t *statspb.TaskStats, s *statspb.Sample, rate usage.Rate, noTrunc bool) render.Row {
-	id, memory, limit := render.ID(t.GetTaskId(), noTrunc), int64(s.GetMemoryBytes()), usage.MemoryLimit(t)
+	id, memory, limit := human.ID(t.GetTaskId(), noTrunc), int64(s.GetMemoryBytes()), usage.MemoryLimit(t)
 	return render.Row{
 		"ID": id, "Container": id, "Name": usage.Name(t), "Service": t.GetServiceName(), "Node": t.GetNodeName(),
 		"CPUPerc": percent(rate.Cores), "Throttled": percent(rate.Throttled),
-		"MemUsage": render.Memory(memory) + " / " + render.Memory(limit), "MemPerc": percent(float64(memory) / float64(max(limit, 1))),
+		"MemUsage": human.Memory(memory) + " / " + human.Memory(limit), "MemPerc": percent(float64(memory) / float64(max(limit, 1))),
 		"PIDs": s.GetPids(), "OOMKills": s.GetOomKills(),
 	}
 }
@@ -81,6 +82,6 @@ func taskRow(t *statspb.TaskStats, s *statspb.Sample, rate usage.Rate, noTrunc b
 func percent(share float64) string { return fmt.Sprintf("%.2f%%", 100*share) }
 
 func inOut[N uint64 | float64](in, out N) string {
-	size := func(n N) string { return render.Size(int64(math.Round(float64(n)))) }
+	size := func(n N) string { return human.Size(int64(math.Round(float64(n)))) }
 	return size(in) + " / " + size(out)
 }

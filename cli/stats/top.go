@@ -10,9 +10,11 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/convert/human"
 	statspb "github.com/muster/muster/proto/stats/v1"
 	"github.com/muster/muster/proto/usage"
 )
@@ -46,7 +48,7 @@ func NewTop(env *command.Env) *cobra.Command {
 	return noun.List[grpc.ClientConnInterface, *total]{
 		Connect: env.Control,
 		Table:   topTable,
-		Find: func(ctx context.Context, conn grpc.ClientConnInterface, args []string, _ render.Filters) ([]*total, error) {
+		Find: func(ctx context.Context, conn grpc.ClientConnInterface, args []string, _ filter.Values) ([]*total, error) {
 			return findTotals(ctx, env, &query{conn: conn, window: usage.Period, step: usage.Retention}, args)
 		},
 		Compare: func(a, b *total) int { return cmp.Or(cmp.Compare(measure(b), measure(a)), cmp.Compare(a.name, b.name)) },
@@ -109,7 +111,7 @@ func topTable() render.Table {
 
 func (t *total) row() render.Row {
 	return render.Row{
-		"Name": t.name, "Tasks": t.tasks, "CPUPerc": percent(t.Cores), "MemUsage": render.Memory(int64(t.memory)),
+		"Name": t.name, "Tasks": t.tasks, "CPUPerc": percent(t.Cores), "MemUsage": human.Memory(int64(t.memory)),
 		"NetIO": inOut(t.Received, t.Sent), "BlockIO": inOut(t.Read, t.Written), "PIDs": t.pids, "Throttled": percent(t.Throttled),
 	}
 }

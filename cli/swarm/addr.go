@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/convert/flags"
 )
 
 var (

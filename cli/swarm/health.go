@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/convert/human"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 )
 
@@ -139,7 +140,7 @@ func (m managerHealth) row() render.Row {
 		row["Clock"], row["Certificate"] = m.ClockSkew.Round(time.Millisecond).String(), m.CertificateExpiresAt.Format(time.DateOnly)
 	}
 	if m.Term > 0 {
-		row["Lag"], row["Log"], row["Disk"] = m.Lag, render.Size(int64(m.LogBytes)), m.DiskLatency.Round(10*time.Microsecond).String()
+		row["Lag"], row["Log"], row["Disk"] = m.Lag, human.Size(int64(m.LogBytes)), m.DiskLatency.Round(10*time.Microsecond).String()
 	}
 	return row
 }

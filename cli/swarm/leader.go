@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 )
@@ -49,8 +50,8 @@ func runTransfer(ctx context.Context, env *command.Env, args []string) error {
 	return nil
 }
 
-func leaderID(ctx context.Context, client controlpb.NodeServiceClient) (string, error) {
-	nodes, err := command.Nodes(ctx, client)
+func leaderID(ctx context.Context, api controlpb.NodeServiceClient) (string, error) {
+	nodes, err := client.ListNodes(ctx, api)
 	if err != nil {
 		return "", err
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/muster/muster/cli/backupfile"
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/chunk"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/client"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -38,7 +38,7 @@ func (r rotation) read(ctx context.Context) (*clusterpb.Cluster, error) {
 }
 
 func (r rotation) start(ctx context.Context, opts *caOptions) error {
-	return noun.Update(ctx, func() (*clusterpb.Cluster, error) { return r.read(ctx) }, func(c *clusterpb.Cluster) error {
+	return client.Update(ctx, func() (*clusterpb.Cluster, error) { return r.read(ctx) }, func(c *clusterpb.Cluster) error {
 		s := cmp.Or(proto.CloneOf(c.GetSpec()), new(clusterpb.ClusterSpec))
 		s.ExternalCas = nil // the new root uses those from the command line
 		opts.settings.apply(s)
@@ -79,7 +79,7 @@ func (r rotation) progress(ctx context.Context) (rotationProgress, error) {
 	if err != nil {
 		return rotationProgress{}, err
 	}
-	views, err := command.Nodes(ctx, r.nodes)
+	views, err := client.ListNodes(ctx, r.nodes)
 	return progressOf(c, views), err
 }
 

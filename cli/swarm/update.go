@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/client"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/spec"
@@ -38,7 +38,7 @@ func runUpdate(ctx context.Context, env *command.Env, changes settings) error {
 	}
 	cluster := controlpb.NewClusterServiceClient(conn)
 	autolockChanged := false
-	err = noun.Update(ctx,
+	err = client.Update(ctx,
 		func() (*clusterpb.Cluster, error) {
 			r, err := cluster.GetCluster(ctx, &controlpb.GetClusterRequest{})
 			return r.GetCluster(), err

@@ -6,8 +6,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/convert/human"
 	systempb "github.com/muster/muster/proto/system/v1"
 )
 
@@ -67,11 +68,11 @@ func summaryRows(items []*systempb.Item) (rows []render.Row) {
 				unused += i.GetSizeBytes()
 			}
 		}
-		reclaimable := render.Size(unused)
+		reclaimable := human.Size(unused)
 		if size > 0 {
 			reclaimable += fmt.Sprintf(" (%d%%)", 100*unused/size)
 		}
-		rows = append(rows, render.Row{"Type": headings[kind], "TotalCount": total, "Active": active, "Size": render.Size(size), "Reclaimable": reclaimable})
+		rows = append(rows, render.Row{"Type": headings[kind], "TotalCount": total, "Active": active, "Size": human.Size(size), "Reclaimable": reclaimable})
 	}
 	return rows
 }
@@ -95,7 +96,7 @@ func itemRows(items []*systempb.Item) (rows []render.Row) {
 			use = "unused"
 		}
 		rows = append(rows, render.Row{
-			"Type": kindOf(i), "Name": nameOf(i), "Node": i.GetNodeName(), "Size": render.Size(i.GetSizeBytes()), "Use": use,
+			"Type": kindOf(i), "Name": nameOf(i), "Node": i.GetNodeName(), "Size": human.Size(i.GetSizeBytes()), "Use": use,
 			"ID": i.GetId(), "Bytes": i.GetSizeBytes(),
 		})
 	}

@@ -10,10 +10,11 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/eventstream"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/logprint"
 	"github.com/muster/muster/cli/render"
-	"github.com/muster/muster/proto/docker"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
@@ -54,11 +55,11 @@ func runEvents(ctx context.Context, env *command.Env, request *eventspb.WatchEve
 	if err != nil {
 		return err
 	}
-	client, err := command.Client(env, eventspb.NewEventServiceClient)()
+	api, err := command.Client(env, eventspb.NewEventServiceClient)()
 	if err != nil {
 		return err
 	}
-	return eventstream.Follow(ctx, client, request, func(r *eventspb.WatchEventsResponse) error {
+	return client.FollowEvents(ctx, api, request, func(r *eventspb.WatchEventsResponse) error {
 		if r.GetGap() != nil {
 			env.Warn(eventstream.GapText(r.GetGap()))
 		}

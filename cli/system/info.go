@@ -10,7 +10,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/render"
-	"github.com/muster/muster/proto/docker"
+	"github.com/muster/muster/convert/docker"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 

@@ -11,10 +11,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
-	"github.com/muster/muster/cli/prune"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/convert/human"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/image"
@@ -23,7 +24,7 @@ import (
 
 type pruneOptions struct {
 	all, force, dryRun, volumes, namedVolumes bool
-	filters                                   render.Filters
+	filters                                   filter.Values
 }
 
 func newPruneCommand(env *command.Env) *cobra.Command {
@@ -46,7 +47,7 @@ func newPruneCommand(env *command.Env) *cobra.Command {
 }
 
 func runPrune(ctx context.Context, env *command.Env, o pruneOptions) error {
-	fits, err := prune.Filter(o.filters, env.Now())
+	fits, err := filter.Prune(o.filters, env.Now())
 	if err != nil {
 		return err
 	}
@@ -147,6 +148,6 @@ func remove(ctx context.Context, env *command.Env, items []*systempb.Item, all b
 		reclaimed += i.GetSizeBytes()
 		return nil
 	})
-	fmt.Fprintln(env.Out, "Total reclaimed space:", render.Size(reclaimed))
+	fmt.Fprintln(env.Out, "Total reclaimed space:", human.Size(reclaimed))
 	return err
 }

@@ -11,9 +11,12 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/convert/human"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -38,7 +41,7 @@ func Command(env *command.Env, cmd *cobra.Command, which Select) *cobra.Command 
 		Connect: env.Control,
 		Table:   func() render.Table { return table(pods) },
 		Filters: filters(),
-		Find: func(ctx context.Context, conn grpc.ClientConnInterface, args []string, f render.Filters) ([]*clusterpb.Task, error) {
+		Find: func(ctx context.Context, conn grpc.ClientConnInterface, args []string, f filter.Values) ([]*clusterpb.Task, error) {
 			request, errSelect := which(ctx, conn, args)
 			if request == nil {
 				return nil, errSelect
@@ -56,7 +59,7 @@ func Command(env *command.Env, cmd *cobra.Command, which Select) *cobra.Command 
 			pods = slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool { return pod.Several(t.GetSpec()) })
 			return tasks, errSelect
 		},
-		Compare: Compare,
+		Compare: human.CompareTasks,
 		Rows:    func(tasks []*clusterpb.Task) []render.Row { return rows(tasks, opts, env.Now()) },
 	}.Command(env, cmd)
 }
@@ -68,7 +71,7 @@ type options struct {
 }
 
 // find lists the tasks that match request, on the nodes that the filter names.
-func find(ctx context.Context, env *command.Env, client controlpb.TaskServiceClient, request *controlpb.ListTasksRequest, f render.Filters) ([]*clusterpb.Task, error) {
+func find(ctx context.Context, env *command.Env, api controlpb.TaskServiceClient, request *controlpb.ListTasksRequest, f filter.Values) ([]*clusterpb.Task, error) {
 	for _, name := range f["node"] {
 		node, err := command.NodeID(ctx, env, name)
 		if err != nil {
@@ -76,7 +79,7 @@ func find(ctx context.Context, env *command.Env, client controlpb.TaskServiceCli
 		}
 		request.NodeIds = append(request.NodeIds, node)
 	}
-	tasks, err := command.Tasks(ctx, client, request)
+	tasks, err := client.ListTasks(ctx, api, request)
 	if err != nil {
 		return nil, fmt.Errorf("list tasks: %w", err)
 	}
@@ -86,22 +89,22 @@ func find(ctx context.Context, env *command.Env, client controlpb.TaskServiceCli
 	return tasks, nil
 }
 
-func filters() []noun.Filter[*clusterpb.Task] {
-	return []noun.Filter[*clusterpb.Task]{
-		noun.Prefix("id", (*clusterpb.Task).GetId),
-		noun.Prefix("name", pod.ShortName),
-		{Key: "run", Match: func(f render.Filters, t *clusterpb.Task) bool {
+func filters() []filter.Filter[*clusterpb.Task] {
+	return []filter.Filter[*clusterpb.Task]{
+		filter.Prefix("id", (*clusterpb.Task).GetId),
+		filter.Prefix("name", pod.ShortName),
+		{Key: "run", Match: func(f filter.Values, t *clusterpb.Task) bool {
 			return f.Match("run", strconv.FormatUint(t.GetRun(), 10))
 		}},
 		{Key: "node"}, // find applies this filter
-		noun.Labels("label", func(t *clusterpb.Task) map[string]string { return pod.Main(t.GetSpec()).GetLabels() }),
-		{Key: "desired-state", Check: checkState, Match: func(f render.Filters, t *clusterpb.Task) bool {
+		filter.Labels("label", func(t *clusterpb.Task) map[string]string { return pod.Main(t.GetSpec()).GetLabels() }),
+		{Key: "desired-state", Check: checkState, Match: func(f filter.Values, t *clusterpb.Task) bool {
 			return f.Match("desired-state", lifecycle.Name(t.GetDesired()))
 		}},
 	}
 }
 
-func checkState(f render.Filters) error {
+func checkState(f filter.Values) error {
 	for _, state := range f["desired-state"] {
 		if _, ok := lifecycle.Parse(state); !ok {
 			return command.Misusef("--filter %q: no task state %q; such as running, shutdown or ready", "desired-state="+state, state)

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
@@ -20,8 +20,8 @@ type Names struct {
 }
 
 // Resolve fetches the node names from the cluster.
-func Resolve(ctx context.Context, client controlpb.NodeServiceClient) (Names, error) {
-	nodes, err := command.Nodes(ctx, client)
+func Resolve(ctx context.Context, api controlpb.NodeServiceClient) (Names, error) {
+	nodes, err := client.ListNodes(ctx, api)
 	if err != nil {
 		return Names{}, fmt.Errorf("list nodes: %w", err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/convert/human"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 )
@@ -67,7 +68,7 @@ bbbbbbbbbbbbbbbbbbbbbbbbb svc.2 n2 docker.io/library/nginx:1.29@sha256:` + strin
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			var b strings.Builder
-			if err := table(false).Write(&b, tt.format, rows(slices.SortedFunc(slices.Values(tasks), Compare), tt.opts, now)); err != nil {
+			if err := table(false).Write(&b, tt.format, rows(slices.SortedFunc(slices.Values(tasks), human.CompareTasks), tt.opts, now)); err != nil {
 				t.Fatal(err)
 			}
 			if got := squeeze(b.String()); got != squeeze(tt.want) {

@@ -12,13 +12,15 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/cli/task"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/convert/human"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/docker"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	systempb "github.com/muster/muster/proto/system/v1"
@@ -72,7 +74,7 @@ func inspect(ctx context.Context, conn grpc.ClientConnInterface, name string) (i
 	if err != nil {
 		return inspected{}, err
 	}
-	views, err := command.Networks(ctx, controlpb.NewNetworkServiceClient(conn))
+	views, err := client.ListNetworks(ctx, controlpb.NewNetworkServiceClient(conn))
 	if err != nil {
 		return inspected{}, fmt.Errorf("list networks: %w", err)
 	}
@@ -101,16 +103,16 @@ func pretty(w io.Writer, t inspected, now time.Time) {
 	line("Name", t.shape.Name)
 	line("Node", t.node)
 	line("Image", pod.Image(t.GetSpec(), t.GetImages()))
-	line("Created", render.Ago(t.GetCreatedAt(), now))
+	line("Created", human.Ago(t.GetCreatedAt(), now))
 	line("Replaces", t.GetPredecessor())
 	line("Desired state", lifecycle.Name(t.GetDesired()))
 	line(" Reason", t.GetDesiredReason())
-	line("Current state", task.CurrentState(t.Task, now))
+	line("Current state", human.TaskState(t.Task, now))
 	line(" Message", t.GetStatus().GetMessage())
 	line(" Error", t.GetStatus().GetErr())
 	line("Containers", docker.PodOf(t.Task).Summary())
 	if size := t.shape.SizeRw; size != nil {
-		line("Written", render.Size(*size))
+		line("Written", human.Size(*size))
 	}
 	for _, a := range t.shape.NetworksAttachments {
 		for _, address := range a.Addresses {

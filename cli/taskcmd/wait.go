@@ -14,8 +14,9 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/eventstream"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/convert/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
@@ -96,7 +97,7 @@ func await(ctx context.Context, env *command.Env, conn grpc.ClientConnInterface,
 		After:   &eventspb.Position{Index: t.GetVersion()},
 		Filters: []string{"task=" + t.GetId(), "event=" + event.Die, "event=" + event.Destroy},
 	}
-	err := eventstream.Follow(ctx, eventspb.NewEventServiceClient(conn), request, func(r *eventspb.WatchEventsResponse) error {
+	err := client.FollowEvents(ctx, eventspb.NewEventServiceClient(conn), request, func(r *eventspb.WatchEventsResponse) error {
 		if events := r.GetEvents(); len(events) > 0 {
 			end = &ending{events[0].GetAttributes()[event.ExitCode], events[0].GetReason()}
 		} else if r.GetGap() != nil { // its exit may be among the dropped events

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/convert/flags"
 )
 
 const help = `Restart the nodes, or the ones named, into the version of muster that is installed on this manager. Install it on each of them first, by a package or the install script.

@@ -8,8 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/noun"
+	"github.com/muster/muster/client"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -37,7 +36,7 @@ func unmark(s *clusterpb.NodeSpec) {
 }
 
 func (c *cluster) editNode(ctx context.Context, id string, edit func(*clusterpb.NodeSpec)) error {
-	return noun.Update(ctx, func() (*clusterpb.Node, error) { return c.node(ctx, id) }, func(n *clusterpb.Node) error {
+	return client.Update(ctx, func() (*clusterpb.Node, error) { return c.node(ctx, id) }, func(n *clusterpb.Node) error {
 		s := new(clusterpb.NodeSpec)
 		proto.Merge(s, n.GetSpec())
 		if edit(s); proto.Equal(s, n.GetSpec()) {
@@ -50,7 +49,7 @@ func (c *cluster) editNode(ctx context.Context, id string, edit func(*clusterpb.
 
 // liveTasks lists the non-terminal tasks on a node.
 func (c *cluster) liveTasks(ctx context.Context, nodeID string) ([]*clusterpb.Task, error) {
-	all, err := command.Tasks(ctx, c.tasks, &controlpb.ListTasksRequest{NodeIds: []string{nodeID}})
+	all, err := client.ListTasks(ctx, c.tasks, &controlpb.ListTasksRequest{NodeIds: []string{nodeID}})
 	return slices.DeleteFunc(all, func(t *clusterpb.Task) bool { return lifecycle.Ended(t.GetStatus().GetState()) }), err
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -27,7 +28,7 @@ func (u *upgrader) upgradeNode(ctx context.Context, n *clusterpb.Node) error {
 	if err != nil {
 		return err
 	}
-	before, err := command.Services(ctx, u.services)
+	before, err := client.ListServices(ctx, u.services)
 	if err != nil {
 		return err
 	}
@@ -48,7 +49,7 @@ func (u *upgrader) upgradeNode(ctx context.Context, n *clusterpb.Node) error {
 		return err
 	}
 	err = u.await(ctx, n, func(ctx context.Context) error {
-		now, err := command.Services(ctx, u.services)
+		now, err := client.ListServices(ctx, u.services)
 		return errors.Join(err, checkRecovered(before, now))
 	})
 	if err == nil {

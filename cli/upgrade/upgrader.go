@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client"
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/format"
@@ -93,7 +94,7 @@ func (u *upgrader) checkCluster(ctx context.Context) (newFormat bool, err error)
 
 // selected lists the nodes to upgrade, in upgrade order.
 func (u *upgrader) selected(ctx context.Context) ([]*controlpb.NodeView, error) {
-	views, err := command.Nodes(ctx, u.nodes)
+	views, err := client.ListNodes(ctx, u.nodes)
 	slices.SortStableFunc(views, inOrder)
 	return slices.DeleteFunc(views, func(v *controlpb.NodeView) bool {
 		return len(u.named) > 0 && !slices.Contains(u.named, v.GetNode().GetId())

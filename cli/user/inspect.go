@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/proto/access"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -70,7 +71,7 @@ func pretty(w io.Writer, u *clusterpb.User, now time.Time) {
 	line := render.Fields(w)
 	line("Name", u.GetName())
 	line("Status", status(u))
-	line("Created", render.Ago(u.GetCreatedAt(), now))
+	line("Created", human.Ago(u.GetCreatedAt(), now))
 	if i := u.GetIdentity(); i != nil {
 		line("Account", i.GetSubject()+" at "+i.GetIssuer())
 		line("Groups", strings.Join(i.GetGroups(), ", "))

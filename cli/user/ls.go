@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/proto/access"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -28,7 +29,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 				{Field: "ID", Header: "ID", Hidden: true}, // the name, printed by --quiet
 			}
 		},
-		Find: func(ctx context.Context, users client, _ []string, _ render.Filters) ([]*clusterpb.User, error) {
+		Find: func(ctx context.Context, users client, _ []string, _ filter.Values) ([]*clusterpb.User, error) {
 			return list(ctx, users)
 		},
 		Rows: noun.Each(func(u *clusterpb.User) render.Row {

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/proto/access"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -80,7 +81,7 @@ func newRoleListCommand(env *command.Env) *cobra.Command {
 		Table: func() render.Table {
 			return render.Table{{Field: "Name", Header: "NAME"}, {Field: "Description", Header: "DESCRIPTION"}}
 		},
-		Find: func(context.Context, struct{}, []string, render.Filters) ([]clusterpb.Role, error) {
+		Find: func(context.Context, struct{}, []string, filter.Values) ([]clusterpb.Role, error) {
 			return access.Roles(), nil
 		},
 		Rows: noun.Each(func(r clusterpb.Role) render.Row {

@@ -9,9 +9,11 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/proto/access"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -88,7 +90,7 @@ func newTokenListCommand(env *command.Env) *cobra.Command {
 						expires += " (expired)"
 					}
 					rows = append(rows, render.Row{
-						"ID": render.ID(c.GetId(), false), "User": u.GetName(), "Kind": access.CredentialKind(c),
+						"ID": human.ID(c.GetId(), false), "User": u.GetName(), "Kind": access.CredentialKind(c),
 						"Expires": expires, "Description": c.GetDescription(),
 					})
 				}
@@ -105,7 +107,7 @@ func newTokenListCommand(env *command.Env) *cobra.Command {
 }
 
 // owners returns the named user, or all users that the caller may see.
-func owners(ctx context.Context, users client, args []string, _ render.Filters) ([]*clusterpb.User, error) {
+func owners(ctx context.Context, users client, args []string, _ filter.Values) ([]*clusterpb.User, error) {
 	r, err := users.WhoAmI(ctx, &accesspb.WhoAmIRequest{})
 	u := r.GetUser()
 	switch {

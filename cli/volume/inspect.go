@@ -13,8 +13,9 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/convert/human"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/docker"
 	"github.com/muster/muster/proto/volume"
 )
 
@@ -50,30 +51,30 @@ func pretty(w io.Writer, v *controlpb.VolumeView, now time.Time) {
 	line := render.Fields(w)
 	s := v.GetVolume().GetSpec()
 	line("Name", s.GetName())
-	line("Labels", strings.Join(render.Pairs(s.GetLabels()), " "))
-	line("Options", strings.Join(render.Pairs(s.GetOptions()), " "))
+	line("Labels", strings.Join(human.Pairs(s.GetLabels()), " "))
+	line("Options", strings.Join(human.Pairs(s.GetOptions()), " "))
 	p := v.GetVolume().GetPolicy()
-	line("Secrets", strings.Join(render.Pairs(p.GetSecrets()), " "))
+	line("Secrets", strings.Join(human.Pairs(p.GetSecrets()), " "))
 	line("Group", p.GetGroup())
 	line("Availability", volume.Word(volume.Availability(v.GetVolume())))
 	line("Scope", volume.Word(p.GetScope()))
 	line("Sharing", volume.Word(p.GetSharing()))
 	for _, t := range p.GetRequired() {
-		line("Topology required", strings.Join(render.Pairs(t.GetLabels()), ","))
+		line("Topology required", strings.Join(human.Pairs(t.GetLabels()), ","))
 	}
 	for _, t := range p.GetPreferred() {
-		line("Topology preferred", strings.Join(render.Pairs(t.GetLabels()), ","))
+		line("Topology preferred", strings.Join(human.Pairs(t.GetLabels()), ","))
 	}
 	if n := p.GetRequiredBytes(); n > 0 {
 		line("Required space", units.BytesSize(float64(n)))
 	}
-	line("Created", render.Ago(v.GetVolume().GetCreatedAt(), now))
+	line("Created", human.Ago(v.GetVolume().GetCreatedAt(), now))
 	for _, h := range v.GetHolders() {
 		state := ""
 		if h.GetDown() {
 			state = ", which is down"
 		}
-		use := "used " + render.Ago(h.GetVolume().GetUsedAt(), now)
+		use := "used " + human.Ago(h.GetVolume().GetUsedAt(), now)
 		if volume.Unwritten(h.GetVolume()) {
 			use = "only mounted read-only"
 		}
@@ -83,7 +84,7 @@ func pretty(w io.Writer, v *controlpb.VolumeView, now time.Time) {
 		line("On node", fmt.Sprintf("%s%s, %s", h.GetHostname(), state, use))
 	}
 	for _, c := range volume.Missing(v.GetVolume()) {
-		line("Missing copy", fmt.Sprintf("last seen on %s, used %s", c.GetHostname(), render.Ago(c.GetUsedAt(), now)))
+		line("Missing copy", fmt.Sprintf("last seen on %s, used %s", c.GetHostname(), human.Ago(c.GetUsedAt(), now)))
 	}
 	line("Move", moveStatus(v))
 	line("Services", strings.Join(v.GetServices(), " "))

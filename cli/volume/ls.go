@@ -10,12 +10,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/filters"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/convert/human"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/docker"
 	"github.com/muster/muster/proto/volume"
 )
 
@@ -24,8 +26,8 @@ func newListCommand(env *command.Env) *cobra.Command {
 	cmd := noun.List[controlpb.VolumeServiceClient, *controlpb.VolumeView]{
 		Connect: command.Client(env, controlpb.NewVolumeServiceClient),
 		Table:   func() render.Table { return table(asCluster) },
-		Filters: filters.Volumes(),
-		Find: func(ctx context.Context, volumes controlpb.VolumeServiceClient, _ []string, _ render.Filters) ([]*controlpb.VolumeView, error) {
+		Filters: filter.Volumes(),
+		Find: func(ctx context.Context, volumes controlpb.VolumeServiceClient, _ []string, _ filter.Values) ([]*controlpb.VolumeView, error) {
 			return list(ctx, volumes)
 		},
 		Compare: func(a, b *controlpb.VolumeView) int { return cmp.Compare(name(a), name(b)) },
@@ -41,7 +43,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 }
 
 func list(ctx context.Context, volumes controlpb.VolumeServiceClient) ([]*controlpb.VolumeView, error) {
-	all, err := command.Volumes(ctx, volumes)
+	all, err := client.ListVolumes(ctx, volumes)
 	if err != nil {
 		return nil, fmt.Errorf("list volumes: %w", err)
 	}
@@ -103,7 +105,7 @@ func row(v *controlpb.VolumeView) render.Row {
 		"Group":        shown.ClusterVolume.Spec.Group,
 		"Availability": string(shown.ClusterVolume.Spec.Availability),
 		"Status":       status(v),
-		"Labels":       strings.Join(render.Pairs(shown.Labels), ","),
+		"Labels":       strings.Join(human.Pairs(shown.Labels), ","),
 		"Scope":        shown.Scope,
 		"Mountpoint":   shown.Mountpoint,
 	}

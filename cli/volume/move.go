@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/convert/flags"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/volume"
 )

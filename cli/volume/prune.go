@@ -9,11 +9,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/filters"
-	"github.com/muster/muster/cli/flags"
 	"github.com/muster/muster/cli/noun"
-	"github.com/muster/muster/cli/prune"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/flags"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -27,19 +26,19 @@ func newPruneCommand(env *command.Env) *cobra.Command {
 	var all, force bool
 	flags.On(cmd.Flags(), &all, "all", "a", "remove volumes with a name")
 	flags.On(cmd.Flags(), &force, "force", "f", "do not ask")
-	filter := render.PruneFlag(cmd.Flags(), "label", "label!")
+	selection := render.PruneFlag(cmd.Flags(), "label", "label!")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if !all {
 			env.Warn("volumes with a name are kept: --all removes those that no service mounts")
 			return nil
 		}
-		return runPrune(cmd.Context(), env, filter, force)
+		return runPrune(cmd.Context(), env, selection, force)
 	}
 	return cmd
 }
 
-func runPrune(ctx context.Context, env *command.Env, f render.Filters, force bool) error {
-	fits, err := prune.Filter(f, env.Now())
+func runPrune(ctx context.Context, env *command.Env, f filter.Values, force bool) error {
+	fits, err := filter.Prune(f, env.Now())
 	if err != nil {
 		return err
 	}
@@ -52,7 +51,7 @@ func runPrune(ctx context.Context, env *command.Env, f render.Filters, force boo
 		return err
 	}
 	unused = slices.DeleteFunc(unused, func(v *controlpb.VolumeView) bool {
-		return !filters.UnusedVolume(v) || !fits(labels(v), v.GetVolume().GetCreatedAt().AsTime())
+		return !filter.UnusedVolume(v) || !fits(labels(v), v.GetVolume().GetCreatedAt().AsTime())
 	})
 	if len(unused) == 0 {
 		return nil
@@ -67,7 +66,7 @@ func runPrune(ctx context.Context, env *command.Env, f render.Filters, force boo
 	fmt.Fprintln(env.Out, "Deleted Volumes:")
 	return noun.ForEach(names, func(name string) error {
 		err := remove(ctx, env, volumes, name)
-		if prune.Overtaken(err) {
+		if filter.LostRace(err) {
 			return nil
 		}
 		if err == nil {

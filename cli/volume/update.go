@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
+	"github.com/muster/muster/convert/flags"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/volume"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/cli/daemon/node"
-	"github.com/muster/muster/cli/dockerapi"
+	"github.com/muster/muster/daemon/node"
+	dockerapi "github.com/muster/muster/gateway/docker"
 	"github.com/muster/muster/proto/credential"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/worker/describe"

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/cli/daemon/node"
+	"github.com/muster/muster/daemon/node"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/traffic"
 )

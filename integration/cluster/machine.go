@@ -11,7 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/cli/daemon/node"
+	"github.com/muster/muster/daemon/node"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/ingress/gossip"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"github.com/muster/muster/cli/daemon/node"
+	"github.com/muster/muster/daemon/node"
 	"github.com/muster/muster/ingress/dns/names"
 )
 

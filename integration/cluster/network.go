@@ -14,8 +14,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/cli/daemon/address"
-	"github.com/muster/muster/cli/daemon/node"
+	"github.com/muster/muster/daemon/address"
+	"github.com/muster/muster/daemon/node"
 	"github.com/muster/muster/ingress"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/muster/muster/cli/daemon/node"
+	"github.com/muster/muster/daemon/node"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/resource"
 	"github.com/muster/muster/proto/role"

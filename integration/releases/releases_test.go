@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/muster/muster/cli/contexts"
+	"github.com/muster/muster/client/contexts"
 	"github.com/muster/muster/integration/releases"
 	callpb "github.com/muster/muster/proto/call/v1"
 	"github.com/muster/muster/proto/format"

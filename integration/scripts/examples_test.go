@@ -20,7 +20,7 @@ import (
 
 	"github.com/muster/muster/cli"
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/daemon"
+	"github.com/muster/muster/daemon"
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/executor/executortest"

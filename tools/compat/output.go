@@ -45,7 +45,7 @@ func addLiteral(s featureSet, p *packages.Package, literal *ast.CompositeLit) {
 		} else if name, ok := fieldOf(literal, "Shape").(*ast.Ident); ok {
 			addResults(s, p, bodyOf(p, p.TypesInfo.Uses[name]))
 		}
-	case "noun.Filter":
+	case "noun.Filter", "filter.Filter":
 		if key := stringOf(p, fieldOf(literal, "Key")); key != "" {
 			s.add(kindFilter, key)
 		}
@@ -71,7 +71,7 @@ func addCall(s featureSet, p *packages.Package, call *ast.CallExpr) {
 			addFields(s, "", convert.Results().At(0).Type(), nil)
 		}
 	}
-	if key := stringOf(p, call.Args[0]); key != "" && typeName(p.TypesInfo.TypeOf(call)) == "noun.Filter" {
+	if key := stringOf(p, call.Args[0]); key != "" && slices.Contains([]string{"noun.Filter", "filter.Filter"}, typeName(p.TypesInfo.TypeOf(call))) {
 		s.add(kindFilter, key)
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/cli/flags"
-	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/proto/autoscale"
 	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -68,15 +68,15 @@ func run(ctx context.Context, env *command.Env, opts options) error {
 	if err := opts.check(); err != nil {
 		return err
 	}
-	client, err := command.Client(env, autoscalepb.NewAutoscaleServiceClient)()
+	api, err := command.Client(env, autoscalepb.NewAutoscaleServiceClient)()
 	if err != nil {
 		return err
 	}
 	read := func() (*autoscalepb.GetAutoscaleResponse, error) {
-		return client.GetAutoscale(ctx, &autoscalepb.GetAutoscaleRequest{Service: opts.service})
+		return api.GetAutoscale(ctx, &autoscalepb.GetAutoscaleRequest{Service: opts.service})
 	}
 	if opts.changes() {
-		return noun.Update(ctx, read, func(r *autoscalepb.GetAutoscaleResponse) error { return set(ctx, env, client, r.GetService(), opts) })
+		return client.Update(ctx, read, func(r *autoscalepb.GetAutoscaleResponse) error { return set(ctx, env, api, r.GetService(), opts) })
 	}
 	r, err := read()
 	if err != nil {
@@ -86,7 +86,7 @@ func run(ctx context.Context, env *command.Env, opts options) error {
 }
 
 // set applies the options to the current policy of svc.
-func set(ctx context.Context, env *command.Env, client autoscalepb.AutoscaleServiceClient, svc *clusterpb.Service, opts options) error {
+func set(ctx context.Context, env *command.Env, api autoscalepb.AutoscaleServiceClient, svc *clusterpb.Service, opts options) error {
 	request := &autoscalepb.SetAutoscaleRequest{Service: svc.GetId(), Version: svc.GetVersion()}
 	if !opts.off {
 		request.Policy = proto.CloneOf(cmp.Or(autoscale.Policy(svc), &policy{Min: 1}))
@@ -94,7 +94,7 @@ func set(ctx context.Context, env *command.Env, client autoscalepb.AutoscaleServ
 			edit(request.GetPolicy())
 		}
 	}
-	response, err := client.SetAutoscale(ctx, request)
+	response, err := api.SetAutoscale(ctx, request)
 	if err != nil {
 		return err
 	}

@@ -9,10 +9,11 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/proto/autoscale"
 	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/docker"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -34,7 +35,7 @@ func show(env *command.Env, svc *clusterpb.Service, status *autoscalepb.Status, 
 	case status == nil:
 		fmt.Fprintln(w, "Status:\tnot measured yet")
 	default:
-		fmt.Fprintf(w, "Status:\t%s (%s)\n", command.Printable(status.GetMessage()), render.Ago(status.GetMeasuredAt(), env.Now()))
+		fmt.Fprintf(w, "Status:\t%s (%s)\n", command.Printable(status.GetMessage()), human.Ago(status.GetMeasuredAt(), env.Now()))
 	}
 	writeMeasurements(w, status.GetMeasurements())
 	writeDecisions(w, svc.GetAutoscale().GetDecisions(), env.Now())
@@ -78,6 +79,6 @@ func writeDecisions(w io.Writer, decisions []*clusterpb.ScaleDecision, now time.
 		fmt.Fprintln(w, "\nSCALED\tFROM\tTO\tREASON")
 	}
 	for _, d := range slices.Backward(decisions) {
-		fmt.Fprintf(w, "%s\t%d\t%d\t%s\n", render.Ago(d.GetAt(), now), d.GetFrom(), d.GetTo(), command.Printable(d.GetReason()))
+		fmt.Fprintf(w, "%s\t%d\t%d\t%s\n", human.Ago(d.GetAt(), now), d.GetFrom(), d.GetTo(), command.Printable(d.GetReason()))
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/testing/protocmp"
 
-	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client"
 	"github.com/muster/muster/integration/checkout"
 	"github.com/muster/muster/integration/dockercli"
 	"github.com/muster/muster/integration/nodes"
@@ -61,7 +61,7 @@ var composeDifferences = []struct {
 func TestComposeSideBySide(t *testing.T) {
 	t.Parallel()
 	theirNode, ourNode := drainedNode(t), drainedNode(t)
-	client := dockercli.New(t, filepath.Join(theirNode.RunDir(), "docker.sock")).With("MUSTER_HOST=unix://" + ourNode.Socket())
+	api := dockercli.New(t, filepath.Join(theirNode.RunDir(), "docker.sock")).With("MUSTER_HOST=unix://" + ourNode.Socket())
 	projects, err := filepath.Glob(filepath.Join(checkout.Dir(), "cli/compose/testdata/projects/*.yaml"))
 	if err != nil || len(projects) < 40 {
 		t.Fatalf("%d projects: %v", len(projects), err)
@@ -70,8 +70,8 @@ func TestComposeSideBySide(t *testing.T) {
 		name := strings.TrimSuffix(filepath.Base(path), ".yaml")
 		t.Run(name, func(t *testing.T) {
 			args := []string{"stack", "deploy", "--detach", "--resolve-image", "never", "-c", path, name}
-			client.Must(t, args...)
-			client.Run(t, filepath.Join(checkout.Dir(), "bin", "muster"), args...)
+			api.Must(t, args...)
+			api.Run(t, filepath.Join(checkout.Dir(), "bin", "muster"), args...)
 		})
 	}
 	theirs, ours := specsOn(t, theirNode), specsOn(t, ourNode)
@@ -112,14 +112,14 @@ func drainedNode(t *testing.T) *nodes.Node {
 // specsOn returns the specs of all services by name.
 func specsOn(t *testing.T, n *nodes.Node) map[string]*serviceSpec {
 	t.Helper()
-	conn, err := command.NewConn(func(ctx context.Context) (net.Conn, error) {
+	conn, err := client.NewConn(func(ctx context.Context) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", n.Socket())
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	views, err := command.Services(t.Context(), controlpb.NewServiceServiceClient(conn))
+	views, err := client.ListServices(t.Context(), controlpb.NewServiceServiceClient(conn))
 	if err != nil {
 		t.Fatal(err)
 	}

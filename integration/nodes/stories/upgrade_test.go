@@ -23,7 +23,7 @@ import (
 const nextVersion = "99.0.0"
 
 var linkNext = sync.OnceValues(func() (string, error) {
-	return atTop(`go build -ldflags "-s -w -X main.version=$1" -o .cache/next/muster ./cli/muster`, nextVersion)
+	return atTop(`go build -ldflags "-s -w -X main.version=$1" -o .cache/next/muster ./cmd/muster`, nextVersion)
 })
 
 // nextProgram builds this source with a different version number and returns the binary's path.

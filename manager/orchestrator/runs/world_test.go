@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/manager/orchestrator/slot"
 	"github.com/muster/muster/manager/scheduler"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/docker"
+	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
 )

@@ -5,7 +5,7 @@ import (
 
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/docker"
+	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/job"

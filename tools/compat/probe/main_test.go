@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/muster/muster/cli/dockerapi/rest"
+	"github.com/muster/muster/gateway/docker/rest"
 )
 
 func TestProbe(t *testing.T) {

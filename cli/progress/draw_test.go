@@ -1,0 +1,84 @@
+package progress
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/client/converge"
+	"github.com/muster/muster/internal/servicetest"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+func TestLines(t *testing.T) {
+	svc := servicetest.Service(4, 2, updating)
+	tasks := servicetest.ParseTasks(t, "1:running@1! 1:running@2 2:running@1 3:failed@2! 3:ready@2")
+	tasks[1].NodeId = ""
+	tasks[4].StartAfter = timestamppb.New(servicetest.Start.Add(9 * time.Second))
+	tasks[4].Status.Message = "prepared"
+	r := converge.NewTracker(converge.Goal{}).Look(servicetest.Routed(svc, tasks), servicetest.Start)
+	got := strings.Join(view{"web", func(id string) string { return id + "1" }}.lines(r, maxLines), "\n")
+	want := strings.Join([]string{
+		"web: 1 of 4 running, 1 as before, updating",
+		"  web.1  running",
+		"  web.2  running    on node1  waits for its turn",
+		"  web.3  ready      on node1  restarts in 9s, the last one failed: exit 1",
+		"  web.4  new        no task yet",
+	}, "\n")
+	if got != want {
+		t.Errorf("lines:\n%s\nwant:\n%s", got, want)
+	}
+}
+
+// TestCount checks that old tasks, which serve until their turn, are counted separately from
+// current tasks. Stopping tasks count as neither.
+func TestCount(t *testing.T) {
+	for name, tt := range map[string]struct {
+		svc         *clusterpb.Service
+		tasks, want string
+		slot        string // suffix of the last line
+	}{
+		"start-first, the new ones find no node": {
+			servicetest.Service(3, 2, paused), "1:running@1 2:running@1 3:running@1 1:pending@2",
+			"0 of 3 running, 3 as before, update paused", "waits for its turn",
+		},
+		"stop-first, under way": {
+			servicetest.Service(3, 2, updating), "1:running@1! 1:running@2 2:running@1! 2:starting@2 3:running@1",
+			"1 of 3 running, 1 as before, updating", "waits for its turn",
+		},
+		"scaled up while the old ones of the slots stop": {
+			servicetest.Service(3, 1, none), "1:running@1 2:running@1! 3:running@1!", "1 of 3 running", "running    on node  is asked to stop",
+		},
+		"all updated":        {servicetest.Service(1, 2, completed), "1:running@1! 1:running@2", "1 of 1 running", "running    on node"},
+		"canary beside them": {servicetest.Service(1, 2, canary), "1:running@1 1:running@2c", "0 of 1 running, 1 as before, canary", "running    on node"},
+	} {
+		r := converge.NewTracker(converge.Goal{}).Look(servicetest.Routed(tt.svc, servicetest.ParseTasks(t, tt.tasks)), servicetest.Start)
+		lines := view{"web", func(id string) string { return id }}.lines(r, maxLines)
+		if want := "web: " + tt.want; lines[0] != want || !strings.HasSuffix(lines[len(lines)-1], tt.slot) {
+			t.Errorf("%s: %q, want %q first and %q last", name, lines, want, tt.slot)
+		}
+	}
+}
+
+func TestLargeServicesShowWhatDoesNotRun(t *testing.T) {
+	var words []string
+	for i := 1; i <= 30; i++ {
+		state := "running"
+		if i > 28 {
+			state = "pending"
+		}
+		words = append(words, fmt.Sprintf("%d:%s@1", i, state))
+	}
+	r := converge.NewTracker(converge.Goal{}).Look(servicetest.Routed(servicetest.Service(30, 1, none), servicetest.ParseTasks(t, strings.Join(words, " "))), servicetest.Start)
+	got := view{"web", func(string) string { return "n" }}.lines(r, maxLines)
+	if len(got) != 3 || !strings.Contains(got[1], "web.29") || !strings.Contains(got[2], "web.30") {
+		t.Errorf("lines = %q, want the headline and the two that do not run", got)
+	}
+	r = converge.NewTracker(converge.Goal{}).Look(servicetest.Routed(servicetest.Service(30, 1, none), nil), servicetest.Start)
+	if got := (view{"web", nil}).lines(r, maxLines); len(got) != maxLines+2 || got[maxLines+1] != "  and 10 more" {
+		t.Errorf("%d lines, the last %q, want the rest counted", len(got), got[len(got)-1])
+	}
+}

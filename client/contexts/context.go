@@ -1,0 +1,109 @@
+// Package contexts stores the settings that a client needs to connect to a cluster: addresses, the
+// root certificate and a credential. docs/contexts.md describes the file.
+package contexts
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/muster/muster/client/endpoint"
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/access"
+)
+
+const (
+	// MaxSize is the maximum size of an encoded context, in bytes.
+	MaxSize  = 256 << 10
+	maxHosts = 32
+)
+
+// Context holds the settings for connecting to one cluster.
+type Context struct {
+	// Name is not stored in the file. The user chooses it on import.
+	Name        string `json:"-"`
+	Description string `json:"description,omitempty"`
+	// Hosts are the tcp addresses of managers, or one unix or ssh address.
+	Hosts []endpoint.Endpoint `json:"hosts"`
+	// CA holds the PEM roots that verify tcp hosts.
+	CA string `json:"ca,omitempty"`
+	// Cluster, if set, is the cluster ID that managers must have. Clusters may share a root CA.
+	Cluster string `json:"cluster,omitempty"`
+	Credential
+}
+
+// Credential is a token, or a PEM certificate with its key. It is zero before a login.
+type Credential struct {
+	Token       string `json:"token,omitempty"`
+	Certificate string `json:"certificate,omitempty"`
+	Key         string `json:"key,omitempty"`
+	// User and Expires are the values that the cluster returned when it accepted the credential, if
+	// known.
+	User    string    `json:"user,omitempty"`
+	Expires time.Time `json:"expires,omitzero"`
+}
+
+// Parse reads a valid context from JSON, or from JSON in base64, which some CI systems
+// need to mask a variable. Errors never quote a credential.
+func Parse(data []byte) (c Context, _ error) {
+	if len(data) > MaxSize {
+		return c, fmt.Errorf("a context has at most %d KiB", MaxSize>>10)
+	}
+	if decoded, err := base64.StdEncoding.AppendDecode(nil, bytes.TrimSpace(data)); err == nil {
+		data = decoded
+	}
+	if !json.Valid(data) {
+		return c, errors.New(`not a context: expected the JSON that "muster context export" writes, or that in base64`)
+	}
+	if err := json.Unmarshal(data, &c); err != nil {
+		return c, err
+	}
+	return c, c.Validate()
+}
+
+// Marshal encodes a context as a file, including its credential.
+func (c Context) Marshal() ([]byte, error) {
+	if err := c.Validate(); err != nil {
+		return nil, err
+	}
+	data, err := json.MarshalIndent(c, "", "  ")
+	return append(data, '\n'), err
+}
+
+// Validate rejects a context that cannot be used to connect.
+func (c Context) Validate() error {
+	if err := cmp.Or(text.CheckLine("description", c.Description), text.CheckLine("user", c.User), text.CheckLine("cluster", c.Cluster)); err != nil {
+		return err
+	}
+	switch {
+	case len(c.Hosts) == 0 || len(c.Hosts) > maxHosts:
+		return fmt.Errorf("%d hosts: a context needs 1 to %d", len(c.Hosts), maxHosts)
+	case slices.Contains(c.Hosts, endpoint.Endpoint{}):
+		return errors.New("one of the hosts is empty")
+	case c.IsTCP():
+		_, err := c.TLS()
+		return err
+	case len(c.Hosts) > 1:
+		return errors.New("a context with several hosts can only have tcp:// ones")
+	case c.CA != "" || c.HasCredential():
+		return errors.New("a root certificate and a credential are for tcp:// hosts only")
+	}
+	return nil
+}
+
+// IsTCP reports whether the context connects to managers' ports rather than a daemon's socket.
+func (c Context) IsTCP() bool {
+	return !slices.ContainsFunc(c.Hosts, func(e endpoint.Endpoint) bool { return e.Scheme != endpoint.TCP })
+}
+
+// HasCredential reports whether the context holds a secret.
+func (c Context) HasCredential() bool { return c.Token != "" || c.Certificate != "" || c.Key != "" }
+
+// IsLogin reports whether the credential is the result of "muster auth login".
+func (c Credential) IsLogin() bool { return strings.HasPrefix(c.User, access.ProviderPrefix) }

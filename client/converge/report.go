@@ -1,0 +1,92 @@
+package converge
+
+import (
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// Verdict is the result of evaluating a view of a service during a wait.
+type Verdict int
+
+// Verdicts. All but Waiting end the wait.
+const (
+	Waiting Verdict = iota
+	// Converged: the desired state is running, and has been for the monitor period.
+	Converged
+	// RolledBack: the update failed and the service is as before.
+	RolledBack
+	// Paused: the update or rollback stopped and waits for the user.
+	Paused
+	// Canary: the new tasks run alongside the old ones and wait for promotion.
+	Canary
+	// Flawed: the update or rollback finished with failed slots, or a job run has no result to
+	// report.
+	Flawed
+	// Ended: tasks exited, and the restart policy does not restart them.
+	Ended
+	// Removed: the service is gone.
+	Removed
+)
+
+// Report is a human-readable summary of a view of a service.
+type Report struct {
+	Verdict Verdict
+	// Running of Desired slots run the desired spec.
+	Running, Desired int
+	// Global is set if the slots are nodes: there is one per eligible node.
+	Global bool
+	// Job is set if the service is a job. Completed of Desired slots have then completed, and Running
+	// slots are in progress.
+	Job       bool
+	Completed int
+	// Pending is set if the run has not started: it waits for its scheduled time or its turn.
+	Pending bool
+	// Idle is set if no task is desired, so there is no progress to show. Message gives the reason.
+	Idle bool
+	// Before is how many of the other slots serve with a task from before the change.
+	Before int
+	// Phase is the state of the rollout, and Message is its status message.
+	Phase   clusterpb.UpdateStatus_State
+	Message string
+	// Slots are the service's slots by number, then its canaries.
+	Slots []Slot
+	// Failure is the task that explains why the rollout is not progressing. Its ID is empty if no
+	// task failed.
+	Failure Failure
+	// Headway grows as the rollout progresses within its phase. It distinguishes a slow rollout from
+	// a stuck one.
+	Headway int
+	// Unrouted is set if the wait for all nodes to route to the current tasks timed out.
+	Unrouted bool
+	// Again is the delay after which the verdict may change without any event. 0 means never.
+	Again time.Duration
+}
+
+// Slot is the status of one slot.
+type Slot struct {
+	// Name is the slot's number or, for a global service, the node's short ID.
+	Name   string
+	Canary bool
+	// TaskID is the task that fills the slot; empty when there is none yet.
+	TaskID, NodeID string
+	State          clusterpb.TaskState
+	// Reason is why the task is not running yet, or its current activity.
+	Reason string
+	// Done is set if the slot needs no more waiting.
+	Done bool
+	// Before is set if a task from before the change is serving in the slot.
+	Before bool
+	// Deferred is set if the slot had no node before the rollout and still has none.
+	// It is not waited for.
+	Deferred bool
+}
+
+// Failure is a task that failed.
+type Failure struct {
+	TaskID, NodeID string
+	Slot           string
+	Err            string
+	// Status is the exit status of its process; 0 when that is not known.
+	Status int
+}

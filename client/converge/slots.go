@@ -1,0 +1,171 @@
+package converge
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/rollout"
+)
+
+// WaitsForTurn is the reason shown for a slot that the rollout has not reached yet.
+const WaitsForTurn = "waits for its turn"
+
+// slots returns the status of each slot of svc, followed by its canaries.
+func slots(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(*clusterpb.Task) bool, now time.Time) []Slot {
+	bySlot := make(map[uint32][]*clusterpb.Task)
+	var canaries []*clusterpb.Task
+	for _, t := range tasks {
+		if t.GetCanary() && lifecycle.Wanted(t) {
+			canaries = append(canaries, t)
+			continue
+		}
+		bySlot[t.GetSlot()] = append(bySlot[t.GetSlot()], t)
+	}
+	var list []Slot
+	for _, number := range numbers(int(svc.GetSpec().GetReplicated().GetReplicas()), bySlot) {
+		s := slot(number, bySlot[number], current, now)
+		if t := deferredTask(svc, bySlot[number], current); t != nil {
+			s.Deferred, s.Reason = true, t.GetStatus().GetErr()
+		}
+		if s.Reason == WaitsForTurn {
+			s.Reason = cmp.Or(svc.GetUpdate().GetBlocked(), s.Reason)
+		}
+		list = append(list, s)
+	}
+	slices.SortFunc(canaries, func(a, b *clusterpb.Task) int { return cmp.Compare(a.GetSlot(), b.GetSlot()) })
+	for _, t := range canaries {
+		list = append(list, Slot{
+			Name: id.Short(pod.Slot(t)), Canary: true, TaskID: t.GetId(), NodeID: t.GetNodeId(),
+			State: t.GetStatus().GetState(), Reason: reason(t, nil, now),
+			Done: lifecycle.Serving(t),
+		})
+	}
+	return list
+}
+
+// deferredTask returns the pending task of a slot that the rollout skipped, or nil. A global
+// rollout also skips a paused or unhealthy node, whose task keeps the old spec.
+func deferredTask(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(*clusterpb.Task) bool) *clusterpb.Task {
+	for _, t := range tasks {
+		if !lifecycle.Wanted(t) || t.GetStatus().GetState() != lifecycle.Pending {
+			continue
+		}
+		progress := rollout.Progress(svc.GetUpdate(), t.GetSlot())
+		skipped := t.GetSlotNodeId() != "" && !current(t) && rollout.IsOver(svc.GetUpdate().GetState())
+		if skipped || rollout.IsDeferred(progress) && progress.GetTaskId() == t.GetId() {
+			return t
+		}
+	}
+	return nil
+}
+
+// numbers returns the numbers of the relevant slots, sorted. These are the slots with a task that
+// managers either have not requested to stop or have given up on, whatever their numbers after a
+// scale-down. If there are fewer than replicas, it adds slots with non-terminal tasks, then the
+// lowest unused numbers.
+func numbers(replicas int, bySlot map[uint32][]*clusterpb.Task) (list []uint32) {
+	var rest []uint32
+	for number, tasks := range bySlot {
+		if slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool { return t.GetDesired() <= lifecycle.Running }) || givenUp(tasks) != nil {
+			list = append(list, number)
+		} else if slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool { return !lifecycle.Ended(t.GetStatus().GetState()) }) {
+			rest = append(rest, number)
+		}
+	}
+	slices.Sort(rest)
+	missing := max(0, replicas-len(list))
+	taken := make(map[uint32]struct{})
+	for _, number := range slices.Concat(list, rest) {
+		taken[number] = struct{}{}
+	}
+	for number := uint32(1); len(rest) < missing; number++ {
+		if _, ok := taken[number]; !ok {
+			rest = append(rest, number)
+		}
+	}
+	list = append(list, rest[:missing]...)
+	slices.Sort(list)
+	return list
+}
+
+// slot returns the status of a slot, based on its most relevant task.
+func slot(number uint32, tasks []*clusterpb.Task, current func(*clusterpb.Task) bool, now time.Time) Slot {
+	if len(tasks) == 0 {
+		return Slot{Name: strconv.FormatUint(uint64(number), 10), State: lifecycle.New, Reason: "no task yet"}
+	}
+	t := slices.MinFunc(tasks, func(a, b *clusterpb.Task) int { return matters(a, b, current) })
+	s := Slot{
+		Name: id.Short(pod.Slot(t)), TaskID: t.GetId(), NodeID: t.GetNodeId(), State: t.GetStatus().GetState(),
+		Reason: reason(t, lastFailure(tasks, t), now),
+		Before: slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool { return lifecycle.Serving(t) && !current(t) }),
+	}
+	switch {
+	case s.State == lifecycle.Running && t.GetDesired() > lifecycle.Running:
+		s.Reason = "is asked to stop"
+	case !current(t):
+		s.Reason = WaitsForTurn
+	case lifecycle.Serving(t):
+		s.Done, s.Reason = true, ""
+	default:
+		s.Done = t == givenUp(tasks)
+	}
+	return s
+}
+
+// matters orders the tasks of a slot by relevance: tasks that should run first, then tasks with the
+// desired spec, then the newest.
+func matters(a, b *clusterpb.Task, current func(*clusterpb.Task) bool) int {
+	rank := func(t *clusterpb.Task) (n int) {
+		if lifecycle.Wanted(t) {
+			n -= 2
+		}
+		if current(t) {
+			n--
+		}
+		return n
+	}
+	return cmp.Or(cmp.Compare(rank(a), rank(b)), lifecycle.NewestFirst(a, b))
+}
+
+// givenUp returns the newest task of a slot if it has exited and managers will not restart it.
+func givenUp(tasks []*clusterpb.Task) *clusterpb.Task {
+	last := slices.MinFunc(tasks, lifecycle.NewestFirst)
+	if lifecycle.GivenUp(last) {
+		return last
+	}
+	return nil
+}
+
+// lastFailure is the newest task of a slot that failed before t.
+func lastFailure(tasks []*clusterpb.Task, t *clusterpb.Task) (last *clusterpb.Task) {
+	for _, other := range tasks {
+		older := lifecycle.NewestFirst(t, other) < 0
+		if older && lifecycle.IsFailure(other.GetStatus().GetState()) && (last == nil || lifecycle.NewestFirst(other, last) < 0) {
+			last = other
+		}
+	}
+	return last
+}
+
+// reason describes why t is not running, or its current activity, and why its predecessor failed.
+func reason(t, died *clusterpb.Task, now time.Time) string {
+	status := t.GetStatus()
+	text := cmp.Or(status.GetErr(), status.GetMessage())
+	if wait := t.GetStartAfter().AsTime().Sub(now); t.GetStartAfter() != nil && wait > 0 && status.GetState() <= lifecycle.Ready {
+		text = fmt.Sprintf("restarts in %s", wait.Round(time.Second))
+	}
+	if died == nil || status.GetState() >= lifecycle.Running {
+		return text
+	}
+	if text != "" {
+		text += ", "
+	}
+	return text + "the last one failed: " + cmp.Or(died.GetStatus().GetErr(), "no reason given")
+}

@@ -1,0 +1,234 @@
+package converge
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
+)
+
+// Goal is the state that a command waits for.
+type Goal struct {
+	// Version is the service's version after the command's call. Older views, which a lagging manager
+	// may send, are ignored.
+	Version uint64
+	// Rollout is the version of the rollout status after the call. Older views are likewise ignored.
+	Rollout uint64
+	// Before is the service before the call. It is nil if the service is new, or if the call acted on
+	// the rollout itself. The command does not wait for a rollout that had already ended before the
+	// call.
+	Before *clusterpb.Service
+	// Rollback is set if the user requested a rollback, so a completed rollback is success.
+	Rollback bool
+	// Run is the number of the run to wait for, if the service is a job; 0 is none.
+	Run uint64
+}
+
+// RouteLimit is how long to wait for the nodes to route to the current tasks. A stopping task waits
+// for them just as long.
+const RouteLimit = 5 * time.Second
+
+// Tracker evaluates successive views of a service.
+type Tracker struct {
+	goal Goal
+
+	// running are the ids of the tasks that ran in all slots in the last
+	// view, and since is when that set was first seen.
+	running string
+	since   time.Time
+	// unrouted is the time since which only the nodes' routing has been pending.
+	unrouted time.Time
+}
+
+// NewTracker returns a tracker with no history.
+func NewTracker(goal Goal) *Tracker { return &Tracker{goal: goal} }
+
+// Look evaluates a view. The only state it keeps is how long the tasks have been running, measured
+// by the clock that supplies now.
+func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report {
+	svc, tasks := v.GetService(), v.GetTasks()
+	if svc == nil {
+		return Report{Verdict: Removed}
+	}
+	if svc.GetPausedToZero() && t.goal.Run == 0 {
+		return lookAtPaused(t.goal, v)
+	}
+	if spec.IsJob(svc.GetSpec()) {
+		return lookAtJob(t.goal, v, now)
+	}
+	current := t.current(svc)
+	r := Report{
+		Slots:   slots(svc, tasks, current, now),
+		Desired: int(svc.GetSpec().GetReplicated().GetReplicas()),
+		Global:  svc.GetSpec().GetGlobal() != nil,
+		Phase:   svc.GetUpdate().GetState(),
+		Message: svc.GetUpdate().GetMessage(),
+		Failure: failure(svc, tasks),
+	}
+	if r.Global { // some tasks may be on nodes that should no longer have any
+		r.Desired = max(int(v.GetDesired()), len(r.Slots))
+	}
+	done, gaveUp, ids := 0, false, []string(nil)
+	for _, s := range r.Slots {
+		if s.Canary {
+			continue
+		}
+		if s.Deferred || r.Global && s.Before && !s.Done && rollout.IsOver(r.Phase) {
+			done++ // it is updated once it has a node, or its node is back
+		}
+		if s.Done {
+			done++
+			ids = append(ids, s.TaskID)
+			gaveUp = gaveUp || s.State > lifecycle.Running
+		}
+		switch {
+		case s.Done && s.State == lifecycle.Running:
+			r.Running++
+		case s.Before:
+			r.Before++
+		}
+	}
+	r.Headway = headway(svc, r)
+	if svc.GetVersion() < t.goal.Version || svc.GetUpdate().GetVersion() < t.goal.Rollout {
+		return r
+	}
+	r.Verdict, r.Again = t.judge(svc, done == r.Desired, gaveUp, strings.Join(ids, " "), now)
+	return t.awaitRouting(r, v.GetRouted(), now)
+}
+
+// awaitRouting delays a verdict until all nodes route to the tasks, for at most RouteLimit.
+func (t *Tracker) awaitRouting(r Report, routed bool, now time.Time) Report {
+	if r.Verdict == Waiting || routed {
+		t.unrouted = time.Time{}
+		return r
+	}
+	if t.unrouted.IsZero() {
+		t.unrouted = now
+	}
+	if left := RouteLimit - now.Sub(t.unrouted); left > 0 {
+		r.Verdict, r.Again = Waiting, left
+	}
+	r.Unrouted = r.Verdict != Waiting
+	return r
+}
+
+// judge returns the verdict. full is set if no slot needs more waiting.
+func (t *Tracker) judge(svc *clusterpb.Service, full, gaveUp bool, ids string, now time.Time) (Verdict, time.Duration) {
+	var state rollout.State // none
+	if !t.past(svc) {
+		state = svc.GetUpdate().GetState()
+	}
+	switch {
+	case rollout.TakesSlots(state):
+		return Waiting, 0
+	case rollout.AwaitsPromotion(state):
+		// Canaries are promoted automatically, unless the service has no replicas to run them
+		// alongside.
+		itself := svc.GetSpec().GetUpdate().GetPromote() == clusterpb.UpdateConfig_PROMOTE_AUTO && svc.GetSpec().GetReplicated().GetReplicas() > 0
+		if svc.GetUpdate().GetPromoted() || itself {
+			return Waiting, 0
+		}
+		return Canary, 0
+	case rollout.IsPaused(state):
+		return Paused, 0
+	case rollout.IsRollback(state) && !t.goal.Rollback:
+		return RolledBack, 0
+	case !rollout.HasNone(state) && rollout.Failed(svc.GetUpdate()) > 0:
+		return Flawed, 0 // the tasks now in those slots have failed before
+	}
+	if !full {
+		t.running, t.since = "", time.Time{}
+		return Waiting, 0
+	}
+	if gaveUp {
+		return Ended, 0
+	}
+	if !rollout.HasNone(state) {
+		return Converged, 0 // the cluster has watched the tasks for the monitor period
+	}
+	if t.since.IsZero() || t.running != ids {
+		t.running, t.since = ids, now
+	}
+	if left := spec.Monitor(svc.GetSpec().GetUpdate()) - now.Sub(t.since); left > 0 {
+		return Waiting, left
+	}
+	return Converged, 0
+}
+
+// past reports whether the rollout in svc had already stopped before the command started.
+func (t *Tracker) past(svc *clusterpb.Service) bool {
+	before := t.goal.Before.GetUpdate()
+	return t.goal.Before != nil && !rollout.IsUnderWay(before.GetState()) &&
+		before.GetState() == svc.GetUpdate().GetState() &&
+		before.GetStartedAt().AsTime().Equal(svc.GetUpdate().GetStartedAt().AsTime())
+}
+
+// current returns a predicate for tasks that run the desired spec. While an earlier rollout is
+// stopped, both its old and its new tasks qualify.
+func (t *Tracker) current(svc *clusterpb.Service) func(*clusterpb.Task) bool {
+	if t.goal.Before != nil && svc.GetSpecVersion() == t.goal.Before.GetSpecVersion() && t.past(svc) {
+		return func(*clusterpb.Task) bool { return true }
+	}
+	return func(task *clusterpb.Task) bool {
+		// A task that differs only in placement is left alone if its node still qualifies.
+		return task.GetSpecVersion() == svc.GetSpecVersion() ||
+			task.GetRestarts() == svc.GetRestarts() && spec.SamePorts(task.GetPorts(), svc.GetPorts()) && file.Same(task.GetFiles(), svc.GetFiles()) &&
+				spec.SameButPlacement(task.GetSpec(), svc.GetSpec().GetTask(), task.GetImages(), svc.GetImages())
+	}
+}
+
+// headway measures the progress within a rollout phase.
+func headway(svc *clusterpb.Service, r Report) int {
+	n := r.Running
+	for _, s := range svc.GetUpdate().GetProgress() {
+		if s.GetRunningAt() != nil {
+			n++
+		}
+		if s.GetDoneAt() != nil {
+			n++
+		}
+	}
+	return n
+}
+
+// failure finds the task that explains a stalled rollout: the last failure that the rollout
+// counted, or else the last task that failed.
+func failure(svc *clusterpb.Service, tasks []*clusterpb.Task) (f Failure) {
+	var at time.Time
+	for _, s := range svc.GetUpdate().GetProgress() {
+		done := s.GetDoneAt().AsTime()
+		if s.GetFailed() && (s.GetErr() != "" || f.TaskID == "") && !done.Before(at) {
+			at = done
+			f = Failure{TaskID: s.GetTaskId(), Slot: strconv.FormatUint(uint64(s.GetSlot()), 10), Err: s.GetErr()}
+			if s.GetNodeId() != "" {
+				f.Slot = id.Short(s.GetNodeId())
+			}
+		}
+	}
+	if f.TaskID != "" {
+		i := slices.IndexFunc(tasks, func(t *clusterpb.Task) bool { return t.GetId() == f.TaskID })
+		if i >= 0 {
+			f.NodeID = tasks[i].GetNodeId()
+		}
+		return f
+	}
+	var last *clusterpb.Task
+	for _, t := range tasks {
+		if lifecycle.IsFailure(t.GetStatus().GetState()) && (last == nil || lifecycle.NewestFirst(t, last) < 0) {
+			last = t
+		}
+	}
+	if last == nil {
+		return Failure{}
+	}
+	return Failure{TaskID: last.GetId(), NodeID: last.GetNodeId(), Slot: id.Short(pod.Slot(last)), Err: last.GetStatus().GetErr(), Status: int(pod.ExitCode(last.GetStatus()))}
+}

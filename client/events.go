@@ -1,0 +1,88 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+
+	eventspb "github.com/muster/muster/proto/events/v1"
+)
+
+const (
+	// eventsQuiet is how long an interruption goes unreported. An election finishes within that time.
+	eventsQuiet = 3 * time.Second
+	// eventsRetryLimit limits the wait for a leader, unless the stream is open-ended and has started.
+	eventsRetryLimit = 30 * time.Second
+)
+
+// FollowEvents passes the responses to a request to each until the stream is complete, ctx is done or
+// each fails. A broken stream is resumed at its cursor, so no event is skipped or repeated.
+// interrupted, which may be nil, is called once per interruption that lasts longer than an
+// election.
+func FollowEvents(
+	ctx context.Context, api eventspb.EventServiceClient, request *eventspb.WatchEventsRequest,
+	each func(*eventspb.WatchEventsResponse) error, interrupted func(error),
+) error {
+	f := &eventReader{api: api, request: proto.CloneOf(request), each: each}
+	delays := backoff.NewExponentialBackOff()
+	delays.InitialInterval, delays.MaxInterval = 100*time.Millisecond, 2*time.Second
+	brokenAt, told, endless := time.Now(), false, false
+	for {
+		answered, broken, err := f.read(ctx)
+		if !broken {
+			return err
+		}
+		if answered {
+			brokenAt, told, endless = time.Now(), false, request.GetUntil() == nil && !request.GetNoFollow()
+			delays.Reset()
+		}
+		if !endless && time.Since(brokenAt) >= eventsRetryLimit {
+			return fmt.Errorf("no manager could answer in %s: %w", eventsRetryLimit, err)
+		}
+		if !told && interrupted != nil && time.Since(brokenAt) >= eventsQuiet {
+			told = true
+			interrupted(err)
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(delays.NextBackOff()):
+		}
+	}
+}
+
+type eventReader struct {
+	api     eventspb.EventServiceClient
+	request *eventspb.WatchEventsRequest // requests the events not yet received
+	each    func(*eventspb.WatchEventsResponse) error
+}
+
+// read reads one stream to its end. broken means that a new stream can resume from there.
+func (f *eventReader) read(ctx context.Context) (answered, broken bool, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := f.api.WatchEvents(ctx, proto.CloneOf(f.request))
+	for err == nil {
+		var r *eventspb.WatchEventsResponse
+		if r, err = stream.Recv(); err != nil {
+			break
+		}
+		answered, f.request.After, f.request.Tail = true, r.GetCursor(), 0
+		if err := f.each(r); err != nil {
+			return true, false, err
+		}
+	}
+	switch {
+	case errors.Is(err, io.EOF):
+		return answered, false, nil
+	case ctx.Err() != nil:
+		return answered, false, ctx.Err()
+	}
+	return answered, errdefs.IsUnavailable(err) || errdefs.IsCanceled(err), err
+}

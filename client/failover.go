@@ -1,0 +1,103 @@
+package client
+
+import (
+	"context"
+	"net"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/resolver"
+	"google.golang.org/grpc/resolver/manual"
+
+	"github.com/muster/muster/client/endpoint"
+	"github.com/muster/muster/proto/call"
+)
+
+// failover selects among the managers of a context. gRPC already skips unreachable managers.
+// failover also skips a manager that responds but is partitioned from the leader.
+type failover struct {
+	hosts    []endpoint.Endpoint
+	resolver *manual.Resolver
+}
+
+// withFailover returns the dial options for a connection to any of the tcp hosts, starting with
+// hosts[first].
+func withFailover(cfg Config, hosts []endpoint.Endpoint, first int) []grpc.DialOption {
+	f := failover{hosts, manual.NewBuilderWithScheme(targetScheme)}
+	f.resolver.InitialState(stateOf(hosts[first:], hosts[:first]))
+	return []grpc.DialOption{
+		grpc.WithResolvers(f.resolver),
+		grpc.WithChainUnaryInterceptor(f.unary),
+		grpc.WithChainStreamInterceptor(f.stream),
+		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
+			to := endpoint.Endpoint{Scheme: endpoint.TCP, Addr: addr}
+			conn, err := reach(ctx, cfg, to)
+			if err != nil {
+				return nil, err
+			}
+			return hostConn{conn, to}, nil
+		}),
+	}
+}
+
+func stateOf(hosts ...[]endpoint.Endpoint) (s resolver.State) {
+	for _, h := range slices.Concat(hosts...) {
+		s.Addresses = append(s.Addresses, resolver.Address{Addr: h.Addr})
+	}
+	return s
+}
+
+// observe removes a host that had no leader from the address list until the next host fails.
+// In-flight calls on its connection continue. from is nil if no host was reached.
+func (f failover) observe(method string, from net.Addr, err error) {
+	if !errdefs.IsUnavailable(err) || len(f.hosts) == 1 {
+		return
+	}
+	host, reached := from.(endpoint.Endpoint)
+	if rule, _ := call.Lookup(method); !reached {
+		f.resolver.UpdateState(stateOf(f.hosts))
+	} else if rule.Leader {
+		i := slices.Index(f.hosts, host)
+		f.resolver.UpdateState(stateOf(f.hosts[i+1:], f.hosts[:i]))
+	}
+}
+
+func (f failover) unary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	var from peer.Peer
+	err := invoke(ctx, method, req, reply, cc, append(slices.Clip(opts), grpc.Peer(&from))...)
+	f.observe(method, from.Addr, err)
+	return err
+}
+
+func (f failover) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	s, err := open(ctx, desc, cc, method, opts...)
+	if err != nil {
+		f.observe(method, nil, err)
+		return nil, err
+	}
+	return observedStream{s, f, method}, nil
+}
+
+type observedStream struct {
+	grpc.ClientStream
+	failover failover
+	method   string
+}
+
+func (s observedStream) RecvMsg(m any) error {
+	err := s.ClientStream.RecvMsg(m)
+	if from, ok := peer.FromContext(s.Context()); ok {
+		s.failover.observe(s.method, from.Addr, err)
+	}
+	return err
+}
+
+// hostConn reports the configured host as its remote address instead of the resolved IP.
+type hostConn struct {
+	net.Conn
+	host endpoint.Endpoint
+}
+
+func (c hostConn) RemoteAddr() net.Addr { return c.host }

@@ -1,0 +1,63 @@
+package filter
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/proto/label"
+)
+
+// Values holds the --filter values by key. Values of one key are combined with OR, and different
+// keys with AND.
+type Values map[string][]string
+
+// Match reports whether have is one of the values of key, or key is not used.
+func (f Values) Match(key, have string) bool {
+	return f.match(key, func(want string) bool { return have == want })
+}
+
+// MatchPrefix is like Match, but each value matches as a prefix of have.
+func (f Values) MatchPrefix(key, have string) bool {
+	return f.match(key, func(want string) bool { return strings.HasPrefix(have, want) })
+}
+
+// MatchPattern is like Match, but each value is a regular expression that may match anywhere in
+// have. An invalid expression matches nothing: see CheckPattern.
+func (f Values) MatchPattern(key, have string) bool {
+	return f.match(key, func(want string) bool {
+		ok, err := regexp.MatchString(want, have)
+		return ok && err == nil
+	})
+}
+
+// CheckPattern rejects values of key that are not valid regular expressions.
+func (f Values) CheckPattern(key string) error {
+	for _, v := range f[key] {
+		if _, err := regexp.Compile(v); err != nil {
+			return errtext.Invalidf("--filter %q: %s must be a regular expression such as web or ^web$", key+"="+v, key)
+		}
+	}
+	return nil
+}
+
+// MatchLabels reports whether labels contain every requested KEY or KEY=VALUE. Unlike other keys,
+// labels are combined with AND, as in Docker.
+func (f Values) MatchLabels(key string, labels map[string]string) bool {
+	return label.Match(labels, f[key]...)
+}
+
+func (f Values) match(key string, is func(want string) bool) bool {
+	return len(f[key]) == 0 || slices.ContainsFunc(f[key], is)
+}
+
+// Check rejects values of key that are not in allowed.
+func (f Values) Check(key string, allowed ...string) error {
+	for _, v := range f[key] {
+		if !slices.Contains(allowed, v) {
+			return errtext.Invalidf("--filter %q: %s must be one of %s", key+"="+v, key, strings.Join(allowed, ", "))
+		}
+	}
+	return nil
+}

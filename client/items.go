@@ -1,0 +1,36 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+
+	systempb "github.com/muster/muster/proto/system/v1"
+)
+
+// ListItems lists the items that use disk space in the cluster. It also returns a warning for each
+// node that did not respond. It restarts the listing if the leader changes, and then writes to notices
+// as [AwaitLeader] does.
+func ListItems(
+	ctx context.Context, api systempb.SystemServiceClient, request *systempb.ListItemsRequest, notices io.Writer,
+) (items []*systempb.Item, warnings []string, err error) {
+	err = AwaitLeader(ctx, notices, func() error {
+		items, warnings = nil, nil
+		stream, err := api.ListItems(ctx, request)
+		for err == nil {
+			var r *systempb.ListItemsResponse
+			r, err = stream.Recv()
+			items = append(items, r.GetItems()...)
+			if r.GetWarning() != "" {
+				warnings = append(warnings, r.GetWarning())
+			}
+		}
+		return err
+	})
+	if !errors.Is(err, io.EOF) {
+		return nil, nil, err
+	}
+	slices.Sort(warnings)
+	return items, warnings, nil
+}

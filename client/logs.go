@@ -1,0 +1,151 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	logspb "github.com/muster/muster/proto/logs/v1"
+)
+
+const (
+	// logsRetryLimit limits how long following continues without a manager.
+	logsRetryLimit = 30 * time.Second
+	// logsIdleTimeout is the idle timeout of a log stream. Managers send a message every second.
+	logsIdleTimeout = 10 * time.Second
+	// lookupTimeout limits the lookups of RemovedTasksWarning.
+	lookupTimeout = 5 * time.Second
+)
+
+// errIdle is the cause when an idle stream is abandoned.
+var errIdle = errors.New("the managers have sent nothing for " + logsIdleTimeout.String())
+
+// TaskLookup reads a task by its ID.
+type TaskLookup func(ctx context.Context, id string) (*clusterpb.Task, error)
+
+// FollowLogs passes the responses to a log request to each, until the logs end, ctx is done or each
+// fails. With the Follow option, it resumes at another manager after the last message that it received.
+// It reports a gap in a response that has only a warning. lookup lets it detect the tasks that were
+// removed during an interruption, and may be nil.
+func FollowLogs(
+	ctx context.Context, api controlpb.LogServiceClient, request *controlpb.SubscribeLogsRequest, lookup TaskLookup,
+	each func(*controlpb.SubscribeLogsResponse) error,
+) error {
+	r := &logReader{api: api, request: proto.CloneOf(request), lookup: lookup, each: each}
+	for lost := time.Now(); ; {
+		last := r.last
+		err := r.read(ctx)
+		if !errdefs.IsUnavailable(err) || !request.GetOptions().GetFollow() {
+			return err
+		}
+		if r.last.After(last) {
+			lost = time.Now()
+			if !resumeAfter(r.request.GetOptions(), r.last) {
+				return nil
+			}
+		}
+		if time.Since(lost) > logsRetryLimit {
+			return fmt.Errorf("no manager answered for %s: %w", logsRetryLimit, err)
+		}
+		if errors.Is(err, errIdle) {
+			if err := r.warn(errIdle.Error() + ", asking again"); err != nil {
+				return err
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(time.Second):
+		}
+	}
+}
+
+// resumeAfter updates o to request the lines after last. It reports whether any such lines are possible.
+func resumeAfter(o *logspb.LogOptions, last time.Time) bool {
+	since := last.Add(1)
+	o.Since, o.Tail = timestamppb.New(since), -1
+	return o.GetUntil() == nil || !since.After(o.GetUntil().AsTime())
+}
+
+// logReader holds the state that FollowLogs carries from one stream to the next.
+type logReader struct {
+	api     controlpb.LogServiceClient
+	request *controlpb.SubscribeLogsRequest
+	lookup  TaskLookup
+	each    func(*controlpb.SubscribeLogsResponse) error
+
+	last   time.Time // of the newest message
+	active []string  // the tasks that may still produce logs, as last reported
+}
+
+// read reads one stream to its end. It returns Unavailable if the stream goes idle.
+func (r *logReader) read(ctx context.Context) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	idle := time.AfterFunc(logsIdleTimeout, func() { cancel(errIdle) })
+	defer idle.Stop()
+	stream, err := r.api.SubscribeLogs(ctx, r.request)
+	for first := true; err == nil; first = false {
+		var response *controlpb.SubscribeLogsResponse
+		idle.Reset(logsIdleTimeout)
+		if response, err = stream.Recv(); errors.Is(err, io.EOF) {
+			return nil
+		}
+		idle.Stop() // each may block, for example on a pager
+		if err == nil && first && r.lookup != nil {
+			err = r.warn(RemovedTasksWarning(ctx, r.lookup, r.active))
+		}
+		if err == nil {
+			r.record(response)
+			err = r.each(response)
+		}
+	}
+	if errors.Is(context.Cause(ctx), errIdle) {
+		return fmt.Errorf("%w: %w", errIdle, errdefs.ErrUnavailable)
+	}
+	return err
+}
+
+func (r *logReader) record(response *controlpb.SubscribeLogsResponse) {
+	if response.GetPrinting() != nil {
+		r.active = response.GetPrinting().GetTaskIds()
+	}
+	for _, m := range response.GetMessages() {
+		if at := m.GetAt().AsTime(); at.After(r.last) {
+			r.last = at
+		}
+	}
+}
+
+func (r *logReader) warn(text string) error {
+	if text == "" {
+		return nil
+	}
+	return r.each(&controlpb.SubscribeLogsResponse{Warning: text})
+}
+
+// RemovedTasksWarning returns a warning about those of the tasks that no longer exist, because their
+// last log lines may not have arrived. It returns "" if all exist.
+func RemovedTasksWarning(ctx context.Context, lookup TaskLookup, tasks []string) string {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	var removed []string
+	for _, id := range tasks {
+		if _, err := lookup(ctx, id); errdefs.IsNotFound(err) {
+			removed = append(removed, id)
+		}
+	}
+	if len(removed) == 0 {
+		return ""
+	}
+	return "removed while no manager was heard: their last lines may be missing: tasks " + strings.Join(removed, ", ")
+}

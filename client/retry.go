@@ -1,0 +1,78 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/proto/call"
+)
+
+const (
+	// retryLimit limits how long a command waits for a leader. An election takes about a second; an
+	// outage longer than this limit needs an operator.
+	retryLimit = 30 * time.Second
+	// retryQuiet is how long a command waits before it prints a notice.
+	retryQuiet = 2 * time.Second
+)
+
+// identify assigns a request ID to every write that the leader handles, so that a retry after a
+// lost response is applied only once.
+func identify() grpc.UnaryClientInterceptor {
+	return func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+		if rule, _ := call.Lookup(method); rule.Leader && rule.Write {
+			ctx = call.WithRequestID(ctx, requestID(ctx))
+		}
+		return invoke(ctx, method, req, reply, cc, opts...)
+	}
+}
+
+// retryUnavailable retries calls to the leader while no manager can serve them, for example during
+// a leader change. It writes a waiting notice to w.
+func retryUnavailable(w io.Writer) grpc.UnaryClientInterceptor {
+	return func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+		ask := func() error { return invoke(ctx, method, req, reply, cc, opts...) }
+		switch rule, _ := call.Lookup(method); {
+		case !rule.Leader:
+			return ask()
+		case !rule.Write:
+			return AwaitLeader(ctx, w, ask)
+		}
+		var write outcome
+		return write.explain(ctx, AwaitLeader(ctx, w, func() error { return write.note(ask()) }))
+	}
+}
+
+// AwaitLeader retries ask while it returns Unavailable, for up to 30 s, and writes a waiting notice
+// to w. Only streams need it: the connection retries other calls automatically.
+func AwaitLeader(ctx context.Context, w io.Writer, ask func() error) error {
+	delays := backoff.NewExponentialBackOff()
+	// The backoff is short because the receiving manager also waits for a leader.
+	delays.InitialInterval, delays.Multiplier, delays.MaxInterval = 100*time.Millisecond, 1.2, 500*time.Millisecond
+	start, told := time.Now(), false
+	for {
+		err := ask()
+		waited := time.Since(start)
+		if !errdefs.IsUnavailable(err) || waited >= retryLimit {
+			if errdefs.IsUnavailable(err) {
+				return fmt.Errorf("no manager could answer in %s: %w", retryLimit, err)
+			}
+			return err
+		}
+		if !told && waited >= retryQuiet {
+			told = true
+			fmt.Fprintf(w, "muster: waiting up to %s for a manager that leads (%s)\n", retryLimit, errtext.Line(err))
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(delays.NextBackOff()):
+		}
+	}
+}

@@ -1,0 +1,44 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	"github.com/cenkalti/backoff/v5"
+	"github.com/containerd/errdefs"
+)
+
+// Retry limits for conflicting updates. The backoff spreads out concurrent writers and totals about
+// 6 s.
+const (
+	maxConflicts  = 20
+	firstConflict = 10 * time.Millisecond
+	maxPause      = 500 * time.Millisecond
+)
+
+// Update reads an object and writes the modified version. If write reports a conflict with another
+// change, Update retries on the newer object, for which the user's flags have the same meaning.
+func Update[T any](ctx context.Context, read func() (T, error), write func(T) error) error {
+	pauses := backoff.NewExponentialBackOff()
+	pauses.InitialInterval, pauses.MaxInterval = firstConflict, maxPause
+	for tries := 1; ; tries++ {
+		err := UpdateOnce(read, write)
+		if !errdefs.IsConflict(err) || tries == maxConflicts {
+			return err
+		}
+		select {
+		case <-time.After(pauses.NextBackOff()):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// UpdateOnce is Update without a retry after a conflict.
+func UpdateOnce[T any](read func() (T, error), write func(T) error) error {
+	object, err := read()
+	if err != nil {
+		return err
+	}
+	return write(object)
+}

@@ -1,0 +1,37 @@
+package client
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/client/converge"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+// A deadline propagated to the managers would close the stream there first, with an error that does
+// not distinguish the timeout from a failure.
+func TestTheStreamHasNoDeadline(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	services := &deadlineServices{}
+	if _, err := Wait(ctx, services, "web", converge.Goal{}, nil); !errdefs.IsNotFound(err) {
+		t.Fatalf("error = %v, want the error of the call", err)
+	}
+	if services.hasDeadline {
+		t.Error("the call carries the deadline of the wait")
+	}
+}
+
+type deadlineServices struct {
+	controlpb.ServiceServiceClient
+	hasDeadline bool
+}
+
+func (c *deadlineServices) FollowService(ctx context.Context, _ *controlpb.FollowServiceRequest, _ ...grpc.CallOption) (grpc.ServerStreamingClient[controlpb.FollowServiceResponse], error) {
+	_, c.hasDeadline = ctx.Deadline()
+	return nil, errdefs.ErrNotFound
+}

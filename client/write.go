@@ -1,0 +1,87 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/proto/id"
+)
+
+// retryVariable is the environment variable with the ID of an earlier command whose writes this
+// command retries.
+const retryVariable = "MUSTER_RETRY"
+
+// series generates the request IDs for one command's writes: the command's ID plus a sequence
+// number. A command that is rerun with the same ID repeats the same requests.
+type series struct {
+	id     string
+	writes atomic.Uint64
+}
+
+type seriesKey struct{}
+
+// Repeatable returns a context that makes a command idempotent: when it runs again with the
+// $MUSTER_RETRY that its error printed, none of its changes is applied twice.
+// Do not use it for servers, whose writes are unrelated to each other.
+func Repeatable(ctx context.Context, cfg Config) (context.Context, error) {
+	s := &series{id: cmp.Or(cfg.getenv(retryVariable), id.New())}
+	if !id.Valid(s.id) {
+		return nil, errtext.Invalidf("%s is %s: it must be the id that a command printed when its outcome was unknown", retryVariable, text.Quote(s.id))
+	}
+	return context.WithValue(ctx, seriesKey{}, s), nil
+}
+
+// requestID returns the id of the next write.
+func requestID(ctx context.Context) string {
+	if s, ok := ctx.Value(seriesKey{}).(*series); ok {
+		return fmt.Sprintf("%s.%d", s.id, s.writes.Add(1))
+	}
+	return id.New()
+}
+
+// unanswered reports whether a call ended without a result from the leader.
+func unanswered(err error) bool {
+	return errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err) || errdefs.IsCanceled(err)
+}
+
+// outcome tracks the state of a write across attempts.
+type outcome struct {
+	// unknown is set if an attempt may have reached the raft log.
+	unknown bool
+}
+
+// note records the result of an attempt and returns it.
+func (o *outcome) note(err error) error {
+	o.unknown = o.unknown || unanswered(err) && !call.IsNoLeader(err)
+	return err
+}
+
+// explain adds the outcome of the write to the final error.
+func (o *outcome) explain(ctx context.Context, err error) error {
+	s, repeatable := ctx.Value(seriesKey{}).(*series)
+	switch {
+	case repeatable && errdefs.IsInvalidArgument(err) && strings.Contains(err.Error(), s.id):
+		// An update is built from the object's current state, so the request differs after it has been
+		// applied.
+		return fmt.Errorf("nothing was repeated: the cluster has already handled the command that %s=%s names: %w", retryVariable, s.id, errdefs.ErrAlreadyExists)
+	case o.unknown && (errdefs.IsPermissionDenied(err) || call.IsOnWorker(err)):
+		// The caller has since lost its permissions or its role, possibly through this write.
+	case !unanswered(err):
+		return err
+	case !o.unknown:
+		return fmt.Errorf("this attempt changed nothing: %w", err)
+	}
+	advice := "check before you repeat it"
+	if repeatable {
+		advice = fmt.Sprintf("run the command again with %s=%s to make it at most once", retryVariable, s.id)
+	}
+	return fmt.Errorf("it is unknown whether the change was made (%s): %w", advice, err)
+}

@@ -1,0 +1,98 @@
+// Package compose translates compose files into the objects of a stack, and back. It reads files on
+// the client and never contacts a cluster. See DESIGN.md and docs/compose.md.
+package compose
+
+import (
+	"context"
+	"io"
+
+	"github.com/muster/muster/convert/compose/keys"
+	"github.com/muster/muster/convert/compose/model"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/stack"
+)
+
+// Options specifies which files to load, and how.
+type Options struct {
+	// Name is the stack name. [Config] does not require it.
+	Name string
+	// Files are merged in order; "-" is Stdin. The default is $COMPOSE_FILE, or else
+	// compose.yaml or docker-compose.yml in Dir or a parent, with its override file.
+	Files []string
+	Stdin io.Reader
+	// Dir is the base directory for Files and EnvFiles. Empty means the working directory.
+	Dir string
+	// Environ holds the client's variables as KEY=VALUE. They override the variables from EnvFiles,
+	// which defaults to $COMPOSE_ENV_FILES, or else .env.
+	Environ, EnvFiles []string
+	// Profiles lists the active profiles; "*" activates all. The default is $COMPOSE_PROFILES.
+	Profiles []string
+	// BindHost mounts relative binds as host paths on the nodes instead of config trees.
+	BindHost bool
+	// SkipInterpolation leaves variables unexpanded. It is intended for [Config].
+	SkipInterpolation bool
+}
+
+// Stack is the result of translating compose files.
+type Stack struct {
+	Objects *clusterpb.ObjectSet
+	// Built maps the full name of each service with a build section to its image. The images are not
+	// built, so the caller must check that they exist.
+	Built map[string]string
+	// LiteralEnv holds the KEY=VALUE lines of env files whose parsed value differs from VALUE.
+	// "docker stack deploy" takes these lines literally. They can contain passwords.
+	LiteralEnv map[string]bool
+	// Warnings each start with a file name and line number.
+	Warnings []string
+	// UnmountedExternal lists the external volumes that no service mounts. They do not appear in
+	// Objects.
+	UnmountedExternal []string
+}
+
+// Load translates compose files. The result is deterministic. The error joins one invalid argument
+// error per problem, each starting with its file and line.
+func Load(ctx context.Context, o Options) (*Stack, error) {
+	if err := stack.ValidateName(o.Name); err != nil {
+		return nil, err
+	}
+	m, err := load(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	s := translate(m, o)
+	if err := m.Err(); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// Config merges compose files into a single file that can replace the first. It validates their
+// keys like [Load], but does not require the files that services refer to. It returns warnings for
+// the env files that exist.
+func Config(ctx context.Context, o Options) (merged []byte, warnings []string, err error) {
+	m, err := load(ctx, o)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := m.Err(); err != nil {
+		return nil, nil, err
+	}
+	if !o.SkipInterpolation {
+		for _, v := range m.Workloads() {
+			readEnvironment(&project{Model: m, literalEnv: make(map[string]bool)}, nil, v, func(value, error) {})
+		}
+	}
+	merged, err = m.YAML()
+	return merged, m.Warnings(), err
+}
+
+func load(ctx context.Context, o Options) (*model.Model, error) {
+	m, err := model.Load(ctx, model.Options{
+		Name: o.Name, Dir: o.Dir, Files: o.Files, Stdin: o.Stdin, Environ: o.Environ, EnvFiles: o.EnvFiles,
+		Profiles: o.Profiles, SkipInterpolation: o.SkipInterpolation,
+	})
+	if err == nil {
+		keys.Check(m)
+	}
+	return m, err
+}

@@ -1,0 +1,98 @@
+package compose
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/muster/muster/convert/flags"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/dependency"
+	"github.com/muster/muster/proto/spec"
+)
+
+var conditions = map[string]clusterpb.Dependency_Condition{
+	"service_started":                dependency.Started,
+	"service_healthy":                dependency.Healthy,
+	"service_completed_successfully": dependency.Completed,
+}
+
+func conditionOf(entry value) clusterpb.Dependency_Condition {
+	return get(entry.Get("condition"), flags.OneOf(slices.Sorted(maps.Keys(conditions)), conditions))
+}
+
+// noteAwaited records the services whose completion v waits for. They become jobs.
+func noteAwaited(p *project, v value) {
+	for _, entry := range v.Get("depends_on").Entries() {
+		if conditionOf(entry) == dependency.Completed {
+			p.awaited[entry.Key()] = true
+		}
+	}
+}
+
+func readDependencies(p *project, v value) []*clusterpb.Dependency {
+	byName := make(map[string]*clusterpb.Dependency)
+	add := func(key string, condition clusterpb.Dependency_Condition) {
+		name := p.serviceName(key)
+		byName[name] = &clusterpb.Dependency{Service: name, Condition: condition}
+	}
+	addMember := func(ref value, key string, condition clusterpb.Dependency_Condition, required bool) {
+		if _, ok := p.workloads[key]; ok {
+			add(key, condition)
+		} else if required {
+			ref.Errorf("there is no service %q: add it, or activate its profile with --profile", key)
+		}
+	}
+	for _, link := range v.Get("links").Items() {
+		key, _, _ := strings.Cut(link.Text(), ":")
+		addMember(link, key, dependency.Started, true)
+	}
+	for _, entry := range v.Get("depends_on").Entries() {
+		addMember(entry, entry.Key(), conditionOf(entry), get(entry.Get("required"), flags.Bool))
+	}
+	for _, item := range v.Get(extension, "depends_on").Items() {
+		d := get(item, flags.Dependency)
+		add(d.GetService(), d.GetCondition())
+	}
+	return sortedValues(byName)
+}
+
+// relate performs the steps that need all services: it adds aliases to the services that v links
+// to, and rejects dependencies that can never be met.
+func relate(p *project, v value, byName map[string]*clusterpb.ServiceSpec) {
+	s := byName[p.serviceName(v.Key())]
+	for _, link := range v.Get("links").Items() {
+		key, alias, _ := strings.Cut(link.Text(), ":")
+		if target := byName[p.serviceName(key)]; target != nil {
+			addLink(link, s, target, alias)
+		}
+	}
+	for _, entry := range v.Get("depends_on").Entries() {
+		if other := byName[p.serviceName(entry.Key())]; other != nil && conditionOf(entry) == dependency.Completed && !spec.IsJob(other) {
+			entry.Errorf("a %[1]s service never completes: set its deploy.mode to %[1]s-job", spec.Mode(other))
+		}
+	}
+	cycle := dependency.Cycle(s, func(name string) (*clusterpb.Service, bool) {
+		return &clusterpb.Service{Spec: byName[name]}, byName[name] != nil
+	})
+	if len(cycle) > 0 && slices.Min(cycle) == s.GetName() {
+		v.Get("depends_on").Errorf("the services would wait for each other: %s", strings.Join(cycle, " -> "))
+	}
+}
+
+func addLink(link value, from, to *clusterpb.ServiceSpec, alias string) {
+	wasValid, shared := spec.ValidateService(to) == nil, false
+	for _, theirs := range to.GetTask().GetNetworks() {
+		for _, ours := range from.GetTask().GetNetworks() {
+			if ours.GetNetwork() == theirs.GetNetwork() {
+				shared = true
+				addAlias(theirs, alias)
+			}
+		}
+	}
+	if !shared {
+		link.Errorf("the services have no network in common: add one to both")
+	} else if wasValid {
+		check(link, spec.ValidateService(to))
+	}
+}

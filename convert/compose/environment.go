@@ -1,0 +1,93 @@
+package compose
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/muster/muster/convert/compose/model"
+	"github.com/muster/muster/convert/flags"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+func setEnvironment(p *project, c *clusterpb.ContainerSpec, v value) {
+	c.Env = readEnvironment(p, c.GetEnv(), v, func(item value, err error) {
+		if !errors.Is(err, fs.ErrNotExist) || get(item.Get("required"), flags.Bool) {
+			check(item, err)
+		}
+	})
+}
+
+// readEnvironment returns base with the env_file and environment of v, sorted. It calls fail
+// for each env file that it cannot read.
+func readEnvironment(p *project, base []string, v value, fail func(item value, err error)) []string {
+	written := make(types.Mapping)
+	for _, pair := range v.Get("environment").Pairs() {
+		if pair.IsSet() {
+			written[pair.Key()] = pair.Text()
+		} else if s, ok := p.LookupEnv(pair.Key()); ok {
+			written[pair.Key()] = s
+		}
+	}
+	env := types.NewMapping(base)
+	maps.Copy(env, written) // files may refer to these
+	for _, item := range v.Get("env_file").Items() {
+		fromFile, err := readEnvFile(p, item, env)
+		if err != nil {
+			fail(item, err)
+		}
+		maps.Copy(env, fromFile)
+		maps.Copy(env, written)
+	}
+	return slices.Sorted(slices.Values(env.Values()))
+}
+
+func readEnvFile(p *project, v value, earlier types.Mapping) (map[string]string, error) {
+	path := v.Get("path").Text()
+	if get(v.Get("format"), oneOf("raw")) != "" {
+		entries, err := flags.EnvFile(p.LookupEnv).Parse(p.Abs(path))
+		if err != nil && strings.HasPrefix(err.Error(), "line ") && strings.Contains(err.Error(), `"`) { // the error quotes the line
+			err = model.EnvFileError(path, err)
+		}
+		return types.NewMapping(entries), err
+	}
+	f, err := readDotEnv(p, path, earlier, model.QuoteRemedy+`, or read the file with "format: raw"`)
+	for line := range strings.Lines(f.Text) {
+		line = strings.TrimRight(strings.TrimLeft(line, " \t"), "\r\n")
+		key, literal, found := strings.Cut(line, "=")
+		if parsed, ok := f.Variables[key]; found && ok && parsed != literal {
+			p.literalEnv[line] = true
+		}
+	}
+	return f.Variables, err
+}
+
+// readDotEnv reads a file whose values may refer to the client's variables and to earlier ones.
+func readDotEnv(p *project, path string, earlier types.Mapping, remedy string) (model.EnvFile, error) {
+	f, err := p.ReadEnvFile(p.Abs(path), path, func(name string) (string, bool) {
+		if s, ok := p.LookupEnv(name); ok {
+			return s, true
+		}
+		return earlier.Resolve(name)
+	}, remedy)
+	if f.InvalidLine != 0 {
+		return model.EnvFile{}, fmt.Errorf("%s:%d: must be text in UTF-8", path, f.InvalidLine)
+	}
+	return f, err
+}
+
+func setLabels(p *project, c *clusterpb.ContainerSpec, v value) {
+	labels := maps.Collect(maps.All(c.GetLabels()))
+	for _, item := range v.Get("label_file").Items() {
+		f, err := readDotEnv(p, item.Text(), labels, model.QuoteRemedy)
+		check(item, err)
+		maps.Copy(labels, f.Variables)
+	}
+	maps.Copy(labels, p.labels(v.Get("labels")))
+	c.Labels = labels
+}

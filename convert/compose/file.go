@@ -1,0 +1,76 @@
+package compose
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/muster/muster/convert/compose/model"
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/convert/flags"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/configtree"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/spec"
+)
+
+// sectionOf returns "secrets" or "configs".
+func sectionOf(kind clusterpb.FileKind) string { return file.Word(kind) + "s" }
+
+func declareFiles(p *project, kind clusterpb.FileKind) (files []*clusterpb.DeclaredFile) {
+	for _, v := range p.own(p.Root().Get(sectionOf(kind)).Entries()) {
+		s := &clusterpb.FileSpec{
+			Kind:     kind,
+			Name:     p.objectName(v),
+			Labels:   p.labels(v.Get("labels")),
+			Template: get(v.Get("template_driver"), oneOf(docker.TemplateDriver)) != "",
+			Driver:   v.Get("driver").Text(),
+			Tree:     get(v.Get(extension, "tree"), flags.Bool),
+		}
+		if content, ok := readContent(p, v, s.GetTree()); ok && check(v, spec.ValidateFile(s, content)) {
+			files = append(files, &clusterpb.DeclaredFile{Spec: s, Content: content})
+		}
+	}
+	return files
+}
+
+func readContent(p *project, v value, isTree bool) (content []byte, ok bool) {
+	if path := v.Get("file"); path.IsSet() {
+		read := model.ReadFile
+		if isTree {
+			read = configtree.Pack
+		}
+		content, err := read(p.Abs(path.Text()))
+		if isTree && err == nil {
+			checkConfidential(p, path, path.Text())
+		}
+		return content, check(path, err)
+	}
+	// compose-go has stored the variable's value under one of these keys.
+	s := cmp.Or(v.Get("content").Text(), v.Get(types.SecretConfigXValue).Text())
+	if variable := v.Get("environment"); variable.IsSet() && s == "" {
+		variable.Errorf("variable %s has no value: export it, or add it to .env", variable.Text())
+		return nil, false
+	}
+	return []byte(s), true
+}
+
+// addFiles adds secret or config references to a container.
+func addFiles(p *project, c *clusterpb.ContainerSpec, container value, kind clusterpb.FileKind) {
+	for _, v := range container.Get(sectionOf(kind)).Items() {
+		key := v.Get("source").Text()
+		ref := &clusterpb.FileReference{
+			Kind:   kind,
+			Name:   p.objectName(p.declaration(sectionOf(kind), key, v)),
+			Target: cmp.Or(v.Get("target").Text(), key),
+			Uid:    get(v.Get("uid"), flags.Count),
+			Gid:    get(v.Get("gid"), flags.Count),
+		}
+		if kind == file.Secret { // undo compose-go's default, to match docker stack deploy
+			ref.Target = strings.TrimPrefix(ref.GetTarget(), "/run/secrets/")
+		}
+		setOptional(&ref.Mode, v.Get("mode"), modeKind(v.Get("mode")))
+		c.Files = append(c.Files, ref)
+	}
+}

@@ -1,0 +1,84 @@
+package keys
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/muster/muster/convert/compose/model"
+)
+
+// node is a node in the tree form of the table. It has either a row or children.
+type node struct {
+	row      *Row
+	children map[string]*node
+}
+
+var tree = sync.OnceValue(func() *node {
+	root := &node{children: make(map[string]*node)}
+	for _, section := range Table() {
+		for _, under := range section.Under {
+			for _, row := range section.Rows {
+				for _, key := range row.Keys {
+					root.add(under + key).row = &row
+				}
+			}
+		}
+	}
+	return root
+})
+
+func (n *node) add(path string) *node {
+	for key := range strings.SplitSeq(path, ".") {
+		if n.children[key] == nil {
+			n.children[key] = &node{children: make(map[string]*node)}
+		}
+		n = n.children[key]
+	}
+	return n
+}
+
+// Check records an error in the model for each key that is rejected or missing from the table. It
+// ignores the extensions of other tools.
+func Check(m *model.Model) { tree().check(m.Root()) }
+
+func (n *node) check(v model.Value) {
+	switch {
+	case n.row != nil:
+		if n.row.Verdict == Refused && v.IsSet() && (n.row.Except == "" || v.Text() != n.row.Except) {
+			v.Errorf("not supported: %s", n.row.Note)
+		}
+	case n.children["[]"] != nil:
+		for _, item := range v.Items() {
+			n.children["[]"].check(item)
+		}
+	case v.IsMapping():
+		for _, entry := range v.Entries() {
+			key := entry.Key()
+			if child := cmp.Or(n.children[key], n.children["*"]); child != nil {
+				child.check(entry)
+			} else if !strings.HasPrefix(key, "x-") || strings.HasPrefix(key, Extension) {
+				entry.Errorf("unknown key: %s", n.hint(key))
+			}
+		}
+	}
+}
+
+// hint suggests keys for an unknown key: the same key one level deeper, or else the keys at this
+// level. If there are many, it suggests only keys with the same first letters.
+func (n *node) hint(unknown string) string {
+	const few, alike = 12, 2
+	known := slices.Sorted(maps.Keys(n.children))
+	if parents := slices.DeleteFunc(slices.Clone(known), func(key string) bool { return n.children[key].children[unknown] == nil }); len(parents) > 0 {
+		return "did you mean to put it under " + strings.Join(parents, " or ") + "?"
+	}
+	if len(known) > few {
+		known = slices.DeleteFunc(known, func(key string) bool { return len(unknown) < alike || !strings.HasPrefix(key, unknown[:alike]) })
+	}
+	if len(known) == 0 {
+		return "docs/compose.md lists the keys"
+	}
+	return "did you mean " + strings.Join(known, ", ") + "?"
+}

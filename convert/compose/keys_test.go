@@ -1,0 +1,246 @@
+package compose_test
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/compose-spec/compose-go/v2/schema"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/convert/compose"
+	"github.com/muster/muster/convert/compose/keys"
+	"github.com/muster/muster/internal/goldentest"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
+)
+
+func TestTableHasExactlyTheKeysOfTheSchema(t *testing.T) {
+	var rows []string
+	covered := make(map[string]bool) // the table's keys and their ancestors
+	for _, section := range keys.Table() {
+		for _, under := range section.Under {
+			for _, row := range section.Rows {
+				for _, key := range row.Keys {
+					if covered[under+key] {
+						t.Errorf("%s%s has two verdicts", under, key)
+					}
+					rows = append(rows, under+key)
+					for _, above := range prefixes(under + key) {
+						covered[above] = true
+					}
+				}
+			}
+		}
+	}
+	specified := make(map[string]bool)
+	for _, path := range schema.AttributePaths() {
+		specified[string(path)] = true
+		if !covered[string(path)] && !slices.ContainsFunc(prefixes(string(path)), func(p string) bool { return slices.Contains(rows, p) }) {
+			t.Errorf("%s has no verdict", path)
+		}
+	}
+	for _, key := range rows {
+		if !specified[key] && !strings.Contains(key, keys.Extension) {
+			t.Errorf("%s is not in the schema", key)
+		}
+	}
+}
+
+// prefixes returns a, a.b and a.b.c for a.b.c.
+func prefixes(path string) (all []string) {
+	for i, r := range path + "." {
+		if r == '.' {
+			all = append(all, path[:i])
+		}
+	}
+	return all
+}
+
+func TestExamples(t *testing.T) {
+	var got strings.Builder
+	all := examples()
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		fmt.Fprintf(&got, "# %s\n%s\n", name, describe(mustLoad(t, fromExample(all[name]))))
+	}
+	goldentest.Compare(t, "keys/examples.golden", got.String())
+}
+
+// decisive lists the keys that cannot be removed or altered without making the file invalid. For
+// these, an error proves that they are read. examples.golden shows their effect.
+var decisive = []string{
+	"env_file.[].required", "gpus.[].capabilities", "deploy.resources.reservations.devices.[].capabilities", "volumes.[].type",
+	"depends_on.*.condition", "depends_on.*.required", "per_replica", "ipam.config.[].subnet",
+	"networks.*.driver", "secrets.*.external", "configs.*.external",
+}
+
+// TestKeysHaveTheirEffect removes or alters each key in the examples. The objects must change if
+// the table lists the key as working, and must not change if it is only accepted.
+func TestKeysHaveTheirEffect(t *testing.T) {
+	all := examples()
+	names, loaded := slices.Sorted(maps.Keys(all)), make(map[string]*compose.Stack)
+	for name, doc := range all {
+		loaded[name] = mustLoad(t, fromExample(doc))
+	}
+	proved := func(path string, verdict keys.Verdict) bool {
+		for _, name := range names {
+			for range variations(all[name], strings.Split(path, ".")) {
+				s, err := compose.Load(t.Context(), fromExample(all[name]))
+				if err != nil {
+					if slices.ContainsFunc(decisive, func(key string) bool { return strings.HasSuffix(path, key) }) {
+						return true
+					}
+				} else if equal := proto.Equal(s.Objects, loaded[name].Objects) && maps.Equal(s.Built, loaded[name].Built); equal == (verdict == keys.Accepted) {
+					return true
+				}
+			}
+		}
+		return false
+	}
+	for _, section := range keys.Table() {
+		for _, row := range section.Rows {
+			for _, key := range row.Keys {
+				if path := section.Under[0] + key; row.Verdict != keys.Refused && !proved(path, row.Verdict) {
+					t.Errorf("%s: no example proves the verdict %q", path, row.Verdict)
+				}
+			}
+		}
+	}
+}
+
+// variations modifies the tree for the duration of each iteration. Each occurrence of the key is
+// first removed and then set to another value.
+func variations(tree any, path []string) func(yield func() bool) {
+	return func(yield func() bool) {
+		key := path[len(path)-1]
+		for _, parent := range find(tree, path[:len(path)-1]) {
+			old, ok := parent[key]
+			if !ok {
+				continue
+			}
+			delete(parent, key)
+			more := yield()
+			parent[key] = altered(old)
+			more = more && yield()
+			if parent[key] = old; !more {
+				return
+			}
+		}
+	}
+}
+
+func find(tree any, path []string) (found []mapping) {
+	switch tree := tree.(type) {
+	case []any:
+		for _, item := range tree {
+			if len(path) > 0 && path[0] == "[]" {
+				found = append(found, find(item, path[1:])...)
+			}
+		}
+	case mapping:
+		if len(path) == 0 {
+			return []mapping{tree}
+		}
+		for key, child := range tree {
+			if path[0] == key || path[0] == "*" {
+				found = append(found, find(child, path[1:])...)
+			}
+		}
+	}
+	return found
+}
+
+func altered(v any) any {
+	switch v := v.(type) {
+	case int:
+		return v + 1
+	case string:
+		return v + "1"
+	case mapping:
+		return mapping{"other": "1"}
+	}
+	return []any{"other"}
+}
+
+func TestKeysMeanTheSameInJobsAndSteps(t *testing.T) {
+	for name, doc := range examples() {
+		group, _, ok := strings.Cut(name, "/")
+		if !ok {
+			continue
+		}
+		want := mustLoad(t, fromExample(doc)).Objects.GetServices()[0].GetSpec()
+		services := doc["services"].(mapping)
+		app := services["app"].(mapping)
+
+		delete(services, "app")
+		doc["jobs"] = mapping{"app": insert(maps.Clone(app), []string{"triggers", "manual"}, true)}
+		all := mustLoad(t, fromExample(doc)).Objects.GetServices()
+		job := all[len(all)-1].GetSpec()
+		job.Mode, job.Job, job.Task.Restart = want.GetMode(), nil, want.GetTask().GetRestart()
+		same(t, name+" as a job", want, job)
+
+		if group == "container" {
+			delete(doc, "jobs")
+			services["app"] = mapping{"image": "main", "pre_start": []any{insert(app, []string{keys.Extension, "sidecar"}, true)}}
+			step := pod.NarrowSpec(mustLoad(t, fromExample(doc)).Objects.GetServices()[0].GetSpec().GetTask(), 1)
+			c := pod.Main(step)
+			c.Name, c.Role, c.Limits, c.Reservations = "", clusterpb.ContainerSpec_ROLE_UNSPECIFIED, nil, nil
+			same(t, name+" as a step", want.GetTask(), step)
+		}
+	}
+}
+
+func TestRefusedKeysAreRefusedAllAtOnce(t *testing.T) {
+	for _, section := range keys.Table() {
+		for _, under := range section.Under {
+			doc := mapping{"services": mapping{"app": mapping{"image": "app"}}}
+			var want []string
+			for _, row := range section.Rows {
+				for _, key := range row.Keys {
+					if row.Verdict != keys.Refused {
+						continue
+					}
+					var value any = 1
+					if key == "models" || key == "networks" {
+						value = mapping{"a": nil}
+					}
+					path := strings.ReplaceAll(under+key, "*", "app")
+					insert(doc, strings.Split(path, "."), value)
+					want = append(want, "stdin:1: "+strings.ReplaceAll(path, ".[]", "")+": not supported: "+row.Note)
+				}
+			}
+			_, err := compose.Load(t.Context(), fromExample(doc))
+			for _, line := range want {
+				if !strings.Contains(fmt.Sprint(err), line) {
+					t.Fatalf("want %s, got:\n%v", line, err)
+				}
+			}
+		}
+	}
+}
+
+func TestPageHasTheTable(t *testing.T) {
+	const path, marker = "../../docs/compose.md", "<!-- Generated from cli/compose/keys: go test ./cli/compose -update -->\n"
+	prose, _, _ := strings.Cut(string(must(os.ReadFile(path))), marker)
+	var page strings.Builder
+	page.WriteString(prose + marker)
+	for _, section := range keys.Table() {
+		fmt.Fprintf(&page, "\n### %s\n\n| keys | verdict | notes |\n|---|---|---|\n", section.Title)
+		for _, row := range section.Rows {
+			verdict := string(row.Verdict)
+			if row.Except != "" {
+				verdict += " unless `" + row.Except + "`"
+			}
+			fmt.Fprintf(&page, "| `%s` | %s | %s |\n", strings.ReplaceAll(strings.Join(row.Keys, "`, `"), ".[]", "[]"), verdict, row.Note)
+		}
+	}
+	goldentest.Compare(t, "../"+path, page.String())
+
+	for _, block := range strings.Split(prose, "```yaml\n")[1:] {
+		text, _, _ := strings.Cut(block, "```")
+		mustLoad(t, fromText("testdata/keys", text))
+	}
+}

@@ -1,0 +1,158 @@
+package model
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/compose-spec/compose-go/v2/dotenv"
+	"github.com/compose-spec/compose-go/v2/types"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
+	"github.com/muster/muster/internal/errtext"
+)
+
+// QuoteRemedy is the advice for an env file value that loses text during parsing.
+const QuoteRemedy = "to keep the value as written, put it in single quotes"
+
+// EnvFile is a parsed file in the .env syntax of docker compose.
+type EnvFile struct {
+	Variables map[string]string
+	// Text is the content, without a byte order mark.
+	Text string
+	// InvalidLine is the number of a line whose value is not UTF-8, or 0.
+	InvalidLine int
+}
+
+// assignment matches a comment or an assignment of a file that compose-go has accepted. The
+// groups are the name, a quoted value, the rest of its line, and an unquoted value.
+var assignment = regexp.MustCompile(`#.*|(?:export\s+)?([^\s=:#]+)[^\S\n]*[=:][^\S\n]*` +
+	`(?:((?s:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'))(.*)|(.*))`)
+
+// ReadEnvFile parses the file at path and refers to it as name in errors. Values can refer to the
+// variables from lookup and to earlier lines. It warns, with remedy, about each value that loses
+// text.
+func (m *Model) ReadEnvFile(path, name string, lookup dotenv.LookupFn, remedy string) (EnvFile, error) {
+	content, err := ReadFile(path)
+	if err != nil {
+		return EnvFile{}, err
+	}
+	if content, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), content); err != nil {
+		return EnvFile{}, fmt.Errorf("%s: %w", name, err)
+	}
+	f := EnvFile{Text: string(content)}
+	if !strings.Contains(f.Text, "\n") {
+		f.Text = strings.ReplaceAll(f.Text, "\r", "\n")
+	}
+	// compose-go misreads a name without a value on an unterminated last line.
+	if f.Variables, err = dotenv.UnmarshalWithLookup(strings.TrimSuffix(f.Text, "\n")+"\n", lookup); err != nil {
+		return EnvFile{}, EnvFileError(name, err)
+	}
+	at, offset, defined := position{file: path, line: 1}, 0, make(types.Mapping)
+	for _, span := range assignment.FindAllStringIndex(f.Text, -1) {
+		at.line, offset = at.line+strings.Count(f.Text[offset:span[0]], "\n"), span[0]
+		match := assignment.FindStringSubmatch(f.Text[span[0]:span[1]])
+		key := match[1]
+		if key == "" {
+			continue
+		}
+		for _, loss := range losses(match, either(lookup, defined.Resolve)) {
+			m.warn(at, fmt.Sprintf("the value of %s %s; %s", key, loss, remedy))
+		}
+		if defined[key] = f.Variables[key]; !utf8.ValidString(defined[key]) {
+			f.InvalidLine = at.line
+		}
+	}
+	return f, nil
+}
+
+// losses describes the text that the parser silently drops from an [assignment]. The descriptions
+// never quote the value. They name a variable only if it is in braces, because in pa$word the
+// variable name is part of the password.
+func losses(match []string, lookup dotenv.LookupFn) (found []string) {
+	quoted, rest := match[2], strings.TrimSpace(match[3])
+	unquoted, comment, _ := strings.Cut(match[4], " #")
+	if rest != "" && rest[0] != '#' {
+		found = append(found, "ends at its closing quote, before the end of the line")
+	}
+	if comment != "" && !strings.ContainsAny(comment[:1], " \t\r#") {
+		found = append(found, `ends at " #", which starts a comment`)
+	}
+	value := quoted + unquoted
+	_, _ = dotenv.UnmarshalWithLookup("X="+value, func(name string) (string, bool) { // the file has already parsed without error
+		result, ok := lookup(name)
+		switch {
+		case ok || !lacksDefault(value, name):
+		case strings.Contains(value, "${"+name+"}"):
+			found = append(found, "refers to variable "+name+", which is not set and counts as empty")
+		default:
+			found = append(found, `refers to a variable that is not set: "$" and the name after it are dropped`)
+		}
+		return result, ok
+	})
+	return found
+}
+
+func either(first, second dotenv.LookupFn) dotenv.LookupFn {
+	return func(name string) (string, bool) {
+		if value, ok := first(name); ok {
+			return value, true
+		}
+		return second(name)
+	}
+}
+
+// addVariables adds the variables of env files that are not set in environment. Later
+// files override earlier ones.
+func (m *Model) addVariables(environment types.Mapping, paths []string) error {
+	fromFiles := make(types.Mapping)
+	for _, path := range paths {
+		f, err := m.ReadEnvFile(path, path, either(environment.Resolve, fromFiles.Resolve), QuoteRemedy)
+		if err != nil {
+			return errtext.Invalidf("%w", err)
+		}
+		maps.Copy(fromFiles, f.Variables)
+	}
+	environment.Merge(fromFiles)
+	return nil
+}
+
+// checkIncludedEnvFiles adds warnings for the env files of included projects, which compose-go
+// reads itself. dir is the project directory of docs, and parents are the documents that include
+// docs.
+func (m *Model) checkIncludedEnvFiles(docs, parents []node, dir string, environment types.Mapping) {
+	for _, doc := range docs {
+		if slices.Contains(parents, doc) {
+			continue
+		}
+		for _, include := range itemsOf(get("include", doc)) {
+			var included []node
+			paths := itemsOf(longOrShort("path", include))
+			for _, path := range paths {
+				included = append(included, m.sources.open(path)...)
+			}
+			if len(included) == 0 {
+				continue
+			}
+			projectDir := filepath.Dir(included[0].file)
+			if named := get("project_directory", include); len(named) > 0 {
+				projectDir = join(dir, m.sources.text(named[0]))
+			}
+			var envFiles []string
+			for _, named := range itemsOf(get("env_file", include)) {
+				envFiles = append(envFiles, existing(dir, m.sources.text(named))...)
+			}
+			if len(envFiles) == 0 {
+				envFiles = existing(projectDir, ".env")
+			}
+			inner := environment.Clone()
+			_ = m.addVariables(inner, envFiles) // compose-go reports errors
+			m.checkIncludedEnvFiles(included, append(slices.Clip(parents), doc), projectDir, inner)
+		}
+	}
+}

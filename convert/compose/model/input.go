@@ -1,0 +1,171 @@
+package model
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/consts"
+	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/text"
+)
+
+const (
+	stdinName   = "stdin"
+	maxFileSize = 16 << 20
+)
+
+// readInput reads the compose files and their variables in the same order as docker compose.
+// Without --compose-file, the variables of the working directory are read first and can select the
+// files. The .env next to the first file then adds the variables that are still unset.
+func (m *Model) readInput() (err error) {
+	o, d := m.options, &m.details
+	d.Environment = types.NewMapping(o.Environ)
+	envFiles, useDotEnv, err := envFileChoice(o, d.Environment)
+	if err != nil {
+		return err
+	}
+	if useDotEnv && len(o.Files) == 0 {
+		envFiles = existing(o.Dir, ".env")
+	}
+	if err := m.addVariables(d.Environment, envFiles); err != nil {
+		return err
+	}
+	files, origin, err := m.selectFiles()
+	if err != nil {
+		return err
+	}
+	if d.ConfigFiles, err = readFiles(o, files); err != nil {
+		return errtext.Invalidf("compose file%s: %w", origin, err)
+	}
+	d.WorkingDir = filepath.Dir(join(o.Dir, files[0]))
+	if dotEnv := existing(d.WorkingDir, ".env"); useDotEnv && !slices.Equal(dotEnv, envFiles) {
+		return m.addVariables(d.Environment, dotEnv)
+	}
+	return nil
+}
+
+// envFileChoice returns the env files that the user specified or, if there are none, whether to
+// read .env.
+func envFileChoice(o Options, environ types.Mapping) (paths []string, useDotEnv bool, err error) {
+	names := o.EnvFiles
+	if len(names) == 0 {
+		names = strings.FieldsFunc(environ["COMPOSE_ENV_FILES"], func(r rune) bool { return r == ',' })
+	}
+	for _, name := range names {
+		paths = append(paths, join(o.Dir, name))
+	}
+	if len(paths) > 0 {
+		return paths, false, nil
+	}
+	value := environ[consts.ComposeDisableDefaultEnvFile]
+	disabled, err := strconv.ParseBool(cmp.Or(value, "false"))
+	if err != nil {
+		return nil, false, errtext.Invalidf("%s %s: must be true or false", consts.ComposeDisableDefaultEnvFile, text.Quote(value))
+	}
+	return nil, !disabled, nil
+}
+
+// selectFiles returns the compose files. origin is used in errors and is empty unless a variable
+// selected the files.
+func (m *Model) selectFiles() (files []string, origin string, err error) {
+	if len(m.options.Files) > 0 {
+		return m.options.Files, "", nil
+	}
+	if list, ok := m.LookupEnv(consts.ComposeFilePath); ok {
+		separator := cmp.Or(m.details.Environment[consts.ComposePathSeparator], string(os.PathListSeparator))
+		if files = strings.Split(list, separator); slices.Contains(files, "") {
+			return nil, "", errtext.Invalidf("%s %s: must be paths separated by %q", consts.ComposeFilePath, text.Quote(list), separator)
+		}
+		return files, " (from " + consts.ComposeFilePath + ")", nil
+	}
+	if files = m.defaultFiles(); len(files) == 0 {
+		return nil, "", errtext.Invalidf("there is no compose.yaml or docker-compose.yml in %s: name a file with --compose-file", m.options.Dir)
+	}
+	return files, "", nil
+}
+
+// defaultFiles returns the compose file of the working directory or its nearest parent that
+// has one, and the override file next to it.
+func (m *Model) defaultFiles() []string {
+	for dir := m.options.Dir; ; dir = filepath.Dir(dir) {
+		files := m.firstOf(existing(dir, "compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"))
+		if len(files) > 0 {
+			if dir != m.options.Dir {
+				m.warn(position{file: files[0]}, "used because the working directory has no compose file")
+			}
+			overrides := existing(dir, "compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml")
+			return slices.Concat(files, m.firstOf(overrides))
+		}
+		if dir == filepath.Dir(dir) {
+			return nil
+		}
+	}
+}
+
+// firstOf keeps the first of several alternative files and warns about the others.
+func (m *Model) firstOf(paths []string) []string {
+	if len(paths) == 0 {
+		return nil
+	}
+	for _, path := range paths[1:] {
+		m.warn(position{file: path}, "ignored because "+filepath.Base(paths[0])+" takes precedence; select files with --compose-file")
+	}
+	return paths[:1]
+}
+
+// existing returns the paths of the named files that exist in dir.
+func existing(dir string, names ...string) (paths []string) {
+	for _, name := range names {
+		if info, err := os.Stat(join(dir, name)); err == nil && !info.IsDir() {
+			paths = append(paths, join(dir, name))
+		}
+	}
+	return paths
+}
+
+func readFiles(o Options, names []string) (files []types.ConfigFile, err error) {
+	for i, name := range names {
+		f := types.ConfigFile{Filename: join(o.Dir, name)}
+		switch {
+		case name != "-":
+			f.Content, err = ReadFile(f.Filename)
+		case slices.Contains(names[:i], name):
+			err = errors.New("standard input can be read only once")
+		default:
+			f.Filename = stdinName
+			f.Content, err = readBounded(stdinName, o.Stdin)
+		}
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, f)
+	}
+	return files, nil
+}
+
+// ReadFile is like os.ReadFile, with a limit of 16 MiB.
+func ReadFile(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return readBounded(path, f)
+}
+
+func readBounded(name string, r io.Reader) ([]byte, error) {
+	content, err := io.ReadAll(io.LimitReader(r, maxFileSize+1))
+	if len(content) > maxFileSize {
+		return nil, fmt.Errorf("%s is larger than %d MiB", name, maxFileSize>>20)
+	}
+	return content, err
+}

@@ -1,0 +1,107 @@
+package compose
+
+import (
+	"path"
+	"strings"
+
+	"github.com/muster/muster/convert/flags"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// addMounts adds the mounts of v to c.
+func addMounts(p *project, c *clusterpb.ContainerSpec, v value) {
+	for _, item := range v.Get("volumes").Items() {
+		if isRelativeBind(item) && !p.bindHost {
+			c.Files = append(c.Files, shipBind(p, item))
+		} else {
+			c.Mounts = append(c.Mounts, readMount(p, item))
+		}
+	}
+	for _, item := range v.Get("tmpfs").Items() {
+		c.Mounts = append(c.Mounts, readTmpfs(item))
+	}
+	for _, item := range v.Get(extension, "pod_volumes").Items() {
+		m := mountPoint(item)
+		m.Source = &clusterpb.Mount_Pod{Pod: &clusterpb.PodMount{Name: item.Get("source").Text()}}
+		c.Mounts = append(c.Mounts, m)
+	}
+}
+
+// mountPoint returns a mount without its source.
+func mountPoint(v value) *clusterpb.Mount {
+	return &clusterpb.Mount{Target: path.Clean(v.Get("target").Text()), ReadOnly: get(v.Get("read_only"), flags.Bool)}
+}
+
+func readMount(p *project, v value) *clusterpb.Mount {
+	m, source := mountPoint(v), v.Get("source")
+	switch get(v.Get("type"), oneOf("volume", "bind", "tmpfs", "image", "cluster")) {
+	case "volume", "cluster": // all named volumes are cluster objects
+		refuseOptions(v, "a volume", "bind", "tmpfs", "image")
+		m.Source = &clusterpb.Mount_Volume{Volume: readVolumeMount(p, v)}
+	case "bind":
+		refuseOptions(v, "a bind", "volume", "tmpfs", "image", extension)
+		b := &clusterpb.BindMount{
+			Source:       p.Abs(parse(source, flags.Name, source.Text())),
+			CreateSource: get(v.Get("bind", "create_host_path"), flags.Bool),
+		}
+		setEnum(&b.Propagation, v.Get("bind", "propagation"))
+		setEnum(&b.Recursion, v.Get("bind", "recursive"))
+		m.Source = &clusterpb.Mount_Bind{Bind: b}
+	case "tmpfs":
+		refuseOptions(v, "a tmpfs", "volume", "bind", "image", extension)
+		if source.Text() != "" {
+			source.Errorf("does not apply to a tmpfs: remove it")
+		}
+		size, mode := v.Get("tmpfs", "size"), v.Get("tmpfs", "mode")
+		m.Source = &clusterpb.Mount_Tmpfs{Tmpfs: &clusterpb.TmpfsMount{SizeBytes: get(size, flags.Size), Mode: get(mode, modeKind(mode))}}
+	case "image":
+		refuseOptions(v, "an image", "volume", "bind", "tmpfs", extension)
+		m.Source = &clusterpb.Mount_Image{Image: &clusterpb.ImageMount{Image: source.Text(), Subpath: v.Get("image", "subpath").Text()}}
+	}
+	return m
+}
+
+// refuseOptions rejects options that belong to other mount types.
+func refuseOptions(mount value, what string, groups ...string) {
+	for _, group := range groups {
+		for _, option := range mount.Get(group).Entries() {
+			if option.Key() != "selinux" { // volumes accept ":z" too
+				option.Errorf("does not apply to %s: remove it", what)
+			}
+		}
+	}
+}
+
+func readVolumeMount(p *project, v value) *clusterpb.VolumeMount {
+	options := v.Get("volume")
+	m := &clusterpb.VolumeMount{
+		Volume: &clusterpb.VolumeSpec{}, NoCopy: get(options.Get("nocopy"), flags.Bool), Subpath: options.Get("subpath").Text(),
+	}
+	if source := v.Get("source"); source.Text() != "" {
+		m.Volume = readVolumeSpec(p, p.declaration("volumes", source.Text(), source))
+	}
+	putPairs(&m.Volume.Labels, options.Get("labels"))
+	putPairs(&m.Volume.Options, v.Get(extension, "driver_opts"))
+	return m
+}
+
+// readTmpfs reads PATH[:OPTION,...].
+func readTmpfs(v value) *clusterpb.Mount {
+	target, options, _ := strings.Cut(v.Text(), ":")
+	t := &clusterpb.TmpfsMount{}
+	m := &clusterpb.Mount{Target: path.Clean(target), Source: &clusterpb.Mount_Tmpfs{Tmpfs: t}}
+	for option := range strings.SplitSeq(options, ",") {
+		switch key, s, _ := strings.Cut(option, "="); key {
+		case "", "noexec", "nosuid", "nodev": // always in effect
+		case "ro", "rw":
+			m.ReadOnly = key == "ro"
+		case "size":
+			t.SizeBytes = parse(v, flags.Size, s)
+		case "mode":
+			t.Mode = parse(v, octal, s)
+		default:
+			v.Errorf("not supported: option %q; use size, mode and ro, or a volume with the driver_opts type: tmpfs, device: tmpfs and o", option)
+		}
+	}
+	return m
+}

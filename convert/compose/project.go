@@ -1,0 +1,121 @@
+package compose
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/muster/muster/convert/compose/model"
+	"github.com/muster/muster/convert/flags"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/stack"
+)
+
+// project holds the state of one translation of a model. Functions that take it record errors in
+// the model and continue, so that one run reports all errors.
+type project struct {
+	*model.Model
+	name     string
+	bindHost bool
+	// workloads holds the services and jobs by key.
+	workloads map[string]value
+	// awaited holds the keys of the services whose completion another service waits for.
+	awaited map[string]bool
+	// needsDefault is set once a service attaches to the default network.
+	needsDefault bool
+	// trees holds the configs created from relative binds, by name.
+	trees map[string]*clusterpb.DeclaredFile
+	// literalEnv becomes [Stack.LiteralEnv].
+	literalEnv map[string]bool
+}
+
+func translate(m *model.Model, o Options) *Stack {
+	p := &project{
+		Model: m, name: o.Name, bindHost: o.BindHost, literalEnv: make(map[string]bool),
+		workloads: make(map[string]value), awaited: make(map[string]bool), trees: make(map[string]*clusterpb.DeclaredFile),
+	}
+	objects := &clusterpb.ObjectSet{Volumes: declareVolumes(p)}
+	services, built := declareServices(p)
+	objects.Services = services
+	objects.Networks = declareNetworks(p)
+	objects.Files = slices.Concat(declareFiles(p, file.Secret), declareFiles(p, file.Config), sortedValues(p.trees))
+	return &Stack{Objects: objects, Built: built, LiteralEnv: p.literalEnv, Warnings: m.Warnings(), UnmountedExternal: unmountedExternal(p, services)}
+}
+
+// objectName returns the full name of a network, volume, secret or config.
+func (p *project) objectName(v value) string {
+	if isExternal(v) {
+		return cmp.Or(v.Get("name").Text(), v.Key())
+	}
+	return cmp.Or(v.Get("name").Text(), p.name+"_"+v.Key())
+}
+
+// serviceName returns the full name of the service with the given key. An unknown key is treated as
+// the name of a service outside the stack.
+func (p *project) serviceName(key string) string {
+	if v, ok := p.workloads[key]; ok {
+		return cmp.Or(v.Get(extension, "name").Text(), p.name+"_"+strings.ReplaceAll(key, ".", "-"))
+	}
+	return key
+}
+
+// declaration returns the entry of a top-level section that ref refers to by key.
+func (p *project) declaration(section, key string, ref value) value {
+	all := p.Root().Get(section)
+	if !all.Has(key) && (section != "networks" || key != defaultNetwork) {
+		ref.Errorf("%q is not declared: add it to the top-level %s", key, section)
+	}
+	return all.Get(key)
+}
+
+// labels reads labels and adds the stack label.
+func (p *project) labels(v value) map[string]string {
+	labels := make(map[string]string)
+	putPairs(&labels, v)
+	if owner, ok := labels[stack.Label]; ok && owner != p.name {
+		v.Errorf("%s is %q, but the stack is %s: remove the label", stack.Label, owner, p.name)
+	}
+	labels[stack.Label] = p.name
+	return labels
+}
+
+// own returns the declarations that are not external, and checks that their names are unique.
+func (p *project) own(declarations []value) (own []value) {
+	taken := make(map[string]value)
+	for _, v := range declarations {
+		name := p.objectName(v)
+		switch other, twice := taken[name]; {
+		case isExternal(v):
+			for _, entry := range v.Entries() {
+				if key := entry.Key(); key != "name" && key != "external" {
+					entry.Warnf("has no effect, because %s is external", name)
+				}
+			}
+		case twice:
+			v.Errorf("the name %s is also used at %s", name, other.Where())
+		default:
+			own, taken[name] = append(own, v), v
+		}
+	}
+	return own
+}
+
+func isExternal(v value) bool { return get(v.Get("external"), flags.Bool) }
+
+// validated translates v and, if that reports no errors, validates the result with the cluster's
+// own rules. A validation error is reported at the key that causes it.
+func validated[T any](p *project, v value, read func(*project, value) T, validate func(T) error) T {
+	before := p.Failures()
+	result := read(p, v)
+	if p.Failures() > before {
+		return result
+	}
+	if err := validate(result); err != nil {
+		check(model.Blame(v, func(part value) bool {
+			again := validate(read(p, part))
+			return again != nil && again.Error() == err.Error()
+		}, "image", "build"), err)
+	}
+	return result
+}

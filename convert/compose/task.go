@@ -1,0 +1,84 @@
+package compose
+
+import (
+	"strings"
+
+	"github.com/muster/muster/convert/flags"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/logdriver"
+)
+
+// readTask reads the settings shared by all containers of a task.
+func readTask(p *project, v value) *clusterpb.TaskSpec {
+	t := &clusterpb.TaskSpec{
+		Restart:   readRestart(v),
+		Placement: readPlacement(p, v),
+		Networks:  readAttachments(p, v),
+		Hostname:  v.Get("hostname").Text(),
+		Hosts:     readHosts(v.Get("extra_hosts")),
+		Dns:       readDNS(v),
+		Log:       readLogging(v.Get("logging")),
+		Pid:       readNamespace(v.Get("pid"), flags.Namespace),
+		Ipc:       readNamespace(v.Get("ipc"), flags.IPC),
+		Uts:       readNamespace(v.Get("uts"), flags.Namespace),
+		Cgroupns:  readNamespace(v.Get("cgroup"), flags.Namespace),
+		Userns:    get(v.Get("userns_mode"), oneOf("host", "auto")) == "auto",
+		ShmBytes:  get(v.Get("shm_size"), flags.Size),
+	}
+	putPairs(&t.Sysctls, v.Get("sysctls"))
+	return t
+}
+
+func readNamespace(v value, kind flags.Kind[clusterpb.NamespaceMode]) (mode clusterpb.NamespaceMode) {
+	if namesContainer(v) {
+		v.Errorf("not supported: the other container may run on another node; use host in both, and constrain them to one node")
+		return mode
+	}
+	return get(v, kind)
+}
+
+// namesContainer reports whether v requests another container's namespace.
+func namesContainer(v value) bool {
+	return strings.HasPrefix(v.Text(), "service:") || strings.HasPrefix(v.Text(), "container:")
+}
+
+func readDNS(v value) *clusterpb.DNSConfig {
+	dns := &clusterpb.DNSConfig{}
+	include(&dns.Servers, v.Get("dns"), flags.IP)
+	include(&dns.Search, v.Get("dns_search"), flags.Name)
+	include(&dns.Options, v.Get("dns_opt"), flags.Name)
+	return orNil(dns)
+}
+
+func readHosts(v value) (lines []string) {
+	add := func(at value, entry string) {
+		switch name, isGateway := strings.CutSuffix(strings.Replace(entry, "=", ":", 1), ":host-gateway"); {
+		case !isGateway:
+			lines = append(lines, parse(at, flags.ExtraHost, entry))
+		case name == "host.docker.internal":
+			at.Warnf("%s is always the node; to reach its unpublished ports, a network needs host-access in its driver_opts", name)
+		default:
+			at.Errorf("not supported: each node has another address; call it host.docker.internal")
+		}
+	}
+	if v.IsList() {
+		for _, item := range v.Items() {
+			add(item, item.Text())
+		}
+		return lines
+	}
+	for _, host := range v.Entries() {
+		for _, address := range host.Items() {
+			add(address, host.Key()+"="+address.Text())
+		}
+	}
+	return lines
+}
+
+func readLogging(v value) *clusterpb.LogDriver {
+	d := &clusterpb.LogDriver{Name: get(v.Get("driver"), oneOf(logdriver.Names()...))}
+	for _, option := range v.Get("options").Entries() {
+		logdriver.Set(d, option.Key(), option.Text())
+	}
+	return orNil(d)
+}

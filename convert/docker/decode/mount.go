@@ -1,0 +1,70 @@
+package decode
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/moby/moby/api/types/mount"
+
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+func mountSpec(r *reader, m mount.Mount) *clusterpb.Mount {
+	// On Linux every mount is consistent, which satisfies all of these values.
+	oneOf(r, "Mounts.Consistency", m.Consistency, "default", "consistent", "cached", "delegated")
+	out := &clusterpb.Mount{Target: m.Target, ReadOnly: m.ReadOnly}
+	kind := cmp.Or(mount.Type(strings.ToLower(string(m.Type))), mount.TypeBind)
+	switch kind {
+	case mount.TypeBind:
+		out.Source = &clusterpb.Mount_Bind{Bind: bindMount(r, m.Source, orZero(m.BindOptions))}
+	case mount.TypeVolume, mount.TypeCluster: // every named volume is registered in the cluster
+		out.Source = &clusterpb.Mount_Volume{Volume: volumeMount(r, m.Source, orZero(m.VolumeOptions))}
+	case mount.TypeTmpfs:
+		o := orZero(m.TmpfsOptions)
+		r.unsupported(m.Source != "", "Mounts.Source", "a tmpfs has no source")
+		r.unsupported(len(o.Options) > 0, "Mounts.TmpfsOptions.Options", "use SizeBytes and Mode")
+		out.Source = &clusterpb.Mount_Tmpfs{Tmpfs: &clusterpb.TmpfsMount{SizeBytes: o.SizeBytes, Mode: uint32(o.Mode)}}
+	case mount.TypeImage:
+		out.Source = &clusterpb.Mount_Image{Image: &clusterpb.ImageMount{Image: m.Source, Subpath: orZero(m.ImageOptions).Subpath}}
+	default:
+		oneOf(r, "Mounts.Type", kind, "bind", "volume", "cluster", "tmpfs", "image")
+	}
+	why := "the mount at " + text.Quote(m.Target) + " is of type " + string(kind)
+	r.unsupported(m.BindOptions != nil && out.GetBind() == nil, "Mounts.BindOptions", why)
+	r.unsupported(m.VolumeOptions != nil && out.GetVolume() == nil, "Mounts.VolumeOptions", why)
+	r.unsupported(m.TmpfsOptions != nil && out.GetTmpfs() == nil, "Mounts.TmpfsOptions", why)
+	r.unsupported(m.ImageOptions != nil && out.GetImage() == nil, "Mounts.ImageOptions", why)
+	r.unsupported(m.ClusterOptions != nil && kind != mount.TypeCluster, "Mounts.ClusterOptions", why)
+	return out
+}
+
+func bindMount(r *reader, source string, o mount.BindOptions) *clusterpb.BindMount {
+	out := &clusterpb.BindMount{
+		Source:       source,
+		Propagation:  enum[clusterpb.BindMount_Propagation](r, "Mounts.BindOptions.Propagation", o.Propagation),
+		CreateSource: o.CreateMountpoint,
+	}
+	switch {
+	case o.ReadOnlyForceRecursive && (o.NonRecursive || o.ReadOnlyNonRecursive):
+		r.refuse("Mounts.BindOptions.ReadOnlyForceRecursive", "it contradicts NonRecursive and ReadOnlyNonRecursive")
+	case o.NonRecursive:
+		out.Recursion = clusterpb.BindMount_RECURSION_DISABLED
+	case o.ReadOnlyNonRecursive:
+		out.Recursion = clusterpb.BindMount_RECURSION_WRITABLE
+	case o.ReadOnlyForceRecursive:
+		out.Recursion = clusterpb.BindMount_RECURSION_READONLY
+	}
+	return out
+}
+
+func volumeMount(r *reader, name string, o mount.VolumeOptions) *clusterpb.VolumeMount {
+	driver := orZero(o.DriverConfig)
+	oneOf(r, "Mounts.VolumeOptions.DriverConfig.Name", driver.Name, docker.VolumeDriver)
+	return &clusterpb.VolumeMount{
+		Volume:  &clusterpb.VolumeSpec{Name: name, Labels: o.Labels, Options: driver.Options},
+		Subpath: o.Subpath,
+		NoCopy:  o.NoCopy,
+	}
+}

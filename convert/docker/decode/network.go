@@ -1,0 +1,110 @@
+package decode
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"reflect"
+	"slices"
+
+	mobynetwork "github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/muster/muster/convert/docker"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/network"
+)
+
+// Networks indexes the cluster's networks. muster's specs refer to networks by name, Docker's by
+// ID.
+type Networks struct{ byID, byName map[string]*clusterpb.Network }
+
+// NewNetworks indexes a list of networks.
+func NewNetworks(list []*controlpb.NetworkView) Networks {
+	out := Networks{make(map[string]*clusterpb.Network), make(map[string]*clusterpb.Network)}
+	for _, v := range list {
+		n := v.GetNetwork()
+		out.byID[n.GetId()], out.byName[n.GetSpec().GetName()] = n, n
+	}
+	return out
+}
+
+// useIDs replaces names with IDs. A network that no longer exists keeps its name.
+func (n Networks) useIDs(list []swarm.NetworkAttachmentConfig) {
+	for i, a := range list {
+		list[i].Target = cmp.Or(n.byName[a.Target].GetId(), a.Target)
+	}
+}
+
+// Network is the body of a request that creates a network.
+type Network struct {
+	mobynetwork.CreateRequest
+	// CheckDuplicate is sent by old clients. Names are always unique.
+	CheckDuplicate bool
+}
+
+// NetworkSpec returns the spec of a new network. As in Docker, the default driver is bridge.
+func NetworkSpec(n Network) (*clusterpb.NetworkSpec, error) {
+	r, ipam := new(reader), orZero(n.IPAM)
+	oneOf(r, "Driver", n.Driver, docker.DriverOverlay, docker.DriverBridge)
+	oneOf(r, "Scope", n.Scope, docker.ScopeSwarm, docker.ScopeLocal)
+	oneOf(r, "IPAM.Driver", ipam.Driver, "default")
+	r.unsupported(n.Driver == docker.DriverOverlay && n.Scope == docker.ScopeLocal, "Scope", "an overlay network has the scope swarm")
+	r.unsupported(len(ipam.Options) > 0, "IPAM.Options", "the default driver has none")
+	r.unsupported(n.ConfigOnly, "ConfigOnly", "a network has one configuration for all nodes")
+	r.unsupported(orZero(n.ConfigFrom).Network != "", "ConfigFrom", "a network has one configuration for all nodes")
+	out := &clusterpb.NetworkSpec{
+		Name: n.Name, Labels: n.Labels, Options: make(map[string]string), Local: n.Driver != docker.DriverOverlay,
+		Ipv4: n.EnableIPv4, Ipv6: *cmp.Or(n.EnableIPv6, &n.Ingress), // published ports are reachable over IPv6 by default
+		Internal: n.Internal, Attachable: n.Attachable, Ingress: n.Ingress,
+	}
+	for _, name := range slices.Sorted(maps.Keys(n.Options)) {
+		option, _ := network.OptionNamed(name) // the managers reject unknown options
+		out.Options[cmp.Or(option.Name, name)] = n.Options[name]
+	}
+	for _, c := range ipam.Config {
+		out.Subnets = append(out.Subnets, subnetSpec(r, c))
+	}
+	return out, r.err
+}
+
+func subnetSpec(r *reader, c mobynetwork.IPAMConfig) *clusterpb.SubnetSpec {
+	if !c.Subnet.IsValid() {
+		r.refuse("IPAM.Config.Subnet", "each entry needs one, such as 10.1.0.0/24")
+	}
+	out := &clusterpb.SubnetSpec{Subnet: c.Subnet.String(), Reserved: make(map[string]string)}
+	if c.IPRange.IsValid() {
+		out.Range = c.IPRange.String()
+	}
+	if c.Gateway.IsValid() {
+		out.Reserved[c.Gateway.String()] = docker.Gateway
+	}
+	for name, addr := range c.AuxAddress {
+		if _, taken := out.GetReserved()[addr.String()]; taken {
+			r.refuse("IPAM.Config.AuxiliaryAddresses", "%s is reserved twice", addr)
+		}
+		out.Reserved[addr.String()] = name
+	}
+	return out
+}
+
+// ConnectTask returns the request that connects a task's container, without the network.
+func ConnectTask(c mobynetwork.ConnectRequest) (*controlpb.ConnectTaskRequest, error) {
+	r, endpoint := new(reader), orZero(c.EndpointConfig)
+	ipam := orZero(endpoint.IPAMConfig)
+	out := &controlpb.ConnectTaskRequest{Task: c.Container, Aliases: endpoint.Aliases}
+	for _, addr := range []netip.Addr{ipam.IPv4Address, ipam.IPv6Address} {
+		if addr.IsValid() {
+			out.Addresses = append(out.Addresses, addr.String())
+		}
+	}
+	const why = "a task can be given Aliases, an IPv4Address and an IPv6Address"
+	r.unsupported(len(ipam.LinkLocalIPs) > 0, "EndpointConfig.IPAMConfig.LinkLocalIPs", why)
+	endpoint.Aliases, endpoint.IPAMConfig = nil, nil
+	for field, v := range reflect.ValueOf(endpoint).Fields() {
+		empty := v.IsZero() || (v.Kind() == reflect.Slice || v.Kind() == reflect.Map) && v.Len() == 0
+		r.unsupported(!empty, "EndpointConfig."+field.Name, why)
+	}
+	return out, r.err
+}

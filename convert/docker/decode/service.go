@@ -1,0 +1,188 @@
+package decode
+
+import (
+	"cmp"
+	"strconv"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/logdriver"
+)
+
+// ServiceSpec is the body of a request that creates or updates a service. The caller has replaced
+// network IDs with names, and has checked the IDs of secrets and configs.
+type ServiceSpec struct {
+	swarm.ServiceSpec
+	// Networks is the field that old clients use. TaskTemplate.Networks takes precedence.
+	Networks []swarm.NetworkAttachmentConfig
+}
+
+// CreateService returns the request that creates the service, and warnings for the user.
+func CreateService(s ServiceSpec) (*controlpb.CreateServiceRequest, []string, error) {
+	var r reader
+	request := &controlpb.CreateServiceRequest{Spec: serviceSpec(&r, s), Platforms: platforms(s), AllowUnresolved: true}
+	return request, r.warnings, r.err
+}
+
+func serviceSpec(r *reader, s ServiceSpec) *clusterpb.ServiceSpec {
+	if len(s.TaskTemplate.Networks) == 0 {
+		s.TaskTemplate.Networks = s.Networks
+	} else if len(s.Networks) > 0 {
+		r.warn("Networks", "not used, because TaskTemplate.Networks is set")
+	}
+	endpoint := orZero(s.EndpointSpec)
+	out := &clusterpb.ServiceSpec{
+		Name:         s.Name,
+		Labels:       s.Labels,
+		Task:         taskSpec(r, s.TaskTemplate),
+		Update:       updateConfig(r, "UpdateConfig", s.UpdateConfig),
+		Rollback:     updateConfig(r, "RollbackConfig", s.RollbackConfig),
+		EndpointMode: enum[clusterpb.ServiceSpec_EndpointMode](r, "EndpointSpec.Mode", endpoint.Mode),
+		Ports:        ports(r, endpoint.Ports),
+	}
+	setMode(r, out, s.Mode)
+	return out
+}
+
+// setMode applies Docker's defaults: one replica; for a job, one concurrent task and as many
+// completions as concurrent tasks.
+func setMode(r *reader, out *clusterpb.ServiceSpec, m swarm.ServiceMode) {
+	one := new(uint64(1))
+	switch m {
+	case swarm.ServiceMode{Replicated: m.Replicated}:
+		out.Mode = &clusterpb.ServiceSpec_Replicated{Replicated: &clusterpb.ReplicatedMode{
+			Replicas: count(r, "Mode.Replicated.Replicas", *cmp.Or(orZero(m.Replicated).Replicas, one)),
+		}}
+	case swarm.ServiceMode{Global: m.Global}:
+		out.Mode = &clusterpb.ServiceSpec_Global{Global: &clusterpb.GlobalMode{}}
+	case swarm.ServiceMode{ReplicatedJob: m.ReplicatedJob}:
+		concurrent := cmp.Or(m.ReplicatedJob.MaxConcurrent, one)
+		out.Mode = &clusterpb.ServiceSpec_ReplicatedJob{ReplicatedJob: &clusterpb.ReplicatedJobMode{
+			MaxConcurrent: count(r, "Mode.ReplicatedJob.MaxConcurrent", *concurrent),
+			Completions:   count(r, "Mode.ReplicatedJob.TotalCompletions", *cmp.Or(m.ReplicatedJob.TotalCompletions, concurrent)),
+		}}
+	case swarm.ServiceMode{GlobalJob: m.GlobalJob}:
+		out.Mode = &clusterpb.ServiceSpec_GlobalJob{GlobalJob: &clusterpb.GlobalJobMode{}}
+	default:
+		r.refuse("Mode", "set only one of Replicated, Global, ReplicatedJob and GlobalJob")
+	}
+}
+
+func updateConfig(r *reader, field string, u *swarm.UpdateConfig) *clusterpb.UpdateConfig {
+	if u == nil {
+		return nil
+	}
+	// Convert via decimal text: a float32 of 0.7 is below 0.7 and would not allow 7 of 10.
+	ratio, _ := strconv.ParseFloat(strconv.FormatFloat(float64(u.MaxFailureRatio), 'g', -1, 32), 64)
+	return &clusterpb.UpdateConfig{
+		Parallelism:     new(count(r, field+".Parallelism", u.Parallelism)),
+		Delay:           duration(u.Delay),
+		FailureAction:   enum[clusterpb.UpdateConfig_FailureAction](r, field+".FailureAction", u.FailureAction),
+		Monitor:         duration(u.Monitor),
+		MaxFailureRatio: ratio,
+		Order:           enum[clusterpb.UpdateConfig_Order](r, field+".Order", u.Order),
+	}
+}
+
+func ports(r *reader, list []swarm.PortConfig) (out []*clusterpb.Port) {
+	for _, p := range list {
+		if p.Name != "" {
+			r.warn("Ports.Name", "%s is not kept: ports have no names", text.Quote(p.Name))
+		}
+		out = append(out, &clusterpb.Port{
+			Protocol:  enum[clusterpb.Port_Protocol](r, "Ports.Protocol", cmp.Or(p.Protocol, "tcp")),
+			Mode:      enum[clusterpb.Port_Mode](r, "Ports.PublishMode", cmp.Or(p.PublishMode, swarm.PortConfigPublishModeIngress)),
+			Target:    p.TargetPort,
+			Published: p.PublishedPort,
+		})
+	}
+	return out
+}
+
+func taskSpec(r *reader, t swarm.TaskSpec) *clusterpb.TaskSpec {
+	oneOf(r, "TaskTemplate.Runtime", t.Runtime, string(swarm.RuntimeContainer))
+	r.unsupported(t.PluginSpec != nil, "TaskTemplate.PluginSpec", "services run containers")
+	r.unsupported(t.NetworkAttachmentSpec != nil, "TaskTemplate.NetworkAttachmentSpec", "services run containers")
+	c, resources := orZero(t.ContainerSpec), orZero(t.Resources)
+	return &clusterpb.TaskSpec{
+		Containers:   []*clusterpb.ContainerSpec{containerSpec(r, c)},
+		Limits:       limits(r, resources),
+		Reservations: reservations(r, orZero(resources.Reservations)),
+		Restart:      restartPolicy(r, orZero(t.RestartPolicy)),
+		Placement:    placement(r, orZero(t.Placement)),
+		Hostname:     c.Hostname,
+		Hosts:        hosts(r, c.Hosts),
+		Dns:          dnsConfig(orZero(c.DNSConfig)),
+		Sysctls:      c.Sysctls,
+		Networks:     attachments(r, t.Networks),
+		Log:          logDriver(orZero(t.LogDriver)),
+	}
+}
+
+func limits(r *reader, all swarm.ResourceRequirements) *clusterpb.Resources {
+	l := orZero(all.Limits)
+	out := &clusterpb.Resources{NanoCpus: l.NanoCPUs, MemoryBytes: l.MemoryBytes, SwapBytes: orZero(all.SwapBytes)}
+	const unset = -1
+	if l.Pids != unset {
+		out.Pids = l.Pids
+	}
+	if n := all.MemorySwappiness; n != nil && *n != unset {
+		out.Swappiness = new(count(r, "Resources.MemorySwappiness", *n))
+	}
+	return orNil(out)
+}
+
+func reservations(r *reader, asked swarm.Resources) *clusterpb.Resources {
+	out := &clusterpb.Resources{NanoCpus: asked.NanoCPUs, MemoryBytes: asked.MemoryBytes}
+	for _, g := range asked.GenericResources {
+		r.unsupported(g.NamedResourceSpec != nil, "GenericResources.NamedResourceSpec", "reserve a number of them with DiscreteResourceSpec")
+		discrete := orZero(g.DiscreteResourceSpec)
+		out.Generic = append(out.Generic, &clusterpb.GenericResource{Kind: discrete.Kind, Amount: discrete.Value})
+	}
+	return orNil(out)
+}
+
+func restartPolicy(r *reader, p swarm.RestartPolicy) *clusterpb.RestartPolicy {
+	return orNil(&clusterpb.RestartPolicy{
+		Condition:   enum[clusterpb.RestartPolicy_Condition](r, "RestartPolicy.Condition", p.Condition),
+		Delay:       optionalDuration(p.Delay),
+		MaxAttempts: count(r, "RestartPolicy.MaxAttempts", orZero(p.MaxAttempts)),
+		Window:      optionalDuration(p.Window),
+	})
+}
+
+func placement(r *reader, p swarm.Placement) *clusterpb.Placement {
+	out := &clusterpb.Placement{Constraints: p.Constraints, MaxPerNode: count(r, "Placement.MaxReplicas", p.MaxReplicas)}
+	for _, preference := range p.Preferences {
+		out.Spread = append(out.Spread, orZero(preference.Spread).SpreadDescriptor)
+	}
+	return orNil(out)
+}
+
+// platforms returns the image's platforms. They describe the image, so they are not part of the
+// spec.
+func platforms(s ServiceSpec) (out []*clusterpb.Platform) {
+	for _, p := range orZero(s.TaskTemplate.Placement).Platforms {
+		out = append(out, &clusterpb.Platform{Os: p.OS, Architecture: p.Architecture})
+	}
+	return out
+}
+
+func attachments(r *reader, list []swarm.NetworkAttachmentConfig) (out []*clusterpb.AttachmentSpec) {
+	for _, a := range list {
+		r.unsupported(len(a.DriverOpts) > 0, "Networks.DriverOpts", "set options on the network, and sysctls on the service")
+		out = append(out, &clusterpb.AttachmentSpec{Network: a.Target, Aliases: a.Aliases})
+	}
+	return out
+}
+
+func logDriver(d swarm.Driver) *clusterpb.LogDriver {
+	out := &clusterpb.LogDriver{Name: d.Name}
+	for key, value := range d.Options {
+		logdriver.Set(out, key, value)
+	}
+	return orNil(out)
+}

@@ -1,0 +1,180 @@
+package decode
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/muster/muster/convert/docker"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/port"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
+)
+
+// Previous returns the spec of s before its last update. Docker shows this spec as PreviousSpec and
+// rolls back to it. Previous returns nil if s was never updated or the update was rolled back
+// automatically.
+func Previous(s *clusterpb.Service) *clusterpb.SpecRecord {
+	if s.GetRepeatedSpec() {
+		return rollout.Present(s)
+	}
+	return rollout.Previous(s)
+}
+
+// ShowService returns s in Docker's format. If defaults is set, unset policies are shown with their
+// effective values.
+func ShowService(s *clusterpb.Service, networks Networks, defaults bool) swarm.Service {
+	ours := docker.ServiceOf(s)
+	out := swarm.Service{
+		ID: ours.ID, Meta: ours.Meta, Spec: plainSpec(ours.Spec, s.GetSpec(), defaults),
+		Endpoint: swarm.Endpoint{Ports: plainPorts(ours.Endpoint.Ports), VirtualIPs: ours.Endpoint.VirtualIPs},
+	}
+	out.Endpoint.Spec = *out.Spec.EndpointSpec
+	networks.useIDs(out.Spec.TaskTemplate.Networks)
+	if previous := Previous(s); previous != nil {
+		out.PreviousSpec = new(showSpec(previous))
+		networks.useIDs(out.PreviousSpec.TaskTemplate.Networks)
+	}
+	if ours.JobStatus != nil {
+		out.JobStatus = &ours.JobStatus.JobStatus
+	}
+	// Docker clears the rollout status on the next update. Its CLI treats "completed" as the result
+	// of its own change, and would not wait for the replicas of a scale.
+	if u := s.GetUpdate(); !rollout.IsOver(u.GetState()) || u.GetVersion() >= s.GetVersion() {
+		out.UpdateStatus = ours.UpdateStatus
+	}
+	// A paused rollout stays paused after a scale. If it were hidden, the CLI would wait forever for
+	// every task to be up to date. Instead it fails with this message, which must not blame the
+	// scale.
+	if u := s.GetUpdate(); rollout.IsPaused(u.GetState()) && u.GetVersion() < s.GetVersion() {
+		out.UpdateStatus.Message = "the last change was applied, but an earlier rollout is still paused: " + u.GetMessage()
+	}
+	return out
+}
+
+// ShowTask returns t in Docker's format.
+func ShowTask(t *clusterpb.Task, networks Networks) swarm.Task {
+	ours := docker.TaskOf(t, networks.byID)
+	out := ours.Task
+	out.Name, out.Spec = "", plainTaskSpec(ours.Spec, t.GetSpec(), false)
+	networks.useIDs(out.Spec.Networks)
+	// The CLI's progress display counts global tasks by node, and a job's slots from 0.
+	out.NodeID = cmp.Or(out.NodeID, t.GetSlotNodeId())
+	if t.GetRun() > 0 && out.Slot > 0 {
+		out.Slot--
+	}
+	// Every task is in the ingress network. Proxies and Prometheus would mistake an ingress address
+	// for a reachable one.
+	if !slices.ContainsFunc(t.GetPorts(), port.IsMeshed) {
+		out.NetworksAttachments = slices.DeleteFunc(out.NetworksAttachments, func(a swarm.NetworkAttachment) bool {
+			return a.Network.ID == network.Ingress
+		})
+	}
+	return out
+}
+
+// showSpec returns r in Docker's format, with networks referenced by name.
+func showSpec(r *clusterpb.SpecRecord) swarm.ServiceSpec {
+	return plainSpec(docker.ServiceSpecOf(r.GetSpec(), r.GetImages(), r.GetFiles(), r.GetRestarts()), r.GetSpec(), false)
+}
+
+func plainSpec(s docker.ServiceSpec, written *clusterpb.ServiceSpec, defaults bool) swarm.ServiceSpec {
+	out := swarm.ServiceSpec{
+		Annotations:  s.Annotations,
+		TaskTemplate: plainTaskSpec(s.TaskTemplate, written.GetTask(), defaults),
+		Mode:         s.Mode,
+		EndpointSpec: &swarm.EndpointSpec{Mode: s.EndpointSpec.Mode, Ports: plainPorts(s.EndpointSpec.Ports)},
+	}
+	if defaults || written.GetUpdate() != nil {
+		out.UpdateConfig = plainUpdateConfig(s.UpdateConfig)
+	}
+	if defaults || written.GetRollback() != nil {
+		out.RollbackConfig = plainUpdateConfig(s.RollbackConfig)
+	}
+	return out
+}
+
+func plainUpdateConfig(u *docker.UpdateConfig) *swarm.UpdateConfig {
+	if u == nil {
+		return nil
+	}
+	out := u.UpdateConfig
+	out.Parallelism, out.Monitor = *u.Parallelism, *u.Monitor
+	return &out
+}
+
+func plainPorts(list []docker.PortConfig) (out []swarm.PortConfig) {
+	for _, p := range list {
+		out = append(out, p.PortConfig)
+	}
+	return out
+}
+
+func plainTaskSpec(t docker.TaskSpec, written *clusterpb.TaskSpec, defaults bool) swarm.TaskSpec {
+	out := swarm.TaskSpec{
+		ContainerSpec: plainContainerSpec(t.ContainerSpec, pod.Main(written), defaults),
+		Resources:     &t.Resources.ResourceRequirements,
+		Placement:     &t.Placement.Placement,
+		LogDriver:     t.LogDriver,
+		ForceUpdate:   t.ForceUpdate,
+		Runtime:       t.Runtime,
+	}
+	out.Resources.Limits = &t.Resources.Limits.Limit
+	if defaults || written.GetRestart() != nil {
+		out.RestartPolicy = &t.RestartPolicy.RestartPolicy
+	}
+	for _, a := range t.Networks {
+		out.Networks = append(out.Networks, a.NetworkAttachmentConfig)
+	}
+	return out
+}
+
+func plainContainerSpec(c docker.ContainerSpec, written *clusterpb.ContainerSpec, defaults bool) *swarm.ContainerSpec {
+	out := c.ContainerSpec
+	// Ansible compares the part before the @ with the name that it sent.
+	if !strings.HasPrefix(out.Image, written.GetImage()+"@") {
+		out.Image = written.GetImage()
+	}
+	if !defaults && written.StopGracePeriod == nil {
+		out.StopGracePeriod = nil
+	}
+	if h := c.Healthcheck; h != nil && h.HTTP == "" && h.TCP == 0 {
+		out.Healthcheck = &h.HealthConfig
+	}
+	out.Privileges, out.Mounts = showPrivileges(written), nil
+	for i, m := range written.GetMounts() {
+		if m.GetPod() == nil {
+			out.Mounts = append(out.Mounts, c.Mounts[i])
+		}
+	}
+	for _, ref := range c.Secrets {
+		out.Secrets = append(out.Secrets, &ref.SecretReference)
+	}
+	for _, ref := range c.Configs {
+		out.Configs = append(out.Configs, &ref.ConfigReference)
+	}
+	return &out
+}
+
+func showPrivileges(c *clusterpb.ContainerSpec) *swarm.Privileges {
+	out := swarm.Privileges{NoNewPrivileges: c.GetNoNewPrivileges()}
+	switch profile := c.GetSeccomp(); profile {
+	case "":
+	case spec.Unconfined:
+		out.Seccomp = &swarm.SeccompOpts{Mode: swarm.SeccompModeUnconfined}
+	default:
+		out.Seccomp = &swarm.SeccompOpts{Mode: swarm.SeccompModeCustom, Profile: []byte(profile)}
+	}
+	if c.GetApparmor() == spec.Unconfined {
+		out.AppArmor = &swarm.AppArmorOpts{Mode: swarm.AppArmorModeDisabled}
+	}
+	if out == (swarm.Privileges{}) {
+		return nil
+	}
+	return &out
+}

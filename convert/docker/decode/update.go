@@ -1,0 +1,185 @@
+package decode
+
+import (
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+	"google.golang.org/protobuf/proto"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/image"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/rollout"
+)
+
+// UpdateService returns the request that updates old for a client of API version 1.minor, and
+// warnings for the user.
+//
+// The client sends a complete spec but cannot express all of muster's fields. The update is
+// therefore a three-way merge: it changes only the fields that differ between s and that client's
+// view of old. Sidecars, schedules, canaries and similar settings are preserved.
+func UpdateService(old *clusterpb.Service, s ServiceSpec, minor int) (*controlpb.UpdateServiceRequest, []string, error) {
+	shown := showSpec(rollout.Present(old))
+	dropNewerFields(&shown.TaskTemplate, minor)
+	var r reader
+	read, sent := serviceSpec(new(reader), ServiceSpec{ServiceSpec: shown}), serviceSpec(&r, s)
+	if r.err != nil {
+		return nil, nil, r.err
+	}
+	if sent.GetName() == "" {
+		sent.Name = read.GetName()
+	}
+	// Clients that do not read the counter first send 0.
+	restarts := s.TaskTemplate.ForceUpdate
+	request := &controlpb.UpdateServiceRequest{
+		Service: old.GetId(), Version: old.GetVersion(), AllowUnresolved: true,
+		Force: restarts != 0 && restarts != old.GetRestarts(),
+	}
+
+	was, is := pod.Main(read.GetTask()), pod.Main(sent.GetTask())
+	ref, err := image.Parse(is.GetImage())
+	if err != nil {
+		return nil, nil, err
+	}
+	if isSpellingOf(ref, was.GetImage()) || isSpellingOf(ref, pod.Image(old.GetSpec().GetTask(), old.GetImages())) {
+		is.Image = was.GetImage()
+	}
+	if request.GetForce() && !ref.IsPinned() {
+		// Docker's nodes pull a tag for each new task, and deploy tools rely on that.
+		request.Resolve = controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS
+	}
+	// Platforms that the client merely sent back do not describe an image that is still unresolved.
+	if ref.IsPinned() || !slices.Equal(orZero(s.TaskTemplate.Placement).Platforms, shown.TaskTemplate.Placement.Platforms) {
+		request.Platforms = platforms(s)
+	}
+	request.Spec = mergeSpec(old.GetSpec(), read, sent)
+	if opensPort(request.GetSpec().GetPorts(), old.GetSpec().GetPorts()) {
+		r.warn("EndpointSpec.Ports", `a new port is open to everybody, unlike some that the service had; "muster service update" restricts it`)
+	}
+	return request, r.warnings, nil
+}
+
+// isSpellingOf reports whether ref equals other as Docker's Go client sends it back: without
+// docker.io, and with the default tag.
+func isSpellingOf(ref image.Ref, other string) bool {
+	o, err := image.Parse(other)
+	return err == nil && ref.Name() == o.Name() && ref.Digest == o.Digest
+}
+
+// dropNewerFields clears the fields that a client of API version 1.minor does not support and so
+// cannot send back. The versions come from the API's change log.
+func dropNewerFields(t *swarm.TaskSpec, minor int) {
+	c := t.ContainerSpec
+	t.Resources.SwapBytes, t.Resources.MemorySwappiness = nil, nil // 1.52
+	if minor < 46 {
+		c.OomScoreAdj = 0
+	}
+	for _, m := range c.Mounts {
+		if minor < 45 && m.VolumeOptions != nil {
+			m.VolumeOptions.Subpath = ""
+		}
+	}
+	if minor < 44 {
+		c.Privileges = nil
+		if c.Healthcheck != nil {
+			c.Healthcheck.StartInterval = 0
+		}
+	}
+	if minor < 41 {
+		c.CapabilityAdd, c.CapabilityDrop, c.Ulimits, t.Resources.Limits.Pids = nil, nil, nil, 0
+	}
+	if minor < 40 {
+		c.Sysctls, t.Placement.MaxReplicas = nil, 0
+	}
+	if minor < 37 {
+		c.Init = nil
+	}
+}
+
+// mergeSpec returns old with the difference between read and sent applied. It consumes read and
+// sent.
+func mergeSpec(old, read, sent *clusterpb.ServiceSpec) *clusterpb.ServiceSpec {
+	out := proto.CloneOf(old)
+	main := pod.Main(out.GetTask())
+	merge(main.ProtoReflect(), pod.Main(read.GetTask()).ProtoReflect(), pod.Main(sent.GetTask()).ProtoReflect())
+	keepMounts(main, pod.Main(read.GetTask()), pod.Main(old.GetTask()))
+	read.Task.Containers, sent.Task.Containers = nil, nil
+	merge(out.ProtoReflect(), read.ProtoReflect(), sent.ProtoReflect())
+
+	if h := main.GetHealth(); len(h.GetTest()) > 0 {
+		h.Http, h.Tcp = "", 0 // a container has one kind of check
+	}
+	// A changed list was replaced entirely.
+	keepPortAccess(out.GetPorts(), old.GetPorts())
+	keepAddresses(out.GetTask().GetNetworks(), old.GetTask().GetNetworks())
+	return out
+}
+
+// keepPortAccess preserves each port's access restrictions. A new or renumbered port inherits them
+// from a restricted port with which it shares a number. The client cannot see the restriction, and
+// its edit must not open the target to everyone.
+func keepPortAccess(next, old []*clusterpb.Port) {
+	if slices.ContainsFunc(next, isRestricted) {
+		return // the list was not replaced
+	}
+	for _, p := range next {
+		i := indexOfPort(old, p)
+		if i < 0 {
+			i = slices.IndexFunc(old, func(o *clusterpb.Port) bool {
+				return isRestricted(o) && o.GetProtocol() == p.GetProtocol() &&
+					(o.GetTarget() == p.GetTarget() || o.GetPublished() == p.GetPublished() && p.GetPublished() != 0)
+			})
+		}
+		if i >= 0 {
+			p.HostIp, p.Allow = old[i].GetHostIp(), old[i].GetAllow()
+		}
+	}
+}
+
+// opensPort reports whether a service with restricted ports gets an unrestricted one.
+func opensPort(next, old []*clusterpb.Port) bool {
+	return slices.ContainsFunc(old, isRestricted) &&
+		slices.ContainsFunc(next, func(p *clusterpb.Port) bool { return !isRestricted(p) && indexOfPort(old, p) < 0 })
+}
+
+func isRestricted(p *clusterpb.Port) bool { return p.GetHostIp() != "" || len(p.GetAllow()) > 0 }
+
+func indexOfPort(list []*clusterpb.Port, p *clusterpb.Port) int {
+	return slices.IndexFunc(list, func(o *clusterpb.Port) bool {
+		return o.GetProtocol() == p.GetProtocol() && o.GetTarget() == p.GetTarget() && o.GetPublished() == p.GetPublished()
+	})
+}
+
+func keepAddresses(next, old []*clusterpb.AttachmentSpec) {
+	for _, a := range next {
+		for _, o := range old {
+			if o.GetNetwork() == a.GetNetwork() {
+				a.Addresses = o.GetAddresses()
+			}
+		}
+	}
+}
+
+// keepMounts restores the settings that the client could not read: pod mounts, and volume subpaths
+// if its API version does not support them.
+func keepMounts(next, read, old *clusterpb.ContainerSpec) {
+	for _, m := range old.GetMounts() {
+		is, was := mountAt(next, m.GetTarget()), mountAt(read, m.GetTarget())
+		switch v := is.GetVolume(); {
+		case is == nil && was == nil:
+			next.Mounts = append(next.Mounts, m)
+		case v != nil && v.GetVolume().GetName() == m.GetVolume().GetVolume().GetName() && v.GetSubpath() == was.GetVolume().GetSubpath():
+			v.Subpath = m.GetVolume().GetSubpath()
+		}
+	}
+}
+
+func mountAt(c *clusterpb.ContainerSpec, target string) *clusterpb.Mount {
+	for _, m := range c.GetMounts() {
+		if m.GetTarget() == target {
+			return m
+		}
+	}
+	return nil
+}

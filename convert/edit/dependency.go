@@ -1,0 +1,22 @@
+package edit
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/muster/muster/convert/flags"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// dependencies defines the services that tasks wait for.
+func dependencies(e *Edits) {
+	remove := func(s *Spec, d *clusterpb.Dependency) {
+		s.DependsOn = slices.DeleteFunc(s.DependsOn, func(old *clusterpb.Dependency) bool { return strings.EqualFold(old.GetService(), d.GetService()) })
+	}
+	add := func(s *Spec, d *clusterpb.Dependency) {
+		remove(s, d)
+		s.DependsOn = append(s.DependsOn, d)
+	}
+	const what = "service that tasks wait for before they start: NAME[:started], NAME:healthy or NAME:completed"
+	manyKinds(e, list{"depends-on", "", what, "add or replace a " + what, "remove a dependency by its name"}, flags.Dependency, add, flags.Dependency, remove)
+}

@@ -1,0 +1,163 @@
+package edit
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/errtext"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// Spec is short for the service spec that all edits change.
+type Spec = clusterpb.ServiceSpec
+
+// Edits holds the spec changes from the flags of one command line. Removals are applied first, then
+// files, then single values in the order given. "--env-rm A --env-add A=1" therefore has the same
+// effect in any order.
+type Edits struct {
+	fs     *pflag.FlagSet
+	update bool // the flags of update, not of create
+	lookup flags.Lookup
+	group  string // help heading for the flags being defined
+
+	remove, first, set []func(*Spec)
+	leaving            []*clusterpb.AttachmentSpec
+	// missing has an error for each item that the last Apply could not find to remove.
+	missing []error
+}
+
+// ForCreate defines the flags of "service create" on fs.
+func ForCreate(fs *pflag.FlagSet, lookup flags.Lookup) *Edits {
+	return newEdits(fs, lookup, false)
+}
+
+// ForUpdate defines the flags of "service update" on fs: the same, but lists
+// have a flag to add to them and one to remove from them.
+func ForUpdate(fs *pflag.FlagSet, lookup flags.Lookup) *Edits {
+	return newEdits(fs, lookup, true)
+}
+
+func newEdits(fs *pflag.FlagSet, lookup flags.Lookup, update bool) *Edits {
+	fs.SortFlags = false // help shows the groups in this order
+	e := &Edits{fs: fs, lookup: lookup, update: update}
+	for _, g := range []struct { // rarely needed groups come last
+		heading string
+		define  func()
+	}{
+		{"", e.service},
+		{"", func() { dependencies(e) }},
+		{"container", e.process},
+		{"container", e.environment},
+		{"container", e.files},
+		{"container", e.mounts},
+		{"network", e.network},
+		{"resource", e.resources},
+		{"log", e.logs},
+		{"health check", e.health},
+		{"readiness check", func() { readiness(e) }},
+		{"pod", func() { companions(e) }},
+		{"placement", e.placement},
+		{"job", func() { jobs(e) }},
+		{"restart", e.restart},
+		{"update", e.updates},
+		{"rollback", e.rollbacks},
+		{"security", func() { security(e) }},
+		{"kernel", func() { kernel(e) }},
+	} {
+		e.group = g.heading
+		g.define()
+	}
+	return e
+}
+
+// Any reports whether any flag that edits the spec was given.
+func (e *Edits) Any() bool { return len(e.remove)+len(e.first)+len(e.set) > 0 }
+
+// Apply edits s.
+func (e *Edits) Apply(s *Spec) {
+	unset := unsetParts(s)
+	e.missing = nil
+	for _, edit := range slices.Concat(e.remove, e.first, e.set) {
+		edit(s)
+	}
+	unset.restore(s)
+}
+
+// Missing returns an error if the last Apply did not find an item to remove, in the cases where
+// Docker rejects that. For most lists Docker does not.
+func (e *Edits) Missing() error {
+	return cmp.Or(e.missing...)
+}
+
+// Check finds flags that cannot be used together.
+func (e *Edits) Check() error {
+	if f := e.fs.Lookup("mode"); f != nil {
+		is := f.Value.String()
+		if is == "" && e.fs.Changed("schedule") {
+			is = "replicated-job"
+		}
+		switch {
+		case strings.HasPrefix(is, "global") && e.fs.Changed("replicas"):
+			return errtext.Invalidf("--mode %s and --replicas cannot be used together: there is one task on each node", is)
+		case is != "replicated-job" && e.fs.Changed("max-concurrent"):
+			return errtext.Invalidf("--max-concurrent is for --mode replicated-job alone")
+		}
+	}
+	return cmp.Or(checkFlags(e.fs, "health", "no-healthcheck"), checkFlags(e.fs, "readiness", "no-readiness-check"))
+}
+
+// one defines a flag with a single value.
+func one[T any](e *Edits, name, short, usage string, kind flags.Kind[T], set func(*Spec, T)) *pflag.Flag {
+	return e.grouped(flags.Var(e.fs, name, short, usage, kind, func(t T) {
+		e.set = append(e.set, func(s *Spec) { set(s, t) })
+	}))
+}
+
+// grouped puts a flag under the current help heading.
+func (e *Edits) grouped(f *pflag.Flag) *pflag.Flag {
+	flags.Group(f, e.group)
+	return f
+}
+
+// byDefault sets the default that help shows for "service create". In an update, an omitted flag
+// changes nothing.
+func (e *Edits) byDefault(f *pflag.Flag, text string) {
+	if !e.update {
+		flags.Default(f, text)
+	}
+}
+
+// toggle defines a flag that is on or off.
+func (e *Edits) toggle(name, short, usage string, set func(*Spec, bool)) {
+	e.grouped(flags.Switch(e.fs, name, short, usage, func(b bool) {
+		e.set = append(e.set, func(s *Spec) { set(s, b) })
+	}))
+}
+
+// list holds the names and help texts of a list's flags: NAME for create, NAME-add and NAME-rm for
+// update. Only create has the shorthand, as in Docker.
+type list struct {
+	name, short     string
+	create, add, rm string
+}
+
+// many defines the flags of a list.
+func many[T any](e *Edits, l list, kind flags.Kind[T], add func(*Spec, T), remove func(*Spec, string)) {
+	manyKinds(e, l, kind, add, flags.Name, remove)
+}
+
+// manyKinds is many where -rm takes another kind of value.
+func manyKinds[T, K any](e *Edits, l list, kind flags.Kind[T], add func(*Spec, T), key flags.Kind[K], remove func(*Spec, K)) {
+	if !e.update {
+		flags.Repeatable(one(e, l.name, l.short, l.create, kind, add))
+		return
+	}
+	flags.Repeatable(one(e, l.name+"-add", "", l.add, kind, add))
+	flags.Repeatable(e.grouped(flags.Var(e.fs, l.name+"-rm", "", l.rm, key, func(k K) {
+		e.remove = append(e.remove, func(s *Spec) { remove(s, k) })
+	})))
+}

@@ -1,0 +1,111 @@
+package edit
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/spf13/pflag"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/errtext"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/spec"
+)
+
+// checkFlags finds flags of a health or readiness check that cannot be used together.
+// off is the flag that turns the check off.
+func checkFlags(fs *pflag.FlagSet, check, off string) error {
+	given := func(endings ...string) []string {
+		return slices.DeleteFunc(endings, func(ending string) bool { return !fs.Changed(check + "-" + ending) })
+	}
+	all := given("cmd", "http", "tcp", "interval", "timeout", "retries", "start-period", "start-interval")
+	if len(all) > 0 && fs.Changed(off) && fs.Lookup(off).Value.String() != "false" {
+		return errtext.Invalidf("--%s and --%s-%s cannot be used together", off, check, all[0])
+	}
+	if len(given("cmd", "http", "tcp")) > 1 {
+		return errtext.Invalidf("--%[1]s-cmd, --%[1]s-http and --%[1]s-tcp cannot be used together: a task has one %[1]s check", check)
+	}
+	return nil
+}
+
+// healthDuration is a health check duration. The minimum is one millisecond, and 0 selects the
+// default.
+var healthDuration = flags.Kind[*durationpb.Duration]{Name: "duration", Parse: func(text string) (*durationpb.Duration, error) {
+	d, err := flags.Duration.Parse(text)
+	if err == nil && d.AsDuration() > 0 && d.AsDuration() < time.Millisecond {
+		return nil, errors.New("must be at least 1ms, or 0 for the default")
+	}
+	if err == nil && d.AsDuration() == 0 {
+		return nil, nil //nolint:nilnil // the default
+	}
+	return d, err
+}}
+
+// health defines the health check.
+func (e *Edits) health() {
+	one(e, "health-cmd", "", "command line to run in the container as the health check", flags.ShellLine, func(s *Spec, line string) {
+		setCheck(healthOf(s), []string{"CMD-SHELL", line}, "", 0)
+	})
+	one(e, "health-http", "", "check health by an HTTP request to PORT[/PATH]; a status below 400 is healthy", flags.HTTPCheck, func(s *Spec, v string) {
+		setCheck(healthOf(s), nil, v, 0)
+	})
+	one(e, "health-tcp", "", "check health by connecting to a TCP port", flags.Port, func(s *Spec, port uint32) {
+		setCheck(healthOf(s), nil, "", port)
+	})
+	e.toggle("no-healthcheck", "", "disable health checks, including the image's", func(s *Spec, on bool) {
+		if on {
+			container(s).Health = &clusterpb.HealthCheck{Test: []string{"NONE"}}
+		} else if isNone(container(s).GetHealth()) {
+			container(s).Health = nil
+		}
+	})
+	duration := func(name, usage, byDefault string, set func(*clusterpb.HealthCheck, *durationpb.Duration)) {
+		e.byDefault(one(e, name, "", usage, healthDuration, func(s *Spec, d *durationpb.Duration) { set(healthOf(s), d) }), byDefault)
+	}
+	duration("health-interval", "time between health checks", "30s", func(h *clusterpb.HealthCheck, d *durationpb.Duration) { h.Interval = d })
+	duration("health-timeout", "time that a health check may take", "30s", func(h *clusterpb.HealthCheck, d *durationpb.Duration) { h.Timeout = d })
+	duration("health-start-period", "time after the start in which failed checks do not count", "0", func(h *clusterpb.HealthCheck, d *durationpb.Duration) { h.StartPeriod = d })
+	duration("health-start-interval", "time between health checks in the start period", "5s", func(h *clusterpb.HealthCheck, d *durationpb.Duration) { h.StartInterval = d })
+	e.byDefault(one(e, "health-retries", "", "consecutive failures that make a task unhealthy", flags.Count,
+		func(s *Spec, n uint32) { healthOf(s).Retries = n }), "3")
+}
+
+// readiness defines the readiness check.
+func readiness(e *Edits) {
+	of := func(s *Spec) *clusterpb.HealthCheck { return part(&container(s).Readiness) }
+	one(e, "readiness-cmd", "", "command line to run in the container; while it fails, the task gets no new connections but is not replaced", flags.ShellLine,
+		func(s *Spec, line string) { setCheck(of(s), []string{"CMD-SHELL", line}, "", 0) })
+	one(e, "readiness-http", "", "check readiness by an HTTP request to PORT[/PATH]; a status below 400 is ready", flags.HTTPCheck,
+		func(s *Spec, v string) { setCheck(of(s), nil, v, 0) })
+	one(e, "readiness-tcp", "", "check readiness by connecting to a TCP port", flags.Port,
+		func(s *Spec, port uint32) { setCheck(of(s), nil, "", port) })
+	if e.update {
+		e.toggle("no-readiness-check", "", "remove the readiness check", func(s *Spec, on bool) {
+			if on {
+				container(s).Readiness = nil
+			}
+		})
+	}
+	duration := func(name, usage string, byDefault time.Duration, set func(*Spec, *durationpb.Duration)) {
+		e.byDefault(one(e, name, "", usage, healthDuration, set), byDefault.String())
+	}
+	duration("readiness-interval", "time between readiness checks", spec.DefaultReadinessInterval,
+		func(s *Spec, d *durationpb.Duration) { of(s).Interval = d })
+	duration("readiness-timeout", "time that a readiness check may take", spec.DefaultReadinessTimeout,
+		func(s *Spec, d *durationpb.Duration) { of(s).Timeout = d })
+	duration("readiness-start-period", "time after the start in which a task that is not ready yet is checked more often", spec.DefaultReadinessStartPeriod,
+		func(s *Spec, d *durationpb.Duration) { of(s).StartPeriod = d })
+	duration("readiness-start-interval", "time between readiness checks in the start period", spec.DefaultReadinessStartInterval,
+		func(s *Spec, d *durationpb.Duration) { of(s).StartInterval = d })
+	e.byDefault(one(e, "readiness-retries", "", "consecutive failures after which a task is not ready", flags.Count,
+		func(s *Spec, n uint32) { of(s).Retries = n }), "3")
+}
+
+// setCheck selects the check's probe and keeps its timing settings.
+func setCheck(h *clusterpb.HealthCheck, test []string, http string, tcp uint32) {
+	h.Test, h.Http, h.Tcp = test, http, tcp
+}
+
+func isNone(h *clusterpb.HealthCheck) bool { return len(h.GetTest()) > 0 && h.GetTest()[0] == "NONE" }

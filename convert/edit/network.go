@@ -1,0 +1,81 @@
+package edit
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/errtext"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// EndpointModes returns the valid values of --endpoint-mode.
+func EndpointModes() []string { return []string{"vip", "dnsrr"} }
+
+var endpointMode = flags.OneOf(EndpointModes(), map[string]clusterpb.ServiceSpec_EndpointMode{
+	"vip":   clusterpb.ServiceSpec_ENDPOINT_MODE_VIP,
+	"dnsrr": clusterpb.ServiceSpec_ENDPOINT_MODE_DNSRR,
+})
+
+// Leaving returns the networks to leave, as the user specified them. Specs refer to networks only
+// by name, so the caller must replace IDs with names before Apply.
+func (e *Edits) Leaving() []*clusterpb.AttachmentSpec { return e.leaving }
+
+// networks defines the flags for network attachments.
+func (e *Edits) networks() {
+	const forms = ": NETWORK, or name=NETWORK[,alias=NAME...][,ip=ADDRESS] for further names of the service there, and the address that it answers at"
+	manyKinds(e, list{"network", "", "network to be in" + forms, "be in a network" + forms, "leave a network"}, once(flags.Attachment, "names network", (*clusterpb.AttachmentSpec).GetNetwork),
+		func(s *Spec, a *clusterpb.AttachmentSpec) {
+			// An existing attachment is replaced in place, so the command is idempotent.
+			t := task(s)
+			if i := slices.IndexFunc(t.GetNetworks(), func(old *clusterpb.AttachmentSpec) bool { return old.GetNetwork() == a.GetNetwork() }); i >= 0 {
+				t.Networks[i] = a
+				return
+			}
+			t.Networks = append(t.GetNetworks(), a)
+		},
+		flags.Kind[*clusterpb.AttachmentSpec]{Name: "network", Parse: func(name string) (*clusterpb.AttachmentSpec, error) {
+			left := &clusterpb.AttachmentSpec{Network: name}
+			e.leaving = append(e.leaving, left)
+			return left, nil
+		}},
+		func(s *Spec, left *clusterpb.AttachmentSpec) {
+			t := task(s)
+			t.Networks = slices.DeleteFunc(t.GetNetworks(), func(a *clusterpb.AttachmentSpec) bool { return a.GetNetwork() == left.GetNetwork() })
+		})
+	const callers = ": SERVICE, NETWORK or CIDR, and :PORT[/PROTOCOL] for that port alone"
+	manyKinds(e, list{
+		"allow-from", "", "who may call the service in its networks" + callers + " (default all in them)",
+		"let others call the service in its networks" + callers, "let others call the service no more: without a port all that was allowed to them; once nobody is named, all in its networks may",
+	}, flags.Caller,
+		func(s *Spec, c *clusterpb.Caller) {
+			if !slices.ContainsFunc(s.GetAllowFrom(), func(old *clusterpb.Caller) bool { return proto.Equal(old, c) }) {
+				s.AllowFrom = append(s.GetAllowFrom(), c)
+			}
+		}, flags.Caller,
+		func(s *Spec, c *clusterpb.Caller) {
+			s.AllowFrom = slices.DeleteFunc(s.GetAllowFrom(), func(old *clusterpb.Caller) bool {
+				return old.GetFrom() == c.GetFrom() && (c.GetPort() == 0 || proto.Equal(old, c))
+			})
+		})
+	e.byDefault(one(e, "endpoint-mode", "", "what the service's name stands for in its networks: vip (one address of its own) or dnsrr (those of its tasks)", endpointMode,
+		func(s *Spec, m clusterpb.ServiceSpec_EndpointMode) { s.EndpointMode = m }), "vip")
+}
+
+// once wraps kind to reject a second value with the same key in one command, because two different
+// values would be ambiguous. does and key describe the duplicate in the error.
+func once[T any](kind flags.Kind[T], does string, key func(T) string) flags.Kind[T] {
+	given := make(map[string]bool)
+	return flags.Kind[T]{Name: kind.Name, Parse: func(s string) (T, error) {
+		v, err := kind.Parse(s)
+		if err != nil {
+			return v, err
+		}
+		if given[key(v)] {
+			return v, errtext.Invalidf("%s %s for the second time", does, key(v))
+		}
+		given[key(v)] = true
+		return v, nil
+	}}
+}

@@ -1,0 +1,24 @@
+package flags
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	mobyterm "github.com/moby/term"
+)
+
+// DefaultDetachKeys are Docker's.
+const DefaultDetachKeys = "ctrl-p,ctrl-q"
+
+// ParseKeys reads a sequence of keys such as [DefaultDetachKeys]; "" is none.
+func ParseKeys(s string) ([]byte, error) {
+	if s == "" {
+		return nil, nil
+	}
+	keys, err := mobyterm.ToBytes(s)
+	if err != nil || slices.Contains(strings.Split(s, ","), "") {
+		return nil, errors.New("must be characters or ctrl-LETTER, separated by commas, such as " + DefaultDetachKeys)
+	}
+	return keys, nil
+}

@@ -1,0 +1,115 @@
+package flags
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/muster/muster/internal/errtext"
+)
+
+// Kind is a kind of value.
+type Kind[T any] struct {
+	// Name is the value's placeholder in help text.
+	Name string
+	// Parse reads a value. Its error completes the sentence `--flag "value": …`.
+	Parse func(string) (T, error)
+}
+
+// Var defines a flag that calls set each time it is given, in the order of
+// the command line.
+func Var[T any](fs *pflag.FlagSet, name, short, usage string, kind Kind[T], set func(T)) *pflag.Flag {
+	return fs.VarPF(&value[T]{kind: kind, set: set}, name, short, usage)
+}
+
+// Switch defines a flag that is on or off.
+func Switch(fs *pflag.FlagSet, name, short, usage string, set func(bool)) *pflag.Flag {
+	f := fs.VarPF(&value[bool]{kind: Bool, set: set, text: "false"}, name, short, usage)
+	f.NoOptDefVal = "true"
+	return f
+}
+
+// Default sets the default value that help shows for the flag. Help omits a default that is empty,
+// 0 or false.
+func Default(f *pflag.Flag, text string) { f.DefValue = text }
+
+// Repeatable notes in the help text that the flag may be given more than once.
+func Repeatable(f *pflag.Flag) { f.Usage += " (repeatable)" }
+
+// On defines a flag that is off unless it is given.
+func On(fs *pflag.FlagSet, on *bool, name, short, usage string) {
+	Switch(fs, name, short, usage, Into(on))
+}
+
+// Error converts an error of the flag parser to a usage error that names the flag, the value and the
+// allowed values. path is the command whose help lists the flags.
+func Error(path string, err error) error {
+	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
+		return errtext.Invalidf("--%s %q: %w", invalid.GetFlag().Name, invalid.GetValue(), invalid.Unwrap())
+	}
+	return errtext.Invalidf("%w; see %q", err, path+" --help")
+}
+
+// GroupAnnotation is the annotation that holds the group of a flag.
+const GroupAnnotation = "muster-help-group"
+
+// Group puts a flag under the heading "HEADING options" in help. Ungrouped flags come first. Groups
+// follow in the order in which they appear in an unsorted flag set.
+func Group(f *pflag.Flag, heading string) {
+	if f.Annotations == nil {
+		f.Annotations = make(map[string][]string)
+	}
+	f.Annotations[GroupAnnotation] = []string{heading}
+}
+
+// value adapts a kind to pflag.Value.
+type value[T any] struct {
+	kind Kind[T]
+	set  func(T)
+	text string
+}
+
+// Set reads s.
+func (v *value[T]) Set(s string) error {
+	t, err := v.kind.Parse(s)
+	if err != nil {
+		return err
+	}
+	v.text = s
+	v.set(t)
+	return nil
+}
+
+// String returns the last value given. Before that it returns "", or false for a switch. The
+// default shown in help is set by Default.
+func (v *value[T]) String() string { return v.text }
+
+// Type is the placeholder in help texts; a switch has none.
+func (v *value[T]) Type() string { return v.kind.Name }
+
+// Into returns a set function that stores into p.
+func Into[T any](p *T) func(T) { return func(t T) { *p = t } }
+
+// Append returns a set function that appends to p.
+func Append[T any](p *[]T) func(T) { return func(t T) { *p = append(*p, t) } }
+
+// OneOf is a kind whose values have names.
+func OneOf[T any](names []string, values map[string]T) Kind[T] {
+	return Kind[T]{Name: "string", Parse: func(s string) (t T, err error) {
+		t, ok := values[s]
+		if !ok {
+			return t, errorf("must be %s", or(names))
+		}
+		return t, nil
+	}}
+}
+
+// or joins names as a sentence does.
+func or(names []string) string {
+	if len(names) < 2 {
+		return strings.Join(names, "")
+	}
+	last := len(names) - 1
+	return strings.Join(names[:last], ", ") + " or " + names[last]
+}

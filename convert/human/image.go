@@ -1,0 +1,38 @@
+package human
+
+import (
+	"cmp"
+	"slices"
+
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/image"
+)
+
+// NoTag is shown as the tag of an untagged image.
+const NoTag = "<NoTag>"
+
+// SplitImage returns the repository and tag of a name, in familiar form.
+func SplitImage(name string) (repository, tag string) {
+	ref, err := image.Parse(name)
+	if err != nil {
+		return name, NoTag
+	}
+	return ref.FamiliarName(), cmp.Or(ref.Tag, NoTag)
+}
+
+// ImageNames returns Docker's RepoTags and RepoDigests of the image with a digest. all is
+// ordered by name. Neither result is nil.
+func ImageNames(all []*controlpb.LocalImage, digest string) (tags, digests []string) {
+	tags, digests = []string{}, []string{}
+	for _, i := range all {
+		if i.GetDigest() != digest {
+			continue
+		}
+		repository, tag := SplitImage(i.GetName())
+		digests = slices.Compact(append(digests, repository+"@"+digest))
+		if tag != NoTag {
+			tags = append(tags, repository+":"+tag)
+		}
+	}
+	return tags, digests
+}

@@ -1,0 +1,76 @@
+package human
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/docker/go-units"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+)
+
+// CompareTasks orders tasks by service and slot, the newest of a slot first.
+func CompareTasks(a, b *clusterpb.Task) int {
+	return cmp.Or(
+		cmp.Compare(a.GetServiceName(), b.GetServiceName()),
+		cmp.Compare(a.GetServiceId(), b.GetServiceId()),
+		cmp.Compare(a.GetSlot(), b.GetSlot()),
+		lifecycle.NewestFirst(a, b),
+	)
+}
+
+// TaskState formats the last observed state and its age.
+func TaskState(t *clusterpb.Task, now time.Time) string {
+	status := t.GetStatus()
+	at := status.GetAppliedAt() // the leader's clock, because node clocks differ
+	if at == nil {
+		at = status.GetAt()
+	}
+	s := Title(lifecycle.Name(status.GetState()))
+	switch running := status.GetState() == lifecycle.Running; {
+	case status.GetHealth().GetState() == clusterpb.HealthStatus_STATE_UNHEALTHY:
+		s += " (unhealthy)"
+	case running && status.GetPaused():
+		s += " (paused)"
+	case running && status.GetUnready():
+		s += " (not ready)"
+	}
+	if ago := Ago(at, now); ago != "" {
+		s += " " + ago
+	}
+	if wait := t.GetStartAfter().AsTime().Sub(now); t.GetStartAfter() != nil && wait > 0 && status.GetState() <= lifecycle.Ready {
+		s += fmt.Sprintf(", restarts in %s", strings.ToLower(units.HumanDuration(wait)))
+	}
+	return s
+}
+
+// TaskError explains why the task is not running. For a failed task it adds what happened to its slot,
+// such as that no attempt is left. For a preempted task it adds the cause of the preemption.
+func TaskError(t *clusterpb.Task) string {
+	text := t.GetStatus().GetErr()
+	if t.GetStatus().GetUnready() && !t.GetStatus().GetPaused() {
+		text = cmp.Or(t.GetStatus().GetMessage(), text)
+	}
+	text = strings.Join(strings.Fields(text), " ")
+	// For a task that should still run, the desired reason only records its wait for another task to
+	// exit.
+	explained := t.GetDesired() <= lifecycle.Running || t.GetStatus().GetState() < lifecycle.Failed && t.GetPreemptedBy() == ""
+	if reason := t.GetDesiredReason(); !explained && reason != "" {
+		if !strings.HasPrefix(reason, text) {
+			reason = text + ": " + reason
+		}
+		text = reason
+	}
+	return text
+}
+
+// Title capitalizes the name of a state. It returns "" for "unspecified".
+func Title(s string) string {
+	if s == "" || s == "unspecified" {
+		return ""
+	}
+	return strings.ToUpper(s[:1]) + s[1:]
+}

@@ -1,0 +1,40 @@
+package text
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/muster/muster/convert/docker"
+)
+
+// companions writes the init containers and sidecars. Their sections are indented to distinguish
+// them from the main container's.
+func companions(w io.Writer, list []docker.Container) {
+	for _, c := range list {
+		p := layout{w}
+		p.section("Container " + c.Name)
+		p.line(1, "Role", c.Role)
+		p.container(c.ContainerSpec)
+		var sections strings.Builder
+		p = layout{&sections}
+		p.health("Healthcheck", c.Healthcheck)
+		p.health("Readiness check", c.Readiness)
+		p.resources(c.Resources)
+		for line := range strings.Lines(sections.String()) {
+			fmt.Fprint(w, " ", line)
+		}
+	}
+}
+
+// Pods writes the state of each pod's containers in human-readable form.
+func Pods(w io.Writer, pods []docker.Pod) {
+	if len(pods) == 0 {
+		return
+	}
+	p := layout{w}
+	p.section("Pods")
+	for _, one := range pods {
+		fmt.Fprintf(w, " %-18s %s\n", one.Name+":", one.Summary())
+	}
+}

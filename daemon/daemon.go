@@ -1,0 +1,130 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"os"
+
+	systemd "github.com/coreos/go-systemd/v22/daemon"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/muster/muster/daemon/address"
+	"github.com/muster/muster/daemon/internal/legacy"
+	"github.com/muster/muster/daemon/metrics"
+	"github.com/muster/muster/daemon/node"
+	"github.com/muster/muster/daemon/program"
+	"github.com/muster/muster/ingress/gossip"
+	"github.com/muster/muster/manager/resolver"
+	"github.com/muster/muster/proto/call"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/worker/images"
+)
+
+// Run runs the daemon until ctx is done or an essential component fails. Containers keep running.
+func Run(ctx context.Context, cfg Config, version string, installed program.Installed) (err error) {
+	state, err := hold("state", cfg.StateDir, 0o700)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, state.Close()) }()
+	log := cfg.Logger().With("node", cfg.Name)
+	if err := legacy.Migrate(cfg.StateDir, cfg.RunDir, log); err != nil {
+		return err
+	}
+	// The run directory is locked too, because sockets do not identify their state directory.
+	sock, err := listen(cfg.Socket(), log)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, sock.Close(), sock.release()) }()
+	dockerSock, err := listenDocker(ctx, cfg, log)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, dockerSock.Close()) }()
+	log.InfoContext(ctx, "muster starts", "version", version, "state", cfg.StateDir, "pid", os.Getpid())
+	// The daemon accepts commands from here on. NOTIFY_SOCKET is unset, or runc would pass it to
+	// containers.
+	if _, err := systemd.SdNotify(true, systemd.SdNotifyReady); err != nil {
+		log.WarnContext(ctx, "cannot tell systemd that the daemon is ready", "err", err)
+	}
+	return runParts(ctx, cfg, version, installed, sock, dockerSock, log)
+}
+
+// runParts assembles and runs the daemon's components. The directories are already locked.
+func runParts(ctx context.Context, cfg Config, version string, installed program.Installed, sock, dockerSock *socket, log *slog.Logger) error {
+	var n *node.Node
+	r, err := newRuntime(cfg, sock, dockerSock, images.PeerClient{
+		Dial: func(addr string) (nodepb.PeerServiceClient, error) { return n.Peer(addr) },
+	}, func(ctx context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
+		return node.FetchFile(ctx, n, r)
+	}, log)
+	if err != nil {
+		return err
+	}
+	exporter := metrics.New(cfg.Metrics, log.With("part", "metrics"))
+	r.wake = func(ctx context.Context, serviceIDs []string) error { return node.Wake(ctx, n, serviceIDs) }
+	refused := func(ctx context.Context, who call.Principal, server, why string) {
+		node.Refuse(ctx, n, who, server, why)
+	}
+	web, err := listenDashboard(cfg, refused, log) //nolint:contextcheck // each request has its own
+	if err != nil {
+		return err
+	}
+	engine, err := newDockerAPI(cfg, dockerSock, log)
+	if err != nil {
+		return err
+	}
+	engine.TLS.Refused = refused
+	n = node.New(node.Config{
+		Name: cfg.Name, Version: version, Installed: installed, Labels: cfg.labels(), Generic: cfg.generic(), StateDir: cfg.StateDir,
+		Network:    tcp{},
+		GossipPort: cfg.GossipPort,
+		Gossip:     func(c gossip.Config) (node.Gossip, error) { return gossip.New(c) },
+		Machine:    r.machine,
+		Metrics:    exporter,
+		HTTPPorts:  cfg.httpPorts(),
+		KeepStats:  true,
+		AuditSize:  cfg.AuditMaxSize,
+		PluginDir:  cfg.PluginDir,
+		Content:    images.NewPeerServer(r.images),
+		Images:     &resolver.Resolver{HostsDir: cfg.HostsDir, Log: log.With("part", "images")},
+		Log:        log,
+	})
+	ctx, stop := untilStop(ctx, n, log)
+	defer stop()
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return r.run(ctx) })
+	if exporter != nil {
+		g.Go(func() error { return exporter.Run(ctx) })
+	}
+	g.Go(func() error { return sock.keep(ctx, dockerSock) })
+	g.Go(func() error {
+		return n.ServeLocal(ctx, sock, &local{Local: node.Local{Node: n}, version: version, runtime: r, dashboard: web.server})
+	})
+	g.Go(func() error { return web.serve(ctx) })
+	g.Go(func() error { return engine.Run(ctx) })
+	g.Go(func() error { return n.Run(ctx) })
+	err = g.Wait()
+	log.Info("muster stops", "err", err)
+	return err
+}
+
+// tcp implements node.Network with the host's network.
+type tcp struct{}
+
+var _ node.Network = tcp{}
+
+// Host implements node.Network.
+func (tcp) Host() (address.Host, error) { return address.ThisHost() }
+
+// Listen implements node.Network.
+func (tcp) Listen(addr string) (net.Listener, error) { return net.Listen("tcp", addr) } //nolint:noctx // it waits for nothing
+
+// Dial implements node.Network.
+func (tcp) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "tcp", addr)
+}

@@ -1,0 +1,99 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/netip"
+	"os"
+
+	"github.com/containerd/errdefs"
+	"github.com/spf13/pflag"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/gateway/dashboard"
+	"github.com/muster/muster/gateway/dashboard/session"
+	"github.com/muster/muster/proto/audit"
+	nodepb "github.com/muster/muster/proto/node/v1"
+)
+
+// DashboardConfig configures where the daemon serves the web dashboard.
+type DashboardConfig struct {
+	// Addr is [IP]:PORT; empty for no dashboard.
+	Addr string
+	// CertFile and KeyFile are its certificate; both or neither are set.
+	CertFile, KeyFile string
+}
+
+func (c *DashboardConfig) addFlags(set *pflag.FlagSet) {
+	set.StringVar(&c.Addr, "dashboard-addr", "", "serve the web dashboard on this `address`, [IP]:PORT; with TLS unless it is loopback")
+	set.StringVar(&c.CertFile, "dashboard-cert", "", "PEM `file` with the dashboard's certificate (default a self-signed one)")
+	set.StringVar(&c.KeyFile, "dashboard-key", "", "PEM `file` with the key of --dashboard-cert")
+}
+
+// address validates the flags. The returned address is invalid if the dashboard is disabled.
+func (c *DashboardConfig) address() (addr netip.AddrPort, err error) {
+	if *c == (DashboardConfig{}) {
+		return addr, nil
+	}
+	if c.Addr == "" || (c.CertFile == "") != (c.KeyFile == "") {
+		return addr, fmt.Errorf("--dashboard-cert and --dashboard-key need each other and --dashboard-addr: %w", errdefs.ErrInvalidArgument)
+	}
+	return listenAddress("--dashboard-addr", c.Addr, 2378)
+}
+
+// webDashboard is the daemon's dashboard. The zero value is a disabled dashboard.
+type webDashboard struct {
+	server    *dashboard.Server
+	listener  net.Listener
+	closeConn func() error
+}
+
+// listenDashboard opens the dashboard's port, if one is configured. The dashboard is a
+// client of the daemon's socket, like a command.
+func listenDashboard(cfg Config, refused audit.Refuser, log *slog.Logger) (d webDashboard, err error) {
+	addr, err := cfg.Dashboard.address()
+	if err != nil || !addr.IsValid() {
+		return d, err
+	}
+	env, closeConn := command.NewEnv(nil, os.Stdout, os.Stderr, "")
+	env.Host, env.Err = "unix://"+cfg.Socket(), io.Discard
+	server, err := dashboard.New(dashboard.Config{
+		Addr: addr, CertFile: cfg.Dashboard.CertFile, KeyFile: cfg.Dashboard.KeyFile, StateDir: cfg.StateDir, Hostname: cfg.Name,
+		Connect: env.Control, Users: true, Refused: refused, Log: log.With("part", "dashboard"),
+	})
+	if err != nil {
+		return d, err
+	}
+	listener, err := tcp{}.Listen(addr.String())
+	if err != nil {
+		return d, fmt.Errorf("--dashboard-addr: %w", err)
+	}
+	return webDashboard{server, listener, closeConn}, nil
+}
+
+func (d webDashboard) serve(ctx context.Context) error {
+	if d.server == nil {
+		return nil
+	}
+	return errors.Join(d.server.Serve(ctx, d.listener), d.closeConn())
+}
+
+// CreateDashboardLink returns a link that starts one session of the daemon's dashboard.
+func (l *local) CreateDashboardLink(ctx context.Context, r *nodepb.CreateDashboardLinkRequest) (*nodepb.CreateDashboardLinkResponse, error) {
+	role, err := session.ParseRole(r.GetRole())
+	if err != nil {
+		return nil, fmt.Errorf("role %.64q: %w: %w", r.GetRole(), err, errdefs.ErrInvalidArgument)
+	}
+	if l.dashboard == nil {
+		return nil, fmt.Errorf("this daemon runs without --dashboard-addr: %w", errdefs.ErrFailedPrecondition)
+	}
+	status, err := l.Local.GetStatus(ctx, &nodepb.GetStatusRequest{})
+	if err != nil {
+		return nil, err
+	}
+	return l.dashboard.Link(role, status.GetNodeAddr()), nil
+}

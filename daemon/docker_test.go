@@ -1,0 +1,90 @@
+package daemon
+
+import (
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/containerd/errdefs"
+
+	dockerapi "github.com/muster/muster/gateway/docker"
+)
+
+func TestDockerAddrNeedsMutualTLS(t *testing.T) {
+	files := dockerapi.TLS{CertFile: "/none", KeyFile: "/none", ClientCA: "/none"}
+	for _, c := range []DockerConfig{
+		{Addr: "127.0.0.1:2375"},
+		{Addr: ":2376", TLS: dockerapi.TLS{CertFile: "/c", KeyFile: "/k"}},
+		{TLS: files},
+		{Addr: "tcp://:2376", TLS: files},
+		{Addr: ":2376", TLS: files},
+	} {
+		if _, err := c.address(); !errdefs.IsInvalidArgument(err) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func parkingSocket(dir string) *socket {
+	return &socket{path: filepath.Join(dir, "s"), parked: filepath.Join(dir, "parked"), log: slog.New(slog.DiscardHandler)}
+}
+
+func succeed(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestLinkSocket(t *testing.T) {
+	dir := t.TempDir()
+	at := func(name string) string { return filepath.Join(dir, name) }
+	ours := parkingSocket(dir)
+	succeed(t, ours.open())
+	defer ours.Close()
+	live, err := net.Listen("unix", at("live"))
+	succeed(t, err)
+	defer live.Close()
+	succeed(t, syscall.Mknod(at("dead"), syscall.S_IFSOCK|0o600, 0))
+	succeed(t, os.WriteFile(at("file"), nil, 0o600))
+	succeed(t, os.Symlink(at("gone"), at("dangling")))
+	succeed(t, os.Symlink(at("live"), at("to-live")))
+	succeed(t, os.Symlink(ours.path, at("to-ours")))
+	for name, taken := range map[string]bool{
+		"new": true, "dead": true, "dangling": true, "to-ours": true, "s": true, "live": false, "to-live": false, "file": false,
+	} {
+		if err := linkSocket(t.Context(), ours.path, at(name)); (err == nil) != taken || stands(at(name), ours.made) != taken {
+			t.Errorf("%s: %v; want it taken: %t", name, err, taken)
+		}
+	}
+}
+
+// A hard link stands in for the bind mount of a container.
+func TestResumeSocket(t *testing.T) {
+	dir := t.TempDir()
+	first, next, mounted := parkingSocket(dir), parkingSocket(dir), filepath.Join(dir, "mounted")
+	succeed(t, first.open())
+	succeed(t, os.Link(first.path, mounted))
+	held, err := first.file()
+	succeed(t, err)
+	defer held.Close()
+	succeed(t, first.Close())
+	if !dead(t.Context(), first.path) || dead(t.Context(), mounted) {
+		t.Error("without a daemon, clients of the machine must fail and those of containers wait")
+	}
+	if next.resume(t.Context(), os.Stdin) == nil {
+		t.Fatal("any file is taken for the socket")
+	}
+	succeed(t, next.resume(t.Context(), held))
+	if !stands(mounted, next.made) {
+		t.Error("the container has another socket than the daemon")
+	}
+	succeed(t, os.Remove(next.path))
+	succeed(t, next.Close())
+	if parkingSocket(dir).resume(t.Context(), held) == nil {
+		t.Error("a socket that has lost its path is resumed")
+	}
+}

@@ -1,0 +1,133 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+
+	"github.com/muster/muster/daemon/node"
+	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/ingress/dns"
+	"github.com/muster/muster/ingress/traffic"
+	"github.com/muster/muster/ingress/wireguard"
+	"github.com/muster/muster/internal/histogram"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/worker/describe"
+	"github.com/muster/muster/worker/diskusage"
+	"github.com/muster/muster/worker/executor/containerd"
+	"github.com/muster/muster/worker/files"
+	"github.com/muster/muster/worker/logship"
+	"github.com/muster/muster/worker/meter"
+	"github.com/muster/muster/worker/trouble"
+	"github.com/muster/muster/worker/volumes"
+)
+
+// machine creates the host components that the node uses as a cluster member.
+func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, error) {
+	plane := r.newPlane(applied)
+	names, logs := newNames(r.cfg, named, r.log.With("part", "names")), newShipper(r.cfg, r.log)
+	first, err := initProgram(r.cfg)
+	if err != nil {
+		return nil, err
+	}
+	kept, err := r.volumeStore()
+	if err != nil {
+		return nil, err
+	}
+	cfg := containerd.Config{
+		Client:       r.client,
+		StateDir:     r.cfg.StateDir,
+		RunDir:       r.cfg.RunDir,
+		CgroupParent: r.cfg.CgroupParent,
+		NodeName:     r.cfg.Name,
+		Network:      network{plane},
+		NameServer:   dns.Address,
+		Images:       r.images,
+		Files:        files.New(filepath.Join(r.cfg.RunDir, "secrets"), r.fetch),
+		Volumes:      kept,
+		Logs:         logs,
+		Devices:      r.cfg.catalog(),
+		Init:         first,
+		Log:          r.log.With("part", "executor"),
+	}
+	if r.managed != nil {
+		cfg.ShimSocket = r.managed.ShimSocket
+	}
+	x, err := containerd.New(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return &node.Machine{
+		Plane:    plane,
+		Names:    names,
+		Executor: x,
+		Inside:   containerd.Inside(x),
+		Trace:    ingress.Trace{Plane: plane},
+		Traffic:  traffic.NewMeter(ingress.TaskLinkPrefix).Measure,
+		Images:   r.images,
+		Meter:    meter.New(r.cfg.CgroupParent),
+		Volumes:  kept,
+		Logs:     logs,
+		Disk:     diskusage.Server{Images: r.images, Volumes: kept, StateDir: r.cfg.StateDir},
+		Describe: r.describe,
+		Troubles: trouble.New(r.log.With("part", "trouble"), r.checks(plane, names, x, logs)...),
+		Run:      func(ctx context.Context) error { return r.runChildren(ctx, names, logs) },
+		Release:  func(ctx context.Context) error { return r.release(ctx, x, logs) },
+
+		Conflicts: func(ports []ingress.Port) ([]string, error) { return ingress.Conflicts(plane, ports) },
+		MeshSyncs: func() histogram.Counts { return ingress.SyncTimes(plane) },
+		DNSStats:  names.Stats,
+	}, nil
+}
+
+// newPlane creates the node's data plane, which calls applied after each reconciliation.
+func (r *runtime) newPlane(applied func(index uint64)) *ingress.Plane {
+	return ingress.New(ingress.Config{
+		TaskDir: r.cfg.netnsDir(), Applied: applied, Wake: r.wake, Log: r.log.With("part", "ingress"),
+		Encryption: wireguard.Config{Key: r.key, Name: wireguardName(r.cfg), Serve: r.encryption.serve},
+	})
+}
+
+func (r *runtime) describe(ctx context.Context, given describe.Given) (*clusterpb.NodeDescription, error) {
+	given.ContainerdVersion = r.version(ctx)
+	given.Devices, given.Generic = r.cfg.catalog().Describe(given.Generic)
+	underlay, _ := netip.ParseAddr(given.DataAddr) // an invalid address matches no device
+	addrs, networks, err := ingress.NodeAddrs(underlay)
+	if err != nil {
+		return nil, err
+	}
+	public := r.key.PublicKey()
+	given.WireguardKey = public[:]
+	for _, a := range addrs {
+		given.Addresses = append(given.Addresses, a.String())
+	}
+	for _, n := range networks {
+		given.Networks = append(given.Networks, n.String())
+	}
+	if plain, encrypted, err := ingress.TaskMTU(underlay); err == nil { // on error, a node condition reports it
+		given.MTU, given.EncryptedMTU = uint32(max(0, plain)), uint32(max(0, encrypted))
+	}
+	return describe.Node(given)
+}
+
+// release frees the resources that only containers need. containerd keeps running because it also
+// stores the images.
+func (r *runtime) release(ctx context.Context, x *containerd.Executor, logs *logship.Shipper) error {
+	logs.Drain(ctx)
+	return errors.Join(x.RemoveCgroups(), r.stopIdleChildren(ctx), r.encryption.stop(ctx))
+}
+
+// volumeStore creates the volume directory before any volume exists, because global services such
+// as Portainer's agent bind-mount it on every node.
+func (r *runtime) volumeStore() (*volumes.Store, error) {
+	dir := filepath.Join(r.cfg.StateDir, "volumes")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, fmt.Errorf("make directory of volumes: %w", err)
+	}
+	store := volumes.New(dir)
+	store.Fetch = r.fetch
+	return store, nil
+}

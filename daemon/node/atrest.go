@@ -1,0 +1,214 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/daemon/keystore"
+	"github.com/muster/muster/manager/divergence"
+	backuppb "github.com/muster/muster/proto/backup/v1"
+	"github.com/muster/muster/proto/call"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+	"github.com/muster/muster/proto/format"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	recoverypb "github.com/muster/muster/proto/recovery/v1"
+	replicapb "github.com/muster/muster/proto/replica/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// reportTimeout limits the time for notifying the cluster that this node is halting.
+const reportTimeout = 3 * time.Second
+
+// stateGuard monitors a member's stored state. It keeps the state sealed according to the cluster's
+// policy and, on a manager, checks that it matches the other managers' state.
+type stateGuard struct {
+	member  *member
+	keeper  keystore.Keeper
+	watcher divergence.Watcher // idle on workers
+	news    chan struct{}      // signaled when managers have sent settings
+}
+
+func newStateGuard(m *member, workerState keystore.Resealer) *stateGuard {
+	g := &stateGuard{member: m, news: make(chan struct{}, 1)}
+	g.keeper = keystore.Keeper{
+		Store: m.node.cfg.keys, Files: []keystore.Resealer{workerState}, OnLock: g.replaceTLSKey,
+		Log: m.log.With("part", "keys"),
+	}
+	if m.store != nil {
+		g.keeper.Files = append(g.keeper.Files, m.store.Files)
+		g.watcher = divergence.Watcher{Store: m.store, Version: m.node.cfg.Version, Dial: m.connect.Node, Log: m.log.With("part", "raft")}
+	}
+	return g
+}
+
+// register registers the services that report on a manager's own copy of the state.
+func (g *stateGuard) register(s grpc.ServiceRegistrar) {
+	replicapb.RegisterLockServiceServer(s, &g.keeper)
+	replicapb.RegisterDigestServiceServer(s, &g.watcher)
+}
+
+func (g *stateGuard) warnings() []string {
+	return slices.Concat(g.keeper.Warnings(), g.watcher.Warnings())
+}
+
+// run monitors the state until ctx is done.
+func (g *stateGuard) run(ctx context.Context) error {
+	store := g.member.store
+	if store == nil {
+		g.keeper.Run(ctx, g.news, func() (keystore.Policy, bool) {
+			told, _ := g.member.gossip.last()
+			return keystore.Policy{Seal: told.GetFormat() >= format.Second}, true
+		})
+		return nil
+	}
+	changes := store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindCluster || r.Kind == state.KindSecrets })
+	defer changes.Close()
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		if finding := g.watcher.Run(ctx); finding != "" {
+			go g.halt(ctx, finding) // halt waits for this goroutine
+		}
+	})
+	g.keeper.Run(ctx, changes.C, func() (keystore.Policy, bool) {
+		changes.Take()
+		return managerPolicy(store.State())
+	})
+	watching.Wait()
+	return nil
+}
+
+func managerPolicy(st *state.State) (p keystore.Policy, known bool) {
+	return keystore.Policy{
+		Seal: format.Of(st.Cluster()) >= format.Second, UnlockKey: st.Secrets().GetUnlockKey(), Version: st.Secrets().GetVersion(),
+	}, st.Secrets() != nil
+}
+
+// replaceTLSKey triggers a certificate renewal, because deleted disk blocks may still contain the
+// TLS key in cleartext. A node that is still joining has not saved a key yet.
+func (g *stateGuard) replaceTLSKey() {
+	if g.member.node.member.Load() == g.member {
+		signal(g.member.renew)
+	}
+}
+
+// lockBeforeJoining locks the keys of a new manager before it receives the raft log, which contains
+// the unlock key and all other secrets.
+func (g *stateGuard) lockBeforeJoining(ctx context.Context, manager grpc.ClientConnInterface) error {
+	if len(g.member.store.Members()) > 0 {
+		return nil
+	}
+	r, err := controlpb.NewClusterServiceClient(manager).GetUnlockKey(ctx, &controlpb.GetUnlockKeyRequest{})
+	if errdefs.IsPermissionDenied(err) {
+		return nil // the previous release returns this for an unknown method
+	}
+	if err != nil {
+		return err
+	}
+	return g.keeper.Apply(keystore.Policy{Seal: r.GetKey() != "", UnlockKey: r.GetKey(), Version: r.GetVersion()})
+}
+
+// halt stops a member whose state has diverged. The daemon keeps running to report the error.
+func (g *stateGuard) halt(ctx context.Context, finding string) {
+	m, n := g.member, g.member.node
+	end, err := n.begin(ctx)
+	if err != nil {
+		return
+	}
+	defer end()
+	if n.member.Load() != m {
+		return
+	}
+	refusal := divergence.Refusal(finding)
+	n.log.ErrorContext(ctx, "this manager halts", "err", refusal)
+	n.halted.set(refusal)
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	err = errors.Join(divergence.Mark(n.cfg.StateDir, finding), m.resign(ctx),
+		m.ask(ctx, reportHalt(event.Diverged, finding)))
+	n.member.Store(nil)
+	if err := errors.Join(err, m.stop()); err != nil {
+		n.log.WarnContext(ctx, "error while halting", "err", err)
+	}
+}
+
+// reportHalt returns a call that records in the cluster that a daemon of this node is halting.
+func reportHalt(action, reason string) func(context.Context, *grpc.ClientConn) error {
+	return func(ctx context.Context, conn *grpc.ClientConn) error {
+		notes := []*eventspb.Note{{Type: event.Node, Action: action, Reason: reason}}
+		_, err := eventspb.NewEventServiceClient(conn).ReportEvents(ctx, &eventspb.ReportEventsRequest{Notes: notes})
+		return err
+	}
+}
+
+// halted holds the reason why a node in a cluster is not running a member: it is locked, its state
+// has diverged, or it is a copy of another host. Its containers keep running.
+type halted struct{ reason atomic.Pointer[error] }
+
+func (h *halted) set(reason error) { h.reason.Store(&reason) }
+
+// err returns the reason, or nil if the node has not halted.
+func (h *halted) err() error {
+	if reason := h.reason.Load(); reason != nil {
+		return *reason
+	}
+	return nil
+}
+
+// refuse returns the halt reason, unless the call in ctx is needed to inspect or recover the node.
+func (h *halted) refuse(ctx context.Context) error {
+	switch method, _ := grpc.Method(ctx); method {
+	case nodepb.LocalService_GetStatus_FullMethodName, nodepb.LocalService_DescribeMachine_FullMethodName,
+		nodepb.LocalService_Unlock_FullMethodName, nodepb.LocalService_LeaveCluster_FullMethodName, nodepb.LocalService_PreviewLeave_FullMethodName,
+		backuppb.StaleBackupService_CreateStaleBackup_FullMethodName:
+		return nil
+	case recoverypb.RecoveryService_Recover_FullMethodName:
+		if err := h.err(); err != nil && !call.IsLocked(err) { // the error's advice could destroy the last copy of the state
+			return fmt.Errorf(`%w; if it has the last state of the cluster, first save that with "muster swarm backup --stale", for "muster swarm restore"`, err)
+		}
+	}
+	return h.err()
+}
+
+// Unlock starts a locked manager.
+func (l *Local) Unlock(ctx context.Context, r *nodepb.UnlockRequest) (*nodepb.UnlockResponse, error) {
+	n := l.Node
+	end, err := n.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	if !call.IsLocked(n.halted.err()) {
+		return nil, call.ErrNotLocked()
+	}
+	switch err := n.load(context.WithoutCancel(ctx), r.GetKey()); {
+	case errors.Is(err, errCopy):
+		n.halted.set(err)
+		return nil, err
+	case err != nil:
+		n.log.WarnContext(ctx, "this manager stays locked", "err", err)
+		return nil, err
+	}
+	n.halted.set(nil)
+	n.log.InfoContext(ctx, "this manager is unlocked")
+	return &nodepb.UnlockResponse{}, nil
+}
+
+// abandon makes a halted node leave its cluster. It cannot notify the cluster.
+func (n *Node) abandon(ctx context.Context) error {
+	machine, err := n.cfg.Machine(func(uint64) {}, func(uint64) {})
+	if err != nil {
+		return err
+	}
+	defer n.halted.set(nil)
+	return errors.Join(empty(ctx, machine), machine.Plane.Remove(ctx), n.cfg.wipe())
+}

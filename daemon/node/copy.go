@@ -1,0 +1,94 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc/connectivity"
+
+	"github.com/muster/muster/daemon/address"
+	"github.com/muster/muster/daemon/connect"
+	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/manager/forward"
+	"github.com/muster/muster/proto/event"
+)
+
+// A host with a copy of a node's state directory must not run a member. A copy of a manager would
+// vote and lead alongside the original, with an older log. Any copy that left the cluster would
+// remove the original from it. The original is the host that has the node's address.
+
+// errCopy is the halt reason for such a host.
+var errCopy = errdefs.ErrFailedPrecondition.WithMessage(
+	`this machine has a copy of its state directory; run "muster swarm leave --force" here, which does not affect that node, and join with a token`)
+
+func copyRefusal(s address.Settings, id mtls.Identity) error {
+	return fmt.Errorf("node %s is another machine, at %s: %w", id.NodeID, s.Advertise, errCopy)
+}
+
+// originalAnswers reports whether this host is missing the node's address and the host at that
+// address authenticates as the node.
+func originalAnswers(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) bool {
+	if h, err := n.cfg.Network.Host(); err != nil || !h.Lost(s) {
+		return false
+	}
+	conn, err := connectAs(n, credentials).Node(credentials.Identity.NodeID, s.Advertise.String())
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	return forward.Connect(ctx, conn, probeTimeout) && conn.GetState() == connectivity.Ready
+}
+
+// connectAs returns a Connector for calling other nodes while no member is running.
+func connectAs(n *Node, credentials *mtls.Credentials) connect.Connector {
+	return connect.Connector{Dial: n.cfg.Network.Dial, Credentials: func() *mtls.Credentials { return credentials }}
+}
+
+// refuseCopy returns an errCopy if this host is a copy. It notifies the cluster and records the
+// result on disk, because a copy must not take over when the original is briefly unavailable.
+func refuseCopy(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) error {
+	if !s.Copy {
+		if !originalAnswers(ctx, n, s, credentials) {
+			return nil
+		}
+		s.Copy = true
+		ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+		defer cancel()
+		managers := func() []string { return slices.Concat([]string{s.Advertise.String()}, s.Managers) }
+		report := reportHalt(event.Copied, "machine "+n.cfg.Name+" has a copy of its state directory, and has halted")
+		if err := errors.Join(s.Save(n.cfg.StateDir), connectAs(n, credentials).AskAny(ctx, managers, report)); err != nil {
+			n.log.WarnContext(ctx, "error while halting", "err", err)
+		}
+	}
+	return copyRefusal(s, credentials.Identity)
+}
+
+// haltCopy stops a member whose original was unavailable at startup, and reports whether it halted.
+// It checks again after closing the port, because a router may forward the address to this host.
+func haltCopy(ctx context.Context, m *member) bool {
+	n := m.node
+	end, err := n.begin(ctx)
+	if err != nil {
+		return false
+	}
+	defer end()
+	if n.member.Load() != m {
+		return false
+	}
+	_, err = n.restart(ctx, m, func(ctx context.Context) (none *member, _ error) {
+		refusal := refuseCopy(ctx, n, m.settings, m.holder.Current())
+		if refusal == nil {
+			return m.startAgain(ctx)
+		}
+		n.log.ErrorContext(ctx, "this node halts", "err", refusal)
+		n.halted.set(refusal)
+		return none, nil
+	})
+	if err != nil {
+		n.log.ErrorContext(ctx, "error while halting", "err", err)
+	}
+	return n.halted.err() != nil
+}

@@ -1,0 +1,56 @@
+package node
+
+import (
+	"context"
+
+	"github.com/muster/muster/daemon/address"
+	"github.com/muster/muster/manager/founding"
+	nodepb "github.com/muster/muster/proto/node/v1"
+)
+
+// found bootstraps a new cluster with this node as its first manager.
+func (n *Node) found(ctx context.Context, r *nodepb.InitClusterRequest) (*nodepb.InitClusterResponse, error) {
+	end, err := n.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	if r.GetForceNewCluster() {
+		return recoverer{node: n}.forceNewCluster(ctx, r)
+	}
+	if err := n.mustBeAlone(); err != nil {
+		return nil, err
+	}
+	h, err := n.cfg.Network.Host()
+	if err != nil {
+		return nil, err
+	}
+	s, err := h.Resolve(r.GetAdvertiseAddr(), r.GetListenAddr(), r.GetDataPathAddr())
+	if err != nil {
+		return nil, err
+	}
+	own, routed := h.InUse()
+	f, err := founding.New(ctx, founding.Request{
+		Spec: r.GetSpec(), AddrPools: r.GetDefaultAddrPools(), SubnetBits: r.GetDefaultAddrPoolMaskLength(), DataPathPort: r.GetDataPathPort(),
+		EncryptDataPath: r.GetEncryptDataPath(),
+		ControlAddr:     s.Advertise.String(), Availability: r.GetAvailability(), InUse: own, Routed: routed,
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := n.become(ctx, s, f.Credentials, origin{founding: f, format: f.Cluster.GetFormat(), unlockKey: f.UnlockKey()}); err != nil {
+		return nil, err
+	}
+	return initResponse(s, f.Node.GetId(), f.Cluster.GetRootCa(), f.Cluster)
+}
+
+// initResponse returns the response with the tokens and address that other nodes use to join.
+func initResponse(s address.Settings, nodeID string, rootCA []byte, secrets founding.Secrets) (*nodepb.InitClusterResponse, error) {
+	worker, manager, err := founding.Tokens(rootCA, secrets)
+	if err != nil {
+		return nil, err
+	}
+	return &nodepb.InitClusterResponse{
+		NodeId: nodeID, WorkerToken: worker, ManagerToken: manager, ControlAddr: s.Advertise.String(),
+	}, nil
+}

@@ -1,0 +1,98 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/daemon/address"
+	"github.com/muster/muster/dispatcher/mtls"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	memberpb "github.com/muster/muster/proto/member/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+)
+
+// join joins this node to a cluster with a join token.
+func (n *Node) join(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.JoinClusterResponse, error) {
+	end, err := n.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	if m := n.member.Load(); m != nil && m.holder.Current().Check(time.Now()) != nil {
+		return m.rejoin(ctx, r)
+	}
+	if err := n.mustBeAlone(); err != nil {
+		return nil, err
+	}
+	h, err := n.cfg.Network.Host()
+	if err != nil {
+		return nil, err
+	}
+	s, err := h.Resolve(r.GetAdvertiseAddr(), r.GetListenAddr(), r.GetDataPathAddr())
+	if err == nil {
+		err = s.CheckShared()
+	}
+	if err != nil {
+		return nil, err
+	}
+	remote := address.WithPort(r.GetRemoteAddr())
+	s.Managers = []string{remote}
+	// Detect a port conflict before the cluster registers this node.
+	if err := probe(n.cfg.Network, s); err != nil {
+		return nil, err
+	}
+	credentials, answer, err := mtls.Join(ctx, remote, r.GetToken(), grpc.WithContextDialer(n.cfg.Network.Dial))
+	if err != nil {
+		return nil, err
+	}
+	if err = h.MustBeApart(answer.GetSubnets()); err == nil {
+		err = n.become(ctx, s, credentials, origin{format: answer.GetFormat()})
+	}
+	if err != nil {
+		n.takeBack(ctx, remote, credentials)
+		return nil, err
+	}
+	id := credentials.Identity
+	if a := r.GetAvailability(); a != clusterpb.NodeSpec_AVAILABILITY_UNSPECIFIED && a != clusterpb.NodeSpec_AVAILABILITY_ACTIVE {
+		if err := n.introduce(ctx, a); err != nil {
+			return nil, fmt.Errorf("this node has joined, but its availability is not set (%w): use \"muster node update --availability\" on a manager", err)
+		}
+	}
+	return &nodepb.JoinClusterResponse{NodeId: id.NodeID, Role: id.Role}, nil
+}
+
+// probe checks that the control port is free.
+func probe(network Network, s address.Settings) error {
+	port, err := network.Listen(s.Listen.String())
+	if err != nil {
+		return s.ExplainListen(err)
+	}
+	return port.Close()
+}
+
+// takeBack removes a node from the cluster that was issued a certificate but then failed to become
+// a member.
+func (n *Node) takeBack(ctx context.Context, manager string, credentials *mtls.Credentials) {
+	ctx = context.WithoutCancel(ctx)
+	err := connectAs(n, credentials).Forget(ctx, func() []string { return []string{manager} })
+	if err != nil {
+		n.log.WarnContext(ctx, "the cluster still lists this node, which did not join: remove it with muster node rm",
+			"id", credentials.Identity.NodeID, "err", err)
+	}
+}
+
+// introduceTimeout limits the request that reports the availability to the managers.
+const introduceTimeout = 10 * time.Second
+
+// introduce sends this node's initial availability to the managers.
+func (n *Node) introduce(ctx context.Context, a clusterpb.NodeSpec_Availability) error {
+	ctx, cancel := context.WithTimeout(ctx, introduceTimeout)
+	defer cancel()
+	return n.member.Load().ask(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+		_, err := memberpb.NewMemberServiceClient(conn).Introduce(ctx, &memberpb.IntroduceRequest{Availability: a})
+		return err
+	})
+}

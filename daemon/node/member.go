@@ -1,0 +1,345 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/daemon/address"
+	"github.com/muster/muster/daemon/connect"
+	"github.com/muster/muster/daemon/internal/legacy"
+	"github.com/muster/muster/daemon/metrics"
+	"github.com/muster/muster/dispatcher/listen"
+	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/manager"
+	"github.com/muster/muster/manager/ca"
+	"github.com/muster/muster/manager/forward"
+	"github.com/muster/muster/manager/founding"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
+	memberpb "github.com/muster/muster/proto/member/v1"
+	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/transport"
+	"github.com/muster/muster/worker"
+	"github.com/muster/muster/worker/inside"
+	"github.com/muster/muster/worker/notes"
+	"github.com/muster/muster/worker/state"
+	"github.com/muster/muster/worker/stats"
+)
+
+// leadTimeout limits how long the first manager waits for its own election.
+const leadTimeout = 30 * time.Second
+
+// member holds the components that run only while this node is in a cluster.
+type member struct {
+	node     *Node
+	log      *slog.Logger
+	settings address.Settings
+	holder   *mtls.Holder
+	renew    chan struct{} // signal to renew the certificate immediately
+	wanted   *mtls.Wanted
+	connect  connect.Connector
+	fence    legacy.Fence
+
+	store   *raftstore.Store // nil on workers
+	manager *manager.Manager // nil on workers
+	worker  *worker.Worker
+	inside  *inside.Server
+	machine *Machine
+	gossip  *gossiper
+	roles   *roleFollower
+	// Audit records and events have separate queues, so that neither delays the other.
+	events, records *notes.Recorder
+
+	stats *stats.Sampler
+	guard *stateGuard
+
+	survivor *survivor
+
+	listener *listen.Listener
+	targets  *forward.Inside // serves the calls that target this node
+	uplink   *forward.Uplink // forwards reads from the socket to a manager; used by workers
+
+	cancel context.CancelFunc
+	ended  chan error
+}
+
+// startMember starts this node as a member. If f is not nil, it bootstraps a new cluster and is the
+// leader on return. ctx applies only to startup: the member runs until stop is called.
+func (n *Node) startMember(ctx context.Context, s address.Settings, credentials *mtls.Credentials, f *founding.Founding) (*member, error) {
+	m := &member{node: n, log: n.log, settings: s, holder: &mtls.Holder{}, renew: make(chan struct{}, 1), ended: make(chan error, 1)}
+	m.holder.Set(credentials)
+	m.wanted = mtls.NewWanted()
+	m.connect = connect.Connector{Dial: n.cfg.Network.Dial, Credentials: m.holder.Current, Renewed: m.holder.Renewed}
+	m.fence = legacy.Fence{Active: legacy.IsMigrated(n.cfg.StateDir), Connect: m.connect.Node, Log: n.log}
+	n.peers.Use(m.holder)
+	port, err := n.cfg.Network.Listen(s.Listen.String())
+	if err != nil {
+		return nil, s.ExplainListen(err)
+	}
+	m.listener = listen.New(port, controlPort{m}.entrance().TLS(), m.log.With("part", "port"))
+	m.listener.IsNode = controlPort{m}.isNode
+	run, err := m.assemble(ctx)
+	if err != nil {
+		return nil, errors.Join(err, port.Close())
+	}
+	runCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	m.cancel = cancel
+	go func() {
+		err := run(runCtx)
+		m.ended <- err
+		if runCtx.Err() == nil { // unexpected exit
+			n.failed <- fmt.Errorf("this node can no longer be a member: %w", err)
+		}
+	}()
+	if f != nil {
+		if err := m.found(ctx, f); err != nil {
+			return nil, errors.Join(err, m.stop())
+		}
+	}
+	return m, nil
+}
+
+// assemble creates the components and returns a function that runs them all.
+func (m *member) assemble(ctx context.Context) (run func(context.Context) error, err error) {
+	m.gossip, m.roles, m.uplink = newGossiper(m), newRoleFollower(m), newUplink(m)
+	if m.survivor, err = newSurvivor(m); err != nil {
+		return nil, err
+	}
+	m.events, m.records = notes.New(m.ask, m.log.With("part", "events")), notes.New(m.ask, m.log.With("part", "audit"))
+	if m.machine, err = m.node.cfg.Machine(func(index uint64) { m.worker.Applied(index) }, func(index uint64) { m.worker.Named(index) }); err != nil {
+		return nil, err
+	}
+	if m.isManager() {
+		err = m.assembleManager(ctx)
+	} else { // it may have been demoted
+		store := m.node.cfg.raft("")
+		err = store.Wipe()
+	}
+	if err != nil {
+		return nil, err
+	}
+	db, err := m.assembleWorker()
+	if err != nil {
+		return nil, errors.Join(err, m.closeStore(ctx))
+	}
+	if m.targets, err = forward.NewInside(func(s grpc.ServiceRegistrar) { registerTargets(s, m) }, (controlPort{m}).standing, nil); err != nil {
+		return nil, errors.Join(err, db.Close(), m.closeStore(ctx))
+	}
+	return func(ctx context.Context) error {
+		defer m.uplink.Close()
+		defer m.survivor.stop()
+		err := m.run(ctx)
+		return errors.Join(err, db.Close())
+	}, nil
+}
+
+// assembleManager creates the control plane of a voting node.
+func (m *member) assembleManager(ctx context.Context) error {
+	cfg := m.node.cfg.raft(m.identity().NodeID)
+	cfg.Stream = transport.New(m.fence.Listener(m.listener.For(listen.ProtocolRaft)), m.settings.Advertise.String(), m.fence.Dialer(m.connect.Raft))
+	cfg.Audit = m.node.audit.Log.Applying(ctx)
+	cfg.Recovered, m.node.recovered = m.node.recovered, nil
+	var err error
+	if m.store, err = raftstore.Open(ctx, cfg); err != nil {
+		return err
+	}
+	m.manager, err = manager.New(manager.Config{
+		Store:   m.store,
+		Dial:    m.connect.Forwarding,
+		Node:    m.connect.Node,
+		Connect: m.node.cfg.Network.Dial,
+		Images:  m.node.cfg.Images,
+		Gossip:  m.gossip.view,
+		Log:     m.log,
+
+		Hostname:   m.node.cfg.Name,
+		Version:    m.node.cfg.Version,
+		PluginDir:  m.node.cfg.PluginDir,
+		ExternalCA: ca.Client{Dial: m.node.cfg.Network.Dial, Credentials: m.holder.Current},
+	})
+	return err
+}
+
+// closeStore closes a store that was never run.
+func (m *member) closeStore(ctx context.Context) error {
+	if m.store == nil {
+		return nil
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	cancel()
+	return m.store.Run(ctx)
+}
+
+// assembleWorker creates the agent and opens its task database.
+func (m *member) assembleWorker() (*state.DB, error) {
+	dir := m.node.cfg.workerDir()
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, fmt.Errorf("make directory of the worker: %w", err)
+	}
+	db, err := state.Open(filepath.Join(dir, "tasks.db"), &m.node.cfg.keys.Keys)
+	if err != nil {
+		return nil, err
+	}
+	m.guard = newStateGuard(m, db)
+	if m.worker, err = m.newWorker(db); err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	m.stats = stats.New(stats.Config{NodeName: m.node.cfg.Name, Tasks: m.worker.Observed, Meter: m.machine.Meter, Log: m.log.With("part", "stats")})
+	m.inside = &inside.Server{Runtime: m.machine.Inside, Controllers: m.worker.Controllers, Record: m.events.Record, Log: m.log.With("part", "inside")}
+	return db, nil
+}
+
+// run runs all components until ctx is done or one of them fails. The worker disconnects gracefully
+// while the manager is still serving, and the port closes last.
+func (m *member) run(ctx context.Context) error {
+	inner, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	base, _ := errgroup.WithContext(inner)
+	g, gctx := errgroup.WithContext(ctx)
+	// Register these before the listener runs, because it reads the registrations.
+	calls, server := m.listener.For(listen.ProtocolGRPC), controlPort{m}.server(ofNodes())        //nolint:contextcheck // each call has its own
+	asked, strangers := m.listener.ForStrangers(), controlPort{m}.server(ofStrangers())           //nolint:contextcheck // each call has its own
+	known, users := m.listener.ForUsers(controlPort{m}.users()), controlPort{m}.server(ofUsers()) //nolint:contextcheck // each call has its own
+	base.Go(func() error { return m.listener.Run(inner) })
+	if m.manager != nil {
+		base.Go(func() error { return m.listener.Watch(inner, controlPort{m}.stands) })
+	}
+	base.Go(func() error { return listen.Serve(inner, server, calls) })
+	base.Go(func() error { return listen.Serve(inner, strangers, asked) })
+	base.Go(func() error { return listen.Serve(inner, users, known) })
+	g.Go(func() error { return m.targets.Run(gctx) })
+	g.Go(func() error { return m.inside.Run(gctx) })
+	g.Go(func() error { return m.guard.run(gctx) })
+	g.Go(func() error { return m.machine.Run(gctx) })
+	g.Go(func() error { return m.machine.Troubles.Run(gctx) })
+	g.Go(func() error { return m.machine.Plane.Run(gctx) })
+	if m.node.cfg.KeepStats {
+		g.Go(func() error { return m.stats.Run(gctx) })
+	}
+	if exporter := m.node.cfg.Metrics; exporter != nil {
+		g.Go(func() error { return exporter.Export(gctx, exported(m)) })
+	}
+	// The manager outlives the worker, because it may have to record the worker's graceful
+	// disconnect.
+	managing, resign := context.WithCancel(context.WithoutCancel(gctx))
+	g.Go(func() error {
+		defer resign()
+		return m.worker.Run(gctx)
+	})
+	g.Go(func() error { return m.gossip.run(gctx) })
+	g.Go(func() error { return m.roles.run(gctx) })
+	g.Go(func() error { return m.events.Run(gctx) })
+	g.Go(func() error { return m.records.Run(gctx) })
+	g.Go(func() error { return m.renewer().Run(gctx, m.log.With("part", "certificate")) })
+	if m.manager != nil {
+		g.Go(func() error { return m.manager.Run(managing) })
+	}
+	err := g.Wait()
+	stop()
+	return errors.Join(err, base.Wait(), m.node.peers.Close())
+}
+
+// stop stops all components and waits for them. Containers keep running.
+func (m *member) stop() error {
+	m.cancel()
+	return <-m.ended
+}
+
+// found bootstraps the empty store with the new cluster.
+func (m *member) found(ctx context.Context, f *founding.Founding) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, leadTimeout, fmt.Errorf("the new cluster has no leader after %s: %w", leadTimeout, errdefs.ErrUnavailable))
+	defer cancel()
+	if err := m.store.Bootstrap(ctx); err != nil {
+		return err
+	}
+	if err := m.store.AwaitLeadership(ctx); err != nil {
+		return err
+	}
+	return m.store.Propose(ctx, f.Changes()...)
+}
+
+// voteTimeout limits how long a new manager waits to become a voter. It must receive the entire log
+// first.
+const voteTimeout = 45 * time.Second
+
+// askForVote requests that the managers add this node as a voter, or update its address if it
+// already is one.
+func (m *member) askForVote(ctx context.Context, managers func() []string) error {
+	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
+	defer cancel()
+	err := m.connect.AskAny(ctx, managers, func(_ context.Context, conn *grpc.ClientConn) error {
+		if err := m.guard.lockBeforeJoining(ctx, conn); err != nil {
+			return err
+		}
+		// Use the full timeout, because the log may be long. Keepalive detects an unresponsive manager.
+		_, err := memberpb.NewMemberServiceClient(conn).AddManager(ctx, &memberpb.AddManagerRequest{Addr: m.settings.Advertise.String(), MaxFormat: format.Newest})
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("become a manager: %w", err)
+	}
+	return nil
+}
+
+// registrationTimeout limits how long a new member waits for its first session. It allows for an
+// election, and for the lease of a former node with the same address to expire.
+const registrationTimeout = 20 * time.Second
+
+// awaitRegistration returns an error if the leader does not accept this node as a worker.
+func (m *member) awaitRegistration(ctx context.Context) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, registrationTimeout, call.ErrNoLeader())
+	defer cancel()
+	if err := m.worker.AwaitSession(ctx); err != nil {
+		return fmt.Errorf("this node (advertised as %s, listening on %s) could not register within %s, and is not in a cluster: %w",
+			m.settings.Advertise, m.settings.Listen, registrationTimeout, err)
+	}
+	return nil
+}
+
+// routingTimeout limits the wait for a new member to start routing.
+const routingTimeout = 5 * time.Second
+
+// awaitRouting waits until this node has registered with a manager and applied its routes. A
+// script's next command then finds the node ready, with its images reported and the cluster's ports
+// published. A node that times out is still a member.
+func (m *member) awaitRouting(ctx context.Context) {
+	select {
+	case <-m.worker.Routing():
+	case <-ctx.Done():
+	case <-time.After(routingTimeout):
+	}
+}
+
+func (m *member) identity() mtls.Identity { return m.holder.Current().Identity }
+
+func (m *member) isManager() bool { return m.identity().Role == clusterpb.NodeRole_NODE_ROLE_MANAGER }
+
+// trouble returns the condition that keeps this node from working, or nil.
+func (m *member) trouble() error { return m.holder.Current().Check(time.Now()) }
+
+// exported returns the source of /metrics for a member's components.
+func exported(m *member) metrics.Member {
+	e := metrics.Member{Name: m.node.cfg.Name, Version: m.node.cfg.Version, Credentials: m.holder.Current}
+	e.Figures = func() metrics.Figures {
+		troubles, warnings := m.machine.Troubles.Now()
+		return metrics.Figures{
+			Troubles: len(troubles), Warnings: len(warnings) + len(m.gossip.warnings()), Unrecorded: m.worker.Unrecorded(),
+			MeshIndex: m.machine.Plane.Index(), MeshRepairs: m.machine.Plane.Repairs(), MeshSyncs: m.machine.MeshSyncs(),
+			DNS: m.machine.DNSStats(), Tasks: m.stats.Running(),
+		}
+	}
+	if m.manager != nil {
+		e.Manager = m.manager.Metrics()
+	}
+	return e
+}

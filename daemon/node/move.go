@@ -1,0 +1,171 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/daemon/address"
+	"github.com/muster/muster/dispatcher/mtls"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+)
+
+// move changes the member's advertised address to another address of its host. Tasks and their
+// connections survive, as across a daemon restart. On failure the member is unchanged.
+func move(ctx context.Context, n *Node, r *nodepb.MoveNodeRequest) (*nodepb.MoveNodeResponse, error) {
+	end, err := n.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	m := n.member.Load()
+	if m == nil {
+		return nil, fmt.Errorf("this node is in no cluster: it has no address there: %w", errdefs.ErrFailedPrecondition)
+	}
+	old := m.settings
+	next, err := moved(m, r)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkMove(m, next, r); err != nil {
+		return nil, err
+	}
+	if originalAnswers(ctx, n, old, m.holder.Current()) {
+		return nil, copyRefusal(old, m.identity())
+	}
+	n.log.InfoContext(ctx, "this node moves", "from", old.Advertise, "to", next.Advertise, "data_path", next.DataPath)
+	again, err := n.restart(ctx, m, func(ctx context.Context) (*member, error) {
+		return settle(ctx, n, next, m.holder.Current())
+	})
+	if err != nil {
+		return nil, fmt.Errorf("this node stays at %s: %w", old.Advertise, err)
+	}
+	again.awaitRouting(ctx)
+	return &nodepb.MoveNodeResponse{Addr: next.Advertise.String()}, nil
+}
+
+// checkMove rejects a move to or from loopback that would make the node unreachable.
+func checkMove(m *member, next address.Settings, r *nodepb.MoveNodeRequest) error {
+	if r.GetListenAddr() == "" && next.Listen.Addr().IsLoopback() && next.Advertise.Addr() != next.Listen.Addr() {
+		return fmt.Errorf("this node listens on %s only: change that too, with --listen-addr: %w", next.Listen, errdefs.ErrInvalidArgument)
+	}
+	if m.store == nil || !alone(m.store) || len(m.worker.Peers()) > 0 {
+		return next.CheckShared()
+	}
+	return nil
+}
+
+// moved returns the settings of the member at its new address.
+func moved(m *member, r *nodepb.MoveNodeRequest) (next address.Settings, err error) {
+	h, err := m.node.cfg.Network.Host()
+	if err != nil {
+		return next, err
+	}
+	listen := r.GetListenAddr()
+	if listen == "" {
+		listen = m.settings.Listen.String()
+	}
+	if next, err = h.Resolve(r.GetAdvertiseAddr(), listen, r.GetDataPathAddr()); err != nil {
+		return next, err
+	}
+	own := m.settings.Advertise.String()
+	next.Managers = slices.DeleteFunc(slices.Clone(m.managers()), func(a string) bool { return a == own })
+	if remote := r.GetRemoteAddr(); remote != "" {
+		next.Managers = append(next.Managers, address.WithPort(remote))
+	}
+	if m.isManager() {
+		next.Managers = append(next.Managers, next.Advertise.String())
+	}
+	return next, nil
+}
+
+// settle starts the member at its new address and registers that address with the cluster.
+func settle(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) (*member, error) {
+	m, err := n.startMember(ctx, s, credentials, nil)
+	if err != nil {
+		return nil, err
+	}
+	if m.manager != nil {
+		// Any manager may be or become the leader. A single manager needs a moment to elect itself.
+		err = m.askForVote(ctx, func() []string { return s.Managers })
+	}
+	if err == nil {
+		err = s.Save(n.cfg.StateDir)
+	}
+	if err != nil {
+		return nil, errors.Join(err, m.stop())
+	}
+	return m, nil
+}
+
+const (
+	// addressPeriod is how often a node checks that it still has its address.
+	addressPeriod = 15 * time.Second
+	// moveRetry is the delay after a failed move, which restarts the member twice.
+	moveRetry = 10 * time.Minute
+	// probeTimeout limits each request to another host before a move.
+	probeTimeout = 2 * time.Second
+)
+
+// addressWatch moves a node whose host has a new address in the same network, and halts a node that
+// turns out to be a copy.
+type addressWatch struct {
+	node *Node
+	// seen is the new address from the last check. An address must be seen twice in a row.
+	seen netip.Addr
+}
+
+// look moves the node if necessary and returns the delay until the next check.
+func (w *addressWatch) look(ctx context.Context) time.Duration {
+	m, before := w.node.member.Load(), w.seen
+	if m != nil && originalAnswers(ctx, w.node, m.settings, m.holder.Current()) {
+		w.seen = netip.Addr{}
+		if !haltCopy(ctx, m) {
+			return moveRetry
+		}
+		return addressPeriod
+	}
+	if w.seen = w.successor(m); !w.seen.IsValid() || w.seen != before || !canAnnounce(ctx, m) {
+		return addressPeriod
+	}
+	to := netip.AddrPortFrom(w.seen, m.settings.Advertise.Port())
+	if _, err := move(ctx, w.node, &nodepb.MoveNodeRequest{AdvertiseAddr: to.String()}); err != nil {
+		w.node.log.WarnContext(ctx, "cannot announce this node's new address: will retry", "addr", to, "in", moveRetry, "err", err)
+		return moveRetry
+	}
+	return addressPeriod
+}
+
+// successor returns the address that the member should move to, if any. m may be nil.
+func (w *addressWatch) successor(m *member) (none netip.Addr) {
+	if m == nil {
+		return none
+	}
+	h, err := w.node.cfg.Network.Host()
+	next, ok := h.Successor(m.settings)
+	if err != nil || !ok {
+		return none
+	}
+	return next
+}
+
+// canAnnounce reports whether there is a leader to notify. Without one, a manager's move would
+// block its socket just when an operator needs it.
+func canAnnounce(ctx context.Context, m *member) bool {
+	if m.store == nil || m.store.IsLeader() {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	return m.ask(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+		_, err := controlpb.NewClusterServiceClient(conn).GetCluster(ctx, &controlpb.GetClusterRequest{})
+		return err
+	}) == nil
+}

@@ -1,0 +1,249 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/daemon/address"
+	"github.com/muster/muster/daemon/auditlog"
+	"github.com/muster/muster/daemon/connect"
+	"github.com/muster/muster/daemon/keystore"
+	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/manager/divergence"
+	"github.com/muster/muster/manager/founding"
+	"github.com/muster/muster/manager/recovery"
+	"github.com/muster/muster/proto/call"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/raftstore"
+)
+
+// Node is one node, which may or may not be in a cluster.
+type Node struct {
+	cfg   Config
+	log   *slog.Logger
+	peers *connect.Peers
+	audit *auditlog.Recorder
+
+	// changing holds a token while the node bootstraps, joins or leaves a cluster.
+	changing chan struct{}
+	member   membership // nil while not in a cluster
+	halted   halted
+	// recovered is passed to the member that a recovery starts. The holder of the changing token owns
+	// it.
+	recovered *raftstore.Recovered
+	// resumed is closed once the node has resumed its previous membership. No command is served
+	// before then, because the node would appear not to be in a cluster.
+	resumed chan struct{}
+	// failed receives the error of a member that exited unexpectedly.
+	failed chan error
+	// roleChanged is signaled when the member gets a certificate for a different role.
+	roleChanged chan struct{}
+	// superseded is signaled when a manager is notified of a recovery that excluded it.
+	superseded chan struct{}
+}
+
+// New returns a node that does nothing until it is run.
+func New(cfg Config) *Node {
+	cfg.keys = keystore.New(cfg.identityDir())
+	n := &Node{
+		cfg: cfg, log: cfg.Log, peers: &connect.Peers{Dial: cfg.Network.Dial},
+		changing: make(chan struct{}, 1), resumed: make(chan struct{}), failed: make(chan error, 1),
+		roleChanged: make(chan struct{}, 1), superseded: make(chan struct{}, 1),
+	}
+	n.audit = newRecorder(n)
+	return n
+}
+
+// Run resumes the membership stored in the state directory and maintains the current membership
+// until ctx is done. Containers keep running. It fails if the node can no longer run as its member.
+func (n *Node) Run(ctx context.Context) error {
+	defer n.audit.Start(ctx)()
+	if err := n.resume(ctx); err != nil {
+		return err
+	}
+	close(n.resumed)
+	var err error
+	addresses, look := addressWatch{node: n}, time.NewTimer(addressPeriod)
+	defer look.Stop()
+	for err == nil && ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+		case err = <-n.failed:
+		case <-n.roleChanged:
+			n.changeRole(ctx)
+		case <-n.superseded:
+			stepAside(ctx, n)
+		case <-look.C:
+			look.Reset(addresses.look(ctx))
+		}
+	}
+	n.changing <- struct{}{} // never released, so no new membership can start
+	n.member.stopping.Store(true)
+	if m := n.member.Swap(nil); m != nil {
+		err = errors.Join(err, m.stop())
+	}
+	return err
+}
+
+// Evacuate has the cluster move or stop this node's tasks because the host is shutting down. It
+// waits until no tasks run here or ctx is done. Nothing else changes: after a restart the node
+// accepts tasks as before.
+func (n *Node) Evacuate(ctx context.Context) error {
+	if m := n.member.Load(); m != nil {
+		return m.worker.Evacuate(ctx)
+	}
+	return nil
+}
+
+// Peer returns a client for fetching content from the node at addr.
+func (n *Node) Peer(addr string) (nodepb.PeerServiceClient, error) { return n.peers.Node(addr) }
+
+// Resumed returns a channel that is closed once the node has resumed its previous membership, if
+// any.
+func (n *Node) Resumed() <-chan struct{} { return n.resumed }
+
+// Store returns this node's replica of the store, for tests that inspect cluster internals. It
+// returns nil if the node is not a manager.
+func (n *Node) Store() *raftstore.Store {
+	if m := n.member.Load(); m != nil {
+		return m.store
+	}
+	return nil
+}
+
+// begin waits until no other membership change is in progress and starts a new one. Call end to
+// finish it.
+func (n *Node) begin(ctx context.Context) (end func(), err error) {
+	select {
+	case n.changing <- struct{}{}:
+		return func() { <-n.changing }, nil
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+// resume resumes the node's previous membership, unless the node is locked or halted.
+func (n *Node) resume(ctx context.Context) error {
+	end, err := n.begin(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+	err = n.load(ctx, "")
+	if call.IsLocked(err) || call.IsHalted(err) || errors.Is(err, errCopy) {
+		n.log.WarnContext(ctx, "this node does not take part", "err", err)
+		n.halted.set(err)
+		return nil
+	}
+	return err
+}
+
+// load starts the member stored in the state directory, if there is one.
+func (n *Node) load(ctx context.Context, unlockKey string) error {
+	credentials, err := n.cfg.keys.Load(unlockKey)
+	if errdefs.IsNotFound(err) {
+		if err := n.cfg.mustHaveLostNothing(); err != nil {
+			return err
+		}
+		// Discard the leftovers of an interrupted bootstrap, join or restore.
+		return n.cfg.wipe()
+	}
+	notice, noticeErr := recovery.ReadNotice(n.cfg.StateDir)
+	if err := cmp.Or(divergence.Check(n.cfg.StateDir), notice.Refusal(), noticeErr, err); err != nil {
+		return err
+	}
+	if err := n.cfg.unmarkUnfinished(); err != nil {
+		return err
+	}
+	s, err := address.Load(n.cfg.StateDir)
+	if err != nil {
+		return err
+	}
+	if err := refuseCopy(ctx, n, s, credentials); err != nil {
+		return err
+	}
+	m, err := n.startMember(ctx, s, credentials, nil)
+	if err != nil {
+		return n.cfg.keys.Explain(err)
+	}
+	n.member.Store(m)
+	return nil
+}
+
+// origin is the source of a new member's state. If neither founding nor restore is set, the state
+// comes from other managers.
+type origin struct {
+	// format is the state format of the cluster.
+	format   uint32
+	founding *founding.Founding
+	// restore writes the raft directory.
+	restore func() error
+	// unlockKey locks the node's keys from the start, unless it is empty.
+	unlockKey string
+}
+
+// become makes the node a member with new credentials. The credentials are saved last, because a
+// node without them is not a member. On error it leaves no state behind.
+func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls.Credentials, from origin) (err error) {
+	if err := n.cfg.wipe(); err != nil {
+		return err
+	}
+	var m *member
+	defer func() {
+		if err == nil {
+			return
+		}
+		if m != nil {
+			err = errors.Join(err, m.stop())
+		}
+		err = errors.Join(err, n.cfg.wipe())
+	}()
+	if err := n.cfg.prepare(from); err != nil {
+		return err
+	}
+	// The member outlives the request that starts it.
+	if m, err = n.startMember(context.WithoutCancel(ctx), s, credentials, from.founding); err != nil {
+		return err
+	}
+	// Register before a manager gets its vote: the quorum must not depend on a node that may be wiped
+	// again.
+	if from.restore == nil {
+		if err := m.awaitRegistration(context.WithoutCancel(ctx)); err != nil {
+			return err
+		}
+	}
+	if m.store != nil && from.founding == nil && from.restore == nil {
+		if err := m.askForVote(context.WithoutCancel(ctx), m.others); err != nil {
+			return err
+		}
+	}
+	if err := s.Save(n.cfg.StateDir); err != nil {
+		return err
+	}
+	if err := n.cfg.keys.SaveCredentials(m.holder.Current()); err != nil {
+		return err
+	}
+	if err := n.cfg.unmarkUnfinished(); err != nil {
+		return err
+	}
+	n.member.Store(m)
+	if from.restore == nil { // after a restore there is no leader yet
+		m.awaitRouting(ctx)
+	}
+	return nil
+}
+
+// mustBeAlone rejects a bootstrap or join if this node is already a member.
+func (n *Node) mustBeAlone() error {
+	if m := n.member.Load(); m != nil {
+		return fmt.Errorf("this node is part of cluster %s already: run \"muster swarm leave\" first: %w",
+			m.identity().ClusterID, errdefs.ErrFailedPrecondition)
+	}
+	return n.halted.err()
+}

@@ -1,0 +1,163 @@
+package node
+
+import (
+	"crypto/tls"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/keepalive"
+
+	"github.com/muster/muster/daemon/internal/legacy"
+	"github.com/muster/muster/dispatcher/listen"
+	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/dispatcher/rpcerror"
+	"github.com/muster/muster/manager/authz"
+	"github.com/muster/muster/manager/forward"
+	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
+	"github.com/muster/muster/proto/call"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	recoverypb "github.com/muster/muster/proto/recovery/v1"
+	systempb "github.com/muster/muster/proto/system/v1"
+	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/state"
+	"github.com/muster/muster/worker/volumes"
+)
+
+// controlPort is the member's interface for other hosts.
+type controlPort struct{ *member }
+
+// standing returns a node's current effective role. Workers rely on the list of removed nodes that
+// the managers sent.
+func (m controlPort) standing(nodeID string, kind call.Callers) (call.Callers, error) {
+	if m.manager != nil {
+		may, err := m.manager.Standing(nodeID, kind)
+		if may == call.Worker {
+			// Every method for readers is forwarded to the leader, which checks the grant itself. This
+			// manager may be behind.
+			may |= call.Reader
+		}
+		return may, err
+	}
+	if told, _ := m.gossip.last(); slices.Contains(told.GetRemovedNodes(), nodeID) {
+		return kind, call.ErrRemoved(nodeID)
+	}
+	return kind, nil
+}
+
+// survivorStanding is like standing, for SurvivorService, which an unknown manager may call.
+func (m controlPort) survivorStanding(nodeID string, kind call.Callers) (call.Callers, error) {
+	if m.manager != nil {
+		return m.manager.SurvivorStanding(nodeID, kind)
+	}
+	return m.standing(nodeID, kind)
+}
+
+// standingFor returns the standing function for a protocol. For gRPC it is the most permissive one
+// that any method uses.
+func (m controlPort) standingFor(protocol string) mtls.Standing {
+	if protocol == listen.ProtocolRaft && m.manager != nil {
+		return m.roles.raftStanding
+	}
+	return m.survivorStanding
+}
+
+// entrance returns the control port's TLS settings, which authenticate this node and its callers.
+func (m controlPort) entrance() mtls.Server {
+	protocols := map[string]call.Callers{listen.ProtocolGRPC: call.Anyone | call.Person}
+	if m.isManager() {
+		protocols[listen.ProtocolRaft] = call.Manager
+	}
+	return mtls.Server{Credentials: m.holder.Current, Protocols: protocols, Standing: m.standingFor}
+}
+
+// users authenticates and authorizes the users who call this node.
+func (m controlPort) users() authz.Guard {
+	return authz.Guard{Store: func() *raftstore.Store { return m.store }, Forwards: true}
+}
+
+// stands returns an error if the peer node or user may no longer keep its connection.
+func (m controlPort) stands(cs tls.ConnectionState) error {
+	if credentialID, ok := mtls.UserKey(cs); ok {
+		return m.users().Valid(credentialID)
+	}
+	// When its root is replaced, a gRPC connection may finish its in-flight calls, and the gate
+	// rejects new calls. Raft has no gate.
+	if cs.NegotiatedProtocol == listen.ProtocolRaft {
+		if err := m.holder.Current().CheckRoot(cs.PeerCertificates); err != nil {
+			return err
+		}
+	}
+	return m.entrance().Stands(cs)
+}
+
+// isNode reports whether another node advertises that IP address.
+func (m controlPort) isNode(ip string) bool {
+	_, peers := m.gossip.last()
+	return slices.ContainsFunc(peers, func(addr string) bool { return call.Host(addr) == ip })
+}
+
+// maxStreams is the maximum number of concurrent calls on one connection from a node. Another
+// manager forwards the calls of all its clients over a single connection.
+const maxStreams = 1000
+
+// ofNodes returns the limits for connections from nodes.
+func ofNodes() []grpc.ServerOption {
+	return []grpc.ServerOption{
+		grpc.MaxRecvMsgSize(call.MaxMessage),
+		grpc.MaxConcurrentStreams(maxStreams),
+		// A peer that loses power sends nothing. Keepalive ends the calls that wait for it.
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 10 * time.Second, Timeout: 3 * time.Second}),
+	}
+}
+
+// ofUsers returns the limits for users. They match ofNodes except for the request size: the largest
+// request is a stack, which must fit into one command.
+func ofUsers() []grpc.ServerOption {
+	return append(ofNodes(), grpc.MaxRecvMsgSize(4*state.MaxCommand), grpc.MaxHeaderListSize(16<<10))
+}
+
+// ofStrangers returns the limits for unauthenticated clients. A joining node requests the root and
+// a certificate, which takes a few KiB and a few seconds.
+func ofStrangers() []grpc.ServerOption {
+	return []grpc.ServerOption{
+		grpc.MaxRecvMsgSize(16 << 10),
+		grpc.MaxHeaderListSize(16 << 10),
+		grpc.MaxConcurrentStreams(4),
+		grpc.StaticStreamWindowSize(64 << 10),
+		grpc.StaticConnWindowSize(64 << 10),
+		grpc.KeepaliveParams(keepalive.ServerParameters{
+			MaxConnectionIdle: 15 * time.Second, MaxConnectionAge: time.Minute, MaxConnectionAgeGrace: 10 * time.Second,
+			Time: 10 * time.Second, Timeout: 3 * time.Second,
+		}),
+	}
+}
+
+// server returns a gRPC server for the control port with the given limits.
+func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
+	gate := mtls.Gate{Peer: m.holder.Peer, Standing: m.standing, Users: m.users(), Auditor: m.node.audit, StandingFor: map[string]mtls.Standing{
+		recoverypb.SurvivorService_Probe_FullMethodName:            m.survivorStanding,
+		recoverypb.SurvivorService_ListLoggedEvents_FullMethodName: m.survivorStanding,
+		recoverypb.SurvivorService_Announce_FullMethodName:         m.survivorStanding,
+	}}
+	gate.Version = m.node.cfg.Version
+	opts := slices.Concat(listen.LogRefusals(m.log.With("part", "port")), rpcerror.ServerOptions(), gate.ServerOptions(), limits)
+	opts = append(opts,
+		m.fence.ServerOption(),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
+		grpc.ForceServerCodecV2(forward.Codec()),
+		grpc.UnknownServiceHandler(route(m.member, errdefs.ErrNotImplemented)), // lets a joining node recognize a worker
+	)
+	s := legacy.NewServer(listen.ServerCredentials(), opts...)
+	nodepb.RegisterPeerServiceServer(s, m.node.cfg.Content)
+	autoscalepb.RegisterTrafficServiceServer(s, trafficServer{machine: m.machine})
+	nodepb.RegisterVolumeDataServiceServer(s, volumes.Server{Store: m.machine.Volumes})
+	systempb.RegisterDiskServiceServer(s, m.machine.Disk)
+	recoverypb.RegisterSurvivorServiceServer(s, m.survivor)
+	if m.manager != nil {
+		m.manager.Register(s)
+		m.guard.register(s)
+	}
+	return s
+}

@@ -1,0 +1,353 @@
+package node
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/daemon/address"
+	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/manager/ca"
+	"github.com/muster/muster/manager/recovery"
+	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/network"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	recoverypb "github.com/muster/muster/proto/recovery/v1"
+	"github.com/muster/muster/proto/role"
+	"github.com/muster/muster/raftstore"
+	"github.com/muster/muster/raftstore/backup"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// recoverer implements RecoveryService. See manager/recovery/DESIGN.md.
+type recoverer struct {
+	recoverypb.UnimplementedRecoveryServiceServer
+	node *Node
+}
+
+// Recover makes this manager the only manager, with all the state on its disk.
+func (r recoverer) Recover(ctx context.Context, req *recoverypb.RecoverRequest) (*recoverypb.RecoverResponse, error) {
+	end, err := r.node.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	return r.recover(ctx, req)
+}
+
+// forceNewCluster handles Docker's form of a forced recovery request. The caller must have called
+// begin.
+func (r recoverer) forceNewCluster(ctx context.Context, req *nodepb.InitClusterRequest) (*nodepb.InitClusterResponse, error) {
+	done, err := r.recover(ctx, &recoverypb.RecoverRequest{
+		AdvertiseAddr: req.GetAdvertiseAddr(), ListenAddr: req.GetListenAddr(), DataPathAddr: req.GetDataPathAddr(), Force: true,
+	})
+	if err != nil {
+		return nil, err
+	}
+	m := r.node.member.Load()
+	st := m.store.State()
+	return initResponse(m.settings, done.GetNodeId(), st.Cluster().GetRootCa(), st.Secrets())
+}
+
+func (r recoverer) recover(ctx context.Context, req *recoverypb.RecoverRequest) (*recoverypb.RecoverResponse, error) {
+	n, m := r.node, r.node.member.Load()
+	if m == nil || m.store == nil {
+		return nil, fmt.Errorf(`a recovery goes on from the state of a manager, which this node is not: run it on one, or use "muster swarm restore": %w`,
+			errdefs.ErrFailedPrecondition)
+	}
+	s, err := recoveredSettings(ctx, m, req)
+	if err != nil {
+		return nil, err
+	}
+	st, err := raftstore.Recorded(m.store)
+	if err != nil {
+		return nil, err
+	}
+	c := caseOf(m.identity().NodeID, s)
+	c.Found = recovery.Survey(ctx, st, c.Self, m.connect.Node)
+	c.Own, c.Members = m.survivor.progress(), m.store.Members()
+	plan, err := r.preview(ctx, st, c, m.connect.Node, req)
+	if err != nil || req.GetDryRun() {
+		return &recoverypb.RecoverResponse{Preview: plan.Preview}, err
+	}
+	again, err := n.restart(ctx, m, func(ctx context.Context) (*member, error) {
+		if err := r.rewrite(ctx, c, m.settings, s); err != nil {
+			return nil, err
+		}
+		return n.startMember(ctx, s, m.holder.Current(), nil)
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := awaitRecovered(ctx, again); err != nil {
+		return nil, err
+	}
+	again.awaitRouting(ctx)
+	return &recoverypb.RecoverResponse{Preview: plan.Preview, NodeId: c.Self}, nil
+}
+
+// recoveredSettings returns the member's settings with the requested addresses, or else the host's
+// current addresses.
+func recoveredSettings(ctx context.Context, m *member, req *recoverypb.RecoverRequest) (address.Settings, error) {
+	h, err := m.node.cfg.Network.Host()
+	if err != nil {
+		return address.Settings{}, err
+	}
+	to := &nodepb.MoveNodeRequest{AdvertiseAddr: req.GetAdvertiseAddr(), ListenAddr: req.GetListenAddr(), DataPathAddr: req.GetDataPathAddr()}
+	if to.GetAdvertiseAddr() == "" && !h.Lost(m.settings) {
+		to.AdvertiseAddr, to.DataPathAddr = m.settings.Advertise.String(), cmp.Or(to.GetDataPathAddr(), m.settings.DataPath.String())
+		if to.GetListenAddr() != "" { // its port is advertised
+			to.AdvertiseAddr = m.settings.Advertise.Addr().String()
+		}
+	}
+	if originalAnswers(ctx, m.node, m.settings, m.holder.Current()) {
+		return address.Settings{}, copyRefusal(m.settings, m.identity())
+	}
+	s, err := moved(m, to)
+	if err != nil {
+		return s, err
+	}
+	s.Managers = []string{s.Advertise.String()}
+	if s.Listen.Port() != m.settings.Listen.Port() {
+		err = probe(m.node.cfg.Network, s)
+	}
+	return s, err
+}
+
+// rewrite rewrites the disk of a stopped manager. It saves the settings first, because a manager
+// with the old log at a new address can be recovered again.
+func (r recoverer) rewrite(ctx context.Context, c recovery.Case, old, next address.Settings) error {
+	cfg := &r.node.cfg
+	notice, err := recovery.ReadNotice(cfg.StateDir)
+	if err != nil {
+		return err
+	}
+	if notice.Outdated || notice.Removed {
+		return fmt.Errorf("another manager has recovered the cluster meanwhile: %w", errdefs.ErrFailedPrecondition)
+	}
+	if err := next.Save(cfg.StateDir); err != nil {
+		return err
+	}
+	if err := r.write(ctx, c, nil); err != nil {
+		return errors.Join(err, old.Save(cfg.StateDir))
+	}
+	return nil
+}
+
+// write rewrites the raft directory for a single manager. It plans again, because the log may have
+// grown before the store was closed.
+func (r recoverer) write(ctx context.Context, c recovery.Case, from *state.State) (err error) {
+	c.Now = time.Now()
+	r.node.log.WarnContext(ctx, "this node recovers the cluster as its only manager", "from_backup", from != nil)
+	cfg := r.node.cfg.raft(c.Self)
+	cfg.Audit = r.node.audit.Log.Applying(ctx)
+	r.node.recovered, err = raftstore.Recover(ctx, cfg, raftstore.Recovery{Addr: c.Addr, From: from, Decide: c.Changes})
+	return err
+}
+
+func caseOf(self string, s address.Settings) recovery.Case {
+	return recovery.Case{Self: self, Addr: s.Advertise.String(), DataAddr: s.DataPath.String(), Now: time.Now()}
+}
+
+// mode holds the options that both request types share.
+type mode interface {
+	GetDryRun() bool
+	GetForce() bool
+}
+
+// preview plans a recovery. It returns an error if the plan is rejected, unless the mode overrides
+// that.
+func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case, dial recovery.Dial, how mode) (recovery.Plan, error) {
+	if ctx.Err() != nil { // the missing responses prove nothing about the nodes
+		return recovery.Plan{}, context.Cause(ctx)
+	}
+	plan, err := recovery.Decide(st, c)
+	if err != nil {
+		return recovery.Plan{}, err
+	}
+	if err := recovery.Refusal(plan.Preview); err != nil && !how.GetDryRun() && !how.GetForce() {
+		return *plan, err
+	}
+	if plan.Longest != nil {
+		if plan.Preview.Lost, err = recovery.LostEvents(ctx, dial, plan.Longest, plan.Kept); err != nil {
+			r.node.log.WarnContext(ctx, "cannot list the events that a recovery loses", "node", plan.Longest.GetId(), "err", err)
+		}
+	}
+	return *plan, nil
+}
+
+// awaitRecovered makes the only manager the leader and waits until it accepts writes.
+func awaitRecovered(ctx context.Context, m *member) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, leadTimeout,
+		fmt.Errorf("the cluster is recovered, but has no leader after %s: %w", leadTimeout, errdefs.ErrUnavailable))
+	defer cancel()
+	if err := raftstore.Campaign(m.store); err != nil {
+		return err
+	}
+	return m.store.AwaitLeadership(ctx)
+}
+
+// routesGrace is how long a restore waits for its node's routes after the node has connected. In a
+// large cluster the routes take seconds, and the cluster does not need them.
+const routesGrace = 500 * time.Millisecond
+
+// awaitRestored is like [member.awaitRouting], for a node that the state has never recorded as
+// connected.
+func awaitRestored(ctx context.Context, m *member) {
+	ctx, cancel := context.WithTimeout(ctx, routingTimeout)
+	defer cancel()
+	self := m.identity().NodeID
+	changed := m.store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindNode && r.ID == self })
+	defer changed.Close()
+	for n, _ := m.store.State().Node(self); !lifecycle.Connected(n); n, _ = m.store.State().Node(self) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed.C:
+			changed.Take()
+		}
+	}
+	ctx, cancel = context.WithTimeout(ctx, routesGrace)
+	defer cancel()
+	m.awaitRouting(ctx)
+}
+
+// recorded returns the state on this node's disk, for a stale backup. A halted manager has no other
+// way to export it.
+func (r recoverer) recorded(ctx context.Context) (*state.State, error) {
+	n := r.node
+	if store := n.Store(); store != nil {
+		return raftstore.Recorded(store)
+	}
+	end, err := n.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	reason := n.halted.err()
+	if reason == nil {
+		return nil, fmt.Errorf("this node is not a manager, so its disk does not hold the cluster's state: %w", errdefs.ErrFailedPrecondition)
+	}
+	if call.IsLocked(reason) {
+		return nil, reason
+	}
+	if n.cfg.keys.Keys.Current() == nil { // the keys are in cleartext, or also locked
+		if _, err := n.cfg.keys.Load(""); err != nil {
+			return nil, reason
+		}
+	}
+	st, err := raftstore.RecordedIn(ctx, n.cfg.raft(""))
+	if err == nil && st.Cluster() == nil { // a worker
+		return nil, reason
+	}
+	return st, err
+}
+
+// Restore makes this node the only manager of the cluster in an archive.
+func (r recoverer) Restore(stream recoverypb.RecoveryService_RestoreServer) error {
+	ctx := stream.Context()
+	first, err := stream.Recv()
+	if errors.Is(err, io.EOF) || err == nil && (first.GetOptions() == nil || len(first.GetData()) > 0) {
+		err = fmt.Errorf("the first message of a restore has its options, and no data: %w", errdefs.ErrInvalidArgument)
+	}
+	if err != nil {
+		return err
+	}
+	opts := first.GetOptions()
+	if opts.GetIsolated() && opts.GetAvailability() != 0 {
+		return fmt.Errorf("the node of an isolated copy is drained: leave the availability out: %w", errdefs.ErrInvalidArgument)
+	}
+	if err := cmp.Or(text.Check(opts), r.node.mustBeAlone()); err != nil {
+		return err
+	}
+	// Read before begin, so that a slow client cannot keep the daemon from stopping.
+	var archive bytes.Buffer
+	head, _, err := backup.ReadHead(io.TeeReader(chunk.Receive(stream.Recv), &archive))
+	if err != nil {
+		return err
+	}
+	resp, err := r.restore(ctx, head, &archive, opts)
+	if err != nil {
+		return err
+	}
+	return stream.SendAndClose(resp)
+}
+
+// restore restores from an archive whose checksum has been verified. head is its [backup.ReadHead].
+func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Reader, opts *recoverypb.RestoreOptions) (*recoverypb.RestoreResponse, error) {
+	n := r.node
+	end, err := n.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	s, err := r.restoredSettings(head, opts)
+	if err != nil {
+		return nil, err
+	}
+	c := caseOf(id.New(), s)
+	c.Availability, c.Isolated = opts.GetAvailability(), opts.GetIsolated()
+	credentials, err := ca.AuthorityOf(head.Cluster(), head.Secrets()).Via(ca.Client{Dial: n.cfg.Network.Dial}).Issue(ctx, c.Self, role.Manager)
+	if err != nil {
+		return nil, fmt.Errorf("make this node's certificate with the root in the backup: %w", err)
+	}
+	// Survey concurrently: dead nodes take as long to time out as a large state takes to read.
+	var surveying sync.WaitGroup
+	dial := connectAs(n, credentials).Node
+	if !c.Isolated {
+		surveying.Go(func() { c.Found = recovery.Survey(ctx, head, c.Self, dial) })
+	}
+	st, _, err := backup.Read(archive)
+	if surveying.Wait(); err != nil {
+		return nil, err
+	}
+	plan, err := r.preview(ctx, st, c, dial, opts)
+	resp := &recoverypb.RestoreResponse{Preview: plan.Preview, Autolock: st.Cluster().GetSpec().GetAutolock()}
+	if err != nil || opts.GetDryRun() {
+		return resp, err
+	}
+	err = n.become(ctx, s, credentials, origin{
+		format:    format.Second, // the recovery raises the format at least this far
+		unlockKey: st.Secrets().GetUnlockKey(),
+		restore:   func() error { return r.write(ctx, c, st) },
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := awaitRecovered(ctx, n.member.Load()); err != nil {
+		return nil, err
+	}
+	awaitRestored(ctx, n.member.Load())
+	resp.NodeId = c.Self
+	return resp, nil
+}
+
+// restoredSettings returns this host's settings after checking that it can be a manager for st.
+func (r recoverer) restoredSettings(st *state.State, opts *recoverypb.RestoreOptions) (s address.Settings, err error) {
+	if err := r.node.mustBeAlone(); err != nil {
+		return s, err
+	}
+	h, err := r.node.cfg.Network.Host()
+	if err != nil {
+		return s, err
+	}
+	if s, err = h.Resolve(opts.GetAdvertiseAddr(), opts.GetListenAddr(), opts.GetDataPathAddr()); err != nil {
+		return s, err
+	}
+	var subnets []string
+	for n := range st.Networks() {
+		subnets = append(subnets, network.Subnets(n)...)
+	}
+	return s, cmp.Or(h.MustBeApart(subnets), probe(r.node.cfg.Network, s))
+}

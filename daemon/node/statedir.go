@@ -1,0 +1,81 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/daemon/address"
+	"github.com/muster/muster/internal/atomicfile"
+	"github.com/muster/muster/manager/divergence"
+	"github.com/muster/muster/manager/recovery"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/raftstore"
+)
+
+func (c *Config) identityDir() string { return filepath.Join(c.StateDir, "identity") }
+func (c *Config) raftDir() string     { return filepath.Join(c.StateDir, "raft") }
+func (c *Config) workerDir() string   { return filepath.Join(c.StateDir, "worker") }
+
+// raft returns the configuration for this node's replica of the store, without the transport.
+func (c *Config) raft(nodeID string) raftstore.Config {
+	r := c.Raft
+	r.ID, r.Dir, r.Memory, r.Log = nodeID, c.raftDir(), c.Memory, c.Log.With("part", "raft")
+	r.Keys = &c.keys.Keys
+	if c.Memory != nil {
+		r.Dir = ""
+	}
+	return r
+}
+
+// unfinishedFile returns the path of a marker that exists from before a new member has any state
+// until it has its credentials.
+func (c *Config) unfinishedFile() string { return filepath.Join(c.StateDir, "unfinished") }
+
+func (c *Config) unmarkUnfinished() error { return os.RemoveAll(c.unfinishedFile()) }
+
+// prepare creates a new member's data key and initial state.
+func (c *Config) prepare(from origin) error {
+	if from.format >= format.Second { // with an older format, the previous version must be able to read this disk
+		if err := c.keys.Create(from.unlockKey); err != nil {
+			return err
+		}
+	}
+	if err := atomicfile.Write(c.unfinishedFile(), nil); err != nil || from.restore == nil {
+		return err
+	}
+	return from.restore()
+}
+
+// mustHaveLostNothing prevents wiping the state of a manager that has lost only its identity,
+// because the state may be the only copy.
+func (c *Config) mustHaveLostNothing() error {
+	if _, err := os.Stat(c.unfinishedFile()); err == nil {
+		return nil // it never had an identity
+	}
+	settings := filepath.Join(c.StateDir, address.SettingsFile)
+	for _, path := range []string{settings, c.raftDir()} {
+		if _, err := os.Stat(path); err != nil {
+			return nil //nolint:nilerr // no manager was here
+		}
+	}
+	return fmt.Errorf("%s is missing, but %s holds the state of a manager: restore it, or remove %s to start again without that state: %w",
+		c.identityDir(), c.raftDir(), settings, errdefs.ErrDataLoss)
+}
+
+// wipe removes all of a node's member state, starting with the credentials.
+func (c *Config) wipe() error {
+	store := c.raft("")
+	return errors.Join(
+		c.keys.Remove(),
+		address.Remove(c.StateDir),
+		store.Wipe(),
+		os.RemoveAll(c.workerDir()),
+		divergence.Unmark(c.StateDir),
+		recovery.RemoveNotice(c.StateDir),
+		c.unmarkUnfinished(),
+	)
+}

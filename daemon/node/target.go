@@ -1,0 +1,163 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/daemon/program"
+	"github.com/muster/muster/dispatcher/plan"
+	"github.com/muster/muster/manager/forward"
+	"github.com/muster/muster/manager/health"
+	"github.com/muster/muster/manager/why"
+	auditpb "github.com/muster/muster/proto/audit/v1"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	containerspb "github.com/muster/muster/proto/containers/v1"
+	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/image"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	quorumpb "github.com/muster/muster/proto/quorum/v1"
+	statspb "github.com/muster/muster/proto/stats/v1"
+	upgradepb "github.com/muster/muster/proto/upgrade/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/worker/containers"
+	"github.com/muster/muster/worker/examine"
+	"github.com/muster/muster/worker/inside"
+)
+
+// registerTargets registers the services for calls that target this node, whether they arrive on
+// its own socket or through a manager.
+func registerTargets(s grpc.ServiceRegistrar, m *member) {
+	insidepb.RegisterFinderServiceServer(s, finder(m))
+	insidepb.RegisterInsideServiceServer(s, m.inside)
+	upgradepb.RegisterProgramServiceServer(s, programServer(m))
+	containerspb.RegisterContainerServiceServer(s, containerServer(m))
+	statspb.RegisterStatsServiceServer(s, m.stats)
+	nodepb.RegisterTraceServiceServer(s, examine.Tracer{Trace: m.machine.Trace, Names: m.machine.Names})
+	auditpb.RegisterAuditServiceServer(s, auditServer(m))
+	registerWhy(s, m)
+}
+
+// route returns the handler for calls that neither the socket nor the port serves itself: calls for
+// a specific node and calls for the leader. A worker rejects calls that do not target it with an
+// error of the given kind.
+func route(m *member, kind error) grpc.StreamHandler {
+	relay := forward.Relay{Self: m.identity().NodeID, Inside: m.targets.Conn, Dial: m.connect.Relaying}
+	if m.manager == nil {
+		refusal := func() error { return call.ErrOnWorker(list(m.managers()), kind) }
+		relay.Find = func(string) (*clusterpb.Node, error) { return nil, refusal() }
+		return relay.Handler(func(any, grpc.ServerStream) error { return refusal() })
+	}
+	relay.Find = func(nodeID string) (*clusterpb.Node, error) {
+		if n, ok := m.store.State().Node(nodeID); ok {
+			return n, nil
+		}
+		for _, peer := range m.store.Members() { // after a restart without a quorum, only raft has the members
+			if peer.ID == nodeID {
+				return &clusterpb.Node{Description: &clusterpb.NodeDescription{Hostname: nodeID, ControlAddr: peer.Addr}}, nil
+			}
+		}
+		return nil, fmt.Errorf("no node has the id %q: %w", nodeID, errdefs.ErrNotFound)
+	}
+	return relay.Handler(m.manager.Handler())
+}
+
+// finder resolves task and image names from this node's local state.
+func finder(m *member) inside.Finder {
+	if m.store == nil {
+		return inside.Finder{
+			Tasks: m.inside.Tasks, Scope: " on this worker, which reaches only its own tasks",
+			Hostname: func(string) string { return m.node.cfg.Name },
+		}
+	}
+	return inside.Finder{
+		Tasks: func() iter.Seq[*clusterpb.Task] { return m.store.State().Tasks() },
+		Hostname: func(nodeID string) string {
+			n, _ := m.store.State().Node(nodeID)
+			return n.GetDescription().GetHostname()
+		},
+		Image: func(ctx context.Context, r *insidepb.FindImageRequest) (*insidepb.Image, error) {
+			now, name := m.store.State(), r.GetImage()
+			if ref, err := image.Parse(name); err != nil || !ref.IsPinned() {
+				resolved, err := m.node.cfg.Images.Resolve(ctx, now, name, r.GetRegistryAuth())
+				if err != nil {
+					return nil, err
+				}
+				name = resolved.GetPinned()
+			}
+			from := plan.ImageSource(now.Nodes(), r.GetNodeId(), name)
+			return &insidepb.Image{Reference: name, Digest: from.GetDigest(), Addrs: from.GetAddrs(), Loaded: from.GetLoaded()}, nil
+		},
+	}
+}
+
+// containerServer returns the server for this node's containers. On a manager it also locates the
+// containers on all nodes that are not down.
+func containerServer(m *member) *containers.Server {
+	return &containers.Server{
+		NodeName: m.node.cfg.Name, Controllers: m.worker.Controllers, Networks: m.worker.Networks,
+		Meter: m.machine.Meter, Images: m.machine.Disk.Images, Logs: m.machine.Logs,
+		Elsewhere: func(yield func(*clusterpb.Task) bool) {
+			if m.store == nil {
+				return
+			}
+			now := m.store.State()
+			for t := range now.Tasks() {
+				if n, ok := now.Node(t.GetNodeId()); ok && !lifecycle.Down(n) && !yield(t) {
+					return
+				}
+			}
+		},
+	}
+}
+
+// registerWhy registers the services behind the "why" commands and "swarm health".
+func registerWhy(s grpc.ServiceRegistrar, m *member) {
+	nodes := why.Nodes{
+		Self: m.identity().NodeID, Local: examiner(m), Client: m.connect.Node, Dial: m.node.cfg.Network.Dial, Credentials: m.holder.Current,
+	}
+	whypb.RegisterExamineServiceServer(s, nodes.Local)
+	if m.store != nil {
+		asker := &why.Manager{Store: m.store, Nodes: nodes}
+		whypb.RegisterWhyServiceServer(s, asker)
+		quorumpb.RegisterHealthServiceServer(s, &health.Server{Survey: asker.Survey})
+	} else {
+		whypb.RegisterWhyServiceServer(s, &why.Worker{Name: m.node.cfg.Name, Nodes: nodes, Managers: m.managers})
+		quorumpb.RegisterHealthServiceServer(s, &health.Worker{Managers: m.managers})
+	}
+}
+
+// examiner returns the server that diagnoses this node.
+func examiner(m *member) *examine.Server {
+	s := &examine.Server{
+		Plane: m.machine.Plane, Names: m.machine.Names, Logs: m.machine.Logs, Failures: m.machine.Troubles.Failures, Conflicts: m.machine.Conflicts,
+		Expires: func() time.Time { return m.holder.Current().NotAfter() },
+		LeaderIndex: func() uint64 {
+			if m.store == nil || !m.store.IsLeader() {
+				return 0
+			}
+			return m.store.State().Index
+		},
+	}
+	if m.store != nil {
+		s.Replica = func() *quorumpb.Replica { return health.ReplicaOf(m.store) }
+	}
+	return s
+}
+
+// programServer returns the server for this node's side of an upgrade.
+func programServer(m *member) *program.Server {
+	return &program.Server{Version: m.node.cfg.Version, Installed: m.node.cfg.Installed, Format: func() uint32 {
+		if m.store == nil {
+			return 0
+		}
+		return format.Of(m.store.State().Cluster())
+	}}
+}

@@ -1,0 +1,48 @@
+package daemon
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"os/exec"
+	"time"
+
+	"github.com/muster/muster/daemon/node"
+)
+
+const (
+	// evacuationLimit limits how long a host shutdown waits for this node's tasks to move.
+	// TimeoutStopSec in muster.service is longer.
+	evacuationLimit = 60 * time.Second
+	// systemdTimeout limits a query to systemd.
+	systemdTimeout = 2 * time.Second
+)
+
+// untilStop returns a context that is canceled after ctx. If the host is shutting down,
+// cancellation waits until the tasks have moved off the node.
+func untilStop(ctx context.Context, n *node.Node, log *slog.Logger) (_ context.Context, stop func()) {
+	running, end := context.WithCancel(context.WithoutCancel(ctx))
+	watch := context.AfterFunc(ctx, func() {
+		defer end()
+		if !machineStops(running) {
+			return
+		}
+		log.InfoContext(running, "the machine shuts down: tasks move to other nodes", "limit", evacuationLimit)
+		limit, cancel := context.WithTimeout(running, evacuationLimit)
+		defer cancel()
+		if err := n.Evacuate(limit); err != nil {
+			log.WarnContext(running, "the machine shuts down with tasks on it", "err", err)
+		}
+	})
+	return running, func() { watch(); end() }
+}
+
+// machineStops queries systemd and reports whether the host is shutting down. Without systemd, a
+// shutdown cannot be distinguished from a daemon restart.
+func machineStops(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, systemdTimeout)
+	defer cancel()
+	// Ignore the error: systemctl has a different exit status for each state (systemctl(1)).
+	out, _ := exec.CommandContext(ctx, "systemctl", "is-system-running").Output()
+	return string(bytes.TrimSpace(out)) == "stopping"
+}

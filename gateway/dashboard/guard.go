@@ -1,0 +1,143 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+
+	"github.com/muster/muster/gateway/dashboard/session"
+	"github.com/muster/muster/gateway/dashboard/view"
+	"github.com/muster/muster/proto/audit"
+	"github.com/muster/muster/proto/call"
+)
+
+const (
+	contentPolicy = "default-src 'none'; script-src 'self'; connect-src 'self'; img-src 'self'; " +
+		"base-uri 'none'; form-action 'self'; frame-ancestors 'none'; style-src 'self'"
+	// maxRequest limits a request's header and its body, each in bytes.
+	maxRequest = 64 << 10
+)
+
+// ServeHTTP applies the checks for all requests, with or without a session.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	h := w.Header()
+	h.Set("Content-Security-Policy", contentPolicy)
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Referrer-Policy", "same-origin")
+	h.Set("Cross-Origin-Opener-Policy", "same-origin")
+	h.Set("Cross-Origin-Resource-Policy", "same-origin")
+	h.Set("Cache-Control", "no-store")
+	r.Body = http.MaxBytesReader(w, r.Body, maxRequest)
+	switch {
+	case !s.isOwnHost(r.Host):
+		http.Error(w, "unknown host: use an IP address, localhost, or a name in the dashboard's certificate", http.StatusMisdirectedRequest)
+	case writes(r) && r.Header.Get("Origin") != s.scheme()+"://"+r.Host:
+		s.audit(r, nil, "a change from a page of another origin")
+		http.Error(w, "this request does not come from a page of the dashboard", http.StatusForbidden)
+	default:
+		s.mux.ServeHTTP(w, r)
+	}
+}
+
+// isOwnHost rejects host names that a third party could point here (DNS rebinding). Any port is
+// allowed, because it can differ behind "ssh -L".
+func (s *Server) isOwnHost(hostPort string) bool {
+	host := (&url.URL{Host: hostPort}).Hostname()
+	return host == "localhost" || net.ParseIP(host) != nil || s.cert != nil && s.cert.leaf().VerifyHostname(host) == nil
+}
+
+// writes reports whether a request can change something. A WebSocket can.
+func writes(r *http.Request) bool {
+	return r.Method != http.MethodGet && r.Method != http.MethodHead || len(r.Header.Values("Upgrade")) > 0
+}
+
+// guard serves a route to sessions that have the required role, until the session ends.
+func (s *Server) guard(rt route) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
+			// This is a shared link or a request triggered by another site. Require a click to
+			// distinguish them.
+			writeNotice(w, http.StatusForbidden, view.Notice{Text: "This link was opened from another site.", Continue: r.URL.RequestURI()})
+			return
+		}
+		signedIn := s.sessions.Use(r.Context(), sessionID(r), func(ctx context.Context, who *session.Session) {
+			if who.User != "" {
+				ctx = call.AsPerson(ctx, who.CredentialID, r.RemoteAddr)
+			} else {
+				ctx = call.AsUser(ctx, linkUser(who), r.RemoteAddr)
+			}
+			// Scripts can set no other header on a WebSocket.
+			verified := who.HasCSRF(cmp.Or(r.Header.Get("X-Csrf-Token"), r.Header.Get("Sec-WebSocket-Protocol")))
+			switch {
+			case writes(r) && !verified:
+				s.audit(r, who, rt.pattern+" without the CSRF token")
+				refuse(w, r, http.StatusForbidden, "The CSRF token is missing or wrong. Sign in again, with JavaScript enabled.")
+			case who.Role < rt.role:
+				s.audit(r, who, fmt.Sprintf("%s needs the role %s", rt.pattern, rt.role))
+				refuse(w, r, http.StatusForbidden, fmt.Sprintf("This needs the role %s; you are signed in as %s.", rt.role, who.Role))
+			default:
+				s.admit(w, r.WithContext(ctx), rt, who, verified)
+			}
+		})
+		const notSignedIn = `You are not signed in. Run "muster dashboard" for a link.`
+		switch {
+		case signedIn:
+		case writes(r):
+			s.audit(r, nil, rt.pattern+" without a session")
+			refuse(w, r, http.StatusUnauthorized, notSignedIn)
+		default:
+			writeNotice(w, http.StatusUnauthorized, view.Notice{Text: notSignedIn, AskToken: s.cfg.Users})
+		}
+	}
+}
+
+// linkUser returns the user name recorded for the calls of a session that was started with a link.
+func linkUser(who *session.Session) string { return "dashboard:" + who.Role.String() }
+
+// audit records a rejected request. who is nil without a session.
+func (s *Server) audit(r *http.Request, who *session.Session, why string) {
+	p := call.Principal{Kind: call.Anonymous, Addr: r.RemoteAddr}
+	switch {
+	case who == nil:
+	case who.User == "":
+		p.Kind, p.User = call.Local, linkUser(who)
+	default:
+		p.Kind, p.User, p.CredentialID = call.Person, who.User, who.CredentialID
+	}
+	s.cfg.Refused.Refuse(r.Context(), p, audit.Dashboard, why)
+}
+
+// admit serves a request that has passed every check, unless too many requests are in progress.
+func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt route, who *session.Session, verified bool) {
+	// Count each role and each user's session separately, so that no one can lock out an admin.
+	open := &s.requests[who.Role]
+	if who.User != "" {
+		open = &who.Requests
+	}
+	defer open.Add(-1)
+	if open.Add(1) > maxRequests {
+		refuse(w, r, http.StatusTooManyRequests, fmt.Sprintf("%d pages and shells are open already. Close some.", maxRequests))
+		return
+	}
+	conn, err := s.cfg.Connect()
+	if err != nil {
+		refuse(w, r, http.StatusBadGateway, view.Message(err))
+		return
+	}
+	rt.serve(w, r, &view.Request{
+		Conn: conn, URL: r.URL, Name: r.PathValue("name"), Role: who.Name(), Admin: who.Role == session.Admin, Verified: verified,
+		Allows: func(method, path string) bool { return s.allows(who.Role, method, path) },
+	})
+}
+
+// withInlineStyles relaxes the content policy for the terminal, which writes its colors into style
+// elements and attributes.
+func withInlineStyles(serve handler) handler {
+	return func(w http.ResponseWriter, r *http.Request, req *view.Request) {
+		w.Header().Set("Content-Security-Policy", contentPolicy+" 'unsafe-inline'")
+		serve(w, r, req)
+	}
+}

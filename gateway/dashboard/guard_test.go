@@ -1,0 +1,146 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/gateway/dashboard/assets"
+	"github.com/muster/muster/gateway/dashboard/session"
+	"github.com/muster/muster/proto/call"
+)
+
+const (
+	origin = "http://127.0.0.1:2378"
+	// admitted is the status of a request that passes the guard: these tests have no cluster.
+	admitted = http.StatusBadGateway
+)
+
+func newServer(t *testing.T, addr string, cfg Config) *Server {
+	t.Helper()
+	cfg.Addr, cfg.Log = netip.MustParseAddrPort(addr), slog.New(slog.DiscardHandler)
+	cfg.Connect = func() (grpc.ClientConnInterface, error) { return nil, errors.New("no cluster") }
+	s, err := New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// send sends a request as a session's pages do, with the given headers as overrides.
+func send(s *Server, role session.Role, request string, headers ...string) *httptest.ResponseRecorder {
+	who := s.sessions.Redeem(s.sessions.Issue(role))
+	method, path, _ := strings.Cut(request, " ")
+	r := httptest.NewRequest(method, origin+path, nil)
+	for _, header := range append([]string{"Origin: " + origin, "Cookie: muster-2378=" + who.ID, "X-Csrf-Token: " + who.CSRF}, headers...) {
+		key, value, _ := strings.Cut(header, ": ")
+		r.Header.Set(key, value)
+	}
+	r.Host = cmp.Or(r.Header.Get("Host"), r.Host)
+	w := httptest.NewRecorder()
+	s.ServeHTTP(w, r)
+	return w
+}
+
+func TestEveryRouteNeedsItsRole(t *testing.T) {
+	s := newServer(t, "127.0.0.1:2378", Config{})
+	forAdmins := regexp.MustCompile(`/(shell|exec)$|^POST .*/(update|remove)$`)
+	forOperators := regexp.MustCompile(`/(spec|update)$|^POST /.*/`)
+	for _, rt := range s.routes() {
+		request := strings.NewReplacer("{name}", "web", "{$}", "").Replace(rt.pattern)
+		for role, may := range map[session.Role]bool{
+			session.Viewer:   !forAdmins.MatchString(request) && !forOperators.MatchString(request),
+			session.Operator: !forAdmins.MatchString(request),
+			session.Admin:    true,
+		} {
+			method, path, _ := strings.Cut(request, " ")
+			if code := send(s, role, request).Code; (code == admitted) != may || s.allows(role, method, path) != may {
+				t.Errorf("%s as %s: status %d; it should be allowed: %t", request, role, code, may)
+			}
+		}
+		if code := send(s, session.Admin, request, "Cookie: muster-2378=guess").Code; code != http.StatusUnauthorized {
+			t.Errorf("%s without a session: status %d", request, code)
+		}
+	}
+}
+
+func TestForgedRequests(t *testing.T) {
+	s := newServer(t, "127.0.0.1:2378", Config{})
+	const post, socket, upgrade = "POST /services/web/remove", "GET /tasks/t/exec", "Upgrade: websocket"
+	for name, tt := range map[string]struct {
+		request string
+		headers []string
+		want    int
+	}{
+		"a cookie alone":           {post, []string{"X-Csrf-Token: "}, 403},
+		"a wrong token":            {post, []string{"X-Csrf-Token: guess"}, 403},
+		"no origin":                {post, []string{"Origin: "}, 403},
+		"another port":             {post, []string{"Origin: http://127.0.0.1:8080"}, 403},
+		"a foreign login":          {"POST /login", []string{"Origin: http://example.org"}, 403},
+		"a socket":                 {socket, []string{upgrade}, admitted},
+		"a foreign socket":         {socket, []string{upgrade, "Origin: http://example.org"}, 403},
+		"a socket by cookie alone": {socket, []string{upgrade, "X-Csrf-Token: "}, 403},
+		"a page for another site":  {"GET /services/web/why", []string{"Sec-Fetch-Site: same-site"}, 403},
+		"a rebound name":           {"GET /", []string{"Host: example.org:2378"}, 421},
+		"localhost":                {"GET /", []string{"Host: localhost:2378"}, admitted},
+		"an asset":                 {"GET /assets/" + assets.Version() + "/static/style.css", []string{"Cookie: "}, 200},
+		"a file beside the assets": {"GET /assets/" + assets.Version() + "/static%2f..%2fassets.go", nil, 404},
+	} {
+		w := send(s, session.Admin, tt.request, tt.headers...)
+		policy := w.Header().Get("Content-Security-Policy")
+		if w.Code != tt.want || !strings.Contains(policy, "default-src 'none'") || strings.Contains(policy, "unsafe") {
+			t.Errorf("%s: status %d, want %d; policy %q", name, w.Code, tt.want, policy)
+		}
+	}
+}
+
+func TestViewersCannotLockAdminsOut(t *testing.T) {
+	s := newServer(t, "127.0.0.1:2378", Config{})
+	s.requests[session.Viewer].Store(maxRequests)
+	if viewer, admin := send(s, session.Viewer, "GET /").Code, send(s, session.Admin, "GET /").Code; viewer != http.StatusTooManyRequests || admin != admitted {
+		t.Errorf("a viewer gets %d, an admin %d", viewer, admin)
+	}
+}
+
+func TestLinkSignsInOnce(t *testing.T) {
+	s := newServer(t, "0.0.0.0:2378", Config{StateDir: t.TempDir(), Hostname: "m1"})
+	link := s.Link(session.Viewer, "192.0.2.1").GetUrl()
+	s.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, link, nil)) // a preview
+	login, form, _ := strings.Cut(link, "?")
+	for _, want := range []string{`^200 __Host-muster-2378=\w{26}; .*HttpOnly; Secure; SameSite=Strict$`, `^401 $`} {
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, login, strings.NewReader(form))
+		r.Header = http.Header{"Origin": {"https://192.0.2.1:2378"}, "Content-Type": {"application/x-www-form-urlencoded"}}
+		s.ServeHTTP(w, r)
+		if got := fmt.Sprint(w.Code, " ", w.Header().Get("Set-Cookie")); !regexp.MustCompile(want).MatchString(got) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestRefusalsAreAudited(t *testing.T) {
+	var got []string
+	s := newServer(t, "127.0.0.1:2378", Config{Refused: func(_ context.Context, who call.Principal, _, why string) {
+		got = append(got, who.User+" "+call.Host(who.Addr)+" "+why)
+	}})
+	send(s, session.Viewer, "POST /services/web/remove")
+	send(s, session.Admin, "POST /services/web/remove", "Cookie: muster-2378=guess")
+	send(s, session.Admin, "POST /login")
+	if want := []string{
+		"dashboard:viewer 192.0.2.1 POST /services/{name}/remove needs the role admin",
+		" 192.0.2.1 POST /services/{name}/remove without a session",
+		" 192.0.2.1 the link or the token is not valid",
+	}; !slices.Equal(got, want) {
+		t.Errorf("got %q", got)
+	}
+}

@@ -1,0 +1,106 @@
+package dashboard
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/gateway/dashboard/session"
+	"github.com/muster/muster/gateway/dashboard/view"
+	eventspb "github.com/muster/muster/proto/events/v1"
+)
+
+const (
+	// The delay between two loads of a live page is restFactor times the duration of the previous
+	// load, and at least minRest. Larger clusters are therefore queried less often.
+	restFactor = 4
+	minRest    = 250 * time.Millisecond
+	// pingInterval is how often a ping is sent during a long delay.
+	pingInterval = 10 * time.Second
+
+	eventStreamType = "text/event-stream"
+)
+
+// page serves a page as HTML or, at the same URL, its changes as server-sent events.
+func page(subject view.Finder, content view.Content) handler {
+	return func(w http.ResponseWriter, r *http.Request, req *view.Request) {
+		load := func(ctx context.Context) *view.Page { return view.Load(ctx, req, subject, content) }
+		if r.Header.Get("Accept") == eventStreamType && content.Refresh > 0 {
+			out := newEventWriter(w, r)
+			defer out.close()
+			follow(r.Context(), out, req.Conn, load)
+			return
+		}
+		p := load(r.Context())
+		html, err := p.Document()
+		if err != nil {
+			refuse(w, r, http.StatusInternalServerError, view.Message(err))
+			return
+		}
+		writeHTML(w, r, statusOf(p.Err), html)
+	}
+}
+
+// follow sends a page whenever it changes, until ctx is done or the client disconnects. Nothing is
+// queued, so a slow client skips states.
+func follow(ctx context.Context, out *eventWriter, conn grpc.ClientConnInterface, load func(context.Context) *view.Page) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var changed <-chan struct{}
+	for ctx.Err() == nil {
+		began := time.Now()
+		p := load(ctx)
+		if ctx.Err() != nil || out.sendPage(p) != nil {
+			break
+		}
+		if changed == nil && p.Err == nil {
+			changed = watch(ctx, conn, p.Subject.EventFilters)
+		}
+		rest := max(restFactor*time.Since(began), minRest)
+		if p.Err != nil && p.Data == nil {
+			rest = min(rest, pingInterval) // the time was spent waiting for a leader
+		}
+		keepAlive(ctx, out, rest)
+		wait(ctx, p.Refresh-rest, changed)
+	}
+	if errors.Is(context.Cause(ctx), session.ErrEnded) {
+		_ = out.send("ended", "") // last event, so the error is irrelevant
+	}
+}
+
+// keepAlive waits for rest and sends pings so that the browser does not consider the stream dead.
+func keepAlive(ctx context.Context, out *eventWriter, rest time.Duration) {
+	for ; rest > pingInterval && ctx.Err() == nil; rest -= pingInterval {
+		wait(ctx, pingInterval, nil)
+		_ = out.send("ping", "") // sendPage will fail too
+	}
+	wait(ctx, rest, nil)
+}
+
+func wait(ctx context.Context, d time.Duration, wake <-chan struct{}) {
+	select {
+	case <-ctx.Done():
+	case <-wake:
+	case <-time.After(d):
+	}
+}
+
+// watch signals when the cluster has events that match the filters.
+func watch(ctx context.Context, conn grpc.ClientConnInterface, filters []string) <-chan struct{} {
+	changed := make(chan struct{}, 1)
+	signal := func(r *eventspb.WatchEventsResponse) error { //nolint:unparam // the shape that Follow calls
+		if len(r.GetEvents()) > 0 && len(changed) == 0 { // this is the only sender
+			changed <- struct{}{}
+		}
+		return nil
+	}
+	go func() {
+		// If this fails, the page still refreshes on its timer and shows the error.
+		_ = client.FollowEvents(ctx, eventspb.NewEventServiceClient(conn), &eventspb.WatchEventsRequest{Filters: filters}, signal, nil)
+	}()
+	return changed
+}

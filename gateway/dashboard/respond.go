@@ -1,0 +1,86 @@
+package dashboard
+
+import (
+	"compress/gzip"
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/gateway/dashboard/assets"
+	"github.com/muster/muster/gateway/dashboard/view"
+)
+
+const htmlType = "text/html; charset=utf-8"
+
+// useGzip reports whether the client accepts gzip, and if so declares it in the response.
+func useGzip(w http.ResponseWriter, r *http.Request) bool {
+	w.Header().Set("Vary", "Accept-Encoding")
+	if !strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
+		return false
+	}
+	w.Header().Set("Content-Encoding", "gzip")
+	return true
+}
+
+// writeHTML sends a page. It ignores write errors, because the client is gone.
+func writeHTML(w http.ResponseWriter, r *http.Request, status int, body []byte) {
+	w.Header().Set("Content-Type", htmlType)
+	var out io.Writer = w
+	if useGzip(w, r) {
+		zip := gzip.NewWriter(w)
+		defer zip.Close()
+		out = zip
+	}
+	w.WriteHeader(status)
+	_, _ = out.Write(body)
+}
+
+// writeNotice does not compress, because the compressed size could leak the secrets in a notice.
+func writeNotice(w http.ResponseWriter, status int, notice view.Notice) {
+	w.Header().Set("Content-Type", htmlType)
+	w.WriteHeader(status)
+	_ = notice.Write(w) // the client has disconnected
+}
+
+// refuse sends the reason for rejecting a request: as plain text to a script, or as a page to a
+// user.
+func refuse(w http.ResponseWriter, r *http.Request, status int, why string) {
+	if writes(r) {
+		http.Error(w, why, status)
+		return
+	}
+	writeNotice(w, status, view.Notice{Text: why})
+}
+
+func statusOf(err error) int {
+	switch {
+	case err == nil:
+		return http.StatusOK
+	case errdefs.IsUnauthorized(err), errdefs.IsPermissionDenied(err):
+		return http.StatusForbidden
+	case errdefs.IsNotFound(err):
+		return http.StatusNotFound
+	case errdefs.IsInvalidArgument(err), errdefs.IsOutOfRange(err):
+		return http.StatusBadRequest
+	case errdefs.IsConflict(err), errdefs.IsFailedPrecondition(err), errdefs.IsAlreadyExists(err):
+		return http.StatusConflict
+	}
+	return http.StatusBadGateway
+}
+
+func serveAsset(w http.ResponseWriter, r *http.Request) {
+	asset, ok := assets.Get(r.PathValue("file"))
+	if !ok || r.PathValue("version") != assets.Version() {
+		http.NotFound(w, r)
+		return
+	}
+	w.Header().Set("Cache-Control", "max-age=31536000, immutable")
+	w.Header().Set("Content-Type", asset.MediaType)
+	content := asset.Content
+	if useGzip(w, r) {
+		content = asset.Gzip
+	}
+	_, _ = w.Write(content) // the client has disconnected
+}

@@ -1,0 +1,130 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"path/filepath"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/gateway/dashboard/session"
+	"github.com/muster/muster/internal/quota"
+	"github.com/muster/muster/proto/audit"
+	nodepb "github.com/muster/muster/proto/node/v1"
+)
+
+// The maximum number of open connections, in total and per address.
+const maxConnections, maxConnectionsEach = 1024, 64
+
+const (
+	// maxRequests limits the in-flight requests per role, which are mostly live pages and shells.
+	maxRequests  = 32
+	readTimeout  = 10 * time.Second
+	writeTimeout = time.Minute
+)
+
+// Config configures a dashboard.
+type Config struct {
+	// Addr is the listen address. Any address other than loopback uses TLS.
+	Addr netip.AddrPort
+	// CertFile and KeyFile are a PEM certificate and key. They enable TLS even on loopback.
+	CertFile, KeyFile string
+	// StateDir stores the self-signed certificate for Hostname, which is used if TLS is required and
+	// no certificate is configured.
+	StateDir, Hostname string
+	// Connect returns the connection to the managers' API. It is called for each request of a
+	// session.
+	Connect func() (grpc.ClientConnInterface, error)
+	// Users lets the cluster's users sign in with their tokens. Connect must then use the daemon's
+	// socket, the only place where a call can act as a user.
+	Users bool
+	// Refused is notified of the changes and sign-ins that the dashboard itself rejects; may be nil.
+	Refused audit.Refuser
+	Log     *slog.Logger
+}
+
+// Server is a dashboard.
+type Server struct {
+	cfg      Config
+	cert     *certificate // nil without TLS
+	sessions session.Store
+	mux      http.ServeMux
+	roles    map[string]session.Role // by pattern
+	requests [session.Admin + 1]atomic.Int32
+}
+
+// New returns a dashboard. It fails if the certificate cannot be read or generated.
+func New(cfg Config) (s *Server, err error) {
+	s = &Server{cfg: cfg, roles: make(map[string]session.Role)}
+	switch {
+	case cfg.CertFile != "":
+		s.cert, err = loadCertificate(cfg.CertFile, cfg.KeyFile)
+	case !cfg.Addr.Addr().IsLoopback():
+		s.cert, err = selfSigned(filepath.Join(cfg.StateDir, "dashboard.pem"), cfg.Hostname)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("certificate of the dashboard: %w", err)
+	}
+	s.register()
+	return s, nil
+}
+
+// Serve serves on l, which listens at Config.Addr, until ctx is done. It closes l.
+func (s *Server) Serve(ctx context.Context, l net.Listener) (err error) {
+	server := &http.Server{
+		Handler:        s,
+		BaseContext:    func(net.Listener) context.Context { return ctx },
+		ReadTimeout:    readTimeout,
+		WriteTimeout:   writeTimeout,
+		MaxHeaderBytes: maxRequest,
+		// Mostly failed handshakes, which an unauthenticated client could use to flood the log.
+		ErrorLog: slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelDebug),
+	}
+	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
+	l = quota.Listener(l, maxConnections, maxConnectionsEach)
+	if s.cert == nil {
+		err = server.Serve(l)
+	} else {
+		server.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: s.cert.get}
+		err = server.ServeTLS(l, "", "")
+	}
+	if errors.Is(err, http.ErrServerClosed) {
+		return nil
+	}
+	return fmt.Errorf("serve the dashboard: %w", err)
+}
+
+// Link returns a URL that starts one session with the role. nodeAddr, which may be empty, is the
+// host's IP address for a dashboard that listens on all addresses.
+func (s *Server) Link(role session.Role, nodeAddr string) *nodepb.CreateDashboardLinkResponse {
+	host := s.cfg.Addr.Addr().String()
+	if s.cfg.Addr.Addr().IsUnspecified() {
+		host = cmp.Or(nodeAddr, s.cfg.Hostname)
+	}
+	link := &nodepb.CreateDashboardLinkResponse{}
+	if s.cfg.CertFile != "" {
+		host = cmp.Or(s.cert.name(), host)
+	} else if s.cert != nil {
+		link.Fingerprint = fmt.Sprintf("%x", sha256.Sum256(s.cert.leaf().Raw))
+	}
+	link.Url = s.scheme() + "://" + net.JoinHostPort(host, strconv.Itoa(int(s.cfg.Addr.Port()))) + "/login?token=" + s.sessions.Issue(role)
+	return link
+}
+
+func (s *Server) scheme() string {
+	if s.cert == nil {
+		return "http"
+	}
+	return "https"
+}

@@ -1,0 +1,135 @@
+package view
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/muster/muster/client"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/network"
+)
+
+var (
+	// Topology draws networks as vertical lines and services as horizontal lines that join them.
+	// Unlike a graph, this layout stays legible with hundreds of services.
+	Topology = Content{template: "topology", load: loadTopology, Refresh: refreshSlow}
+	// Members lists the tasks in a network.
+	Members = Content{template: "members", load: loadMembers, Refresh: refreshSlow}
+)
+
+type topology struct {
+	Networks list[networkRow]
+	// Columns lists the networks that the services on this page are attached to.
+	Columns  []string
+	Services list[topologyRow]
+}
+
+type networkRow struct {
+	Name, Traits    string
+	Subnets         []string
+	Services, Tasks uint32
+}
+
+func (n networkRow) texts() []string { return append([]string{n.Name, n.Traits}, n.Subnets...) }
+
+type topologyRow struct {
+	serviceRow
+	Networks []string
+}
+
+func (t topologyRow) texts() []string { return append([]string{t.Name, t.Ports}, t.Networks...) }
+
+// In reports whether the service is in the network.
+func (t topologyRow) In(name string) bool { return slices.Contains(t.Networks, name) }
+
+func networkRowOf(v *controlpb.NetworkView) networkRow {
+	n := v.GetNetwork()
+	traits := map[string]bool{
+		"published ports": n.GetSpec().GetIngress(), "encrypted": n.GetEncrypted(), "internal": n.GetSpec().GetInternal(),
+		"per node": n.GetSpec().GetLocal(), "attachable": n.GetSpec().GetAttachable(), "denies by default": network.Denies(n.GetSpec()),
+	}
+	maps.DeleteFunc(traits, func(_ string, has bool) bool { return !has })
+	return networkRow{
+		Name: n.GetSpec().GetName(), Subnets: n.GetSubnets(), Traits: strings.Join(slices.Sorted(maps.Keys(traits)), ", "),
+		Services: v.GetServices(), Tasks: v.GetTasks(),
+	}
+}
+
+func loadTopology(ctx context.Context, r *Request, _ *Subject) (any, error) {
+	views, err := client.ListNetworks(ctx, controlpb.NewNetworkServiceClient(r.Conn))
+	if err != nil {
+		return nil, err
+	}
+	services, err := serviceRows(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	var networks []networkRow
+	for _, v := range views {
+		networks = append(networks, networkRowOf(v))
+	}
+	slices.SortFunc(networks, func(a, b networkRow) int { return cmp.Compare(a.Name, b.Name) })
+	data := topology{Networks: search(r, networks), Services: search(r, connected(services))}
+	for _, row := range data.Services.Rows {
+		data.Columns = append(data.Columns, row.Networks...)
+	}
+	slices.Sort(data.Columns)
+	data.Columns = slices.Compact(data.Columns)
+	return data, nil
+}
+
+// connected returns the services that attach to a network or publish a port, grouped by their
+// networks.
+func connected(services []serviceRow) (rows []topologyRow) {
+	for _, svc := range services {
+		row := topologyRow{serviceRow: svc}
+		for _, a := range svc.view.GetService().GetSpec().GetTask().GetNetworks() {
+			row.Networks = append(row.Networks, a.GetNetwork())
+		}
+		slices.Sort(row.Networks)
+		if len(row.Networks) > 0 || row.Ports != "" {
+			rows = append(rows, row)
+		}
+	}
+	slices.SortStableFunc(rows, func(a, b topologyRow) int { return slices.Compare(a.Networks, b.Networks) })
+	return rows
+}
+
+// Network finds a network.
+func Network(ctx context.Context, r *Request) (s *Subject, err error) {
+	s = &Subject{Section: "Networks", Title: r.Name}
+	if s.network, err = controlpb.NewNetworkServiceClient(r.Conn).GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: r.Name}); err != nil {
+		return s, err
+	}
+	n := s.network.GetNetwork()
+	row := networkRowOf(&controlpb.NetworkView{Network: n})
+	s.Title, s.Facts = row.Name, []fact{plain("Subnets", strings.Join(row.Subnets, ", ")), plain("Properties", row.Traits), plain("Created", ago(n.GetCreatedAt()))}
+	return s, s.loadNodes(ctx, r)
+}
+
+type memberRow struct {
+	Service, Task, Node link
+	Virtual, Addresses  []string
+}
+
+func (m memberRow) texts() []string {
+	return slices.Concat(m.Virtual, m.Addresses, []string{m.Service.Text, m.Task.Text, m.Node.Text})
+}
+
+func loadMembers(_ context.Context, r *Request, s *Subject) (any, error) {
+	var rows []memberRow
+	for _, user := range s.network.GetUsers() {
+		row := memberRow{Service: serviceLink(user.GetName()), Virtual: user.GetVirtual()}
+		if len(user.GetTasks()) == 0 {
+			rows = append(rows, row)
+		}
+		for _, t := range user.GetTasks() {
+			row.Task, row.Node, row.Addresses = link{Text: t.GetName(), Path: "/tasks/" + t.GetId()}, s.nodeLink(t.GetNodeId()), t.GetAddresses()
+			rows = append(rows, row)
+		}
+	}
+	return search(r, rows), nil
+}

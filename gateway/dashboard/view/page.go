@@ -1,0 +1,121 @@
+// Package view builds the dashboard's pages: it queries the cluster and renders HTML. It is
+// read-only and independent of HTTP and sessions.
+//
+// A page consists of a [Subject], which is its heading, and a [Content] below it. The URL fully
+// determines the page's selection of data.
+package view
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/internal/errtext"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+const (
+	// subjectTimeout is longer than an election.
+	subjectTimeout = 8 * time.Second
+	// contentTimeout is longer than the slowest call, Why.
+	contentTimeout = 25 * time.Second
+
+	// Ages, metrics and log lines change without an event.
+	refreshFast = time.Second
+	refreshSlow = 5 * time.Second
+)
+
+// Request is a request for a page.
+type Request struct {
+	Conn grpc.ClientConnInterface
+	URL  *url.URL
+	// Name is the object that the path names, if any.
+	Name string
+	// Role is the signed-in user or role name. Allows reports whether the session may send a request.
+	Role   string
+	Allows func(method, path string) bool
+	// Admin is set if the session has the admin role. A session started with a link calls with root's
+	// permissions, so the cluster hides nothing from it.
+	Admin bool
+	// Verified is set if the request included the CSRF token and not just the cookie, which may leak.
+	// Only then are plans computed and variable values shown.
+	Verified bool
+
+	// oldestLine is the time of the first line of a full page of logs, from the last load.
+	oldestLine *timestamppb.Timestamp
+}
+
+// Param returns a parameter of the query.
+func (r *Request) Param(key string) string { return r.URL.Query().Get(key) }
+
+// With returns the page's URL with one parameter changed.
+func (r *Request) With(key string, value any) string {
+	query := r.URL.Query()
+	query.Set(key, fmt.Sprint(value))
+	return "?" + query.Encode()
+}
+
+// Services returns a client for services.
+func (r *Request) Services() controlpb.ServiceServiceClient {
+	return controlpb.NewServiceServiceClient(r.Conn)
+}
+
+// Nodes returns a client for nodes.
+func (r *Request) Nodes() controlpb.NodeServiceClient { return controlpb.NewNodeServiceClient(r.Conn) }
+
+// Content is the part of a page below its subject.
+type Content struct {
+	// Refresh is the reload interval in the absence of events, or 0 if the page is not live.
+	Refresh time.Duration
+
+	template string
+	load     func(context.Context, *Request, *Subject) (any, error)
+	// leaderless content is loaded even if its subject failed to load.
+	leaderless bool
+}
+
+// Missing is the content for an unknown path.
+var Missing = Content{load: func(_ context.Context, r *Request, _ *Subject) (any, error) {
+	return nil, fmt.Errorf("no page %.100q: %w", r.URL.Path, errdefs.ErrNotFound)
+}}
+
+// Page is the data that the templates render.
+type Page struct {
+	*Request
+	Content
+	Subject *Subject
+	// Data is the loaded content. On error it is nil, or holds the data for the form in which the
+	// user can correct the error.
+	Data any
+	Err  error
+}
+
+// Load queries the cluster for a page's data. A page with an error still renders.
+func Load(ctx context.Context, r *Request, find Finder, content Content) *Page {
+	p := &Page{Request: r, Content: content}
+	findCtx, cancel := context.WithTimeout(ctx, subjectTimeout)
+	defer cancel()
+	if p.Subject, p.Err = find(findCtx, r); p.Err != nil && !content.leaderless {
+		return p
+	}
+	ctx, cancel = context.WithTimeout(ctx, contentTimeout)
+	defer cancel()
+	p.Data, p.Err = content.load(ctx, r, p.Subject)
+	return p
+}
+
+// Message formats an error as one line for the user.
+func Message(err error) string {
+	if errdefs.IsDeadlineExceeded(err) {
+		return "the cluster did not answer in time; its managers may have no quorum"
+	}
+	return errtext.Line(err)
+}
+
+// TimedOut reports whether the page's request to the cluster timed out.
+func (p *Page) TimedOut() bool { return errdefs.IsDeadlineExceeded(p.Err) }

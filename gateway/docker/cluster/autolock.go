@@ -1,0 +1,61 @@
+package cluster
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/moby/moby/api/types/swarm"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/gateway/docker/rest"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+)
+
+// specUpdate is a swarm.Spec that records whether autolock was specified. Docker disables autolock
+// when it is omitted, so a script that changes another setting unlocks all managers.
+type specUpdate struct {
+	swarm.Spec
+	EncryptionConfig struct{ AutoLockManagers *bool }
+}
+
+// over returns the spec. Autolock keeps its value from current unless it was specified.
+func (u specUpdate) over(current *clusterpb.ClusterSpec) swarm.Spec {
+	u.Spec.EncryptionConfig.AutoLockManagers = current.GetAutolock()
+	if on := u.EncryptionConfig.AutoLockManagers; on != nil {
+		u.Spec.EncryptionConfig.AutoLockManagers = *on
+	}
+	return u.Spec
+}
+
+func (h handlers) turnAutolockOn(ctx context.Context) error {
+	r, err := h.cluster.GetCluster(ctx, &controlpb.GetClusterRequest{})
+	if err != nil {
+		return err
+	}
+	next := &clusterpb.ClusterSpec{Autolock: true}
+	proto.Merge(next, r.GetCluster().GetSpec())
+	_, err = h.cluster.UpdateCluster(ctx, &controlpb.UpdateClusterRequest{Version: r.GetCluster().GetVersion(), Spec: next})
+	return err
+}
+
+// unlockKey waits for the managers, because clients request the key right after changing it.
+func (h handlers) unlockKey(ctx context.Context, c *rest.Call) error {
+	r, err := h.cluster.GetUnlockKey(ctx, &controlpb.GetUnlockKeyRequest{Confirm: true})
+	if err != nil {
+		return err
+	}
+	return c.JSON(http.StatusOK, swarm.UnlockKeyResponse{UnlockKey: r.GetKey()})
+}
+
+func (h handlers) unlock(ctx context.Context, c *rest.Call) error {
+	var body swarm.UnlockRequest
+	if err := c.Decode(&body); err != nil {
+		return err
+	}
+	if _, err := h.local.Unlock(ctx, &nodepb.UnlockRequest{Key: body.UnlockKey}); err != nil {
+		return err
+	}
+	return c.Status(http.StatusOK)
+}

@@ -1,0 +1,75 @@
+package cluster
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/gateway/docker/rest"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+func (h handlers) inspectSwarm(ctx context.Context, c *rest.Call) error {
+	r, err := h.cluster.GetCluster(ctx, &controlpb.GetClusterRequest{})
+	if err != nil {
+		return err
+	}
+	worker, err := h.cluster.GetJoinToken(ctx, &controlpb.GetJoinTokenRequest{Role: clusterpb.NodeRole_NODE_ROLE_WORKER})
+	if errdefs.IsPermissionDenied(err) { // the tokens are for admins
+		return c.JSON(http.StatusOK, swarm.Swarm{ClusterInfo: docker.ClusterInfoOf(r.GetCluster())})
+	}
+	if err != nil {
+		return err
+	}
+	manager, err := h.cluster.GetJoinToken(ctx, &controlpb.GetJoinTokenRequest{Role: clusterpb.NodeRole_NODE_ROLE_MANAGER})
+	if err != nil {
+		return err
+	}
+	return c.JSON(http.StatusOK, swarm.Swarm{
+		ClusterInfo: docker.ClusterInfoOf(r.GetCluster()),
+		JoinTokens:  swarm.JoinTokens{Worker: worker.GetToken(), Manager: manager.GetToken()},
+	})
+}
+
+// updateSwarm writes the settings first, so that a stale version rotates no token.
+func (h handlers) updateSwarm(ctx context.Context, c *rest.Call) error {
+	version, err := c.ObjectVersion()
+	if err != nil {
+		return err
+	}
+	var body specUpdate
+	if err := c.Decode(&body); err != nil {
+		return err
+	}
+	current, err := h.cluster.GetCluster(ctx, &controlpb.GetClusterRequest{})
+	if err != nil {
+		return err
+	}
+	next, err := clusterSpec(body.over(current.GetCluster().GetSpec()), current.GetCluster().GetSpec())
+	if err != nil {
+		return err
+	}
+	if err := h.putSpec(ctx, version, current.GetCluster().GetSpec(), next, body.CAConfig); err != nil {
+		return err
+	}
+	if c.Bool("rotateManagerUnlockKey") && next.GetAutolock() { // Docker ignores it without autolock
+		if _, err := h.cluster.RotateUnlockKey(ctx, &controlpb.RotateUnlockKeyRequest{}); err != nil {
+			return err
+		}
+	}
+	for key, role := range map[string]clusterpb.NodeRole{
+		"rotateWorkerToken": clusterpb.NodeRole_NODE_ROLE_WORKER, "rotateManagerToken": clusterpb.NodeRole_NODE_ROLE_MANAGER,
+	} {
+		if !c.Bool(key) {
+			continue
+		}
+		if _, err := h.cluster.RotateJoinToken(ctx, &controlpb.RotateJoinTokenRequest{Role: role}); err != nil {
+			return err
+		}
+	}
+	return c.Status(http.StatusOK)
+}

@@ -1,0 +1,88 @@
+package containers
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"net/http"
+	"path"
+
+	"github.com/containerd/containerd/v2/pkg/archive/compression"
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+
+	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/chunk"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+)
+
+// statPath sets a response header that describes the file named by the "path" parameter.
+func (a api) statPath(ctx context.Context, c *rest.Call, v view) error {
+	name := c.Query.Get("path")
+	if err := v.checkRunning(); err != nil {
+		return err
+	}
+	r, err := a.inside.StatPath(ctx, &insidepb.StatPathRequest{ContainerId: v.id(), Path: name})
+	if errdefs.IsNotFound(err) {
+		return rest.Errorf(http.StatusNotFound, "Could not find the file %s in container %s", name, c.Name)
+	}
+	if err != nil {
+		return err
+	}
+	stat, err := json.Marshal(container.PathStat{
+		Name: archiveName(name), Size: r.GetSizeBytes(), Mode: fs.FileMode(r.GetMode()), Mtime: r.GetModifiedAt().AsTime(), LinkTarget: r.GetLinkTarget(),
+	})
+	c.Header().Set("X-Docker-Container-Path-Stat", base64.StdEncoding.EncodeToString(stat))
+	return err
+}
+
+// archiveName returns the name of a path within an archive. "DIR/." and the root denote their
+// contents.
+func archiveName(name string) string {
+	if base := path.Base(path.Join("/", name)); base != "/" && path.Base(name) != "." {
+		return base
+	}
+	return "."
+}
+
+func (a api) readArchive(ctx context.Context, c *rest.Call, v view) error {
+	if err := a.statPath(ctx, c, v); err != nil {
+		return err
+	}
+	name := c.Query.Get("path")
+	stream, err := a.inside.ReadArchive(ctx, &insidepb.ReadArchiveRequest{ContainerId: v.id(), Path: name, Name: archiveName(name)})
+	if err != nil {
+		return err
+	}
+	return c.Tar(chunk.Receive(stream.Recv))
+}
+
+// writeArchive never replaces a file with a directory or the reverse, regardless of
+// noOverwriteDirNonDir. Files keep the owners recorded in the archive. That is Docker's default and
+// its documented behavior for copyUIDGID.
+func (a api) writeArchive(ctx context.Context, c *rest.Call, v view) error {
+	if err := a.statPath(ctx, c, v); err != nil {
+		return err
+	}
+	archive, err := compression.DecompressStream(c.Request.Body)
+	if err != nil {
+		return rest.Invalidf("read the archive: %v", err)
+	}
+	defer archive.Close()
+	stream, err := a.inside.WriteArchive(ctx)
+	if err != nil {
+		return err
+	}
+	err = stream.Send(&insidepb.WriteArchiveRequest{ContainerId: v.id(), Path: c.Query.Get("path"), KeepOwners: true})
+	if err == nil {
+		err = chunk.Copy(func(data []byte) error { return stream.Send(&insidepb.WriteArchiveRequest{Data: data}) }, archive)
+	}
+	if err != nil && !errors.Is(err, io.EOF) { // after io.EOF, the response carries the node's error
+		return rest.Invalidf("read the archive: %v", err)
+	}
+	_, err = stream.CloseAndRecv()
+	return err
+}

@@ -1,0 +1,154 @@
+package containers
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"net/http"
+	"syscall"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/text"
+	containerspb "github.com/muster/muster/proto/containers/v1"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
+)
+
+// killTimeout limits the wait for a killed container to exit.
+const killTimeout = 30 * time.Second
+
+func start(_ context.Context, c *rest.Call, v view) error {
+	if v.running() {
+		return c.Status(http.StatusNotModified)
+	}
+	return rest.Unsupportedf("only its service starts a container, and never twice; \"docker service update --force %s\" starts new ones", v.GetTask().GetServiceName())
+}
+
+// kill returns immediately, except that after SIGKILL it waits for the container to exit, as in
+// Docker.
+func (a api) kill(ctx context.Context, c *rest.Call, v view) error {
+	name := cmp.Or(c.Query.Get("signal"), "KILL")
+	signal, err := spec.Signal(name)
+	if err = cmp.Or(err, v.checkRunning()); err != nil {
+		return err
+	}
+	if signal == syscall.SIGKILL {
+		err = a.terminate(ctx, v, name, killTimeout)
+	} else {
+		_, err = a.inside.KillContainer(ctx, &insidepb.KillContainerRequest{ContainerId: v.id(), Signal: name})
+	}
+	return noContent(c, err)
+}
+
+// stop terminates the process. The service's restart policy then applies, as in Swarm.
+func (a api) stop(ctx context.Context, c *rest.Call, v view) error {
+	grace, err := gracePeriod(c, v)
+	if err != nil {
+		return err
+	}
+	if !v.running() {
+		return c.Status(http.StatusNotModified)
+	}
+	// A client disconnect must not leave the container half stopped.
+	ctx = context.WithoutCancel(ctx)
+	err = a.terminate(ctx, v, cmp.Or(c.Query.Get("signal"), v.spec().GetStopSignal(), "TERM"), grace)
+	if errdefs.IsDeadlineExceeded(err) {
+		err = a.terminate(ctx, v, "KILL", killTimeout)
+	}
+	return noContent(c, err)
+}
+
+// gracePeriod reads the parameter t, in seconds. A negative value is effectively unlimited.
+func gracePeriod(c *rest.Call, v view) (time.Duration, error) {
+	if c.Query.Get("t") == "" {
+		return spec.StopGracePeriod(v.spec()), nil
+	}
+	seconds, err := c.Int("t", 0)
+	if seconds < 0 || seconds > math.MaxInt32 {
+		seconds = math.MaxInt32
+	}
+	return time.Duration(seconds) * time.Second, err
+}
+
+// terminate sends a signal and waits for the container to exit. It returns DeadlineExceeded if the
+// container keeps running.
+func (a api) terminate(ctx context.Context, v view, signal string, patience time.Duration) error {
+	_, err := a.inside.KillContainer(ctx, &insidepb.KillContainerRequest{ContainerId: v.id(), Signal: signal})
+	if err == nil && v.state() == container.StatePaused {
+		// A frozen process does not handle signals. Thawing fails if SIGKILL has already killed it.
+		_, _ = a.inside.PauseTask(ctx, &insidepb.PauseTaskRequest{TaskId: pod.TaskID(v.id()), Paused: false})
+	}
+	if err == nil || errdefs.IsFailedPrecondition(err) { // it may already be exiting
+		ctx, cancel := context.WithTimeout(ctx, patience)
+		defer cancel()
+		_, err = a.containers.WaitContainer(ctx, &containerspb.WaitContainerRequest{ContainerId: v.id()})
+	}
+	if errdefs.IsNotFound(err) {
+		return nil
+	}
+	return err
+}
+
+// restart requests that the managers replace the task. The task stops with its service's stop
+// settings.
+func (a api) restart(ctx context.Context, c *rest.Call, v view) error {
+	grace, err := gracePeriod(c, v)
+	if err = cmp.Or(err, v.checkMain(), v.checkRunning()); err != nil {
+		return err
+	}
+	if own := spec.StopGracePeriod(v.spec()); grace != own || c.Query.Get("signal") != "" {
+		return rest.Unsupportedf("a task restarts with the stop signal and the grace period (%s) of its service; leave out the signal and the timeout", own)
+	}
+	return noContent(c, client.RestartTask(ctx, a.conn, v.id(), pod.ShortName(v.GetTask())))
+}
+
+func (a api) setPaused(paused bool) handler {
+	return func(ctx context.Context, c *rest.Call, v view) error {
+		if err := cmp.Or(v.checkMain(), v.checkRunning()); err != nil {
+			return err
+		}
+		switch is := v.state() == container.StatePaused; {
+		case paused && is:
+			return rest.Errorf(http.StatusConflict, "container %s is already paused", v.dockerID())
+		case !paused && !is:
+			return rest.Errorf(http.StatusConflict, "container %s is not paused", v.dockerID())
+		}
+		_, err := a.inside.PauseTask(ctx, &insidepb.PauseTaskRequest{TaskId: v.id(), Paused: paused})
+		return noContent(c, err)
+	}
+}
+
+func noContent(c *rest.Call, err error) error {
+	if err != nil {
+		return err
+	}
+	return c.Status(http.StatusNoContent)
+}
+
+// wait treats next-exit as not-running, because a task's container exits only once.
+func (a api) wait(ctx context.Context, c *rest.Call, v view) error {
+	request := &containerspb.WaitContainerRequest{ContainerId: v.id()}
+	switch condition := c.Query.Get("condition"); container.WaitCondition(condition) {
+	case "", container.WaitConditionNotRunning, container.WaitConditionNextExit:
+	case container.WaitConditionRemoved:
+		request.Removed = true
+	default:
+		return rest.Invalidf("invalid condition %s: must be not-running, next-exit or removed", text.Quote(condition))
+	}
+	out := c.JSONStream() // clients block until they have the headers
+	r, err := a.containers.WaitContainer(ctx, request)
+	if err == nil && !pod.Ended(r.GetStatus()) {
+		err = errors.New("the task has ended, and the container has left no exit status")
+	}
+	if err != nil {
+		return out.Encode(container.WaitResponse{StatusCode: -1, Error: &container.WaitExitError{Message: rest.ErrorOf(err).Message}})
+	}
+	return out.Encode(container.WaitResponse{StatusCode: int64(r.GetStatus().GetExitCode())})
+}

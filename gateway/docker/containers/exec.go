@@ -1,0 +1,176 @@
+package containers
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+
+	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/proto/call"
+	"github.com/muster/muster/proto/id"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+	"github.com/muster/muster/proto/pod"
+)
+
+const (
+	// exitUnknown is the exit status of a command that could not start or whose session was lost.
+	// Clients treat a missing status as 0.
+	exitUnknown = 126
+	// startTimeout limits how long a resize waits for the command to start, as in Docker.
+	startTimeout = 10 * time.Second
+)
+
+// execRequest is the body that creates an exec.
+type execRequest struct {
+	container.ExecCreateRequest
+	// Clients repeat these values from the URL path and the start request.
+	Container, ID string
+	Detach        bool
+}
+
+func (a api) createExec(ctx context.Context, c *rest.Call, v view) error {
+	var r execRequest
+	if err := cmp.Or(c.Decode(&r), v.checkRunning()); err != nil {
+		return err
+	}
+	if v.state() == container.StatePaused {
+		return rest.Errorf(http.StatusConflict, "Container %s is paused, unpause the container before exec", v.dockerID())
+	}
+	e, err := newExec(r.ExecCreateRequest, v)
+	if err != nil {
+		return err
+	}
+	e.owner = call.ActingCredential(ctx)
+	if err := a.execs.add(e); err != nil {
+		return err
+	}
+	return c.JSON(http.StatusCreated, container.ExecCreateResponse{ID: e.id})
+}
+
+func newExec(r container.ExecCreateRequest, v view) (*exec, error) {
+	if len(r.Cmd) == 0 {
+		return nil, rest.Invalidf("No exec command specified")
+	}
+	keys, keysErr := parseDetachKeys(r.DetachKeys, r.Tty)
+	size, sizeErr := sizeOf(r.ConsoleSize)
+	// docker sends a bare name for "-e NAME" if its own environment has no value for it.
+	env := slices.DeleteFunc(r.Env, func(entry string) bool { return !strings.Contains(entry, "=") })
+	return &exec{
+		id: id.New(), nodeID: v.GetTask().GetNodeId(), containerID: v.id(), size: size, opened: make(chan struct{}),
+		command: &insidepb.Command{Args: r.Cmd, Env: env, User: r.User, Dir: r.WorkingDir, Tty: r.Tty, Privileged: r.Privileged},
+		streams: streams{stdin: r.AttachStdin, stdout: r.AttachStdout, stderr: r.AttachStderr, detachKeys: keys},
+	}, cmp.Or(keysErr, sizeErr)
+}
+
+// startRequest is the body that starts an exec. Only Detach, Tty and ConsoleSize are used. Older
+// clients repeat the fields of the create request, and dockerode adds its own options.
+type startRequest struct {
+	execRequest
+	Hijack, Stdin bool
+}
+
+func (a api) startExec(ctx context.Context, c *rest.Call) error {
+	var r startRequest
+	if err := c.Decode(&r); err != nil {
+		return err
+	}
+	size, err := sizeOf(r.ConsoleSize)
+	if err != nil {
+		return err
+	}
+	e, err := a.execs.claim(ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	var (
+		client rest.Stdio
+		wanted streams
+	)
+	if !r.Detach {
+		// Before the command starts: docker-py loses output that arrives with the headers.
+		if client, err = c.Hijack(ctx, r.Tty); err != nil {
+			e.fail(err)
+			return err
+		}
+		wanted = e.streams
+	}
+	// The session may outlive the call, so that the exit status can be queried later.
+	life, hangUp := context.WithCancel(call.To(context.WithoutCancel(ctx), e.nodeID))
+	s, err := openSession(life, a.inside, &insidepb.Start{
+		ContainerId: e.containerID, Size: cmp.Or(size, e.size), Kind: &insidepb.Start_Exec{Exec: &insidepb.Exec{Command: e.command}},
+	}, wanted)
+	if err != nil {
+		hangUp()
+		e.fail(err)
+		return reportNotStarted(client, err)
+	}
+	e.sessionID = s.id
+	close(e.opened)
+	ended := make(chan error, 1)
+	go func() {
+		defer hangUp()
+		code, err := s.copyOutput(wanted.only(client))
+		e.finish(code, err)
+		ended <- err
+	}()
+	if r.Detach {
+		return nil
+	}
+	// Clients that request no upgrade often disconnect immediately and then poll for the exit status.
+	// Their command keeps running, unless it would wait for input.
+	if err = s.serve(ctx, client, ended); err != nil && (e.stdin || c.Request.Header.Get("Upgrade") != "") {
+		hangUp()
+	}
+	return err
+}
+
+// reportNotStarted prints the error to an attached client, as a shell would, so that the client
+// goes on to query the exit status.
+func reportNotStarted(client rest.Stdio, err error) error {
+	if client.Err == nil {
+		return err
+	}
+	_, err = fmt.Fprintf(client.Err, "%s\r\n", rest.ErrorOf(err).Message)
+	return err
+}
+
+func (a api) resizeExec(ctx context.Context, c *rest.Call) error {
+	size, sizeErr := terminalSize(c)
+	e, err := a.execs.get(ctx, c.Name)
+	if err = cmp.Or(err, sizeErr); err != nil {
+		return err
+	}
+	select {
+	case <-e.opened:
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(startTimeout):
+		return rest.Errorf(http.StatusConflict, "exec %s has not started", e.id)
+	}
+	if e.exitCode.Load() != nil {
+		return nil // docker resizes after even the shortest command, and complains if that fails
+	}
+	_, err = a.inside.ResizeSession(call.To(ctx, e.nodeID), &insidepb.ResizeSessionRequest{SessionId: e.sessionID, Size: size})
+	return err
+}
+
+func (a api) inspectExec(ctx context.Context, c *rest.Call) error {
+	e, err := a.execs.get(ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	cmd, code := e.command, e.exitCode.Load()
+	return c.JSON(http.StatusOK, container.ExecInspectResponse{
+		ID: e.id, ContainerID: pod.DistinctID(e.containerID), Running: code == nil && e.claimed.Load(), ExitCode: code,
+		OpenStdin: e.stdin, OpenStdout: e.stdout, OpenStderr: e.stderr, DetachKeys: e.detachKeys,
+		ProcessConfig: &container.ExecProcessConfig{
+			Entrypoint: cmd.GetArgs()[0], Arguments: cmd.GetArgs()[1:], Tty: cmd.GetTty(), Privileged: new(cmd.GetPrivileged()), User: cmd.GetUser(),
+		},
+	})
+}

@@ -1,0 +1,144 @@
+package containers
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/moby/moby/api/types/container"
+	dockernetwork "github.com/moby/moby/api/types/network"
+
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/gateway/docker/rest"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/image"
+	"github.com/muster/muster/proto/label"
+	"github.com/muster/muster/proto/pod"
+)
+
+// predicate selects containers.
+type predicate func(view) bool
+
+// filter parses one value of a "docker ps --filter" key.
+type selection func(value string) (predicate, error)
+
+// filters returns the filters by key. lookUp finds the container named by "before" or "since".
+func filters(lookUp func(name string) (view, error)) map[string]selection {
+	relative := func(order int) selection {
+		return func(name string) (predicate, error) {
+			other, err := lookUp(name)
+			return func(v view) bool { return newestFirst(v, other) == order }, err
+		}
+	}
+	return map[string]selection{
+		"ancestor": plain(hasImage),
+		"before":   relative(+1),
+		"exited":   byExitCode,
+		"expose":   byPort(func(p container.PortSummary) uint16 { return p.PrivatePort }),
+		"health":   byWord(view.health, container.ValidateHealthStatus),
+		"id":       plain(func(v view, prefix string) bool { return strings.HasPrefix(v.dockerID(), prefix) }),
+		"is-task":  byIsTask,
+		"label":    plain(func(v view, wanted string) bool { return label.Match(v.labels(), wanted) }),
+		"name":     byName,
+		"network":  plain(inNetwork),
+		"publish":  byPort(func(p container.PortSummary) uint16 { return p.PublicPort }),
+		"since":    relative(-1),
+		"status":   byWord(view.state, container.ValidateContainerState),
+		"volume":   plain(hasMount),
+	}
+}
+
+// compile combines the values of one key with OR, and different keys with AND. Labels are also
+// combined with AND. Every key in values must be in known.
+func compile(known map[string]selection, values filter.Values) (predicate, error) {
+	var groups [][]predicate
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		for i, value := range values[key] {
+			p, err := known[key](value)
+			if err != nil {
+				return nil, rest.Invalidf("invalid filter '%s=%s': %v", key, value, err)
+			}
+			if i == 0 || key == "label" {
+				groups = append(groups, nil)
+			}
+			groups[len(groups)-1] = append(groups[len(groups)-1], p)
+		}
+	}
+	return func(v view) bool {
+		for _, alternatives := range groups {
+			if !slices.ContainsFunc(alternatives, func(p predicate) bool { return p(v) }) {
+				return false
+			}
+		}
+		return true
+	}, nil
+}
+
+// plain returns a filter that accepts any value.
+func plain(match func(v view, value string) bool) selection {
+	return func(value string) (predicate, error) { return func(v view) bool { return match(v, value) }, nil }
+}
+
+func byWord[W ~string](of func(view) W, validate func(W) error) selection {
+	return func(value string) (predicate, error) {
+		return func(v view) bool { return of(v) == W(value) }, validate(W(value))
+	}
+}
+
+func byPort(of func(container.PortSummary) uint16) selection {
+	return func(value string) (predicate, error) {
+		r, err := dockernetwork.ParsePortRange(value)
+		within := func(p container.PortSummary) bool {
+			return p.Type == string(r.Proto()) && max(1, r.Start()) <= of(p) && of(p) <= r.End()
+		}
+		return func(v view) bool { return slices.ContainsFunc(ports(v), within) }, err
+	}
+}
+
+// byName matches with and without the leading slash, as Docker does.
+func byName(value string) (predicate, error) {
+	pattern, err := regexp.Compile(value)
+	return func(v view) bool { return pattern.MatchString(v.name()) || pattern.MatchString(v.name()[1:]) }, err
+}
+
+func byExitCode(value string) (predicate, error) {
+	code, err := strconv.Atoi(value)
+	if err != nil {
+		return nil, errors.New("must be a whole number")
+	}
+	return func(v view) bool { return v.state() == container.StateExited && int(v.status().GetExitCode()) == code }, nil
+}
+
+func byIsTask(value string) (predicate, error) {
+	wanted, err := strconv.ParseBool(value)
+	if err != nil {
+		return nil, errors.New("must be true or false")
+	}
+	return func(view) bool { return wanted }, nil
+}
+
+// hasImage reports whether name is the service's image, its digest, or a prefix of the digest.
+func hasImage(v view, name string) bool {
+	own, _ := image.Parse(v.image())
+	switch ref, err := image.Parse(name); {
+	case err == nil && ref.IsPinned():
+		return ref.Digest.String() == v.GetImageDigest()
+	case err == nil && ref.Name() == own.Name():
+		return true
+	}
+	return name != "" && strings.HasPrefix(v.GetImageDigest(), "sha256:"+strings.TrimPrefix(name, "sha256:"))
+}
+
+func inNetwork(v view, name string) bool {
+	return name == networkMode(v) || slices.ContainsFunc(v.GetNetworks(), func(n *clusterpb.Network) bool {
+		return n.GetSpec().GetName() == name || len(name) >= pod.MinPrefix && strings.HasPrefix(n.GetId(), name)
+	})
+}
+
+func hasMount(v view, name string) bool {
+	return slices.ContainsFunc(mountPoints(v.task()), func(m container.MountPoint) bool { return name == cmp.Or(m.Name, m.Source) || name == m.Destination })
+}

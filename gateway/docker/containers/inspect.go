@@ -1,0 +1,129 @@
+package containers
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	dockernetwork "github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/gateway/docker/rest"
+)
+
+// details is the inspect response.
+type details struct {
+	container.InspectResponse
+	*taskFields
+}
+
+// taskFields are added to a main container. That container has its task's ID, and "docker inspect
+// TASK" looks up a container first. Templates such as {{.NodeID}} must still work.
+type taskFields struct {
+	TaskID               string `json:"ID"`
+	ServiceID, NodeID    string
+	Slot                 int `json:",omitempty"`
+	CreatedAt, UpdatedAt time.Time
+	Status               swarm.TaskStatus
+	DesiredState         swarm.TaskState
+	NetworksAttachments  []swarm.NetworkAttachment
+}
+
+func (a api) inspect(ctx context.Context, c *rest.Call, v view) error {
+	d := detailsOf(v)
+	d.ExecIDs = a.execs.runningIn(ctx, v.id())
+	return c.JSON(http.StatusOK, d)
+}
+
+func detailsOf(v view) details {
+	task := v.task()
+	d := details{InspectResponse: container.InspectResponse{
+		ID: v.dockerID(), Name: v.name(), Created: timeText(v.GetTask().GetCreatedAt()), Image: v.GetImageDigest(),
+		Args: []string{}, State: stateOf(v), Driver: "overlayfs", Platform: "linux", AppArmorProfile: v.spec().GetApparmor(),
+		Config: configOf(v, task.Spec.ContainerSpec), HostConfig: hostConfigOf(v, task.Spec), Mounts: mountPoints(task),
+		NetworkSettings: &container.NetworkSettings{Ports: portMap(v), Networks: endpoints(v, task)},
+	}}
+	if words := v.commandLine(); len(words) > 0 {
+		d.Path, d.Args = words[0], words[1:]
+	}
+	if size := v.GetSize(); size != nil {
+		d.SizeRw, d.SizeRootFs = new(size.GetWrittenBytes()), new(size.GetWrittenBytes()+size.GetImageBytes())
+	}
+	if v.isMain() {
+		d.taskFields = &taskFields{
+			TaskID: task.ID, ServiceID: task.ServiceID, NodeID: task.NodeID, Slot: task.Slot, CreatedAt: task.CreatedAt, UpdatedAt: task.UpdatedAt,
+			Status: task.Status, DesiredState: task.DesiredState, NetworksAttachments: task.NetworksAttachments,
+		}
+	}
+	return d
+}
+
+// timeText formats t. An unset time is the year 1, as in Docker.
+func timeText(t *timestamppb.Timestamp) string {
+	if t == nil {
+		return time.Time{}.Format(time.RFC3339)
+	}
+	return t.AsTime().Format(time.RFC3339Nano)
+}
+
+func stateOf(v view) *container.State {
+	s := v.status()
+	out := &container.State{
+		Status: v.state(), Running: v.running(), Paused: v.state() == container.StatePaused, Dead: v.state() == container.StateDead,
+		OOMKilled: s.GetOomKilled(), ExitCode: int(s.GetExitCode()), Error: s.GetErr(),
+		StartedAt: timeText(s.GetStartedAt()), FinishedAt: timeText(s.GetFinishedAt()),
+	}
+	if v.running() {
+		out.Pid = int(s.GetPid())
+	}
+	if v.health() == container.NoHealthcheck {
+		return out
+	}
+	health := v.GetTask().GetStatus().GetHealth()
+	out.Health = &container.Health{Status: v.health(), FailingStreak: int(health.GetFailingStreak()), Log: []*container.HealthcheckResult{}}
+	for _, r := range health.GetLog() {
+		out.Health.Log = append(out.Health.Log, &container.HealthcheckResult{
+			Start: r.GetStart().AsTime(), End: r.GetEnd().AsTime(), ExitCode: int(r.GetExitCode()), Output: r.GetOutput(),
+		})
+	}
+	return out
+}
+
+func configOf(v view, c docker.ContainerSpec) *container.Config {
+	out := &container.Config{
+		Hostname: c.Hostname, User: c.User, Tty: c.TTY, OpenStdin: c.OpenStdin, Env: c.Env, Entrypoint: c.Command, Cmd: c.Args,
+		Image: v.image(), WorkingDir: c.Dir, Labels: v.labels(), StopSignal: c.StopSignal, StopTimeout: new(int(c.StopGracePeriod.Seconds())),
+		ExposedPorts: make(dockernetwork.PortSet),
+	}
+	if c.Healthcheck != nil {
+		out.Healthcheck = &c.Healthcheck.HealthConfig
+	}
+	for _, p := range exposedPorts(v) {
+		out.ExposedPorts[p] = struct{}{}
+	}
+	return out
+}
+
+func mountPoints(task docker.Task) []container.MountPoint {
+	list := []container.MountPoint{}
+	for _, m := range task.Spec.ContainerSpec.Mounts {
+		p := container.MountPoint{Type: m.Type, Destination: m.Target, RW: !m.ReadOnly}
+		switch m.Type {
+		case mount.TypeBind:
+			p.Source = m.Source
+		case mount.TypeVolume:
+			p.Name, p.Driver = m.Source, docker.VolumeDriver
+		default:
+			p.Name = m.Source
+		}
+		if m.BindOptions != nil {
+			p.Propagation = m.BindOptions.Propagation
+		}
+		list = append(list, p)
+	}
+	return list
+}

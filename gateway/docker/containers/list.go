@@ -1,0 +1,119 @@
+package containers
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/go-units"
+	"github.com/moby/moby/api/types/container"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/proto/call"
+	containerspb "github.com/muster/muster/proto/containers/v1"
+)
+
+// List returns all containers on the node, newest first. If size is set, it includes their sizes.
+func List(ctx context.Context, conn grpc.ClientConnInterface, size bool) ([]container.Summary, error) {
+	all, err := fetch(ctx, containerspb.NewContainerServiceClient(conn), size)
+	list := make([]container.Summary, len(all))
+	for i, v := range all {
+		list[i] = summaryOf(v, time.Now())
+	}
+	return list, err
+}
+
+func fetch(ctx context.Context, node containerspb.ContainerServiceClient, size bool) ([]view, error) {
+	list, err := client.ListContainers(ctx, node, size)
+	if call.IsNoCluster(err) {
+		return nil, nil
+	}
+	all := make([]view, len(list))
+	for i, c := range list {
+		all[i] = view{c}
+	}
+	slices.SortFunc(all, newestFirst)
+	return all, err
+}
+
+func newestFirst(a, b view) int {
+	return cmp.Or(b.created().Compare(a.created()), cmp.Compare(a.name(), b.name()))
+}
+
+func (a api) list(ctx context.Context, c *rest.Call) error {
+	known := filters(func(name string) (view, error) { return find(ctx, a.containers, name, false) })
+	values, err := c.Filters(slices.Sorted(maps.Keys(known))...)
+	if err != nil {
+		return err
+	}
+	selected, err := compile(known, values)
+	if err != nil {
+		return err
+	}
+	limit, err := c.Int("limit", 0)
+	if err != nil {
+		return err
+	}
+	all, err := fetch(ctx, a.containers, c.Bool("size"))
+	if err != nil {
+		return err
+	}
+	anyState := c.Bool("all") || limit > 0 || len(values["status"]) > 0
+	all = slices.DeleteFunc(all, func(v view) bool { return !anyState && !v.running() || !selected(v) })
+	if limit > 0 {
+		all = all[:min(limit, len(all))]
+	}
+	return rest.List(c, all, func(v view) container.Summary { return summaryOf(v, time.Now()) })
+}
+
+func summaryOf(v view, now time.Time) container.Summary {
+	task := v.task()
+	s := container.Summary{
+		ID: v.dockerID(), Names: []string{v.name()}, Image: v.image(), ImageID: v.GetImageDigest(),
+		Command: quoteCommand(v.commandLine()), Created: v.created().Unix(), Labels: v.labels(),
+		State: v.state(), Status: statusText(v, now), Ports: ports(v), Mounts: mountPoints(task),
+		NetworkSettings: &container.NetworkSettingsSummary{Networks: endpoints(v, task)},
+		SizeRw:          v.GetSize().GetWrittenBytes(), SizeRootFs: v.GetSize().GetWrittenBytes() + v.GetSize().GetImageBytes(),
+	}
+	s.HostConfig.NetworkMode = networkMode(v)
+	return s
+}
+
+// quoteCommand joins words as Docker does: for display, not for a shell.
+func quoteCommand(words []string) string {
+	quoted := slices.Clone(words)
+	for i, word := range words {
+		if strings.Contains(word, " ") {
+			quoted[i] = "'" + word + "'"
+		}
+	}
+	return strings.Join(quoted, " ")
+}
+
+// statusText is the STATUS of "docker ps", from which Portainer reads the health.
+func statusText(v view, now time.Time) string {
+	since := func(t *timestamppb.Timestamp) string { return units.HumanDuration(now.Sub(t.AsTime())) }
+	up := "Up " + since(v.status().GetStartedAt())
+	switch state, health := v.state(), v.health(); {
+	case state == container.StateCreated:
+		return "Created"
+	case state == container.StateDead:
+		return "Dead"
+	case state == container.StateExited:
+		return fmt.Sprintf("Exited (%d) %s ago", v.status().GetExitCode(), since(v.status().GetFinishedAt()))
+	case state == container.StatePaused:
+		return up + " (Paused)"
+	case health == container.Starting:
+		return up + " (health: starting)"
+	case health != container.NoHealthcheck:
+		return up + " (" + string(health) + ")"
+	}
+	return up
+}

@@ -1,0 +1,134 @@
+package containers
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/proto/call"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+)
+
+const (
+	// registryBytes limits the memory of all execs. Each counts as execOverhead plus its command, so
+	// there are at most about 4,000.
+	registryBytes = 16 << 20
+	execOverhead  = 4 << 10
+)
+
+// exec is a command that a client creates, starts and inspects by separate calls.
+type exec struct {
+	id, nodeID, containerID string
+	command                 *insidepb.Command
+	size                    *insidepb.Size
+	streams
+	// owner is the credential that created it, or "" for root.
+	owner string
+
+	claimed atomic.Bool
+	// opened is closed once sessionID is set, or the start has failed.
+	opened    chan struct{}
+	sessionID string
+	exitCode  atomic.Pointer[int]
+}
+
+func (e *exec) running() bool { return e.claimed.Load() && e.exitCode.Load() == nil }
+
+// shownTo reports whether the caller may see the exec. Its command may contain a password.
+func (e *exec) shownTo(ctx context.Context) bool {
+	caller := call.ActingCredential(ctx)
+	return caller == "" || caller == e.owner
+}
+
+func (e *exec) bytes() int { return execOverhead + proto.Size(e.command) + len(e.detachKeys) }
+
+// finish records the exit status, or the status that corresponds to err.
+func (e *exec) finish(code int, err error) {
+	if failure, ok := errors.AsType[notExecuted](err); ok {
+		code = int(failure.GetCode())
+	} else if err != nil {
+		code = exitUnknown
+	}
+	e.exitCode.Store(&code)
+}
+
+// fail records that the command did not start.
+func (e *exec) fail(err error) {
+	e.finish(0, err)
+	close(e.opened)
+}
+
+// registry stores execs. Clients never delete an exec, so a full registry evicts the oldest
+// non-running execs of the owner with the most of them.
+type registry struct {
+	mu    sync.Mutex
+	execs []*exec // oldest first
+	bytes int
+}
+
+func (r *registry) add(e *exec) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for r.bytes+e.bytes() > registryBytes {
+		i := r.surplus()
+		if i < 0 {
+			return rest.Errorf(http.StatusTooManyRequests, "%d execs are running; wait for one to end", len(r.execs))
+		}
+		r.bytes -= r.execs[i].bytes()
+		r.execs = slices.Delete(r.execs, i, i+1)
+	}
+	r.execs, r.bytes = append(r.execs, e), r.bytes+e.bytes()
+	return nil
+}
+
+// surplus returns the index of the next exec to evict, or -1 if all are running.
+func (r *registry) surplus() int {
+	bytes, most := make(map[string]int), ""
+	for _, e := range r.execs {
+		if !e.running() {
+			if bytes[e.owner] += e.bytes(); bytes[e.owner] > bytes[most] {
+				most = e.owner
+			}
+		}
+	}
+	return slices.IndexFunc(r.execs, func(e *exec) bool { return e.owner == most && !e.running() })
+}
+
+func (r *registry) get(ctx context.Context, id string) (*exec, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, e := range slices.Backward(r.execs) {
+		if e.id == id && e.shownTo(ctx) {
+			return e, nil
+		}
+	}
+	return nil, rest.Missing(errdefs.ErrNotFound, "exec instance", id)
+}
+
+// claim returns an exec to the only caller that may start it. That caller must finish it.
+func (r *registry) claim(ctx context.Context, id string) (*exec, error) {
+	e, err := r.get(ctx, id)
+	if err == nil && e.claimed.Swap(true) {
+		return nil, rest.Errorf(http.StatusConflict, "exec command %s has already run", id)
+	}
+	return e, err
+}
+
+// runningIn returns the IDs of a container's running execs that are visible to the caller.
+func (r *registry) runningIn(ctx context.Context, containerID string) (ids []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, e := range r.execs {
+		if e.containerID == containerID && e.running() && e.shownTo(ctx) {
+			ids = append(ids, e.id)
+		}
+	}
+	return ids
+}

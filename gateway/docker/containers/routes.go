@@ -1,0 +1,93 @@
+// Package containers serves /containers and /exec of the Engine API for task containers. The
+// container's node handles the request, so everything except restart works on a worker and without
+// a quorum.
+package containers
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/proto/call"
+	containerspb "github.com/muster/muster/proto/containers/v1"
+	insidepb "github.com/muster/muster/proto/inside/v1"
+)
+
+// lookupTimeout limits a container lookup, even in calls that have no timeout.
+const lookupTimeout = time.Minute
+
+type api struct {
+	conn       grpc.ClientConnInterface
+	containers containerspb.ContainerServiceClient
+	inside     insidepb.InsideServiceClient
+	execs      *registry
+}
+
+// Routes returns the operations on containers and execs.
+func Routes(conn grpc.ClientConnInterface) []rest.Route {
+	a := api{conn, containerspb.NewContainerServiceClient(conn), insidepb.NewInsideServiceClient(conn), new(registry)}
+	return slices.Concat([]rest.Route{
+		{Pattern: "GET /containers/json", Handle: a.list},
+		{Pattern: "GET /containers/{id}/json", Handle: a.on(a.inspect)},
+		{Pattern: "GET /containers/{id}/top", Handle: a.on(a.top)},
+		{Pattern: "GET /containers/{id}/logs", Handle: a.on(a.logs), Stream: true},
+		{Pattern: "GET /containers/{id}/stats", Handle: a.on(a.stats), Stream: true},
+		{Pattern: "POST /containers/{id}/start", Handle: a.on(start)},
+		{Pattern: "POST /containers/{id}/stop", Handle: a.on(a.stop), Stream: true},
+		{Pattern: "POST /containers/{id}/restart", Handle: a.on(a.restart), Stream: true},
+		{Pattern: "POST /containers/{id}/kill", Handle: a.on(a.kill)},
+		{Pattern: "POST /containers/{id}/pause", Handle: a.on(a.setPaused(true))},
+		{Pattern: "POST /containers/{id}/unpause", Handle: a.on(a.setPaused(false))},
+		{Pattern: "POST /containers/{id}/wait", Handle: a.on(a.wait), Stream: true},
+		{Pattern: "POST /containers/{id}/attach", Handle: a.on(a.attach), Stream: true},
+		{Pattern: "POST /containers/{id}/resize", Handle: a.on(a.resize)},
+		{Pattern: "HEAD /containers/{id}/archive", Handle: a.on(a.statPath)},
+		{Pattern: "GET /containers/{id}/archive", Handle: a.on(a.readArchive), Stream: true},
+		{Pattern: "PUT /containers/{id}/archive", Handle: a.on(a.writeArchive), Stream: true},
+		{Pattern: "POST /containers/{id}/exec", Handle: a.on(a.createExec)},
+		{Pattern: "POST /exec/{id}/start", Handle: a.startExec, Stream: true},
+		{Pattern: "POST /exec/{id}/resize", Handle: a.resizeExec},
+		{Pattern: "GET /exec/{id}/json", Handle: a.inspectExec},
+	},
+		rest.Refuse("every container belongs to a service; create one, with --mode replicated-job to run it once", "POST /containers/create"),
+		rest.Refuse("a container is defined by its service; update the service", "POST /containers/{id}/update", "POST /containers/{id}/rename"),
+		rest.Refuse("a container is removed when its task leaves the service's history; kill it, or scale or remove the service",
+			"DELETE /containers/{id}", "POST /containers/prune"),
+		rest.Refuse("muster does not snapshot a container's files; copy them with docker cp",
+			"GET /containers/{id}/changes", "GET /containers/{id}/export", "POST /commit"),
+		rest.Refuse("muster serves no WebSockets; use POST /containers/{id}/attach", "GET /containers/{id}/attach/ws"),
+	)
+}
+
+// handler handles a call for one container. Calls made with ctx are routed to its node.
+type handler func(ctx context.Context, c *rest.Call, v view) error
+
+// on finds the container that a call names, and passes it to h.
+func (a api) on(h handler) func(context.Context, *rest.Call) error {
+	return func(ctx context.Context, c *rest.Call) error {
+		v, err := find(ctx, a.containers, c.Name, c.Bool("size"))
+		if err != nil {
+			return err
+		}
+		return h(call.To(ctx, v.GetTask().GetNodeId()), c, v)
+	}
+}
+
+func find(ctx context.Context, node containerspb.ContainerServiceClient, name string, size bool) (view, error) {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	at, err := node.LocateContainer(ctx, &containerspb.LocateContainerRequest{Name: strings.TrimPrefix(name, "/")})
+	if call.IsNoCluster(err) {
+		err = errdefs.ErrNotFound
+	}
+	if err != nil {
+		return view{}, rest.Missing(err, "container", name)
+	}
+	r, err := node.GetContainer(call.To(ctx, at.GetNodeId()), &containerspb.GetContainerRequest{ContainerId: at.GetContainerId(), Size: size})
+	return view{r.GetContainer()}, rest.Missing(err, "container", name)
+}

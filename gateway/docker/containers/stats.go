@@ -1,0 +1,85 @@
+package containers
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+
+	"github.com/muster/muster/gateway/docker/rest"
+	containerspb "github.com/muster/muster/proto/containers/v1"
+)
+
+// statsPeriod is the time between two samples, as in Docker.
+const statsPeriod = time.Second
+
+// stats streams samples until the container exits, or sends a single sample. Clients compute CPU
+// usage from two consecutive samples, so a single response measures twice unless it is one-shot.
+func (a api) stats(ctx context.Context, c *rest.Call, v view) error {
+	stream := !c.Query.Has("stream") || c.Bool("stream")
+	if stream && c.Bool("one-shot") {
+		return rest.Invalidf("cannot have stream=true and one-shot=true")
+	}
+	sample, err := a.nextSample(ctx, v, container.StatsResponse{})
+	if err == nil && !stream && !c.Bool("one-shot") {
+		sample, err = a.nextSample(ctx, v, sample)
+	}
+	if err != nil {
+		return err
+	}
+	for out := c.JSONStream(); ; {
+		if err := out.Encode(sample); err != nil || !stream || sample.Read.IsZero() {
+			return err
+		}
+		if sample, err = a.nextSample(ctx, v, sample); err != nil {
+			return err
+		}
+	}
+}
+
+// nextSample takes a sample one period after the previous sample, if there is one. The sample of a
+// container that is not running has only its name and ID.
+func (a api) nextSample(ctx context.Context, v view, previous container.StatsResponse) (container.StatsResponse, error) {
+	if !previous.Read.IsZero() {
+		select {
+		case <-ctx.Done():
+		case <-time.After(statsPeriod):
+		}
+	}
+	r, err := a.containers.MeasureContainer(ctx, &containerspb.MeasureContainerRequest{ContainerId: v.id()})
+	if errdefs.IsFailedPrecondition(err) || errdefs.IsNotFound(err) {
+		return container.StatsResponse{ID: v.dockerID(), Name: v.name()}, nil
+	}
+	return statsOf(v, r, previous), err
+}
+
+func statsOf(v view, r *containerspb.MeasureContainerResponse, previous container.StatsResponse) container.StatsResponse {
+	s, limits := r.GetSample(), v.GetTask().GetSpec().GetLimits()
+	uptime := max(0, s.GetAt().AsTime().Sub(v.status().GetStartedAt().AsTime()))
+	out := container.StatsResponse{
+		ID: v.dockerID(), Name: v.name(), Read: s.GetAt().AsTime(), PreRead: previous.Read, PreCPUStats: previous.CPUStats,
+		CPUStats: container.CPUStats{
+			CPUUsage: container.CPUUsage{TotalUsage: s.GetCpuNanos()},
+			// Total time of all cores. Only differences matter, so it counts from the container's start.
+			SystemUsage: uint64(uptime) * uint64(r.GetNodeCpus()), OnlineCPUs: r.GetNodeCpus(),
+			ThrottlingData: container.ThrottlingData{Periods: s.GetCpuPeriods(), ThrottledPeriods: s.GetThrottledPeriods(), ThrottledTime: s.GetThrottledNanos()},
+		},
+		MemoryStats: container.MemoryStats{
+			Usage: s.GetMemoryBytes(), Limit: uint64(cmp.Or(limits.GetMemoryBytes(), r.GetNodeMemoryBytes())),
+			// Clients subtract one of these to get the working set, but Usage already is the working set.
+			Stats: map[string]uint64{"cache": 0, "inactive_file": 0},
+		},
+		PidsStats: container.PidsStats{Current: s.GetPids(), Limit: uint64(max(0, limits.GetPids()))},
+		BlkioStats: container.BlkioStats{IoServiceBytesRecursive: []container.BlkioStatEntry{
+			{Op: "read", Value: s.GetReadBytes()}, {Op: "write", Value: s.GetWrittenBytes()},
+		}},
+	}
+	if len(v.GetTask().GetAttachments()) > 0 {
+		out.Networks = map[string]container.NetworkStats{"eth0": {
+			RxBytes: s.GetReceivedBytes(), RxPackets: s.GetReceivedPackets(), TxBytes: s.GetSentBytes(), TxPackets: s.GetSentPackets(),
+		}}
+	}
+	return out
+}

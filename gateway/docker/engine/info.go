@@ -1,0 +1,132 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/registry"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/api/types/system"
+
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/gateway/docker/containers"
+	"github.com/muster/muster/gateway/docker/images"
+	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/errtext"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/credential"
+	"github.com/muster/muster/proto/logdriver"
+	nodepb "github.com/muster/muster/proto/node/v1"
+)
+
+// partTimeout limits each part of info that needs a leader or containerd. Users run info when those
+// are failing, so it must respond without them.
+const partTimeout = 5 * time.Second
+
+func (h handlers) info(ctx context.Context, c *rest.Call) error {
+	status, err := h.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
+	if err != nil {
+		return err
+	}
+	machine, err := h.local.DescribeMachine(ctx, &nodepb.DescribeMachineRequest{})
+	if err != nil {
+		return err
+	}
+	info := machineInfo(machine)
+	info.ID, info.Swarm = cmp.Or(status.GetNodeId(), info.Name), docker.SwarmOf(status).Info
+	if info.Swarm.ControlAvailable {
+		info.Swarm.Cluster = &swarm.ClusterInfo{ID: status.GetClusterId()}
+		if err := h.addCluster(ctx, &info.Swarm); err != nil {
+			info.Swarm.Error = cmp.Or(info.Swarm.Error, "The swarm does not have a leader that answers: "+errtext.Line(err))
+		}
+	}
+	if err := h.addCounts(ctx, &info); err != nil {
+		info.Warnings = []string{"WARNING: containers and images are not counted: " + errtext.Line(err)}
+	}
+	return c.JSON(http.StatusOK, info)
+}
+
+func machineInfo(machine *nodepb.DescribeMachineResponse) system.Info {
+	d := docker.NodeOf(&controlpb.NodeView{Node: &clusterpb.Node{Description: machine.GetDescription()}}).Description
+	labels := []string{}
+	for key, value := range d.Engine.Labels {
+		labels = append(labels, key+"="+value)
+	}
+	slices.Sort(labels)
+	return system.Info{
+		Name: d.Hostname, Labels: labels, ServerVersion: engineVersion, DockerRootDir: machine.GetStateDir(),
+		OperatingSystem: machine.GetOperatingSystem(), OSType: d.Platform.OS, Architecture: d.Platform.Architecture, KernelVersion: d.Kernel,
+		NCPU: int(d.Resources.NanoCPUs / 1e9), MemTotal: d.Resources.MemoryBytes, GenericResources: d.Resources.GenericResources,
+		CgroupDriver: "cgroupfs", CgroupVersion: fmt.Sprint(machine.GetCgroupVersion()),
+		ContainerdCommit: system.Commit{ID: d.Engine.ContainerdVersion},
+		SystemTime:       time.Now().Format(time.RFC3339Nano), NGoroutines: runtime.NumGoroutine(),
+
+		// The remaining fields are the same on every node.
+		Driver: "overlayfs", DriverStatus: [][2]string{{"driver-type", "io.containerd.snapshotter.v1"}},
+		Plugins:       system.PluginsInfo{Volume: []string{"local"}, Network: []string{"host", "null", "overlay"}, Log: logdriver.Names()},
+		LoggingDriver: logdriver.Name(nil), LiveRestoreEnabled: true, IPv4Forwarding: true,
+		MemoryLimit: true, SwapLimit: true, CPUCfsPeriod: true, CPUCfsQuota: true, CPUShares: true, PidsLimit: true,
+		DefaultRuntime: "runc", Runtimes: map[string]system.RuntimeWithStatus{"runc": {Runtime: system.Runtime{Path: "runc"}}},
+		SecurityOptions:    []string{"name=seccomp,profile=builtin"},
+		IndexServerAddress: credential.HubAddress, RegistryConfig: new(registry.ServiceConfig),
+	}
+}
+
+// addCluster fills in the fields that require the leader.
+func (h handlers) addCluster(ctx context.Context, info *swarm.Info) error {
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	r, err := controlpb.NewClusterServiceClient(h.conn).GetCluster(ctx, &controlpb.GetClusterRequest{})
+	if err != nil {
+		return err
+	}
+	nodes, err := client.ListNodes(ctx, controlpb.NewNodeServiceClient(h.conn))
+	if err != nil {
+		return err
+	}
+	var managers []swarm.Peer
+	for _, v := range nodes {
+		if n := v.GetNode(); n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER {
+			managers = append(managers, swarm.Peer{NodeID: n.GetId(), Addr: n.GetRaftAddr()})
+		}
+	}
+	slices.SortFunc(managers, func(a, b swarm.Peer) int { return strings.Compare(a.Addr, b.Addr) })
+	info.Cluster, info.Nodes, info.Managers, info.RemoteManagers = new(docker.ClusterInfoOf(r.GetCluster())), len(nodes), len(managers), managers
+	return nil
+}
+
+// addCounts fills in how many containers and images the node has.
+func (h handlers) addCounts(ctx context.Context, info *system.Info) error {
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	held, err := images.List(ctx, h.conn)
+	if err != nil && !errdefs.IsPermissionDenied(err) { // a scoped user sees no images
+		return err
+	}
+	all, err := containers.List(ctx, h.conn, false)
+	if err != nil {
+		return err
+	}
+	info.Images, info.Containers = len(held), len(all)
+	for _, c := range all {
+		switch c.State {
+		case container.StateRunning:
+			info.ContainersRunning++
+		case container.StatePaused:
+			info.ContainersPaused++
+		default:
+			info.ContainersStopped++
+		}
+	}
+	return nil
+}

@@ -1,0 +1,127 @@
+package engine
+
+import (
+	"maps"
+	"strings"
+
+	"github.com/moby/moby/api/types/events"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
+)
+
+// localScope is Docker's scope for events that are visible only on their own node.
+const localScope = "local"
+
+// dockerEvent is an event with Docker's action and labels.
+type dockerEvent struct {
+	*eventspb.Event
+	kind  events.Type
+	scope string
+}
+
+// translate returns e as Docker would show it on the given node, or false if Docker would not show
+// it.
+func translate(e *eventspb.Event, nodeID string) (dockerEvent, bool) {
+	action, scope := dockerAction(e.GetType(), e.GetAction())
+	if action == "" || scope == localScope && e.GetNodeId() != nodeID {
+		return dockerEvent{}, false
+	}
+	out := dockerEvent{proto.CloneOf(e), events.Type(e.GetType()), scope}
+	out.Action = action
+	if e.GetType() == event.Task {
+		out.kind, out.Name = events.ContainerEventType, e.GetName()+"."+e.GetId()
+		out.Labels = make(map[string]string)
+		maps.Copy(out.Labels, e.GetLabels())
+		maps.Copy(out.Labels, map[string]string{
+			"com.docker.swarm.node.id": nodeID, "com.docker.swarm.task.id": e.GetId(), "com.docker.swarm.task.name": out.GetName(),
+			"com.docker.swarm.service.id": e.GetServiceId(), "com.docker.swarm.service.name": e.GetServiceName(),
+		})
+	}
+	return out, true
+}
+
+// dockerAction returns Docker's name and scope for an action, or "" if Docker has no such event.
+func dockerAction(kind, action string) (word, scope string) {
+	switch kind {
+	case event.Service, event.Node, event.Secret, event.Config:
+		if action == event.Create || action == event.Update || action == event.Remove {
+			return action, event.Scope
+		}
+	case event.Network:
+		switch action {
+		case event.Create, event.Update:
+			return action, event.Scope
+		case event.Destroy:
+			return event.Remove, event.Scope
+		}
+		return action, localScope // connect and disconnect
+	case event.Volume:
+		if action == event.Create || action == event.Destroy {
+			return action, localScope
+		}
+	case event.Image:
+		return action, localScope
+	case event.Task:
+		return containerAction(action), localScope
+	}
+	return "", ""
+}
+
+func containerAction(action string) string {
+	switch verb, _, _ := strings.Cut(action, ":"); verb {
+	case "assigned": // the last step before "start" that a fast task cannot skip
+		return event.Create
+	case "start", "restart", "health_status", "oom", event.Kill, event.Pause, event.Unpause, event.Die, event.Destroy,
+		event.Attach, event.Detach, event.ExecStart, event.ExecDetach, event.ExecDie, event.ArchivePath, event.ExtractToDir, event.Top:
+		return action
+	}
+	return ""
+}
+
+// eventMessage adds the fields that container and image events had until API 1.52.
+type eventMessage struct {
+	Status string `json:"status,omitempty"`
+	ID     string `json:"id,omitempty"`
+	From   string `json:"from,omitempty"`
+	events.Message
+}
+
+func (e dockerEvent) message() eventMessage {
+	shaped := docker.EventOf(e.Event)
+	m := eventMessage{Message: shaped.Message}
+	m.Type, m.Scope = e.kind, e.scope
+	if e.kind == events.ContainerEventType || e.kind == events.ImageEventType {
+		m.Status, m.ID, m.From = shaped.Status(), shaped.ID(), shaped.From()
+	}
+	return m
+}
+
+// eventFilter matches like "muster events", except for keys whose values translate changes and keys
+// for which muster has no events.
+type eventFilter struct {
+	values filter.Values
+	others event.Filter
+}
+
+func newEventFilter(values filter.Values) (eventFilter, error) {
+	var terms []string
+	for key, list := range values {
+		if key == "type" || key == "scope" || key == "daemon" || key == "plugin" {
+			continue
+		}
+		for _, value := range list {
+			terms = append(terms, key+"="+value)
+		}
+	}
+	others, err := event.ParseFilter(terms)
+	return eventFilter{values, others}, err
+}
+
+func (f eventFilter) match(e dockerEvent) bool {
+	return len(f.values["daemon"]) == 0 && len(f.values["plugin"]) == 0 &&
+		f.values.Match("type", string(e.kind)) && f.values.Match("scope", e.scope) && f.others.Match(e.Event)
+}

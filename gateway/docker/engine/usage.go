@@ -1,0 +1,90 @@
+package engine
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"slices"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/image"
+	"github.com/moby/moby/api/types/volume"
+
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/convert/docker/decode"
+	"github.com/muster/muster/gateway/docker/containers"
+	"github.com/muster/muster/gateway/docker/images"
+	"github.com/muster/muster/gateway/docker/rest"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	systempb "github.com/muster/muster/proto/system/v1"
+)
+
+// diskUsage is the response format used until API 1.52. Docker's module has only the newer format.
+type diskUsage struct {
+	LayersSize int64
+	Images     []image.Summary
+	Containers []container.Summary
+	Volumes    []volume.Volume
+	BuildCache []struct{}
+}
+
+func (h handlers) diskUsage(ctx context.Context, c *rest.Call) (err error) {
+	kinds := slices.Compact(slices.Sorted(slices.Values(c.Query["type"])))
+	if len(kinds) == 0 {
+		kinds = []string{"build-cache", "container", "image", "volume"}
+	}
+	var usage diskUsage
+	for _, kind := range kinds {
+		switch kind {
+		case "build-cache":
+			usage.BuildCache = []struct{}{}
+		case "container":
+			usage.Containers, err = containers.List(ctx, h.conn, true)
+		case "image":
+			usage.Images, err = images.List(ctx, h.conn)
+		case "volume":
+			usage.Volumes, err = h.volumeUsage(ctx)
+		default:
+			err = rest.Invalidf("unknown object type: %s: use build-cache, container, image or volume", kind)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for i := range usage.Images {
+		// Each image counts in full. With -1 ("unknown"), docker would report images in use as
+		// reclaimable.
+		usage.Images[i].SharedSize = 0
+		usage.LayersSize += usage.Images[i].Size
+	}
+	return c.JSON(http.StatusOK, usage)
+}
+
+// volumeUsage lists the named volumes on this node's disk. Only a manager can list them.
+func (h handlers) volumeUsage(ctx context.Context) ([]volume.Volume, error) {
+	list := []volume.Volume{}
+	status, err := h.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
+	if status.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER {
+		return list, err
+	}
+	request := &systempb.ListItemsRequest{Kinds: []systempb.Kind{systempb.Kind_KIND_VOLUME}, NodeId: status.GetNodeId()}
+	items, _, err := client.ListItems(ctx, systempb.NewSystemServiceClient(h.conn), request, io.Discard)
+	if err != nil {
+		return nil, err
+	}
+	sizes := make(map[string]int64)
+	for _, item := range items {
+		sizes[item.GetId()] = item.GetSizeBytes()
+	}
+	views, err := client.ListVolumes(ctx, controlpb.NewVolumeServiceClient(h.conn))
+	for _, view := range views {
+		v := decode.ShowVolume(view)
+		if size, here := sizes[v.Name]; here {
+			v.UsageData = &volume.UsageData{Size: size, RefCount: int64(view.GetTasks())}
+			list = append(list, v)
+		}
+	}
+	return list, err
+}

@@ -1,0 +1,61 @@
+package images
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	dockerimage "github.com/moby/moby/api/types/image"
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/gateway/docker/rest"
+	controlpb "github.com/muster/muster/proto/control/v1"
+)
+
+// List returns all images on the node, newest first.
+func List(ctx context.Context, conn grpc.ClientConnInterface) ([]dockerimage.Summary, error) {
+	all, err := client.ListImages(ctx, controlpb.NewImageServiceClient(conn))
+	return summaries(all), err
+}
+
+func (a api) list(ctx context.Context, c *rest.Call) error {
+	known := filter.Images(time.Now)
+	filters, err := rest.FiltersOf(c, known)
+	if err != nil {
+		return err
+	}
+	// "filter" is the older spelling of the filter "reference".
+	found, err := client.FindImages(ctx, a.node, strings.Fields(c.Query.Get("filter")), filters, time.Now())
+	if err != nil {
+		return err
+	}
+	return c.JSON(http.StatusOK, summaries(slices.DeleteFunc(found, func(i *controlpb.LocalImage) bool { return !filter.Selected(known, filters, i) })))
+}
+
+// summaries merges all names of an image into one entry.
+func summaries(all []*controlpb.LocalImage) []dockerimage.Summary {
+	byDigest := make(map[string][]*controlpb.LocalImage)
+	for _, i := range all {
+		byDigest[i.GetDigest()] = append(byDigest[i.GetDigest()], i)
+	}
+	list := []dockerimage.Summary{}
+	for id, same := range byDigest {
+		i := same[0]
+		s := dockerimage.Summary{
+			ID: id, Created: i.GetCreatedAt().GetSeconds(), Size: i.GetSizeBytes(), Labels: i.GetLabels(), Containers: int64(i.GetUsedBy()),
+			SharedSize: -1, // not computed
+		}
+		s.RepoTags, s.RepoDigests = human.ImageNames(same, id)
+		list = append(list, s)
+	}
+	slices.SortFunc(list, func(a, b dockerimage.Summary) int {
+		return cmp.Or(cmp.Compare(b.Created, a.Created), cmp.Compare(a.ID, b.ID))
+	})
+	return list
+}

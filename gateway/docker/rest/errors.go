@@ -1,0 +1,116 @@
+package rest
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/call"
+)
+
+// maxMessage limits an error message, in bytes, because it may quote the request.
+const maxMessage = 4 << 10
+
+// Docker's error messages, which tools match on.
+const (
+	notInSwarm = `This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.`
+	notManager = "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node."
+	locked     = `Swarm is encrypted and needs to be unlocked before it can be used. Please use "docker swarm unlock" to unlock it.`
+	stale      = "rpc error: code = Unknown desc = update out of sequence"
+	nameTaken  = "rpc error: code = AlreadyExists desc = name conflicts with an existing object"
+)
+
+// Error is a response with exactly this status and message.
+type Error struct {
+	Status  int
+	Message string
+}
+
+// Error returns the message.
+func (e *Error) Error() string { return e.Message }
+
+// Errorf returns an [Error]. Use it where tools depend on Docker's status or message.
+func Errorf(status int, format string, args ...any) error {
+	return &Error{status, text.Clean(fmt.Sprintf(format, args...), maxMessage)}
+}
+
+// Invalidf returns a 400.
+func Invalidf(format string, args ...any) error {
+	return Errorf(http.StatusBadRequest, format, args...)
+}
+
+// Unsupportedf returns a 501, for a request that Docker supports and muster does not.
+func Unsupportedf(format string, args ...any) error {
+	return Errorf(http.StatusNotImplemented, format, args...)
+}
+
+// Missing converts a NotFound to Docker's message for the kind of object, such as "service" or
+// "container". It returns other errors, and nil, unchanged.
+func Missing(err error, kind, name string) error {
+	if !errdefs.IsNotFound(err) {
+		return err
+	}
+	switch kind {
+	case "container", "image", "exec instance":
+		return Errorf(http.StatusNotFound, "No such %s: %s", kind, name)
+	case "volume":
+		return Errorf(http.StatusNotFound, "get %s: no such volume", name)
+	default:
+		return Errorf(http.StatusNotFound, "%s %s not found", kind, name)
+	}
+}
+
+// IsNoManager reports whether a call failed because this node is a worker, or in no cluster.
+func IsNoManager(err error) bool { return call.IsOnWorker(err) || call.IsNoCluster(err) }
+
+// ErrorOf returns the response for a call that failed with err.
+func ErrorOf(err error) *Error {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e
+	}
+	message := text.Clean(errtext.Line(err), maxMessage)
+	switch {
+	case call.IsNoCluster(err):
+		return &Error{http.StatusServiceUnavailable, notInSwarm}
+	case call.IsOnWorker(err):
+		return &Error{http.StatusServiceUnavailable, notManager}
+	case call.IsLocked(err):
+		return &Error{http.StatusServiceUnavailable, locked}
+	case errdefs.IsConflict(err):
+		// Not 409: clients treat that as a name conflict, whereas they retry on this error.
+		return &Error{http.StatusInternalServerError, stale + ": " + message}
+	case errdefs.IsAlreadyExists(err):
+		return &Error{http.StatusConflict, nameTaken + ": " + message}
+	default:
+		return &Error{statusOf(err), message}
+	}
+}
+
+func statusOf(err error) int {
+	switch {
+	case errdefs.IsInvalidArgument(err), errdefs.IsOutOfRange(err):
+		return http.StatusBadRequest
+	case errdefs.IsUnauthorized(err):
+		return http.StatusUnauthorized
+	case errdefs.IsPermissionDenied(err):
+		return http.StatusForbidden
+	case errdefs.IsNotFound(err):
+		return http.StatusNotFound
+	case errdefs.IsFailedPrecondition(err):
+		return http.StatusConflict
+	case errdefs.IsResourceExhausted(err):
+		return http.StatusTooManyRequests
+	case errdefs.IsNotImplemented(err):
+		return http.StatusNotImplemented
+	case errdefs.IsDeadlineExceeded(err):
+		return http.StatusGatewayTimeout
+	default:
+		// This includes a cluster without a leader, as in Docker. Tools treat 503 as "not in a swarm",
+		// and Ansible would then create one.
+		return http.StatusInternalServerError
+	}
+}

@@ -1,0 +1,70 @@
+package services
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/muster/muster/convert/docker/decode"
+	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/file"
+)
+
+// readSpec decodes the body, and makes it refer to networks, secrets and configs by name.
+func (a *api) readSpec(ctx context.Context, c *rest.Call) (s decode.ServiceSpec, err error) {
+	if err := c.Decode(&s); err != nil {
+		return s, err
+	}
+	if s.TaskTemplate.ContainerSpec == nil {
+		return s, rest.Invalidf("TaskTemplate.ContainerSpec is missing: services run containers")
+	}
+	err = cmp.Or(a.nameNetworks(ctx, s.Networks), a.nameNetworks(ctx, s.TaskTemplate.Networks))
+	for _, ref := range s.TaskTemplate.ContainerSpec.Secrets {
+		if err == nil && ref != nil {
+			ref.SecretName, err = a.fileName(ctx, file.Secret, ref.SecretID, ref.SecretName)
+		}
+	}
+	for _, ref := range s.TaskTemplate.ContainerSpec.Configs {
+		if err == nil && ref != nil {
+			ref.ConfigName, err = a.fileName(ctx, file.Config, ref.ConfigID, ref.ConfigName)
+		}
+	}
+	return s, err
+}
+
+func (a *api) nameNetworks(ctx context.Context, list []swarm.NetworkAttachmentConfig) error {
+	for i, attachment := range list {
+		if attachment.Target == "" {
+			return rest.Invalidf("Networks[%d].Target is missing: give the name or id of a network", i)
+		}
+		r, err := controlpb.NewNetworkServiceClient(a.conn).GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: attachment.Target})
+		if err != nil {
+			return rest.Missing(err, "network", attachment.Target)
+		}
+		list[i].Target = r.GetNetwork().GetSpec().GetName()
+	}
+	return nil
+}
+
+// fileName returns the name of a secret or config that is specified by full ID, by name, or by
+// both. If both are given, they must agree.
+func (a *api) fileName(ctx context.Context, kind clusterpb.FileKind, id, name string) (string, error) {
+	if id == "" {
+		return name, nil
+	}
+	r, err := controlpb.NewFileServiceClient(a.conn).GetFile(ctx, &controlpb.GetFileRequest{Kind: kind, File: id})
+	switch f := r.GetFile().GetFile(); {
+	case err != nil:
+		return "", rest.Missing(err, file.Word(kind), id)
+	case f.GetId() != id:
+		return "", rest.Invalidf("%s is not the whole id of a %s", text.Quote(id), file.Word(kind))
+	case name != "" && name != f.GetSpec().GetName():
+		return "", rest.Invalidf("%s is the id of %s, not of %s", id, file.Name(f.GetSpec()), text.Quote(name))
+	default:
+		return f.GetSpec().GetName(), nil
+	}
+}

@@ -1,0 +1,174 @@
+// Package volumes serves /volumes of the Engine API.
+package volumes
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/volume"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/client"
+	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/docker/decode"
+	"github.com/muster/muster/gateway/docker/rest"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/id"
+	nodepb "github.com/muster/muster/proto/node/v1"
+)
+
+type api struct {
+	volumes controlpb.VolumeServiceClient
+	local   nodepb.LocalServiceClient
+}
+
+// Routes returns the operations on volumes.
+func Routes(conn grpc.ClientConnInterface) []rest.Route {
+	a := api{controlpb.NewVolumeServiceClient(conn), nodepb.NewLocalServiceClient(conn)}
+	return []rest.Route{
+		{Pattern: "GET /volumes", Handle: a.list},
+		{Pattern: "GET /volumes/{name}", Handle: a.inspect},
+		{Pattern: "POST /volumes/create", Handle: a.create},
+		{Pattern: "PUT /volumes/{name}", Handle: a.update},
+		{Pattern: "DELETE /volumes/{name}", Handle: a.remove},
+		{Pattern: "POST /volumes/prune", Handle: a.prune},
+	}
+}
+
+func (a api) create(ctx context.Context, c *rest.Call) error {
+	var body volume.CreateRequest
+	if err := c.Decode(&body); err != nil {
+		return err
+	}
+	body.Name = cmp.Or(body.Name, id.New())
+	request, err := decode.CreateVolume(body)
+	if err != nil {
+		return err
+	}
+	r, err := a.volumes.CreateVolume(ctx, request)
+	v := r.GetVolume()
+	if errdefs.IsAlreadyExists(err) { // not an error in Docker, and scripts rely on that
+		if v, err = a.get(ctx, body.Name); err == nil && !satisfies(v.GetVolume(), request) {
+			return rest.Errorf(http.StatusConflict, "volume %s already exists with other labels or options", body.Name)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return c.JSON(http.StatusCreated, decode.ShowVolume(v))
+}
+
+// satisfies reports whether v has every setting requested by r.
+func satisfies(v *clusterpb.Volume, r *controlpb.CreateVolumeRequest) bool {
+	merged := proto.CloneOf(v.GetSpec())
+	proto.Merge(merged, r.GetSpec())
+	return proto.Equal(merged, v.GetSpec()) && (proto.Size(r.GetPolicy()) == 0 || proto.Equal(r.GetPolicy(), v.GetPolicy()))
+}
+
+func (a api) update(ctx context.Context, c *rest.Call) error {
+	var body struct{ Spec volume.ClusterVolumeSpec }
+	// Not ObjectVersion: a volume that is only referenced by a service has version 0.
+	version, err := c.Int("version", 0)
+	if err := cmp.Or(err, c.Decode(&body)); err != nil {
+		return err
+	}
+	old, err := a.get(ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	if current := old.GetVolume().GetVersion(); current != uint64(version) {
+		return fmt.Errorf("volume %s is at version %d, not %d: %w", c.Name, current, version, errdefs.ErrConflict)
+	}
+	request, err := decode.UpdateVolume(old, body.Spec)
+	if err != nil {
+		return err
+	}
+	if _, err := a.volumes.UpdateVolume(ctx, request); err != nil {
+		return err
+	}
+	return c.Status(http.StatusOK)
+}
+
+func (a api) remove(ctx context.Context, c *rest.Call) error {
+	switch _, err := a.volumes.RemoveVolume(ctx, &controlpb.RemoveVolumeRequest{Name: c.Name}); {
+	case err == nil:
+		a.awaitRemoval(ctx, c.Name)
+	case !errdefs.IsNotFound(err) || !c.Bool("force"):
+		return rest.Missing(err, "volume", c.Name)
+	}
+	return c.Status(http.StatusNoContent)
+}
+
+// awaitRemoval gives the nodes a few seconds to remove their copies. The name is in use until then,
+// and clients re-create it immediately.
+func (a api) awaitRemoval(ctx context.Context, name string) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	for delay := 20 * time.Millisecond; ; delay *= 2 {
+		if r, _ := a.volumes.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name}); !r.GetVolume().GetVolume().GetRemoved() {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(delay):
+		}
+	}
+}
+
+// prune removes nothing without the filter all=true, because anonymous volumes are removed with
+// their tasks.
+func (a api) prune(ctx context.Context, c *rest.Call) error {
+	f, err := c.Filters("all", "label", "label!")
+	if err != nil {
+		return err
+	}
+	fits, err := filter.Prune(f, time.Now())
+	named, errAll := filter.Bool(f, "all", false)
+	if err := cmp.Or(err, errAll); err != nil {
+		return err
+	}
+	report := volume.PruneReport{VolumesDeleted: []string{}}
+	if !named {
+		return c.JSON(http.StatusOK, report)
+	}
+	all, err := a.ownVolumes(ctx)
+	if err != nil {
+		return err
+	}
+	for _, v := range all {
+		spec := v.GetVolume().GetSpec()
+		if !filter.UnusedVolume(v) || !fits(spec.GetLabels(), v.GetVolume().GetCreatedAt().AsTime()) {
+			continue
+		}
+		switch _, err := a.volumes.RemoveVolume(ctx, &controlpb.RemoveVolumeRequest{Name: spec.GetName()}); {
+		case err == nil:
+			report.VolumesDeleted = append(report.VolumesDeleted, spec.GetName())
+		case !filter.LostRace(err):
+			return err
+		}
+	}
+	return c.JSON(http.StatusOK, report)
+}
+
+// ownVolumes returns the volumes that have no copy on another node. On a worker it returns none.
+// Docker users expect a prune to affect only one node's data.
+func (a api) ownVolumes(ctx context.Context) ([]*controlpb.VolumeView, error) {
+	self, err := a.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
+	if err != nil {
+		return nil, err
+	}
+	all, err := client.ListVolumes(ctx, a.volumes)
+	if err != nil && !rest.IsNoManager(err) {
+		return nil, err
+	}
+	elsewhere := func(h *controlpb.VolumeHolder) bool { return h.GetNodeId() != self.GetNodeId() }
+	return slices.DeleteFunc(all, func(v *controlpb.VolumeView) bool { return slices.ContainsFunc(v.GetHolders(), elsewhere) }), nil
+}

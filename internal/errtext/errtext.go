@@ -1,0 +1,47 @@
+// Package errtext creates and formats errors whose message is shown to a user.
+package errtext
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/text"
+)
+
+// invalid is an invalid argument error whose message has no kind suffix.
+type invalid struct{ error }
+
+// Is makes the error match errdefs.ErrInvalidArgument.
+func (invalid) Is(target error) bool { return target == errdefs.ErrInvalidArgument }
+
+// Unwrap returns the cause.
+func (e invalid) Unwrap() error { return e.error }
+
+// Invalidf returns an error that matches errdefs.ErrInvalidArgument and has exactly the given message.
+func Invalidf(format string, args ...any) error { return invalid{fmt.Errorf(format, args...)} }
+
+// Line returns the message of err as one printable line, without error kind names that only repeat
+// the rest of the message.
+func Line(err error) string {
+	s := text.Printable(strings.Join(strings.Fields(err.Error()), " "))
+	for _, kind := range []error{
+		errdefs.ErrInvalidArgument, errdefs.ErrFailedPrecondition, errdefs.ErrUnavailable, errdefs.ErrOutOfRange, errdefs.ErrAlreadyExists,
+		errdefs.ErrConflict, errdefs.ErrResourceExhausted,
+	} {
+		s = strings.TrimSuffix(strings.TrimPrefix(s, kind.Error()+": "), ": "+kind.Error())
+	}
+	if doing, ok := strings.CutSuffix(s, ": "+context.Canceled.Error()); ok {
+		return doing + ": interrupted"
+	}
+	if missing.MatchString(s) {
+		s = strings.TrimSuffix(s, ": "+errdefs.ErrNotFound.Error())
+	}
+	return s
+}
+
+// missing matches a message that already states that something was not found.
+var missing = regexp.MustCompile(`((^|: )no [a-z ]+ ("[^"]*"|\S+)| has no .+): not found$`)

@@ -72,23 +72,16 @@ func (p *Plane) Attach(ctx context.Context, t Task) error {
 
 // attach implements Attach once the overlay exists.
 func attach(ctx context.Context, p *Plane, t Task, ways []way) error {
-	unlock, err := lockTask(ctx, p, t.ID)
+	unlock, err := p.tasks.lock(ctx, t.ID)
 	if err != nil {
 		return err
 	}
 	defer unlock()
 	mtu := int(p.mtu.Load())
-	p.mu.Lock()
-	for _, a := range t.Attachments {
-		if why := p.leftOut[a.Network]; why != nil {
-			p.mu.Unlock()
-			return fmt.Errorf("attach task %s: %w: %w", t.ID, why, errdefs.ErrFailedPrecondition)
-		}
+	before, err := p.tasks.add(t)
+	if err != nil {
+		return err
 	}
-	before := p.attached[t.ID]
-	p.attached[t.ID] = t
-	delete(p.detached, t.ID)
-	p.mu.Unlock()
 	err = p.in(func(k *kernel) error {
 		networks := p.want.Load().Networks
 		if err := k.confine(t, networks); err != nil {
@@ -104,15 +97,12 @@ func attach(ctx context.Context, p *Plane, t Task, ways []way) error {
 
 // Detach disconnects a task from the overlay. It does nothing if the task is not attached.
 func (p *Plane) Detach(ctx context.Context, taskID string) error {
-	unlock, err := lockTask(ctx, p, taskID)
+	unlock, err := p.tasks.lock(ctx, taskID)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	p.mu.Lock()
-	delete(p.attached, taskID)
-	p.detached[taskID] = true
-	p.mu.Unlock()
+	p.tasks.remove(taskID)
 	err = p.in(func(k *kernel) error { return k.deleteLink(taskLink(taskID)) })
 	if err != nil {
 		return fmt.Errorf("detach task %s: %w", taskID, err)
@@ -153,17 +143,12 @@ func (k *kernel) attach(ctx context.Context, t Task, ways []way, netns string, m
 	if err := k.openHostEnd(link, t, group); err != nil {
 		return err
 	}
-	inside := func() error {
-		inner, err := openKernel()
-		if err != nil {
-			return err
-		}
-		defer inner.close()
+	inside := func(inner *kernel) error {
 		inner.ipv6 = k.ipv6
 		return inner.setUpTask(t, ways)
 	}
 	// A task may disable one family with its own sysctl, and still keeps the other.
-	return errors.Join(namespace.In(netns, inside), k.leadToTask(link, t), k.waitUp(ctx, link))
+	return errors.Join(inKernel(netns, inside), k.leadToTask(link, t), k.waitUp(ctx, link))
 }
 
 // veth returns the index of the host end of the task's veth. It creates the pair if it is missing
@@ -209,12 +194,7 @@ func isIntact(link netlink.Link) bool {
 // the network namespace.
 func leadsTo(link netlink.Link, netns string) bool {
 	leads := false
-	err := namespace.In(netns, func() error {
-		inner, err := openKernel()
-		if err != nil {
-			return err
-		}
-		defer inner.close()
+	err := inKernel(netns, func(inner *kernel) error {
 		dev, err := inner.nl.LinkByName(taskDevice)
 		if err != nil {
 			return err
@@ -361,12 +341,7 @@ func leaveAddresses(k *kernel, before, now Task, netns string) error {
 	}
 	return errors.Join(each(left, func(a netip.Addr) error {
 		return deleted("route", a, k.nl.RouteDel(taskRoute(a.Unmap(), link.Attrs().Index)))
-	}), namespace.In(netns, func() error {
-		inner, err := openKernel()
-		if err != nil {
-			return err
-		}
-		defer inner.close()
+	}), inKernel(netns, func(inner *kernel) error {
 		dev, err := inner.nl.LinkByName(taskDevice)
 		if err != nil {
 			return fmt.Errorf("look at %s of the task: %w", taskDevice, err)

@@ -363,7 +363,7 @@ func BenchmarkNetworks(b *testing.B) {
 			for range 20 {
 				t := Task{ID: a.String(), Attachments: []Attachment{{Network: id, Addrs: []netip.Addr{a}}}}
 				with.Tasks, a = append(with.Tasks, t), a.Next()
-				n.plane.attached[t.ID] = t // pretend that it is attached
+				n.plane.tasks.observe(t, true, nil) // pretend that it is attached
 			}
 			if i == networks-2 {
 				without.Networks, without.Tasks = slices.Clone(with.Networks), slices.Clone(with.Tasks)

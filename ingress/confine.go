@@ -45,31 +45,7 @@ func (k *kernel) confine(t Task, networks []Network) error {
 	return nil
 }
 
-// overlookConfined removes from the observed state the entries that confine added for tasks that
-// are not in the Want yet. They are not stale: without them, those tasks would have external access
-// until the next Want.
-func overlookConfined(p *Plane, have *state, w *Want) {
-	named := make(map[string]bool)
-	for _, t := range w.Tasks {
-		named[t.ID] = true
-	}
-	networks := byID(w.Networks)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for id, t := range p.attached {
-		if named[id] {
-			continue
-		}
-		for _, table := range have.tables {
-			if set := table.Sets[ruleset.Confined]; set != nil {
-				for _, a := range confined(t, networks) {
-					delete(set.Elements, ruleset.Element{Key: string(a.Unmap().AsSlice())})
-				}
-			}
-		}
-	}
-}
-
+// byID indexes networks by their ID.
 func byID(networks []Network) map[string]Network {
 	m := make(map[string]Network)
 	for _, n := range networks {

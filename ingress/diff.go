@@ -28,7 +28,7 @@ func (p *Plane) Diff(ctx context.Context) ([]string, error) {
 	}
 	defer release()
 	var lines []string
-	w = w.without(networksLeftOut(p))
+	w = w.without(p.tasks.excludedNetworks())
 	err = p.in(func(k *kernel) error {
 		f, err := p.facts(k, w)
 		if err != nil {
@@ -39,7 +39,7 @@ func (p *Plane) Diff(ctx context.Context) ([]string, error) {
 		if err != nil {
 			return err
 		}
-		overlookConfined(p, have, w)
+		p.tasks.ignoreConfined(have, w)
 		lines = drift(have, want)
 		attached, _, err := k.attachedTasks(w.Tasks)
 		for _, t := range w.Tasks {
@@ -108,21 +108,13 @@ func measured(p *Plane, f func(*kernel) bool) (is bool) {
 // rules, sysctls and task attachments.
 func holdsNode(known *state, p *Plane, k *kernel) bool {
 	out, err := toLeaveOut(p, k, p.want.Load())
-	if err != nil || !maps.EqualFunc(out, networksLeftOut(p), func(a, b error) bool { return a.Error() == b.Error() }) {
+	if err != nil || !maps.EqualFunc(out, p.tasks.excludedNetworks(), func(a, b error) bool { return a.Error() == b.Error() }) {
 		return false
 	}
 	if f, err := p.facts(k, p.held); err != nil || f != p.knew {
 		return false
 	}
-	have := newState()
-	on, err := k.readOverlays(have)
-	if err != nil || k.readRoutes(have, on) != nil || k.readRules(have) != nil {
-		return false
-	}
-	readSysctls(have, known)
-	return maps.Equal(have.overlays, known.overlays) && maps.Equal(have.addrs, known.addrs) && maps.Equal(have.neighs, known.neighs) &&
-		maps.Equal(have.frames, known.frames) && maps.Equal(have.routes, known.routes) && maps.Equal(have.rules, known.rules) &&
-		maps.Equal(have.sysctls, known.sysctls) && holdsTasks(p, k)
+	return k.matches(known) && holdsTasks(p, k)
 }
 
 func holdsTasks(p *Plane, k *kernel) bool {

@@ -33,11 +33,11 @@ func (p *Plane) Connections(ctx context.Context, addrs []netip.Addr) (total int,
 // connections counts the TCP connections to each address, identified by their reply source. This
 // includes connections translated by this node, by another node or not at all. cost is the CPU time
 // used.
-func connections(in func(func(*kernel) error) error, addrs []netip.Addr) (n map[netip.Addr]int, cost time.Duration, err error) {
+func connections(netns string, addrs []netip.Addr) (n map[netip.Addr]int, cost time.Duration, err error) {
 	n = make(map[netip.Addr]int)
 	runtime.LockOSThread() // the thread's CPU time is measured
 	defer runtime.UnlockOSThread()
-	err = in(func(*kernel) error {
+	err = inKernel(netns, func(*kernel) error {
 		began := census.ThreadTime()
 		defer func() { cost = census.ThreadTime() - began }()
 		return eachFlow(conntrack.Filter{Protocol: unix.IPPROTO_TCP, Servers: addrs}, func(f *conntrack.Flow) {
@@ -68,7 +68,7 @@ func eachFlow(f conntrack.Filter, do func(*conntrack.Flow)) error {
 // sweepFlows periodically deletes the remaining stale conntrack entries. A packet in flight during
 // a change may create such an entry afterward.
 func sweepFlows(ctx context.Context, p *Plane) {
-	latest := func() *Want { return p.want.Load().without(networksLeftOut(p)) }
+	latest := func() *Want { return p.want.Load().without(p.tasks.excludedNetworks()) }
 	for wait := p.cfg.Resync; ; {
 		select {
 		case <-ctx.Done():

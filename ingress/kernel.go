@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/ingress/dump"
+	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/ruleset"
 )
 
@@ -33,6 +35,7 @@ type kernel struct {
 	routes []listedRoute
 }
 
+// openKernel returns a handle for the network namespace of the calling thread.
 func openKernel() (*kernel, error) {
 	nl, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 	if err != nil {
@@ -42,7 +45,21 @@ func openKernel() (*kernel, error) {
 	return &kernel{nl: nl, ipv6: err == nil}, nil
 }
 
+// close releases the netlink socket.
 func (k *kernel) close() { k.nl.Close() }
+
+// inKernel calls f with a handle for the network namespace at the path netns, or for the process's
+// namespace if netns is empty.
+func inKernel(netns string, f func(*kernel) error) error {
+	return namespace.In(netns, func() error {
+		k, err := openKernel()
+		if err != nil {
+			return err
+		}
+		defer k.close()
+		return f(k)
+	})
+}
 
 // whole retries a netlink dump until it is consistent. The kernel flags a dump that may be missing
 // entries (NLM_F_DUMP_INTR), which is common on a node with task churn.
@@ -111,6 +128,20 @@ func (k *kernel) read(want *state) (*state, error) {
 		}
 	}
 	return s, nil
+}
+
+// matches reports whether the devices, addresses, routes, rules and sysctls equal those in known.
+// It returns false if they cannot be read.
+func (k *kernel) matches(known *state) bool {
+	have := newState()
+	on, err := k.readOverlays(have)
+	if err != nil || k.readRoutes(have, on) != nil || k.readRules(have) != nil {
+		return false
+	}
+	readSysctls(have, known)
+	return maps.Equal(have.overlays, known.overlays) && maps.Equal(have.addrs, known.addrs) && maps.Equal(have.neighs, known.neighs) &&
+		maps.Equal(have.frames, known.frames) && maps.Equal(have.routes, known.routes) && maps.Equal(have.rules, known.rules) &&
+		maps.Equal(have.sysctls, known.sysctls)
 }
 
 // readSysctls reads the sysctls in want.

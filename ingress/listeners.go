@@ -104,17 +104,22 @@ func (t Trace) Listening(_ context.Context, taskID string, protocol uint8, port 
 // Shadowed reports the published ports that this host also uses, or returns nil. Ports on which the
 // node listens for cluster traffic are not published here. For other TCP and UDP listeners, new
 // connections go to the tasks instead.
-func (p *Plane) Shadowed(context.Context) error {
+func (p *Plane) Shadowed(ctx context.Context) error {
 	w := p.want.Load()
 	if w == nil {
 		return nil
 	}
-	taken, err := takenPorts(p.cfg.Netns, w)
+	return p.prober(w).shadowed(ctx)
+}
+
+// shadowed reports the published ports that the host also listens on.
+func (p prober) shadowed(context.Context) error {
+	taken, err := takenPorts(p.netns, p.want)
 	if err != nil {
 		return err
 	}
 	var lines []string
-	own := w.contested()
+	own := p.want.contested()
 	if len(own) > 0 {
 		lines = append(lines, strings.Join(own, ", ")+
 			": this node listens there for the cluster, and a service publishes it: the service is not reached by this node")

@@ -132,15 +132,13 @@ func (n Nearby) what() string {
 // changed.
 func leaveOut(p *Plane, k *kernel, w *Want, full bool) (*Want, error) {
 	if !full && p.known != nil && reflect.DeepEqual(w.Networks, p.networks) {
-		return w.without(networksLeftOut(p)), nil
+		return w.without(p.tasks.excludedNetworks()), nil
 	}
 	out, err := toLeaveOut(p, k, w)
 	if err != nil {
 		return nil, err
 	}
-	p.mu.Lock()
-	p.leftOut = out
-	p.mu.Unlock()
+	p.tasks.setExcluded(out)
 	p.networks = w.Networks
 	return w.without(out), nil
 }
@@ -152,17 +150,7 @@ func toLeaveOut(p *Plane, k *kernel, w *Want) (map[string]error, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return apart(w, slices.Concat(w.Tasks, slices.Collect(maps.Values(p.attached))), near), nil
-}
-
-// networksLeftOut returns the networks that are not programmed, with the reasons. The map is never
-// modified.
-func networksLeftOut(p *Plane) map[string]error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.leftOut
+	return apart(w, slices.Concat(w.Tasks, p.tasks.all()), near), nil
 }
 
 // apart returns the networks that a host must not program, with the reasons: they overlap host
@@ -240,7 +228,7 @@ func (n Neighbourhood) Overlapping(context.Context) error {
 // networks.
 func (n Neighbourhood) LeftOut(context.Context) error {
 	var lines []error
-	out := networksLeftOut(n.Plane)
+	out := n.Plane.tasks.excludedNetworks()
 	for _, id := range slices.Sorted(maps.Keys(out)) {
 		lines = append(lines, out[id])
 	}
@@ -258,7 +246,7 @@ func (n Neighbourhood) look() (conflicts, wider, err error) {
 	if w == nil {
 		return nil, nil, nil
 	}
-	w = w.without(networksLeftOut(n.Plane))
+	w = w.without(n.Plane.tasks.excludedNetworks())
 	var tasks []netip.Prefix
 	for _, network := range w.Networks {
 		tasks = append(tasks, network.Subnets...)

@@ -39,6 +39,9 @@ func overlays(w *Want, f facts) []overlay {
 	return list
 }
 
+// hasIPv6 reports whether tasks get IPv6, which depends on the kernel and on the overlay's MTU.
+func hasIPv6(w *Want, f facts) bool { return overlays(w, f)[0].ipv6 }
+
 // allEncrypted reports whether published ports, and therefore all networks, are encrypted.
 func allEncrypted(networks []Network) bool {
 	return slices.ContainsFunc(networks, func(n Network) bool { return n.Ingress && n.Encrypted })
@@ -195,7 +198,7 @@ func (p prober) encrypted(context.Context) (findings []Finding, err error) {
 	if !slices.ContainsFunc(p.want.Networks, func(n Network) bool { return n.Encrypted }) {
 		return nil, nil
 	}
-	silent := p.encryption.Silent()
+	silent := p.silentPeers()
 	for _, n := range p.want.Nodes {
 		switch {
 		case n.Key == (wireguard.Key{}):

@@ -13,7 +13,6 @@ import (
 
 	"github.com/muster/muster/ingress/census"
 	"github.com/muster/muster/ingress/hold"
-	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/wireguard"
 	"github.com/muster/muster/internal/histogram"
 )
@@ -78,19 +77,11 @@ type Plane struct {
 	census *census.Census[int]
 	holder *hold.Holder
 
-	mu       sync.Mutex
-	told     chan struct{}    // closed by the next Set
-	attached map[string]Task  // tasks attached by this process
-	leftOut  map[string]error // networks that are not programmed, with reasons
-	detached map[string]bool  // detached tasks that the Want may still list
-	busy     map[string]*taskLock
-	pathMTUs map[netip.Addr]int // of paths narrower than the device, by the node's underlay address
-}
+	tasks *registry
 
-// taskLock serializes work on one task.
-type taskLock struct {
-	*semaphore.Weighted
-	users int
+	mu       sync.Mutex
+	told     chan struct{}      // closed by the next Set
+	pathMTUs map[netip.Addr]int // of paths narrower than the device, by the node's underlay address
 }
 
 // New returns a data plane that does nothing until it is run.
@@ -109,16 +100,15 @@ func New(cfg Config) *Plane {
 	}
 	p := &Plane{
 		cfg: cfg, log: cfg.Log, changed: make(chan struct{}, 1), ready: make(chan struct{}),
-		watcher:  &watcher{netns: cfg.Netns, log: cfg.Log, noticed: make(chan struct{}, 1)},
 		applying: semaphore.NewWeighted(1), told: make(chan struct{}),
-		attached: make(map[string]Task), detached: make(map[string]bool), busy: make(map[string]*taskLock),
+		tasks: newRegistry(),
 	}
 	cfg.Encryption.Netns, cfg.Encryption.Log = cfg.Netns, cfg.Log
 	p.encryption = wireguard.New(cfg.Encryption)
-	p.watcher.encryption = p.encryption.Look
+	p.watcher = newWatcher(cfg.Netns, cfg.Log, p.encryption.Look)
 	p.holder = hold.New(hold.Config{Netns: cfg.Netns, Wake: cfg.Wake, Log: cfg.Log})
 	p.census = census.New(func(addrs []netip.Addr) (map[netip.Addr]int, time.Duration, error) {
-		return connections(p.in, addrs)
+		return connections(cfg.Netns, addrs)
 	})
 	return p
 }
@@ -167,37 +157,4 @@ func alone(ctx context.Context, p *Plane) (release func(), err error) {
 }
 
 // in calls f with the kernel of the plane's network namespace.
-func (p *Plane) in(f func(*kernel) error) error {
-	return namespace.In(p.cfg.Netns, func() error {
-		k, err := openKernel()
-		if err != nil {
-			return err
-		}
-		defer k.close()
-		return f(k)
-	})
-}
-
-// lockTask acquires the lock for one task.
-func lockTask(ctx context.Context, p *Plane, id string) (unlock func(), err error) {
-	p.mu.Lock()
-	l := p.busy[id]
-	if l == nil {
-		l = &taskLock{Weighted: semaphore.NewWeighted(1)}
-		p.busy[id] = l
-	}
-	l.users++
-	p.mu.Unlock()
-	leave := func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if l.users--; l.users == 0 {
-			delete(p.busy, id)
-		}
-	}
-	if err := l.Acquire(ctx, 1); err != nil {
-		leave()
-		return nil, fmt.Errorf("wait for the network of task %s: %w", id, err)
-	}
-	return func() { l.Release(1); leave() }, nil
-}
+func (p *Plane) in(f func(*kernel) error) error { return inKernel(p.cfg.Netns, f) }

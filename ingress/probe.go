@@ -21,6 +21,7 @@ import (
 	"github.com/muster/muster/ingress/echo"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/ruleset"
+	"github.com/muster/muster/ingress/wireguard"
 )
 
 const (
@@ -90,13 +91,25 @@ func (p *Plane) Probe(ctx context.Context) []Finding {
 	if w == nil {
 		return nil
 	}
-	var findings []Finding
-	probe := prober{p, w}
-	for _, look := range []func(context.Context) ([]Finding, error){probe.tunnels, probe.encrypted, probe.tasks, probe.devices} {
+	return p.prober(w).run(ctx)
+}
+
+// prober returns a prober for the paths of w.
+func (p *Plane) prober(w *Want) prober {
+	return prober{
+		netns: p.cfg.Netns, want: w, port: p.cfg.Port, silentPeers: p.encryption.Silent,
+		mtu:  func() int { return int(p.mtu.Load()) },
+		lock: func(ctx context.Context) (func(), error) { return alone(ctx, p) },
+	}
+}
+
+// run runs all probes and returns their findings, at most maxFindings and a count of the rest.
+func (p prober) run(ctx context.Context) (findings []Finding) {
+	for _, look := range []func(context.Context) ([]Finding, error){p.tunnels, p.encrypted, p.tasks, p.devices} {
 		found, err := look(ctx)
 		findings = appendError(append(findings, found...), err)
 	}
-	for _, look := range []func(context.Context) error{p.Obstructed, p.Shadowed} {
+	for _, look := range []func(context.Context) error{p.firewall, p.shadowed} {
 		findings = appendError(findings, look(ctx))
 	}
 	if more := len(findings) - maxFindings; more > 0 {
@@ -105,19 +118,28 @@ func (p *Plane) Probe(ctx context.Context) []Finding {
 	return findings
 }
 
-// prober probes the paths of a plane's desired state.
+// prober probes the paths of a node's desired state.
 type prober struct {
-	*Plane
-	want *Want
+	// netns is the path of the node's network namespace; empty for that of the process.
+	netns string
+	want  *Want
+	// port is the UDP port of VXLAN if the Want has none.
+	port int
+	// mtu returns the MTU of the overlay, or 0 if it does not exist yet.
+	mtu func() int
+	// silentPeers returns the WireGuard peers that do not respond.
+	silentPeers func() []wireguard.Key
+	// lock acquires exclusive access to the kernel state.
+	lock func(context.Context) (release func(), err error)
 }
 
 // tunnels probes each node through the tunnel.
 func (p prober) tunnels(ctx context.Context) (findings []Finding, err error) {
-	w, mtu := p.want, int(p.mtu.Load())
+	w, mtu := p.want, p.mtu()
 	if mtu == 0 {
 		return nil, nil // there is no tunnel yet
 	}
-	found, err := surveyPaths(ctx, p.cfg.Netns, w, w.Nodes, mtu)
+	found, err := surveyPaths(ctx, p.netns, w, w.Nodes, mtu)
 	if err != nil {
 		return nil, err
 	}
@@ -126,8 +148,8 @@ func (p prober) tunnels(ctx context.Context) (findings []Finding, err error) {
 			continue // see encrypted
 		}
 		text := fmt.Sprintf("node %s does not answer through the tunnel: UDP port %d is closed on the way between %s and it, or open to packets of the state NEW alone, which these are not (UNTRACKED), or its data plane does not work",
-			n.at(), vxlanPort(w, p.cfg), w.Self.Underlay.Unmap())
-		findings = append(findings, silentTunnel(n, uint16(vxlanPort(w, p.cfg)), text))
+			n.at(), vxlanPort(w, p.port), w.Self.Underlay.Unmap())
+		findings = append(findings, silentTunnel(n, uint16(vxlanPort(w, p.port)), text))
 	}
 	for i, n := range found.narrow {
 		lower := "lower"
@@ -185,7 +207,7 @@ func endpointOn(w *Want, n Node) (e netip.AddrPort, published uint16, ok bool) {
 
 // dial connects from this node. A refused connection counts as a response.
 func (p prober) dial(ctx context.Context, to netip.AddrPort) error {
-	return namespace.In(p.cfg.Netns, func() error {
+	return namespace.In(p.netns, func() error {
 		conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", to.String())
 		if errors.Is(err, unix.ECONNREFUSED) {
 			return nil
@@ -212,28 +234,32 @@ func (t Trace) inTask(taskID string, f func() error) error {
 // Connect tests whether a task can connect to an address, and returns the error if not. For UDP it
 // sends an empty datagram, and nil means that the datagram was not rejected.
 func (t Trace) Connect(ctx context.Context, taskID string, protocol uint8, to netip.AddrPort) error {
+	return t.inTask(taskID, func() error { return connect(ctx, protocol, to) })
+}
+
+// connect tests a connection from the calling thread's network namespace. For UDP it sends an empty
+// datagram, and nil means that the datagram was not rejected.
+func connect(ctx context.Context, protocol uint8, to netip.AddrPort) error {
 	network := "tcp"
 	if protocol == unix.IPPROTO_UDP {
 		network = "udp"
 	}
-	return t.inTask(taskID, func() error {
-		conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, to.String())
-		if err != nil {
-			return plainly(err)
-		}
-		defer conn.Close()
-		if network == "tcp" {
-			return nil
-		}
-		if _, err := conn.Write(nil); err != nil {
-			return plainly(err)
-		}
-		_ = conn.SetReadDeadline(time.Now().Add(refusalTime))
-		if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-			return plainly(err)
-		}
+	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, to.String())
+	if err != nil {
+		return plainly(err)
+	}
+	defer conn.Close()
+	if network == "tcp" {
 		return nil
-	})
+	}
+	if _, err := conn.Write(nil); err != nil {
+		return plainly(err)
+	}
+	_ = conn.SetReadDeadline(time.Now().Add(refusalTime))
+	if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		return plainly(err)
+	}
+	return nil
 }
 
 // plainly returns the cause of a connection error, without the operation and the address.
@@ -256,16 +282,21 @@ func (t Trace) Ways(ctx context.Context, nodeIDs []string) (lines []string) {
 	}
 	some := *w
 	some.Nodes = slices.DeleteFunc(slices.Clone(w.Nodes), func(n Node) bool { return !slices.Contains(nodeIDs, n.ID) })
-	found, err := prober{t.Plane, &some}.tunnels(ctx)
-	for _, f := range appendError(appendError(found, err), t.Plane.Obstructed(ctx)) {
+	for _, f := range t.Plane.prober(&some).paths(ctx) {
 		lines = append(lines, f.Text)
 	}
 	return lines
 }
 
+// paths probes the tunnels and the firewall.
+func (p prober) paths(ctx context.Context) []Finding {
+	found, err := p.tunnels(ctx)
+	return appendError(appendError(found, err), p.firewall(ctx))
+}
+
 // devices checks the devices on which client traffic may arrive.
 func (p prober) devices(context.Context) (findings []Finding, err error) {
-	err = p.in(func(k *kernel) error {
+	err = inKernel(p.netns, func(k *kernel) error {
 		links, err := whole(k.nl.LinkList)
 		if err != nil {
 			return fmt.Errorf("list devices: %w", err)
@@ -301,19 +332,22 @@ func (p prober) devices(context.Context) (findings []Finding, err error) {
 
 // Obstructed reports the third-party rules that drop the packets this node forwards, or returns
 // nil. It sends test packets only if a rule could drop them.
-func (p *Plane) Obstructed(ctx context.Context) error {
-	if p.mtu.Load() == 0 {
+func (p *Plane) Obstructed(ctx context.Context) error { return p.prober(nil).firewall(ctx) }
+
+// firewall reports the third-party rules that drop forwarded packets. It does not use the Want.
+func (p prober) firewall(ctx context.Context) error {
+	if p.mtu() == 0 {
 		return nil // nothing is forwarded yet
 	}
 	var droppers []ruleset.Dropper
-	err := namespace.In(p.cfg.Netns, func() (err error) {
+	err := namespace.In(p.netns, func() (err error) {
 		droppers, err = ruleset.Droppers(nftables.ChainHookForward)
 		return err
 	})
 	if err != nil || len(droppers) == 0 {
 		return err
 	}
-	lost, err := forwardingLost(ctx, p)
+	lost, err := p.forwardingLost(ctx)
 	if err != nil || !slices.Contains(lost[:], true) {
 		return err
 	}
@@ -344,8 +378,8 @@ func probeEnds() (ends [2]Task) {
 
 // forwardingLost sends packets between two network namespaces that are attached like tasks. It
 // reports, for IPv4 and IPv6, whether the packets are lost.
-func forwardingLost(ctx context.Context, p *Plane) (lost [2]bool, err error) {
-	release, err := alone(ctx, p) // only one probe may use these endpoints
+func (p prober) forwardingLost(ctx context.Context) (lost [2]bool, err error) {
+	release, err := p.lock(ctx) // only one probe may use these endpoints
 	if err != nil {
 		return lost, err
 	}
@@ -367,11 +401,11 @@ func forwardingLost(ctx context.Context, p *Plane) (lost [2]bool, err error) {
 		if err != nil {
 			return lost, err
 		}
-		err = p.in(func(k *kernel) error {
-			ipv6 = k.ipv6 && int(p.mtu.Load()) >= leastMTU6
-			return k.attach(ctx, t, ways, netns, int(p.mtu.Load()), 0)
+		err = inKernel(p.netns, func(k *kernel) error {
+			ipv6 = k.ipv6 && p.mtu() >= leastMTU6
+			return k.attach(ctx, t, ways, netns, p.mtu(), 0)
 		})
-		defer p.in(func(k *kernel) error { return k.deleteLink(taskLink(t.ID)) }) //nolint:errcheck // it goes with the namespace
+		defer inKernel(p.netns, func(k *kernel) error { return k.deleteLink(taskLink(t.ID)) }) //nolint:errcheck // it goes with the namespace
 		if err != nil {
 			return lost, fmt.Errorf("attach an end to try forwarding: %w", err)
 		}

@@ -46,7 +46,7 @@ func (p *Plane) Run(ctx context.Context) error {
 			resting = nil
 			continue
 		case <-changed:
-		case <-p.watcher.noticed:
+		case <-p.watcher.changed():
 			if retry == 0 && missesAny(ctx, p) { // a pending retry resyncs anyway
 				timer.Reset(pace.wait(time.Now()))
 			}
@@ -192,7 +192,7 @@ func (p *Plane) applyKernel(ctx context.Context, k *kernel, w *Want, full bool) 
 	}
 	on, err := k.apply(s.have, s.want, s.tables)
 	if on != nil {
-		p.watcher.overlays.Store(&on)
+		p.watcher.setOverlays(on)
 		p.mtu.Store(int64(s.want.overlays[Overlay].mtu))
 		p.made.Do(func() { close(p.ready) })
 		lost = p.attachMissing(ctx, k, w, s.was == nil)
@@ -233,7 +233,7 @@ func stepTo(ctx context.Context, p *Plane, k *kernel, w *Want, f facts, full boo
 		if s.have, err = k.read(s.want); err != nil {
 			return s, err
 		}
-		overlookConfined(p, s.have, w)
+		p.tasks.ignoreConfined(s.have, w)
 		if p.known != nil {
 			p.countRepairs(ctx, drift(s.have, p.known))
 		}
@@ -251,15 +251,15 @@ func (p *Plane) facts(k *kernel, w *Want) (facts, error) {
 	loose, unknown := readSysctl("net/netfilter/nf_conntrack_tcp_loose") // missing until conntrack is in use
 	f := facts{
 		underlay: dev.Name, mtu: dev.MTU, ipv6: k.ipv6, zones: !p.zoneless, strict: filter == "1",
-		noPickup: unknown == nil && loose == "0", vni: p.cfg.VNI, port: vxlanPort(w, p.cfg),
+		noPickup: unknown == nil && loose == "0", vni: p.cfg.VNI, port: vxlanPort(w, p.cfg.Port),
 	}
-	f.ipv6 = overlays(w, f)[0].ipv6
+	f.ipv6 = hasIPv6(w, f)
 	k.ipv6 = f.ipv6
 	return f, err
 }
 
-// vxlanPort is the UDP port of VXLAN.
-func vxlanPort(w *Want, cfg Config) int { return cmp.Or(int(w.Port), cfg.Port) }
+// vxlanPort returns the UDP port of VXLAN, or fallback if the Want has none.
+func vxlanPort(w *Want, fallback int) int { return cmp.Or(int(w.Port), fallback) }
 
 func (p *Plane) countRepairs(ctx context.Context, lines []string) {
 	if len(lines) == 0 {
@@ -273,7 +273,7 @@ func (p *Plane) countRepairs(ctx context.Context, lines []string) {
 // process there are none, unless their veths were deleted. It also updates running tasks that
 // joined or left a network.
 func (p *Plane) attachMissing(ctx context.Context, k *kernel, w *Want, look bool) error {
-	forgetDetached(p, w)
+	p.tasks.pruneDetached(w)
 	var attached map[string]bool
 	var left map[string][]netip.Addr
 	var err error
@@ -284,17 +284,7 @@ func (p *Plane) attachMissing(ctx context.Context, k *kernel, w *Want, look bool
 	}
 	var errs []error
 	for _, t := range w.Tasks {
-		p.mu.Lock()
-		before, again := p.attached[t.ID]
-		switch has := left[t.ID]; {
-		case len(has) > 0: // it left a network while the daemon was down, or the update failed
-			before, again = t, true
-			before.Attachments = append(slices.Clip(t.Attachments), Attachment{Addrs: has})
-			p.attached[t.ID] = before
-		case !again && attached[t.ID]:
-			p.attached[t.ID] = t // attached by the previous process
-		}
-		p.mu.Unlock()
+		before, again := p.tasks.observe(t, attached[t.ID], left[t.ID])
 		moved := again && !slices.Equal(before.addrs(), t.addrs())
 		if !moved && (attached[t.ID] || !look && again) || leaving(p, t.ID) {
 			continue
@@ -315,23 +305,5 @@ func (p *Plane) attachMissing(ctx context.Context, k *kernel, w *Want, look bool
 // leaving reports whether a task that the want still lists is being removed: it was detached, or
 // has no network namespace.
 func leaving(p *Plane, id string) bool {
-	p.mu.Lock()
-	detached := p.detached[id]
-	p.mu.Unlock()
-	return detached || !namespace.Is(p.netns(id))
-}
-
-// forgetDetached deletes the records of detached tasks that the want no longer lists.
-func forgetDetached(p *Plane, w *Want) {
-	named := make(map[string]bool)
-	for _, t := range w.Tasks {
-		named[t.ID] = true
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for id := range p.detached {
-		if !named[id] {
-			delete(p.detached, id)
-		}
-	}
+	return p.tasks.isDetached(id) || !namespace.Is(p.netns(id))
 }

@@ -52,6 +52,18 @@ type watcher struct {
 	others bool   // state other than lost may have changed
 }
 
+// newWatcher returns a watcher for a network namespace. It calls encryption when the WireGuard
+// device may have changed.
+func newWatcher(netns string, log *slog.Logger, encryption func()) *watcher {
+	return &watcher{netns: netns, log: log, noticed: make(chan struct{}, 1), encryption: encryption}
+}
+
+// changed returns a channel that is signaled when there are changes to take.
+func (w *watcher) changed() <-chan struct{} { return w.noticed }
+
+// setOverlays sets the VXLAN devices to watch.
+func (w *watcher) setOverlays(on links) { w.overlays.Store(&on) }
+
 // loss is an entry of ours that was deleted, possibly by us.
 type loss struct {
 	route route  // if link is empty

@@ -8,9 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
 )
 
 // TestWatch breaks one thing at a time while the timer is an hour away.
@@ -119,13 +118,13 @@ func TestWatchKnowsItsOwn(t *testing.T) {
 	l.publish(8001, l.task(0, "a", "front"), l.task(1, "b", "front"))
 	l.apply()
 	p := l.nodes[0].plane
-	for _, watch := range []func(context.Context){p.watcher.watchRoutes, p.watcher.watchTables} {
+	for _, run := range []func(context.Context){p.watcher.watchRoutes, p.watcher.watchTables} {
 		ctx, cancel := context.WithCancel(t.Context())
 		watching := make(chan struct{})
-		go func() { defer close(watching); watch(ctx) }()
+		go func() { defer close(watching); run(ctx) }()
 		t.Cleanup(func() { cancel(); <-watching })
 		select { // each starts with a notification
-		case <-p.watcher.noticed:
+		case <-p.watcher.changed():
 			p.watcher.take()
 		case <-time.After(20 * time.Second):
 			t.Fatal("the watcher does not begin")
@@ -145,7 +144,7 @@ func TestWatchKnowsItsOwn(t *testing.T) {
 				return lost[:i], others
 			}
 			select {
-			case <-p.watcher.noticed:
+			case <-p.watcher.changed():
 			case <-timeout:
 				t.Fatalf("noticed %v, and not that %s is gone", lost, end)
 			}

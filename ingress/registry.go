@@ -1,0 +1,170 @@
+package ingress
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/muster/muster/ingress/ruleset"
+)
+
+// registry records which tasks are attached, and which networks they may not be attached to. It is
+// safe for concurrent use.
+type registry struct {
+	mu       sync.Mutex
+	attached map[string]Task  // tasks attached by this process
+	excluded map[string]error // networks that are not programmed, with reasons
+	detached map[string]bool  // detached tasks that the Want may still list
+	busy     map[string]*taskLock
+}
+
+// taskLock serializes work on one task.
+type taskLock struct {
+	*semaphore.Weighted
+	users int
+}
+
+// newRegistry returns an empty registry.
+func newRegistry() *registry {
+	return &registry{attached: make(map[string]Task), detached: make(map[string]bool), busy: make(map[string]*taskLock)}
+}
+
+// lock acquires the lock for one task.
+func (r *registry) lock(ctx context.Context, id string) (unlock func(), err error) {
+	r.mu.Lock()
+	l := r.busy[id]
+	if l == nil {
+		l = &taskLock{Weighted: semaphore.NewWeighted(1)}
+		r.busy[id] = l
+	}
+	l.users++
+	r.mu.Unlock()
+	leave := func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if l.users--; l.users == 0 {
+			delete(r.busy, id)
+		}
+	}
+	if err := l.Acquire(ctx, 1); err != nil {
+		leave()
+		return nil, fmt.Errorf("wait for the network of task %s: %w", id, err)
+	}
+	return func() { l.Release(1); leave() }, nil
+}
+
+// add records the task as attached and returns its previous record. It returns
+// ErrFailedPrecondition if one of the task's networks is excluded.
+func (r *registry) add(t Task) (before Task, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, a := range t.Attachments {
+		if why := r.excluded[a.Network]; why != nil {
+			return Task{}, fmt.Errorf("attach task %s: %w: %w", t.ID, why, errdefs.ErrFailedPrecondition)
+		}
+	}
+	before = r.attached[t.ID]
+	r.attached[t.ID] = t
+	delete(r.detached, t.ID)
+	return before, nil
+}
+
+// remove records the task as detached.
+func (r *registry) remove(id string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.attached, id)
+	r.detached[id] = true
+}
+
+// observe updates the task's record from the kernel state, in which the task may be attached or
+// have extra addresses. It returns the record to compare t with, and whether there is one.
+func (r *registry) observe(t Task, attached bool, extra []netip.Addr) (before Task, ok bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	before, ok = r.attached[t.ID]
+	switch {
+	case len(extra) > 0: // it left a network while the daemon was down, or the update failed
+		before, ok = t, true
+		before.Attachments = append(slices.Clip(t.Attachments), Attachment{Addrs: extra})
+		r.attached[t.ID] = before
+	case !ok && attached:
+		r.attached[t.ID] = t // attached by the previous process
+	}
+	return before, ok
+}
+
+// all returns the attached tasks.
+func (r *registry) all() []Task {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Values(r.attached))
+}
+
+// isDetached reports whether the task was detached and not yet pruned.
+func (r *registry) isDetached(id string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.detached[id]
+}
+
+// pruneDetached deletes the records of detached tasks that the want no longer lists.
+func (r *registry) pruneDetached(w *Want) {
+	named := make(map[string]bool)
+	for _, t := range w.Tasks {
+		named[t.ID] = true
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id := range r.detached {
+		if !named[id] {
+			delete(r.detached, id)
+		}
+	}
+}
+
+// excludedNetworks returns the networks that are not programmed, with the reasons. The map is never
+// modified.
+func (r *registry) excludedNetworks() map[string]error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.excluded
+}
+
+// setExcluded replaces the excluded networks.
+func (r *registry) setExcluded(networks map[string]error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.excluded = networks
+}
+
+// ignoreConfined removes from the observed state the entries that confine added for tasks that
+// are not in the Want yet. They are not stale: without them, those tasks would have external access
+// until the next Want.
+func (r *registry) ignoreConfined(have *state, w *Want) {
+	named := make(map[string]bool)
+	for _, t := range w.Tasks {
+		named[t.ID] = true
+	}
+	networks := byID(w.Networks)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id, t := range r.attached {
+		if named[id] {
+			continue
+		}
+		for _, table := range have.tables {
+			if s := table.Sets[ruleset.Confined]; s != nil {
+				for _, a := range confined(t, networks) {
+					delete(s.Elements, ruleset.Element{Key: string(a.Unmap().AsSlice())})
+				}
+			}
+		}
+	}
+}

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/vishvananda/netlink"
+
+	"github.com/muster/muster/ingress/internal/reserved"
 )
 
 // TestFamiliesFailApart checks that when the kernel rejects one address family, the other still
@@ -104,7 +106,7 @@ func TestFamilyOfATask(t *testing.T) {
 	l.publish(8001, l.task(0, "a"))
 	l.apply()
 	l.in(l.nodes[0].plane.netns("a"), "sysctl", "-qw", "net.ipv6.conf.all.disable_ipv6=1")
-	l.ip(l.nodes[0].netns, "link del %s", taskLink("a"))
+	l.ip(l.nodes[0].netns, "link del %s", reserved.TaskLink("a"))
 	l.nodes[0].plane.Set(l.want(0))
 	if err := l.nodes[0].plane.apply(t.Context(), true); err == nil {
 		t.Error("no word of the address that the task refuses")

@@ -4,13 +4,16 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/internal/netstate"
+	"github.com/muster/muster/ingress/internal/set"
+	"github.com/muster/muster/ingress/internal/sysctl"
 	"github.com/muster/muster/ingress/ruleset"
 )
 
@@ -20,7 +23,7 @@ import (
 //
 // Failures are isolated: if the kernel rejects something for one family or one address, the rest is
 // still applied.
-func (k *kernel) apply(have, want *state, tables tableChanges) (on links, err error) {
+func (k *kernel) apply(have, want *netstate.State, tables netstate.TableChanges) (on links, err error) {
 	// A connection that started without a conntrack zone would not be found in the zone later.
 	if err := applyTables(ruleset.Zones, want, tables); err != nil {
 		return nil, err
@@ -51,16 +54,16 @@ func each[T any](list []T, f func(T) error) (first error) {
 }
 
 // applyRouting adds routes and routing rules.
-func (k *kernel) applyRouting(on links, have, want *state) error {
+func (k *kernel) applyRouting(on links, have, want *netstate.State) error {
 	return errors.Join(
-		each(want.routes.minus(have.routes), func(r route) error {
-			if err := k.nl.RouteReplace(r.netlink(on[r.dev])); err != nil {
+		each(want.Routes.Minus(have.Routes), func(r netstate.Route) error {
+			if err := k.nl.RouteReplace(r.Netlink(on[r.Dev])); err != nil {
 				return fmt.Errorf("add route %s: %w", r, err)
 			}
 			return nil
 		}),
-		each(want.rules.minus(have.rules), func(p policy) error {
-			if err := k.nl.RuleAdd(p.netlink()); err != nil && !errors.Is(err, unix.EEXIST) {
+		each(want.Rules.Minus(have.Rules), func(p netstate.Rule) error {
+			if err := k.nl.RuleAdd(p.Netlink()); err != nil && !errors.Is(err, unix.EEXIST) {
 				return fmt.Errorf("add routing rule %s: %w", p, err)
 			}
 			return nil
@@ -69,36 +72,36 @@ func (k *kernel) applyRouting(on links, have, want *state) error {
 }
 
 // applyTables applies the changes to the tables with the given name.
-func applyTables(name string, want *state, tables tableChanges) error {
-	return each(slices.Collect(maps.Keys(want.tables)), func(id ruleset.ID) error {
+func applyTables(name string, want *netstate.State, tables netstate.TableChanges) error {
+	return each(slices.Collect(maps.Keys(want.Tables)), func(id ruleset.ID) error {
 		if id.Name != name {
 			return nil
 		}
-		return ruleset.Apply(tables[id], want.tables[id])
+		return ruleset.Apply(tables[id], want.Tables[id])
 	})
 }
 
 // takeAway deletes the entries that are in have but not in want. It ignores entries that are
 // already gone.
-func (k *kernel) takeAway(on links, have, want *state) error {
+func (k *kernel) takeAway(on links, have, want *netstate.State) error {
 	return errors.Join(
-		each(have.rules.minus(want.rules), func(p policy) error {
-			return deleted("routing rule", p, k.nl.RuleDel(p.netlink()))
+		each(have.Rules.Minus(want.Rules), func(p netstate.Rule) error {
+			return deleted("routing rule", p, k.nl.RuleDel(p.Netlink()))
 		}),
-		each(superfluous(have, want), func(r route) error {
-			return deleted("route", r, k.nl.RouteDel(r.netlink(on[r.dev])))
+		each(superfluous(have, want), func(r netstate.Route) error {
+			return deleted("route", r, k.nl.RouteDel(r.Netlink(on[r.Dev])))
 		}),
-		each(have.neighs.minus(want.neighs), func(n neigh) error {
-			if replaced(n, want.neighs) {
+		each(have.Neighbors.Minus(want.Neighbors), func(n netstate.Neighbor) error {
+			if replaced(n, want.Neighbors) {
 				return nil
 			}
-			return deleted("neighbour", n, k.nl.NeighDel(n.netlink(on[n.dev])))
+			return deleted("neighbour", n, k.nl.NeighDel(n.Netlink(on[n.Dev])))
 		}),
-		each(have.frames.minus(want.frames), func(f frame) error {
-			return deleted("forwarding entry", f, k.nl.NeighDel(f.netlink(on[f.dev])))
+		each(have.FDB.Minus(want.FDB), func(f netstate.FDBEntry) error {
+			return deleted("forwarding entry", f, k.nl.NeighDel(f.Netlink(on[f.Dev])))
 		}),
-		each(have.addrs.minus(want.addrs), func(a ownAddr) error {
-			return deleted("address", a, k.nl.AddrDel(on.of(a.dev), &netlink.Addr{IPNet: ipNet(a.addr)}))
+		each(have.Addrs.Minus(want.Addrs), func(a netstate.Addr) error {
+			return deleted("address", a, k.nl.AddrDel(on.of(a.Dev), &netlink.Addr{IPNet: cidr.IPNet(a.Addr)}))
 		}),
 	)
 }
@@ -113,24 +116,24 @@ func deleted(what string, which fmt.Stringer, err error) error {
 
 // superfluous returns the routes to delete. It omits replaced routes, which are already gone: the
 // kernel keys routes by destination and table.
-func superfluous(have, want *state) (routes []route) {
-	replacing := make(set[route])
-	for r := range want.routes {
-		if r.via.IsValid() {
-			replacing.add(route{dst: r.dst, table: r.table})
+func superfluous(have, want *netstate.State) (routes []netstate.Route) {
+	replacing := make(set.Set[netstate.Route])
+	for r := range want.Routes {
+		if r.Via.IsValid() {
+			replacing.Add(netstate.Route{Dst: r.Dst, Table: r.Table})
 		}
 	}
-	for _, r := range have.routes.minus(want.routes) {
-		if _, ok := replacing[route{dst: r.dst, table: r.table}]; !ok || !r.via.IsValid() {
+	for _, r := range have.Routes.Minus(want.Routes) {
+		if _, ok := replacing[netstate.Route{Dst: r.Dst, Table: r.Table}]; !ok || !r.Via.IsValid() {
 			routes = append(routes, r)
 		}
 	}
 	return routes
 }
 
-func replaced(n neigh, want set[neigh]) bool {
+func replaced(n netstate.Neighbor, want set.Set[netstate.Neighbor]) bool {
 	for w := range want {
-		if w.ip == n.ip && w.dev == n.dev {
+		if w.IP == n.IP && w.Dev == n.Dev {
 			return true
 		}
 	}
@@ -143,18 +146,18 @@ func gone(err error) bool {
 
 // applyDevices reconciles the VXLAN devices and returns them. A failure on one device does not
 // affect the others.
-func (k *kernel) applyDevices(have, want *state) (links, error) {
+func (k *kernel) applyDevices(have, want *netstate.State) (links, error) {
 	on := make(links)
 	var errs []error
-	for name := range have.overlays {
-		if _, stays := want.overlays[name]; !stays {
+	for name := range have.Devices {
+		if _, stays := want.Devices[name]; !stays {
 			if err := k.deleteLink(name); err != nil {
 				errs = append(errs, err)
 			}
-			have.forgetDevice(name)
+			have.DropDevice(name)
 		}
 	}
-	for name := range want.overlays {
+	for name := range want.Devices {
 		index, err := k.applyDevice(name, have, want)
 		if err != nil {
 			errs = append(errs, err)
@@ -167,58 +170,58 @@ func (k *kernel) applyDevices(have, want *state) (links, error) {
 
 // applyDevice reconciles a VXLAN device and returns its index. If an immutable attribute differs,
 // it recreates the device and removes the device's entries from have.
-func (k *kernel) applyDevice(name string, have, want *state) (int, error) {
-	h, w := have.overlays[name], want.overlays[name]
-	if same := h; h != (device{}) {
-		same.mtu, same.up, same.mac, same.group = w.mtu, w.up, w.mac, w.group
+func (k *kernel) applyDevice(name string, have, want *netstate.State) (int, error) {
+	h, w := have.Devices[name], want.Devices[name]
+	if same := h; h != (netstate.Device{}) {
+		same.MTU, same.Up, same.MAC, same.Group = w.MTU, w.Up, w.MAC, w.Group
 		if same != w {
 			if err := k.deleteLink(name); err != nil {
 				return 0, err
 			}
-			have.forgetDevice(name)
-			h = device{}
+			have.DropDevice(name)
+			h = netstate.Device{}
 		}
 	}
-	if h == (device{}) {
+	if h == (netstate.Device{}) {
 		if err := addDevice(k, name, w); err != nil {
 			return 0, err
 		}
 		h = w
-		h.up = false
+		h.Up = false
 	}
 	link, err := k.nl.LinkByName(name)
 	if err != nil {
 		return 0, fmt.Errorf("look at device %s: %w", name, err)
 	}
-	if h.mac != w.mac {
-		if err := k.nl.LinkSetHardwareAddr(link, w.mac.addr()); err != nil {
+	if h.MAC != w.MAC {
+		if err := k.nl.LinkSetHardwareAddr(link, w.MAC.HardwareAddr()); err != nil {
 			return 0, fmt.Errorf("set link address of %s: %w", name, err)
 		}
 	}
-	if h.mtu != w.mtu {
-		if err := k.nl.LinkSetMTU(link, w.mtu); err != nil {
-			return 0, fmt.Errorf("set MTU of %s to %d: %w", name, w.mtu, err)
+	if h.MTU != w.MTU {
+		if err := k.nl.LinkSetMTU(link, w.MTU); err != nil {
+			return 0, fmt.Errorf("set MTU of %s to %d: %w", name, w.MTU, err)
 		}
 	}
-	if h.group != w.group {
-		if err := k.nl.LinkSetGroup(link, int(w.group)); err != nil {
-			return 0, fmt.Errorf("set group of %s to %d: %w", name, w.group, err)
+	if h.Group != w.Group {
+		if err := k.nl.LinkSetGroup(link, int(w.Group)); err != nil {
+			return 0, fmt.Errorf("set group of %s to %d: %w", name, w.Group, err)
 		}
 	}
-	if !h.up {
+	if !h.Up {
 		if err := k.nl.LinkSetUp(link); err != nil {
 			return 0, fmt.Errorf("set %s up: %w", name, err)
 		}
-		have.forgetDevice(name) // the kernel drops routes and neighbors of a down device
+		have.DropDevice(name) // the kernel drops routes and neighbors of a down device
 	}
 	return link.Attrs().Index, nil
 }
 
 // addDevice creates a VXLAN device in the down state.
-func addDevice(k *kernel, name string, w device) error {
+func addDevice(k *kernel, name string, w netstate.Device) error {
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.MTU, attrs.HardwareAddr, attrs.Group = name, w.mtu, w.mac.addr(), w.group
-	err := k.nl.LinkAdd(&netlink.Vxlan{LinkAttrs: attrs, VxlanId: w.vni, Port: w.port, SrcAddr: w.local.AsSlice(), Learning: false})
+	attrs.Name, attrs.MTU, attrs.HardwareAddr, attrs.Group = name, w.MTU, w.MAC.HardwareAddr(), w.Group
+	err := k.nl.LinkAdd(&netlink.Vxlan{LinkAttrs: attrs, VxlanId: w.VNI, Port: w.Port, SrcAddr: w.Local.AsSlice(), Learning: false})
 	if err != nil {
 		return fmt.Errorf("add device %s: %w", name, err)
 	}
@@ -227,39 +230,20 @@ func addDevice(k *kernel, name string, w device) error {
 	}
 	// No link-local address: this device does not use neighbor discovery.
 	for path, v := range map[string]string{"disable_ipv6": "0", "addr_gen_mode": "1", "accept_dad": "0"} {
-		if err := writeSysctl("net/ipv6/conf/"+name+"/"+path, v); err != nil {
+		if err := sysctl.Write("net/ipv6/conf/"+name+"/"+path, v); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (k *kernel) applySysctls(have, want *state) error {
-	return each(want.sysctls.minus(have.sysctls), func(s setting) error {
-		if strings.HasPrefix(s.path, "net/ipv6/") && strings.HasSuffix(s.path, "/forwarding") {
-			if err := keepRouterAdvertisements(); err != nil {
+func (k *kernel) applySysctls(have, want *netstate.State) error {
+	return each(want.Sysctls.Minus(have.Sysctls), func(s sysctl.Setting) error {
+		if strings.HasPrefix(s.Path, "net/ipv6/") && strings.HasSuffix(s.Path, "/forwarding") {
+			if err := sysctl.KeepRouterAdvertisements(); err != nil {
 				return err
 			}
 		}
-		return writeSysctl(s.path, s.value)
+		return sysctl.Write(s.Path, s.Value)
 	})
-}
-
-// keepRouterAdvertisements lets devices that learn IPv6 routes from router advertisements continue
-// to do so. By default, the kernel ignores them once forwarding is enabled.
-func keepRouterAdvertisements() error {
-	devices, err := os.ReadDir("/proc/sys/net/ipv6/conf")
-	if err != nil {
-		return fmt.Errorf("list IPv6 devices: %w", err)
-	}
-	for _, d := range devices {
-		path := "net/ipv6/conf/" + d.Name() + "/accept_ra"
-		if v, err := readSysctl(path); err != nil || v != "1" || d.Name() == "all" || d.Name() == "lo" {
-			continue
-		}
-		if err := writeSysctl(path, "2"); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return err
-		}
-	}
-	return nil
 }

@@ -15,6 +15,11 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/netstate"
+	"github.com/muster/muster/ingress/internal/reserved"
+	"github.com/muster/muster/ingress/internal/sysctl"
 	"github.com/muster/muster/ingress/namespace"
 )
 
@@ -103,7 +108,7 @@ func (p *Plane) Detach(ctx context.Context, taskID string) error {
 	}
 	defer unlock()
 	p.tasks.remove(taskID)
-	err = p.in(func(k *kernel) error { return k.deleteLink(taskLink(taskID)) })
+	err = p.in(func(k *kernel) error { return k.deleteLink(reserved.TaskLink(taskID)) })
 	if err != nil {
 		return fmt.Errorf("detach task %s: %w", taskID, err)
 	}
@@ -127,7 +132,7 @@ func (k *kernel) deleteLink(name string) error {
 // attach reconciles both ends of a task's veth from any starting state: missing, complete, or left
 // by an interrupted attach.
 func (k *kernel) attach(ctx context.Context, t Task, ways []way, netns string, mtu, group int) error {
-	if len(t.addrs()) == 0 {
+	if len(desired.TaskAddrs(t)) == 0 {
 		return fmt.Errorf("the task has no address: %w", errdefs.ErrInvalidArgument)
 	}
 	ns, err := os.Open(netns)
@@ -135,7 +140,7 @@ func (k *kernel) attach(ctx context.Context, t Task, ways []way, netns string, m
 		return fmt.Errorf("open network namespace: %w", err)
 	}
 	defer ns.Close()
-	k.ipv6 = k.ipv6 && mtu >= leastMTU6
+	k.ipv6 = k.ipv6 && mtu >= reserved.MinMTU6
 	link, err := k.veth(t, ns, mtu)
 	if err != nil {
 		return err
@@ -154,7 +159,7 @@ func (k *kernel) attach(ctx context.Context, t Task, ways []way, netns string, m
 // veth returns the index of the host end of the task's veth. It creates the pair if it is missing
 // or its peer is not in ns.
 func (k *kernel) veth(t Task, ns *os.File, mtu int) (int, error) {
-	name := taskLink(t.ID)
+	name := reserved.TaskLink(t.ID)
 	if link, err := k.nl.LinkByName(name); err == nil {
 		if isIntact(link) && leadsTo(link, ns.Name()) {
 			return link.Attrs().Index, nil
@@ -164,10 +169,10 @@ func (k *kernel) veth(t Task, ns *os.File, mtu int) (int, error) {
 		}
 	}
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.MTU, attrs.HardwareAddr = name, mtu, hostMAC().addr()
+	attrs.Name, attrs.MTU, attrs.HardwareAddr = name, mtu, reserved.HostMAC().HardwareAddr()
 	err := k.nl.LinkAdd(&netlink.Veth{
 		LinkAttrs: attrs, PeerName: taskDevice, PeerNamespace: netlink.NsFd(ns.Fd()),
-		PeerHardwareAddr: taskMAC(t.addrs()[0].Unmap()).addr(), PeerMTU: uint32(mtu),
+		PeerHardwareAddr: reserved.TaskMAC(desired.TaskAddrs(t)[0].Unmap()).HardwareAddr(), PeerMTU: uint32(mtu),
 	})
 	if err != nil {
 		return 0, fmt.Errorf("add veth %s: %w", name, err)
@@ -187,7 +192,7 @@ func (k *kernel) veth(t Task, ns *os.File, mtu int) (int, error) {
 // the task's traffic depends on.
 func isIntact(link netlink.Link) bool {
 	a := link.Attrs()
-	return slices.Equal(a.HardwareAddr, hostMAC().addr()) && a.RawFlags&unix.IFF_NOARP == 0 && a.MasterIndex == 0
+	return slices.Equal(a.HardwareAddr, reserved.HostMAC().HardwareAddr()) && a.RawFlags&unix.IFF_NOARP == 0 && a.MasterIndex == 0
 }
 
 // leadsTo reports whether the other end of the veth is the task's device in
@@ -221,7 +226,7 @@ func (k *kernel) setUpTask(t Task, ways []way) error {
 			return fmt.Errorf("set %s of the task up: %w", l.Attrs().Name, err)
 		}
 	}
-	return errors.Join(each(t.addrs(), func(a netip.Addr) error {
+	return errors.Join(each(desired.TaskAddrs(t), func(a netip.Addr) error {
 		a = a.Unmap()
 		if a.Is6() && !k.ipv6 {
 			return nil
@@ -229,11 +234,11 @@ func (k *kernel) setUpTask(t Task, ways []way) error {
 		if err := k.nl.AddrReplace(dev, address(a.AsSlice(), a.BitLen())); err != nil {
 			return fmt.Errorf("add address %s to the task: %w", a, err)
 		}
-		gw := gateway4()
+		gw := reserved.Gateway4()
 		if a.Is6() {
-			gw = gateway6()
+			gw = reserved.Gateway6()
 		}
-		if err := k.nl.NeighSet(neigh{ip: gw, mac: hostMAC()}.netlink(dev.Attrs().Index)); err != nil {
+		if err := k.nl.NeighSet(netstate.Neighbor{IP: gw, MAC: reserved.HostMAC()}.Netlink(dev.Attrs().Index)); err != nil {
 			return fmt.Errorf("add the task's gateway %s: %w", gw, err)
 		}
 		return nil
@@ -254,7 +259,7 @@ func (k *kernel) setUpTask(t Task, ways []way) error {
 func taskGroup(t Task, networks []Network) int {
 	for _, n := range networks {
 		if n.HostAccess && slices.ContainsFunc(t.Attachments, func(a Attachment) bool { return a.Network == n.ID }) {
-			return hostAccessGroup
+			return reserved.HostAccessGroup
 		}
 	}
 	return 0
@@ -262,7 +267,7 @@ func taskGroup(t Task, networks []Network) int {
 
 // openHostEnd sets up the host's end, in a device group: see taskGroup.
 func (k *kernel) openHostEnd(index int, t Task, group int) error {
-	name := taskLink(t.ID)
+	name := reserved.TaskLink(t.ID)
 	if err := k.taskSysctls(name); err != nil {
 		return err
 	}
@@ -302,21 +307,21 @@ func (k *kernel) waitUp(ctx context.Context, index int) error {
 
 // leadToTask adds the host end's addresses and the routes to the task.
 func (k *kernel) leadToTask(index int, t Task) error {
-	name := taskLink(t.ID)
+	name := reserved.TaskLink(t.ID)
 	dev := &netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Index: index, Name: name}}
-	return each(t.addrs(), func(a netip.Addr) error {
+	return each(desired.TaskAddrs(t), func(a netip.Addr) error {
 		a = a.Unmap()
 		if a.Is6() && !k.ipv6 {
 			return nil
 		}
-		gw, bits := gateway4(), 32
+		gw, bits := reserved.Gateway4(), 32
 		if a.Is6() {
-			gw, bits = gateway6(), 64
+			gw, bits = reserved.Gateway6(), 64
 		}
 		if err := k.nl.AddrReplace(dev, address(gw.AsSlice(), bits)); err != nil {
 			return fmt.Errorf("add address %s to %s: %w", gw, name, err)
 		}
-		if err := k.nl.NeighSet(neigh{ip: a, mac: taskMAC(t.addrs()[0].Unmap())}.netlink(index)); err != nil {
+		if err := k.nl.NeighSet(netstate.Neighbor{IP: a, MAC: reserved.TaskMAC(desired.TaskAddrs(t)[0].Unmap())}.Netlink(index)); err != nil {
 			return fmt.Errorf("add neighbour %s: %w", a, err)
 		}
 		if err := k.nl.RouteReplace(taskRoute(a, index)); err != nil {
@@ -329,15 +334,15 @@ func (k *kernel) leadToTask(index int, t Task) error {
 // leaveAddresses removes a running task's addresses in the networks that it has left, and the
 // routes to them. The kernel drops the routes that use them as the source.
 func leaveAddresses(k *kernel, before, now Task, netns string) error {
-	left := slices.DeleteFunc(before.addrs(), func(a netip.Addr) bool {
-		return slices.Contains(now.addrs(), a) || a.Unmap().Is6() && !k.ipv6
+	left := slices.DeleteFunc(desired.TaskAddrs(before), func(a netip.Addr) bool {
+		return slices.Contains(desired.TaskAddrs(now), a) || a.Unmap().Is6() && !k.ipv6
 	})
 	if len(left) == 0 {
 		return nil
 	}
-	link, err := k.nl.LinkByName(taskLink(now.ID))
+	link, err := k.nl.LinkByName(reserved.TaskLink(now.ID))
 	if err != nil {
-		return fmt.Errorf("look at %s: %w", taskLink(now.ID), err)
+		return fmt.Errorf("look at %s: %w", reserved.TaskLink(now.ID), err)
 	}
 	return errors.Join(each(left, func(a netip.Addr) error {
 		return deleted("route", a, k.nl.RouteDel(taskRoute(a.Unmap(), link.Attrs().Index)))
@@ -355,7 +360,7 @@ func leaveAddresses(k *kernel, before, now Task, netns string) error {
 
 // taskRoute returns the route to a task on this node.
 func taskRoute(a netip.Addr, link int) *netlink.Route {
-	r := &netlink.Route{Dst: ipNet(host(a)), LinkIndex: link, Table: unix.RT_TABLE_MAIN, Protocol: routeProtocol, Family: unix.AF_INET6}
+	r := &netlink.Route{Dst: cidr.IPNet(cidr.Host(a)), LinkIndex: link, Table: unix.RT_TABLE_MAIN, Protocol: reserved.RouteProtocol, Family: unix.AF_INET6}
 	if a.Is4() {
 		r.Family, r.Scope = unix.AF_INET, netlink.SCOPE_LINK
 	}
@@ -365,7 +370,7 @@ func taskRoute(a netip.Addr, link int) *netlink.Route {
 // taskSysctls sets up the host's end of a veth.
 func (k *kernel) taskSysctls(name string) error {
 	for _, s := range taskSettings(name, k.ipv6) {
-		if err := writeSysctl(s.path, s.value); err != nil {
+		if err := sysctl.Write(s.Path, s.Value); err != nil {
 			return err
 		}
 	}
@@ -376,23 +381,15 @@ func (k *kernel) taskSysctls(name string) error {
 // The device forwards, carries replies to processes that connected to 127.0.0.1, and generates no
 // IPv6 addresses. Task replies are routed by mark, so strict reverse-path filtering would drop them
 // if net.ipv4.conf.all.src_valid_mark is set. No filter is needed; see ruleset's guard.
-func taskSettings(name string, ipv6 bool) []setting {
+func taskSettings(name string, ipv6 bool) []sysctl.Setting {
 	v4, v6 := "net/ipv4/conf/"+name+"/", "net/ipv6/conf/"+name+"/"
-	all, _ := readSysctl(filterOfAll) // unreadable counts as not strict
-	list := []setting{{v4 + "forwarding", "1"}, {v4 + "rp_filter", looseFilter(all == "1")}, {v4 + "route_localnet", "1"}}
+	all, _ := sysctl.Read(sysctl.RPFilterAll) // unreadable counts as not strict
+	list := []sysctl.Setting{{Path: v4 + "forwarding", Value: "1"}, {Path: v4 + "rp_filter", Value: sysctl.LooseRPFilter(all == "1")}, {Path: v4 + "route_localnet", Value: "1"}}
 	if ipv6 {
-		list = append(list, setting{v6 + "disable_ipv6", "0"}, setting{v6 + "addr_gen_mode", "1"},
-			setting{v6 + "accept_ra", "0"}, setting{v6 + "forwarding", "1"})
+		list = append(list, sysctl.Setting{Path: v6 + "disable_ipv6", Value: "0"}, sysctl.Setting{Path: v6 + "addr_gen_mode", Value: "1"},
+			sysctl.Setting{Path: v6 + "accept_ra", Value: "0"}, sysctl.Setting{Path: v6 + "forwarding", Value: "1"})
 	}
 	return list
-}
-
-// holdsSettings reports whether all sysctls have the desired values.
-func holdsSettings(list []setting) bool {
-	return !slices.ContainsFunc(list, func(s setting) bool {
-		v, err := readSysctl(s.path)
-		return err != nil || v != s.value
-	})
 }
 
 // address returns an address that is usable immediately. It cannot be a duplicate, so IPv6

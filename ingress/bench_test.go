@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/ingress/internal/desired/desiredtest"
 	"github.com/muster/muster/ingress/namespace"
 )
 
@@ -23,8 +24,8 @@ import (
 func many(self Node, ports int) *Want {
 	w := &Want{
 		Self:     self,
-		Nodes:    []Node{{ID: "other", Index: 2, Underlay: netip.MustParseAddr("10.77.0.102"), Attachments: attached()}},
-		Networks: networks("10.88.0.0/13"),
+		Nodes:    []Node{{ID: "other", Index: 2, Underlay: netip.MustParseAddr("10.77.0.102"), Attachments: desiredtest.Attachments()}},
+		Networks: desiredtest.Networks("10.88.0.0/13"),
 	}
 	a := netip.MustParseAddr("10.88.0.1")
 	for i := range ports {
@@ -35,7 +36,7 @@ func many(self Node, ports int) *Want {
 			a = a.Next()
 		}
 		w.Ports = append(w.Ports, p)
-		w.put(serviceOf(p))
+		desiredtest.PutServices(w, serviceOf(p))
 	}
 	return w
 }
@@ -110,7 +111,7 @@ func TestChurn(t *testing.T) {
 	w := many(n.Node, 40)
 	for step := range 60 {
 		next := *w
-		next.Ports, next.Services = nil, byVirtual()
+		next.Ports, next.Services = nil, desiredtest.Services()
 		for _, p := range w.Ports {
 			switch k := rng.IntN(6); {
 			case k < 4:
@@ -119,7 +120,7 @@ func TestChurn(t *testing.T) {
 				continue
 			}
 			next.Ports = append(next.Ports, p)
-			next.put(serviceOf(p))
+			desiredtest.PutServices(&next, serviceOf(p))
 		}
 		n.plane.Set(&next)
 		if err := n.plane.apply(t.Context(), false); err != nil {
@@ -156,7 +157,7 @@ func callAmong(b *testing.B, others int) func(calls int) []float64 {
 	called := l.service(250, server)[0]
 	w, virtual := l.want(0), netip.MustParseAddr("10.128.0.1")
 	for i := range others {
-		w.put(Service{Virtual: []netip.Addr{virtual}, Endpoints: []netip.Addr{virtual.Next()}})
+		desiredtest.PutServices(w, Service{Virtual: []netip.Addr{virtual}, Endpoints: []netip.Addr{virtual.Next()}})
 		virtual = virtual.Next().Next()
 		if i%10 == 0 {
 			subnet := netip.PrefixFrom(netip.AddrFrom4([4]byte{11, byte(i / 10 >> 8), byte(i / 10), 0}), 24)
@@ -210,12 +211,12 @@ func services(self Node, n int) (whole, less *Want) {
 		}
 		all, virtual = append(all, s), virtual.Next()
 	}
-	w.put(all...)
+	desiredtest.PutServices(w, all...)
 	w.Nodes = []Node{{ID: "other", Index: 2, Underlay: netip.MustParseAddr("10.77.0.102"), Attachments: attachments}}
 
 	other, i := *w, n/2
 	all[i].Endpoints = all[i].Endpoints[1:]
-	other.put(all[i])
+	desiredtest.PutServices(&other, all[i])
 	other.Nodes = slices.Clone(w.Nodes)
 	other.Nodes[0].Attachments = slices.Clone(attachments)
 	for j, a := range attachments {

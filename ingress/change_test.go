@@ -10,6 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/namespace"
 )
 
@@ -104,7 +106,7 @@ func TestOutside(t *testing.T) {
 	l.patience = time.Second / 2
 	l.ip(l.client, "route add 10.88.0.0/16 via 10.77.0.101")
 	for _, task := range []Task{a, b} { // one on the node, one behind it
-		if got := l.get(l.client, "udp", task.addrs()[0].String()+":80"); got != "timeout" {
+		if got := l.get(l.client, "udp", desired.TaskAddrs(task)[0].String()+":80"); got != "timeout" {
 			t.Errorf("a client outside reached task %s directly: %q", task.ID, got)
 		}
 	}
@@ -140,12 +142,12 @@ func TestForeignFrames(t *testing.T) {
 	l.apply()
 	l.task(0, "a")
 	l.apply()
-	l.ip(l.client, "link add mu0 address %s type vxlan id %d dstport %d local 10.77.0.1 nolearning", nodeMAC(9), DefaultVNI, DefaultPort)
+	l.ip(l.client, "link add mu0 address %s type vxlan id %d dstport %d local 10.77.0.1 nolearning", reserved.NodeMAC(9), DefaultVNI, DefaultPort)
 	l.ip(l.client, "addr add 192.0.2.9/32 dev mu0")
 	l.ip(l.client, "link set mu0 up")
-	l.ip(l.client, "neigh add %s lladdr %s dev mu0", tunnel4(1), nodeMAC(1))
-	l.in(l.client, "bridge", "fdb", "append", nodeMAC(1).String(), "dev", "mu0", "dst", "10.77.0.101")
-	l.ip(l.client, "route add 10.88.0.0/16 via %s dev mu0 onlink", tunnel4(1))
+	l.ip(l.client, "neigh add %s lladdr %s dev mu0", reserved.Tunnel4(1), reserved.NodeMAC(1))
+	l.in(l.client, "bridge", "fdb", "append", reserved.NodeMAC(1).String(), "dev", "mu0", "dst", "10.77.0.101")
+	l.ip(l.client, "route add 10.88.0.0/16 via %s dev mu0 onlink", reserved.Tunnel4(1))
 	l.patience = time.Second / 2
 	if got := l.get(l.client, "udp", "10.88.0.10:80"); got != "timeout" {
 		t.Errorf("a stranger's frame was answered: %q", got)
@@ -162,7 +164,7 @@ func TestFramesInAnothersName(t *testing.T) {
 	l.apply()
 	a, b := l.task(0, "a", "front"), l.task(1, "b", "front")
 	l.apply()
-	from, to := netip.AddrPortFrom(a.in("front")[0], 4000), netip.AddrPortFrom(b.in("front")[0], 80)
+	from, to := netip.AddrPortFrom(in(a, "front")[0], 4000), netip.AddrPortFrom(in(b, "front")[0], 80)
 	c, err := l.dialBy(&net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(from)}, l.of(a), "udp", to.String())
 	if err != nil {
 		t.Fatal(err)
@@ -229,7 +231,7 @@ func TestLeave(t *testing.T) {
 	}
 	tcp, udp := open("tcp"), open("udp")
 	count := func(task Task) int {
-		n, err := l.nodes[1].plane.Connections(t.Context(), task.addrs()[:1])
+		n, err := l.nodes[1].plane.Connections(t.Context(), desired.TaskAddrs(task)[:1])
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -338,7 +340,7 @@ func TestMarksOfOthers(t *testing.T) {
 				}
 			}
 		}
-		own := fmt.Sprintf("%#x", nodeMark(index))
+		own := fmt.Sprintf("%#x", reserved.NodeMark(index))
 		if got := l.ip(l.nodes[0].netns, "route get %s mark %s", l.addr4(1), own); !strings.Contains(got, "dev mu0") {
 			t.Errorf("node index %#x: a packet with its mark goes by %s", index, got)
 		}

@@ -19,7 +19,7 @@ func TestConfinedBeforeNamed(t *testing.T) {
 	if err := p.apply(t.Context(), true); err != nil {
 		t.Fatal(err)
 	}
-	if out := l.in(l.nodes[0].netns, "nft", "list", "set", "ip", "muster", "confined"); !strings.Contains(out, vault.in("vault")[0].String()) {
+	if out := l.in(l.nodes[0].netns, "nft", "list", "set", "ip", "muster", "confined"); !strings.Contains(out, in(vault, "vault")[0].String()) {
 		t.Errorf("the task has a way out: %s", out)
 	}
 	if n := p.Repairs() - before; n > 0 {

@@ -8,6 +8,9 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/ingress/census"
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/netstate"
+	"github.com/muster/muster/ingress/internal/plan"
 	"github.com/muster/muster/ingress/ruleset"
 )
 
@@ -19,7 +22,7 @@ func (p *Plane) Diff(ctx context.Context) ([]string, error) {
 	if w == nil {
 		return nil, fmt.Errorf("the data plane has not been told what to hold: %w", errdefs.ErrFailedPrecondition)
 	}
-	if err := w.validate(); err != nil {
+	if err := desired.Validate(w); err != nil {
 		return nil, err
 	}
 	release, err := alone(ctx, p)
@@ -28,19 +31,19 @@ func (p *Plane) Diff(ctx context.Context) ([]string, error) {
 	}
 	defer release()
 	var lines []string
-	w = w.without(p.tasks.excludedNetworks())
+	w = desired.WithoutNetworks(w, p.tasks.excludedNetworks())
 	err = p.in(func(k *kernel) error {
 		f, err := p.facts(k, w)
 		if err != nil {
 			return err
 		}
-		want := plan(w, f)
+		want := plan.Build(w, f)
 		have, err := k.read(want)
 		if err != nil {
 			return err
 		}
 		p.tasks.ignoreConfined(have, w)
-		lines = drift(have, want)
+		lines = netstate.Drift(have, want)
 		attached, _, err := k.attachedTasks(w.Tasks)
 		for _, t := range w.Tasks {
 			if !attached[t.ID] && !leaving(p, t.ID) {
@@ -60,9 +63,9 @@ func holds(ctx context.Context, p *Plane) bool {
 		return false
 	}
 	parts := []check{holdsNode}
-	for id, table := range p.known.tables {
-		parts = append(parts, func(known *state, _ *Plane, _ *kernel) bool {
-			return known.tables[id] != nil && known.tables[id].HoldsRules()
+	for id, table := range p.known.Tables {
+		parts = append(parts, func(known *netstate.State, _ *Plane, _ *kernel) bool {
+			return known.Tables[id] != nil && known.Tables[id].HoldsRules()
 		})
 		for name := range table.Sets {
 			parts = append(parts, holdsSet(id, name))
@@ -85,11 +88,11 @@ func holds(ctx context.Context, p *Plane) bool {
 
 // check reports whether the kernel matches one part of the known state. It also returns false if
 // that cannot be determined.
-type check func(known *state, p *Plane, k *kernel) bool
+type check func(known *netstate.State, p *Plane, k *kernel) bool
 
 func holdsSet(id ruleset.ID, name string) check {
-	return func(known *state, _ *Plane, _ *kernel) bool {
-		return known.tables[id] != nil && known.tables[id].HoldsSet(name)
+	return func(known *netstate.State, _ *Plane, _ *kernel) bool {
+		return known.Tables[id] != nil && known.Tables[id].HoldsSet(name)
 	}
 }
 
@@ -106,7 +109,7 @@ func measured(p *Plane, f func(*kernel) bool) (is bool) {
 
 // holdsNode checks everything except nftables: the host's properties, devices, addresses, routes,
 // rules, sysctls and task attachments.
-func holdsNode(known *state, p *Plane, k *kernel) bool {
+func holdsNode(known *netstate.State, p *Plane, k *kernel) bool {
 	out, err := toLeaveOut(p, k, p.want.Load())
 	if err != nil || !maps.EqualFunc(out, p.tasks.excludedNetworks(), func(a, b error) bool { return a.Error() == b.Error() }) {
 		return false

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/muster/muster/ingress/internal/reserved"
 )
 
 // TestDrift breaks one thing at a time by hand.
@@ -15,7 +17,7 @@ func TestDrift(t *testing.T) {
 	l.publish(8001, a, b)
 	l.publish(8002, b)
 	l.apply()
-	link := taskLink("a")
+	link := reserved.TaskLink("a")
 	// reload replaces the table by a skeleton of itself that a sed script has edited: the kernel
 	// cannot change these attributes in place, and nft cannot parse all of the rules.
 	reload := func(script string) string {

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/wireguard"
 	"github.com/muster/muster/ingress/wireguard/wireguardtest"
@@ -103,7 +104,7 @@ func TestEncryptedNetwork(t *testing.T) {
 	l.apply()
 	wire := l.tap(l.nodes[0].netns)
 	for _, network := range []string{"front", "safe"} {
-		for _, to := range b.in(network) {
+		for _, to := range in(b, network) {
 			wire.seen()
 			c, err := l.dial(l.of(a), "tcp", netip.AddrPortFrom(to, 80).String())
 			if err != nil {
@@ -117,7 +118,7 @@ func TestEncryptedNetwork(t *testing.T) {
 			}
 		}
 	}
-	for _, to := range b.in("safe") { // full-size segments must fit the encrypted tunnel
+	for _, to := range in(b, "safe") { // full-size segments must fit the encrypted tunnel
 		c, err := l.dial(l.of(a), "tcp", netip.AddrPortFrom(to, 80).String())
 		if err != nil {
 			t.Fatal(err)
@@ -144,7 +145,7 @@ func TestEncryptedNetwork(t *testing.T) {
 		{"safe", l.nodes[0].netns, DefaultVNI, false},
 		{"safe", l.client, DefaultVNI + 1, false}, // the node itself blocks such frames
 	} {
-		from, to := netip.AddrPortFrom(a.in(tt.network)[0], 4000), netip.AddrPortFrom(b.in(tt.network)[0], 80)
+		from, to := netip.AddrPortFrom(in(a, tt.network)[0], 4000), netip.AddrPortFrom(in(b, tt.network)[0], 80)
 		l.patience = 3 * time.Second
 		c, err := l.dialBy(&net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(from)}, l.of(a), "udp", to.String())
 		if err != nil {
@@ -165,10 +166,10 @@ func TestEncryptedNetwork(t *testing.T) {
 	processes[0].Serve(false)
 	wire.seen()
 	l.patience = time.Second
-	if got := l.get(l.of(a), "udp", netip.AddrPortFrom(b.in("safe")[0], 80).String()); got != "timeout" {
+	if got := l.get(l.of(a), "udp", netip.AddrPortFrom(in(b, "safe")[0], 80).String()); got != "timeout" {
 		t.Errorf("without WireGuard: %q", got)
 	}
-	inner := b.in("safe")[0].As4()
+	inner := in(b, "safe")[0].As4()
 	if bytes.Contains(wire.seen(), inner[:]) {
 		t.Error("without WireGuard frames leave in plain text")
 	}
@@ -200,7 +201,7 @@ func forgedFrame(vni int, from, to netip.AddrPort) []byte {
 	udp := binary.BigEndian.AppendUint16(nil, from.Port())
 	udp = append(binary.BigEndian.AppendUint16(udp, to.Port()), 0, 9, 0, 0, '?')
 	frame := binary.BigEndian.AppendUint32([]byte{8, 0, 0, 0}, uint32(vni)<<8)
-	frame = append(append(append(frame, nodeMAC(2).addr()...), nodeMAC(1).addr()...), 8, 0)
+	frame = append(append(append(frame, reserved.NodeMAC(2).HardwareAddr()...), reserved.NodeMAC(1).HardwareAddr()...), 8, 0)
 	return append(append(frame, ip...), udp...)
 }
 
@@ -240,8 +241,8 @@ func BenchmarkEncrypted(b *testing.B) {
 	from, to := l.task(0, "from", "front", "safe"), l.task(1, "to", "front", "safe")
 	l.apply()
 	compareStreams(b, l,
-		stream{"wireguard", l.nodes[0].netns, l.nodes[1].netns, wireguard4(2)},
-		stream{"encrypted", l.of(from), l.of(to), to.in("safe")[0]})
+		stream{"wireguard", l.nodes[0].netns, l.nodes[1].netns, reserved.Wireguard4(2)},
+		stream{"encrypted", l.of(from), l.of(to), in(to, "safe")[0]})
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", processes[1].PID()))
 	if err != nil {
 		b.Fatal(err)

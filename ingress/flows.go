@@ -15,6 +15,10 @@ import (
 
 	"github.com/muster/muster/ingress/census"
 	"github.com/muster/muster/ingress/conntrack"
+	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/netstate"
+	"github.com/muster/muster/ingress/internal/set"
 	"github.com/muster/muster/ingress/ruleset"
 )
 
@@ -68,7 +72,7 @@ func eachFlow(f conntrack.Filter, do func(*conntrack.Flow)) error {
 // sweepFlows periodically deletes the remaining stale conntrack entries. A packet in flight during
 // a change may create such an entry afterward.
 func sweepFlows(ctx context.Context, p *Plane) {
-	latest := func() *Want { return p.want.Load().without(p.tasks.excludedNetworks()) }
+	latest := func() *Want { return desired.WithoutNetworks(p.want.Load(), p.tasks.excludedNetworks()) }
 	for wait := p.cfg.Resync; ; {
 		select {
 		case <-ctx.Done():
@@ -138,10 +142,10 @@ type stale struct {
 	subnets []netip.Prefix
 	tasks   map[netip.Addr]bool
 	// endpoints holds the endpoints of each published UDP port, and virtual those of each VIP.
-	endpoints map[portKey]map[netip.AddrPort]bool
+	endpoints map[desired.PortKey]map[netip.AddrPort]bool
 	virtual   map[netip.Addr]map[netip.Addr]bool
 	local     map[netip.Addr]bool
-	ports     map[portKey]Port
+	ports     map[desired.PortKey]Port
 	guards    map[netip.Addr]Guard
 	// before is the previous state, or nil if it is unknown. Both states may come from a change, in
 	// which case anything that they omit is unchanged.
@@ -150,26 +154,26 @@ type stale struct {
 
 func newStale(w *Want, local map[netip.Addr]bool) *stale {
 	s := &stale{
-		subnets: w.subnets(), tasks: make(map[netip.Addr]bool), local: local,
-		endpoints: make(map[portKey]map[netip.AddrPort]bool), virtual: make(map[netip.Addr]map[netip.Addr]bool),
-		ports: make(map[portKey]Port), guards: guarded(w),
+		subnets: desired.AllSubnets(w), tasks: make(map[netip.Addr]bool), local: local,
+		endpoints: make(map[desired.PortKey]map[netip.AddrPort]bool), virtual: make(map[netip.Addr]map[netip.Addr]bool),
+		ports: make(map[desired.PortKey]Port), guards: desired.PoliciesByAddr(w),
 	}
 	for _, p := range w.Ports {
-		s.ports[p.key()] = p
+		s.ports[desired.KeyOf(p)] = p
 	}
 	for _, t := range w.Tasks {
-		for _, a := range t.addrs() {
+		for _, a := range desired.TaskAddrs(t) {
 			s.tasks[a.Unmap()] = true
 		}
 	}
 	for _, n := range w.Nodes {
-		for _, a := range n.taskAddrs() {
+		for _, a := range desired.NodeTaskAddrs(n) {
 			s.tasks[a.Unmap()] = true
 		}
 	}
 	for _, v6 := range []bool{false, true} {
-		for key, list := range published(w, v6) {
-			if key.proto != unix.IPPROTO_UDP {
+		for key, list := range desired.PortEndpoints(w, v6) {
+			if key.Protocol != unix.IPPROTO_UDP {
 				continue
 			}
 			for _, e := range list {
@@ -179,7 +183,7 @@ func newStale(w *Want, local map[netip.Addr]bool) *stale {
 				s.endpoints[key][e] = true
 			}
 		}
-		for virtual, list := range balanced(w, v6) {
+		for virtual, list := range desired.VIPEndpoints(w, v6) {
 			s.virtual[virtual] = make(map[netip.Addr]bool, len(list))
 			for _, e := range list {
 				s.virtual[virtual][e] = true
@@ -193,36 +197,36 @@ func newStale(w *Want, local map[netip.Addr]bool) *stale {
 // tasks, UDP flows to former endpoints, flows to newly published ports, and flows to ports whose
 // allowed clients changed.
 func (s *stale) moved() (filters []conntrack.Filter) {
-	gone := make(set[netip.Addr])
+	gone := make(set.Set[netip.Addr])
 	for a := range s.before.tasks {
 		if !s.tasks[a] {
-			gone.add(a)
+			gone.Add(a)
 		}
 	}
 	if len(gone) > 0 {
 		filters = append(filters, conntrack.Filter{Servers: slices.Collect(maps.Keys(gone))})
 	}
-	left := make(set[netip.Addr])
+	left := make(set.Set[netip.Addr])
 	for key, endpoints := range s.before.endpoints {
 		for e := range endpoints {
 			if !s.endpoints[key][e] {
-				left.add(e.Addr())
+				left.Add(e.Addr())
 			}
 		}
 	}
 	for virtual, endpoints := range s.before.virtual {
 		for e := range endpoints {
 			if !s.virtual[virtual][e] {
-				left.add(e)
+				left.Add(e)
 			}
 		}
 	}
-	if still := left.minus(gone); len(still) > 0 {
+	if still := left.Minus(gone); len(still) > 0 {
 		filters = append(filters, conntrack.Filter{Protocol: unix.IPPROTO_UDP, Servers: still})
 	}
 	for key, p := range s.ports {
-		if before, ok := s.before.ports[key]; ok && !p.sameLimits(before) {
-			filters = append(filters, conntrack.Filter{Protocol: key.proto, Port: key.port})
+		if before, ok := s.before.ports[key]; ok && !desired.SameLimits(p, before) {
+			filters = append(filters, conntrack.Filter{Protocol: key.Protocol, Port: key.Port})
 		}
 	}
 	var guards []netip.Addr
@@ -243,7 +247,7 @@ func (s *stale) newPorts() (filters []conntrack.Filter) {
 	const few = 2
 	for key, endpoints := range s.endpoints {
 		if len(endpoints) > 0 && len(s.before.endpoints[key]) == 0 {
-			filters = append(filters, conntrack.Filter{Protocol: unix.IPPROTO_UDP, Port: key.port})
+			filters = append(filters, conntrack.Filter{Protocol: unix.IPPROTO_UDP, Port: key.Port})
 		}
 	}
 	if len(filters) > few {
@@ -257,13 +261,13 @@ func (s *stale) newPorts() (filters []conntrack.Filter) {
 // therefore also stale if its task should get no more traffic, or if it goes to the node itself and
 // predates the published port.
 func (s *stale) is(f *conntrack.Flow) bool {
-	server, called, port := f.Server.Addr(), f.Called.Addr(), portKey{f.Protocol, f.Called.Port()}
+	server, called, port := f.Server.Addr(), f.Called.Addr(), desired.PortKey{Protocol: f.Protocol, Port: f.Called.Port()}
 	switch {
 	case over(f):
 		return false
 	case s.isGone(server):
 		return true
-	case s.local[called] && called != server && s.isTaskAddr(server) && !s.ports[port].admits(f.Client, called):
+	case s.local[called] && called != server && s.isTaskAddr(server) && !desired.PortAllows(s.ports[port], f.Client, called):
 		return true
 	case s.mayNot(f):
 		return true
@@ -282,7 +286,7 @@ func (s *stale) is(f *conntrack.Flow) bool {
 // denies. The node itself is always allowed, for example for health checks.
 func (s *stale) mayNot(f *conntrack.Flow) bool {
 	g := s.guards[f.Server.Addr()]
-	return len(g.Callers) > 0 && !s.local[f.Client] && !g.admits(f.Client, Listener{f.Protocol, f.Called.Port()})
+	return len(g.Callers) > 0 && !s.local[f.Client] && !desired.PolicyAllows(g, f.Client, Listener{Protocol: f.Protocol, Port: f.Called.Port()})
 }
 
 // isGone reports whether the address no longer belongs to a task.
@@ -315,23 +319,23 @@ func localAddrs(k *kernel) (map[netip.Addr]bool, error) {
 	}
 	local := make(map[netip.Addr]bool)
 	for _, a := range list {
-		local[prefix(a.IPNet).Addr()] = true
+		local[cidr.FromIPNet(a.IPNet).Addr()] = true
 	}
 	return local, nil
 }
 
 // movesFlows reports whether the changes remove a task or an endpoint, or publish a port, so that
 // flows may have become stale.
-func movesFlows(have, want *state, tables tableChanges) bool {
-	if len(have.routes.minus(want.routes)) > 0 {
+func movesFlows(have, want *netstate.State, tables netstate.TableChanges) bool {
+	if len(have.Routes.Minus(want.Routes)) > 0 {
 		return true
 	}
 	for _, c := range tables {
 		if c.Rebuild != "" || len(c.AddElements[ruleset.Ports])+len(c.AddElements[ruleset.Guarded]) > 0 {
 			return true
 		}
-		for _, set := range []string{ruleset.Endpoints, ruleset.VirtualEndpoints, ruleset.Hairpin, ruleset.PortClients, ruleset.PortAddresses, ruleset.Callers} {
-			if len(c.DelElements[set]) > 0 {
+		for _, name := range []string{ruleset.Endpoints, ruleset.VirtualEndpoints, ruleset.Hairpin, ruleset.PortClients, ruleset.PortAddresses, ruleset.Callers} {
+			if len(c.DelElements[name]) > 0 {
 				return true
 			}
 		}

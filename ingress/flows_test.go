@@ -10,6 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/ingress/conntrack"
+	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/desired/desiredtest"
 )
 
 // flow is a flow to a called address, answered by server.
@@ -20,7 +23,7 @@ func flow(proto uint8, called, server string, tcpState uint8) *conntrack.Flow {
 }
 
 func TestStale(t *testing.T) {
-	w := example()
+	w := desiredtest.Example()
 	s := newStale(w, map[netip.Addr]bool{addr("10.77.0.101"): true})
 	tests := map[string]struct {
 		proto          uint8
@@ -59,8 +62,8 @@ func TestStale(t *testing.T) {
 // TestStaleOfGuard checks that flows from callers that the network policy no longer allows are cut.
 // The node's own flows are kept, and so are all flows if the task only rejects new calls.
 func TestStaleOfGuard(t *testing.T) {
-	for _, callers := range [][]Caller{nil, {{From: []netip.Prefix{host(addr("10.88.0.11"))}}}} {
-		w := example()
+	for _, callers := range [][]Caller{nil, {{From: []netip.Prefix{cidr.Host(addr("10.88.0.11"))}}}} {
+		w := desiredtest.Example()
 		w.Guards = []Guard{{Tasks: []netip.Addr{addr("10.88.0.10")}, Callers: callers}}
 		s := newStale(w, map[netip.Addr]bool{addr("10.77.0.101"): true})
 		for client, want := range map[string]bool{"10.88.0.11": false, "10.88.0.12": callers != nil, "10.77.0.101": false} {
@@ -75,7 +78,7 @@ func TestStaleOfGuard(t *testing.T) {
 
 // TestStaleStates checks that flows closed by both sides are left alone; see over.
 func TestStaleStates(t *testing.T) {
-	s := newStale(example(), nil)
+	s := newStale(desiredtest.Example(), nil)
 	for state, want := range map[uint8]bool{conntrack.TCPSynSent: true, 3: true, conntrack.TCPCloseWait: true, conntrack.TCPTimeWait - 1: true, conntrack.TCPTimeWait: false, conntrack.TCPTimeWait + 1: true} {
 		if got := s.is(flow(6, "10.77.0.101:8111", "10.88.0.99:80", state)); got != want {
 			t.Errorf("in state %d: stale %v, want %v", state, got, want)
@@ -85,18 +88,18 @@ func TestStaleStates(t *testing.T) {
 
 // TestStaleOfChange checks that only flows affected by a change are stale.
 func TestStaleOfChange(t *testing.T) {
-	a, b := example().Ports[0].Endpoints[1], example().Ports[0].Endpoints[0]
-	old, w := example(), example()
+	a, b := desiredtest.Example().Ports[0].Endpoints[1], desiredtest.Example().Ports[0].Endpoints[0]
+	old, w := desiredtest.Example(), desiredtest.Example()
 	old.Ports[1].Endpoints = []Endpoint{a, b}
-	w.Nodes[0].Attachments = append(w.Nodes[0].Attachments, attached(addr("10.88.0.12"))...)
-	old.Nodes[1].Attachments = attached(addr("10.88.0.13"))
-	c, ok := changeOf(old, w)
+	w.Nodes[0].Attachments = append(w.Nodes[0].Attachments, desiredtest.Attachments(addr("10.88.0.12"))...)
+	old.Nodes[1].Attachments = desiredtest.Attachments(addr("10.88.0.13"))
+	c, ok := desired.ChangeOf(old, w)
 	if !ok {
 		t.Fatal("everything is another")
 	}
 	local := map[netip.Addr]bool{addr("10.77.0.101"): true}
-	s := newStale(c.is, local)
-	s.before = newStale(c.was, local)
+	s := newStale(c.New, local)
+	s.before = newStale(c.Old, local)
 	for name, tt := range map[string]struct {
 		flow *conntrack.Flow
 		want bool
@@ -120,7 +123,7 @@ func TestMoved(t *testing.T) {
 	udp := func(w *Want, port uint16, endpoints ...Endpoint) {
 		w.Ports = append(w.Ports, Port{Protocol: unix.IPPROTO_UDP, Published: port, Endpoints: endpoints})
 	}
-	b := example().Ports[0].Endpoints[0]
+	b := desiredtest.Example().Ports[0].Endpoints[0]
 	gone := []netip.Addr{addr("10.88.0.11"), addr("fd88::11")}
 	tests := map[string]struct {
 		change func(old, w *Want)
@@ -140,13 +143,16 @@ func TestMoved(t *testing.T) {
 		"UDP is published, many":      {func(_, w *Want) { udp(w, 54, b); udp(w, 55, b); udp(w, 56, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP}}},
 		"UDP is published, to nobody": {func(_, w *Want) { udp(w, 54) }, nil},
 		"TCP is published":            {func(old, _ *Want) { old.Ports = old.Ports[1:] }, nil},
-		"a service's endpoint leaves": {func(_, w *Want) { w.put(exampleService(addr("10.88.0.10"))) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
-		"a service is gone":           {func(old, w *Want) { old.put(exampleService(gone...)); w.Services = byVirtual() }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
-		"a service is new":            {func(old, _ *Want) { old.Services = byVirtual() }, nil},
+		"a service's endpoint leaves": {func(_, w *Want) { desiredtest.PutServices(w, desiredtest.ExampleService(addr("10.88.0.10"))) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
+		"a service is gone": {func(old, w *Want) {
+			desiredtest.PutServices(old, desiredtest.ExampleService(gone...))
+			w.Services = desiredtest.Services()
+		}, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
+		"a service is new": {func(old, _ *Want) { old.Services = desiredtest.Services() }, nil},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			old, w := example(), example()
+			old, w := desiredtest.Example(), desiredtest.Example()
 			tt.change(old, w)
 			now := newStale(w, nil)
 			now.before = newStale(old, nil)

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/ingress/internal/cidr"
 	"github.com/muster/muster/ingress/namespace"
 )
 
@@ -17,8 +18,8 @@ import (
 func callers(to Listener, tasks ...Task) Caller {
 	c := Caller{To: to}
 	for _, t := range tasks {
-		for _, a := range t.in("front") {
-			c.From = append(c.From, host(a))
+		for _, a := range in(t, "front") {
+			c.From = append(c.From, cidr.Host(a))
 		}
 	}
 	return c
@@ -34,24 +35,24 @@ func TestGuarded(t *testing.T) {
 	l.serveOn(l.of(db), "db", 81)
 	virtual := l.service(250, db)
 	l.publish(8001, db)
-	tcp81 := Listener{unix.IPPROTO_TCP, 81}
+	tcp81 := Listener{Protocol: unix.IPPROTO_TCP, Port: 81}
 	guard := func(c ...Caller) {
-		l.nodes[1].guards = []Guard{{Tasks: db.in("front"), Callers: append(c, callers(Listener{}, db))}}
+		l.nodes[1].guards = []Guard{{Tasks: in(db, "front"), Callers: append(c, callers(Listener{}, db))}}
 		l.apply()
 	}
 	guard(callers(Listener{}, app), callers(tcp81, clerk, app))
 	for i := range 2 {
-		for _, to := range []netip.Addr{db.in("front")[i], virtual[i]} {
+		for _, to := range []netip.Addr{in(db, "front")[i], virtual[i]} {
 			for name, tt := range map[string]struct {
 				from Task
 				port uint16
 				want string
 			}{
-				"who may":              {app, 80, "db saw " + app.in("front")[i].String()},
+				"who may":              {app, 80, "db saw " + in(app, "front")[i].String()},
 				"who may not":          {web, 80, forbidden[i]},
 				"who may not, near":    {near, 80, forbidden[i]},
 				"who may another port": {clerk, 80, forbidden[i]},
-				"who may that port":    {clerk, 81, "db saw " + clerk.in("front")[i].String()},
+				"who may that port":    {clerk, 81, "db saw " + in(clerk, "front")[i].String()},
 				"its own service":      {db, 80, "db saw "},
 			} {
 				if got := l.get(l.of(tt.from), "tcp", netip.AddrPortFrom(to, tt.port).String()); !strings.Contains(got, tt.want) {
@@ -110,10 +111,10 @@ func TestRevokedCallerHearsNothing(t *testing.T) {
 	}
 	defer tasks.Close()
 	guard := func(may ...Task) {
-		l.nodes[1].guards = []Guard{{Tasks: db.in("front"), Callers: []Caller{callers(Listener{}, append(may, db)...)}}}
+		l.nodes[1].guards = []Guard{{Tasks: in(db, "front"), Callers: []Caller{callers(Listener{}, append(may, db)...)}}}
 		l.apply()
 	}
-	for _, a := range db.in("front") {
+	for _, a := range in(db, "front") {
 		guard(app)
 		client, err := l.dial(l.of(app), "tcp", netip.AddrPortFrom(a, 82).String())
 		if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/namespace"
 )
 
@@ -40,7 +41,7 @@ func TestInvalid(t *testing.T) {
 	for name, tt := range tests {
 		for i, called := range []netip.Addr{l.addr4(101), l.addr6(101)} {
 			t.Run(fmt.Sprint(name, ", through ", called), func(t *testing.T) {
-				called, server := netip.AddrPortFrom(called, 8001), netip.AddrPortFrom(a.addrs()[i], 80)
+				called, server := netip.AddrPortFrom(called, 8001), netip.AddrPortFrom(desired.TaskAddrs(a)[i], 80)
 				liberal := map[bool]string{true: "1", false: "0"}[tt.liberal]
 				l.in(l.nodes[1].netns, "sysctl", "-qw", "net.netfilter.nf_conntrack_tcp_be_liberal="+liberal)
 				c, err := l.dial(tt.client, "tcp", called.String())

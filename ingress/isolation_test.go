@@ -11,6 +11,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/internal/plan"
+	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/namespace"
 )
 
@@ -32,9 +35,9 @@ func TestIsolation(t *testing.T) {
 		l.serve(n.netns, n.ID)
 	}
 	for i := range 2 {
-		node, outside, gateway := l.addr4(101), l.addr4(1), gateway4()
+		node, outside, gateway := l.addr4(101), l.addr4(1), reserved.Gateway4()
 		if i == 1 {
-			node, outside, gateway = l.addr6(101), l.addr6(1), tunnel6(1)
+			node, outside, gateway = l.addr6(101), l.addr6(1), reserved.Tunnel6(1)
 		}
 		tests := map[string]struct {
 			from Task
@@ -42,21 +45,21 @@ func TestIsolation(t *testing.T) {
 			port int
 			want string
 		}{
-			"in one network":                     {front, front2.in("front")[i], 80, "front2 saw " + front.in("front")[i].String()},
-			"in one of two networks":             {back, both.in("back")[i], 80, "both saw " + back.in("back")[i].String()},
-			"in another network":                 {front, back.in("back")[i], 80, forbidden[i]},
-			"in another, on another node":        {front, both.in("back")[i], 80, forbidden[i]},
-			"by the address of published ports":  {front, alone.in("ingress")[i], 80, forbidden[i]},
-			"by that, on another node":           {front, front2.in("ingress")[i], 80, forbidden[i]},
-			"without any network":                {alone, front.in("front")[i], 80, forbidden[i]},
-			"without any, to a published port":   {alone, node, 8001, "back saw " + alone.in("ingress")[i].String()},
+			"in one network":                     {front, in(front2, "front")[i], 80, "front2 saw " + in(front, "front")[i].String()},
+			"in one of two networks":             {back, in(both, "back")[i], 80, "both saw " + in(back, "back")[i].String()},
+			"in another network":                 {front, in(back, "back")[i], 80, forbidden[i]},
+			"in another, on another node":        {front, in(both, "back")[i], 80, forbidden[i]},
+			"by the address of published ports":  {front, in(alone, "ingress")[i], 80, forbidden[i]},
+			"by that, on another node":           {front, in(front2, "ingress")[i], 80, forbidden[i]},
+			"without any network":                {alone, in(front, "front")[i], 80, forbidden[i]},
+			"without any, to a published port":   {alone, node, 8001, "back saw " + in(alone, "ingress")[i].String()},
 			"without any, to the outside":        {alone, outside, 80, "client saw " + node.String()},
 			"what a node has for itself":         {front, node, 80, forbidden[i]},
 			"by the gateway":                     {front, gateway, 80, forbidden[i]},
-			"internal":                           {vault, vault2.in("vault")[i], 80, "vault2 saw " + vault.in("vault")[i].String()},
+			"internal":                           {vault, in(vault2, "vault")[i], 80, "vault2 saw " + in(vault, "vault")[i].String()},
 			"internal, to the outside":           {vault, outside, 80, forbidden[i]},
-			"internal, to a published port":      {vault, node, 8001, "back saw " + vault.in("ingress")[i].String()},
-			"internal and another, to the other": {mixed, front.in("front")[i], 80, "front saw " + mixed.in("front")[i].String()},
+			"internal, to a published port":      {vault, node, 8001, "back saw " + in(vault, "ingress")[i].String()},
+			"internal and another, to the other": {mixed, in(front, "front")[i], 80, "front saw " + in(mixed, "front")[i].String()},
 			"internal and another, outside":      {mixed, outside, 80, "client saw "},
 		}
 		for name, tt := range tests {
@@ -69,7 +72,7 @@ func TestIsolation(t *testing.T) {
 		if got, want := l.get(l.client, "tcp", netip.AddrPortFrom(node, 8002).String()), "vault saw "+outside.String(); got != want {
 			t.Errorf("a client calls who has no way out by a published port: %q, want %q", got, want)
 		}
-		from := &net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(mixed.in("vault")[i], 0))}
+		from := &net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(in(mixed, "vault")[i], 0))}
 		if _, err := l.dialBy(from, l.of(mixed), "tcp", netip.AddrPortFrom(outside, 80).String()); err == nil || !strings.Contains(err.Error(), forbidden[i]) {
 			t.Errorf("to the outside by an internal network: %v, want %s", err, forbidden[i])
 		}
@@ -137,35 +140,35 @@ func TestNodePretends(t *testing.T) {
 			return &net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, port))}
 		}
 		l.patience = 3 * time.Second
-		c, err := l.dialBy(from(a.in("front")[i], 4000), l.of(a), "udp", netip.AddrPortFrom(b.in("front")[i], 80).String())
+		c, err := l.dialBy(from(in(a, "front")[i], 4000), l.of(a), "udp", netip.AddrPortFrom(in(b, "front")[i], 80).String())
 		if err != nil {
 			t.Fatal(err)
 		}
 		if _, err := l.ask(c); err != nil {
 			t.Fatal(err)
 		}
-		if got := l.get(pretender, "udp", netip.AddrPortFrom(b.in("ingress")[i], 80).String()); !strings.HasPrefix(got, "b saw ") {
+		if got := l.get(pretender, "udp", netip.AddrPortFrom(in(b, "ingress")[i], 80).String()); !strings.HasPrefix(got, "b saw ") {
 			t.Errorf("a node asks for a published task: %q", got)
 		}
 
 		l.patience = time.Second / 2
 		before := len(l.nodes[1].flowsTo(t, b))
-		for _, ip := range []netip.Addr{unused, a.in("front")[i], b.in("front")[i]} {
-			l.ip(pretender, "addr add %s dev lo", host(ip))
+		for _, ip := range []netip.Addr{unused, in(a, "front")[i], in(b, "front")[i]} {
+			l.ip(pretender, "addr add %s dev lo", cidr.Host(ip))
 		}
 		for name, tt := range map[string]struct {
 			from netip.Addr
 			to   netip.Addr
 			port uint16
 		}{
-			"as a task of another node":        {a.in("front")[i], b.in("front")[i], 80},
-			"as a task that nobody has":        {unused, b.in("front")[i], 80},
-			"as itself, in a network":          {overlay{name: Overlay, ipv6: true}.tunnels(3)[i], b.in("front")[i], 80},
-			"as itself, to an unpublished one": {overlay{name: Overlay, ipv6: true}.tunnels(3)[i], b.in("ingress")[i], 81},
-			"as a task, to a published port":   {a.in("front")[i], b.in("ingress")[i], 80},
+			"as a task of another node":        {in(a, "front")[i], in(b, "front")[i], 80},
+			"as a task that nobody has":        {unused, in(b, "front")[i], 80},
+			"as itself, in a network":          {plan.Overlay{Name: Overlay, IPv6: true}.Tunnels(3)[i], in(b, "front")[i], 80},
+			"as itself, to an unpublished one": {plan.Overlay{Name: Overlay, IPv6: true}.Tunnels(3)[i], in(b, "ingress")[i], 81},
+			"as a task, to a published port":   {in(a, "front")[i], in(b, "ingress")[i], 80},
 		} {
-			if tt.to == b.in("front")[i] {
-				l.ip(pretender, "addr del %s dev lo", host(tt.to)) // it would call itself
+			if tt.to == in(b, "front")[i] {
+				l.ip(pretender, "addr del %s dev lo", cidr.Host(tt.to)) // it would call itself
 			}
 			c, err := l.dialBy(from(tt.from, 4001), pretender, "udp", netip.AddrPortFrom(tt.to, tt.port).String())
 			if err != nil {
@@ -178,17 +181,17 @@ func TestNodePretends(t *testing.T) {
 				t.Errorf("%s: %q", name, got)
 			}
 			c.Close()
-			if tt.to == b.in("front")[i] {
-				l.ip(pretender, "addr add %s dev lo", host(tt.to))
+			if tt.to == in(b, "front")[i] {
+				l.ip(pretender, "addr add %s dev lo", cidr.Host(tt.to))
 			}
 		}
 		if flows := l.nodes[1].flowsTo(t, b); len(flows) != before {
 			t.Errorf("the node of the task let in %d more than before: %v", len(flows)-before, flows)
 		}
 
-		l.ip(pretender, "addr del %s dev lo", host(a.in("front")[i]))
+		l.ip(pretender, "addr del %s dev lo", cidr.Host(in(a, "front")[i]))
 		err = namespace.In(pretender, func() error { // spoof b's reply to a
-			forger, err := from(b.in("front")[i], 80).DialContext(t.Context(), "udp", netip.AddrPortFrom(a.in("front")[i], 4000).String())
+			forger, err := from(in(b, "front")[i], 80).DialContext(t.Context(), "udp", netip.AddrPortFrom(in(a, "front")[i], 4000).String())
 			if err != nil {
 				return err
 			}
@@ -234,7 +237,7 @@ func TestOthersHearLater(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	a := l.task(1, "a")
-	l.nodes[1].tasks[0].Ports = []Listener{{unix.IPPROTO_TCP, 80}}
+	l.nodes[1].tasks[0].Ports = []Listener{{Protocol: unix.IPPROTO_TCP, Port: 80}}
 	l.publish(8001, a)
 	l.apply()
 	l.ports = nil
@@ -253,8 +256,8 @@ func TestSmallWayBetweenTasks(t *testing.T) {
 	l.apply()
 	a, b := l.task(0, "a", "front"), l.task(1, "b", "front")
 	l.apply()
-	l.ip(l.nodes[1].netns, "link set %s mtu 1300", taskLink(b.ID))
-	for _, to := range b.in("front") {
+	l.ip(l.nodes[1].netns, "link set %s mtu 1300", reserved.TaskLink(b.ID))
+	for _, to := range in(b, "front") {
 		c, err := l.dial(l.of(a), "tcp", netip.AddrPortFrom(to, 80).String())
 		if err != nil {
 			t.Fatal(err)

@@ -8,24 +8,19 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"path/filepath"
-	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/ingress/dump"
+	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/internal/netstate"
+	"github.com/muster/muster/ingress/internal/reserved"
+	"github.com/muster/muster/ingress/internal/sysctl"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/ruleset"
 )
-
-// leastMTU6 is the minimum MTU of a device with IPv6, in bytes (RFC 8200, section 5). The kernel
-// disables IPv6 on devices with a smaller MTU.
-const leastMTU6 = 1280
-
-// leastMTU4 is the packet size that every IPv4 host must accept, in bytes (RFC 791).
-const leastMTU4 = 576
 
 // kernel reads and writes the network state of the calling thread's network namespace.
 type kernel struct {
@@ -105,8 +100,8 @@ func (k *kernel) underlay(a netip.Addr) (*netlink.LinkAttrs, error) {
 }
 
 // read returns the kernel state that muster owns. It reads only the sysctls in want.
-func (k *kernel) read(want *state) (*state, error) {
-	s := newState()
+func (k *kernel) read(want *netstate.State) (*netstate.State, error) {
+	s := netstate.New()
 	on, err := k.readOverlays(s)
 	if err != nil {
 		return nil, err
@@ -118,13 +113,13 @@ func (k *kernel) read(want *state) (*state, error) {
 		return nil, err
 	}
 	readSysctls(s, want)
-	for id := range want.tables {
+	for id := range want.Tables {
 		t, err := ruleset.Read(id)
 		if err != nil {
 			return nil, err
 		}
 		if t != nil {
-			s.tables[id] = t
+			s.Tables[id] = t
 		}
 	}
 	return s, nil
@@ -132,29 +127,29 @@ func (k *kernel) read(want *state) (*state, error) {
 
 // matches reports whether the devices, addresses, routes, rules and sysctls equal those in known.
 // It returns false if they cannot be read.
-func (k *kernel) matches(known *state) bool {
-	have := newState()
+func (k *kernel) matches(known *netstate.State) bool {
+	have := netstate.New()
 	on, err := k.readOverlays(have)
 	if err != nil || k.readRoutes(have, on) != nil || k.readRules(have) != nil {
 		return false
 	}
 	readSysctls(have, known)
-	return maps.Equal(have.overlays, known.overlays) && maps.Equal(have.addrs, known.addrs) && maps.Equal(have.neighs, known.neighs) &&
-		maps.Equal(have.frames, known.frames) && maps.Equal(have.routes, known.routes) && maps.Equal(have.rules, known.rules) &&
-		maps.Equal(have.sysctls, known.sysctls)
+	return maps.Equal(have.Devices, known.Devices) && maps.Equal(have.Addrs, known.Addrs) && maps.Equal(have.Neighbors, known.Neighbors) &&
+		maps.Equal(have.FDB, known.FDB) && maps.Equal(have.Routes, known.Routes) && maps.Equal(have.Rules, known.Rules) &&
+		maps.Equal(have.Sysctls, known.Sysctls)
 }
 
 // readSysctls reads the sysctls in want.
-func readSysctls(s, want *state) {
-	for w := range want.sysctls {
-		if v, err := readSysctl(w.path); err == nil {
-			s.sysctls.add(setting{w.path, v})
+func readSysctls(s, want *netstate.State) {
+	for w := range want.Sysctls {
+		if v, err := sysctl.Read(w.Path); err == nil {
+			s.Sysctls.Add(sysctl.Setting{Path: w.Path, Value: v})
 		}
 	}
 }
 
 // readOverlays reads the VXLAN devices and their entries.
-func (k *kernel) readOverlays(s *state) (links, error) {
+func (k *kernel) readOverlays(s *netstate.State) (links, error) {
 	on := make(links)
 	for _, name := range []string{Overlay, EncryptedOverlay} {
 		link, err := k.nl.LinkByName(name)
@@ -165,13 +160,13 @@ func (k *kernel) readOverlays(s *state) (links, error) {
 			return nil, fmt.Errorf("look at device %s: %w", name, err)
 		}
 		a := link.Attrs()
-		d := device{mtu: a.MTU, group: a.Group, up: a.Flags&net.FlagUp != 0, noARP: a.RawFlags&unix.IFF_NOARP != 0, enslaved: a.MasterIndex != 0}
-		copy(d.mac[:], a.HardwareAddr)
+		d := netstate.Device{MTU: a.MTU, Group: a.Group, Up: a.Flags&net.FlagUp != 0, NoARP: a.RawFlags&unix.IFF_NOARP != 0, HasMaster: a.MasterIndex != 0}
+		copy(d.MAC[:], a.HardwareAddr)
 		if v, ok := link.(*netlink.Vxlan); ok && !v.Learning {
 			local, _ := netip.AddrFromSlice(v.SrcAddr)
-			d.vni, d.port, d.local = v.VxlanId, v.Port, local.Unmap()
+			d.VNI, d.Port, d.Local = v.VxlanId, v.Port, local.Unmap()
 		}
-		s.overlays[name], on[name] = d, a.Index
+		s.Devices[name], on[name] = d, a.Index
 		if err := k.readOverlay(s, name, link); err != nil {
 			return nil, err
 		}
@@ -179,14 +174,14 @@ func (k *kernel) readOverlays(s *state) (links, error) {
 	return on, nil
 }
 
-func (k *kernel) readOverlay(s *state, name string, link netlink.Link) error {
+func (k *kernel) readOverlay(s *netstate.State, name string, link netlink.Link) error {
 	addrs, err := addrsOf(k.nl, link)
 	if err != nil {
 		return fmt.Errorf("list addresses of %s: %w", name, err)
 	}
 	for _, a := range addrs {
-		if p := prefix(a.IPNet); !p.Addr().IsLinkLocalUnicast() || p.Addr().Is4() { // the kernel creates IPv6 link-local addresses
-			s.addrs.add(ownAddr{name, p})
+		if p := cidr.FromIPNet(a.IPNet); !p.Addr().IsLinkLocalUnicast() || p.Addr().Is4() { // the kernel creates IPv6 link-local addresses
+			s.Addrs.Add(netstate.Addr{Dev: name, Addr: p})
 		}
 	}
 	for _, family := range []int{unix.AF_INET, unix.AF_INET6, unix.AF_BRIDGE} {
@@ -199,12 +194,12 @@ func (k *kernel) readOverlay(s *state, name string, link netlink.Link) error {
 			if !ok || n.State&unix.NUD_PERMANENT == 0 {
 				continue
 			}
-			var m mac
+			var m reserved.MAC
 			copy(m[:], n.HardwareAddr)
 			if family == unix.AF_BRIDGE {
-				s.frames.add(frame{name, m, ip.Unmap()})
+				s.FDB.Add(netstate.FDBEntry{Dev: name, MAC: m, To: ip.Unmap()})
 			} else {
-				s.neighs.add(neigh{name, ip.Unmap(), m})
+				s.Neighbors.Add(netstate.Neighbor{Dev: name, IP: ip.Unmap(), MAC: m})
 			}
 		}
 	}
@@ -213,7 +208,7 @@ func (k *kernel) readOverlay(s *state, name string, link netlink.Link) error {
 
 // listedRoute is a route from a kernel dump, regardless of its owner.
 type listedRoute struct {
-	route
+	netstate.Route
 	link           int // 0 for a multipath route
 	protocol, kind uint8
 }
@@ -264,23 +259,23 @@ func parseRoute(data []byte) (r listedRoute, ok bool) {
 	default:
 		return r, false
 	}
-	r.table, r.protocol, r.kind = uint32(data[4]), data[5], data[7] // rtm_table, rtm_protocol, rtm_type
+	r.Table, r.protocol, r.kind = uint32(data[4]), data[5], data[7] // rtm_table, rtm_protocol, rtm_type
 	for a, rest, more := dump.Next(data[unix.SizeofRtMsg:]); more; a, rest, more = dump.Next(rest) {
 		switch a.Kind {
 		case unix.RTA_DST:
 			dst, _ = netip.AddrFromSlice(a.Data)
 		case unix.RTA_GATEWAY:
-			r.via, _ = netip.AddrFromSlice(a.Data)
+			r.Via, _ = netip.AddrFromSlice(a.Data)
 		case unix.RTA_TABLE:
-			r.table = number(a.Data)
+			r.Table = number(a.Data)
 		case unix.RTA_OIF:
 			r.link = int(number(a.Data))
 		case unix.RTA_METRICS:
-			r.mtu = mtuOf(a.Data)
+			r.MTU = mtuOf(a.Data)
 		}
 	}
-	r.dst = netip.PrefixFrom(dst, int(data[1])) // rtm_dst_len
-	return r, r.dst.IsValid()
+	r.Dst = netip.PrefixFrom(dst, int(data[1])) // rtm_dst_len
+	return r, r.Dst.IsValid()
 }
 
 // mtuOf returns the MTU among the metrics of a route, 0 if there is none.
@@ -302,7 +297,7 @@ func number(b []byte) uint32 {
 
 // readRoutes reads our routes, except the routes to local tasks, which are created and deleted with
 // their veths.
-func (k *kernel) readRoutes(s *state, on links) error {
+func (k *kernel) readRoutes(s *netstate.State, on links) error {
 	names := make(map[int]string)
 	for name, index := range on {
 		names[index] = name
@@ -314,37 +309,37 @@ func (k *kernel) readRoutes(s *state, on links) error {
 	for _, r := range list {
 		dev, byOverlay := names[r.link]
 		switch {
-		case r.protocol != routeProtocol:
+		case r.protocol != reserved.RouteProtocol:
 		case r.kind == unix.RTN_UNREACHABLE:
-			s.routes.add(r.route)
+			s.Routes.Add(r.Route)
 		case byOverlay:
-			r.dev = dev
-			s.routes.add(r.route)
+			r.Dev = dev
+			s.Routes.Add(r.Route)
 		}
 	}
 	return nil
 }
 
-func (k *kernel) readRules(s *state) error {
+func (k *kernel) readRules(s *netstate.State) error {
 	for _, family := range k.families() {
 		list, err := whole(func() ([]netlink.Rule, error) { return k.nl.RuleListFiltered(family, nil, 0) })
 		if err != nil {
 			return fmt.Errorf("list routing rules: %w", err)
 		}
 		for _, r := range list {
-			if r.Protocol != routeProtocol {
+			if r.Protocol != reserved.RouteProtocol {
 				continue
 			}
-			p := policy{v6: family == unix.AF_INET6, priority: r.Priority, not: r.Invert, mark: r.Mark}
+			p := netstate.Rule{V6: family == unix.AF_INET6, Priority: r.Priority, Invert: r.Invert, Mark: r.Mark}
 			if r.Mask != nil {
-				p.mask = *r.Mask
+				p.Mask = *r.Mask
 			}
 			if r.Goto > 0 {
-				p.goTo = r.Goto
+				p.GoTo = r.Goto
 			} else if r.Table > 0 {
-				p.table = uint32(r.Table)
+				p.Table = uint32(r.Table)
 			}
-			s.rules.add(p)
+			s.Rules.Add(p)
 		}
 	}
 	return nil
@@ -355,26 +350,4 @@ func (k *kernel) families() []int {
 		return []int{unix.AF_INET, unix.AF_INET6}
 	}
 	return []int{unix.AF_INET}
-}
-
-func readSysctl(path string) (string, error) {
-	b, err := os.ReadFile(filepath.Join("/proc/sys", path))
-	return strings.TrimSpace(string(b)), err
-}
-
-func writeSysctl(path, value string) error {
-	if err := os.WriteFile(filepath.Join("/proc/sys", path), []byte(value), 0o644); err != nil {
-		return fmt.Errorf("set sysctl: %w", err)
-	}
-	return nil
-}
-
-func prefix(n *net.IPNet) netip.Prefix {
-	a, _ := netip.AddrFromSlice(n.IP)
-	ones, _ := n.Mask.Size()
-	return netip.PrefixFrom(a.Unmap(), ones)
-}
-
-func ipNet(p netip.Prefix) *net.IPNet {
-	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/muster/muster/ingress/internal/reserved"
 )
 
 // TestMesh calls a published port on every node. Its three tasks run on two of the three nodes.
@@ -59,17 +61,17 @@ func TestReach(t *testing.T) {
 		want string
 	}{
 		"localhost, task here":               {l.nodes[0].netns, "127.0.0.1:8001", "a saw 169.254.1.1"},
-		"localhost, task elsewhere":          {l.nodes[0].netns, "127.0.0.1:8002", "b saw " + tunnel4(1).String()},
+		"localhost, task elsewhere":          {l.nodes[0].netns, "127.0.0.1:8002", "b saw " + reserved.Tunnel4(1).String()},
 		"localhost, no task":                 {l.nodes[0].netns, "127.0.0.1:8003", "refused"},
 		"IPv6 localhost":                     {l.nodes[0].netns, "[::1]:8001", "refused"},
 		"own address, task here":             {l.nodes[0].netns, n1 + ":8001", "a saw " + n1},
 		"own address, task elsewhere":        {l.nodes[0].netns, n1 + ":8002", "b saw " + n1},
 		"node to node, task on that":         {l.nodes[0].netns, n2 + ":8002", "b saw " + n1},
 		"node to node, task on a third":      {l.nodes[0].netns, n3 + ":8002", "b saw " + n1},
-		"node to node, task on the client's": {l.nodes[0].netns, n2 + ":8001", "a saw " + tunnel4(2).String()},
-		"the same by IPv6":                   {l.nodes[0].netns, "[" + l.addr6(102).String() + "]:8001", "a saw " + tunnel6(2).String()},
+		"node to node, task on the client's": {l.nodes[0].netns, n2 + ":8001", "a saw " + reserved.Tunnel4(2).String()},
+		"the same by IPv6":                   {l.nodes[0].netns, "[" + l.addr6(102).String() + "]:8001", "a saw " + reserved.Tunnel6(2).String()},
 		"hairpin by own node":                {l.of(a), n1 + ":8001", "a saw 169.254.1.1"},
-		"hairpin by another node":            {l.of(a), n2 + ":8001", "a saw " + tunnel4(2).String()},
+		"hairpin by another node":            {l.of(a), n2 + ":8001", "a saw " + reserved.Tunnel4(2).String()},
 		"task to the gateway":                {l.of(a), "169.254.1.1:8002", "b saw 10.88.0.10"},
 		"task by own node to a task":         {l.of(a), n1 + ":8002", "b saw 10.88.0.10"},
 		"task to a task":                     {l.of(a), "10.1.0.11:80", "b saw 10.1.0.10"},

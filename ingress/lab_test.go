@@ -22,6 +22,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/desired/desiredtest"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/wireguard/wireguardtest"
 	"github.com/muster/muster/integration/needs"
@@ -36,7 +38,7 @@ type lab struct {
 	client string // network namespace of the client
 	nodes  []*labNode
 	ports  []Port
-	// networks holds labNetworks and any that a test adds.
+	// networks holds LabNetworks and any that a test adds.
 	networks []Network
 	// services holds the services with VIPs.
 	services []Service
@@ -56,22 +58,12 @@ type labNode struct {
 
 var labs atomic.Int32 // gives parallel tests unique names
 
-// labNetworks returns the ingress network and three user networks, one of them internal.
-func labNetworks() []Network {
-	return []Network{
-		networks("10.88.0.0/16", "fd88::/64")[0],
-		{ID: "front", Subnets: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/24"), netip.MustParsePrefix("fd01::/64")}},
-		{ID: "back", Subnets: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24"), netip.MustParsePrefix("fd02::/64")}},
-		{ID: "vault", Internal: true, Subnets: []netip.Prefix{netip.MustParsePrefix("10.4.0.0/24"), netip.MustParsePrefix("fd04::/64")}},
-	}
-}
-
 // newLab creates a lab. It skips the test without root.
 func newLab(t testing.TB, nodes int, v6 bool) *lab {
 	t.Helper()
 	needs.Root(t, "network namespaces")
 	needs.Programs(t, "ip", "nft")
-	l := &lab{t: t, prefix: fmt.Sprintf("ig-%d-%d", os.Getpid(), labs.Add(1)), dir: t.TempDir(), networks: labNetworks(), v6: v6, patience: 3 * time.Second}
+	l := &lab{t: t, prefix: fmt.Sprintf("ig-%d-%d", os.Getpid(), labs.Add(1)), dir: t.TempDir(), networks: desiredtest.LabNetworks(), v6: v6, patience: 3 * time.Second}
 	sw := l.netns("sw")
 	l.ip(sw, "link add br0 type bridge")
 	l.ip(sw, "link set br0 up")
@@ -152,7 +144,7 @@ func (l *lab) run(name string, args ...string) string {
 // want returns the desired state of node i.
 func (l *lab) want(i int) *Want {
 	w := &Want{
-		Self: l.nodes[i].Node, Tasks: l.nodes[i].tasks, Ports: l.ports, Services: byVirtual(l.services...), Index: 1,
+		Self: l.nodes[i].Node, Tasks: l.nodes[i].tasks, Ports: l.ports, Services: desiredtest.Services(l.services...), Index: 1,
 		Networks: l.networks, EncryptedPort: wireguardtest.Port, Guards: l.nodes[i].guards,
 	}
 	for j, n := range l.nodes {
@@ -342,7 +334,7 @@ func explain(err error) string {
 }
 
 func endpoint(t Task) Endpoint {
-	return Endpoint{Addr4: netip.AddrPortFrom(t.addrs()[0], 80), Addr6: netip.AddrPortFrom(t.addrs()[1], 80)}
+	return Endpoint{Addr4: netip.AddrPortFrom(desired.TaskAddrs(t)[0], 80), Addr6: netip.AddrPortFrom(desired.TaskAddrs(t)[1], 80)}
 }
 
 // publish publishes a port on TCP and UDP.
@@ -374,3 +366,5 @@ func (l *lab) dropped(i int, why string) (packets int) {
 	}
 	return packets
 }
+
+func addr(s string) netip.Addr { return netip.MustParseAddr(s) }

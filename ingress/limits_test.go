@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/ingress/internal/cidr"
 	"github.com/muster/muster/ingress/namespace"
 )
 
@@ -37,7 +38,7 @@ func TestLimitedPorts(t *testing.T) {
 		first, second := []netip.Addr{l.addr4(101), l.addr6(101)}[i], []netip.Addr{l.addr4(102), l.addr6(102)}[i]
 		l.ports = nil
 		l.publish(8001, a)
-		l.limit(host(first), host(client))
+		l.limit(cidr.Host(first), cidr.Host(client))
 		for _, network := range []string{"tcp", "udp"} {
 			for name, tt := range map[string]struct {
 				from string

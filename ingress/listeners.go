@@ -11,6 +11,9 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/set"
 	"github.com/muster/muster/ingress/namespace"
 )
 
@@ -119,7 +122,7 @@ func (p prober) shadowed(context.Context) error {
 		return err
 	}
 	var lines []string
-	own := p.want.contested()
+	own := contested(p.want)
 	if len(own) > 0 {
 		lines = append(lines, strings.Join(own, ", ")+
 			": this node listens there for the cluster, and a service publishes it: the service is not reached by this node")
@@ -135,10 +138,10 @@ func (p prober) shadowed(context.Context) error {
 }
 
 // contested returns the published ports on which the node listens for cluster traffic.
-func (w *Want) contested() (ports []string) {
+func contested(w *Want) (ports []string) {
 	for _, p := range w.Ports {
-		if p.isPublished() && w.owns(p) {
-			ports = append(ports, portKey{p.Protocol, p.Published}.String())
+		if desired.IsPublished(p) && desired.IsOwnPort(w, p) {
+			ports = append(ports, desired.PortKey{Protocol: p.Protocol, Port: p.Published}.String())
 		}
 	}
 	slices.Sort(ports)
@@ -149,7 +152,7 @@ func (w *Want) contested() (ports []string) {
 // A process that listens on all addresses does not conflict with a port published on one address:
 // it keeps the other addresses, which is the purpose of such a port.
 func takenPorts(netns string, w *Want) ([]string, error) {
-	ports := slices.DeleteFunc(slices.Clone(w.Ports), func(p Port) bool { return !p.isPublished() || w.owns(p) })
+	ports := slices.DeleteFunc(slices.Clone(w.Ports), func(p Port) bool { return !desired.IsPublished(p) || desired.IsOwnPort(w, p) })
 	return conflicts(netns, ports, nil)
 }
 
@@ -157,11 +160,11 @@ func takenPorts(netns string, w *Want) ([]string, error) {
 // on this node once they are published. It includes a port that is published at only one
 // of the addresses that a process listens on.
 func Conflicts(p *Plane, ports []Port) ([]string, error) {
-	local := make(set[netip.Addr])
+	local := make(set.Set[netip.Addr])
 	err := p.in(func(k *kernel) error {
 		addrs, err := addrsOf(k.nl, nil)
 		for _, a := range addrs {
-			local.add(prefix(a.IPNet).Addr())
+			local.Add(cidr.FromIPNet(a.IPNet).Addr())
 		}
 		return err
 	})
@@ -173,15 +176,15 @@ func Conflicts(p *Plane, ports []Port) ([]string, error) {
 
 // conflicts returns the TCP and UDP ports that overlap with a listening socket. local lists the
 // individual addresses on which a wildcard socket counts as a conflict.
-func conflicts(netns string, ports []Port, local set[netip.Addr]) (found []string, err error) {
-	bound := make(map[portKey][]netip.Addr)
+func conflicts(netns string, ports []Port, local set.Set[netip.Addr]) (found []string, err error) {
+	bound := make(map[desired.PortKey][]netip.Addr)
 	for _, protocol := range []byte{unix.IPPROTO_TCP, unix.IPPROTO_UDP} {
 		if !slices.ContainsFunc(ports, func(p Port) bool { return p.Protocol == protocol }) {
 			continue
 		}
 		err := namespace.In(netns, func() error {
 			return eachListener(protocol, func(at netip.AddrPort, v6Only bool) {
-				key := portKey{protocol, at.Port()}
+				key := desired.PortKey{Protocol: protocol, Port: at.Port()}
 				bound[key] = append(bound[key], at.Addr().Unmap())
 				if at.Addr() == netip.IPv6Unspecified() && !v6Only {
 					bound[key] = append(bound[key], netip.IPv4Unspecified())
@@ -193,8 +196,8 @@ func conflicts(netns string, ports []Port, local set[netip.Addr]) (found []strin
 		}
 	}
 	for _, p := range ports {
-		if slices.ContainsFunc(bound[p.key()], func(a netip.Addr) bool { return takesFrom(p.At, a, local) }) {
-			found = append(found, p.key().String())
+		if slices.ContainsFunc(bound[desired.KeyOf(p)], func(a netip.Addr) bool { return takesFrom(p.At, a, local) }) {
+			found = append(found, desired.KeyOf(p).String())
 		}
 	}
 	slices.Sort(found)
@@ -203,12 +206,12 @@ func conflicts(netns string, ports []Port, local set[netip.Addr]) (found []strin
 
 // takesFrom reports whether a port that is published at some addresses (all if not valid)
 // takes traffic from a socket that is bound to an address.
-func takesFrom(at netip.Prefix, bound netip.Addr, local set[netip.Addr]) bool {
+func takesFrom(at netip.Prefix, bound netip.Addr, local set.Set[netip.Addr]) bool {
 	switch {
 	case bound == netip.IPv6Loopback(): // never translated, unlike 127.0.0.0/8
 		return false
 	case !at.IsValid() || at.Contains(bound):
 		return true
 	}
-	return bound.IsUnspecified() && bound.Is4() == at.Addr().Is4() && local.has(at.Addr())
+	return bound.IsUnspecified() && bound.Is4() == at.Addr().Is4() && local.Has(at.Addr())
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/ingress/internal/plan"
 )
 
 // TestOtherMachines has tasks call other nodes by their host addresses. They must reach only
@@ -39,7 +41,7 @@ func TestOtherMachines(t *testing.T) {
 	}
 	l.serve(l.client, "client")
 	for i, machine := range []netip.Addr{l.addr4(102), l.addr6(102)} {
-		tunnel := overlay{name: Overlay, ipv6: true}.tunnels(2)[i].String()
+		tunnel := plan.Overlay{Name: Overlay, IPv6: true}.Tunnels(2)[i].String()
 		for name, tt := range map[string]struct {
 			from Task
 			port uint16
@@ -47,12 +49,12 @@ func TestOtherMachines(t *testing.T) {
 		}{
 			"what listens there":                      {a, 80, forbidden[i]},
 			"what does not":                           {a, 22, forbidden[i]},
-			"published, the task is there":            {a, 8002, "b saw " + a.in("ingress")[i].String()},
+			"published, the task is there":            {a, 8002, "b saw " + in(a, "ingress")[i].String()},
 			"published, the task is elsewhere":        {a, 8003, "c saw " + tunnel},
 			"published, the task is the one":          {a, 8001, "a saw " + tunnel},
 			"published, without a task":               {a, 8004, "refused"},
 			"without a way out":                       {vault, 80, forbidden[i]},
-			"without a way out, published":            {vault, 8002, "b saw " + vault.in("ingress")[i].String()},
+			"without a way out, published":            {vault, 8002, "b saw " + in(vault, "ingress")[i].String()},
 			"without a way out, its neighbour's port": {vault, 8001, "a saw " + tunnel},
 		} {
 			for _, network := range []string{"tcp", "udp"} {
@@ -61,7 +63,7 @@ func TestOtherMachines(t *testing.T) {
 				}
 			}
 		}
-		if got, want := l.get(l.of(a), "tcp", netip.AddrPortFrom(machine, 9100).String()), "b saw "+a.in("ingress")[i].String(); got != want {
+		if got, want := l.get(l.of(a), "tcp", netip.AddrPortFrom(machine, 9100).String()), "b saw "+in(a, "ingress")[i].String(); got != want {
 			t.Errorf("a port of that node alone: %q, want %q", got, want)
 		}
 		if got := l.get(l.nodes[0].netns, "tcp", netip.AddrPortFrom(machine, 80).String()); !strings.HasPrefix(got, "n2 saw ") {
@@ -69,7 +71,7 @@ func TestOtherMachines(t *testing.T) {
 		}
 	}
 	// An address that every host has refers to the local node.
-	if got, want := l.get(l.of(a), "tcp", "172.17.0.1:8002"), "b saw "+a.in("ingress")[0].String(); got != want {
+	if got, want := l.get(l.of(a), "tcp", "172.17.0.1:8002"), "b saw "+in(a, "ingress")[0].String(); got != want {
 		t.Errorf("a published port by an address of all nodes: %q, want %q", got, want)
 	}
 	if lines := l.diff(0); len(lines) > 0 {

@@ -12,6 +12,11 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/reserved"
+	"github.com/muster/muster/ingress/internal/set"
 )
 
 // Nearby is a host network: a network that this host reaches without the cluster.
@@ -61,11 +66,11 @@ func nearbyOf(k *kernel) ([]Nearby, error) {
 	}
 	var list []Nearby
 	for _, a := range addrs {
-		list = append(list, Nearby{Prefix: prefix(a.IPNet), Device: names[a.LinkIndex], Own: true})
+		list = append(list, Nearby{Prefix: cidr.FromIPNet(a.IPNet), Device: names[a.LinkIndex], Own: true})
 	}
 	for _, r := range routes {
-		if r.kind == unix.RTN_UNICAST && r.protocol != routeProtocol {
-			list = append(list, Nearby{Prefix: r.dst, Device: names[r.link]})
+		if r.kind == unix.RTN_UNICAST && r.protocol != reserved.RouteProtocol {
+			list = append(list, Nearby{Prefix: r.Dst, Device: names[r.link]})
 		}
 	}
 	return foreign(list), nil
@@ -77,7 +82,7 @@ func foreign(list []Nearby) (kept []Nearby) {
 	for _, n := range list {
 		a := n.Prefix.Addr()
 		n.Prefix = n.Prefix.Masked()
-		if isOurs(n.Device) || n.Prefix.Bits() <= 0 || a.IsLoopback() || a.IsMulticast() || a.Is6() && a.IsLinkLocalUnicast() || seen[n.Prefix] {
+		if reserved.IsDevice(n.Device) || n.Prefix.Bits() <= 0 || a.IsLoopback() || a.IsMulticast() || a.Is6() && a.IsLinkLocalUnicast() || seen[n.Prefix] {
 			continue
 		}
 		seen[n.Prefix] = true
@@ -132,7 +137,7 @@ func (n Nearby) what() string {
 // changed.
 func leaveOut(p *Plane, k *kernel, w *Want, full bool) (*Want, error) {
 	if !full && p.known != nil && reflect.DeepEqual(w.Networks, p.networks) {
-		return w.without(p.tasks.excludedNetworks()), nil
+		return desired.WithoutNetworks(w, p.tasks.excludedNetworks()), nil
 	}
 	out, err := toLeaveOut(p, k, w)
 	if err != nil {
@@ -140,7 +145,7 @@ func leaveOut(p *Plane, k *kernel, w *Want, full bool) (*Want, error) {
 	}
 	p.tasks.setExcluded(out)
 	p.networks = w.Networks
-	return w.without(out), nil
+	return desired.WithoutNetworks(w, out), nil
 }
 
 // toLeaveOut inspects the host and returns the networks that must not be programmed, with the
@@ -156,15 +161,15 @@ func toLeaveOut(p *Plane, k *kernel, w *Want) (map[string]error, error) {
 // apart returns the networks that a host must not program, with the reasons: they overlap host
 // networks, and none of the tasks is attached to them.
 func apart(w *Want, tasks []Task, near []Nearby) map[string]error {
-	used := make(set[string])
+	used := make(set.Set[string])
 	for _, t := range tasks {
 		for _, a := range t.Attachments {
-			used.add(a.Network)
+			used.Add(a.Network)
 		}
 	}
 	out := make(map[string]error)
 	for _, network := range w.Networks {
-		if network.Ingress || used.has(network.ID) {
+		if network.Ingress || used.Has(network.ID) {
 			continue
 		}
 		for _, subnet := range network.Subnets {
@@ -178,41 +183,14 @@ func apart(w *Want, tasks []Task, near []Nearby) map[string]error {
 	return out
 }
 
-// without returns the Want without the given networks, which no local task uses.
-func (w *Want) without(networks map[string]error) *Want {
-	if len(networks) == 0 {
-		return w
-	}
-	out := func(id string) bool { return networks[id] != nil }
-	rest := *w
-	rest.Networks = slices.DeleteFunc(slices.Clone(w.Networks), func(n Network) bool { return out(n.ID) })
-	var services []string
-	for key, s := range w.Services.All() {
-		if out(s.Network) {
-			services = append(services, key)
-		}
-	}
-	rest.Services = w.Services.With(nil, services...)
-	rest.Nodes = slices.Clone(w.Nodes)
-	for i, n := range rest.Nodes {
-		rest.Nodes[i].Attachments = slices.DeleteFunc(slices.Clone(n.Attachments), func(a Attachment) bool { return out(a.Network) })
-	}
-	return &rest
-}
-
-// tunnelRanges are the ranges of tunnel4, tunnel6 and wireguard4.
-func tunnelRanges() []netip.Prefix {
-	return []netip.Prefix{netip.PrefixFrom(tunnel4(0), 17).Masked(), netip.PrefixFrom(tunnel6(0), 64), netip.PrefixFrom(wireguard4(0), wireguardBits)}
-}
-
 // inTunnel reports whether the network lies inside the nodes' tunnel address ranges. The whole of
 // 169.254.0.0/16, which many hosts have, does not count, because nodes have more specific routes.
 // Cloud metadata ranges do not count either.
 func inTunnel(p netip.Prefix) bool {
 	if p.Bits() >= 24 && p.Addr().Is4() && slices.Contains([]byte{169, 170}, p.Addr().As4()[2]) {
-		return false // see tunnel4
+		return false // see Tunnel4
 	}
-	return slices.ContainsFunc(tunnelRanges(), func(t netip.Prefix) bool { return t.Overlaps(p) && p.Bits() >= t.Bits() })
+	return slices.ContainsFunc(reserved.TunnelRanges(), func(t netip.Prefix) bool { return t.Overlaps(p) && p.Bits() >= t.Bits() })
 }
 
 // Neighbourhood checks the host's own networks against its data plane.
@@ -246,7 +224,7 @@ func (n Neighbourhood) look() (conflicts, wider, err error) {
 	if w == nil {
 		return nil, nil, nil
 	}
-	w = w.without(n.Plane.tasks.excludedNetworks())
+	w = desired.WithoutNetworks(w, n.Plane.tasks.excludedNetworks())
 	var tasks []netip.Prefix
 	for _, network := range w.Networks {
 		tasks = append(tasks, network.Subnets...)
@@ -280,8 +258,8 @@ func TaskMTU(underlay netip.Addr) (plain, encrypted int, err error) {
 	if err != nil {
 		return 0, 0, err
 	}
-	plain = dev.MTU - overhead(underlay)
-	return plain, plain - encryptedOverhead, nil
+	plain = dev.MTU - reserved.Overhead(underlay)
+	return plain, plain - reserved.EncryptedOverhead, nil
 }
 
 // NodeAddrs returns the sorted source addresses, other than the data-path address, that this host's
@@ -294,7 +272,7 @@ func NodeAddrs(underlay netip.Addr) (addrs []netip.Addr, networks []netip.Prefix
 		return nil, nil, fmt.Errorf("list devices: %w", err)
 	}
 	for _, dev := range devices {
-		if isOurs(dev.Name) {
+		if reserved.IsDevice(dev.Name) {
 			continue
 		}
 		list, err := dev.Addrs()
@@ -318,4 +296,13 @@ func NodeAddrs(underlay netip.Addr) (addrs []netip.Addr, networks []netip.Prefix
 	slices.SortFunc(networks, func(a, b netip.Prefix) int { return cmp.Or(a.Addr().Compare(b.Addr()), a.Bits()-b.Bits()) })
 	addrs, networks = slices.Compact(addrs), slices.Compact(networks)
 	return addrs[:min(len(addrs), maxNodeAddrs)], networks[:min(len(networks), maxNodeNetworks)], nil
+}
+
+// HostAddr returns the address at which tasks reach their node, given its data-path address
+// and index. In a task a loopback address is the task's own, so the tunnel address replaces it.
+func HostAddr(underlay netip.Addr, index uint32) netip.Addr {
+	if underlay.IsLoopback() {
+		return reserved.Tunnel4(index)
+	}
+	return underlay
 }

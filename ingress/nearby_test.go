@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/ingress/internal/desired/desiredtest"
 )
 
 func TestOverlaps(t *testing.T) {
@@ -102,7 +104,7 @@ func TestNetworkLeftOut(t *testing.T) {
 	}
 
 	l.taskNetns(l.nodes[0], "c")
-	c := Task{ID: "c", Attachments: []Attachment{{"ingress", numbered("ingress", 20)}, {"front", numbered("front", 20)}}}
+	c := Task{ID: "c", Attachments: []Attachment{{Network: "ingress", Addrs: desiredtest.Addrs("ingress", 20)}, {Network: "front", Addrs: desiredtest.Addrs("front", 20)}}}
 	if err := l.nodes[0].plane.Attach(t.Context(), c); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "no task of that can run here") {
 		t.Errorf("a task in the network is attached: %v", err)
 	}

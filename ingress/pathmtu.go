@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/muster/muster/ingress/echo"
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/namespace"
 )
 
@@ -59,7 +61,7 @@ func discoverPaths(ctx context.Context, p *Plane) {
 }
 
 // withPathMTUs returns the Want with the discovered path MTUs, which are keyed by underlay address.
-func (w *Want) withPathMTUs(mtus map[netip.Addr]int) *Want {
+func withPathMTUs(w *Want, mtus map[netip.Addr]int) *Want {
 	next := *w
 	next.Nodes = slices.Clone(w.Nodes)
 	for i, n := range next.Nodes {
@@ -147,7 +149,7 @@ func largest(ctx context.Context, nodes []Node, size int) ([]int, error) {
 		for i, n := range nodes {
 			step[i] = max(1, (less[i]-most[i])/parts)
 			for s := most[i] + step[i]; s < less[i]; s += step[i] {
-				echoes, of = append(echoes, echo.Request{To: tunnel4(n.Index), Size: s}), append(of, i)
+				echoes, of = append(echoes, echo.Request{To: reserved.Tunnel4(n.Index), Size: s}), append(of, i)
 			}
 		}
 		if len(echoes) == 0 {
@@ -195,7 +197,7 @@ func not(list []bool) []bool {
 func tunnelsCarry(ctx context.Context, w *Want, nodes []Node, size int) ([]bool, error) {
 	var echoes []echo.Request
 	for _, n := range nodes {
-		echoes = append(echoes, echo.Request{To: tunnel4(n.Index), Size: size})
+		echoes = append(echoes, echo.Request{To: reserved.Tunnel4(n.Index), Size: size})
 	}
 	carry, err := echo.Answered(ctx, echoes)
 	to, ok := unusedAddr(w)
@@ -206,7 +208,7 @@ func tunnelsCarry(ctx context.Context, w *Want, nodes []Node, size int) ([]bool,
 	var which []int
 	for i, n := range nodes {
 		if !carry[i] {
-			again, which = append(again, echo.Request{To: to, Mark: nodeMark(n.Index), Size: size}), append(which, i)
+			again, which = append(again, echo.Request{To: to, Mark: reserved.NodeMark(n.Index), Size: size}), append(which, i)
 		}
 	}
 	late, err := echo.Answered(ctx, again)
@@ -218,7 +220,7 @@ func tunnelsCarry(ctx context.Context, w *Want, nodes []Node, size int) ([]bool,
 
 // unusedAddr returns the last IPv4 address of the first network, which no task gets.
 func unusedAddr(w *Want) (netip.Addr, bool) {
-	list := subnets(w, false)
+	list := desired.Subnets(w, false)
 	if len(list) == 0 {
 		return netip.Addr{}, false
 	}

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/desired/desiredtest"
 )
 
 // TestNarrowPath makes the path MTU to one of two other nodes smaller than the device MTU. Tasks
@@ -35,14 +38,14 @@ func TestNarrowPath(t *testing.T) {
 			tt.narrow(l)
 			n, lowered := l.nodes[0], fmt.Sprint("mtu ", tt.mtu)
 			runPlane(t, n.plane)
-			for !strings.Contains(l.ip(n.netns, "route show %s", far.in("front")[0]), lowered) || len(l.diff(0)) > 0 {
+			for !strings.Contains(l.ip(n.netns, "route show %s", in(far, "front")[0]), lowered) || len(l.diff(0)) > 0 {
 				select {
 				case <-n.applied:
 				case <-time.After(time.Minute):
 					t.Fatalf("no route has %s, or the kernel differs: %q\n%s", lowered, l.diff(0), l.ip(n.netns, "route"))
 				}
 			}
-			for _, to := range slices.Concat(far.in("front"), near.in("front")) {
+			for _, to := range slices.Concat(in(far, "front"), in(near, "front")) {
 				c, err := l.dial(l.of(from), "tcp", netip.AddrPortFrom(to, 80).String())
 				if err == nil {
 					_, err = c.Write(make([]byte, 8000))
@@ -54,7 +57,7 @@ func TestNarrowPath(t *testing.T) {
 					t.Fatalf("8,000 bytes to %s: %v", to, err)
 				}
 				route := l.in(l.of(from), "ip", "route", "get", to.String())
-				if strings.Contains(route, lowered) != slices.Contains(far.addrs(), to) {
+				if strings.Contains(route, lowered) != slices.Contains(desired.TaskAddrs(far), to) {
 					t.Errorf("the task's route is %q", route)
 				}
 			}
@@ -66,7 +69,7 @@ func TestSurveysBackOff(t *testing.T) {
 	var schedule surveySchedule
 	var got []int
 	for second := range 1200 {
-		if len(schedule.due(example().Nodes, time.Unix(int64(second), 0))) > 0 {
+		if len(schedule.due(desiredtest.Example().Nodes, time.Unix(int64(second), 0))) > 0 {
 			got = append(got, second)
 		}
 	}

@@ -13,6 +13,9 @@ import (
 
 	"github.com/muster/muster/ingress/census"
 	"github.com/muster/muster/ingress/hold"
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/netstate"
+	"github.com/muster/muster/ingress/internal/plan"
 	"github.com/muster/muster/ingress/wireguard"
 	"github.com/muster/muster/internal/histogram"
 )
@@ -68,11 +71,11 @@ type Plane struct {
 
 	// applying serializes the changes that apply makes, and guards the fields below.
 	applying *semaphore.Weighted
-	known    *state    // kernel state unless modified externally; nil if unknown
-	held     *Want     // the Want that known was built from
-	knew     facts     // the facts that known was built with
-	networks []Network // the networks last checked against host networks
-	zoneless bool      // the kernel has no conntrack zones
+	known    *netstate.State // kernel state unless modified externally; nil if unknown
+	held     *Want           // the Want that known was built from
+	knew     plan.Facts      // the facts that known was built with
+	networks []Network       // the networks last checked against host networks
+	zoneless bool            // the kernel has no conntrack zones
 
 	census *census.Census[int]
 	holder *hold.Holder
@@ -116,7 +119,7 @@ func New(cfg Config) *Plane {
 // Set sets the desired state. It does not block. If several Wants are set during an apply, only the
 // last is applied.
 func (p *Plane) Set(w *Want) {
-	w, bad := w.sound()
+	w, bad := desired.DropInvalidNodes(w)
 	for _, err := range bad {
 		p.log.Warn("the data plane leaves a node out", "err", err)
 	}
@@ -127,7 +130,7 @@ func (p *Plane) Set(w *Want) {
 
 // setWant stores a Want for Run; p.mu is held.
 func setWant(p *Plane, w *Want) {
-	p.want.Store(w.withPathMTUs(p.pathMTUs))
+	p.want.Store(withPathMTUs(w, p.pathMTUs))
 	close(p.told)
 	p.told = make(chan struct{})
 	select {

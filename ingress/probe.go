@@ -19,6 +19,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/ingress/echo"
+	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/plan"
+	"github.com/muster/muster/ingress/internal/reserved"
+	"github.com/muster/muster/ingress/internal/sysctl"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/ruleset"
 	"github.com/muster/muster/ingress/wireguard"
@@ -79,7 +84,7 @@ func appendError(list []Finding, err error) []Finding {
 
 // silentTunnel returns the finding that a node does not respond on a UDP port.
 func silentTunnel(n Node, port uint16, text string) Finding {
-	return Finding{Fault: TunnelSilent, Text: text, NodeID: n.ID, Ports: []string{portKey{unix.IPPROTO_UDP, port}.String()}}
+	return Finding{Fault: TunnelSilent, Text: text, NodeID: n.ID, Ports: []string{desired.PortKey{Protocol: unix.IPPROTO_UDP, Port: port}.String()}}
 }
 
 // Probe tests the paths that requests take and lists the problems in human-readable form. It finds
@@ -144,27 +149,27 @@ func (p prober) tunnels(ctx context.Context) (findings []Finding, err error) {
 		return nil, err
 	}
 	for _, n := range found.silent {
-		if allEncrypted(w.Networks) {
+		if desired.AllEncrypted(w.Networks) {
 			continue // see encrypted
 		}
 		text := fmt.Sprintf("node %s does not answer through the tunnel: UDP port %d is closed on the way between %s and it, or open to packets of the state NEW alone, which these are not (UNTRACKED), or its data plane does not work",
-			n.at(), vxlanPort(w, p.port), w.Self.Underlay.Unmap())
-		findings = append(findings, silentTunnel(n, uint16(vxlanPort(w, p.port)), text))
+			at(n), desired.VXLANPort(w, p.port), w.Self.Underlay.Unmap())
+		findings = append(findings, silentTunnel(n, uint16(desired.VXLANPort(w, p.port)), text))
 	}
 	for i, n := range found.narrow {
 		lower := "lower"
 		if found.most[i] > 0 {
-			lower = fmt.Sprintf("%d at most", found.most[i]+overhead(w.Self.Underlay))
+			lower = fmt.Sprintf("%d at most", found.most[i]+reserved.Overhead(w.Self.Underlay))
 		}
 		text := fmt.Sprintf("node %s answers through the tunnel, but not to packets of %d bytes: the way there carries less than the %d bytes of this node's device, so its MTU has to be %s",
-			n.at(), mtu, mtu+overhead(w.Self.Underlay), lower)
+			at(n), mtu, mtu+reserved.Overhead(w.Self.Underlay), lower)
 		findings = append(findings, Finding{Fault: PathNarrow, Text: text, NodeID: n.ID})
 	}
 	return findings, nil
 }
 
 // at formats a node with the address that operators recognize.
-func (n Node) at() string { return fmt.Sprintf("%s (%s)", n.Underlay.Unmap(), n.ID) }
+func at(n Node) string { return fmt.Sprintf("%s (%s)", n.Underlay.Unmap(), n.ID) }
 
 // tasks connects to one published task of each node.
 func (p prober) tasks(ctx context.Context) (findings []Finding, err error) {
@@ -181,8 +186,8 @@ func (p prober) tasks(ctx context.Context) (findings []Finding, err error) {
 				mu.Lock()
 				defer mu.Unlock()
 				text := fmt.Sprintf("task %s of node %s, published at %d/tcp, does not answer: %v; that node may drop what it forwards, ask \"muster node doctor\" there",
-					e.Addr(), n.at(), published, err)
-				findings = append(findings, Finding{Text: text, NodeID: n.ID, Ports: []string{portKey{unix.IPPROTO_TCP, published}.String()}})
+					e.Addr(), at(n), published, err)
+				findings = append(findings, Finding{Text: text, NodeID: n.ID, Ports: []string{desired.PortKey{Protocol: unix.IPPROTO_TCP, Port: published}.String()}})
 			}
 			return nil
 		})
@@ -194,7 +199,7 @@ func (p prober) tasks(ctx context.Context) (findings []Finding, err error) {
 
 // endpointOn returns a published TCP endpoint of the node's tasks.
 func endpointOn(w *Want, n Node) (e netip.AddrPort, published uint16, ok bool) {
-	addrs := n.taskAddrs()
+	addrs := desired.NodeTaskAddrs(n)
 	for _, port := range w.Ports {
 		for _, e := range port.Endpoints {
 			if port.Protocol == unix.IPPROTO_TCP && slices.Contains(addrs, e.Addr4.Addr()) {
@@ -307,7 +312,7 @@ func (p prober) devices(context.Context) (findings []Finding, err error) {
 		}
 		families := make(map[int]map[string]bool) // of the addresses of each device
 		for _, a := range addrs {
-			if ip := prefix(a.IPNet).Addr(); ip.IsGlobalUnicast() {
+			if ip := cidr.FromIPNet(a.IPNet).Addr(); ip.IsGlobalUnicast() {
 				if families[a.LinkIndex] == nil {
 					families[a.LinkIndex] = make(map[string]bool)
 				}
@@ -318,7 +323,7 @@ func (p prober) devices(context.Context) (findings []Finding, err error) {
 			name := l.Attrs().Name
 			for _, family := range []string{"ipv4", "ipv6"} {
 				path := "net/" + family + "/conf/" + name + "/forwarding"
-				if v, err := readSysctl(path); err == nil && v == "0" && families[l.Attrs().Index][family] && name != "lo" {
+				if v, err := sysctl.Read(path); err == nil && v == "0" && families[l.Attrs().Index][family] && name != "lo" {
 					text := fmt.Sprintf("device %s does not forward: clients that come in by it reach no task; set %s to 1",
 						name, strings.ReplaceAll(path, "/", "."))
 					findings = append(findings, Finding{Text: text})
@@ -363,19 +368,6 @@ func (p prober) firewall(ctx context.Context) error {
 	return &Finding{Fault: ForwardDropped, Text: text}
 }
 
-// probeEnds returns the two endpoints of the forwarding test. Their addresses are not used
-// elsewhere on a node.
-func probeEnds() (ends [2]Task) {
-	for i := range ends {
-		addrs := []netip.Addr{
-			netip.AddrFrom4([4]byte{169, 254, 1, byte(2 + i)}),
-			netip.MustParseAddr(fmt.Sprintf("fd6d:7573:7465:7201::%d", 2+i)),
-		}
-		ends[i] = Task{ID: fmt.Sprintf("probe-%d", 1+i), Attachments: []Attachment{{Addrs: addrs}}}
-	}
-	return ends
-}
-
 // forwardingLost sends packets between two network namespaces that are attached like tasks. It
 // reports, for IPv4 and IPv6, whether the packets are lost.
 func (p prober) forwardingLost(ctx context.Context) (lost [2]bool, err error) {
@@ -390,28 +382,28 @@ func (p prober) forwardingLost(ctx context.Context) (lost [2]bool, err error) {
 	}
 	defer os.Remove(dir)
 	ipv6 := false
-	ends := probeEnds()
+	ends := plan.ProbeTasks()
 	for _, t := range ends {
 		netns := filepath.Join(dir, t.ID)
 		if err := namespace.Create(netns); err != nil {
 			return lost, err
 		}
 		defer namespace.Delete(netns) //nolint:errcheck // it goes with the machine at the latest
-		ways, err := t.ways(nil)      // the routes of its only network
+		ways, err := ways(t, nil)     // the routes of its only network
 		if err != nil {
 			return lost, err
 		}
 		err = inKernel(p.netns, func(k *kernel) error {
-			ipv6 = k.ipv6 && p.mtu() >= leastMTU6
+			ipv6 = k.ipv6 && p.mtu() >= reserved.MinMTU6
 			return k.attach(ctx, t, ways, netns, p.mtu(), 0)
 		})
-		defer inKernel(p.netns, func(k *kernel) error { return k.deleteLink(taskLink(t.ID)) }) //nolint:errcheck // it goes with the namespace
+		defer inKernel(p.netns, func(k *kernel) error { return k.deleteLink(reserved.TaskLink(t.ID)) }) //nolint:errcheck // it goes with the namespace
 		if err != nil {
 			return lost, fmt.Errorf("attach an end to try forwarding: %w", err)
 		}
 	}
 	err = namespace.In(filepath.Join(dir, ends[0].ID), func() error {
-		for i, to := range ends[1].addrs() {
+		for i, to := range desired.TaskAddrs(ends[1]) {
 			if to.Is6() && !ipv6 {
 				continue
 			}

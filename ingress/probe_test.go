@@ -12,6 +12,9 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/internal/desired/desiredtest"
+	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/namespace"
 )
 
@@ -102,7 +105,7 @@ func TestProbe(t *testing.T) {
 			}
 		})
 	}
-	if left := l.ip(n1.netns, "-o link"); strings.Contains(left, taskLink("probe-1")) {
+	if left := l.ip(n1.netns, "-o link"); strings.Contains(left, reserved.TaskLink("probe-1")) {
 		t.Errorf("an end to try with is left:\n%s", left)
 	}
 }
@@ -120,7 +123,7 @@ func TestOwnPorts(t *testing.T) {
 	for _, own := range []bool{false, true} {
 		want, name := l.want(0), "a saw"
 		if own {
-			want.Own, name = []Listener{{unix.IPPROTO_TCP, 2377}}, "node saw"
+			want.Own, name = []Listener{{Protocol: unix.IPPROTO_TCP, Port: 2377}}, "node saw"
 		}
 		l.nodes[0].plane.Set(want)
 		if err := l.nodes[0].plane.apply(t.Context(), false); err != nil {
@@ -205,7 +208,7 @@ func TestHostListeners(t *testing.T) {
 	if err := plane.Shadowed(t.Context()); err == nil || !strings.HasPrefix(err.Error(), "8002/tcp, 8002/udp: a process of this machine listens") {
 		t.Errorf("got %v", err)
 	}
-	l.limit(host(l.addr4(101)))
+	l.limit(cidr.Host(l.addr4(101)))
 	if err := plane.Shadowed(t.Context()); err != nil {
 		t.Errorf("the port is published at one address: %v", err)
 	}
@@ -267,7 +270,7 @@ func TestListenersOfEachKind(t *testing.T) {
 
 func TestUnusedAddr(t *testing.T) {
 	for subnet, want := range map[string]string{"10.88.0.0/16": "10.88.255.255", "10.0.0.128/30": "10.0.0.131", "10.1.2.3/32": "10.1.2.3"} {
-		if got, ok := unusedAddr(&Want{Networks: networks(subnet, "fd88::/64")}); !ok || got.String() != want {
+		if got, ok := unusedAddr(&Want{Networks: desiredtest.Networks(subnet, "fd88::/64")}); !ok || got.String() != want {
 			t.Errorf("of %s it is %s, want %s", subnet, got, want)
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/netstate"
 	"github.com/muster/muster/ingress/ruleset"
 )
 
@@ -147,21 +149,21 @@ func (r *registry) setExcluded(networks map[string]error) {
 // ignoreConfined removes from the observed state the entries that confine added for tasks that
 // are not in the Want yet. They are not stale: without them, those tasks would have external access
 // until the next Want.
-func (r *registry) ignoreConfined(have *state, w *Want) {
+func (r *registry) ignoreConfined(have *netstate.State, w *Want) {
 	named := make(map[string]bool)
 	for _, t := range w.Tasks {
 		named[t.ID] = true
 	}
-	networks := byID(w.Networks)
+	networks := desired.NetworksByID(w.Networks)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id, t := range r.attached {
 		if named[id] {
 			continue
 		}
-		for _, table := range have.tables {
+		for _, table := range have.Tables {
 			if s := table.Sets[ruleset.Confined]; s != nil {
-				for _, a := range confined(t, networks) {
+				for _, a := range desired.ConfinedAddrs(t, networks) {
 					delete(s.Elements, ruleset.Element{Key: string(a.Unmap().AsSlice())})
 				}
 			}

@@ -12,6 +12,12 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/netstate"
+	"github.com/muster/muster/ingress/internal/reserved"
+	"github.com/muster/muster/ingress/internal/set"
+	"github.com/muster/muster/ingress/internal/sysctl"
 	"github.com/muster/muster/ingress/ruleset"
 )
 
@@ -30,7 +36,7 @@ func (p *Plane) Remove(ctx context.Context) error {
 // remove deletes everything that uses our names and numbers, regardless of who created it. Sysctls
 // stay, because other software may rely on them by now.
 func (k *kernel) remove() error {
-	for _, fam := range tableFamilies(k.ipv6) {
+	for _, fam := range netstate.TableFamilies(k.ipv6) {
 		for _, name := range []string{ruleset.Mesh, ruleset.Zones, ruleset.Calls} {
 			if err := ruleset.Remove(ruleset.ID{Family: fam, Name: name}); err != nil {
 				return err
@@ -46,7 +52,7 @@ func (k *kernel) remove() error {
 			return err
 		}
 	}
-	have := newState()
+	have := netstate.New()
 	on, err := k.readOverlays(have)
 	if err != nil {
 		return err
@@ -57,7 +63,7 @@ func (k *kernel) remove() error {
 	if err := k.readRules(have); err != nil {
 		return err
 	}
-	if err := k.takeAway(on, have, newState()); err != nil {
+	if err := k.takeAway(on, have, netstate.New()); err != nil {
 		return err
 	}
 	return each(slices.Collect(maps.Keys(on)), k.deleteLink)
@@ -90,30 +96,30 @@ func (k *kernel) attachedTasks(tasks []Task) (attached map[string]bool, left map
 	if err != nil {
 		return nil, nil, err
 	}
-	ours := make(set[int])
+	ours := make(set.Set[int])
 	for _, l := range links {
-		ours.add(l.Attrs().Index)
+		ours.Add(l.Attrs().Index)
 	}
-	routes := make(map[int]set[netip.Prefix]) // by link
+	routes := make(map[int]set.Set[netip.Prefix]) // by link
 	for _, r := range list {
-		if r.protocol == routeProtocol && r.table == unix.RT_TABLE_MAIN && ours.has(r.link) && (r.dst.Addr().Is4() || k.ipv6) {
+		if r.protocol == reserved.RouteProtocol && r.Table == unix.RT_TABLE_MAIN && ours.Has(r.link) && (r.Dst.Addr().Is4() || k.ipv6) {
 			if routes[r.link] == nil {
-				routes[r.link] = make(set[netip.Prefix])
+				routes[r.link] = make(set.Set[netip.Prefix])
 			}
-			routes[r.link].add(r.dst)
+			routes[r.link].Add(r.Dst)
 		}
 	}
 	attached, left = make(map[string]bool), make(map[string][]netip.Addr)
 	for _, t := range tasks {
-		link := links[taskLink(t.ID)]
+		link := links[reserved.TaskLink(t.ID)]
 		if link == nil {
 			continue
 		}
-		attached[t.ID] = isIntact(link) && holdsSettings(taskSettings(taskLink(t.ID), k.ipv6))
+		attached[t.ID] = isIntact(link) && sysctl.Match(taskSettings(reserved.TaskLink(t.ID), k.ipv6))
 		leads := routes[link.Attrs().Index]
-		for _, a := range t.addrs() {
-			if to := host(a.Unmap()); to.Addr().Is4() || k.ipv6 {
-				attached[t.ID] = attached[t.ID] && leads.has(to)
+		for _, a := range desired.TaskAddrs(t) {
+			if to := cidr.Host(a.Unmap()); to.Addr().Is4() || k.ipv6 {
+				attached[t.ID] = attached[t.ID] && leads.Has(to)
 				delete(leads, to)
 			}
 		}

@@ -1,7 +1,6 @@
 package ingress
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -11,6 +10,12 @@ import (
 	"time"
 
 	"github.com/muster/muster/ingress/census"
+	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/netstate"
+	"github.com/muster/muster/ingress/internal/plan"
+	"github.com/muster/muster/ingress/internal/reserved"
+	"github.com/muster/muster/ingress/internal/sysctl"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/ruleset"
 )
@@ -108,11 +113,11 @@ func missesAny(ctx context.Context, p *Plane) bool {
 
 // misses reports whether the lost item is part of the desired state.
 func misses(p *Plane, l loss) bool {
-	if l.link == "" && p.known.leads(l.route) {
+	if l.link == "" && p.known.HasRoute(l.route) {
 		return true
 	}
 	return slices.ContainsFunc(p.held.Tasks, func(t Task) bool {
-		is := taskLink(t.ID) == l.link || slices.ContainsFunc(t.addrs(), func(a netip.Addr) bool { return host(a.Unmap()) == l.route.dst })
+		is := reserved.TaskLink(t.ID) == l.link || slices.ContainsFunc(desired.TaskAddrs(t), func(a netip.Addr) bool { return cidr.Host(a.Unmap()) == l.route.Dst })
 		return is && !leaving(p, t.ID)
 	})
 }
@@ -136,7 +141,7 @@ func (p *Plane) Trouble() error {
 	if err := p.failure.Load(); err != nil && *err != nil {
 		return *err
 	}
-	if w := p.want.Load(); w != nil && allEncrypted(w.Networks) {
+	if w := p.want.Load(); w != nil && desired.AllEncrypted(w.Networks) {
 		return p.encryption.Trouble()
 	}
 	return nil
@@ -144,7 +149,7 @@ func (p *Plane) Trouble() error {
 
 // applyWant applies w. It returns task attachment errors in lost, separately from other errors.
 func (p *Plane) applyWant(ctx context.Context, w *Want, full bool) (lost, err error) {
-	if err := w.validate(); err != nil {
+	if err := desired.Validate(w); err != nil {
 		return nil, err
 	}
 	release, err := alone(ctx, p)
@@ -182,18 +187,18 @@ func (p *Plane) applyKernel(ctx context.Context, k *kernel, w *Want, full bool) 
 	if err != nil {
 		return nil, err
 	}
-	p.encryption.Set(encryption(w, f))
+	p.encryption.Set(plan.WireGuard(w, f))
 	s, err := stepTo(ctx, p, k, w, f, full)
 	if err != nil {
 		return nil, err
 	}
-	if !full || len(differences(s.have, s.want, s.tables)) > 0 {
+	if !full || len(netstate.Differences(s.have, s.want, s.tables)) > 0 {
 		p.known = nil // unknown until the apply succeeds
 	}
 	on, err := k.apply(s.have, s.want, s.tables)
 	if on != nil {
 		p.watcher.setOverlays(on)
-		p.mtu.Store(int64(s.want.overlays[Overlay].mtu))
+		p.mtu.Store(int64(s.want.Devices[Overlay].MTU))
 		p.made.Do(func() { close(p.ready) })
 		lost = p.attachMissing(ctx, k, w, s.was == nil)
 	}
@@ -201,7 +206,7 @@ func (p *Plane) applyKernel(ctx context.Context, k *kernel, w *Want, full bool) 
 		return lost, err
 	}
 	p.known, p.held, p.knew = s.known, w, f
-	p.holder.Replace(onHold(s.was), onHold(s.is))
+	p.holder.Replace(plan.HeldDestinations(s.was), plan.HeldDestinations(s.is))
 	if s.was == nil || movesFlows(s.have, s.want, s.tables) {
 		err = cutStaleFlows(k, s.was, func() *Want { return s.is })
 	}
@@ -211,23 +216,23 @@ func (p *Plane) applyKernel(ctx context.Context, k *kernel, w *Want, full bool) 
 // step is a transition of the kernel state. It covers either the complete state or only the parts
 // that a change affects.
 type step struct {
-	have, want *state
-	tables     tableChanges
-	known      *state // the complete kernel state afterward
+	have, want *netstate.State
+	tables     netstate.TableChanges
+	known      *netstate.State // the complete kernel state afterward
 	// was and is are the Wants that have and want were built from. was is nil if have was read from
 	// the kernel.
 	was, is *Want
 }
 
-func stepTo(ctx context.Context, p *Plane, k *kernel, w *Want, f facts, full bool) (s step, err error) {
+func stepTo(ctx context.Context, p *Plane, k *kernel, w *Want, f plan.Facts, full bool) (s step, err error) {
 	if p.known != nil && !full && f == p.knew {
-		if c, ok := changeOf(p.held, w); ok {
-			s = step{have: planElements(c.was, f), want: planElements(c.is, f), known: p.known, was: c.was, is: c.is}
-			s.tables = p.known.patch(s.have, s.want)
+		if c, ok := desired.ChangeOf(p.held, w); ok {
+			s = step{have: plan.Elements(c.Old, f), want: plan.Elements(c.New, f), known: p.known, was: c.Old, is: c.New}
+			s.tables = p.known.Patch(s.have, s.want)
 			return s, nil
 		}
 	}
-	s = step{have: p.known, want: plan(w, f), was: p.held, is: w}
+	s = step{have: p.known, want: plan.Build(w, f), was: p.held, is: w}
 	if full || p.known == nil {
 		s.was = nil
 		if s.have, err = k.read(s.want); err != nil {
@@ -235,31 +240,28 @@ func stepTo(ctx context.Context, p *Plane, k *kernel, w *Want, f facts, full boo
 		}
 		p.tasks.ignoreConfined(s.have, w)
 		if p.known != nil {
-			p.countRepairs(ctx, drift(s.have, p.known))
+			p.countRepairs(ctx, netstate.Drift(s.have, p.known))
 		}
 	}
-	s.known, s.tables = s.want, diffTables(s.have, s.want)
+	s.known, s.tables = s.want, netstate.DiffTables(s.have, s.want)
 	return s, nil
 }
 
-func (p *Plane) facts(k *kernel, w *Want) (facts, error) {
+func (p *Plane) facts(k *kernel, w *Want) (plan.Facts, error) {
 	dev, err := k.underlay(w.Self.Underlay)
 	if err != nil {
-		return facts{}, err
+		return plan.Facts{}, err
 	}
-	filter, err := readSysctl(filterOfAll)
-	loose, unknown := readSysctl("net/netfilter/nf_conntrack_tcp_loose") // missing until conntrack is in use
-	f := facts{
-		underlay: dev.Name, mtu: dev.MTU, ipv6: k.ipv6, zones: !p.zoneless, strict: filter == "1",
-		noPickup: unknown == nil && loose == "0", vni: p.cfg.VNI, port: vxlanPort(w, p.cfg.Port),
+	filter, err := sysctl.Read(sysctl.RPFilterAll)
+	loose, unknown := sysctl.Read("net/netfilter/nf_conntrack_tcp_loose") // missing until conntrack is in use
+	f := plan.Facts{
+		Underlay: dev.Name, MTU: dev.MTU, IPv6: k.ipv6, Zones: !p.zoneless, StrictRPFilter: filter == "1",
+		NoPickup: unknown == nil && loose == "0", VNI: p.cfg.VNI, Port: desired.VXLANPort(w, p.cfg.Port),
 	}
-	f.ipv6 = hasIPv6(w, f)
-	k.ipv6 = f.ipv6
+	f.IPv6 = plan.HasIPv6(w, f)
+	k.ipv6 = f.IPv6
 	return f, err
 }
-
-// vxlanPort returns the UDP port of VXLAN, or fallback if the Want has none.
-func vxlanPort(w *Want, fallback int) int { return cmp.Or(int(w.Port), fallback) }
 
 func (p *Plane) countRepairs(ctx context.Context, lines []string) {
 	if len(lines) == 0 {
@@ -285,11 +287,11 @@ func (p *Plane) attachMissing(ctx context.Context, k *kernel, w *Want, look bool
 	var errs []error
 	for _, t := range w.Tasks {
 		before, again := p.tasks.observe(t, attached[t.ID], left[t.ID])
-		moved := again && !slices.Equal(before.addrs(), t.addrs())
+		moved := again && !slices.Equal(desired.TaskAddrs(before), desired.TaskAddrs(t))
 		if !moved && (attached[t.ID] || !look && again) || leaving(p, t.ID) {
 			continue
 		}
-		ways, err := t.ways(w.Networks)
+		ways, err := ways(t, w.Networks)
 		if err == nil {
 			err = attach(ctx, p, t, ways)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/ingress/internal/desired/desiredtest"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/integration/needs"
 )
@@ -77,7 +78,7 @@ func TestAttachMany(t *testing.T) {
 		for i := range tasks {
 			task := Task{
 				ID:          fmt.Sprintf("task-%d", i),
-				Attachments: attached(netip.AddrFrom4([4]byte{10, 88, 1, byte(i)}), netip.MustParseAddr(fmt.Sprintf("fd88::1:%d", i))),
+				Attachments: desiredtest.Attachments(netip.AddrFrom4([4]byte{10, 88, 1, byte(i)}), netip.MustParseAddr(fmt.Sprintf("fd88::1:%d", i))),
 			}
 			wg.Go(func() {
 				if err := f(task); err != nil {
@@ -116,7 +117,7 @@ func TestAttachWaits(t *testing.T) {
 	l := newLab(t, 1, false)
 	n := l.nodes[0]
 	l.taskNetns(n, "a")
-	task := Task{ID: "a", Attachments: attached(netip.MustParseAddr("10.88.0.10"))}
+	task := Task{ID: "a", Attachments: desiredtest.Attachments(netip.MustParseAddr("10.88.0.10"))}
 	done := make(chan error, 1)
 	go func() { done <- n.plane.Attach(t.Context(), task) }()
 	l.apply()

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/namespace"
 )
 
@@ -50,7 +51,7 @@ func TestSpoofedAnswers(t *testing.T) {
 	l.apply()
 	l.serveOn(l.of(b), "b", 81) // a port that is free in the other task
 	for i, on := range []func(int) netip.Addr{l.addr4, l.addr6} {
-		client, server := netip.AddrPortFrom(a.in("front")[i], 4000), netip.AddrPortFrom(b.in("front")[i], 81)
+		client, server := netip.AddrPortFrom(in(a, "front")[i], 4000), netip.AddrPortFrom(in(b, "front")[i], 81)
 		l.ip(node, "route add default via %s", on(1))
 		l.ip(l.client, "route add %s via %s", client.Addr(), on(101))
 		c, err := l.dialBy(&net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(client)}, l.of(a), "udp", server.String())
@@ -76,9 +77,9 @@ func TestNestedFrames(t *testing.T) {
 	l.apply()
 	a, b := l.task(0, "a", "front"), l.task(1, "b", "front")
 	l.apply()
-	frame := forgedFrame(DefaultVNI, netip.AddrPortFrom(a.in("front")[0], 4000), netip.AddrPortFrom(b.in("front")[0], 80))
-	l.spoof(l.nodes[2].netns, netip.AddrPortFrom(l.addr4(101), 4000), netip.AddrPortFrom(tunnel4(2), DefaultPort), frame)
-	l.roundTrip(l.nodes[2].netns, tunnel4(2))
+	frame := forgedFrame(DefaultVNI, netip.AddrPortFrom(in(a, "front")[0], 4000), netip.AddrPortFrom(in(b, "front")[0], 80))
+	l.spoof(l.nodes[2].netns, netip.AddrPortFrom(l.addr4(101), 4000), netip.AddrPortFrom(reserved.Tunnel4(2), DefaultPort), frame)
+	l.roundTrip(l.nodes[2].netns, reserved.Tunnel4(2))
 	if flows := l.nodes[1].flowsTo(t, b); len(flows) > 0 {
 		t.Errorf("a node without a task in the network got in: %v", flows)
 	}
@@ -93,8 +94,8 @@ func TestFramesOfARemovedNode(t *testing.T) {
 	removed := l.nodes[1].netns
 	l.nodes = l.nodes[:1]
 	l.apply()
-	for i, to := range a.in("front") {
-		l.spoof(l.of(b), netip.AddrPortFrom(b.in("front")[i], 4000), netip.AddrPortFrom(to, 80), []byte("?"))
+	for i, to := range in(a, "front") {
+		l.spoof(l.of(b), netip.AddrPortFrom(in(b, "front")[i], 4000), netip.AddrPortFrom(to, 80), []byte("?"))
 	}
 	l.roundTrip(removed, l.addr4(101))
 	if n := l.dropped(0, "frames come from the node"); n < 2 {
@@ -123,12 +124,12 @@ func TestRouterAdvertisementOfANode(t *testing.T) {
 		if err := unix.Bind(fd, &unix.SockaddrInet6{Addr: addr("fe80::99").As16(), ZoneId: uint32(dev.Index)}); err != nil {
 			return err
 		}
-		return unix.Sendto(fd, advertisement[:], 0, &unix.SockaddrInet6{Addr: tunnel6(1).As16()})
+		return unix.Sendto(fd, advertisement[:], 0, &unix.SockaddrInet6{Addr: reserved.Tunnel6(1).As16()})
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.roundTrip(router, tunnel6(1))
+	l.roundTrip(router, reserved.Tunnel6(1))
 	if got := l.ip(l.nodes[0].netns, "-6 route show default"); got != "" {
 		t.Errorf("the other node has the route %s", got)
 	}

@@ -27,7 +27,7 @@ func BenchmarkThroughput(b *testing.B) {
 	}
 	compareStreams(b, l,
 		stream{"plain", l.of(from), l.of(to), netip.MustParseAddr("10.9.0.2")},
-		stream{"task", l.of(from), l.of(to), to.in("front")[0]},
+		stream{"task", l.of(from), l.of(to), in(to, "front")[0]},
 		stream{"service", l.of(from), l.of(to), virtual})
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/traffic"
 )
@@ -24,7 +25,7 @@ func TestTraffic(t *testing.T) {
 	measure := func(addr netip.Addr) (got traffic.Traffic) {
 		t.Helper()
 		if err := namespace.In(n.netns, func() error {
-			found, err := traffic.NewMeter(TaskLinkPrefix).Measure(t.Context(), a.addrs())
+			found, err := traffic.NewMeter(TaskLinkPrefix).Measure(t.Context(), desired.TaskAddrs(a))
 			got = found[addr]
 			return err
 		}); err != nil {
@@ -32,7 +33,7 @@ func TestTraffic(t *testing.T) {
 		}
 		return got
 	}
-	published, private := a.in("ingress"), a.in("front")
+	published, private := in(a, "ingress"), in(a, "front")
 	if got := measure(published[0]); got.Idle > time.Hour {
 		t.Errorf("idle for %v, though nobody has looked before", got.Idle)
 	}

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/muster/muster/ingress/internal/desired"
 )
 
 // TestServiceLeaves removes an endpoint from its service while the endpoint itself and a client on
@@ -18,7 +20,7 @@ func TestServiceLeaves(t *testing.T) {
 	l.apply()
 	count := func() int {
 		t.Helper()
-		n, err := l.nodes[1].plane.Connections(t.Context(), a.addrs())
+		n, err := l.nodes[1].plane.Connections(t.Context(), desired.TaskAddrs(a))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -38,7 +40,7 @@ func TestServiceLeaves(t *testing.T) {
 	var tcp, udp []net.Conn
 	for i, v := range virtual {
 		open(a, "tcp", v) // a connection to itself is not counted
-		tcp = append(tcp, open(client, "tcp", v), open(client, "tcp", a.in("front")[i]))
+		tcp = append(tcp, open(client, "tcp", v), open(client, "tcp", in(a, "front")[i]))
 		udp = append(udp, open(client, "udp", v))
 	}
 	if n := count(); n != len(tcp) {

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/ingress/echo"
+	"github.com/muster/muster/ingress/internal/desired/desiredtest"
 	"github.com/muster/muster/ingress/namespace"
 )
 
@@ -20,7 +21,7 @@ import (
 func (l *lab) service(number int, tasks ...Task) []netip.Addr {
 	const network = "front"
 	s := Service{Network: network}
-	for _, n := range labNetworks() {
+	for _, n := range desiredtest.LabNetworks() {
 		if n.ID == network {
 			four := n.Subnets[0].Addr().As4()
 			four[3] = byte(number)
@@ -28,14 +29,14 @@ func (l *lab) service(number int, tasks ...Task) []netip.Addr {
 		}
 	}
 	for _, t := range tasks {
-		s.Endpoints = append(s.Endpoints, t.in(network)...)
+		s.Endpoints = append(s.Endpoints, in(t, network)...)
 	}
 	l.services = append(l.services, s)
 	return s.Virtual
 }
 
 // in returns the task's addresses in a network, IPv4 and IPv6.
-func (t Task) in(network string) []netip.Addr {
+func in(t Task, network string) []netip.Addr {
 	for _, a := range t.Attachments {
 		if a.Network == network {
 			return a.Addrs
@@ -59,7 +60,7 @@ func TestVirtualAddresses(t *testing.T) {
 				got[l.get(l.of(client), network, at)]++
 			}
 			for _, name := range []string{"a", "b"} {
-				if want := fmt.Sprintf("%s saw %s", name, client.in("front")[i]); got[want] != 2 {
+				if want := fmt.Sprintf("%s saw %s", name, in(client, "front")[i]); got[want] != 2 {
 					t.Errorf("4 calls of %s by %s: %v, want 2 times %q", at, network, got, want)
 				}
 			}

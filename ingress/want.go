@@ -1,250 +1,56 @@
 package ingress
 
 import (
-	"fmt"
-	"net/netip"
-
-	"github.com/containerd/errdefs"
-	"golang.org/x/sys/unix"
-
-	"github.com/muster/muster/ingress/wireguard"
-	"github.com/muster/muster/internal/sharded"
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/reserved"
 )
 
-// Want is the desired state of the node's kernel. It is always complete, never a delta, and is not
-// modified after it is handed over.
-type Want struct {
-	// Self is this node. Its Tasks are not used.
-	Self Node
-	// Nodes are the other nodes, except those that are down. Nodes without tasks are included,
-	// because clients connect through them.
-	Nodes []Node
-	// Tasks are the tasks on this node that have a network namespace.
-	Tasks []Task
-	// Ports are all published ports of the cluster, those without an endpoint included.
-	Ports []Port
-	// Own are the ports on which this node listens for cluster traffic. They are never published,
-	// even if they are in Ports.
-	Own []Listener
-	// Networks are all networks of the cluster. They do not overlap.
-	Networks []Network
-	// Services are all services with VIPs, once for each of their networks, under arbitrary keys. No
-	// two share a VIP or an endpoint address. Entries that the map shares with the previous Want's
-	// map are not examined.
-	Services sharded.Map[Service]
-	// Guards are the network policies of local tasks, including tasks that are not attached yet.
-	Guards []Guard
-	// Port is the UDP port of VXLAN, the same on all nodes; Config.Port if zero.
-	Port uint16
-	// EncryptedPort is the UDP port of WireGuard, the same on all nodes.
-	EncryptedPort uint16
-	// Index is the index of the cluster state that this Want was computed from. It is reported once
-	// the Want is completely applied.
-	Index uint64
-}
+// Want is the desired state of the node's kernel: this node and the others, the local tasks and
+// their network policies, and the cluster's networks, published ports and services. It is always
+// complete, never a delta, and is not modified after it is handed over. [desired.Want] documents
+// the fields.
+type Want = desired.Want
 
-// Listener is a port on which a process listens.
-type Listener struct {
-	Protocol byte // unix.IPPROTO_TCP or IPPROTO_UDP
-	Port     uint16
-}
+// The parts of a [Want].
+type (
+	// Node is a node of the cluster: its index, its addresses, its WireGuard key and the addresses
+	// of its tasks.
+	Node = desired.Node
+	// Network is a network that tasks get their addresses from.
+	Network = desired.Network
+	// Service is a service in one of its networks: its VIPs and their endpoints.
+	Service = desired.Service
+	// Task is a task on this node, with its attachments and the targets of its published ports.
+	Task = desired.Task
+	// Attachment holds the addresses of a task, or of a node's tasks, in one network.
+	Attachment = desired.Attachment
+	// Port is a published port with its endpoints.
+	Port = desired.Port
+	// Endpoint is where a task listens. An invalid address means that the task has none in that
+	// family.
+	Endpoint = desired.Endpoint
+	// Listener is a port on which a process listens.
+	Listener = desired.Listener
+	// Guard is the network policy for local tasks in one network. It exists only if access is
+	// restricted.
+	Guard = desired.Guard
+	// Caller is a client that a network policy allows to connect.
+	Caller = desired.Caller
+)
 
-// Node is a node of the cluster as the data plane sees it.
-type Node struct {
-	ID string
-	// Index is unique to the node, 1 to MaxNodeIndex. The node's tunnel
-	// address, MAC, mark and routing table derive from it.
-	Index uint32
-	// Underlay is the address that VXLAN frames are sent to. All nodes of a
-	// cluster have it in the same family.
-	Underlay netip.Addr
-	// Addrs are the node's additional addresses, if known. A client is masqueraded if it connects
-	// from one of them, or from Underlay, and reaches a task on its own node through another node.
-	Addrs []netip.Addr
-	// Found are the addresses in Underlay and Addrs that the managers verified as the node's own.
-	// Task traffic to them goes through the tunnel. The other addresses that the node reports may
-	// belong to another host.
-	Found []netip.Addr
-	// Key is the node's WireGuard public key. Without a key, the node is unreachable in encrypted
-	// networks.
-	Key wireguard.Key
-	// PathMTU is the largest packet that reaches the node over the Overlay device, in bytes, or 0 if
-	// that is the device's MTU. The plane discovers it and overwrites this field.
-	PathMTU int
-	// Attachments are the attachments of the node's tasks.
-	Attachments []Attachment
-}
+// The names and numbers that the data plane reserves in the kernel. Nothing else on the node may
+// use them; DESIGN.md lists them for administrators.
+const (
+	// Overlay is the name of the VXLAN device that carries published ports to other nodes.
+	// EncryptedOverlay is the device for encrypted networks when only some networks are encrypted.
+	Overlay          = reserved.Overlay
+	EncryptedOverlay = reserved.EncryptedOverlay
+	// TaskLinkPrefix is the name prefix of the host end of every task's veth.
+	TaskLinkPrefix = reserved.TaskLinkPrefix
+	// MaxNodeIndex is the largest index a node can have.
+	MaxNodeIndex = reserved.MaxNodeIndex
 
-// Network is a network that tasks get their addresses from.
-type Network struct {
-	ID string
-	// Name is its user-facing name.
-	Name string
-	// Subnets are its prefixes, IPv4 and IPv6.
-	Subnets []netip.Prefix
-	// Ingress is set if published ports route into the network. Its addresses have no other use:
-	// tasks cannot reach each other through them.
-	Ingress bool
-	// Internal is set if the network reaches only its own tasks.
-	Internal bool
-	// HostAccess is set if its tasks may connect to all ports of their own node.
-	HostAccess bool
-	// MTU is the largest packet that tasks send in the network, in bytes. If it is zero or exceeds
-	// the device's MTU, the device's MTU applies. The MTU of the Ingress network also applies to
-	// external traffic, such as responses to clients.
-	MTU int
-	// Encrypted is set if nodes never exchange the network's traffic in plain text. If the ingress
-	// network is encrypted, all networks are.
-	Encrypted bool
-}
-
-// Service is a service in one of its networks.
-type Service struct {
-	// Network is the network ID.
-	Network string
-	// Virtual are the service's IPv4 and IPv6 VIPs in the network, including former VIPs that are
-	// still in use. A connection to a VIP goes to an endpoint of the same family.
-	Virtual []netip.Addr
-	// Endpoints are the IPv4 and IPv6 addresses of the tasks that should get new connections, in any
-	// order. If there are none, connections are refused.
-	Endpoints []netip.Addr
-	// OnDemand is as in Port.
-	OnDemand string
-}
-
-// Guard is the network policy for local tasks in one network. It exists only if access is
-// restricted.
-type Guard struct {
-	// Tasks are the tasks' addresses in that network.
-	Tasks []netip.Addr
-	// Callers are the allowed clients. If it is empty, new connections are rejected and existing ones
-	// continue.
-	Callers []Caller
-}
-
-// Caller is a client that may connect to a guarded task.
-type Caller struct {
-	From []netip.Prefix
-	// To is the allowed port; all ports if zero.
-	To Listener
-}
-
-// Attachment holds the addresses of a task, or of a node's tasks, in one network.
-type Attachment struct {
-	// Network is the network ID.
-	Network string
-	Addrs   []netip.Addr
-}
-
-// Task is a task on this node.
-type Task struct {
-	ID string
-	// Attachments are its networks, starting with the ingress network. Each has at most one IPv4 and
-	// one IPv6 address. All are on the task's single device.
-	Attachments []Attachment
-	// Ports are the targets of its published ports. They stay listed while the task gets no new
-	// connections, because other nodes may not have received that update yet.
-	Ports []Listener
-}
-
-// addrs returns the task's addresses in all networks.
-func (t Task) addrs() []netip.Addr { return allAddrs(t.Attachments) }
-
-// taskAddrs returns the addresses of the node's tasks in all networks.
-func (n Node) taskAddrs() []netip.Addr { return allAddrs(n.Attachments) }
-
-func allAddrs(attachments []Attachment) (addrs []netip.Addr) {
-	for _, a := range attachments {
-		addrs = append(addrs, a.Addrs...)
-	}
-	return addrs
-}
-
-// subnets returns the prefixes of all networks.
-func (w *Want) subnets() (prefixes []netip.Prefix) {
-	for _, n := range w.Networks {
-		prefixes = append(prefixes, n.Subnets...)
-	}
-	return prefixes
-}
-
-// Port is a published port.
-type Port struct {
-	Protocol  byte // unix.IPPROTO_TCP, IPPROTO_UDP or IPPROTO_SCTP
-	Published uint16
-	// At limits the node addresses that the port is published on, to one address or one family. If it
-	// is not valid, the port is published on all addresses.
-	At netip.Prefix
-	// Allow lists the allowed clients; all if empty.
-	Allow []netip.Prefix
-	// HostMode publishes the port on the nodes of the tasks only. Endpoints
-	// are then those on this node; without any, the port is not published here.
-	HostMode bool
-	// Endpoints are the endpoints that should get new connections: healthy and not draining.
-	Endpoints []Endpoint
-	// OnDemand, if set, is the ID of a service that a connection starts. While there is no endpoint,
-	// connections are held instead of refused, and Config.Wake is called.
-	OnDemand string
-}
-
-// Endpoint is where a task listens. An invalid address means that the task has none in that family.
-type Endpoint struct {
-	Addr4, Addr6 netip.AddrPort
-}
-
-// sound returns the Want without its invalid nodes, and an error for each. One node's bad data
-// therefore affects only that node.
-func (w *Want) sound() (*Want, []error) {
-	var bad []error
-	s := *w
-	s.Nodes = nil
-	seen := map[uint32]string{w.Self.Index: w.Self.ID}
-	for _, n := range w.Nodes {
-		if err := w.check(n); err != nil {
-			bad = append(bad, err)
-			continue
-		}
-		if other, ok := seen[n.Index]; ok {
-			bad = append(bad, fmt.Errorf("nodes %s and %s both have index %d: %w", other, n.ID, n.Index, errdefs.ErrInvalidArgument))
-			continue
-		}
-		seen[n.Index] = n.ID
-		s.Nodes = append(s.Nodes, n)
-	}
-	if len(bad) == 0 {
-		return w, nil
-	}
-	return &s, bad
-}
-
-// check rejects an invalid node.
-func (w *Want) check(n Node) error {
-	switch {
-	case n.Index < 1 || n.Index > MaxNodeIndex:
-		return fmt.Errorf("node %s: index %d is not in 1 to %d: %w", n.ID, n.Index, MaxNodeIndex, errdefs.ErrInvalidArgument)
-	case !n.Underlay.IsValid():
-		return fmt.Errorf("node %s: no data-path address: %w", n.ID, errdefs.ErrInvalidArgument)
-	case n.Underlay.Unmap().Is4() != w.Self.Underlay.Unmap().Is4():
-		return fmt.Errorf("node %s: data-path address %s is of another family than this node's %s: %w",
-			n.ID, n.Underlay, w.Self.Underlay, errdefs.ErrInvalidArgument)
-	}
-	return nil
-}
-
-// validate returns an error if the Want cannot be converted to kernel state.
-func (w *Want) validate() error {
-	if err := w.check(w.Self); err != nil {
-		return err
-	}
-	for _, p := range w.Ports {
-		if !canPublish(p.Protocol) {
-			return fmt.Errorf("published port %d: protocol %d is not TCP, UDP or SCTP: %w", p.Published, p.Protocol, errdefs.ErrInvalidArgument)
-		}
-	}
-	return nil
-}
-
-// canPublish reports whether ports of the IP protocol can be published.
-func canPublish(protocol byte) bool {
-	return protocol == unix.IPPROTO_TCP || protocol == unix.IPPROTO_UDP || protocol == unix.IPPROTO_SCTP
-}
+	// DefaultVNI and DefaultPort are the VXLAN network identifier and UDP port.
+	DefaultVNI  = reserved.DefaultVNI
+	DefaultPort = reserved.DefaultPort
+)

@@ -18,6 +18,8 @@ import (
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/ingress/internal/netstate"
+	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/wireguard"
 )
@@ -66,8 +68,8 @@ func (w *watcher) setOverlays(on links) { w.overlays.Store(&on) }
 
 // loss is an entry of ours that was deleted, possibly by us.
 type loss struct {
-	route route  // if link is empty
-	link  string // a task's veth
+	route netstate.Route // if link is empty
+	link  string         // a task's veth
 }
 
 // maxLost is the maximum number of losses that are tracked individually. Beyond it, a full resync
@@ -193,7 +195,7 @@ func (w *watcher) routeConcerns(m netlink.Message) bool {
 		return w.unsettles(m.Data)
 	case unix.RTM_DELADDR: // gateway addresses are deleted with task devices
 		a, ok := netip.AddrFromSlice(attribute(m.Data, unix.SizeofIfAddrmsg, unix.IFA_ADDRESS))
-		return !ok || a != gateway4() && a != gateway6()
+		return !ok || a != reserved.Gateway4() && a != reserved.Gateway6()
 	case unix.RTM_DELLINK, unix.RTM_NEWLINK:
 		switch name := linkName(m.Data); {
 		case name == wireguard.Device:
@@ -206,12 +208,12 @@ func (w *watcher) routeConcerns(m netlink.Message) bool {
 		}
 		return false
 	case unix.RTM_DELROUTE:
-		if len(m.Data) <= 5 || m.Data[5] != routeProtocol { // rtm_protocol
+		if len(m.Data) <= 5 || m.Data[5] != reserved.RouteProtocol { // rtm_protocol
 			return false
 		}
 		r, ok := parseRoute(m.Data)
 		if ok {
-			w.lose(loss{route: r.route})
+			w.lose(loss{route: r.Route})
 		}
 		return !ok
 	case unix.RTM_DELNEIGH:

@@ -10,6 +10,9 @@ import (
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/ingress/internal/netstate"
+	"github.com/muster/muster/ingress/internal/reserved"
 )
 
 // TestWatch breaks one thing at a time while the timer is an hour away.
@@ -20,7 +23,7 @@ func TestWatch(t *testing.T) {
 	l.publish(8001, a, b)
 	l.apply()
 	n := l.nodes[0]
-	link := taskLink("a")
+	link := reserved.TaskLink("a")
 	for name, harm := range map[string]string{
 		"everything of nft":          "nft flush ruleset",
 		"table":                      "nft delete table ip muster",
@@ -91,9 +94,9 @@ func TestWatchIgnores(t *testing.T) {
 		"others' transaction":       {rules, message(newGeneration, generation("nft")...), true},
 		"our transaction":           {rules, message(newGeneration, generation("muster")...), false},
 		"a part of a transaction":   {rules, message(unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_DELTABLE), false},
-		"our route is gone":         {route, message(unix.RTM_DELROUTE, 2, 32, 0, 0, 254, routeProtocol), true},
+		"our route is gone":         {route, message(unix.RTM_DELROUTE, 2, 32, 0, 0, 254, reserved.RouteProtocol), true},
 		"another's route is gone":   {route, message(unix.RTM_DELROUTE, 2, 32, 0, 0, 254, unix.RTPROT_BOOT), false},
-		"a route is new":            {route, message(unix.RTM_NEWROUTE, 2, 32, 0, 0, 254, routeProtocol), false},
+		"a route is new":            {route, message(unix.RTM_NEWROUTE, 2, 32, 0, 0, 254, reserved.RouteProtocol), false},
 		"our neighbour is gone":     {route, message(unix.RTM_DELNEIGH, 2, 0, 0, 0, 7, 0, 0, 0), true},
 		"another's is gone":         {route, message(unix.RTM_DELNEIGH, 2, 0, 0, 0, 8, 0, 0, 0), false},
 		"a notice is cut off":       {route, message(unix.RTM_DELNEIGH, 2), false},
@@ -133,7 +136,7 @@ func TestWatchKnowsItsOwn(t *testing.T) {
 	// noticed waits until all earlier events have been read.
 	noticed := func() (lost []loss, others bool) {
 		t.Helper()
-		end := route{dst: netip.MustParsePrefix("192.0.2.1/32"), via: addr("192.0.2.2"), table: unix.RT_TABLE_MAIN}
+		end := netstate.Route{Dst: netip.MustParsePrefix("192.0.2.1/32"), Via: addr("192.0.2.2"), Table: unix.RT_TABLE_MAIN}
 		l.ip(l.nodes[0].netns, "route add 192.0.2.1 via 192.0.2.2 dev e0 onlink proto 109")
 		l.ip(l.nodes[0].netns, "route del 192.0.2.1")
 		timeout := time.After(20 * time.Second)
@@ -164,7 +167,7 @@ func TestWatchKnowsItsOwn(t *testing.T) {
 	if len(lost) == 0 || others || slices.ContainsFunc(lost, func(l loss) bool { return misses(p, l) }) {
 		t.Errorf("after changes of our own: others' %t, lost %v", others, lost)
 	}
-	for _, harm := range []string{"ip link del " + taskLink("a"), "ip route del 10.1.0.11", "ip -6 route del fd88::11"} {
+	for _, harm := range []string{"ip link del " + reserved.TaskLink("a"), "ip route del 10.1.0.11", "ip -6 route del fd88::11"} {
 		l.in(l.nodes[0].netns, "sh", "-c", harm)
 		if lost, _ := noticed(); !slices.ContainsFunc(lost, func(l loss) bool { return misses(p, l) }) {
 			t.Errorf("after %q: lost %v, and nothing of it is missed", harm, lost)

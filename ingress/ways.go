@@ -11,6 +11,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/netstate"
+	"github.com/muster/muster/ingress/internal/reserved"
 )
 
 // way is a route in a task's network namespace. All routes go via the task's node.
@@ -30,13 +35,13 @@ type way struct {
 // inter-network rules rely on.
 //
 // It returns ErrUnavailable if one of the additional networks is not in networks.
-func (t Task) ways(networks []Network) (list []way, err error) {
+func ways(t Task, networks []Network) (list []way, err error) {
 	for i, at := range t.Attachments {
 		for _, a := range at.Addrs {
 			a = a.Unmap()
-			w := way{dst: everything(a), from: a}
+			w := way{dst: cidr.DefaultRoute(a), from: a}
 			if i == 0 {
-				w.mtu = byID(networks)[at.Network].MTU
+				w.mtu = desired.NetworksByID(networks)[at.Network].MTU
 			}
 			if !slices.ContainsFunc(list, func(o way) bool { return o.dst == w.dst }) {
 				list = append(list, w)
@@ -49,8 +54,8 @@ func (t Task) ways(networks []Network) (list []way, err error) {
 			return nil, fmt.Errorf("this node has not been told of network %s: %w", at.Network, errdefs.ErrUnavailable)
 		}
 		narrower := 0
-		if networks[i].Encrypted && !allEncrypted(networks) {
-			narrower = encryptedOverhead
+		if networks[i].Encrypted && !desired.AllEncrypted(networks) {
+			narrower = reserved.EncryptedOverhead
 		}
 		for _, subnet := range networks[i].Subnets {
 			for _, a := range at.Addrs {
@@ -66,11 +71,11 @@ func (t Task) ways(networks []Network) (list []way, err error) {
 // netlink returns the route via the task's device. The first segment of a connection advertises the
 // maximum segment size, so it is enough if one end has the MTU.
 func (w way) netlink(dev *netlink.LinkAttrs) *netlink.Route {
-	gw := gateway4()
+	gw := reserved.Gateway4()
 	if w.from.Is6() {
-		gw = gateway6()
+		gw = reserved.Gateway6()
 	}
-	r := route{dst: w.dst, via: gw, table: unix.RT_TABLE_MAIN}.netlink(dev.Index)
+	r := netstate.Route{Dst: w.dst, Via: gw, Table: unix.RT_TABLE_MAIN}.Netlink(dev.Index)
 	r.Protocol, r.Src = unix.RTPROT_BOOT, w.from.AsSlice()
 	if mtu := min(dev.MTU-w.narrower, cmp.Or(w.mtu, dev.MTU)); mtu < dev.MTU {
 		r.MTU = mtu
@@ -94,7 +99,7 @@ func waitFor(ctx context.Context, p *Plane, t Task) ([]way, error) {
 		told := p.told
 		p.mu.Unlock()
 		networks := p.want.Load().Networks
-		ways, err := t.ways(networks)
+		ways, err := ways(t, networks)
 		if err == nil {
 			return ways, waitForEncryption(ctx, p, t, networks)
 		}
@@ -111,7 +116,7 @@ func waitFor(ctx context.Context, p *Plane, t Task) ([]way, error) {
 // waitForEncryption waits until the node can encrypt, if one of the task's networks requires it.
 // Otherwise other nodes could not reach the task.
 func waitForEncryption(ctx context.Context, p *Plane, t Task, networks []Network) error {
-	known := byID(networks)
+	known := desired.NetworksByID(networks)
 	i := slices.IndexFunc(t.Attachments, func(a Attachment) bool { return known[a.Network].Encrypted })
 	if i < 0 {
 		return nil

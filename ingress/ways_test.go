@@ -11,6 +11,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/ingress/internal/desired/desiredtest"
+	"github.com/muster/muster/ingress/internal/reserved"
 )
 
 func TestWays(t *testing.T) {
@@ -34,7 +37,7 @@ func TestWays(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			list, err := Task{Attachments: tt.attachments}.ways(labNetworks())
+			list, err := ways(Task{Attachments: tt.attachments}, desiredtest.LabNetworks())
 			var lines []string
 			for _, w := range list {
 				lines = append(lines, fmt.Sprintf("%s from %s", w.dst, w.from))
@@ -52,9 +55,9 @@ func TestWays(t *testing.T) {
 
 // TestWaysOfPublishedPorts checks that a task's replies to clients use the ingress network's MTU.
 func TestWaysOfPublishedPorts(t *testing.T) {
-	networks := labNetworks()
+	networks := desiredtest.LabNetworks()
 	networks[0].ID, networks[0].MTU = "ingress", 1300
-	list, err := Task{Attachments: []Attachment{{"ingress", []netip.Addr{addr("10.88.0.9")}}, {"front", []netip.Addr{addr("10.1.0.9")}}}}.ways(networks)
+	list, err := ways(Task{Attachments: []Attachment{{Network: "ingress", Addrs: []netip.Addr{addr("10.88.0.9")}}, {Network: "front", Addrs: []netip.Addr{addr("10.1.0.9")}}}}, networks)
 	if err != nil || len(list) != 2 || list[0].mtu != 1300 || list[1].mtu != 0 {
 		t.Errorf("ways %+v, %v; want packets of 1300 bytes to clients, and others as large as they can be", list, err)
 	}
@@ -98,7 +101,7 @@ func TestSources(t *testing.T) {
 		}
 	}
 	ask()
-	l.ip(l.nodes[0].netns, "link del %s", taskLink("a"))
+	l.ip(l.nodes[0].netns, "link del %s", reserved.TaskLink("a"))
 	l.applyNode(0, true)
 	ask()
 }
@@ -117,7 +120,7 @@ func TestNetworkMTU(t *testing.T) {
 	for network, mtu := range map[string]int{"front": 1300, "back": 1450} {
 		for i, headers := range []int{ip4, ip6} {
 			for _, ends := range [][2]Task{{told, other}, {other, told}} {
-				c, err := l.dial(l.of(ends[0]), "tcp", netip.AddrPortFrom(ends[1].in(network)[i], 80).String())
+				c, err := l.dial(l.of(ends[0]), "tcp", netip.AddrPortFrom(in(ends[1], network)[i], 80).String())
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -156,7 +159,7 @@ func TestAttachWaitsForNetworks(t *testing.T) {
 	}
 	l.taskNetns(n, "a")
 	task := Task{ID: "a", Attachments: []Attachment{
-		attached(addr("10.88.0.10"))[0], {Network: "front", Addrs: []netip.Addr{addr("10.1.0.10")}},
+		desiredtest.Attachments(addr("10.88.0.10"))[0], {Network: "front", Addrs: []netip.Addr{addr("10.1.0.10")}},
 	}}
 	done := make(chan error, 1)
 	go func() { done <- n.plane.Attach(t.Context(), task) }()

@@ -13,6 +13,7 @@ import (
 	"github.com/ti-mo/conntrack"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/namespace"
 )
 
@@ -68,7 +69,7 @@ func (n *labNode) flowsTo(t testing.TB, task Task) (to []conntrack.Flow) {
 		defer c.Close()
 		flows, err := c.Dump(nil)
 		for _, f := range flows {
-			for _, a := range task.addrs() {
+			for _, a := range desired.TaskAddrs(task) {
 				if f.TupleReply.IP.SourceAddress == a {
 					to = append(to, f)
 				}
@@ -110,7 +111,7 @@ func TestOneSourcePort(t *testing.T) {
 					t.Errorf("a flow from node %d is in zone %d, its replies in %d", want, f.TupleOrig.Zone, f.TupleReply.Zone)
 				}
 			}
-			if n, err := l.nodes[1].plane.Connections(t.Context(), a.addrs()[:1]); err != nil || n != 9 {
+			if n, err := l.nodes[1].plane.Connections(t.Context(), desired.TaskAddrs(a)[:1]); err != nil || n != 9 {
 				t.Errorf("%d connections lead to the task, %v, want 9", n, err)
 			}
 

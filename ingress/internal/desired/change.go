@@ -1,4 +1,4 @@
-package ingress
+package desired
 
 import (
 	"maps"
@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/muster/muster/ingress/ruleset"
+	"github.com/muster/muster/ingress/internal/set"
 	"github.com/muster/muster/internal/sharded"
 )
 
@@ -15,13 +15,13 @@ import (
 // the complete Wants do, because each kernel entry derives from one part, or from a few that are
 // kept together here. The cost of a change is therefore independent of the number of tasks and
 // services in the cluster.
-type change struct{ was, is *Want }
+type change struct{ Old, New *Want }
 
-// changeOf returns the difference. ok is false if something that everything depends on has changed:
+// ChangeOf returns the difference. ok is false if something that everything depends on has changed:
 // the node itself, other nodes or networks.
-func changeOf(was, is *Want) (c change, ok bool) {
+func ChangeOf(was, is *Want) (c change, ok bool) {
 	c = change{was.base(), is.base()}
-	if !reflect.DeepEqual(c.was, c.is) || len(was.Nodes) != len(is.Nodes) {
+	if !reflect.DeepEqual(c.Old, c.New) || len(was.Nodes) != len(is.Nodes) {
 		return change{}, false
 	}
 	for i := range was.Nodes {
@@ -36,16 +36,16 @@ func changeOf(was, is *Want) (c change, ok bool) {
 		}
 		if len(left)+len(come) > 0 {
 			a.Attachments, b.Attachments = left, come
-			c.was.Nodes, c.is.Nodes = append(c.was.Nodes, a), append(c.is.Nodes, b)
+			c.Old.Nodes, c.New.Nodes = append(c.Old.Nodes, a), append(c.New.Nodes, b)
 		}
 	}
 	// The kernel state of a port or service depends on the local tasks.
-	c.was.Tasks, c.is.Tasks = was.Tasks, is.Tasks
-	c.was.Guards, c.is.Guards = was.Guards, is.Guards
-	left, come := trimmed(was.Tasks, is.Tasks, func(a, b Task) bool { return reflect.DeepEqual(a, b) })
+	c.Old.Tasks, c.New.Tasks = was.Tasks, is.Tasks
+	c.Old.Guards, c.New.Guards = was.Guards, is.Guards
+	left, come := trimCommon(was.Tasks, is.Tasks, func(a, b Task) bool { return reflect.DeepEqual(a, b) })
 	moved, here := addrsOfTasks(left, come), addrsOfTasks(was.Tasks, is.Tasks)
-	c.was.Ports, c.is.Ports = differingPorts(was.Ports, is.Ports, here, moved)
-	c.was.Services, c.is.Services = differingServices(was.Services, is.Services, moved)
+	c.Old.Ports, c.New.Ports = differingPorts(was.Ports, is.Ports, here, moved)
+	c.Old.Services, c.New.Services = differingServices(was.Services, is.Services, moved)
 	return c, true
 }
 
@@ -56,11 +56,11 @@ func (w *Want) base() *Want {
 	return &b
 }
 
-func addrsOfTasks(lists ...[]Task) set[netip.Addr] {
-	addrs := make(set[netip.Addr])
+func addrsOfTasks(lists ...[]Task) set.Set[netip.Addr] {
+	addrs := make(set.Set[netip.Addr])
 	for _, t := range slices.Concat(lists...) {
-		for _, a := range t.addrs() {
-			addrs.add(a)
+		for _, a := range TaskAddrs(t) {
+			addrs.Add(a)
 		}
 	}
 	return addrs
@@ -70,11 +70,11 @@ func addrsOfTasks(lists ...[]Task) set[netip.Addr] {
 func differingAttachments(was, is []Attachment) (left, come []Attachment) {
 	before, now := byNetwork(was), byNetwork(is)
 	for network, addrs := range before {
-		a, b := trimmed(addrs, now[network], func(a, b netip.Addr) bool { return a == b })
+		a, b := trimCommon(addrs, now[network], func(a, b netip.Addr) bool { return a == b })
 		delete(now, network)
 		if len(a)+len(b) > 0 {
-			left = append(left, Attachment{network, setOf(a).minus(setOf(b))})
-			come = append(come, Attachment{network, setOf(b).minus(setOf(a))})
+			left = append(left, Attachment{network, set.Of(a).Minus(set.Of(b))})
+			come = append(come, Attachment{network, set.Of(b).Minus(set.Of(a))})
 		}
 	}
 	for network, addrs := range now {
@@ -94,14 +94,12 @@ func byNetwork(attachments []Attachment) map[string][]netip.Addr {
 	return m
 }
 
-func (p Port) key() portKey { return portKey{p.Protocol, p.Published} }
-
 func (p Port) equal(o Port) bool {
 	return p.Protocol == o.Protocol && p.Published == o.Published && p.HostMode == o.HostMode && p.OnDemand == o.OnDemand &&
-		p.sameLimits(o) && slices.Equal(p.Endpoints, o.Endpoints)
+		SameLimits(p, o) && slices.Equal(p.Endpoints, o.Endpoints)
 }
 
-func (p Port) leadsTo() (addrs []netip.Addr) {
+func (p Port) endpointAddrs() (addrs []netip.Addr) {
 	for _, e := range p.Endpoints {
 		addrs = append(addrs, e.Addr4.Addr(), e.Addr6.Addr())
 	}
@@ -114,11 +112,11 @@ func (s Service) equal(o Service) bool {
 
 // differingServices returns the services that differ, and those that route to an address that has
 // moved to or from this node.
-func differingServices(was, is sharded.Map[Service], moved set[netip.Addr]) (left, come sharded.Map[Service]) {
+func differingServices(was, is sharded.Map[Service], moved set.Set[netip.Addr]) (left, come sharded.Map[Service]) {
 	keys := slices.DeleteFunc(is.Since(was), func(key string) bool { return was.Get(key).equal(is.Get(key)) })
 	if len(moved) > 0 {
 		for key, s := range is.All() {
-			if slices.ContainsFunc(s.Endpoints, moved.has) {
+			if slices.ContainsFunc(s.Endpoints, moved.Has) {
 				keys = append(keys, key)
 			}
 		}
@@ -132,22 +130,22 @@ func differingServices(was, is sharded.Map[Service], moved set[netip.Addr]) (lef
 
 // differingPorts returns the ports that differ. It also returns the ports that route to an address
 // that has moved to or from this node, or to a local endpoint address of a port that differs.
-func differingPorts(was, is []Port, here, moved set[netip.Addr]) (left, come []Port) {
-	keys, touched := make(set[portKey]), maps.Clone(moved)
-	before, now := trimmed(was, is, Port.equal)
+func differingPorts(was, is []Port, here, moved set.Set[netip.Addr]) (left, come []Port) {
+	keys, touched := make(set.Set[PortKey]), maps.Clone(moved)
+	before, now := trimCommon(was, is, Port.equal)
 	for _, lists := range [][2][]Port{{before, now}, {now, before}} {
-		others := make(map[portKey]Port, len(lists[1]))
+		others := make(map[PortKey]Port, len(lists[1]))
 		for _, p := range lists[1] {
-			others[p.key()] = p
+			others[KeyOf(p)] = p
 		}
 		for _, p := range lists[0] {
-			if other, ok := others[p.key()]; ok && p.equal(other) {
+			if other, ok := others[KeyOf(p)]; ok && p.equal(other) {
 				continue
 			}
-			keys.add(p.key())
-			for _, a := range p.leadsTo() {
-				if here.has(a) {
-					touched.add(a)
+			keys.Add(KeyOf(p))
+			for _, a := range p.endpointAddrs() {
+				if here.Has(a) {
+					touched.Add(a)
 				}
 			}
 		}
@@ -157,7 +155,7 @@ func differingPorts(was, is []Port, here, moved set[netip.Addr]) (left, come []P
 	}
 	concerned := func(list []Port) (some []Port) {
 		for _, p := range list {
-			if keys.has(p.key()) || len(touched) > 0 && slices.ContainsFunc(p.leadsTo(), touched.has) {
+			if keys.Has(KeyOf(p)) || len(touched) > 0 && slices.ContainsFunc(p.endpointAddrs(), touched.Has) {
 				some = append(some, p)
 			}
 		}
@@ -166,8 +164,8 @@ func differingPorts(was, is []Port, here, moved set[netip.Addr]) (left, come []P
 	return concerned(was), concerned(is)
 }
 
-// trimmed returns the lists without their common prefix and suffix.
-func trimmed[T any](a, b []T, equal func(T, T) bool) (restA, restB []T) {
+// trimCommon returns the lists without their common prefix and suffix.
+func trimCommon[T any](a, b []T, equal func(T, T) bool) (restA, restB []T) {
 	for len(a) > 0 && len(b) > 0 && equal(a[0], b[0]) {
 		a, b = a[1:], b[1:]
 	}
@@ -175,30 +173,4 @@ func trimmed[T any](a, b []T, equal func(T, T) bool) (restA, restB []T) {
 		a, b = a[:len(a)-1], b[:len(b)-1]
 	}
 	return a, b
-}
-
-// patch updates s, the plan of a complete Want, to the plan of the next Want. was and is are the
-// plans of the change. It returns the differences between their tables, except for balancers that
-// other ports and services share.
-func (s *state) patch(was, is *state) tableChanges {
-	s.addrs.patch(was.addrs, is.addrs)
-	s.neighs.patch(was.neighs, is.neighs)
-	s.frames.patch(was.frames, is.frames)
-	s.routes.patch(was.routes, is.routes)
-	s.rules.patch(was.rules, is.rules)
-	s.sysctls.patch(was.sysctls, is.sysctls)
-	changes := make(tableChanges)
-	for id, t := range is.tables {
-		changes[id] = s.tables[id].Patch(ruleset.Diff(was.tables[id], t), t)
-	}
-	return changes
-}
-
-func (s set[T]) patch(was, is set[T]) {
-	for _, v := range was.minus(is) {
-		delete(s, v)
-	}
-	for _, v := range is.minus(was) {
-		s.add(v)
-	}
 }

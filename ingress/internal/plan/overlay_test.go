@@ -1,4 +1,4 @@
-package ingress
+package plan
 
 import (
 	"net/netip"
@@ -7,23 +7,25 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/desired/desiredtest"
 	"github.com/muster/muster/ingress/wireguard"
 )
 
 // TestEncryption checks that WireGuard is configured only if something is encrypted, with the nodes
 // that have a key as peers. A full-size encrypted frame fits the underlying device.
 func TestEncryption(t *testing.T) {
-	v6 := encryptedExample(false)
+	v6 := desiredtest.EncryptedExample(false)
 	v6.Self.Underlay, v6.Nodes[0].Underlay = addr("fd77::101"), addr("fd77::102")
 	tests := map[string]struct {
-		w        *Want
+		w        *desired.Want
 		overlays []int // MTU of each
 		mtu      int   // of WireGuard; 0 for none
 	}{
-		"nothing":         {example(), []int{1450}, 0},
-		"a network":       {encryptedExample(false), []int{1450, 1390}, 1440},
+		"nothing":         {desiredtest.Example(), []int{1450}, 0},
+		"a network":       {desiredtest.EncryptedExample(false), []int{1450, 1390}, 1440},
 		"a network, IPv6": {v6, []int{1430, 1370}, 1420},
-		"all":             {encryptedExample(true), []int{1390}, 1440},
+		"all":             {desiredtest.EncryptedExample(true), []int{1390}, 1440},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -42,7 +44,7 @@ func TestEncryption(t *testing.T) {
 				}
 				want = &wireguard.Want{Addr: netip.MustParsePrefix("240.109.0.1/17"), MTU: tt.mtu, Port: 7947, Peers: peers}
 			}
-			if d := cmp.Diff(want, encryption(tt.w, exampleFacts()), cmpopts.EquateComparable(netip.MustParsePrefix("::/0"), addr("::"), netip.AddrPortFrom(addr("::"), 0))); d != "" {
+			if d := cmp.Diff(want, WireGuard(tt.w, exampleFacts()), cmpopts.EquateComparable(netip.MustParsePrefix("::/0"), addr("::"), netip.AddrPortFrom(addr("::"), 0))); d != "" {
 				t.Errorf("WireGuard (-want +got):\n%s", d)
 			}
 		})

@@ -1,0 +1,60 @@
+// Package cidr has the operations on IP addresses and prefixes that net/netip does not provide.
+package cidr
+
+import (
+	"cmp"
+	"net"
+	"net/netip"
+	"slices"
+)
+
+// Host is the prefix of one address.
+func Host(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
+
+// DefaultRoute is the default route of an address's family.
+func DefaultRoute(a netip.Addr) netip.Prefix {
+	if a.Is4() {
+		return netip.PrefixFrom(netip.IPv4Unspecified(), 0)
+	}
+	return netip.PrefixFrom(netip.IPv6Unspecified(), 0)
+}
+
+func OfFamily(addrs []netip.Addr, v6 bool) []netip.Addr {
+	var list []netip.Addr
+	for _, a := range addrs {
+		if a = a.Unmap(); a.IsValid() && a.Is6() == v6 {
+			list = append(list, a)
+		}
+	}
+	return list
+}
+
+// Outermost returns the prefixes, all of one family, that are not contained in others.
+func Outermost(list []netip.Prefix) (apart []netip.Prefix) {
+	// Sorting puts each prefix after the prefix that contains it, with only that prefix's other
+	// subnets in between.
+	slices.SortFunc(list, func(a, b netip.Prefix) int { return cmp.Or(a.Addr().Compare(b.Addr()), a.Bits()-b.Bits()) })
+	for _, p := range list {
+		if len(apart) == 0 || !apart[len(apart)-1].Overlaps(p) {
+			apart = append(apart, p)
+		}
+	}
+	return apart
+}
+
+// Contains reports whether an address is in one of the prefixes, which must be in the form that
+// subnets returns.
+func Contains(subnets []netip.Prefix, a netip.Addr) bool {
+	i, begins := slices.BinarySearchFunc(subnets, a, func(p netip.Prefix, a netip.Addr) int { return p.Addr().Compare(a) })
+	return begins || i > 0 && subnets[i-1].Contains(a)
+}
+
+func FromIPNet(n *net.IPNet) netip.Prefix {
+	a, _ := netip.AddrFromSlice(n.IP)
+	ones, _ := n.Mask.Size()
+	return netip.PrefixFrom(a.Unmap(), ones)
+}
+
+func IPNet(p netip.Prefix) *net.IPNet {
+	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
+}

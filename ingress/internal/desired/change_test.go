@@ -1,0 +1,35 @@
+package desired
+
+import (
+	"net/netip"
+	"reflect"
+	"testing"
+)
+
+// TestEqualParts checks that the comparison covers every field of a port and a service.
+func TestEqualParts(t *testing.T) {
+	eachField(t, Port.equal, Port{
+		Protocol: 6, Published: 1, HostMode: true, Endpoints: []Endpoint{{}}, At: netip.MustParsePrefix("::/0"), Allow: []netip.Prefix{{}}, OnDemand: "web",
+	})
+	eachField(t, Service.equal, Service{Network: "x", Virtual: []netip.Addr{{}}, Endpoints: []netip.Addr{{}}, OnDemand: "web"})
+}
+
+// eachField zeroes each field of full in turn and checks that equal detects it. All fields of full
+// must be set.
+func eachField[T any](t *testing.T, equal func(T, T) bool, full T) {
+	t.Helper()
+	if !equal(full, full) {
+		t.Errorf("%+v differs from itself", full)
+	}
+	for i := range reflect.TypeFor[T]().NumField() {
+		less := full
+		field := reflect.ValueOf(&less).Elem().Field(i)
+		if field.IsZero() {
+			t.Fatalf("%s of %T is not set", reflect.TypeFor[T]().Field(i).Name, full)
+		}
+		field.SetZero()
+		if equal(full, less) {
+			t.Errorf("%T: %s is not compared", full, reflect.TypeFor[T]().Field(i).Name)
+		}
+	}
+}

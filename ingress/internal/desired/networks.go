@@ -1,0 +1,111 @@
+package desired
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/muster/muster/ingress/internal/cidr"
+)
+
+// TaskAddrs returns the task's addresses in all networks.
+func TaskAddrs(t Task) []netip.Addr { return allAddrs(t.Attachments) }
+
+// NodeTaskAddrs returns the addresses of the node's tasks in all networks.
+func NodeTaskAddrs(n Node) []netip.Addr { return allAddrs(n.Attachments) }
+
+func allAddrs(attachments []Attachment) (addrs []netip.Addr) {
+	for _, a := range attachments {
+		addrs = append(addrs, a.Addrs...)
+	}
+	return addrs
+}
+
+// AllSubnets returns the prefixes of all networks.
+func AllSubnets(w *Want) (prefixes []netip.Prefix) {
+	for _, n := range w.Networks {
+		prefixes = append(prefixes, n.Subnets...)
+	}
+	return prefixes
+}
+
+// Subnets returns the subnets of a family, omitting those contained in others.
+func Subnets(w *Want, v6 bool) []netip.Prefix {
+	var list []netip.Prefix
+	for _, p := range AllSubnets(w) {
+		if p.Addr().Is6() == v6 {
+			list = append(list, p.Masked())
+		}
+	}
+	return cidr.Outermost(list)
+}
+
+// NetworksByID indexes networks by their ID.
+func NetworksByID(networks []Network) map[string]Network {
+	m := make(map[string]Network)
+	for _, n := range networks {
+		m[n.ID] = n
+	}
+	return m
+}
+
+// AllEncrypted reports whether published ports, and therefore all networks, are encrypted.
+func AllEncrypted(networks []Network) bool {
+	return slices.ContainsFunc(networks, func(n Network) bool { return n.Ingress && n.Encrypted })
+}
+
+// ConfinedAddrs returns the task's addresses that have no external access: those in internal networks,
+// or all of them if the task is in no other user-defined network.
+func ConfinedAddrs(t Task, networks map[string]Network) (addrs []netip.Addr) {
+	internal, open := false, false
+	for _, a := range t.Attachments {
+		n := networks[a.Network]
+		internal = internal || n.Internal
+		open = open || !n.Internal && !n.Ingress
+	}
+	for _, a := range t.Attachments {
+		if networks[a.Network].Internal || internal && !open {
+			addrs = append(addrs, a.Addrs...)
+		}
+	}
+	return addrs
+}
+
+// WithoutNetworks returns the Want without the given networks, which no local task uses.
+func WithoutNetworks(w *Want, networks map[string]error) *Want {
+	if len(networks) == 0 {
+		return w
+	}
+	out := func(id string) bool { return networks[id] != nil }
+	rest := *w
+	rest.Networks = slices.DeleteFunc(slices.Clone(w.Networks), func(n Network) bool { return out(n.ID) })
+	var services []string
+	for key, s := range w.Services.All() {
+		if out(s.Network) {
+			services = append(services, key)
+		}
+	}
+	rest.Services = w.Services.With(nil, services...)
+	rest.Nodes = slices.Clone(w.Nodes)
+	for i, n := range rest.Nodes {
+		rest.Nodes[i].Attachments = slices.DeleteFunc(slices.Clone(n.Attachments), func(a Attachment) bool { return out(a.Network) })
+	}
+	return &rest
+}
+
+// PoliciesByAddr returns the guards by task address.
+func PoliciesByAddr(w *Want) map[netip.Addr]Guard {
+	m := make(map[netip.Addr]Guard)
+	for _, g := range w.Guards {
+		for _, a := range g.Tasks {
+			m[a] = g
+		}
+	}
+	return m
+}
+
+// PolicyAllows reports whether the policy allows the client to connect to the listener.
+func PolicyAllows(g Guard, client netip.Addr, to Listener) bool {
+	return slices.ContainsFunc(g.Callers, func(c Caller) bool {
+		return (c.To == Listener{} || c.To == to) && slices.ContainsFunc(c.From, func(p netip.Prefix) bool { return p.Contains(client) })
+	})
+}

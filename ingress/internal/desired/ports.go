@@ -1,0 +1,84 @@
+package desired
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/ruleset"
+)
+
+type PortKey struct {
+	Protocol byte
+	Port     uint16
+}
+
+// String formats the port as "8111/tcp".
+func (k PortKey) String() string {
+	return fmt.Sprintf("%d/%s", k.Port, ruleset.ProtocolName(k.Protocol))
+}
+
+func KeyOf(p Port) PortKey { return PortKey{p.Protocol, p.Published} }
+
+// IsPublished reports whether a port is valid and published on this node.
+func IsPublished(p Port) bool {
+	return canPublish(p.Protocol) && (!p.HostMode || len(p.Endpoints) > 0)
+}
+
+// IsOwnPort reports whether this node uses the port for cluster traffic.
+func IsOwnPort(w *Want, p Port) bool {
+	return slices.Contains(w.Own, Listener{p.Protocol, p.Published})
+}
+
+// PortAllows reports whether the client may connect to the port at the called address.
+func PortAllows(p Port, client, called netip.Addr) bool {
+	within := func(p netip.Prefix) bool { return p.Contains(client) }
+	return (!p.At.IsValid() || p.At.Contains(called)) && (len(p.Allow) == 0 || slices.ContainsFunc(p.Allow, within))
+}
+
+// SameLimits reports whether both ports allow the same clients on the same addresses.
+func SameLimits(p Port, o Port) bool { return p.At == o.At && slices.Equal(p.Allow, o.Allow) }
+
+// PortEndpoints returns the endpoints of each port in one family. They are sorted by address, so that a
+// set of endpoints always yields the same state.
+func PortEndpoints(w *Want, v6 bool) map[PortKey][]netip.AddrPort {
+	m := make(map[PortKey][]netip.AddrPort)
+	for _, p := range w.Ports {
+		if !IsPublished(p) || IsOwnPort(w, p) || p.At.IsValid() && p.At.Addr().Is6() != v6 {
+			continue
+		}
+		key := KeyOf(p)
+		endpoints := m[key]
+		for _, e := range p.Endpoints {
+			a := e.Addr4
+			if v6 {
+				a = e.Addr6
+			}
+			if a.IsValid() {
+				endpoints = append(endpoints, netip.AddrPortFrom(a.Addr().Unmap(), a.Port()))
+			}
+		}
+		slices.SortFunc(endpoints, netip.AddrPort.Compare)
+		m[key] = slices.Compact(endpoints)
+	}
+	return m
+}
+
+// VIPEndpoints returns the endpoints of each VIP in one family. They are sorted by address, so that a
+// set of endpoints always yields the same state.
+func VIPEndpoints(w *Want, v6 bool) map[netip.Addr][]netip.Addr {
+	m := make(map[netip.Addr][]netip.Addr)
+	for _, s := range w.Services.All() {
+		for _, v := range cidr.OfFamily(s.Virtual, v6) {
+			m[v] = append(m[v], cidr.OfFamily(s.Endpoints, v6)...)
+			slices.SortFunc(m[v], netip.Addr.Compare)
+			m[v] = slices.Compact(m[v])
+		}
+	}
+	return m
+}
+
+// VXLANPort returns the UDP port of VXLAN, or fallback if the Want has none.
+func VXLANPort(w *Want, fallback int) int { return cmp.Or(int(w.Port), fallback) }

@@ -1,0 +1,171 @@
+// Package desired defines the desired state of a node's data plane, with its validation, queries
+// and differences. It does no I/O. Package ingress exports its types as aliases, so their exported
+// fields and methods are public API. Queries are therefore functions and not methods.
+package desired
+
+import (
+	"net/netip"
+
+	"github.com/muster/muster/ingress/wireguard"
+	"github.com/muster/muster/internal/sharded"
+)
+
+// Want is the desired state of the node's kernel. It is always complete, never a delta, and is not
+// modified after it is handed over.
+type Want struct {
+	// Self is this node. Its Tasks are not used.
+	Self Node
+	// Nodes are the other nodes, except those that are down. Nodes without tasks are included,
+	// because clients connect through them.
+	Nodes []Node
+	// Tasks are the tasks on this node that have a network namespace.
+	Tasks []Task
+	// Ports are all published ports of the cluster, those without an endpoint included.
+	Ports []Port
+	// Own are the ports on which this node listens for cluster traffic. They are never published,
+	// even if they are in Ports.
+	Own []Listener
+	// Networks are all networks of the cluster. They do not overlap.
+	Networks []Network
+	// Services are all services with VIPs, once for each of their networks, under arbitrary keys. No
+	// two share a VIP or an endpoint address. Entries that the map shares with the previous Want's
+	// map are not examined.
+	Services sharded.Map[Service]
+	// Guards are the network policies of local tasks, including tasks that are not attached yet.
+	Guards []Guard
+	// Port is the UDP port of VXLAN, the same on all nodes; Config.Port if zero.
+	Port uint16
+	// EncryptedPort is the UDP port of WireGuard, the same on all nodes.
+	EncryptedPort uint16
+	// Index is the index of the cluster state that this Want was computed from. It is reported once
+	// the Want is completely applied.
+	Index uint64
+}
+
+// Listener is a port on which a process listens.
+type Listener struct {
+	Protocol byte // unix.IPPROTO_TCP or IPPROTO_UDP
+	Port     uint16
+}
+
+// Node is a node of the cluster as the data plane sees it.
+type Node struct {
+	ID string
+	// Index is unique to the node, 1 to MaxNodeIndex. The node's tunnel
+	// address, MAC, mark and routing table derive from it.
+	Index uint32
+	// Underlay is the address that VXLAN frames are sent to. All nodes of a
+	// cluster have it in the same family.
+	Underlay netip.Addr
+	// Addrs are the node's additional addresses, if known. A client is masqueraded if it connects
+	// from one of them, or from Underlay, and reaches a task on its own node through another node.
+	Addrs []netip.Addr
+	// Found are the addresses in Underlay and Addrs that the managers verified as the node's own.
+	// Task traffic to them goes through the tunnel. The other addresses that the node reports may
+	// belong to another host.
+	Found []netip.Addr
+	// Key is the node's WireGuard public key. Without a key, the node is unreachable in encrypted
+	// networks.
+	Key wireguard.Key
+	// PathMTU is the largest packet that reaches the node over the Overlay device, in bytes, or 0 if
+	// that is the device's MTU. The plane discovers it and overwrites this field.
+	PathMTU int
+	// Attachments are the attachments of the node's tasks.
+	Attachments []Attachment
+}
+
+// Network is a network that tasks get their addresses from.
+type Network struct {
+	ID string
+	// Name is its user-facing name.
+	Name string
+	// Subnets are its prefixes, IPv4 and IPv6.
+	Subnets []netip.Prefix
+	// Ingress is set if published ports route into the network. Its addresses have no other use:
+	// tasks cannot reach each other through them.
+	Ingress bool
+	// Internal is set if the network reaches only its own tasks.
+	Internal bool
+	// HostAccess is set if its tasks may connect to all ports of their own node.
+	HostAccess bool
+	// MTU is the largest packet that tasks send in the network, in bytes. If it is zero or exceeds
+	// the device's MTU, the device's MTU applies. The MTU of the Ingress network also applies to
+	// external traffic, such as responses to clients.
+	MTU int
+	// Encrypted is set if nodes never exchange the network's traffic in plain text. If the ingress
+	// network is encrypted, all networks are.
+	Encrypted bool
+}
+
+// Service is a service in one of its networks.
+type Service struct {
+	// Network is the network ID.
+	Network string
+	// Virtual are the service's IPv4 and IPv6 VIPs in the network, including former VIPs that are
+	// still in use. A connection to a VIP goes to an endpoint of the same family.
+	Virtual []netip.Addr
+	// Endpoints are the IPv4 and IPv6 addresses of the tasks that should get new connections, in any
+	// order. If there are none, connections are refused.
+	Endpoints []netip.Addr
+	// OnDemand is as in Port.
+	OnDemand string
+}
+
+// Guard is the network policy for local tasks in one network. It exists only if access is
+// restricted.
+type Guard struct {
+	// Tasks are the tasks' addresses in that network.
+	Tasks []netip.Addr
+	// Callers are the allowed clients. If it is empty, new connections are rejected and existing ones
+	// continue.
+	Callers []Caller
+}
+
+// Caller is a client that may connect to a guarded task.
+type Caller struct {
+	From []netip.Prefix
+	// To is the allowed port; all ports if zero.
+	To Listener
+}
+
+// Attachment holds the addresses of a task, or of a node's tasks, in one network.
+type Attachment struct {
+	// Network is the network ID.
+	Network string
+	Addrs   []netip.Addr
+}
+
+// Task is a task on this node.
+type Task struct {
+	ID string
+	// Attachments are its networks, starting with the ingress network. Each has at most one IPv4 and
+	// one IPv6 address. All are on the task's single device.
+	Attachments []Attachment
+	// Ports are the targets of its published ports. They stay listed while the task gets no new
+	// connections, because other nodes may not have received that update yet.
+	Ports []Listener
+}
+
+// Port is a published port.
+type Port struct {
+	Protocol  byte // unix.IPPROTO_TCP, IPPROTO_UDP or IPPROTO_SCTP
+	Published uint16
+	// At limits the node addresses that the port is published on, to one address or one family. If it
+	// is not valid, the port is published on all addresses.
+	At netip.Prefix
+	// Allow lists the allowed clients; all if empty.
+	Allow []netip.Prefix
+	// HostMode publishes the port on the nodes of the tasks only. Endpoints
+	// are then those on this node; without any, the port is not published here.
+	HostMode bool
+	// Endpoints are the endpoints that should get new connections: healthy and not draining.
+	Endpoints []Endpoint
+	// OnDemand, if set, is the ID of a service that a connection starts. While there is no endpoint,
+	// connections are held instead of refused, and Config.Wake is called.
+	OnDemand string
+}
+
+// Endpoint is where a task listens. An invalid address means that the task has none in that family.
+type Endpoint struct {
+	Addr4, Addr6 netip.AddrPort
+}

@@ -1,0 +1,76 @@
+package netstate
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/muster/muster/ingress/internal/reserved"
+	"github.com/muster/muster/ingress/internal/set"
+	"github.com/muster/muster/ingress/ruleset"
+)
+
+// TableChanges are the differences between tables.
+type TableChanges map[ruleset.ID]ruleset.Changes
+
+func DiffTables(have, want *State) TableChanges {
+	c := make(TableChanges)
+	for id, t := range want.Tables {
+		c[id] = ruleset.Diff(have.Tables[id], t)
+	}
+	return c
+}
+
+// Drift lists, in human-readable form, the entries that are missing from have or extra in it,
+// compared with want.
+func Drift(have, want *State) []string { return Differences(have, want, DiffTables(have, want)) }
+
+// Differences is drift with precomputed table differences.
+func Differences(have, want *State, tables TableChanges) []string {
+	var lines []string
+	for _, name := range []string{reserved.Overlay, reserved.EncryptedOverlay} {
+		if h, w := have.Devices[name], want.Devices[name]; h != w {
+			lines = append(lines, fmt.Sprintf("device %s is %s, not %s", name, h, w))
+		}
+	}
+	lines = append(lines, describe("address", have.Addrs, want.Addrs)...)
+	lines = append(lines, describe("neighbour", have.Neighbors, want.Neighbors)...)
+	lines = append(lines, describe("forwarding entry", have.FDB, want.FDB)...)
+	lines = append(lines, describe("route", have.Routes, want.Routes)...)
+	lines = append(lines, describe("routing rule", have.Rules, want.Rules)...)
+	for _, s := range want.Sysctls.Minus(have.Sysctls) {
+		lines = append(lines, fmt.Sprintf("sysctl %s is not %s", s.Path, s.Value))
+	}
+	for id, t := range want.Tables {
+		lines = append(lines, tables[id].Describe(t)...)
+	}
+	slices.Sort(lines)
+	return lines
+}
+
+func describe[T comparable](what string, have, want set.Set[T]) []string {
+	var lines []string
+	for _, v := range want.Minus(have) {
+		lines = append(lines, fmt.Sprintf("%s is missing: %v", what, v))
+	}
+	for _, v := range have.Minus(want) {
+		lines = append(lines, fmt.Sprintf("%s is left over: %v", what, v))
+	}
+	return lines
+}
+
+// Patch updates s, the plan of a complete Want, to the plan of the next Want. was and is are the
+// plans of the change. It returns the differences between their tables, except for balancers that
+// other ports and services share.
+func (s *State) Patch(was, is *State) TableChanges {
+	s.Addrs.Patch(was.Addrs, is.Addrs)
+	s.Neighbors.Patch(was.Neighbors, is.Neighbors)
+	s.FDB.Patch(was.FDB, is.FDB)
+	s.Routes.Patch(was.Routes, is.Routes)
+	s.Rules.Patch(was.Rules, is.Rules)
+	s.Sysctls.Patch(was.Sysctls, is.Sysctls)
+	changes := make(TableChanges)
+	for id, t := range is.Tables {
+		changes[id] = s.Tables[id].Patch(ruleset.Diff(was.Tables[id], t), t)
+	}
+	return changes
+}

@@ -1,0 +1,123 @@
+// Package netstate describes the network state that the data plane owns in the kernel, and compares
+// two such states. It does no I/O: package plan computes a state, and package kernel reads and
+// applies one.
+package netstate
+
+import (
+	"maps"
+	"net/netip"
+
+	"github.com/google/nftables"
+
+	"github.com/muster/muster/ingress/internal/reserved"
+	"github.com/muster/muster/ingress/internal/set"
+	"github.com/muster/muster/ingress/internal/sysctl"
+	"github.com/muster/muster/ingress/ruleset"
+)
+
+// State is kernel state, either desired or observed. All entries are comparable, so a diff is a set
+// difference.
+type State struct {
+	Devices   map[string]Device // the VXLAN devices by name
+	Addrs     set.Set[Addr]
+	Neighbors set.Set[Neighbor]
+	FDB       set.Set[FDBEntry]
+	Routes    set.Set[Route]
+	Rules     set.Set[Rule]
+	// Sysctls are settings below /proc/sys.
+	Sysctls set.Set[sysctl.Setting]
+	Tables  map[ruleset.ID]*ruleset.Table
+}
+
+// Device is a VXLAN device. The zero value means that it does not exist.
+type Device struct {
+	VNI   int
+	Port  int
+	Local netip.Addr
+	MAC   reserved.MAC
+	MTU   int
+	Group uint32
+	Up    bool
+	// NoARP and enslaved are never wanted: either makes the device lose all packets.
+	NoARP, HasMaster bool
+}
+
+// Addr is an address on a VXLAN device.
+type Addr struct {
+	Dev  string
+	Addr netip.Prefix
+}
+
+// Neighbor is the neighbor entry for another node's tunnel address.
+type Neighbor struct {
+	Dev string
+	IP  netip.Addr
+	MAC reserved.MAC
+}
+
+// FDBEntry is a forwarding database entry: the destination of the frames for a MAC address.
+type FDBEntry struct {
+	Dev string
+	MAC reserved.MAC
+	To  netip.Addr
+}
+
+// Route is a route to a node via a VXLAN device, or an unreachable route if via is not valid.
+type Route struct {
+	Dev   string
+	Dst   netip.Prefix
+	Via   netip.Addr
+	Table uint32
+	MTU   int // in bytes; 0 means the device's MTU
+}
+
+// Rule is a policy routing rule.
+type Rule struct {
+	V6       bool
+	Priority int
+	Invert   bool // for packets without the mark
+	Mark     uint32
+	Mask     uint32
+	Table    uint32 // look routes up in this table
+	GoTo     int    // or jump to the rule with this priority; both may be unset
+}
+
+func New() *State {
+	return &State{
+		Devices: make(map[string]Device),
+		Addrs:   make(set.Set[Addr]), Neighbors: make(set.Set[Neighbor]), FDB: make(set.Set[FDBEntry]),
+		Routes: make(set.Set[Route]), Rules: make(set.Set[Rule]), Sysctls: make(set.Set[sysctl.Setting]),
+		Tables: make(map[ruleset.ID]*ruleset.Table),
+	}
+}
+
+func (s *State) AddTable(t *ruleset.Table) { s.Tables[t.ID] = t }
+
+// DropDevice drops the entries that the kernel removes when a VXLAN device is deleted or goes
+// down.
+func (s *State) DropDevice(name string) {
+	delete(s.Devices, name)
+	maps.DeleteFunc(s.Addrs, func(a Addr, _ struct{}) bool { return a.Dev == name })
+	maps.DeleteFunc(s.Neighbors, func(n Neighbor, _ struct{}) bool { return n.Dev == name })
+	maps.DeleteFunc(s.FDB, func(f FDBEntry, _ struct{}) bool { return f.Dev == name })
+	maps.DeleteFunc(s.Routes, func(r Route, _ struct{}) bool { return r.Dev == name })
+	s.Sysctls = make(set.Set[sysctl.Setting])
+}
+
+// HasRoute reports whether the route exists on any device.
+func (s *State) HasRoute(r Route) bool {
+	for r.Dev = range s.Devices {
+		if s.Routes.Has(r) {
+			return true
+		}
+	}
+	r.Dev = ""
+	return s.Routes.Has(r)
+}
+
+func TableFamilies(ipv6 bool) []nftables.TableFamily {
+	if ipv6 {
+		return []nftables.TableFamily{nftables.TableFamilyIPv4, nftables.TableFamilyIPv6}
+	}
+	return []nftables.TableFamily{nftables.TableFamilyIPv4}
+}

@@ -1,0 +1,100 @@
+// Package plan translates a desired state into kernel state: devices, routes, sysctls, nftables
+// rules and set elements. It does no I/O, and equal inputs yield equal plans.
+package plan
+
+import (
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/netstate"
+	"github.com/muster/muster/ingress/internal/reserved"
+	"github.com/muster/muster/ingress/internal/sysctl"
+	"github.com/muster/muster/ingress/ruleset"
+	"github.com/muster/muster/ingress/wireguard"
+)
+
+// Facts are the node properties that a plan depends on.
+type Facts struct {
+	Underlay string // the device that has the underlay address
+	MTU      int    // of that device
+	IPv6     bool   // the kernel has IPv6
+	// Zones is set if the kernel supports conntrack zones, or may support them.
+	Zones bool
+	// StrictRPFilter is set if net.ipv4.conf.all.rp_filter is 1. A device's own setting then applies only if
+	// it is larger.
+	StrictRPFilter bool
+	// NoPickup is ruleset.Names.NoPickup.
+	NoPickup bool
+	VNI      int
+	Port     int
+}
+
+// Build returns the desired kernel state. The want must be valid.
+func Build(w *desired.Want, f Facts) *netstate.State {
+	s := Elements(w, f)
+	for _, fam := range netstate.TableFamilies(f.IPv6) {
+		s.Tables[ruleset.ID{Family: fam, Name: ruleset.Mesh}].Hook(names(w, f))
+		if f.Zones {
+			s.AddTable(ruleset.NewZones(fam, names(w, f)))
+		}
+	}
+	return s
+}
+
+// Elements is plan without the rules that every packet traverses. They are expensive to build
+// and equal on both sides of a change.
+func Elements(w *desired.Want, f Facts) *netstate.State {
+	s := netstate.New()
+	planForwarding(s, f)
+	for _, o := range overlays(w, f) {
+		o.plan(s, w, f)
+	}
+	planRouting(s, w, f)
+	for _, fam := range netstate.TableFamilies(f.IPv6) {
+		s.AddTable(planTable(ruleset.New(fam), w, f))
+	}
+	return s
+}
+
+// planForwarding enables forwarding and makes conntrack delete a connection when it is reset. By
+// default, the kernel keeps a connection that the server reset for 10 s. During that time it sends
+// new connections from the same client port to the same server, which may be a task that has
+// stopped or is stopping. This is not possible for SCTP, because conntrack starts an association in
+// the closed state.
+func planForwarding(s *netstate.State, f Facts) {
+	s.Sysctls.Add(sysctl.Setting{Path: "net/netfilter/nf_conntrack_tcp_timeout_close", Value: "0"})
+	s.Sysctls.Add(sysctl.Setting{Path: "net/ipv4/ip_forward", Value: "1"})
+	// A device may override the global setting.
+	s.Sysctls.Add(sysctl.Setting{Path: "net/ipv4/conf/" + f.Underlay + "/forwarding", Value: "1"})
+	if f.IPv6 {
+		s.Sysctls.Add(sysctl.Setting{Path: "net/ipv6/conf/all/forwarding", Value: "1"})
+		s.Sysctls.Add(sysctl.Setting{Path: "net/ipv6/conf/" + f.Underlay + "/forwarding", Value: "1"})
+	}
+}
+
+// planRouting adds the routing that is independent of other nodes. Packets without our mark skip
+// the per-node rules. An address without a task is unreachable instead of being routed externally.
+func planRouting(s *netstate.State, w *desired.Want, f Facts) {
+	for _, v6 := range []bool{false, true} {
+		if v6 && !f.IPv6 {
+			continue
+		}
+		s.Rules.Add(netstate.Rule{V6: v6, Priority: reserved.RulePriority, Invert: true, Mark: reserved.MarkTag, Mask: reserved.MarkTagMask, GoTo: reserved.RulePriority + 2})
+		s.Rules.Add(netstate.Rule{V6: v6, Priority: reserved.RulePriority + 2})
+		for _, p := range desired.Subnets(w, v6) {
+			s.Routes.Add(netstate.Route{Dst: p, Table: unix.RT_TABLE_MAIN})
+		}
+	}
+}
+
+func names(w *desired.Want, f Facts) ruleset.Names {
+	n := ruleset.Names{
+		Overlay: reserved.Overlay, OverlayGroup: reserved.OverlayGroup, Tasks: reserved.TaskLinkPrefix + "*", Wireguard: wireguard.Device,
+		MarkTag: reserved.MarkTag, MarkTagMask: reserved.MarkTagMask, HostAccessGroup: reserved.HostAccessGroup,
+		VNI: uint32(f.VNI), EncryptedVNI: uint32(encryptedVNI(f)), VXLANPort: uint16(f.Port), NoPickup: f.NoPickup,
+	}
+	if desired.AllEncrypted(w.Networks) { // the only device uses the first VNI
+		n.VNI, n.EncryptedVNI = n.EncryptedVNI, n.VNI
+	}
+	return n
+}

@@ -1,0 +1,152 @@
+// Package reserved defines the device names, addresses, marks and table numbers that the data plane
+// reserves in the kernel, and the MTU cost of its tunnels.
+package reserved
+
+import (
+	"crypto/sha256"
+	"encoding/base32"
+	"encoding/binary"
+	"hash/fnv"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/muster/muster/ingress/wireguard"
+)
+
+// The names and numbers that the data plane reserves in the kernel. Nothing else on the node may
+// use them; DESIGN.md lists them for administrators.
+const (
+	// Overlay is the name of the VXLAN device that carries published ports to other nodes.
+	// EncryptedOverlay is the device for encrypted networks when only some networks are encrypted.
+	Overlay          = "mu0"
+	EncryptedOverlay = "mu1"
+	// TaskLinkPrefix is the name prefix of the host end of every task's veth.
+	TaskLinkPrefix = "mt"
+	// MaxNodeIndex is the largest index a node can have.
+	MaxNodeIndex = 32254
+
+	// DefaultVNI and DefaultPort are the VXLAN network identifier and UDP port.
+	DefaultVNI  = 4097
+	DefaultPort = 4789
+
+	HostAccessGroup = 4790 // device group of veths whose tasks may connect to their node
+
+	OverlayGroup      = 4789            // device group of the VXLAN devices, so that rules match both
+	RouteProtocol     = 109             // marks our routes and rules, see /etc/iproute2/rt_protos
+	MarkTag           = 0x8000_3000     // marks a packet or connection as ours; see NodeMark
+	MarkTagMask       = 0x80ff_ff00     // the tag bits: all except the node index
+	MarkAll           = 0xffff_ffff     //
+	tableBase         = 47_890_000      // + node index: the table that routes via that node
+	RulePriority      = 4789            // of the rules that select these tables
+	UnreachableMetric = uint32(1) << 30 // metric of the routes that reject addresses without a task
+)
+
+// MAC is a comparable MAC address.
+type MAC [6]byte
+
+// NodeMAC returns the MAC address of a node's VXLAN device. Its last two bytes are also the
+// conntrack zone of the traffic that enters through that node.
+func NodeMAC(index uint32) MAC {
+	return MAC{0x02, 'm', 'u', 0, byte(index >> 8), byte(index)}
+}
+
+// HostMAC returns the MAC address of the host end of every veth.
+func HostMAC() MAC { return MAC{0x02, 'm', 'u', 1, 0, 1} }
+
+// TaskMAC derives a task's MAC address from its first IP address.
+func TaskMAC(a netip.Addr) MAC {
+	h := fnv.New32a()
+	h.Write(a.AsSlice())
+	m := MAC{0x02, 'm'}
+	binary.BigEndian.PutUint32(m[2:], h.Sum32())
+	return m
+}
+
+// Tunnel4 is the IPv4 address of a node in the tunnel: 169.254.128.0/17
+// without 169.254.169.0/24 and 169.254.170.0/24, where clouds serve metadata.
+func Tunnel4(index uint32) netip.Addr {
+	const metadata = 0x2900 // offset of 169.254.169.0
+	if index >= metadata {
+		index += 512
+	}
+	return netip.AddrFrom4([4]byte{169, 254, 128 + byte(index>>8), byte(index)})
+}
+
+// Tunnel6 is the IPv6 address of a node in the tunnel, in fd6d:7573:7465:7200::/64.
+func Tunnel6(index uint32) netip.Addr {
+	a := [16]byte{0xfd, 'm', 'u', 's', 't', 'e', 'r'}
+	binary.BigEndian.PutUint32(a[12:], index)
+	return netip.AddrFrom16(a)
+}
+
+// EncryptedTunnel6 is Tunnel6 for the encrypted overlay. The kernel rejects an IPv6 gateway that it
+// reaches through another device.
+func EncryptedTunnel6(index uint32) netip.Addr {
+	a := Tunnel6(index).As16()
+	a[7] = 2
+	return netip.AddrFrom16(a)
+}
+
+// WireguardBits is the prefix length of the nodes' address range inside WireGuard.
+const WireguardBits = 17
+
+// Wireguard4 returns a node's address inside WireGuard, in 240.109.0.0/17. No external host uses
+// this range, and one route reaches all nodes.
+func Wireguard4(index uint32) netip.Addr {
+	return netip.AddrFrom4([4]byte{240, 109, byte(index >> 8), byte(index)})
+}
+
+// IsDevice reports whether the data plane created the device.
+func IsDevice(dev string) bool {
+	return dev == Overlay || dev == EncryptedOverlay || dev == wireguard.Device || strings.HasPrefix(dev, TaskLinkPrefix)
+}
+
+// Gateway4 and Gateway6 are the addresses of the host's end of every veth.
+func Gateway4() netip.Addr { return netip.AddrFrom4([4]byte{169, 254, 1, 1}) }
+func Gateway6() netip.Addr { return netip.MustParseAddr("fe80::1") }
+
+// NodeMark returns the mark for traffic that entered through a node. It is always compared in full,
+// so that marks from other software never match it. The index skips the bits that other software
+// checks on all packets, and the tag leaves them zero: 0x00ff0000 (Tailscale), 0x0000c000
+// (kube-proxy) and 0x00000f00 (Cilium).
+func NodeMark(index uint32) uint32 { return MarkTag | index&0xff | index>>8<<24 }
+
+func NodeTable(index uint32) uint32 { return tableBase + index }
+
+// TaskLink returns the name of the host end of a task's veth. Interface names have at most 15
+// bytes, so a digest distinguishes IDs with a common prefix.
+func TaskLink(id string) string {
+	sum := sha256.Sum256([]byte(id))
+	return TaskLinkPrefix + strings.ToLower(base32.StdEncoding.EncodeToString(sum[:])[:12])
+}
+
+// Overhead returns the bytes that VXLAN adds to a packet: Ethernet 14, VXLAN 8, UDP 8, and the
+// outer IP header of 20 or 40.
+func Overhead(underlay netip.Addr) int {
+	if underlay.Unmap().Is4() {
+		return 50
+	}
+	return 70
+}
+
+// EncryptedOverhead is the number of bytes that encryption adds to a frame: WireGuard 32, UDP 8,
+// and the inner IP header of 20.
+const EncryptedOverhead = 60
+
+// TunnelRanges are the ranges of Tunnel4, Tunnel6 and Wireguard4.
+func TunnelRanges() []netip.Prefix {
+	return []netip.Prefix{netip.PrefixFrom(Tunnel4(0), 17).Masked(), netip.PrefixFrom(Tunnel6(0), 64), netip.PrefixFrom(Wireguard4(0), WireguardBits)}
+}
+
+// MinMTU6 is the minimum MTU of a device with IPv6, in bytes (RFC 8200, section 5). The kernel
+// disables IPv6 on devices with a smaller MTU.
+const MinMTU6 = 1280
+
+// MinMTU4 is the packet size that every IPv4 host must accept, in bytes (RFC 791).
+const MinMTU4 = 576
+
+func (m MAC) HardwareAddr() net.HardwareAddr { return slices.Clone(m[:]) }
+
+func (m MAC) String() string { return m.HardwareAddr().String() }

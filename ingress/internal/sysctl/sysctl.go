@@ -1,0 +1,66 @@
+// Package sysctl reads and writes kernel settings below /proc/sys, in the network namespace of the
+// calling thread.
+package sysctl
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+type Setting struct{ Path, Value string }
+
+func Read(path string) (string, error) {
+	b, err := os.ReadFile(filepath.Join("/proc/sys", path))
+	return strings.TrimSpace(string(b)), err
+}
+
+func Write(path, value string) error {
+	if err := os.WriteFile(filepath.Join("/proc/sys", path), []byte(value), 0o644); err != nil {
+		return fmt.Errorf("set sysctl: %w", err)
+	}
+	return nil
+}
+
+// Match reports whether all sysctls have the desired values.
+func Match(list []Setting) bool {
+	return !slices.ContainsFunc(list, func(s Setting) bool {
+		v, err := Read(s.Path)
+		return err != nil || v != s.Value
+	})
+}
+
+// RPFilterAll is the minimum reverse-path filter setting of all devices. Note that 2 is looser than
+// 1.
+const RPFilterAll = "net/ipv4/conf/all/rp_filter"
+
+// LooseRPFilter returns the rp_filter value that accepts packets from any routable source, or from
+// any source at all, which saves the route lookup.
+func LooseRPFilter(strict bool) string {
+	if strict {
+		return "2"
+	}
+	return "0"
+}
+
+// KeepRouterAdvertisements lets devices that learn IPv6 routes from router advertisements continue
+// to do so. By default, the kernel ignores them once forwarding is enabled.
+func KeepRouterAdvertisements() error {
+	devices, err := os.ReadDir("/proc/sys/net/ipv6/conf")
+	if err != nil {
+		return fmt.Errorf("list IPv6 devices: %w", err)
+	}
+	for _, d := range devices {
+		path := "net/ipv6/conf/" + d.Name() + "/accept_ra"
+		if v, err := Read(path); err != nil || v != "1" || d.Name() == "all" || d.Name() == "lo" {
+			continue
+		}
+		if err := Write(path, "2"); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}

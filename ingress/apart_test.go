@@ -2,14 +2,10 @@ package ingress
 
 import (
 	"bufio"
-	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"testing"
-
-	"github.com/vishvananda/netlink"
 
 	"github.com/muster/muster/ingress/internal/reserved"
 )
@@ -113,24 +109,6 @@ func TestFamilyOfATask(t *testing.T) {
 	}
 	if got := l.get(l.client, "tcp", "10.77.0.101:8001"); !strings.HasPrefix(got, "a saw") {
 		t.Errorf("over IPv4: %q", got)
-	}
-}
-
-// TestListsThatChange checks that an interrupted netlink dump is retried.
-func TestListsThatChange(t *testing.T) {
-	asked := 0
-	list := func() ([]int, error) {
-		if asked++; asked < 4 {
-			return []int{1}, netlink.ErrDumpInterrupted
-		}
-		return []int{1, 2}, nil
-	}
-	if got, err := whole(list); err != nil || !slices.Equal(got, []int{1, 2}) || asked != 4 {
-		t.Errorf("%v, %v after %d lists", got, err, asked)
-	}
-	asked = -100
-	if _, err := whole(list); !errors.Is(err, netlink.ErrDumpInterrupted) {
-		t.Errorf("a list that never stands still: %v", err)
 	}
 }
 

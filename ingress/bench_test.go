@@ -239,7 +239,7 @@ func BenchmarkEndpoint(b *testing.B) {
 	b.Run("glance", func(b *testing.B) {
 		spent := n.plane.spent.Load()
 		for b.Loop() {
-			if !holds(b.Context(), n.plane) {
+			if !verify(b.Context(), n.plane) {
 				b.Fatal("the kernel differs")
 			}
 		}
@@ -281,7 +281,7 @@ func BenchmarkChange(b *testing.B) {
 			with, without = without, with
 			next := *with
 			next.Index = uint64(i + 1)
-			n.plane.watcher.notice()
+			n.plane.watcher.Notice()
 			began := time.Now()
 			n.plane.Set(&next)
 			for got := uint64(0); got != next.Index; {
@@ -364,7 +364,7 @@ func BenchmarkNetworks(b *testing.B) {
 			for range 20 {
 				t := Task{ID: a.String(), Attachments: []Attachment{{Network: id, Addrs: []netip.Addr{a}}}}
 				with.Tasks, a = append(with.Tasks, t), a.Next()
-				n.plane.tasks.observe(t, true, nil) // pretend that it is attached
+				n.plane.tasks.Observe(t, true, nil) // pretend that it is attached
 			}
 			if i == networks-2 {
 				without.Networks, without.Tasks = slices.Clone(with.Networks), slices.Clone(with.Tasks)

@@ -9,8 +9,10 @@ import (
 
 	"github.com/muster/muster/ingress/census"
 	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/kernel"
 	"github.com/muster/muster/ingress/internal/netstate"
 	"github.com/muster/muster/ingress/internal/plan"
+	"github.com/muster/muster/ingress/internal/tasknet"
 	"github.com/muster/muster/ingress/ruleset"
 )
 
@@ -25,28 +27,28 @@ func (p *Plane) Diff(ctx context.Context) ([]string, error) {
 	if err := desired.Validate(w); err != nil {
 		return nil, err
 	}
-	release, err := alone(ctx, p)
+	release, err := lockKernel(ctx, p)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
 	var lines []string
-	w = desired.WithoutNetworks(w, p.tasks.excludedNetworks())
-	err = p.in(func(k *kernel) error {
+	w = desired.WithoutNetworks(w, p.tasks.ExcludedNetworks())
+	err = p.in(func(k *kernel.Handle) error {
 		f, err := p.facts(k, w)
 		if err != nil {
 			return err
 		}
 		want := plan.Build(w, f)
-		have, err := k.read(want)
+		have, err := k.Read(want)
 		if err != nil {
 			return err
 		}
-		p.tasks.ignoreConfined(have, w)
+		p.tasks.IgnoreConfined(have, w)
 		lines = netstate.Drift(have, want)
-		attached, _, err := k.attachedTasks(w.Tasks)
+		attached, _, err := tasknet.Inspect(k, w.Tasks)
 		for _, t := range w.Tasks {
-			if !attached[t.ID] && !leaving(p, t.ID) {
+			if !attached[t.ID] && !isTerminating(p, t.ID) {
 				lines = append(lines, fmt.Sprintf("task %s is not attached", t.ID))
 			}
 		}
@@ -55,20 +57,20 @@ func (p *Plane) Diff(ctx context.Context) ([]string, error) {
 	return lines, err
 }
 
-// holds reports whether the kernel matches the desired state. It repairs nothing and costs a third
+// verify reports whether the kernel matches the desired state. It repairs nothing and costs a third
 // of a full resync. The full resync, which identifies and repairs drift, is needed only if
 // something may differ. holds compares one part at a time, so a change waits for at most one part.
-func holds(ctx context.Context, p *Plane) bool {
+func verify(ctx context.Context, p *Plane) bool {
 	if p.known == nil {
 		return false
 	}
-	parts := []check{holdsNode}
+	parts := []check{verifyHost}
 	for id, table := range p.known.Tables {
-		parts = append(parts, func(known *netstate.State, _ *Plane, _ *kernel) bool {
+		parts = append(parts, func(known *netstate.State, _ *Plane, _ *kernel.Handle) bool {
 			return known.Tables[id] != nil && known.Tables[id].HoldsRules()
 		})
 		for name := range table.Sets {
-			parts = append(parts, holdsSet(id, name))
+			parts = append(parts, verifySet(id, name))
 		}
 	}
 	for _, holds := range parts {
@@ -79,7 +81,7 @@ func holds(ctx context.Context, p *Plane) bool {
 			}
 		default:
 		}
-		if !measured(p, func(k *kernel) bool { return p.known != nil && holds(p.known, p, k) }) {
+		if !measured(p, func(k *kernel.Handle) bool { return p.known != nil && holds(p.known, p, k) }) {
 			return false
 		}
 	}
@@ -88,17 +90,17 @@ func holds(ctx context.Context, p *Plane) bool {
 
 // check reports whether the kernel matches one part of the known state. It also returns false if
 // that cannot be determined.
-type check func(known *netstate.State, p *Plane, k *kernel) bool
+type check func(known *netstate.State, p *Plane, k *kernel.Handle) bool
 
-func holdsSet(id ruleset.ID, name string) check {
-	return func(known *netstate.State, _ *Plane, _ *kernel) bool {
+func verifySet(id ruleset.ID, name string) check {
+	return func(known *netstate.State, _ *Plane, _ *kernel.Handle) bool {
 		return known.Tables[id] != nil && known.Tables[id].HoldsSet(name)
 	}
 }
 
 // measured runs f and adds its CPU time to the plane's total.
-func measured(p *Plane, f func(*kernel) bool) (is bool) {
-	err := p.in(func(k *kernel) error {
+func measured(p *Plane, f func(*kernel.Handle) bool) (is bool) {
+	err := p.in(func(k *kernel.Handle) error {
 		began := census.ThreadTime()
 		defer func() { p.spent.Add(int64(census.ThreadTime() - began)) }()
 		is = f(k)
@@ -107,23 +109,23 @@ func measured(p *Plane, f func(*kernel) bool) (is bool) {
 	return is && err == nil
 }
 
-// holdsNode checks everything except nftables: the host's properties, devices, addresses, routes,
+// verifyHost checks everything except nftables: the host's properties, devices, addresses, routes,
 // rules, sysctls and task attachments.
-func holdsNode(known *netstate.State, p *Plane, k *kernel) bool {
-	out, err := toLeaveOut(p, k, p.want.Load())
-	if err != nil || !maps.EqualFunc(out, p.tasks.excludedNetworks(), func(a, b error) bool { return a.Error() == b.Error() }) {
+func verifyHost(known *netstate.State, p *Plane, k *kernel.Handle) bool {
+	out, err := findOverlapping(p, k, p.want.Load())
+	if err != nil || !maps.EqualFunc(out, p.tasks.ExcludedNetworks(), func(a, b error) bool { return a.Error() == b.Error() }) {
 		return false
 	}
-	if f, err := p.facts(k, p.held); err != nil || f != p.knew {
+	if f, err := p.facts(k, p.knownWant); err != nil || f != p.knownFacts {
 		return false
 	}
-	return k.matches(known) && holdsTasks(p, k)
+	return k.Matches(known) && verifyTasks(p, k)
 }
 
-func holdsTasks(p *Plane, k *kernel) bool {
-	attached, _, err := k.attachedTasks(p.held.Tasks)
-	for _, t := range p.held.Tasks {
-		if err != nil || !attached[t.ID] && !leaving(p, t.ID) {
+func verifyTasks(p *Plane, k *kernel.Handle) bool {
+	attached, _, err := tasknet.Inspect(k, p.knownWant.Tasks)
+	for _, t := range p.knownWant.Tasks {
+		if err != nil || !attached[t.ID] && !isTerminating(p, t.ID) {
 			return false
 		}
 	}

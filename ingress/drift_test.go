@@ -73,7 +73,7 @@ func TestDrift(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			before := l.nodes[0].plane.Repairs()
 			l.in(l.nodes[0].netns, "sh", "-c", tt.harm)
-			if holds(t.Context(), l.nodes[0].plane) {
+			if verify(t.Context(), l.nodes[0].plane) {
 				t.Error("at a glance nothing is seen of it")
 			}
 			lines := l.diff(0)
@@ -84,7 +84,7 @@ func TestDrift(t *testing.T) {
 			if lines := l.diff(0); len(lines) > 0 {
 				t.Errorf("still drifted after the repair: %q", lines)
 			}
-			if !holds(t.Context(), l.nodes[0].plane) {
+			if !verify(t.Context(), l.nodes[0].plane) {
 				t.Error("at a glance it differs after the repair")
 			}
 			if l.nodes[0].plane.Repairs() == before {

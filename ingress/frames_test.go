@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/ingress/conntrack"
+	"github.com/muster/muster/ingress/internal/flows"
 	"github.com/muster/muster/ingress/namespace"
 )
 
@@ -31,17 +32,17 @@ func TestFramesAreNotTracked(t *testing.T) {
 				}
 			}
 			for _, n := range l.nodes {
-				flows := make(map[string]int)
+				counts := make(map[string]int)
 				err := namespace.In(n.netns, func() error {
-					return eachFlow(conntrack.Filter{}, func(f *conntrack.Flow) {
-						flows[fmt.Sprintf("%d to port %d", f.Protocol, f.Called.Port())]++
+					return flows.Each(conntrack.Filter{}, func(f *conntrack.Flow) {
+						counts[fmt.Sprintf("%d to port %d", f.Protocol, f.Called.Port())]++
 					})
 				})
 				if err != nil {
 					t.Fatal(err)
 				}
-				t.Logf("node %s tracks %v", n.ID, flows)
-				if frames := flows[fmt.Sprintf("%d to port %d", unix.IPPROTO_UDP, DefaultPort)]; frames > 0 {
+				t.Logf("node %s tracks %v", n.ID, counts)
+				if frames := counts[fmt.Sprintf("%d to port %d", unix.IPPROTO_UDP, DefaultPort)]; frames > 0 {
 					t.Errorf("node %s tracks frames as %d flows, for %d connections", n.ID, frames, connections)
 				}
 			}

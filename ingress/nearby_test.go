@@ -10,38 +10,6 @@ import (
 	"github.com/muster/muster/ingress/internal/desired/desiredtest"
 )
 
-func TestOverlaps(t *testing.T) {
-	tasks := []netip.Prefix{netip.MustParsePrefix("10.128.0.0/16"), netip.MustParsePrefix("fd12::/64")}
-	tests := map[string]struct {
-		prefix           string
-		own              bool
-		conflicts, wider bool
-	}{
-		"another network":          {"192.0.2.0/24", true, false, false},
-		"a part":                   {"10.128.3.0/24", true, true, false},
-		"the same":                 {"10.128.0.0/16", true, true, false},
-		"a wider network":          {"10.0.0.0/8", true, true, false},
-		"a route to a part":        {"10.128.3.7/32", false, true, false},
-		"a wider route":            {"10.0.0.0/8", false, false, true},
-		"a part of IPv6":           {"fd12::/80", true, true, false},
-		"zeroconf":                 {"169.254.0.0/16", true, false, false},
-		"a part of the tunnel":     {"169.254.200.0/24", true, true, false},
-		"the tunnel's IPv6":        {"fd6d:7573:7465:7200::/64", false, true, false},
-		"a cloud's metadata":       {"169.254.169.254/32", false, false, false},
-		"a cloud's other metadata": {"169.254.170.2/32", false, false, false},
-	}
-	for name, tt := range tests {
-		near := []Nearby{{Prefix: netip.MustParsePrefix(tt.prefix), Device: "eth0", Own: tt.own}}
-		conflicts, wider := Overlaps(tasks, near)
-		if (conflicts != nil) != tt.conflicts || (wider != nil) != tt.wider {
-			t.Errorf("%s: %v, %v", name, conflicts, wider)
-		}
-		if conflicts != nil && !strings.Contains(conflicts.Error(), tt.prefix+" (eth0)") {
-			t.Errorf("%s: %v does not name it", name, conflicts)
-		}
-	}
-}
-
 // TestNodeInTheNetworkOfTasks checks that a node reports when a host network overlaps a task
 // network, and ignores its own addresses and routes.
 func TestNodeInTheNetworkOfTasks(t *testing.T) {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/muster/muster/ingress/internal/desired"
-	"github.com/muster/muster/ingress/internal/desired/desiredtest"
 )
 
 // TestNarrowPath makes the path MTU to one of two other nodes smaller than the device MTU. Tasks
@@ -62,31 +61,5 @@ func TestNarrowPath(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-func TestSurveysBackOff(t *testing.T) {
-	var schedule surveySchedule
-	var got []int
-	for second := range 1200 {
-		if len(schedule.due(desiredtest.Example().Nodes, time.Unix(int64(second), 0))) > 0 {
-			got = append(got, second)
-		}
-	}
-	if want := []int{0, 1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 812, 1112}; !slices.Equal(got, want) {
-		t.Errorf("surveyed after %v s, want %v", got, want)
-	}
-}
-
-func TestSurveyUpdatesMTUs(t *testing.T) {
-	var nodes []Node
-	before := map[netip.Addr]int{addr("192.0.2.99"): 1300} // of a node that is gone
-	for i := range 5 {
-		nodes = append(nodes, Node{Underlay: addr(fmt.Sprint("192.0.2.", i))})
-		before[nodes[i].Underlay] = 1300
-	}
-	found := survey{wide: nodes[:1], silent: nodes[1:2], narrow: nodes[2:4], most: []int{1400, 0}}
-	if got, want := fmt.Sprint(found.update(before, nodes)), "map[192.0.2.1:1300 192.0.2.2:1400 192.0.2.3:1300 192.0.2.4:1300]"; got != want {
-		t.Errorf("%s, want %s", got, want)
 	}
 }

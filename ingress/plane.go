@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -14,8 +15,13 @@ import (
 	"github.com/muster/muster/ingress/census"
 	"github.com/muster/muster/ingress/hold"
 	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/flows"
+	"github.com/muster/muster/ingress/internal/kernel"
 	"github.com/muster/muster/ingress/internal/netstate"
+	"github.com/muster/muster/ingress/internal/pathmtu"
 	"github.com/muster/muster/ingress/internal/plan"
+	"github.com/muster/muster/ingress/internal/tasknet"
+	"github.com/muster/muster/ingress/internal/watch"
 	"github.com/muster/muster/ingress/wireguard"
 	"github.com/muster/muster/internal/histogram"
 )
@@ -55,7 +61,7 @@ type Plane struct {
 	cfg     Config
 	log     *slog.Logger
 	changed chan struct{} // holds one token if want changed
-	watcher *watcher
+	watcher *watch.Watcher
 	// encryption manages the device that carries encrypted frames.
 	encryption *wireguard.Link
 	want       atomic.Pointer[Want]
@@ -65,22 +71,22 @@ type Plane struct {
 	spent      atomic.Int64          // CPU time spent on reconciling the kernel, in ns
 	syncs      histogram.Histogram
 
-	ready chan struct{} // closed when the overlay first exists
-	made  sync.Once     // closes ready
-	mtu   atomic.Int64  // of tasks' devices, once ready
+	ready     chan struct{} // closed when the overlay first exists
+	readyOnce sync.Once     // closes ready
+	mtu       atomic.Int64  // of tasks' devices, once ready
 
 	// applying serializes the changes that apply makes, and guards the fields below.
-	applying *semaphore.Weighted
-	known    *netstate.State // kernel state unless modified externally; nil if unknown
-	held     *Want           // the Want that known was built from
-	knew     plan.Facts      // the facts that known was built with
-	networks []Network       // the networks last checked against host networks
-	zoneless bool            // the kernel has no conntrack zones
+	applying   *semaphore.Weighted
+	known      *netstate.State // kernel state unless modified externally; nil if unknown
+	knownWant  *Want           // the Want that known was built from
+	knownFacts plan.Facts      // the facts that known was built with
+	networks   []Network       // the networks last checked against host networks
+	noZones    bool            // the kernel has no conntrack zones
 
-	census *census.Census[int]
-	holder *hold.Holder
+	connections *census.Census[int]
+	holder      *hold.Holder
 
-	tasks *registry
+	tasks *tasknet.Registry
 
 	mu       sync.Mutex
 	told     chan struct{}      // closed by the next Set
@@ -104,14 +110,14 @@ func New(cfg Config) *Plane {
 	p := &Plane{
 		cfg: cfg, log: cfg.Log, changed: make(chan struct{}, 1), ready: make(chan struct{}),
 		applying: semaphore.NewWeighted(1), told: make(chan struct{}),
-		tasks: newRegistry(),
+		tasks: tasknet.NewRegistry(),
 	}
 	cfg.Encryption.Netns, cfg.Encryption.Log = cfg.Netns, cfg.Log
 	p.encryption = wireguard.New(cfg.Encryption)
-	p.watcher = newWatcher(cfg.Netns, cfg.Log, p.encryption.Look)
+	p.watcher = watch.New(cfg.Netns, cfg.Log, p.encryption.Look)
 	p.holder = hold.New(hold.Config{Netns: cfg.Netns, Wake: cfg.Wake, Log: cfg.Log})
-	p.census = census.New(func(addrs []netip.Addr) (map[netip.Addr]int, time.Duration, error) {
-		return connections(cfg.Netns, addrs)
+	p.connections = census.New(func(addrs []netip.Addr) (map[netip.Addr]int, time.Duration, error) {
+		return flows.CountConnections(cfg.Netns, addrs)
 	})
 	return p
 }
@@ -130,7 +136,7 @@ func (p *Plane) Set(w *Want) {
 
 // setWant stores a Want for Run; p.mu is held.
 func setWant(p *Plane, w *Want) {
-	p.want.Store(withPathMTUs(w, p.pathMTUs))
+	p.want.Store(pathmtu.Apply(w, p.pathMTUs))
 	close(p.told)
 	p.told = make(chan struct{})
 	select {
@@ -151,8 +157,8 @@ func SyncTimes(p *Plane) histogram.Counts { return p.syncs.Counts() }
 // HoldTrouble returns why connections to services at zero are not held, or nil.
 func HoldTrouble(p *Plane) error { return p.holder.Trouble() }
 
-// alone acquires exclusive access to the kernel state, for a change or a full read.
-func alone(ctx context.Context, p *Plane) (release func(), err error) {
+// lockKernel acquires exclusive access to the kernel state, for a change or a full read.
+func lockKernel(ctx context.Context, p *Plane) (release func(), err error) {
 	if err := p.applying.Acquire(ctx, 1); err != nil {
 		return nil, fmt.Errorf("wait for the data plane: %w", err)
 	}
@@ -160,4 +166,26 @@ func alone(ctx context.Context, p *Plane) (release func(), err error) {
 }
 
 // in calls f with the kernel of the plane's network namespace.
-func (p *Plane) in(f func(*kernel) error) error { return inKernel(p.cfg.Netns, f) }
+func (p *Plane) in(f func(*kernel.Handle) error) error { return kernel.In(p.cfg.Netns, f) }
+
+// Remove deletes all of the data plane's kernel state, including task attachments. It must not be
+// called while Run is running.
+func (p *Plane) Remove(ctx context.Context) error {
+	release, err := lockKernel(ctx, p)
+	if err != nil {
+		return err
+	}
+	defer release()
+	p.known = nil
+	return errors.Join(p.in(func(k *kernel.Handle) error { return k.Remove() }), p.encryption.Remove())
+}
+
+// Unencrypted returns an error if networks require encryption and this node cannot provide it.
+// Other nodes then cannot reach those networks' local tasks. If all traffic is encrypted, the data
+// plane's Trouble reports this instead.
+func Unencrypted(p *Plane) error {
+	if w := p.want.Load(); w == nil || desired.AllEncrypted(w.Networks) {
+		return nil
+	}
+	return p.encryption.Trouble()
+}

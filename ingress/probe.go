@@ -2,90 +2,42 @@ package ingress
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
-	"strings"
-	"sync"
-	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/google/nftables"
-	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/ingress/echo"
 	"github.com/muster/muster/ingress/internal/cidr"
-	"github.com/muster/muster/ingress/internal/desired"
-	"github.com/muster/muster/ingress/internal/plan"
-	"github.com/muster/muster/ingress/internal/reserved"
-	"github.com/muster/muster/ingress/internal/sysctl"
+	"github.com/muster/muster/ingress/internal/kernel"
+	"github.com/muster/muster/ingress/internal/listeners"
+	"github.com/muster/muster/ingress/internal/probe"
+	"github.com/muster/muster/ingress/internal/set"
 	"github.com/muster/muster/ingress/namespace"
-	"github.com/muster/muster/ingress/ruleset"
-	"github.com/muster/muster/ingress/wireguard"
 )
 
-const (
-	// dialTimeout limits how long a task may take to accept a connection.
-	dialTimeout = 2 * time.Second
-	// refusalTime is how long to wait for the rejection of a datagram.
-	refusalTime = 300 * time.Millisecond
-	// dials is the number of tasks that are probed concurrently. maxFindings limits the reported
-	// lines.
-	dials       = 16
-	maxFindings = 50
-)
+// Finding is one thing that is wrong with the network of a node. It has a [Fault] and a one-line
+// text, names the other node and the ports that are affected, and implements error.
+type Finding = probe.Finding
 
 // Fault is a kind of [Finding].
-type Fault int
+type Fault = probe.Fault
 
 // The faults that callers distinguish.
 const (
 	// OtherFault has only its text.
-	OtherFault Fault = iota
+	OtherFault = probe.OtherFault
 	// TunnelSilent is a node that does not respond through a tunnel.
-	TunnelSilent
+	TunnelSilent = probe.TunnelSilent
 	// PathNarrow is a node that responds only to small packets.
-	PathNarrow
+	PathNarrow = probe.PathNarrow
 	// ForwardDropped is a firewall rule that drops the packets this node forwards.
-	ForwardDropped
+	ForwardDropped = probe.ForwardDropped
 	// PortShadowed is a published port that the host itself listens on.
-	PortShadowed
+	PortShadowed = probe.PortShadowed
 )
-
-// Finding is one thing that is wrong with the network of a node.
-type Finding struct {
-	Fault Fault
-	// Text is a one-line, human-readable description.
-	Text string
-	// NodeID is the other affected node, if any.
-	NodeID string
-	// Ports are the affected ports, such as "4789/udp".
-	Ports []string
-}
-
-// Error returns the text.
-func (f *Finding) Error() string { return f.Text }
-
-// appendError adds err to a list of findings unless it is nil.
-func appendError(list []Finding, err error) []Finding {
-	if f, ok := errors.AsType[*Finding](err); ok {
-		return append(list, *f)
-	}
-	if err != nil {
-		return append(list, Finding{Text: err.Error()})
-	}
-	return list
-}
-
-// silentTunnel returns the finding that a node does not respond on a UDP port.
-func silentTunnel(n Node, port uint16, text string) Finding {
-	return Finding{Fault: TunnelSilent, Text: text, NodeID: n.ID, Ports: []string{desired.PortKey{Protocol: unix.IPPROTO_UDP, Port: port}.String()}}
-}
 
 // Probe tests the paths that requests take and lists the problems in human-readable form. It finds
 // nodes that do not respond through the tunnel or drop full-size packets, remote tasks that accept
@@ -96,132 +48,16 @@ func (p *Plane) Probe(ctx context.Context) []Finding {
 	if w == nil {
 		return nil
 	}
-	return p.prober(w).run(ctx)
+	return p.prober(w).Run(ctx)
 }
 
 // prober returns a prober for the paths of w.
-func (p *Plane) prober(w *Want) prober {
-	return prober{
-		netns: p.cfg.Netns, want: w, port: p.cfg.Port, silentPeers: p.encryption.Silent,
-		mtu:  func() int { return int(p.mtu.Load()) },
-		lock: func(ctx context.Context) (func(), error) { return alone(ctx, p) },
+func (p *Plane) prober(w *Want) probe.Prober {
+	return probe.Prober{
+		Netns: p.cfg.Netns, Want: w, Port: p.cfg.Port, SilentPeers: p.encryption.Silent,
+		MTU:  func() int { return int(p.mtu.Load()) },
+		Lock: func(ctx context.Context) (func(), error) { return lockKernel(ctx, p) },
 	}
-}
-
-// run runs all probes and returns their findings, at most maxFindings and a count of the rest.
-func (p prober) run(ctx context.Context) (findings []Finding) {
-	for _, look := range []func(context.Context) ([]Finding, error){p.tunnels, p.encrypted, p.tasks, p.devices} {
-		found, err := look(ctx)
-		findings = appendError(append(findings, found...), err)
-	}
-	for _, look := range []func(context.Context) error{p.firewall, p.shadowed} {
-		findings = appendError(findings, look(ctx))
-	}
-	if more := len(findings) - maxFindings; more > 0 {
-		findings = append(findings[:maxFindings], Finding{Text: fmt.Sprintf("and %d more", more)})
-	}
-	return findings
-}
-
-// prober probes the paths of a node's desired state.
-type prober struct {
-	// netns is the path of the node's network namespace; empty for that of the process.
-	netns string
-	want  *Want
-	// port is the UDP port of VXLAN if the Want has none.
-	port int
-	// mtu returns the MTU of the overlay, or 0 if it does not exist yet.
-	mtu func() int
-	// silentPeers returns the WireGuard peers that do not respond.
-	silentPeers func() []wireguard.Key
-	// lock acquires exclusive access to the kernel state.
-	lock func(context.Context) (release func(), err error)
-}
-
-// tunnels probes each node through the tunnel.
-func (p prober) tunnels(ctx context.Context) (findings []Finding, err error) {
-	w, mtu := p.want, p.mtu()
-	if mtu == 0 {
-		return nil, nil // there is no tunnel yet
-	}
-	found, err := surveyPaths(ctx, p.netns, w, w.Nodes, mtu)
-	if err != nil {
-		return nil, err
-	}
-	for _, n := range found.silent {
-		if desired.AllEncrypted(w.Networks) {
-			continue // see encrypted
-		}
-		text := fmt.Sprintf("node %s does not answer through the tunnel: UDP port %d is closed on the way between %s and it, or open to packets of the state NEW alone, which these are not (UNTRACKED), or its data plane does not work",
-			at(n), desired.VXLANPort(w, p.port), w.Self.Underlay.Unmap())
-		findings = append(findings, silentTunnel(n, uint16(desired.VXLANPort(w, p.port)), text))
-	}
-	for i, n := range found.narrow {
-		lower := "lower"
-		if found.most[i] > 0 {
-			lower = fmt.Sprintf("%d at most", found.most[i]+reserved.Overhead(w.Self.Underlay))
-		}
-		text := fmt.Sprintf("node %s answers through the tunnel, but not to packets of %d bytes: the way there carries less than the %d bytes of this node's device, so its MTU has to be %s",
-			at(n), mtu, mtu+reserved.Overhead(w.Self.Underlay), lower)
-		findings = append(findings, Finding{Fault: PathNarrow, Text: text, NodeID: n.ID})
-	}
-	return findings, nil
-}
-
-// at formats a node with the address that operators recognize.
-func at(n Node) string { return fmt.Sprintf("%s (%s)", n.Underlay.Unmap(), n.ID) }
-
-// tasks connects to one published task of each node.
-func (p prober) tasks(ctx context.Context) (findings []Finding, err error) {
-	var mu sync.Mutex
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(dials)
-	for _, n := range p.want.Nodes {
-		e, published, ok := endpointOn(p.want, n)
-		if !ok {
-			continue
-		}
-		g.Go(func() error {
-			if err := p.dial(ctx, e); err != nil {
-				mu.Lock()
-				defer mu.Unlock()
-				text := fmt.Sprintf("task %s of node %s, published at %d/tcp, does not answer: %v; that node may drop what it forwards, ask \"muster node doctor\" there",
-					e.Addr(), at(n), published, err)
-				findings = append(findings, Finding{Text: text, NodeID: n.ID, Ports: []string{desired.PortKey{Protocol: unix.IPPROTO_TCP, Port: published}.String()}})
-			}
-			return nil
-		})
-	}
-	err = g.Wait()
-	slices.SortFunc(findings, func(a, b Finding) int { return strings.Compare(a.Text, b.Text) })
-	return findings, err
-}
-
-// endpointOn returns a published TCP endpoint of the node's tasks.
-func endpointOn(w *Want, n Node) (e netip.AddrPort, published uint16, ok bool) {
-	addrs := desired.NodeTaskAddrs(n)
-	for _, port := range w.Ports {
-		for _, e := range port.Endpoints {
-			if port.Protocol == unix.IPPROTO_TCP && slices.Contains(addrs, e.Addr4.Addr()) {
-				return e.Addr4, port.Published, true
-			}
-		}
-	}
-	return netip.AddrPort{}, 0, false
-}
-
-// dial connects from this node. A refused connection counts as a response.
-func (p prober) dial(ctx context.Context, to netip.AddrPort) error {
-	return namespace.In(p.netns, func() error {
-		conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", to.String())
-		if errors.Is(err, unix.ECONNREFUSED) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		return conn.Close()
-	})
 }
 
 // Trace diagnoses the connections of this node's tasks.
@@ -239,43 +75,7 @@ func (t Trace) inTask(taskID string, f func() error) error {
 // Connect tests whether a task can connect to an address, and returns the error if not. For UDP it
 // sends an empty datagram, and nil means that the datagram was not rejected.
 func (t Trace) Connect(ctx context.Context, taskID string, protocol uint8, to netip.AddrPort) error {
-	return t.inTask(taskID, func() error { return connect(ctx, protocol, to) })
-}
-
-// connect tests a connection from the calling thread's network namespace. For UDP it sends an empty
-// datagram, and nil means that the datagram was not rejected.
-func connect(ctx context.Context, protocol uint8, to netip.AddrPort) error {
-	network := "tcp"
-	if protocol == unix.IPPROTO_UDP {
-		network = "udp"
-	}
-	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, to.String())
-	if err != nil {
-		return plainly(err)
-	}
-	defer conn.Close()
-	if network == "tcp" {
-		return nil
-	}
-	if _, err := conn.Write(nil); err != nil {
-		return plainly(err)
-	}
-	_ = conn.SetReadDeadline(time.Now().Add(refusalTime))
-	if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-		return plainly(err)
-	}
-	return nil
-}
-
-// plainly returns the cause of a connection error, without the operation and the address.
-func plainly(err error) error {
-	if errno, ok := errors.AsType[unix.Errno](err); ok {
-		return errno
-	}
-	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("no answer in %s", dialTimeout)
-	}
-	return err
+	return t.inTask(taskID, func() error { return probe.Connect(ctx, protocol, to) })
 }
 
 // Ways lists, in human-readable form, the problems with the tunnels to the given nodes, and the
@@ -287,133 +87,79 @@ func (t Trace) Ways(ctx context.Context, nodeIDs []string) (lines []string) {
 	}
 	some := *w
 	some.Nodes = slices.DeleteFunc(slices.Clone(w.Nodes), func(n Node) bool { return !slices.Contains(nodeIDs, n.ID) })
-	for _, f := range t.Plane.prober(&some).paths(ctx) {
+	for _, f := range t.Plane.prober(&some).Paths(ctx) {
 		lines = append(lines, f.Text)
 	}
 	return lines
 }
 
-// paths probes the tunnels and the firewall.
-func (p prober) paths(ctx context.Context) []Finding {
-	found, err := p.tunnels(ctx)
-	return appendError(appendError(found, err), p.firewall(ctx))
-}
-
-// devices checks the devices on which client traffic may arrive.
-func (p prober) devices(context.Context) (findings []Finding, err error) {
-	err = inKernel(p.netns, func(k *kernel) error {
-		links, err := whole(k.nl.LinkList)
-		if err != nil {
-			return fmt.Errorf("list devices: %w", err)
-		}
-		addrs, err := addrsOf(k.nl, nil)
-		if err != nil {
-			return fmt.Errorf("list addresses: %w", err)
-		}
-		families := make(map[int]map[string]bool) // of the addresses of each device
-		for _, a := range addrs {
-			if ip := cidr.FromIPNet(a.IPNet).Addr(); ip.IsGlobalUnicast() {
-				if families[a.LinkIndex] == nil {
-					families[a.LinkIndex] = make(map[string]bool)
-				}
-				families[a.LinkIndex][map[bool]string{true: "ipv4", false: "ipv6"}[ip.Is4()]] = true
-			}
-		}
-		for _, l := range links {
-			name := l.Attrs().Name
-			for _, family := range []string{"ipv4", "ipv6"} {
-				path := "net/" + family + "/conf/" + name + "/forwarding"
-				if v, err := sysctl.Read(path); err == nil && v == "0" && families[l.Attrs().Index][family] && name != "lo" {
-					text := fmt.Sprintf("device %s does not forward: clients that come in by it reach no task; set %s to 1",
-						name, strings.ReplaceAll(path, "/", "."))
-					findings = append(findings, Finding{Text: text})
-				}
-			}
-		}
-		return nil
-	})
-	return findings, err
-}
-
 // Obstructed reports the third-party rules that drop the packets this node forwards, or returns
 // nil. It sends test packets only if a rule could drop them.
-func (p *Plane) Obstructed(ctx context.Context) error { return p.prober(nil).firewall(ctx) }
+func (p *Plane) Obstructed(ctx context.Context) error { return p.prober(nil).Firewall(ctx) }
 
-// firewall reports the third-party rules that drop forwarded packets. It does not use the Want.
-func (p prober) firewall(ctx context.Context) error {
-	if p.mtu() == 0 {
-		return nil // nothing is forwarded yet
+// Shadowed reports the published ports that this host also uses, or returns nil. Ports on which the
+// node listens for cluster traffic are not published here. For other TCP and UDP listeners, new
+// connections go to the tasks instead.
+func (p *Plane) Shadowed(ctx context.Context) error {
+	w := p.want.Load()
+	if w == nil {
+		return nil
 	}
-	var droppers []ruleset.Dropper
-	err := namespace.In(p.netns, func() (err error) {
-		droppers, err = ruleset.Droppers(nftables.ChainHookForward)
-		return err
-	})
-	if err != nil || len(droppers) == 0 {
-		return err
-	}
-	lost, err := p.forwardingLost(ctx)
-	if err != nil || !slices.Contains(lost[:], true) {
-		return err
-	}
-	var names []string
-	for _, d := range droppers {
-		concerns := map[nftables.TableFamily]bool{nftables.TableFamilyIPv4: lost[0], nftables.TableFamilyIPv6: lost[1], nftables.TableFamilyINet: true}
-		if concerns[d.Family] {
-			names = append(names, d.String())
-		}
-	}
-	text := fmt.Sprintf("%s of nftables drops what this node forwards: let it accept what comes from and goes to the devices %s and %s*; docs/networking.md has the commands",
-		strings.Join(names, ", "), Overlay, TaskLinkPrefix)
-	return &Finding{Fault: ForwardDropped, Text: text}
+	return p.prober(w).Shadowed(ctx)
 }
 
-// forwardingLost sends packets between two network namespaces that are attached like tasks. It
-// reports, for IPv4 and IPv6, whether the packets are lost.
-func (p prober) forwardingLost(ctx context.Context) (lost [2]bool, err error) {
-	release, err := p.lock(ctx) // only one probe may use these endpoints
-	if err != nil {
-		return lost, err
-	}
-	defer release()
-	dir, err := os.MkdirTemp("", "muster-probe-")
-	if err != nil {
-		return lost, fmt.Errorf("make a place for network namespaces: %w", err)
-	}
-	defer os.Remove(dir)
-	ipv6 := false
-	ends := plan.ProbeTasks()
-	for _, t := range ends {
-		netns := filepath.Join(dir, t.ID)
-		if err := namespace.Create(netns); err != nil {
-			return lost, err
+// Conflicts returns those of the ports, such as "5353/udp", that take traffic from a process
+// on this node once they are published. It includes a port that is published at only one
+// of the addresses that a process listens on.
+func Conflicts(p *Plane, ports []Port) ([]string, error) {
+	local := make(set.Set[netip.Addr])
+	err := p.in(func(k *kernel.Handle) error {
+		addrs, err := kernel.ListAddrs(k.Netlink, nil)
+		for _, a := range addrs {
+			local.Add(cidr.FromIPNet(a.IPNet).Addr())
 		}
-		defer namespace.Delete(netns) //nolint:errcheck // it goes with the machine at the latest
-		ways, err := ways(t, nil)     // the routes of its only network
-		if err != nil {
-			return lost, err
-		}
-		err = inKernel(p.netns, func(k *kernel) error {
-			ipv6 = k.ipv6 && p.mtu() >= reserved.MinMTU6
-			return k.attach(ctx, t, ways, netns, p.mtu(), 0)
-		})
-		defer inKernel(p.netns, func(k *kernel) error { return k.deleteLink(reserved.TaskLink(t.ID)) }) //nolint:errcheck // it goes with the namespace
-		if err != nil {
-			return lost, fmt.Errorf("attach an end to try forwarding: %w", err)
-		}
-	}
-	err = namespace.In(filepath.Join(dir, ends[0].ID), func() error {
-		for i, to := range desired.TaskAddrs(ends[1]) {
-			if to.Is6() && !ipv6 {
-				continue
-			}
-			got, err := echo.Answered(ctx, []echo.Request{{To: to, Size: smallEcho}})
-			if err != nil {
-				return err
-			}
-			lost[i] = !got[0]
-		}
-		return nil
+		return err
 	})
-	return lost, err
+	if err != nil {
+		return nil, fmt.Errorf("list addresses: %w", err)
+	}
+	return listeners.Conflicts(p.cfg.Netns, ports, local)
+}
+
+// Silent returns the ports that have no TCP listener in the task's network namespace. A listener on
+// loopback only does not count, because it is unreachable from outside.
+func (p *Plane) Silent(_ context.Context, taskID string, ports []uint16) (silent []uint16, err error) {
+	var sockets []netip.AddrPort
+	err = namespace.In(p.netns(taskID), func() (err error) {
+		sockets, err = listeners.List(unix.IPPROTO_TCP)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("look who listens in task %s: %w", taskID, err)
+	}
+	for _, port := range ports {
+		if !slices.ContainsFunc(sockets, func(s netip.AddrPort) bool { return s.Port() == port && !s.Addr().Unmap().IsLoopback() }) {
+			silent = append(silent, port)
+		}
+	}
+	return silent, nil
+}
+
+// Listening returns the addresses on which the task listens on a TCP or UDP port. The unspecified
+// address means all of its addresses.
+func (t Trace) Listening(_ context.Context, taskID string, protocol uint8, port uint16) (at []netip.Addr, err error) {
+	var sockets []netip.AddrPort
+	err = t.inTask(taskID, func() (err error) {
+		sockets, err = listeners.List(protocol)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("look who listens in task %s: %w", taskID, err)
+	}
+	for _, s := range sockets {
+		if s.Port() == port {
+			at = append(at, s.Addr().Unmap())
+		}
+	}
+	return at, nil
 }

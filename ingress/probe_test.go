@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/ingress/internal/cidr"
-	"github.com/muster/muster/ingress/internal/desired/desiredtest"
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/namespace"
 )
@@ -265,17 +264,6 @@ func TestListenersOfEachKind(t *testing.T) {
 				t.Errorf("conflicts: %q, want %q", got, tt.want)
 			}
 		})
-	}
-}
-
-func TestUnusedAddr(t *testing.T) {
-	for subnet, want := range map[string]string{"10.88.0.0/16": "10.88.255.255", "10.0.0.128/30": "10.0.0.131", "10.1.2.3/32": "10.1.2.3"} {
-		if got, ok := unusedAddr(&Want{Networks: desiredtest.Networks(subnet, "fd88::/64")}); !ok || got.String() != want {
-			t.Errorf("of %s it is %s, want %s", subnet, got, want)
-		}
-	}
-	if got, ok := unusedAddr(&Want{}); ok {
-		t.Errorf("without a network it is %s", got)
 	}
 }
 

@@ -12,11 +12,13 @@ import (
 	"github.com/muster/muster/ingress/census"
 	"github.com/muster/muster/ingress/internal/cidr"
 	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/flows"
+	"github.com/muster/muster/ingress/internal/kernel"
 	"github.com/muster/muster/ingress/internal/netstate"
 	"github.com/muster/muster/ingress/internal/plan"
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/internal/sysctl"
-	"github.com/muster/muster/ingress/namespace"
+	"github.com/muster/muster/ingress/internal/watch"
 	"github.com/muster/muster/ingress/ruleset"
 )
 
@@ -32,7 +34,7 @@ const (
 func (p *Plane) Run(ctx context.Context) error {
 	runtime.LockOSThread() // the thread's CPU time is measured
 	defer runtime.UnlockOSThread()
-	defer runBeside(ctx, p)()
+	defer startLoops(ctx, p)()
 	timer := time.NewTimer(p.cfg.Resync)
 	defer timer.Stop()
 	var retry time.Duration
@@ -51,8 +53,8 @@ func (p *Plane) Run(ctx context.Context) error {
 			resting = nil
 			continue
 		case <-changed:
-		case <-p.watcher.changed():
-			if retry == 0 && missesAny(ctx, p) { // a pending retry resyncs anyway
+		case <-p.watcher.Changed():
+			if retry == 0 && needsResync(ctx, p) { // a pending retry resyncs anyway
 				timer.Reset(pace.wait(time.Now()))
 			}
 			continue
@@ -60,7 +62,7 @@ func (p *Plane) Run(ctx context.Context) error {
 			full = true
 		}
 		begin, repairs, spent := time.Now(), p.Repairs(), p.spent.Load()
-		if full && retry == 0 && holds(ctx, p) {
+		if full && retry == 0 && verify(ctx, p) {
 			pace.looked(begin, time.Now(), false)
 			timer.Reset(max(p.cfg.Resync, timerShare*time.Duration(p.spent.Load()-spent)))
 			continue
@@ -87,38 +89,38 @@ func (p *Plane) Run(ctx context.Context) error {
 	}
 }
 
-// runBeside starts the background loops, which run until ctx is done. The returned function waits
+// startLoops starts the background loops, which run until ctx is done. The returned function waits
 // for them.
-func runBeside(ctx context.Context, p *Plane) (wait func()) {
+func startLoops(ctx context.Context, p *Plane) (wait func()) {
 	var wg sync.WaitGroup
-	wg.Go(func() { p.watcher.run(ctx) })
+	wg.Go(func() { p.watcher.Run(ctx) })
 	wg.Go(func() { p.encryption.Run(ctx) })
 	wg.Go(func() { p.holder.Run(ctx) })
 	wg.Go(func() { sweepFlows(ctx, p) })
-	wg.Go(func() { discoverPaths(ctx, p) })
+	wg.Go(func() { discoverPathMTUs(ctx, p) })
 	return wg.Wait
 }
 
-// missesAny reports whether the kernel notifications indicate that desired state may be missing or
+// needsResync reports whether the kernel notifications indicate that desired state may be missing or
 // modified.
-func missesAny(ctx context.Context, p *Plane) bool {
-	release, err := alone(ctx, p) // wait until a change in progress has updated known
+func needsResync(ctx context.Context, p *Plane) bool {
+	release, err := lockKernel(ctx, p) // wait until a change in progress has updated known
 	if err != nil {
 		return false
 	}
 	defer release()
-	lost, others := p.watcher.take()
-	return others || p.known == nil || slices.ContainsFunc(lost, func(l loss) bool { return misses(p, l) })
+	lost, others := p.watcher.Take()
+	return others || p.known == nil || slices.ContainsFunc(lost, func(l watch.Deletion) bool { return isDesired(p, l) })
 }
 
-// misses reports whether the lost item is part of the desired state.
-func misses(p *Plane, l loss) bool {
-	if l.link == "" && p.known.HasRoute(l.route) {
+// isDesired reports whether the lost item is part of the desired state.
+func isDesired(p *Plane, l watch.Deletion) bool {
+	if l.Link == "" && p.known.HasRoute(l.Route) {
 		return true
 	}
-	return slices.ContainsFunc(p.held.Tasks, func(t Task) bool {
-		is := reserved.TaskLink(t.ID) == l.link || slices.ContainsFunc(desired.TaskAddrs(t), func(a netip.Addr) bool { return cidr.Host(a.Unmap()) == l.route.Dst })
-		return is && !leaving(p, t.ID)
+	return slices.ContainsFunc(p.knownWant.Tasks, func(t Task) bool {
+		is := reserved.TaskLink(t.ID) == l.Link || slices.ContainsFunc(desired.TaskAddrs(t), func(a netip.Addr) bool { return cidr.Host(a.Unmap()) == l.Route.Dst })
+		return is && !isTerminating(p, t.ID)
 	})
 }
 
@@ -152,12 +154,12 @@ func (p *Plane) applyWant(ctx context.Context, w *Want, full bool) (lost, err er
 	if err := desired.Validate(w); err != nil {
 		return nil, err
 	}
-	release, err := alone(ctx, p)
+	release, err := lockKernel(ctx, p)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	do := func(k *kernel) (err error) {
+	do := func(k *kernel.Handle) (err error) {
 		began := census.ThreadTime()
 		defer func() { p.spent.Add(int64(census.ThreadTime() - began)) }()
 		lost, err = p.applyKernel(ctx, k, w, full)
@@ -165,7 +167,7 @@ func (p *Plane) applyWant(ctx context.Context, w *Want, full bool) (lost, err er
 	}
 	err = p.in(do)
 	if errors.Is(err, ruleset.ErrNoZones) {
-		p.zoneless = true
+		p.noZones = true
 		p.log.WarnContext(ctx, "connections from one address and port through two nodes to one task will fail", "err", err)
 		err = p.in(do)
 	}
@@ -179,8 +181,8 @@ func (p *Plane) applyWant(ctx context.Context, w *Want, full bool) (lost, err er
 	return lost, nil
 }
 
-func (p *Plane) applyKernel(ctx context.Context, k *kernel, w *Want, full bool) (lost, err error) {
-	if w, err = leaveOut(p, k, w, full); err != nil {
+func (p *Plane) applyKernel(ctx context.Context, k *kernel.Handle, w *Want, full bool) (lost, err error) {
+	if w, err = excludeOverlapping(p, k, w, full); err != nil {
 		return nil, err
 	}
 	f, err := p.facts(k, w)
@@ -195,20 +197,20 @@ func (p *Plane) applyKernel(ctx context.Context, k *kernel, w *Want, full bool) 
 	if !full || len(netstate.Differences(s.have, s.want, s.tables)) > 0 {
 		p.known = nil // unknown until the apply succeeds
 	}
-	on, err := k.apply(s.have, s.want, s.tables)
+	on, err := k.Apply(s.have, s.want, s.tables)
 	if on != nil {
-		p.watcher.setOverlays(on)
+		p.watcher.SetOverlays(on)
 		p.mtu.Store(int64(s.want.Devices[Overlay].MTU))
-		p.made.Do(func() { close(p.ready) })
-		lost = p.attachMissing(ctx, k, w, s.was == nil)
+		p.readyOnce.Do(func() { close(p.ready) })
+		lost = p.attachMissing(ctx, k, w, s.oldWant == nil)
 	}
 	if err != nil {
 		return lost, err
 	}
-	p.known, p.held, p.knew = s.known, w, f
-	p.holder.Replace(plan.HeldDestinations(s.was), plan.HeldDestinations(s.is))
-	if s.was == nil || movesFlows(s.have, s.want, s.tables) {
-		err = cutStaleFlows(k, s.was, func() *Want { return s.is })
+	p.known, p.knownWant, p.knownFacts = s.known, w, f
+	p.holder.Replace(plan.HeldDestinations(s.oldWant), plan.HeldDestinations(s.newWant))
+	if s.oldWant == nil || flows.MayBeStale(s.have, s.want, s.tables) {
+		err = flows.DeleteStale(k, s.oldWant, func() *Want { return s.newWant })
 	}
 	return lost, err
 }
@@ -219,26 +221,26 @@ type step struct {
 	have, want *netstate.State
 	tables     netstate.TableChanges
 	known      *netstate.State // the complete kernel state afterward
-	// was and is are the Wants that have and want were built from. was is nil if have was read from
+	// oldWant and is are the Wants that have and want were built from. was is nil if have was read from
 	// the kernel.
-	was, is *Want
+	oldWant, newWant *Want
 }
 
-func stepTo(ctx context.Context, p *Plane, k *kernel, w *Want, f plan.Facts, full bool) (s step, err error) {
-	if p.known != nil && !full && f == p.knew {
-		if c, ok := desired.ChangeOf(p.held, w); ok {
-			s = step{have: plan.Elements(c.Old, f), want: plan.Elements(c.New, f), known: p.known, was: c.Old, is: c.New}
+func stepTo(ctx context.Context, p *Plane, k *kernel.Handle, w *Want, f plan.Facts, full bool) (s step, err error) {
+	if p.known != nil && !full && f == p.knownFacts {
+		if c, ok := desired.ChangeOf(p.knownWant, w); ok {
+			s = step{have: plan.Elements(c.Old, f), want: plan.Elements(c.New, f), known: p.known, oldWant: c.Old, newWant: c.New}
 			s.tables = p.known.Patch(s.have, s.want)
 			return s, nil
 		}
 	}
-	s = step{have: p.known, want: plan.Build(w, f), was: p.held, is: w}
+	s = step{have: p.known, want: plan.Build(w, f), oldWant: p.knownWant, newWant: w}
 	if full || p.known == nil {
-		s.was = nil
-		if s.have, err = k.read(s.want); err != nil {
+		s.oldWant = nil
+		if s.have, err = k.Read(s.want); err != nil {
 			return s, err
 		}
-		p.tasks.ignoreConfined(s.have, w)
+		p.tasks.IgnoreConfined(s.have, w)
 		if p.known != nil {
 			p.countRepairs(ctx, netstate.Drift(s.have, p.known))
 		}
@@ -247,19 +249,19 @@ func stepTo(ctx context.Context, p *Plane, k *kernel, w *Want, f plan.Facts, ful
 	return s, nil
 }
 
-func (p *Plane) facts(k *kernel, w *Want) (plan.Facts, error) {
-	dev, err := k.underlay(w.Self.Underlay)
+func (p *Plane) facts(k *kernel.Handle, w *Want) (plan.Facts, error) {
+	dev, err := k.Underlay(w.Self.Underlay)
 	if err != nil {
 		return plan.Facts{}, err
 	}
 	filter, err := sysctl.Read(sysctl.RPFilterAll)
 	loose, unknown := sysctl.Read("net/netfilter/nf_conntrack_tcp_loose") // missing until conntrack is in use
 	f := plan.Facts{
-		Underlay: dev.Name, MTU: dev.MTU, IPv6: k.ipv6, Zones: !p.zoneless, StrictRPFilter: filter == "1",
+		Underlay: dev.Name, MTU: dev.MTU, IPv6: k.IPv6, Zones: !p.noZones, StrictRPFilter: filter == "1",
 		NoPickup: unknown == nil && loose == "0", VNI: p.cfg.VNI, Port: desired.VXLANPort(w, p.cfg.Port),
 	}
 	f.IPv6 = plan.HasIPv6(w, f)
-	k.ipv6 = f.IPv6
+	k.IPv6 = f.IPv6
 	return f, err
 }
 
@@ -269,43 +271,4 @@ func (p *Plane) countRepairs(ctx context.Context, lines []string) {
 	}
 	p.repairs.Add(uint64(len(lines)))
 	p.log.WarnContext(ctx, "kernel state had drifted, repaired", "repairs", len(lines), "first", lines[0])
-}
-
-// attachMissing attaches the tasks that should be attached but are not. After a restart of this
-// process there are none, unless their veths were deleted. It also updates running tasks that
-// joined or left a network.
-func (p *Plane) attachMissing(ctx context.Context, k *kernel, w *Want, look bool) error {
-	p.tasks.pruneDetached(w)
-	var attached map[string]bool
-	var left map[string][]netip.Addr
-	var err error
-	if look {
-		if attached, left, err = k.attachedTasks(w.Tasks); err != nil {
-			return err
-		}
-	}
-	var errs []error
-	for _, t := range w.Tasks {
-		before, again := p.tasks.observe(t, attached[t.ID], left[t.ID])
-		moved := again && !slices.Equal(desired.TaskAddrs(before), desired.TaskAddrs(t))
-		if !moved && (attached[t.ID] || !look && again) || leaving(p, t.ID) {
-			continue
-		}
-		ways, err := ways(t, w.Networks)
-		if err == nil {
-			err = attach(ctx, p, t, ways)
-		}
-		if err != nil {
-			errs = append(errs, err)
-		} else if again && !moved {
-			p.countRepairs(ctx, []string{"task " + t.ID + " was not attached"})
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// leaving reports whether a task that the want still lists is being removed: it was detached, or
-// has no network namespace.
-func leaving(p *Plane, id string) bool {
-	return p.tasks.isDetached(id) || !namespace.Is(p.netns(id))
 }

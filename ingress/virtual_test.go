@@ -13,6 +13,7 @@ import (
 
 	"github.com/muster/muster/ingress/echo"
 	"github.com/muster/muster/ingress/internal/desired/desiredtest"
+	"github.com/muster/muster/ingress/internal/pathmtu"
 	"github.com/muster/muster/ingress/namespace"
 )
 
@@ -80,7 +81,7 @@ func TestVirtualAddresses(t *testing.T) {
 			}
 		}
 		err := namespace.In(l.of(client), func() error {
-			_, err := echo.Answered(t.Context(), []echo.Request{{To: virtual, Size: smallEcho}})
+			_, err := echo.Answered(t.Context(), []echo.Request{{To: virtual, Size: pathmtu.SmallEcho}})
 			return err
 		})
 		if err != nil {

@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/ingress/internal/netstate"
 	"github.com/muster/muster/ingress/internal/reserved"
+	"github.com/muster/muster/ingress/internal/watch"
 )
 
 // TestWatch breaks one thing at a time while the timer is an hour away.
@@ -68,51 +68,6 @@ func TestWatch(t *testing.T) {
 	}
 }
 
-// TestWatchIgnores checks that unrelated changes and the daemon's own changes do not trigger a
-// check.
-func TestWatchIgnores(t *testing.T) {
-	generation := func(comm string) []byte {
-		b, err := netlink.MarshalAttributes([]netlink.Attribute{{Type: unix.NFTA_GEN_PROC_NAME, Data: append([]byte(comm), 0)}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return append([]byte{0, 0, 0, 0}, b...)
-	}
-	message := func(typ netlink.HeaderType, data ...byte) netlink.Message {
-		return netlink.Message{Header: netlink.Header{Type: typ}, Data: data}
-	}
-	const newGeneration = unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_NEWGEN
-	var w watcher
-	w.overlays.Store(&links{Overlay: 7})
-	route := func(m netlink.Message) bool { return w.routeConcerns(m) }
-	rules := func(m netlink.Message) bool { return rulesetConcerns(m, "muster") }
-	tests := map[string]struct {
-		concerns func(netlink.Message) bool
-		m        netlink.Message
-		want     bool
-	}{
-		"others' transaction":       {rules, message(newGeneration, generation("nft")...), true},
-		"our transaction":           {rules, message(newGeneration, generation("muster")...), false},
-		"a part of a transaction":   {rules, message(unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_DELTABLE), false},
-		"our route is gone":         {route, message(unix.RTM_DELROUTE, 2, 32, 0, 0, 254, reserved.RouteProtocol), true},
-		"another's route is gone":   {route, message(unix.RTM_DELROUTE, 2, 32, 0, 0, 254, unix.RTPROT_BOOT), false},
-		"a route is new":            {route, message(unix.RTM_NEWROUTE, 2, 32, 0, 0, 254, reserved.RouteProtocol), false},
-		"our neighbour is gone":     {route, message(unix.RTM_DELNEIGH, 2, 0, 0, 0, 7, 0, 0, 0), true},
-		"another's is gone":         {route, message(unix.RTM_DELNEIGH, 2, 0, 0, 0, 8, 0, 0, 0), false},
-		"a notice is cut off":       {route, message(unix.RTM_DELNEIGH, 2), false},
-		"a setting has changed":     {route, message(unix.RTM_NEWNETCONF), true},
-		"an address has come":       {route, message(unix.RTM_NEWADDR), false},
-		"a generation without name": {rules, message(newGeneration), false},
-	}
-	for name, tt := range tests {
-		t.Run(name, func(t *testing.T) {
-			if got := tt.concerns(tt.m); got != tt.want {
-				t.Errorf("concerns: %t, want %t", got, tt.want)
-			}
-		})
-	}
-}
-
 // TestWatchKnowsItsOwn checks that adding and removing endpoints and tasks does not trigger a full
 // check, but an external deletion does.
 func TestWatchKnowsItsOwn(t *testing.T) {
@@ -121,33 +76,33 @@ func TestWatchKnowsItsOwn(t *testing.T) {
 	l.publish(8001, l.task(0, "a", "front"), l.task(1, "b", "front"))
 	l.apply()
 	p := l.nodes[0].plane
-	for _, run := range []func(context.Context){p.watcher.watchRoutes, p.watcher.watchTables} {
+	for _, run := range []func(context.Context){p.watcher.WatchRoutes, p.watcher.WatchTables} {
 		ctx, cancel := context.WithCancel(t.Context())
 		watching := make(chan struct{})
 		go func() { defer close(watching); run(ctx) }()
 		t.Cleanup(func() { cancel(); <-watching })
 		select { // each starts with a notification
-		case <-p.watcher.changed():
-			p.watcher.take()
+		case <-p.watcher.Changed():
+			p.watcher.Take()
 		case <-time.After(20 * time.Second):
 			t.Fatal("the watcher does not begin")
 		}
 	}
 	// noticed waits until all earlier events have been read.
-	noticed := func() (lost []loss, others bool) {
+	noticed := func() (lost []watch.Deletion, others bool) {
 		t.Helper()
 		end := netstate.Route{Dst: netip.MustParsePrefix("192.0.2.1/32"), Via: addr("192.0.2.2"), Table: unix.RT_TABLE_MAIN}
 		l.ip(l.nodes[0].netns, "route add 192.0.2.1 via 192.0.2.2 dev e0 onlink proto 109")
 		l.ip(l.nodes[0].netns, "route del 192.0.2.1")
 		timeout := time.After(20 * time.Second)
 		for {
-			some, more := p.watcher.take()
+			some, more := p.watcher.Take()
 			lost, others = append(lost, some...), others || more
-			if i := slices.Index(lost, loss{route: end}); i >= 0 {
+			if i := slices.Index(lost, watch.Deletion{Route: end}); i >= 0 {
 				return lost[:i], others
 			}
 			select {
-			case <-p.watcher.changed():
+			case <-p.watcher.Changed():
 			case <-timeout:
 				t.Fatalf("noticed %v, and not that %s is gone", lost, end)
 			}
@@ -164,12 +119,12 @@ func TestWatchKnowsItsOwn(t *testing.T) {
 	}
 	l.apply()
 	lost, others := noticed()
-	if len(lost) == 0 || others || slices.ContainsFunc(lost, func(l loss) bool { return misses(p, l) }) {
+	if len(lost) == 0 || others || slices.ContainsFunc(lost, func(l watch.Deletion) bool { return isDesired(p, l) }) {
 		t.Errorf("after changes of our own: others' %t, lost %v", others, lost)
 	}
 	for _, harm := range []string{"ip link del " + reserved.TaskLink("a"), "ip route del 10.1.0.11", "ip -6 route del fd88::11"} {
 		l.in(l.nodes[0].netns, "sh", "-c", harm)
-		if lost, _ := noticed(); !slices.ContainsFunc(lost, func(l loss) bool { return misses(p, l) }) {
+		if lost, _ := noticed(); !slices.ContainsFunc(lost, func(l watch.Deletion) bool { return isDesired(p, l) }) {
 			t.Errorf("after %q: lost %v, and nothing of it is missed", harm, lost)
 		}
 	}

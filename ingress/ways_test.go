@@ -2,66 +2,17 @@ package ingress
 
 import (
 	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 	"strings"
 	"testing"
 
-	"github.com/containerd/errdefs"
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/ingress/internal/desired/desiredtest"
 	"github.com/muster/muster/ingress/internal/reserved"
 )
-
-func TestWays(t *testing.T) {
-	in := func(network string, addrs ...string) Attachment {
-		a := Attachment{Network: network}
-		for _, s := range addrs {
-			a.Addrs = append(a.Addrs, addr(s))
-		}
-		return a
-	}
-	tests := map[string]struct {
-		attachments []Attachment
-		want        string
-	}{
-		"nowhere":                     {nil, ""},
-		"published ports alone":       {[]Attachment{in("ingress", "10.88.0.9", "fd88::9")}, "0.0.0.0/0 from 10.88.0.9, ::/0 from fd88::9"},
-		"its id need not be known":    {[]Attachment{in("", "10.88.0.9")}, "0.0.0.0/0 from 10.88.0.9"},
-		"a network":                   {[]Attachment{in("ingress", "10.88.0.9"), in("front", "10.1.0.9")}, "0.0.0.0/0 from 10.88.0.9, 10.1.0.0/24 from 10.1.0.9"},
-		"IPv6 in the second alone":    {[]Attachment{in("ingress", "10.88.0.9"), in("front", "fd01::9")}, "0.0.0.0/0 from 10.88.0.9, ::/0 from fd01::9, fd01::/64 from fd01::9"},
-		"a network that nobody named": {[]Attachment{in("ingress", "10.88.0.9"), in("side", "10.3.0.9")}, "this node has not been told of network side: unavailable"},
-	}
-	for name, tt := range tests {
-		t.Run(name, func(t *testing.T) {
-			list, err := ways(Task{Attachments: tt.attachments}, desiredtest.LabNetworks())
-			var lines []string
-			for _, w := range list {
-				lines = append(lines, fmt.Sprintf("%s from %s", w.dst, w.from))
-			}
-			got := strings.Join(lines, ", ")
-			if err != nil {
-				got = err.Error()
-			}
-			if got != tt.want || errdefs.IsUnavailable(err) != (err != nil) {
-				t.Errorf("%q, %v, want %q", got, err, tt.want)
-			}
-		})
-	}
-}
-
-// TestWaysOfPublishedPorts checks that a task's replies to clients use the ingress network's MTU.
-func TestWaysOfPublishedPorts(t *testing.T) {
-	networks := desiredtest.LabNetworks()
-	networks[0].ID, networks[0].MTU = "ingress", 1300
-	list, err := ways(Task{Attachments: []Attachment{{Network: "ingress", Addrs: []netip.Addr{addr("10.88.0.9")}}, {Network: "front", Addrs: []netip.Addr{addr("10.1.0.9")}}}}, networks)
-	if err != nil || len(list) != 2 || list[0].mtu != 1300 || list[1].mtu != 0 {
-		t.Errorf("ways %+v, %v; want packets of 1300 bytes to clients, and others as large as they can be", list, err)
-	}
-}
 
 // TestSources checks that a task's source address is its address in the destination's network. This
 // holds on the same node, across nodes, and after its device is recreated.

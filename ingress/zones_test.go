@@ -225,7 +225,7 @@ func TestStaleInZone(t *testing.T) {
 func TestNoZones(t *testing.T) {
 	l := newLab(t, 2, false)
 	for _, n := range l.nodes {
-		n.plane.zoneless = true
+		n.plane.noZones = true
 	}
 	l.apply()
 	l.publish(8001, l.task(1, "a"))

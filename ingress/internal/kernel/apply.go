@@ -1,4 +1,4 @@
-package ingress
+package kernel
 
 import (
 	"errors"
@@ -12,24 +12,25 @@ import (
 
 	"github.com/muster/muster/ingress/internal/cidr"
 	"github.com/muster/muster/ingress/internal/netstate"
+	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/internal/set"
 	"github.com/muster/muster/ingress/internal/sysctl"
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// apply changes the kernel from the current state have to want. tables has the differences between
+// Apply changes the kernel from the current state have to want. tables has the differences between
 // their nftables tables. It adds before it deletes, so that entries that remain are never missing.
 // It returns the VXLAN devices, or nil if even the device for published ports is missing.
 //
 // Failures are isolated: if the kernel rejects something for one family or one address, the rest is
 // still applied.
-func (k *kernel) apply(have, want *netstate.State, tables netstate.TableChanges) (on links, err error) {
+func (k *Handle) Apply(have, want *netstate.State, tables netstate.TableChanges) (on Links, err error) {
 	// A connection that started without a conntrack zone would not be found in the zone later.
 	if err := applyTables(ruleset.Zones, want, tables); err != nil {
 		return nil, err
 	}
 	on, err = k.applyDevices(have, want)
-	if on[Overlay] == 0 {
+	if on[reserved.Overlay] == 0 {
 		return nil, err
 	}
 	return on, errors.Join(
@@ -38,13 +39,13 @@ func (k *kernel) apply(have, want *netstate.State, tables netstate.TableChanges)
 		k.applyOverlays(on, have, want),
 		k.applyRouting(on, have, want),
 		applyTables(ruleset.Mesh, want, tables),
-		k.takeAway(on, have, want),
+		k.deleteStale(on, have, want),
 	)
 }
 
-// each calls f for every element, even after a failure, and returns the first error. One error is
+// TryAll calls f for every element, even after a failure, and returns the first error. One error is
 // enough to represent thousands of the same kind.
-func each[T any](list []T, f func(T) error) (first error) {
+func TryAll[T any](list []T, f func(T) error) (first error) {
 	for _, v := range list {
 		if err := f(v); err != nil && first == nil {
 			first = err
@@ -54,16 +55,16 @@ func each[T any](list []T, f func(T) error) (first error) {
 }
 
 // applyRouting adds routes and routing rules.
-func (k *kernel) applyRouting(on links, have, want *netstate.State) error {
+func (k *Handle) applyRouting(on Links, have, want *netstate.State) error {
 	return errors.Join(
-		each(want.Routes.Minus(have.Routes), func(r netstate.Route) error {
-			if err := k.nl.RouteReplace(r.Netlink(on[r.Dev])); err != nil {
+		TryAll(want.Routes.Minus(have.Routes), func(r netstate.Route) error {
+			if err := k.Netlink.RouteReplace(r.Netlink(on[r.Dev])); err != nil {
 				return fmt.Errorf("add route %s: %w", r, err)
 			}
 			return nil
 		}),
-		each(want.Rules.Minus(have.Rules), func(p netstate.Rule) error {
-			if err := k.nl.RuleAdd(p.Netlink()); err != nil && !errors.Is(err, unix.EEXIST) {
+		TryAll(want.Rules.Minus(have.Rules), func(p netstate.Rule) error {
+			if err := k.Netlink.RuleAdd(p.Netlink()); err != nil && !errors.Is(err, unix.EEXIST) {
 				return fmt.Errorf("add routing rule %s: %w", p, err)
 			}
 			return nil
@@ -73,7 +74,7 @@ func (k *kernel) applyRouting(on links, have, want *netstate.State) error {
 
 // applyTables applies the changes to the tables with the given name.
 func applyTables(name string, want *netstate.State, tables netstate.TableChanges) error {
-	return each(slices.Collect(maps.Keys(want.Tables)), func(id ruleset.ID) error {
+	return TryAll(slices.Collect(maps.Keys(want.Tables)), func(id ruleset.ID) error {
 		if id.Name != name {
 			return nil
 		}
@@ -81,42 +82,42 @@ func applyTables(name string, want *netstate.State, tables netstate.TableChanges
 	})
 }
 
-// takeAway deletes the entries that are in have but not in want. It ignores entries that are
+// deleteStale deletes the entries that are in have but not in want. It ignores entries that are
 // already gone.
-func (k *kernel) takeAway(on links, have, want *netstate.State) error {
+func (k *Handle) deleteStale(on Links, have, want *netstate.State) error {
 	return errors.Join(
-		each(have.Rules.Minus(want.Rules), func(p netstate.Rule) error {
-			return deleted("routing rule", p, k.nl.RuleDel(p.Netlink()))
+		TryAll(have.Rules.Minus(want.Rules), func(p netstate.Rule) error {
+			return DeleteError("routing rule", p, k.Netlink.RuleDel(p.Netlink()))
 		}),
-		each(superfluous(have, want), func(r netstate.Route) error {
-			return deleted("route", r, k.nl.RouteDel(r.Netlink(on[r.Dev])))
+		TryAll(staleRoutes(have, want), func(r netstate.Route) error {
+			return DeleteError("route", r, k.Netlink.RouteDel(r.Netlink(on[r.Dev])))
 		}),
-		each(have.Neighbors.Minus(want.Neighbors), func(n netstate.Neighbor) error {
-			if replaced(n, want.Neighbors) {
+		TryAll(have.Neighbors.Minus(want.Neighbors), func(n netstate.Neighbor) error {
+			if isReplaced(n, want.Neighbors) {
 				return nil
 			}
-			return deleted("neighbour", n, k.nl.NeighDel(n.Netlink(on[n.Dev])))
+			return DeleteError("neighbour", n, k.Netlink.NeighDel(n.Netlink(on[n.Dev])))
 		}),
-		each(have.FDB.Minus(want.FDB), func(f netstate.FDBEntry) error {
-			return deleted("forwarding entry", f, k.nl.NeighDel(f.Netlink(on[f.Dev])))
+		TryAll(have.FDB.Minus(want.FDB), func(f netstate.FDBEntry) error {
+			return DeleteError("forwarding entry", f, k.Netlink.NeighDel(f.Netlink(on[f.Dev])))
 		}),
-		each(have.Addrs.Minus(want.Addrs), func(a netstate.Addr) error {
-			return deleted("address", a, k.nl.AddrDel(on.of(a.Dev), &netlink.Addr{IPNet: cidr.IPNet(a.Addr)}))
+		TryAll(have.Addrs.Minus(want.Addrs), func(a netstate.Addr) error {
+			return DeleteError("address", a, k.Netlink.AddrDel(on.link(a.Dev), &netlink.Addr{IPNet: cidr.IPNet(a.Addr)}))
 		}),
 	)
 }
 
-// deleted wraps the error of a deletion.
-func deleted(what string, which fmt.Stringer, err error) error {
-	if err == nil || gone(err) {
+// DeleteError wraps the error of a deletion.
+func DeleteError(what string, which fmt.Stringer, err error) error {
+	if err == nil || isGone(err) {
 		return nil
 	}
 	return fmt.Errorf("delete %s %s: %w", what, which, err)
 }
 
-// superfluous returns the routes to delete. It omits replaced routes, which are already gone: the
+// staleRoutes returns the routes to delete. It omits replaced routes, which are already gone: the
 // kernel keys routes by destination and table.
-func superfluous(have, want *netstate.State) (routes []netstate.Route) {
+func staleRoutes(have, want *netstate.State) (routes []netstate.Route) {
 	replacing := make(set.Set[netstate.Route])
 	for r := range want.Routes {
 		if r.Via.IsValid() {
@@ -131,7 +132,7 @@ func superfluous(have, want *netstate.State) (routes []netstate.Route) {
 	return routes
 }
 
-func replaced(n netstate.Neighbor, want set.Set[netstate.Neighbor]) bool {
+func isReplaced(n netstate.Neighbor, want set.Set[netstate.Neighbor]) bool {
 	for w := range want {
 		if w.IP == n.IP && w.Dev == n.Dev {
 			return true
@@ -140,18 +141,18 @@ func replaced(n netstate.Neighbor, want set.Set[netstate.Neighbor]) bool {
 	return false
 }
 
-func gone(err error) bool {
+func isGone(err error) bool {
 	return errors.Is(err, unix.ESRCH) || errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EADDRNOTAVAIL) || errors.Is(err, unix.ENODEV)
 }
 
 // applyDevices reconciles the VXLAN devices and returns them. A failure on one device does not
 // affect the others.
-func (k *kernel) applyDevices(have, want *netstate.State) (links, error) {
-	on := make(links)
+func (k *Handle) applyDevices(have, want *netstate.State) (Links, error) {
+	on := make(Links)
 	var errs []error
 	for name := range have.Devices {
 		if _, stays := want.Devices[name]; !stays {
-			if err := k.deleteLink(name); err != nil {
+			if err := k.DeleteLink(name); err != nil {
 				errs = append(errs, err)
 			}
 			have.DropDevice(name)
@@ -170,12 +171,12 @@ func (k *kernel) applyDevices(have, want *netstate.State) (links, error) {
 
 // applyDevice reconciles a VXLAN device and returns its index. If an immutable attribute differs,
 // it recreates the device and removes the device's entries from have.
-func (k *kernel) applyDevice(name string, have, want *netstate.State) (int, error) {
+func (k *Handle) applyDevice(name string, have, want *netstate.State) (int, error) {
 	h, w := have.Devices[name], want.Devices[name]
 	if same := h; h != (netstate.Device{}) {
 		same.MTU, same.Up, same.MAC, same.Group = w.MTU, w.Up, w.MAC, w.Group
 		if same != w {
-			if err := k.deleteLink(name); err != nil {
+			if err := k.DeleteLink(name); err != nil {
 				return 0, err
 			}
 			have.DropDevice(name)
@@ -189,27 +190,27 @@ func (k *kernel) applyDevice(name string, have, want *netstate.State) (int, erro
 		h = w
 		h.Up = false
 	}
-	link, err := k.nl.LinkByName(name)
+	link, err := k.Netlink.LinkByName(name)
 	if err != nil {
 		return 0, fmt.Errorf("look at device %s: %w", name, err)
 	}
 	if h.MAC != w.MAC {
-		if err := k.nl.LinkSetHardwareAddr(link, w.MAC.HardwareAddr()); err != nil {
+		if err := k.Netlink.LinkSetHardwareAddr(link, w.MAC.HardwareAddr()); err != nil {
 			return 0, fmt.Errorf("set link address of %s: %w", name, err)
 		}
 	}
 	if h.MTU != w.MTU {
-		if err := k.nl.LinkSetMTU(link, w.MTU); err != nil {
+		if err := k.Netlink.LinkSetMTU(link, w.MTU); err != nil {
 			return 0, fmt.Errorf("set MTU of %s to %d: %w", name, w.MTU, err)
 		}
 	}
 	if h.Group != w.Group {
-		if err := k.nl.LinkSetGroup(link, int(w.Group)); err != nil {
+		if err := k.Netlink.LinkSetGroup(link, int(w.Group)); err != nil {
 			return 0, fmt.Errorf("set group of %s to %d: %w", name, w.Group, err)
 		}
 	}
 	if !h.Up {
-		if err := k.nl.LinkSetUp(link); err != nil {
+		if err := k.Netlink.LinkSetUp(link); err != nil {
 			return 0, fmt.Errorf("set %s up: %w", name, err)
 		}
 		have.DropDevice(name) // the kernel drops routes and neighbors of a down device
@@ -218,14 +219,14 @@ func (k *kernel) applyDevice(name string, have, want *netstate.State) (int, erro
 }
 
 // addDevice creates a VXLAN device in the down state.
-func addDevice(k *kernel, name string, w netstate.Device) error {
+func addDevice(k *Handle, name string, w netstate.Device) error {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.MTU, attrs.HardwareAddr, attrs.Group = name, w.MTU, w.MAC.HardwareAddr(), w.Group
-	err := k.nl.LinkAdd(&netlink.Vxlan{LinkAttrs: attrs, VxlanId: w.VNI, Port: w.Port, SrcAddr: w.Local.AsSlice(), Learning: false})
+	err := k.Netlink.LinkAdd(&netlink.Vxlan{LinkAttrs: attrs, VxlanId: w.VNI, Port: w.Port, SrcAddr: w.Local.AsSlice(), Learning: false})
 	if err != nil {
 		return fmt.Errorf("add device %s: %w", name, err)
 	}
-	if !k.ipv6 {
+	if !k.IPv6 {
 		return nil
 	}
 	// No link-local address: this device does not use neighbor discovery.
@@ -237,8 +238,8 @@ func addDevice(k *kernel, name string, w netstate.Device) error {
 	return nil
 }
 
-func (k *kernel) applySysctls(have, want *netstate.State) error {
-	return each(want.Sysctls.Minus(have.Sysctls), func(s sysctl.Setting) error {
+func (k *Handle) applySysctls(have, want *netstate.State) error {
+	return TryAll(want.Sysctls.Minus(have.Sysctls), func(s sysctl.Setting) error {
 		if strings.HasPrefix(s.Path, "net/ipv6/") && strings.HasSuffix(s.Path, "/forwarding") {
 			if err := sysctl.KeepRouterAdvertisements(); err != nil {
 				return err
@@ -246,4 +247,28 @@ func (k *kernel) applySysctls(have, want *netstate.State) error {
 		}
 		return sysctl.Write(s.Path, s.Value)
 	})
+}
+
+// applyOverlays adds addresses, neighbors and forwarding entries.
+func (k *Handle) applyOverlays(on Links, have, want *netstate.State) error {
+	return errors.Join(
+		TryAll(want.Addrs.Minus(have.Addrs), func(a netstate.Addr) error {
+			if err := k.Netlink.AddrReplace(on.link(a.Dev), StaticAddr(cidr.IPNet(a.Addr).IP, a.Addr.Bits())); err != nil {
+				return fmt.Errorf("add address %s: %w", a, err)
+			}
+			return nil
+		}),
+		TryAll(want.Neighbors.Minus(have.Neighbors), func(n netstate.Neighbor) error {
+			if err := k.Netlink.NeighSet(n.Netlink(on[n.Dev])); err != nil {
+				return fmt.Errorf("add neighbour %s: %w", n, err)
+			}
+			return nil
+		}),
+		TryAll(want.FDB.Minus(have.FDB), func(f netstate.FDBEntry) error {
+			if err := k.Netlink.NeighSet(f.Netlink(on[f.Dev])); err != nil {
+				return fmt.Errorf("add forwarding entry %s: %w", f, err)
+			}
+			return nil
+		}),
+	)
 }

@@ -1,4 +1,4 @@
-package ingress
+package tasknet
 
 import (
 	"fmt"
@@ -7,15 +7,16 @@ import (
 
 	"github.com/muster/muster/ingress/internal/cidr"
 	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/kernel"
 	"github.com/muster/muster/ingress/internal/netstate"
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// confine adds the task's confined addresses to the rules before the task can send anything. A Want
+// Confine adds the task's confined addresses to the rules before the task can send anything. A Want
 // lists the task only after it is attached.
-func (k *kernel) confine(t Task, networks []Network) error {
+func Confine(k *kernel.Handle, t desired.Task, networks []desired.Network) error {
 	addrs := desired.ConfinedAddrs(t, desired.NetworksByID(networks))
-	for _, fam := range netstate.TableFamilies(k.ipv6) {
+	for _, fam := range netstate.TableFamilies(k.IPv6) {
 		table := ruleset.New(fam)
 		for _, a := range cidr.OfFamily(addrs, fam == nftables.TableFamilyIPv6) {
 			table.PutConfined(a)

@@ -1,4 +1,4 @@
-package ingress
+package tasknet
 
 import (
 	"context"
@@ -16,13 +16,13 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// registry records which tasks are attached, and which networks they may not be attached to. It is
+// Registry records which tasks are attached, and which networks they may not be attached to. It is
 // safe for concurrent use.
-type registry struct {
+type Registry struct {
 	mu       sync.Mutex
-	attached map[string]Task  // tasks attached by this process
-	excluded map[string]error // networks that are not programmed, with reasons
-	detached map[string]bool  // detached tasks that the Want may still list
+	attached map[string]desired.Task // tasks attached by this process
+	excluded map[string]error        // networks that are not programmed, with reasons
+	detached map[string]bool         // detached tasks that the Want may still list
 	busy     map[string]*taskLock
 }
 
@@ -32,13 +32,13 @@ type taskLock struct {
 	users int
 }
 
-// newRegistry returns an empty registry.
-func newRegistry() *registry {
-	return &registry{attached: make(map[string]Task), detached: make(map[string]bool), busy: make(map[string]*taskLock)}
+// NewRegistry returns an empty registry.
+func NewRegistry() *Registry {
+	return &Registry{attached: make(map[string]desired.Task), detached: make(map[string]bool), busy: make(map[string]*taskLock)}
 }
 
-// lock acquires the lock for one task.
-func (r *registry) lock(ctx context.Context, id string) (unlock func(), err error) {
+// Lock acquires the lock for one task.
+func (r *Registry) Lock(ctx context.Context, id string) (unlock func(), err error) {
 	r.mu.Lock()
 	l := r.busy[id]
 	if l == nil {
@@ -61,14 +61,14 @@ func (r *registry) lock(ctx context.Context, id string) (unlock func(), err erro
 	return func() { l.Release(1); leave() }, nil
 }
 
-// add records the task as attached and returns its previous record. It returns
+// Add records the task as attached and returns its previous record. It returns
 // ErrFailedPrecondition if one of the task's networks is excluded.
-func (r *registry) add(t Task) (before Task, err error) {
+func (r *Registry) Add(t desired.Task) (before desired.Task, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, a := range t.Attachments {
 		if why := r.excluded[a.Network]; why != nil {
-			return Task{}, fmt.Errorf("attach task %s: %w: %w", t.ID, why, errdefs.ErrFailedPrecondition)
+			return desired.Task{}, fmt.Errorf("attach task %s: %w: %w", t.ID, why, errdefs.ErrFailedPrecondition)
 		}
 	}
 	before = r.attached[t.ID]
@@ -77,24 +77,24 @@ func (r *registry) add(t Task) (before Task, err error) {
 	return before, nil
 }
 
-// remove records the task as detached.
-func (r *registry) remove(id string) {
+// Remove records the task as detached.
+func (r *Registry) Remove(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.attached, id)
 	r.detached[id] = true
 }
 
-// observe updates the task's record from the kernel state, in which the task may be attached or
+// Observe updates the task's record from the kernel state, in which the task may be attached or
 // have extra addresses. It returns the record to compare t with, and whether there is one.
-func (r *registry) observe(t Task, attached bool, extra []netip.Addr) (before Task, ok bool) {
+func (r *Registry) Observe(t desired.Task, attached bool, extra []netip.Addr) (before desired.Task, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	before, ok = r.attached[t.ID]
 	switch {
 	case len(extra) > 0: // it left a network while the daemon was down, or the update failed
 		before, ok = t, true
-		before.Attachments = append(slices.Clip(t.Attachments), Attachment{Addrs: extra})
+		before.Attachments = append(slices.Clip(t.Attachments), desired.Attachment{Addrs: extra})
 		r.attached[t.ID] = before
 	case !ok && attached:
 		r.attached[t.ID] = t // attached by the previous process
@@ -102,22 +102,22 @@ func (r *registry) observe(t Task, attached bool, extra []netip.Addr) (before Ta
 	return before, ok
 }
 
-// all returns the attached tasks.
-func (r *registry) all() []Task {
+// All returns the attached tasks.
+func (r *Registry) All() []desired.Task {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Collect(maps.Values(r.attached))
 }
 
-// isDetached reports whether the task was detached and not yet pruned.
-func (r *registry) isDetached(id string) bool {
+// IsDetached reports whether the task was detached and not yet pruned.
+func (r *Registry) IsDetached(id string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.detached[id]
 }
 
-// pruneDetached deletes the records of detached tasks that the want no longer lists.
-func (r *registry) pruneDetached(w *Want) {
+// PruneDetached deletes the records of detached tasks that the want no longer lists.
+func (r *Registry) PruneDetached(w *desired.Want) {
 	named := make(map[string]bool)
 	for _, t := range w.Tasks {
 		named[t.ID] = true
@@ -131,25 +131,25 @@ func (r *registry) pruneDetached(w *Want) {
 	}
 }
 
-// excludedNetworks returns the networks that are not programmed, with the reasons. The map is never
+// ExcludedNetworks returns the networks that are not programmed, with the reasons. The map is never
 // modified.
-func (r *registry) excludedNetworks() map[string]error {
+func (r *Registry) ExcludedNetworks() map[string]error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.excluded
 }
 
-// setExcluded replaces the excluded networks.
-func (r *registry) setExcluded(networks map[string]error) {
+// SetExcluded replaces the excluded networks.
+func (r *Registry) SetExcluded(networks map[string]error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.excluded = networks
 }
 
-// ignoreConfined removes from the observed state the entries that confine added for tasks that
+// IgnoreConfined removes from the observed state the entries that confine added for tasks that
 // are not in the Want yet. They are not stale: without them, those tasks would have external access
 // until the next Want.
-func (r *registry) ignoreConfined(have *netstate.State, w *Want) {
+func (r *Registry) IgnoreConfined(have *netstate.State, w *desired.Want) {
 	named := make(map[string]bool)
 	for _, t := range w.Tasks {
 		named[t.ID] = true

@@ -1,4 +1,4 @@
-package ingress
+package flows
 
 import (
 	"net/netip"
@@ -24,7 +24,7 @@ func flow(proto uint8, called, server string, tcpState uint8) *conntrack.Flow {
 
 func TestStale(t *testing.T) {
 	w := desiredtest.Example()
-	s := newStale(w, map[netip.Addr]bool{addr("10.77.0.101"): true})
+	s := newClassifier(w, map[netip.Addr]bool{addr("10.77.0.101"): true})
 	tests := map[string]struct {
 		proto          uint8
 		called, server string
@@ -52,7 +52,7 @@ func TestStale(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			if got := s.is(flow(tt.proto, tt.called, tt.server, 0)); got != tt.want {
+			if got := s.isStale(flow(tt.proto, tt.called, tt.server, 0)); got != tt.want {
 				t.Errorf("stale is %t, want %t", got, tt.want)
 			}
 		})
@@ -62,14 +62,14 @@ func TestStale(t *testing.T) {
 // TestStaleOfGuard checks that flows from callers that the network policy no longer allows are cut.
 // The node's own flows are kept, and so are all flows if the task only rejects new calls.
 func TestStaleOfGuard(t *testing.T) {
-	for _, callers := range [][]Caller{nil, {{From: []netip.Prefix{cidr.Host(addr("10.88.0.11"))}}}} {
+	for _, callers := range [][]desired.Caller{nil, {{From: []netip.Prefix{cidr.Host(addr("10.88.0.11"))}}}} {
 		w := desiredtest.Example()
-		w.Guards = []Guard{{Tasks: []netip.Addr{addr("10.88.0.10")}, Callers: callers}}
-		s := newStale(w, map[netip.Addr]bool{addr("10.77.0.101"): true})
+		w.Guards = []desired.Guard{{Tasks: []netip.Addr{addr("10.88.0.10")}, Callers: callers}}
+		s := newClassifier(w, map[netip.Addr]bool{addr("10.77.0.101"): true})
 		for client, want := range map[string]bool{"10.88.0.11": false, "10.88.0.12": callers != nil, "10.77.0.101": false} {
 			f := flow(6, "10.88.0.10:80", "10.88.0.10:80", 3)
 			f.Client = addr(client)
-			if got := s.is(f); got != want {
+			if got := s.isStale(f); got != want {
 				t.Errorf("%s, of %v: stale is %t, want %t", client, callers, got, want)
 			}
 		}
@@ -78,9 +78,9 @@ func TestStaleOfGuard(t *testing.T) {
 
 // TestStaleStates checks that flows closed by both sides are left alone; see over.
 func TestStaleStates(t *testing.T) {
-	s := newStale(desiredtest.Example(), nil)
+	s := newClassifier(desiredtest.Example(), nil)
 	for state, want := range map[uint8]bool{conntrack.TCPSynSent: true, 3: true, conntrack.TCPCloseWait: true, conntrack.TCPTimeWait - 1: true, conntrack.TCPTimeWait: false, conntrack.TCPTimeWait + 1: true} {
-		if got := s.is(flow(6, "10.77.0.101:8111", "10.88.0.99:80", state)); got != want {
+		if got := s.isStale(flow(6, "10.77.0.101:8111", "10.88.0.99:80", state)); got != want {
 			t.Errorf("in state %d: stale %v, want %v", state, got, want)
 		}
 	}
@@ -90,7 +90,7 @@ func TestStaleStates(t *testing.T) {
 func TestStaleOfChange(t *testing.T) {
 	a, b := desiredtest.Example().Ports[0].Endpoints[1], desiredtest.Example().Ports[0].Endpoints[0]
 	old, w := desiredtest.Example(), desiredtest.Example()
-	old.Ports[1].Endpoints = []Endpoint{a, b}
+	old.Ports[1].Endpoints = []desired.Endpoint{a, b}
 	w.Nodes[0].Attachments = append(w.Nodes[0].Attachments, desiredtest.Attachments(addr("10.88.0.12"))...)
 	old.Nodes[1].Attachments = desiredtest.Attachments(addr("10.88.0.13"))
 	c, ok := desired.ChangeOf(old, w)
@@ -98,8 +98,8 @@ func TestStaleOfChange(t *testing.T) {
 		t.Fatal("everything is another")
 	}
 	local := map[netip.Addr]bool{addr("10.77.0.101"): true}
-	s := newStale(c.New, local)
-	s.before = newStale(c.Old, local)
+	s := newClassifier(c.New, local)
+	s.before = newClassifier(c.Old, local)
 	for name, tt := range map[string]struct {
 		flow *conntrack.Flow
 		want bool
@@ -112,51 +112,56 @@ func TestStaleOfChange(t *testing.T) {
 		"to who is gone":                    {flow(6, "10.77.0.101:8111", "10.88.0.13:80", 3), true},
 		"to who has come":                   {flow(6, "10.77.0.101:8111", "10.88.0.12:80", 3), false},
 	} {
-		if got := s.is(tt.flow); got != tt.want {
+		if got := s.isStale(tt.flow); got != tt.want {
 			t.Errorf("%s: stale is %t, want %t", name, got, tt.want)
 		}
 	}
 }
 
-// TestMoved checks that after a change, only flows that it may have affected are examined.
-func TestMoved(t *testing.T) {
-	udp := func(w *Want, port uint16, endpoints ...Endpoint) {
-		w.Ports = append(w.Ports, Port{Protocol: unix.IPPROTO_UDP, Published: port, Endpoints: endpoints})
+// TestFilters checks that after a change, only flows that it may have affected are examined.
+func TestFilters(t *testing.T) {
+	udp := func(w *desired.Want, port uint16, endpoints ...desired.Endpoint) {
+		w.Ports = append(w.Ports, desired.Port{Protocol: unix.IPPROTO_UDP, Published: port, Endpoints: endpoints})
 	}
 	b := desiredtest.Example().Ports[0].Endpoints[0]
 	gone := []netip.Addr{addr("10.88.0.11"), addr("fd88::11")}
 	tests := map[string]struct {
-		change func(old, w *Want)
+		change func(old, w *desired.Want)
 		want   []conntrack.Filter
 	}{
-		"nothing":                     {func(_, _ *Want) {}, nil},
-		"a task is gone":              {func(_, w *Want) { w.Nodes[0].Attachments = nil }, []conntrack.Filter{{Servers: gone}}},
-		"a node is down":              {func(_, w *Want) { w.Nodes = w.Nodes[1:] }, []conntrack.Filter{{Servers: gone}}},
-		"a task is new":               {func(old, _ *Want) { old.Nodes[0].Attachments = nil }, nil},
-		"TCP leaves":                  {func(_, w *Want) { w.Ports[0].Endpoints = nil }, nil},
-		"UDP leaves":                  {func(old, _ *Want) { udp(old, 54, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
-		"UDP leaves, one of two":      {func(old, w *Want) { udp(old, 54, b, w.Ports[1].Endpoints[0]); udp(w, 54, w.Ports[1].Endpoints[0]) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
-		"UDP leaves, and is gone":     {func(old, w *Want) { udp(old, 54, b); w.Nodes[0].Attachments = nil }, []conntrack.Filter{{Servers: gone}}},
-		"UDP is published":            {func(_, w *Want) { udp(w, 54, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Port: 54}}},
-		"UDP has its first endpoint":  {func(old, w *Want) { udp(old, 54); udp(w, 54, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Port: 54}}},
-		"UDP has another endpoint":    {func(_, w *Want) { w.Ports[1].Endpoints = append([]Endpoint{b}, w.Ports[1].Endpoints...) }, nil},
-		"UDP is published, many":      {func(_, w *Want) { udp(w, 54, b); udp(w, 55, b); udp(w, 56, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP}}},
-		"UDP is published, to nobody": {func(_, w *Want) { udp(w, 54) }, nil},
-		"TCP is published":            {func(old, _ *Want) { old.Ports = old.Ports[1:] }, nil},
-		"a service's endpoint leaves": {func(_, w *Want) { desiredtest.PutServices(w, desiredtest.ExampleService(addr("10.88.0.10"))) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
-		"a service is gone": {func(old, w *Want) {
+		"nothing":        {func(_, _ *desired.Want) {}, nil},
+		"a task is gone": {func(_, w *desired.Want) { w.Nodes[0].Attachments = nil }, []conntrack.Filter{{Servers: gone}}},
+		"a node is down": {func(_, w *desired.Want) { w.Nodes = w.Nodes[1:] }, []conntrack.Filter{{Servers: gone}}},
+		"a task is new":  {func(old, _ *desired.Want) { old.Nodes[0].Attachments = nil }, nil},
+		"TCP leaves":     {func(_, w *desired.Want) { w.Ports[0].Endpoints = nil }, nil},
+		"UDP leaves":     {func(old, _ *desired.Want) { udp(old, 54, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
+		"UDP leaves, one of two": {func(old, w *desired.Want) {
+			udp(old, 54, b, w.Ports[1].Endpoints[0])
+			udp(w, 54, w.Ports[1].Endpoints[0])
+		}, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
+		"UDP leaves, and is gone":    {func(old, w *desired.Want) { udp(old, 54, b); w.Nodes[0].Attachments = nil }, []conntrack.Filter{{Servers: gone}}},
+		"UDP is published":           {func(_, w *desired.Want) { udp(w, 54, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Port: 54}}},
+		"UDP has its first endpoint": {func(old, w *desired.Want) { udp(old, 54); udp(w, 54, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Port: 54}}},
+		"UDP has another endpoint": {func(_, w *desired.Want) {
+			w.Ports[1].Endpoints = append([]desired.Endpoint{b}, w.Ports[1].Endpoints...)
+		}, nil},
+		"UDP is published, many":      {func(_, w *desired.Want) { udp(w, 54, b); udp(w, 55, b); udp(w, 56, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP}}},
+		"UDP is published, to nobody": {func(_, w *desired.Want) { udp(w, 54) }, nil},
+		"TCP is published":            {func(old, _ *desired.Want) { old.Ports = old.Ports[1:] }, nil},
+		"a service's endpoint leaves": {func(_, w *desired.Want) { desiredtest.PutServices(w, desiredtest.ExampleService(addr("10.88.0.10"))) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
+		"a service is gone": {func(old, w *desired.Want) {
 			desiredtest.PutServices(old, desiredtest.ExampleService(gone...))
 			w.Services = desiredtest.Services()
 		}, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
-		"a service is new": {func(old, _ *Want) { old.Services = desiredtest.Services() }, nil},
+		"a service is new": {func(old, _ *desired.Want) { old.Services = desiredtest.Services() }, nil},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			old, w := desiredtest.Example(), desiredtest.Example()
 			tt.change(old, w)
-			now := newStale(w, nil)
-			now.before = newStale(old, nil)
-			got := now.moved()
+			now := newClassifier(w, nil)
+			now.before = newClassifier(old, nil)
+			got := now.filters()
 			for _, f := range got {
 				slices.SortFunc(f.Servers, netip.Addr.Compare)
 			}
@@ -182,9 +187,11 @@ func TestConnected(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			if got := connected(tt.flow); got != tt.want {
+			if got := isConnected(tt.flow); got != tt.want {
 				t.Errorf("connected is %t, want %t", got, tt.want)
 			}
 		})
 	}
 }
+
+func addr(s string) netip.Addr { return netip.MustParseAddr(s) }

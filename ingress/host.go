@@ -1,0 +1,140 @@
+package ingress
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net/netip"
+	"reflect"
+	"slices"
+
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/hostnet"
+	"github.com/muster/muster/ingress/internal/kernel"
+	"github.com/muster/muster/ingress/internal/reserved"
+)
+
+// Nearby is a host network: a network that this host reaches without the cluster.
+type Nearby = hostnet.Network
+
+// NearbyNetworks lists the networks of the host's addresses and routes, excluding default routes
+// and the data plane's own. It uses the network namespace of the calling thread.
+func NearbyNetworks() ([]Nearby, error) {
+	k, err := kernel.Open()
+	if err != nil {
+		return nil, err
+	}
+	defer k.Close()
+	return hostnet.List(k)
+}
+
+// Overlaps compares task networks with host networks. conflicts reports the overlaps that make
+// hosts unreachable. wider reports routed networks that contain a task network; this node cannot
+// determine whether any host uses that range.
+func Overlaps(tasks []netip.Prefix, near []Nearby) (conflicts, wider error) {
+	return hostnet.Overlaps(tasks, near)
+}
+
+// excludeOverlapping returns the Want without the networks that overlap host networks (see hostnet.Excluded), and makes
+// Attach reject tasks in them. It inspects the host only if full is set or the networks have
+// changed.
+func excludeOverlapping(p *Plane, k *kernel.Handle, w *Want, full bool) (*Want, error) {
+	if !full && p.known != nil && reflect.DeepEqual(w.Networks, p.networks) {
+		return desired.WithoutNetworks(w, p.tasks.ExcludedNetworks()), nil
+	}
+	out, err := findOverlapping(p, k, w)
+	if err != nil {
+		return nil, err
+	}
+	p.tasks.SetExcluded(out)
+	p.networks = w.Networks
+	return desired.WithoutNetworks(w, out), nil
+}
+
+// findOverlapping inspects the host and returns the networks that must not be programmed, with the
+// reasons.
+func findOverlapping(p *Plane, k *kernel.Handle, w *Want) (map[string]error, error) {
+	near, err := hostnet.List(k)
+	if err != nil {
+		return nil, err
+	}
+	return hostnet.Excluded(w, slices.Concat(w.Tasks, p.tasks.All()), near), nil
+}
+
+// Neighbourhood checks the host's own networks against its data plane.
+type Neighbourhood struct{ Plane *Plane }
+
+// Overlapping reports the host networks that overlap cluster networks; see [Overlaps].
+func (n Neighbourhood) Overlapping(context.Context) error {
+	conflicts, _, err := n.overlaps()
+	return errors.Join(err, conflicts)
+}
+
+// LeftOut reports the cluster networks that this node does not program because they overlap host
+// networks.
+func (n Neighbourhood) LeftOut(context.Context) error {
+	var lines []error
+	out := n.Plane.tasks.ExcludedNetworks()
+	for _, id := range slices.Sorted(maps.Keys(out)) {
+		lines = append(lines, out[id])
+	}
+	return errors.Join(lines...)
+}
+
+// Covering reports the host routes that cover a smaller cluster network; see [Overlaps].
+func (n Neighbourhood) Covering(context.Context) error {
+	_, wider, err := n.overlaps()
+	return errors.Join(err, wider)
+}
+
+func (n Neighbourhood) overlaps() (conflicts, wider, err error) {
+	w := n.Plane.want.Load()
+	if w == nil {
+		return nil, nil, nil
+	}
+	w = desired.WithoutNetworks(w, n.Plane.tasks.ExcludedNetworks())
+	var tasks []netip.Prefix
+	for _, network := range w.Networks {
+		tasks = append(tasks, network.Subnets...)
+	}
+	var near []Nearby
+	err = n.Plane.in(func(k *kernel.Handle) (err error) {
+		near, err = hostnet.List(k)
+		return err
+	})
+	conflicts, wider = Overlaps(tasks, near)
+	return conflicts, wider, err
+}
+
+// TaskMTU returns the plain and the encrypted MTU, in bytes, between tasks on this host and on
+// other hosts over the given data-path address. It uses the network namespace of the calling
+// thread.
+func TaskMTU(underlay netip.Addr) (plain, encrypted int, err error) {
+	k, err := kernel.Open()
+	if err != nil {
+		return 0, 0, err
+	}
+	defer k.Close()
+	dev, err := k.Underlay(underlay)
+	if err != nil {
+		return 0, 0, err
+	}
+	plain = dev.MTU - reserved.Overhead(underlay)
+	return plain, plain - reserved.EncryptedOverhead, nil
+}
+
+// HostAddr returns the address at which tasks reach their node, given its data-path address
+// and index. In a task a loopback address is the task's own, so the tunnel address replaces it.
+func HostAddr(underlay netip.Addr, index uint32) netip.Addr {
+	if underlay.IsLoopback() {
+		return reserved.Tunnel4(index)
+	}
+	return underlay
+}
+
+// NodeAddrs returns at most 16 of this host's source addresses other than the data-path address,
+// and at most 64 of its networks; see [hostnet.NodeAddrs]. It uses the network namespace of the
+// calling thread.
+func NodeAddrs(underlay netip.Addr) (addrs []netip.Addr, networks []netip.Prefix, err error) {
+	return hostnet.NodeAddrs(underlay)
+}

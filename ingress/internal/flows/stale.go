@@ -1,0 +1,258 @@
+// Package flows deletes the conntrack entries that a desired state makes stale, and counts the open
+// connections of tasks.
+package flows
+
+import (
+	"errors"
+	"maps"
+	"net/netip"
+	"reflect"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/ingress/conntrack"
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/kernel"
+	"github.com/muster/muster/ingress/internal/netstate"
+	"github.com/muster/muster/ingress/internal/set"
+	"github.com/muster/muster/ingress/ruleset"
+)
+
+// DeleteStale deletes the conntrack entries that became stale when the kernel changed from old to
+// the Want that latest returns. Their clients then fail immediately instead of waiting for
+// responses. If old is nil, it checks all entries.
+func DeleteStale(k *kernel.Handle, old *desired.Want, latest func() *desired.Want) error {
+	local, err := kernel.LocalAddrs(k)
+	if err != nil {
+		return err
+	}
+	w := latest()
+	now, filters := newClassifier(w, local), []conntrack.Filter{{}}
+	if old != nil {
+		now.before = newClassifier(old, local)
+		filters = now.filters()
+	}
+	c, err := conntrack.Dial()
+	if err != nil {
+		return err
+	}
+	// Closing any netfilter socket blocks until the objects that the change deleted are freed; see
+	// ruleset.Apply.
+	defer func() { go c.Close() }()
+	for _, f := range filters {
+		var flows []conntrack.Flow
+		err := c.Each(f, func(f *conntrack.Flow) {
+			if now.isStale(f) {
+				flows = append(flows, f.Keep())
+			}
+		})
+		if err != nil {
+			return err
+		}
+		if is := latest(); is != w && len(flows) > 0 { // tasks may have been added meanwhile
+			now = newClassifier(is, local)
+			flows = slices.DeleteFunc(flows, func(f conntrack.Flow) bool { return !now.isStale(&f) })
+		}
+		for _, f := range flows {
+			if err := c.Delete(f); err != nil && !errors.Is(err, unix.ENOENT) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// classifier decides which flows are stale.
+type classifier struct {
+	subnets []netip.Prefix
+	tasks   map[netip.Addr]bool
+	// endpoints holds the endpoints of each published UDP port, and virtual those of each VIP.
+	endpoints map[desired.PortKey]map[netip.AddrPort]bool
+	virtual   map[netip.Addr]map[netip.Addr]bool
+	local     map[netip.Addr]bool
+	ports     map[desired.PortKey]desired.Port
+	guards    map[netip.Addr]desired.Guard
+	// before is the previous state, or nil if it is unknown. Both states may come from a change, in
+	// which case anything that they omit is unchanged.
+	before *classifier
+}
+
+func newClassifier(w *desired.Want, local map[netip.Addr]bool) *classifier {
+	s := &classifier{
+		subnets: desired.AllSubnets(w), tasks: make(map[netip.Addr]bool), local: local,
+		endpoints: make(map[desired.PortKey]map[netip.AddrPort]bool), virtual: make(map[netip.Addr]map[netip.Addr]bool),
+		ports: make(map[desired.PortKey]desired.Port), guards: desired.PoliciesByAddr(w),
+	}
+	for _, p := range w.Ports {
+		s.ports[desired.KeyOf(p)] = p
+	}
+	for _, t := range w.Tasks {
+		for _, a := range desired.TaskAddrs(t) {
+			s.tasks[a.Unmap()] = true
+		}
+	}
+	for _, n := range w.Nodes {
+		for _, a := range desired.NodeTaskAddrs(n) {
+			s.tasks[a.Unmap()] = true
+		}
+	}
+	for _, v6 := range []bool{false, true} {
+		for key, list := range desired.PortEndpoints(w, v6) {
+			if key.Protocol != unix.IPPROTO_UDP {
+				continue
+			}
+			for _, e := range list {
+				if s.endpoints[key] == nil {
+					s.endpoints[key] = make(map[netip.AddrPort]bool)
+				}
+				s.endpoints[key][e] = true
+			}
+		}
+		for virtual, list := range desired.VIPEndpoints(w, v6) {
+			s.virtual[virtual] = make(map[netip.Addr]bool, len(list))
+			for _, e := range list {
+				s.virtual[virtual][e] = true
+			}
+		}
+	}
+	return s
+}
+
+// filters returns filters for the flows that may have become stale since before: flows to removed
+// tasks, UDP flows to former endpoints, flows to newly published ports, and flows to ports whose
+// allowed clients changed.
+func (s *classifier) filters() (filters []conntrack.Filter) {
+	gone := make(set.Set[netip.Addr])
+	for a := range s.before.tasks {
+		if !s.tasks[a] {
+			gone.Add(a)
+		}
+	}
+	if len(gone) > 0 {
+		filters = append(filters, conntrack.Filter{Servers: slices.Collect(maps.Keys(gone))})
+	}
+	left := make(set.Set[netip.Addr])
+	for key, endpoints := range s.before.endpoints {
+		for e := range endpoints {
+			if !s.endpoints[key][e] {
+				left.Add(e.Addr())
+			}
+		}
+	}
+	for virtual, endpoints := range s.before.virtual {
+		for e := range endpoints {
+			if !s.virtual[virtual][e] {
+				left.Add(e)
+			}
+		}
+	}
+	if still := left.Minus(gone); len(still) > 0 {
+		filters = append(filters, conntrack.Filter{Protocol: unix.IPPROTO_UDP, Servers: still})
+	}
+	for key, p := range s.ports {
+		if before, ok := s.before.ports[key]; ok && !desired.SameLimits(p, before) {
+			filters = append(filters, conntrack.Filter{Protocol: key.Protocol, Port: key.Port})
+		}
+	}
+	var guards []netip.Addr
+	for task, g := range s.guards {
+		if !reflect.DeepEqual(g, s.before.guards[task]) {
+			guards = append(guards, task)
+		}
+	}
+	if len(guards) > 0 {
+		filters = append(filters, conntrack.Filter{Servers: guards})
+	}
+	return append(filters, s.newPorts()...)
+}
+
+// newPorts returns filters for the UDP flows of ports that just got their first endpoints. It
+// returns one filter per port if there are few, and otherwise one for all UDP flows.
+func (s *classifier) newPorts() (filters []conntrack.Filter) {
+	const few = 2
+	for key, endpoints := range s.endpoints {
+		if len(endpoints) > 0 && len(s.before.endpoints[key]) == 0 {
+			filters = append(filters, conntrack.Filter{Protocol: unix.IPPROTO_UDP, Port: key.Port})
+		}
+	}
+	if len(filters) > few {
+		return []conntrack.Filter{{Protocol: unix.IPPROTO_UDP}}
+	}
+	return filters
+}
+
+// isStale reports whether a flow is stale: its task is gone, or its client may no longer reach the
+// published port or the task. UDP flows never expire while the client keeps sending. A UDP flow is
+// therefore also stale if its task should get no more traffic, or if it goes to the node itself and
+// predates the published port.
+func (s *classifier) isStale(f *conntrack.Flow) bool {
+	server, called, port := f.Server.Addr(), f.Called.Addr(), desired.PortKey{Protocol: f.Protocol, Port: f.Called.Port()}
+	switch {
+	case isClosed(f):
+		return false
+	case s.isGone(server):
+		return true
+	case s.local[called] && called != server && s.isTaskAddr(server) && !desired.PortAllows(s.ports[port], f.Client, called):
+		return true
+	case s.isDenied(f):
+		return true
+	case f.Protocol != unix.IPPROTO_UDP:
+		return false
+	case s.local[called] && called == server:
+		return len(s.endpoints[port]) > 0
+	case s.local[called]:
+		return (s.before == nil || s.before.endpoints[port] != nil) && s.isTaskAddr(server) && !s.endpoints[port][f.Server]
+	default: // in a direct call to a task, called equals server
+		return (s.before == nil || s.before.virtual[called] != nil) && called != server && s.isTaskAddr(called) && !s.virtual[called][server]
+	}
+}
+
+// isDenied reports whether the flow goes to a task in its network from a client that the policy
+// denies. The node itself is always allowed, for example for health checks.
+func (s *classifier) isDenied(f *conntrack.Flow) bool {
+	g := s.guards[f.Server.Addr()]
+	return len(g.Callers) > 0 && !s.local[f.Client] && !desired.PolicyAllows(g, f.Client, desired.Listener{Protocol: f.Protocol, Port: f.Called.Port()})
+}
+
+// isGone reports whether the address no longer belongs to a task.
+func (s *classifier) isGone(a netip.Addr) bool {
+	if s.before == nil {
+		return s.isTaskAddr(a) && !s.tasks[a]
+	}
+	return s.before.tasks[a] && !s.tasks[a]
+}
+
+// isClosed reports whether the flow is a TCP connection that both sides have closed. Clients that
+// connect for each request leave many thousands of these, and a new connection from the same port
+// replaces each one. That does not apply to a connection that the server reset before the kernel
+// was configured to delete such entries (planForwarding).
+func isClosed(f *conntrack.Flow) bool { return f.TCPState == conntrack.TCPTimeWait }
+
+func (s *classifier) isTaskAddr(a netip.Addr) bool {
+	for _, p := range s.subnets {
+		if p.Contains(a) {
+			return true
+		}
+	}
+	return false
+}
+
+// MayBeStale reports whether the changes remove a task or an endpoint, or publish a port, so that
+// flows may have become stale.
+func MayBeStale(have, want *netstate.State, tables netstate.TableChanges) bool {
+	if len(have.Routes.Minus(want.Routes)) > 0 {
+		return true
+	}
+	for _, c := range tables {
+		if c.Rebuild != "" || len(c.AddElements[ruleset.Ports])+len(c.AddElements[ruleset.Guarded]) > 0 {
+			return true
+		}
+		for _, name := range []string{ruleset.Endpoints, ruleset.VirtualEndpoints, ruleset.Hairpin, ruleset.PortClients, ruleset.PortAddresses, ruleset.Callers} {
+			if len(c.DelElements[name]) > 0 {
+				return true
+			}
+		}
+	}
+	return false
+}

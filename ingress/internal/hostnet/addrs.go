@@ -1,0 +1,54 @@
+package hostnet
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/muster/muster/ingress/internal/reserved"
+)
+
+// maxNodeAddrs is the maximum number of addresses that a node reports. Other nodes store each
+// address once for each of the node's tasks.
+const maxNodeAddrs = 16
+
+// maxNodeNetworks limits the networks reported by a host with very many bridges.
+const maxNodeNetworks = 64
+
+// NodeAddrs returns the sorted source addresses, other than the data-path address, that this host's
+// processes may use to reach other nodes. It returns at most 16, and excludes loopback, link-local
+// and data plane addresses. It also returns at most 64 networks: those that contain these addresses
+// and the data-path address. It uses the network namespace of the calling thread.
+func NodeAddrs(underlay netip.Addr) (addrs []netip.Addr, networks []netip.Prefix, err error) {
+	devices, err := net.Interfaces()
+	if err != nil {
+		return nil, nil, fmt.Errorf("list devices: %w", err)
+	}
+	for _, dev := range devices {
+		if reserved.IsDevice(dev.Name) {
+			continue
+		}
+		list, err := dev.Addrs()
+		if err != nil {
+			continue // the device was just removed
+		}
+		for _, a := range list {
+			p, err := netip.ParsePrefix(a.String())
+			if err != nil || !p.Addr().IsGlobalUnicast() {
+				continue
+			}
+			if p.Addr() != underlay {
+				addrs = append(addrs, p.Addr())
+			}
+			if !p.IsSingleIP() {
+				networks = append(networks, p.Masked())
+			}
+		}
+	}
+	slices.SortFunc(addrs, netip.Addr.Compare)
+	slices.SortFunc(networks, func(a, b netip.Prefix) int { return cmp.Or(a.Addr().Compare(b.Addr()), a.Bits()-b.Bits()) })
+	addrs, networks = slices.Compact(addrs), slices.Compact(networks)
+	return addrs[:min(len(addrs), maxNodeAddrs)], networks[:min(len(networks), maxNodeNetworks)], nil
+}

@@ -1,0 +1,156 @@
+// Package hostnet lists the host's own addresses and networks, and finds their overlaps with
+// cluster networks.
+package hostnet
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/kernel"
+	"github.com/muster/muster/ingress/internal/reserved"
+	"github.com/muster/muster/ingress/internal/set"
+)
+
+// Network is a host network: a network that this host reaches without the cluster.
+type Network struct {
+	Prefix netip.Prefix
+	// Device is the outgoing device, or empty if there are several.
+	Device string
+	// Own is set if the host has an address in the network.
+	Own bool
+}
+
+// String returns the network in human-readable form.
+func (n Network) String() string {
+	if n.Device == "" {
+		return n.Prefix.String()
+	}
+	return fmt.Sprintf("%s (%s)", n.Prefix, n.Device)
+}
+
+func List(k *kernel.Handle) ([]Network, error) {
+	links, err := kernel.RetryDump(k.Netlink.LinkList)
+	if err != nil {
+		return nil, fmt.Errorf("list devices: %w", err)
+	}
+	names := make(map[int]string)
+	for _, l := range links {
+		names[l.Attrs().Index] = l.Attrs().Name
+	}
+	addrs, err := kernel.ListAddrs(k.Netlink, nil)
+	if err != nil {
+		return nil, fmt.Errorf("list addresses: %w", err)
+	}
+	routes, err := kernel.ListRoutes(k)
+	if err != nil {
+		return nil, err
+	}
+	var list []Network
+	for _, a := range addrs {
+		list = append(list, Network{Prefix: cidr.FromIPNet(a.IPNet), Device: names[a.LinkIndex], Own: true})
+	}
+	for _, r := range routes {
+		if r.Kind == unix.RTN_UNICAST && r.Protocol != reserved.RouteProtocol {
+			list = append(list, Network{Prefix: r.Dst, Device: names[r.Link]})
+		}
+	}
+	return external(list), nil
+}
+
+// external removes duplicates and entries that are not external networks.
+func external(list []Network) (kept []Network) {
+	seen := make(map[netip.Prefix]bool)
+	for _, n := range list {
+		a := n.Prefix.Addr()
+		n.Prefix = n.Prefix.Masked()
+		if reserved.IsDevice(n.Device) || n.Prefix.Bits() <= 0 || a.IsLoopback() || a.IsMulticast() || a.Is6() && a.IsLinkLocalUnicast() || seen[n.Prefix] {
+			continue
+		}
+		seen[n.Prefix] = true
+		kept = append(kept, n)
+	}
+	return kept
+}
+
+// Overlaps compares task networks with host networks. conflicts reports the overlaps that make
+// hosts unreachable. wider reports routed networks that contain a task network; this node cannot
+// determine whether any host uses that range.
+func Overlaps(tasks []netip.Prefix, near []Network) (conflicts, wider error) {
+	var both [2][]error
+	for _, n := range near {
+		for _, t := range tasks {
+			switch {
+			case !n.Prefix.Overlaps(t):
+			case n.conflictsWith(t):
+				both[0] = append(both[0], overlapError("the tasks' "+t.String(), n))
+			default:
+				both[1] = append(both[1], overlapError("the tasks' "+t.String(), n))
+			}
+		}
+		if inTunnel(n.Prefix) {
+			both[0] = append(both[0], overlapError("what nodes have in the tunnel", n))
+		}
+	}
+	return errors.Join(both[0]...), errors.Join(both[1]...)
+}
+
+// conflictsWith reports whether hosts in the network become unreachable while tasks use the subnet. For a
+// wider route, this node cannot determine whether any host is affected.
+func (n Network) conflictsWith(subnet netip.Prefix) bool {
+	return n.Prefix.Overlaps(subnet) && (n.Own || n.Prefix.Bits() >= subnet.Bits())
+}
+
+func overlapError(with string, n Network) error {
+	return fmt.Errorf("this machine's %s overlaps with %s: what is there cannot be reached from here while a task has its address; "+
+		"move the machine to other addresses, or found the cluster with another --default-addr-pool", n.describe(), with)
+}
+
+// describe describes the network as one of the host's networks or routes.
+func (n Network) describe() string {
+	if n.Own {
+		return "network " + n.String()
+	}
+	return "route to " + n.String()
+}
+
+// Excluded returns the networks that a host must not program, with the reasons: they overlap host
+// networks, and none of the tasks is attached to them.
+func Excluded(w *desired.Want, tasks []desired.Task, near []Network) map[string]error {
+	used := make(set.Set[string])
+	for _, t := range tasks {
+		for _, a := range t.Attachments {
+			used.Add(a.Network)
+		}
+	}
+	out := make(map[string]error)
+	for _, network := range w.Networks {
+		if network.Ingress || used.Has(network.ID) {
+			continue
+		}
+		for _, subnet := range network.Subnets {
+			if i := slices.IndexFunc(near, func(n Network) bool { return n.conflictsWith(subnet) }); i >= 0 {
+				out[network.ID] = fmt.Errorf("this machine's %s overlaps with %s of network %s: no task of that can run here; "+
+					"move the machine to other addresses, or make the network anew with another --subnet",
+					near[i].describe(), subnet, cmp.Or(network.Name, network.ID))
+			}
+		}
+	}
+	return out
+}
+
+// inTunnel reports whether the network lies inside the nodes' tunnel address ranges. The whole of
+// 169.254.0.0/16, which many hosts have, does not count, because nodes have more specific routes.
+// Cloud metadata ranges do not count either.
+func inTunnel(p netip.Prefix) bool {
+	if p.Bits() >= 24 && p.Addr().Is4() && slices.Contains([]byte{169, 170}, p.Addr().As4()[2]) {
+		return false // see Tunnel4
+	}
+	return slices.ContainsFunc(reserved.TunnelRanges(), func(t netip.Prefix) bool { return t.Overlaps(p) && p.Bits() >= t.Bits() })
+}

@@ -1,0 +1,27 @@
+package kernel
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/vishvananda/netlink"
+)
+
+// TestRetryDump checks that an interrupted netlink dump is retried.
+func TestRetryDump(t *testing.T) {
+	asked := 0
+	list := func() ([]int, error) {
+		if asked++; asked < 4 {
+			return []int{1}, netlink.ErrDumpInterrupted
+		}
+		return []int{1, 2}, nil
+	}
+	if got, err := RetryDump(list); err != nil || !slices.Equal(got, []int{1, 2}) || asked != 4 {
+		t.Errorf("%v, %v after %d lists", got, err, asked)
+	}
+	asked = -100
+	if _, err := RetryDump(list); !errors.Is(err, netlink.ErrDumpInterrupted) {
+		t.Errorf("a list that never stands still: %v", err)
+	}
+}

@@ -1,0 +1,102 @@
+package kernel
+
+import (
+	"encoding/binary"
+	"fmt"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/ingress/dump"
+	"github.com/muster/muster/ingress/internal/netstate"
+)
+
+// listedRoute is a route from a kernel dump, regardless of its owner.
+type listedRoute struct {
+	netstate.Route
+	Link           int // 0 for a multipath route
+	Protocol, Kind uint8
+}
+
+// ListRoutes lists the routes of all tables. It caches them for one pass, because there is a route
+// for every task in the cluster.
+func ListRoutes(k *Handle) ([]listedRoute, error) {
+	if k.routes != nil {
+		return k.routes, nil
+	}
+	list, err := RetryDump(dumpRoutes)
+	if err != nil {
+		return nil, fmt.Errorf("list routes: %w", err)
+	}
+	k.routes = list
+	return list, nil
+}
+
+func dumpRoutes() (list []listedRoute, err error) {
+	c, err := dump.Dial(unix.NETLINK_ROUTE)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	interrupted, err := c.Each(unix.RTM_GETROUTE, make([]byte, unix.SizeofRtMsg), func(_ uint16, data []byte) {
+		if r, ok := ParseRoute(data); ok {
+			list = append(list, r)
+		}
+	})
+	if interrupted && err == nil {
+		err = netlink.ErrDumpInterrupted
+	}
+	return list, err
+}
+
+// ParseRoute parses a route message. ok is false if the route is neither IPv4 nor IPv6, or is a
+// cached clone of another route.
+func ParseRoute(data []byte) (r listedRoute, ok bool) {
+	if len(data) < unix.SizeofRtMsg || binary.NativeEndian.Uint32(data[8:])&unix.RTM_F_CLONED != 0 { // rtm_flags
+		return r, false
+	}
+	var dst netip.Addr
+	switch data[0] { // rtm_family
+	case unix.AF_INET:
+		dst = netip.IPv4Unspecified()
+	case unix.AF_INET6:
+		dst = netip.IPv6Unspecified()
+	default:
+		return r, false
+	}
+	r.Table, r.Protocol, r.Kind = uint32(data[4]), data[5], data[7] // rtm_table, rtm_protocol, rtm_type
+	for a, rest, more := dump.Next(data[unix.SizeofRtMsg:]); more; a, rest, more = dump.Next(rest) {
+		switch a.Kind {
+		case unix.RTA_DST:
+			dst, _ = netip.AddrFromSlice(a.Data)
+		case unix.RTA_GATEWAY:
+			r.Via, _ = netip.AddrFromSlice(a.Data)
+		case unix.RTA_TABLE:
+			r.Table = uint32Of(a.Data)
+		case unix.RTA_OIF:
+			r.Link = int(uint32Of(a.Data))
+		case unix.RTA_METRICS:
+			r.MTU = mtuOf(a.Data)
+		}
+	}
+	r.Dst = netip.PrefixFrom(dst, int(data[1])) // rtm_dst_len
+	return r, r.Dst.IsValid()
+}
+
+// mtuOf returns the MTU among the metrics of a route, 0 if there is none.
+func mtuOf(metrics []byte) int {
+	for a, rest, more := dump.Next(metrics); more; a, rest, more = dump.Next(rest) {
+		if a.Kind == unix.RTAX_MTU {
+			return int(uint32Of(a.Data))
+		}
+	}
+	return 0
+}
+
+func uint32Of(b []byte) uint32 {
+	if len(b) != 4 {
+		return 0
+	}
+	return binary.NativeEndian.Uint32(b)
+}

@@ -1,0 +1,192 @@
+// Package pathmtu measures the path MTU to other nodes with echo requests through the tunnel, and
+// schedules these surveys.
+package pathmtu
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/muster/muster/ingress/echo"
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/reserved"
+	"github.com/muster/muster/ingress/namespace"
+)
+
+// SmallEcho is the size of a packet that every path carries, in bytes.
+const SmallEcho = 100
+
+// surveyPeriod limits the interval between surveys of a node, which doubles after each survey.
+const surveyPeriod = 5 * time.Minute
+
+// Apply returns the Want with the discovered path MTUs, which are keyed by underlay address.
+func Apply(w *desired.Want, mtus map[netip.Addr]int) *desired.Want {
+	next := *w
+	next.Nodes = slices.Clone(w.Nodes)
+	for i, n := range next.Nodes {
+		next.Nodes[i].PathMTU = mtus[n.Underlay]
+	}
+	return &next
+}
+
+// Schedule records when each node was first seen and when its path is surveyed next, by
+// underlay address.
+type Schedule map[netip.Addr]struct{ since, next time.Time }
+
+// Due returns the nodes that are due for a survey, and deletes the entries of removed nodes.
+func (s *Schedule) Due(nodes []desired.Node, now time.Time) (due []desired.Node) {
+	next := make(Schedule, len(nodes))
+	for _, n := range nodes {
+		turn, known := (*s)[n.Underlay]
+		if !known {
+			turn.since = now
+		}
+		if !now.Before(turn.next) {
+			due, turn.next = append(due, n), now.Add(min(now.Sub(turn.since), surveyPeriod))
+		}
+		next[n.Underlay] = turn
+	}
+	*s = next
+	return due
+}
+
+// Result classifies nodes by the packet sizes that their tunnel carries.
+type Result struct {
+	Silent, Narrow, Wide []desired.Node
+	// MTUs is the result of largest for each narrow node.
+	MTUs []int
+}
+
+// Survey probes nodes with small packets and with packets of mtu bytes.
+func Survey(ctx context.Context, netns string, w *desired.Want, nodes []desired.Node, mtu int) (s Result, err error) {
+	err = namespace.In(netns, func() error {
+		small, err := ping(ctx, w, nodes, SmallEcho)
+		if err != nil {
+			return err
+		}
+		answering := filter(nodes, small)
+		full, err := ping(ctx, w, answering, mtu)
+		if err != nil {
+			return err
+		}
+		s = Result{Silent: filter(nodes, invert(small)), Narrow: filter(answering, invert(full)), Wide: filter(answering, full)}
+		s.MTUs, err = largest(ctx, s.Narrow, mtu)
+		return err
+	})
+	return s, err
+}
+
+// Update returns the MTUs of the narrow paths to all nodes after a survey of some. A node that did
+// not respond keeps its previous value.
+func (s Result) Update(before map[netip.Addr]int, all []desired.Node) map[netip.Addr]int {
+	mtus := make(map[netip.Addr]int)
+	for _, n := range all {
+		if mtu, ok := before[n.Underlay]; ok {
+			mtus[n.Underlay] = mtu
+		}
+	}
+	for _, n := range s.Wide {
+		delete(mtus, n.Underlay)
+	}
+	for i, n := range s.Narrow {
+		if s.MTUs[i] > 0 {
+			mtus[n.Underlay] = s.MTUs[i]
+		}
+	}
+	return mtus
+}
+
+// largest returns, for each node, the largest packet below size that the node itself replies to, in
+// bytes. It returns 0 if there is no reply, for example because the node's firewall drops its
+// input.
+func largest(ctx context.Context, nodes []desired.Node, size int) ([]int, error) {
+	const parts = 16 // divisions of the remaining range in each round
+	most, less, step := make([]int, len(nodes)), slices.Repeat([]int{size}, len(nodes)), make([]int, len(nodes))
+	for {
+		var echoes []echo.Request
+		var of []int // node of each echo
+		for i, n := range nodes {
+			step[i] = max(1, (less[i]-most[i])/parts)
+			for s := most[i] + step[i]; s < less[i]; s += step[i] {
+				echoes, of = append(echoes, echo.Request{To: reserved.Tunnel4(n.Index), Size: s}), append(of, i)
+			}
+		}
+		if len(echoes) == 0 {
+			return most, nil
+		}
+		got, err := echo.Answered(ctx, echoes)
+		if err != nil {
+			return nil, err
+		}
+		for j, i := range of {
+			if got[j] {
+				most[i] = max(most[i], echoes[j].Size)
+			}
+		}
+		for i := range nodes {
+			if less[i] = min(less[i], most[i]+step[i]); most[i] == 0 {
+				less[i] = 0 // no replies
+			}
+		}
+	}
+}
+
+// filter returns the nodes for which yes is true.
+func filter(nodes []desired.Node, yes []bool) (list []desired.Node) {
+	for i, n := range nodes {
+		if yes[i] {
+			list = append(list, n)
+		}
+	}
+	return list
+}
+
+func invert(list []bool) []bool {
+	inverse := make([]bool, len(list))
+	for i, v := range list {
+		inverse[i] = !v
+	}
+	return inverse
+}
+
+// ping reports for each node whether it replies to packets of size bytes. Nodes that do not
+// reply are probed again at an address that no task has. Their kernel's ICMP unreachable error
+// returns over the same path, even if their firewall drops input to the node itself. This is only a
+// fallback, because kernels rate-limit these errors.
+func ping(ctx context.Context, w *desired.Want, nodes []desired.Node, size int) ([]bool, error) {
+	var echoes []echo.Request
+	for _, n := range nodes {
+		echoes = append(echoes, echo.Request{To: reserved.Tunnel4(n.Index), Size: size})
+	}
+	carry, err := echo.Answered(ctx, echoes)
+	to, ok := unusedAddr(w)
+	if err != nil || !ok || !slices.Contains(carry, false) {
+		return carry, err
+	}
+	var again []echo.Request
+	var which []int
+	for i, n := range nodes {
+		if !carry[i] {
+			again, which = append(again, echo.Request{To: to, Mark: reserved.NodeMark(n.Index), Size: size}), append(which, i)
+		}
+	}
+	late, err := echo.Answered(ctx, again)
+	for i, ok := range late {
+		carry[which[i]] = ok
+	}
+	return carry, err
+}
+
+// unusedAddr returns the last IPv4 address of the first network, which no task gets.
+func unusedAddr(w *desired.Want) (netip.Addr, bool) {
+	list := desired.Subnets(w, false)
+	if len(list) == 0 {
+		return netip.Addr{}, false
+	}
+	a := list[0].Addr().As4()
+	for bit := list[0].Bits(); bit < 32; bit++ {
+		a[bit/8] |= 0x80 >> (bit % 8)
+	}
+	return netip.AddrFrom4(a), true
+}

@@ -1,0 +1,238 @@
+// Package probe diagnoses a node's network. It tests the tunnels, remote tasks, forwarding and host
+// ports, and reports the problems as findings.
+package probe
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/kernel"
+	"github.com/muster/muster/ingress/internal/listeners"
+	"github.com/muster/muster/ingress/internal/pathmtu"
+	"github.com/muster/muster/ingress/internal/reserved"
+	"github.com/muster/muster/ingress/internal/sysctl"
+	"github.com/muster/muster/ingress/namespace"
+	"github.com/muster/muster/ingress/wireguard"
+)
+
+const (
+	// dialTimeout limits how long a task may take to accept a connection.
+	dialTimeout = 2 * time.Second
+	// refusalTime is how long to wait for the rejection of a datagram.
+	refusalTime = 300 * time.Millisecond
+	// dials is the number of tasks that are probed concurrently. maxFindings limits the reported
+	// lines.
+	dials       = 16
+	maxFindings = 50
+)
+
+// Prober probes the paths of a node's desired state.
+type Prober struct {
+	// Netns is the path of the node's network namespace; empty for that of the process.
+	Netns string
+	Want  *desired.Want
+	// Port is the UDP port of VXLAN if the Want has none.
+	Port int
+	// MTU returns the MTU of the overlay, or 0 if it does not exist yet.
+	MTU func() int
+	// SilentPeers returns the WireGuard peers that do not respond.
+	SilentPeers func() []wireguard.Key
+	// Lock acquires exclusive access to the kernel state.
+	Lock func(context.Context) (release func(), err error)
+}
+
+// Run runs all probes and returns their findings, at most maxFindings and a count of the rest.
+func (p Prober) Run(ctx context.Context) (findings []Finding) {
+	for _, look := range []func(context.Context) ([]Finding, error){p.tunnels, p.encrypted, p.tasks, p.devices} {
+		found, err := look(ctx)
+		findings = appendError(append(findings, found...), err)
+	}
+	for _, look := range []func(context.Context) error{p.Firewall, p.Shadowed} {
+		findings = appendError(findings, look(ctx))
+	}
+	if more := len(findings) - maxFindings; more > 0 {
+		findings = append(findings[:maxFindings], Finding{Text: fmt.Sprintf("and %d more", more)})
+	}
+	return findings
+}
+
+// Paths probes the tunnels and the firewall.
+func (p Prober) Paths(ctx context.Context) []Finding {
+	found, err := p.tunnels(ctx)
+	return appendError(appendError(found, err), p.Firewall(ctx))
+}
+
+// tunnels probes each node through the tunnel.
+func (p Prober) tunnels(ctx context.Context) (findings []Finding, err error) {
+	w, mtu := p.Want, p.MTU()
+	if mtu == 0 {
+		return nil, nil // there is no tunnel yet
+	}
+	found, err := pathmtu.Survey(ctx, p.Netns, w, w.Nodes, mtu)
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range found.Silent {
+		if desired.AllEncrypted(w.Networks) {
+			continue // see encrypted
+		}
+		text := fmt.Sprintf("node %s does not answer through the tunnel: UDP port %d is closed on the way between %s and it, or open to packets of the state NEW alone, which these are not (UNTRACKED), or its data plane does not work",
+			describeNode(n), desired.VXLANPort(w, p.Port), w.Self.Underlay.Unmap())
+		findings = append(findings, tunnelFinding(n, uint16(desired.VXLANPort(w, p.Port)), text))
+	}
+	for i, n := range found.Narrow {
+		lower := "lower"
+		if found.MTUs[i] > 0 {
+			lower = fmt.Sprintf("%d at most", found.MTUs[i]+reserved.Overhead(w.Self.Underlay))
+		}
+		text := fmt.Sprintf("node %s answers through the tunnel, but not to packets of %d bytes: the way there carries less than the %d bytes of this node's device, so its MTU has to be %s",
+			describeNode(n), mtu, mtu+reserved.Overhead(w.Self.Underlay), lower)
+		findings = append(findings, Finding{Fault: PathNarrow, Text: text, NodeID: n.ID})
+	}
+	return findings, nil
+}
+
+// encrypted reports the nodes that encrypted traffic does not reach.
+func (p Prober) encrypted(context.Context) (findings []Finding, err error) {
+	if !slices.ContainsFunc(p.Want.Networks, func(n desired.Network) bool { return n.Encrypted }) {
+		return nil, nil
+	}
+	silent := p.SilentPeers()
+	for _, n := range p.Want.Nodes {
+		switch {
+		case n.Key == (wireguard.Key{}):
+			findings = append(findings, Finding{NodeID: n.ID, Text: fmt.Sprintf("node %s has no key of WireGuard: nothing is sent to it in encrypted networks", describeNode(n))})
+		case slices.Contains(silent, n.Key):
+			text := fmt.Sprintf("node %s does not answer by WireGuard: UDP port %d is closed on the way between %s and it, or it cannot encrypt, as \"muster node ls\" says then",
+				describeNode(n), p.Want.EncryptedPort, p.Want.Self.Underlay.Unmap())
+			findings = append(findings, tunnelFinding(n, p.Want.EncryptedPort, text))
+		}
+	}
+	return findings, nil
+}
+
+// describeNode formats a node with the address that operators recognize.
+func describeNode(n desired.Node) string { return fmt.Sprintf("%s (%s)", n.Underlay.Unmap(), n.ID) }
+
+// tasks connects to one published task of each node.
+func (p Prober) tasks(ctx context.Context) (findings []Finding, err error) {
+	var mu sync.Mutex
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(dials)
+	for _, n := range p.Want.Nodes {
+		e, published, ok := endpointOn(p.Want, n)
+		if !ok {
+			continue
+		}
+		g.Go(func() error {
+			if err := p.dial(ctx, e); err != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				text := fmt.Sprintf("task %s of node %s, published at %d/tcp, does not answer: %v; that node may drop what it forwards, ask \"muster node doctor\" there",
+					e.Addr(), describeNode(n), published, err)
+				findings = append(findings, Finding{Text: text, NodeID: n.ID, Ports: []string{desired.PortKey{Protocol: unix.IPPROTO_TCP, Port: published}.String()}})
+			}
+			return nil
+		})
+	}
+	err = g.Wait()
+	slices.SortFunc(findings, func(a, b Finding) int { return strings.Compare(a.Text, b.Text) })
+	return findings, err
+}
+
+// endpointOn returns a published TCP endpoint of the node's tasks.
+func endpointOn(w *desired.Want, n desired.Node) (e netip.AddrPort, published uint16, ok bool) {
+	addrs := desired.NodeTaskAddrs(n)
+	for _, port := range w.Ports {
+		for _, e := range port.Endpoints {
+			if port.Protocol == unix.IPPROTO_TCP && slices.Contains(addrs, e.Addr4.Addr()) {
+				return e.Addr4, port.Published, true
+			}
+		}
+	}
+	return netip.AddrPort{}, 0, false
+}
+
+// dial connects from this node. A refused connection counts as a response.
+func (p Prober) dial(ctx context.Context, to netip.AddrPort) error {
+	return namespace.In(p.Netns, func() error {
+		conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", to.String())
+		if errors.Is(err, unix.ECONNREFUSED) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
+}
+
+// devices checks the devices on which client traffic may arrive.
+func (p Prober) devices(context.Context) (findings []Finding, err error) {
+	err = kernel.In(p.Netns, func(k *kernel.Handle) error {
+		links, err := kernel.RetryDump(k.Netlink.LinkList)
+		if err != nil {
+			return fmt.Errorf("list devices: %w", err)
+		}
+		addrs, err := kernel.ListAddrs(k.Netlink, nil)
+		if err != nil {
+			return fmt.Errorf("list addresses: %w", err)
+		}
+		families := make(map[int]map[string]bool) // of the addresses of each device
+		for _, a := range addrs {
+			if ip := cidr.FromIPNet(a.IPNet).Addr(); ip.IsGlobalUnicast() {
+				if families[a.LinkIndex] == nil {
+					families[a.LinkIndex] = make(map[string]bool)
+				}
+				families[a.LinkIndex][map[bool]string{true: "ipv4", false: "ipv6"}[ip.Is4()]] = true
+			}
+		}
+		for _, l := range links {
+			name := l.Attrs().Name
+			for _, family := range []string{"ipv4", "ipv6"} {
+				path := "net/" + family + "/conf/" + name + "/forwarding"
+				if v, err := sysctl.Read(path); err == nil && v == "0" && families[l.Attrs().Index][family] && name != "lo" {
+					text := fmt.Sprintf("device %s does not forward: clients that come in by it reach no task; set %s to 1",
+						name, strings.ReplaceAll(path, "/", "."))
+					findings = append(findings, Finding{Text: text})
+				}
+			}
+		}
+		return nil
+	})
+	return findings, err
+}
+
+// Shadowed reports the published ports that the host also listens on.
+func (p Prober) Shadowed(context.Context) error {
+	taken, err := listeners.Shadowed(p.Netns, p.Want)
+	if err != nil {
+		return err
+	}
+	var lines []string
+	own := listeners.Contested(p.Want)
+	if len(own) > 0 {
+		lines = append(lines, strings.Join(own, ", ")+
+			": this node listens there for the cluster, and a service publishes it: the service is not reached by this node")
+	}
+	if len(taken) > 0 {
+		lines = append(lines, strings.Join(taken, ", ")+
+			": a process of this machine listens there, and a service publishes it: new connections go to the service")
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return &Finding{Fault: PortShadowed, Text: strings.Join(lines, "; "), Ports: slices.Concat(own, taken)}
+}

@@ -58,15 +58,15 @@ func (p *Plane) netns(taskID string) string { return filepath.Join(p.cfg.TaskDir
 // It waits until the first Want is applied, which creates the overlay, and until a Want has all of
 // the task's networks. It returns ErrUnavailable if that takes longer than 10 s.
 func (p *Plane) Attach(ctx context.Context, t Task) error {
-	ways, err := waitForNetworks(ctx, p, t)
+	routes, err := waitForNetworks(ctx, p, t)
 	if err != nil {
 		return fmt.Errorf("attach task %s: %w", t.ID, err)
 	}
-	return attach(ctx, p, t, ways)
+	return attach(ctx, p, t, routes)
 }
 
 // attach implements Attach once the overlay exists.
-func attach(ctx context.Context, p *Plane, t Task, ways []tasknet.Route) error {
+func attach(ctx context.Context, p *Plane, t Task, routes []tasknet.Route) error {
 	unlock, err := p.tasks.Lock(ctx, t.ID)
 	if err != nil {
 		return err
@@ -82,7 +82,10 @@ func attach(ctx context.Context, p *Plane, t Task, ways []tasknet.Route) error {
 		if err := tasknet.Confine(k, t, networks); err != nil {
 			return err
 		}
-		return errors.Join(tasknet.Attach(ctx, k, t, ways, p.netns(t.ID), mtu, tasknet.DeviceGroup(t, networks)), tasknet.RemoveOldAddrs(k, before, t, p.netns(t.ID)))
+		return errors.Join(
+			tasknet.Attach(ctx, k, t, routes, p.netns(t.ID), mtu, tasknet.DeviceGroup(t, networks)),
+			tasknet.RemoveOldAddrs(k, before, t, p.netns(t.ID)),
+		)
 	})
 	if err != nil {
 		return fmt.Errorf("attach task %s: %w", t.ID, err)
@@ -105,8 +108,8 @@ func (p *Plane) Detach(ctx context.Context, taskID string) error {
 	return nil
 }
 
-// waitForNetworks waits until the overlay exists and the node has received the task's networks, which
-// arrive with the task. It returns the task's routes.
+// waitForNetworks waits until the overlay exists and the node has received the task's networks,
+// which arrive with the task. It returns the task's routes.
 func waitForNetworks(ctx context.Context, p *Plane, t Task) ([]tasknet.Route, error) {
 	late := time.After(overlayTimeout)
 	select {
@@ -121,9 +124,9 @@ func waitForNetworks(ctx context.Context, p *Plane, t Task) ([]tasknet.Route, er
 		told := p.told
 		p.mu.Unlock()
 		networks := p.want.Load().Networks
-		ways, err := tasknet.Routes(t, networks)
+		routes, err := tasknet.Routes(t, networks)
 		if err == nil {
-			return ways, waitForEncryption(ctx, p, t, networks)
+			return routes, waitForEncryption(ctx, p, t, networks)
 		}
 		select {
 		case <-told:
@@ -156,38 +159,38 @@ func waitForEncryption(ctx context.Context, p *Plane, t Task, networks []Network
 // attachMissing attaches the tasks that should be attached but are not. After a restart of this
 // process there are none, unless their veths were deleted. It also updates running tasks that
 // joined or left a network.
-func (p *Plane) attachMissing(ctx context.Context, k *kernel.Handle, w *Want, look bool) error {
+func (p *Plane) attachMissing(ctx context.Context, k *kernel.Handle, w *Want, inspect bool) error {
 	p.tasks.PruneDetached(w)
 	var attached map[string]bool
-	var left map[string][]netip.Addr
+	var extra map[string][]netip.Addr
 	var err error
-	if look {
-		if attached, left, err = tasknet.Inspect(k, w.Tasks); err != nil {
+	if inspect {
+		if attached, extra, err = tasknet.Inspect(k, w.Tasks); err != nil {
 			return err
 		}
 	}
 	var errs []error
 	for _, t := range w.Tasks {
-		before, again := p.tasks.Observe(t, attached[t.ID], left[t.ID])
-		moved := again && !slices.Equal(desired.TaskAddrs(before), desired.TaskAddrs(t))
-		if !moved && (attached[t.ID] || !look && again) || isTerminating(p, t.ID) {
+		before, recorded := p.tasks.Observe(t, attached[t.ID], extra[t.ID])
+		moved := recorded && !slices.Equal(desired.TaskAddrs(before), desired.TaskAddrs(t))
+		if !moved && (attached[t.ID] || !inspect && recorded) || isTerminating(p, t.ID) {
 			continue
 		}
-		ways, err := tasknet.Routes(t, w.Networks)
+		routes, err := tasknet.Routes(t, w.Networks)
 		if err == nil {
-			err = attach(ctx, p, t, ways)
+			err = attach(ctx, p, t, routes)
 		}
 		if err != nil {
 			errs = append(errs, err)
-		} else if again && !moved {
+		} else if recorded && !moved {
 			p.countRepairs(ctx, []string{"task " + t.ID + " was not attached"})
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// isTerminating reports whether a task that the want still lists is being removed: it was detached, or
-// has no network namespace.
+// isTerminating reports whether a task that the want still lists is being removed: it was detached,
+// or has no network namespace.
 func isTerminating(p *Plane, id string) bool {
 	return p.tasks.IsDetached(id) || !namespace.Is(p.netns(id))
 }

@@ -3,7 +3,7 @@
 // kernel.
 //
 // A [Plane] receives the complete desired state as a [Want]. A pure function computes the desired
-// kernel state from it (plan.go). The Plane applies that state on every change and every 30
+// kernel state from it (internal/plan). The Plane applies that state on every change and every 30
 // seconds, and repairs and counts any drift. The executor attaches tasks with [Plane.Attach] before
-// it starts them. DESIGN.md shows the path of a packet.
+// it starts them. DESIGN.md shows the path of a packet and lists the internal packages.
 package ingress

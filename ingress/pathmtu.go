@@ -17,9 +17,9 @@ const (
 	surveyBatch = 4
 )
 
-// discoverPathMTUs discovers the path MTU to each node and sets it on the routes to that node, until
-// ctx is done. It uses probes (RFC 4821), because ICMP errors from routers may be filtered, and the
-// kernel does not relay them to the senders of forwarded packets.
+// discoverPathMTUs discovers the path MTU to each node and sets it on the routes to that node,
+// until ctx is done. It uses probes (RFC 4821), because ICMP errors from routers may be filtered,
+// and the kernel does not relay them to the senders of forwarded packets.
 func discoverPathMTUs(ctx context.Context, p *Plane) {
 	tick := time.NewTicker(firstSurvey)
 	defer tick.Stop()

@@ -85,8 +85,7 @@ type Plane struct {
 
 	connections *census.Census[int]
 	holder      *hold.Holder
-
-	tasks *tasknet.Registry
+	tasks       *tasknet.Registry
 
 	mu       sync.Mutex
 	told     chan struct{}      // closed by the next Set

@@ -101,19 +101,19 @@ func startLoops(ctx context.Context, p *Plane) (wait func()) {
 	return wg.Wait
 }
 
-// needsResync reports whether the kernel notifications indicate that desired state may be missing or
-// modified.
+// needsResync reports whether the kernel notifications indicate that desired state may be missing
+// or modified.
 func needsResync(ctx context.Context, p *Plane) bool {
 	release, err := lockKernel(ctx, p) // wait until a change in progress has updated known
 	if err != nil {
 		return false
 	}
 	defer release()
-	lost, others := p.watcher.Take()
-	return others || p.known == nil || slices.ContainsFunc(lost, func(l watch.Deletion) bool { return isDesired(p, l) })
+	deletions, others := p.watcher.Take()
+	return others || p.known == nil || slices.ContainsFunc(deletions, func(l watch.Deletion) bool { return isDesired(p, l) })
 }
 
-// isDesired reports whether the lost item is part of the desired state.
+// isDesired reports whether the deleted entry is part of the desired state.
 func isDesired(p *Plane, l watch.Deletion) bool {
 	if l.Link == "" && p.known.HasRoute(l.Route) {
 		return true
@@ -132,9 +132,9 @@ func (p *Plane) apply(ctx context.Context, full bool) error {
 		return nil
 	}
 	defer p.syncs.Since(time.Now())
-	lost, err := p.applyWant(ctx, w, full)
+	attachErr, err := p.applyWant(ctx, w, full)
 	p.failure.Store(&err)
-	return errors.Join(err, lost)
+	return errors.Join(err, attachErr)
 }
 
 // Trouble returns the reason why the kernel does not match the desired state, or nil. A failure to
@@ -149,8 +149,9 @@ func (p *Plane) Trouble() error {
 	return nil
 }
 
-// applyWant applies w. It returns task attachment errors in lost, separately from other errors.
-func (p *Plane) applyWant(ctx context.Context, w *Want, full bool) (lost, err error) {
+// applyWant applies w. It returns task attachment errors in attachErr, separately from other
+// errors.
+func (p *Plane) applyWant(ctx context.Context, w *Want, full bool) (attachErr, err error) {
 	if err := desired.Validate(w); err != nil {
 		return nil, err
 	}
@@ -162,7 +163,7 @@ func (p *Plane) applyWant(ctx context.Context, w *Want, full bool) (lost, err er
 	do := func(k *kernel.Handle) (err error) {
 		began := census.ThreadTime()
 		defer func() { p.spent.Add(int64(census.ThreadTime() - began)) }()
-		lost, err = p.applyKernel(ctx, k, w, full)
+		attachErr, err = p.applyKernel(ctx, k, w, full)
 		return err
 	}
 	err = p.in(do)
@@ -172,16 +173,16 @@ func (p *Plane) applyWant(ctx context.Context, w *Want, full bool) (lost, err er
 		err = p.in(do)
 	}
 	if err != nil {
-		return lost, err
+		return attachErr, err
 	}
 	p.index.Store(w.Index)
 	if p.cfg.Applied != nil {
 		p.cfg.Applied(w.Index)
 	}
-	return lost, nil
+	return attachErr, nil
 }
 
-func (p *Plane) applyKernel(ctx context.Context, k *kernel.Handle, w *Want, full bool) (lost, err error) {
+func (p *Plane) applyKernel(ctx context.Context, k *kernel.Handle, w *Want, full bool) (attachErr, err error) {
 	if w, err = excludeOverlapping(p, k, w, full); err != nil {
 		return nil, err
 	}
@@ -202,17 +203,17 @@ func (p *Plane) applyKernel(ctx context.Context, k *kernel.Handle, w *Want, full
 		p.watcher.SetOverlays(on)
 		p.mtu.Store(int64(s.want.Devices[Overlay].MTU))
 		p.readyOnce.Do(func() { close(p.ready) })
-		lost = p.attachMissing(ctx, k, w, s.oldWant == nil)
+		attachErr = p.attachMissing(ctx, k, w, s.oldWant == nil)
 	}
 	if err != nil {
-		return lost, err
+		return attachErr, err
 	}
 	p.known, p.knownWant, p.knownFacts = s.known, w, f
 	p.holder.Replace(plan.HeldDestinations(s.oldWant), plan.HeldDestinations(s.newWant))
 	if s.oldWant == nil || flows.MayBeStale(s.have, s.want, s.tables) {
 		err = flows.DeleteStale(k, s.oldWant, func() *Want { return s.newWant })
 	}
-	return lost, err
+	return attachErr, err
 }
 
 // step is a transition of the kernel state. It covers either the complete state or only the parts
@@ -221,8 +222,8 @@ type step struct {
 	have, want *netstate.State
 	tables     netstate.TableChanges
 	known      *netstate.State // the complete kernel state afterward
-	// oldWant and is are the Wants that have and want were built from. was is nil if have was read from
-	// the kernel.
+	// oldWant and newWant are the Wants that have and want were built from. oldWant is nil if have was
+	// read from the kernel.
 	oldWant, newWant *Want
 }
 

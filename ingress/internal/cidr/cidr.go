@@ -19,6 +19,7 @@ func DefaultRoute(a netip.Addr) netip.Prefix {
 	return netip.PrefixFrom(netip.IPv6Unspecified(), 0)
 }
 
+// OfFamily returns the valid addresses of one family, unmapped.
 func OfFamily(addrs []netip.Addr, v6 bool) []netip.Addr {
 	var list []netip.Addr
 	for _, a := range addrs {
@@ -49,12 +50,14 @@ func Contains(subnets []netip.Prefix, a netip.Addr) bool {
 	return begins || i > 0 && subnets[i-1].Contains(a)
 }
 
+// FromIPNet converts a network to a prefix, and keeps its host bits.
 func FromIPNet(n *net.IPNet) netip.Prefix {
 	a, _ := netip.AddrFromSlice(n.IP)
 	ones, _ := n.Mask.Size()
 	return netip.PrefixFrom(a.Unmap(), ones)
 }
 
+// IPNet converts a prefix to a network.
 func IPNet(p netip.Prefix) *net.IPNet {
 	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }

@@ -11,41 +11,41 @@ import (
 )
 
 // change is the difference between two Wants. Each side omits the parts that are equal in both,
-// unless the remaining parts depend on them. The plans of was and is differ exactly as the plans of
-// the complete Wants do, because each kernel entry derives from one part, or from a few that are
+// unless the remaining parts depend on them. The plans of Old and New differ exactly as the plans
+// of the complete Wants do, because each kernel entry derives from one part, or from a few that are
 // kept together here. The cost of a change is therefore independent of the number of tasks and
 // services in the cluster.
 type change struct{ Old, New *Want }
 
 // ChangeOf returns the difference. ok is false if something that everything depends on has changed:
 // the node itself, other nodes or networks.
-func ChangeOf(was, is *Want) (c change, ok bool) {
-	c = change{was.base(), is.base()}
-	if !reflect.DeepEqual(c.Old, c.New) || len(was.Nodes) != len(is.Nodes) {
+func ChangeOf(prev, next *Want) (c change, ok bool) {
+	c = change{prev.base(), next.base()}
+	if !reflect.DeepEqual(c.Old, c.New) || len(prev.Nodes) != len(next.Nodes) {
 		return change{}, false
 	}
-	for i := range was.Nodes {
-		a, b := was.Nodes[i], is.Nodes[i]
+	for i := range prev.Nodes {
+		a, b := prev.Nodes[i], next.Nodes[i]
 		if reflect.DeepEqual(a, b) { // DeepEqual skips slices that both share
 			continue
 		}
-		left, come := differingAttachments(a.Attachments, b.Attachments)
+		removed, added := differingAttachments(a.Attachments, b.Attachments)
 		a.Attachments, b.Attachments = nil, nil
 		if !reflect.DeepEqual(a, b) {
 			return change{}, false
 		}
-		if len(left)+len(come) > 0 {
-			a.Attachments, b.Attachments = left, come
+		if len(removed)+len(added) > 0 {
+			a.Attachments, b.Attachments = removed, added
 			c.Old.Nodes, c.New.Nodes = append(c.Old.Nodes, a), append(c.New.Nodes, b)
 		}
 	}
 	// The kernel state of a port or service depends on the local tasks.
-	c.Old.Tasks, c.New.Tasks = was.Tasks, is.Tasks
-	c.Old.Guards, c.New.Guards = was.Guards, is.Guards
-	left, come := trimCommon(was.Tasks, is.Tasks, func(a, b Task) bool { return reflect.DeepEqual(a, b) })
-	moved, here := addrsOfTasks(left, come), addrsOfTasks(was.Tasks, is.Tasks)
-	c.Old.Ports, c.New.Ports = differingPorts(was.Ports, is.Ports, here, moved)
-	c.Old.Services, c.New.Services = differingServices(was.Services, is.Services, moved)
+	c.Old.Tasks, c.New.Tasks = prev.Tasks, next.Tasks
+	c.Old.Guards, c.New.Guards = prev.Guards, next.Guards
+	removed, added := trimCommon(prev.Tasks, next.Tasks, func(a, b Task) bool { return reflect.DeepEqual(a, b) })
+	moved, local := addrsOfTasks(removed, added), addrsOfTasks(prev.Tasks, next.Tasks)
+	c.Old.Ports, c.New.Ports = differingPorts(prev.Ports, next.Ports, local, moved)
+	c.Old.Services, c.New.Services = differingServices(prev.Services, next.Services, moved)
 	return c, true
 }
 
@@ -67,20 +67,20 @@ func addrsOfTasks(lists ...[]Task) set.Set[netip.Addr] {
 }
 
 // differingAttachments returns the addresses that only one of two lists has.
-func differingAttachments(was, is []Attachment) (left, come []Attachment) {
-	before, now := byNetwork(was), byNetwork(is)
+func differingAttachments(prev, next []Attachment) (removed, added []Attachment) {
+	before, now := byNetwork(prev), byNetwork(next)
 	for network, addrs := range before {
 		a, b := trimCommon(addrs, now[network], func(a, b netip.Addr) bool { return a == b })
 		delete(now, network)
 		if len(a)+len(b) > 0 {
-			left = append(left, Attachment{network, set.Of(a).Minus(set.Of(b))})
-			come = append(come, Attachment{network, set.Of(b).Minus(set.Of(a))})
+			removed = append(removed, Attachment{network, set.Of(a).Minus(set.Of(b))})
+			added = append(added, Attachment{network, set.Of(b).Minus(set.Of(a))})
 		}
 	}
 	for network, addrs := range now {
-		come = append(come, Attachment{network, addrs})
+		added = append(added, Attachment{network, addrs})
 	}
-	return left, come
+	return removed, added
 }
 
 func byNetwork(attachments []Attachment) map[string][]netip.Addr {
@@ -112,10 +112,10 @@ func (s Service) equal(o Service) bool {
 
 // differingServices returns the services that differ, and those that route to an address that has
 // moved to or from this node.
-func differingServices(was, is sharded.Map[Service], moved set.Set[netip.Addr]) (left, come sharded.Map[Service]) {
-	keys := slices.DeleteFunc(is.Since(was), func(key string) bool { return was.Get(key).equal(is.Get(key)) })
+func differingServices(prev, next sharded.Map[Service], moved set.Set[netip.Addr]) (removed, added sharded.Map[Service]) {
+	keys := slices.DeleteFunc(next.Since(prev), func(key string) bool { return prev.Get(key).equal(next.Get(key)) })
 	if len(moved) > 0 {
-		for key, s := range is.All() {
+		for key, s := range next.All() {
 			if slices.ContainsFunc(s.Endpoints, moved.Has) {
 				keys = append(keys, key)
 			}
@@ -123,16 +123,16 @@ func differingServices(was, is sharded.Map[Service], moved set.Set[netip.Addr]) 
 	}
 	before, now := make(map[string]Service), make(map[string]Service)
 	for _, key := range keys {
-		before[key], now[key] = was.Get(key), is.Get(key) // a missing service has no addresses
+		before[key], now[key] = prev.Get(key), next.Get(key) // a missing service has no addresses
 	}
-	return left.With(before), come.With(now)
+	return removed.With(before), added.With(now)
 }
 
 // differingPorts returns the ports that differ. It also returns the ports that route to an address
 // that has moved to or from this node, or to a local endpoint address of a port that differs.
-func differingPorts(was, is []Port, here, moved set.Set[netip.Addr]) (left, come []Port) {
+func differingPorts(prev, next []Port, local, moved set.Set[netip.Addr]) (removed, added []Port) {
 	keys, touched := make(set.Set[PortKey]), maps.Clone(moved)
-	before, now := trimCommon(was, is, Port.equal)
+	before, now := trimCommon(prev, next, Port.equal)
 	for _, lists := range [][2][]Port{{before, now}, {now, before}} {
 		others := make(map[PortKey]Port, len(lists[1]))
 		for _, p := range lists[1] {
@@ -144,7 +144,7 @@ func differingPorts(was, is []Port, here, moved set.Set[netip.Addr]) (left, come
 			}
 			keys.Add(KeyOf(p))
 			for _, a := range p.endpointAddrs() {
-				if here.Has(a) {
+				if local.Has(a) {
 					touched.Add(a)
 				}
 			}
@@ -153,7 +153,7 @@ func differingPorts(was, is []Port, here, moved set.Set[netip.Addr]) (left, come
 	if len(keys)+len(touched) == 0 {
 		return nil, nil
 	}
-	concerned := func(list []Port) (some []Port) {
+	affected := func(list []Port) (some []Port) {
 		for _, p := range list {
 			if keys.Has(KeyOf(p)) || len(touched) > 0 && slices.ContainsFunc(p.endpointAddrs(), touched.Has) {
 				some = append(some, p)
@@ -161,7 +161,7 @@ func differingPorts(was, is []Port, here, moved set.Set[netip.Addr]) (left, come
 		}
 		return some
 	}
-	return concerned(was), concerned(is)
+	return affected(prev), affected(next)
 }
 
 // trimCommon returns the lists without their common prefix and suffix.

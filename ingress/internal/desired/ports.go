@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
+// PortKey identifies a published port.
 type PortKey struct {
 	Protocol byte
 	Port     uint16
@@ -20,6 +21,7 @@ func (k PortKey) String() string {
 	return fmt.Sprintf("%d/%s", k.Port, ruleset.ProtocolName(k.Protocol))
 }
 
+// KeyOf returns the key of a port.
 func KeyOf(p Port) PortKey { return PortKey{p.Protocol, p.Published} }
 
 // IsPublished reports whether a port is valid and published on this node.
@@ -41,8 +43,8 @@ func PortAllows(p Port, client, called netip.Addr) bool {
 // SameLimits reports whether both ports allow the same clients on the same addresses.
 func SameLimits(p Port, o Port) bool { return p.At == o.At && slices.Equal(p.Allow, o.Allow) }
 
-// PortEndpoints returns the endpoints of each port in one family. They are sorted by address, so that a
-// set of endpoints always yields the same state.
+// PortEndpoints returns the endpoints of each port in one family. They are sorted by address, so
+// that a set of endpoints always yields the same state.
 func PortEndpoints(w *Want, v6 bool) map[PortKey][]netip.AddrPort {
 	m := make(map[PortKey][]netip.AddrPort)
 	for _, p := range w.Ports {
@@ -66,8 +68,8 @@ func PortEndpoints(w *Want, v6 bool) map[PortKey][]netip.AddrPort {
 	return m
 }
 
-// VIPEndpoints returns the endpoints of each VIP in one family. They are sorted by address, so that a
-// set of endpoints always yields the same state.
+// VIPEndpoints returns the endpoints of each VIP in one family. They are sorted by address, so that
+// a set of endpoints always yields the same state.
 func VIPEndpoints(w *Want, v6 bool) map[netip.Addr][]netip.Addr {
 	m := make(map[netip.Addr][]netip.Addr)
 	for _, s := range w.Services.All() {

@@ -12,9 +12,9 @@ import (
 	"github.com/muster/muster/ingress/internal/kernel"
 )
 
-// CountConnections counts the TCP connections to each address, identified by their reply source. This
-// includes connections translated by this node, by another node or not at all. cost is the CPU time
-// used.
+// CountConnections counts the TCP connections to each address, identified by their reply source.
+// This includes connections translated by this node, by another node or not at all. cost is the CPU
+// time used.
 func CountConnections(netns string, addrs []netip.Addr) (n map[netip.Addr]int, cost time.Duration, err error) {
 	n = make(map[netip.Addr]int)
 	runtime.LockOSThread() // the thread's CPU time is measured
@@ -31,8 +31,8 @@ func CountConnections(netns string, addrs []netip.Addr) (n map[netip.Addr]int, c
 	return n, cost, err
 }
 
-// isConnected reports whether the flow is an open TCP connection from a client other than the task. A
-// task that calls its own service may be its own client for as long as it runs.
+// isConnected reports whether the flow is an open TCP connection from a client other than the task.
+// A task that calls its own service may be its own client for as long as it runs.
 func isConnected(f *conntrack.Flow) bool {
 	return f.IsOpen() && f.Client != f.Server.Addr()
 }

@@ -76,7 +76,7 @@ func TestStaleOfGuard(t *testing.T) {
 	}
 }
 
-// TestStaleStates checks that flows closed by both sides are left alone; see over.
+// TestStaleStates checks that flows closed by both sides are left alone; see isClosed.
 func TestStaleStates(t *testing.T) {
 	s := newClassifier(desiredtest.Example(), nil)
 	for state, want := range map[uint8]bool{conntrack.TCPSynSent: true, 3: true, conntrack.TCPCloseWait: true, conntrack.TCPTimeWait - 1: true, conntrack.TCPTimeWait: false, conntrack.TCPTimeWait + 1: true} {

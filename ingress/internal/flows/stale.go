@@ -226,7 +226,7 @@ func (s *classifier) isGone(a netip.Addr) bool {
 // isClosed reports whether the flow is a TCP connection that both sides have closed. Clients that
 // connect for each request leave many thousands of these, and a new connection from the same port
 // replaces each one. That does not apply to a connection that the server reset before the kernel
-// was configured to delete such entries (planForwarding).
+// was configured to delete such entries (see package plan).
 func isClosed(f *conntrack.Flow) bool { return f.TCPState == conntrack.TCPTimeWait }
 
 func (s *classifier) isTaskAddr(a netip.Addr) bool {

@@ -35,6 +35,8 @@ func (n Network) String() string {
 	return fmt.Sprintf("%s (%s)", n.Prefix, n.Device)
 }
 
+// List returns the networks of the host's addresses and routes, excluding default routes and the
+// data plane's own.
 func List(k *kernel.Handle) ([]Network, error) {
 	links, err := kernel.RetryDump(k.Netlink.LinkList)
 	if err != nil {
@@ -101,8 +103,8 @@ func Overlaps(tasks []netip.Prefix, near []Network) (conflicts, wider error) {
 	return errors.Join(both[0]...), errors.Join(both[1]...)
 }
 
-// conflictsWith reports whether hosts in the network become unreachable while tasks use the subnet. For a
-// wider route, this node cannot determine whether any host is affected.
+// conflictsWith reports whether hosts in the network become unreachable while tasks use the subnet.
+// For a wider route, this node cannot determine whether any host is affected.
 func (n Network) conflictsWith(subnet netip.Prefix) bool {
 	return n.Prefix.Overlaps(subnet) && (n.Own || n.Prefix.Bits() >= subnet.Bits())
 }

@@ -24,7 +24,7 @@ type Handle struct {
 	Netlink *netlink.Handle
 	IPv6    bool // the kernel and the overlay devices support IPv6
 	// routes caches all routes as of the first lookup; see ListRoutes.
-	routes []listedRoute
+	routes []ListedRoute
 }
 
 // Open returns a handle for the network namespace of the calling thread.
@@ -53,8 +53,8 @@ func In(netns string, f func(*Handle) error) error {
 	})
 }
 
-// RetryDump retries a netlink dump until it is consistent. The kernel flags a dump that may be missing
-// entries (NLM_F_DUMP_INTR), which is common on a node with task churn.
+// RetryDump retries a netlink dump until it is consistent. The kernel flags a dump that may be
+// missing entries (NLM_F_DUMP_INTR), which is common on a node with task churn.
 func RetryDump[T any](list func() ([]T, error)) (all []T, err error) {
 	for range 10 {
 		if all, err = list(); !errors.Is(err, netlink.ErrDumpInterrupted) {
@@ -69,6 +69,7 @@ func ListAddrs(nl *netlink.Handle, link netlink.Link) ([]netlink.Addr, error) {
 	return RetryDump(func() ([]netlink.Addr, error) { return nl.AddrList(link, netlink.FAMILY_ALL) })
 }
 
+// LocalAddrs returns the addresses of all devices.
 func LocalAddrs(k *Handle) (map[netip.Addr]bool, error) {
 	list, err := ListAddrs(k.Netlink, nil)
 	if err != nil {
@@ -115,6 +116,7 @@ func (k *Handle) families() []int {
 	return []int{unix.AF_INET}
 }
 
+// DeleteLink deletes a device. It does nothing if the device does not exist.
 func (k *Handle) DeleteLink(name string) error {
 	link, err := k.Netlink.LinkByName(name)
 	if errors.As(err, &netlink.LinkNotFoundError{}) {

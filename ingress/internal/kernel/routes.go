@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/ingress/internal/netstate"
 )
 
-// listedRoute is a route from a kernel dump, regardless of its owner.
-type listedRoute struct {
+// ListedRoute is a route from a kernel dump, regardless of its owner.
+type ListedRoute struct {
 	netstate.Route
 	Link           int // 0 for a multipath route
 	Protocol, Kind uint8
@@ -21,7 +21,7 @@ type listedRoute struct {
 
 // ListRoutes lists the routes of all tables. It caches them for one pass, because there is a route
 // for every task in the cluster.
-func ListRoutes(k *Handle) ([]listedRoute, error) {
+func ListRoutes(k *Handle) ([]ListedRoute, error) {
 	if k.routes != nil {
 		return k.routes, nil
 	}
@@ -33,7 +33,7 @@ func ListRoutes(k *Handle) ([]listedRoute, error) {
 	return list, nil
 }
 
-func dumpRoutes() (list []listedRoute, err error) {
+func dumpRoutes() (list []ListedRoute, err error) {
 	c, err := dump.Dial(unix.NETLINK_ROUTE)
 	if err != nil {
 		return nil, err
@@ -52,7 +52,7 @@ func dumpRoutes() (list []listedRoute, err error) {
 
 // ParseRoute parses a route message. ok is false if the route is neither IPv4 nor IPv6, or is a
 // cached clone of another route.
-func ParseRoute(data []byte) (r listedRoute, ok bool) {
+func ParseRoute(data []byte) (r ListedRoute, ok bool) {
 	if len(data) < unix.SizeofRtMsg || binary.NativeEndian.Uint32(data[8:])&unix.RTM_F_CLONED != 0 { // rtm_flags
 		return r, false
 	}

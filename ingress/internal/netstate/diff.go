@@ -12,6 +12,7 @@ import (
 // TableChanges are the differences between tables.
 type TableChanges map[ruleset.ID]ruleset.Changes
 
+// DiffTables returns the changes that turn the tables of have into those of want.
 func DiffTables(have, want *State) TableChanges {
 	c := make(TableChanges)
 	for id, t := range want.Tables {
@@ -58,19 +59,19 @@ func describe[T comparable](what string, have, want set.Set[T]) []string {
 	return lines
 }
 
-// Patch updates s, the plan of a complete Want, to the plan of the next Want. was and is are the
-// plans of the change. It returns the differences between their tables, except for balancers that
-// other ports and services share.
-func (s *State) Patch(was, is *State) TableChanges {
-	s.Addrs.Patch(was.Addrs, is.Addrs)
-	s.Neighbors.Patch(was.Neighbors, is.Neighbors)
-	s.FDB.Patch(was.FDB, is.FDB)
-	s.Routes.Patch(was.Routes, is.Routes)
-	s.Rules.Patch(was.Rules, is.Rules)
-	s.Sysctls.Patch(was.Sysctls, is.Sysctls)
+// Patch updates s, the plan of a complete Want, to the plan of the next Want. before and after are
+// the plans of the change. It returns the differences between their tables, except for balancers
+// that other ports and services share.
+func (s *State) Patch(before, after *State) TableChanges {
+	s.Addrs.Patch(before.Addrs, after.Addrs)
+	s.Neighbors.Patch(before.Neighbors, after.Neighbors)
+	s.FDB.Patch(before.FDB, after.FDB)
+	s.Routes.Patch(before.Routes, after.Routes)
+	s.Rules.Patch(before.Rules, after.Rules)
+	s.Sysctls.Patch(before.Sysctls, after.Sysctls)
 	changes := make(TableChanges)
-	for id, t := range is.Tables {
-		changes[id] = s.Tables[id].Patch(ruleset.Diff(was.Tables[id], t), t)
+	for id, t := range after.Tables {
+		changes[id] = s.Tables[id].Patch(ruleset.Diff(before.Tables[id], t), t)
 	}
 	return changes
 }

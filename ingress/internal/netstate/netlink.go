@@ -8,6 +8,7 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 )
 
+// Netlink returns the netlink form of the entry, on the device with the given index.
 func (n Neighbor) Netlink(link int) *netlink.Neigh {
 	family := unix.AF_INET
 	if n.IP.Is6() {
@@ -19,6 +20,7 @@ func (n Neighbor) Netlink(link int) *netlink.Neigh {
 	}
 }
 
+// Netlink returns the netlink form of the entry, on the device with the given index.
 func (f FDBEntry) Netlink(link int) *netlink.Neigh {
 	return &netlink.Neigh{
 		LinkIndex: link, Family: unix.AF_BRIDGE, State: unix.NUD_NOARP | unix.NUD_PERMANENT, Flags: unix.NTF_SELF,
@@ -26,6 +28,7 @@ func (f FDBEntry) Netlink(link int) *netlink.Neigh {
 	}
 }
 
+// Netlink returns the netlink form of the route, on the device with the given index.
 func (r Route) Netlink(link int) *netlink.Route {
 	n := &netlink.Route{Dst: cidr.IPNet(r.Dst), Table: int(r.Table), Protocol: reserved.RouteProtocol, Family: unix.AF_INET}
 	if r.Dst.Addr().Is6() {
@@ -41,6 +44,7 @@ func (r Route) Netlink(link int) *netlink.Route {
 	return n
 }
 
+// Netlink returns the netlink form of the rule.
 func (p Rule) Netlink() *netlink.Rule {
 	r := netlink.NewRule()
 	r.Family, r.Priority, r.Protocol = unix.AF_INET, p.Priority, reserved.RouteProtocol

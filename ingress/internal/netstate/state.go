@@ -82,6 +82,7 @@ type Rule struct {
 	GoTo     int    // or jump to the rule with this priority; both may be unset
 }
 
+// New returns an empty state.
 func New() *State {
 	return &State{
 		Devices: make(map[string]Device),
@@ -91,6 +92,7 @@ func New() *State {
 	}
 }
 
+// AddTable adds or replaces an nftables table.
 func (s *State) AddTable(t *ruleset.Table) { s.Tables[t.ID] = t }
 
 // DropDevice drops the entries that the kernel removes when a VXLAN device is deleted or goes
@@ -115,6 +117,7 @@ func (s *State) HasRoute(r Route) bool {
 	return s.Routes.Has(r)
 }
 
+// TableFamilies returns the nftables families in use.
 func TableFamilies(ipv6 bool) []nftables.TableFamily {
 	if ipv6 {
 		return []nftables.TableFamily{nftables.TableFamilyIPv4, nftables.TableFamilyIPv6}

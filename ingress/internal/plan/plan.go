@@ -20,8 +20,8 @@ type Facts struct {
 	IPv6     bool   // the kernel has IPv6
 	// Zones is set if the kernel supports conntrack zones, or may support them.
 	Zones bool
-	// StrictRPFilter is set if net.ipv4.conf.all.rp_filter is 1. A device's own setting then applies only if
-	// it is larger.
+	// StrictRPFilter is set if net.ipv4.conf.all.rp_filter is 1. A device's own setting then applies
+	// only if it is larger.
 	StrictRPFilter bool
 	// NoPickup is ruleset.Names.NoPickup.
 	NoPickup bool

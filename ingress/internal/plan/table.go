@@ -53,12 +53,12 @@ type tableBuilder struct {
 	*ruleset.Table
 	v6       bool
 	networks map[string]desired.Network
-	subnets  []netip.Prefix      // see subnets
+	subnets  []netip.Prefix      // see desired.Subnets
 	local    map[netip.Addr]bool // addresses of tasks on this node
 }
 
-// HeldDestinations returns the destinations whose connections wait for an endpoint, with the service ID of
-// each.
+// HeldDestinations returns the destinations whose connections wait for an endpoint, with the
+// service ID of each.
 func HeldDestinations(w *desired.Want) map[hold.Destination]string {
 	if w == nil {
 		return nil
@@ -175,8 +175,8 @@ func (r *tableBuilder) putTask(task desired.Task) {
 	}
 }
 
-// encryptedSubnets returns the subnets of the encrypted networks if only some networks are encrypted.
-// Their addresses never send over the unencrypted device.
+// encryptedSubnets returns the subnets of the encrypted networks if only some networks are
+// encrypted. Their addresses never send over the unencrypted device.
 func encryptedSubnets(w *desired.Want, v6 bool) (list []netip.Prefix) {
 	if desired.AllEncrypted(w.Networks) {
 		return nil
@@ -185,8 +185,8 @@ func encryptedSubnets(w *desired.Want, v6 bool) (list []netip.Prefix) {
 	return desired.Subnets(encrypted, v6)
 }
 
-// allowedPairs returns the pairs of prefixes, in one family, that may communicate: the subnets within
-// each user-defined network, and the probe endpoints of Plane.Obstructed.
+// allowedPairs returns the pairs of prefixes, in one family, that may communicate: the subnets
+// within each user-defined network, and the probe endpoints of Plane.Obstructed.
 func allowedPairs(w *desired.Want, v6 bool) (pairs [][2]netip.Prefix) {
 	apart := make(map[netip.Prefix]bool)
 	for _, p := range desired.Subnets(w, v6) {
@@ -231,8 +231,8 @@ func unlimited(v6 bool) limits {
 	return limits{at: all, clients: []netip.Prefix{all}}
 }
 
-// portLimits returns the limits of the ports that are restricted to some clients or to some addresses
-// of the family.
+// portLimits returns the limits of the ports that are restricted to some clients or to some
+// addresses of the family.
 func portLimits(w *desired.Want, v6 bool) map[desired.PortKey]limits {
 	m := make(map[desired.PortKey]limits)
 	all := unlimited(v6)

@@ -70,14 +70,14 @@ func (p Prober) forwardingLost(ctx context.Context) (lost [2]bool, err error) {
 		if err := namespace.Create(netns); err != nil {
 			return lost, err
 		}
-		defer namespace.Delete(netns)       //nolint:errcheck // it goes with the machine at the latest
-		ways, err := tasknet.Routes(t, nil) // the routes of its only network
+		defer namespace.Delete(netns)         //nolint:errcheck // it goes with the machine at the latest
+		routes, err := tasknet.Routes(t, nil) // the routes of its only network
 		if err != nil {
 			return lost, err
 		}
 		err = kernel.In(p.Netns, func(k *kernel.Handle) error {
 			ipv6 = k.IPv6 && p.MTU() >= reserved.MinMTU6
-			return tasknet.Attach(ctx, k, t, ways, netns, p.MTU(), 0)
+			return tasknet.Attach(ctx, k, t, routes, netns, p.MTU(), 0)
 		})
 		defer kernel.In(p.Netns, func(k *kernel.Handle) error { return k.DeleteLink(reserved.TaskLink(t.ID)) }) //nolint:errcheck // it goes with the namespace
 		if err != nil {

@@ -55,12 +55,12 @@ type Prober struct {
 
 // Run runs all probes and returns their findings, at most maxFindings and a count of the rest.
 func (p Prober) Run(ctx context.Context) (findings []Finding) {
-	for _, look := range []func(context.Context) ([]Finding, error){p.tunnels, p.encrypted, p.tasks, p.devices} {
-		found, err := look(ctx)
+	for _, check := range []func(context.Context) ([]Finding, error){p.tunnels, p.encrypted, p.tasks, p.devices} {
+		found, err := check(ctx)
 		findings = appendError(append(findings, found...), err)
 	}
-	for _, look := range []func(context.Context) error{p.Firewall, p.Shadowed} {
-		findings = appendError(findings, look(ctx))
+	for _, check := range []func(context.Context) error{p.Firewall, p.Shadowed} {
+		findings = appendError(findings, check(ctx))
 	}
 	if more := len(findings) - maxFindings; more > 0 {
 		findings = append(findings[:maxFindings], Finding{Text: fmt.Sprintf("and %d more", more)})
@@ -86,7 +86,7 @@ func (p Prober) tunnels(ctx context.Context) (findings []Finding, err error) {
 	}
 	for _, n := range found.Silent {
 		if desired.AllEncrypted(w.Networks) {
-			continue // see encrypted
+			continue // see Prober.encrypted
 		}
 		text := fmt.Sprintf("node %s does not answer through the tunnel: UDP port %d is closed on the way between %s and it, or open to packets of the state NEW alone, which these are not (UNTRACKED), or its data plane does not work",
 			describeNode(n), desired.VXLANPort(w, p.Port), w.Self.Underlay.Unmap())

@@ -103,8 +103,10 @@ func IsDevice(dev string) bool {
 	return dev == Overlay || dev == EncryptedOverlay || dev == wireguard.Device || strings.HasPrefix(dev, TaskLinkPrefix)
 }
 
-// Gateway4 and Gateway6 are the addresses of the host's end of every veth.
+// Gateway4 is the IPv4 address of the host's end of every veth.
 func Gateway4() netip.Addr { return netip.AddrFrom4([4]byte{169, 254, 1, 1}) }
+
+// Gateway6 is the IPv6 address of the host's end of every veth.
 func Gateway6() netip.Addr { return netip.MustParseAddr("fe80::1") }
 
 // NodeMark returns the mark for traffic that entered through a node. It is always compared in full,
@@ -113,6 +115,7 @@ func Gateway6() netip.Addr { return netip.MustParseAddr("fe80::1") }
 // (kube-proxy) and 0x00000f00 (Cilium).
 func NodeMark(index uint32) uint32 { return MarkTag | index&0xff | index>>8<<24 }
 
+// NodeTable returns the routing table that routes via a node.
 func NodeTable(index uint32) uint32 { return tableBase + index }
 
 // TaskLink returns the name of the host end of a task's veth. Interface names have at most 15
@@ -147,6 +150,7 @@ const MinMTU6 = 1280
 // MinMTU4 is the packet size that every IPv4 host must accept, in bytes (RFC 791).
 const MinMTU4 = 576
 
+// HardwareAddr returns a copy of the address as a slice.
 func (m MAC) HardwareAddr() net.HardwareAddr { return slices.Clone(m[:]) }
 
 func (m MAC) String() string { return m.HardwareAddr().String() }

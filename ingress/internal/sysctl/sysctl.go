@@ -11,13 +11,16 @@ import (
 	"strings"
 )
 
+// Setting is a sysctl, by its path below /proc/sys, with a value.
 type Setting struct{ Path, Value string }
 
+// Read returns the value of a sysctl.
 func Read(path string) (string, error) {
 	b, err := os.ReadFile(filepath.Join("/proc/sys", path))
 	return strings.TrimSpace(string(b)), err
 }
 
+// Write sets a sysctl.
 func Write(path, value string) error {
 	if err := os.WriteFile(filepath.Join("/proc/sys", path), []byte(value), 0o644); err != nil {
 		return fmt.Errorf("set sysctl: %w", err)

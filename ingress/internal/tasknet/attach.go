@@ -32,7 +32,7 @@ const carrierTimeout = 3 * time.Second
 
 // Attach reconciles both ends of a task's veth from any starting state: missing, complete, or left
 // by an interrupted attach.
-func Attach(ctx context.Context, k *kernel.Handle, t desired.Task, ways []Route, netns string, mtu, group int) error {
+func Attach(ctx context.Context, k *kernel.Handle, t desired.Task, routes []Route, netns string, mtu, group int) error {
 	if len(desired.TaskAddrs(t)) == 0 {
 		return fmt.Errorf("the task has no address: %w", errdefs.ErrInvalidArgument)
 	}
@@ -51,14 +51,14 @@ func Attach(ctx context.Context, k *kernel.Handle, t desired.Task, ways []Route,
 	}
 	inside := func(inner *kernel.Handle) error {
 		inner.IPv6 = k.IPv6
-		return setUpTask(inner, t, ways)
+		return setUpTask(inner, t, routes)
 	}
 	// A task may disable one family with its own sysctl, and still keeps the other.
 	return errors.Join(kernel.In(netns, inside), addHostRoutes(k, link, t), waitUp(ctx, k, link))
 }
 
-// ensureVeth returns the index of the host end of the task's veth. It creates the pair if it is missing
-// or its peer is not in ns.
+// ensureVeth returns the index of the host end of the task's veth. It creates the pair if it is
+// missing or its peer is not in ns.
 func ensureVeth(k *kernel.Handle, t desired.Task, ns *os.File, mtu int) (int, error) {
 	name := reserved.TaskLink(t.ID)
 	if link, err := k.Netlink.LinkByName(name); err == nil {
@@ -99,21 +99,21 @@ func isIntact(link netlink.Link) bool {
 // hasPeerIn reports whether the other end of the veth is the task's device in
 // the network namespace.
 func hasPeerIn(link netlink.Link, netns string) bool {
-	leads := false
+	found := false
 	err := kernel.In(netns, func(inner *kernel.Handle) error {
 		dev, err := inner.Netlink.LinkByName(taskDevice)
 		if err != nil {
 			return err
 		}
-		leads = dev.Type() == "veth" && dev.Attrs().ParentIndex == link.Attrs().Index && dev.Attrs().Index == link.Attrs().ParentIndex
+		found = dev.Type() == "veth" && dev.Attrs().ParentIndex == link.Attrs().Index && dev.Attrs().Index == link.Attrs().ParentIndex
 		return nil
 	})
-	return err == nil && leads
+	return err == nil && found
 }
 
 // setUpTask configures the task's end. The gateway's MAC address is static, so that nothing depends
 // on ARP or neighbor discovery and their timers.
-func setUpTask(k *kernel.Handle, t desired.Task, ways []Route) error {
+func setUpTask(k *kernel.Handle, t desired.Task, routes []Route) error {
 	lo, err := k.Netlink.LinkByName("lo")
 	if err != nil {
 		return fmt.Errorf("look at lo of the task: %w", err)
@@ -143,7 +143,7 @@ func setUpTask(k *kernel.Handle, t desired.Task, ways []Route) error {
 			return fmt.Errorf("add the task's gateway %s: %w", gw, err)
 		}
 		return nil
-	}), kernel.TryAll(ways, func(w Route) error {
+	}), kernel.TryAll(routes, func(w Route) error {
 		if w.src.Is6() && !k.IPv6 {
 			return nil
 		}
@@ -278,10 +278,11 @@ func writeSysctls(k *kernel.Handle, name string) error {
 	return nil
 }
 
-// hostEndSysctls returns the sysctls for the host end of a veth, independent of the node's defaults.
-// The device forwards, carries replies to processes that connected to 127.0.0.1, and generates no
-// IPv6 addresses. Task replies are routed by mark, so strict reverse-path filtering would drop them
-// if net.ipv4.conf.all.src_valid_mark is set. No filter is needed; see ruleset's guard.
+// hostEndSysctls returns the sysctls for the host end of a veth, independent of the node's
+// defaults. The device forwards, carries replies to processes that connected to 127.0.0.1, and
+// generates no IPv6 addresses. Task replies are routed by mark, so strict reverse-path filtering
+// would drop them if net.ipv4.conf.all.src_valid_mark is set. No filter is needed; see ruleset's
+// guard.
 func hostEndSysctls(name string, ipv6 bool) []sysctl.Setting {
 	v4, v6 := "net/ipv4/conf/"+name+"/", "net/ipv6/conf/"+name+"/"
 	all, _ := sysctl.Read(sysctl.RPFilterAll) // unreadable counts as not strict

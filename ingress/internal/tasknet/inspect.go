@@ -14,8 +14,8 @@ import (
 )
 
 // Inspect reports which tasks have a correctly configured veth, with routes to exactly their
-// addresses. left lists the extra routed addresses, which a task had in networks that it has left.
-func Inspect(k *kernel.Handle, tasks []desired.Task) (attached map[string]bool, left map[string][]netip.Addr, err error) {
+// addresses. extra lists the other routed addresses, which a task had in networks that it has left.
+func Inspect(k *kernel.Handle, tasks []desired.Task) (attached map[string]bool, extra map[string][]netip.Addr, err error) {
 	links, err := k.TaskLinks()
 	if err != nil {
 		return nil, nil, err
@@ -24,36 +24,36 @@ func Inspect(k *kernel.Handle, tasks []desired.Task) (attached map[string]bool, 
 	if err != nil {
 		return nil, nil, err
 	}
-	ours := make(set.Set[int])
+	indexes := make(set.Set[int])
 	for _, l := range links {
-		ours.Add(l.Attrs().Index)
+		indexes.Add(l.Attrs().Index)
 	}
 	routes := make(map[int]set.Set[netip.Prefix]) // by link
 	for _, r := range list {
-		if r.Protocol == reserved.RouteProtocol && r.Table == unix.RT_TABLE_MAIN && ours.Has(r.Link) && (r.Dst.Addr().Is4() || k.IPv6) {
+		if r.Protocol == reserved.RouteProtocol && r.Table == unix.RT_TABLE_MAIN && indexes.Has(r.Link) && (r.Dst.Addr().Is4() || k.IPv6) {
 			if routes[r.Link] == nil {
 				routes[r.Link] = make(set.Set[netip.Prefix])
 			}
 			routes[r.Link].Add(r.Dst)
 		}
 	}
-	attached, left = make(map[string]bool), make(map[string][]netip.Addr)
+	attached, extra = make(map[string]bool), make(map[string][]netip.Addr)
 	for _, t := range tasks {
 		link := links[reserved.TaskLink(t.ID)]
 		if link == nil {
 			continue
 		}
 		attached[t.ID] = isIntact(link) && sysctl.Match(hostEndSysctls(reserved.TaskLink(t.ID), k.IPv6))
-		leads := routes[link.Attrs().Index]
+		routed := routes[link.Attrs().Index]
 		for _, a := range desired.TaskAddrs(t) {
 			if to := cidr.Host(a.Unmap()); to.Addr().Is4() || k.IPv6 {
-				attached[t.ID] = attached[t.ID] && leads.Has(to)
-				delete(leads, to)
+				attached[t.ID] = attached[t.ID] && routed.Has(to)
+				delete(routed, to)
 			}
 		}
-		for to := range leads {
-			attached[t.ID], left[t.ID] = false, append(left[t.ID], to.Addr())
+		for to := range routed {
+			attached[t.ID], extra[t.ID] = false, append(extra[t.ID], to.Addr())
 		}
 	}
-	return attached, left, nil
+	return attached, extra, nil
 }

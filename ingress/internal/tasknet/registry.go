@@ -146,7 +146,7 @@ func (r *Registry) SetExcluded(networks map[string]error) {
 	r.excluded = networks
 }
 
-// IgnoreConfined removes from the observed state the entries that confine added for tasks that
+// IgnoreConfined removes from the observed state the entries that Confine added for tasks that
 // are not in the Want yet. They are not stale: without them, those tasks would have external access
 // until the next Want.
 func (r *Registry) IgnoreConfined(have *netstate.State, w *desired.Want) {

@@ -27,9 +27,9 @@ type Route struct {
 	overhead int
 }
 
-// Routes returns a task's routes. The default route of each family uses the task's first address and
-// the ingress network's MTU. The route to each additional network's subnets uses the task's address
-// in that network. A packet's source address therefore identifies its network, which the
+// Routes returns a task's routes. The default route of each family uses the task's first address
+// and the ingress network's MTU. The route to each additional network's subnets uses the task's
+// address in that network. A packet's source address therefore identifies its network, which the
 // inter-network rules rely on.
 //
 // It returns ErrUnavailable if one of the additional networks is not in networks.

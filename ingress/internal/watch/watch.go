@@ -60,7 +60,7 @@ type Watcher struct {
 
 	mu        sync.Mutex
 	deletions []Deletion // since the last take
-	others    bool       // state other than lost may have changed
+	others    bool       // state other than deletions may have changed
 }
 
 // New returns a watcher for a network namespace. It calls encryption when the WireGuard
@@ -81,11 +81,11 @@ type Deletion struct {
 	Link  string         // a task's veth
 }
 
-// maxDeletions is the maximum number of losses that are tracked individually. Beyond it, a full resync
-// is cheaper.
+// maxDeletions is the maximum number of deletions that are tracked individually. Beyond it, a full
+// resync is cheaper.
 const maxDeletions = 1000
 
-// recordDeletion records a loss.
+// recordDeletion records a deletion.
 func (w *Watcher) recordDeletion(l Deletion) {
 	w.mu.Lock()
 	if w.deletions = append(w.deletions, l); len(w.deletions) > maxDeletions {
@@ -96,12 +96,12 @@ func (w *Watcher) recordDeletion(l Deletion) {
 }
 
 // Take returns the changes detected since the last call.
-func (w *Watcher) Take() (lost []Deletion, others bool) {
+func (w *Watcher) Take() (deletions []Deletion, others bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	lost, others = w.deletions, w.others
+	deletions, others = w.deletions, w.others
 	w.deletions, w.others = nil, false
-	return lost, others
+	return deletions, others
 }
 
 // Run signals w.noticed whenever other software may have changed our kernel state, until ctx is
@@ -126,9 +126,9 @@ func (w *Watcher) WatchTables(ctx context.Context) {
 }
 
 // listen reads the notifications of the given groups, and resubscribes after an error.
-func (w *Watcher) listen(ctx context.Context, family int, groups []uint32, concerns func(netlink.Message) bool) {
+func (w *Watcher) listen(ctx context.Context, family int, groups []uint32, relevant func(netlink.Message) bool) {
 	for wait := minRetry; ctx.Err() == nil; wait = min(2*wait, maxRetry) {
-		err := w.receive(ctx, family, groups, concerns)
+		err := w.receive(ctx, family, groups, relevant)
 		if ctx.Err() != nil {
 			return
 		}
@@ -145,7 +145,7 @@ func (w *Watcher) listen(ctx context.Context, family int, groups []uint32, conce
 	}
 }
 
-func (w *Watcher) receive(ctx context.Context, family int, groups []uint32, concerns func(netlink.Message) bool) error {
+func (w *Watcher) receive(ctx context.Context, family int, groups []uint32, relevant func(netlink.Message) bool) error {
 	var c *netlink.Conn
 	err := namespace.In(w.netns, func() (err error) {
 		c, err = netlink.Dial(family, nil)
@@ -171,7 +171,7 @@ func (w *Watcher) receive(ctx context.Context, family int, groups []uint32, conc
 		if err != nil {
 			return fmt.Errorf("read notices: %w", err)
 		}
-		if slices.ContainsFunc(messages, concerns) {
+		if slices.ContainsFunc(messages, relevant) {
 			w.Notice()
 		}
 	}
@@ -193,7 +193,7 @@ func (w *Watcher) wake() {
 }
 
 // isRelevantRoute reports whether a notification may mean that one of our entries was deleted or
-// modified. Routes and task devices are recorded as lost instead. Whether they should exist is
+// modified. Routes and task devices are recorded as deletions instead. Whether they should exist is
 // checked after the change that may have removed them. Our own changes therefore never cause a full
 // resync.
 func (w *Watcher) isRelevantRoute(m netlink.Message) bool {
@@ -240,9 +240,9 @@ const (
 	netconfRPFilter   = 3
 )
 
-// isRelevantNetconf reports whether a notification may be about a setting that differs from ours. It
-// returns false for a new device, which reports all of its settings together, and for a value that
-// matches the settings of task devices.
+// isRelevantNetconf reports whether a notification may be about a setting that differs from ours.
+// It returns false for a new device, which reports all of its settings together, and for a value
+// that matches the settings of task devices.
 func (w *Watcher) isRelevantNetconf(data []byte) bool {
 	if len(data) < netconfMessage {
 		return true
@@ -289,8 +289,8 @@ func linkName(data []byte) string {
 	return cString(kernel.Attribute(data, unix.SizeofIfInfomsg, unix.IFLA_IFNAME))
 }
 
-// isForeignTransaction reports whether another process changed nftables. Each transaction ends with a
-// notification that has the name of its process.
+// isForeignTransaction reports whether another process changed nftables. Each transaction ends with
+// a notification that has the name of its process.
 func isForeignTransaction(m netlink.Message, self string) bool {
 	const header = 4 // struct nfgenmsg
 	if m.Header.Type != unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_NEWGEN || len(m.Data) < header {

@@ -63,6 +63,7 @@ func Example() *desired.Want {
 	}
 }
 
+// ExampleService returns the first service of Example with the given endpoints.
 func ExampleService(endpoints ...netip.Addr) desired.Service {
 	return desired.Service{Network: "ingress", Virtual: []netip.Addr{addr("10.88.9.250"), addr("fd88::fa")}, Endpoints: endpoints}
 }
@@ -76,6 +77,7 @@ func PutServices(w *desired.Want, services ...desired.Service) {
 	w.Services = w.Services.With(put)
 }
 
+// Services returns a map of the services, keyed by their VIPs.
 func Services(services ...desired.Service) sharded.Map[desired.Service] {
 	var w desired.Want
 	PutServices(&w, services...)

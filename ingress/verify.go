@@ -59,7 +59,7 @@ func (p *Plane) Diff(ctx context.Context) ([]string, error) {
 
 // verify reports whether the kernel matches the desired state. It repairs nothing and costs a third
 // of a full resync. The full resync, which identifies and repairs drift, is needed only if
-// something may differ. holds compares one part at a time, so a change waits for at most one part.
+// something may differ. verify compares one part at a time, so a change waits for at most one part.
 func verify(ctx context.Context, p *Plane) bool {
 	if p.known == nil {
 		return false
@@ -73,7 +73,7 @@ func verify(ctx context.Context, p *Plane) bool {
 			parts = append(parts, verifySet(id, name))
 		}
 	}
-	for _, holds := range parts {
+	for _, matches := range parts {
 		select {
 		case <-p.changed:
 			if p.apply(ctx, false) != nil {
@@ -81,7 +81,7 @@ func verify(ctx context.Context, p *Plane) bool {
 			}
 		default:
 		}
-		if !measured(p, func(k *kernel.Handle) bool { return p.known != nil && holds(p.known, p, k) }) {
+		if !measured(p, func(k *kernel.Handle) bool { return p.known != nil && matches(p.known, p, k) }) {
 			return false
 		}
 	}

@@ -44,8 +44,8 @@ func New[T any](list List[T]) *Census[T] {
 // Count returns the result for each address, from a count that started after the call. It stops
 // waiting when ctx is done.
 func (c *Census[T]) Count(ctx context.Context, addrs []netip.Addr) (map[netip.Addr]T, error) {
-	c.ask(addrs, 1)
-	defer c.ask(addrs, -1)
+	c.addWaiters(addrs, 1)
+	defer c.addWaiters(addrs, -1)
 	called := time.Now() // any later count includes these addresses
 	if err := c.counting.Acquire(ctx, 1); err != nil {
 		return nil, fmt.Errorf("wait for a count of connections: %w", err)
@@ -65,8 +65,8 @@ func (c *Census[T]) Count(ctx context.Context, addrs []netip.Addr) (map[netip.Ad
 	return counts, c.err
 }
 
-// ask adds more to the number of callers waiting for each address.
-func (c *Census[T]) ask(addrs []netip.Addr, more int) {
+// addWaiters adds more to the number of callers waiting for each address.
+func (c *Census[T]) addWaiters(addrs []netip.Addr, more int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, a := range addrs {

@@ -43,7 +43,7 @@ func (c *Conn) Each(f Filter, do func(*Flow)) error {
 			do(flow)
 		}
 	}
-	for _, q := range f.questions() {
+	for _, q := range f.queries() {
 		attributes, err := f.attributes(q)
 		if err != nil {
 			return fmt.Errorf("list flows: %w", err)

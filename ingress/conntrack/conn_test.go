@@ -159,7 +159,7 @@ func TestQuestions(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got []int
-			for _, q := range tt.filter.questions() {
+			for _, q := range tt.filter.queries() {
 				attributes, err := tt.filter.attributes(q)
 				if err != nil {
 					t.Fatal(err)
@@ -262,7 +262,7 @@ func BenchmarkEach(b *testing.B) {
 
 // TestParseCutOff checks that a message truncated at any point is safely rejected.
 func TestParseCutOff(t *testing.T) {
-	b, err := (Filter{Protocol: unix.IPPROTO_TCP}).attributes(question{family: unix.AF_INET, server: netip.MustParseAddr("10.88.0.10")})
+	b, err := (Filter{Protocol: unix.IPPROTO_TCP}).attributes(query{family: unix.AF_INET, server: netip.MustParseAddr("10.88.0.10")})
 	if err != nil {
 		t.Fatal(err)
 	}

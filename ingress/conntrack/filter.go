@@ -23,34 +23,34 @@ type Filter struct {
 // kernel walks all of its flows, which costs a fifth of a full dump.
 const maxWalks = 4
 
-// question is one kernel query: the flows of a family and, for IPv4, optionally only those with a
+// query is one kernel query: the flows of a family and, for IPv4, optionally only those with a
 // given reply source.
-type question struct {
+type query struct {
 	family uint8
 	server netip.Addr // any if not valid
 }
 
-// questions returns the queries that cover all matching flows. The kernel accepts a filter for one
+// queries returns the queries that cover all matching flows. The kernel accepts a filter for one
 // family at a time. Its IPv6 address filter is inverted and returns the flows of all other
 // addresses (ipv6_addr_cmp in ctnetlink_filter_match_tuple, still in Linux 6.18). The query is
 // therefore for all IPv6 flows instead.
-func (f Filter) questions() []question {
-	all4, all6 := question{family: unix.AF_INET}, question{family: unix.AF_INET6}
+func (f Filter) queries() []query {
+	all4, all6 := query{family: unix.AF_INET}, query{family: unix.AF_INET6}
 	if f.Servers == nil {
 		if f.Protocol == 0 && f.Port == 0 {
-			return []question{{family: unix.AF_UNSPEC}}
+			return []query{{family: unix.AF_UNSPEC}}
 		}
-		return []question{all4, all6}
+		return []query{all4, all6}
 	}
-	var by4, by6 []question
+	var by4, by6 []query
 	for _, a := range f.Servers {
-		if q := (question{unix.AF_INET, a.Unmap()}); !q.server.Is4() {
-			by6 = []question{all6}
+		if q := (query{unix.AF_INET, a.Unmap()}); !q.server.Is4() {
+			by6 = []query{all6}
 		} else if !slices.Contains(by4, q) {
 			by4 = append(by4, q)
 		}
 		if len(by4) > maxWalks {
-			by4 = []question{all4}
+			by4 = []query{all4}
 			break
 		}
 	}
@@ -78,7 +78,7 @@ const (
 )
 
 // attributes returns the request attributes for a query.
-func (f Filter) attributes(q question) ([]byte, error) {
+func (f Filter) attributes(q query) ([]byte, error) {
 	e := netlink.NewAttributeEncoder()
 	e.ByteOrder = binary.BigEndian
 	var original, reply uint32

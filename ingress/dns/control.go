@@ -82,27 +82,27 @@ func (r *resolver) serve(ctx context.Context, l net.Listener) {
 			}
 		}
 	})
-	var current *talk
+	var current *daemonConn
 	look := time.NewTicker(lookPeriod)
 	defer look.Stop()
 	for {
 		select {
 		case <-ctx.Done():
-			current.end()
+			current.close()
 			return
 		case conn, ok := <-conns:
 			if !ok {
-				current.end()
+				current.close()
 				<-ctx.Done()
 				return
 			}
-			current.end()
-			current = r.begin(conn)
+			current.close()
+			current = r.handshake(conn)
 		case u := <-current.updates():
 			r.apply(current, u)
 		case <-look.C:
 			if r.knows {
-				current.tell(r.doors.look(r.table.Load()), r.others.Silent(), r.count.stats())
+				current.report(r.listeners.reconcile(r.table.Load()), r.others.Silent(), r.count.stats())
 			}
 		}
 	}
@@ -111,7 +111,7 @@ func (r *resolver) serve(ctx context.Context, l net.Listener) {
 // apply applies an update, or one part of it. Names take effect before their clients can send
 // queries. The exception is before the first table: clients may query earlier, and their queries
 // wait instead of being lost.
-func (r *resolver) apply(from *talk, u *names.Update) {
+func (r *resolver) apply(from *daemonConn, u *names.Update) {
 	if from.draft == nil {
 		from.draft, from.parts = r.table.Load(), names.Update{}
 	}
@@ -125,12 +125,12 @@ func (r *resolver) apply(from *talk, u *names.Update) {
 	from.parts.GoneClients = append(from.parts.GoneClients, u.GoneClients...)
 	if u.More {
 		if !r.knows && len(u.Clients) > 0 {
-			r.doors.update(t, u)
+			r.listeners.update(t, u)
 		}
 		return
 	}
 	r.table.Store(t)
-	trouble := r.doors.update(t, &from.parts)
+	trouble := r.listeners.update(t, &from.parts)
 	from.draft = nil
 	if !r.knows {
 		r.knows = true
@@ -138,24 +138,24 @@ func (r *resolver) apply(from *talk, u *names.Update) {
 	}
 	from.said.Updates++
 	from.said.Index = t.Index()
-	from.force(trouble, r.others.Silent(), r.count.stats())
+	from.sendStatus(trouble, r.others.Silent(), r.count.stats())
 }
 
-// talk is the connection to a daemon. nil means no connection.
-type talk struct {
+// daemonConn is the connection to a daemon. nil means no connection.
+type daemonConn struct {
 	conn net.Conn
 	got  chan *names.Update
 	done chan struct{}
-	said applied // the last status sent
+	said status // the last status sent
 	// draft is the table of a multi-part update in progress. parts accumulates that update's client
 	// changes.
 	draft *names.Table
 	parts names.Update
 }
 
-// begin sends the hello to a daemon and reads its updates.
-func (r *resolver) begin(conn net.Conn) *talk {
-	t := &talk{conn: conn, got: make(chan *names.Update), done: make(chan struct{})}
+// handshake sends the hello to a daemon and reads its updates.
+func (r *resolver) handshake(conn net.Conn) *daemonConn {
+	t := &daemonConn{conn: conn, got: make(chan *names.Update), done: make(chan struct{})}
 	_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
 	if err := write(conn, hello{Format: Format, Pid: os.Getpid()}); err != nil {
 		r.cfg.Log.Warn("cannot greet the daemon", "err", err)
@@ -178,23 +178,23 @@ func (r *resolver) begin(conn net.Conn) *talk {
 	return t
 }
 
-func (t *talk) updates() <-chan *names.Update {
+func (t *daemonConn) updates() <-chan *names.Update {
 	if t == nil {
 		return nil
 	}
 	return t.got
 }
 
-// tell sends the client errors, the unresponsive servers and the counters to the daemon, if any of
-// them changed.
-func (t *talk) tell(trouble map[string]string, silent []netip.AddrPort, stats Stats) {
+// report sends the client errors, the unresponsive servers and the counters to the daemon, if any
+// of them changed.
+func (t *daemonConn) report(trouble map[string]string, silent []netip.AddrPort, stats Stats) {
 	if t != nil && t.said.Updates > 0 && (!maps.Equal(t.said.Trouble, trouble) || !slices.Equal(t.said.Silent, silent) || t.said.Stats != stats) {
-		t.force(trouble, silent, stats)
+		t.sendStatus(trouble, silent, stats)
 	}
 }
 
-// force sends the current status to the daemon. A daemon that does not read it must reconnect.
-func (t *talk) force(trouble map[string]string, silent []netip.AddrPort, stats Stats) {
+// sendStatus sends the current status to the daemon. A daemon that does not read it must reconnect.
+func (t *daemonConn) sendStatus(trouble map[string]string, silent []netip.AddrPort, stats Stats) {
 	t.said.Trouble, t.said.Silent, t.said.Stats = trouble, silent, stats
 	_ = t.conn.SetWriteDeadline(time.Now().Add(time.Second))
 	if err := write(t.conn, t.said); err != nil {
@@ -202,7 +202,7 @@ func (t *talk) force(trouble map[string]string, silent []netip.AddrPort, stats S
 	}
 }
 
-func (t *talk) end() {
+func (t *daemonConn) close() {
 	if t != nil {
 		_ = t.conn.Close()
 		close(t.done)

@@ -47,7 +47,7 @@ type Feed struct {
 	wanted int             // PID to connect to; 0 for any
 	ready  int             // PID of the resolver that has the latest table
 	conn   net.Conn
-	said   applied       // the resolver's last status
+	said   status        // the resolver's last status
 	reason error         // why there is no connection
 	woken  chan struct{} // closed when something above changed
 }
@@ -126,7 +126,7 @@ func (f *Feed) Run(ctx context.Context) error {
 	reason := ""
 	for ctx.Err() == nil {
 		began := time.Now()
-		err := f.talk(ctx)
+		err := f.stream(ctx)
 		f.end(err)
 		if time.Since(began) > lastRetry {
 			pause, reason = firstRetry, ""
@@ -168,8 +168,8 @@ func (f *Feed) isWaiting() bool {
 	return f.wanted != 0
 }
 
-// talk sends updates to one resolver until the connection breaks.
-func (f *Feed) talk(ctx context.Context) error {
+// stream sends updates to one resolver until the connection breaks.
+func (f *Feed) stream(ctx context.Context) error {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "unix", f.cfg.Socket)
 	if err != nil {
@@ -197,7 +197,7 @@ func (f *Feed) talk(ctx context.Context) error {
 	updates, woken := []*names.Update{whole}, (<-chan struct{})(nil)
 	for {
 		for _, u := range updates {
-			for _, part := range parts(u) {
+			for _, part := range splitUpdate(u) {
 				if err := write(conn, part); err != nil {
 					return errors.Join(err, conn.Close(), <-broken)
 				}
@@ -242,9 +242,9 @@ func (f *Feed) take() (updates []*names.Update, woken <-chan struct{}) {
 
 // listen reads the resolver's status messages.
 func (f *Feed) listen(in *bufio.Reader, pid int) error {
-	var last applied
+	var last status
 	for {
-		var a applied
+		var a status
 		if err := read(in, &a); err != nil {
 			return err
 		}

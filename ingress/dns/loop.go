@@ -11,22 +11,22 @@ import (
 // burst is the number of packets that are served for one client before the others get a turn.
 const burst = 16
 
-// loop serves all doors on one thread. A goroutine and a buffer for each of thousands of sockets
-// would use more memory than everything else.
+// loop serves all listeners on one thread. A goroutine and a buffer for each of thousands of
+// sockets would use more memory than everything else.
 type loop struct {
 	resolver *resolver
 	epoll    int
 	event    int // wakes the loop to stop it
 	buf      []byte
 
-	mu    sync.RWMutex
-	doors map[int32]*door // by each of their sockets
+	mu        sync.RWMutex
+	listeners map[int32]*listener // by each of their sockets
 
 	streams streams
 }
 
 func newLoop(r *resolver) (*loop, error) {
-	l := &loop{resolver: r, epoll: -1, event: -1, buf: make([]byte, 64<<10), doors: make(map[int32]*door)}
+	l := &loop{resolver: r, epoll: -1, event: -1, buf: make([]byte, 64<<10), listeners: make(map[int32]*listener)}
 	l.streams.resolver = r
 	var err error
 	if l.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
@@ -49,20 +49,20 @@ func (l *loop) watch(fd int) error {
 	return nil
 }
 
-// add starts serving a door, and remove stops it. A closed socket is no longer watched.
-func (l *loop) add(d *door) error {
+// add starts serving a listener, and remove stops it. A closed socket is no longer watched.
+func (l *loop) add(d *listener) error {
 	l.mu.Lock()
-	l.doors[int32(d.udp)], l.doors[int32(d.tcp)] = d, d
+	l.listeners[int32(d.udp)], l.listeners[int32(d.tcp)] = d, d
 	l.mu.Unlock()
 	return errors.Join(l.watch(d.udp), l.watch(d.tcp))
 }
 
-func (l *loop) remove(d *door) {
+func (l *loop) remove(d *listener) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, fd := range []int{d.udp, d.tcp} {
-		if l.doors[int32(fd)] == d {
-			delete(l.doors, int32(fd))
+		if l.listeners[int32(fd)] == d {
+			delete(l.listeners, int32(fd))
 		}
 	}
 }
@@ -83,7 +83,7 @@ func (l *loop) run() error {
 				return nil
 			}
 			l.mu.RLock()
-			d := l.doors[e.Fd]
+			d := l.listeners[e.Fd]
 			l.mu.RUnlock()
 			switch {
 			case d == nil:
@@ -96,8 +96,8 @@ func (l *loop) run() error {
 	}
 }
 
-// packets serves up to n packets at a door, and reports whether it read all n.
-func (l *loop) packets(d *door, n int) bool {
+// packets serves up to n packets at a listener, and reports whether it read all n.
+func (l *loop) packets(d *listener, n int) bool {
 	for range n {
 		packet, from := d.receive(l.buf)
 		if from == nil {
@@ -109,7 +109,7 @@ func (l *loop) packets(d *door, n int) bool {
 }
 
 // accept accepts a connection. A connection over the limit is closed immediately.
-func (l *loop) accept(d *door) bool {
+func (l *loop) accept(d *listener) bool {
 	conn := d.accept()
 	if conn == nil {
 		return false
@@ -118,8 +118,8 @@ func (l *loop) accept(d *door) bool {
 	return true
 }
 
-// drain serves the pending queries at a door after the loop has stopped.
-func (l *loop) drain(d *door) {
+// drain serves the pending queries at a listener after the loop has stopped.
+func (l *loop) drain(d *listener) {
 	for l.accept(d) {
 	}
 	for l.packets(d, burst) {

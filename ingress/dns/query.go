@@ -32,7 +32,7 @@ func (r *resolver) answer(client string, packet []byte, stream bool, reply func(
 		size = sizeOf(q)
 	}
 	send := func(m *dns.Msg) { reply(pack(m, q, size)) }
-	if rcode := judge(q, err); rcode != dns.RcodeSuccess {
+	if rcode := validateQuery(q, err); rcode != dns.RcodeSuccess {
 		r.count.refused.Add(1)
 		send(failure(q, rcode))
 		return
@@ -56,8 +56,8 @@ func (r *resolver) answer(client string, packet []byte, stream bool, reply func(
 	r.others.Answer(upstream.Source{Client: c.ID, Netns: c.Netns, Servers: c.Upstreams}, q, r.count.forwarding(send))
 }
 
-// judge validates a query. It returns RcodeSuccess if the query is valid.
-func judge(q *dns.Msg, unpack error) int {
+// validateQuery validates a query. It returns RcodeSuccess if the query is valid.
+func validateQuery(q *dns.Msg, unpack error) int {
 	switch opt := q.IsEdns0(); {
 	case unpack != nil:
 		return dns.RcodeFormatError

@@ -38,7 +38,7 @@ func redirect() error {
 		err = makeTable(byNAT)
 	}
 	if err != nil {
-		return fmt.Errorf("redirect port %d with nftables: %w", askedPort, err)
+		return fmt.Errorf("redirect port %d with nftables: %w", queryPort, err)
 	}
 	return nil
 }
@@ -62,8 +62,8 @@ func byNAT(c *nftables.Conn, t *nftables.Table) {
 		Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityNATDest,
 	})
 	for _, protocol := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {
-		c.AddRule(&nftables.Rule{Table: t, Chain: asked, Exprs: append(matchPort(protocol, destinationOffset, 2, askedPort),
-			&expr.Immediate{Register: 1, Data: binary.BigEndian.AppendUint16(nil, listenedPort)},
+		c.AddRule(&nftables.Rule{Table: t, Chain: asked, Exprs: append(matchPort(protocol, destinationOffset, 2, queryPort),
+			&expr.Immediate{Register: 1, Data: binary.BigEndian.AppendUint16(nil, listenPort)},
 			&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegProtoMin: 1},
 		)})
 	}
@@ -87,8 +87,8 @@ func byRewriting(c *nftables.Conn, t *nftables.Table) {
 			&expr.Meta{Key: expr.MetaKeyIIF, Register: 1},
 			&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binaryutil.NativeEndian.PutUint32(loopback)},
 		}
-		c.AddRule(&nftables.Rule{Table: t, Chain: asked, Exprs: append(onLoopback, rewrite(protocol, destinationOffset, 2, askedPort, listenedPort)...)})
-		c.AddRule(&nftables.Rule{Table: t, Chain: answered, Exprs: rewrite(protocol, sourceOffset, 0, listenedPort, askedPort)})
+		c.AddRule(&nftables.Rule{Table: t, Chain: asked, Exprs: append(onLoopback, rewrite(protocol, destinationOffset, 2, queryPort, listenPort)...)})
+		c.AddRule(&nftables.Rule{Table: t, Chain: answered, Exprs: rewrite(protocol, sourceOffset, 0, listenPort, queryPort)})
 	}
 }
 
@@ -153,7 +153,7 @@ func rewrite(protocol byte, addr, port uint32, from, to uint16) []expr.Any {
 func matchPort(protocol byte, addr, port uint32, number uint16) []expr.Any {
 	return []expr.Any{
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: addr, Len: 4},
-		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: listenedAddr[:]},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: listenAddr[:]},
 		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{protocol}},
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: port, Len: 2},

@@ -30,7 +30,7 @@ func Run(ctx context.Context, cfg Config) error {
 	cfg.Upstream.Dial, cfg.Upstream.Log = dial, cfg.Log
 	r := &resolver{cfg: cfg, others: upstream.New(cfg.Upstream), known: make(chan struct{})}
 	r.table.Store(names.Empty())
-	r.doors = newDoors(r, cfg.Log)
+	r.listeners = newListenerSet(r, cfg.Log)
 	var leave func() error
 	var err error
 	if r.succeeds, leave, err = join(cfg.Socket); err != nil {
@@ -41,7 +41,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	r.doors.loop = l
+	r.listeners.loop = l
 	control, err := listen(ctx, cfg.Socket)
 	if err != nil {
 		return errors.Join(err, l.close())
@@ -70,20 +70,20 @@ func Run(ctx context.Context, cfg Config) error {
 	l.stop()
 	err = <-looped
 	l.streams.ending.Store(true)
-	r.doors.drain() //nolint:contextcheck // as above
+	r.listeners.drain() //nolint:contextcheck // as above
 	l.streams.serving.Wait()
 	r.others.Wait()
-	r.doors.closeAll()
+	r.listeners.closeAll()
 	return errors.Join(err, l.close())
 }
 
 // resolver is the state that the parts of the process share.
 type resolver struct {
-	cfg    Config
-	table  atomic.Pointer[names.Table]
-	others *upstream.Forwarder
-	doors  *doors
-	count  counters
+	cfg       Config
+	table     atomic.Pointer[names.Table]
+	others    *upstream.Forwarder
+	listeners *listenerSet
+	count     counters
 	// succeeds is set if another resolver was running when this one started.
 	succeeds bool
 	// knows is set, and known is closed, once the first table has arrived. Only the goroutine that

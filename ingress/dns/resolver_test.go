@@ -274,7 +274,7 @@ func TestAskedEarly(t *testing.T) {
 		t.Fatalf("greeted with %v, %v", h, err)
 	}
 	whole := cluster(partSize+1, names.Client{ID: "task", Netns: task})
-	all := parts(whole)
+	all := splitUpdate(whole)
 	if len(all) != 3 || !all[0].More || !all[1].More || all[2].More {
 		t.Fatalf("%d parts", len(all))
 	}
@@ -304,7 +304,7 @@ func TestAskedEarly(t *testing.T) {
 	if m, err := udp.ReadMsg(); err != nil || m.Id != early.Id || len(m.Answer) != 1 {
 		t.Errorf("answered %v, %v", m, err)
 	}
-	var a applied
+	var a status
 	if err := read(daemon, &a); err != nil || a.Updates != 1 || a.Index != 1 {
 		t.Errorf("the daemon hears %+v, %v", a, err)
 	}

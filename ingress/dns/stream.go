@@ -13,8 +13,8 @@ const (
 	// idleFor is how long a connection may be idle, and how long its client may take to read a
 	// response.
 	idleFor = 10 * time.Second
-	// lastWords is the timeout for a query that is in flight when the resolver stops.
-	lastWords = 300 * time.Millisecond
+	// drainTimeout is the timeout for a query that is in flight when the resolver stops.
+	drainTimeout = 300 * time.Millisecond
 )
 
 // streams serves DNS over TCP.
@@ -25,17 +25,17 @@ type streams struct {
 	serving  sync.WaitGroup
 }
 
-// serve serves a connection on its own goroutine, until the connection or its door is closed. If
-// there are too many connections, it closes the new one.
-func (s *streams) serve(d *door, conn net.Conn) {
-	if n := s.open.Add(1); n > maxAllConns || d.busy() > maxConns {
+// serve serves a connection on its own goroutine, until the connection or its listener is closed.
+// If there are too many connections, it closes the new one.
+func (s *streams) serve(d *listener, conn net.Conn) {
+	if n := s.open.Add(1); n > maxAllConns || d.connCount() > maxConns {
 		s.open.Add(-1)
-		d.forget(conn)
+		d.closeConn(conn)
 		return
 	}
 	s.serving.Go(func() {
 		defer s.open.Add(-1)
-		defer d.forget(conn)
+		defer d.closeConn(conn)
 		for s.once(d.client, conn) && !s.ending.Load() {
 		}
 	})
@@ -43,7 +43,7 @@ func (s *streams) serve(d *door, conn net.Conn) {
 
 // once answers one query, and reports whether there may be more.
 func (s *streams) once(client string, conn net.Conn) bool {
-	packet, err := readFrame16(conn, s.patience())
+	packet, err := readFrame16(conn, s.idleTimeout())
 	if err != nil {
 		return false
 	}
@@ -53,21 +53,21 @@ func (s *streams) once(client string, conn net.Conn) bool {
 	if raw == nil {
 		return false
 	}
-	_ = conn.SetWriteDeadline(time.Now().Add(s.patience()))
+	_ = conn.SetWriteDeadline(time.Now().Add(s.idleTimeout()))
 	_, err = conn.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(raw))), raw...))
 	return err == nil
 }
 
-func (s *streams) patience() time.Duration {
+func (s *streams) idleTimeout() time.Duration {
 	if s.ending.Load() {
-		return lastWords
+		return drainTimeout
 	}
 	return idleFor
 }
 
 // readFrame16 reads a message with a 16-bit length prefix.
-func readFrame16(conn net.Conn, patience time.Duration) ([]byte, error) {
-	_ = conn.SetReadDeadline(time.Now().Add(patience))
+func readFrame16(conn net.Conn, timeout time.Duration) ([]byte, error) {
+	_ = conn.SetReadDeadline(time.Now().Add(timeout))
 	var size [2]byte
 	if _, err := io.ReadFull(conn, size[:]); err != nil {
 		return nil, err

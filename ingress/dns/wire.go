@@ -24,9 +24,9 @@ type hello struct {
 	Pid    int `json:"pid"`
 }
 
-// applied is the status that a resolver sends after each update and whenever another field changes.
+// status is the status that a resolver sends after each update and whenever another field changes.
 // The daemon sends only names.Update.
-type applied struct {
+type status struct {
 	Index uint64 `json:"index"`
 	// Updates counts the applied updates on this connection. A multi-part update counts as one.
 	Updates uint64 `json:"updates"`
@@ -41,9 +41,9 @@ type applied struct {
 // memory needed for decoding.
 const partSize = 500
 
-// parts splits an update. Clients come first, so that they can send queries before the table is
-// complete. Those queries wait for the table.
-func parts(u *names.Update) []*names.Update {
+// splitUpdate splits an update. Clients come first, so that they can send queries before the table
+// is complete. Those queries wait for the table.
+func splitUpdate(u *names.Update) []*names.Update {
 	if len(u.Services) <= partSize {
 		return []*names.Update{u}
 	}

@@ -121,14 +121,14 @@ func (f family) send(conn *net.IPConn, e Request, id, seq int) error {
 		return fmt.Errorf("make an echo: %w", err)
 	}
 	_, err = conn.WriteTo(msg, &net.IPAddr{IP: e.To.AsSlice()})
-	if lost(err) {
+	if isUnroutable(err) {
 		return nil // a missing route is a probe result, not an error
 	}
 	return err
 }
 
-// lost reports whether err means that the kernel cannot route the packet.
-func lost(err error) bool {
+// isUnroutable reports whether err means that the kernel cannot route the packet.
+func isUnroutable(err error) bool {
 	var errno syscall.Errno
 	return errors.As(err, &errno) && slices.Contains([]syscall.Errno{
 		unix.EHOSTUNREACH, unix.ENETUNREACH, unix.EMSGSIZE, unix.EPERM, unix.ENOBUFS, unix.EINVAL, unix.EACCES, unix.EADDRNOTAVAIL,

@@ -125,7 +125,7 @@ func (g *Gossip) create(c *memberlist.Config) (*memberlist.Memberlist, error) {
 			return nil, err //nolint:wrapcheck // Run says where
 		}
 	}
-	c.Transport = bound(inner, func() int { return max(len(g.view.members()), len(g.cfg.Seeds())) })
+	c.Transport = limitTransport(inner, func() int { return max(len(g.view.members()), len(g.cfg.Seeds())) })
 	list, err := memberlist.Create(c)
 	if err != nil {
 		return nil, errors.Join(err, c.Transport.Shutdown())
@@ -143,7 +143,7 @@ func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) {
 			}
 		}
 		again := g.cfg.Rejoin
-		if g.view.alone() {
+		if g.view.isOnlyMember() {
 			again = min(again, time.Second)
 		}
 		select {

@@ -147,5 +147,5 @@ func (v *view) addresses() map[string]bool {
 	return alive
 }
 
-// alone reports whether this node is the only live member.
-func (v *view) alone() bool { return len(v.addresses()) <= 1 }
+// isOnlyMember reports whether this node is the only live member.
+func (v *view) isOnlyMember() bool { return len(v.addresses()) <= 1 }

@@ -175,7 +175,7 @@ func TestSeedsToAsk(t *testing.T) {
 			if got := strings.Join(g.absent(), " "); got != tt.want {
 				t.Errorf("asked are %q, want %q", got, tt.want)
 			}
-			if got := g.view.alone(); got != tt.alone {
+			if got := g.view.isOnlyMember(); got != tt.alone {
 				t.Errorf("alone: %t, want %t", got, tt.alone)
 			}
 		})

@@ -26,16 +26,16 @@ type backlog struct {
 	// lines is keyed by service ID. The key "" holds packets that arrived while the kernel's rules
 	// were changing. They are reinjected at the next release, because immediate reinjection could
 	// cause a busy loop.
-	lines map[string]*line
+	lines map[string]*serviceQueue
 }
 
-// line holds the packets waiting for one service, oldest first.
-type line struct {
-	packets []waiting
+// serviceQueue holds the packets waiting for one service, oldest first.
+type serviceQueue struct {
+	packets []heldPacket
 	wokenAt time.Time
 }
 
-type waiting struct {
+type heldPacket struct {
 	packet
 	since time.Time
 }
@@ -44,7 +44,7 @@ type waiting struct {
 func (b *backlog) add(p packet, now time.Time) {
 	id := b.serviceOf(p)
 	if b.lines[id] == nil {
-		b.lines[id] = new(line)
+		b.lines[id] = new(serviceQueue)
 	}
 	l := b.lines[id]
 	unreadable := id == "" && !p.hasPort() // it would be requeued forever
@@ -52,14 +52,14 @@ func (b *backlog) add(p packet, now time.Time) {
 		b.verdict(p.id, nfqueue.NfDrop)
 		return
 	}
-	l.packets = append(l.packets, waiting{p, now})
+	l.packets = append(l.packets, heldPacket{p, now})
 }
 
 // release reinjects the packets whose destination is no longer held, and drops the packets that
 // have waited too long.
 func (b *backlog) release(now time.Time) {
 	for id, l := range b.lines {
-		l.packets = slices.DeleteFunc(l.packets, func(w waiting) bool {
+		l.packets = slices.DeleteFunc(l.packets, func(w heldPacket) bool {
 			switch {
 			case id == "" || b.serviceOf(w.packet) != id:
 				b.verdict(w.id, nfqueue.NfRepeat)

@@ -123,7 +123,7 @@ func (h *Holder) serve(ctx context.Context) error {
 		return err
 	}
 	defer q.Close()
-	b := backlog{serviceOf: h.serviceOf, lines: make(map[string]*line), verdict: func(id uint32, verdict int) {
+	b := backlog{serviceOf: h.serviceOf, lines: make(map[string]*serviceQueue), verdict: func(id uint32, verdict int) {
 		if err := q.SetVerdict(id, verdict); err != nil {
 			stop(err)
 		}

@@ -73,7 +73,7 @@ func readRules(id ID) (*Table, error) {
 }
 
 func (t *Table) readChains(c *nftables.Conn) error {
-	chains, err := steadyChains(func() ([]*nftables.Chain, error) { return c.ListChainsOfTableFamily(t.Family) })
+	chains, err := consistentChains(func() ([]*nftables.Chain, error) { return c.ListChainsOfTableFamily(t.Family) })
 	if err != nil {
 		return err
 	}

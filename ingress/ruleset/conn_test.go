@@ -209,7 +209,7 @@ func TestOwnTransactionIsInTheKernelsForm(t *testing.T) {
 		t.Errorf("its header is %v, want %v", m.Data[:headerLen], want)
 	}
 	for kind, want := range map[netlink.HeaderType]string{unix.NFNL_MSG_BATCH_BEGIN: "begin", unix.NFNL_MSG_BATCH_END: "end"} {
-		if got := edge(kind); describe(t, got) != want || got.Data[3] != unix.NFNL_SUBSYS_NFTABLES {
+		if got := batchMarker(kind); describe(t, got) != want || got.Data[3] != unix.NFNL_SUBSYS_NFTABLES {
 			t.Errorf("the edge %s is %v", want, got)
 		}
 	}

@@ -24,21 +24,21 @@ func framesOf(n Names, vni uint32) []expr.Any {
 		match(expr.CmpOpEq, []byte{byte(vni >> 16), byte(vni >> 8), byte(vni)}))
 }
 
-// encryptedLeave drops frames of encrypted networks that would leave in plain text. Without the
+// encryptedEgress drops frames of encrypted networks that would leave in plain text. Without the
 // WireGuard device, they would be routed to the external network.
-func encryptedLeave(f family, n Names) Rule {
+func encryptedEgress(f family, n Names) Rule {
 	return rule(f.nft, "encrypted frames leave by WireGuard", framesOf(n, n.EncryptedVNI), oifNot(n.Wireguard),
 		counter(), verdict(expr.VerdictDrop))
 }
 
-// encryptedCome drops frames that should be encrypted but arrived in plain text.
-func encryptedCome(f family, n Names) Rule {
+// encryptedIngress drops frames that should be encrypted but arrived in plain text.
+func encryptedIngress(f family, n Names) Rule {
 	return rule(f.nft, "encrypted frames come by WireGuard", framesOf(n, n.EncryptedVNI), iifNot(n.Wireguard),
 		counter(), verdict(expr.VerdictDrop))
 }
 
-// framesAlone restricts WireGuard to VXLAN frames between the nodes themselves.
-func framesAlone(f family, n Names) []Rule {
+// onlyFrames restricts WireGuard to VXLAN frames between the nodes themselves.
+func onlyFrames(f family, n Names) []Rule {
 	const why = "WireGuard is for frames"
 	return []Rule{
 		rule(f.nft, why, iif(n.Wireguard), counter(), verdict(expr.VerdictDrop)),

@@ -32,7 +32,7 @@ func Droppers(hook *nftables.ChainHook) ([]Dropper, error) {
 		return nil, err
 	}
 	defer c.CloseLasting() //nolint:errcheck // nothing is buffered
-	chains, err := steadyChains(c.ListChains)
+	chains, err := consistentChains(c.ListChains)
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func Droppers(hook *nftables.ChainHook) ([]Dropper, error) {
 		if !drops {
 			// A chain whose rules the library cannot read is not reported.
 			rules, err := c.GetRules(chain.Table, chain)
-			drops = err == nil && len(rules) > 0 && refusesAll(rules[len(rules)-1].Exprs)
+			drops = err == nil && len(rules) > 0 && dropsAll(rules[len(rules)-1].Exprs)
 		}
 		if drops {
 			found = append(found, Dropper{chain.Table.Family, chain.Table.Name, chain.Name})
@@ -56,8 +56,8 @@ func Droppers(hook *nftables.ChainHook) ([]Dropper, error) {
 
 func ours(t *nftables.Table) bool { return t.Name == Mesh || t.Name == Zones || t.Name == Calls }
 
-// refusesAll reports whether a rule drops or rejects every packet that reaches it.
-func refusesAll(exprs []expr.Any) bool {
+// dropsAll reports whether a rule drops or rejects every packet that reaches it.
+func dropsAll(exprs []expr.Any) bool {
 	exprs = slices.DeleteFunc(slices.Clone(exprs), func(e expr.Any) bool {
 		switch e.(type) {
 		case *expr.Counter, *expr.Log:

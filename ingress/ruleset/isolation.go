@@ -17,11 +17,11 @@ func forward(f family, n Names) []Rule {
 		// These frames would leave with the node's address, which other nodes trust.
 		rule(f.nft, "frames do not come from tasks", toPort(n.VXLANPort), iif(n.Tasks), counter(), drop),
 		rule(f.nft, "answers come from the task's node", ctDirection(ctReply), n.fromNodes(), ctAny(expr.CtKeySTATE, ctEstablished),
-			f.notHome(), counter(), drop),
+			f.foreignSource(), counter(), drop),
 		rule(f.nft, "known connections", ctAny(expr.CtKeySTATE, ctEstablished|ctRelated), accept),
-	}, invalid(f, n), framesAlone(f, n), []Rule{
+	}, invalid(f, n), onlyFrames(f, n), []Rule{
 		rule(f.nft, "tasks call from their node", n.fromNodes(), []expr.Any{f.addr(false, 0), in(Subnets, false)},
-			f.notHome(), counter(), drop),
+			f.foreignSource(), counter(), drop),
 		revoked(f, n),
 		rule(f.nft, "not for everybody", []expr.Any{f.addr(true, 0), jumpTo(Guarded)}),
 		rule(f.nft, "published", ctAny(expr.CtKeySTATUS, ctDNAT), accept),
@@ -38,28 +38,28 @@ func forward(f family, n Names) []Rule {
 	})
 }
 
-// shielded blocks tasks from the node itself. They can reach only its published ports, which are
+// protectHost blocks tasks from the node itself. They can reach only its published ports, which are
 // translated earlier and never reach this chain. Tasks on other nodes are also rejected here,
 // because only this node has the list of ports that it publishes. Local tasks with host access are
 // left to the host's own rules.
-func shielded(f family, n Names) []Rule {
+func protectHost(f family, n Names) []Rule {
 	isNew, ofTasks := ctAny(expr.CtKeySTATE, ctNew), []expr.Any{f.addr(false, 0), in(Subnets, false)}
 	return []Rule{
 		rule(f.nft, "tasks do not call nodes", iif(n.Tasks), isNew, ifgroup(expr.MetaKeyIIFGROUP, expr.CmpOpNeq, n.HostAccessGroup), f.prohibit()),
-		rule(f.nft, "tasks call from their node", n.fromNodes(), isNew, ofTasks, f.notHome(), counter(), verdict(expr.VerdictDrop)),
+		rule(f.nft, "tasks call from their node", n.fromNodes(), isNew, ofTasks, f.foreignSource(), counter(), verdict(expr.VerdictDrop)),
 		rule(f.nft, "tasks do not call nodes", n.fromNodes(), isNew, ofTasks, f.prohibit()),
 	}
 }
 
-// notHome matches if the source address belongs neither to the node that sent the frame nor to one
-// of its tasks.
-func (f family) notHome() []expr.Any {
+// foreignSource matches if the source address belongs neither to the node that sent the frame nor
+// to one of its tasks.
+func (f family) foreignSource() []expr.Any {
 	return []expr.Any{sourceMAC(), f.addr(false, 2), in(Homes, true)}
 }
 
-// misnamed matches a VXLAN frame whose source MAC does not belong to the sending node. All sender
-// checks rely on that MAC.
-func (f family) misnamed() []expr.Any {
+// wrongSourceMAC matches a VXLAN frame whose source MAC does not belong to the sending node. All
+// sender checks rely on that MAC.
+func (f family) wrongSourceMAC() []expr.Any {
 	const source = 8 + 8 + 6 // after the UDP and VXLAN headers and the destination MAC
 	return []expr.Any{
 		&expr.Payload{DestRegister: reg(0), Base: expr.PayloadBaseTransportHeader, Offset: source, Len: 6},

@@ -50,16 +50,16 @@ const limitedSlot = 1
 func limitedBalancer(f family, endpoints int) *Chain {
 	rules := limit(f)
 	if endpoints == 0 {
-		return &Chain{Rules: append(rules, refuse(f)...)}
+		return &Chain{Rules: append(rules, rejectNoEndpoint(f)...)}
 	}
-	return &Chain{Rules: append(rules, spread(f, endpoints, limitedSlot)...)}
+	return &Chain{Rules: append(rules, roundRobin(f, endpoints, limitedSlot)...)}
 }
 
 // limit passes only packets that match a limited port's addresses and allowed clients.
 func limit(f family) []Rule {
 	return append([]Rule{
 		rule(f.nft, "by another address", port(), []expr.Any{f.addr(true, 2), in(PortAddresses, true)}, verdict(expr.VerdictReturn)),
-	}, forbid(f, "not for this client", append(port(), f.addr(false, 2), in(PortClients, true))...)...)
+	}, rejectProhibited(f, "not for this client", append(port(), f.addr(false, 2), in(PortClients, true))...)...)
 }
 
 // calledPorts returns matches for packets sent to a published port on an address where it is
@@ -71,10 +71,10 @@ func calledPorts(f family) [][]expr.Any {
 	}
 }
 
-// spread applies DNAT to the endpoints of a port in round-robin order. A packet that arrives just
-// as its slot is removed is dropped, so the client retransmits it. Without a matching rule it would
-// be rejected.
-func spread(f family, endpoints int, first uint32) []Rule {
+// roundRobin applies DNAT to the endpoints of a port in round-robin order. A packet that arrives
+// just as its slot is removed is dropped, so the client retransmits it. Without a matching rule it
+// would be rejected.
+func roundRobin(f family, endpoints int, first uint32) []Rule {
 	return []Rule{
 		rule(f.nft, "spread", port(), []expr.Any{
 			&expr.Numgen{Register: reg(2), Modulus: uint32(endpoints), Type: unix.NFT_NG_INCREMENTAL, Offset: first},

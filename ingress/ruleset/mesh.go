@@ -95,14 +95,14 @@ func (t *Table) Hook(n Names) *Table {
 	hook := func(name string, typ nftables.ChainType, h *nftables.ChainHook, prio *nftables.ChainPriority, rules ...Rule) {
 		t.Chains[name] = &Chain{Type: typ, Hook: h, Priority: prio, Rules: rules}
 	}
-	hook("guard", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, nftables.ChainPriorityRaw, guard(f, n)...)
+	hook("guard", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, nftables.ChainPriorityRaw, antiSpoofing(f, n)...)
 	hook("untracked", nftables.ChainTypeFilter, nftables.ChainHookOutput, nftables.ChainPriorityRaw, untracked(f, n)...)
-	hook("remember", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, nftables.ChainPriorityMangle, remember(f, n)...)
+	hook("remember", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, nftables.ChainPriorityMangle, markOrigin(f, n)...)
 	hook("publish", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, nftables.ChainPriorityNATDest, publish(f, n)...)
 	hook("publish_local", nftables.ChainTypeNAT, nftables.ChainHookOutput, nftables.ChainPriorityNATDest, publishLocal(f)...)
 	hook("input", nftables.ChainTypeFilter, nftables.ChainHookInput, nftables.ChainPriorityFilter, input(f, n)...)
 	hook("forward", nftables.ChainTypeFilter, nftables.ChainHookForward, nftables.ChainPriorityFilter, forward(f, n)...)
-	hook("forget", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, nftables.ChainPriorityMangle, forget(f, n)...)
+	hook("forget", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, nftables.ChainPriorityMangle, clearMark(f, n)...)
 	hook("outbound", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, nftables.ChainPriorityNATSource, outbound(f, n)...)
 	return t
 }
@@ -144,16 +144,16 @@ func (t *Table) addSets(f family) {
 	}
 }
 
-// guard blocks tasks and peers from the node's loopback addresses, which route_localnet on their
-// devices would expose. It runs before conntrack rewrites replies, so replies to a process that
-// connected to 127.0.0.1 are not yet addressed to it here.
+// antiSpoofing blocks tasks and peers from the node's loopback addresses, which route_localnet on
+// their devices would expose. It runs before conntrack rewrites replies, so replies to a process
+// that connected to 127.0.0.1 are not yet addressed to it here.
 //
 // It also drops a task's packets if the source address does not route back to the task's own
 // device, because services trust client addresses. The same check applies to external packets with
 // a task's source address, which conntrack would treat as part of that task's connections. A host
 // whose own network overlaps with the task subnets still receives traffic from that network. Nested
 // VXLAN frames are dropped, because they could name any node as the sender.
-func guard(f family, n Names) []Rule {
+func antiSpoofing(f family, n Names) []Rule {
 	noWayBack := []expr.Any{
 		&expr.Fib{Register: reg(0), FlagSADDR: true, FlagIIF: true, ResultOIF: true},
 		match(expr.CmpOpEq, native(0)),
@@ -179,19 +179,19 @@ func guard(f family, n Names) []Rule {
 	return rules
 }
 
-// untracked exempts outgoing VXLAN frames from connection tracking; guard does the same for
+// untracked exempts outgoing VXLAN frames from connection tracking; antiSpoofing does the same for
 // incoming frames. Otherwise each inner connection would add two more entries, each with its own
 // source port and no reply, and the conntrack table of a busy node would fill three times as fast.
 func untracked(f family, n Names) []Rule {
-	return []Rule{encryptedLeave(f, n), rule(f.nft, "frames are not tracked", toPort(n.VXLANPort),
+	return []Rule{encryptedEgress(f, n), rule(f.nft, "frames are not tracked", toPort(n.VXLANPort),
 		[]expr.Any{f.addr(true, 0), in(Peers, false), &expr.Notrack{}})}
 }
 
-// remember records in the connection mark which node a connection arrived through, or which node a
-// task is connecting to. It copies that mark to the packets that tasks send on the connection, so
+// markOrigin records in the connection mark which node a connection arrived through, or which node
+// a task is connecting to. It copies that mark to the packets that tasks send on the connection, so
 // that policy routing sends them to that node. An address that this node also has is treated as
 // local.
-func remember(f family, n Names) []Rule {
+func markOrigin(f family, n Names) []Rule {
 	noteMark := &expr.Ct{Key: expr.CtKeyMARK, SourceRegister: true, Register: reg(0)}
 	return []Rule{
 		rule(f.nft, "note the ingress node", ctAny(expr.CtKeySTATE, ctNew), iif(n.Overlay), []expr.Any{
@@ -213,9 +213,9 @@ func remember(f family, n Names) []Rule {
 	}
 }
 
-// forget clears the mark after it has selected the route. Otherwise the outer packet would inherit
-// it and be routed into the tunnel again.
-func forget(f family, n Names) []Rule {
+// clearMark clears the mark after it has selected the route. Otherwise the outer packet would
+// inherit it and be routed into the tunnel again.
+func clearMark(f family, n Names) []Rule {
 	return []Rule{rule(f.nft, "the outer packet has no mark", []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyMARK, Register: reg(0)},
 		and(n.MarkTagMask),
@@ -228,14 +228,14 @@ func forget(f family, n Names) []Rule {
 
 func publish(f family, n Names) []Rule {
 	ports := rule(f.nft, "published ports", toLocal(), port(), []expr.Any{jumpTo(Ports)})
-	return slices.Concat([]Rule{ports}, publishVirtual(f, n), nobody(f, n))
+	return slices.Concat([]Rule{ports}, publishVirtual(f, n), rejectUnassigned(f, n))
 }
 
-// nobody rejects packets from tasks to an unassigned cluster address. The kernel's routes would
-// also report the address as unreachable, but only intermittently, so clients would hang. The
+// rejectUnassigned rejects packets from tasks to an unassigned cluster address. The kernel's routes
+// would also report the address as unreachable, but only intermittently, so clients would hang. The
 // kernel rate-limits ICMP messages, but not TCP resets.
-func nobody(f family, n Names) []Rule {
-	return refuse(f, iif(n.Tasks), []expr.Any{f.addr(true, 0), in(Subnets, false)}, []expr.Any{
+func rejectUnassigned(f family, n Names) []Rule {
+	return rejectNoEndpoint(f, iif(n.Tasks), []expr.Any{f.addr(true, 0), in(Subnets, false)}, []expr.Any{
 		&expr.Fib{Register: reg(0), FlagDADDR: true, ResultOIF: true}, match(expr.CmpOpEq, native(0)),
 	})
 }
@@ -258,20 +258,21 @@ func notLoopback(f family) []expr.Any {
 // input drops VXLAN frames from unknown senders or with another node's identity. It immediately
 // rejects connections to a published port that has no endpoint, so an unpublished host service on
 // that port stays hidden. Packets that should have been translated but were not are dropped; see
-// missed. All other traffic is for the node itself, which tasks cannot reach.
+// dropUntranslated. All other traffic is for the node itself, which tasks cannot reach.
 func input(f family, n Names) []Rule {
-	rules := append(outOfWindow(f, n), missed(f)...)
-	rules = append(rules, encryptedCome(f, n))
+	rules := append(outOfWindow(f, n), dropUntranslated(f)...)
+	rules = append(rules, encryptedIngress(f, n))
 	for _, vni := range []uint32{n.VNI, n.EncryptedVNI} {
-		rules = append(rules, rule(f.nft, "frames come from the node that they name", framesOf(n, vni), f.misnamed(),
+		rules = append(rules, rule(f.nft, "frames come from the node that they name", framesOf(n, vni), f.wrongSourceMAC(),
 			counter(), verdict(expr.VerdictDrop)))
 	}
-	rules = append(rules, refuse(f, ctAny(expr.CtKeySTATE, ctNew), port(), []expr.Any{in(Empty, false)})...)
-	return append(rules, shielded(f, n)...)
+	rules = append(rules, rejectNoEndpoint(f, ctAny(expr.CtKeySTATE, ctNew), port(), []expr.Any{in(Empty, false)})...)
+	return append(rules, protectHost(f, n)...)
 }
 
-// refuse rejects matching packets that have no endpoint, as a host does for a closed port.
-func refuse(f family, matches ...[]expr.Any) []Rule {
+// rejectNoEndpoint rejects matching packets that have no endpoint, as a host does for a closed
+// port.
+func rejectNoEndpoint(f family, matches ...[]expr.Any) []Rule {
 	const why = "no endpoint"
 	which := slices.Concat(matches...)
 	return []Rule{
@@ -280,12 +281,12 @@ func refuse(f family, matches ...[]expr.Any) []Rule {
 	}
 }
 
-// missed drops the first packet of a connection to a published port if it reaches the node
-// untranslated. The kernel evaluates the rules of the generation in which a packet arrived, but
-// repeats a set lookup if the set changes meanwhile. It may then find a balancer that has no rules
-// in the older generation. After a drop the client retransmits, whereas the node would reject the
-// connection.
-func missed(f family) (rules []Rule) {
+// dropUntranslated drops the first packet of a connection to a published port if it reaches the
+// node untranslated. The kernel evaluates the rules of the generation in which a packet arrived,
+// but repeats a set lookup if the set changes meanwhile. It may then find a balancer that has no
+// rules in the older generation. After a drop the client retransmits, whereas the node would reject
+// the connection.
+func dropUntranslated(f family) (rules []Rule) {
 	for _, called := range calledPorts(f) {
 		rules = append(rules, rule(f.nft, "a change overtook it", ctAny(expr.CtKeySTATE, ctNew), notLoopback(f), called,
 			counter(), verdict(expr.VerdictDrop)))
@@ -359,4 +360,4 @@ func balancerName(endpoints int, published uint16) string {
 }
 
 // balancer spreads connections evenly over the endpoints of a port.
-func balancer(f family, endpoints int) *Chain { return &Chain{Rules: spread(f, endpoints, 0)} }
+func balancer(f family, endpoints int) *Chain { return &Chain{Rules: roundRobin(f, endpoints, 0)} }

@@ -12,7 +12,7 @@ import (
 // listRules returns the tags and outlines of a table's rules, in order, by chain. The library would
 // also decode the expressions, and fails on those that it cannot write.
 func listRules(id ID) (map[string][]Rule, error) {
-	rules, err := ask(id.Family, unix.NFT_MSG_GETRULE, netlink.Request|netlink.Dump, func(e *netlink.AttributeEncoder) {
+	rules, err := netlinkRequest(id.Family, unix.NFT_MSG_GETRULE, netlink.Request|netlink.Dump, func(e *netlink.AttributeEncoder) {
 		e.String(unix.NFTA_RULE_TABLE, id.Name)
 	})
 	if err != nil {
@@ -45,8 +45,8 @@ func listRules(id ID) (map[string][]Rule, error) {
 	return byChain, nil
 }
 
-// ask sends one request and returns the responses.
-func ask(
+// netlinkRequest sends one request and returns the responses.
+func netlinkRequest(
 	fam nftables.TableFamily, kind uint16, flags netlink.HeaderFlags, fill func(*netlink.AttributeEncoder),
 ) ([]netlink.Message, error) {
 	c, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)

@@ -38,16 +38,16 @@ func (t *transaction) commit() error {
 	}
 	defer c.Close()
 	t.messages[len(t.messages)-1].Header.Flags |= netlink.Acknowledge
-	all := append([]netlink.Message{edge(unix.NFNL_MSG_BATCH_BEGIN)}, t.messages...)
-	if _, err := c.SendMessages(append(all, edge(unix.NFNL_MSG_BATCH_END))); err != nil {
+	all := append([]netlink.Message{batchMarker(unix.NFNL_MSG_BATCH_BEGIN)}, t.messages...)
+	if _, err := c.SendMessages(append(all, batchMarker(unix.NFNL_MSG_BATCH_END))); err != nil {
 		return fmt.Errorf("send to nftables: %w", err)
 	}
 	_, err = c.Receive()
 	return err
 }
 
-// edge returns the message that begins or ends a transaction.
-func edge(kind netlink.HeaderType) netlink.Message {
+// batchMarker returns the message that begins or ends a transaction.
+func batchMarker(kind netlink.HeaderType) netlink.Message {
 	return netlink.Message{
 		Header: netlink.Header{Type: kind, Flags: netlink.Request},
 		Data:   header(nftables.TableFamilyUnspecified, unix.NFNL_SUBSYS_NFTABLES),

@@ -44,7 +44,7 @@ func virtualName(a netip.Addr, endpoints int) string {
 
 // publishVirtual translates VIPs for local tasks. For a VIP, the balancer chain gives the final
 // verdict. The exception is a balancer that is newer than the packet: it has no rules yet, and the
-// packet falls through; see missed.
+// packet falls through; see dropUntranslated.
 func publishVirtual(f family, n Names) []Rule {
 	return []Rule{
 		rule(f.nft, "virtual addresses", iif(n.Tasks), []expr.Any{f.addr(true, 0), jumpTo(Virtual)}),
@@ -59,7 +59,7 @@ func publishVirtual(f family, n Names) []Rule {
 func virtualBalancer(f family, endpoints int) *Chain {
 	foreign := otherNetworks(f)
 	if endpoints == 0 {
-		return &Chain{Rules: append([]Rule{foreign}, refuse(f)...)}
+		return &Chain{Rules: append([]Rule{foreign}, rejectNoEndpoint(f)...)}
 	}
 	return &Chain{Rules: []Rule{
 		foreign,

@@ -127,10 +127,10 @@ func (l *Link) try(ctx context.Context) error {
 	for {
 		select {
 		case err := <-done:
-			l.turn(ctx, w, err)
+			l.recordResult(ctx, w, err)
 			return err
 		case <-late:
-			l.turn(ctx, w, fmt.Errorf("device %s does not answer: %w", Device, errdefs.ErrUnavailable))
+			l.recordResult(ctx, w, fmt.Errorf("device %s does not answer: %w", Device, errdefs.ErrUnavailable))
 		case <-ctx.Done():
 			select { // otherwise apply could create the device after Remove
 			case err := <-done:
@@ -142,8 +142,8 @@ func (l *Link) try(ctx context.Context) error {
 	}
 }
 
-// turn records the result of applying w.
-func (l *Link) turn(ctx context.Context, w *Want, err error) {
+// recordResult records the result of applying w.
+func (l *Link) recordResult(ctx context.Context, w *Want, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err == nil && l.made == w && l.err == nil {

@@ -62,7 +62,7 @@ func Serve(ctx context.Context, name string, port uint16, log *slog.Logger) erro
 	defer orders.Close()
 	log.InfoContext(ctx, "carries encrypted packets", "device", Device, "port", port)
 	failed := make(chan error, 1)
-	go func() { failed <- take(orders, dev) }()
+	go func() { failed <- acceptConns(orders, dev) }()
 	select {
 	case <-ctx.Done():
 		return nil
@@ -87,8 +87,8 @@ func keepOneHandshakeWorker(format string, args ...any) {
 	}
 }
 
-// take accepts connections on the socket and passes each to the device.
-func take(orders net.Listener, dev *device.Device) error {
+// acceptConns accepts connections on the socket and passes each to the device.
+func acceptConns(orders net.Listener, dev *device.Device) error {
 	for {
 		c, err := orders.Accept()
 		if err != nil {

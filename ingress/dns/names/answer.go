@@ -36,7 +36,7 @@ func (t *Table) Answer(c *Client, q dns.Question) Answer {
 	}
 	name := fold(q.Name)
 	if host, ok := c.host(name); ok {
-		return addresses(q, []found{{addrs: host, ttl: ttl}})
+		return addresses(q, []addrList{{addrs: host, ttl: ttl}})
 	}
 	if addr, ok := reversed(name); ok {
 		return t.pointer(c, q, addr)
@@ -55,8 +55,8 @@ func (c *Client) host(name string) ([]netip.Addr, bool) {
 	return c.Hosts[i].Addrs, true
 }
 
-// meaning is the result of resolving a name.
-type meaning struct {
+// resolution is the result of resolving a name.
+type resolution struct {
 	services []*Service
 	slot     string
 	kind     kind
@@ -76,29 +76,29 @@ const (
 // resolve resolves a name. A dotted name is ours only if it refers to a known service. A slot that
 // the service does not have is ours only if it is a number: mail.com may be an external name even
 // if there is a service "mail".
-func (t *Table) resolve(c *Client, name string) (meaning, bool) {
+func (t *Table) resolve(c *Client, name string) (resolution, bool) {
 	if s := t.find(c, name); s != nil {
-		return meaning{services: s}, true
+		return resolution{services: s}, true
 	}
 	first, rest, dotted := strings.Cut(name, ".")
 	if !dotted {
-		return meaning{}, false
+		return resolution{}, false
 	}
 	if s := t.find(c, rest); s != nil && first == "tasks" {
-		return meaning{services: s, kind: tasks}, true
+		return resolution{services: s, kind: tasks}, true
 	}
 	if protocol, of, ok := strings.Cut(rest, "."); ok && strings.HasPrefix(first, "_") && strings.HasPrefix(protocol, "_") {
 		if s := t.find(c, of); s != nil {
-			return meaning{services: s, kind: ports, port: first[1:], protocol: protocol[1:]}, true
+			return resolution{services: s, kind: ports, port: first[1:], protocol: protocol[1:]}, true
 		}
 	}
 	for _, m := range []struct{ name, slot string }{{rest, first}, {first, rest}} {
 		s := t.find(c, m.name)
 		if s != nil && (isNumber(m.slot) || hasSlot(s, m.slot)) {
-			return meaning{services: s, kind: endpoint, slot: m.slot}, true
+			return resolution{services: s, kind: endpoint, slot: m.slot}, true
 		}
 	}
-	return meaning{}, false
+	return resolution{}, false
 }
 
 // find returns the services with a name or alias in the client's networks. If any of them has
@@ -134,20 +134,20 @@ func hasSlot(services []*Service, slot string) bool {
 	})
 }
 
-// found is a list of addresses with their TTL.
-type found struct {
+// addrList is a list of addresses with their TTL.
+type addrList struct {
 	addrs []netip.Addr
 	ttl   uint32
 }
 
-func (m meaning) answer(q dns.Question) Answer {
+func (m resolution) answer(q dns.Question) Answer {
 	if m.kind == ports {
 		return m.srv(q)
 	}
 	if m.kind == endpoint && !hasSlot(m.services, m.slot) {
 		return Answer{Ours: true, Rcode: dns.RcodeNameError}
 	}
-	var all []found
+	var all []addrList
 	for _, s := range m.services {
 		all = append(all, m.of(s)...)
 	}
@@ -155,20 +155,20 @@ func (m meaning) answer(q dns.Question) Answer {
 }
 
 // of returns the addresses that the name resolves to for one service.
-func (m meaning) of(s *Service) (all []found) {
+func (m resolution) of(s *Service) (all []addrList) {
 	if m.kind == service && len(s.Virtual) > 0 {
-		return []found{{addrs: s.Virtual, ttl: ttl}}
+		return []addrList{{addrs: s.Virtual, ttl: ttl}}
 	}
 	for _, e := range s.Endpoints {
 		if m.kind != endpoint || fold(e.Slot) == m.slot {
-			all = append(all, found{addrs: e.Addrs, ttl: ttlEndpoint})
+			all = append(all, addrList{addrs: e.Addrs, ttl: ttlEndpoint})
 		}
 	}
 	return all
 }
 
 // addresses answers with the records of the requested type. An empty answer is valid too.
-func addresses(q dns.Question, all []found) Answer {
+func addresses(q dns.Question, all []addrList) Answer {
 	a := Answer{Ours: true}
 	for _, f := range all {
 		for _, addr := range f.addrs {
@@ -192,7 +192,7 @@ func address(name string, addr netip.Addr, seconds uint32) dns.RR {
 
 // srv answers an SRV question with the port and its targets: the service's VIP, or each endpoint
 // that has a name.
-func (m meaning) srv(q dns.Question) Answer {
+func (m resolution) srv(q dns.Question) Answer {
 	labels := dns.SplitDomainName(q.Name)
 	suffix := strings.Join(labels[2:], ".") + "."
 	a := Answer{Ours: true}
@@ -207,12 +207,12 @@ func (m meaning) srv(q dns.Question) Answer {
 				continue
 			}
 			if len(s.Virtual) > 0 {
-				a.point(q.Name, suffix, p.Port, found{s.Virtual, ttl})
+				a.point(q.Name, suffix, p.Port, addrList{s.Virtual, ttl})
 				continue
 			}
 			for _, e := range s.Endpoints {
 				if e.Slot != "" {
-					a.point(q.Name, e.Slot+"."+suffix, p.Port, found{e.Addrs, ttlEndpoint})
+					a.point(q.Name, e.Slot+"."+suffix, p.Port, addrList{e.Addrs, ttlEndpoint})
 				}
 			}
 		}
@@ -223,7 +223,7 @@ func (m meaning) srv(q dns.Question) Answer {
 	return a
 }
 
-func (a *Answer) point(name, target string, port uint16, f found) {
+func (a *Answer) point(name, target string, port uint16, f addrList) {
 	a.Records = append(a.Records, &dns.SRV{
 		Hdr:    dns.RR_Header{Name: name, Rrtype: dns.TypeSRV, Class: dns.ClassINET, Ttl: f.ttl},
 		Weight: 1, Port: port, Target: target,

@@ -65,7 +65,7 @@ func (t *Table) Apply(u *Update) (*Table, error) {
 	if u.Whole {
 		t = Empty()
 	}
-	d := draft{table: &Table{index: u.Index, networks: maps.Clone(t.networks)}, clients: t.clients.Txn(), open: make(map[string]*openNetwork)}
+	d := draft{table: &Table{index: u.Index, networks: maps.Clone(t.networks)}, clients: t.clients.Txn(), open: make(map[string]*networkDraft)}
 	for _, id := range u.GoneClients {
 		d.clients.Delete([]byte(id))
 	}
@@ -117,11 +117,11 @@ func (t *Table) Whole() *Update {
 type draft struct {
 	table   *Table
 	clients *iradix.Txn[*Client]
-	open    map[string]*openNetwork // networks being modified
+	open    map[string]*networkDraft // networks being modified
 }
 
-// openNetwork is a network under construction.
-type openNetwork struct {
+// networkDraft is a network under construction.
+type networkDraft struct {
 	Network
 	services *iradix.Txn[*Service]
 	aliases  *iradix.Txn[[]*Service]
@@ -136,7 +136,7 @@ func (d *draft) putNetwork(n Network) {
 }
 
 // network opens a network for changes; nil if there is none.
-func (d *draft) network(id string) *openNetwork {
+func (d *draft) network(id string) *networkDraft {
 	if o := d.open[id]; o != nil {
 		return o
 	}
@@ -144,7 +144,7 @@ func (d *draft) network(id string) *openNetwork {
 	if n == nil {
 		return nil
 	}
-	d.open[id] = &openNetwork{Network: n.Network, services: n.services.Txn(), aliases: n.aliases.Txn(), owners: n.owners.Txn()}
+	d.open[id] = &networkDraft{Network: n.Network, services: n.services.Txn(), aliases: n.aliases.Txn(), owners: n.owners.Txn()}
 	return d.open[id]
 }
 
@@ -158,7 +158,7 @@ func (d *draft) commit() *Table {
 	return d.table
 }
 
-func (n *openNetwork) add(s *Service) {
+func (n *networkDraft) add(s *Service) {
 	n.services.Insert([]byte(fold(s.Name)), s)
 	for _, alias := range aliases(s) {
 		insert(n.aliases, []byte(alias), s)
@@ -168,7 +168,7 @@ func (n *openNetwork) add(s *Service) {
 	}
 }
 
-func (n *openNetwork) remove(name string) {
+func (n *networkDraft) remove(name string) {
 	s, ok := n.services.Delete([]byte(name))
 	if !ok {
 		return

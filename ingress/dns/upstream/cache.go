@@ -112,7 +112,7 @@ func lifetime(m *dns.Msg) time.Duration {
 	for _, rr := range m.Answer {
 		least = min(least, seconds(rr.Header().Ttl))
 	}
-	if m.Rcode == dns.RcodeSuccess && found(m) {
+	if m.Rcode == dns.RcodeSuccess && hasRecord(m) {
 		return least
 	}
 	for _, rr := range m.Ns {
@@ -123,9 +123,9 @@ func lifetime(m *dns.Msg) time.Duration {
 	return 0
 }
 
-// found reports whether a response has a record of the requested type. A dangling CNAME does not
-// count.
-func found(m *dns.Msg) bool {
+// hasRecord reports whether a response has a record of the requested type. A dangling CNAME does
+// not count.
+func hasRecord(m *dns.Msg) bool {
 	q := m.Question[0].Qtype
 	for _, rr := range m.Answer {
 		if t := rr.Header().Rrtype; t == q || q == dns.TypeANY {

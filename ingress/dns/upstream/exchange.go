@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// patience is the total timeout for a query. It is less than the five seconds after which a
+	// queryTimeout is the total timeout for a query. It is less than the five seconds after which a
 	// client retries.
-	patience = 4500 * time.Millisecond
+	queryTimeout = 4500 * time.Millisecond
 	// tryFor is the timeout for one server. retryFor is the timeout for a server that did not respond
 	// last time.
 	tryFor   = 1500 * time.Millisecond
@@ -41,9 +41,9 @@ type server struct {
 	addr  netip.AddrPort
 }
 
-// ask queries the servers in turn until one gives a definitive answer or ctx is done. Without a
+// query queries the servers in turn until one gives a definitive answer or ctx is done. Without a
 // definitive answer it returns the last error response, or nil if no server responded.
-func (f *Forwarder) ask(ctx context.Context, query *dns.Msg, servers []server) (poor *dns.Msg) {
+func (f *Forwarder) query(ctx context.Context, query *dns.Msg, servers []server) (poor *dns.Msg) {
 	for range rounds {
 		answered := false
 		for _, try := range f.health.order(servers, time.Now()) {
@@ -51,7 +51,7 @@ func (f *Forwarder) ask(ctx context.Context, query *dns.Msg, servers []server) (
 				break
 			}
 			m, err := f.try(ctx, query, try)
-			f.health.note(try.server, err == nil, time.Now())
+			f.health.record(try.server, err == nil, time.Now())
 			if err != nil {
 				f.cfg.Log.Debug("an upstream server does not answer", "server", try.addr, "err", err)
 				continue
@@ -70,7 +70,7 @@ func (f *Forwarder) ask(ctx context.Context, query *dns.Msg, servers []server) (
 
 // try queries one server, and retries without EDNS0 if the server does not support it.
 func (f *Forwarder) try(ctx context.Context, query *dns.Msg, t attempt) (*dns.Msg, error) {
-	ctx, cancel := context.WithTimeout(ctx, t.patience)
+	ctx, cancel := context.WithTimeout(ctx, t.timeout)
 	defer cancel()
 	began := time.Now()
 	m, err := f.exchange(ctx, query, t.server)
@@ -106,11 +106,11 @@ func (f *Forwarder) exchange(ctx context.Context, query *dns.Msg, s server) (*dn
 	if err != nil {
 		return nil, fmt.Errorf("pack the question: %w", err)
 	}
-	m, err := f.over(ctx, "udp", query, raw, s)
+	m, err := f.roundTrip(ctx, "udp", query, raw, s)
 	if err == nil && !m.Truncated || err != nil && !errors.Is(err, errForged) {
 		return m, err
 	}
-	whole, tcpErr := f.over(ctx, "tcp", query, raw, s)
+	whole, tcpErr := f.roundTrip(ctx, "tcp", query, raw, s)
 	if tcpErr != nil && m != nil {
 		return m, nil // a truncated response is better than none
 	}
@@ -119,9 +119,9 @@ func (f *Forwarder) exchange(ctx context.Context, query *dns.Msg, s server) (*dn
 
 var errForged = errors.New("too many answers to something else")
 
-// over sends a query from a new socket with a random port, and reads until the matching response
-// arrives.
-func (f *Forwarder) over(ctx context.Context, network string, query *dns.Msg, raw []byte, s server) (*dns.Msg, error) {
+// roundTrip sends a query from a new socket with a random port, and reads until the matching
+// response arrives.
+func (f *Forwarder) roundTrip(ctx context.Context, network string, query *dns.Msg, raw []byte, s server) (*dns.Msg, error) {
 	conn, err := f.cfg.Dial(ctx, s.netns, network, s.addr.String())
 	if err != nil {
 		return nil, err
@@ -142,7 +142,7 @@ func (f *Forwarder) over(ctx context.Context, network string, query *dns.Msg, ra
 			return nil, err
 		}
 		m := new(dns.Msg)
-		if m.Unpack(packet) == nil && answers(m, query) {
+		if m.Unpack(packet) == nil && isResponseTo(m, query) {
 			return m, nil
 		}
 	}
@@ -165,8 +165,8 @@ func receive(conn net.Conn, network string) ([]byte, error) {
 	return buf, err
 }
 
-// answers reports whether a message matches a query. An error response may omit the question.
-func answers(m, query *dns.Msg) bool {
+// isResponseTo reports whether a message matches a query. An error response may omit the question.
+func isResponseTo(m, query *dns.Msg) bool {
 	if m.Id != query.Id || !m.Response || m.Opcode != dns.OpcodeQuery {
 		return false
 	}

@@ -55,9 +55,9 @@ type Forwarder struct {
 }
 
 // flight is an upstream query in progress and the clients that wait for it.
-type flight struct{ waiting []waiting }
+type flight struct{ waiting []waiter }
 
-type waiting struct {
+type waiter struct {
 	client string
 	query  *dns.Msg
 	reply  func(*dns.Msg)
@@ -109,16 +109,16 @@ func (f *Forwarder) Answer(from Source, query *dns.Msg, reply func(*dns.Msg)) {
 	}
 	f.total++
 	f.clients[from.Client]++
-	w := waiting{client: from.Client, query: query, reply: reply}
+	w := waiter{client: from.Client, query: query, reply: reply}
 	fl := f.flights[k]
 	if fl != nil {
 		fl.waiting = append(fl.waiting, w)
 		f.mu.Unlock()
 		return
 	}
-	f.flights[k] = &flight{waiting: []waiting{w}}
+	f.flights[k] = &flight{waiting: []waiter{w}}
 	f.mu.Unlock()
-	f.asking.Go(func() { f.fly(k, query, servers) })
+	f.asking.Go(func() { f.runFlight(k, query, servers) })
 }
 
 // Wait returns when no query is in progress.
@@ -151,11 +151,11 @@ func (f *Forwarder) serversOf(from Source) (servers []server, nodes bool) {
 	return servers, false
 }
 
-// fly runs the upstream query and replies to all waiters.
-func (f *Forwarder) fly(k key, query *dns.Msg, servers []server) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+// runFlight runs the upstream query and replies to all waiters.
+func (f *Forwarder) runFlight(k key, query *dns.Msg, servers []server) {
+	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
 	defer cancel()
-	m := f.ask(ctx, question(query), servers)
+	m := f.query(ctx, upstreamQuery(query), servers)
 	now := time.Now()
 	f.mu.Lock()
 	if m != nil {
@@ -203,9 +203,9 @@ func keyOf(query *dns.Msg, servers []server, nodes bool) key {
 	return k
 }
 
-// question builds the upstream query for a client's query. Upstream servers see nothing else from
-// the original.
-func question(query *dns.Msg) *dns.Msg {
+// upstreamQuery builds the upstream query for a client's query. Upstream servers see nothing else
+// from the original.
+func upstreamQuery(query *dns.Msg) *dns.Msg {
 	q := query.Question[0]
 	m := &dns.Msg{Question: []dns.Question{{Name: strings.ToLower(q.Name), Qtype: q.Qtype, Qclass: q.Qclass}}}
 	m.RecursionDesired, m.CheckingDisabled = true, query.CheckingDisabled

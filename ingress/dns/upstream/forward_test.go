@@ -228,7 +228,7 @@ func TestCircle(t *testing.T) {
 		fw = f
 		one := two
 		one.Servers = one.Servers[:1]
-		if m, took := ask(t, fw, one, query("example.com.", dns.TypeA)); m.Rcode != dns.RcodeServerFailure || took > patience {
+		if m, took := ask(t, fw, one, query("example.com.", dns.TypeA)); m.Rcode != dns.RcodeServerFailure || took > queryTimeout {
 			t.Errorf("answered %s after %s", dns.RcodeToString[m.Rcode], took)
 		}
 		if asked := s.took(); len(asked) > rounds {
@@ -262,7 +262,7 @@ func TestLimits(t *testing.T) {
 		if asked := s.took(); len(asked) != 5 {
 			t.Errorf("%d questions are asked, of 5", len(asked))
 		}
-		time.Sleep(2 * patience)
+		time.Sleep(2 * queryTimeout)
 		s.now(first, always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9"))
 		if m, _ := ask(t, fw, two, query("example.com.", dns.TypeA)); m.Rcode != dns.RcodeSuccess {
 			t.Errorf("afterwards: %s", dns.RcodeToString[m.Rcode])

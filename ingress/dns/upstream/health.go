@@ -30,7 +30,7 @@ type state struct {
 // attempt is a server to query, with its timeout.
 type attempt struct {
 	server
-	patience time.Duration
+	timeout time.Duration
 }
 
 // order returns the servers in query order: as listed, but with recently unresponsive servers last.
@@ -41,7 +41,7 @@ func (h *health) order(servers []server, now time.Time) []attempt {
 	for i, s := range servers {
 		attempts[i] = attempt{s, tryFor}
 		if h.of[s].failed > 0 && len(servers) > 1 {
-			attempts[i].patience = retryFor
+			attempts[i].timeout = retryFor
 		}
 	}
 	slices.SortStableFunc(attempts, func(a, b attempt) int {
@@ -56,8 +56,8 @@ func (h *health) isSilent(s server) bool {
 	return h.of[s].failed > 0
 }
 
-// note records whether a server responded.
-func (h *health) note(s server, answered bool, now time.Time) {
+// record records whether a server responded.
+func (h *health) record(s server, answered bool, now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if answered {

@@ -282,7 +282,7 @@ func writeSysctls(k *kernel.Handle, name string) error {
 // defaults. The device forwards, carries replies to processes that connected to 127.0.0.1, and
 // generates no IPv6 addresses. Task replies are routed by mark, so strict reverse-path filtering
 // would drop them if net.ipv4.conf.all.src_valid_mark is set. No filter is needed; see ruleset's
-// guard.
+// antiSpoofing.
 func hostEndSysctls(name string, ipv6 bool) []sysctl.Setting {
 	v4, v6 := "net/ipv4/conf/"+name+"/", "net/ipv6/conf/"+name+"/"
 	all, _ := sysctl.Read(sysctl.RPFilterAll) // unreadable counts as not strict

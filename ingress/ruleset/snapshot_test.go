@@ -24,7 +24,7 @@ func TestSteadyChains(t *testing.T) {
 				}
 				defer c.CloseLasting() //nolint:errcheck // nothing is buffered
 				lists := 0
-				_, err = steadyChains(func() ([]*nftables.Chain, error) {
+				_, err = consistentChains(func() ([]*nftables.Chain, error) {
 					chains, err := c.ListChains()
 					if lists++; lists <= changes {
 						c.AddTable(&nftables.Table{Name: fmt.Sprint("other", lists), Family: nftables.TableFamilyIPv4})

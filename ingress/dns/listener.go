@@ -20,11 +20,11 @@ var Address = upstream.Self //nolint:gochecknoglobals // a constant
 // that serves DNS itself can bind the first on all addresses (see redirect.go). The second is
 // outside Linux's ephemeral port range.
 const (
-	askedPort    = 53
-	listenedPort = 61053
+	queryPort  = 53
+	listenPort = 61053
 )
 
-var listenedAddr = Address.As4() //nolint:gochecknoglobals // a constant
+var listenAddr = Address.As4() //nolint:gochecknoglobals // a constant
 
 // maxConns limits the connections of one client, and maxAllConns those of all clients.
 const (
@@ -33,12 +33,13 @@ const (
 	backlog     = 128
 )
 
-// door holds the UDP and TCP sockets that serve one client, inside the client's network namespace.
-type door struct {
+// listener holds the UDP and TCP sockets that serve one client, inside the client's network
+// namespace.
+type listener struct {
 	client string
 	netns  string
-	// room identifies the namespace of the sockets. Another namespace may later reuse the same path.
-	room roomID
+	// nsID identifies the namespace of the sockets. Another namespace may later reuse the same path.
+	nsID netnsID
 
 	mu       sync.RWMutex
 	closed   bool
@@ -46,21 +47,21 @@ type door struct {
 	conns    map[net.Conn]bool
 }
 
-// roomID identifies a network namespace.
-type roomID struct{ dev, ino uint64 }
+// netnsID identifies a network namespace.
+type netnsID struct{ dev, ino uint64 }
 
-// roomAt returns the ID of the namespace at path.
-func roomAt(path string) (roomID, error) {
+// netnsIDOf returns the ID of the namespace at path.
+func netnsIDOf(path string) (netnsID, error) {
 	var st unix.Stat_t
 	if err := unix.Stat(path, &st); err != nil {
-		return roomID{}, &os.PathError{Op: "stat", Path: path, Err: err}
+		return netnsID{}, &os.PathError{Op: "stat", Path: path, Err: err}
 	}
-	return roomID{st.Dev, st.Ino}, nil
+	return netnsID{st.Dev, st.Ino}, nil
 }
 
-// in calls f in the door's network namespace, on the thread of enter.
-func (d *door) in(enter func(string) error, f func() error) error {
-	if err := enter(d.netns); err != nil {
+// in calls f in the listener's network namespace, on the thread of enter.
+func (l *listener) in(enter func(string) error, f func() error) error {
+	if err := enter(l.netns); err != nil {
 		return err
 	}
 	return f()
@@ -68,32 +69,32 @@ func (d *door) in(enter func(string) error, f func() error) error {
 
 // open creates the sockets in the network namespace of the calling thread. If succeeds is set, they
 // take over the traffic from the previous resolver's sockets.
-func (d *door) open(succeeds bool) (err error) {
-	d.udp, d.tcp = -1, -1
+func (l *listener) open(succeeds bool) (err error) {
+	l.udp, l.tcp = -1, -1
 	defer func() {
 		if err != nil {
-			d.close()
-			err = fmt.Errorf("listen in network namespace %s: %w", d.netns, err)
+			l.close()
+			err = fmt.Errorf("listen in network namespace %s: %w", l.netns, err)
 		}
 	}()
-	if d.udp, err = bound(unix.SOCK_DGRAM); err != nil {
+	if l.udp, err = bindSocket(unix.SOCK_DGRAM); err != nil {
 		return fmt.Errorf("udp: %w", err)
 	}
-	if d.tcp, err = bound(unix.SOCK_STREAM); err != nil {
+	if l.tcp, err = bindSocket(unix.SOCK_STREAM); err != nil {
 		return fmt.Errorf("tcp: %w", err)
 	}
-	if err := unix.Listen(d.tcp, backlog); err != nil {
+	if err := unix.Listen(l.tcp, backlog); err != nil {
 		return fmt.Errorf("tcp: %w", err)
 	}
 	if !succeeds {
 		return nil
 	}
-	return errors.Join(steer(d.udp), steer(d.tcp))
+	return errors.Join(steer(l.udp), steer(l.tcp))
 }
 
-// bound creates a socket bound to our address. It can share the address with another resolver's
-// socket, because the new resolver listens before the old one stops.
-func bound(kind int) (fd int, err error) {
+// bindSocket creates a socket bound to our address. It can share the address with another
+// resolver's socket, because the new resolver listens before the old one stops.
+func bindSocket(kind int) (fd int, err error) {
 	fd, err = unix.Socket(unix.AF_INET, kind|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return -1, err
@@ -111,7 +112,7 @@ func bound(kind int) (fd int, err error) {
 		}
 	}
 	if err == nil {
-		err = unix.Bind(fd, &unix.SockaddrInet4{Addr: listenedAddr, Port: listenedPort})
+		err = unix.Bind(fd, &unix.SockaddrInet4{Addr: listenAddr, Port: listenPort})
 	}
 	if err != nil {
 		return -1, errors.Join(err, unix.Close(fd))
@@ -132,14 +133,14 @@ func steer(fd int) error {
 }
 
 // receive reads one packet. It returns nil if there is none.
-func (d *door) receive(buf []byte) (packet []byte, from unix.Sockaddr) {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	if d.closed {
+func (l *listener) receive(buf []byte) (packet []byte, from unix.Sockaddr) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	if l.closed {
 		return nil, nil
 	}
 	for {
-		n, from, err := unix.Recvfrom(d.udp, buf, unix.MSG_DONTWAIT)
+		n, from, err := unix.Recvfrom(l.udp, buf, unix.MSG_DONTWAIT)
 		if errors.Is(err, unix.EINTR) || errors.Is(err, unix.ECONNREFUSED) {
 			continue // ECONNREFUSED is for a response that the client abandoned
 		}
@@ -151,23 +152,23 @@ func (d *door) receive(buf []byte) (packet []byte, from unix.Sockaddr) {
 }
 
 // send sends one packet without blocking, or drops it.
-func (d *door) send(packet []byte, to unix.Sockaddr) {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	if !d.closed && packet != nil {
-		_ = unix.Sendto(d.udp, packet, unix.MSG_DONTWAIT, to)
+func (l *listener) send(packet []byte, to unix.Sockaddr) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	if !l.closed && packet != nil {
+		_ = unix.Sendto(l.udp, packet, unix.MSG_DONTWAIT, to)
 	}
 }
 
 // accept returns the next connection, or nil.
-func (d *door) accept() net.Conn {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.closed {
+func (l *listener) accept() net.Conn {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
 		return nil
 	}
 	for {
-		fd, _, err := unix.Accept4(d.tcp, unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC)
+		fd, _, err := unix.Accept4(l.tcp, unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC)
 		if errors.Is(err, unix.EINTR) || errors.Is(err, unix.ECONNABORTED) {
 			continue
 		}
@@ -180,50 +181,50 @@ func (d *door) accept() net.Conn {
 		if err != nil {
 			continue
 		}
-		if d.conns == nil {
-			d.conns = make(map[net.Conn]bool)
+		if l.conns == nil {
+			l.conns = make(map[net.Conn]bool)
 		}
-		d.conns[conn] = true
+		l.conns[conn] = true
 		return conn
 	}
 }
 
-func (d *door) forget(conn net.Conn) {
+func (l *listener) closeConn(conn net.Conn) {
 	_ = conn.Close()
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	delete(d.conns, conn)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.conns, conn)
 }
 
-func (d *door) busy() int {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	return len(d.conns)
+func (l *listener) connCount() int {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return len(l.conns)
 }
 
-// hurry sets a short deadline on all connections.
-func (d *door) hurry() {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	for conn := range d.conns {
-		_ = conn.SetDeadline(time.Now().Add(lastWords))
+// shortenDeadlines sets a short deadline on all connections.
+func (l *listener) shortenDeadlines() {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for conn := range l.conns {
+		_ = conn.SetDeadline(time.Now().Add(drainTimeout))
 	}
 }
 
 // close closes the sockets, which releases the namespace.
-func (d *door) close() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.closed {
+func (l *listener) close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
 		return
 	}
-	d.closed = true
-	for _, fd := range []int{d.udp, d.tcp} {
+	l.closed = true
+	for _, fd := range []int{l.udp, l.tcp} {
 		if fd >= 0 {
 			_ = unix.Close(fd)
 		}
 	}
-	for conn := range d.conns {
+	for conn := range l.conns {
 		_ = conn.Close()
 	}
 }

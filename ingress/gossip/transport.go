@@ -22,9 +22,9 @@ const (
 	maxMessage, maxMessageEach = 128 << 10, 512
 )
 
-// bounded is a transport that limits the memory that unauthenticated clients can consume. It limits
-// the number of connections and the bytes read from each.
-type bounded struct {
+// limitedTransport is a transport that limits the memory that unauthenticated clients can consume.
+// It limits the number of connections and the bytes read from each.
+type limitedTransport struct {
 	memberlist.Transport
 
 	// nodes returns the cluster size as seen by this node.
@@ -38,8 +38,8 @@ type bounded struct {
 	shut  func() error
 }
 
-func bound(inner memberlist.Transport, nodes func() int) *bounded {
-	b := &bounded{
+func limitTransport(inner memberlist.Transport, nodes func() int) *limitedTransport {
+	b := &limitedTransport{
 		Transport: inner, nodes: nodes, open: quota.New(maxStreams, maxStreamsEach), streams: make(chan net.Conn),
 		over: make(chan struct{}), ended: make(chan struct{}),
 	}
@@ -49,11 +49,11 @@ func bound(inner memberlist.Transport, nodes func() int) *bounded {
 }
 
 // StreamCh implements memberlist.Transport.
-func (b *bounded) StreamCh() <-chan net.Conn { return b.streams }
+func (b *limitedTransport) StreamCh() <-chan net.Conn { return b.streams }
 
 // DialTimeout implements memberlist.Transport. Outbound connections are limited too, because the
 // peer is not yet authenticated.
-func (b *bounded) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+func (b *limitedTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	conn, err := b.Transport.DialTimeout(addr, timeout)
 	if err != nil {
 		return nil, err //nolint:wrapcheck // memberlist tells its kinds apart
@@ -62,11 +62,11 @@ func (b *bounded) DialTimeout(addr string, timeout time.Duration) (net.Conn, err
 }
 
 // Shutdown implements memberlist.Transport. It is idempotent.
-func (b *bounded) Shutdown() error { return b.shut() }
+func (b *limitedTransport) Shutdown() error { return b.shut() }
 
 // shutdown keeps draining the inner transport, whose own shutdown would otherwise block on pending
 // deliveries.
-func (b *bounded) shutdown() error {
+func (b *limitedTransport) shutdown() error {
 	close(b.over)
 	var packets sync.WaitGroup
 	packets.Go(func() {
@@ -85,19 +85,19 @@ func (b *bounded) shutdown() error {
 	return err //nolint:wrapcheck // its caller says what is shut down
 }
 
-func (b *bounded) accept() {
+func (b *limitedTransport) accept() {
 	for {
 		select {
 		case conn := <-b.Transport.StreamCh():
-			b.hand(conn)
+			b.deliver(conn)
 		case <-b.ended:
 			return
 		}
 	}
 }
 
-// hand passes a connection to memberlist, or closes it if the limit is reached.
-func (b *bounded) hand(conn net.Conn) {
+// deliver passes a connection to memberlist, or closes it if the limit is reached.
+func (b *limitedTransport) deliver(conn net.Conn) {
 	release, ok := b.open.Take(quota.Source(conn))
 	if !ok {
 		_ = conn.Close()
@@ -111,12 +111,12 @@ func (b *bounded) hand(conn net.Conn) {
 	}
 }
 
-func (b *bounded) limit(conn net.Conn, release func()) *limited {
-	return &limited{Conn: conn, most: maxMessage + maxMessageEach*b.nodes(), release: release}
+func (b *limitedTransport) limit(conn net.Conn, release func()) *limitedConn {
+	return &limitedConn{Conn: conn, most: maxMessage + maxMessageEach*b.nodes(), release: release}
 }
 
-// limited is a connection with a limit on the total bytes read.
-type limited struct {
+// limitedConn is a connection with a limit on the total bytes read.
+type limitedConn struct {
 	net.Conn
 
 	most, read int
@@ -124,7 +124,7 @@ type limited struct {
 }
 
 // Read implements net.Conn.
-func (l *limited) Read(p []byte) (int, error) {
+func (l *limitedConn) Read(p []byte) (int, error) {
 	left := l.most - l.read
 	if left <= 0 {
 		return 0, fmt.Errorf("a message of more than %d bytes", l.most)
@@ -135,7 +135,7 @@ func (l *limited) Read(p []byte) (int, error) {
 }
 
 // Close implements net.Conn.
-func (l *limited) Close() error {
+func (l *limitedConn) Close() error {
 	l.release()
 	return l.Conn.Close() //nolint:wrapcheck // adds nothing
 }

@@ -28,7 +28,7 @@ const (
 
 // Trouble returns an error if tasks cannot look up names. It sends a test query from one task.
 func (f *Feed) Trouble(ctx context.Context) error {
-	lines := f.look(ctx, 1)
+	lines := f.diagnose(ctx, 1)
 	if len(lines) == 0 {
 		return nil
 	}
@@ -38,7 +38,7 @@ func (f *Feed) Trouble(ctx context.Context) error {
 // Probe sends a test query from at most 20 of the node's tasks. It lists the problems with the
 // resolver and its upstream servers in human-readable form.
 func (f *Feed) Probe(ctx context.Context) []string {
-	lines := f.look(ctx, maxAsked)
+	lines := f.diagnose(ctx, maxAsked)
 	f.mu.Lock()
 	silent := f.said.Silent
 	f.mu.Unlock()
@@ -48,9 +48,9 @@ func (f *Feed) Probe(ctx context.Context) []string {
 	return lines
 }
 
-// look lists the problems that keep tasks from looking up names, and sends test queries from some
-// tasks.
-func (f *Feed) look(ctx context.Context, asked int) (lines []string) {
+// diagnose lists the problems that keep tasks from looking up names, and sends test queries from
+// some tasks.
+func (f *Feed) diagnose(ctx context.Context, asked int) (lines []string) {
 	f.mu.Lock()
 	table, told, connected, reason, trouble := f.table, f.told, f.conn != nil, f.reason, f.said.Trouble
 	f.mu.Unlock()
@@ -61,7 +61,7 @@ func (f *Feed) look(ctx context.Context, asked int) (lines []string) {
 		return []string{fmt.Sprintf("the resolver of tasks does not run, or takes no names: %v", reason)}
 	}
 	for _, id := range slices.Sorted(maps.Keys(trouble)) {
-		if c := table.Client(id); c != nil && isThere(c.Netns) {
+		if c := table.Client(id); c != nil && netnsExists(c.Netns) {
 			lines = append(lines, fmt.Sprintf("task %s cannot look up names: %s", id, trouble[id]))
 		}
 	}
@@ -69,28 +69,28 @@ func (f *Feed) look(ctx context.Context, asked int) (lines []string) {
 		if asked == 0 {
 			break
 		}
-		if len(c.Hosts) == 0 || trouble[c.ID] != "" || !isThere(c.Netns) {
+		if len(c.Hosts) == 0 || trouble[c.ID] != "" || !netnsExists(c.Netns) {
 			continue
 		}
 		asked--
-		if err := ask(ctx, c); err != nil && isThere(c.Netns) {
+		if err := queryOwnName(ctx, c); err != nil && netnsExists(c.Netns) {
 			lines = append(lines, fmt.Sprintf("the resolver does not answer in task %s: %v", c.ID, err))
 		}
 	}
 	return lines
 }
 
-// isThere reports whether a network namespace exists; its task may have exited.
-func isThere(netns string) bool {
+// netnsExists reports whether a network namespace exists; its task may have exited.
+func netnsExists(netns string) bool {
 	_, err := os.Stat(netns)
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// ask queries one of the task's own host names from its network namespace.
-func ask(ctx context.Context, c *names.Client) error {
+// queryOwnName queries one of the task's own host names from its network namespace.
+func queryOwnName(ctx context.Context, c *names.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	m, err := question(ctx, c, strings.ToLower(c.Hosts[0].Name), dns.TypeA)
+	m, err := sendQuery(ctx, c, strings.ToLower(c.Hosts[0].Name), dns.TypeA)
 	switch {
 	case ctx.Err() != nil:
 		return fmt.Errorf("no answer in %s", askTimeout)
@@ -102,9 +102,9 @@ func ask(ctx context.Context, c *names.Client) error {
 	return nil
 }
 
-// question sends a query from a task's network namespace.
-func question(ctx context.Context, c *names.Client, name string, kind uint16) (*dns.Msg, error) {
-	conn, err := dial(ctx, c.Netns, "udp", fmt.Sprintf("%s:%d", Address, askedPort))
+// sendQuery sends a query from a task's network namespace.
+func sendQuery(ctx context.Context, c *names.Client, name string, kind uint16) (*dns.Msg, error) {
+	conn, err := dial(ctx, c.Netns, "udp", fmt.Sprintf("%s:%d", Address, queryPort))
 	if err != nil {
 		return nil, err
 	}
@@ -132,7 +132,7 @@ func (f *Feed) LookUp(ctx context.Context, taskID, name string) (found []netip.A
 	ctx, cancel := context.WithTimeout(ctx, lookUpTimeout)
 	defer cancel()
 	for _, kind := range []uint16{dns.TypeA, dns.TypeAAAA} {
-		m, err := question(ctx, c, name, kind)
+		m, err := sendQuery(ctx, c, name, kind)
 		switch {
 		case ctx.Err() != nil:
 			return nil, fmt.Errorf("the resolver does not answer in %s", lookUpTimeout)

@@ -10,7 +10,7 @@ import (
 func (t *Table) PutGuarded(task netip.Addr) {
 	const chain = "callers"
 	if t.Chains[chain] == nil {
-		t.Chains[chain] = onlyCallers(familyOf(t.Family))
+		t.Chains[chain] = policyChain(familyOf(t.Family))
 	}
 	t.put(Guarded, string(task.AsSlice()), chain)
 }
@@ -22,9 +22,9 @@ func (t *Table) PutCaller(task netip.Addr, from netip.Prefix, proto byte, port u
 	t.Sets[Callers].Elements[Element{Key: key(from.Masked().Addr()), Last: key(lastAddr(from))}] = ""
 }
 
-// onlyCallers builds the chain that returns to the calling chain for allowed clients and rejects
+// policyChain builds the chain that returns to the calling chain for allowed clients and rejects
 // all others.
-func onlyCallers(f family) *Chain {
+func policyChain(f family) *Chain {
 	pair, proto := []expr.Any{f.addr(true, 0), f.addr(false, f.portReg)}, 2*f.portReg
 	all := append(pair[:2:2], &expr.Immediate{Register: reg(proto), Data: native(0)}, &expr.Immediate{Register: reg(proto + 1), Data: native(0)})
 	one := append(pair[:2:2], &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg(proto)}, destinationPort(proto+1))
@@ -32,7 +32,7 @@ func onlyCallers(f family) *Chain {
 	return &Chain{Rules: append([]Rule{
 		rule(f.nft, "may call all ports", all, []expr.Any{in(Callers, false)}, back),
 		rule(f.nft, "may call this port", one, []expr.Any{in(Callers, false)}, back),
-	}, forbid(f, "not for this caller")...)}
+	}, rejectProhibited(f, "not for this caller")...)}
 }
 
 // revoked resets a guarded task's side of a connection whose client is no longer allowed. The
@@ -52,9 +52,10 @@ func revoked(f family, n Names) Rule {
 		counter(), []expr.Any{&expr.Reject{Type: tcpReset}})
 }
 
-// forbid rejects matching packets as prohibited. A mid-stream packet of a previously allowed
-// connection gets a TCP reset instead, because the client would otherwise hang for a long time.
-func forbid(f family, why string, which ...expr.Any) []Rule {
+// rejectProhibited rejects matching packets as prohibited. A mid-stream packet of a previously
+// allowed connection gets a TCP reset instead, because the client would otherwise hang for a long
+// time.
+func rejectProhibited(f family, why string, which ...expr.Any) []Rule {
 	const syn = 1 << 1
 	return []Rule{
 		rule(f.nft, why+" any more", tcpWithout(syn), which, counter(), []expr.Any{&expr.Reject{Type: tcpReset}}),

@@ -12,11 +12,11 @@ import (
 // steadyTries is the number of attempts to read a list that changes during the dump.
 const steadyTries = 10
 
-// steadyChains returns a consistent snapshot of the chains. The kernel dumps the chains of all
+// consistentChains returns a consistent snapshot of the chains. The kernel dumps the chains of all
 // tables in batches and resumes by position. If another process deletes chains meanwhile, the
 // kernel skips as many, possibly ours. It reports this in a flag that the library ignores, so the
 // ruleset generation is compared before and after.
-func steadyChains(list func() ([]*nftables.Chain, error)) ([]*nftables.Chain, error) {
+func consistentChains(list func() ([]*nftables.Chain, error)) ([]*nftables.Chain, error) {
 	before, err := generation()
 	if err != nil {
 		return nil, err
@@ -41,7 +41,7 @@ func steadyChains(list func() ([]*nftables.Chain, error)) ([]*nftables.Chain, er
 // generation returns the ruleset generation of the calling thread's network namespace. Every
 // transaction changes it.
 func generation() (uint32, error) {
-	answers, err := ask(nftables.TableFamilyUnspecified, unix.NFT_MSG_GETGEN, netlink.Request, func(*netlink.AttributeEncoder) {})
+	answers, err := netlinkRequest(nftables.TableFamilyUnspecified, unix.NFT_MSG_GETGEN, netlink.Request, func(*netlink.AttributeEncoder) {})
 	if err != nil {
 		return 0, fmt.Errorf("ask for the generation of nftables: %w", err)
 	}

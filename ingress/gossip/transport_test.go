@@ -97,7 +97,7 @@ func (f from) RemoteAddr() net.Addr { return f.addr }
 func TestStreamsAreFew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := new(wires).add()
-		b := bound(w, func() int { return 1 })
+		b := limitTransport(w, func() int { return 1 })
 		var far []net.Conn
 		come := func(last byte) (taken net.Conn) {
 			here, there := net.Pipe()
@@ -149,7 +149,7 @@ func TestMessagesGrowWithTheCluster(t *testing.T) {
 	for _, nodes := range []int{1, 1000} {
 		synctest.Test(t, func(t *testing.T) {
 			w := new(wires).add()
-			b := bound(w, func() int { return nodes })
+			b := limitTransport(w, func() int { return nodes })
 			here, there := net.Pipe()
 			conn := b.limit(here, func() {})
 			go func() {

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/muster/muster/ingress/internal/reserved"
 )
 
 // TestDrift breaks one thing at a time by hand.
@@ -15,7 +17,7 @@ func TestDrift(t *testing.T) {
 	l.publish(8001, a, b)
 	l.publish(8002, b)
 	l.apply()
-	link := taskLink("a")
+	link := reserved.TaskLink("a")
 	// reload replaces the table by a skeleton of itself that a sed script has edited: the kernel
 	// cannot change these attributes in place, and nft cannot parse all of the rules.
 	reload := func(script string) string {
@@ -71,7 +73,7 @@ func TestDrift(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			before := l.nodes[0].plane.Repairs()
 			l.in(l.nodes[0].netns, "sh", "-c", tt.harm)
-			if holds(t.Context(), l.nodes[0].plane) {
+			if verify(t.Context(), l.nodes[0].plane) {
 				t.Error("at a glance nothing is seen of it")
 			}
 			lines := l.diff(0)
@@ -82,7 +84,7 @@ func TestDrift(t *testing.T) {
 			if lines := l.diff(0); len(lines) > 0 {
 				t.Errorf("still drifted after the repair: %q", lines)
 			}
-			if !holds(t.Context(), l.nodes[0].plane) {
+			if !verify(t.Context(), l.nodes[0].plane) {
 				t.Error("at a glance it differs after the repair")
 			}
 			if l.nodes[0].plane.Repairs() == before {

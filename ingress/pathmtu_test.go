@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/muster/muster/ingress/internal/desired"
 )
 
 // TestNarrowPath makes the path MTU to one of two other nodes smaller than the device MTU. Tasks
@@ -35,14 +37,14 @@ func TestNarrowPath(t *testing.T) {
 			tt.narrow(l)
 			n, lowered := l.nodes[0], fmt.Sprint("mtu ", tt.mtu)
 			runPlane(t, n.plane)
-			for !strings.Contains(l.ip(n.netns, "route show %s", far.in("front")[0]), lowered) || len(l.diff(0)) > 0 {
+			for !strings.Contains(l.ip(n.netns, "route show %s", in(far, "front")[0]), lowered) || len(l.diff(0)) > 0 {
 				select {
 				case <-n.applied:
 				case <-time.After(time.Minute):
 					t.Fatalf("no route has %s, or the kernel differs: %q\n%s", lowered, l.diff(0), l.ip(n.netns, "route"))
 				}
 			}
-			for _, to := range slices.Concat(far.in("front"), near.in("front")) {
+			for _, to := range slices.Concat(in(far, "front"), in(near, "front")) {
 				c, err := l.dial(l.of(from), "tcp", netip.AddrPortFrom(to, 80).String())
 				if err == nil {
 					_, err = c.Write(make([]byte, 8000))
@@ -54,36 +56,10 @@ func TestNarrowPath(t *testing.T) {
 					t.Fatalf("8,000 bytes to %s: %v", to, err)
 				}
 				route := l.in(l.of(from), "ip", "route", "get", to.String())
-				if strings.Contains(route, lowered) != slices.Contains(far.addrs(), to) {
+				if strings.Contains(route, lowered) != slices.Contains(desired.TaskAddrs(far), to) {
 					t.Errorf("the task's route is %q", route)
 				}
 			}
 		})
-	}
-}
-
-func TestSurveysBackOff(t *testing.T) {
-	var schedule surveySchedule
-	var got []int
-	for second := range 1200 {
-		if len(schedule.due(example().Nodes, time.Unix(int64(second), 0))) > 0 {
-			got = append(got, second)
-		}
-	}
-	if want := []int{0, 1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 812, 1112}; !slices.Equal(got, want) {
-		t.Errorf("surveyed after %v s, want %v", got, want)
-	}
-}
-
-func TestSurveyUpdatesMTUs(t *testing.T) {
-	var nodes []Node
-	before := map[netip.Addr]int{addr("192.0.2.99"): 1300} // of a node that is gone
-	for i := range 5 {
-		nodes = append(nodes, Node{Underlay: addr(fmt.Sprint("192.0.2.", i))})
-		before[nodes[i].Underlay] = 1300
-	}
-	found := survey{wide: nodes[:1], silent: nodes[1:2], narrow: nodes[2:4], most: []int{1400, 0}}
-	if got, want := fmt.Sprint(found.update(before, nodes)), "map[192.0.2.1:1300 192.0.2.2:1400 192.0.2.3:1300 192.0.2.4:1300]"; got != want {
-		t.Errorf("%s, want %s", got, want)
 	}
 }

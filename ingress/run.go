@@ -1,7 +1,6 @@
 package ingress
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -11,7 +10,15 @@ import (
 	"time"
 
 	"github.com/muster/muster/ingress/census"
-	"github.com/muster/muster/ingress/namespace"
+	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/flows"
+	"github.com/muster/muster/ingress/internal/kernel"
+	"github.com/muster/muster/ingress/internal/netstate"
+	"github.com/muster/muster/ingress/internal/plan"
+	"github.com/muster/muster/ingress/internal/reserved"
+	"github.com/muster/muster/ingress/internal/sysctl"
+	"github.com/muster/muster/ingress/internal/watch"
 	"github.com/muster/muster/ingress/ruleset"
 )
 
@@ -27,7 +34,7 @@ const (
 func (p *Plane) Run(ctx context.Context) error {
 	runtime.LockOSThread() // the thread's CPU time is measured
 	defer runtime.UnlockOSThread()
-	defer runBeside(ctx, p)()
+	defer startLoops(ctx, p)()
 	timer := time.NewTimer(p.cfg.Resync)
 	defer timer.Stop()
 	var retry time.Duration
@@ -46,8 +53,8 @@ func (p *Plane) Run(ctx context.Context) error {
 			resting = nil
 			continue
 		case <-changed:
-		case <-p.watcher.noticed:
-			if retry == 0 && missesAny(ctx, p) { // a pending retry resyncs anyway
+		case <-p.watcher.Changed():
+			if retry == 0 && needsResync(ctx, p) { // a pending retry resyncs anyway
 				timer.Reset(pace.wait(time.Now()))
 			}
 			continue
@@ -55,7 +62,7 @@ func (p *Plane) Run(ctx context.Context) error {
 			full = true
 		}
 		begin, repairs, spent := time.Now(), p.Repairs(), p.spent.Load()
-		if full && retry == 0 && holds(ctx, p) {
+		if full && retry == 0 && verify(ctx, p) {
 			pace.looked(begin, time.Now(), false)
 			timer.Reset(max(p.cfg.Resync, timerShare*time.Duration(p.spent.Load()-spent)))
 			continue
@@ -82,38 +89,38 @@ func (p *Plane) Run(ctx context.Context) error {
 	}
 }
 
-// runBeside starts the background loops, which run until ctx is done. The returned function waits
+// startLoops starts the background loops, which run until ctx is done. The returned function waits
 // for them.
-func runBeside(ctx context.Context, p *Plane) (wait func()) {
+func startLoops(ctx context.Context, p *Plane) (wait func()) {
 	var wg sync.WaitGroup
-	wg.Go(func() { p.watcher.run(ctx) })
+	wg.Go(func() { p.watcher.Run(ctx) })
 	wg.Go(func() { p.encryption.Run(ctx) })
 	wg.Go(func() { p.holder.Run(ctx) })
 	wg.Go(func() { sweepFlows(ctx, p) })
-	wg.Go(func() { discoverPaths(ctx, p) })
+	wg.Go(func() { discoverPathMTUs(ctx, p) })
 	return wg.Wait
 }
 
-// missesAny reports whether the kernel notifications indicate that desired state may be missing or
-// modified.
-func missesAny(ctx context.Context, p *Plane) bool {
-	release, err := alone(ctx, p) // wait until a change in progress has updated known
+// needsResync reports whether the kernel notifications indicate that desired state may be missing
+// or modified.
+func needsResync(ctx context.Context, p *Plane) bool {
+	release, err := lockKernel(ctx, p) // wait until a change in progress has updated known
 	if err != nil {
 		return false
 	}
 	defer release()
-	lost, others := p.watcher.take()
-	return others || p.known == nil || slices.ContainsFunc(lost, func(l loss) bool { return misses(p, l) })
+	deletions, others := p.watcher.Take()
+	return others || p.known == nil || slices.ContainsFunc(deletions, func(l watch.Deletion) bool { return isDesired(p, l) })
 }
 
-// misses reports whether the lost item is part of the desired state.
-func misses(p *Plane, l loss) bool {
-	if l.link == "" && p.known.leads(l.route) {
+// isDesired reports whether the deleted entry is part of the desired state.
+func isDesired(p *Plane, l watch.Deletion) bool {
+	if l.Link == "" && p.known.HasRoute(l.Route) {
 		return true
 	}
-	return slices.ContainsFunc(p.held.Tasks, func(t Task) bool {
-		is := taskLink(t.ID) == l.link || slices.ContainsFunc(t.addrs(), func(a netip.Addr) bool { return host(a.Unmap()) == l.route.dst })
-		return is && !leaving(p, t.ID)
+	return slices.ContainsFunc(p.knownWant.Tasks, func(t Task) bool {
+		is := reserved.TaskLink(t.ID) == l.Link || slices.ContainsFunc(desired.TaskAddrs(t), func(a netip.Addr) bool { return cidr.Host(a.Unmap()) == l.Route.Dst })
+		return is && !isTerminating(p, t.ID)
 	})
 }
 
@@ -125,9 +132,9 @@ func (p *Plane) apply(ctx context.Context, full bool) error {
 		return nil
 	}
 	defer p.syncs.Since(time.Now())
-	lost, err := p.applyWant(ctx, w, full)
+	attachErr, err := p.applyWant(ctx, w, full)
 	p.failure.Store(&err)
-	return errors.Join(err, lost)
+	return errors.Join(err, attachErr)
 }
 
 // Trouble returns the reason why the kernel does not match the desired state, or nil. A failure to
@@ -136,130 +143,128 @@ func (p *Plane) Trouble() error {
 	if err := p.failure.Load(); err != nil && *err != nil {
 		return *err
 	}
-	if w := p.want.Load(); w != nil && allEncrypted(w.Networks) {
+	if w := p.want.Load(); w != nil && desired.AllEncrypted(w.Networks) {
 		return p.encryption.Trouble()
 	}
 	return nil
 }
 
-// applyWant applies w. It returns task attachment errors in lost, separately from other errors.
-func (p *Plane) applyWant(ctx context.Context, w *Want, full bool) (lost, err error) {
-	if err := w.validate(); err != nil {
+// applyWant applies w. It returns task attachment errors in attachErr, separately from other
+// errors.
+func (p *Plane) applyWant(ctx context.Context, w *Want, full bool) (attachErr, err error) {
+	if err := desired.Validate(w); err != nil {
 		return nil, err
 	}
-	release, err := alone(ctx, p)
+	release, err := lockKernel(ctx, p)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	do := func(k *kernel) (err error) {
+	do := func(k *kernel.Handle) (err error) {
 		began := census.ThreadTime()
 		defer func() { p.spent.Add(int64(census.ThreadTime() - began)) }()
-		lost, err = p.applyKernel(ctx, k, w, full)
+		attachErr, err = p.applyKernel(ctx, k, w, full)
 		return err
 	}
 	err = p.in(do)
 	if errors.Is(err, ruleset.ErrNoZones) {
-		p.zoneless = true
+		p.noZones = true
 		p.log.WarnContext(ctx, "connections from one address and port through two nodes to one task will fail", "err", err)
 		err = p.in(do)
 	}
 	if err != nil {
-		return lost, err
+		return attachErr, err
 	}
 	p.index.Store(w.Index)
 	if p.cfg.Applied != nil {
 		p.cfg.Applied(w.Index)
 	}
-	return lost, nil
+	return attachErr, nil
 }
 
-func (p *Plane) applyKernel(ctx context.Context, k *kernel, w *Want, full bool) (lost, err error) {
-	if w, err = leaveOut(p, k, w, full); err != nil {
+func (p *Plane) applyKernel(ctx context.Context, k *kernel.Handle, w *Want, full bool) (attachErr, err error) {
+	if w, err = excludeOverlapping(p, k, w, full); err != nil {
 		return nil, err
 	}
 	f, err := p.facts(k, w)
 	if err != nil {
 		return nil, err
 	}
-	p.encryption.Set(encryption(w, f))
+	p.encryption.Set(plan.WireGuard(w, f))
 	s, err := stepTo(ctx, p, k, w, f, full)
 	if err != nil {
 		return nil, err
 	}
-	if !full || len(differences(s.have, s.want, s.tables)) > 0 {
+	if !full || len(netstate.Differences(s.have, s.want, s.tables)) > 0 {
 		p.known = nil // unknown until the apply succeeds
 	}
-	on, err := k.apply(s.have, s.want, s.tables)
+	on, err := k.Apply(s.have, s.want, s.tables)
 	if on != nil {
-		p.watcher.overlays.Store(&on)
-		p.mtu.Store(int64(s.want.overlays[Overlay].mtu))
-		p.made.Do(func() { close(p.ready) })
-		lost = p.attachMissing(ctx, k, w, s.was == nil)
+		p.watcher.SetOverlays(on)
+		p.mtu.Store(int64(s.want.Devices[Overlay].MTU))
+		p.readyOnce.Do(func() { close(p.ready) })
+		attachErr = p.attachMissing(ctx, k, w, s.oldWant == nil)
 	}
 	if err != nil {
-		return lost, err
+		return attachErr, err
 	}
-	p.known, p.held, p.knew = s.known, w, f
-	p.holder.Replace(onHold(s.was), onHold(s.is))
-	if s.was == nil || movesFlows(s.have, s.want, s.tables) {
-		err = cutStaleFlows(k, s.was, func() *Want { return s.is })
+	p.known, p.knownWant, p.knownFacts = s.known, w, f
+	p.holder.Replace(plan.HeldDestinations(s.oldWant), plan.HeldDestinations(s.newWant))
+	if s.oldWant == nil || flows.MayBeStale(s.have, s.want, s.tables) {
+		err = flows.DeleteStale(k, s.oldWant, func() *Want { return s.newWant })
 	}
-	return lost, err
+	return attachErr, err
 }
 
 // step is a transition of the kernel state. It covers either the complete state or only the parts
 // that a change affects.
 type step struct {
-	have, want *state
-	tables     tableChanges
-	known      *state // the complete kernel state afterward
-	// was and is are the Wants that have and want were built from. was is nil if have was read from
-	// the kernel.
-	was, is *Want
+	have, want *netstate.State
+	tables     netstate.TableChanges
+	known      *netstate.State // the complete kernel state afterward
+	// oldWant and newWant are the Wants that have and want were built from. oldWant is nil if have was
+	// read from the kernel.
+	oldWant, newWant *Want
 }
 
-func stepTo(ctx context.Context, p *Plane, k *kernel, w *Want, f facts, full bool) (s step, err error) {
-	if p.known != nil && !full && f == p.knew {
-		if c, ok := changeOf(p.held, w); ok {
-			s = step{have: planElements(c.was, f), want: planElements(c.is, f), known: p.known, was: c.was, is: c.is}
-			s.tables = p.known.patch(s.have, s.want)
+func stepTo(ctx context.Context, p *Plane, k *kernel.Handle, w *Want, f plan.Facts, full bool) (s step, err error) {
+	if p.known != nil && !full && f == p.knownFacts {
+		if c, ok := desired.ChangeOf(p.knownWant, w); ok {
+			s = step{have: plan.Elements(c.Old, f), want: plan.Elements(c.New, f), known: p.known, oldWant: c.Old, newWant: c.New}
+			s.tables = p.known.Patch(s.have, s.want)
 			return s, nil
 		}
 	}
-	s = step{have: p.known, want: plan(w, f), was: p.held, is: w}
+	s = step{have: p.known, want: plan.Build(w, f), oldWant: p.knownWant, newWant: w}
 	if full || p.known == nil {
-		s.was = nil
-		if s.have, err = k.read(s.want); err != nil {
+		s.oldWant = nil
+		if s.have, err = k.Read(s.want); err != nil {
 			return s, err
 		}
-		overlookConfined(p, s.have, w)
+		p.tasks.IgnoreConfined(s.have, w)
 		if p.known != nil {
-			p.countRepairs(ctx, drift(s.have, p.known))
+			p.countRepairs(ctx, netstate.Drift(s.have, p.known))
 		}
 	}
-	s.known, s.tables = s.want, diffTables(s.have, s.want)
+	s.known, s.tables = s.want, netstate.DiffTables(s.have, s.want)
 	return s, nil
 }
 
-func (p *Plane) facts(k *kernel, w *Want) (facts, error) {
-	dev, err := k.underlay(w.Self.Underlay)
+func (p *Plane) facts(k *kernel.Handle, w *Want) (plan.Facts, error) {
+	dev, err := k.Underlay(w.Self.Underlay)
 	if err != nil {
-		return facts{}, err
+		return plan.Facts{}, err
 	}
-	filter, err := readSysctl(filterOfAll)
-	loose, unknown := readSysctl("net/netfilter/nf_conntrack_tcp_loose") // missing until conntrack is in use
-	f := facts{
-		underlay: dev.Name, mtu: dev.MTU, ipv6: k.ipv6, zones: !p.zoneless, strict: filter == "1",
-		noPickup: unknown == nil && loose == "0", vni: p.cfg.VNI, port: vxlanPort(w, p.cfg),
+	filter, err := sysctl.Read(sysctl.RPFilterAll)
+	loose, unknown := sysctl.Read("net/netfilter/nf_conntrack_tcp_loose") // missing until conntrack is in use
+	f := plan.Facts{
+		Underlay: dev.Name, MTU: dev.MTU, IPv6: k.IPv6, Zones: !p.noZones, StrictRPFilter: filter == "1",
+		NoPickup: unknown == nil && loose == "0", VNI: p.cfg.VNI, Port: desired.VXLANPort(w, p.cfg.Port),
 	}
-	f.ipv6 = overlays(w, f)[0].ipv6
-	k.ipv6 = f.ipv6
+	f.IPv6 = plan.HasIPv6(w, f)
+	k.IPv6 = f.IPv6
 	return f, err
 }
-
-// vxlanPort is the UDP port of VXLAN.
-func vxlanPort(w *Want, cfg Config) int { return cmp.Or(int(w.Port), cfg.Port) }
 
 func (p *Plane) countRepairs(ctx context.Context, lines []string) {
 	if len(lines) == 0 {
@@ -267,71 +272,4 @@ func (p *Plane) countRepairs(ctx context.Context, lines []string) {
 	}
 	p.repairs.Add(uint64(len(lines)))
 	p.log.WarnContext(ctx, "kernel state had drifted, repaired", "repairs", len(lines), "first", lines[0])
-}
-
-// attachMissing attaches the tasks that should be attached but are not. After a restart of this
-// process there are none, unless their veths were deleted. It also updates running tasks that
-// joined or left a network.
-func (p *Plane) attachMissing(ctx context.Context, k *kernel, w *Want, look bool) error {
-	forgetDetached(p, w)
-	var attached map[string]bool
-	var left map[string][]netip.Addr
-	var err error
-	if look {
-		if attached, left, err = k.attachedTasks(w.Tasks); err != nil {
-			return err
-		}
-	}
-	var errs []error
-	for _, t := range w.Tasks {
-		p.mu.Lock()
-		before, again := p.attached[t.ID]
-		switch has := left[t.ID]; {
-		case len(has) > 0: // it left a network while the daemon was down, or the update failed
-			before, again = t, true
-			before.Attachments = append(slices.Clip(t.Attachments), Attachment{Addrs: has})
-			p.attached[t.ID] = before
-		case !again && attached[t.ID]:
-			p.attached[t.ID] = t // attached by the previous process
-		}
-		p.mu.Unlock()
-		moved := again && !slices.Equal(before.addrs(), t.addrs())
-		if !moved && (attached[t.ID] || !look && again) || leaving(p, t.ID) {
-			continue
-		}
-		ways, err := t.ways(w.Networks)
-		if err == nil {
-			err = attach(ctx, p, t, ways)
-		}
-		if err != nil {
-			errs = append(errs, err)
-		} else if again && !moved {
-			p.countRepairs(ctx, []string{"task " + t.ID + " was not attached"})
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// leaving reports whether a task that the want still lists is being removed: it was detached, or
-// has no network namespace.
-func leaving(p *Plane, id string) bool {
-	p.mu.Lock()
-	detached := p.detached[id]
-	p.mu.Unlock()
-	return detached || !namespace.Is(p.netns(id))
-}
-
-// forgetDetached deletes the records of detached tasks that the want no longer lists.
-func forgetDetached(p *Plane, w *Want) {
-	named := make(map[string]bool)
-	for _, t := range w.Tasks {
-		named[t.ID] = true
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for id := range p.detached {
-		if !named[id] {
-			delete(p.detached, id)
-		}
-	}
 }

@@ -1,0 +1,160 @@
+package dns
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"github.com/muster/muster/ingress/dns/names"
+)
+
+const (
+	// askTimeout limits a query that the resolver answers from its own table.
+	askTimeout = 2 * time.Second
+	// lookUpTimeout limits a query that may be forwarded upstream.
+	lookUpTimeout = 10 * time.Second
+	// maxAsked is the maximum number of tasks that a probe queries from.
+	maxAsked = 20
+)
+
+// Trouble returns an error if tasks cannot look up names. It sends a test query from one task.
+func (f *Feed) Trouble(ctx context.Context) error {
+	lines := f.diagnose(ctx, 1)
+	if len(lines) == 0 {
+		return nil
+	}
+	return errors.New(lines[0])
+}
+
+// Probe sends a test query from at most 20 of the node's tasks. It lists the problems with the
+// resolver and its upstream servers in human-readable form.
+func (f *Feed) Probe(ctx context.Context) []string {
+	lines := f.diagnose(ctx, maxAsked)
+	f.mu.Lock()
+	silent := f.said.Silent
+	f.mu.Unlock()
+	for _, server := range silent {
+		lines = append(lines, fmt.Sprintf("name server %s of this node did not answer when tasks last looked up names outside of the cluster: see /etc/resolv.conf", server))
+	}
+	return lines
+}
+
+// diagnose lists the problems that keep tasks from looking up names, and sends test queries from
+// some tasks.
+func (f *Feed) diagnose(ctx context.Context, asked int) (lines []string) {
+	f.mu.Lock()
+	table, told, connected, reason, trouble := f.table, f.told, f.conn != nil, f.reason, f.said.Trouble
+	f.mu.Unlock()
+	if !told {
+		return nil // the resolver is not needed yet
+	}
+	if !connected {
+		return []string{fmt.Sprintf("the resolver of tasks does not run, or takes no names: %v", reason)}
+	}
+	for _, id := range slices.Sorted(maps.Keys(trouble)) {
+		if c := table.Client(id); c != nil && netnsExists(c.Netns) {
+			lines = append(lines, fmt.Sprintf("task %s cannot look up names: %s", id, trouble[id]))
+		}
+	}
+	for c := range table.Clients() {
+		if asked == 0 {
+			break
+		}
+		if len(c.Hosts) == 0 || trouble[c.ID] != "" || !netnsExists(c.Netns) {
+			continue
+		}
+		asked--
+		if err := queryOwnName(ctx, c); err != nil && netnsExists(c.Netns) {
+			lines = append(lines, fmt.Sprintf("the resolver does not answer in task %s: %v", c.ID, err))
+		}
+	}
+	return lines
+}
+
+// netnsExists reports whether a network namespace exists; its task may have exited.
+func netnsExists(netns string) bool {
+	_, err := os.Stat(netns)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// queryOwnName queries one of the task's own host names from its network namespace.
+func queryOwnName(ctx context.Context, c *names.Client) error {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	m, err := sendQuery(ctx, c, strings.ToLower(c.Hosts[0].Name), dns.TypeA)
+	switch {
+	case ctx.Err() != nil:
+		return fmt.Errorf("no answer in %s", askTimeout)
+	case err != nil:
+		return err
+	case m.Rcode != dns.RcodeSuccess:
+		return fmt.Errorf("%s is answered %s", c.Hosts[0].Name, dns.RcodeToString[m.Rcode])
+	}
+	return nil
+}
+
+// sendQuery sends a query from a task's network namespace.
+func sendQuery(ctx context.Context, c *names.Client, name string, kind uint16) (*dns.Msg, error) {
+	conn, err := dial(ctx, c.Netns, "udp", fmt.Sprintf("%s:%d", Address, queryPort))
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = conn.Close() }()
+	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
+	defer stop()
+	q := new(dns.Msg)
+	q.SetQuestion(dns.Fqdn(name), kind)
+	on := &dns.Conn{Conn: conn}
+	if err := on.WriteMsg(q); err != nil {
+		return nil, err
+	}
+	return on.ReadMsg()
+}
+
+// LookUp returns the addresses that a name resolves to for a task, IPv4 first. It returns none if
+// the name does not exist, and an error if the lookup fails.
+func (f *Feed) LookUp(ctx context.Context, taskID, name string) (found []netip.Addr, err error) {
+	f.mu.Lock()
+	c := f.table.Client(taskID)
+	f.mu.Unlock()
+	if c == nil {
+		return nil, fmt.Errorf("the resolver of this node was told of no task %q", taskID)
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookUpTimeout)
+	defer cancel()
+	for _, kind := range []uint16{dns.TypeA, dns.TypeAAAA} {
+		m, err := sendQuery(ctx, c, name, kind)
+		switch {
+		case ctx.Err() != nil:
+			return nil, fmt.Errorf("the resolver does not answer in %s", lookUpTimeout)
+		case err != nil:
+			return nil, fmt.Errorf("the resolver does not answer: %w", err)
+		case m.Rcode == dns.RcodeServerFailure:
+			return nil, errors.New("the name servers that are asked for names outside of the cluster do not answer")
+		case m.Rcode == dns.RcodeRefused && c.Internal:
+			return nil, nil // internal clients have no upstream
+		case m.Rcode != dns.RcodeSuccess && m.Rcode != dns.RcodeNameError:
+			return nil, fmt.Errorf("it is answered %s", dns.RcodeToString[m.Rcode])
+		}
+		for _, rr := range m.Answer {
+			switch rr := rr.(type) {
+			case *dns.A:
+				a, _ := netip.AddrFromSlice(rr.A)
+				found = append(found, a.Unmap())
+			case *dns.AAAA:
+				a, _ := netip.AddrFromSlice(rr.AAAA)
+				found = append(found, a)
+			}
+		}
+	}
+	return found, nil
+}

@@ -1,0 +1,176 @@
+package desired
+
+import (
+	"maps"
+	"net/netip"
+	"reflect"
+	"slices"
+
+	"github.com/muster/muster/ingress/internal/set"
+	"github.com/muster/muster/internal/sharded"
+)
+
+// change is the difference between two Wants. Each side omits the parts that are equal in both,
+// unless the remaining parts depend on them. The plans of Old and New differ exactly as the plans
+// of the complete Wants do, because each kernel entry derives from one part, or from a few that are
+// kept together here. The cost of a change is therefore independent of the number of tasks and
+// services in the cluster.
+type change struct{ Old, New *Want }
+
+// ChangeOf returns the difference. ok is false if something that everything depends on has changed:
+// the node itself, other nodes or networks.
+func ChangeOf(prev, next *Want) (c change, ok bool) {
+	c = change{prev.base(), next.base()}
+	if !reflect.DeepEqual(c.Old, c.New) || len(prev.Nodes) != len(next.Nodes) {
+		return change{}, false
+	}
+	for i := range prev.Nodes {
+		a, b := prev.Nodes[i], next.Nodes[i]
+		if reflect.DeepEqual(a, b) { // DeepEqual skips slices that both share
+			continue
+		}
+		removed, added := differingAttachments(a.Attachments, b.Attachments)
+		a.Attachments, b.Attachments = nil, nil
+		if !reflect.DeepEqual(a, b) {
+			return change{}, false
+		}
+		if len(removed)+len(added) > 0 {
+			a.Attachments, b.Attachments = removed, added
+			c.Old.Nodes, c.New.Nodes = append(c.Old.Nodes, a), append(c.New.Nodes, b)
+		}
+	}
+	// The kernel state of a port or service depends on the local tasks.
+	c.Old.Tasks, c.New.Tasks = prev.Tasks, next.Tasks
+	c.Old.Guards, c.New.Guards = prev.Guards, next.Guards
+	removed, added := trimCommon(prev.Tasks, next.Tasks, func(a, b Task) bool { return reflect.DeepEqual(a, b) })
+	moved, local := addrsOfTasks(removed, added), addrsOfTasks(prev.Tasks, next.Tasks)
+	c.Old.Ports, c.New.Ports = differingPorts(prev.Ports, next.Ports, local, moved)
+	c.Old.Services, c.New.Services = differingServices(prev.Services, next.Services, moved)
+	return c, true
+}
+
+// base returns the Want without its potentially large collections and its index.
+func (w *Want) base() *Want {
+	b := *w
+	b.Nodes, b.Tasks, b.Guards, b.Ports, b.Services, b.Index = nil, nil, nil, nil, sharded.Map[Service]{}, 0
+	return &b
+}
+
+func addrsOfTasks(lists ...[]Task) set.Set[netip.Addr] {
+	addrs := make(set.Set[netip.Addr])
+	for _, t := range slices.Concat(lists...) {
+		for _, a := range TaskAddrs(t) {
+			addrs.Add(a)
+		}
+	}
+	return addrs
+}
+
+// differingAttachments returns the addresses that only one of two lists has.
+func differingAttachments(prev, next []Attachment) (removed, added []Attachment) {
+	before, now := byNetwork(prev), byNetwork(next)
+	for network, addrs := range before {
+		a, b := trimCommon(addrs, now[network], func(a, b netip.Addr) bool { return a == b })
+		delete(now, network)
+		if len(a)+len(b) > 0 {
+			removed = append(removed, Attachment{network, set.Of(a).Minus(set.Of(b))})
+			added = append(added, Attachment{network, set.Of(b).Minus(set.Of(a))})
+		}
+	}
+	for network, addrs := range now {
+		added = append(added, Attachment{network, addrs})
+	}
+	return removed, added
+}
+
+func byNetwork(attachments []Attachment) map[string][]netip.Addr {
+	m := make(map[string][]netip.Addr, len(attachments))
+	for _, a := range attachments {
+		if addrs, ok := m[a.Network]; ok {
+			a.Addrs = slices.Concat(addrs, a.Addrs)
+		}
+		m[a.Network] = a.Addrs
+	}
+	return m
+}
+
+func (p Port) equal(o Port) bool {
+	return p.Protocol == o.Protocol && p.Published == o.Published && p.HostMode == o.HostMode && p.OnDemand == o.OnDemand &&
+		SameLimits(p, o) && slices.Equal(p.Endpoints, o.Endpoints)
+}
+
+func (p Port) endpointAddrs() (addrs []netip.Addr) {
+	for _, e := range p.Endpoints {
+		addrs = append(addrs, e.Addr4.Addr(), e.Addr6.Addr())
+	}
+	return addrs
+}
+
+func (s Service) equal(o Service) bool {
+	return s.Network == o.Network && s.OnDemand == o.OnDemand && slices.Equal(s.Virtual, o.Virtual) && slices.Equal(s.Endpoints, o.Endpoints)
+}
+
+// differingServices returns the services that differ, and those that route to an address that has
+// moved to or from this node.
+func differingServices(prev, next sharded.Map[Service], moved set.Set[netip.Addr]) (removed, added sharded.Map[Service]) {
+	keys := slices.DeleteFunc(next.Since(prev), func(key string) bool { return prev.Get(key).equal(next.Get(key)) })
+	if len(moved) > 0 {
+		for key, s := range next.All() {
+			if slices.ContainsFunc(s.Endpoints, moved.Has) {
+				keys = append(keys, key)
+			}
+		}
+	}
+	before, now := make(map[string]Service), make(map[string]Service)
+	for _, key := range keys {
+		before[key], now[key] = prev.Get(key), next.Get(key) // a missing service has no addresses
+	}
+	return removed.With(before), added.With(now)
+}
+
+// differingPorts returns the ports that differ. It also returns the ports that route to an address
+// that has moved to or from this node, or to a local endpoint address of a port that differs.
+func differingPorts(prev, next []Port, local, moved set.Set[netip.Addr]) (removed, added []Port) {
+	keys, touched := make(set.Set[PortKey]), maps.Clone(moved)
+	before, now := trimCommon(prev, next, Port.equal)
+	for _, lists := range [][2][]Port{{before, now}, {now, before}} {
+		others := make(map[PortKey]Port, len(lists[1]))
+		for _, p := range lists[1] {
+			others[KeyOf(p)] = p
+		}
+		for _, p := range lists[0] {
+			if other, ok := others[KeyOf(p)]; ok && p.equal(other) {
+				continue
+			}
+			keys.Add(KeyOf(p))
+			for _, a := range p.endpointAddrs() {
+				if local.Has(a) {
+					touched.Add(a)
+				}
+			}
+		}
+	}
+	if len(keys)+len(touched) == 0 {
+		return nil, nil
+	}
+	affected := func(list []Port) (some []Port) {
+		for _, p := range list {
+			if keys.Has(KeyOf(p)) || len(touched) > 0 && slices.ContainsFunc(p.endpointAddrs(), touched.Has) {
+				some = append(some, p)
+			}
+		}
+		return some
+	}
+	return affected(prev), affected(next)
+}
+
+// trimCommon returns the lists without their common prefix and suffix.
+func trimCommon[T any](a, b []T, equal func(T, T) bool) (restA, restB []T) {
+	for len(a) > 0 && len(b) > 0 && equal(a[0], b[0]) {
+		a, b = a[1:], b[1:]
+	}
+	for len(a) > 0 && len(b) > 0 && equal(a[len(a)-1], b[len(b)-1]) {
+		a, b = a[:len(a)-1], b[:len(b)-1]
+	}
+	return a, b
+}

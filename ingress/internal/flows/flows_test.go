@@ -1,0 +1,197 @@
+package flows
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/ingress/conntrack"
+	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/desired/desiredtest"
+)
+
+// flow is a flow to a called address, answered by server.
+func flow(proto uint8, called, server string, tcpState uint8) *conntrack.Flow {
+	return &conntrack.Flow{
+		Protocol: proto, Called: netip.MustParseAddrPort(called), Server: netip.MustParseAddrPort(server), TCPState: tcpState,
+	}
+}
+
+func TestStale(t *testing.T) {
+	w := desiredtest.Example()
+	s := newClassifier(w, map[netip.Addr]bool{addr("10.77.0.101"): true})
+	tests := map[string]struct {
+		proto          uint8
+		called, server string
+		want           bool
+	}{
+		"tcp to a task here":                  {6, "10.77.0.101:8111", "10.88.0.10:80", false},
+		"tcp to a task elsewhere":             {6, "10.77.0.101:8111", "10.88.0.11:80", false},
+		"tcp to a task no longer an endpoint": {6, "10.77.0.101:9999", "10.88.0.11:80", false},
+		"tcp to a task that is gone":          {6, "10.77.0.101:8111", "10.88.0.99:80", true},
+		"tcp that another node sent here":     {6, "10.88.0.10:80", "10.88.0.10:80", false},
+		"the same, and the task is gone":      {6, "10.88.0.99:80", "10.88.0.99:80", true},
+		"tcp of the node":                     {6, "10.77.0.101:22", "10.77.0.101:22", false},
+		"tcp translated by others":            {6, "10.77.0.101:81", "172.17.0.2:80", false},
+		"udp to an endpoint":                  {17, "10.77.0.101:53", "10.88.0.10:80", false},
+		"udp to a task not an endpoint":       {17, "10.77.0.101:53", "10.88.0.11:80", true},
+		"udp that another node sent here":     {17, "10.88.0.10:80", "10.88.0.10:80", false},
+		"udp from before the port":            {17, "10.77.0.101:53", "10.77.0.101:53", true},
+		"udp of the node":                     {17, "10.77.0.101:123", "10.77.0.101:123", false},
+		"udp to another's port":               {17, "8.8.8.8:53", "8.8.8.8:53", false},
+		"udp by a virtual address":            {17, "10.88.9.250:7", "10.88.0.11:7", false},
+		"udp by that, to no endpoint":         {17, "[fd88::fa]:7", "[fd88::10]:7", true},
+		"tcp by that, to no endpoint":         {6, "[fd88::fa]:7", "[fd88::10]:7", false},
+		"udp by one without endpoints":        {17, "10.88.9.251:7", "10.88.0.11:7", true},
+		"udp by one that is gone":             {17, "10.88.9.252:7", "10.88.0.11:7", true},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			if got := s.isStale(flow(tt.proto, tt.called, tt.server, 0)); got != tt.want {
+				t.Errorf("stale is %t, want %t", got, tt.want)
+			}
+		})
+	}
+}
+
+// TestStaleOfGuard checks that flows from callers that the network policy no longer allows are cut.
+// The node's own flows are kept, and so are all flows if the task only rejects new calls.
+func TestStaleOfGuard(t *testing.T) {
+	for _, callers := range [][]desired.Caller{nil, {{From: []netip.Prefix{cidr.Host(addr("10.88.0.11"))}}}} {
+		w := desiredtest.Example()
+		w.Guards = []desired.Guard{{Tasks: []netip.Addr{addr("10.88.0.10")}, Callers: callers}}
+		s := newClassifier(w, map[netip.Addr]bool{addr("10.77.0.101"): true})
+		for client, want := range map[string]bool{"10.88.0.11": false, "10.88.0.12": callers != nil, "10.77.0.101": false} {
+			f := flow(6, "10.88.0.10:80", "10.88.0.10:80", 3)
+			f.Client = addr(client)
+			if got := s.isStale(f); got != want {
+				t.Errorf("%s, of %v: stale is %t, want %t", client, callers, got, want)
+			}
+		}
+	}
+}
+
+// TestStaleStates checks that flows closed by both sides are left alone; see isClosed.
+func TestStaleStates(t *testing.T) {
+	s := newClassifier(desiredtest.Example(), nil)
+	for state, want := range map[uint8]bool{conntrack.TCPSynSent: true, 3: true, conntrack.TCPCloseWait: true, conntrack.TCPTimeWait - 1: true, conntrack.TCPTimeWait: false, conntrack.TCPTimeWait + 1: true} {
+		if got := s.isStale(flow(6, "10.77.0.101:8111", "10.88.0.99:80", state)); got != want {
+			t.Errorf("in state %d: stale %v, want %v", state, got, want)
+		}
+	}
+}
+
+// TestStaleOfChange checks that only flows affected by a change are stale.
+func TestStaleOfChange(t *testing.T) {
+	a, b := desiredtest.Example().Ports[0].Endpoints[1], desiredtest.Example().Ports[0].Endpoints[0]
+	old, w := desiredtest.Example(), desiredtest.Example()
+	old.Ports[1].Endpoints = []desired.Endpoint{a, b}
+	w.Nodes[0].Attachments = append(w.Nodes[0].Attachments, desiredtest.Attachments(addr("10.88.0.12"))...)
+	old.Nodes[1].Attachments = desiredtest.Attachments(addr("10.88.0.13"))
+	c, ok := desired.ChangeOf(old, w)
+	if !ok {
+		t.Fatal("everything is another")
+	}
+	local := map[netip.Addr]bool{addr("10.77.0.101"): true}
+	s := newClassifier(c.New, local)
+	s.before = newClassifier(c.Old, local)
+	for name, tt := range map[string]struct {
+		flow *conntrack.Flow
+		want bool
+	}{
+		"by the port, to who left":          {flow(17, "10.77.0.101:53", "10.88.0.11:80", 0), true},
+		"by the port, to who is left":       {flow(17, "10.77.0.101:53", "10.88.0.10:80", 0), false},
+		"by a virtual address, to who left": {flow(17, "10.88.9.250:53", "10.88.0.11:53", 0), false},
+		"by another port, to who left":      {flow(17, "10.77.0.101:54", "10.88.0.11:80", 0), false},
+		"tcp, to who left":                  {flow(6, "10.77.0.101:8111", "10.88.0.11:80", 3), false},
+		"to who is gone":                    {flow(6, "10.77.0.101:8111", "10.88.0.13:80", 3), true},
+		"to who has come":                   {flow(6, "10.77.0.101:8111", "10.88.0.12:80", 3), false},
+	} {
+		if got := s.isStale(tt.flow); got != tt.want {
+			t.Errorf("%s: stale is %t, want %t", name, got, tt.want)
+		}
+	}
+}
+
+// TestFilters checks that after a change, only flows that it may have affected are examined.
+func TestFilters(t *testing.T) {
+	udp := func(w *desired.Want, port uint16, endpoints ...desired.Endpoint) {
+		w.Ports = append(w.Ports, desired.Port{Protocol: unix.IPPROTO_UDP, Published: port, Endpoints: endpoints})
+	}
+	b := desiredtest.Example().Ports[0].Endpoints[0]
+	gone := []netip.Addr{addr("10.88.0.11"), addr("fd88::11")}
+	tests := map[string]struct {
+		change func(old, w *desired.Want)
+		want   []conntrack.Filter
+	}{
+		"nothing":        {func(_, _ *desired.Want) {}, nil},
+		"a task is gone": {func(_, w *desired.Want) { w.Nodes[0].Attachments = nil }, []conntrack.Filter{{Servers: gone}}},
+		"a node is down": {func(_, w *desired.Want) { w.Nodes = w.Nodes[1:] }, []conntrack.Filter{{Servers: gone}}},
+		"a task is new":  {func(old, _ *desired.Want) { old.Nodes[0].Attachments = nil }, nil},
+		"TCP leaves":     {func(_, w *desired.Want) { w.Ports[0].Endpoints = nil }, nil},
+		"UDP leaves":     {func(old, _ *desired.Want) { udp(old, 54, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
+		"UDP leaves, one of two": {func(old, w *desired.Want) {
+			udp(old, 54, b, w.Ports[1].Endpoints[0])
+			udp(w, 54, w.Ports[1].Endpoints[0])
+		}, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
+		"UDP leaves, and is gone":    {func(old, w *desired.Want) { udp(old, 54, b); w.Nodes[0].Attachments = nil }, []conntrack.Filter{{Servers: gone}}},
+		"UDP is published":           {func(_, w *desired.Want) { udp(w, 54, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Port: 54}}},
+		"UDP has its first endpoint": {func(old, w *desired.Want) { udp(old, 54); udp(w, 54, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Port: 54}}},
+		"UDP has another endpoint": {func(_, w *desired.Want) {
+			w.Ports[1].Endpoints = append([]desired.Endpoint{b}, w.Ports[1].Endpoints...)
+		}, nil},
+		"UDP is published, many":      {func(_, w *desired.Want) { udp(w, 54, b); udp(w, 55, b); udp(w, 56, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP}}},
+		"UDP is published, to nobody": {func(_, w *desired.Want) { udp(w, 54) }, nil},
+		"TCP is published":            {func(old, _ *desired.Want) { old.Ports = old.Ports[1:] }, nil},
+		"a service's endpoint leaves": {func(_, w *desired.Want) { desiredtest.PutServices(w, desiredtest.ExampleService(addr("10.88.0.10"))) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
+		"a service is gone": {func(old, w *desired.Want) {
+			desiredtest.PutServices(old, desiredtest.ExampleService(gone...))
+			w.Services = desiredtest.Services()
+		}, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
+		"a service is new": {func(old, _ *desired.Want) { old.Services = desiredtest.Services() }, nil},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			old, w := desiredtest.Example(), desiredtest.Example()
+			tt.change(old, w)
+			now := newClassifier(w, nil)
+			now.before = newClassifier(old, nil)
+			got := now.filters()
+			for _, f := range got {
+				slices.SortFunc(f.Servers, netip.Addr.Compare)
+			}
+			if diff := cmp.Diff(tt.want, got, cmpopts.EquateComparable(netip.Addr{})); diff != "" {
+				t.Errorf("filters (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestConnected(t *testing.T) {
+	const established, timeWait = 3, 7
+	tests := map[string]struct {
+		flow *conntrack.Flow
+		want bool
+	}{
+		"translated here":   {flow(6, "10.77.0.101:8111", "10.88.0.10:80", established), true},
+		"translated before": {flow(6, "10.88.0.10:80", "10.88.0.10:80", established), true},
+		"ended":             {flow(6, "10.88.0.10:80", "10.88.0.10:80", timeWait), false},
+		"by a virtual one":  {flow(6, "10.88.9.250:80", "10.88.0.10:80", established), true},
+		"of the task's own": {&conntrack.Flow{Protocol: 6, Client: addr("10.88.0.10"), Server: netip.MustParseAddrPort("10.88.0.10:80"), TCPState: established}, false},
+		"udp":               {flow(17, "10.77.0.101:53", "10.88.0.10:80", 0), false},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			if got := isConnected(tt.flow); got != tt.want {
+				t.Errorf("connected is %t, want %t", got, tt.want)
+			}
+		})
+	}
+}
+
+func addr(s string) netip.Addr { return netip.MustParseAddr(s) }

@@ -1,0 +1,64 @@
+package ruleset
+
+import (
+	"net/netip"
+
+	"github.com/google/nftables/expr"
+)
+
+// PutGuarded restricts access to a local task, within its network, to its allowed callers.
+func (t *Table) PutGuarded(task netip.Addr) {
+	const chain = "callers"
+	if t.Chains[chain] == nil {
+		t.Chains[chain] = policyChain(familyOf(t.Family))
+	}
+	t.put(Guarded, string(task.AsSlice()), chain)
+}
+
+// PutCaller allows the addresses of a prefix to reach one port of a guarded task, or all ports if
+// both port and proto are 0. Prefixes for the same port must not overlap.
+func (t *Table) PutCaller(task netip.Addr, from netip.Prefix, proto byte, port uint16) {
+	key := func(a netip.Addr) string { return string(task.AsSlice()) + string(a.AsSlice()) + portKey(proto, port) }
+	t.Sets[Callers].Elements[Element{Key: key(from.Masked().Addr()), Last: key(lastAddr(from))}] = ""
+}
+
+// policyChain builds the chain that returns to the calling chain for allowed clients and rejects
+// all others.
+func policyChain(f family) *Chain {
+	pair, proto := []expr.Any{f.addr(true, 0), f.addr(false, f.portReg)}, 2*f.portReg
+	all := append(pair[:2:2], &expr.Immediate{Register: reg(proto), Data: native(0)}, &expr.Immediate{Register: reg(proto + 1), Data: native(0)})
+	one := append(pair[:2:2], &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg(proto)}, destinationPort(proto+1))
+	back := verdict(expr.VerdictReturn)
+	return &Chain{Rules: append([]Rule{
+		rule(f.nft, "may call all ports", all, []expr.Any{in(Callers, false)}, back),
+		rule(f.nft, "may call this port", one, []expr.Any{in(Callers, false)}, back),
+	}, rejectProhibited(f, "not for this caller")...)}
+}
+
+// revoked resets a guarded task's side of a connection whose client is no longer allowed. The
+// conntrack entry is gone, so the kernel would treat the task's next packet as a new outbound
+// connection. A guarded task is recognized by being listed among its own callers.
+func revoked(f family, n Names) Rule {
+	const syn = 1 << 1
+	proto := 2 * f.portReg
+	all := []expr.Any{&expr.Immediate{Register: reg(proto), Data: native(0)}, &expr.Immediate{Register: reg(proto + 1), Data: native(0)}}
+	one := []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg(proto)},
+		&expr.Payload{DestRegister: reg(proto + 1), Base: expr.PayloadBaseTransportHeader, Offset: 0, Len: 2}, // source port
+	}
+	return rule(f.nft, "its caller may not any more", iif(n.Tasks), tcpWithout(syn),
+		[]expr.Any{f.addr(false, 0), f.addr(false, f.portReg)}, all, []expr.Any{in(Callers, false)},
+		f.pair(), all, []expr.Any{in(Callers, true)}, f.pair(), one, []expr.Any{in(Callers, true)},
+		counter(), []expr.Any{&expr.Reject{Type: tcpReset}})
+}
+
+// rejectProhibited rejects matching packets as prohibited. A mid-stream packet of a previously
+// allowed connection gets a TCP reset instead, because the client would otherwise hang for a long
+// time.
+func rejectProhibited(f family, why string, which ...expr.Any) []Rule {
+	const syn = 1 << 1
+	return []Rule{
+		rule(f.nft, why+" any more", tcpWithout(syn), which, counter(), []expr.Any{&expr.Reject{Type: tcpReset}}),
+		rule(f.nft, why, which, f.prohibit()),
+	}
+}

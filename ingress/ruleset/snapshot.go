@@ -1,0 +1,63 @@
+package ruleset
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/google/nftables"
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// steadyTries is the number of attempts to read a list that changes during the dump.
+const steadyTries = 10
+
+// consistentChains returns a consistent snapshot of the chains. The kernel dumps the chains of all
+// tables in batches and resumes by position. If another process deletes chains meanwhile, the
+// kernel skips as many, possibly ours. It reports this in a flag that the library ignores, so the
+// ruleset generation is compared before and after.
+func consistentChains(list func() ([]*nftables.Chain, error)) ([]*nftables.Chain, error) {
+	before, err := generation()
+	if err != nil {
+		return nil, err
+	}
+	for range steadyTries {
+		chains, err := list()
+		if err != nil {
+			return nil, fmt.Errorf("list nftables chains: %w", err)
+		}
+		after, err := generation()
+		if err != nil {
+			return nil, err
+		}
+		if after == before {
+			return chains, nil
+		}
+		before = after
+	}
+	return nil, fmt.Errorf("list nftables chains: others changed some each of %d times: %w", steadyTries, unix.EAGAIN)
+}
+
+// generation returns the ruleset generation of the calling thread's network namespace. Every
+// transaction changes it.
+func generation() (uint32, error) {
+	answers, err := netlinkRequest(nftables.TableFamilyUnspecified, unix.NFT_MSG_GETGEN, netlink.Request, func(*netlink.AttributeEncoder) {})
+	if err != nil {
+		return 0, fmt.Errorf("ask for the generation of nftables: %w", err)
+	}
+	for _, m := range answers {
+		if len(m.Data) < headerLen {
+			continue
+		}
+		attributes, err := netlink.UnmarshalAttributes(m.Data[headerLen:])
+		if err != nil {
+			return 0, fmt.Errorf("ask for the generation of nftables: %w", err)
+		}
+		for _, a := range attributes {
+			if a.Type == unix.NFTA_GEN_ID && len(a.Data) == 4 {
+				return binary.BigEndian.Uint32(a.Data), nil
+			}
+		}
+	}
+	return 0, fmt.Errorf("ask for the generation of nftables: %d messages without it: %w", len(answers), unix.EBADMSG)
+}

@@ -1,0 +1,133 @@
+package ingress
+
+import (
+	"context"
+	"fmt"
+	"maps"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/ingress/census"
+	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/kernel"
+	"github.com/muster/muster/ingress/internal/netstate"
+	"github.com/muster/muster/ingress/internal/plan"
+	"github.com/muster/muster/ingress/internal/tasknet"
+	"github.com/muster/muster/ingress/ruleset"
+)
+
+// Diff compares the kernel with the desired state and returns the differences in human-readable
+// form. The list is empty if they match. It changes nothing. It returns ErrFailedPrecondition
+// before the first Set.
+func (p *Plane) Diff(ctx context.Context) ([]string, error) {
+	w := p.want.Load()
+	if w == nil {
+		return nil, fmt.Errorf("the data plane has not been told what to hold: %w", errdefs.ErrFailedPrecondition)
+	}
+	if err := desired.Validate(w); err != nil {
+		return nil, err
+	}
+	release, err := lockKernel(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	var lines []string
+	w = desired.WithoutNetworks(w, p.tasks.ExcludedNetworks())
+	err = p.in(func(k *kernel.Handle) error {
+		f, err := p.facts(k, w)
+		if err != nil {
+			return err
+		}
+		want := plan.Build(w, f)
+		have, err := k.Read(want)
+		if err != nil {
+			return err
+		}
+		p.tasks.IgnoreConfined(have, w)
+		lines = netstate.Drift(have, want)
+		attached, _, err := tasknet.Inspect(k, w.Tasks)
+		for _, t := range w.Tasks {
+			if !attached[t.ID] && !isTerminating(p, t.ID) {
+				lines = append(lines, fmt.Sprintf("task %s is not attached", t.ID))
+			}
+		}
+		return err
+	})
+	return lines, err
+}
+
+// verify reports whether the kernel matches the desired state. It repairs nothing and costs a third
+// of a full resync. The full resync, which identifies and repairs drift, is needed only if
+// something may differ. verify compares one part at a time, so a change waits for at most one part.
+func verify(ctx context.Context, p *Plane) bool {
+	if p.known == nil {
+		return false
+	}
+	parts := []check{verifyHost}
+	for id, table := range p.known.Tables {
+		parts = append(parts, func(known *netstate.State, _ *Plane, _ *kernel.Handle) bool {
+			return known.Tables[id] != nil && known.Tables[id].HoldsRules()
+		})
+		for name := range table.Sets {
+			parts = append(parts, verifySet(id, name))
+		}
+	}
+	for _, matches := range parts {
+		select {
+		case <-p.changed:
+			if p.apply(ctx, false) != nil {
+				return false
+			}
+		default:
+		}
+		if !measured(p, func(k *kernel.Handle) bool { return p.known != nil && matches(p.known, p, k) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// check reports whether the kernel matches one part of the known state. It also returns false if
+// that cannot be determined.
+type check func(known *netstate.State, p *Plane, k *kernel.Handle) bool
+
+func verifySet(id ruleset.ID, name string) check {
+	return func(known *netstate.State, _ *Plane, _ *kernel.Handle) bool {
+		return known.Tables[id] != nil && known.Tables[id].HoldsSet(name)
+	}
+}
+
+// measured runs f and adds its CPU time to the plane's total.
+func measured(p *Plane, f func(*kernel.Handle) bool) (is bool) {
+	err := p.in(func(k *kernel.Handle) error {
+		began := census.ThreadTime()
+		defer func() { p.spent.Add(int64(census.ThreadTime() - began)) }()
+		is = f(k)
+		return nil
+	})
+	return is && err == nil
+}
+
+// verifyHost checks everything except nftables: the host's properties, devices, addresses, routes,
+// rules, sysctls and task attachments.
+func verifyHost(known *netstate.State, p *Plane, k *kernel.Handle) bool {
+	out, err := findOverlapping(p, k, p.want.Load())
+	if err != nil || !maps.EqualFunc(out, p.tasks.ExcludedNetworks(), func(a, b error) bool { return a.Error() == b.Error() }) {
+		return false
+	}
+	if f, err := p.facts(k, p.knownWant); err != nil || f != p.knownFacts {
+		return false
+	}
+	return k.Matches(known) && verifyTasks(p, k)
+}
+
+func verifyTasks(p *Plane, k *kernel.Handle) bool {
+	attached, _, err := tasknet.Inspect(k, p.knownWant.Tasks)
+	for _, t := range p.knownWant.Tasks {
+		if err != nil || !attached[t.ID] && !isTerminating(p, t.ID) {
+			return false
+		}
+	}
+	return err == nil
+}

@@ -194,7 +194,7 @@ var misuses = map[string]string{
 	"images -q":                        `unknown command "muster images", did you mean "muster image ls"?`,
 	"rmi nginx":                        `unknown command "muster rmi", did you mean "muster image rm"?`,
 	"imag":                             `did you mean "image"?`,
-	"image prune":                      `it is Docker's, and muster does not have it yet; what no service needs goes by itself: see docs/images.md; see "muster image --help"`,
+	"image prune":                      `it is Docker's, and muster does not have it yet; what no service needs goes by itself: see docs/guides/images.md; see "muster image --help"`,
 	"service crate":                    `did you mean "create"?`,
 	"image ls -aq":                     `unknown shorthand flag: 'a' in -aq: it is Docker's`,
 	"image ls --a":                     `unknown flag: --a; see`,

@@ -28,7 +28,7 @@ var gaps = map[string]string{
 	"image build":   loadIt,
 	"image import":  "",
 	"image inspect": `"muster image ls --format json" tells about images`,
-	"image prune":   "what no service needs goes by itself: see docs/images.md",
+	"image prune":   "what no service needs goes by itself: see docs/guides/images.md",
 	"import":        "",
 	"login":         loginIt,
 	"logout":        loginIt,

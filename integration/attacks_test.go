@@ -28,7 +28,7 @@ import (
 	"github.com/muster/muster/proto/jointoken"
 )
 
-// TestAttacks covers the attacks in docs/security.md that need no real node. Each is tried three
+// TestAttacks covers the attacks in docs/concepts/security.md that need no real node. Each is tried three
 // times, and must be rejected each time and logged once.
 func TestAttacks(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1, KeepLogs: true}, func(ctx context.Context, c *cluster.Cluster) {
@@ -151,7 +151,7 @@ func TestAttacks(t *testing.T) {
 }
 
 // openToWorkers lists the methods that a worker's certificate may call. Before adding one, consider
-// what a stolen certificate could do with it, and document that in docs/security.md.
+// what a stolen certificate could do with it, and document that in docs/concepts/security.md.
 var openToWorkers = []string{
 	"Drain", "FetchBlob", "FetchFile", "FetchVolume", "FindImageUsers", "GetRootCA", "Introduce", "IssueNodeCertificate",
 	"Leave", "PublishLogs", "ReportEvents", "Session", "WakeServices", "WatchEvents",

@@ -49,7 +49,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	if err != nil || len(breaks) == 0 {
 		return err
 	}
-	return errors.Join(writeLines(out, breaks), fmt.Errorf("incompatible changes: %d; see docs/compatibility.md", len(breaks)))
+	return errors.Join(writeLines(out, breaks), fmt.Errorf("incompatible changes: %d; see docs/reference/compatibility.md", len(breaks)))
 }
 
 // compare returns one line for each incompatible change.

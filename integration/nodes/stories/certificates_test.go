@@ -28,7 +28,7 @@ import (
 )
 
 // TestCertificates bootstraps a cluster with a real cfssl, rotates its root in every way, and tries
-// the attacks in docs/security.md that need a real content store.
+// the attacks in docs/concepts/security.md that need a real content store.
 func TestCertificates(t *testing.T) {
 	t.Parallel()
 	needs.Programs(t, "cfssl", "curl")
@@ -193,11 +193,11 @@ func (c cfssl) generate(t *testing.T, name, request string, flags ...string) {
 	}
 }
 
-// serve runs cfssl on a node's loopback with the configuration of docs/security.md, and
+// serve runs cfssl on a node's loopback with the configuration of docs/concepts/security.md, and
 // returns the value for --external-ca.
 func (c cfssl) serve(t *testing.T, on *nodes.Node, port string, flags ...string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/security.md")
+	page, err := os.ReadFile("../../../docs/concepts/security.md")
 	if err == nil {
 		err = os.WriteFile(c.path("config.json"), regexp.MustCompile("(?s)```json\n(.*?)```").FindSubmatch(page)[1], 0o600)
 	}

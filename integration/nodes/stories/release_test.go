@@ -40,13 +40,13 @@ func mustAtTop(t *testing.T, script string, args ...string) string {
 	return out
 }
 
-// operationsBlock returns the first code block below a heading of docs/operations.md, without prompts.
-func operationsBlock(t *testing.T, heading string) string {
+// installBlock returns the first code block below a heading of docs/guides/install.md, without prompts.
+func installBlock(t *testing.T, heading string) string {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(checkout.Dir(), "docs/operations.md"))
+	page, err := os.ReadFile(filepath.Join(checkout.Dir(), "docs/guides/install.md"))
 	block := regexp.MustCompile("(?s)## " + regexp.QuoteMeta(heading) + "\n.*?```.*?(\n.*?)```").FindSubmatch(page)
 	if block == nil {
-		t.Fatalf("docs/operations.md has no block below %q: %v", heading, err)
+		t.Fatalf("docs/guides/install.md has no block below %q: %v", heading, err)
 	}
 	return strings.NewReplacer("\n# ", "\n", "amd64", runtime.GOARCH).Replace(string(block[1]))
 }
@@ -64,7 +64,7 @@ func TestInstallScript(t *testing.T) {
 	dist, _ := packRelease(t, "")
 	t.Run("under systemd", func(t *testing.T) {
 		m := bootSystemd(t, dist)
-		m.must(operationsBlock(t, "With the install script"))
+		m.must(installBlock(t, "With the install script"))
 		m.checkInstalled("/usr/local")
 	})
 	t.Run("from a server", func(t *testing.T) {
@@ -86,7 +86,7 @@ func TestInstallScript(t *testing.T) {
 				t.Errorf("%s installed %v and printed %q, want it to fail with %q", script, left, out, want)
 			}
 		}
-		mustAtTop(t, setting+strings.TrimSpace(operationsBlock(t, "From a web server"))+` --prefix /opt/m
+		mustAtTop(t, setting+strings.TrimSpace(installBlock(t, "From a web server"))+` --prefix /opt/m
 			cmp bin/muster "$DESTDIR/opt/m/bin/muster"
 			grep -x 'ExecStart=/opt/m/bin/muster daemon' "$DESTDIR/etc/systemd/system/muster.service"`, server.URL, root)
 	})
@@ -106,7 +106,7 @@ func TestPackages(t *testing.T) {
 	} {
 		t.Run(heading, func(t *testing.T) {
 			m := bootSystemd(t, dist)
-			m.must(operationsBlock(t, heading))
+			m.must(installBlock(t, heading))
 			daemon := m.must(daemonPID)
 			m.must(tt.again)
 			m.await(daemonPID, daemon)

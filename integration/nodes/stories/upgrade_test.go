@@ -70,14 +70,14 @@ func failsWith(t *testing.T, r nodes.Result, text string) {
 	}
 }
 
-// TestUpgradeDropsNothing runs behind the firewall of docs/operations.md.
+// TestUpgradeDropsNothing runs behind the firewall of docs/guides/install.md.
 func TestUpgradeDropsNothing(t *testing.T) {
 	t.Parallel()
 	bin := needs.Runtime(t, "muster")
 	next := nextProgram(t)
 	c, traffic := serveUnderLoad(t, filepath.Join(bin, "muster"), 0)
 	first := c.Nodes[0]
-	rules := strings.Replace(operationsBlock(t, "Firewall"), "192.0.2.10-192.0.2.19", fmt.Sprintf("%s-%s", first.Addr, c.Nodes[2].Addr), 1)
+	rules := strings.Replace(installBlock(t, "Firewall"), "192.0.2.10-192.0.2.19", fmt.Sprintf("%s-%s", first.Addr, c.Nodes[2].Addr), 1)
 	for _, n := range c.Nodes {
 		if _, err := n.Output(t.Context(), "nft", rules); err != nil {
 			t.Fatal(err)

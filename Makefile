@@ -170,7 +170,7 @@ zero: setup build ## Request a service REQUESTS (200000) times, and 2.5 times th
 soak: setup build ## Harm five real nodes at random for DURATION (1h), and look after each time whether all is as it should be.
 	MUSTER_SOAK=$(or $(DURATION),1h) go test -count=1 -timeout 48h -v ./integration/nodes/soak
 
-# docs/faults.md says what these do. Twenty schedules are one of the unit tests.
+# integration/FAULTS.md describes these suites. Twenty schedules are one of the unit tests.
 .PHONY: test-faults
 test-faults: fault-schedules setup-tests build $(PACKERS) $(TOOLS)/nfpm ## Run the fault suite at length: the schedules, then all stories with the long ones, and the soak.
 	MUSTER_LONG=1 MUSTER_SOAK=$(or $(DURATION),15m) MUSTER_SEED=$(SEED) \
@@ -191,7 +191,7 @@ cover: ## Report the coverage of the unit tests.
 	go tool cover -func=coverage.out | tail -1
 
 .PHONY: bench
-bench: setup-tests build ## Measure the figures that the README and docs/performance.md quote.
+bench: setup-tests build ## Measure the figures that the README and docs/reference/performance.md quote.
 	go test -run '^$$' -bench . -benchtime 1x -p 1 -timeout 60m ./integration/bench/... ./cli/daemon/metrics ./ingress/... ./manager ./manager/api/events ./manager/scheduler
 
 .PHONY: demo

@@ -102,16 +102,17 @@ func TestRooms(t *testing.T) {
 const maxShared = 6
 
 var (
-	recipe = regexp.MustCompile(`(?s)\*\*To add\*\* an \*object\*.*?\n\n(1\. .*?)\n\n`)
+	recipe = regexp.MustCompile(`(?s)\n### An object type\n.*?\n\n(1\. .*?)\n\n`)
 	step   = regexp.MustCompile(`(?m)^\d+\. `)
 	shared = regexp.MustCompile("`([^`]+/[^`]+)`")
 )
 
-// TestRecipe checks that the README's steps for adding an object are few and name existing files.
+// TestRecipe checks that the steps in CONTRIBUTING.md for adding an object type are few and name
+// existing files.
 func TestRecipe(t *testing.T) {
-	list := recipe.FindStringSubmatch(pages(t)["README.md"])
+	list := recipe.FindStringSubmatch(pages(t)["CONTRIBUTING.md"])
 	if list == nil {
-		t.Fatal("README.md does not say what to touch to add an object")
+		t.Fatal("CONTRIBUTING.md does not list the steps for adding an object type")
 	}
 	steps := step.Split(list[1], -1)[1:]
 	if len(steps) > maxShared {

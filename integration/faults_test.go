@@ -7,11 +7,14 @@ import (
 	"testing"
 )
 
+// faultHeader is the first line of each table of faults.
+const faultHeader = "| fault | guarantee | tests |\n"
+
 var testName = regexp.MustCompile("`(Test\\w+)`")
 
-// TestFaults checks that every guarantee in docs/faults.md names an existing test.
+// TestFaults checks that every guarantee in FAULTS.md names an existing test.
 func TestFaults(t *testing.T) {
-	page, err := os.ReadFile("../docs/faults.md")
+	page, err := os.ReadFile("FAULTS.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,14 +26,18 @@ func TestFaults(t *testing.T) {
 			}
 		}
 	}
-	for line := range strings.Lines(string(page)) {
-		if !strings.HasPrefix(line, "|") || strings.HasPrefix(line, "| fault ") || strings.HasPrefix(line, "|---") {
+	_, index, found := strings.Cut(string(page), faultHeader)
+	if !found {
+		t.Fatalf("FAULTS.md has no table with the header %q", faultHeader)
+	}
+	for line := range strings.Lines(index) {
+		if !strings.HasPrefix(line, "|") || line == faultHeader || strings.HasPrefix(line, "|---") {
 			continue
 		}
 		cells := strings.Split(strings.Trim(strings.TrimSpace(line), "|"), "|")
 		names := testName.FindAllStringSubmatch(cells[len(cells)-1], -1)
 		if len(cells) != 3 || len(names) == 0 {
-			t.Errorf("the row %q is not: fault, promise, test", line)
+			t.Errorf("the row %q is not: fault, guarantee, tests", line)
 		}
 		for _, name := range names {
 			if !tests[name[1]] {

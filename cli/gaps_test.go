@@ -17,7 +17,7 @@ func TestGaps(t *testing.T) {
 	for _, c := range commands {
 		words := strings.Fields(c)
 		r := clitest.Nobody().Run(t, append(words, "-x", "y")...)
-		if r.Status != command.ExitMisuse || !strings.HasPrefix(r.Err, `muster: unknown command "muster `+c+`"`) || !strings.Contains(r.Err, "does not have it yet") {
+		if r.Status != command.ExitMisuse || !strings.HasPrefix(r.Err, `muster: unknown command "muster `+c+`"`) || !strings.Contains(r.Err, "is not implemented yet") {
 			t.Errorf("%s: exit status %d, %q", c, r.Status, r.Err)
 		}
 	}
@@ -33,7 +33,7 @@ func TestGaps(t *testing.T) {
 				t.Errorf("%s has --%s", c, name)
 			}
 			r := clitest.Nobody().Run(t, slices.Concat(strings.Fields(c), []string{"--" + name, "x", "y"})...)
-			if r.Status != command.ExitMisuse || !strings.HasPrefix(r.Err, "muster: unknown flag: --"+name+": it is Docker's") {
+			if r.Status != command.ExitMisuse || !strings.HasPrefix(r.Err, "muster: unknown flag: --"+name+": this Docker feature") {
 				t.Errorf("%s --%s: exit status %d, %q", c, name, r.Status, r.Err)
 			}
 		}

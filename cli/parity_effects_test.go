@@ -1,15 +1,14 @@
 package cli_test
 
 import (
-	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
 )
 
-// effects maps flags of "service create" and "service update" to a link to the test of the
-// setting's effect. The tests in service/edit only show that it reaches the spec.
-type effects map[string]string
+// effects is the set of flags of "service create" and "service update" whose effect has a test. The
+// tests in service/edit only show that a setting reaches the spec.
+type effects map[string]bool
 
 // readEffects reads effects.tsv: a file, a test in it, and flags without -add and -rm.
 func readEffects(t *testing.T) effects {
@@ -22,23 +21,19 @@ func readEffects(t *testing.T) effects {
 			t.Errorf("effects.tsv: %s has no %s", words[0], test)
 		}
 		for _, flag := range words[2:] {
-			e[flag] = fmt.Sprintf("[%s](%s)", test, path)
+			e[flag] = true
 		}
 	}
 	return e
 }
 
-// add returns the link to a flag's use, followed by the link to the test of its effect.
-func (e effects) add(t *testing.T, command, flag, used string) string {
+// check fails the test if a flag is first used in service/edit and its effect has no test.
+func (e effects) check(t *testing.T, command, flag, used string) {
 	t.Helper()
 	if command != "service create" && command != "service update" {
-		return used
+		return
 	}
-	if link := e[strings.TrimSuffix(strings.TrimSuffix(flag, "-add"), "-rm")]; link != "" {
-		return used + ", " + link
+	if !e[strings.TrimSuffix(strings.TrimSuffix(flag, "-add"), "-rm")] && strings.Contains(used, "service/edit/") {
+		t.Errorf("effects.tsv: name the test of the effect of muster %s --%s", command, flag)
 	}
-	if strings.Contains(used, "service/edit/") {
-		t.Errorf("effects.tsv: name the test of what muster %s --%s does", command, flag)
-	}
-	return used
 }

@@ -16,12 +16,13 @@ import (
 	"github.com/muster/muster/internal/goldentest"
 )
 
-// TestParity writes docs/parity.md, which lists the Docker commands and flags that muster supports
-// and a test for each. testdata/parity holds Docker's help (docker.txt, one command or flag per
-// line) and the facts that cannot be derived from flags (notes.tsv). To cover another group of
-// commands, add lines there.
+// TestParity writes docs/reference/docker-flags.md, which lists the Docker commands and flags that
+// muster supports, and checks that a test uses each flag. testdata/parity holds Docker's help
+// (docker.txt, one command or flag per line) and the facts that cannot be derived from flags
+// (notes.tsv). To cover another group of commands, add lines there.
 func TestParity(t *testing.T) {
 	p := parity{t: t, notes: readNotes(t), tests: readTests(t), effects: readEffects(t)}
+	p.count, p.flags, p.subjects = make(map[string]int), make(map[string][]string), make(map[note][]string)
 	p.root = cli.Root(testEnv(new(bytes.Buffer), new(bytes.Buffer)))
 	for line := range strings.SplitSeq(strings.TrimSpace(readText(t, "testdata/parity/docker.txt")), "\n") {
 		if command, flag, isFlag := strings.Cut(line, " --"); isFlag {
@@ -33,40 +34,79 @@ func TestParity(t *testing.T) {
 	for what := range p.notes {
 		t.Errorf("notes.tsv: Docker has no %q", what)
 	}
-	const page = `# Docker's commands and flags
-
-What muster has of them, flag by flag, and a test that uses it. This page is written by a test, which fails when it is
-not true any more: ` + "`go test ./cli -run TestParity -update`" + ` writes it anew.
-
-`
-	count := fmt.Sprintf("Of %d flags %d work, %d differ, %d are missing and %d mean nothing on Linux.\n",
-		p.count["works"]+p.count["differs"]+p.count["missing"]+p.count["meaningless"], p.count["works"], p.count["differs"], p.count["missing"], p.count["meaningless"])
-	goldentest.Compare(t, "../../docs/parity.md", page+count+p.text.String())
+	goldentest.Compare(t, "../../docs/reference/docker-flags.md", p.page())
 }
 
-type parity struct {
-	t     *testing.T
-	root  *cobra.Command
-	notes map[string]note
-	tests []source
-	count map[string]int
-	text  strings.Builder
+const parityIntro = `# Docker flags in muster
 
+This page compares the commands and flags of the muster CLI with Docker's. To use the docker CLI itself, see
+[Docker CLI support](docker-cli.md).
+
+[TestParity](../../cli/parity_test.go) generates this page with -update; do not edit it. The test fails if muster has
+one of these flags and no test uses it.
+
+`
+
+// The statuses of a command or flag, as written in notes.tsv and on the page.
+const (
+	statusSupported    = "supported"
+	statusDiffers      = "differs"
+	statusMissing      = "missing"
+	statusInapplicable = "inapplicable"
+)
+
+type parity struct {
+	t       *testing.T
+	root    *cobra.Command
+	notes   map[string]note
+	tests   []source
 	effects effects
+
+	count    map[string]int      // flags by status
+	commands []string            // the commands that muster has
+	flags    map[string][]string // supported flags by command
+	remarks  []note              // distinct notes, in the order of first use
+	subjects map[note][]string   // the commands and flags that each note applies to
 }
 
 // note is a status that cannot be derived from the flags, and its reason.
 type note struct{ verdict, why string }
 
+func (p *parity) page() string {
+	var text strings.Builder
+	text.WriteString(parityIntro)
+	supported, differs, missing, inapplicable := p.count[statusSupported], p.count[statusDiffers], p.count[statusMissing], p.count[statusInapplicable]
+	fmt.Fprintf(&text, "Of %d flags, %d are supported, %d differ, %d are missing and %d do not apply to muster.\n",
+		supported+differs+missing+inapplicable, supported, differs, missing, inapplicable)
+	text.WriteString("\n## Differences\n\n| command or flag | status | notes |\n|---|---|---|\n")
+	for _, n := range p.remarks {
+		fmt.Fprintf(&text, "| %s | %s | %s |\n", strings.Join(p.subjects[n], ", "), n.verdict, n.why)
+	}
+	text.WriteString("\n## Supported commands and flags\n\n| command | flags |\n|---|---|\n")
+	for _, command := range p.commands {
+		fmt.Fprintf(&text, "| `%s` | %s |\n", command, strings.Join(p.flags[command], ", "))
+	}
+	return text.String()
+}
+
+// remark adds a command or flag to the table of differences. Equal notes share a row.
+func (p *parity) remark(subject string, n note) {
+	if p.subjects[n] == nil {
+		p.remarks = append(p.remarks, n)
+	}
+	p.subjects[n] = append(p.subjects[n], "`"+subject+"`")
+}
+
 func (p *parity) command(name string) {
-	fmt.Fprintf(&p.text, "\n## %s\n\n", name)
 	n := p.note(name)
 	if p.find(name) == nil {
-		fmt.Fprintf(&p.text, "Missing. %s\n\n", n.why)
-	} else if n.why != "" {
-		fmt.Fprintf(&p.text, "%s\n\n", n.why)
+		p.remark(name, note{statusMissing, n.why})
+		return
 	}
-	p.text.WriteString("| flag | | |\n|---|---|---|\n")
+	p.commands = append(p.commands, name)
+	if n.why != "" {
+		p.remark(name, n)
+	}
 }
 
 func (p *parity) flag(command, flag string) {
@@ -78,27 +118,29 @@ func (p *parity) flag(command, flag string) {
 	}
 	switch {
 	case have == nil && n.verdict == "":
-		n.verdict = "missing"
-	case have != nil && (n.verdict == "missing" || n.verdict == "meaningless"):
+		n.verdict = statusMissing
+	case have != nil && (n.verdict == statusMissing || n.verdict == statusInapplicable):
 		p.t.Errorf("notes.tsv: muster %s has --%s by now", command, name)
 	case have != nil && have.Shorthand != short:
-		n = note{"differs", strings.TrimSpace(n.why + " No letter stands for it.")}
+		n = note{statusDiffers, strings.TrimSpace(n.why + " The flag has no short form.")}
 	}
 	if have != nil {
-		shown := p.shownBy(command, name, short)
-		if shown == "" {
+		used := p.usedBy(command, name, short)
+		if used == "" {
 			p.t.Errorf("no test uses muster %s --%s", command, name)
 		}
+		p.effects.check(p.t, command, name, used)
 		if n.verdict == "" {
-			n.verdict = "works"
+			n.verdict = statusSupported
 		}
-		n.why = strings.TrimSpace(n.why + " " + p.effects.add(p.t, command, name, shown))
-	}
-	if p.count == nil {
-		p.count = make(map[string]int)
 	}
 	p.count[n.verdict]++
-	fmt.Fprintf(&p.text, "| `--%s` | %s | %s |\n", name, n.verdict, n.why)
+	if n.verdict == statusSupported {
+		p.flags[command] = append(p.flags[command], "`--"+name+"`")
+	}
+	if n.verdict != statusSupported || n.why != "" {
+		p.remark(command+" --"+name, n)
+	}
 }
 
 func (p *parity) note(what string) note {
@@ -126,7 +168,8 @@ type source struct {
 func readTests(t *testing.T) (all []source) {
 	t.Helper()
 	for _, pattern := range []string{
-		"../docs/*.md", "../README.md", "../integration/scripts/*.txtar", "service/edit/*_test.go", "*/*_test.go", "*_test.go", "../integration/nodes/stories/*_test.go",
+		"../docs/*.md", "../docs/*/*.md", "../README.md", "../integration/scripts/*.txtar",
+		"service/edit/*_test.go", "*/*_test.go", "*_test.go", "../integration/nodes/stories/*_test.go",
 	} {
 		paths, err := filepath.Glob(pattern)
 		if err != nil {
@@ -134,7 +177,7 @@ func readTests(t *testing.T) (all []source) {
 		}
 		for _, path := range paths {
 			switch filepath.Base(path) {
-			case "parity.md", "parity_test.go", "misuse_test.go", "gaps_test.go":
+			case "parity_test.go", "misuse_test.go", "gaps_test.go":
 				continue // these also use unsupported flags
 			}
 			all = append(all, source{path, executed(path, readText(t, path))})
@@ -164,28 +207,20 @@ func executed(path, content string) (lines []string) {
 	return lines
 }
 
-// shownBy returns a link to the first place that uses the flag of a command.
-func (p *parity) shownBy(command, name, short string) string {
+// usedBy returns the path of the first source that uses the flag of a command, or "".
+func (p *parity) usedBy(command, name, short string) string {
 	flag := regexp.MustCompile(`--` + name + `([^-\w]|$)`)
 	if short != "" {
 		flag = regexp.MustCompile(`--` + name + `([^-\w]|$)|[ "` + "`" + `]-` + short + `([ "=]|$)`)
 	}
 	words := strings.Fields(command)
 	for _, s := range p.tests {
-		test := ""
 		for _, line := range s.lines {
-			if strings.HasPrefix(line, "func Test") {
-				test, _, _ = strings.Cut(strings.TrimPrefix(line, "func "), "(")
-			}
 			// The expression is too slow for every line.
 			likely := strings.Contains(line, "--"+name) || short != "" && strings.Contains(line, "-"+short)
-			if !likely || !flag.MatchString(line) || !p.runs(s, line, words) {
-				continue
+			if likely && flag.MatchString(line) && p.runs(s, line, words) {
+				return s.path
 			}
-			if test == "" {
-				test = filepath.Base(s.path)
-			}
-			return fmt.Sprintf("[%s](%s)", test, strings.TrimPrefix(filepath.ToSlash(filepath.Join("../cli", s.path)), "../docs/"))
 		}
 	}
 	return ""

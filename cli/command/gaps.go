@@ -11,7 +11,7 @@ import (
 
 // notYet is the message for a Docker command or flag that muster does not implement yet, as opposed
 // to a typo.
-const notYet = "it is Docker's, and muster does not have it yet"
+const notYet = "this Docker feature is not implemented yet"
 
 // gaps maps unimplemented Docker commands, without the binary name, to an alternative, or to "" if
 // there is none.
@@ -27,8 +27,8 @@ var gaps = map[string]string{
 	"export":        "",
 	"image build":   loadIt,
 	"image import":  "",
-	"image inspect": `"muster image ls --format json" tells about images`,
-	"image prune":   "what no service needs goes by itself: see docs/guides/images.md",
+	"image inspect": `"muster image ls --format json" shows image details`,
+	"image prune":   "unused images are removed automatically: see docs/guides/images.md",
 	"import":        "",
 	"login":         loginIt,
 	"logout":        loginIt,
@@ -45,7 +45,7 @@ var gaps = map[string]string{
 
 const (
 	loadIt  = `"docker build", then "docker save IMAGE | muster image load"`
-	loginIt = `"docker login" writes what "muster service create --with-registry-auth" and "muster image pull" read`
+	loginIt = `"docker login" stores the credentials that "muster service create --with-registry-auth" and "muster image pull" use`
 )
 
 // short maps Docker's short forms that are not muster commands to their equivalents.
@@ -79,10 +79,10 @@ var shortGaps = map[string]string{"": "cDl", "image ls": "a", "image pull": "a",
 // flagReasons holds additional explanations, keyed by command and flag, for unimplemented flags for
 // which users would look for an alternative.
 var flagReasons = map[string]string{
-	" -c":                           "write --context",
-	"network connect --driver-opt":  "no driver has an option for one task",
-	"network connect --gw-priority": "a task has one way out, whatever networks it is in",
-	"network connect --link":        "tasks in one network find each other by name",
+	" -c":                           "use --context",
+	"network connect --driver-opt":  "no driver has per-task options",
+	"network connect --gw-priority": "a task has one default route for all its networks",
+	"network connect --link":        "tasks in the same network resolve each other by name",
 	"network create --config-from":  oneForAll,
 	"network create --config-only":  oneForAll,
 	"restart --signal":              "the service's --stop-signal applies",
@@ -117,10 +117,10 @@ func flagGap(path string, err error) (text string, known bool) {
 		known = slices.Contains(flagGaps[below(path)], name)
 	}
 	if slices.Contains(ofWindows, name) {
-		return "it is Docker's for containers of Windows, and nodes run Linux", true
+		return "this Docker feature is for Windows containers, and nodes run Linux", true
 	}
 	if other := ofRun[name]; other != "" && below(path) == "service create" {
-		return `it is of "docker run", and services have --` + other, true
+		return `this is a "docker run" flag; for a service, use --` + other, true
 	}
 	return because(flagReasons[below(path)+" "+dashes+name]), known
 }

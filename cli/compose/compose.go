@@ -1,5 +1,5 @@
 // Package compose translates compose files into the objects of a stack, and back. It reads files on
-// the client and never contacts a cluster. See DESIGN.md and docs/compose.md.
+// the client and never contacts a cluster. See DESIGN.md and docs/reference/compose.md.
 package compose
 
 import (

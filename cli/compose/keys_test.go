@@ -222,14 +222,31 @@ func TestRefusedKeysAreRefusedAllAtOnce(t *testing.T) {
 	}
 }
 
+// mergePlainRows returns the rows with all supported keys that have no note in one leading row.
+func mergePlainRows(rows []keys.Row) []keys.Row {
+	plain := keys.Row{Verdict: keys.Works}
+	var others []keys.Row
+	for _, row := range rows {
+		if row.Verdict == keys.Works && row.Note == "" {
+			plain.Keys = append(plain.Keys, row.Keys...)
+		} else {
+			others = append(others, row)
+		}
+	}
+	if len(plain.Keys) == 0 {
+		return others
+	}
+	return append([]keys.Row{plain}, others...)
+}
+
 func TestPageHasTheTable(t *testing.T) {
-	const path, marker = "../../docs/compose.md", "<!-- Generated from cli/compose/keys: go test ./cli/compose -update -->\n"
+	const path, marker = "../../docs/reference/compose.md", "<!-- Generated from cli/compose/keys: go test ./cli/compose -update -->\n"
 	prose, _, _ := strings.Cut(string(must(os.ReadFile(path))), marker)
 	var page strings.Builder
 	page.WriteString(prose + marker)
 	for _, section := range keys.Table() {
-		fmt.Fprintf(&page, "\n### %s\n\n| keys | verdict | notes |\n|---|---|---|\n", section.Title)
-		for _, row := range section.Rows {
+		fmt.Fprintf(&page, "\n### %s\n\n| keys | status | notes |\n|---|---|---|\n", section.Title)
+		for _, row := range mergePlainRows(section.Rows) {
 			verdict := string(row.Verdict)
 			if row.Except != "" {
 				verdict += " unless `" + row.Except + "`"

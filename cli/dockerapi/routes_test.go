@@ -48,7 +48,32 @@ func operations(t *testing.T) (patterns []string) {
 	return patterns
 }
 
-// Each Docker operation is served or rejected with a reason, as documented in docs/docker.md.
+// groupedTable is a Markdown table with one row per key, in the order of first use.
+type groupedTable struct {
+	keys     []string
+	patterns map[string][]string
+}
+
+func (g *groupedTable) add(key, pattern string) {
+	if g.patterns == nil {
+		g.patterns = make(map[string][]string)
+	}
+	if g.patterns[key] == nil {
+		g.keys = append(g.keys, key)
+	}
+	g.patterns[key] = append(g.patterns[key], "`"+pattern+"`")
+}
+
+func (g *groupedTable) rows() string {
+	var text strings.Builder
+	for _, key := range g.keys {
+		fmt.Fprintf(&text, "| %s | %s |\n", key, strings.Join(g.patterns[key], ", "))
+	}
+	return text.String()
+}
+
+// Each Docker operation is served or rejected with a reason, as documented in
+// docs/reference/engine-api.md.
 func TestEveryOperationHasARoute(t *testing.T) {
 	routes := make(map[string]rest.Route)
 	for _, r := range Routes(nil) {
@@ -57,25 +82,28 @@ func TestEveryOperationHasARoute(t *testing.T) {
 		}
 		routes[r.Pattern] = r
 	}
-	const head = "| operation | answer |\n|---|---|\n"
-	var table strings.Builder
+	var served, rejected groupedTable
 	for _, pattern := range operations(t) {
 		switch r, ok := routes[pattern]; {
 		case !ok:
-			t.Errorf("%s has no route: serve it, or say why not by rest.Refuse", pattern)
+			t.Errorf("%s has no route: serve it, or reject it with rest.Refuse", pattern)
 		case r.Handle != nil:
-			fmt.Fprintf(&table, "| `%s` | served |\n", pattern)
+			served.add(strings.Split(pattern, "/")[1], pattern)
 		default:
-			fmt.Fprintf(&table, "| `%s` | 501: %s |\n", pattern, r.Refusal)
+			rejected.add(r.Refusal, pattern)
 		}
 		delete(routes, pattern)
 	}
 	for pattern := range routes {
 		t.Errorf("%s is not in swagger.yaml", pattern)
 	}
-	const page = "../../docs/docker.md"
+	const (
+		page         = "../../docs/reference/engine-api.md"
+		head         = "| resource | supported operations |\n|---|---|\n"
+		rejectedHead = "\n| reason | operations that return 501 |\n|---|---|\n"
+	)
 	prose, _, _ := strings.Cut(read(t, page), head)
-	goldentest.Compare(t, "../"+page, prose+head+table.String())
+	goldentest.Compare(t, "../"+page, prose+head+served.rows()+rejectedHead+rejected.rows())
 }
 
 func TestEveryServedOperationHasAGoldenExchange(t *testing.T) {

@@ -1,4 +1,4 @@
-# Makes a cluster of machines on which the daemon runs. See ../clients.md.
+# Creates a cluster from hosts that run the daemon. See ../guides/integrations.md.
 - name: Form the cluster
   hosts: manager:workers
   gather_facts: false

@@ -20,7 +20,7 @@ scrape_configs:
       - &node {source_labels: [__meta_dockerswarm_node_hostname], target_label: node}
       - {source_labels: [__meta_dockerswarm_task_id], target_label: task}
 
-  # The virtual address of the same services, where any one task answers.
+  # The virtual IP of the same services, which routes to any one task.
   - job_name: services
     dockerswarm_sd_configs:
       - {host: "unix:///var/run/docker.sock", role: services, port: 80, refresh_interval: 15s}

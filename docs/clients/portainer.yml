@@ -1,4 +1,4 @@
-# A stack with Portainer on port 9443, and its agent on each node. See ../clients.md.
+# A stack with Portainer on port 9443, and its agent on each node. See ../guides/integrations.md.
 services:
   agent:
     image: portainer/agent:lts

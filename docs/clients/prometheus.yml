@@ -1,4 +1,4 @@
-# A stack with Prometheus on port 9090 of every node, without a login. See ../clients.md.
+# A stack with Prometheus on port 9090 of every node, without a login. See ../guides/integrations.md.
 services:
   prometheus:
     image: prom/prometheus:v2.42.0

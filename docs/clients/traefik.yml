@@ -1,4 +1,4 @@
-# A stack with Traefik on port 80 of every node. See ../clients.md.
+# A stack with Traefik on port 80 of every node. See ../guides/integrations.md.
 services:
   traefik:
     image: traefik:v3.7

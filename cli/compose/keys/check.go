@@ -78,7 +78,7 @@ func (n *node) hint(unknown string) string {
 		known = slices.DeleteFunc(known, func(key string) bool { return len(unknown) < alike || !strings.HasPrefix(key, unknown[:alike]) })
 	}
 	if len(known) == 0 {
-		return "docs/compose.md lists the keys"
+		return "see docs/reference/compose.md for the valid keys"
 	}
 	return "did you mean " + strings.Join(known, ", ") + "?"
 }

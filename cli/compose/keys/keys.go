@@ -1,5 +1,5 @@
 // Package keys defines how each key of a compose file is handled. Its table is the allow list for
-// files and the source of the tables in docs/compose.md.
+// files and the source of the tables in docs/reference/compose.md.
 package keys
 
 import "strings"
@@ -13,12 +13,12 @@ type Verdict string
 // The support statuses.
 const (
 	// Works marks a key that affects the deployment.
-	Works Verdict = "works"
+	Works Verdict = "supported"
 	// Accepted marks a key that requests nothing from a cluster, or only behavior that always
 	// applies.
 	Accepted Verdict = "accepted"
 	// Refused marks a key that is rejected with an error.
-	Refused Verdict = "refused"
+	Refused Verdict = "rejected"
 )
 
 // Row is a group of keys with the same status, which also applies to all keys nested under them.

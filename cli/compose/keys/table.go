@@ -10,7 +10,7 @@ func Table() []Section {
 		{"Services and jobs", []string{service, job}, workloads()},
 		{"Services", []string{service}, services()},
 		{"Jobs", []string{job}, jobs()},
-		{"Steps of pre_start", []string{hook}, hooks()},
+		{"pre_start steps", []string{hook}, hooks()},
 		{"Networks", []string{"networks.*."}, networks()},
 		{"Volumes", []string{"volumes.*."}, volumes()},
 		{"Secrets", []string{"secrets.*."}, secrets()},
@@ -20,16 +20,16 @@ func Table() []Section {
 
 const (
 	noModels     = "there is no model runner; run the model's server as a service"
-	noWindows    = "it is for Windows containers; remove it"
-	noGPUOptions = "the node's CDI spec says how a device is set up; remove it"
+	noWindows    = "it applies only to Windows containers; remove it"
+	noGPUOptions = "the node's CDI spec configures the device; remove it"
 	checkTimes   = "interval,timeout,retries,start_period,start_interval"
 )
 
 func topLevel() []Row {
 	return []Row{
 		works("include", "local files only"),
-		accepted("version", "the specification has made it obsolete"),
-		accepted("name", "the command line names the stack"),
+		accepted("version", "obsolete in the specification"),
+		accepted("name", "the stack name comes from the command line"),
 		refused("models", noModels),
 	}
 }
@@ -37,77 +37,77 @@ func topLevel() []Row {
 func containers() []Row {
 	return []Row{
 		works("image command entrypoint working_dir user group_add init read_only stop_signal stop_grace_period", ""),
-		works("environment env_file.[].{path,required,format}", "a variable that has no value here or in the client is left out"),
-		works("labels label_file", "of the container; deploy.labels are those of the service"),
+		works("environment env_file.[].{path,required,format}", "a variable with no value in the file or the client's environment is omitted"),
+		works("labels label_file", "container labels; deploy.labels sets service labels"),
 		works("{secrets,configs}.[].{source,target,uid,gid,mode}", ""),
-		works("cap_add cap_drop privileged security_opt ulimits.*.{soft,hard} oom_score_adj", "as the flags of service create"),
-		works("devices.[].{source,target,permissions} device_cgroup_rules", "paths, or names of CDI devices"),
-		works("gpus.[].{count,device_ids,driver,capabilities}", "as --gpus"),
-		works("cpus mem_limit mem_reservation pids_limit", "must agree with deploy.resources"),
+		works("cap_add cap_drop privileged security_opt ulimits.*.{soft,hard} oom_score_adj", "same as the service create flags"),
+		works("devices.[].{source,target,permissions} device_cgroup_rules", "paths or CDI device names"),
+		works("gpus.[].{count,device_ids,driver,capabilities}", "same as --gpus"),
+		works("cpus mem_limit mem_reservation pids_limit", "must match deploy.resources"),
 		works("cpu_shares cpuset mem_swappiness oom_kill_disable", ""),
-		works("memswap_limit", "memory and swap together; without it there is no swap"),
+		works("memswap_limit", "memory plus swap; the default is no swap"),
 		works("blkio_config.weight blkio_config.device_{read,write}_{bps,iops}.[].{path,rate}", ""),
-		works("x-muster.healthcheck.{http,tcp}", "as --health-http and --health-tcp"),
-		works("x-muster.readiness.{test,http,tcp,"+checkTimes+"}", "a check that stops traffic without a restart"),
-		works("x-muster.cpuset_mems", "as --cpuset-mems"),
-		works("x-muster.seccomp", "the JSON of a profile, in place of a file"),
-		refused("annotations", "nothing here reads OCI annotations; use labels"),
-		refused("blkio_config.weight_device", "a weight holds for all devices; use blkio_config.weight"),
+		works("x-muster.healthcheck.{http,tcp}", "same as --health-http and --health-tcp"),
+		works("x-muster.readiness.{test,http,tcp,"+checkTimes+"}", "a failing check stops traffic but does not restart the task"),
+		works("x-muster.cpuset_mems", "same as --cpuset-mems"),
+		works("x-muster.seccomp", "an inline JSON profile"),
+		refused("annotations", "muster does not use OCI annotations; use labels"),
+		refused("blkio_config.weight_device", "one weight applies to all devices; use blkio_config.weight"),
 		refused("cgroup_parent", "the node manages the cgroups of tasks; use deploy.resources"),
 		refused("cpu_count cpu_percent cpu_period cpu_quota", "CPU time is limited in cores; use cpus"),
-		refused("cpu_rt_period cpu_rt_runtime", "tasks get no real-time budget; use cpu_shares or cpuset"),
+		refused("cpu_rt_period cpu_rt_runtime", "tasks have no real-time budget; use cpu_shares or cpuset"),
 		refused("credential_spec", noWindows),
 		only("isolation", "default", noWindows),
-		refused("domainname", "tasks have no NIS domain; write the full name in hostname"),
+		refused("domainname", "tasks have no NIS domain; put the fully qualified name in hostname"),
 		refused("gpus.[].options", noGPUOptions),
-		refused("mac_address", "networks are routed, so no other host sees it; remove it"),
+		refused("mac_address", "networks are routed, so other hosts never see the address; remove it"),
 		refused("models", noModels),
-		only("pull_policy", "always", "each deploy looks up the tags; change that with --resolve-image"),
+		only("pull_policy", "always", "each deploy resolves the tags; use --resolve-image to change that"),
 		refused("pull_refresh_after", "images are pinned by digest; deploy again to refresh them"),
-		only("runtime", "runc", "all tasks run by runc; for GPUs use gpus"),
-		refused("storage_opt", "the root file system has no quota; use a volume with the option size"),
-		refused("umask", "processes start with 0022; set another in the entrypoint"),
-		only("use_api_socket", "false", "it would hand over your registry logins; bind the node's Docker socket under volumes"),
+		only("runtime", "runc", "all tasks run with runc; for GPUs, use gpus"),
+		refused("storage_opt", "the root file system has no quota; use a volume with the size option"),
+		refused("umask", "processes start with umask 0022; change it in the entrypoint"),
+		only("use_api_socket", "false", "it would expose your registry credentials; mount the node's Docker socket under volumes"),
 	}
 }
 
 func mounts() []Row {
 	return []Row{
-		works("volumes.[].{type,source,target,read_only}", "all types but npipe; a relative bind is copied to the nodes"),
+		works("volumes.[].{type,source,target,read_only}", "all types except npipe"),
 		works("volumes.[].bind.{propagation,recursive}", ""),
-		works("volumes.[].bind.create_host_path", "false unless it is written, as in Swarm"),
+		works("volumes.[].bind.create_host_path", "defaults to false, as in Swarm"),
 		works("volumes.[].volume.{labels,nocopy,subpath} volumes.[].tmpfs.{size,mode} volumes.[].image.subpath", ""),
-		works("volumes.[].x-muster.driver_opts", "options of a volume that the file does not declare"),
-		works("tmpfs", "with the options size, mode and ro; always noexec, nosuid and nodev"),
-		works("x-muster.pod_volumes.[].{source,target,read_only}", "directories that the containers of one task share"),
+		works("volumes.[].x-muster.driver_opts", "options for a volume that the file does not declare"),
+		works("tmpfs", "accepts size, mode and ro; always noexec, nosuid and nodev"),
+		works("x-muster.pod_volumes.[].{source,target,read_only}", "directories shared by a task's containers"),
 		accepted("volumes.[].consistency", "mounts are always consistent on Linux"),
-		accepted("volumes.[].bind.selinux", "containers have no SELinux label that files would have to match"),
+		accepted("volumes.[].bind.selinux", "containers have no SELinux label"),
 		refused("volumes_from", "the other service may run on another node; mount the same named volume in both"),
 	}
 }
 
 func workloads() []Row {
 	return []Row{
-		works("profiles", "chosen by --profile or COMPOSE_PROFILES"),
+		works("profiles", "selected by --profile or COMPOSE_PROFILES"),
 		works("build", "nothing is built: the image, STACK-SERVICE by default, must exist"),
-		works("depends_on.*.{condition,required}", "the first task of each replica and updates wait; restarts do not"),
+		works("depends_on.*.{condition,required}", "delays each replica's first task and updates, but not restarts"),
 		works("healthcheck.{test,disable,"+checkTimes+"}", "an unhealthy task is replaced"),
 		works("hostname dns dns_opt dns_search sysctls shm_size tty stdin_open", ""),
-		works("extra_hosts", "host-gateway only for host.docker.internal"),
-		works("logging.{driver,options}", "as --log-driver and --log-opt"),
-		works("network_mode", "host, none, or bridge for no network of the stack"),
-		works("pid ipc uts cgroup", "host or private; ipc also none"),
+		works("extra_hosts", "host-gateway is valid only for host.docker.internal"),
+		works("logging.{driver,options}", "same as --log-driver and --log-opt"),
+		works("network_mode", "host, none or bridge, which joins no stack network"),
+		works("pid ipc uts cgroup", "host or private; ipc also accepts none"),
 		works("userns_mode", "host or auto"),
-		works("platform", "restricts the nodes; nothing is emulated"),
+		works("platform", "restricts placement; there is no emulation"),
 		works("networks.*.{aliases,use_service_name_alias}", ""),
-		works("networks.*.{ipv4_address,ipv6_address}", "the virtual address of the service"),
+		works("networks.*.{ipv4_address,ipv6_address}", "the service's virtual IP"),
 		works("ports.[].{target,published,protocol,mode,host_ip}", "all ports of a published range are published"),
-		works("ports.[].x-muster.allow", "prefixes of the clients that may connect"),
-		works("x-muster.name", "the full name, in place of STACK_SERVICE"),
-		works("x-muster.{allow_from,depends_on}", "lists, as the flags; they may name what is outside the stack"),
-		works("x-muster.{priority,preemption_budget,drain_timeout} x-muster.placement.{tolerations,affinities}", "as the flags"),
-		works("x-muster.restart_policy.max_delay", "as --restart-max-delay"),
-		works("x-muster.job.{schedule,time_zone,overlap,missed,history,ttl} x-muster.max_concurrent", "for jobs, as the flags"),
+		works("ports.[].x-muster.allow", "CIDR ranges of allowed clients"),
+		works("x-muster.name", "replaces the name STACK_SERVICE"),
+		works("x-muster.{allow_from,depends_on}", "lists of flag values; they may refer to objects outside the stack"),
+		works("x-muster.{priority,preemption_budget,drain_timeout} x-muster.placement.{tolerations,affinities}", "same as the flags"),
+		works("x-muster.restart_policy.max_delay", "same as --restart-max-delay"),
+		works("x-muster.job.{schedule,time_zone,overlap,missed,history,ttl} x-muster.max_concurrent", "same as the job flags"),
 		accepted("expose ports.[].{name,app_protocol}", "they only document ports"),
 		only("depends_on.*.restart", "false", "services are updated independently; use muster stack restart"),
 		refused("networks.*.{driver_opts,interface_name,link_local_ips,mac_address,priority,gw_priority}",
@@ -121,43 +121,43 @@ func services() []Row {
 		works("deploy.{mode,replicas,labels,endpoint_mode} scale", ""),
 		works("deploy.{update,rollback}_config.{parallelism,delay,failure_action,monitor,max_failure_ratio,order}", ""),
 		works("deploy.restart_policy.{condition,delay,max_attempts,window}", ""),
-		works("restart", "unless deploy.restart_policy is set; without either, tasks always restart"),
+		works("restart", "deploy.restart_policy takes precedence; without either, tasks always restart"),
 		works("deploy.placement.{constraints,preferences.[].spread,max_replicas_per_node}", ""),
 		works("deploy.resources.limits.{cpus,memory,pids} deploy.resources.reservations.{cpus,memory}", ""),
 		works("deploy.resources.reservations.generic_resources.[].discrete_resource_spec.{kind,value}", ""),
-		works("deploy.resources.reservations.devices.[].{count,device_ids,driver,capabilities}", "GPUs, or any device of the driver cdi"),
-		works("container_name", "an alias in the networks of the service"),
-		works("links", "a dependency, and an alias in the networks that both services are in"),
-		works("x-muster.{update,rollback}_config.progress_deadline x-muster.update_config.{canary,promote}", "as the flags"),
+		works("deploy.resources.reservations.devices.[].{count,device_ids,driver,capabilities}", "GPUs, or any device with the cdi driver"),
+		works("container_name", "an alias in the service's networks"),
+		works("links", "a dependency, and an alias in the networks that the services share"),
+		works("x-muster.{update,rollback}_config.progress_deadline x-muster.update_config.{canary,promote}", "same as the flags"),
 		works("x-muster.autoscale.{min,max,cpu_percent,memory_percent,connections,interval,up_window,down_window,up_step,down_step} "+
-			"x-muster.autoscale.metric.{server,query,target}", "as service autoscale"),
-		accepted("attach develop", "they are for the terminal of compose up and for compose watch"),
+			"x-muster.autoscale.metric.{server,query,target}", "same as service autoscale"),
+		accepted("attach develop", "they affect only compose up and compose watch"),
 		refused("deploy.resources.reservations.devices.[].options", noGPUOptions),
-		refused("external_links", "services find each other in networks; join an external network"),
-		refused("post_start", "there are no hooks in a running container; use pre_start, or a job with depends_on"),
-		refused("pre_stop", "there are no hooks in a running container; use stop_signal and x-muster.drain_timeout"),
+		refused("external_links", "service discovery works per network; join an external network"),
+		refused("post_start", "hooks cannot run in a running container; use pre_start, or a job with depends_on"),
+		refused("pre_stop", "hooks cannot run in a running container; use stop_signal and x-muster.drain_timeout"),
 		refused("provider", "there are no provider plugins; create the resource first and pass its address in environment"),
 	}
 }
 
 func jobs() []Row {
 	return []Row{
-		works("triggers.schedule.[].{cron,timezone,concurrency,missed_fires}", "one schedule for a job; without one it only runs by service run"),
-		works("x-muster.restart_policy.{condition,delay,max_attempts,window}", "a failed run is not tried again unless condition says so"),
-		works("x-muster.placement.constraints", "as under deploy"),
+		works("triggers.schedule.[].{cron,timezone,concurrency,missed_fires}", "at most one schedule per job"),
+		works("x-muster.restart_policy.{condition,delay,max_attempts,window}", "a failed run is retried only if condition allows it"),
+		works("x-muster.placement.constraints", "same as under deploy"),
 		only("triggers.manual", "true", "an operator can run any job; remove it"),
 	}
 }
 
 func hooks() []Row {
 	return []Row{
-		works("per_replica", "steps run in every task, so it must be true if there can be several"),
-		works("x-muster.name", "of the container; pre-start-1 and so on by default"),
-		works("x-muster.sidecar", "true keeps it running beside the service"),
-		works("x-muster.inherit", "whether it takes over the settings of the service; by default a sidecar does not"),
-		works("x-muster.healthcheck.{test,"+checkTimes+"} x-muster.{tty,stdin_open,cpu_reservation}", "as for a service"),
+		works("per_replica", "steps run in every task, so it must be true if there can be several tasks"),
+		works("x-muster.name", "the container name; defaults to pre-start-1 and so on"),
+		works("x-muster.sidecar", "true keeps the step running alongside the main container"),
+		works("x-muster.inherit", "whether the step inherits the service's settings; a sidecar does not by default"),
+		works("x-muster.healthcheck.{test,"+checkTimes+"} x-muster.{tty,stdin_open,cpu_reservation}", "same as for a service"),
 		refused("hostname dns dns_opt dns_search extra_hosts sysctls shm_size logging network_mode networks pid ipc uts cgroup userns_mode platform",
-			"all containers of a task share this; set it on the service"),
+			"all containers of a task share this setting; set it on the service"),
 	}
 }
 
@@ -165,9 +165,9 @@ func networks() []Row {
 	return []Row{
 		works("name external labels internal attachable enable_ipv4 enable_ipv6", ""),
 		works("driver", "overlay or bridge; both span the cluster"),
-		works("driver_opts", "as network create --opt"),
+		works("driver_opts", "same as network create --opt"),
 		works("ipam.config.[].{subnet,ip_range,gateway,aux_addresses}", ""),
-		works("x-muster.local", "true keeps the tasks of each node among themselves"),
+		works("x-muster.local", "true limits traffic to tasks on the same node"),
 		only("ipam.driver", "default", "the cluster assigns all addresses; use ipam.config"),
 		refused("ipam.options", "the cluster assigns all addresses; use ipam.config"),
 	}
@@ -175,10 +175,10 @@ func networks() []Row {
 
 func volumes() []Row {
 	return []Row{
-		works("name", "may have a template, such as data-{{.Task.Slot}}"),
-		works("external", "not the stack's own; as in Swarm, a node that lacks it creates it"),
-		works("labels driver_opts", "as volume create --label and --opt"),
-		works("x-muster.{availability,scope,sharing,group,required_bytes,secrets} x-muster.{required,preferred}.[].labels", "as the flags of volume create"),
+		works("name", "may contain a template, such as data-{{.Task.Slot}}"),
+		works("external", "not owned by the stack; as in Swarm, a node creates the volume if it is missing"),
+		works("labels driver_opts", "same as volume create --label and --opt"),
+		works("x-muster.{availability,scope,sharing,group,required_bytes,secrets} x-muster.{required,preferred}.[].labels", "same as the volume create flags"),
 		only("driver", "local", "there are no volume plugins; mount NFS or CIFS with the driver_opts type, device and o"),
 	}
 }
@@ -186,13 +186,13 @@ func volumes() []Row {
 func secrets() []Row {
 	return []Row{
 		works("name external labels file environment template_driver driver", ""),
-		refused("driver_opts", "a secret driver is told the secret's labels; use labels"),
+		refused("driver_opts", "a secret driver receives the secret's labels; use labels"),
 	}
 }
 
 func configs() []Row {
 	return []Row{
 		works("name external labels file environment content template_driver", ""),
-		works("x-muster.tree", "true copies file, which may be a directory, as a relative bind does"),
+		works("x-muster.tree", "true copies file, which may be a directory, like a relative bind mount"),
 	}
 }

@@ -60,7 +60,7 @@ func Routes(conn grpc.ClientConnInterface) []rest.Route {
 			"DELETE /containers/{id}", "POST /containers/prune"),
 		rest.Refuse("muster does not snapshot a container's files; copy them with docker cp",
 			"GET /containers/{id}/changes", "GET /containers/{id}/export", "POST /commit"),
-		rest.Refuse("muster serves no WebSockets; use POST /containers/{id}/attach", "GET /containers/{id}/attach/ws"),
+		rest.Refuse("muster does not support WebSockets; use POST /containers/{id}/attach", "GET /containers/{id}/attach/ws"),
 	)
 }
 

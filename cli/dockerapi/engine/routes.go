@@ -33,7 +33,7 @@ func Routes(conn grpc.ClientConnInterface) []rest.Route {
 			{Pattern: "GET /distribution/{name}/json", Handle: h.distribution},
 			{Pattern: "GET /plugins", Handle: listPlugins},
 		},
-		rest.Refuse("muster runs no managed plugins",
+		rest.Refuse("muster does not run managed plugins",
 			"GET /plugins/privileges", "POST /plugins/pull", "POST /plugins/create", "GET /plugins/{name}/json", "DELETE /plugins/{name}",
 			"POST /plugins/{name}/enable", "POST /plugins/{name}/disable", "POST /plugins/{name}/upgrade",
 			"POST /plugins/{name}/push", "POST /plugins/{name}/set"),

@@ -39,7 +39,7 @@ func Routes(conn grpc.ClientConnInterface) []rest.Route {
 		}
 	}
 	return slices.Concat(served,
-		rest.Refuse("search on the registry's own site", "GET /images/search"),
-		rest.Refuse("nodes do not fetch attestations; ask the registry", "GET /images/{name}/attestations"),
+		rest.Refuse("muster does not search registries; use the registry's website", "GET /images/search"),
+		rest.Refuse("nodes do not fetch attestations; query the registry", "GET /images/{name}/attestations"),
 	)
 }

@@ -25,7 +25,7 @@ type Route struct {
 }
 
 // Refuse returns routes that respond 501 with a reason. The reason is a sentence without a final
-// period that names the alternative. It also appears in docs/docker.md.
+// period that names the alternative. It also appears in docs/reference/engine-api.md.
 func Refuse(reason string, patterns ...string) []Route {
 	routes := make([]Route, len(patterns))
 	for i, pattern := range patterns {

@@ -84,7 +84,7 @@ func TestComposeSideBySide(t *testing.T) {
 		}
 	}
 
-	page, err := os.ReadFile(filepath.Join(checkout.Dir(), "docs/compose.md"))
+	page, err := os.ReadFile(filepath.Join(checkout.Dir(), "docs/reference/compose.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +92,7 @@ func TestComposeSideBySide(t *testing.T) {
 	listed, _, _ = strings.Cut(listed, "\n## ")
 	for _, d := range composeDifferences {
 		if !strings.Contains(listed, "`"+d.key+"`") {
-			t.Errorf("docs/compose.md does not list the difference in %s", d.key)
+			t.Errorf("docs/reference/compose.md does not list the difference in %s", d.key)
 		}
 		for name := range strings.FieldsSeq(d.services) {
 			if sameService(erased(theirs[name], d.key), erased(ours[name], d.key)) {

@@ -31,8 +31,8 @@ type clientsStory struct {
 // transient errors, such as for a task that just stopped. Any other problem fails the test.
 type view func(t *testing.T) ([]string, error)
 
-// TestDockerClients checks that tools configured as in docs/clients.md follow a rolling update, and
-// that the Go and Python SDKs can manage services.
+// TestDockerClients checks that tools configured as in docs/guides/integrations.md follow a
+// rolling update, and that the Go and Python SDKs can manage services.
 func TestDockerClients(t *testing.T) {
 	t.Parallel()
 	s := clientsStory{dockerRack: newDockerRack(t)}

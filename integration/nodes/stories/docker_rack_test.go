@@ -53,7 +53,7 @@ func dockerTestdata(name string) string {
 	return filepath.Join(checkout.Dir(), "integration/nodes/stories/testdata/docker", name)
 }
 
-// recipe is the path of a file that docs/clients.md offers to its readers.
+// recipe is the path of a file that docs/guides/integrations.md refers to.
 func recipe(name string) string { return filepath.Join(checkout.Dir(), "docs/clients", name) }
 
 // appImage returns an image that prints "hello" and serves "HOSTNAME VERSION" on port 80. It has

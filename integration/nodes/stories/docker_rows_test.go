@@ -194,7 +194,7 @@ var systemRows = []dockerRow{
 }
 
 var stackRows = []dockerRow{
-	{command: "stack config", instead: "works, without asking the daemon", want: `image: [\d.]+:5000/app:1`, script: `
+	{command: "stack config", instead: "works, but does not contact the daemon", want: `image: [\d.]+:5000/app:1`, script: `
 		docker stack config -c "$TESTDATA/shop.yml"`},
 	{command: "stack deploy", script: `
 		deploy() { docker stack deploy --detach=false --with-registry-auth --prune -c "$TESTDATA/shop.yml" shop; }

@@ -1,4 +1,4 @@
-# Alert rules for muster; see ../metrics.md. Rules about what the leader exports drop
+# Alert rules for muster; see ../guides/monitoring.md. Rules about what the leader exports drop
 # the label instance, so that an alert stays the same when another manager leads.
 groups:
   - name: muster

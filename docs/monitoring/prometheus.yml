@@ -1,4 +1,4 @@
-# Scrapes a muster cluster; see ../metrics.md. Files are looked for beside this one.
+# Scrapes a muster cluster; see ../guides/monitoring.md. Files are looked for beside this one.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -22,7 +22,7 @@ import (
 const metricsToken = "0123456789abcdef"
 
 // TestStatsAndMetrics checks that real containers' resource usage reaches "muster stats" on another
-// node, and a real Prometheus configured as in docs/metrics.md.
+// node, and a real Prometheus configured as in docs/guides/monitoring.md.
 func TestStatsAndMetrics(t *testing.T) {
 	t.Parallel()
 	needs.Programs(t, "prometheus", "promtool")
@@ -73,7 +73,7 @@ func TestStatsAndMetrics(t *testing.T) {
 		lintMetrics(t, worker)
 	})
 	t.Run("the documents name the metrics that exist", func(t *testing.T) {
-		name, page := regexp.MustCompile(`\bmuster_\w+`), document(t, "metrics.md")
+		name, page := regexp.MustCompile(`\bmuster_\w+`), document(t, "guides/monitoring.md")
 		p.await(t, name.FindAllString(document(t, "monitoring/alerts.yml")+document(t, "monitoring/grafana.json"), -1)...)
 		for _, family := range name.FindAllString(page, -1) {
 			p.await(t, family+" or "+family+"_bucket")
@@ -84,7 +84,7 @@ func TestStatsAndMetrics(t *testing.T) {
 		}
 		for _, family := range name.FindAllString(families, -1) {
 			if !strings.Contains(page, family) {
-				t.Errorf("docs/metrics.md lacks %s", family)
+				t.Errorf("docs/guides/monitoring.md lacks %s", family)
 			}
 		}
 	})

@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestWebReachesDB checks that the remedies in docs/networks.md work when web cannot reach db, on
-// two nodes and as seen from inside the tasks.
+// TestWebReachesDB checks that the remedies in docs/guides/networks.md work when web cannot
+// reach db, on two nodes and as seen from inside the tasks.
 func TestWebReachesDB(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)

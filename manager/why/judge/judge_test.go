@@ -219,7 +219,7 @@ func TestFewNodesAreProbed(t *testing.T) {
 }
 
 func TestEveryCauseIsExplained(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/why.md")
+	page, err := os.ReadFile("../../../docs/guides/troubleshooting.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -227,7 +227,7 @@ func TestEveryCauseIsExplained(t *testing.T) {
 		c := causes[whypb.Cause(number)]
 		word := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(name, "CAUSE_"), "_", "-"))
 		if number != 0 && (c.title == "" || c.verdict != fine && len(c.remedies) == 0 || !strings.Contains(string(page), "`"+word+"`")) {
-			t.Errorf("%s needs a title and a remedy in causes.go, and a row in docs/why.md", name)
+			t.Errorf("%s needs a title and a remedy in causes.go, and a row in docs/guides/troubleshooting.md", name)
 		}
 	}
 }

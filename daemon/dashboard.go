@@ -4,16 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/netip"
-	"os"
 
 	"github.com/containerd/errdefs"
 	"github.com/spf13/pflag"
+	"google.golang.org/grpc"
 
-	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/client"
 	"github.com/muster/muster/gateway/dashboard"
 	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/proto/audit"
@@ -59,11 +58,16 @@ func listenDashboard(cfg Config, refused audit.Refuser, log *slog.Logger) (d web
 	if err != nil || !addr.IsValid() {
 		return d, err
 	}
-	env, closeConn := command.NewEnv(nil, os.Stdout, os.Stderr, "")
-	env.Host, env.Err = "unix://"+cfg.Socket(), io.Discard
+	conn, err := client.NewConn(func(ctx context.Context) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", cfg.Socket())
+	})
+	if err != nil {
+		return d, err
+	}
+	connect := func() (grpc.ClientConnInterface, error) { return conn, nil }
 	server, err := dashboard.New(dashboard.Config{
 		Addr: addr, CertFile: cfg.Dashboard.CertFile, KeyFile: cfg.Dashboard.KeyFile, StateDir: cfg.StateDir, Hostname: cfg.Name,
-		Connect: env.Control, Users: true, Refused: refused, Log: log.With("part", "dashboard"),
+		Connect: connect, Users: true, Refused: refused, Log: log.With("part", "dashboard"),
 	})
 	if err != nil {
 		return d, err
@@ -72,7 +76,7 @@ func listenDashboard(cfg Config, refused audit.Refuser, log *slog.Logger) (d web
 	if err != nil {
 		return d, fmt.Errorf("--dashboard-addr: %w", err)
 	}
-	return webDashboard{server, listener, closeConn}, nil
+	return webDashboard{server, listener, conn.Close}, nil
 }
 
 func (d webDashboard) serve(ctx context.Context) error {

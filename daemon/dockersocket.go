@@ -16,7 +16,7 @@ import (
 
 // A container that has docker.sock bind-mounted holds its inode, and no new listener can be
 // bound to an old inode. So the listener must outlive the daemon, as the container does: the
-// logger keeps it open, and the next daemon takes it back. See cli/dockerapi/DESIGN.md.
+// logger keeps it open, and the next daemon takes it back. See gateway/docker/DESIGN.md.
 
 // listenDocker opens the socket of the Engine API. The run directory must be locked.
 func listenDocker(ctx context.Context, cfg Config, log *slog.Logger) (*socket, error) {

@@ -15,8 +15,8 @@ var owned = []struct {
 	also        map[string]string
 }{
 	{"UpdateStatus_STATE_", "proto/rollout", map[string]string{
-		"proto/docker":               "has Docker's word for each",
-		"cli/daemon/internal/legacy": "replays the frozen rules of release c45c217",
+		"convert/docker":         "has Docker's word for each",
+		"daemon/internal/legacy": "replays the frozen rules of release c45c217",
 	}},
 	{`"github.com/distribution/reference"`, "proto/image", nil},
 	{`"google.golang.org/grpc/metadata"`, "proto/call", map[string]string{"manager/forward": "hands trailers on unread"}},
@@ -38,20 +38,20 @@ var owned = []struct {
 		"manager/resolver": "picks the one that was named last",
 	}},
 	{"RestartPolicy_CONDITION_", "manager/orchestrator/restart", map[string]string{
-		"proto/spec":       "says which of them is meant by none",
-		"cli/service/edit": "makes restart policies",
-		"cli/compose":      "makes restart policies",
+		"proto/spec":      "says which of them is meant by none",
+		"convert/edit":    "makes restart policies",
+		"convert/compose": "makes restart policies",
 	}},
-	{".GetStopGracePeriod()", "proto/spec", map[string]string{"cli/compose": "exports it only if it is set"}},
-	{".GetDrainTimeout()", "proto/spec", map[string]string{"cli/compose": "exports it only if it is set"}},
+	{".GetStopGracePeriod()", "proto/spec", map[string]string{"convert/compose": "exports it only if it is set"}},
+	{".GetDrainTimeout()", "proto/spec", map[string]string{"convert/compose": "exports it only if it is set"}},
 	{"Port_PROTOCOL_", "proto/port", map[string]string{
-		"proto/spec":       "refuses a port without one",
-		"cli/flags":        "makes ports",
-		"cli/service/edit": "removes ports by a flag that may leave it open",
+		"proto/spec":    "refuses a port without one",
+		"convert/flags": "makes ports",
+		"convert/edit":  "removes ports by a flag that may leave it open",
 	}},
 	{"Port_MODE_", "proto/port", map[string]string{
-		"proto/spec": "refuses a port without one",
-		"cli/flags":  "makes ports",
+		"proto/spec":    "refuses a port without one",
+		"convert/flags": "makes ports",
 	}},
 }
 

@@ -18,7 +18,6 @@ const (
 // larger lists the exceptions to the size limits, each with its maximum and reason. A maximum may
 // be lowered, but never raised for a feature.
 var larger = map[string]exception{
-	"ingress.kernel":                      {27, "has a method for each kind of thing that the kernel holds"},
 	"integration/cluster.Cluster":         {38, "is the vocabulary that stories are written in"},
 	"integration/nodes.Node":              {34, "is the vocabulary that stories are written in"},
 	"manager/orchestrator/update.planner": {36, "asks one question of a rollout in each method; none changes it"},

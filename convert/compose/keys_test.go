@@ -240,7 +240,7 @@ func mergePlainRows(rows []keys.Row) []keys.Row {
 }
 
 func TestPageHasTheTable(t *testing.T) {
-	const path, marker = "../../docs/reference/compose.md", "<!-- Generated from cli/compose/keys: go test ./cli/compose -update -->\n"
+	const path, marker = "../../docs/reference/compose.md", "<!-- Generated from convert/compose/keys: go test ./convert/compose -update -->\n"
 	prose, _, _ := strings.Cut(string(must(os.ReadFile(path))), marker)
 	var page strings.Builder
 	page.WriteString(prose + marker)
@@ -254,7 +254,7 @@ func TestPageHasTheTable(t *testing.T) {
 			fmt.Fprintf(&page, "| `%s` | %s | %s |\n", strings.ReplaceAll(strings.Join(row.Keys, "`, `"), ".[]", "[]"), verdict, row.Note)
 		}
 	}
-	goldentest.Compare(t, "../"+path, page.String())
+	goldentest.Compare(t, path, page.String())
 
 	for _, block := range strings.Split(prose, "```yaml\n")[1:] {
 		text, _, _ := strings.Cut(block, "```")

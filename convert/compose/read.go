@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// Values are parsed by the kinds in cli/flags, so that files and flags accept the same syntax.
+// Values are parsed by the kinds in convert/flags, so that files and flags accept the same syntax.
 
 type value = model.Value
 

@@ -15,8 +15,8 @@ import (
 
 // The drivers and scopes of networks, as Docker calls them.
 const (
-	DriverOverlay = "overlay"
-	DriverBridge  = "bridge"
+	DriverOverlay = ournetwork.DriverOverlay
+	DriverBridge  = ournetwork.DriverBridge
 
 	ScopeSwarm = "swarm"
 	ScopeLocal = "local"
@@ -46,17 +46,7 @@ type NetworkTask struct {
 }
 
 // NetworkDriver returns Docker's name for the driver of a network.
-func NetworkDriver(n *clusterpb.Network) string {
-	switch {
-	case n.GetId() == ournetwork.None:
-		return "null"
-	case n.GetId() == ournetwork.Host:
-		return ournetwork.Host
-	case n.GetSpec().GetLocal():
-		return DriverBridge
-	}
-	return DriverOverlay
-}
+func NetworkDriver(n *clusterpb.Network) string { return ournetwork.Driver(n) }
 
 // NetworkScope returns the Docker scope of a network.
 func NetworkScope(n *clusterpb.Network) string {

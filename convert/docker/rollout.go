@@ -57,24 +57,7 @@ func updateStatus(u *clusterpb.UpdateStatus) *swarm.UpdateStatus {
 // UpdateState is the name of a rollout's state; "" when there was none. "canary"
 // is muster's own.
 func UpdateState(s clusterpb.UpdateStatus_State) swarm.UpdateState {
-	switch s {
-	case clusterpb.UpdateStatus_STATE_UPDATING:
-		return swarm.UpdateStateUpdating
-	case clusterpb.UpdateStatus_STATE_PAUSED:
-		return swarm.UpdateStatePaused
-	case clusterpb.UpdateStatus_STATE_COMPLETED:
-		return swarm.UpdateStateCompleted
-	case clusterpb.UpdateStatus_STATE_ROLLBACK_STARTED:
-		return swarm.UpdateStateRollbackStarted
-	case clusterpb.UpdateStatus_STATE_ROLLBACK_PAUSED:
-		return swarm.UpdateStateRollbackPaused
-	case clusterpb.UpdateStatus_STATE_ROLLBACK_COMPLETED:
-		return swarm.UpdateStateRollbackCompleted
-	case clusterpb.UpdateStatus_STATE_CANARY:
-		return "canary"
-	case clusterpb.UpdateStatus_STATE_UNSPECIFIED:
-	}
-	return ""
+	return swarm.UpdateState(rollout.DockerName(s))
 }
 
 // Outcome returns the name of a rollout's outcome, using UpdateState's names where they exist. It

@@ -1,7 +1,7 @@
 // Package cluster runs a whole cluster in one test, on a fake clock that advances only while all
 // goroutines are blocked.
 //
-// Every node runs the daemon's real composition, cli/daemon/node. It bootstraps the cluster or
+// Every node runs the daemon's real composition, daemon/node. It bootstraps the cluster or
 // joins it with a token, serves a control port with mutual TLS and ALPN, authorizes callers,
 // replicates over raft streams, renews its certificate and leaves. Only the node's environment is
 // fake: a network of channels that can be partitioned ([Cluster.Isolate]), a container runtime

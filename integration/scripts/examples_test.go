@@ -29,6 +29,9 @@ import (
 // onRealMachines marks a block of a page that is not run; see the package's comment.
 const onRealMachines = "real"
 
+// newCluster marks the place in a page from which its examples run on a new cluster.
+const newCluster = "<!-- new cluster -->"
+
 // block is one fenced block of a page. It contains either commands or a file.
 type block struct {
 	on       string // a host, or onRealMachines
@@ -48,46 +51,56 @@ type example struct {
 
 // TestExamples checks that the command-line examples in the README and docs/ work as shown.
 func TestExamples(t *testing.T) {
-	pages, err := filepath.Glob("../../docs/*.md")
-	if err != nil || len(pages) == 0 {
+	top, _ := filepath.Glob("../../docs/*.md")
+	pages, err := filepath.Glob("../../docs/*/*.md")
+	if err != nil || len(top) == 0 || len(pages) == 0 {
 		t.Fatal("no pages", err)
 	}
-	for _, page := range append(pages, "../../README.md", "../../CONTRIBUTING.md") {
-		name := strings.TrimPrefix(page, "../../")
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			text, err := os.ReadFile(page)
-			if err != nil {
-				t.Fatal(err)
-			}
-			blocks := readBlocks(t, name, string(text))
-			for _, b := range blocks {
-				if b.on == onRealMachines {
-					b.check(t)
-				}
-			}
-			blocks = slices.DeleteFunc(blocks, func(b block) bool { return b.on == onRealMachines })
-			if len(blocks) == 0 {
-				return
-			}
-			cluster.Run(t, cluster.Config{Managers: 1, Workers: 2, Idle: 3, Mixed: true, Generic: offered(), Devices: installed()}, func(ctx context.Context, c *cluster.Cluster) {
-				for _, n := range c.Nodes {
-					n.Runtime.Script("app:broken", executortest.Behaviour{ExitAfter: time.Second, Exit: executor.Exit{Code: 1}})
-					n.Runtime.Script("import:1.0", executortest.Behaviour{ExitAfter: time.Second})
-				}
-				cluster.SetUsage(c, "storefront", cluster.Usage{Cores: 0.5, MemoryBytes: 64 << 20, Received: 2000, Sent: 50000})
-				c.WorkDir = c.T().TempDir()
-				r := &reader{ctx: ctx, cluster: c, files: make(map[string]string)}
-				for _, b := range blocks {
-					if b.file != "" {
-						b.write(c.T(), c.WorkDir)
-					} else {
-						r.try(c.T(), b)
-					}
-				}
+	for _, page := range slices.Concat(top, pages, []string{"../../README.md", "../../CONTRIBUTING.md"}) {
+		text, err := os.ReadFile(page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		name, skipped := strings.TrimPrefix(page, "../../"), ""
+		for part := range strings.SplitSeq(string(text), newCluster) {
+			part = skipped + part // keeps the line numbers
+			skipped = strings.Repeat("\n", strings.Count(part, "\n"))
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				runBlocks(t, readBlocks(t, name, part))
 			})
-		})
+		}
 	}
+}
+
+// runBlocks runs blocks in order on one new cluster.
+func runBlocks(t *testing.T, blocks []block) {
+	t.Helper()
+	for _, b := range blocks {
+		if b.on == onRealMachines {
+			b.check(t)
+		}
+	}
+	blocks = slices.DeleteFunc(blocks, func(b block) bool { return b.on == onRealMachines })
+	if len(blocks) == 0 {
+		return
+	}
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2, Idle: 3, Mixed: true, Generic: offered(), Devices: installed()}, func(ctx context.Context, c *cluster.Cluster) {
+		for _, n := range c.Nodes {
+			n.Runtime.Script("app:broken", executortest.Behaviour{ExitAfter: time.Second, Exit: executor.Exit{Code: 1}})
+			n.Runtime.Script("import:1.0", executortest.Behaviour{ExitAfter: time.Second})
+		}
+		cluster.SetUsage(c, "storefront", cluster.Usage{Cores: 0.5, MemoryBytes: 64 << 20, Received: 2000, Sent: 50000})
+		c.WorkDir = c.T().TempDir()
+		r := &reader{ctx: ctx, cluster: c, files: make(map[string]string)}
+		for _, b := range blocks {
+			if b.file != "" {
+				b.write(c.T(), c.WorkDir)
+			} else {
+				r.try(c.T(), b)
+			}
+		}
+	})
 }
 
 // exitStatus matches the trailing comment that marks a command as failing.
@@ -290,9 +303,9 @@ func shows(lines []string) *regexp.Regexp {
 	return regexp.MustCompile(pattern + `$`)
 }
 
-// TestDaemonOptions checks that docs/daemon.md lists exactly the daemon's options.
+// TestDaemonOptions checks that docs/reference/daemon.md lists exactly the daemon's options.
 func TestDaemonOptions(t *testing.T) {
-	text, err := os.ReadFile("../../docs/daemon.md")
+	text, err := os.ReadFile("../../docs/reference/daemon.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -308,12 +321,12 @@ func TestDaemonOptions(t *testing.T) {
 	flags := daemon.NewCommand("test").Flags()
 	flags.VisitAll(func(f *pflag.Flag) {
 		if !told[f.Name] {
-			t.Errorf("docs/daemon.md does not tell of --%s", f.Name)
+			t.Errorf("docs/reference/daemon.md does not tell of --%s", f.Name)
 		}
 	})
 	for name := range told {
 		if flags.Lookup(name) == nil {
-			t.Errorf("docs/daemon.md tells of --%s, which there is not", name)
+			t.Errorf("docs/reference/daemon.md tells of --%s, which there is not", name)
 		}
 	}
 }

@@ -1,5 +1,5 @@
 // Package audit defines the rules for audit log records: caller attribution, which parts of a
-// request or change they may show, size limits, and filtering. See cli/daemon/auditlog/DESIGN.md.
+// request or change they may show, size limits, and filtering. See daemon/auditlog/DESIGN.md.
 package audit
 
 import (

@@ -45,6 +45,29 @@ func IsRollback(s State) bool {
 	return s == rollbackStarted || s == rollbackPaused || s == rollbackCompleted
 }
 
+// DockerName returns the name of a state in the Engine API and in events, or "" if there was no
+// rollout. "canary" is muster's own.
+func DockerName(s State) string {
+	switch s {
+	case updating:
+		return "updating"
+	case canaries:
+		return "canary"
+	case paused:
+		return "paused"
+	case completed:
+		return "completed"
+	case rollbackStarted:
+		return "rollback_started"
+	case rollbackPaused:
+		return "rollback_paused"
+	case rollbackCompleted:
+		return "rollback_completed"
+	case never:
+	}
+	return ""
+}
+
 // Name returns the display name of a rollout that is not over, and "" otherwise.
 func Name(s State) string {
 	switch s {

@@ -1,5 +1,5 @@
 # For promtool test rules.
-rule_files: [../../../../docs/monitoring/alerts.yml]
+rule_files: [../../../docs/monitoring/alerts.yml]
 tests:
   - name: no alert fires for what is harmless
     interval: 1m

@@ -45,7 +45,7 @@ func (p Prober) Firewall(ctx context.Context) error {
 			names = append(names, d.String())
 		}
 	}
-	text := fmt.Sprintf("%s of nftables drops what this node forwards: let it accept what comes from and goes to the devices %s and %s*; docs/networking.md has the commands",
+	text := fmt.Sprintf("%s of nftables drops what this node forwards: let it accept what comes from and goes to the devices %s and %s*; docs/guides/ports.md has the commands",
 		strings.Join(names, ", "), reserved.Overlay, reserved.TaskLinkPrefix)
 	return &Finding{Fault: ForwardDropped, Text: text}
 }

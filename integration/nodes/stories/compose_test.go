@@ -56,13 +56,13 @@ var composeDifferences = []struct {
 	}},
 }
 
-// TestComposeSideBySide deploys the projects of cli/compose with docker on one cluster and
+// TestComposeSideBySide deploys the projects of convert/compose with docker on one cluster and
 // with muster on another, and compares the services. The nodes are drained: nothing runs.
 func TestComposeSideBySide(t *testing.T) {
 	t.Parallel()
 	theirNode, ourNode := drainedNode(t), drainedNode(t)
 	api := dockercli.New(t, filepath.Join(theirNode.RunDir(), "docker.sock")).With("MUSTER_HOST=unix://" + ourNode.Socket())
-	projects, err := filepath.Glob(filepath.Join(checkout.Dir(), "cli/compose/testdata/projects/*.yaml"))
+	projects, err := filepath.Glob(filepath.Join(checkout.Dir(), "convert/compose/testdata/projects/*.yaml"))
 	if err != nil || len(projects) < 40 {
 		t.Fatalf("%d projects: %v", len(projects), err)
 	}

@@ -223,7 +223,7 @@ func useLegacyClient(c *legacyCluster) {
 	failsWith(t, c.tryOld(first, "--host", "tcp://"+first.Addr.String()+":2377", "--identity", c.Nodes[3].StateDir()+"/identity", "service", "rm", "api"), "not for worker")
 }
 
-// TestWriteFirstReleaseGolden writes the golden state directories that cli/daemon/internal/legacy opens.
+// TestWriteFirstReleaseGolden writes the golden state directories that daemon/internal/legacy opens.
 func TestWriteFirstReleaseGolden(t *testing.T) {
 	if os.Getenv("MUSTER_WRITE_GOLDEN") != "c45c217" {
 		t.Skip("set MUSTER_WRITE_GOLDEN=c45c217 to replace the golden files")

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/proto/network"
 )
 
 func networkSubject(n *clusterpb.Network) subject {
@@ -18,9 +18,9 @@ func networkSubject(n *clusterpb.Network) subject {
 func networkEvents(d *diff, old, now *clusterpb.Network) {
 	switch was, is := old != nil && !old.GetRemoved(), now != nil && !now.GetRemoved(); {
 	case is && !was:
-		d.add(networkSubject(now), event.Create, "", attributes{"type": docker.NetworkDriver(now), "subnets": strings.Join(now.GetSubnets(), ",")})
+		d.add(networkSubject(now), event.Create, "", attributes{"type": network.Driver(now), "subnets": strings.Join(now.GetSubnets(), ",")})
 	case was && !is:
-		d.add(networkSubject(old), event.Destroy, "", attributes{"type": docker.NetworkDriver(old)})
+		d.add(networkSubject(old), event.Destroy, "", attributes{"type": network.Driver(old)})
 	case is:
 		a := attributes{}
 		a.compare("encrypted", strconv.FormatBool(old.GetEncrypted()), strconv.FormatBool(now.GetEncrypted()))

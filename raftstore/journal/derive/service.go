@@ -5,7 +5,6 @@ import (
 
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/job"
@@ -30,8 +29,8 @@ func serviceEvents(d *diff, old, now *clusterpb.Service) {
 		d.add(s, event.Create, "", attributes{"mode": spec.Mode(now.GetSpec())})
 	default:
 		a := specChanges(old, now)
-		was, is := docker.UpdateState(old.GetUpdate().GetState()), docker.UpdateState(now.GetUpdate().GetState())
-		a.compare("updatestate", string(was), string(is))
+		was, is := rollout.DockerName(old.GetUpdate().GetState()), rollout.DockerName(now.GetUpdate().GetState())
+		a.compare("updatestate", was, is)
 		reason := ""
 		if was != is {
 			reason = now.GetUpdate().GetMessage()

@@ -81,7 +81,7 @@ type Config struct {
 	Logs *logship.Shipper
 	// Devices is the catalog of CDI devices.
 	Devices devices.Catalog
-	// Init is the binary that runs as PID 1 in containers that request an init (worker/init). It is
+	// Init is the binary that runs as PID 1 in containers that request an init (cmd/muster-init). It is
 	// empty if the host has none.
 	Init string
 	// Parallel is how many containers are started or released concurrently; twice the number of cores

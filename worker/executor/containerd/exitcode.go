@@ -2,7 +2,6 @@ package containerd
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -62,7 +61,7 @@ func (w witness) lives() bool {
 		return false
 	}
 	n, err := unix.Poll([]unix.PollFd{{Fd: int32(w.fd), Events: unix.POLLIN}}, 0)
-	return n == 0 && (err == nil || errors.Is(err, unix.EINTR))
+	return err != nil || n == 0 // only a readable pidfd proves an exit; a signal interrupts the poll
 }
 
 func (w witness) close() {

@@ -10,6 +10,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/rollout"
@@ -31,6 +32,12 @@ type Goal struct {
 	Rollback bool
 	// Run is the number of the run to wait for, if the service is a job; 0 is none.
 	Run uint64
+}
+
+// After returns the goal of waiting for the change that returned svc. For a job, that includes its
+// current run.
+func After(svc *clusterpb.Service) Goal {
+	return Goal{Version: svc.GetVersion(), Rollout: svc.GetUpdate().GetVersion(), Run: job.Current(svc.GetJob()).GetNumber()}
 }
 
 // RouteLimit is how long to wait for the nodes to route to the current tasks. A stopping task waits

@@ -1,15 +1,14 @@
 # muster: build, check, test and install. `make` alone lists the targets.
 #
-# Whatever a target needs it makes first, so a fresh clone on a machine with Go
-# and root can start with any of them.
+# Every target builds its own prerequisites, so any of them works in a fresh clone on a host with Go and root.
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
 
-# The build asks nothing of git but a version string, so a tarball of the source builds too, also inside another repository.
-# Programs, linters and tests are compiled alike, so that each package is compiled once, and without the tables for
-# debuggers, which the linker would drop.
+# The build uses git only for the version string, so a source tarball builds too, even inside another repository.
+# Binaries, linters and tests use the same flags, so each package is compiled once. DWARF tables are omitted because
+# the linker would drop them.
 export GOFLAGS := -buildvcs=false -trimpath -gcflags=all=-dwarf=false
 export CGO_ENABLED := 0
 VERSION := $(shell tools/release/version)
@@ -18,17 +17,17 @@ PREFIX ?= /usr/local
 DESTDIR ?=
 UNITDIR ?= /etc/systemd/system
 
-# Where the programs go. A release has one such directory for each architecture.
+# The output directory. A release has one for each architecture.
 BIN := bin
 TOOLS := bin/tools
 RUNTIME := $(BIN)/containerd $(BIN)/containerd-shim-runc-v2 $(BIN)/runc $(BIN)/muster-init
-# What tools/release/pack needs for a tarball.
+# The tools that tools/release/pack runs.
 PACKERS := $(TOOLS)/manual $(TOOLS)/sbom
-# The packages whose tests run real nodes. They run last and one after the other.
+# The packages whose tests run real nodes. They run one at a time.
 REAL := ^$(MODULE)/integration/\(pack\|nodes\|demo\)\b
 
 # Compiler, linker, linters and race detector spend much of their time collecting garbage. Real nodes keep the default.
-$(BIN)/muster $(RUNTIME) proto-check compat lint race bulk fault-schedules: export GOGC ?= 400
+$(BIN)/muster $(RUNTIME) proto-check compat lint unit race bulk fault-schedules: export GOGC ?= 400
 
 .PHONY: help
 help: ## List the targets.
@@ -39,19 +38,19 @@ help: ## List the targets.
 .PHONY: build
 build: $(BIN)/muster $(RUNTIME) ## Build muster and the container runtime it manages into bin/.
 
-# Go knows best what is up to date, so it is always asked.
+# Go's build cache decides whether the binary is up to date, so the recipe always runs.
 .PHONY: $(BIN)/muster
 $(BIN)/muster:
 	go build -ldflags '-s -w -X main.version=$(VERSION)' -o $@ ./cmd/muster
 
-# The init of containers that ask for one: in each of them, so it is small.
+# PID 1 of the containers that use --init. It runs in each of them, so it is a small separate binary.
 .PHONY: $(BIN)/muster-init
 $(BIN)/muster-init:
 	go build -ldflags '-s -w' -o $@ ./cmd/muster-init
 
 RUNTIME_MODULE := tools/runtime/go.mod tools/runtime/go.sum
 CONTAINERD := github.com/containerd/containerd/v2/cmd
-# What muster does not use of containerd, it does not carry: the memory of an idle node is mostly this.
+# Unused parts of containerd are omitted, because containerd accounts for much of an idle node's memory.
 CONTAINERD_TAGS := no_cri no_btrfs no_zfs no_devmapper no_tracing no_rdt urfave_cli_no_docs osusergo netgo static_build
 
 $(BIN)/containerd: $(RUNTIME_MODULE)
@@ -76,7 +75,7 @@ setup: ## Install the system packages that building, running and the demo need.
 	@tools/setup
 
 .PHONY: setup-tests
-setup-tests: setup ## Install those that only tests and benchmarks need.
+setup-tests: setup ## Install the additional packages that "check" and the benchmarks need.
 	@tools/setup --tests
 	@tools/setup-clients
 
@@ -103,7 +102,7 @@ proto: $(TOOLS)/buf $(TOOLS)/gofumpt ## Generate the Go code of proto/.
 	find proto -name '*.pb.go' -exec $(TOOLS)/gofumpt -w {} +
 
 .PHONY: proto-check
-proto-check: $(TOOLS)/buf $(TOOLS)/gofumpt ## Check that proto/ is formatted, sound and freshly generated.
+proto-check: $(TOOLS)/buf $(TOOLS)/gofumpt ## Check that proto/ is formatted, passes buf lint and matches the generated code.
 	tools/proto-check $(TOOLS)/buf $(TOOLS)/gofumpt
 
 .PHONY: compat
@@ -128,28 +127,37 @@ lint: $(TOOLS)/golangci-lint $(TOOLS)/deadcode ## Check the Go code: vet, linter
 	@dead=$$($(TOOLS)/deadcode -test ./...); [ -z "$$dead" ] || { echo "$$dead"; echo "lint: nothing uses these" >&2; exit 1; }
 
 .PHONY: figures
-figures: ## Print how large files, functions, types and packages are, and how much of it is tests.
+figures: ## Print the sizes of files, functions, types and packages, and the share of tests.
 	@go run ./tools/figures
 
 # --- Test ------------------------------------------------------------------------------------------------------------
 
-# Quick first, slowest last.
 .PHONY: test
-test: setup-tests proto-check compat lint race bulk root-test ## Check everything: source, unit tests, then real nodes.
+test: unit main-scenarios ## Run the unit tests and the main scenarios on real nodes. Needs root.
 
-# What the machine would have to be prepared for skips itself under -short; what is skipped and why: go test -short -v.
-.PHONY: unit
-unit: ## Run the unit tests that need nothing but Go: no root, no package, no container runtime.
-	go test -short $$(go list ./... | grep -v '$(REAL)')
+# The soak mostly waits, so the static checks use the idle CPU time.
+.PHONY: check
+check: setup-tests build ## Run everything that "test" omits: static checks, race detector, other scenarios, a short soak. Needs root.
+	$(MAKE) --no-print-directory --jobs 2 --output-sync=recurse short-soak static
+	$(MAKE) --no-print-directory race bulk other-scenarios
 
-# Tests of sheer size, or of hours on the fake clock, take ten times as long with the race detector, which sees the same
-# code in their smaller neighbours. Seeded tests run with it on one seed, and without it on several.
+.PHONY: static
+static:
+	nice -n 19 $(MAKE) --no-print-directory --jobs 1 proto-check compat lint
+
+# Tests with very large inputs, or with hours on the fake clock, take ten times as long with the race detector. Their
+# smaller neighbors cover the same code. Seeded tests run on one seed with the race detector, and on several without it.
 LARGE := RolloutOfTheMostSlots|ListManyTasks|FollowManyTasks|OddImages|LoadWhatToolsWrite|LogIsBoundedInBytes|KeysHaveTheirEffect|ProjectsRoundTrip
 LONG := CertificatesAreRenewed|BlueGreen|BlueGreenThatFails|FailedUpdatePauses|ResumeAfterALongPause
 SEEDED := Model|AcknowledgedWritesAreKept|EveryRestartCounts|[A-Za-z]+SurvivesKillingTheLeader
 BULK := Test($(LARGE)|$(LONG)|$(SEEDED))
 
-# The tests of a single package's work with the kernel or containerd are among these, and skip themselves without root.
+# Under -short, a test that needs anything from the host skips itself. "go test -short -v" prints the reasons.
+.PHONY: unit
+unit: ## Run the unit tests that need only Go: no root, no system packages, no container runtime.
+	go test -vet=off -short -ldflags '-s -w' -skip '^$(BULK)$$' $$(go list ./... | grep -v '$(REAL)')
+
+# This includes the tests of single packages against the kernel or containerd. They skip themselves without root.
 .PHONY: race
 race: $(RUNTIME) ## Run the unit tests with the race detector, in random order.
 	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 MUSTER_TEST_SEED=$${MUSTER_TEST_SEED:-$$RANDOM} \
@@ -161,25 +169,38 @@ bulk: $(RUNTIME) ## Run the largest and the seeded unit tests, without the race 
 	go test -vet=off -count=1 -timeout 20m -run '^$(BULK)$$' \
 		$$(grep -rlE --include='*_test.go' '^func $(BULK)\(' . | xargs dirname | sort -u)
 
-# One package and three stories at a time: real nodes share one machine, and a starved node looks like a dead one.
-.PHONY: root-test
-root-test: setup-tests build $(PACKERS) ## Run the tests on real nodes: needs root, takes minutes.
-	go test -vet=off -count=1 -p 1 -parallel 3 -timeout 40m $$(go list ./... | grep '$(REAL)')
+# One package and three scenarios at a time: real nodes share one host, and a starved node looks like a failed one.
+ON_REAL_NODES := go test -vet=off -count=1 -p 1 -parallel 3 -timeout 40m
+# These cover the README's first example, healing, rolling updates under load, stacks and the Go client.
+MAIN := ^Test(ThreeReplicasOnThreeNodes|PlannedActionsDropNothing|Stack|GoClient)$$
 
-# The short form, with as many requests as there is time for, is one of the tests on real nodes.
+.PHONY: root-test
+root-test: main-scenarios other-scenarios short-soak ## Run all tests on real nodes. Needs root.
+
+.PHONY: main-scenarios other-scenarios short-soak
+main-scenarios: setup build
+	$(ON_REAL_NODES) -run '$(MAIN)' ./integration/nodes/stories
+
+other-scenarios: setup-tests build $(PACKERS)
+	$(ON_REAL_NODES) -skip '$(MAIN)' $$(go list ./... | grep '$(REAL)' | grep -v /soak$$)
+
+short-soak: setup-tests build
+	$(ON_REAL_NODES) ./integration/nodes/soak
+
+# "make test" runs the short form, with fewer requests.
 .PHONY: zero
-zero: setup build ## Request a service REQUESTS (200000) times, and 2.5 times that kept alive, during each planned action: an hour and a half on two cores.
+zero: setup build ## Send REQUESTS (200000) requests, and 2.5 times as many with keep-alive, during each planned action. Takes 90 minutes on two cores.
 	MUSTER_REQUESTS=$(or $(REQUESTS),200000) go test -count=1 -timeout 3h -v -run TestPlannedActionsDropNothing ./integration/nodes/stories
 
-# Six minutes of it are one of the tests on real nodes. MUSTER_SEED repeats a run's choices,
-# MUSTER_HARM limits them to actions of such names.
+# "make check" runs six minutes of it. MUSTER_SEED repeats the choices of a run, and MUSTER_HARM limits them to the
+# named actions.
 .PHONY: soak
-soak: setup build ## Harm five real nodes at random for DURATION (1h), and look after each time whether all is as it should be.
+soak: setup-tests build ## Inject random faults into five real nodes for DURATION (1h), and check the invariants after each.
 	MUSTER_SOAK=$(or $(DURATION),1h) go test -count=1 -timeout 48h -v ./integration/nodes/soak
 
-# integration/FAULTS.md describes these suites. Twenty schedules are one of the unit tests.
+# integration/FAULTS.md describes these suites. The unit tests include twenty schedules.
 .PHONY: test-faults
-test-faults: fault-schedules setup-tests build $(PACKERS) $(TOOLS)/nfpm ## Run the fault suite at length: the schedules, then all stories with the long ones, and the soak.
+test-faults: fault-schedules setup-tests build $(PACKERS) $(TOOLS)/nfpm ## Run the fault suite at length: the schedules, then all scenarios including the long ones, and the soak.
 	MUSTER_LONG=1 MUSTER_SOAK=$(or $(DURATION),15m) MUSTER_SEED=$(SEED) \
 		go test -vet=off -count=1 -p 1 -parallel 3 -timeout 48h ./integration ./integration/nodes/stories ./integration/nodes/soak
 
@@ -199,14 +220,14 @@ cover: ## Report the coverage of the unit tests.
 
 .PHONY: bench
 bench: setup-tests build ## Measure the figures that the README and docs/reference/performance.md quote.
-	go test -run '^$$' -bench . -benchtime 1x -p 1 -timeout 60m ./integration/bench/... ./daemon/metrics ./ingress/... ./manager ./manager/api/events ./manager/scheduler
+	go test -run '^$$' -bench . -benchtime 1x -p 1 -timeout 60m ./integration/bench/... ./cli/backup ./daemon/metrics ./ingress/... ./manager ./manager/api/events ./manager/scheduler
 
 .PHONY: demo
-demo: setup build ## Start three nodes and a service on this machine, lose a node, watch it heal.
+demo: setup build ## Start three nodes and a service on this host, kill a node, and watch the service heal.
 	integration/demo/up
 
 .PHONY: demo-down
-demo-down: ## Take the demo down and leave nothing behind.
+demo-down: ## Stop the demo and remove its state.
 	integration/demo/down
 
 # --- Install ---------------------------------------------------------------------------------------------------------
@@ -221,7 +242,7 @@ install: build ## Install into PREFIX (/usr/local), with a systemd unit.
 	@echo "Installed. Start it with: systemctl enable --now muster"
 
 .PHONY: uninstall
-uninstall: ## Remove what install installed; /var/lib/muster stays.
+uninstall: ## Remove the installed files, but not /var/lib/muster.
 	@if [ -z "$(DESTDIR)" ] && [ -d /run/systemd/system ]; then systemctl disable --now muster 2>/dev/null || true; fi
 	rm -f $(DESTDIR)$(UNITDIR)/muster.service $(DESTDIR)$(PREFIX)/bin/muster
 	rm -rf $(DESTDIR)$(PREFIX)/lib/muster

@@ -43,7 +43,7 @@ func FollowEvents(
 			delays.Reset()
 		}
 		if !endless && time.Since(brokenAt) >= eventsRetryLimit {
-			return fmt.Errorf("no manager could answer in %s: %w", eventsRetryLimit, err)
+			return fmt.Errorf("no manager was available within %s: %w", eventsRetryLimit, err)
 		}
 		if !told && interrupted != nil && time.Since(brokenAt) >= eventsQuiet {
 			told = true

@@ -58,9 +58,9 @@ func nodeIdentity(cfg Config) (credentials.TransportCredentials, error) {
 	creds, err := mtls.Load(dir)
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return nil, fmt.Errorf("cannot read the node certificate in %s: run this as root (sudo), or name a copy of the directory with --identity", dir)
+		return nil, fmt.Errorf("cannot read the node certificate in %s: run this as root (sudo), or specify a copy of the directory with --identity", dir)
 	case errdefs.IsNotFound(err):
-		return nil, fmt.Errorf("a tcp host asks for a node certificate, and %s holds none: run this on a node of the cluster, or use a context (see \"muster context --help\")", dir)
+		return nil, fmt.Errorf("a tcp host requires a node certificate, and %s does not contain one: run this on a node of the cluster, or use a context (see \"muster context --help\")", dir)
 	case err != nil:
 		return nil, fmt.Errorf("read the node certificate in %s: %w", dir, err)
 	}

@@ -110,7 +110,7 @@ func PushNotice(ctx context.Context, node controlpb.ImageServiceClient, pushed *
 	if err != nil || d.Digest == pushed.GetDigest() {
 		return ""
 	}
-	return fmt.Sprintf("%s was pushed for %s/%s only: this node holds no other platform", image.Familiar(pushed.GetName()), d.OS, d.Architecture)
+	return fmt.Sprintf("%s was pushed for %s/%s only: no other platform is stored on this node", image.Familiar(pushed.GetName()), d.OS, d.Architecture)
 }
 
 // FindImages returns the images of a node that match the shell pattern in args, if there is one. It

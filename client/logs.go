@@ -27,7 +27,7 @@ const (
 )
 
 // errIdle is the cause when an idle stream is abandoned.
-var errIdle = errors.New("the managers have sent nothing for " + logsIdleTimeout.String())
+var errIdle = errors.New("no data received from the managers for " + logsIdleTimeout.String())
 
 // TaskLookup reads a task by its ID.
 type TaskLookup func(ctx context.Context, id string) (*clusterpb.Task, error)
@@ -54,10 +54,10 @@ func FollowLogs(
 			}
 		}
 		if time.Since(lost) > logsRetryLimit {
-			return fmt.Errorf("no manager answered for %s: %w", logsRetryLimit, err)
+			return fmt.Errorf("no manager responded for %s: %w", logsRetryLimit, err)
 		}
 		if errors.Is(err, errIdle) {
-			if err := r.warn(errIdle.Error() + ", asking again"); err != nil {
+			if err := r.warn(errIdle.Error() + ", retrying"); err != nil {
 				return err
 			}
 		}
@@ -147,5 +147,5 @@ func RemovedTasksWarning(ctx context.Context, lookup TaskLookup, tasks []string)
 	if len(removed) == 0 {
 		return ""
 	}
-	return "removed while no manager was heard: their last lines may be missing: tasks " + strings.Join(removed, ", ")
+	return "the last log lines may be missing for tasks that were removed while no manager was reachable: " + strings.Join(removed, ", ")
 }

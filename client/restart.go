@@ -51,7 +51,7 @@ func checkReplaced(ctx context.Context, conn grpc.ClientConnInterface, taskID, n
 	case errdefs.IsNotFound(err):
 		return nil
 	case err == nil && lifecycle.Wanted(r.GetTask()):
-		return fmt.Errorf("the restart of %s failed: the old task runs on", name)
+		return fmt.Errorf("the restart of %s failed: the old task is still running", name)
 	}
 	return err
 }

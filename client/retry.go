@@ -61,13 +61,13 @@ func AwaitLeader(ctx context.Context, w io.Writer, ask func() error) error {
 		waited := time.Since(start)
 		if !errdefs.IsUnavailable(err) || waited >= retryLimit {
 			if errdefs.IsUnavailable(err) {
-				return fmt.Errorf("no manager could answer in %s: %w", retryLimit, err)
+				return fmt.Errorf("no manager was available within %s: %w", retryLimit, err)
 			}
 			return err
 		}
 		if !told && waited >= retryQuiet {
 			told = true
-			fmt.Fprintf(w, "muster: waiting up to %s for a manager that leads (%s)\n", retryLimit, errtext.Line(err))
+			fmt.Fprintf(w, "muster: waiting up to %s for a leader (%s)\n", retryLimit, errtext.Line(err))
 		}
 		select {
 		case <-ctx.Done():

@@ -68,7 +68,7 @@ func TestRetryIsBoundedAndTold(t *testing.T) {
 		if !errdefs.IsUnavailable(err) || took < retryLimit || took > retryLimit+5*time.Second {
 			t.Errorf("after %s: %v, want unavailable after %s", took, err, retryLimit)
 		}
-		if told.String() != "muster: waiting up to 30s for a manager that leads (no leader)\n" {
+		if told.String() != "muster: waiting up to 30s for a leader (no leader)\n" {
 			t.Errorf("told %q, want one line", told.String())
 		}
 	})

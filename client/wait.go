@@ -39,7 +39,7 @@ func Wait(
 			delays.Reset()
 		}
 		if time.Since(lost) > retryLimit {
-			return w.report, fmt.Errorf("no manager answered for %s; the service keeps converging in the background: %w", retryLimit, err)
+			return w.report, fmt.Errorf("no manager responded for %s; the service keeps converging in the background: %w", retryLimit, err)
 		}
 		select {
 		case <-ctx.Done():
@@ -84,7 +84,7 @@ func (w *waiter) follow(ctx context.Context) (seen bool, err error) {
 			return view != nil, context.Cause(ctx)
 		}
 		if view == nil {
-			return false, fmt.Errorf("a manager took the call and did not answer in %s: %w", retryLimit, errdefs.ErrUnavailable)
+			return false, fmt.Errorf("a manager accepted the request but did not respond within %s: %w", retryLimit, errdefs.ErrUnavailable)
 		}
 		w.report = w.tracker.Look(view, time.Now())
 		if w.progress != nil {
@@ -129,7 +129,7 @@ func receiveViews(ctx context.Context, api controlpb.ServiceServiceClient, servi
 			}
 		}
 		if errors.Is(err, io.EOF) { // a manager closes the stream when it steps down
-			err = errdefs.ErrUnavailable.WithMessage("the manager ended the stream")
+			err = errdefs.ErrUnavailable.WithMessage("the manager closed the stream")
 		}
 		send(viewUpdate{err: err})
 	}()

@@ -34,7 +34,7 @@ type seriesKey struct{}
 func Repeatable(ctx context.Context, cfg Config) (context.Context, error) {
 	s := &series{id: cmp.Or(cfg.getenv(retryVariable), id.New())}
 	if !id.Valid(s.id) {
-		return nil, errtext.Invalidf("%s is %s: it must be the id that a command printed when its outcome was unknown", retryVariable, text.Quote(s.id))
+		return nil, errtext.Invalidf("%s is %s: it must be the ID that a command printed when its outcome was unknown", retryVariable, text.Quote(s.id))
 	}
 	return context.WithValue(ctx, seriesKey{}, s), nil
 }
@@ -71,7 +71,7 @@ func (o *outcome) explain(ctx context.Context, err error) error {
 	case repeatable && errdefs.IsInvalidArgument(err) && strings.Contains(err.Error(), s.id):
 		// An update is built from the object's current state, so the request differs after it has been
 		// applied.
-		return fmt.Errorf("nothing was repeated: the cluster has already handled the command that %s=%s names: %w", retryVariable, s.id, errdefs.ErrAlreadyExists)
+		return fmt.Errorf("nothing was repeated: the cluster has already handled the command identified by %s=%s: %w", retryVariable, s.id, errdefs.ErrAlreadyExists)
 	case o.unknown && (errdefs.IsPermissionDenied(err) || call.IsOnWorker(err)):
 		// The caller has since lost its permissions or its role, possibly through this write.
 	case !unanswered(err):
@@ -79,9 +79,9 @@ func (o *outcome) explain(ctx context.Context, err error) error {
 	case !o.unknown:
 		return fmt.Errorf("this attempt changed nothing: %w", err)
 	}
-	advice := "check before you repeat it"
+	advice := "check before you retry"
 	if repeatable {
-		advice = fmt.Sprintf("run the command again with %s=%s to make it at most once", retryVariable, s.id)
+		advice = fmt.Sprintf("run the command again with %s=%s to apply it at most once", retryVariable, s.id)
 	}
-	return fmt.Errorf("it is unknown whether the change was made (%s): %w", advice, err)
+	return fmt.Errorf("it is unknown whether the change was applied (%s): %w", advice, err)
 }

@@ -89,7 +89,7 @@ func TestAutolock(t *testing.T) {
 			t.Fatal(err)
 		}
 		o.restartsAs("w1", "inactive")
-		o.enter("m1", "", "swarm update --autolock=false", 0, "are changed")
+		o.enter("m1", "", "swarm update --autolock=false", 0, "settings updated")
 		o.restartsAs("m2", "active")
 		o.enter("m1", "", "swarm unlock-key", 1, "no unlock key is set")
 	})

@@ -76,14 +76,14 @@ func TestAuditOutlivesManagers(t *testing.T) {
 		}
 
 		c.Destroy(m1)
-		if warnings := expectAudit(ctx, c, m3, "-f object=web", lines...); !strings.Contains(warnings, "the audit log of m1 is left out") {
+		if warnings := expectAudit(ctx, c, m3, "-f object=web", lines...); !strings.Contains(warnings, "the audit log of m1 is omitted") {
 			t.Errorf("warnings: %q", warnings)
 		}
 		// No quorum, and no state loaded.
 		c.StopGracefully(m2)
 		c.StopGracefully(m3)
 		c.Restart(m3)
-		if warnings := expectAudit(ctx, c, m3, "-f object=web --tail 2", lines[2:]...); strings.Count(warnings, "is left out") != 2 {
+		if warnings := expectAudit(ctx, c, m3, "-f object=web --tail 2", lines[2:]...); strings.Count(warnings, "is omitted") != 2 {
 			t.Errorf("warnings: %q", warnings)
 		}
 		m3.Muster(ctx, "network", "create", "late") // retries for 30 s
@@ -111,7 +111,7 @@ func TestAuditFollows(t *testing.T) {
 		c.Restart(m2)
 		time.Sleep(5 * time.Second)
 		m2.Muster(ctx, "network", "create", "b") // which only m2 records
-		if got := <-warnings; strings.Count(got, "the audit log of m2 is left out") != 1 {
+		if got := <-warnings; strings.Count(got, "the audit log of m2 is omitted") != 1 {
 			t.Errorf("warnings: %q", got)
 		}
 	})

@@ -69,7 +69,7 @@ func TestBackupHoldsAcknowledgedWrites(t *testing.T) {
 		c.Crash(other)
 		c.Crash(last)
 		c.Restart(last)
-		o.run(last, "swarm backup --stale -R key.pub alone", 0, "no quorum has confirmed this backup")
+		o.run(last, "swarm backup --stale -R key.pub alone", 0, "this backup was not confirmed by a quorum")
 		holds("alone", "second", true)
 		c.Restart(other)
 		c.Heal(old)

@@ -90,13 +90,13 @@ func TestRecover(t *testing.T) {
 		undisturbed := o.serve(2, "w1", "w2")
 		o.run(m1, "swarm recover", 1, "the cluster has a quorum")
 		o.run(m1, "swarm recover --dry-run", 1, "No acknowledged write is lost")
-		o.run(c.Nodes["w1"], "swarm recover", 1, "the state of a manager, which this node is not")
+		o.run(c.Nodes["w1"], "swarm recover", 1, "requires a manager's state, and this node is not a manager")
 
 		c.PowerOff(m2)
 		c.PowerOff(m3)
 		m1.Readdress(netip.MustParseAddr("198.51.100.77")) // too far to move automatically
-		o.enter("m1", "", "swarm recover --dry-run", 0, `(?s)m2 .*manager +unreachable.*w1 .*worker +answers.*Any later write is lost.*Nothing was changed`)
-		o.run(m1, "swarm recover --advertise-addr 203.0.113.1", 2, "on no interface of this host")
+		o.enter("m1", "", "swarm recover --dry-run", 0, `(?s)m2 .*manager +unreachable.*w1 .*worker +reachable.*Any later write is lost.*Nothing was changed`)
+		o.run(m1, "swarm recover --advertise-addr 203.0.113.1", 2, "not assigned to an interface of this host")
 		o.run(m1, "swarm health", 1, "quorum")
 		o.run(m1, "swarm recover", 0, "continues with node "+m1.ID)
 		o.awaitSessions(2*time.Second, "w1", "w2")
@@ -178,7 +178,7 @@ func TestRemovedManagerIsNotRecovered(t *testing.T) {
 		time.Sleep(time.Minute) // the leader gives up sending it the log
 		c.Restart(m3)
 		o.run(m3, "swarm health", 1, "it may have been removed")
-		o.run(m3, "swarm recover", 1, "refuses this manager")
+		o.run(m3, "swarm recover", 1, "rejects this manager")
 	})
 }
 
@@ -252,7 +252,7 @@ func TestRestore(t *testing.T) {
 		}
 		o.run(m1, "service create --name late --replicas 3 v1", 0, "")
 
-		o.enter("w1", archive, "swarm restore -", 1, "is part of cluster")
+		o.enter("w1", archive, "swarm restore -", 1, "is already part of cluster")
 		o.enter("i1", archive, "swarm restore -", 1, "the cluster still works, with manager m1")
 		c.PowerOff(m1)
 		o.enter("i1", archive, "swarm restore --dry-run -", 0,
@@ -299,7 +299,7 @@ func TestRestoreAfterAYear(t *testing.T) {
 		time.Sleep(366 * 24 * time.Hour)
 		c.Restart(m1)
 		c.Restart(w1)
-		o.restore("m1", archive, "", `(?s)m1 .*is removed: this machine has its address.*w1 .*expired`)
+		o.restore("m1", archive, "", `(?s)m1 .*is removed: this host has its address.*w1 .*expired`)
 		n, _ := c.State().Node(m1.ID)
 		if spec := n.GetSpec(); spec.GetLabels()["rack"] != "7" || spec.GetAvailability() != clusterpb.NodeSpec_AVAILABILITY_DRAIN {
 			c.T().Errorf("the new manager has %v, want the spec of the node that it replaces", spec)
@@ -320,11 +320,11 @@ func TestRestoreOfACopyOrOfGarbage(t *testing.T) {
 		flipped := []byte(archive)
 		flipped[len(flipped)/2] ^= 1
 		for _, bad := range []string{"", "PK\x03\x04 something else entirely", archive[:len(archive)-1], archive[:len(archive)/2], string(flipped), archive + "x"} {
-			o.enter("i1", bad, "swarm restore --force -", 2, `^muster: .*(not a backup|damaged or cut short).*\n$`)
+			o.enter("i1", bad, "swarm restore --force -", 2, `^muster: .*(not a backup|corrupt or truncated).*\n$`)
 			o.enter("i1", "", "info", 0, "Swarm: inactive")
 		}
 
-		o.enter("i1", archive, "swarm restore --isolated --availability active -", 2, "is drained")
+		o.enter("i1", archive, "swarm restore --isolated --availability active -", 2, "is always drained")
 		o.restore("i1", archive, "--isolated", "an isolated copy")
 		o.enter("i1", "", "node ls --format {{.Hostname}},{{.Availability}}", 0, `^i1,Drain\n$`)
 		o.run(i1, "service rm web", 0, "web")
@@ -347,7 +347,7 @@ func TestCopyHasTheLastState(t *testing.T) {
 		o.enter("i1", "", "swarm recover", 1, "has a copy of its state directory.*swarm backup --stale")
 		key := filepath.Join(c.T().TempDir(), "key")
 		o.run(i1, "swarm backup keygen "+key, 0, "")
-		file := o.enter("i1", "", "swarm backup --stale -R "+key+".pub -", 0, "no quorum has confirmed")
+		file := o.enter("i1", "", "swarm backup --stale -R "+key+".pub -", 0, "not confirmed by a quorum")
 		o.run(i1, "swarm leave --force", 0, "")
 		o.restore("i1", file, "-i "+key, "Restored the cluster")
 		o.awaitSessions(2*time.Second, "w1")

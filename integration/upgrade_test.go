@@ -80,9 +80,9 @@ func TestUpgradeStopsAndContinues(t *testing.T) {
 		}
 		c.Eventually("m3 is back", func() bool { return m1.Muster(ctx, "swarm", "upgrade", "--dry-run").Status == 0 })
 		upgrade(ctx, "--dry-run w2", 0, "restart without a drain: no other node can run pinned.1")
-		upgrade(ctx, "--dry-run m2", 0, "restart without a drain: db.1 has a volume there")
+		upgrade(ctx, "--dry-run m2", 0, "restart without a drain: db.1 has a volume on this node")
 		upgrade(ctx, "--dry-run --no-drain w1", 0, "  restart\n")
-		upgrade(ctx, "--finalize w1", command.ExitMisuse, "restarts no node")
+		upgrade(ctx, "--finalize w1", command.ExitMisuse, "does not restart nodes")
 
 		// w1 does not come back.
 		upgrade(ctx, "", command.ExitTimeout, "the upgrade stopped at w1", "w1")

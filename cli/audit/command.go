@@ -20,19 +20,19 @@ import (
 func NewCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "audit [OPTIONS]",
-		Short: "Show who did what, and who was refused",
-		Long: "Show who changed the cluster or went into a task, and who was refused. The logs of all managers are merged, oldest record first. " +
-			"The command needs no quorum, and warns of each manager that does not answer. On a worker it shows that node's own log.",
+		Short: "Show the audit log",
+		Long: "Show the audit log of cluster changes, container access and denied requests. The logs of all managers are merged, oldest record first. " +
+			"The command does not need a quorum, and prints a warning for each manager that does not respond. On a worker it shows that node's own log.",
 		Args: command.NoArgs,
 	}
 	var format string
 	var follow bool
 	request, fs := new(auditpb.ReadAuditRequest), cmd.Flags()
 	moment := logprint.TimeKind(env)
-	flags.Var(fs, "since", "", "start at a time (2026-01-02T15:04:05Z) or a while ago (42m)", moment, flags.Into(&request.Since))
-	flags.Var(fs, "until", "", "stop at a time (2026-01-02T15:04:05Z) or a while ago (42m)", moment, flags.Into(&request.Until))
-	flags.Var(fs, "tail", "n", "show only this many of the newest records", flags.Int(1, math.MaxInt32), func(n int64) { request.Tail = uint32(n) })
-	flags.On(fs, &follow, "follow", "", "go on to show new records")
+	flags.Var(fs, "since", "", "show records since a timestamp (2026-01-02T15:04:05Z) or a relative time (42m)", moment, flags.Into(&request.Since))
+	flags.Var(fs, "until", "", "show records until a timestamp (2026-01-02T15:04:05Z) or a relative time (42m)", moment, flags.Into(&request.Until))
+	flags.Var(fs, "tail", "n", "number of records to show from the end of the log", flags.Int(1, math.MaxInt32), func(n int64) { request.Tail = uint32(n) })
+	flags.On(fs, &follow, "follow", "", "follow new records")
 	fs.StringVar(&format, "format", "", "output format: json or a Go template")
 	filters := render.FilterFlag(fs, "", audit.FilterKeys()...)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

@@ -56,16 +56,16 @@ func (s *source) fetch(ctx context.Context, client auditpb.AuditServiceClient) {
 	case s.err == nil:
 		s.request.Cursor = s.page.GetCursor()
 	case errdefs.IsDeadlineExceeded(s.err):
-		s.err = fmt.Errorf("no answer within %s: %w", answerTimeout, errdefs.ErrUnavailable)
+		s.err = fmt.Errorf("no response within %s: %w", answerTimeout, errdefs.ErrUnavailable)
 	case call.IsUnknownMethod(s.err):
-		s.err = fmt.Errorf("its version of muster keeps none: %w", errdefs.ErrNotImplemented)
+		s.err = fmt.Errorf("its muster version has no audit log: %w", errdefs.ErrNotImplemented)
 	}
 }
 
 // warnings returns the user-facing warnings from the last request.
 func (s *source) warnings() (all []string) {
 	if s.err != nil {
-		return []string{fmt.Sprintf("the audit log of %s is left out: %s", s.name, command.Text(s.err))}
+		return []string{fmt.Sprintf("the audit log of %s is omitted: %s", s.name, command.Text(s.err))}
 	}
 	for _, w := range s.page.GetWarnings() {
 		all = append(all, fmt.Sprintf("the audit log of %s: %s", s.name, command.Printable(w)))
@@ -86,7 +86,7 @@ func (m *merger) past(ctx context.Context) error {
 		return err
 	}
 	if nodes.GetAlone() {
-		m.warn("this node is no manager and shows only the calls that it took: run the command on a manager for the whole cluster")
+		m.warn("this node is not a manager and shows only the requests that it received: run the command on a manager for the whole cluster")
 	}
 	var first sync.WaitGroup // concurrent, so per-node timeouts do not add up
 	for _, nodeID := range slices.Sorted(maps.Keys(nodes.GetNames())) {

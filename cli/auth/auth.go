@@ -10,7 +10,7 @@ import (
 
 // New returns the auth command.
 func New(env *command.Env) *cobra.Command {
-	return command.Group("auth", "Log in, and check who you are and what you may do",
+	return command.Group("auth", "Log in and check your identity and permissions",
 		newCanICommand(env),
 		newLoginCommand(env),
 		newLogoutCommand(env),

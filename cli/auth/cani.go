@@ -20,7 +20,7 @@ func newCanICommand(env *command.Env) *cobra.Command {
 		Short: "Check whether an action is allowed",
 		Long: `Check whether an action is allowed: print yes, or no and exit with status 1.
 
-Without a name the question is whether it is allowed for any object of the kind.
+Without a name, check whether the action is allowed on any object of the kind.
 "muster role inspect --pretty admin" lists all kinds with their verbs.`,
 		Example: `  muster auth can-i deploy stack/shop
   muster auth can-i --as alice exec service/web`,
@@ -34,7 +34,7 @@ Without a name the question is whether it is allowed for any object of the kind.
 			return canI(cmd.Context(), env, request)
 		},
 	}
-	cmd.Flags().StringVar(&request.User, "as", "", "ask about this `user` instead; for admins")
+	cmd.Flags().StringVar(&request.User, "as", "", "check the permissions of this `user` instead (admins only)")
 	return cmd
 }
 

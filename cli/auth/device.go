@@ -38,7 +38,7 @@ func deviceFlow(ctx context.Context, env *command.Env, p *oidcpb.GetProviderResp
 	config := oauth2.Config{ClientID: p.GetClientId(), Scopes: p.GetScopes(), Endpoint: provider.Endpoint()}
 	config.Endpoint.AuthStyle = oauth2.AuthStyleInParams // a public client has no secret
 	if config.Endpoint.DeviceAuthURL == "" {
-		return "", providerError(ctx, p, errors.New("it does not offer the device authorization grant"))
+		return "", providerError(ctx, p, errors.New("it does not support the device authorization grant"))
 	}
 	code, err := config.DeviceAuth(ctx, gooidc.Nonce(oidc.Nonce(credentialID)))
 	if err != nil {
@@ -48,9 +48,9 @@ func deviceFlow(ctx context.Context, env *command.Env, p *oidcpb.GetProviderResp
 		code.Expiry = limit
 	}
 	if code.Interval < 0 || code.Interval > int64(maxWait/time.Second) { // oauth2 would panic
-		return "", providerError(ctx, p, fmt.Errorf("it wants to be asked every %d seconds", code.Interval))
+		return "", providerError(ctx, p, fmt.Errorf("it requires a polling interval of %d seconds", code.Interval))
 	}
-	fmt.Fprintf(env.Err, "Open %s and confirm the code %s.\nWaiting up to %s for that.\n",
+	fmt.Fprintf(env.Err, "Open %s and confirm the code %s.\nWaiting up to %s for confirmation.\n",
 		command.Printable(cmp.Or(code.VerificationURIComplete, code.VerificationURI)), command.Printable(code.UserCode), time.Until(code.Expiry).Round(time.Second))
 	token, err := config.DeviceAccessToken(ctx, code)
 	if err != nil && !time.Now().Before(code.Expiry) {

@@ -60,9 +60,9 @@ func getProvider(ctx context.Context, cluster controlpb.ClusterServiceClient, _ 
 }
 
 func pretty(w io.Writer, v providerView, _ time.Time) {
-	ca := "its own"
+	ca := "custom"
 	if v.CA == "" {
-		ca = "the system's"
+		ca = "system roots"
 	}
 	line := render.Fields(w)
 	line("Issuer", v.Issuer)

@@ -20,10 +20,10 @@ func newLoginCommand(env *command.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "login",
 		Short: "Log in through the cluster's identity provider",
-		Long: `Log in through the cluster's identity provider, and keep the login in the context.
+		Long: `Log in through the cluster's identity provider, and store the login in the context.
 
-The command shows an address and a code to enter there, in a browser on any machine.
-An admin makes the context with "muster context export --oidc".`,
+The command prints a URL and a code. Open the URL in a browser on any host and enter the code.
+An admin creates the context with "muster context export --oidc".`,
 		Example: `  muster --context prod auth login`,
 		Args:    command.NoArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return login(cmd.Context(), env) },
@@ -71,11 +71,11 @@ func newLogoutCommand(env *command.Env) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "logout [OPTIONS]",
-		Short: "Revoke the login of the context, and forget it",
+		Short: "Revoke the context's login and delete it locally",
 		Args:  command.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return logout(cmd.Context(), env, force) },
 	}
-	flags.On(cmd.Flags(), &force, "force", "f", "forget the login even if the cluster cannot be told")
+	flags.On(cmd.Flags(), &force, "force", "f", "delete the local login even if it cannot be revoked")
 	return cmd
 }
 
@@ -86,7 +86,7 @@ func logout(ctx context.Context, env *command.Env, force bool) error {
 	}
 	switch err := revoke(ctx, env, c); {
 	case err != nil && !force:
-		return fmt.Errorf("the login was not revoked (--force forgets it anyway): %w", err)
+		return fmt.Errorf("the login was not revoked (--force deletes it locally anyway): %w", err)
 	case err != nil:
 		env.Warn("the login stays valid until it expires: " + command.Text(err))
 	}
@@ -105,9 +105,9 @@ func storedContext(env *command.Env) (contexts.Context, error) {
 	case err != nil:
 		return c, err
 	case contexts.CheckName(c.Name) != nil || !c.IsTCP():
-		return c, command.Misusef(`context %s cannot hold a login: import one that an admin made with "muster context export --oidc"`, c.Name)
+		return c, command.Misusef(`context %s cannot store a login: import a context that an admin created with "muster context export --oidc"`, c.Name)
 	case c.HasCredential() && !c.IsLogin(): // it may be the only copy
-		return c, fmt.Errorf(`context %s has a credential that is no login: use one that an admin made with "muster context export --oidc"`, c.Name)
+		return c, fmt.Errorf(`context %s has a credential that is not a login: use a context that an admin created with "muster context export --oidc"`, c.Name)
 	}
 	return c, nil
 }

@@ -24,9 +24,9 @@ import (
 
 func newOIDCCommand(env *command.Env) *cobra.Command {
 	return command.Group("oidc", "Manage logins through an OpenID Connect provider",
-		newGroupCommand(env, "grant", "Give the members of a provider's group roles", grant),
+		newGroupCommand(env, "grant", "Grant roles to the members of a provider group", grant),
 		newInspectCommand(env),
-		newGroupCommand(env, "revoke", "Take roles from the members of a provider's group", ungrant),
+		newGroupCommand(env, "revoke", "Revoke roles from the members of a provider group", ungrant),
 		newRemoveCommand(env),
 		newSetCommand(env),
 	)
@@ -36,21 +36,21 @@ func newSetCommand(env *command.Env) *cobra.Command {
 	given := new(clusterpb.OIDC)
 	cmd := &cobra.Command{
 		Use:   "set [OPTIONS]",
-		Short: "Set the provider, or change its settings",
-		Long: `Set the provider, or change its settings. Those that are not named stay as they are.
+		Short: "Set the identity provider or update its settings",
+		Long: `Set the identity provider or update its settings. Settings that are not specified are unchanged.
 
-Changing the issuer, the client id or a claim ends all logins.`,
+Changing the issuer, the client ID or a claim revokes all logins.`,
 		Example: `  muster auth oidc set --issuer https://login.example.com --client-id muster`,
 		Args:    command.NoArgs,
 	}
 	fs := cmd.Flags()
 	flags.Var(fs, "issuer", "", "https URL of the provider", flags.Name, flags.Into(&given.Issuer))
-	flags.Var(fs, "client-id", "", "id of the public client that is registered there for this cluster", flags.Name, flags.Into(&given.ClientId))
-	flags.Var(fs, "ca", "", `PEM certificates that verify the provider; "" for the system's`, flags.Kind[[]byte]{Name: "file", Parse: readCA}, flags.Into(&given.Ca))
-	flags.Repeatable(flags.Var(fs, "scope", "", "scope to ask for instead of email and profile", flags.Name, flags.Append(&given.Scopes)))
-	flags.Default(flags.Var(fs, "username-claim", "", "claim that names the user", flags.Name, flags.Into(&given.UsernameClaim)), oidc.UsernameClaim(nil))
+	flags.Var(fs, "client-id", "", "ID of the public client registered with the provider for this cluster", flags.Name, flags.Into(&given.ClientId))
+	flags.Var(fs, "ca", "", `PEM CA certificates to verify the provider with; "" for the system roots`, flags.Kind[[]byte]{Name: "file", Parse: readCA}, flags.Into(&given.Ca))
+	flags.Repeatable(flags.Var(fs, "scope", "", "scope to request instead of email and profile", flags.Name, flags.Append(&given.Scopes)))
+	flags.Default(flags.Var(fs, "username-claim", "", "claim that contains the user name", flags.Name, flags.Into(&given.UsernameClaim)), oidc.UsernameClaim(nil))
 	flags.Default(flags.Var(fs, "groups-claim", "", "claim that lists the user's groups", flags.Name, flags.Into(&given.GroupsClaim)), oidc.GroupsClaim(nil))
-	flags.Default(flags.Var(fs, "ttl", "", "how long a login lasts", flags.AtLeast(time.Minute), flags.Into(&given.TokenTtl)), "8h")
+	flags.Default(flags.Var(fs, "ttl", "", "lifetime of a login", flags.AtLeast(time.Minute), flags.Into(&given.TokenTtl)), "8h")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if proto.Size(given) == 0 && !fs.Changed("ca") {
 			return command.Misusef(`nothing to change: see "muster auth oidc set --help" for the settings`)
@@ -90,10 +90,10 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "rm",
 		Aliases: []string{"remove"},
-		Short:   "Remove the provider and its groups, and end all logins",
+		Short:   "Remove the provider and its groups, and revoke all logins",
 		Args:    command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return update(cmd.Context(), env, "The identity provider is removed, and all logins have ended.", func(o *clusterpb.OIDC) (*clusterpb.OIDC, error) {
+			return update(cmd.Context(), env, "The identity provider is removed, and all logins are revoked.", func(o *clusterpb.OIDC) (*clusterpb.OIDC, error) {
 				if o == nil {
 					return nil, oidc.ErrNoProvider
 				}
@@ -107,7 +107,7 @@ func newGroupCommand(env *command.Env, verb, short string, edit func(*clusterpb.
 	return &cobra.Command{
 		Use:     verb + " GROUP ROLE [ROLE...]",
 		Short:   short,
-		Long:    short + ", also those who are logged in.\n\nRoles are written as for \"muster role grant\".",
+		Long:    short + ", including users who are already logged in.\n\nRoles have the same syntax as in \"muster role grant\".",
 		Example: "  muster auth oidc " + verb + " shop-team deployer,stack=shop",
 		Args:    command.MinArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {

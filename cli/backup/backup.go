@@ -23,17 +23,17 @@ func New(env *command.Env) *cobra.Command {
 	var o options
 	cmd := &cobra.Command{
 		Use:   "backup [OPTIONS] FILE",
-		Short: "Save the cluster's state in an encrypted file",
-		Long: "Save the cluster's state, with its CA, keys and secrets, in FILE, or write it to standard output if FILE is -. " +
-			"The cluster keeps running, and the backup holds every acknowledged write. Images and the content of volumes are not in it. " +
-			"It is encrypted in age's format, to public keys or with a passphrase, which is asked for if no option names one.",
+		Short: "Back up the cluster state to an encrypted file",
+		Long: "Back up the cluster state, including its CA, keys and secrets, to FILE, or to standard output if FILE is -. " +
+			"The cluster keeps running, and the backup contains every acknowledged write. Images and volume data are not included. " +
+			"The backup is encrypted in the age format, to public keys or with a passphrase. The command prompts for a passphrase if no option specifies either.",
 		Args:              command.FileOrCommand("create", "help", "list", "ls", "restore", "rm", "show", "status", "verify"),
 		ValidArgsFunction: completeFiles,
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.run(cmd.Context(), env, args[0]) },
 	}
 	o.encryption.AddFlags(cmd.Flags())
 	flags.On(cmd.Flags(), &o.force, "force", "", "replace FILE if it exists")
-	flags.On(cmd.Flags(), &o.stale, "stale", "", "save what this manager's disk holds, which may be out of date; works without a quorum")
+	flags.On(cmd.Flags(), &o.stale, "stale", "", "back up the state on this manager's disk, which may be out of date; works without a quorum")
 	cmd.AddCommand(newInspectCommand(env), newKeygenCommand(env), newScheduleCommand(env))
 	return cmd
 }
@@ -67,7 +67,7 @@ func (o *options) run(ctx context.Context, env *command.Env, name string) error 
 		return err
 	}
 	if m.Stale {
-		env.Warn("no quorum has confirmed this backup: it may lack acknowledged writes, and hold some that were not")
+		env.Warn("this backup was not confirmed by a quorum: it may be missing acknowledged writes and contain unacknowledged ones")
 	}
 	if name != backupfile.Stdio {
 		fmt.Fprintf(env.Out, "Saved cluster %s at log index %d in %s.\n", command.Printable(m.ClusterID), m.Index, name)

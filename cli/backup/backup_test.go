@@ -80,9 +80,9 @@ func (b *breaking) CreateBackup(_ *backuppb.CreateBackupRequest, out backuppb.Ba
 
 func TestBrokenStream(t *testing.T) {
 	for want, end := range map[string]func(context.Context) error{
-		"":                     func(context.Context) error { return status.Error(codes.Unavailable, "the leader changed") },
-		"damaged or cut short": func(context.Context) error { return nil },
-		"has sent nothing":     func(ctx context.Context) error { <-ctx.Done(); return nil },
+		"":                        func(context.Context) error { return status.Error(codes.Unavailable, "the leader changed") },
+		"corrupt or truncated":    func(context.Context) error { return nil },
+		"has sent no backup data": func(ctx context.Context) error { <-ctx.Done(); return nil },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newClient(t, &breaking{end: end})

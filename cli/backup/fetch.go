@@ -82,7 +82,7 @@ func (s source) fetch(ctx context.Context, notices io.Writer) (archive []byte, m
 func (s source) receive(ctx context.Context) ([]byte, backup.Manifest, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silence := time.AfterFunc(silenceLimit, func() { cancel(fmt.Errorf("the manager has sent nothing of the backup for %s", silenceLimit)) })
+	silence := time.AfterFunc(silenceLimit, func() { cancel(fmt.Errorf("the manager has sent no backup data for %s", silenceLimit)) })
 	defer silence.Stop()
 	stream, err := s.open(ctx)
 	if err != nil {

@@ -22,9 +22,9 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 	var keys backupfile.Decryption
 	cmd := &cobra.Command{
 		Use:   "inspect [OPTIONS] FILE",
-		Short: "Check a backup and show what it holds",
-		Long: "Decrypt all of FILE, or of standard input if FILE is -, verify its checksum, and show of which cluster and time it is. " +
-			"The exit status is not 0 if it is damaged. No daemon is needed.",
+		Short: "Verify a backup and show its details",
+		Long: "Decrypt FILE, or standard input if FILE is -, verify its checksum, and show its cluster and creation time. " +
+			"The exit status is non-zero if the backup is corrupt. No daemon is needed.",
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: completeFiles,
 	}

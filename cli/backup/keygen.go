@@ -18,9 +18,9 @@ import (
 func newKeygenCommand(env *command.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "keygen FILE",
-		Short: "Make a key pair for backups",
-		Long: "Write a new private key of age to FILE and its public key to FILE.pub, and print the public key. " +
-			"Keep the private key away from the cluster: only restoring and inspecting need it. No daemon is needed, and no file is ever replaced.",
+		Short: "Generate a key pair for backups",
+		Long: "Write a new age private key to FILE and its public key to FILE.pub, and print the public key. " +
+			"Store the private key outside the cluster: it is only needed to restore or inspect a backup. No daemon is needed, and existing files are never overwritten.",
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: completeFiles,
 		RunE:              func(_ *cobra.Command, args []string) error { return runKeygen(env, args[0]) },
@@ -29,7 +29,7 @@ func newKeygenCommand(env *command.Env) *cobra.Command {
 
 func runKeygen(env *command.Env, name string) error {
 	if name == "" || name == backupfile.Stdio {
-		return command.Misusef("%q is no file: a private key is not printed", name)
+		return command.Misusef("%q is not a file name: the private key is never printed", name)
 	}
 	key, err := age.GenerateX25519Identity()
 	if err != nil {

@@ -27,17 +27,17 @@ func newOutput(env *command.Env, name string, replace bool) (output, error) {
 	o, path := output{env, name, replace}, backupfile.Path(env, name)
 	switch info, err := os.Lstat(path); {
 	case name == "":
-		return o, command.Misusef("the file name is empty: name a file, or - for standard output")
+		return o, command.Misusef("the file name is empty: specify a file, or - for standard output")
 	case name == backupfile.Stdio:
 		if env.Width > 0 {
-			return o, command.Misusef("standard output is a terminal: name a file, or redirect it")
+			return o, command.Misusef("standard output is a terminal: specify a file, or redirect it")
 		}
 	case err != nil:
 		if _, err := os.Stat(filepath.Dir(path)); err != nil {
 			return o, command.Misusef("the directory of %s: %w", name, errors.Unwrap(err))
 		}
 	case !info.Mode().IsRegular():
-		return o, command.Misusef("%s is not a regular file: name one, or - for standard output", name)
+		return o, command.Misusef("%s is not a regular file: specify a file, or - for standard output", name)
 	case !replace:
 		return o, o.exists()
 	}
@@ -45,7 +45,7 @@ func newOutput(env *command.Env, name string, replace bool) (output, error) {
 }
 
 func (o output) exists() error {
-	return fmt.Errorf("%s exists: name another file, or replace it with --force: %w", o.name, errdefs.ErrAlreadyExists)
+	return fmt.Errorf("%s already exists: specify another file, or replace it with --force: %w", o.name, errdefs.ErrAlreadyExists)
 }
 
 // write atomically creates a file that only its owner can read.

@@ -28,10 +28,10 @@ const (
 )
 
 func newScheduleCommand(env *command.Env) *cobra.Command {
-	return command.Group("schedule", "Have the leader take backups", newSetCommand(env), newShowCommand(env), &cobra.Command{
+	return command.Group("schedule", "Manage scheduled backups", newSetCommand(env), newShowCommand(env), &cobra.Command{
 		Use:     "rm",
 		Aliases: []string{"remove"},
-		Short:   "Remove the schedule; the backups stay",
+		Short:   "Remove the schedule and keep existing backups",
 		Args:    command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			_, err := putSchedule(cmd.Context(), env, nil)
@@ -49,13 +49,13 @@ func newSetCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "set [OPTIONS] DESTINATION",
 		Short: "Create or replace the schedule, and take the first backup",
-		Long: "Have the leader store backups at DESTINATION, which is an absolute directory on its machine or s3://BUCKET[/PREFIX]. " +
+		Long: "Schedule backups, which the leader stores at DESTINATION: an absolute directory path on the leader's host, or s3://BUCKET[/PREFIX]. " +
 			"They are encrypted to public keys, so the cluster cannot read them. " +
-			"The first one is taken at once; the exit status is 1 if it fails, and the schedule stays.",
+			"The first backup is taken immediately; if it fails, the exit status is 1 and the schedule stays in place.",
 		Args: command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if !recipients.Given() {
-				return command.Misusef(`scheduled backups are encrypted to a public key: give --recipient or --recipients-file; "muster swarm backup keygen" makes one`)
+				return command.Misusef(`scheduled backups are encrypted to a public key: specify --recipient or --recipients-file; "muster swarm backup keygen" generates a key pair`)
 			}
 			spec.Destination = args[0]
 			if spec.Recipients, err = recipients.Keys(env); err != nil {
@@ -66,11 +66,11 @@ func newSetCommand(env *command.Env) *cobra.Command {
 	}
 	fs := cmd.Flags()
 	recipients.AddFlags(fs)
-	flags.Default(flags.Var(fs, "schedule", "", `when to take one: a cron expression, @hourly, @daily or "@every DURATION"`, flags.Name, flags.Into(&spec.Schedule)), spec.GetSchedule())
+	flags.Default(flags.Var(fs, "schedule", "", `backup schedule: a cron expression, @hourly, @daily or "@every DURATION"`, flags.Name, flags.Into(&spec.Schedule)), spec.GetSchedule())
 	flags.Default(flags.Var(fs, "time-zone", "", "time zone of the schedule, such as Europe/Berlin", flags.Name, flags.Into(&spec.TimeZone)), "UTC")
 	flags.Default(flags.Var(fs, "keep", "", "number of backups to keep; older ones are deleted", flags.Count, flags.Into(&spec.Keep)), "all")
-	flags.Var(fs, "s3-secret", "", "secret that holds AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", flags.Name, flags.Into(&spec.S3Secret))
-	flags.Var(fs, "s3-endpoint", "", "URL of the S3 server, if it is not Amazon's", flags.Name, flags.Into(&spec.S3Endpoint))
+	flags.Var(fs, "s3-secret", "", "secret that contains AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", flags.Name, flags.Into(&spec.S3Secret))
+	flags.Var(fs, "s3-endpoint", "", "URL of the S3 server, if not Amazon S3", flags.Name, flags.Into(&spec.S3Endpoint))
 	flags.Default(flags.Var(fs, "s3-region", "", "region of the bucket", flags.Name, flags.Into(&spec.S3Region)), "us-east-1")
 	flags.On(fs, &detach, "detach", "d", "do not wait for the first backup")
 	return cmd
@@ -111,14 +111,14 @@ func awaitFirst(ctx context.Context, env *command.Env, b *clusterpb.BackupSchedu
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-limit:
-			return nil, fmt.Errorf(`the schedule is set, but its first backup has not ended in %s: see "muster swarm backup schedule show"`, firstLimit)
+			return nil, fmt.Errorf(`the schedule is set, but its first backup did not finish within %s: see "muster swarm backup schedule show"`, firstLimit)
 		case <-time.After(pollPeriod):
 		}
 		if b, err = getSchedule(ctx, env); err != nil {
 			return nil, fmt.Errorf("the schedule is set, but the outcome of its first backup is unknown: %w", err)
 		}
 	}
-	return nil, errors.New("the schedule was replaced or removed before its first backup ended")
+	return nil, errors.New("the schedule was replaced or removed before its first backup finished")
 }
 
 func putSchedule(ctx context.Context, env *command.Env, spec *clusterpb.BackupSpec) (*clusterpb.BackupSchedule, error) {

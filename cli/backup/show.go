@@ -22,7 +22,7 @@ func newShowCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "show [OPTIONS]",
 		SuggestFor: []string{"inspect", "list", "ls", "status"},
-		Short:      "Show the schedule and how its last backups ended",
+		Short:      "Show the schedule and the results of the latest backups",
 		Args:       command.NoArgs,
 		RunE:       func(cmd *cobra.Command, _ []string) error { return runShow(cmd.Context(), env, format) },
 	}
@@ -39,7 +39,7 @@ func runShow(ctx context.Context, env *command.Env, format string) error {
 	case err != nil:
 		return err
 	case c.GetBackups() == nil:
-		return errdefs.ErrNotFound.WithMessage(`there is no backup schedule: "muster swarm backup schedule set" makes one`)
+		return errdefs.ErrNotFound.WithMessage(`there is no backup schedule: create one with "muster swarm backup schedule set"`)
 	case format != "":
 		return render.Inspect(env.Out, format, []any{reportOf(c, env.Now())})
 	}

@@ -34,7 +34,7 @@ type Decryption struct {
 // AddFlags defines --identity-file and --passphrase-file. age calls the first --identity, but that
 // is a global flag in muster.
 func (d *Decryption) AddFlags(set *pflag.FlagSet) {
-	flags.Repeatable(flags.Var(set, "identity-file", "i", "file with the private key of age that opens the backup", fileName, flags.Append(&d.identityFiles)))
+	flags.Repeatable(flags.Var(set, "identity-file", "i", "file with the age private key that decrypts the backup", fileName, flags.Append(&d.identityFiles)))
 	flags.Var(set, "passphrase-file", "", "file with the passphrase of the backup, or - for standard input", fileName, flags.Into(&d.passphraseFile))
 }
 
@@ -45,10 +45,10 @@ func (d *Decryption) AddFlags(set *pflag.FlagSet) {
 // Corruption is detected only while reading the archive and is returned as a read error.
 func (d *Decryption) Open(ctx context.Context, env *command.Env, name string) (io.ReadCloser, error) {
 	if name == Stdio && (d.passphraseFile == Stdio || slices.Contains(d.identityFiles, Stdio)) {
-		return nil, command.Misusef("standard input cannot hold both the backup and what opens it: name a file for one of them")
+		return nil, command.Misusef("cannot read both the backup and its key or passphrase from standard input: specify a file for one of them")
 	}
 	if name == Stdio && env.AtTerminal() {
-		return nil, command.Misusef("standard input is a terminal: name the backup's file, or redirect it")
+		return nil, command.Misusef("standard input is a terminal: specify the backup file, or redirect it")
 	}
 	f, err := open(env, name)
 	if err != nil {
@@ -72,7 +72,7 @@ func (d *Decryption) decrypt(ctx context.Context, env *command.Env, file *bufio.
 		return nil, err
 	case plain && (len(d.identityFiles) > 0 || d.passphraseFile != ""):
 		// A user who provides a passphrase relies on it to authenticate the file.
-		return nil, command.Misusef("the backup is not encrypted: if you decrypted it yourself, give no key or passphrase")
+		return nil, command.Misusef("the backup is not encrypted: if you decrypted it yourself, omit the key and passphrase")
 	case plain:
 		return file, nil
 	case string(start) != ageMagic:
@@ -104,7 +104,7 @@ func (f identityFunc) Unwrap(stanzas []*age.Stanza) ([]byte, error) { return f(s
 
 func (d *Decryption) unwrapWithPassphrase(ctx context.Context, env *command.Env, stanzas []*age.Stanza) ([]byte, error) {
 	if d.passphraseFile == "" && (len(d.identityFiles) > 0 || !env.AtTerminal()) {
-		return nil, command.Misusef("the backup is encrypted with a passphrase: give --passphrase-file, or type it at a terminal")
+		return nil, command.Misusef("the backup is encrypted with a passphrase: specify --passphrase-file, or type it at a terminal")
 	}
 	passphrase, err := readPassphrase(ctx, env, d.passphraseFile)
 	if err != nil {
@@ -117,14 +117,14 @@ func (d *Decryption) unwrapWithPassphrase(ctx context.Context, env *command.Env,
 	id.SetMaxWorkFactor(maxWorkFactor)
 	fileKey, err := id.Unwrap(stanzas)
 	if errors.Is(err, age.ErrIncorrectIdentity) {
-		return nil, errors.New("the passphrase does not open the backup")
+		return nil, errors.New("the passphrase does not decrypt the backup")
 	}
 	return fileKey, explain(err)
 }
 
 func (d *Decryption) unwrapWithKeys(env *command.Env, stanzas []*age.Stanza) ([]byte, error) {
 	if len(d.identityFiles) == 0 {
-		return nil, command.Misusef("the backup is encrypted to a public key: name the file of the private key with --identity-file")
+		return nil, command.Misusef("the backup is encrypted to a public key: specify the private key file with --identity-file")
 	}
 	for _, name := range d.identityFiles {
 		content, err := readKeyFile(env, "identity-file", name)
@@ -133,7 +133,7 @@ func (d *Decryption) unwrapWithKeys(env *command.Env, stanzas []*age.Stanza) ([]
 		}
 		ids, err := age.ParseIdentities(strings.NewReader(content))
 		if err != nil {
-			return nil, command.Misusef("--identity-file %s must hold private keys of age (AGE-SECRET-KEY-...): %w", name, err)
+			return nil, command.Misusef("--identity-file %s must contain age private keys (AGE-SECRET-KEY-...): %w", name, err)
 		}
 		for _, id := range ids {
 			if fileKey, err := id.Unwrap(stanzas); !errors.Is(err, age.ErrIncorrectIdentity) {
@@ -141,7 +141,7 @@ func (d *Decryption) unwrapWithKeys(env *command.Env, stanzas []*age.Stanza) ([]
 			}
 		}
 	}
-	return nil, fmt.Errorf("no key in %s opens the backup", strings.Join(d.identityFiles, ", "))
+	return nil, fmt.Errorf("no key in %s decrypts the backup", strings.Join(d.identityFiles, ", "))
 }
 
 // explain converts an age error to a user-facing error. File system errors are returned unchanged.
@@ -150,7 +150,7 @@ func explain(err error) error {
 		return err
 	}
 	// Not wrapped: age's errors may wrap io.EOF, which a reader would treat as the end of the stream.
-	return errors.New("the backup is damaged or cut short: " + err.Error())
+	return errors.New("the backup is corrupt or truncated: " + err.Error())
 }
 
 type explained struct{ io.Reader }

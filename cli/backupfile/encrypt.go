@@ -20,8 +20,8 @@ type Recipients struct{ keys, files []string }
 func (r *Recipients) AddFlags(fs *pflag.FlagSet) {
 	// Keys are parsed later, because a flag error prints the value, which may be a private key.
 	key := flags.Kind[string]{Name: "key", Parse: flags.Name.Parse}
-	flags.Repeatable(flags.Var(fs, "recipient", "r", "public key of age to encrypt to", key, flags.Append(&r.keys)))
-	flags.Repeatable(flags.Var(fs, "recipients-file", "R", "file with such keys, one a line", fileName, flags.Append(&r.files)))
+	flags.Repeatable(flags.Var(fs, "recipient", "r", "age public key to encrypt to", key, flags.Append(&r.keys)))
+	flags.Repeatable(flags.Var(fs, "recipients-file", "R", "file with age public keys, one per line", fileName, flags.Append(&r.files)))
 }
 
 // Given reports whether either flag was set.
@@ -45,7 +45,7 @@ func (r *Recipients) Keys(env *command.Env) ([]string, error) {
 			}
 		}
 		if len(keys) == before {
-			return nil, command.Misusef("--recipients-file %s holds no key", name)
+			return nil, command.Misusef("--recipients-file %s contains no keys", name)
 		}
 	}
 	return keys, nil
@@ -70,7 +70,7 @@ func (e *Encryption) Check(env *command.Env) error {
 	case e.recipients.Given() && e.passphraseFile != "":
 		return command.Misusef("a backup is encrypted with a passphrase or to recipients, not both")
 	case !e.recipients.Given() && e.passphraseFile == "" && !env.AtTerminal():
-		return command.Misusef("a backup is always encrypted: give --recipient or --passphrase-file, or run this at a terminal")
+		return command.Misusef("a backup is always encrypted: specify --recipient or --passphrase-file, or run this at a terminal")
 	}
 	return nil
 }
@@ -98,7 +98,7 @@ func (e *Encryption) Recipients(ctx context.Context, env *command.Env) ([]age.Re
 			return nil, err
 		}
 		if again != passphrase {
-			return nil, command.Misusef("the passphrases differ")
+			return nil, command.Misusef("the passphrases do not match")
 		}
 	}
 	r, err := age.NewScryptRecipient(passphrase)

@@ -129,7 +129,7 @@ func TestDaemonThatCannotBeReached(t *testing.T) {
 	tests := map[string]struct{ host, want string }{
 		"not there": {"unix://" + dir + "/nope", `is it running? start it with "systemctl start muster" or "muster daemon"`},
 		"stale":     {"unix://" + stale, `is it running? start it with "systemctl start muster" or "muster daemon"`},
-		"hung":      {"unix://" + hung, "no answer in 5s"},
+		"hung":      {"unix://" + hung, "no response within 5s"},
 		"refused":   {"tcp://" + closed.Addr().String(), "connection refused"},
 	}
 	for name, tt := range tests {
@@ -179,7 +179,7 @@ func TestTCPHost(t *testing.T) {
 		want     string
 	}{
 		"manager":             {manager, ca.Issue("w2", mtlstest.Worker), ""},
-		"no identity":         {manager, nil, "asks for a node certificate, and"},
+		"no identity":         {manager, nil, "requires a node certificate, and"},
 		"expired":             {manager, ca.IssueUntil("w2", mtlstest.Worker, time.Now().Add(-time.Minute)), "expired"},
 		"of another cluster":  {manager, mtlstest.New(t, "other").Issue("w2", mtlstest.Worker), "cannot reach the muster daemon"},
 		"removed node":        {manager, ca.Issue("removed", mtlstest.Worker), "refused this node's certificate"},

@@ -16,7 +16,7 @@ import (
 
 // New returns "muster context".
 func New(env *command.Env) *cobra.Command {
-	return command.Group("context", "Manage the clusters that this client can reach",
+	return command.Group("context", "Manage contexts for connecting to clusters",
 		newCreateCommand(env), newUpdateCommand(env), newExportCommand(env), newImportCommand(env),
 		newListCommand(env), newInspectCommand(env), newShowCommand(env), newUseCommand(env), newRemoveCommand(env),
 	)
@@ -28,7 +28,7 @@ func Names(_ context.Context, env *command.Env) ([]string, error) { return env.C
 func newShowCommand(env *command.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show",
-		Short: "Print the name of the context that commands use",
+		Short: "Print the name of the current context",
 		Args:  command.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			c, err := env.Selected()
@@ -68,7 +68,7 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 		Args:              command.MinArgs(1),
 		ValidArgsFunction: command.Complete(env, 0, Names),
 	}
-	flags.On(cmd.Flags(), &force, "force", "f", "remove the current context too")
+	flags.On(cmd.Flags(), &force, "force", "f", "remove the context even if it is in use")
 	return noun.Remove[contexts.Store]{
 		Connect: storeOf(env),
 		Remove: func(_ context.Context, store contexts.Store, name string) ([]string, error) {
@@ -84,7 +84,7 @@ func remove(store contexts.Store, name string, force bool) error {
 	}
 	if name == current && name != contexts.Default {
 		if !force {
-			return fmt.Errorf("context %q is the current one: use another first, or add --force", name)
+			return fmt.Errorf("context %q is the current context: switch to another context first, or use --force", name)
 		}
 		if err := store.Use(contexts.Default); err != nil {
 			return err

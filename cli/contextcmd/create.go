@@ -24,7 +24,7 @@ type edits struct {
 
 func (e *edits) addFlags(env *command.Env, fs *pflag.FlagSet) {
 	file := flags.Kind[string]{Name: "file", Parse: func(path string) (string, error) { return readFile(env, path) }}
-	flags.Var(fs, "description", "", "what the context is for", flags.Text, func(s string) { e.description = &s })
+	flags.Var(fs, "description", "", "description of the context", flags.Text, func(s string) { e.description = &s })
 	addEndpointFlag(fs, &e.hosts, "tcp://HOST[:PORT] of a manager, or a single unix:// or ssh:// host")
 	flags.Var(fs, "ca", "", "root certificate of the cluster, for tcp://", file, flags.Into(&e.ca))
 	flags.Var(fs, "token-file", "", "file with a user's token, or - for standard input", file, flags.Into(&e.credential.Token))
@@ -69,11 +69,11 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 	var e edits
 	cmd := &cobra.Command{
 		Use:   "create [OPTIONS] CONTEXT",
-		Short: "Create a context from its parts",
+		Short: "Create a context",
 		Args:  command.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(e.hosts) == 0 {
-				return command.Misusef("--endpoint is required: say where the cluster is")
+				return command.Misusef("--endpoint is required: specify the cluster's address")
 			}
 			c := contexts.Context{Name: args[0]}
 			if err := e.apply(&c); err != nil {
@@ -102,7 +102,7 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:               "update [OPTIONS] CONTEXT",
-		Short:             "Change a context",
+		Short:             "Update a context",
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, Names),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -120,8 +120,8 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 		},
 	}
 	e.addFlags(env, cmd.Flags())
-	flags.On(cmd.Flags(), &parts.ca, "refresh-ca", "", "take the cluster's present root certificate, after a rotation")
-	flags.On(cmd.Flags(), &parts.hosts, "refresh-endpoints", "", "take the addresses of the cluster's present managers")
+	flags.On(cmd.Flags(), &parts.ca, "refresh-ca", "", "fetch the cluster's current root certificate, after a rotation")
+	flags.On(cmd.Flags(), &parts.hosts, "refresh-endpoints", "", "fetch the addresses of the cluster's current managers")
 	return cmd
 }
 
@@ -132,7 +132,7 @@ func refresh(ctx context.Context, env *command.Env, c *contexts.Context, parts c
 		return nil
 	}
 	if !c.IsTCP() {
-		return command.Misusef("context %s leads to %s: only one with tcp:// hosts can be refreshed", c.Name, c.Hosts[0])
+		return command.Misusef("context %s points to %s: only a context with tcp:// hosts can be refreshed", c.Name, c.Hosts[0])
 	}
 	conn, err := command.Connect(ctx, env, *c)
 	if err != nil {

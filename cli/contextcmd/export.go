@@ -34,9 +34,9 @@ func newExportCommand(env *command.Env) *cobra.Command {
 	var o exportOptions
 	cmd := &cobra.Command{
 		Use:   "export [OPTIONS] CONTEXT [FILE|-]",
-		Short: "Write a context to a file, or make one for a user",
+		Short: "Export a context to a file, or create one for a user",
 		Long: "Write a context with its credential to a new file, CONTEXT.mustercontext by default, or to standard output (-). " +
-			"With --user or --oidc, a new context is made for the cluster that this command talks to, and is not stored here.",
+			"With --user or --oidc, export a new context for the cluster that this command connects to, without storing it locally.",
 		Args:              cobra.MatchAll(command.MinArgs(1), command.MaxArgs(2)),
 		ValidArgsFunction: command.Complete(env, 1, Names),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -51,9 +51,9 @@ func newExportCommand(env *command.Env) *cobra.Command {
 		},
 	}
 	fs := cmd.Flags()
-	flags.Var(fs, "user", "", "make a context with a new token of this user", flags.Name, flags.Into(&o.user))
-	flags.Default(flags.Var(fs, "ttl", "", "how long the new token is valid", flags.AtLeast(time.Second), flags.Into(&o.ttl)), "720h")
-	flags.On(fs, &o.oidc, "oidc", "", `make a context without a credential, for "muster auth login"`)
+	flags.Var(fs, "user", "", "create a context with a new token for this user", flags.Name, flags.Into(&o.user))
+	flags.Default(flags.Var(fs, "ttl", "", "validity period of the new token", flags.AtLeast(time.Second), flags.Into(&o.ttl)), "720h")
+	flags.On(fs, &o.oidc, "oidc", "", `create a context without a credential, for "muster auth login"`)
 	addEndpointFlag(fs, &o.hosts, "tcp://HOST[:PORT] to put into a new context instead of the managers' addresses")
 	return cmd
 }
@@ -63,9 +63,9 @@ func (o exportOptions) check() error {
 	case o.user != "" && o.oidc:
 		return command.Misusef("--user and --oidc cannot be used together")
 	case o.user == "" && o.ttl != nil:
-		return command.Misusef("--ttl needs --user")
+		return command.Misusef("--ttl requires --user")
 	case o.user == "" && !o.oidc && len(o.hosts) > 0:
-		return command.Misusef("--endpoint needs --user or --oidc")
+		return command.Misusef("--endpoint requires --user or --oidc")
 	}
 	return nil
 }
@@ -77,7 +77,7 @@ func writeNew(env *command.Env, path string, write func(io.Writer) error) error 
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("%s exists: name another file, or remove it", path)
+		return fmt.Errorf("%s already exists: specify another file, or remove it", path)
 	}
 	if err != nil {
 		return err
@@ -135,7 +135,7 @@ func (o exportOptions) find(ctx context.Context, env *command.Env, name string) 
 func newImportCommand(env *command.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:               "import CONTEXT FILE|-",
-		Short:             "Store a context that was exported",
+		Short:             "Import an exported context",
 		Args:              command.ExactArgs(2),
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
 		RunE: func(_ *cobra.Command, args []string) error {

@@ -41,18 +41,18 @@ func NewCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dashboard [OPTIONS]",
 		Short: "Open the web dashboard",
-		Long: "Print a link that signs in to the web dashboard once, and open it in a browser.\n\n" +
-			"If the daemon of this machine runs with --dashboard-addr, the link leads there. " +
+		Long: "Print a one-time sign-in link for the web dashboard, and open it in a browser.\n\n" +
+			"If the local daemon runs with --dashboard-addr, the link points to that address. " +
 			"Otherwise, or with --listen, this command serves the dashboard until it is interrupted.",
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), env, opts) },
 	}
 	set := cmd.Flags()
 	role := flags.Kind[session.Role]{Name: "string", Parse: session.ParseRole}
-	flags.Default(flags.Var(set, "role", "", "what the session may do: viewer, operator or admin", role, flags.Into(&opts.role)), opts.role.String())
+	flags.Default(flags.Var(set, "role", "", "role of the session: viewer, operator or admin", role, flags.Into(&opts.role)), opts.role.String())
 	loopback := flags.Kind[netip.AddrPort]{Name: "address", Parse: parseLoopback}
-	flags.Default(flags.Var(set, "listen", "", "loopback address to serve on; port 0 is any free one", loopback, flags.Into(&opts.listen)), defaultAddr)
-	flags.On(set, &opts.noOpen, "no-open", "", "do not start a browser")
+	flags.Default(flags.Var(set, "listen", "", "loopback address to serve on; port 0 selects a free port", loopback, flags.Into(&opts.listen)), defaultAddr)
+	flags.On(set, &opts.noOpen, "no-open", "", "do not open a browser")
 	command.CompleteFlag(cmd, "role", session.Roles()...)
 	return cmd
 }
@@ -60,7 +60,7 @@ func NewCommand(env *command.Env) *cobra.Command {
 func parseLoopback(s string) (netip.AddrPort, error) {
 	addr, err := netip.ParseAddrPort(s)
 	if err != nil || !addr.Addr().IsLoopback() {
-		return addr, errors.New("must be a loopback address such as " + defaultAddr + `; "muster daemon --dashboard-addr" serves other machines`)
+		return addr, errors.New("must be a loopback address such as " + defaultAddr + `; "muster daemon --dashboard-addr" serves other hosts`)
 	}
 	return addr, nil
 }
@@ -100,7 +100,7 @@ func serveHere(ctx context.Context, env *command.Env, opts options) error {
 // present prints a link, and opens it if there is a desktop and the output is a terminal.
 func present(ctx context.Context, env *command.Env, link *nodepb.CreateDashboardLinkResponse, opts options) {
 	fmt.Fprintln(env.Out, link.GetUrl())
-	fmt.Fprintf(env.Err, "The link signs in as %s, once, within %.0f minutes.\n", opts.role, session.TokenLifetime.Minutes())
+	fmt.Fprintf(env.Err, "The link signs in as %s, can be used once, and expires in %.0f minutes.\n", opts.role, session.TokenLifetime.Minutes())
 	if link.GetFingerprint() != "" {
 		fmt.Fprintf(env.Err, "The certificate is self-signed; its SHA-256 fingerprint is %s.\n", link.GetFingerprint())
 	}

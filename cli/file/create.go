@@ -38,11 +38,11 @@ func (g group) newCreateCommand() *cobra.Command {
 		}
 		f.Labels[kv[0]] = kv[1]
 	}))
-	flags.Var(cmd.Flags(), "template-driver", "", "fill in templates in the content for each task: "+docker.TemplateDriver,
+	flags.Var(cmd.Flags(), "template-driver", "", "template driver that expands the content for each task: "+docker.TemplateDriver,
 		flags.OneOf([]string{docker.TemplateDriver}, map[string]bool{docker.TemplateDriver: true}), flags.Into(&f.Template))
 	command.CompleteFlag(cmd, "template-driver", docker.TemplateDriver)
 	if g.kind == file.Secret {
-		flags.Var(cmd.Flags(), "driver", "d", "plugin that is asked for the content for each task, instead of FILE", flags.Name, flags.Into(&f.Driver))
+		flags.Var(cmd.Flags(), "driver", "d", "plugin that provides the content for each task, instead of FILE", flags.Name, flags.Into(&f.Driver))
 	}
 	return cmd
 }

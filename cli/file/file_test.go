@@ -108,7 +108,7 @@ func TestCreateAndUpdate(t *testing.T) {
 	}
 	r = d.Run(t, "config", "update", "nginx.conf", path)
 	update := &controlpb.UpdateFileRequest{Kind: config, File: "nginx.conf", Content: []byte("from a file\n")}
-	if diff := cmp.Diff(update, m.updated, protocmp.Transform()); diff != "" || r.Out != "nginx.conf\n" || r.Err != "revision 2 goes to the tasks of web, zoo\n" {
+	if diff := cmp.Diff(update, m.updated, protocmp.Transform()); diff != "" || r.Out != "nginx.conf\n" || r.Err != "rolling out revision 2 to the tasks of web, zoo\n" {
 		t.Errorf("%+v (-want +got):\n%s", r, diff)
 	}
 }
@@ -116,12 +116,12 @@ func TestCreateAndUpdate(t *testing.T) {
 // TestMisuse checks that usage errors are detected before any RPC and do not reveal the content.
 func TestMisuse(t *testing.T) {
 	for line, want := range map[string]string{
-		"secret create key":            `"muster secret create" needs 2 arguments`,
+		"secret create key":            `"muster secret create" requires 2 arguments`,
 		"secret create a/b -":          `secret name "a/b": use 1 to 64 letters`,
 		"secret create key -":          "secret key is too large: at most 500 KiB are allowed",
 		"secret update key /no/such":   "read the secret: open /no/such: no such file or directory",
 		"config create key /":          "is a directory",
-		"secret create -d vault key -": "secret key gets its content from driver vault: it cannot be given one",
+		"secret create -d vault key -": "secret key gets its content from driver vault: content cannot be specified",
 	} {
 		r := clitest.Nobody().RunWith(t, strings.Repeat("s3cret", 100<<10), strings.Fields(line)...)
 		if r.Status == command.ExitOK || !strings.Contains(r.Err, want) || strings.Count(r.Err, "\n") != 1 || strings.Contains(r.Err, "s3cret") {

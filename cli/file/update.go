@@ -19,16 +19,16 @@ func (g group) newUpdateCommand() *cobra.Command {
 	var noRoll bool
 	cmd := &cobra.Command{
 		Use:   "update [OPTIONS] " + g.value + " FILE|-",
-		Short: "Give a " + g.word + " another content",
-		Long: "Give a " + g.word + " another content. The services that have it are updated to that as by \"service update\"; this does not wait for them.\n" +
-			"\"service rollback\" goes back to the content before.",
+		Short: "Update the content of a " + g.word,
+		Long: "Update the content of a " + g.word + ". Services that use it are updated as with \"service update\"; this command does not wait for them.\n" +
+			"\"service rollback\" restores the previous content.",
 		Args:              command.ExactArgs(2),
 		ValidArgsFunction: completeContent(g.complete(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return g.runUpdate(cmd.Context(), args[0], args[1], noRoll)
 		},
 	}
-	flags.On(cmd.Flags(), &noRoll, "no-roll", "", "leave the tasks that there are: only new ones get it")
+	flags.On(cmd.Flags(), &noRoll, "no-roll", "", "do not replace existing tasks; only new tasks get the new content")
 	return cmd
 }
 
@@ -61,7 +61,7 @@ func (g group) runUpdate(ctx context.Context, name, path string, noRoll bool) er
 		}
 	}
 	if len(rolling) > 0 && !noRoll {
-		fmt.Fprintf(g.env.Err, "revision %d goes to the tasks of %s\n", present, strings.Join(rolling, ", "))
+		fmt.Fprintf(g.env.Err, "rolling out revision %d to the tasks of %s\n", present, strings.Join(rolling, ", "))
 	}
 	return nil
 }

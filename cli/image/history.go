@@ -26,14 +26,14 @@ const commandWidth = 45
 func newHistoryCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "history [OPTIONS] IMAGE",
-		Short:             "Show the steps that built an image",
-		Long:              "Show the steps that built an image, the last one first. Sizes are those of the layers as they are stored, not unpacked.",
+		Short:             "Show the history of an image",
+		Long:              "Show the build steps of an image, newest first. Layer sizes are as stored, not unpacked.",
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, imageNames),
 	}
 	var readable, noTrunc bool
-	cmd.Flags().BoolVar(&readable, "human", true, "round sizes and times")
-	flags.On(cmd.Flags(), &noTrunc, "no-trunc", "", "do not shorten output")
+	cmd.Flags().BoolVar(&readable, "human", true, "print sizes and dates in human-readable format")
+	flags.On(cmd.Flags(), &noTrunc, "no-trunc", "", "do not truncate output")
 	return noun.List[controlpb.ImageServiceClient, dockerimage.HistoryResponseItem]{
 		Connect: env.Images,
 		Table:   historyTable,

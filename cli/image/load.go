@@ -23,8 +23,8 @@ func newLoadCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "load [OPTIONS] [FILE|-]",
 		Short: "Load images from a tar archive",
-		Long: "Load images into this node from a tar archive, as \"docker save\" or OCI tools write it.\n" +
-			"Other nodes fetch them from here when a task needs them.",
+		Long: "Load images into this node from a tar archive, as written by \"docker save\" or OCI tools.\n" +
+			"Other nodes fetch them from this node when a task needs them.",
 		Args: command.MaxArgs(1),
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			return nil, cobra.ShellCompDirectiveDefault // a file
@@ -32,7 +32,7 @@ func newLoadCommand(env *command.Env) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
 				if opts.input != "" && opts.input != args[0] {
-					return command.Misusef("--input %q and the argument %q name two files", opts.input, args[0])
+					return command.Misusef("--input %q and the argument %q specify different files", opts.input, args[0])
 				}
 				opts.input = args[0]
 			}
@@ -54,7 +54,7 @@ func runLoad(ctx context.Context, env *command.Env, opts loadOptions) error {
 		defer f.Close()
 		in = f
 	} else if f, ok := in.(*os.File); ok && isTerminal(f) {
-		return command.Misusef("standard input is a terminal: name a file, or pipe one in")
+		return command.Misusef("standard input is a terminal: specify a file, or pipe one in")
 	}
 	node, err := env.Images()
 	if err != nil {
@@ -84,7 +84,7 @@ func open(path string) (*os.File, error) {
 	}
 	if info, err := f.Stat(); err == nil && info.IsDir() {
 		_ = f.Close()
-		return nil, command.Misusef("load image: %s is a directory: name a tar archive, such as \"docker save\" writes", path)
+		return nil, command.Misusef("load image: %s is a directory: specify a tar archive, such as the output of \"docker save\"", path)
 	}
 	return f, nil
 }

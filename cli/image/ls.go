@@ -24,14 +24,14 @@ func newListCommand(env *command.Env) *cobra.Command {
 		Use:     "ls [OPTIONS] [PATTERN]",
 		Aliases: []string{"list"},
 		Short:   "List the images on this node",
-		Long: "List the images on this node: all, or those whose REPOSITORY[:TAG] the pattern fits,\n" +
-			"in which * ? and [a-z] stand for others, as in 'nginx:1.*'.",
+		Long: "List the images on this node, optionally only those whose REPOSITORY[:TAG] matches PATTERN.\n" +
+			"The pattern supports the wildcards *, ? and [a-z], as in 'nginx:1.*'.",
 		Args:              command.MaxArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, imageNames),
 	}
 	var digests, noTrunc bool
 	flags.On(cmd.Flags(), &digests, "digests", "", "show digests")
-	flags.On(cmd.Flags(), &noTrunc, "no-trunc", "", "do not shorten output")
+	flags.On(cmd.Flags(), &noTrunc, "no-trunc", "", "do not truncate output")
 	return noun.List[controlpb.ImageServiceClient, *controlpb.LocalImage]{
 		Connect: env.Images,
 		Table:   func() render.Table { return listTable(digests) },

@@ -21,7 +21,7 @@ func newPullCommand(env *command.Env) *cobra.Command {
 	var opts pullOptions
 	cmd := &cobra.Command{
 		Use:               "pull [OPTIONS] NAME[:TAG|@DIGEST]",
-		Short:             "Fetch an image from its registry or from another node",
+		Short:             "Download an image from a registry or another node",
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, imageNames),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -17,7 +17,7 @@ func newPushCommand(env *command.Env) *cobra.Command {
 	r, quiet := &controlpb.PushImageRequest{}, false
 	cmd := &cobra.Command{
 		Use:               "push [OPTIONS] NAME[:TAG]",
-		Short:             "Send an image to its registry",
+		Short:             "Upload an image to a registry",
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, imageNames),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -16,8 +16,8 @@ func newSaveCommand(env *command.Env) *cobra.Command {
 	output := "-"
 	cmd := &cobra.Command{
 		Use:               "save [OPTIONS] IMAGE [IMAGE...]",
-		Short:             "Write images as a tar archive",
-		Long:              "Write images of this node as a tar archive that muster, Docker and OCI tools can load. A name without a tag stands for all of its tags.",
+		Short:             "Save images to a tar archive",
+		Long:              "Save images on this node to a tar archive that muster, Docker and OCI tools can load. A name without a tag selects all of its tags.",
 		Args:              command.MinArgs(1),
 		ValidArgsFunction: command.Complete(env, 0, imageNames),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -10,8 +10,8 @@ import (
 func newTagCommand(env *command.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:               "tag IMAGE NAME[:TAG]",
-		Short:             "Give an image a further name",
-		Long:              "Give an image on this node a further name. If this node is a manager, services can use the name without a registry.",
+		Short:             "Create a tag that refers to an image",
+		Long:              "Create a tag that refers to an image on this node. If this node is a manager, services can use the new name without a registry.",
 		Args:              command.ExactArgs(2),
 		ValidArgsFunction: command.Complete(env, 2, imageNames),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -69,10 +69,10 @@ func TestManagersThatFallSilent(t *testing.T) {
 				p := &logprint.Printer{Out: &out, Err: &warned, Options: logprint.Options{Raw: true}}
 				began := time.Now()
 				err := Copy(t.Context(), &silentLogs{after: tt.after}, p, &controlpb.SubscribeLogsRequest{Options: &logspb.LogOptions{Follow: tt.follow}})
-				if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "sent nothing for 10s") || time.Since(began) > tt.took {
+				if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "no data received from the managers for 10s") || time.Since(began) > tt.took {
 					t.Errorf("ended after %v with %v", time.Since(began), err)
 				}
-				if tt.follow && !strings.Contains(warned.String(), "warning: the managers have sent nothing for 10s, asking again\n") {
+				if tt.follow && !strings.Contains(warned.String(), "warning: no data received from the managers for 10s, retrying\n") {
 					t.Errorf("warned %q", warned.String())
 				}
 				if got := strings.Count(out.String(), "x\n"); got != tt.lines {
@@ -124,7 +124,7 @@ func TestTasksGoneWhileTheLeadChanged(t *testing.T) {
 		if err := Copy(t.Context(), &changing{}, p, &controlpb.SubscribeLogsRequest{Options: &logspb.LogOptions{Follow: true}}); err != nil {
 			t.Fatal(err)
 		}
-		if got, want := warned.String(), "muster: warning: removed while no manager was heard: their last lines may be missing: tasks a, c\n"; got != want {
+		if got, want := warned.String(), "muster: warning: the last log lines may be missing for tasks that were removed while no manager was reachable: a, c\n"; got != want {
 			t.Errorf("warned %q, want %q", got, want)
 		}
 	})

@@ -12,9 +12,9 @@ func newConnectCommand(env *command.Env) *cobra.Command {
 	r := new(controlpb.ConnectTaskRequest)
 	cmd := &cobra.Command{
 		Use:   "connect [OPTIONS] NETWORK TASK",
-		Short: "Let a running task into a network",
-		Long: "Let a running task into an attachable network, without replacing it. That holds for this task alone: " +
-			"whoever takes its place is not in the network. For all tasks of a service, now and later: muster service update --network-add",
+		Short: "Connect a running task to a network",
+		Long: "Connect a running task to an attachable network without replacing the task. This applies only to that task: " +
+			"its replacement is not connected. To connect all current and future tasks of a service, use \"muster service update --network-add\".",
 		Args:              command.ExactArgs(2),
 		ValidArgsFunction: command.Complete(env, 1, command.NetworkNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -28,8 +28,8 @@ func newConnectCommand(env *command.Env) *cobra.Command {
 		},
 	}
 	fs := cmd.Flags()
-	flags.Repeatable(flags.Var(fs, "alias", "", "further name of the task's service in the network", flags.Name, flags.Append(&r.Aliases)))
-	flags.Var(fs, "ip", "", "IPv4 address of the task there (default a free one)", flags.IP, flags.Append(&r.Addresses))
-	flags.Var(fs, "ip6", "", "IPv6 address of the task there (default a free one)", flags.IP, flags.Append(&r.Addresses))
+	flags.Repeatable(flags.Var(fs, "alias", "", "add a network-scoped alias for the task's service", flags.Name, flags.Append(&r.Aliases)))
+	flags.Var(fs, "ip", "", "IPv4 address of the task on the network (default a free address)", flags.IP, flags.Append(&r.Addresses))
+	flags.Var(fs, "ip6", "", "IPv6 address of the task on the network (default a free address)", flags.IP, flags.Append(&r.Addresses))
 	return cmd
 }

@@ -24,7 +24,7 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create [OPTIONS] NETWORK",
 		Short: "Create a network",
-		Long:  "Create a network. Services that name it reach each other there by name; all others do not reach them.",
+		Long:  "Create a network. Services attached to it can reach each other by name; other services cannot reach them.",
 		Args:  command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s.Name = args[0]
@@ -34,26 +34,26 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 		},
 	}
 	fs := cmd.Flags()
-	flags.Repeatable(flags.Var(fs, "subnet", "", "subnet such as 10.1.0.0/24, at most one of IPv4 and one of IPv6 (default one of the cluster's choice)", flags.Subnet, flags.Append(&asked.prefixes)))
-	flags.Repeatable(flags.Var(fs, "ip-range", "", "part of a subnet from which addresses are given", flags.Subnet, flags.Append(&asked.ranges)))
-	flags.Repeatable(flags.Var(fs, "gateway", "", "address of a subnet that nobody is given; the way out is another", flags.IP, func(ip string) {
+	flags.Repeatable(flags.Var(fs, "subnet", "", "subnet in CIDR format, such as 10.1.0.0/24; at most one IPv4 and one IPv6 subnet (default allocated automatically)", flags.Subnet, flags.Append(&asked.prefixes)))
+	flags.Repeatable(flags.Var(fs, "ip-range", "", "allocate addresses from this sub-range of a subnet", flags.Subnet, flags.Append(&asked.ranges)))
+	flags.Repeatable(flags.Var(fs, "gateway", "", "gateway address to reserve in a subnet; outbound traffic does not use it", flags.IP, func(ip string) {
 		asked.reserve("gateway", ip, docker.Gateway, ip)
 	}))
-	flags.Repeatable(flags.Var(fs, "aux-address", "", "address of a subnet that nobody is given: NAME=IP", reservation, func(r [2]string) {
+	flags.Repeatable(flags.Var(fs, "aux-address", "", "auxiliary address to reserve in a subnet: NAME=IP", reservation, func(r [2]string) {
 		asked.reserve("aux-address", r[0]+"="+r[1], r[0], r[1])
 	}))
-	flags.Default(flags.Switch(fs, "ipv4", "", "give IPv4 addresses", func(on bool) { s.Ipv4 = &on }), "true")
-	flags.On(fs, &s.Ipv6, "ipv6", "", "give IPv6 addresses; a subnet of IPv6, or --ingress, implies it")
-	flags.On(fs, &s.Attachable, "attachable", "", "let running tasks in one by one: muster network connect")
-	flags.On(fs, &s.Ingress, "ingress", "", "published ports lead into it, in place of the one that was removed")
-	flags.On(fs, &s.Internal, "internal", "", "no way out: its tasks reach each other alone")
+	flags.Default(flags.Switch(fs, "ipv4", "", "enable IPv4 address assignment", func(on bool) { s.Ipv4 = &on }), "true")
+	flags.On(fs, &s.Ipv6, "ipv6", "", "enable IPv6 address assignment; implied by an IPv6 subnet or --ingress")
+	flags.On(fs, &s.Attachable, "attachable", "", "allow attaching running tasks with \"muster network connect\"")
+	flags.On(fs, &s.Ingress, "ingress", "", "create the ingress network for published ports, to replace a removed one")
+	flags.On(fs, &s.Internal, "internal", "", "restrict external access: tasks can only reach each other")
 	flags.Repeatable(flags.Var(fs, "label", "", "network label", flags.Label, func(kv [2]string) {
 		if s.Labels == nil {
 			s.Labels = make(map[string]string)
 		}
 		s.Labels[kv[0]] = kv[1]
 	}))
-	flags.Repeatable(flags.Var(fs, "opt", "o", "option: NAME[=VALUE]; there is "+network.OptionNames(), flags.Label, func(kv [2]string) {
+	flags.Repeatable(flags.Var(fs, "opt", "o", "driver option as NAME[=VALUE]; supported: "+network.OptionNames(), flags.Label, func(kv [2]string) {
 		if s.Options == nil {
 			s.Options = make(map[string]string)
 		}
@@ -62,9 +62,9 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 		}
 		s.Options[kv[0]] = kv[1]
 	}))
-	flags.Default(flags.Var(fs, "driver", "d", "overlay, over all nodes, or bridge, on each node for itself", driver, flags.Into(&s.Local)), docker.DriverOverlay)
-	flags.Default(flags.Var(fs, "ipam-driver", "", "who gives addresses: the cluster", ipamDriver, func(string) {}), "default")
-	flags.Default(flags.Var(fs, "scope", "", "how far it reaches: swarm with overlay, local with bridge (default by the driver)", scope, flags.Into(&asked.scope)), "")
+	flags.Default(flags.Var(fs, "driver", "d", "network driver: overlay (spans all nodes) or bridge (local to each node)", driver, flags.Into(&s.Local)), docker.DriverOverlay)
+	flags.Default(flags.Var(fs, "ipam-driver", "", "IP address management driver; the cluster assigns all addresses", ipamDriver, func(string) {}), "default")
+	flags.Default(flags.Var(fs, "scope", "", "network scope: swarm for overlay, local for bridge (default set by the driver)", scope, flags.Into(&asked.scope)), "")
 	return cmd
 }
 
@@ -97,9 +97,9 @@ var (
 		case docker.DriverOverlay, docker.DriverBridge:
 			return s == docker.DriverBridge, nil
 		case network.Host, network.None, "null":
-			return false, command.Misusef("must be overlay or bridge; the networks host and none are there from the start")
+			return false, command.Misusef("must be overlay or bridge; the networks host and none are predefined")
 		case "macvlan", "ipvlan":
-			return false, command.Misusef("must be overlay or bridge; %s is a driver of Docker's that muster does not have yet", s)
+			return false, command.Misusef("must be overlay or bridge; %s is a Docker driver that muster does not support yet", s)
 		}
 		return false, command.Misusef("must be overlay or bridge")
 	}}
@@ -150,7 +150,7 @@ func (s *subnets) specs() ([]*clusterpb.SubnetSpec, error) {
 				return list[i], nil
 			}
 		}
-		return nil, command.Misusef("--%s %q: is in no --subnet", flag, value)
+		return nil, command.Misusef("--%s %q: is not in any --subnet", flag, value)
 	}
 	for _, r := range s.ranges {
 		subnet, err := in("ip-range", r.String(), r.Addr())
@@ -158,7 +158,7 @@ func (s *subnets) specs() ([]*clusterpb.SubnetSpec, error) {
 			return nil, err
 		}
 		if subnet.GetRange() != "" {
-			return nil, command.Misusef("--ip-range %q: %s has the range %s already", r, subnet.GetSubnet(), subnet.GetRange())
+			return nil, command.Misusef("--ip-range %q: %s already has the range %s", r, subnet.GetSubnet(), subnet.GetRange())
 		}
 		subnet.Range = r.String()
 	}
@@ -169,7 +169,7 @@ func (s *subnets) specs() ([]*clusterpb.SubnetSpec, error) {
 		}
 		for addr, name := range subnet.GetReserved() {
 			if name == r.name || addr == r.addr.String() {
-				return nil, command.Misusef("--%s %q: %s of %s is %s already", r.flag, r.value, name, subnet.GetSubnet(), addr)
+				return nil, command.Misusef("--%s %q: %s of %s is already %s", r.flag, r.value, name, subnet.GetSubnet(), addr)
 			}
 		}
 		if subnet.Reserved == nil {

@@ -12,9 +12,9 @@ func newDisconnectCommand(env *command.Env) *cobra.Command {
 	r := new(controlpb.DisconnectTaskRequest)
 	cmd := &cobra.Command{
 		Use:   "disconnect [OPTIONS] NETWORK TASK",
-		Short: "Take a running task out of a network",
-		Long: "Take a running task out of a network, without replacing it. Its connections there end. " +
-			"For all tasks of a service, now and later: muster service update --network-rm",
+		Short: "Disconnect a running task from a network",
+		Long: "Disconnect a running task from a network without replacing the task. Its connections on that network are closed. " +
+			"To disconnect all current and future tasks of a service, use \"muster service update --network-rm\".",
 		Args:              command.ExactArgs(2),
 		ValidArgsFunction: command.Complete(env, 1, command.NetworkNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -27,6 +27,6 @@ func newDisconnectCommand(env *command.Env) *cobra.Command {
 			return err
 		},
 	}
-	flags.On(cmd.Flags(), &r.Force, "force", "f", "also out of a network that the task's service names")
+	flags.On(cmd.Flags(), &r.Force, "force", "f", "disconnect even from a network in the spec of the task's service")
 	return cmd
 }

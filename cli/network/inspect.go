@@ -23,7 +23,7 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 		ValidArgsFunction: command.Complete(env, 0, command.NetworkNames),
 	}
 	var verbose bool
-	flags.On(cmd.Flags(), &verbose, "verbose", "v", "show the services and tasks in a network, with their addresses; --pretty always does")
+	flags.On(cmd.Flags(), &verbose, "verbose", "v", "show the services and tasks in a network, with their addresses; implied by --pretty")
 	return inspector(env, &verbose).Command(env, cmd)
 }
 

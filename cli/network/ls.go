@@ -29,7 +29,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 		Args:    command.NoArgs,
 	}
 	var noTrunc bool
-	flags.On(cmd.Flags(), &noTrunc, "no-trunc", "", "do not shorten output")
+	flags.On(cmd.Flags(), &noTrunc, "no-trunc", "", "do not truncate output")
 	return noun.List[controlpb.NetworkServiceClient, *controlpb.NetworkView]{
 		Connect: command.Client(env, controlpb.NewNetworkServiceClient),
 		Table:   table,

@@ -21,11 +21,11 @@ import (
 func newPruneCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "prune [OPTIONS]",
-		Short: "Remove all networks that no service uses",
+		Short: "Remove all unused networks",
 		Args:  command.NoArgs,
 	}
 	var force bool
-	flags.On(cmd.Flags(), &force, "force", "f", "do not ask")
+	flags.On(cmd.Flags(), &force, "force", "f", "do not prompt for confirmation")
 	selection := render.PruneFlag(cmd.Flags(), "label", "label!", "until")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		fits, err := filter.Prune(selection, env.Now())

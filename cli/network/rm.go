@@ -23,12 +23,12 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 		ValidArgsFunction: command.Complete(env, 0, command.NetworkNames),
 	}
 	var force bool
-	flags.On(cmd.Flags(), &force, "force", "f", "do not fail for a network that is not there")
+	flags.On(cmd.Flags(), &force, "force", "f", "do not fail if the network does not exist")
 	return noun.Remove[controlpb.NetworkServiceClient]{
 		Connect: command.Client(env, controlpb.NewNetworkServiceClient),
 		Remove: func(ctx context.Context, networks controlpb.NetworkServiceClient, name string) ([]string, error) {
 			if n, err := networks.GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: name}); err == nil && n.GetNetwork().GetId() == network.Ingress {
-				fmt.Fprintf(env.Err, "Published ports lead into network %s. Without it none can be published, until there is another:\n"+
+				fmt.Fprintf(env.Err, "Network %s is the ingress network. Ports cannot be published until you create a new one:\n"+
 					"  muster network create --ingress %[1]s\n", command.Printable(name))
 				if !env.Confirmed(ctx, "Remove it?") {
 					return nil, fmt.Errorf("network %s was not removed", name)

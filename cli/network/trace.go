@@ -16,10 +16,10 @@ func newTraceCommand(env *command.Env) *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
 		Use:   "trace [OPTIONS] SERVICE|TASK NAME|ADDRESS:PORT[/PROTOCOL]",
-		Short: "Find out why a task reaches something, or does not",
-		Long: "Look up a name as a task does, connect from within the task, and ask the nodes at both ends what is in the way: " +
-			"networks that are not shared, tasks that take no connections or do not listen, tunnels, firewalls. Of a service it is the first task that runs. " +
-			"The exit status is 1, and the last line says why, if there is no answer, or not from all tasks behind the name.",
+		Short: "Diagnose connectivity from a task to a name or address",
+		Long: "Resolve a name as the task does, connect from inside the task, and check the nodes at both ends for problems: " +
+			"no shared network, tasks that are not accepting connections or not listening, tunnels and firewalls. For a service, the first running task is used. " +
+			"If the target, or any task behind the name, does not respond, the exit status is 1 and the last line gives the reason.",
 		Args: command.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return runTrace(cmd.Context(), env, args[0], args[1], format)

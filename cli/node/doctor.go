@@ -16,11 +16,11 @@ func newDoctorCommand(env *command.Env) *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
 		Use:   "doctor [OPTIONS]",
-		Short: "Find out what is wrong with this node and its network",
-		Long: "Compare the network state in this node's kernel with the desired state and list the differences that are " +
-			"still there a second later; the daemon repairs them by itself, so one that stays is a fault. Then ask other nodes and their tasks for an answer, through " +
-			"the tunnel and with packets of full size, look up a name in tasks of this node, and look for firewall rules of others that drop what muster forwards. " +
-			"The exit status is 1 if anything is wrong.",
+		Short: "Diagnose problems with this node and its network",
+		Long: "Compare the network state in this node's kernel with the desired state and list the differences that " +
+			"persist after one second; the daemon repairs differences automatically, so a persistent one is a fault. Then probe other nodes and their tasks through " +
+			"the tunnel and with full-size packets, test DNS resolution in this node's tasks, and check for third-party firewall rules that drop traffic forwarded by muster. " +
+			"The exit status is 1 if a problem is found.",
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runDoctor(cmd.Context(), env, format)
@@ -49,7 +49,7 @@ func runDoctor(ctx context.Context, env *command.Env, format string) error {
 		return err
 	}
 	if n, m := len(r.GetDifferences()), len(r.GetFindings()); n+m > 0 {
-		return fmt.Errorf("%d differences from what should be, %d other findings", n, m)
+		return fmt.Errorf("%d differences from the desired state, %d other findings", n, m)
 	}
 	return nil
 }
@@ -67,7 +67,7 @@ func showDiagnosis(env *command.Env, r *nodepb.DiagnoseResponse, format string) 
 	}
 	fmt.Fprintf(env.Out, "applied index %d, repairs so far %d\n", r.GetAppliedIndex(), r.GetRepairs())
 	if len(lines) == 0 {
-		fmt.Fprintln(env.Out, "Everything is as it should be.")
+		fmt.Fprintln(env.Out, "No problems found.")
 	}
 	return nil
 }

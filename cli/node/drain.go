@@ -86,7 +86,7 @@ func waitsFor(ctx context.Context, tasks controlpb.TaskServiceClient, names task
 	for _, t := range all {
 		name, reason := names.Task(t), t.GetStatus().GetErr()
 		if t.GetNodeId() == "" && slots[name] && reason != "" && !lifecycle.Ended(t.GetStatus().GetState()) {
-			waits = append(waits, fmt.Sprintf("; %s waits: %s", name, reason))
+			waits = append(waits, fmt.Sprintf("; %s is pending: %s", name, reason))
 		}
 	}
 	if len(waits) == 0 {
@@ -99,7 +99,7 @@ func waitsFor(ctx context.Context, tasks controlpb.TaskServiceClient, names task
 	return waits[0], nil
 }
 
-var errDrainTimeout = errors.New("drain not over in time")
+var errDrainTimeout = errors.New("drain timed out")
 
 func drainEnded(cause error, limit time.Duration, waits string) error {
 	if errors.Is(cause, errDrainTimeout) {

@@ -57,8 +57,8 @@ func TestWaitEmpty(t *testing.T) {
 		"stuck":  {stuck: true, status: command.ExitTimeout, out: "draining: 2 tasks left\n", err: "not drained in 1m0s"},
 		"no place": {
 			stuck: true, waits: "no suitable node", status: command.ExitTimeout,
-			out: "draining: 2 tasks left\ndraining: 2 tasks left; web.1 waits: no suitable node\n",
-			err: "not drained in 1m0s; web.1 waits: no suitable node; the node keeps draining",
+			out: "draining: 2 tasks left\ndraining: 2 tasks left; web.1 is pending: no suitable node\n",
+			err: "not drained in 1m0s; web.1 is pending: no suitable node; the node keeps draining",
 		},
 		"interrupted": {stuck: true, interrupt: time.Second, status: command.ExitInterrupted, out: "draining: 2 tasks left\n", err: "keeps draining"},
 	}

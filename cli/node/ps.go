@@ -15,7 +15,7 @@ import (
 func newTasksCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "ps [OPTIONS] [NODE...]",
-		Short:             "List the tasks on nodes, by default on this one",
+		Short:             "List tasks on nodes (default the current node)",
 		ValidArgsFunction: command.Complete(env, 0, command.NodeNamesAndSelf),
 	}
 	return task.Command(env, cmd, func(ctx context.Context, _ grpc.ClientConnInterface, nodes []string) (*controlpb.ListTasksRequest, error) {

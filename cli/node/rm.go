@@ -17,7 +17,7 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 		Aliases: []string{"remove"},
 		Short:   "Remove nodes from the cluster",
 		Long: "Remove nodes from the cluster. Their volumes stay on their disks, and the command lists them. " +
-			`A service that needs one of them waits until that machine joins again, or until "muster volume choose" selects another copy or an empty volume.`,
+			`A service that needs one of them waits until that host rejoins, or until "muster volume choose" selects another copy or an empty volume.`,
 		Args:              command.MinArgs(1),
 		ValidArgsFunction: command.Complete(env, 0, command.NodeNames),
 	}

@@ -30,10 +30,10 @@ const (
 
 const roleExitHelp = `Exit status:
     0  all nodes have the role
-    1  refused or failed
-    2  a flag, an argument or a value is wrong; nothing was done
-    5  not done in time; the change goes on
-  130  interrupted; the change goes on`
+    1  rejected or failed
+    2  invalid flag, argument or value; nothing was changed
+    5  timed out; the change continues in the background
+  130  interrupted; the change continues in the background`
 
 // roleChange assigns a role to nodes.
 type roleChange struct {
@@ -49,17 +49,17 @@ type roleChange struct {
 func newPromoteCommand(env *command.Env) *cobra.Command {
 	return newRoleCommand(env, role.Manager, &cobra.Command{
 		Use:   "promote [OPTIONS] NODE [NODE...]",
-		Short: "Make workers managers",
-		Long:  "Make workers managers, and wait until each has the cluster's state and a vote. Their tasks keep running.",
+		Short: "Promote workers to managers",
+		Long:  "Promote workers to managers, and wait until each has replicated the cluster state and is a voting member. Their tasks keep running.",
 	})
 }
 
 func newDemoteCommand(env *command.Env) *cobra.Command {
 	return newRoleCommand(env, role.Worker, &cobra.Command{
 		Use:   "demote [OPTIONS] NODE [NODE...]",
-		Short: "Make managers workers",
-		Long: "Make managers workers, and wait until each has lost its vote and, unless it is down, deleted its copy of the cluster's state. " +
-			"Their tasks keep running. A demotion that would leave no quorum is refused.",
+		Short: "Demote managers to workers",
+		Long: "Demote managers to workers, and wait until each is no longer a voting member and, unless it is down, has deleted its copy of the cluster state. " +
+			"Their tasks keep running. A demotion that would leave no quorum is rejected.",
 	})
 }
 
@@ -68,8 +68,8 @@ func newRoleCommand(env *command.Env, to clusterpb.NodeRole, cmd *cobra.Command)
 	cmd.Long += "\n\n" + roleExitHelp
 	cmd.Args, cmd.ValidArgsFunction = command.MinArgs(1), command.Complete(env, 0, command.NodeNames)
 	cmd.RunE = func(cmd *cobra.Command, names []string) error { return c.run(cmd.Context(), names) }
-	flags.On(cmd.Flags(), &c.detach, "detach", "d", "do not wait for the change to be complete")
-	flags.Default(flags.Var(cmd.Flags(), "timeout", "", "wait at most this long for each node", flags.Limit, flags.Into(&c.timeout)), "2m")
+	flags.On(cmd.Flags(), &c.detach, "detach", "d", "do not wait for the role change to complete")
+	flags.Default(flags.Var(cmd.Flags(), "timeout", "", "maximum time to wait for each node", flags.Limit, flags.Into(&c.timeout)), "2m")
 	return cmd
 }
 
@@ -139,7 +139,7 @@ func (c roleChange) wait(ctx context.Context, id, name string) error {
 			return err
 		case waited >= c.timeout:
 			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf(
-				`node %s is not a %s after %s: %s; the change goes on, see "muster swarm health"`, name, docker.Role(c.to), c.timeout, pending)}
+				`node %s is not a %s after %s: %s; the change continues in the background, see "muster swarm health"`, name, docker.Role(c.to), c.timeout, pending)}
 		case waited >= roleQuiet && pending != told:
 			told = pending
 			fmt.Fprintln(c.env.Err, command.Printable("muster: waiting for "+name+": "+pending))
@@ -149,7 +149,7 @@ func (c roleChange) wait(ctx context.Context, id, name string) error {
 		case <-time.After(rolePoll):
 		}
 	}
-	return &command.StatusError{Status: command.ExitInterrupted, Err: errors.New("interrupted: the change of role goes on in the background")}
+	return &command.StatusError{Status: command.ExitInterrupted, Err: errors.New("interrupted: the role change continues in the background")}
 }
 
 // pending returns the step that the change is waiting for, or "" once it is complete.
@@ -160,9 +160,9 @@ func (c roleChange) pending(ctx context.Context, id string) (string, error) {
 	case c.to == role.Worker && id == c.self && call.IsOnWorker(err):
 		return "", nil
 	case err != nil:
-		return "", fmt.Errorf("the change of role was accepted, but cannot be followed: %w", err)
+		return "", fmt.Errorf("the role change was accepted, but its progress cannot be read: %w", err)
 	case role.Desired(n) != c.to:
-		return "", fmt.Errorf("the role of node %s was set back to %s meanwhile", hostname(n), docker.Role(role.Desired(n)))
+		return "", fmt.Errorf("the role of node %s was changed back to %s in the meantime", hostname(n), docker.Role(role.Desired(n)))
 	}
 	pending := role.Pending(n)
 	if message := n.GetStatus().GetMessage(); pending != "" && message != "" {

@@ -36,8 +36,8 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 	var opts updateOptions
 	cmd := &cobra.Command{
 		Use:               "update [OPTIONS] NODE",
-		Short:             "Change a node's availability, role, labels and taints",
-		Long:              "Change a node's availability, role, labels and taints, and with --wait follow a drain to its end. A change of role is always waited for.\n\n" + command.DrainExitHelp,
+		Short:             "Update a node's availability, role, labels and taints",
+		Long:              "Update a node's availability, role, labels and taints. With --wait, wait for a drain to finish. The command always waits for a role change.\n\n" + command.DrainExitHelp,
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, command.NodeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -48,21 +48,21 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 	fs := cmd.Flags()
 	flags.Var(fs, "availability", "", "active, pause (no new tasks) or drain (no tasks)", flags.Availability, flags.Into(&opts.availability))
 	command.CompleteFlag(cmd, "availability", flags.Availabilities()...)
-	flags.Var(fs, "role", "", "manager or worker, as \"node promote\" and \"node demote\"", flags.NodeRole, flags.Into(&opts.role))
+	flags.Var(fs, "role", "", "node role: manager or worker; same as \"node promote\" and \"node demote\"", flags.NodeRole, flags.Into(&opts.role))
 	command.CompleteFlag(cmd, "role", "manager", "worker")
 	flags.Repeatable(flags.Var(fs, "label-add", "", "add or replace a node label", flags.Label, flags.Append(&opts.labelAdd)))
 	flags.Repeatable(flags.Var(fs, "label-rm", "", "remove a node label by its key", flags.Name, flags.Append(&opts.labelRemove)))
-	flags.Repeatable(flags.Var(fs, "taint", "", "keep off tasks that do not tolerate it: KEY[=VALUE]:no-schedule (new ones) or KEY[=VALUE]:no-execute (all)", flags.Taint, flags.Append(&opts.taints)))
+	flags.Repeatable(flags.Var(fs, "taint", "", "add a taint, which excludes tasks that do not tolerate it: KEY[=VALUE]:no-schedule (new tasks) or KEY[=VALUE]:no-execute (all tasks)", flags.Taint, flags.Append(&opts.taints)))
 	flags.Repeatable(flags.Var(fs, "taint-rm", "", "remove a taint by its key", flags.Name, flags.Append(&opts.taintRemove)))
 	flags.On(fs, &opts.wait, "wait", "", "with --availability drain, wait until the node has no tasks left")
 	opts.timeout = 15 * time.Minute
-	flags.Default(flags.Var(fs, "timeout", "", "with --wait or --role, wait at most this long", flags.Limit, flags.Into(&opts.timeout)), "15m")
+	flags.Default(flags.Var(fs, "timeout", "", "maximum time to wait, with --wait or --role", flags.Limit, flags.Into(&opts.timeout)), "15m")
 	return cmd
 }
 
 func runUpdate(ctx context.Context, env *command.Env, opts updateOptions) error {
 	if opts.wait && opts.availability != clusterpb.NodeSpec_AVAILABILITY_DRAIN {
-		return command.Misusef("--wait goes with --availability drain")
+		return command.Misusef("--wait requires --availability drain")
 	}
 	conn, err := env.Control()
 	if err != nil {

@@ -23,7 +23,7 @@ func nodeAddr() flags.Kind[string] {
 		if isHost(s, interfaceName) || isHostPort(s, interfaceName) {
 			return s, nil
 		}
-		return "", errors.New("must be an IP address or the name of an interface, with :PORT behind it or not")
+		return "", errors.New("must be an IP address or an interface name, optionally followed by :PORT")
 	}}
 }
 
@@ -33,7 +33,7 @@ func dataPathAddr() flags.Kind[string] {
 		if isHost(s, interfaceName) {
 			return s, nil
 		}
-		return "", errors.New("must be an IP address or the name of an interface")
+		return "", errors.New("must be an IP address or an interface name")
 	}}
 }
 
@@ -54,7 +54,7 @@ func addrPools() flags.Kind[[]string] {
 		list := strings.Split(s, ",")
 		for _, pool := range list {
 			if _, err := flags.Subnet.Parse(pool); err != nil {
-				return nil, errors.New("must be a network such as 10.128.0.0/9, its host bits zero")
+				return nil, errors.New("must be a network such as 10.128.0.0/9, with no host bits set")
 			}
 		}
 		return list, nil

@@ -31,11 +31,11 @@ func newCACommand(env *command.Env) *cobra.Command {
 		},
 	}
 	fs := cmd.Flags()
-	flags.On(fs, &opts.rotate, "rotate", "", "replace the root, the certificates of all nodes and the join tokens")
-	flags.Var(fs, "ca-cert", "", "root certificate to rotate to (default a generated one)", pemFile(), flags.Into(&opts.cert))
+	flags.On(fs, &opts.rotate, "rotate", "", "rotate the root CA, all node certificates and the join tokens")
+	flags.Var(fs, "ca-cert", "", "root certificate to rotate to (default a newly generated certificate)", pemFile(), flags.Into(&opts.cert))
 	flags.Var(fs, "ca-key", "", "private key of --ca-cert", pemFile(), flags.Into(&opts.key))
 	flags.On(fs, &opts.detach, "detach", "d", "do not wait for the rotation to finish")
-	flags.On(fs, &opts.quiet, "quiet", "q", "show no progress")
+	flags.On(fs, &opts.quiet, "quiet", "q", "suppress progress output")
 	opts.settings.addSigningFlags(fs)
 	return cmd
 }
@@ -43,14 +43,14 @@ func newCACommand(env *command.Env) *cobra.Command {
 func (o *caOptions) check(given func(flag string) bool) error {
 	for _, flag := range []string{"ca-cert", "ca-key", "cert-expiry", "external-ca"} {
 		if given(flag) && !o.rotate {
-			return command.Misusef("--%s needs --rotate", flag)
+			return command.Misusef("--%s requires --rotate", flag)
 		}
 	}
 	switch signer := given("ca-key") || given("external-ca"); {
 	case signer && o.cert == nil:
-		return command.Misusef("--ca-key and --external-ca need --ca-cert, the root that they sign with")
+		return command.Misusef("--ca-key and --external-ca require --ca-cert, the root certificate that they sign for")
 	case !signer && o.cert != nil:
-		return command.Misusef("--ca-cert needs --ca-key or --external-ca to sign with it")
+		return command.Misusef("--ca-cert requires --ca-key or --external-ca to sign certificates")
 	}
 	return nil
 }
@@ -66,7 +66,7 @@ func runCA(ctx context.Context, env *command.Env, opts *caOptions) error {
 			return err
 		}
 		if err := r.await(ctx, opts.quiet); err != nil {
-			return fmt.Errorf("the rotation goes on, and \"muster swarm ca\" shows how far it is: %w", err)
+			return fmt.Errorf("the rotation continues in the background, and \"muster swarm ca\" shows its progress: %w", err)
 		}
 	}
 	c, err := r.read(ctx)
@@ -78,7 +78,7 @@ func runCA(ctx context.Context, env *command.Env, opts *caOptions) error {
 		if err != nil {
 			return err
 		}
-		env.Warn("this root is being replaced; " + p.String())
+		env.Warn("this root certificate is being rotated; " + p.String())
 	}
 	fmt.Fprintf(env.Out, "%s", c.GetRootCa())
 	return nil

@@ -23,7 +23,7 @@ const maxPEMFile = 64 << 10
 
 // addSigningFlags adds the flags that control how certificates are signed.
 func (s *settings) addSigningFlags(fs *pflag.FlagSet) {
-	flags.Var(fs, "cert-expiry", "", "validity of node certificates, at least 1h", flags.AtLeast(time.Hour),
+	flags.Var(fs, "cert-expiry", "", "validity period of node certificates, at least 1h", flags.AtLeast(time.Hour),
 		func(d *durationpb.Duration) {
 			*s = append(*s, func(c *clusterpb.ClusterSpec) { c.CertExpiry = d })
 		})
@@ -37,7 +37,7 @@ func (s *settings) addSigningFlags(fs *pflag.FlagSet) {
 
 func (s *settings) addTLSSANFlag(fs *pflag.FlagSet) {
 	var all []string
-	flags.Repeatable(flags.Var(fs, "tls-san", "", `further DNS name or IP address in the certificates of managers; replaces those set before, "" for none`, flags.Text,
+	flags.Repeatable(flags.Var(fs, "tls-san", "", `additional DNS name or IP address for manager certificates; replaces the previous list, "" for none`, flags.Text,
 		func(list string) {
 			for name := range strings.SplitSeq(strings.ToLower(list), ",") {
 				if ip, err := netip.ParseAddr(name); err == nil {

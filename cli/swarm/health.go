@@ -24,7 +24,7 @@ func newHealthCommand(env *command.Env) *cobra.Command {
 		Use:        "health [OPTIONS]",
 		SuggestFor: []string{"status"},
 		Short:      "Check the managers and their quorum",
-		Long: "Ask every manager about its log, disk, certificate, clock and version, and say what is wrong. It works without a leader. " +
+		Long: "Check the raft log, disk, certificate, clock and version of every manager, and report any problems. The command works without a leader. " +
 			"The exit status is 1 if the cluster is unhealthy; warnings do not count.",
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -32,22 +32,22 @@ func newInitCommand(env *command.Env) *cobra.Command {
 		},
 	}
 	fs, r := cmd.Flags(), &opts.request
-	flags.Var(fs, "advertise-addr", "", "address at which other nodes reach this one (default this machine's only address)", nodeAddr(), flags.Into(&r.AdvertiseAddr))
+	flags.Var(fs, "advertise-addr", "", "address advertised to other nodes (default this host's only address)", nodeAddr(), flags.Into(&r.AdvertiseAddr))
 	flags.Default(flags.Var(fs, "listen-addr", "", "address to listen on", nodeAddr(), flags.Into(&r.ListenAddr)), "0.0.0.0:2377")
-	flags.Var(fs, "data-path-addr", "", "address for the traffic between tasks (default that of --advertise-addr)", dataPathAddr(), flags.Into(&r.DataPathAddr))
-	flags.Default(flags.Var(fs, "data-path-port", "", "UDP port for the traffic between tasks, the same on all nodes", dataPathPort(), flags.Into(&r.DataPathPort)), "4789")
-	flags.On(fs, &r.EncryptDataPath, "encrypt-data-path", "", "encrypt what nodes send each other, of published ports and all networks")
-	pool := flags.Var(fs, "default-addr-pool", "", "prefix from which the networks of tasks are cut", addrPools(), func(list []string) {
+	flags.Var(fs, "data-path-addr", "", "address or interface for data path traffic (default the advertise address)", dataPathAddr(), flags.Into(&r.DataPathAddr))
+	flags.Default(flags.Var(fs, "data-path-port", "", "UDP port for data path traffic, the same on all nodes", dataPathPort(), flags.Into(&r.DataPathPort)), "4789")
+	flags.On(fs, &r.EncryptDataPath, "encrypt-data-path", "", "encrypt traffic between nodes, for published ports and all networks")
+	pool := flags.Var(fs, "default-addr-pool", "", "address pool in CIDR format from which subnets are allocated", addrPools(), func(list []string) {
 		r.DefaultAddrPools = append(r.DefaultAddrPools, list...)
 	})
 	flags.Default(pool, spec.DefaultAddrPool)
 	flags.Repeatable(pool)
-	flags.Default(flags.Var(fs, "default-addr-pool-mask-length", "", "prefix length of each IPv4 network that is cut", flags.Int(1, spec.MaxSubnetBits), func(n int64) {
+	flags.Default(flags.Var(fs, "default-addr-pool-mask-length", "", "prefix length of each IPv4 subnet allocated from the pool", flags.Int(1, spec.MaxSubnetBits), func(n int64) {
 		r.DefaultAddrPoolMaskLength = uint32(n)
 	}), "24")
-	flags.Default(flags.Var(fs, "availability", "", "active, pause or drain", flags.Availability, flags.Into(&r.Availability)), "active")
+	flags.Default(flags.Var(fs, "availability", "", "node availability: active, pause or drain", flags.Availability, flags.Into(&r.Availability)), "active")
 	command.CompleteFlag(cmd, "availability", flags.Availabilities()...)
-	flags.On(fs, &r.ForceNewCluster, "force-new-cluster", "", `go on with this manager alone, as "muster swarm recover --force --yes" does`)
+	flags.On(fs, &r.ForceNewCluster, "force-new-cluster", "", `force a new cluster from this manager's state; same as "muster swarm recover --force --yes"`)
 	opts.settings.addFlags(fs)
 	settingsByDefault(fs)
 	return cmd
@@ -75,11 +75,11 @@ func runInit(ctx context.Context, env *command.Env, opts *initOptions) error {
 	} else {
 		fmt.Fprintf(env.Out, "Created a cluster with node %s as its first manager.\n\n", r.GetNodeId())
 		if opts.request.GetEncryptDataPath() {
-			fmt.Fprintf(env.Out, "Its nodes encrypt what they send each other: open UDP port %d between them.\n\n", port.Wireguard)
+			fmt.Fprintf(env.Out, "Traffic between nodes is encrypted: open UDP port %d between them.\n\n", port.Wireguard)
 		}
 	}
 	joinHelp(env.Out, "worker", r.GetWorkerToken(), r.GetControlAddr())
-	fmt.Fprintln(env.Out, "To add a manager, run \"muster swarm join-token manager\" and follow what it says.")
+	fmt.Fprintln(env.Out, "To add a manager, run \"muster swarm join-token manager\" and follow the instructions.")
 	switch {
 	case opts.request.GetForceNewCluster() && len(opts.settings) > 0: // the cluster has kept its settings
 		return runUpdate(ctx, env, opts.settings)
@@ -91,8 +91,8 @@ func runInit(ctx context.Context, env *command.Env, opts *initOptions) error {
 
 // joinHelp prints the command that adds a node.
 func joinHelp(w io.Writer, role, token, addr string) {
-	fmt.Fprintf(w, "To add a %s to this cluster, run on its machine:\n\n    muster swarm join --token %s %s\n\n", role, token, addr)
+	fmt.Fprintf(w, "To add a %s to this cluster, run the following command on its host:\n\n    muster swarm join --token %s %s\n\n", role, token, addr)
 	if a, err := netip.ParseAddrPort(addr); err == nil && a.Addr().IsLoopback() {
-		fmt.Fprint(w, "Other machines cannot reach this loopback address. Before you add nodes, run \"muster swarm move --advertise-addr IP\" here.\n\n")
+		fmt.Fprint(w, "Other hosts cannot reach this loopback address. Before you add nodes, run \"muster swarm move --advertise-addr IP\" here.\n\n")
 	}
 }

@@ -25,18 +25,18 @@ func newJoinCommand(env *command.Env) *cobra.Command {
 		},
 	}
 	fs := cmd.Flags()
-	flags.Var(fs, "token", "", "join token, as \"muster swarm join-token\" prints it; it decides on the role", flags.Text, flags.Into(&r.Token))
-	flags.Var(fs, "advertise-addr", "", "address at which other nodes reach this one (default the one that leads to HOST)", nodeAddr(), flags.Into(&r.AdvertiseAddr))
+	flags.Var(fs, "token", "", "join token from \"muster swarm join-token\"; determines the node's role", flags.Text, flags.Into(&r.Token))
+	flags.Var(fs, "advertise-addr", "", "address advertised to other nodes (default the local address that routes to HOST)", nodeAddr(), flags.Into(&r.AdvertiseAddr))
 	flags.Default(flags.Var(fs, "listen-addr", "", "address to listen on", nodeAddr(), flags.Into(&r.ListenAddr)), "0.0.0.0:2377")
-	flags.Var(fs, "data-path-addr", "", "address for the traffic between tasks (default that of --advertise-addr)", dataPathAddr(), flags.Into(&r.DataPathAddr))
-	flags.Default(flags.Var(fs, "availability", "", "active, pause or drain", flags.Availability, flags.Into(&r.Availability)), "active")
+	flags.Var(fs, "data-path-addr", "", "address or interface for data path traffic (default the advertise address)", dataPathAddr(), flags.Into(&r.DataPathAddr))
+	flags.Default(flags.Var(fs, "availability", "", "node availability: active, pause or drain", flags.Availability, flags.Into(&r.Availability)), "active")
 	command.CompleteFlag(cmd, "availability", flags.Availabilities()...)
 	return cmd
 }
 
 func runJoin(ctx context.Context, env *command.Env, r *nodepb.JoinClusterRequest) error {
 	if r.GetToken() == "" {
-		return command.Misusef("--token is missing: \"muster swarm join-token worker\" on a manager prints one")
+		return command.Misusef("--token is required: run \"muster swarm join-token worker\" on a manager to get a token")
 	}
 	if _, err := jointoken.Parse(r.GetToken()); err != nil {
 		return err // the error does not contain the secret

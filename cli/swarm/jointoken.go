@@ -21,7 +21,7 @@ func newJoinTokenCommand(env *command.Env) *cobra.Command {
 	var opts joinTokenOptions
 	cmd := &cobra.Command{
 		Use:               "join-token [OPTIONS] worker|manager",
-		Short:             "Show the token that new nodes join with",
+		Short:             "Show or rotate a join token",
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, command.Words("worker", "manager")),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -29,7 +29,7 @@ func newJoinTokenCommand(env *command.Env) *cobra.Command {
 			return runJoinToken(cmd.Context(), env, opts)
 		},
 	}
-	flags.On(cmd.Flags(), &opts.rotate, "rotate", "", "replace the token with a new one; the old one lets no more nodes join")
+	flags.On(cmd.Flags(), &opts.rotate, "rotate", "", "rotate the join token; nodes can no longer join with the old token")
 	flags.On(cmd.Flags(), &opts.quiet, "quiet", "q", "show only the token")
 	return cmd
 }
@@ -58,7 +58,7 @@ func runJoinToken(ctx context.Context, env *command.Env, opts joinTokenOptions) 
 		return nil
 	}
 	if opts.rotate {
-		fmt.Fprintf(env.Out, "The %s token is a new one; the old one is no longer valid.\n\n", opts.role)
+		fmt.Fprintf(env.Out, "Rotated the %s join token; the old token is no longer valid.\n\n", opts.role)
 	}
 	joinHelp(env.Out, opts.role, token, addr)
 	return nil

@@ -15,11 +15,11 @@ import (
 )
 
 func newLeaderCommand(env *command.Env) *cobra.Command {
-	return command.Group("leader", "Choose the manager that leads", &cobra.Command{
+	return command.Group("leader", "Manage cluster leadership", &cobra.Command{
 		Use:   "transfer [OPTIONS] [NODE]",
-		Short: "Hand the lead to another manager",
-		Long: "Hand the lead to NODE, or to any other manager that is up to date. It takes some milliseconds, for which writes wait. " +
-			"A manager that is unreachable or behind is refused, and the leader stays.",
+		Short: "Transfer leadership to another manager",
+		Long: "Transfer leadership to NODE, or to any other manager that is up to date. Writes pause for a few milliseconds during the transfer. " +
+			"A transfer to an unreachable or lagging manager is rejected, and the leader does not change.",
 		Args:              command.MaxArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, command.NodeNamesAndSelf),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -57,7 +57,7 @@ func leaderID(ctx context.Context, api controlpb.NodeServiceClient) (string, err
 	}
 	i := slices.IndexFunc(nodes, (*controlpb.NodeView).GetLeader)
 	if i < 0 {
-		return "", errors.New("the leader is changing right now: try again")
+		return "", errors.New("a leader change is in progress: try again")
 	}
 	return nodes[i].GetNode().GetId(), nil
 }

@@ -22,13 +22,13 @@ func newLeaveCommand(env *command.Env) *cobra.Command {
 		Use:   "leave [OPTIONS]",
 		Short: "Remove this node from its cluster",
 		Long: "Remove this node from its cluster. Its volumes stay on its disk, and the command lists them first. " +
-			`A service that needs one of them waits until this machine joins again, or until "muster volume choose" selects another copy or an empty volume.`,
+			`A service that needs one of them waits until this host rejoins, or until "muster volume choose" selects another copy or an empty volume.`,
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runLeave(cmd.Context(), env, force)
 		},
 	}
-	flags.On(cmd.Flags(), &force, "force", "f", "leave without moving tasks to other nodes first, even as the last manager or when no manager answers")
+	flags.On(cmd.Flags(), &force, "force", "f", "leave without moving tasks to other nodes first, even as the last manager or when no manager is reachable")
 	return cmd
 }
 
@@ -51,13 +51,13 @@ func runLeave(ctx context.Context, env *command.Env, force bool) error {
 	case err = <-left:
 	case <-time.After(leaveQuiet):
 		if !force {
-			fmt.Fprintln(env.Err, "muster: waiting for this node's tasks to run elsewhere, two minutes at most; --force does not wait")
+			fmt.Fprintln(env.Err, "muster: waiting up to two minutes for this node's tasks to move to other nodes; --force does not wait")
 		}
 		err = <-left
 	}
 	if err != nil && ctx.Err() != nil {
 		return &command.StatusError{Status: command.ExitInterrupted, Err: errors.New(
-			"interrupted: \"muster info\" tells whether this node is still a member; if it is, it may be drained, which \"muster node update --availability active\" ends")}
+			"interrupted: run \"muster info\" to check whether this node is still a member; if so, it may be drained: undo that with \"muster node update --availability active\"")}
 	}
 	if err != nil {
 		return err

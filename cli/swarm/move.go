@@ -15,20 +15,20 @@ func newMoveCommand(env *command.Env) *cobra.Command {
 	r := new(nodepb.MoveNodeRequest)
 	cmd := &cobra.Command{
 		Use:   "move [OPTIONS]",
-		Short: "Make this node known at another address",
-		Long: `Make this node known at another address, such as after its machine got a new one. Run it on the node that has moved. Tasks run on, and what they are connected to by a published port stays connected where the old address does.
+		Short: "Change this node's advertised address",
+		Long: `Change this node's advertised address, for example after its host got a new IP address. Run the command on the node that moved. Tasks keep running, and connections to them through published ports stay open as long as the old address still works.
 
-Of several managers one after the other can move, as long as a majority is where the others know it. A node that knows no manager at its present address needs --remote-addr.`,
+Managers can move one at a time, as long as a majority is reachable at the addresses that the other managers have stored. Use --remote-addr if none of the manager addresses stored on this node is current.`,
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runMove(cmd.Context(), env, r)
 		},
 	}
 	fs := cmd.Flags()
-	flags.Default(flags.Var(fs, "advertise-addr", "", "address at which other nodes reach this one", nodeAddr(), flags.Into(&r.AdvertiseAddr)), "the only one of this host")
-	flags.Var(fs, "listen-addr", "", "address to listen on (default as before)", nodeAddr(), flags.Into(&r.ListenAddr))
-	flags.Var(fs, "data-path-addr", "", "address for the traffic between tasks (default that of --advertise-addr)", dataPathAddr(), flags.Into(&r.DataPathAddr))
-	flags.Var(fs, "remote-addr", "", "HOST[:PORT] of a manager, for a node that knows none where it is now", flags.Text, flags.Into(&r.RemoteAddr))
+	flags.Default(flags.Var(fs, "advertise-addr", "", "address advertised to other nodes", nodeAddr(), flags.Into(&r.AdvertiseAddr)), "this host's only address")
+	flags.Var(fs, "listen-addr", "", "address to listen on (default unchanged)", nodeAddr(), flags.Into(&r.ListenAddr))
+	flags.Var(fs, "data-path-addr", "", "address or interface for data path traffic (default the advertise address)", dataPathAddr(), flags.Into(&r.DataPathAddr))
+	flags.Var(fs, "remote-addr", "", "HOST[:PORT] of a manager, if none of the manager addresses stored on this node is current", flags.Text, flags.Into(&r.RemoteAddr))
 	return cmd
 }
 

@@ -24,7 +24,7 @@ func writePreview(w io.Writer, p *recoverypb.Preview) error {
 	}
 	fmt.Fprintln(w, verdict(p))
 	if lost := p.GetLost(); len(lost) > 0 {
-		fmt.Fprintln(w, "The newest of them:")
+		fmt.Fprintln(w, "Most recent lost writes:")
 		for _, e := range lost {
 			fmt.Fprintln(w, "  "+command.Printable(eventstream.Line(e)))
 		}
@@ -36,7 +36,7 @@ func writePreview(w io.Writer, p *recoverypb.Preview) error {
 	writeList(w, "Tasks that are newer than this state are removed", tasks)
 	writeList(w, "Moves and removals of these volumes are cancelled", p.GetVolumes())
 	if warnings := p.GetVolumeWarnings(); len(warnings) > 0 {
-		fmt.Fprintln(w, "Nodes that do not answer or are removed have data:")
+		fmt.Fprintln(w, "Unreachable or removed nodes have volume data:")
 		for _, warning := range warnings {
 			fmt.Fprintln(w, "  "+command.Printable(warning))
 		}
@@ -47,9 +47,9 @@ func writePreview(w io.Writer, p *recoverypb.Preview) error {
 			doubted = append(doubted, nameOf(r))
 		}
 	}
-	writeList(w, `Too few nodes say that these were removed, so they stay as workers until "muster node rm --force" or "muster node promote"`, doubted)
+	writeList(w, `Too few nodes report that these were removed, so they stay as workers until "muster node rm --force" or "muster node promote"`, doubted)
 	if p.GetRaisesFormat() {
-		fmt.Fprintln(w, `The state format is raised, as by "muster swarm upgrade --finalize".`)
+		fmt.Fprintln(w, `The state format is upgraded, as with "muster swarm upgrade --finalize".`)
 	}
 	fmt.Fprintln(w)
 	return nil
@@ -68,7 +68,7 @@ func verdict(p *recoverypb.Preview) string {
 	case len(p.GetLost()) > 0 || slices.ContainsFunc(p.GetNodes(), (*recoverypb.NodeReport).GetAhead):
 		return "There were later writes, which are lost."
 	}
-	return "Any later write is lost. No node that answers has seen one."
+	return "Any later write is lost. No reachable node has seen a later write."
 }
 
 func writeNodes(w io.Writer, nodes []*recoverypb.NodeReport) error {
@@ -106,17 +106,17 @@ func outcome(p *recoverypb.Preview) []string {
 }
 
 func nodeStatus(r *recoverypb.NodeReport) string {
-	status := "answers"
+	status := "reachable"
 	switch {
 	case r.GetRemoval() != "":
 		return "is removed: " + r.GetRemoval()
 	case r.GetErr() != "":
 		status = "unreachable: " + r.GetErr()
 	case r.GetAhead():
-		status = "answers, has seen later writes"
+		status = "reachable, has seen later writes"
 	}
 	if r.GetDoubt() != "" {
-		status += "; " + r.GetDoubt() + " says that it was removed"
+		status += "; " + r.GetDoubt() + " reports that it was removed"
 	}
 	if r.GetAdded() {
 		return "joined later, is added as a worker; " + status

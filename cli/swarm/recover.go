@@ -23,12 +23,12 @@ type recoveryOptions struct {
 // addFlags defines the flags. Its arguments are help text: the defaults of the advertise and listen
 // addresses, and when --force is needed.
 func (o *recoveryOptions) addFlags(fs *pflag.FlagSet, advertise, listen, forced string) {
-	flags.Var(fs, "advertise-addr", "", "address at which other nodes reach this one (default "+advertise+")", nodeAddr(), flags.Into(&o.advertise))
+	flags.Var(fs, "advertise-addr", "", "address advertised to other nodes (default "+advertise+")", nodeAddr(), flags.Into(&o.advertise))
 	flags.Var(fs, "listen-addr", "", "address to listen on (default "+listen+")", nodeAddr(), flags.Into(&o.listen))
-	flags.Var(fs, "data-path-addr", "", "address for the traffic between tasks (default that of --advertise-addr)", dataPathAddr(), flags.Into(&o.dataPath))
-	flags.On(fs, &o.dryRun, "dry-run", "", "show what would be kept and lost, and change nothing")
-	flags.On(fs, &o.force, "force", "f", "go on although "+forced)
-	flags.On(fs, &o.yes, "yes", "y", "do not ask for confirmation at a terminal")
+	flags.Var(fs, "data-path-addr", "", "address or interface for data path traffic (default the advertise address)", dataPathAddr(), flags.Into(&o.dataPath))
+	flags.On(fs, &o.dryRun, "dry-run", "", "show what would be kept and lost, without changing anything")
+	flags.On(fs, &o.force, "force", "f", "continue even if "+forced)
+	flags.On(fs, &o.yes, "yes", "y", "do not prompt for confirmation")
 }
 
 // previews reports whether the user sees the preview before anything is changed.
@@ -60,7 +60,7 @@ func (o *recoveryOptions) run(ctx context.Context, env *command.Env, question st
 	if err != nil || slices.Equal(outcome(final), outcome(preview)) {
 		return err == nil, err
 	}
-	fmt.Fprintln(env.Out, "The nodes have answered otherwise than for the preview. This is what was done:")
+	fmt.Fprintln(env.Out, "The state reported by the nodes changed after the preview. The actual result:")
 	return true, writePreview(env.Out, final)
 }
 
@@ -72,22 +72,22 @@ func recoveryClient(env *command.Env) (recoverypb.RecoveryServiceClient, error) 
 }
 
 // afterRecovery explains what happens to the other managers, and the remaining steps.
-const afterRecovery = `Nodes find it by themselves, and former managers that come back rejoin.
-Remove those that are lost for good with "muster node rm --force", and promote others in their place.
+const afterRecovery = `Nodes reconnect automatically, and former managers rejoin when they return.
+Remove permanently lost managers with "muster node rm --force", and promote other nodes to replace them.
 `
 
 func newRecoverCommand(env *command.Env) *cobra.Command {
 	var opts recoveryOptions
 	cmd := &cobra.Command{
 		Use:   "recover [OPTIONS]",
-		Short: "Go on with this manager alone, after the quorum is lost",
-		Long: `Make this manager the only one, with all that its disk holds. Run it on one manager, when a majority of them is lost for good.
+		Short: "Recover from quorum loss with this node as the only manager",
+		Long: `Make this node the only manager, with the cluster state on its disk. Run the command on one manager after a majority of the managers is permanently lost.
 
-It asks every node how far it has come and shows what would be lost; at a terminal it then asks for confirmation. Tasks that the state has keep running. Without any manager, use "muster swarm restore".`,
+The command queries every node for the latest state it has seen and shows what would be lost; in a terminal it then prompts for confirmation. Tasks in the recovered state keep running. If no manager is left, use "muster swarm restore".`,
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runRecover(cmd.Context(), env, opts) },
 	}
-	opts.addFlags(cmd.Flags(), "as before", "as before", "there is a quorum, another manager has a longer log, or a node refuses this one")
+	opts.addFlags(cmd.Flags(), "unchanged", "unchanged", "there is a quorum, another manager has a longer log, or a node rejects this manager")
 	return cmd
 }
 
@@ -97,7 +97,7 @@ func runRecover(ctx context.Context, env *command.Env, opts recoveryOptions) err
 		return err
 	}
 	var r *recoverypb.RecoverResponse
-	done, err := opts.run(ctx, env, "Go on with this manager alone?", func(dryRun bool) (_ *recoverypb.Preview, err error) {
+	done, err := opts.run(ctx, env, "Continue with this node as the only manager?", func(dryRun bool) (_ *recoverypb.Preview, err error) {
 		r, err = client.Recover(ctx, &recoverypb.RecoverRequest{
 			AdvertiseAddr: opts.advertise, ListenAddr: opts.listen, DataPathAddr: opts.dataPath, DryRun: dryRun, Force: opts.force,
 		})

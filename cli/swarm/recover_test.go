@@ -84,7 +84,7 @@ func TestRecoveryTellsWhatDiffersFromThePreview(t *testing.T) {
 	done, err := new(recoveryOptions).run(t.Context(), env, "Go on?", func(dryRun bool) (*recoverypb.Preview, error) {
 		report := new(recoverypb.NodeReport)
 		if !dryRun {
-			report.Removal = "m2 knows that it was removed"
+			report.Removal = "m2 reports that it was removed"
 		}
 		return &recoverypb.Preview{Nodes: []*recoverypb.NodeReport{report}}, nil
 	})

@@ -28,19 +28,19 @@ func newRestoreCommand(env *command.Env) *cobra.Command {
 	opts := new(restoreOptions)
 	cmd := &cobra.Command{
 		Use:   "restore [OPTIONS] FILE",
-		Short: "Make this node the only manager of the cluster in a backup",
-		Long: `Make this node, which is in no cluster, the only manager of the cluster in a backup. FILE is - for standard input. Any machine that reaches the cluster's nodes will do, whatever its address.
+		Short: "Restore a cluster from a backup, as its only manager",
+		Long: `Restore a cluster from a backup, with this node as its only manager. This node must not be part of a cluster. Use - as FILE to read standard input. Any host that can reach the cluster's nodes works, regardless of its address.
 
-It checks all of the backup, asks every node how far it has come and shows what would be lost; at a terminal it then asks for confirmation. Tasks that the backup has keep running. While a manager is left, use "muster swarm recover" there.`,
+The command verifies the entire backup, queries every node for the latest state it has seen and shows what would be lost; in a terminal it then prompts for confirmation. Tasks in the backup keep running. If a manager is left, run "muster swarm recover" on it instead.`,
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
 		RunE:              func(cmd *cobra.Command, args []string) error { return runRestore(cmd.Context(), env, opts, args[0]) },
 	}
 	fs := cmd.Flags()
-	opts.addFlags(fs, "this machine's only address", "0.0.0.0:2377", "a manager of the cluster still answers, or a node does not trust the backup's CA")
+	opts.addFlags(fs, "this host's only address", "0.0.0.0:2377", "a manager of the cluster is still reachable, or a node does not trust the backup's CA")
 	opts.decryption.AddFlags(fs)
-	flags.On(fs, &opts.isolated, "isolated", "", "make a copy to look at, which runs no task and never contacts the cluster's nodes")
-	flags.Var(fs, "availability", "", "active, pause or drain (default that of the node which had this address, or active)", flags.Availability, flags.Into(&opts.availability))
+	flags.On(fs, &opts.isolated, "isolated", "", "restore a copy for inspection, which runs no tasks and never contacts the cluster's nodes")
+	flags.Var(fs, "availability", "", "node availability: active, pause or drain (default the availability of the node that had this address, or active)", flags.Availability, flags.Into(&opts.availability))
 	command.CompleteFlag(cmd, "availability", flags.Availabilities()...)
 	return cmd
 }
@@ -75,7 +75,7 @@ func runRestore(ctx context.Context, env *command.Env, opts *restoreOptions, nam
 		fmt.Fprintf(env.Out, "Restored an isolated copy with node %s as its manager. \"muster swarm leave --force\" discards it.\n", r.GetNodeId())
 	} else {
 		fmt.Fprintf(env.Out, "Restored the cluster with node %s as its only manager.\n%s", r.GetNodeId(), afterRecovery)
-		fmt.Fprintln(env.Out, "Join tokens and credentials are those of the backup: repeat any rotation or revocation made since.")
+		fmt.Fprintln(env.Out, "Join tokens and credentials were restored from the backup: repeat any rotation or revocation made since.")
 	}
 	if r.GetAutolock() { // the backup's key may not be the latest one
 		return confirmAutolock(ctx, env)

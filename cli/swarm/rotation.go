@@ -69,7 +69,7 @@ func (r rotation) await(ctx context.Context, quiet bool) error {
 		}
 	}
 	if !quiet {
-		fmt.Fprintln(r.env.Err, "The join tokens have changed with the root. Take a new backup: earlier ones hold the old root.")
+		fmt.Fprintln(r.env.Err, "The join tokens were rotated with the root CA. Take a new backup: earlier backups contain the old root CA.")
 	}
 	return nil
 }
@@ -91,7 +91,7 @@ func progressOf(c *clusterpb.Cluster, views []*controlpb.NodeView) rotationProgr
 		case rootca.UpToDate(c, n):
 		case lifecycle.Connected(n) && len(n.GetDescription().GetTrustedRoots()) == 0:
 			// Only managers have to be upgraded before the state format allows a rotation.
-			p.behind = append(p.behind, name+" (too old a version: upgrade it)")
+			p.behind = append(p.behind, name+" (version too old: upgrade it)")
 		case lifecycle.Connected(n):
 			p.behind = append(p.behind, name)
 		default:
@@ -113,7 +113,7 @@ type rotationProgress struct {
 }
 
 func (p rotationProgress) String() string {
-	step, advice := "old root dropped", "they drop it when they are back"
+	step, advice := "old root dropped", "they drop it when they reconnect"
 	if p.rotating {
 		step, advice = "new certificates", `start them, or remove them with "muster node rm"`
 	}

@@ -16,7 +16,7 @@ func TestRotationSaysWhyItWaits(t *testing.T) {
 	}
 	c := &clusterpb.Cluster{RootCa: []byte("A"), RootRotation: &clusterpb.RootRotation{RootCa: []byte("B")}}
 	got := progressOf(c, []*controlpb.NodeView{node("m1", "AB"), node("w1", "A"), node("w2", "")}).String()
-	if want := "new certificates: 1/3 nodes; waiting for w1, w2 (too old a version: upgrade it)"; got != want {
+	if want := "new certificates: 1/3 nodes; waiting for w1, w2 (version too old: upgrade it)"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -20,22 +20,22 @@ type settings []func(*clusterpb.ClusterSpec)
 func (s *settings) addFlags(fs *pflag.FlagSet) {
 	s.addSigningFlags(fs)
 	s.addTLSSANFlag(fs)
-	flags.Switch(fs, "auto-promote", "", "replace a dead manager by a worker with the node label "+role.SpareLabel+"="+role.SpareValue,
+	flags.Switch(fs, "auto-promote", "", "replace a dead manager with a worker that has the node label "+role.SpareLabel+"="+role.SpareValue,
 		func(on bool) {
 			*s = append(*s, func(c *clusterpb.ClusterSpec) { c.AutoPromote = on })
 		})
-	flags.Var(fs, "dead-manager-timeout", "", "time after which a manager that is down is replaced, or loses its vote if three remain; 0 for never", flags.Duration,
+	flags.Var(fs, "dead-manager-timeout", "", "time after which a manager that is down is replaced, or loses its vote if three remain; 0 to disable", flags.Duration,
 		func(d *durationpb.Duration) {
 			*s = append(*s, func(c *clusterpb.ClusterSpec) { c.DeadManagerTimeout = d })
 		})
-	flags.Var(fs, "dispatcher-heartbeat", "", "time between heartbeats of a node; it is down after missing three", flags.AtLeast(100*time.Millisecond),
+	flags.Var(fs, "dispatcher-heartbeat", "", "node heartbeat period; a node is marked down after three missed heartbeats", flags.AtLeast(100*time.Millisecond),
 		func(d *durationpb.Duration) {
 			*s = append(*s, func(c *clusterpb.ClusterSpec) { c.HeartbeatPeriod = d })
 		})
-	flags.Switch(fs, "autolock", "", "lock the keys on the managers' disks, so that a manager needs the unlock key to start", func(on bool) {
+	flags.Switch(fs, "autolock", "", "encrypt the managers' keys at rest, so that a manager requires the unlock key to start", func(on bool) {
 		*s = append(*s, func(c *clusterpb.ClusterSpec) { c.Autolock = on })
 	})
-	flags.Var(fs, "max-snapshots", "", "number of older raft snapshots to keep beside the newest", flags.Int(0, spec.MaxSnapshotsLimit), func(n int64) {
+	flags.Var(fs, "max-snapshots", "", "number of additional raft snapshots to retain", flags.Int(0, spec.MaxSnapshotsLimit), func(n int64) {
 		*s = append(*s, func(c *clusterpb.ClusterSpec) { c.MaxSnapshots = new(uint64(n)) })
 	})
 	flags.Var(fs, "snapshot-interval", "", "number of log entries between raft snapshots", flags.Int(1, spec.SnapshotIntervalLimit), func(n int64) {

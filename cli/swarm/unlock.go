@@ -18,7 +18,7 @@ func newUnlockCommand(env *command.Env) *cobra.Command {
 		Short: "Unlock this manager with a key from the terminal or stdin",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 { // probably the key, which must not be printed
-				return command.Misusef("swarm unlock takes no argument: it reads the key from the terminal or standard input")
+				return command.Misusef("swarm unlock takes no arguments: it reads the key from the terminal or standard input")
 			}
 			return nil
 		},

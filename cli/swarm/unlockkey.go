@@ -19,13 +19,13 @@ func newUnlockKeyCommand(env *command.Env) *cobra.Command {
 	var opts unlockKeyOptions
 	cmd := &cobra.Command{
 		Use:   "unlock-key [OPTIONS]",
-		Short: "Show the key that unlocks managers",
+		Short: "Show or rotate the unlock key",
 		Args:  command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runUnlockKey(cmd.Context(), env, opts)
 		},
 	}
-	flags.On(cmd.Flags(), &opts.rotate, "rotate", "", "replace the key with a new one; managers that are down still need the old one")
+	flags.On(cmd.Flags(), &opts.rotate, "rotate", "", "rotate the unlock key; managers that are down still need the old key")
 	flags.On(cmd.Flags(), &opts.quiet, "quiet", "q", "show only the key")
 	return cmd
 }
@@ -49,7 +49,7 @@ func runUnlockKey(ctx context.Context, env *command.Env, opts unlockKeyOptions) 
 	case err != nil:
 		return err
 	case r.GetKey() == "":
-		return fmt.Errorf(`no unlock key is set: turn autolock on with "muster swarm update --autolock": %w`, errdefs.ErrFailedPrecondition)
+		return fmt.Errorf(`no unlock key is set: enable autolock with "muster swarm update --autolock": %w`, errdefs.ErrFailedPrecondition)
 	}
 	if opts.rotate && !opts.quiet {
 		fmt.Fprint(env.Out, "Successfully rotated manager unlock key.\n\n")
@@ -88,6 +88,6 @@ func printUnlockKey(env *command.Env, r *controlpb.GetUnlockKeyResponse, quiet b
 			"Store the key in a password manager: without it you cannot restart the managers.\n", r.GetKey())
 	}
 	if names := r.GetUnconfirmed(); len(names) > 0 {
-		env.Warn("not confirmed by " + strings.Join(names, ", ") + ". A manager needs the key that it last ran with: keep any earlier key until all are back.")
+		env.Warn("not confirmed by " + strings.Join(names, ", ") + ". A manager needs the key that it last ran with: keep the previous keys until all managers are back online.")
 	}
 }

@@ -18,7 +18,7 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 	var changes settings
 	cmd := &cobra.Command{
 		Use:   "update [OPTIONS]",
-		Short: "Change the settings of the cluster",
+		Short: "Update the cluster settings",
 		Args:  command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runUpdate(cmd.Context(), env, changes)
@@ -57,7 +57,7 @@ func runUpdate(ctx context.Context, env *command.Env, changes settings) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(env.Out, "The settings of the cluster are changed.")
+	fmt.Fprintln(env.Out, "Cluster settings updated.")
 	if autolockChanged {
 		return confirmAutolock(ctx, env)
 	}

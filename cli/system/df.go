@@ -15,8 +15,8 @@ import (
 func newDiskUsageCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "df [OPTIONS]",
-		Short: "Show what takes disk space on all nodes",
-		Long:  "Show what takes disk space on all nodes. What several nodes have counts once for each.",
+		Short: "Show disk usage on all nodes",
+		Long:  "Show disk usage on all nodes. An item stored on several nodes is counted once per node.",
 		Args:  command.NoArgs,
 	}
 	var (

@@ -23,17 +23,17 @@ import (
 func NewEventsCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "events [OPTIONS]",
-		Short: "Show what happens in the cluster, who did it and why",
-		Long: "Show what happens in the cluster, who did it and why. Without options only new events are shown. " +
-			"The command goes on across a change of leader, and warns if events that it should show are no longer kept.",
+		Short: "Show cluster events in real time",
+		Long: "Show cluster events, with the user and the cause of each. Without options, only new events are shown. " +
+			"The stream continues across leader changes, and the command prints a warning if requested events are no longer retained.",
 		Args: command.NoArgs,
 	}
 	var format string
 	request, fs := new(eventspb.WatchEventsRequest), cmd.Flags()
 	moment := logprint.TimeKind(env)
 	position := flags.Kind[*eventspb.Position]{Name: "position", Parse: event.ParsePosition}
-	flags.Var(fs, "since", "", "start at a time (2026-01-02T15:04:05Z) or a while ago (42m)", moment, flags.Into(&request.Since))
-	flags.Var(fs, "until", "", "stop at a time (2026-01-02T15:04:05Z) or a while ago (42m)", moment, flags.Into(&request.Until))
+	flags.Var(fs, "since", "", "show events since a timestamp (2026-01-02T15:04:05Z) or a relative time (42m)", moment, flags.Into(&request.Since))
+	flags.Var(fs, "until", "", "show events until a timestamp (2026-01-02T15:04:05Z) or a relative time (42m)", moment, flags.Into(&request.Until))
 	flags.Var(fs, "after", "", "start after the .Position of an event or the .Version.Index of an object", position, flags.Into(&request.After))
 	flags.Var(fs, "tail", "n", "start with this many past events", flags.Int(1, math.MaxInt32), func(n int64) { request.Tail = uint32(n) })
 	flags.On(fs, &request.NoFollow, "no-follow", "", "show past events and exit")

@@ -31,17 +31,17 @@ func newPruneCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "prune [OPTIONS]",
 		Short: "Remove unused networks and images from all nodes",
-		Long: "Remove unused networks, and unused images without a tag, from all nodes. " +
-			"Whatever a service names stays, also if only an earlier spec does, to which it can be rolled back.",
+		Long: "Remove unused networks and dangling (untagged) images from all nodes. " +
+			"Anything that a service references is kept, including references in earlier specs that the service can be rolled back to.",
 		Args: command.NoArgs,
 	}
 	fs := cmd.Flags()
 	o := pruneOptions{filters: render.PruneFlag(fs, "label", "label!", "until")}
-	flags.On(fs, &o.all, "all", "a", "also remove unused images with a tag, even loaded ones that no registry has")
-	flags.On(fs, &o.force, "force", "f", "do not ask")
+	flags.On(fs, &o.all, "all", "a", "also remove unused tagged images, including loaded images that are not in any registry")
+	flags.On(fs, &o.force, "force", "f", "do not prompt for confirmation")
 	flags.On(fs, &o.dryRun, "dry-run", "", "only list what would be removed")
-	flags.On(fs, &o.volumes, "volumes", "", "Docker's flag for volumes without a name; only warns, as those go with their tasks")
-	flags.On(fs, &o.namedVolumes, "named-volumes", "", "also remove unused volumes, with what is in them")
+	flags.On(fs, &o.volumes, "volumes", "", "accepted for Docker compatibility; only prints a warning, because anonymous volumes are removed with their tasks")
+	flags.On(fs, &o.namedVolumes, "named-volumes", "", "also remove unused named volumes and their data")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return runPrune(cmd.Context(), env, o) }
 	return cmd
 }
@@ -55,7 +55,7 @@ func runPrune(ctx context.Context, env *command.Env, o pruneOptions) error {
 	if o.namedVolumes {
 		kinds = append(kinds, volumes)
 	} else if o.volumes {
-		env.Warn("volumes with a name are kept: --named-volumes removes the unused ones")
+		env.Warn("named volumes are kept: use --named-volumes to remove the unused ones")
 	}
 	items, err := list(ctx, env, kinds)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 
 // New returns "muster system".
 func New(env *command.Env) *cobra.Command {
-	return command.Group("system", "Look at the whole cluster and clean it up",
+	return command.Group("system", "Inspect and clean up the cluster",
 		NewEventsCommand(env), NewInfoCommand(env), newDiskUsageCommand(env), newPruneCommand(env), newDialStdioCommand(env),
 	)
 }

@@ -10,17 +10,17 @@ import (
 	"github.com/muster/muster/convert/flags"
 )
 
-const help = `Restart the nodes, or the ones named, into the version of muster that is installed on this manager. Install it on each of them first, by a package or the install script.
+const help = `Restart all nodes, or the specified nodes, into the muster version installed on this manager. First install that version on each node, with a package or the install script.
 
-Workers go first and the leader last. Each node is drained, restarted, watched and made available again. A node with a task that cannot move is restarted without a drain, and its tasks keep running. The upgrade stops at the first node that does not come back well; run the command again to continue.
+Workers are upgraded first and the leader last. Each node is drained, restarted, monitored and made available again. A node with a task that cannot move is restarted without a drain, and its tasks keep running. The upgrade stops at the first node that does not become healthy; run the command again to continue.
 
-The cluster keeps its state format, so you can go back to the previous version the same way. --finalize moves it to the new format, which new features may need. That cannot be undone.
+The cluster keeps its state format, so you can downgrade to the previous version in the same way. --finalize migrates it to the new format, which new features may require. Finalizing cannot be undone.
 
 Exit status:
     0  done
     1  a check or a step failed
-    2  a flag, an argument or a value is wrong; nothing was done
-    5  a step did not end in time
+    2  invalid flag, argument or value; nothing was changed
+    5  a step timed out
   130  interrupted`
 
 type options struct {
@@ -39,10 +39,10 @@ func New(env *command.Env) *cobra.Command {
 		ValidArgsFunction: command.Complete(env, 0, command.NodeNamesAndSelf),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			if set := cmd.Flags().Changed; opts.finalize && (len(names) > 0 || opts.noDrain || set("monitor") || set("timeout")) {
-				return command.Misusef("--finalize restarts no node: use it alone or with --dry-run")
+				return command.Misusef("--finalize does not restart nodes: use it alone or with --dry-run")
 			}
 			if opts.monitor >= opts.timeout {
-				return command.Misusef("--monitor %s: use less than --timeout, which is %s", opts.monitor, opts.timeout)
+				return command.Misusef("--monitor %s: must be less than --timeout, which is %s", opts.monitor, opts.timeout)
 			}
 			c, err := connect(env)
 			if err != nil {
@@ -55,11 +55,11 @@ func New(env *command.Env) *cobra.Command {
 		},
 	}
 	fs := cmd.Flags()
-	flags.On(fs, &opts.dryRun, "dry-run", "", "check and show the plan, and change nothing")
-	flags.On(fs, &opts.noDrain, "no-drain", "", "leave all tasks running where they are")
-	flags.On(fs, &opts.finalize, "finalize", "", "move the upgraded cluster to the new state format, for good")
-	flags.Default(flags.Var(fs, "monitor", "", "how long a restarted node must stay well", flags.Duration,
+	flags.On(fs, &opts.dryRun, "dry-run", "", "run the checks and show the plan, without changing anything")
+	flags.On(fs, &opts.noDrain, "no-drain", "", "do not drain nodes; their tasks keep running")
+	flags.On(fs, &opts.finalize, "finalize", "", "migrate the upgraded cluster to the new state format (irreversible)")
+	flags.Default(flags.Var(fs, "monitor", "", "how long a restarted node must stay healthy", flags.Duration,
 		func(d *durationpb.Duration) { opts.monitor = d.AsDuration() }), "5s")
-	flags.Default(flags.Var(fs, "timeout", "", "wait at most this long for each step of a node", flags.Limit, flags.Into(&opts.timeout)), "15m")
+	flags.Default(flags.Var(fs, "timeout", "", "maximum time to wait for each step on a node", flags.Limit, flags.Into(&opts.timeout)), "15m")
 	return cmd
 }

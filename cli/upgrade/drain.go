@@ -77,7 +77,7 @@ func (c *cluster) whyNoDrain(ctx context.Context, n *clusterpb.Node) (string, er
 		case spec.IsJob(s):
 			return pod.ShortName(t) + " is a running job", nil
 		case hasLocalVolume(t):
-			return pod.ShortName(t) + " has a volume there", nil
+			return pod.ShortName(t) + " has a volume on this node", nil
 		}
 		places, err := c.services.ExplainService(ctx, &controlpb.ExplainServiceRequest{Service: t.GetServiceId()})
 		if err != nil {

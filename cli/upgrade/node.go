@@ -66,7 +66,7 @@ func (u *upgrader) drain(ctx context.Context, n *clusterpb.Node) error {
 	return u.await(ctx, n, func(ctx context.Context) error {
 		left, err := u.liveTasks(ctx, n.GetId())
 		if len(left) > 0 {
-			return fmt.Errorf("task %s has not left it (--no-drain goes on without that)", pod.ShortName(left[0]))
+			return fmt.Errorf("task %s is still on the node (--no-drain skips the drain)", pod.ShortName(left[0]))
 		}
 		return err
 	})
@@ -111,7 +111,7 @@ func (u *upgrader) watch(ctx context.Context, n *clusterpb.Node) error {
 			instance, since = now, time.Now()
 		}
 		if err == nil && time.Since(since) < u.monitor {
-			return fmt.Errorf("it has not been well for %s yet", u.monitor)
+			return fmt.Errorf("it has not been healthy for %s yet", u.monitor)
 		}
 		return err
 	})
@@ -140,7 +140,7 @@ func (u *upgrader) checkUpgraded(ctx context.Context, id string) (instance strin
 func (u *upgrader) await(ctx context.Context, n *clusterpb.Node, check func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, u.timeout)
 	defer cancel()
-	why, told, spoke := "no answer", "", time.Now()
+	why, told, spoke := "no response", "", time.Now()
 	for {
 		err := check(ctx)
 		if err == nil {

@@ -44,11 +44,11 @@ type step struct {
 func (s step) String() string {
 	action := "restart"
 	if s.byHand {
-		action = "wait for a restart by hand"
+		action = "wait for a manual restart"
 	}
 	switch {
 	case !s.restart && drainedByUpgrade(s.node):
-		return "make active again"
+		return "reactivate"
 	case !s.restart:
 		return "none"
 	case s.drain:
@@ -78,7 +78,7 @@ func (u *upgrader) plan(ctx context.Context, n *clusterpb.Node) (step, error) {
 	case p.GetInstalled() == nil:
 		return s, errors.New(p.GetInstalledError())
 	case p.GetInstalled().GetVersion() != u.version:
-		return s, fmt.Errorf("it has version %s installed, and this manager %s", p.GetInstalled().GetVersion(), u.version)
+		return s, fmt.Errorf("it has version %s installed, but this manager has %s", p.GetInstalled().GetVersion(), u.version)
 	}
 	if u.noDrain || drainedByUpgrade(n) {
 		s.drain = !u.noDrain
@@ -110,7 +110,7 @@ func (u *upgrader) showPlan(ctx context.Context, views []*controlpb.NodeView) er
 		action := s.String()
 		if errs[i] != nil {
 			action = "blocked: " + command.Text(errs[i])
-			blocked = cmp.Or(blocked, fmt.Errorf("node %s is %s; fix that, or name the nodes to upgrade", lifecycle.NodeName(s.node), action))
+			blocked = cmp.Or(blocked, fmt.Errorf("node %s is %s; fix that, or specify the nodes to upgrade", lifecycle.NodeName(s.node), action))
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", lifecycle.NodeName(s.node), command.Printable(s.node.GetDescription().GetVersion()), u.version, command.Printable(action))
 	}

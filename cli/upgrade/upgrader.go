@@ -51,7 +51,7 @@ func (u *upgrader) run(ctx context.Context, names []string) error {
 	}
 	fmt.Fprintf(u.env.Out, "All nodes run version %s.\n", u.version)
 	if newFormat {
-		fmt.Fprintln(u.env.Out, `You can still go back. When you are sure, run "muster swarm upgrade --finalize" to enable its new features.`)
+		fmt.Fprintln(u.env.Out, `You can still downgrade. To commit to this version, run "muster swarm upgrade --finalize", which enables its new features.`)
 	}
 	return nil
 }
@@ -83,7 +83,7 @@ func (u *upgrader) checkCluster(ctx context.Context) (newFormat bool, err error)
 		return false, err
 	}
 	if h.GetFailureTolerance() == 0 && p.GetRunning().GetVersion() != u.version {
-		u.env.Warn("with fewer than three managers, the cluster takes no commands while one restarts; tasks keep running")
+		u.env.Warn("with fewer than three managers, the cluster does not accept commands while one restarts; tasks keep running")
 	}
 	restarts := slices.ContainsFunc(h.GetManagers(), func(m *quorumpb.Manager) bool { return m.GetVersion() != u.version })
 	if restarts && c.GetCluster().GetSpec().GetAutolock() {

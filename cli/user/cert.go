@@ -19,9 +19,9 @@ func newCertCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cert [OPTIONS] USER DIRECTORY",
 		Short: "Add a client certificate to a user",
-		Long: `Add the client certificate DIRECTORY/cert.pem to a user, or extend its time.
+		Long: `Add the client certificate DIRECTORY/cert.pem to a user, or extend its validity.
 
-If there is none, it is made here with its key.pem. The key is never sent.`,
+If the file does not exist, it is generated locally along with key.pem. The key is never sent.`,
 		Args:              command.ExactArgs(2),
 		ValidArgsFunction: command.Complete(env, 1, names),
 	}

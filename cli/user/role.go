@@ -20,7 +20,7 @@ import (
 )
 
 const roleHelp = `A role is viewer, deployer, operator or admin. All but admin can be limited to
-the objects that match every part of a scope; * stands for any characters:
+the objects that match every part of a scope; * matches any characters:
 
   deployer,stack=shop
   deployer,stack=preview-*
@@ -29,20 +29,20 @@ the objects that match every part of a scope; * stands for any characters:
 
 var descriptions = map[clusterpb.Role]string{
 	access.Viewer:   "reads specs, logs, statistics and events",
-	access.Deployer: "also changes and enters unprivileged services and what they use",
+	access.Deployer: "also updates and execs into unprivileged services and manages their resources",
 	access.Operator: "also drains and labels nodes, moves volumes and prunes",
-	access.Admin:    "does everything, which amounts to root on every node",
+	access.Admin:    "has full access, equivalent to root on every node",
 }
 
 // NewRole returns the role command.
 func NewRole(env *command.Env) *cobra.Command {
 	return command.Group("role", "Manage the roles of users",
-		newGrantCommand(env, "grant", "Give a user roles", func(r *accesspb.UpdateUserRequest, g *clusterpb.Grant) {
+		newGrantCommand(env, "grant", "Grant roles to a user", func(r *accesspb.UpdateUserRequest, g *clusterpb.Grant) {
 			r.AddGrants = append(r.AddGrants, g)
 		}),
 		newRoleInspectCommand(env),
 		newRoleListCommand(env),
-		newGrantCommand(env, "revoke", "Take roles from a user", func(r *accesspb.UpdateUserRequest, g *clusterpb.Grant) {
+		newGrantCommand(env, "revoke", "Revoke roles from a user", func(r *accesspb.UpdateUserRequest, g *clusterpb.Grant) {
 			r.RemoveGrants = append(r.RemoveGrants, g)
 		}),
 	)

@@ -30,7 +30,7 @@ func NewToken(env *command.Env) *cobra.Command {
 func newTokenCreateCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "create [OPTIONS] USER",
-		Short:             "Create a token and print it, once",
+		Short:             "Create a token and print it (shown only once)",
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, names),
 	}
@@ -50,9 +50,9 @@ func newTokenCreateCommand(env *command.Env) *cobra.Command {
 // credentialFlags returns the request that the flags of a new credential fill in.
 func credentialFlags(cmd *cobra.Command, kind clusterpb.Credential_Kind) *accesspb.AddCredentialRequest {
 	request := &accesspb.AddCredentialRequest{Kind: kind, Ttl: durationpb.New(access.DefaultTTL)}
-	ttl := flags.Var(cmd.Flags(), "ttl", "", "how long it is valid", flags.AtLeast(time.Second), flags.Into(&request.Ttl))
+	ttl := flags.Var(cmd.Flags(), "ttl", "", "validity period of the credential", flags.AtLeast(time.Second), flags.Into(&request.Ttl))
 	flags.Default(ttl, fmt.Sprintf("%dh", access.DefaultTTL/time.Hour))
-	cmd.Flags().StringVar(&request.Description, "description", "", "what it is for")
+	cmd.Flags().StringVar(&request.Description, "description", "", "description of the credential")
 	return request
 }
 
@@ -100,7 +100,7 @@ func newTokenListCommand(env *command.Env) *cobra.Command {
 	}.Command(env, &cobra.Command{
 		Use:               "ls [OPTIONS] [USER]",
 		Aliases:           []string{"list"},
-		Short:             "List tokens and certificates; only admins see those of others",
+		Short:             "List tokens and certificates; only admins see other users'",
 		Args:              command.MaxArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, names),
 	})
@@ -127,7 +127,7 @@ func newTokenRevokeCommand(env *command.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "revoke ID [ID...]",
 		Aliases: []string{"rm"},
-		Short:   "Revoke tokens or certificates, and end the calls made with them",
+		Short:   "Revoke tokens or certificates and cancel their open requests",
 		Args:    command.MinArgs(1),
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			for i, arg := range ids { // the caller may have only the leaked token, not its ID

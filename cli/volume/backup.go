@@ -17,8 +17,8 @@ func newBackupCommand(env *command.Env) *cobra.Command {
 	r, output := &controlpb.BackupVolumeRequest{}, "-"
 	cmd := &cobra.Command{
 		Use:               "backup [OPTIONS] VOLUME",
-		Short:             "Write the content of a volume as a tar archive",
-		Long:              "Write the content of a volume as a tar archive, with owners, modes, extended attributes and links. No task may use the volume meanwhile, unless --live is given.",
+		Short:             "Back up a volume to a tar archive",
+		Long:              "Back up the contents of a volume to a tar archive, with owners, modes, extended attributes and links. The volume must not be in use, unless --live is set.",
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, command.VolumeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -28,8 +28,8 @@ func newBackupCommand(env *command.Env) *cobra.Command {
 	}
 	fs := cmd.Flags()
 	flags.Var(fs, "output", "o", "file to write (default standard output)", flags.Name, flags.Into(&output))
-	flags.Var(fs, "node", "", "node to read it from, where several have a volume of that name", flags.Name, flags.Into(&r.Node))
-	flags.On(fs, &r.Live, "live", "", "copy while tasks use it; files that change meanwhile may be inconsistent")
+	flags.Var(fs, "node", "", "node to read from, if several nodes have a volume with this name", flags.Name, flags.Into(&r.Node))
+	flags.On(fs, &r.Live, "live", "", "back up while the volume is in use; files that change during the backup may be inconsistent")
 	command.CompleteFlagFrom(env, cmd, "node", command.NodeNames)
 	return cmd
 }

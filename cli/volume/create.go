@@ -24,7 +24,7 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create [OPTIONS] [VOLUME]",
 		Short: "Create a volume",
-		Long:  "Create a volume with options, labels or rules for its use. A node makes it when a task first needs it. A plain volume needs no such command: a service can just mount it.",
+		Long:  "Create a volume with options, labels or a usage policy. A node provisions it when a task first needs it. A plain volume does not need this command: a service can just mount it.",
 		Args:  command.MaxArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v.Name = id.New()
@@ -37,7 +37,7 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 	fs := cmd.Flags()
 	flags.Default(flags.Var(fs, "driver", "d", "driver: "+docker.VolumeDriver, flags.OneOf([]string{docker.VolumeDriver}, map[string]bool{docker.VolumeDriver: true}), func(bool) {}), docker.VolumeDriver)
 	flags.Repeatable(flags.Var(fs, "label", "", "volume label", flags.Label, put(&v.Labels)))
-	flags.Repeatable(flags.Var(fs, "opt", "o", "what is mounted, as mount(8) has it: type=TYPE, device=DEVICE and o=OPTIONS; or size=BYTES to limit it", flags.Pair, put(&v.Options)))
+	flags.Repeatable(flags.Var(fs, "opt", "o", "mount option as in mount(8): type=TYPE, device=DEVICE and o=OPTIONS; or size=BYTES to limit the size", flags.Pair, put(&v.Options)))
 	policyFlags(cmd, v, policy)
 	return cmd
 }

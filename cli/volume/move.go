@@ -19,27 +19,27 @@ import (
 func newMoveCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "move [OPTIONS] VOLUME [VOLUME...]",
-		Short: "Move volumes to another node, and their tasks with them",
-		Long: "Move volumes to another node. Their tasks run while most of the data are copied, are stopped for the rest, and start on the new node. " +
-			"A move goes on when this command is interrupted. If it fails, volumes and tasks stay where they were.",
+		Short: "Move volumes and their tasks to another node",
+		Long: "Move volumes to another node. Their tasks keep running while most of the data is copied, stop for the final sync, and start on the new node. " +
+			"The move continues if this command is interrupted. If the move fails, the volumes and tasks stay on the original node.",
 		Args:              command.MinArgs(1),
 		ValidArgsFunction: command.Complete(env, 0, command.VolumeNames),
 	}
 	r := &controlpb.MoveVolumesRequest{}
 	var cancel, detach, quiet bool
 	fs := cmd.Flags()
-	flags.Var(fs, "to", "", "node to move them to", flags.Name, flags.Into(&r.Node))
-	flags.Default(flags.Var(fs, "max-downtime", "", "give up when tasks have been stopped for this long", flags.AtLeast(time.Second), flags.Into(&r.MaxDowntime)), volume.DefaultMaxDowntime.String())
-	flags.On(fs, &cancel, "cancel", "", "give up the move that a volume is part of")
+	flags.Var(fs, "to", "", "destination node", flags.Name, flags.Into(&r.Node))
+	flags.Default(flags.Var(fs, "max-downtime", "", "abort the move if tasks have been stopped for this long", flags.AtLeast(time.Second), flags.Into(&r.MaxDowntime)), volume.DefaultMaxDowntime.String())
+	flags.On(fs, &cancel, "cancel", "", "cancel the move that includes a volume")
 	flags.On(fs, &detach, "detach", "d", "do not wait for the move")
 	flags.On(fs, &quiet, "quiet", "q", "suppress progress output")
 	command.CompleteFlagFrom(env, cmd, "to", command.NodeNames)
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		switch {
 		case cancel && (r.GetNode() != "" || r.GetMaxDowntime() != nil || len(names) > 1):
-			return command.Misusef("--cancel takes one volume of the move, and neither --to nor --max-downtime")
+			return command.Misusef("--cancel takes one volume of the move, and cannot be used with --to or --max-downtime")
 		case !cancel && r.GetNode() == "":
-			return command.Misusef("name the node to move to with --to")
+			return command.Misusef("specify the destination node with --to")
 		}
 		volumes, err := command.Client(env, controlpb.NewVolumeServiceClient)()
 		if err != nil {
@@ -67,13 +67,13 @@ func move(ctx context.Context, env *command.Env, volumes controlpb.VolumeService
 	err = watch(ctx, volumes, r.GetNames()[0], func(v *controlpb.VolumeView) (bool, error) {
 		switch m := v.GetVolume().GetMove(); {
 		case m.GetId() != begun.GetMoveId():
-			return true, fmt.Errorf("volume %s has been moved again or removed meanwhile", name(v))
+			return true, fmt.Errorf("volume %s was moved again or removed in the meantime", name(v))
 		case m.GetPhase() == volume.Failed:
 			return true, fmt.Errorf("volume %s was not moved to node %s: %s", name(v), v.GetMoveTarget(), m.GetErr())
 		case v.GetMoveStalled() && m.GetPhase() == volume.Switching:
-			return true, fmt.Errorf("node %s is down, or cannot take volume %s over: the move goes on when it can, and is undone if that node is removed", v.GetMoveTarget(), name(v))
+			return true, fmt.Errorf("node %s is down or cannot take over volume %s: the move continues when the node is ready, and is rolled back if the node is removed", v.GetMoveTarget(), name(v))
 		case v.GetMoveStalled() && m.GetPhase() == volume.Cleaning:
-			env.Warn(fmt.Sprintf("node %s is down, and removes its old copy when it is back", v.GetMoveSource()))
+			env.Warn(fmt.Sprintf("node %s is down and will remove its old copy when it reconnects", v.GetMoveSource()))
 			return true, nil
 		}
 		if line := moveStatus(v); line != shown && !quiet {
@@ -83,7 +83,7 @@ func move(ctx context.Context, env *command.Env, volumes controlpb.VolumeService
 		return !volume.Moving(v.GetVolume().GetMove()), nil
 	})
 	if ctx.Err() != nil {
-		env.Warn(fmt.Sprintf(`the move goes on: "muster volume move --cancel %s" gives it up`, r.GetNames()[0]))
+		env.Warn(fmt.Sprintf(`the move continues in the background: cancel it with "muster volume move --cancel %s"`, r.GetNames()[0]))
 	}
 	return err
 }

@@ -19,25 +19,25 @@ import (
 func policyFlags(cmd *cobra.Command, v *clusterpb.VolumeSpec, p *clusterpb.VolumePolicy) {
 	fs := cmd.Flags()
 	flags.Default(availabilityFlag(cmd, &p.Availability), "active")
-	wordFlag(cmd, "scope", "whether its tasks are kept on one node, or a file server has it for all", &p.Scope,
+	wordFlag(cmd, "scope", "access scope (tasks are kept on one node, or all nodes mount it from a file server)", &p.Scope,
 		clusterpb.VolumePolicy_SCOPE_SINGLE, clusterpb.VolumePolicy_SCOPE_MULTI)
-	flags.Default(wordFlag(cmd, "sharing", "how tasks may use it at the same time", &p.Sharing,
+	flags.Default(wordFlag(cmd, "sharing", "how tasks may share the volume", &p.Sharing,
 		clusterpb.VolumePolicy_SHARING_NONE, clusterpb.VolumePolicy_SHARING_READONLY, clusterpb.VolumePolicy_SHARING_ONEWRITER, clusterpb.VolumePolicy_SHARING_ALL), "all")
-	flags.Var(fs, "group", "", "name of a group to list it in", flags.Name, flags.Into(&p.Group))
-	flags.Repeatable(flags.Var(fs, "topology-required", "", "use it only on nodes with all of these labels: KEY=VALUE[,...]", topology, flags.Append(&p.Required)))
+	flags.Var(fs, "group", "", "volume group name", flags.Name, flags.Into(&p.Group))
+	flags.Repeatable(flags.Var(fs, "topology-required", "", "use the volume only on nodes with all of these labels: KEY=VALUE[,...]", topology, flags.Append(&p.Required)))
 	flags.Repeatable(flags.Var(fs, "topology-preferred", "", "prefer nodes with all of these labels: KEY=VALUE[,...]", topology, flags.Append(&p.Preferred)))
-	flags.Var(fs, "required-bytes", "", "free space that a node needs to make it", flags.Size, flags.Into(&p.RequiredBytes))
-	flags.Var(fs, "limit-bytes", "", "most that it may hold, by a project quota; the same as --opt size=BYTES", flags.Size, func(n int64) {
+	flags.Var(fs, "required-bytes", "", "free space that a node needs to create the volume", flags.Size, flags.Into(&p.RequiredBytes))
+	flags.Var(fs, "limit-bytes", "", "maximum size, enforced by a project quota; same as --opt size=BYTES", flags.Size, func(n int64) {
 		if n > 0 {
 			put(&v.Options)([2]string{volume.SizeOption, strconv.FormatInt(n, 10)})
 		}
 	})
-	flags.Repeatable(flags.Var(fs, "secret", "", "take a mount option from a secret, such as password=SECRET", flags.Pair, put(&p.Secrets)))
+	flags.Repeatable(flags.Var(fs, "secret", "", "read a mount option from a secret, such as password=SECRET", flags.Pair, put(&p.Secrets)))
 	flags.Default(flags.Var(fs, "type", "", "access type: mount", accessType, func(string) {}), "mount")
 }
 
 func availabilityFlag(cmd *cobra.Command, into *clusterpb.VolumePolicy_Availability) *pflag.Flag {
-	return wordFlag(cmd, "availability", "whether tasks get it", into, volume.Active, volume.Pause, volume.Drain)
+	return wordFlag(cmd, "availability", "volume availability", into, volume.Active, volume.Pause, volume.Drain)
 }
 
 // wordFlag defines a flag that accepts one of values, by name.
@@ -66,7 +66,7 @@ var topology = flags.Kind[*clusterpb.Topology]{Name: "labels", Parse: func(s str
 
 var accessType = flags.Kind[string]{Name: "string", Parse: func(s string) (string, error) {
 	if s != "mount" {
-		return "", errors.New(`must be mount, as a volume is a directory; "service create --device" gives a task a block device`)
+		return "", errors.New(`must be mount, because a volume is a directory; use "service create --device" to give a task a block device`)
 	}
 	return s, nil
 }}

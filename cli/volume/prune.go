@@ -19,17 +19,17 @@ import (
 func newPruneCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "prune [OPTIONS]",
-		Short: "Remove all volumes that no service mounts",
-		Long:  "Remove all volumes that no service mounts, with what is in them. Volumes without a name go with their tasks, so without --all nothing is left to remove.",
+		Short: "Remove unused volumes",
+		Long:  "Remove all volumes that no service mounts, including their data. Anonymous volumes are removed with their tasks, so without --all there is nothing to remove.",
 		Args:  command.NoArgs,
 	}
 	var all, force bool
-	flags.On(cmd.Flags(), &all, "all", "a", "remove volumes with a name")
-	flags.On(cmd.Flags(), &force, "force", "f", "do not ask")
+	flags.On(cmd.Flags(), &all, "all", "a", "remove unused named volumes")
+	flags.On(cmd.Flags(), &force, "force", "f", "do not prompt for confirmation")
 	selection := render.PruneFlag(cmd.Flags(), "label", "label!")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if !all {
-			env.Warn("volumes with a name are kept: --all removes those that no service mounts")
+			env.Warn("named volumes are kept: use --all to remove the unused ones")
 			return nil
 		}
 		return runPrune(cmd.Context(), env, selection, force)
@@ -60,7 +60,7 @@ func runPrune(ctx context.Context, env *command.Env, f filter.Values, force bool
 	for _, v := range unused {
 		names = append(names, name(v))
 	}
-	if !force && !env.Agreed(ctx, "No service mounts these volumes:", names, "Remove them with what is in them?") {
+	if !force && !env.Agreed(ctx, "No service mounts these volumes:", names, "Remove them and their data?") {
 		return errors.New("no volume was removed")
 	}
 	fmt.Fprintln(env.Out, "Deleted Volumes:")

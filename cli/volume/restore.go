@@ -21,8 +21,8 @@ func newRestoreCommand(env *command.Env) *cobra.Command {
 	r, input := &controlpb.RestoreVolumeRequest{}, "-"
 	cmd := &cobra.Command{
 		Use:               "restore [OPTIONS] VOLUME",
-		Short:             "Make a tar archive the content of a volume",
-		Long:              "Make a tar archive the content of a volume that no task is using, or of a new one. Nothing changes unless all of the archive arrives.",
+		Short:             "Restore a volume from a tar archive",
+		Long:              "Restore a tar archive into a new volume or a volume that is not in use. Nothing changes unless the entire archive is received.",
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, command.VolumeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -40,15 +40,15 @@ func newRestoreCommand(env *command.Env) *cobra.Command {
 	}
 	fs := cmd.Flags()
 	flags.Var(fs, "input", "i", "file to read (default standard input)", flags.Name, flags.Into(&input))
-	flags.Var(fs, "node", "", "node to put it on (default the one that has the volume)", flags.Name, flags.Into(&r.Node))
-	flags.On(fs, &r.Replace, "force", "f", "replace all that is in a volume that exists")
+	flags.Var(fs, "node", "", "node to restore on (default the node that has the volume)", flags.Name, flags.Into(&r.Node))
+	flags.On(fs, &r.Replace, "force", "f", "replace the contents of an existing volume")
 	command.CompleteFlagFrom(env, cmd, "node", command.NodeNames)
 	return cmd
 }
 
 func restore(ctx context.Context, env *command.Env, r *controlpb.RestoreVolumeRequest, in io.Reader) error {
 	if f, ok := in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-		return command.Misusef("standard input is a terminal: name a file with --input, or pipe one in")
+		return command.Misusef("standard input is a terminal: specify a file with --input, or pipe one in")
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -18,12 +18,12 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "rm [OPTIONS] VOLUME [VOLUME...]",
 		Aliases:           []string{"remove"},
-		Short:             "Remove volumes that no service mounts, with what is in them",
+		Short:             "Remove unused volumes and their data",
 		Args:              command.MinArgs(1),
 		ValidArgsFunction: command.Complete(env, 0, command.VolumeNames),
 	}
 	var force bool
-	flags.On(cmd.Flags(), &force, "force", "f", "do not fail for a volume that is not there")
+	flags.On(cmd.Flags(), &force, "force", "f", "do not fail if the volume does not exist")
 	return noun.Remove[controlpb.VolumeServiceClient]{
 		Connect: command.Client(env, controlpb.NewVolumeServiceClient),
 		Remove: func(ctx context.Context, volumes controlpb.VolumeServiceClient, name string) ([]string, error) {
@@ -39,7 +39,7 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 func remove(ctx context.Context, env *command.Env, volumes controlpb.VolumeServiceClient, name string) error {
 	r, err := volumes.RemoveVolume(ctx, &controlpb.RemoveVolumeRequest{Name: name})
 	if err == nil && len(r.GetDown()) > 0 {
-		env.Warn(fmt.Sprintf("what node %s has of volume %s goes when it is back", strings.Join(r.GetDown(), ", "), name))
+		env.Warn(fmt.Sprintf("node %s is down and will delete its copy of volume %s when it reconnects", strings.Join(r.GetDown(), ", "), name))
 	}
 	return err
 }

@@ -18,9 +18,9 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 	var detach bool
 	cmd := &cobra.Command{
 		Use:   "update [OPTIONS] VOLUME",
-		Short: "Change a volume's availability and labels",
-		Long: "Change a volume's availability and labels. No new task gets a volume that is paused. " +
-			"Draining also stops the tasks that have it, and waits for that; they start again when it is active.",
+		Short: "Update a volume's availability and labels",
+		Long: "Update a volume's availability and labels. New tasks cannot use a paused volume. " +
+			"Draining also stops the tasks that use the volume, and waits for them to stop; they start again when the volume is active.",
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, command.VolumeNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -53,7 +53,7 @@ func runUpdate(ctx context.Context, env *command.Env, r *controlpb.UpdateVolumeR
 	}
 	return watch(ctx, volumes, r.GetName(), func(v *controlpb.VolumeView) (bool, error) {
 		if volume.Availability(v.GetVolume()) != volume.Drain {
-			return true, fmt.Errorf("the drain of volume %s was called off", name(v))
+			return true, fmt.Errorf("the drain of volume %s was cancelled", name(v))
 		}
 		return v.GetTasks() == 0, nil
 	})

@@ -53,13 +53,13 @@ type Credential struct {
 // need to mask a variable. Errors never quote a credential.
 func Parse(data []byte) (c Context, _ error) {
 	if len(data) > MaxSize {
-		return c, fmt.Errorf("a context has at most %d KiB", MaxSize>>10)
+		return c, fmt.Errorf("a context must not be larger than %d KiB", MaxSize>>10)
 	}
 	if decoded, err := base64.StdEncoding.AppendDecode(nil, bytes.TrimSpace(data)); err == nil {
 		data = decoded
 	}
 	if !json.Valid(data) {
-		return c, errors.New(`not a context: expected the JSON that "muster context export" writes, or that in base64`)
+		return c, errors.New(`not a context: expected the JSON that "muster context export" writes, optionally base64-encoded`)
 	}
 	if err := json.Unmarshal(data, &c); err != nil {
 		return c, err
@@ -90,7 +90,7 @@ func (c Context) Validate() error {
 		_, err := c.TLS()
 		return err
 	case len(c.Hosts) > 1:
-		return errors.New("a context with several hosts can only have tcp:// ones")
+		return errors.New("a context with several hosts can only have tcp:// hosts")
 	case c.CA != "" || c.HasCredential():
 		return errors.New("a root certificate and a credential are for tcp:// hosts only")
 	}

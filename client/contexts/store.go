@@ -52,9 +52,9 @@ func Open(getenv func(string) string) Store {
 func CheckName(name string) error {
 	switch {
 	case name == Default:
-		return fmt.Errorf("context %q is built in and stands for the daemon of this machine: name another: %w", name, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("context %q is built in and refers to the local daemon: choose another name: %w", name, errdefs.ErrInvalidArgument)
 	case len(name) > maxName || !validName.MatchString(name):
-		return fmt.Errorf("context name %s: use up to %d letters, digits and _.+-, beginning with a letter or digit: %w", text.Quote(name), maxName, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("context name %s: use up to %d letters, digits and _.+-, starting with a letter or digit: %w", text.Quote(name), maxName, errdefs.ErrInvalidArgument)
 	}
 	return nil
 }
@@ -72,7 +72,7 @@ func (s Store) path(name string) (string, error) {
 func (s Store) Get(name string) (Context, error) {
 	if name == Default {
 		local := endpoint.Endpoint{Scheme: endpoint.Unix, Addr: endpoint.DefaultSocket}
-		return Context{Name: Default, Description: "the daemon of this machine", Hosts: []endpoint.Endpoint{local}}, nil
+		return Context{Name: Default, Description: "the local daemon", Hosts: []endpoint.Endpoint{local}}, nil
 	}
 	path, err := s.path(name)
 	if err != nil {
@@ -122,7 +122,7 @@ func (s Store) Create(c Context) error {
 		return err
 	}
 	if _, err := os.Lstat(path); err == nil {
-		return fmt.Errorf(`context %q exists already: remove it with "muster context rm", or choose another name: %w`, c.Name, errdefs.ErrAlreadyExists)
+		return fmt.Errorf(`context %q already exists: remove it with "muster context rm", or choose another name: %w`, c.Name, errdefs.ErrAlreadyExists)
 	}
 	return s.Put(c)
 }

@@ -79,7 +79,7 @@ func DialSSH(ctx context.Context, addr string) (net.Conn, error) {
 	case err == nil:
 		return nil, errors.New("the remote shell writes to standard output when it starts: silence its start-up files")
 	}
-	return nil, fmt.Errorf("ssh ended with %s: %s", cmd.ProcessState, strings.TrimSpace(string(said)))
+	return nil, fmt.Errorf("ssh exited: %s: %s", cmd.ProcessState, strings.TrimSpace(string(said)))
 }
 
 // socketPair is used instead of pipes because gRPC needs a connection with deadlines.

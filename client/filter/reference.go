@@ -45,7 +45,7 @@ func checkReferences(f Values) error {
 
 func checkPattern(p string) error {
 	if _, err := path.Match(p, ""); err != nil {
-		return errtext.Invalidf("pattern %q: %w: want REPOSITORY[:TAG], in which * ? and [a-z] stand for others", p, err)
+		return errtext.Invalidf("pattern %q: %w: want REPOSITORY[:TAG], with the wildcards *, ? and [a-z]", p, err)
 	}
 	return nil
 }

@@ -71,7 +71,7 @@ func For(ctx context.Context, getenv func(string) string, name string, warn func
 	host := ref.Registry()
 	a, err := c.find(ctx, host)
 	if _, helper := errors.AsType[*helperError](err); helper && ctx.Err() == nil {
-		warn(fmt.Sprintf("%s; going on without a login", err))
+		warn(fmt.Sprintf("%s; continuing without credentials", err))
 		return "", nil
 	}
 	if err != nil || a == nil {
@@ -130,7 +130,7 @@ type helperError struct {
 }
 
 func (e *helperError) Error() string {
-	return fmt.Sprintf("docker-credential-%s, asked for the login of %s: %s", e.helper, e.key, e.reason)
+	return fmt.Sprintf("docker-credential-%s: get credentials for %s: %s", e.helper, e.key, e.reason)
 }
 
 // ask runs "docker-credential-HELPER get", which reads the key and prints JSON.
@@ -148,7 +148,7 @@ func ask(ctx context.Context, helper, key string) (*auth, error) {
 	}
 	var answer struct{ Username, Secret string }
 	if err := json.Unmarshal([]byte(out), &answer); err != nil {
-		return nil, &helperError{helper, key, "its answer is no JSON"} // not quoted: it may contain a secret
+		return nil, &helperError{helper, key, "its output is not valid JSON"} // not quoted: it may contain a secret
 	}
 	if answer.Username == "<token>" {
 		return &auth{Login: credential.Login{IdentityToken: answer.Secret}}, nil
@@ -160,9 +160,9 @@ func ask(ctx context.Context, helper, key string) (*auth, error) {
 // process that keeps the output open.
 func run(ctx context.Context, helper, key string) (string, error) {
 	if strings.ContainsAny(helper, `/\`) {
-		return "", errors.New("it is named by its suffix, not by a path")
+		return "", errors.New("a helper must be specified by its name suffix, not by a path")
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, helperTimeout, fmt.Errorf("no answer in %s", helperTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, helperTimeout, fmt.Errorf("no response within %s", helperTimeout))
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "docker-credential-"+helper, "get")
 	cmd.Stdin = strings.NewReader(key)

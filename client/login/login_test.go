@@ -55,10 +55,10 @@ func TestFor(t *testing.T) {
 		"helper":         {"helped.example.com/a", map[string]string{"username": "hank", "password": "s3", "identitytoken": "", "serveraddress": "helped.example.com"}, "", ""},
 		"token":          {"token.example.com/a", map[string]string{"username": "", "password": "", "identitytoken": "t0ken", "serveraddress": "token.example.com"}, "", ""},
 		"helper without": {"empty.example.com/a", nil, "", ""},
-		"helper fails":   {"broken.example.com/a", nil, "", "no keychain (exit status 2); going on"},
-		"no such helper": {"none.example.com/a", nil, "", "docker-credential-none, asked for the login of none.example.com: exec"},
-		"no JSON":        {"garbled.example.com/a", nil, "", "is no JSON"},
-		"a path":         {"path.example.com/a", nil, "", "named by its suffix"},
+		"helper fails":   {"broken.example.com/a", nil, "", "no keychain (exit status 2); continuing without credentials"},
+		"no such helper": {"none.example.com/a", nil, "", "docker-credential-none: get credentials for none.example.com: exec"},
+		"no JSON":        {"garbled.example.com/a", nil, "", "is not valid JSON"},
+		"a path":         {"path.example.com/a", nil, "", "specified by its name suffix"},
 		"not base64":     {"bad.example.com/a", nil, "is not base64", ""},
 	}
 	for name, tt := range tests {

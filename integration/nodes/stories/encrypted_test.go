@@ -83,7 +83,7 @@ func TestEncrypted(t *testing.T) {
 	t.Logf("both answered %s after muster wireguard was killed", time.Since(killed).Round(time.Millisecond))
 	for _, n := range c.Nodes {
 		c.Eventually("nothing to be wrong", 10*time.Second, func() error {
-			if out := n.MustMuster("node", "doctor"); !strings.Contains(out, "Everything is as it should be.") {
+			if out := n.MustMuster("node", "doctor"); !strings.Contains(out, "No problems found.") {
 				return errors.New(out)
 			}
 			return nil

@@ -150,7 +150,7 @@ func TestLookUps(t *testing.T) {
 	node.Stop()
 	node.Start()
 	another(second)
-	if out := node.MustMuster("node", "doctor"); !strings.Contains(out, "Everything is as it should be.") {
+	if out := node.MustMuster("node", "doctor"); !strings.Contains(out, "No problems found.") {
 		t.Errorf("the doctor says:\n%s", out)
 	}
 	close(stop)

@@ -29,7 +29,7 @@ func (t *term) maySay(nodeID string, d *clusterpb.NodeDescription) error {
 		err = soundKey(t.cfg.Store.State().Nodes(), nodeID, d.GetWireguardKey())
 	}
 	if err != nil {
-		t.log.Warn("refused what a node says of itself", "node", nodeID, "err", err)
+		t.log.Warn("rejected a node description", "node", nodeID, "err", err)
 	}
 	return err
 }
@@ -37,7 +37,7 @@ func (t *term) maySay(nodeID string, d *clusterpb.NodeDescription) error {
 // boundedDescription rejects a description that exceeds the limits a real daemon stays within.
 func boundedDescription(d *clusterpb.NodeDescription) error {
 	if n := proto.Size(d); n > maxDescription {
-		return fmt.Errorf("the node's description of itself takes %d KiB: at most %d, use fewer or shorter labels: %w",
+		return fmt.Errorf("the node description is %d KiB: the limit is %d, use fewer or shorter labels: %w",
 			n>>10, maxDescription>>10, errdefs.ErrInvalidArgument)
 	}
 	return resource.CheckOffer(d.GetResources().GetGeneric())
@@ -69,7 +69,7 @@ func soundKey(nodes iter.Seq[*clusterpb.Node], nodeID string, key []byte) error 
 	}
 	for n := range nodes {
 		if bytes.Equal(n.GetDescription().GetWireguardKey(), key) && n.GetId() != nodeID {
-			return fmt.Errorf("WireGuard key of node %s: node %s (%s) has it: remove the directory wireguard in the run directory of one of them and restart its daemon: %w",
+			return fmt.Errorf("WireGuard key of node %s: node %s (%s) has the same key: remove the wireguard directory in the run directory of one of them and restart its daemon: %w",
 				nodeID, n.GetId(), n.GetDescription().GetHostname(), errdefs.ErrFailedPrecondition)
 		}
 	}

@@ -24,15 +24,15 @@ func TestNodeThatIsNowhere(t *testing.T) {
 		"its own":             {"192.0.2.1", ""},
 		"none yet":            {"", ""},
 		"of a node away":      {"192.0.2.3", ""},
-		"of another node":     {"192.0.2.2", "node n2 (two) has it and is connected"},
-		"the same, spelt out": {"::ffff:192.0.2.2", "node n2 (two) has it and is connected"},
+		"of another node":     {"192.0.2.2", "node n2 (two) already uses it and is connected"},
+		"the same, spelt out": {"::ffff:192.0.2.2", "node n2 (two) already uses it and is connected"},
 		"no address":          {"n1.example", "use an IP address"},
 		"a port":              {"192.0.2.1:4789", "use an IP address"},
 		"a zone":              {"fe80::1%eth0", "use an IP address"},
-		"loopback":            {"127.0.0.1", "others cannot send to it"},
-		"unspecified":         {"::", "others cannot send to it"},
-		"multicast":           {"239.1.2.3", "others cannot send to it"},
-		"broadcast":           {"255.255.255.255", "others cannot send to it"},
+		"loopback":            {"127.0.0.1", "other nodes cannot reach it"},
+		"unspecified":         {"::", "it is not routable"},
+		"multicast":           {"239.1.2.3", "it is not routable"},
+		"broadcast":           {"255.255.255.255", "it is not routable"},
 	}
 	for name, tt := range tests {
 		for _, when := range []string{"at first", "later"} {

@@ -217,7 +217,7 @@ func TestStatusThatIsTooLong(t *testing.T) {
 				t.Fatalf("%d changes", len(changes))
 			}
 			got := changes[0].GetObserveTask().GetStatus()
-			if cut := strings.Contains(got.GetErr(), "of which managers keep"); cut != tt.cut || got.GetState() != tt.status.GetState() {
+			if cut := strings.Contains(got.GetErr(), "its node reported a status of"); cut != tt.cut || got.GetState() != tt.status.GetState() {
 				t.Errorf("%s, %q", got.GetState(), got.GetErr())
 			}
 		})

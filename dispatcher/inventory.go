@@ -52,15 +52,15 @@ func (i *Inventory) FindImageUsers(ctx context.Context, r *dispatchpb.FindImageU
 
 func checkAsked(r *dispatchpb.FindImageUsersRequest) error {
 	if len(r.GetNames()) > maxNames {
-		return fmt.Errorf("%d names of an image: at most %d: %w", len(r.GetNames()), maxNames, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("image has %d names: the limit is %d: %w", len(r.GetNames()), maxNames, errdefs.ErrInvalidArgument)
 	}
 	for _, name := range r.GetNames() {
 		if name == "" || len(name) > maxNameSize {
-			return fmt.Errorf("name %.64q of an image: want 1 to %d bytes: %w", name, maxNameSize, errdefs.ErrInvalidArgument)
+			return fmt.Errorf("image name %.64q: want 1 to %d bytes: %w", name, maxNameSize, errdefs.ErrInvalidArgument)
 		}
 	}
 	if d := r.GetDigest(); d != "" && digest.Digest(d).Validate() != nil {
-		return fmt.Errorf("digest %.128q of an image: want sha256:HEX: %w", d, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("image digest %.128q: want sha256:HEX: %w", d, errdefs.ErrInvalidArgument)
 	}
 	return nil
 }

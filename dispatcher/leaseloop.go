@@ -22,7 +22,7 @@ func (t *term) leaseLoop(ctx context.Context) error {
 		}
 		wait := lease.TickPeriod
 		if next, err := t.expire(ctx, now); err != nil {
-			t.log.WarnContext(ctx, "declare nodes down: will retry", "in", wait, "err", err)
+			t.log.WarnContext(ctx, "failed to mark nodes down, will retry", "in", wait, "err", err)
 		} else {
 			wait = min(wait, time.Until(next))
 		}

@@ -25,7 +25,7 @@ func connected(d *clusterpb.NodeDescription, by daemon, now time.Time) *clusterp
 	s.Message = sentences(d.GetWarnings())
 	switch {
 	case d.GetStopping():
-		s.State, s.Message = clusterpb.NodeStatus_STATE_UNWELL, "its machine shuts down; its tasks move"
+		s.State, s.Message = clusterpb.NodeStatus_STATE_UNWELL, "its host is shutting down; its tasks are being moved"
 	case len(d.GetTroubles()) > 0:
 		s.State, s.Message = clusterpb.NodeStatus_STATE_UNWELL, sentences(slices.Concat(d.GetTroubles(), d.GetWarnings()))
 	}
@@ -78,7 +78,7 @@ func disconnected(id string, now time.Time) *raftpb.ObserveNode {
 	return &raftpb.ObserveNode{Id: id, Status: &clusterpb.NodeStatus{
 		State:   clusterpb.NodeStatus_STATE_DISCONNECTED,
 		Since:   timestamppb.New(now),
-		Message: fmt.Sprintf("its daemon stops or restarts; its tasks are kept for %v", lease.GoodbyeGrace),
+		Message: fmt.Sprintf("its daemon is stopping or restarting; its tasks are kept for %v", lease.GoodbyeGrace),
 	}}
 }
 
@@ -95,7 +95,7 @@ func leaderWithoutWorker(id string, now time.Time) *raftpb.ObserveNode {
 	return &raftpb.ObserveNode{Id: id, Status: &clusterpb.NodeStatus{
 		State:   clusterpb.NodeStatus_STATE_UNWELL,
 		Since:   timestamppb.New(now),
-		Message: "its daemon is the leader but cannot register as a worker: it is overloaded, or its log has the cause",
+		Message: "its daemon is the leader but cannot register as a worker: it may be overloaded; see its log",
 	}}
 }
 
@@ -104,7 +104,7 @@ func shutDown(id string, now time.Time) *raftpb.ObserveNode {
 	return &raftpb.ObserveNode{Id: id, Status: &clusterpb.NodeStatus{
 		State:   clusterpb.NodeStatus_STATE_DOWN,
 		Since:   timestamppb.New(now),
-		Message: "its machine was shut down",
+		Message: "its host was shut down",
 	}}
 }
 

@@ -33,9 +33,9 @@ func (t *term) register(ctx context.Context, nodeID string, reg *dispatchpb.Regi
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-t.done:
-		return fmt.Errorf("write down node %s: another manager leads: %w", nodeID, errdefs.ErrUnavailable)
+		return fmt.Errorf("record node %s: another manager is the leader: %w", nodeID, errdefs.ErrUnavailable)
 	case <-timeout.C:
-		return fmt.Errorf("write down node %s: no quorum of managers for %v: %w", nodeID, registerTimeout, errdefs.ErrUnavailable)
+		return fmt.Errorf("record node %s: no quorum of managers for %v: %w", nodeID, registerTimeout, errdefs.ErrUnavailable)
 	}
 }
 
@@ -44,8 +44,8 @@ func (t *term) mustBeCurrent(ctx context.Context, nodeID string, reg *dispatchpb
 	if reg.GetEpoch() <= t.cfg.Store.State().Cluster().GetRecovery().GetEpoch() {
 		return nil
 	}
-	t.log.WarnContext(ctx, "a node says that the cluster was recovered without this manager", "node", nodeID, "epoch", reg.GetEpoch())
-	return fmt.Errorf("this manager is from before the recovery that node %s follows: %w", nodeID, errdefs.ErrFailedPrecondition)
+	t.log.WarnContext(ctx, "a node reports that the cluster was recovered without this manager", "node", nodeID, "epoch", reg.GetEpoch())
+	return fmt.Errorf("this manager predates the cluster recovery that node %s has joined: %w", nodeID, errdefs.ErrFailedPrecondition)
 }
 
 // warnContested logs a warning if the node listens for cluster traffic on a port that a service
@@ -53,7 +53,7 @@ func (t *term) mustBeCurrent(ctx context.Context, nodeID string, reg *dispatchpb
 func (t *term) warnContested(ctx context.Context, n *clusterpb.Node, d *clusterpb.NodeDescription) {
 	says := &clusterpb.Node{Description: d, RaftAddr: n.GetRaftAddr()}
 	for _, key := range t.cfg.Store.State().Contested(says) {
-		t.log.WarnContext(ctx, "a node listens for the cluster on a port that a service publishes: the service is not reached by that node",
+		t.log.WarnContext(ctx, "a node's cluster port is also published by a service: the service is not reachable through that node",
 			"node", n.GetId(), "hostname", d.GetHostname(), "port", key)
 	}
 }

@@ -28,10 +28,10 @@ func (t *term) alone(ctx context.Context, nodeID string, by daemon) error {
 	if rival == nil || !rival.answers(ctx) {
 		return nil
 	}
-	t.log.WarnContext(ctx, "refused a second machine with the identity of a node",
+	t.log.WarnContext(ctx, "rejected a second host with the same node identity",
 		"node", nodeID, "addr", by.addr, "connected_from", rival.by.addr)
-	return fmt.Errorf("node %s is connected from %s and lives: this machine, at %s, has a copy of its state directory; "+
-		"empty that directory and join with a token, or stop the other machine: %w", nodeID, rival.by.addr, by.addr, errdefs.ErrFailedPrecondition)
+	return fmt.Errorf("node %s is already connected from %s: this host, at %s, has a copy of its state directory; "+
+		"empty that directory and join with a token, or stop the other host: %w", nodeID, rival.by.addr, by.addr, errdefs.ErrFailedPrecondition)
 }
 
 // rival returns the session of another daemon with the node's identity, or nil. A daemon that is

@@ -29,7 +29,7 @@ func (t *term) send(str stream, s *session, ended <-chan error) error {
 		case err := <-ended:
 			return err
 		case <-s.kicked:
-			return fmt.Errorf("session of node %s was replaced or its lease ended: %w", s.nodeID, errdefs.ErrUnavailable)
+			return fmt.Errorf("session of node %s was replaced or its lease expired: %w", s.nodeID, errdefs.ErrUnavailable)
 		case <-s.wake:
 		}
 		if err := s.sendOutbox(str); err != nil {

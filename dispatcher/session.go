@@ -156,7 +156,7 @@ func (t *term) awaitGoodbye(ctx context.Context, s *session) error {
 	case <-t.done:
 	case <-ctx.Done():
 	}
-	return fmt.Errorf("record the good-bye of node %s: another manager leads, or no quorum of them answers: %w", s.nodeID, errdefs.ErrUnavailable)
+	return fmt.Errorf("record the graceful disconnect of node %s: another manager is the leader, or there is no quorum: %w", s.nodeID, errdefs.ErrUnavailable)
 }
 
 // farewell is how long a node has to read the final messages of a session.
@@ -177,7 +177,7 @@ func (t *term) awaitSender(s *session, sent <-chan error) error {
 	case err := <-sent:
 		return err
 	case <-grace.C:
-		return fmt.Errorf("node %s does not read what it is told: %w", s.nodeID, errdefs.ErrUnavailable)
+		return fmt.Errorf("node %s is not reading its session stream: %w", s.nodeID, errdefs.ErrUnavailable)
 	}
 }
 
@@ -198,7 +198,7 @@ func (t *term) awaitRegister(in <-chan *dispatchpb.SessionRequest, ended <-chan 
 	case msg := <-in:
 		reg := msg.GetRegister()
 		if reg == nil {
-			return nil, fmt.Errorf("a session begins with register: %w", errdefs.ErrFailedPrecondition)
+			return nil, fmt.Errorf("a session must start with a register message: %w", errdefs.ErrFailedPrecondition)
 		}
 		return reg, call.CheckRequired(reg)
 	}

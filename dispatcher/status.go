@@ -225,7 +225,7 @@ func bounded(t *clusterpb.Task, status *clusterpb.TaskStatus) *clusterpb.TaskSta
 	}
 	return &clusterpb.TaskStatus{
 		State: status.GetState(), At: status.GetAt(),
-		Err: fmt.Sprintf("its node says %d KiB of it, of which managers keep %d at most", size>>10, limit>>10),
+		Err: fmt.Sprintf("its node reported a status of %d KiB, but the limit is %d KiB", size>>10, limit>>10),
 	}
 }
 
@@ -284,7 +284,7 @@ func (t *term) tellHeld(ctx context.Context, held map[string]struct{}, told map[
 	for id := range held {
 		if _, ok := told[id]; !ok {
 			told[id] = now
-			t.log.WarnContext(ctx, "a node says something new all the time: only the newest is written down, every now and then", "node", id)
+			t.log.WarnContext(ctx, "a node reports changes too often: only the latest is recorded, at a limited rate", "node", id)
 		}
 	}
 }
@@ -301,11 +301,11 @@ func (t *term) record(ctx context.Context, batch []*raftpb.Change) (ok bool) {
 		}
 		if ctx.Err() == nil && !errdefs.IsUnavailable(err) {
 			// The error is permanent. A retry would block the reports of all nodes.
-			t.log.ErrorContext(ctx, "write statuses down: refused, dropped", "count", len(batch), "err", err)
+			t.log.ErrorContext(ctx, "status updates were rejected and dropped", "count", len(batch), "err", err)
 			return true
 		}
 		d := retry.NextBackOff()
-		t.log.WarnContext(ctx, "write statuses down: will retry", "count", len(batch), "in", d, "err", err)
+		t.log.WarnContext(ctx, "failed to record status updates, will retry", "count", len(batch), "in", d, "err", err)
 		select {
 		case <-ctx.Done():
 			return false

@@ -350,7 +350,7 @@ func TestCredentialsEndWithTheirStreams(t *testing.T) {
 
 		t.Log("a manager that is cut off opens no shell")
 		c.Isolate(via)
-		c.Eventually("it to miss its leader", func() bool { return strings.Contains(readToEnd(boss.open(ctx, shell)), "reaches no leader") })
+		c.Eventually("it to miss its leader", func() bool { return strings.Contains(readToEnd(boss.open(ctx, shell)), "cannot reach a leader") })
 		c.Heal(via)
 	})
 }

@@ -100,7 +100,7 @@ func TestAttacks(t *testing.T) {
 		})
 		proof, err := stolen.ProveFormer(recorded)
 		check(err)
-		attack("replayed proof", m1, `call refused.*former certificate proves nothing`, func() bool {
+		attack("replayed proof", m1, `call refused.*previous certificate is not valid for this cluster`, func() bool {
 			return errdefs.IsPermissionDenied(join(&capb.IssueNodeCertificateRequest{CsrPem: csr, Token: token.Secret, Former: proof}))
 		})
 
@@ -140,7 +140,7 @@ func TestAttacks(t *testing.T) {
 			attack("old certificate, open connection", n, `call refused.*root that the cluster has replaced`, func() bool {
 				return errdefs.IsPermissionDenied(invoke(ctx, conn, getRoot))
 			})
-			attack("old certificate", n, `connection refused.*is not one of cluster`, func() bool {
+			attack("old certificate", n, `connection refused.*is not valid for cluster`, func() bool {
 				again := connect(n, old)
 				defer again.Close()
 				err := invoke(ctx, again, getRoot)

@@ -87,7 +87,7 @@ func TestAutoscaleSurvivesLosingLeaders(t *testing.T) {
 		})
 		c.reaches(1)
 		for _, reason := range []string{
-			"cpu at 100% (target 50%) calls for 2", "cpu at 100% (target 50%) calls for 4", "it gets no connections", "a connection waits on node w1",
+			"cpu at 100% (target 50%) calls for 2", "cpu at 100% (target 50%) calls for 4", "it gets no connections", "a connection is waiting on node w1",
 		} {
 			c.shows("events --since 1h --until 0s --filter event=autoscale", reason)
 		}
@@ -133,7 +133,7 @@ func TestAutoscaleTargets(t *testing.T) {
 		c.reaches(3)
 		jobs.Store(-1)
 		c.staysFor(5 * time.Second)
-		c.shows("service autoscale web", `metric unknown: the query gives "-1"`)
+		c.shows("service autoscale web", `metric unknown: the query returned "-1"`)
 		c.shows("events --since 1h --until 0s --filter event=autoscale", "autoscale: unmeasured")
 		jobs.Store(0)
 		c.reaches(0)

@@ -23,7 +23,7 @@ func TestFollowerWhoseDiskHangs(t *testing.T) {
 				t.Errorf("a write through %s took %s", n.Name, time.Since(began))
 			}
 			time.Sleep(2 * time.Second)
-			o.enter(n.Name, "", "swarm health", 1, follower.Name+".*it cannot write its log: the disk of this manager has not written")
+			o.enter(n.Name, "", "swarm health", 1, follower.Name+".*it cannot write its log: this manager's disk has not completed a write")
 		}
 		time.Sleep(time.Minute)
 		o.run(follower, "network create late", 0, "")

@@ -56,7 +56,7 @@ func TestStarvedLeaderReplacesNothing(t *testing.T) {
 				time.Sleep(tt.starved)
 				m1.Faults.Clear()
 				for _, line := range m1.Log.Take() {
-					if strings.Contains(line, "node is down") || strings.Contains(line, "leads no more") {
+					if strings.Contains(line, "node is down") || strings.Contains(line, "this manager is no longer the leader") {
 						c.T().Errorf("m1 logged %s", line)
 					}
 				}

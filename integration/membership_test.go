@@ -126,10 +126,10 @@ func TestJoinRefused(t *testing.T) {
 			says    string
 		}{
 			"wrong secret":      {&nodepb.JoinClusterRequest{Token: wrong}, errdefs.IsPermissionDenied, "token"},
-			"other cluster":     {&nodepb.JoinClusterRequest{Token: theirs.Worker}, errdefs.IsPermissionDenied, "another cluster"},
+			"other cluster":     {&nodepb.JoinClusterRequest{Token: theirs.Worker}, errdefs.IsPermissionDenied, "a different cluster"},
 			"no token":          {&nodepb.JoinClusterRequest{Token: "secret"}, errdefs.IsInvalidArgument, "token"},
 			"nobody there":      {&nodepb.JoinClusterRequest{Token: ours.Worker, RemoteAddr: "192.0.2.99"}, errdefs.IsUnavailable, "cannot reach a manager"},
-			"address of no-one": {&nodepb.JoinClusterRequest{Token: ours.Worker, AdvertiseAddr: "203.0.113.1"}, errdefs.IsInvalidArgument, "is on no interface"},
+			"address of no-one": {&nodepb.JoinClusterRequest{Token: ours.Worker, AdvertiseAddr: "203.0.113.1"}, errdefs.IsInvalidArgument, "is not assigned to an interface"},
 		}
 		for name, tt := range tests {
 			if err := n.Join(ctx, tt.request); !tt.is(err) || !strings.Contains(err.Error(), tt.says) {
@@ -351,7 +351,7 @@ func TestManagerThatHasToStay(t *testing.T) {
 				t.Fatal(err)
 			}
 			err := n.Leave(ctx, false)
-			if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "no quorum") {
+			if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "not a quorum") {
 				t.Errorf("%s leaves: %v", n.Name, err)
 			}
 			known, _ := c.State().Node(n.ID)

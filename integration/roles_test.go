@@ -93,12 +93,12 @@ func TestPromoteAndDemote(t *testing.T) {
 func TestQuorumIsKept(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3}, func(_ context.Context, c *cluster.Cluster) {
 		o, m1, m2, m3 := operator{c}, c.Nodes["m1"], c.Nodes["m2"], c.Nodes["m3"]
-		const advice = `no quorum: first bring back m3, or run "muster node demote m3"`
+		const advice = `not a quorum: first bring back m3, or run "muster node demote m3"`
 		c.PowerOff(m3)
 		o.run(m1, "node rm --force m2", 1, advice)
 		o.run(m1, "node demote m2", 1, advice)
 		o.run(m2, "swarm leave", 1, advice+"\n")
-		o.run(m1, "swarm leader transfer m3", 1, "m3 cannot lead")
+		o.run(m1, "swarm leader transfer m3", 1, "m3 cannot become the leader")
 		o.run(m1, "swarm leader transfer", 0, "m2 is the leader")
 		o.run(m1, "node demote m2 m3", 0, "Manager m3 demoted in the swarm.\nManager m2 demoted")
 		o.run(m1, "node promote m3", 1, "m3 is down")

@@ -33,7 +33,7 @@ func TestMachineShutsDown(t *testing.T) {
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
-		if got := status().GetMessage(); got != "its machine was shut down" {
+		if got := status().GetMessage(); got != "its host was shut down" {
 			t.Errorf("it is down since %q", got)
 		}
 		if least < 6 {

@@ -23,11 +23,11 @@ func TestWhyWhileTheClusterFallsApart(t *testing.T) {
 			}
 		}
 		c.CreateService("web", 0)
-		says(m3, "service why web", "stopped: web asks for no tasks") // a follower sees it immediately
+		says(m3, "service why web", "stopped: web has no desired tasks") // a follower sees it immediately
 
 		c.Isolate(w1)
 		says(m2, "node why w1", "node unreachable: w1: ")
-		says(w1, "node why self", "node disconnected: w1: it reaches no manager")
+		says(w1, "node why self", "node disconnected: w1: it cannot reach any manager")
 		c.Heal(w1)
 
 		c.PowerOff(m1)

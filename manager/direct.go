@@ -27,7 +27,7 @@ const (
 var errElecting = call.ErrNoLeader()
 
 // errNoState rejects a stale read that would show an empty cluster.
-var errNoState = fmt.Errorf("this manager has nothing to show: it has no snapshot, and has heard no leader since it started; ask another one: %w", errdefs.ErrFailedPrecondition)
+var errNoState = fmt.Errorf("this manager has no cluster state: it has no snapshot, and has had no contact with a leader since it started; try another manager: %w", errdefs.ErrFailedPrecondition)
 
 // election is a manager's view of the leadership.
 type election interface {
@@ -102,7 +102,7 @@ func (d *director) route(ctx context.Context) (*grpc.ClientConn, error) {
 	case addr == "":
 		return nil, errElecting
 	case call.IsForwarded(ctx):
-		return nil, fmt.Errorf("another manager takes this one for the leader, which it is not: ask again: %w", errdefs.ErrUnavailable)
+		return nil, fmt.Errorf("the request was forwarded to a manager that is not the leader; retry: %w", errdefs.ErrUnavailable)
 	}
 	return d.leader.to(addr)
 }

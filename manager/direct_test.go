@@ -96,7 +96,7 @@ func TestDirect(t *testing.T) {
 		"it leads":                           {"m1", true, false, "inside", 0},
 		"it leads, handed on":                {"m1", true, true, "inside", 0},
 		"another leads":                      {"m2", false, false, "m2:2377", 0},
-		"another leads, handed on":           {"m2", false, true, "takes this one for the leader", 0},
+		"another leads, handed on":           {"m2", false, true, "forwarded to a manager that is not the leader", 0},
 		"nobody leads":                       {"", false, false, "no leader now", electionPatience},
 		"elected, and does not act yet":      {"m1", false, false, "no leader now", electionPatience},
 		"elected, not yet, and handed on":    {"m1", false, true, "no leader now", electionPatience},

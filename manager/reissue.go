@@ -46,5 +46,5 @@ func (r recorded) Removed(nodeID string) bool { return removed(r.state, nodeID) 
 
 // RegisterNode implements ca.State.
 func (recorded) RegisterNode(_ context.Context, nodeID string, _ clusterpb.NodeRole) error {
-	return fmt.Errorf("node %s joins by a manager that leads: %w", nodeID, errdefs.ErrUnavailable)
+	return fmt.Errorf("node %s must join through the leader: %w", nodeID, errdefs.ErrUnavailable)
 }

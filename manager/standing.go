@@ -59,7 +59,7 @@ func (m *Manager) RaftStanding(nodeID string, certified call.Callers) (call.Call
 	if _, known := m.cfg.Store.State().Node(nodeID); known {
 		return kind, nil
 	}
-	return 0, fmt.Errorf("manager %s has no vote, as far as this one and the leader %s know: %w", nodeID, leader, errdefs.ErrPermissionDenied)
+	return 0, fmt.Errorf("manager %s is not a voter, according to this manager and the leader %s: %w", nodeID, leader, errdefs.ErrPermissionDenied)
 }
 
 func (m *Manager) votes(nodeID string) bool {

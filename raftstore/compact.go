@@ -56,7 +56,7 @@ func (c *compactor) run(ctx context.Context) {
 				break
 			}
 			d := retry.NextBackOff()
-			c.logger.WarnContext(ctx, "compact the raft log: will retry", "in", d, "err", err)
+			c.logger.WarnContext(ctx, "failed to compact the raft log, will retry", "in", d, "err", err)
 			select {
 			case <-ctx.Done():
 				return
@@ -80,7 +80,7 @@ func (c *compactor) step() error {
 	}
 	metas, err := c.disk.snapshots.List()
 	if err != nil || len(metas) == 0 {
-		return errors.Join(err, errors.New("the snapshot that was taken is not there"))
+		return errors.Join(err, errors.New("the new snapshot is missing"))
 	}
 	// Snapshots must not write more bytes than the log does.
 	c.due = c.log.bytes() + max(c.keep, int(metas[0].Size))

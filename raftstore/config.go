@@ -85,7 +85,7 @@ type Transport interface {
 // raftConfig returns raft's configuration; leadership changes go to notify.
 func (c *Config) raftConfig(notify chan<- bool) (*raft.Config, error) {
 	if c.ID == "" {
-		return nil, errors.New("the store needs the id of its member")
+		return nil, errors.New("the store requires a member id")
 	}
 	rc := raft.DefaultConfig()
 	rc.LocalID = raft.ServerID(c.ID)

@@ -104,7 +104,7 @@ func (d *disk) damaged(err error) error {
 	if !errdefs.IsDataLoss(err) {
 		err = fmt.Errorf("%w: %w", err, errdefs.ErrDataLoss)
 	}
-	return fmt.Errorf("the raft state in %s cannot be used (delete it and the directory identity beside it; "+
+	return fmt.Errorf("the raft state in %s cannot be used (delete it and the identity directory next to it; "+
 		`then run "muster node rm --force" on another manager and join again, or restore a backup if there is none): %w`, d.dir, err)
 }
 

@@ -31,7 +31,7 @@ func (e electionTimer) run(ctx context.Context) {
 		if wait <= 0 {
 			wait = e.timeout
 			if err := e.expire(); err != nil {
-				e.store.log.WarnContext(ctx, "start an election early", "err", err)
+				e.store.log.WarnContext(ctx, "failed to start an early election", "err", err)
 			}
 		}
 		timer.Reset(wait)

@@ -101,7 +101,7 @@ func (s *Store) watchLeadership(ctx context.Context) (err error) {
 		case <-s.stall.changed:
 			resign()
 			if s.stall.resigns() {
-				s.log.ErrorContext(ctx, "a write to the disk hangs: this manager leaves the lead to others", "for", maxWrite)
+				s.log.ErrorContext(ctx, "a disk write is stalled: this manager gives up leadership", "for", maxWrite)
 			} else if s.raft.State() == raft.Leader { // no other member took over
 				end, err = s.begin(ctx)
 			}
@@ -116,13 +116,13 @@ func (s *Store) begin(ctx context.Context) (end func(), err error) {
 	raftTerm := s.raft.CurrentTerm() // read first, so that the barrier is not from an earlier term
 	switch err := s.catchUp(ctx); {
 	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		return nil, fmt.Errorf("raft takes no entry because a hand-over of the lead has not ended in %s: start the daemon again", maxHandOver)
+		return nil, fmt.Errorf("raft accepts no entries because a leadership transfer has not finished in %s: restart the daemon", maxHandOver)
 	case err != nil:
 		// The store is stopping, or leadership is already lost again and raft is about to report it.
-		s.log.DebugContext(ctx, "leadership lost at once", "err", err)
+		s.log.DebugContext(ctx, "leadership lost immediately", "err", err)
 		return func() {}, nil
 	}
-	s.log.InfoContext(ctx, "this manager leads", "node", s.id)
+	s.log.InfoContext(ctx, "this manager is now the leader", "node", s.id)
 	term, cancel := context.WithCancel(ctx)
 	select {
 	case <-s.lead.terms: // ended before it was received
@@ -132,7 +132,7 @@ func (s *Store) begin(ctx context.Context) (end func(), err error) {
 	s.lead.terms <- term
 	return func() {
 		cancel()
-		s.log.InfoContext(ctx, "this manager leads no more", "node", s.id)
+		s.log.InfoContext(ctx, "this manager is no longer the leader", "node", s.id)
 	}, nil
 }
 

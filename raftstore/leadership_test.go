@@ -99,7 +99,7 @@ func TestHandOverThatNeverEnds(t *testing.T) {
 	run(t, 2, func(b *bubble) {
 		m1 := b.members[0]
 		getLeadBack(b, 2*time.Minute)
-		m1.failure = "hand-over"
+		m1.failure = "leadership transfer has not finished"
 		time.Sleep(3 * time.Minute)
 		m1.stop()
 		m1.failure, m1.config.WrapTransport = "", nil

@@ -37,7 +37,7 @@ func (s *Store) Bootstrap(ctx context.Context) error {
 		return s.raft.BootstrapCluster(lone(s.id, s.link)).Error()
 	})
 	if errors.Is(err, raft.ErrCantBootstrap) {
-		return fmt.Errorf("this manager belongs to a cluster already: %w", errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("this manager already belongs to a cluster: %w", errdefs.ErrFailedPrecondition)
 	}
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ type Group struct {
 }
 
 func errBusy(ctx context.Context) error {
-	return fmt.Errorf("wait for another change of the managers: %w: %w", context.Cause(ctx), errdefs.ErrUnavailable)
+	return fmt.Errorf("wait for another raft membership change: %w: %w", context.Cause(ctx), errdefs.ErrUnavailable)
 }
 
 // Members returns this member's view of the membership, ordered by ID.
@@ -116,8 +116,8 @@ func (g *Group) AddVoter(ctx context.Context, id, addr string) error {
 	}
 	for _, other := range g.Members() {
 		if other.Addr == addr && other.ID != id {
-			g.store.log.WarnContext(ctx, "a manager that is none asks for the vote of one at its address", "node", id, "addr", addr, "member", other.ID)
-			return fmt.Errorf("manager %s has the address %s: if that was this machine before it was set up anew, remove it with \"muster node rm --force %s\" and join again: %w",
+			g.store.log.WarnContext(ctx, "a joining manager has the address of an existing raft member", "node", id, "addr", addr, "member", other.ID)
+			return fmt.Errorf("manager %s has the address %s: if that was this host before it was reinstalled, remove it with \"muster node rm --force %s\" and join again: %w",
 				other.ID, addr, other.ID, errdefs.ErrFailedPrecondition)
 		}
 	}
@@ -154,7 +154,7 @@ func (g *Group) stage(ctx context.Context, id, addr string) error {
 
 func (g *Group) awaitLog(ctx context.Context, id string, index uint64) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, catchUpTimeout,
-		fmt.Errorf("it did not answer on its port or did not receive the log within %s: %w", catchUpTimeout, errdefs.ErrUnavailable))
+		fmt.Errorf("it did not respond on its port or did not receive the log within %s: %w", catchUpTimeout, errdefs.ErrUnavailable))
 	defer cancel()
 	tick := time.NewTicker(catchUpPoll)
 	defer tick.Stop()

@@ -45,7 +45,7 @@ func (s *Store) ProposeRequest(ctx context.Context, request state.Request, chang
 	for i, c := range changes {
 		if c.GetKind() == nil {
 			// If committed, it would crash every member, and again on each restart.
-			return "", fmt.Errorf("change %d says nothing: %w", i+1, errdefs.ErrInvalidArgument)
+			return "", fmt.Errorf("change %d is empty: %w", i+1, errdefs.ErrInvalidArgument)
 		}
 	}
 	cluster := s.State().Cluster()
@@ -106,7 +106,7 @@ func encodeCommand(cluster *clusterpb.Cluster, cmd *raftpb.Command) ([]byte, err
 		return nil, fmt.Errorf("encode command: %w", err)
 	}
 	if len(data) > state.MaxCommand {
-		return nil, fmt.Errorf("the change takes %.1f MiB, but at most %.1f MiB fit one log entry: %w",
+		return nil, fmt.Errorf("the change takes %.1f MiB, but at most %.1f MiB fit in one log entry: %w",
 			mebibytes(len(data)), mebibytes(state.MaxCommand), errdefs.ErrInvalidArgument)
 	}
 	return data, nil
@@ -129,7 +129,7 @@ func (s *Store) call(ctx context.Context, what string, f func(ctx context.Contex
 		return fmt.Errorf("%s: the store is closed: %w", what, errdefs.ErrUnavailable)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, callTimeout,
-		fmt.Errorf("no answer from raft within %s: %w", callTimeout, errdefs.ErrUnavailable))
+		fmt.Errorf("no response from raft within %s: %w", callTimeout, errdefs.ErrUnavailable))
 	defer cancel()
 	stalled, hangs := s.stall.now()
 	switch {
@@ -167,7 +167,7 @@ func (s *Store) raftError(what string, err error) error {
 		return nil
 	case errors.Is(err, raft.ErrNotLeader):
 		if id, addr := s.Leader(); id != "" {
-			return fmt.Errorf("%s: manager %s at %s leads: %w", what, id, addr, errdefs.ErrUnavailable)
+			return fmt.Errorf("%s: manager %s at %s is the leader: %w", what, id, addr, errdefs.ErrUnavailable)
 		}
 		return fmt.Errorf("%s: the managers have no leader now: %w", what, errdefs.ErrUnavailable)
 	default:

@@ -28,7 +28,7 @@ func (g *Group) RemoveMember(ctx context.Context, id string) error {
 		return err
 	}
 	if _, ok := g.member(id); !ok {
-		return fmt.Errorf("%s is no manager: %w", id, errdefs.ErrNotFound)
+		return fmt.Errorf("%s is not a manager: %w", id, errdefs.ErrNotFound)
 	}
 	return g.store.call(ctx, "remove manager "+id, func(ctx context.Context) error {
 		return g.store.raft.RemoveServer(raft.ServerID(id), 0, left(ctx)).Error()
@@ -65,7 +65,7 @@ func checkRemoval(members []Member, answered map[string]bool, ids []string, name
 	case remain == 0:
 		return fmt.Errorf(`without %s the cluster has no manager: add one first with "muster node promote": %w`, without, errdefs.ErrFailedPrecondition)
 	case answer < Quorum(remain):
-		return fmt.Errorf(`without %s only %d of %d managers can be reached, which is no quorum: first bring back %s, or run "muster node demote %s": %w`,
+		return fmt.Errorf(`without %s only %d of %d managers can be reached, which is not a quorum: first bring back %s, or run "muster node demote %s": %w`,
 			without, answer, remain, strings.Join(silent, ", "), strings.Join(silent, " "), errdefs.ErrFailedPrecondition)
 	}
 	return nil
@@ -83,7 +83,7 @@ func (g *Group) TransferLeadership(ctx context.Context, candidates ...string) er
 		return !m.Voter || m.ID == g.store.id || len(candidates) > 0 && !slices.Contains(candidates, m.ID)
 	})
 	if len(others) == 0 {
-		return fmt.Errorf("%s: no other manager has a vote: %w", what, errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("%s: there is no other voting manager: %w", what, errdefs.ErrFailedPrecondition)
 	}
 	// Raft would pick the longest log, but in an idle cluster a dead member's log is just as long.
 	var next Member
@@ -95,7 +95,7 @@ func (g *Group) TransferLeadership(ctx context.Context, candidates ...string) er
 			}
 			names = append(names, g.name(next.ID))
 		}
-		return fmt.Errorf(`%s cannot lead: unreachable or behind the log; see "muster swarm health": %w`, strings.Join(names, ", "), errdefs.ErrFailedPrecondition)
+		return fmt.Errorf(`%s cannot become the leader: unreachable or behind the log; see "muster swarm health": %w`, strings.Join(names, ", "), errdefs.ErrFailedPrecondition)
 	})
 	if err != nil {
 		return err

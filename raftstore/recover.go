@@ -79,14 +79,14 @@ func recoverOn(ctx context.Context, d *disk, c Config, r Recovery) (*Recovered, 
 		fsm.state.Store(r.From)
 	}
 	if last == 0 && r.From == nil {
-		return nil, fmt.Errorf("this manager has no state to go on from: %w", errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("this manager has no state to recover from: %w", errdefs.ErrFailedPrecondition)
 	}
 	index, changes, err := r.Decide(fsm.State())
 	if err != nil {
 		return nil, err
 	}
 	if used := max(last, fsm.State().Index); index <= used {
-		return nil, fmt.Errorf("cannot go on at log index %d, which is not above %d: %w", index, used, errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("cannot resume at log index %d, which is not above %d: %w", index, used, errdefs.ErrInvalidArgument)
 	}
 	data, err := proto.Marshal(&raftpb.Command{ProposedAt: timestamppb.New(c.clock()()), Changes: changes, Origin: event.OriginOf(ctx)})
 	if err != nil {

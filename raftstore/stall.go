@@ -14,8 +14,8 @@ import (
 const maxWrite = 1250 * time.Millisecond
 
 var (
-	errOverdue = errors.New("the disk of this manager has not written for " + maxWrite.String())
-	errStalled = fmt.Errorf("%w: it does not lead until it does", errOverdue)
+	errOverdue = errors.New("this manager's disk has not completed a write for " + maxWrite.String())
+	errStalled = fmt.Errorf("%w: it cannot be the leader until the write completes", errOverdue)
 )
 
 // watchedLog is a log store that detects hung writes.

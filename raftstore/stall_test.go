@@ -97,7 +97,7 @@ func TestLeaderWhoseDiskHangs(t *testing.T) {
 		disk.hang()
 		began := time.Now()
 		err := ms[0].Propose(t.Context(), node("during"))
-		if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "has not written") || time.Since(began) > 2*time.Second {
+		if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "has not completed a write") || time.Since(began) > 2*time.Second {
 			t.Errorf("after %s a write is told: %v", time.Since(began), err)
 		}
 		if ms[0].IsLeader() {

@@ -160,11 +160,11 @@ func (s *Store) close(ctx context.Context) error {
 	defer cancel()
 	if s.raft.State() == raft.Leader && voters(s.Members()) > 1 {
 		if err := s.TransferLeadership(ctx); err != nil {
-			s.log.Info("stop without handing over leadership", "err", err)
+			s.log.Info("stopping without transferring leadership", "err", err)
 		}
 	}
 	if !s.calls.close(drainTimeout) {
-		s.log.Warn("stop with proposals unanswered", "in", drainTimeout)
+		s.log.Warn("stopping with proposals pending", "in", drainTimeout)
 	}
 	// Raft waits for in-flight sends before it closes the connections. For a snapshot that the peer
 	// does not read, that takes 40 s per MiB.
@@ -172,7 +172,7 @@ func (s *Store) close(ctx context.Context) error {
 	defer hangUp.Stop()
 	err := s.raft.Shutdown().Error()
 	if !s.link.handOvers.close(rpcTimeout) {
-		s.log.Warn("stop with a hand-over of leadership unanswered", "in", rpcTimeout)
+		s.log.Warn("stopping with a leadership transfer pending", "in", rpcTimeout)
 	}
 	return err
 }

@@ -48,7 +48,7 @@ func TestProposalTooLarge(t *testing.T) {
 		s := storetest.New(t)
 		svc := &clusterpb.Service{Id: "s1", Spec: &clusterpb.ServiceSpec{Name: "web", Labels: map[string]string{"x": strings.Repeat("x", 2<<20)}}}
 		err := s.Propose(t.Context(), storetest.PutService(svc))
-		if !errdefs.IsInvalidArgument(err) || !strings.HasPrefix(err.Error(), "the change takes 2.0 MiB, but at most 1.5 MiB fit one log entry") {
+		if !errdefs.IsInvalidArgument(err) || !strings.HasPrefix(err.Error(), "the change takes 2.0 MiB, but at most 1.5 MiB fit in one log entry") {
 			t.Errorf("got %v", err)
 		}
 		svc.Spec.Labels["x"] = strings.Repeat("x", 3<<19-200)

@@ -43,7 +43,7 @@ func dial(ctx context.Context, cfg Config, addr string, conn *grpc.ClientConn) (
 	stop := context.AfterFunc(waiting, l.cancel)
 	err := l.open(own, cfg)
 	if !stop() {
-		err = fmt.Errorf("no answer within %v: %w", connectTimeout, errdefs.ErrUnavailable)
+		err = fmt.Errorf("no response within %v: %w", connectTimeout, errdefs.ErrUnavailable)
 	}
 	if err != nil {
 		l.close()
@@ -124,7 +124,7 @@ func (c *connection) register(ctx context.Context) (*dispatchpb.Registered, erro
 	stop := context.AfterFunc(waiting, c.cancel)
 	reg, err := c.introduce(waiting)
 	if !stop() {
-		err = fmt.Errorf("no answer within %v: %w", limit, errdefs.ErrUnavailable)
+		err = fmt.Errorf("no response within %v: %w", limit, errdefs.ErrUnavailable)
 	}
 	return reg, err
 }
@@ -147,7 +147,7 @@ func (c *connection) introduce(ctx context.Context) (*dispatchpb.Registered, err
 	case *dispatchpb.SessionResponse_Redirect:
 		return nil, redirected{leader: k.Redirect.GetLeaderAddr()}
 	default:
-		return nil, fmt.Errorf("unexpected first answer %T: %w", k, errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("unexpected first response %T: %w", k, errdefs.ErrFailedPrecondition)
 	}
 }
 

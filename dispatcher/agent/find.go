@@ -80,7 +80,7 @@ func farewell(ctx context.Context, f *finder) {
 		case <-time.After(retryMin):
 		}
 	}
-	f.cfg.Log.Warn("no manager has recorded that this daemon stops: it may be taken for lost", "within", time.Since(began).Round(time.Second))
+	f.cfg.Log.Warn("no manager recorded this daemon's shutdown: the node may be marked down", "within", time.Since(began).Round(time.Second))
 }
 
 // order returns the managers to try: the local one first, then the others shuffled. The manager

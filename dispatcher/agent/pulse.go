@@ -34,7 +34,7 @@ func newPulse(out *sender, period time.Duration) *pulse {
 // send sends a heartbeat, unless the manager has been silent for too long.
 func (p *pulse) send() error {
 	if p.missed >= echoPeriods {
-		return fmt.Errorf("silent for %v: %w", time.Since(p.heard).Round(time.Millisecond), errdefs.ErrUnavailable)
+		return fmt.Errorf("no response for %v: %w", time.Since(p.heard).Round(time.Millisecond), errdefs.ErrUnavailable)
 	}
 	p.missed++
 	p.owed++

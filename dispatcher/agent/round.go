@@ -24,7 +24,7 @@ type finder struct {
 	told   map[string]string // the last reason logged, by manager
 }
 
-var errNoManager = errors.New("no manager is known")
+var errNoManager = errors.New("no known manager address")
 
 // round tries each manager once until one accepts the session, and returns when that session ends.
 // ok reports whether a manager accepted. err is the result of the session, or of the last attempt.
@@ -100,5 +100,5 @@ func (e redirected) Error() string {
 	if e.leader == "" {
 		return "there is no leader now"
 	}
-	return "another manager leads: " + e.leader
+	return "another manager is the leader: " + e.leader
 }

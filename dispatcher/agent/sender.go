@@ -67,7 +67,7 @@ func (s *sender) send(msg *dispatchpb.SessionRequest) error {
 	text.CleanMessage(msg)
 	var encoded grpc.PreparedMsg
 	if err := encoded.Encode(s.stream, msg); err != nil {
-		s.log.Error("a message to the manager is dropped: it cannot be sent", "kind", fmt.Sprintf("%T", msg.GetKind()), "err", err)
+		s.log.Error("dropped a message that cannot be sent to the manager", "kind", fmt.Sprintf("%T", msg.GetKind()), "err", err)
 		return nil
 	}
 	return s.stream.SendMsg(&encoded)

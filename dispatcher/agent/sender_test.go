@@ -28,7 +28,7 @@ func TestMessageThatCannotBeSent(t *testing.T) {
 	if err := s.send(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Heartbeat{}}); err != nil {
 		t.Errorf("the session ends: %v", err)
 	}
-	if !strings.Contains(log.String(), "is dropped") {
+	if !strings.Contains(log.String(), "dropped a message") {
 		t.Errorf("it is not told: %s", log.String())
 	}
 }

@@ -91,7 +91,7 @@ func (b *backlog) next() (work chan<- taken, w taken) {
 // shift records that the item returned by next was sent.
 func (b *backlog) shift() error {
 	if b.overrun {
-		return fmt.Errorf("this node was too slow for what it was told, and is told everything anew: %w", errdefs.ErrUnavailable)
+		return fmt.Errorf("this node fell behind on its assignments and needs a full resync: %w", errdefs.ErrUnavailable)
 	}
 	b.queue = b.queue[1:]
 	return nil

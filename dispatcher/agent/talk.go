@@ -44,7 +44,7 @@ func (c *connection) talk(ctx context.Context, out *sender, in <-chan *dispatchp
 		case err := <-ended:
 			return fmt.Errorf("session with manager %s: %w", c.addr, err)
 		case <-c.cfg.Superseded:
-			return fmt.Errorf("manager %s may be from before a recovery: %w", c.addr, errdefs.ErrUnavailable)
+			return fmt.Errorf("manager %s may predate a cluster recovery: %w", c.addr, errdefs.ErrUnavailable)
 		case err := <-behind.failed:
 			return fmt.Errorf("apply assignments of manager %s: %w", c.addr, err)
 		case <-c.cfg.Handler.Due():
@@ -102,9 +102,9 @@ func (c *connection) leave(ctx context.Context, out *sender, in <-chan *dispatch
 			if errors.Is(err, io.EOF) {
 				return nil
 			}
-			return fmt.Errorf("say good-bye to manager %s: %w", c.addr, err)
+			return fmt.Errorf("send graceful disconnect to manager %s: %w", c.addr, err)
 		case <-ctx.Done():
-			return fmt.Errorf("manager %s has not recorded the good-bye within %v: %w", c.addr, goodbyeTimeout, errdefs.ErrUnavailable)
+			return fmt.Errorf("manager %s did not record the graceful disconnect within %v: %w", c.addr, goodbyeTimeout, errdefs.ErrUnavailable)
 		}
 	}
 }

@@ -43,7 +43,7 @@ func (a admission) admit(source string, isNode bool) (release func(), err error)
 	}
 	release, ok := from.Take(source)
 	if !ok {
-		return nil, errors.New("too many handshakes at once")
+		return nil, errors.New("too many concurrent handshakes")
 	}
 	return release, nil
 }

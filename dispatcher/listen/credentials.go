@@ -41,7 +41,7 @@ func (handshaked) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo
 	case *tls.Conn:
 		state := c.ConnectionState()
 		if !state.HandshakeComplete {
-			return nil, nil, errors.New("connection is not of this package's listener: its handshake is not done")
+			return nil, nil, errors.New("connection was not accepted by this package's listener: its handshake is incomplete")
 		}
 		return conn, credentials.TLSInfo{State: state, CommonAuthInfo: safe}, nil
 	case localConn:

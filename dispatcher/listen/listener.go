@@ -72,7 +72,7 @@ func New(inner net.Listener, config *tls.Config, log *slog.Logger) *Listener {
 // whose handshake is done. Call it before Run, once for each protocol.
 func (l *Listener) For(protocol string) net.Listener {
 	if _, ok := l.byALPN[protocol]; ok {
-		panic(fmt.Sprintf("listen: protocol %q is listened for twice", protocol))
+		panic(fmt.Sprintf("listen: protocol %q is registered twice", protocol))
 	}
 	l.byALPN[protocol] = l.part()
 	return l.byALPN[protocol]
@@ -195,7 +195,7 @@ func (l *Listener) handOver(ctx context.Context, conn *closing) error {
 	case <-p.closed:
 		return fmt.Errorf("protocol %q is no longer served", protocol)
 	case <-ctx.Done():
-		return fmt.Errorf("the server of protocol %q takes no connection", protocol)
+		return fmt.Errorf("the server for protocol %q is not accepting connections", protocol)
 	}
 }
 
@@ -211,7 +211,7 @@ func (l *Listener) partOf(ctx context.Context, state tls.ConnectionState, conn *
 	if protocol == ProtocolGRPC && (hasKey || len(state.PeerCertificates) == 0) && l.strangers != nil {
 		release, ok := l.anonymous.Take(quota.Source(conn))
 		if !ok {
-			return nil, protocol, errors.New("too many connections without a certificate at once")
+			return nil, protocol, errors.New("too many concurrent connections without a certificate")
 		}
 		conn.then(release)
 		l.admission.unproven.Count(quota.Source(conn), time.Now())

@@ -36,7 +36,7 @@ func (u *users) admit(ctx context.Context, credentialID string, conn *closing) (
 	}
 	release, ok := u.quota.Take(name)
 	if !ok {
-		return true, fmt.Errorf("too many connections of user %s, or of all users, at once", name)
+		return true, fmt.Errorf("too many concurrent connections for user %s, or for all users", name)
 	}
 	conn.then(release)
 	return true, nil

@@ -79,12 +79,12 @@ func NewCredentials(key crypto.Signer, chainPEM, rootPEM []byte) (*Credentials, 
 
 func newCredentials(key crypto.Signer, chain, roots []*x509.Certificate) (*Credentials, error) {
 	if len(chain) == 0 || len(roots) == 0 {
-		return nil, errors.New("a node's certificate and a root certificate are needed")
+		return nil, errors.New("a node certificate and a root certificate are required")
 	}
 	leaf := chain[0]
 	public, ok := leaf.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
 	if !ok || !public.Equal(key.Public()) {
-		return nil, errors.New("the certificate is not for the private key beside it")
+		return nil, errors.New("the certificate does not match the private key")
 	}
 	id, err := FromCertificate(leaf)
 	if err != nil {
@@ -104,7 +104,7 @@ func newCredentials(key crypto.Signer, chain, roots []*x509.Certificate) (*Crede
 	// Verify at issue time, so that an expired certificate still loads and can be reported as
 	// expired.
 	if err := verifyChain(c.roots, chain, issuedAt(leaf), x509.ExtKeyUsageAny, ""); err != nil {
-		return nil, fmt.Errorf("the certificate of node %s is not signed by the root beside it: %w", id.NodeID, err)
+		return nil, fmt.Errorf("the certificate of node %s is not signed by the accompanying root certificate: %w", id.NodeID, err)
 	}
 	return c, nil
 }
@@ -132,7 +132,7 @@ func (c *Credentials) verifyPeer(chain []*x509.Certificate, usage x509.ExtKeyUsa
 	}
 	if err := verifyChain(c.roots, chain, now, usage, name); err != nil {
 		return Identity{}, errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
-			"certificate of node %s is not one of cluster %s: %v", id.NodeID, c.Identity.ClusterID, err))
+			"certificate of node %s is not valid for cluster %s: %v", id.NodeID, c.Identity.ClusterID, err))
 	}
 	if usage == x509.ExtKeyUsageClientAuth {
 		c.verified.add(chain[0])
@@ -186,7 +186,7 @@ func ParseCertificates(data []byte) (certs []*x509.Certificate, err error) {
 			break
 		}
 		if block.Type != "CERTIFICATE" {
-			return nil, fmt.Errorf("there is a %q where only certificates belong", block.Type)
+			return nil, fmt.Errorf("unexpected PEM block %q: only certificates are allowed", block.Type)
 		}
 		cert, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
@@ -195,7 +195,7 @@ func ParseCertificates(data []byte) (certs []*x509.Certificate, err error) {
 		certs = append(certs, cert)
 	}
 	if len(bytes.TrimSpace(data)) > 0 || len(certs) == 0 {
-		return nil, errors.New("not PEM, or cut short")
+		return nil, errors.New("not PEM, or truncated")
 	}
 	return certs, nil
 }

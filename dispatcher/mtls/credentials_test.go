@@ -60,15 +60,15 @@ func TestLoadExplainsDamage(t *testing.T) {
 		content []byte
 		want    string
 	}{
-		"empty":              {nil, "begin with a private key"},
-		"cut in the key":     {whole[:endOfKey/2], "begin with a private key"},
-		"key only":           {whole[:endOfKey], "not PEM, or cut short"},
-		"root missing":       {whole[:root], "root certificate are needed"},
-		"cut in the root":    {whole[:len(whole)-30], "not PEM, or cut short"},
-		"zeros at the end":   {append(bytes.Clone(whole), make([]byte, 512)...), "not PEM, or cut short"},
-		"key of another":     {append(bytes.Clone(second[:bytes.Index(second, []byte("-----BEGIN CERT"))]), whole[endOfKey:]...), "not for the private key"},
-		"root of another":    {append(bytes.Clone(whole[:root]), foreign[bytes.LastIndex(foreign, []byte("-----BEGIN CERT")):]...), "not signed by the root"},
-		"certificates first": {whole[endOfKey:], "begin with a private key"},
+		"empty":              {nil, "start with a private key"},
+		"cut in the key":     {whole[:endOfKey/2], "start with a private key"},
+		"key only":           {whole[:endOfKey], "not PEM, or truncated"},
+		"root missing":       {whole[:root], "root certificate are required"},
+		"cut in the root":    {whole[:len(whole)-30], "not PEM, or truncated"},
+		"zeros at the end":   {append(bytes.Clone(whole), make([]byte, 512)...), "not PEM, or truncated"},
+		"key of another":     {append(bytes.Clone(second[:bytes.Index(second, []byte("-----BEGIN CERT"))]), whole[endOfKey:]...), "does not match the private key"},
+		"root of another":    {append(bytes.Clone(whole[:root]), foreign[bytes.LastIndex(foreign, []byte("-----BEGIN CERT")):]...), "not signed by the accompanying root"},
+		"certificates first": {whole[endOfKey:], "start with a private key"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -50,7 +50,7 @@ func VerifyFormer(proof *capb.FormerIdentity, csrPEM, rootPEM []byte) (Identity,
 	}
 	if err != nil {
 		return Identity{}, errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
-			`the node's former certificate proves nothing to this cluster (%v); run "muster swarm leave --force" and join as a new node`, err))
+			`the node's previous certificate is not valid for this cluster (%v); run "muster swarm leave --force" and join as a new node`, err))
 	}
 	return FromCertificate(chain[0])
 }

@@ -133,15 +133,15 @@ func (g Gate) enter(ctx context.Context, method string, now time.Time) (context.
 // enterForwarded is enter for a call that a manager forwarded.
 func (g Gate) enterForwarded(ctx context.Context, by call.Principal, method string, rule call.Rule, now time.Time) (context.Context, error) {
 	if by.Kind != call.Manager { // no longer trusted, but not the real caller either
-		return nil, fmt.Errorf("node %s is no longer a manager: ask another one: %w", by.NodeID, errdefs.ErrUnavailable)
+		return nil, fmt.Errorf("node %s is no longer a manager: try another manager: %w", by.NodeID, errdefs.ErrUnavailable)
 	}
 	caller, err := call.Forwarded(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("handed on by %s: %w", by, err)
+		return nil, fmt.Errorf("forwarded by %s: %w", by, err)
 	}
 	if caller.Kind != call.Anonymous && caller.ClusterID != by.ClusterID {
 		return nil, errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
-			"%s, handed on by %s, belongs to another cluster (%s, this is %s)", caller, by, caller.ClusterID, by.ClusterID))
+			"%s, forwarded by %s, belongs to another cluster (%s, this is %s)", caller, by, caller.ClusterID, by.ClusterID))
 	}
 	caller, may, err := g.standing(caller, now)
 	if err != nil {

@@ -81,7 +81,7 @@ func TestGate(t *testing.T) {
 		"demoted, as a worker":   {node(t, "demoted", manager, now), session, ""},
 		"removed":                {node(t, "gone", worker, now), getRootCA, "node gone was removed"},
 		"expired while open":     {node(t, "w1", worker, now.Add(-48*time.Hour)), getRootCA, "w1 expired on"},
-		"a foreign certificate":  {withCertificate(t, &x509.Certificate{}), getRootCA, "is not a muster node's"},
+		"a foreign certificate":  {withCertificate(t, &x509.Certificate{}), getRootCA, "is not a muster node certificate"},
 		"no connection is known": {t.Context(), listNodes, "not for a caller without a certificate"},
 	}
 	for name, tt := range tests {
@@ -164,9 +164,9 @@ func TestHandedOn(t *testing.T) {
 		"for the root of a removed node":  {m1, listNodes, claim(goneRoot), call.Principal{}, "node gone was removed"},
 		"for who has expired":             {m1, drain, claim(expired), call.Principal{}, "w2 expired on"},
 		"for who is of another cluster":   {m1, drain, claim(foreign), call.Principal{}, "belongs to another cluster"},
-		"for two":                         {m1, drain, append(claim(w2), claim(root)...), call.Principal{}, "names 2 principals"},
-		"for nonsense":                    {m1, drain, []string{"\xff\xff"}, call.Principal{}, "handed on by manager m1: principal"},
-		"for nobody":                      {m1, drain, []string{""}, call.Principal{}, "names no one"},
+		"for two":                         {m1, drain, append(claim(w2), claim(root)...), call.Principal{}, "has 2 principals"},
+		"for nonsense":                    {m1, drain, []string{"\xff\xff"}, call.Principal{}, "forwarded by manager m1: principal"},
+		"for nobody":                      {m1, drain, []string{""}, call.Principal{}, "has no identity"},
 		"for too long a name":             {m1, drain, []string{strings.Repeat("x", 1<<20)}, call.Principal{}, "at most 1024 are allowed"},
 		"what the node itself answers":    {m1, session, claim(w2), principal("m1", call.Manager, now), ""},
 		"a worker claims to be root":      {w1, listNodes, claim(root), call.Principal{}, "not for worker w1"},

@@ -101,7 +101,7 @@ func FromCertificate(cert *x509.Certificate) (Identity, error) {
 	}
 	if id.NodeID == "" || id.ClusterID == "" || id.Role == clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED {
 		return Identity{}, errdefs.ErrPermissionDenied.WithMessage(
-			fmt.Sprintf("certificate %q is not a muster node's", s))
+			fmt.Sprintf("certificate %q is not a muster node certificate", s))
 	}
 	return id, nil
 }

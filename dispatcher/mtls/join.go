@@ -71,7 +71,7 @@ func join(ctx context.Context, addr, token string, former *Credentials, opts []g
 	}
 	if !parsed.Pins(root.GetRootPem()) {
 		return nil, nil, errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
-			"this join token belongs to another cluster than the manager at %s, or the root certificate was rotated since", addr))
+			"this join token belongs to a different cluster than the manager at %s, or the root certificate has been rotated", addr))
 	}
 	if err := checkSkew(time.Now(), root.GetNow()); err != nil {
 		return nil, nil, err
@@ -223,9 +223,9 @@ func explainUnreachable(addr string, err error) error {
 	var cause string
 	switch {
 	case errdefs.IsDeadlineExceeded(err):
-		cause = fmt.Sprintf("no answer within %s", joinTimeout)
+		cause = fmt.Sprintf("no response within %s", joinTimeout)
 	case errdefs.IsNotImplemented(err):
-		cause = "what answers there is not a manager"
+		cause = "the remote endpoint is not a manager"
 	case errdefs.IsCanceled(err):
 		return fmt.Errorf("join via %s: %w", addr, err)
 	default:

@@ -142,17 +142,17 @@ func TestJoinExplains(t *testing.T) {
 		want        string
 	}{
 		"truncated token":   {addr, good[:20], errdefs.IsInvalidArgument, "truncated"},
-		"other cluster":     {addr, token(t, other, secret), errdefs.IsPermissionDenied, "this join token belongs to another cluster than the manager at " + addr},
+		"other cluster":     {addr, token(t, other, secret), errdefs.IsPermissionDenied, "this join token belongs to a different cluster than the manager at " + addr},
 		"wrong secret":      {addr, token(t, ca, jointoken.NewSecret()), errdefs.IsPermissionDenied, "wrong secret"},
 		"dead address":      {dead(t), good, errdefs.IsUnavailable, "connection refused; check the address"},
 		"no address":        {"", good, errdefs.IsInvalidArgument, `"" is not HOST or HOST:PORT`},
 		"malformed":         {"10.0.0.1:2377:1", good, errdefs.IsInvalidArgument, `"10.0.0.1:2377:1" is not HOST or HOST:PORT`},
-		"plain web server":  {strings.TrimPrefix(web.URL, "http://"), good, errdefs.IsUnavailable, "what answers there is not a muster node"},
-		"secure web server": {strings.TrimPrefix(secureWeb.URL, "https://"), good, errdefs.IsUnavailable, "what answers there is not a muster node"},
-		"not a manager":     {noCA.String(), good, errdefs.IsUnavailable, "what answers there is not a manager; check"},
+		"plain web server":  {strings.TrimPrefix(web.URL, "http://"), good, errdefs.IsUnavailable, "the remote endpoint is not a muster node"},
+		"secure web server": {strings.TrimPrefix(secureWeb.URL, "https://"), good, errdefs.IsUnavailable, "the remote endpoint is not a muster node"},
+		"not a manager":     {noCA.String(), good, errdefs.IsUnavailable, "the remote endpoint is not a manager; check"},
 		"default port":      {"127.0.0.77", good, errdefs.IsUnavailable, "127.0.0.77:2377"},
-		"impostor":          {trapAddr, good, errdefs.IsPermissionDenied, "certificate of node m1 is not one of cluster c1"},
-		"worker's address":  {workerAddr, good, errdefs.IsPermissionDenied, "node w1 is a worker, a manager is needed"},
+		"impostor":          {trapAddr, good, errdefs.IsPermissionDenied, "certificate of node m1 is not valid for cluster c1"},
+		"worker's address":  {workerAddr, good, errdefs.IsPermissionDenied, "node w1 is a worker, a manager is required"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -183,7 +183,7 @@ func TestJoinIsBounded(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	_, _, err = mtls.Join(ctx, l.Addr().String(), token(t, ca, jointoken.NewSecret()))
-	if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "no answer") {
+	if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "no response") {
 		t.Errorf("Join = %v", err)
 	}
 }

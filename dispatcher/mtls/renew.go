@@ -91,7 +91,7 @@ func (r *Renewer) report(ctx context.Context, log *slog.Logger, err error, retry
 		log.ErrorContext(ctx, "cannot renew certificate", "node", c.Identity.NodeID, "in", retry, "certificate", expired, "err", err)
 		return
 	}
-	log.WarnContext(ctx, "will retry to renew certificate", "node", c.Identity.NodeID, "in", retry,
+	log.WarnContext(ctx, "certificate renewal failed, will retry", "node", c.Identity.NodeID, "in", retry,
 		"expires", c.NotAfter(), "err", err)
 }
 

@@ -19,11 +19,11 @@ import (
 func NewRequest() (key *ecdsa.PrivateKey, csrPEM []byte, err error) {
 	key, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make private key: %w", err)
+		return nil, nil, fmt.Errorf("generate private key: %w", err)
 	}
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make certificate request: %w", err)
+		return nil, nil, fmt.Errorf("create certificate request: %w", err)
 	}
 	return key, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}), nil
 }
@@ -40,7 +40,7 @@ func Accept(key crypto.Signer, resp *capb.IssueNodeCertificateResponse) (*Creden
 	}
 	told := Identity{NodeID: resp.GetNodeId(), ClusterID: resp.GetClusterId(), Role: resp.GetRole()}
 	if told != c.Identity {
-		return nil, fmt.Errorf("accept certificate: it is for %+v, the answer speaks of %+v", c.Identity, told)
+		return nil, fmt.Errorf("accept certificate: it is for %+v, but the response specifies %+v", c.Identity, told)
 	}
 	return c, nil
 }

@@ -25,8 +25,8 @@ func TestAcceptHoldsTheAnswerAgainstTheCertificate(t *testing.T) {
 		want    string
 	}{
 		"as told":    {"n1", mtlstest.Worker, in, ""},
-		"other node": {"n2", mtlstest.Worker, in, "the answer speaks of"},
-		"other role": {"n1", mtlstest.Manager, in, "the answer speaks of"},
+		"other node": {"n2", mtlstest.Worker, in, "the response specifies"},
+		"other role": {"n1", mtlstest.Manager, in, "the response specifies"},
 		"expired":    {"n1", mtlstest.Worker, ago, "expired on"},
 	}
 	for name, tt := range tests {

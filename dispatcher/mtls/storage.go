@@ -95,7 +95,7 @@ func (c *Credentials) marshal() ([]byte, error) {
 func unmarshal(data []byte) (*Credentials, error) {
 	block, rest := pem.Decode(data)
 	if block == nil || block.Type != "PRIVATE KEY" {
-		return nil, errors.New("it does not begin with a private key")
+		return nil, errors.New("it does not start with a private key")
 	}
 	parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {

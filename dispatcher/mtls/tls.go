@@ -51,7 +51,7 @@ func (s Server) TLS() *tls.Config {
 func (s Server) verify(cs tls.ConnectionState) error {
 	if cs.NegotiatedProtocol == "" {
 		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(
-			"peer asked for no protocol, it must be one of %q", slices.Sorted(maps.Keys(s.Protocols))))
+			"peer requested no protocol, it must be one of %q", slices.Sorted(maps.Keys(s.Protocols))))
 	}
 	if _, ok := UserKey(cs); ok { // the gate checks it: unlike TLS, it can return a reason
 		return s.allow(cs.NegotiatedProtocol, call.Person, "a user")
@@ -155,7 +155,7 @@ func serverName(want Peer) string {
 
 func verifyServer(c *Credentials, want Peer, cs tls.ConnectionState) error {
 	if len(cs.PeerCertificates) == 0 {
-		return errdefs.ErrPermissionDenied.WithMessage("peer showed no certificate")
+		return errdefs.ErrPermissionDenied.WithMessage("peer presented no certificate")
 	}
 	id, err := c.verifyPeer(cs.PeerCertificates, x509.ExtKeyUsageServerAuth, want.NodeID)
 	if err != nil {
@@ -163,11 +163,11 @@ func verifyServer(c *Credentials, want Peer, cs tls.ConnectionState) error {
 	}
 	if want.Role != clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED && id.Role != want.Role {
 		return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
-			"node %s is a %s, a %s is needed", id.NodeID, RoleName(id.Role), RoleName(want.Role)))
+			"node %s is a %s, a %s is required", id.NodeID, RoleName(id.Role), RoleName(want.Role)))
 	}
 	return nil
 }
 
 func errNoCredentials() error {
-	return errdefs.ErrFailedPrecondition.WithMessage("this node has no certificate: it is in no cluster")
+	return errdefs.ErrFailedPrecondition.WithMessage("this node has no certificate: it is not part of a cluster")
 }

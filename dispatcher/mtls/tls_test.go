@@ -70,15 +70,15 @@ func TestWhoMayConnect(t *testing.T) {
 		"named node":         {ca.Issue("w2", mtlstest.Worker), ca.Issue("w1", mtlstest.Worker), mtls.Peer{NodeID: "w2"}, "h2", "", ""},
 		"any node":           {ca.Issue("w2", mtlstest.Worker), ca.Issue("w1", mtlstest.Worker), mtls.Peer{}, "h2", "", ""},
 		"wrong node":         {ca.Issue("w3", mtlstest.Worker), ca.Issue("w1", mtlstest.Worker), mtls.Peer{NodeID: "w2"}, "h2", "remote error", "not w2"},
-		"worker as manager":  {ca.Issue("w2", mtlstest.Worker), ca.Issue("w1", mtlstest.Worker), mtls.AnyManager(), "h2", "remote error", "node w2 is a worker, a manager is needed"},
+		"worker as manager":  {ca.Issue("w2", mtlstest.Worker), ca.Issue("w1", mtlstest.Worker), mtls.AnyManager(), "h2", "remote error", "node w2 is a worker, a manager is required"},
 		"worker on raft":     {ca.Issue("m1", mtlstest.Manager), ca.Issue("w1", mtlstest.Worker), mtls.AnyManager(), "raft", "protocol raft is for managers, not for worker w1", "bad certificate"},
 		"anonymous on h2":    {ca.Issue("m1", mtlstest.Manager), nil, mtls.Peer{}, "h2", "", ""},
 		"anonymous on raft":  {ca.Issue("m1", mtlstest.Manager), nil, mtls.Peer{}, "raft", "not for a node without a certificate", "bad certificate"},
-		"no protocol":        {ca.Issue("m1", mtlstest.Manager), nil, mtls.Peer{}, "", "asked for no protocol", "bad certificate"},
+		"no protocol":        {ca.Issue("m1", mtlstest.Manager), nil, mtls.Peer{}, "", "requested no protocol", "bad certificate"},
 		"demoted":            {ca.Issue("m1", mtlstest.Manager), ca.Issue("demoted", mtlstest.Manager), mtls.AnyManager(), "raft", "is for managers, not for worker demoted", "bad certificate"},
 		"removed":            {ca.Issue("m1", mtlstest.Manager), ca.Issue("gone", mtlstest.Worker), mtls.AnyManager(), "h2", "node gone was removed", "bad certificate"},
 		"foreign server":     {foreign.Issue("m1", mtlstest.Manager), ca.Issue("w1", mtlstest.Worker), mtls.AnyManager(), "h2", "remote error", "m1 belongs to another cluster (c2, this is c1)"},
-		"impostor":           {impostor.Issue("m1", mtlstest.Manager), ca.Issue("w1", mtlstest.Worker), mtls.AnyManager(), "h2", "remote error", "certificate of node m1 is not one of cluster c1"},
+		"impostor":           {impostor.Issue("m1", mtlstest.Manager), ca.Issue("w1", mtlstest.Worker), mtls.AnyManager(), "h2", "remote error", "certificate of node m1 is not valid for cluster c1"},
 		"expired server":     {ca.IssueUntil("m1", mtlstest.Manager, expired), ca.Issue("w1", mtlstest.Worker), mtls.AnyManager(), "h2", "remote error", "certificate of node m1 expired on"},
 		"expired client":     {ca.Issue("m1", mtlstest.Manager), ca.IssueUntil("w1", mtlstest.Worker, expired), mtls.AnyManager(), "h2", "EOF", "certificate of node w1 expired on"},
 	}
@@ -119,7 +119,7 @@ func TestServerTrustsNoForeignClient(t *testing.T) {
 		want   string
 	}{
 		"foreign":  {foreign.Issue("m2", mtlstest.Manager), "m2 belongs to another cluster"},
-		"impostor": {impostor.Issue("m2", mtlstest.Manager), "m2 is not one of cluster c1"},
+		"impostor": {impostor.Issue("m2", mtlstest.Manager), "m2 is not valid for cluster c1"},
 		"expired":  {ca.IssueUntil("m2", mtlstest.Manager, time.Now().Add(-time.Minute)), "m2 expired on"},
 	}
 	for name, tt := range tests {
@@ -179,7 +179,7 @@ func TestWithoutCredentials(t *testing.T) {
 	none := new(mtls.Holder)
 	server := mtls.Server{Credentials: none.Current, Protocols: map[string]call.Callers{"h2": call.Anyone}}
 	_, err, _ := shake(t, server.TLS(), clientTLS(nil, mtls.Peer{}, "h2"))
-	says(t, "server", err, "it is in no cluster")
+	says(t, "server", err, "it is not part of a cluster")
 }
 
 // clientTLS returns a client config. Without credentials it is anonymous and skips verification.

@@ -26,7 +26,7 @@ func (g Gate) authenticate(ctx context.Context, p call.Principal) (call.Principa
 	case p.Kind != call.Person || p.User != "":
 		return p, nil
 	case g.Users == nil:
-		return p, errdefs.ErrPermissionDenied.WithMessage("this server takes no calls of users")
+		return p, errdefs.ErrPermissionDenied.WithMessage("this server does not accept calls from users")
 	}
 	return g.Users.Authenticate(ctx, p)
 }

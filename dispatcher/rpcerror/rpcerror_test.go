@@ -141,7 +141,7 @@ func TestOverAConnection(t *testing.T) {
 		t.Errorf("unary call: %v", err)
 	}
 	_, err = client.IssueNodeCertificate(ctx, &capb.IssueNodeCertificateRequest{})
-	if !errdefs.IsNotImplemented(err) || !strings.Contains(err.Error(), "another version") {
+	if !errdefs.IsNotImplemented(err) || !strings.Contains(err.Error(), "a different version") {
 		t.Errorf("method nobody implements: %v", err)
 	}
 	stream, err := cc.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, "/ca.v1.CAService/GetRootCA")

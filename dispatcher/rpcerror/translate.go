@@ -51,7 +51,7 @@ func FromWire(err error) error {
 	}
 	message := text.Clean(oneLine(plain(s.Message())), maxMessage)
 	if s.Code() == codes.Unimplemented && unknownMethod.MatchString(message) {
-		message = "the daemon on the other side is of another version: " + message
+		message = "the remote daemon runs a different version: " + message
 	}
 	code := s.Code()
 	if code == conflict {
@@ -102,7 +102,7 @@ func plain(message string) string {
 	case strings.Contains(message, "missing selected ALPN property"),
 		strings.HasSuffix(message, "remote error: tls: no application protocol"),
 		strings.HasSuffix(message, "first record does not look like a TLS handshake"):
-		return "what answers there is not a muster node"
+		return "the remote endpoint is not a muster node"
 	case strings.HasSuffix(message, "remote error: tls: bad certificate"):
 		return refused
 	}

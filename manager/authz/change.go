@@ -139,7 +139,7 @@ func (d diff) network(networkID string) error {
 	}
 	n := cmp.Or(next, old)
 	if isCommon(n) {
-		return access.CheckAdmin(d.after.user, "the network of published ports")
+		return access.CheckAdmin(d.after.user, "the ingress network")
 	}
 	return cmp.Or(err, d.after.adminOnly(networkObject(n), access.NetworkSetting(next.GetSpec())))
 }

@@ -119,7 +119,7 @@ func TestNoEscalation(t *testing.T) {
 		{`delete_service{id:"bank"}`, scope},
 		{service("agent", "SHOP replicated{replicas:3}", "", agent), ok},
 		{service("agent", "SHOP", "", agent+` env:"LD_PRELOAD=x"`), "privileged container"},
-		{service("files", `SHOP labels{key:"server" value:"nas,bind"}`, "", byLabel), "made of labels"},
+		{service("files", `SHOP labels{key:"server" value:"nas,bind"}`, "", byLabel), "templated from labels"},
 		{run(""), ok},
 		{run(`args:"cat"`), scope},
 		{`change_stack{name:"shop" ` + strings.Replace(withContainer("privileged:true"), "put_service", "services", 1) + `}`, "privileged container"},
@@ -130,8 +130,8 @@ func TestNoEscalation(t *testing.T) {
 		{putSecret("agent", "SHOP", "2"), "privileged container"},
 		{putSecret("new", `SHOP driver:"vault"`, ""), "a driver"},
 		{`create_network{id:"n" spec{name:"n" SHOP} subnets:"10.3.0.0/24"}`, ok},
-		{`create_network{id:"n" spec{name:"n" SHOP subnets{subnet:"8.8.8.0/24"}} subnets:"8.8.8.0/24"}`, "chosen subnet"},
-		{`create_network{id:"ingress" spec{name:"n" SHOP ingress:true} subnets:"10.3.0.0/24"}`, "published ports"},
+		{`create_network{id:"n" spec{name:"n" SHOP subnets{subnet:"8.8.8.0/24"}} subnets:"8.8.8.0/24"}`, "custom subnet"},
+		{`create_network{id:"ingress" spec{name:"n" SHOP ingress:true} subnets:"10.3.0.0/24"}`, "the ingress network"},
 		{`put_user{user{name:"alice"}}`, "role admin"},
 	} {
 		change := parse(t, new(raftpb.Change), tt.change)
@@ -180,7 +180,7 @@ func TestPrivilegesCountUntilTheyAreRolledOut(t *testing.T) {
 	update, share := service("agent", "SHOP update{failure_action:FAILURE_ACTION_ROLLBACK}", "", `command:"false"`), service("shop_new", "SHOP", "", volume)
 	store.Commit(change(`create_cluster{id:"c" format:2}`), change(service("agent", "SHOP", "", "privileged:true "+volume)))
 	store.Commit(change(service("agent", "SHOP", "", "")))
-	try(update, "failed update goes back to")
+	try(update, "failed update rolls back to")
 	try(share, "privileged service agent")
 
 	svc, _ := store.State().Service("agent")

@@ -43,7 +43,7 @@ func (s *Scope) code(o access.Object, was, next *clusterpb.TaskSpec) error {
 // and the automatic rollback is not subject to authorization.
 func (s *Scope) fallback(svc *clusterpb.Service) error {
 	if what := privilege(s.st, svc.GetSpec().GetName(), claims.Fallback(svc)); what != "" {
-		return s.adminOnly(serviceObject(svc), what+" in the spec that a failed update goes back to")
+		return s.adminOnly(serviceObject(svc), what+" in the spec that a failed update rolls back to")
 	}
 	return nil
 }

@@ -38,8 +38,8 @@ type Guard struct {
 var _ mtls.Users = Guard{}
 
 var (
-	errNoManager = errdefs.ErrPermissionDenied.WithMessage("this node is no manager, and only managers know users: call a manager")
-	errNoLeader  = errdefs.ErrUnavailable.WithMessage("this manager reaches no leader, so it cannot tell whether the credential is valid")
+	errNoManager = errdefs.ErrPermissionDenied.WithMessage("this node is not a manager, and only managers authenticate users: connect to a manager")
+	errNoLeader  = errdefs.ErrUnavailable.WithMessage("this manager cannot reach a leader, so it cannot verify the credential")
 )
 
 // Authenticate implements [mtls.Users].

@@ -178,14 +178,14 @@ func (a *Autoscaler) run(ctx context.Context, l *loop) {
 func (a *Autoscaler) scale(ctx context.Context, svc *clusterpb.Service, replicas uint32, reason string) {
 	err := a.cfg.Store.Propose(ctx, state.AutoscaleService(svc, autoscale.Policy(svc), replicas, reason))
 	if err != nil && ctx.Err() == nil {
-		a.cfg.Log.InfoContext(ctx, "a service was not scaled this time", "service", svc.GetSpec().GetName(), "replicas", replicas, "err", err)
+		a.cfg.Log.InfoContext(ctx, "skipped scaling a service", "service", svc.GetSpec().GetName(), "replicas", replicas, "err", err)
 	}
 }
 
 // report records as an event that a service's condition has changed.
 func (a *Autoscaler) report(ctx context.Context, svc *clusterpb.Service, is condition, reason string) {
 	if is != following {
-		a.cfg.Log.WarnContext(ctx, "a service cannot follow its load", "service", svc.GetSpec().GetName(), "reason", reason)
+		a.cfg.Log.WarnContext(ctx, "a service cannot scale to match its load", "service", svc.GetSpec().GetName(), "reason", reason)
 	}
 	// This fails when the term ends. The next leader then detects the same condition.
 	_ = a.cfg.Store.Propose(ctx, state.Note(&eventspb.Note{Type: event.Service, Id: svc.GetId(), Action: is.action(), Reason: reason}))

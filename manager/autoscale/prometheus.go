@@ -42,11 +42,11 @@ func query(ctx context.Context, client *http.Client, m *clusterpb.ExternalMetric
 	err = json.NewDecoder(io.LimitReader(response.Body, maxAnswer)).Decode(&answer)
 	switch {
 	case answer.Error != "":
-		return 0, fmt.Errorf("%s refuses the query: %q", u.Host, text.Clean(answer.Error, 200))
+		return 0, fmt.Errorf("%s rejected the query: %q", u.Host, text.Clean(answer.Error, 200))
 	case response.StatusCode != http.StatusOK:
-		return 0, fmt.Errorf("%s answers with HTTP status %d", u.Host, response.StatusCode)
+		return 0, fmt.Errorf("%s returned HTTP status %d", u.Host, response.StatusCode)
 	case err != nil || answer.Status != "success":
-		return 0, fmt.Errorf("the answer of %s is not a Prometheus result of at most 1 MiB", u.Host)
+		return 0, fmt.Errorf("the response from %s is not a Prometheus result of at most 1 MiB", u.Host)
 	}
 	return answer.Data.sum()
 }
@@ -67,7 +67,7 @@ func (r result) sum() (total float64, err error) {
 	case "vector":
 		err = json.Unmarshal(r.Result, &series)
 	default:
-		return 0, fmt.Errorf("the query gives a %s, not a scalar or an instant vector", text.Quote(r.ResultType))
+		return 0, fmt.Errorf("the query returned a %s, not a scalar or an instant vector", text.Quote(r.ResultType))
 	}
 	if err != nil {
 		return 0, fmt.Errorf("read the result of the query: %w", err)
@@ -79,7 +79,7 @@ func (r result) sum() (total float64, err error) {
 		written, _ := s.Value[1].(string)
 		v, err := strconv.ParseFloat(written, 64)
 		if total += v; err != nil || v < 0 || math.IsNaN(total) || math.IsInf(total, 0) {
-			return 0, fmt.Errorf("the query gives %s, not a number of 0 or more", text.Quote(written))
+			return 0, fmt.Errorf("the query returned %s, not a number of 0 or more", text.Quote(written))
 		}
 	}
 	return total, nil

@@ -29,7 +29,7 @@ func TestQuery(t *testing.T) {
 		{200, success("matrix", `[]`), "not a scalar or an instant vector"},
 		{200, strings.Repeat(" ", maxAnswer) + success("scalar", `[1.5,"1"]`), "at most 1 MiB"},
 		{200, "<html>", "not a Prometheus result"},
-		{400, `{"status":"error","errorType":"bad_data","error":"parse\nerror"}`, `refuses the query: "parse\nerror"`},
+		{400, `{"status":"error","errorType":"bad_data","error":"parse\nerror"}`, `rejected the query: "parse\nerror"`},
 		{502, "<html>", "HTTP status 502"},
 	} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -56,7 +56,7 @@ func recommend(svc *clusterpb.Service, l load) (c choice, measured []*autoscalep
 	case l.idle > 0 && l.idle == l.ready+l.unready:
 		c = choice{0, "it gets no connections"}
 	default:
-		c = c.but(1, "one replica stays until it is known to get no connections")
+		c = c.but(1, "one replica is kept until it is confirmed idle")
 	}
 	return c.but(min(c.replicas, p.GetMax()), "the maximum is %d", p.GetMax()), measured
 }

@@ -88,7 +88,7 @@ func TestRecommend(t *testing.T) {
 		{service(1, sleepy), load{ready: 1, nodeErr: down}, 1, "cpu unknown: down"},
 		{service(2, &policy{Min: 1, Max: 8, MemoryPercent: 50}), load{ready: 2}, 2, "memory unknown: the service has no memory limit or reservation"},
 		{service(0, sleepy), load{}, 0, "a connection will start a replica"},
-		{service(1, &policy{Max: 1}), load{}, 1, "no target is set; one replica stays until it is known to get no connections"},
+		{service(1, &policy{Max: 1}), load{}, 1, "no target is set; one replica is kept until it is confirmed idle"},
 		{service(1, consumer), load{ready: 1, samples: cpu(1), idle: 1, external: 1}, 1, "metric at 1 (target 10 per replica) calls for 1"},
 		{portless(0, sleepy), load{}, 1, "nothing would start it again from zero"},
 		{portless(1, consumer), load{ready: 1, samples: cpu(1)}, 0, "the metric is 0"},

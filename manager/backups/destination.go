@@ -32,7 +32,7 @@ type destination interface {
 // peer in the timeout error.
 func bounded(ctx context.Context, who string, size int) (context.Context, context.CancelFunc) {
 	limit := requestTimeout + time.Duration(size/slowestRate)*time.Second
-	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("%s did not answer within %s", who, limit))
+	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("%s did not respond within %s", who, limit))
 }
 
 func (s *Scheduler) destinationOf(st *state.State) (destination, error) {
@@ -44,7 +44,7 @@ func (s *Scheduler) destinationOf(st *state.State) (destination, error) {
 	content, _ := state.BackupSecret(st, spec) // the state prevents its removal
 	key, err := s3.ParseKey(content)
 	if err != nil {
-		return nil, fmt.Errorf("secret %s holds no access key: %w", spec.GetS3Secret(), err)
+		return nil, fmt.Errorf("secret %s contains no access key: %w", spec.GetS3Secret(), err)
 	}
 	return bucket{s3.Bucket{Transport: s.web, Endpoint: spec.GetS3Endpoint(), Region: spec.GetS3Region(), Name: name, Key: key}, prefix}, nil
 }

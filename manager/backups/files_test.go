@@ -58,7 +58,7 @@ func TestHangingDirectoryCostsOneThread(t *testing.T) {
 			return nil
 		}
 		for range 3 {
-			if err := disks.run(t.Context(), "/nfs", 0, hang); err == nil || err.Error() != "directory /nfs did not answer within 1m0s" {
+			if err := disks.run(t.Context(), "/nfs", 0, hang); err == nil || err.Error() != "directory /nfs did not respond within 1m0s" {
 				t.Fatalf("got %v", err)
 			}
 		}

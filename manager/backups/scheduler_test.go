@@ -192,7 +192,7 @@ func TestFailuresBackOffAndDeleteNothing(t *testing.T) {
 		s.schedule(0)
 		s.fail(http.MethodPut, denies)
 		s.schedule(1)
-		s.expect(2, 2, 1, "store the backup: s3 answers with HTTP status 403")
+		s.expect(2, 2, 1, "store the backup: s3 returned HTTP status 403")
 		s.pass((10 + 20 + 40) * time.Second)
 		s.expect(2, 2, 4, "403")
 		s.mend()
@@ -228,7 +228,7 @@ func TestHangingServer(t *testing.T) {
 		s.fail(http.MethodPut, hangs)
 		s.schedule(0)
 		s.pass(requestTimeout)
-		s.expect(1, 1, 1, "the server did not answer within 1m0s")
+		s.expect(1, 1, 1, "the server did not respond within 1m0s")
 		s.schedule(0)
 		s.mend()
 		s.schedule(0) // does not wait for the hanging attempt

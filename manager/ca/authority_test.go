@@ -197,7 +197,7 @@ func TestRootPairsAreChecked(t *testing.T) {
 		cert, key []byte
 		want      string
 	}{
-		"swapped":     {key, cert, "only certificates belong"},
+		"swapped":     {key, cert, "only certificates are allowed"},
 		"no key":      {cert, []byte("key"), "in PEM"},
 		"another key": {cert, otherKey, "does not match"},
 	}

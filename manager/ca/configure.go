@@ -103,7 +103,7 @@ func (a Authority) try(ctx context.Context) error {
 	}
 	for _, cert := range roots {
 		if err := (root{cert: cert}).verify(chain); err != nil {
-			return invalid("nodes that trust the root %q would refuse the new certificates: %v", cert.Subject, err)
+			return invalid("nodes that trust the root %q would reject the new certificates: %v", cert.Subject, err)
 		}
 	}
 	return nil

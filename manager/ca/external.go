@@ -126,13 +126,13 @@ func readAnswer(status int, body io.Reader) (*x509.Certificate, error) {
 	err := json.NewDecoder(io.LimitReader(body, maxAnswer)).Decode(&answer)
 	switch {
 	case len(answer.Errors) > 0:
-		return nil, fmt.Errorf("it refuses: %s", text.Quote(answer.Errors[0].Message))
+		return nil, fmt.Errorf("request rejected: %s", text.Quote(answer.Errors[0].Message))
 	case err != nil || !answer.Success:
-		return nil, fmt.Errorf("its answer (status %d) is not cfssl's; the URL usually ends in /api/v1/cfssl/sign", status)
+		return nil, fmt.Errorf("the response (status %d) is not a cfssl response; the URL usually ends in /api/v1/cfssl/sign", status)
 	}
 	certs, err := mtls.ParseCertificates([]byte(answer.Result.Certificate))
 	if err != nil {
-		return nil, fmt.Errorf("the certificate in its answer: %w", err)
+		return nil, fmt.Errorf("the certificate in the response: %w", err)
 	}
 	return certs[0], nil
 }
@@ -143,15 +143,15 @@ func checkSigned(cert, template *x509.Certificate, r root) error {
 	public, ok := cert.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
 	switch {
 	case !ok || !public.Equal(template.PublicKey):
-		return errors.New("it has certified another key")
+		return errors.New("it issued a certificate for a different key")
 	case template.IsCA && !cert.IsCA:
 		return fmt.Errorf("it needs a profile %q that issues CA certificates, to cross-sign the new root", crossSignProfile)
 	case cert.IsCA && !template.IsCA:
 		return errors.New("it has issued a CA certificate for a node; choose another profile")
 	case cert.Subject.String() != template.Subject.String():
-		return fmt.Errorf("it has certified %q instead of %q", cert.Subject, template.Subject)
+		return fmt.Errorf("it issued a certificate for %q instead of %q", cert.Subject, template.Subject)
 	case !slices.Equal(mtls.NamesOf(cert), mtls.NamesOf(template)):
-		return fmt.Errorf("it has certified the names %q instead of %q", mtls.NamesOf(cert), mtls.NamesOf(template))
+		return fmt.Errorf("it issued a certificate for the names %q instead of %q", mtls.NamesOf(cert), mtls.NamesOf(template))
 	}
 	if err := r.verify([]*x509.Certificate{cert}); err != nil {
 		return fmt.Errorf(`it must sign with the root %q, for "client auth" and "server auth": %w`, r.cert.Subject, err)

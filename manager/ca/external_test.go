@@ -61,10 +61,10 @@ func TestExternalCAsAreTriedFirst(t *testing.T) {
 		"connection refused":        {Url: "https://127.0.0.1:1"},
 		"Policy violation":          {Url: good.GetUrl(), Options: map[string]string{"profile": "other"}},
 		"unknown authority":         fakeCFSSL(t, must(parseRoot(newRoot(t))), unchanged),
-		"another key":               fakeCFSSL(t, r, func(c *x509.Certificate) { c.PublicKey = keyOf(1).Public() }),
+		"a different key":           fakeCFSSL(t, r, func(c *x509.Certificate) { c.PublicKey = keyOf(1).Public() }),
 		"CA certificate for a node": fakeCFSSL(t, r, func(c *x509.Certificate) { c.IsCA = true }),
 		"CN=other":                  fakeCFSSL(t, r, func(c *x509.Certificate) { c.Subject.CommonName = "other" }),
-		"certified the names":       fakeCFSSL(t, r, func(c *x509.Certificate) { c.DNSNames = nil }),
+		"certificate for the names": fakeCFSSL(t, r, func(c *x509.Certificate) { c.DNSNames = nil }),
 		"client auth":               fakeCFSSL(t, r, func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} }),
 	} {
 		if _, err := a.Configure(t.Context(), signedBy(bad)); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), want) {

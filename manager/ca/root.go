@@ -36,11 +36,11 @@ const (
 func NewRoot(clusterID string) (certPEM, keyPEM []byte, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make root key: %w", err)
+		return nil, nil, fmt.Errorf("generate root key: %w", err)
 	}
 	point, err := key.PublicKey.Bytes()
 	if err != nil {
-		return nil, nil, fmt.Errorf("make root key: %w", err)
+		return nil, nil, fmt.Errorf("generate root key: %w", err)
 	}
 	// cfssl uses this key ID when it cross-signs (RFC 5280, 4.2.1.2); Go would use a different one.
 	// OpenSSL cannot build a chain through a certificate whose key ID differs from the one in the
@@ -60,11 +60,11 @@ func NewRoot(clusterID string) (certPEM, keyPEM []byte, err error) {
 	}
 	cert, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make root certificate: %w", err)
+		return nil, nil, fmt.Errorf("create root certificate: %w", err)
 	}
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make root key: %w", err)
+		return nil, nil, fmt.Errorf("generate root key: %w", err)
 	}
 	return encodeCertificate(cert), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), nil
 }
@@ -85,13 +85,13 @@ func parseRoot(certPEM, keyPEM []byte) (root, error) {
 		return root{}, invalid("root certificate: %v", err)
 	}
 	if len(certs) > 1 {
-		return root{}, invalid("root certificate: there are %d certificates; give the root alone", len(certs))
+		return root{}, invalid("root certificate: there are %d certificates; provide only the root", len(certs))
 	}
 	r := root{cert: certs[0], pem: encodeCertificate(certs[0].Raw)}
 	if len(keyPEM) > 0 {
 		pair, err := tls.X509KeyPair(r.pem, keyPEM)
 		if err != nil {
-			return root{}, invalid("root key: it must be the certificate's, in PEM and without a passphrase (%v)", err)
+			return root{}, invalid("root key: it must match the certificate, in PEM and without a passphrase (%v)", err)
 		}
 		r.key = pair.PrivateKey
 	}
@@ -104,11 +104,11 @@ func (r root) check(now time.Time) error {
 	var problem string
 	switch public, isRSA := c.PublicKey.(*rsa.PublicKey); {
 	case len(c.Raw) > maxRootSize:
-		return invalid("root certificate has %d bytes: at most %d", len(c.Raw), maxRootSize)
+		return invalid("root certificate has %d bytes: the limit is %d", len(c.Raw), maxRootSize)
 	case !c.IsCA:
-		problem = "is not that of a CA: it needs the basic constraint CA:TRUE"
+		problem = "is not a CA certificate: it needs the basic constraint CA:TRUE"
 	case isRSA && public.N.BitLen() < minRSABits:
-		problem = fmt.Sprintf("has an RSA key of %d bits: at least %d", public.N.BitLen(), minRSABits)
+		problem = fmt.Sprintf("has an RSA key of %d bits: the minimum is %d", public.N.BitLen(), minRSABits)
 	case !mtls.SelfSigned(c):
 		problem = "must be self-signed, with SHA-256 or stronger; an intermediate CA cannot be the root"
 	case c.MaxPathLenZero:
@@ -127,7 +127,7 @@ func (r root) check(now time.Time) error {
 // outlive the root.
 func (r root) sign(template *x509.Certificate) ([]byte, error) {
 	if r.key == nil {
-		return nil, invalid("the managers have no key for the root %q: give its key, or an external CA that signs with it", r.cert.Subject)
+		return nil, invalid("the managers have no key for the root %q: provide its key, or an external CA that signs with it", r.cert.Subject)
 	}
 	if r.cert.NotAfter.Before(template.NotAfter) {
 		template.NotAfter = r.cert.NotAfter

@@ -112,7 +112,7 @@ func (a Authority) crossSign(ctx context.Context, next root) ([]byte, error) {
 	}
 	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{RawSubject: next.cert.RawSubject}, next.key)
 	if err != nil {
-		return nil, fmt.Errorf("make the request to cross-sign the new root: %w", err)
+		return nil, fmt.Errorf("create the request to cross-sign the new root: %w", err)
 	}
 	return a.client.sign(ctx, servers, old, template, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: csr}))
 }

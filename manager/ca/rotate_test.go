@@ -70,13 +70,13 @@ func TestUnfitRootsAreRefused(t *testing.T) {
 		}
 	}
 	for want, edit := range map[string]func(*x509.Certificate){
-		"CA:TRUE":          func(c *x509.Certificate) { c.IsCA = false },
-		"self-signed":      func(c *x509.Certificate) { c.Subject.CommonName = "intermediate" },
-		"path length":      func(c *x509.Certificate) { c.MaxPathLenZero = true },
-		"not valid before": func(c *x509.Certificate) { c.NotBefore = time.Now().Add(time.Hour) },
-		"another year":     func(c *x509.Certificate) { c.NotAfter = time.Now().AddDate(0, 6, 0) },
-		"would refuse":     func(c *x509.Certificate) { c.PermittedDNSDomains = []string{"example.com"} },
-		"at most 4096":     func(c *x509.Certificate) { c.OCSPServer = []string{strings.Repeat("x", maxRootSize)} },
+		"CA:TRUE":           func(c *x509.Certificate) { c.IsCA = false },
+		"self-signed":       func(c *x509.Certificate) { c.Subject.CommonName = "intermediate" },
+		"path length":       func(c *x509.Certificate) { c.MaxPathLenZero = true },
+		"not valid before":  func(c *x509.Certificate) { c.NotBefore = time.Now().Add(time.Hour) },
+		"another year":      func(c *x509.Certificate) { c.NotAfter = time.Now().AddDate(0, 6, 0) },
+		"would reject":      func(c *x509.Certificate) { c.PermittedDNSDomains = []string{"example.com"} },
+		"the limit is 4096": func(c *x509.Certificate) { c.OCSPServer = []string{strings.Repeat("x", maxRootSize)} },
 	} {
 		cert, key := foreignRoot(keyOf(1), edit)
 		refused(want, cert, key)
@@ -84,7 +84,7 @@ func TestUnfitRootsAreRefused(t *testing.T) {
 	cert, key := foreignRoot(must(rsa.GenerateKey(rand.Reader, 1024)), unchanged)
 	refused("1024 bits", cert, key)
 	cert, key = newRoot(t)
-	refused("the root alone", slices.Concat(cert, cert), key)
+	refused("only the root", slices.Concat(cert, cert), key)
 	refused("no key for the root", cert, nil)
 	refused("needs the root certificate", nil, key)
 }

@@ -154,7 +154,7 @@ func (s *Service) rejoin(c Cluster, req *capb.IssueNodeCertificateRequest, invit
 			`node %s is no longer part of this cluster; run "muster swarm leave --force" and join as a new node`, former.NodeID))
 	case role != invited:
 		return "", 0, errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
-			"node %s is a %s: it needs the %[2]s token to get back in", former.NodeID, mtls.RoleName(role)))
+			"node %s is a %s: it needs the %[2]s token to rejoin", former.NodeID, mtls.RoleName(role)))
 	}
 	return former.NodeID, role, nil
 }
@@ -164,7 +164,7 @@ func (s *Service) rejoin(c Cluster, req *capb.IssueNodeCertificateRequest, invit
 func (s *Service) renew(ctx context.Context) (string, clusterpb.NodeRole, error) {
 	nodeID, err := call.Node(ctx)
 	if err != nil {
-		return "", 0, errdefs.ErrPermissionDenied.WithMessage("a join token or a node certificate is needed")
+		return "", 0, errdefs.ErrPermissionDenied.WithMessage("a join token or a node certificate is required")
 	}
 	if s.state.Removed(nodeID) {
 		return "", 0, call.ErrRemoved(nodeID)
@@ -194,7 +194,7 @@ func roleOf(c Cluster, secret string) clusterpb.NodeRole {
 func (s *Service) cluster() (Cluster, error) {
 	c, ok := s.state.Cluster()
 	if !ok {
-		return Cluster{}, errdefs.ErrUnavailable.WithMessage("this manager does not know the cluster's state yet; try again")
+		return Cluster{}, errdefs.ErrUnavailable.WithMessage("this manager has not received the cluster's state yet; try again")
 	}
 	return c, nil
 }

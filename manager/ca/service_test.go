@@ -168,7 +168,7 @@ func TestJoinRefused(t *testing.T) {
 		want   string
 	}{
 		"wrong secret":       {s.token(t, jointoken.NewSecret()), func() {}, errdefs.IsPermissionDenied, "secret is not valid: it was rotated"},
-		"state is not known": {good, func() { s.behind = true }, errdefs.IsUnavailable, "does not know the cluster's state"},
+		"state is not known": {good, func() { s.behind = true }, errdefs.IsUnavailable, "has not received the cluster's state"},
 		"not recorded": {
 			good, func() { s.register = errdefs.ErrFailedPrecondition.WithMessage("the cluster is full") },
 			errdefs.IsFailedPrecondition, "the cluster is full",
@@ -287,7 +287,7 @@ func TestNeitherTokenNorCertificate(t *testing.T) {
 	s, _ := serve(t)
 	svc := ca.NewService(s, ca.Client{}, slog.New(slog.DiscardHandler))
 	_, err := svc.IssueNodeCertificate(t.Context(), &capb.IssueNodeCertificateRequest{})
-	if !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "a join token or a node certificate is needed") {
+	if !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "a join token or a node certificate is required") {
 		t.Errorf("IssueNodeCertificate = %v", err)
 	}
 }

@@ -71,7 +71,7 @@ func (w *Watcher) Run(ctx context.Context) (finding string) {
 			return fmt.Sprintf("%s at log index %d", finding, v.Outvoted)
 		}
 		if w.warning.Swap(new(finding)) == nil {
-			w.Log.ErrorContext(ctx, "other managers have another copy of the state", "managers", w.names(v.Differ))
+			w.Log.ErrorContext(ctx, "other managers have a different copy of the state", "managers", w.names(v.Differ))
 		}
 	}
 }
@@ -85,7 +85,7 @@ func (w *Watcher) compare(ctx context.Context) digest.Verdict {
 		return digest.Verdict{}
 	}
 	if err := w.Store.Digests.Update(now); err != nil {
-		w.Log.ErrorContext(ctx, "hash the state", "err", err)
+		w.Log.ErrorContext(ctx, "failed to hash the state", "err", err)
 	}
 	own, others := w.Store.Digests.Digests(), make(map[string]digest.Set)
 	complete := own[now.Index] != nil

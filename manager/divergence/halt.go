@@ -33,7 +33,7 @@ func Check(dir string) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("read why this manager has halted: %w", err)
+		return fmt.Errorf("read this manager's halt reason: %w", err)
 	}
 	return Refusal(string(finding))
 }

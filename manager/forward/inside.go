@@ -39,7 +39,7 @@ func NewInside(register func(grpc.ServiceRegistrar), standing mtls.Standing, use
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(call.MaxMessage)),
 		grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
-		return nil, fmt.Errorf("connect to the server inside: %w", err)
+		return nil, fmt.Errorf("connect to the in-process server: %w", err)
 	}
 	return in, nil
 }
@@ -49,7 +49,7 @@ func (in *Inside) Run(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, in.server.Stop)
 	defer stop()
 	if err := in.server.Serve(in.listener); err != nil && !errors.Is(err, grpc.ErrServerStopped) && ctx.Err() == nil {
-		return fmt.Errorf("serve inside: %w", err)
+		return fmt.Errorf("run the in-process server: %w", err)
 	}
 	return in.Conn.Close()
 }

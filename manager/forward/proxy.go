@@ -15,7 +15,7 @@ import (
 )
 
 // leaderChanged is the usual reason for an aborted call to the leader.
-const leaderChanged = "another manager takes the lead"
+const leaderChanged = "the leader changes"
 
 // Director returns the connection on which to forward a call.
 type Director func(ctx context.Context) (*grpc.ClientConn, error)
@@ -34,7 +34,7 @@ func Handler(direct Director, successor Successor) grpc.StreamHandler {
 		}
 		rule, _ := call.Lookup(method)
 		if !rule.Leader {
-			return fmt.Errorf("this node does not answer %s: %w", method, errdefs.ErrNotImplemented)
+			return fmt.Errorf("this node does not serve %s: %w", method, errdefs.ErrNotImplemented)
 		}
 		conn, err := direct(in.Context())
 		if err != nil {
@@ -68,7 +68,7 @@ func proxy(ctx context.Context, in grpc.ServerStream, conn *grpc.ClientConn, met
 // cutOff converts a cancellation that the caller did not request to Unavailable.
 func cutOff(in grpc.ServerStream, err error, usually string) error {
 	if status.Code(err) == codes.Canceled && in.Context().Err() == nil {
-		return status.Errorf(codes.Unavailable, "the call was cut off, as when %s: %s", usually, status.Convert(err).Message())
+		return status.Errorf(codes.Unavailable, "the call was interrupted, which usually happens when %s: %s", usually, status.Convert(err).Message())
 	}
 	return err
 }

@@ -212,7 +212,7 @@ func TestOnlyTheLeadersMethodsAreHandedOn(t *testing.T) {
 		return nil, errdefs.ErrUnavailable
 	})
 	_, err := controlpb.NewImageServiceClient(conn).ListImages(t.Context(), &controlpb.ListImagesRequest{})
-	if err == nil || !strings.Contains(err.Error(), "this node does not answer /control.v1.ImageService/ListImages") {
+	if err == nil || !strings.Contains(err.Error(), "this node does not serve /control.v1.ImageService/ListImages") {
 		t.Errorf("got %v", err)
 	}
 }

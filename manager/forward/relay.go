@@ -80,7 +80,7 @@ func (r Relay) relay(ctx context.Context, in grpc.ServerStream, nodeID, method s
 	}
 	defer conn.Close()
 	if !Connect(ctx, conn, connectTimeout) {
-		return fmt.Errorf("node %s at %s: no answer within %s: %w", name, addr, connectTimeout, errdefs.ErrUnavailable)
+		return fmt.Errorf("node %s at %s: no response within %s: %w", name, addr, connectTimeout, errdefs.ErrUnavailable)
 	}
 	err = proxy(ctx, in, conn, method, "its daemon stops")
 	if code := status.Code(err); code == codes.Unavailable || code == codes.DeadlineExceeded {

@@ -54,7 +54,7 @@ func TestRelay(t *testing.T) {
 		"w2":       `a call for node "w2" was relayed to node w1`,
 		"wedged":   "node wedged: ",
 		"unknown":  "not found",
-		"silent":   "node silent at 192.0.2.7:2377: no answer within 3s",
+		"silent":   "node silent at 192.0.2.7:2377: no response within 3s",
 		"refusing": "node refusing: connection refused",
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -89,7 +89,7 @@ func New(ctx context.Context, r Request) (*Founding, error) {
 	authority := ca.AuthorityOf(&clusterpb.Cluster{Id: clusterID, Spec: clusterSpec, RootCa: rootCert}, &clusterpb.ClusterSecrets{RootCaKey: rootKey})
 	credentials, err := authority.Issue(ctx, nodeID, clusterpb.NodeRole_NODE_ROLE_MANAGER)
 	if err != nil {
-		return nil, fmt.Errorf("make this node's certificate: %w", err)
+		return nil, fmt.Errorf("create this node's certificate: %w", err)
 	}
 	return &Founding{
 		Credentials: credentials,

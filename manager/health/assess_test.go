@@ -90,12 +90,12 @@ func TestAssess(t *testing.T) {
 		{`b: silent; bring it back, or run "muster node demote b"`, false, 0, func(s *scene) { s.lose("b", gone) }},
 		{"b: silent; its daemon is stopped or has halted", false, 0, func(s *scene) { s.lose("b", closed) }},
 		{"b: silent; if its daemon runs, it is probably locked", false, 0, func(s *scene) { s.lose("b", closed); s.cluster.Spec.Autolock, s.cluster.UnlockKey = true, "key" }},
-		{"no quorum: a finds 1 of 3 managers working, and 2 must; if the others are lost", false, 0, func(s *scene) { s.lose("b", gone); s.lose("c", gone) }},
+		{"no quorum: a finds 1 of 3 managers working, and 2 must; if the others are permanently lost", false, 0, func(s *scene) { s.lose("b", gone); s.lose("c", gone) }},
 		{"no quorum: a finds 1 of 3 managers working, and 2 must; it may have been removed", false, 0, func(s *scene) {
 			s.lose("b", gone)
 			s.lose("c", whypb.Cause_CAUSE_CERTIFICATE_REFUSED)
 		}},
-		{"3 of 3 managers work, but none leads", false, 0, func(s *scene) { s.of("a").LeaderIndex = 0 }},
+		{"3 of 3 managers work, but there is no leader", false, 0, func(s *scene) { s.of("a").LeaderIndex = 0 }},
 		{"b: it does not follow the leader", false, 0, func(s *scene) { s.of("b").Replica.LeaderId = "" }},
 		{"b: it is 1001 entries behind", false, 0, func(s *scene) { s.of("b").Replica.AppliedIndex = 3999 }},
 		{"b: it cannot write its log: full", false, 0, func(s *scene) { s.of("b").Replica.DiskError = "full" }},
@@ -107,7 +107,7 @@ func TestAssess(t *testing.T) {
 		{"b: no containerd", false, 1, func(s *scene) {
 			s.seen["b"].Status = &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_UNWELL, Message: "no containerd"}
 		}},
-		{"c: its change of role is not complete: it has no vote", false, 0, func(s *scene) { s.Voters, s.nodes["c"].RaftAddr = s.Voters[:2], "" }},
+		{"c: its role change is not complete: it has no vote", false, 0, func(s *scene) { s.Voters, s.nodes["c"].RaftAddr = s.Voters[:2], "" }},
 		{"2 managers tolerate no more failures than 1", true, 0, func(s *scene) { s.Voters = s.Voters[:2]; delete(s.Reports, "c") }},
 		{"the root certificate is valid only until 2030-02-01", true, 1, func(s *scene) { s.cluster.RootCa = rootFor(t, 31*day) }},
 		{"the root certificate is valid only until 2030-01-02", false, 1, func(s *scene) { s.cluster.RootCa = rootFor(t, day) }},

@@ -30,7 +30,7 @@ func (a *assessment) checkQuorum(h *quorumpb.GetHealthResponse, working uint32) 
 		a.failf(check, "", "no quorum: %s finds %d of %d managers working, and %d must; %s",
 			a.name(a.evidence.Self), working, h.GetVoters(), h.GetQuorum(), a.quorumRemedy())
 	case a.leader == "":
-		a.failf(check, "", "%d of %d managers work, but none leads: check that they reach each other", working, h.GetVoters())
+		a.failf(check, "", "%d of %d managers work, but there is no leader: check that they can reach each other", working, h.GetVoters())
 	default:
 		h.FailureTolerance = working - h.GetQuorum()
 	}
@@ -44,10 +44,10 @@ func (a *assessment) checkQuorum(h *quorumpb.GetHealthResponse, working uint32) 
 func (a *assessment) quorumRemedy() string {
 	for _, report := range a.evidence.Reports {
 		if report.Failure.GetCause() == whypb.Cause_CAUSE_CERTIFICATE_REFUSED {
-			return `it may have been removed: if "muster node ls" on another manager lacks it, run "muster swarm leave --force" on it and join again`
+			return `it may have been removed: if "muster node ls" on another manager does not list it, run "muster swarm leave --force" on it and join again`
 		}
 	}
-	return `if the others are lost for good, run "muster swarm recover"`
+	return `if the others are permanently lost, run "muster swarm recover"`
 }
 
 func (a *assessment) checkRoot() {

@@ -66,7 +66,7 @@ func (a *assessment) checkManager(m *quorumpb.Manager) {
 		return
 	}
 	if pending := role.Pending(n); pending != "" {
-		a.failf(quorumpb.Problem_CHECK_ROLE, id, "its change of role is not complete: %s", pending)
+		a.failf(quorumpb.Problem_CHECK_ROLE, id, "its role change is not complete: %s", pending)
 	}
 	if message := n.GetStatus().GetMessage(); message != "" && lifecycle.Well(n) {
 		a.warnf(quorumpb.Problem_CHECK_MANAGER, id, "%s", message)
@@ -91,7 +91,7 @@ func (a *assessment) remedy(m *quorumpb.Manager, cause whypb.Cause) string {
 	case cause == whypb.Cause_CAUSE_DAEMON_STOPPED && a.state.Cluster().GetSpec().GetAutolock():
 		return `if its daemon runs, it is probably locked: run "muster swarm unlock" there`
 	case cause == whypb.Cause_CAUSE_DAEMON_STOPPED:
-		return `its daemon is stopped or has halted: "muster info" there says which`
+		return `its daemon is stopped or has halted: "muster info" there shows which`
 	case a.leader == "" && cause == whypb.Cause_CAUSE_CERTIFICATE_REFUSED:
 		return `run "muster swarm health" there`
 	case a.leader == "":

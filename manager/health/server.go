@@ -33,7 +33,7 @@ func (s *Server) GetHealth(ctx context.Context, _ *quorumpb.GetHealthRequest) (*
 		return nil, err
 	}
 	if len(evidence.Voters) == 0 {
-		return nil, fmt.Errorf("this manager has not received the cluster's state yet: ask another one: %w", errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("this manager has not received the cluster's state yet: try another manager: %w", errdefs.ErrFailedPrecondition)
 	}
 	return Assess(st, evidence, time.Now()), nil
 }

@@ -52,7 +52,7 @@ func (s *subscription) silent(a *ask, now time.Time) (warnings []string) {
 			p.lines.Drop()
 		}
 		a.pending = nil
-		warnings = append(warnings, fmt.Sprintf("%s does not answer: logs of %s are missing", a.node, count(tasks)))
+		warnings = append(warnings, fmt.Sprintf("%s does not respond: logs of %s are missing", a.node, count(tasks)))
 		if follow {
 			a.later, a.warned = append(a.later, tasks...), true
 		}
@@ -79,7 +79,7 @@ func (s *subscription) ask(now time.Time) (warnings []string) {
 	for _, service := range slices.Sorted(maps.Keys(s.unkept)) {
 		if !s.unkept[service] {
 			s.unkept[service] = true
-			warnings = append(warnings, "nothing is kept of what tasks of "+service+" print: their log driver is none")
+			warnings = append(warnings, "no logs are kept for tasks of "+service+": their log driver is none")
 		}
 	}
 	for _, nodeID := range slices.Sorted(maps.Keys(s.asks)) {

@@ -130,7 +130,7 @@ func TestNothingIsKept(t *testing.T) {
 			Id: id, NodeId: "n1", ServiceId: "web", ServiceName: "web", Spec: &clusterpb.TaskSpec{Log: &clusterpb.LogDriver{Name: "none"}},
 		}))
 		k.add(k.st, true)
-		want := map[string]string{"e": "nothing is kept of what tasks of web print: their log driver is none"}[id]
+		want := map[string]string{"e": "no logs are kept for tasks of web: their log driver is none"}[id]
 		if w, asked := k.later(time.Second), k.took(); w != want || asked != "" {
 			t.Errorf("for task %s warned %q, want %q; asked %q", id, w, want, asked)
 		}
@@ -184,7 +184,7 @@ func TestWarningsNameNodes(t *testing.T) {
 }
 
 func TestNodeThatDoesNotAnswer(t *testing.T) {
-	const warning = "node n1 does not answer: logs of 2 tasks (a, b) are missing; node two does not answer: logs of task c are missing"
+	const warning = "node n1 does not respond: logs of 2 tasks (a, b) are missing; node two does not respond: logs of task c are missing"
 	k := begin(t, true)
 	k.later(0)
 	k.took()

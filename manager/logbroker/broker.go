@@ -101,7 +101,7 @@ func check(st *state.State, req *controlpb.SubscribeLogsRequest) error {
 		}
 	}
 	if len(req.GetServiceIds())+len(req.GetTaskIds()) == 0 {
-		return fmt.Errorf("logs of which services or tasks? none were named: %w", errdefs.ErrInvalidArgument)
+		return fmt.Errorf("no services or tasks specified for logs: %w", errdefs.ErrInvalidArgument)
 	}
 	if _, err := loggrep.Compile(req.GetOptions().GetGrep()); err != nil {
 		return fmt.Errorf("grep: %w", err)
@@ -121,7 +121,7 @@ func checkTimes(o *logspb.LogOptions) error {
 	}
 	since, until := o.GetSince().AsTime(), o.GetUntil().AsTime()
 	if o.GetSince() != nil && o.GetUntil() != nil && since.After(until) {
-		return fmt.Errorf("no line is since %s and until %s: since must not be later than until: %w",
+		return fmt.Errorf("empty time range from %s to %s: since must not be later than until: %w",
 			since.Format(time.RFC3339Nano), until.Format(time.RFC3339Nano), errdefs.ErrInvalidArgument)
 	}
 	return nil
@@ -146,7 +146,7 @@ func (b *Broker) PublishLogs(stream grpc.ClientStreamingServer[logspb.PublishLog
 	}
 	opened, ok := s.open(nodeID)
 	if !ok {
-		return fmt.Errorf("node %s was not asked for log subscription %s: %w", nodeID, s.id, errdefs.ErrPermissionDenied)
+		return fmt.Errorf("node %s is not part of log subscription %s: %w", nodeID, s.id, errdefs.ErrPermissionDenied)
 	}
 	err = receive(ctx, s, nodeID, opened, first, stream.Recv)
 	s.closed(nodeID, opened, err == nil)

@@ -253,7 +253,7 @@ func TestWarnsOfNodesThatCannotBeAsked(t *testing.T) {
 		// n1 received the request and never responds.
 		time.Sleep(7 * time.Second)
 		_, warnings, ended, err := r.view()
-		want := "node n2 is not connected: logs of task b are missing; node n1 does not answer: logs of task a are missing"
+		want := "node n2 is not connected: logs of task b are missing; node n1 does not respond: logs of task a are missing"
 		if warnings != want || !ended || err != nil {
 			t.Errorf("warned %q, ended %v with %v", warnings, ended, err)
 		}

@@ -61,7 +61,7 @@ func (s *subscription) run(ctx context.Context, store Store, changes *raftstore.
 			}
 		case <-again.C:
 			if !store.IsLeader() {
-				return fmt.Errorf("another manager leads now, ask again: %w", errdefs.ErrUnavailable)
+				return fmt.Errorf("the leader has changed; retry: %w", errdefs.ErrUnavailable)
 			}
 			if err := send(&controlpb.SubscribeLogsResponse{Printing: s.printing(store.State())}); err != nil {
 				return err

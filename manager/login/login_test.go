@@ -142,10 +142,10 @@ func TestBadTokensAreRefusedAndLogged(t *testing.T) {
 			{claims{"email_verified": "false"}, "not verified"},
 			{claims{"email_verified": nil}, "not verified"},
 			{claims{"email": nil}, "has no claim"},
-			{claims{"email": "alice\n@example.com"}, "makes no user"},
-			{claims{"sub": nil}, "makes no user"},
+			{claims{"email": "alice\n@example.com"}, "does not map to a valid user"},
+			{claims{"sub": nil}, "does not map to a valid user"},
 			{claims{"groups": []string{"sales", "Dev"}}, "lists Dev, sales"},
-			{claims{"groups": nil}, "in no group that has a role"},
+			{claims{"groups": nil}, "not in any group that has a role"},
 		} {
 			l.refuses(l.Token(tt.claims), tt.reason)
 		}
@@ -169,13 +169,13 @@ func TestAnIDTokenIsGoodOnce(t *testing.T) {
 		if _, err := l.loginFrom("192.0.2.9", token); err != nil {
 			l.t.Fatal(err)
 		}
-		l.refuses(token, "used already")
+		l.refuses(token, "already been used")
 		loggedOut := proto.CloneOf(l.user())
 		loggedOut.Credentials = nil
 		l.store.Commit(state.PutUser(loggedOut))
-		l.refuses(token, "used already")
+		l.refuses(token, "already been used")
 		l.store.Commit(state.DeleteUser(alice))
-		l.refuses(token, "used already")
+		l.refuses(token, "already been used")
 		l.has(l.login(nil), "[deployer]")
 	})
 }
@@ -191,7 +191,7 @@ func TestNobodyTakesAnotherName(t *testing.T) {
 		disabled.Disabled = true
 		l.store.Commit(state.PutUser(disabled))
 		l.refuses(l.Token(nil), "is disabled")
-		l.refuses(l.Token(claims{"email": "new@example.com"}), "is known as user "+alice)
+		l.refuses(l.Token(claims{"email": "new@example.com"}), "is already bound to user "+alice)
 	})
 }
 

@@ -22,6 +22,6 @@ func (l Lock) do(ctx context.Context, f func() error) error {
 		defer func() { <-l }()
 		return f()
 	case <-ctx.Done():
-		return fmt.Errorf("wait for another change of role: %w: %w", context.Cause(ctx), errdefs.ErrUnavailable)
+		return fmt.Errorf("wait for another role change: %w: %w", context.Cause(ctx), errdefs.ErrUnavailable)
 	}
 }

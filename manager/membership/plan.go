@@ -78,10 +78,10 @@ func (v view) towardsDesired(n *clusterpb.Node) *step {
 	switch {
 	case n.GetId() == v.leader && want == role.Worker:
 		if successors := v.staying(); len(successors) > 0 {
-			return &step{node: n, reason: "the leader is demoted and hands over", successors: successors}
+			return &step{node: n, reason: "the leader is demoted and transfers leadership", successors: successors}
 		}
 		// This follows concurrent demotions, or a recovery from this manager.
-		return write(n, "the last manager stays one", put(n, role.Manager, role.Manager))
+		return write(n, "the last manager remains a manager", put(n, role.Manager, role.Manager))
 	case member && (want == role.Worker || n.GetRole() == role.Worker):
 		return &step{node: n, reason: "a demoted manager loses its vote", removeVote: true}
 	case !member && n.GetRole() == role.Manager && (want == role.Worker || role.Votes(n)):

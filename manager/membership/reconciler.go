@@ -42,7 +42,7 @@ func (r *Reconciler) Lead(term context.Context) error {
 			retry.Reset()
 		} else if term.Err() == nil {
 			again = retry.NextBackOff()
-			r.Log.WarnContext(term, "a change of role has to wait", "retry_in", again, "err", err)
+			r.Log.WarnContext(term, "role change postponed", "retry_in", again, "err", err)
 		}
 		var due <-chan time.Time
 		if again > 0 {

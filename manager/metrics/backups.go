@@ -15,5 +15,5 @@ func collectBackups(out metric.Out, b *clusterpb.BackupSchedule) {
 	out.Gauge("muster_backup_overdue", "Whether a scheduled backup is over an hour late, or all so far have failed.").Set(metric.Bool(backup.Overdue(b, time.Now())))
 	out.Gauge("muster_backup_consecutive_failures", "Attempts that have failed since the last success.").Set(float64(b.GetFailures()))
 	out.Gauge("muster_backup_last_success_timestamp_seconds", "When the last scheduled backup succeeded; 0 if none has.").Set(float64(last.GetAt().GetSeconds()))
-	out.Gauge("muster_backup_last_size_bytes", "Size of that backup.").Set(float64(last.GetSizeBytes()))
+	out.Gauge("muster_backup_last_size_bytes", "Size of the last successful scheduled backup.").Set(float64(last.GetSizeBytes()))
 }

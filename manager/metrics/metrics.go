@@ -53,17 +53,17 @@ func (e *Exporter) Collect(out metric.Out) {
 func collectRaft(out metric.Out, store *raftstore.Store, leads bool) {
 	s := raftstore.StatsOf(store)
 	leader, _ := store.Leader()
-	out.Gauge("muster_raft_is_leader", "Whether this manager leads.").Set(metric.Bool(leads))
-	out.Gauge("muster_raft_has_leader", "Whether this manager knows a leader.").Set(metric.Bool(leader != ""))
+	out.Gauge("muster_raft_is_leader", "Whether this manager is the leader.").Set(metric.Bool(leads))
+	out.Gauge("muster_raft_has_leader", "Whether this manager has a leader.").Set(metric.Bool(leader != ""))
 	out.Gauge("muster_raft_term", "Raft term; it rises with each election.").Set(float64(s.Term))
 	out.Gauge("muster_raft_last_index", "Last entry in this manager's log.").Set(float64(s.LastIndex))
-	out.Gauge("muster_raft_commit_index", "Last entry known to be on a majority.").Set(float64(s.CommitIndex))
+	out.Gauge("muster_raft_commit_index", "Last entry known to be committed.").Set(float64(s.CommitIndex))
 	out.Gauge("muster_raft_applied_index", "Last entry applied to the state.").Set(float64(s.AppliedIndex))
 	out.Gauge("muster_raft_log_bytes", "Size of the entries in the log.").Set(float64(s.LogBytes))
-	out.Gauge("muster_raft_proposals_pending", "Proposals that wait for their outcome.").Set(float64(s.Pending))
+	out.Gauge("muster_raft_proposals_pending", "Number of pending proposals.").Set(float64(s.Pending))
 	out.Histogram("muster_raft_commit_duration_seconds", "Time from a proposal to its outcome.", s.Proposals)
 	out.Histogram("muster_raft_fsync_duration_seconds", "Time to append to the log and sync it to disk.", s.Writes)
-	reachable := out.Gauge("muster_raft_member_reachable", "Whether a manager answers the leader.", "node", "node_id")
+	reachable := out.Gauge("muster_raft_member_reachable", "Whether a manager is reachable from the leader.", "node", "node_id")
 	for id, answers := range store.Reachable() {
 		n, _ := store.State().Node(id)
 		reachable.Set(metric.Bool(answers), n.GetDescription().GetHostname(), id)
@@ -73,7 +73,7 @@ func collectRaft(out metric.Out, store *raftstore.Store, leads bool) {
 func (e *Exporter) collectQueues(out metric.Out) {
 	sessions, statuses := e.cfg.Dispatcher()
 	out.Gauge("muster_dispatcher_sessions", "Nodes that have a session with the leader.").Set(float64(sessions))
-	out.Gauge("muster_dispatcher_queue_depth", "Statuses from nodes that wait to be proposed.").Set(float64(statuses))
+	out.Gauge("muster_dispatcher_queue_depth", "Status updates from nodes waiting to be proposed.").Set(float64(statuses))
 	depth := out.Gauge("muster_controller_queue_depth", "Objects that a controller is working on or has to retry.", "controller")
 	for _, c := range e.cfg.Controllers() {
 		depth.Set(float64(c.Backlog()), c.Name)

@@ -14,7 +14,7 @@ import (
 
 // collectNodes exports every state, so that an empty state is 0 instead of absent.
 func collectNodes(out metric.Out, st *state.State) {
-	ready := out.Gauge("muster_node_ready", "Whether a node is connected and can do its work.", "node", "node_id")
+	ready := out.Gauge("muster_node_ready", "Whether a node is connected and healthy.", "node", "node_id")
 	count := make(map[string]float64)
 	for number := range clusterpb.NodeStatus_State_name {
 		count[stateName(clusterpb.NodeStatus_State(number))] = 0
@@ -43,7 +43,7 @@ func collectTasks(out metric.Out, st *state.State) {
 	for t := range st.Tasks() {
 		count[t.GetStatus().GetState()]++
 	}
-	tasks := out.Gauge("muster_tasks", "Tasks by observed state, with those that are kept as history.", "state")
+	tasks := out.Gauge("muster_tasks", "Tasks by observed state, including task history.", "state")
 	for number := range clusterpb.TaskState_name {
 		if s := clusterpb.TaskState(number); s >= lifecycle.New && s != lifecycle.Remove {
 			tasks.Set(count[s], lifecycle.Name(s))
@@ -54,11 +54,11 @@ func collectTasks(out metric.Out, st *state.State) {
 func (e *Exporter) collectServices(out metric.Out, st *state.State) {
 	var (
 		desired  = out.Gauge("muster_service_desired_tasks", "Tasks that should run.", "service")
-		running  = out.Gauge("muster_service_running_tasks", `Tasks that run, as "service ls" counts them.`, "service")
+		running  = out.Gauge("muster_service_running_tasks", `Running tasks, as "service ls" counts them.`, "service")
 		isJob    = out.Gauge("muster_service_is_job", "Whether the service is a job.", "service")
 		paused   = out.Gauge("muster_service_rollout_paused", "Whether an update or rollback is paused.", "service")
 		failures = out.Counter("muster_service_task_failures_total", "Tasks that failed or were rejected.", "service")
-		killed   = out.Counter("muster_service_oom_failures_total", "Tasks that failed for lack of memory.", "service")
+		killed   = out.Counter("muster_service_oom_failures_total", "Tasks that failed because they ran out of memory.", "service")
 	)
 	services := slices.Collect(st.Services())
 	out.Gauge("muster_services", "Number of services.").Set(float64(len(services)))

@@ -34,7 +34,7 @@ func (a Announcer) Lead(term context.Context) error {
 	retry.InitialInterval, retry.MaxInterval = retryMin, retryMax
 	for first := true; len(a.Store.State().Cluster().GetRecovery().GetPending()) > 0; first = false {
 		if err := a.round(term, first); err != nil && term.Err() == nil {
-			a.Log.WarnContext(term, "cannot record which nodes know of the recovery: will retry", "err", err)
+			a.Log.WarnContext(term, "cannot record which nodes were notified of the recovery: will retry", "err", err)
 		}
 		select {
 		case <-term.Done():
@@ -61,12 +61,12 @@ func (a Announcer) round(ctx context.Context, first bool) error {
 	next := &clusterpb.Recovery{Epoch: r.GetEpoch(), At: r.GetAt()}
 	for i, n := range nodes {
 		if errs[i] == nil {
-			a.Log.InfoContext(ctx, "told a node of the recovery", "node", n.GetId(), "hostname", n.GetHostname())
+			a.Log.InfoContext(ctx, "notified a node of the recovery", "node", n.GetId(), "hostname", n.GetHostname())
 			continue
 		}
 		next.Pending = append(next.Pending, n)
 		if first {
-			a.Log.InfoContext(ctx, "cannot tell a node of the recovery: will retry", "node", n.GetId(), "hostname", n.GetHostname(), "err", errs[i])
+			a.Log.InfoContext(ctx, "cannot notify a node of the recovery: will retry", "node", n.GetId(), "hostname", n.GetHostname(), "err", errs[i])
 		}
 	}
 	if len(next.GetPending()) == len(r.GetPending()) {

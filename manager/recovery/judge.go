@@ -44,7 +44,7 @@ func (p *planner) judge() {
 		p.judgeRecover(managers)
 	}
 	if p.Preview.GetRefusal() != "" {
-		p.Preview.Refusal += ", or add --force to go on all the same"
+		p.Preview.Refusal += ", or add --force to continue anyway"
 	}
 }
 
@@ -59,9 +59,9 @@ func (p *planner) judgeRestore(managers []Finding) {
 	if best.Answer.GetIndex() > p.Kept {
 		p.Longest = best.Node
 	}
-	p.Preview.Refusal = fmt.Sprintf(`the cluster still has manager %s, without a quorum: run "muster swarm recover" there to keep what it has`, nameOf(best.Node))
+	p.Preview.Refusal = fmt.Sprintf(`the cluster still has manager %s, without a quorum: run "muster swarm recover" there to keep its state`, nameOf(best.Node))
 	if i := slices.IndexFunc(managers, hasLeader); i >= 0 {
-		p.Preview.Refusal = fmt.Sprintf("the cluster still works, with manager %s: add --isolated to look at a copy", nameOf(managers[i].Node))
+		p.Preview.Refusal = fmt.Sprintf("the cluster still works, with manager %s: add --isolated to inspect a copy", nameOf(managers[i].Node))
 	}
 }
 
@@ -99,12 +99,12 @@ func (p *planner) judgeRecover(managers []Finding) {
 	later := slices.IndexFunc(p.Found, func(f Finding) bool { return f.Answer.GetEpoch() > p.state.Cluster().GetRecovery().GetEpoch() })
 	switch {
 	case later >= 0:
-		p.Preview.Refusal = fmt.Sprintf("%s follows a later recovery of the cluster: wait until its manager tells this one to rejoin", nameOf(p.Found[later].Node))
+		p.Preview.Refusal = fmt.Sprintf("%s has joined a later recovery of the cluster: wait until its manager notifies this one to rejoin", nameOf(p.Found[later].Node))
 	case p.Own.GetHasLeader() || answering >= quorum || slices.ContainsFunc(managers, hasLeader):
 		p.Preview.Refusal = `the cluster has a quorum: remove lost managers with "muster node rm --force"`
 	case p.Longest != nil:
 		p.Preview.Refusal = fmt.Sprintf(`manager %s has a longer log than this one: run "muster swarm recover" there`, nameOf(p.Longest))
 	case p.refuser() != nil:
-		p.Preview.Refusal = fmt.Sprintf(`%s refuses this manager, which was probably removed or demoted: see "muster node ls" on another one`, nameOf(p.refuser()))
+		p.Preview.Refusal = fmt.Sprintf(`%s rejects this manager, which was probably removed or demoted: see "muster node ls" on another one`, nameOf(p.refuser()))
 	}
 }

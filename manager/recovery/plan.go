@@ -62,7 +62,7 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 			errdefs.ErrFailedPrecondition)
 	}
 	if st.Index > maxIndex {
-		return nil, fmt.Errorf("the state has log index %d, which no cluster reaches: %w", st.Index, errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("the state has log index %d, which is implausibly high: %w", st.Index, errdefs.ErrFailedPrecondition)
 	}
 	p := &planner{Case: c, state: st}
 	p.removals, p.doubts = removalsOf(st, c)
@@ -136,12 +136,12 @@ func epochAfter(kept uint64, found []Finding, now time.Time) uint64 {
 func removalsOf(st *state.State, c Case) (removals, doubts map[string]string) {
 	removals, doubts = reportedRemovals(st, c)
 	for nodeID, witness := range removals {
-		removals[nodeID] = witness + " knows that it was removed"
+		removals[nodeID] = witness + " reports that it was removed"
 	}
 	for _, f := range c.Found {
 		// The address of a node that is not in the state is only another node's unverified report.
 		if _, known := st.Node(f.Node.GetId()); known && replaces(st, c, f) {
-			removals[f.Node.GetId()] = "this machine has its address"
+			removals[f.Node.GetId()] = "this host has its address"
 			delete(doubts, f.Node.GetId())
 		}
 	}

@@ -129,7 +129,7 @@ func callOne(ctx context.Context, dial Dial, n *clusterpb.FormerNode, limit time
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	if err = call(ctx, recoverypb.NewSurvivorServiceClient(conn)); errdefs.IsDeadlineExceeded(err) {
-		return fmt.Errorf("no answer within %s", limit)
+		return fmt.Errorf("no response within %s", limit)
 	}
 	return err
 }

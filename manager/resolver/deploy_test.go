@@ -154,7 +154,7 @@ func TestRegistryErrorNeverPinsACopySilently(t *testing.T) {
 					warnings, err := call(d, use(name), plan, false)
 					d.expect(warnings, err, wantDigest, wantWarning, wantErr)
 				}
-				step(http.StatusUnauthorized, d.image, false, "", "", "wants a login")
+				step(http.StatusUnauthorized, d.image, false, "", "", "requires a login")
 				step(http.StatusForbidden, d.image, false, "", "", "403")
 				step(http.StatusNotFound, d.image, false, "", "", "does not have it")
 				step(http.StatusTooManyRequests, d.image, false, staleDigest, "429", "")
@@ -162,7 +162,7 @@ func TestRegistryErrorNeverPinsACopySilently(t *testing.T) {
 				step(http.StatusTooManyRequests, d.image, true, currentDigest, "keeps "+currentDigest, "")
 				step(http.StatusServiceUnavailable, d.image, false, currentDigest, "503", "")
 				step(http.StatusTooManyRequests, strings.TrimSuffix(d.image, ":latest"), false, currentDigest, "429", "")
-				step(http.StatusUnauthorized, d.image, true, currentDigest, "", "wants a login")
+				step(http.StatusUnauthorized, d.image, true, currentDigest, "", "requires a login")
 			})
 		}
 	}

@@ -85,7 +85,7 @@ func (r *Resolver) logClaims(ctx context.Context, s *state.State, name, pinned s
 				continue
 			}
 			if skipped, ok := r.claims.Pass(n.GetId()); ok {
-				r.Log.WarnContext(ctx, "ignored what a worker says an image name stands for", "image", name,
+				r.Log.WarnContext(ctx, "ignored a worker's digest for an image name", "image", name,
 					"node", n.GetId(), "hostname", n.GetDescription().GetHostname(), "digest", i.GetDigest(), "not_logged", skipped)
 			}
 		}
@@ -116,10 +116,10 @@ func (r *Resolver) resolve(ctx context.Context, s *state.State, name string, ref
 		found.registryErr = refusal
 		return found, nil
 	case held.worker != "":
-		return content{}, fmt.Errorf("image %q: only worker %s holds an image of that name, and what a name stands for comes from managers: run \"muster image load\" on a manager (%s): %w",
+		return content{}, fmt.Errorf("image %q: only worker %s has an image of that name, and only managers resolve image names: run \"muster image load\" on a manager (%s): %w",
 			name, held.worker, refusal.Error(), errdefs.ErrFailedPrecondition)
 	}
-	return content{}, fmt.Errorf("image %q: no node holds it and %s, %s: %w", name, refusal.Error(), image.LoadRemedy, kindOf(refusal))
+	return content{}, fmt.Errorf("image %q: no node has it and %s, %s: %w", name, refusal.Error(), image.LoadRemedy, kindOf(refusal))
 }
 
 // content describes the image that a name resolves to.

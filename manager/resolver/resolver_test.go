@@ -125,22 +125,22 @@ func TestResolve(t *testing.T) {
 		"from the registry":          {nothing, image, right, here.String(), nil},
 		"loaded goes first":          {holds(t, image, loaded, true), image, right, loaded.String(), nil},
 		"pulled before comes second": {holds(t, image, loaded, false), image, right, here.String(), nil},
-		"pulled before and no login": {holds(t, image, loaded, false), image, "", "wants a login", errdefs.IsFailedPrecondition},
+		"pulled before and no login": {holds(t, image, loaded, false), image, "", "requires a login", errdefs.IsFailedPrecondition},
 		"a worker decides nothing": {
 			holdsAs(t, clusterpb.NodeRole_NODE_ROLE_WORKER, image, loaded, true), image, right, here.String(), nil,
 		},
 		"a worker alone holds it": {
-			holdsAs(t, clusterpb.NodeRole_NODE_ROLE_WORKER, image, loaded, true), image, "", "only worker alpha holds an image of that name", errdefs.IsFailedPrecondition,
+			holdsAs(t, clusterpb.NodeRole_NODE_ROLE_WORKER, image, loaded, true), image, "", "only worker alpha has an image of that name", errdefs.IsFailedPrecondition,
 		},
 		"its manager is gone, and services use it": {usedAs(loaded, loaded), image, "", loaded.String(), nil},
 		"the worker holds another than they use":   {usedAs(here), image, "", "only worker alpha", errdefs.IsFailedPrecondition},
 		"a spec writes the tag beside a digest":    {pinnedByHand, image, "", "only worker alpha", errdefs.IsFailedPrecondition},
 		"they differ about it":                     {usedAs(loaded, here), image, "", "only worker alpha", errdefs.IsFailedPrecondition},
 
-		"no login":        {nothing, image, "", "wants a login", errdefs.IsFailedPrecondition},
+		"no login":        {nothing, image, "", "requires a login", errdefs.IsFailedPrecondition},
 		"a wrong login":   {nothing, image, login(`{"username": "user", "password": "?"}`), "--with-registry-auth", errdefs.IsFailedPrecondition},
 		"no such tag":     {nothing, host + "/team/web:2", right, "does not have it", errdefs.IsNotFound},
-		"nobody there":    {nothing, "127.0.0.1:1/web", "", "check the name, and how nodes get there (DNS, firewall, proxy), or give it to a node", errdefs.IsFailedPrecondition},
+		"nobody there":    {nothing, "127.0.0.1:1/web", "", "check the name and the nodes' connectivity (DNS, firewall, proxy), or load it onto a node", errdefs.IsFailedPrecondition},
 		"no login at all": {nothing, image, "?", "registry credential", errdefs.IsFailedPrecondition},
 		"no image name":   {nothing, "UPPER", "", "UPPER", errdefs.IsInvalidArgument},
 	}
@@ -191,7 +191,7 @@ func TestRegistryThatSaysNothing(t *testing.T) {
 	defer s.Close()
 	r := &Resolver{HostsDir: t.TempDir(), Timeout: 50 * time.Millisecond}
 	_, err := r.Resolve(t.Context(), storetest.State(t), strings.TrimPrefix(s.URL, "http://")+"/web", "")
-	if err == nil || !strings.Contains(err.Error(), "no answer in 50ms") {
+	if err == nil || !strings.Contains(err.Error(), "no response within 50ms") {
 		t.Errorf("%v, want to be told that there was no answer", err)
 	}
 }

@@ -198,13 +198,13 @@ func (g *group) compare(s, first *seat) string {
 	case own[0] != other[0]:
 		return after + "the service keeps failing here"
 	case own[1] != other[1] && s.pull != first.pull:
-		return fmt.Sprintf("%s%s of the service and an affinity of %d, there %d and %d", after, tasks(s.copies), s.pull, first.copies, first.pull)
+		return fmt.Sprintf("%s%s of the service and an affinity of %d, versus %d and %d", after, tasks(s.copies), s.pull, first.copies, first.pull)
 	case own[1] != other[1]:
-		return fmt.Sprintf("%s%s of the service, there %d", after, tasks(s.copies), first.copies)
+		return fmt.Sprintf("%s%s of the service, versus %d", after, tasks(s.copies), first.copies)
 	case own[2] != other[2]:
-		return fmt.Sprintf("%s%s in all, there %d", after, tasks(own[2]), other[2])
+		return fmt.Sprintf("%s%s in total, versus %d", after, tasks(own[2]), other[2])
 	}
-	return after + "as good, and the ids decide"
+	return after + "tie, broken by node ID"
 }
 
 func tasks(n int) string {

@@ -32,9 +32,9 @@ func TestExplain(t *testing.T) {
 		want                []string
 	}{
 		"fewest tasks": {nodes: "a b c d", other: "2@b 1@c", tasks: "1@a", want: []string{
-			"a 1 4: after d: 1 task of the service, there 0", "d 0 1: takes the next task", "c 0 2: after d: 1 task in all, there 0", "b 0 3: after d: 2 tasks in all, there 0",
+			"a 1 4: after d: 1 task of the service, versus 0", "d 0 1: takes the next task", "c 0 2: after d: 1 task in total, versus 0", "b 0 3: after d: 2 tasks in total, versus 0",
 		}},
-		"alike": {nodes: "a b", want: []string{"a 0 1: takes the next task", "b 0 2: after a: as good, and the ids decide"}},
+		"alike": {nodes: "a b", want: []string{"a 0 1: takes the next task", "b 0 2: after a: tie, broken by node ID"}},
 		"spread": {nodes: "a,zone=x b,zone=x c,zone=y", tasks: "1@a", spec: place(&clusterpb.Placement{Spread: []string{"node.labels.zone"}}), want: []string{
 			`a 1 3: after c: 1 task of the service where node.labels.zone is "x", 0 where it is "y"`,
 			"c 0 1: takes the next task",

@@ -79,7 +79,7 @@ func (d Drivers) Get(ctx context.Context, secret *clusterpb.FileSpec, svc *clust
 }
 
 func ask(ctx context.Context, socket string, r request) ([]byte, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, file.DriverTimeout, fmt.Errorf("no answer within %s", file.DriverTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, file.DriverTimeout, fmt.Errorf("no response within %s", file.DriverTimeout))
 	defer cancel()
 	body, err := json.Marshal(r)
 	if err != nil {
@@ -114,9 +114,9 @@ func read(resp *http.Response) ([]byte, error) {
 	case r.Err != "":
 		return nil, errors.New(r.Err)
 	case resp.StatusCode != http.StatusOK:
-		return nil, fmt.Errorf("it answered with status %d", resp.StatusCode)
+		return nil, fmt.Errorf("it returned status %d", resp.StatusCode)
 	case err != nil || len(r.Value) == 0 || len(r.Value) > most:
-		return nil, fmt.Errorf("its answer is not JSON with a Value of 1 byte to %d KiB", most>>10)
+		return nil, fmt.Errorf("its response is not JSON with a Value of 1 byte to %d KiB", most>>10)
 	}
 	return r.Value, nil
 }

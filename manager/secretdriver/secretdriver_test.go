@@ -34,7 +34,7 @@ func TestNodeHasItsShareOfCalls(t *testing.T) {
 
 // integration/nodes/stories tests against a real plugin.
 func TestAnswers(t *testing.T) {
-	const unusable = "its answer is not JSON with a Value of 1 byte to 500 KiB"
+	const unusable = "its response is not JSON with a Value of 1 byte to 500 KiB"
 	for _, tt := range []struct {
 		status     int
 		body, want string
@@ -42,7 +42,7 @@ func TestAnswers(t *testing.T) {
 		{200, `{"Value":"c2VzYW1l","DoNotReuse":true}`, "sesame"},
 		{200, `{"Value":"c2VzYW1l","Err":"sealed"}`, "sealed"},
 		{500, `{"Err":"sealed"}`, "sealed"},
-		{404, "sesame", "it answered with status 404"},
+		{404, "sesame", "it returned status 404"},
 		{200, "sesame", unusable},
 		{200, `{}`, unusable},
 		{200, `{"Value":"` + strings.Repeat("A", 700<<10) + `"}`, unusable},

@@ -83,7 +83,7 @@ func (s *Server) FinalizeUpgrade(ctx context.Context, r *upgradepb.FinalizeUpgra
 func checkReader(p *upgradepb.GetProgramResponse, err error) error {
 	switch {
 	case err != nil && !call.IsUnknownMethod(err):
-		return fmt.Errorf("does not answer (%w): start it or remove it", err)
+		return fmt.Errorf("does not respond (%w): start it or remove it", err)
 	case p.GetRunning().GetMaxFormat() < format.Newest:
 		return errors.New(`runs an older version: run "muster swarm upgrade" first`)
 	case p.GetInstalled() == nil:

@@ -30,7 +30,7 @@ func TestFinalizeNeedsEveryManager(t *testing.T) {
 		"too old to ask": {err: errdefs.ErrPermissionDenied.WithMessage("it is for nobody"), refusal: "runs an older version"},
 		"old on disk":    {running: current, installed: old, refusal: "has version 1 installed"},
 		"broken on disk": {running: current, refusal: "could not restart"},
-		"one is down":    {err: errdefs.ErrUnavailable, refusal: "does not answer"},
+		"one is down":    {err: errdefs.ErrUnavailable, refusal: "does not respond"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			store := storetest.New(t)

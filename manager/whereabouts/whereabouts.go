@@ -199,7 +199,7 @@ func (c Config) note(ctx context.Context, v *visit, f found) {
 	if !ok || slices.Equal(n.GetFound(), f.addrs) {
 		return
 	}
-	c.Log.InfoContext(ctx, "found a node", "node", f.id, "at", f.addrs, "named", v.named)
+	c.Log.InfoContext(ctx, "verified node addresses", "node", f.id, "at", f.addrs, "named", v.named)
 	change := state.ObserveNode(&raftpb.ObserveNode{Id: f.id, Found: &raftpb.NodeAddresses{Addresses: f.addrs}})
 	if err := c.Store.Propose(ctx, change); err != nil {
 		v.next = time.Now().Add(minRetry)

@@ -49,7 +49,7 @@ func (n Nodes) ask(ctx context.Context, nodeID, addr string, question *whypb.Exa
 	sent := time.Now()
 	answer, err := n.examine(ctx, nodeID, addr, question)
 	if err != nil {
-		return judge.Report{Failure: findingf(whypb.Cause_CAUSE_NODE_UNREACHABLE, "%s takes connections, but does not answer: %v", addr, err)}
+		return judge.Report{Failure: findingf(whypb.Cause_CAUSE_NODE_UNREACHABLE, "%s accepts connections, but does not respond: %v", addr, err)}
 	}
 	return judge.Report{Answer: answer, Sent: sent, Received: time.Now()}
 }
@@ -81,7 +81,7 @@ func (n Nodes) reach(ctx context.Context, peer mtls.Peer, addr string) *whypb.Fi
 		return nil
 	}
 	if ctx.Err() != nil {
-		err = fmt.Errorf("no answer in %s", reachTimeout)
+		err = fmt.Errorf("no response in %s", reachTimeout)
 	}
 	return explain(addr, shown, err, time.Now())
 }
@@ -109,15 +109,15 @@ func explain(addr string, shown *x509.Certificate, err error, now time.Time) *wh
 	op, _ := errors.AsType[*net.OpError](err)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return findingf(whypb.Cause_CAUSE_DAEMON_STOPPED, "the machine is up, but %s refuses connections", addr)
+		return findingf(whypb.Cause_CAUSE_DAEMON_STOPPED, "the host is up, but %s refuses connections", addr)
 	case shown != nil && now.After(shown.NotAfter):
-		return findingf(whypb.Cause_CAUSE_CERTIFICATE_EXPIRED, "%s shows a certificate that expired on %s", addr, shown.NotAfter.UTC().Format(time.RFC3339))
+		return findingf(whypb.Cause_CAUSE_CERTIFICATE_EXPIRED, "%s presents a certificate that expired on %s", addr, shown.NotAfter.UTC().Format(time.RFC3339))
 	case shown != nil && now.Before(shown.NotBefore):
 		return findingf(whypb.Cause_CAUSE_CLOCK_SKEW, "%v", err)
 	case errdefs.IsPermissionDenied(err):
-		return findingf(whypb.Cause_CAUSE_CERTIFICATE_REFUSED, "no TLS with %s: %v", addr, err)
+		return findingf(whypb.Cause_CAUSE_CERTIFICATE_REFUSED, "TLS handshake with %s failed: %v", addr, err)
 	case op != nil && op.Op == "remote error": // how crypto/tls reports an alert
-		return findingf(whypb.Cause_CAUSE_CERTIFICATE_REFUSED, "%s refuses the certificate of the node that asks: %v", addr, op.Err)
+		return findingf(whypb.Cause_CAUSE_CERTIFICATE_REFUSED, "%s rejects the certificate of the requesting node: %v", addr, op.Err)
 	case op != nil:
 		err = op.Err // without the address
 	}

@@ -84,9 +84,9 @@ func read(from io.Reader, decode func(io.Reader) (*state.State, error)) (*state.
 func check(s *state.State, m archive.Manifest) error {
 	switch {
 	case s.Cluster() == nil || s.Secrets() == nil:
-		return unusable("it holds no cluster")
+		return unusable("it contains no cluster")
 	case s.Cluster().GetId() != m.ClusterID || s.Index != m.Index || format.Of(s.Cluster()) != m.StateFormat:
-		return unusable("it is not the one that the manifest describes")
+		return unusable("it does not match the manifest")
 	}
 	return nil
 }

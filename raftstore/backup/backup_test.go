@@ -105,7 +105,7 @@ func TestUnusableStates(t *testing.T) {
 	}{
 		{archive.Manifest{ClusterID: "other", Index: s.Index, StateFormat: 2}, snapshot, errdefs.ErrInvalidArgument, "manifest"},
 		{archive.Manifest{ClusterID: "c1", Index: s.Index + 1, StateFormat: 2}, snapshot, errdefs.ErrInvalidArgument, "manifest"},
-		{archive.Manifest{}, snapshot[:len(snapshot)-1], errdefs.ErrInvalidArgument, "ends early"},
+		{archive.Manifest{}, snapshot[:len(snapshot)-1], errdefs.ErrInvalidArgument, "is truncated"},
 		{archive.Manifest{}, storetest.Snapshot(t, state.NewState()), errdefs.ErrInvalidArgument, "no cluster"},
 		{archive.Manifest{StateFormat: format.Newest + 1}, snapshot, errdefs.ErrFailedPrecondition, "install a newer version"},
 	} {

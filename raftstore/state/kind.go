@@ -110,7 +110,7 @@ func (t *table[T]) take(tx *tx, item *raftpb.SnapshotItem) (ok bool, err error) 
 		what += " " + key
 	}
 	if _, exists := t.get(key); exists {
-		return true, fmt.Errorf("%s is there twice", what)
+		return true, fmt.Errorf("%s appears twice", what)
 	}
 	if t.kind.restore != nil {
 		t.kind.restore(tx, v)

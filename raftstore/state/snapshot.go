@@ -91,7 +91,7 @@ func readSnapshot(from io.Reader, stop func(*raftpb.SnapshotItem) bool) (*State,
 		return nil, nil, fmt.Errorf("read snapshot header: %w", err)
 	}
 	if header.GetFormat() == 0 {
-		return nil, nil, errors.New("snapshot names no format")
+		return nil, nil, errors.New("snapshot specifies no format")
 	}
 	if err := format.CheckReadable(header.GetFormat()); err != nil {
 		return nil, nil, err
@@ -124,14 +124,14 @@ type snapshotReader struct {
 func (r *snapshotReader) read(m proto.Message) error {
 	size, err := binary.ReadUvarint(r.from)
 	if err == nil && size > maxItem {
-		return fmt.Errorf("an object of %d bytes is longer than any can be", size)
+		return fmt.Errorf("an object of %d bytes exceeds the size limit", size)
 	}
 	if err == nil {
 		r.buf.Reset()
 		_, err = io.CopyN(&r.buf, r.from, int64(size))
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return errors.New("the snapshot ends early: it was not written whole")
+		return errors.New("the snapshot is truncated: it was not written completely")
 	}
 	if err != nil {
 		return err
@@ -141,10 +141,10 @@ func (r *snapshotReader) read(m proto.Message) error {
 
 func (r *snapshotReader) finish(want, got uint64) error {
 	if want != got {
-		return fmt.Errorf("snapshot holds %d items and says it has %d", got, want)
+		return fmt.Errorf("snapshot contains %d items but declares %d", got, want)
 	}
 	if _, err := r.from.ReadByte(); !errors.Is(err, io.EOF) {
-		return errors.New("snapshot goes on after its end")
+		return errors.New("snapshot has trailing data")
 	}
 	return nil
 }

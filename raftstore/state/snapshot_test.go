@@ -129,12 +129,12 @@ func TestGoldenFiles(t *testing.T) {
 func TestDamagedSnapshotIsRefused(t *testing.T) {
 	whole := storetest.Snapshot(t, replay(t, storyLog(t)))
 	for n := range whole {
-		if _, err := state.ReadSnapshot(bytes.NewReader(whole[:n])); err == nil || !strings.Contains(err.Error(), "ends early") {
+		if _, err := state.ReadSnapshot(bytes.NewReader(whole[:n])); err == nil || !strings.Contains(err.Error(), "is truncated") {
 			t.Fatalf("%d of %d bytes: %v", n, len(whole), err)
 		}
 	}
 	if _, err := state.ReadSnapshot(bytes.NewReader(append(slices.Clip(whole), 0))); err == nil ||
-		err.Error() != "snapshot goes on after its end" {
+		err.Error() != "snapshot has trailing data" {
 		t.Errorf("one byte more: %v", err)
 	}
 }
@@ -166,10 +166,10 @@ func TestWrongSnapshotIsRefused(t *testing.T) {
 	}{
 		"newer format":   {items(t, &raftpb.SnapshotHeader{Format: 99}, end(0)), "the cluster has state format 99, but this program reads only up to format 3: install a newer version of muster"},
 		"no snapshot":    {[]byte("\x02\xff\xff"), "read snapshot header: "},
-		"miscounted":     {items(t, header, n1, end(2)), "snapshot holds 1 items and says it has 2"},
-		"twice":          {items(t, header, n1, n1, end(2)), "snapshot item 2: node n1 is there twice"},
+		"miscounted":     {items(t, header, n1, end(2)), "snapshot contains 1 items but declares 2"},
+		"twice":          {items(t, header, n1, n1, end(2)), "snapshot item 2: node n1 appears twice"},
 		"without an id":  {items(t, header, &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Node{Node: &clusterpb.Node{}}}), "snapshot item 1: a node without id"},
-		"unknown object": {items(t, header, &raftpb.SnapshotItem{}, end(1)), "snapshot item 1: an object of a kind that this version of muster does not know"},
+		"unknown object": {items(t, header, &raftpb.SnapshotItem{}, end(1)), "snapshot item 1: an object of a kind that this version of muster does not support"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -86,7 +86,7 @@ func (tx *tx) restore(item *raftpb.SnapshotItem) error {
 		}
 	}
 	// Dropping it would make this replica differ from the others.
-	return errors.New("an object of a kind that this version of muster does not know")
+	return errors.New("an object of a kind that this version of muster does not support")
 }
 
 // restored is like commit, for a state that was restored from a snapshot.

@@ -95,7 +95,7 @@ func (d *Dir) dropDamagedSnapshots(log hclog.Logger) error {
 		return nil
 	}
 	for _, m := range metas[:intact] {
-		log.Warn("removing a damaged snapshot: an older one and the log hold all of it", "id", m.ID, "err", d.Snapshots.verify(m))
+		log.Warn("removing a damaged snapshot: an older one and the log contain all of its data", "id", m.ID, "err", d.Snapshots.verify(m))
 		err = errors.Join(err, os.RemoveAll(filepath.Join(d.Snapshots.dir, m.ID)))
 	}
 	return err

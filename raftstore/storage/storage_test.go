@@ -142,12 +142,12 @@ func TestDamagedDirectoryIsRefused(t *testing.T) {
 		want   string
 	}{
 		"empty log":        {"raft.db", func([]byte) []byte { return nil }, "raft.db is missing or empty"},
-		"torn log":         {"raft.db", func(b []byte) []byte { return b[:3*os.Getpagesize()] }, "it was cut off"},
-		"torn snapshot":    {newest + "state.bin", func(b []byte) []byte { return b[:len(b)-1] }, "it was changed"},
-		"flipped snapshot": {newest + "state.bin", func(b []byte) []byte { b[500] ^= 1; return b }, "it was changed"},
-		"clear snapshot":   {newest + "state.bin", func([]byte) []byte { return []byte(secret) }, "should be sealed"},
-		"other index":      {newest + "meta.json", replace(`"Index":9`, `"Index":8`), "it was changed"},
-		"other members":    {newest + "meta.json", replace(`"m1"`, `"m2"`), "it was changed"},
+		"torn log":         {"raft.db", func(b []byte) []byte { return b[:3*os.Getpagesize()] }, "it is truncated"},
+		"torn snapshot":    {newest + "state.bin", func(b []byte) []byte { return b[:len(b)-1] }, "it was modified"},
+		"flipped snapshot": {newest + "state.bin", func(b []byte) []byte { b[500] ^= 1; return b }, "it was modified"},
+		"clear snapshot":   {newest + "state.bin", func([]byte) []byte { return []byte(secret) }, "should be encrypted"},
+		"other index":      {newest + "meta.json", replace(`"Index":9`, `"Index":8`), "it was modified"},
+		"other members":    {newest + "meta.json", replace(`"m1"`, `"m2"`), "it was modified"},
 		"no id":            {newest + "meta.json", replace(`"ID"`, `"IE"`), "no readable meta.json"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -63,7 +63,7 @@ func (l *Layer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, 
 	defer cancel()
 	id, at, ok := strings.Cut(string(addr), "@")
 	if !ok {
-		return nil, fmt.Errorf("connect to manager at %s: nobody said which one it is", addr)
+		return nil, fmt.Errorf("connect to manager at %s: its node id is unknown", addr)
 	}
 	c, err := l.dial(ctx, id, at)
 	if err != nil {

@@ -74,7 +74,7 @@ func TestAutoscale(t *testing.T) {
 	}
 	defer conn.Close()
 	t.Logf("the first connection was held for %v", time.Since(began))
-	scaled(1, "a connection waits on node "+worker.Name)
+	scaled(1, "a connection is waiting on node "+worker.Name)
 	c.Eventually("the connection to be counted", fleet.Converge, func() error {
 		if got := manager.MustMuster("service", "autoscale", "web"); !strings.Contains(got, "connections at 1 ") {
 			return errors.New(got)

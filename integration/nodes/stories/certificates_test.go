@@ -111,7 +111,7 @@ func TestCertificates(t *testing.T) {
 			}
 			return nil
 		})
-		awaitLogLine(t, manager, `ignored what a worker says an image name stands for.*shop:1.*node2`)
+		awaitLogLine(t, manager, `ignored a worker's digest for an image name.*shop:1.*node2`)
 	})
 
 	skew := func(t *testing.T, n *nodes.Node, by time.Duration) {

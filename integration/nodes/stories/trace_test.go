@@ -39,16 +39,16 @@ func TestTrace(t *testing.T) {
 	says(0, ":6379/tcp: connected", "web", "db:6379")
 	says(1, "db.1 on node2 does not listen on port 6379/udp", "web", "db:6379/udp")
 	says(1, "db.1 on node2 does not listen on port 6381/tcp", "web", "db:6381")
-	says(1, "listens on port 6380/tcp for itself alone, at 127.0.0.1", "web", "tasks.db:6380")
+	says(1, "listens on port 6380/tcp on loopback only, at 127.0.0.1", "web", "tasks.db:6380")
 	says(1, "keys and db have no network in common", "keys", "db:6379")
 	says(1, "web.1 is not in network vault", "web", addresses(c, "keys")[0]+":1")
-	says(1, "web.1 cannot look up nowhere: the name servers", "web", "nowhere:80")
-	says(1, "keys.1 has no way out of the cluster", "keys", c.Clients[0].Addr.String()+":80")
+	says(1, "web.1 cannot look up nowhere: the upstream name servers", "web", "nowhere:80")
+	says(1, "keys.1 has no route out of the cluster", "keys", c.Clients[0].Addr.String()+":80")
 	says(1, "no service publishes port 2377/tcp", "web", first.Addr.String()+":2377")
 	if _, err := second.Output(t.Context(), "nft", "table inet shut { chain in { type filter hook input priority -300; udp dport 4789 drop; }; }"); err != nil {
 		t.Fatal(err)
 	}
-	says(1, "does not answer through the tunnel", "web", "db:6379")
+	says(1, "does not respond through the tunnel", "web", "db:6379")
 	if _, err := second.Output(t.Context(), "nft", "delete table inet shut"); err != nil {
 		t.Fatal(err)
 	}

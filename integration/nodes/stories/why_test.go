@@ -87,11 +87,11 @@ func TestWhy(t *testing.T) {
 		service("image missing", `create $s -d --no-resolve-image `+empty+`/app:1`,
 			`^image missing: .*/app:1`, `! image .*does not have it`),
 		service("registry refuses", `create $s -d --no-resolve-image `+private+`/app:1`,
-			`^registry refuses: .*login`, `update --with-registry-auth`),
+			`^registry access denied: .*login`, `update --with-registry-auth`),
 		service("wrong command", `create $s -d busybox no-such-program`,
 			`^wrong command: .*no-such-program`, `! start`),
 		service("exits at once", `create $s -d busybox sh -c 'echo no config; exit 3'`,
-			`^exits at once: .*exit status 3`, `Last lines:\n  no config\n`),
+			`^exits immediately: .*exit status 3`, `Last lines:\n  no config\n`),
 		service("crash loop", `create $s -d --restart-delay 100ms busybox sh -c 'sleep 3; echo panic >&2; exit 2'`,
 			`^crash loop: .*exit status 2`, `(?s)restarts .*: the same.*Last lines:\n  panic\n`),
 		service("OOM", `create $s -d --limit-memory 16MiB busybox dd if=/dev/zero of=/dev/null bs=256M`,
@@ -116,7 +116,7 @@ func TestWhy(t *testing.T) {
 		"service why web", `^tunnel port closed: node4 .*4789/udp`, `Open the port`,
 	}}, {{
 		"MTU", func() error { return nodes.SetSwitchMTU(n4, 1400) }, func() error { return nodes.SetSwitchMTU(n4, 1500) },
-		"node why node4", `^MTU too large: node4 `, `MTU has to be 140\d at most`,
+		"node why node4", `^MTU too large: node4 `, `MTU must be 140\d at most`,
 	}}, {{
 		"containerd hung", containerd(unix.SIGSTOP), containerd(unix.SIGCONT),
 		"node why node3", `^containerd hung: node3`, `kill containerd`,
@@ -131,7 +131,7 @@ func TestWhy(t *testing.T) {
 		"node why node5", `^certificate expired: node5`, `join again`,
 	}}, {{
 		"no quorum", func() error { n2.KillDaemon(); n3.Kill(); return nil }, nil,
-		"service why web", `^no quorum: node1 reaches 1 of 3 managers .*node2, node3`, `node2: the machine is up`,
+		"service why web", `^no quorum: node1 reaches 1 of 3 managers .*node2, node3`, `node2: the host is up`,
 	}}}
 
 	// An allow list is not a fault, even though it excludes the probes.

@@ -24,7 +24,7 @@ func FreeSubnet(pools []*clusterpb.AddrPool, taken, avoid []netip.Prefix) (netip
 		pool, err := netip.ParsePrefix(p.GetPrefix())
 		bits := int(p.GetSubnetBits())
 		if err != nil || bits < pool.Bits() || bits > pool.Addr().BitLen() {
-			return netip.Prefix{}, fmt.Errorf("subnets of /%d cannot be cut from %q: %w", bits, p.GetPrefix(), errdefs.ErrInvalidArgument)
+			return netip.Prefix{}, fmt.Errorf("cannot allocate /%d subnets from %q: %w", bits, p.GetPrefix(), errdefs.ErrInvalidArgument)
 		}
 		pool = pool.Masked()
 		if subnet := cut(pool, bits, within(pool, used)); subnet.IsValid() {
@@ -32,7 +32,7 @@ func FreeSubnet(pools []*clusterpb.AddrPool, taken, avoid []netip.Prefix) (netip
 		}
 		all = append(all, pool)
 	}
-	return netip.Prefix{}, fmt.Errorf("no free subnet in %s; in the way: %d of networks, %d of machines: %w",
+	return netip.Prefix{}, fmt.Errorf("no free subnet in %s: %d used by cluster networks, %d by host networks: %w",
 		describe(pools), countWithin(all, taken), countWithin(all, avoid), errdefs.ErrResourceExhausted)
 }
 

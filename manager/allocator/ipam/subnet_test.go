@@ -48,14 +48,14 @@ func TestFreeSubnet(t *testing.T) {
 		"others do not matter":     {16, "10.0.0.0/8", "192.168.0.0/16", "fd00::/8", "10.0.0.0/16"},
 		"of the second pool":       {24, "10.0.0.0/24 10.9.0.0/16", "10.0.0.0/25", "10.9.0.0/24", "10.9.1.0/24"},
 		"IPv6":                     {64, "fd00::/48", "fd00::/64", "", "fd00:0:0:1::/64"},
-		"the end of all addresses": {17, "255.255.0.0/16", "255.255.0.0/16", "", "no free subnet in 255.255.0.0/16 (/17 each); in the way: 1 of networks, 0 of machines: resource exhausted"},
+		"the end of all addresses": {17, "255.255.0.0/16", "255.255.0.0/16", "", "no free subnet in 255.255.0.0/16 (/17 each): 1 used by cluster networks, 0 by host networks: resource exhausted"},
 		"none left": {
 			16, "10.0.0.0/15 10.9.0.0/16", "10.0.0.0/16 10.1.3.0/24 10.2.0.0/16", "10.8.0.0/14",
-			"no free subnet in 10.0.0.0/15 (/16 each) and 10.9.0.0/16 (/16 each); in the way: 2 of networks, 1 of machines: resource exhausted",
+			"no free subnet in 10.0.0.0/15 (/16 each) and 10.9.0.0/16 (/16 each): 2 used by cluster networks, 1 by host networks: resource exhausted",
 		},
-		"longer than an address": {33, "10.0.0.0/8", "", "", `subnets of /33 cannot be cut from "10.0.0.0/8": invalid argument`},
-		"shorter than the pool":  {7, "10.0.0.0/8", "", "", `subnets of /7 cannot be cut from "10.0.0.0/8": invalid argument`},
-		"no pool":                {24, "10.0.0.0", "", "", `subnets of /24 cannot be cut from "10.0.0.0": invalid argument`},
+		"longer than an address": {33, "10.0.0.0/8", "", "", `cannot allocate /33 subnets from "10.0.0.0/8": invalid argument`},
+		"shorter than the pool":  {7, "10.0.0.0/8", "", "", `cannot allocate /7 subnets from "10.0.0.0/8": invalid argument`},
+		"no pool":                {24, "10.0.0.0", "", "", `cannot allocate /24 subnets from "10.0.0.0": invalid argument`},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

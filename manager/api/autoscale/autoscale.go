@@ -57,7 +57,7 @@ func setPolicy(st *state.State, r *autoscalepb.SetAutoscaleRequest) (*raftpb.Cha
 	if p == nil {
 		return state.AutoscaleService(svc, nil, 0, ""), nil
 	}
-	reason := fmt.Sprintf("the bounds were set to %d to %d", p.GetMin(), p.GetMax())
+	reason := fmt.Sprintf("the replica range was set to %d to %d", p.GetMin(), p.GetMax())
 	return state.AutoscaleService(svc, p, autoscale.Clamp(p, spec.Replicas(svc.GetSpec())), reason), autoscale.Validate(p, svc.GetSpec())
 }
 
@@ -92,7 +92,7 @@ func (s *Server) WakeServices(ctx context.Context, r *autoscalepb.WakeServicesRe
 		return nil, fmt.Errorf("%d services to wake: at most %d at a time: %w", n, maxWakes, errdefs.ErrInvalidArgument)
 	}
 	n, _ := s.Store.State().Node(nodeID)
-	reason := "a connection waits on node " + n.GetDescription().GetHostname()
+	reason := "a connection is waiting on node " + n.GetDescription().GetHostname()
 	for _, id := range r.GetServiceIds() {
 		svc, _ := s.Store.State().Service(id)
 		if !autoscale.Asleep(svc) {

@@ -48,10 +48,10 @@ func checkSecret(st *state.State, spec *clusterpb.BackupSpec) error {
 	case !exists:
 		return fmt.Errorf("there is no secret %s: %w", text.Quote(name), errdefs.ErrNotFound)
 	case len(content) == 0:
-		return fmt.Errorf("secret %s has a driver: the access key must be in a secret that the cluster keeps: %w", name, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("secret %s has a driver: the access key must be in a secret stored in the cluster: %w", name, errdefs.ErrInvalidArgument)
 	default:
 		if _, err := s3.ParseKey(content); err != nil {
-			return fmt.Errorf("secret %s holds no access key: %w: %w", name, err, errdefs.ErrInvalidArgument)
+			return fmt.Errorf("secret %s contains no access key: %w: %w", name, err, errdefs.ErrInvalidArgument)
 		}
 	}
 	return nil

@@ -26,7 +26,7 @@ func (s *Server) ReportEvents(ctx context.Context, r *eventspb.ReportEventsReque
 		return nil, err
 	}
 	if n := len(r.GetNotes()); n > event.MaxNotes {
-		return nil, fmt.Errorf("%d notes: at most %d are allowed: %w", n, event.MaxNotes, errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("%d events: at most %d are allowed: %w", n, event.MaxNotes, errdefs.ErrInvalidArgument)
 	}
 	bucket := nodeID
 	if len(r.GetNotes()) > 0 && r.GetNotes()[0].GetType() == event.Audit {
@@ -73,7 +73,7 @@ func admit(st *state.State, nodeID string, r *eventspb.ReportEventsRequest) (cha
 			Origin: &eventspb.Origin{User: n.GetOrigin().GetUser(), NodeId: n.GetOrigin().GetNodeId()},
 		}
 		if !exists { // the task was deleted meanwhile: attribute the event to the node
-			note.Type, note.Id, note.Reason = event.Node, nodeID, "in task "+id.Short(n.GetId())+", which is gone"
+			note.Type, note.Id, note.Reason = event.Node, nodeID, "in task "+id.Short(n.GetId())+", which no longer exists"
 		}
 		event.BoundNote(note)
 		changes = append(changes, state.Note(note))
@@ -81,7 +81,7 @@ func admit(st *state.State, nodeID string, r *eventspb.ReportEventsRequest) (cha
 	if dropped > 0 {
 		changes = append(changes, state.Note(&eventspb.Note{
 			Type: event.Node, Id: nodeID, Action: event.Drop, Attributes: map[string]string{"count": strconv.FormatUint(dropped, 10)},
-			Reason: "events of this node were not recorded: its queue was full, or it may not report them",
+			Reason: "events of this node were not recorded: its queue was full, or it is not allowed to report them",
 		}))
 	}
 	return changes

@@ -47,7 +47,7 @@ func (s *Server) WatchEvents(r *eventspb.WatchEventsRequest, stream eventspb.Eve
 			return stream.Context().Err()
 		}
 	}
-	return fmt.Errorf("the manager that sent the events no longer leads: %w", errdefs.ErrUnavailable)
+	return fmt.Errorf("the manager that sent the events is no longer the leader: %w", errdefs.ErrUnavailable)
 }
 
 // watch is one stream.

@@ -74,7 +74,7 @@ func Tasks(s *state.State, ref string) []*clusterpb.Task {
 
 func find[T any](kind, ref string, all iter.Seq[T], id, name func(T) string) (none T, err error) {
 	if ref == "" {
-		return none, fmt.Errorf("no %s is named: %w", kind, errdefs.ErrInvalidArgument)
+		return none, fmt.Errorf("no %s specified: %w", kind, errdefs.ErrInvalidArgument)
 	}
 	var byName, byPrefix []T
 	for o := range all {
@@ -93,7 +93,7 @@ func find[T any](kind, ref string, all iter.Seq[T], id, name func(T) string) (no
 		case 1:
 			return found[0], nil
 		default:
-			return none, fmt.Errorf("%s %q is ambiguous: %d match; use the whole id: %w", kind, ref, len(found), errdefs.ErrInvalidArgument)
+			return none, fmt.Errorf("%s %q is ambiguous: %d match; use the full id: %w", kind, ref, len(found), errdefs.ErrInvalidArgument)
 		}
 	}
 	return none, fmt.Errorf("no %s %q: %w", kind, ref, errdefs.ErrNotFound)

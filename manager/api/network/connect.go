@@ -29,7 +29,7 @@ func (s *Server) ConnectTask(ctx context.Context, r *controlpb.ConnectTaskReques
 		}
 		name := n.GetSpec().GetName()
 		if !n.GetSpec().GetAttachable() && n.GetId() != network.Ingress {
-			return nil, fmt.Errorf("network %s is not attachable: its tasks come with their services (service update --network-add %[1]s): %w",
+			return nil, fmt.Errorf("network %s is not attachable: add it to the service instead (service update --network-add %[1]s): %w",
 				name, errdefs.ErrFailedPrecondition)
 		}
 		if err := reachedOtherwise(st, t, n); err != nil {
@@ -47,7 +47,7 @@ func reachedOtherwise(st *state.State, t *clusterpb.Task, n *clusterpb.Network) 
 	for _, subnet := range n.GetSubnets() {
 		if p, err := netip.ParsePrefix(subnet); err == nil {
 			if err := (uses{ofMachines: usedBy(node)}).check(p); err != nil {
-				return fmt.Errorf("task %s cannot enter network %s: %w", pod.ShortName(t), n.GetSpec().GetName(), err)
+				return fmt.Errorf("task %s cannot connect to network %s: %w", pod.ShortName(t), n.GetSpec().GetName(), err)
 			}
 		}
 	}
@@ -65,10 +65,10 @@ func (s *Server) DisconnectTask(ctx context.Context, r *controlpb.DisconnectTask
 		named := slices.ContainsFunc(t.GetSpec().GetNetworks(), func(a *clusterpb.AttachmentSpec) bool { return a.GetNetwork() == name })
 		switch {
 		case named && !r.GetForce():
-			return nil, fmt.Errorf("service %s names network %s: take all of its tasks out (service update --network-rm %[2]s), or this one by --force: %w",
+			return nil, fmt.Errorf("service %s specifies network %s: disconnect all of its tasks (service update --network-rm %[2]s), or only this one with --force: %w",
 				t.GetServiceName(), name, errdefs.ErrFailedPrecondition)
 		case named && n.GetSpec().GetInternal() && len(network.Own(t.GetAttachments())) == 1:
-			return nil, fmt.Errorf("network %s is internal and the only one of task %s, which would have a way to the outside without it: %w",
+			return nil, fmt.Errorf("network %s is internal and the only network of task %s, which would gain external access without it: %w",
 				name, pod.ShortName(t), errdefs.ErrFailedPrecondition)
 		}
 		return state.DisconnectTask(t.GetId(), n.GetId()), nil
@@ -87,7 +87,7 @@ func ends(st *state.State, task, networkName string) (*clusterpb.Task, *clusterp
 		return nil, nil, err
 	}
 	if network.IsPredefined(n.GetId()) {
-		return nil, nil, fmt.Errorf("no task enters or leaves network %s while it runs: %w", n.GetId(), errdefs.ErrInvalidArgument)
+		return nil, nil, fmt.Errorf("a running task cannot connect to or disconnect from network %s: %w", n.GetId(), errdefs.ErrInvalidArgument)
 	}
 	for t := range st.Tasks() {
 		if pod.ShortName(t) == task && !lifecycle.Ended(t.GetStatus().GetState()) && t.GetDesired() <= lifecycle.Running {

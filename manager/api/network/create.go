@@ -65,10 +65,10 @@ func carried(st *state.State, n *clusterpb.NetworkSpec) error {
 		d := node.GetDescription()
 		most, how := d.GetMtu(), ""
 		if encrypted {
-			most, how = d.GetEncryptedMtu(), " where it encrypts"
+			most, how = d.GetEncryptedMtu(), " with encryption"
 		}
 		if most != 0 && mtu > most {
-			return fmt.Errorf("network %s: an MTU of %d bytes: node %s carries %d at most%s: %w",
+			return fmt.Errorf("network %s: MTU of %d bytes is too large: node %s supports at most %d%s: %w",
 				n.GetName(), mtu, d.GetHostname(), most, how, errdefs.ErrInvalidArgument)
 		}
 	}
@@ -85,7 +85,7 @@ func holdsAll(st *state.State, n *clusterpb.Network) error {
 		}
 	}
 	if tasks > room {
-		return fmt.Errorf("network %s: there is room for %d tasks in %s, and there are %d, all of which are in the network of published ports: %w",
+		return fmt.Errorf("network %s: there is room for %d tasks in %s, but there are %d, and every task needs an address in the ingress network: %w",
 			n.GetSpec().GetName(), room, strings.Join(n.GetSubnets(), " and "), tasks, errdefs.ErrInvalidArgument)
 	}
 	return nil
@@ -158,9 +158,9 @@ func usesOf(st *state.State, but string) (u uses) {
 func left(n *clusterpb.Network, subnet string) string {
 	switch {
 	case !slices.Contains(n.GetSubnets(), subnet):
-		return ", which tasks have until they are replaced (service update --force)"
+		return ", which tasks use until they are replaced (service update --force)"
 	case n.GetRemoved():
-		return ", by which tasks reach the outside until another is made with --ingress"
+		return ", which tasks use for external access until another network is created with --ingress"
 	}
 	return ""
 }

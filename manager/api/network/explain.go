@@ -55,17 +55,17 @@ func (t *trail) steps() (lines []string) {
 	say := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	switch {
 	case t.unanswered != "":
-		say("%s on %s asks for %s, and is not answered", t.task, t.node, t.to.Host)
+		say("%s on %s looks up %s and gets no response", t.task, t.node, t.to.Host)
 	case len(t.stops) == 0:
-		say("%s on %s finds no %s", t.task, t.node, t.to.Host)
+		say("%s on %s cannot resolve %s", t.task, t.node, t.to.Host)
 	case t.stops[0].addr.String() == t.to.Host:
-		say("%s on %s calls %s", t.task, t.node, t.to)
+		say("%s on %s connects to %s", t.task, t.node, t.to)
 	default:
 		var found []string
 		for _, s := range t.stops {
 			found = append(found, s.addr.String())
 		}
-		say("%s on %s finds %s at %s", t.task, t.node, t.to.Host, strings.Join(found, " and "))
+		say("%s on %s resolves %s to %s", t.task, t.node, t.to.Host, strings.Join(found, " and "))
 	}
 	for _, s := range t.stops {
 		say("%s is %s", s.addr, s.place)
@@ -75,7 +75,7 @@ func (t *trail) steps() (lines []string) {
 		lines = append(lines, s.idle...)
 	}
 	if lines = append(lines, t.findings...); len(t.far) > 0 && len(t.findings) == 0 {
-		say("packets of full size come through from %s to %s", t.node, strings.Join(t.far, " and "))
+		say("full-size packets get through from %s to %s", t.node, strings.Join(t.far, " and "))
 	}
 	for _, s := range t.stops {
 		at := port.Destination{Host: s.addr.String(), Port: t.to.Port}
@@ -83,7 +83,7 @@ func (t *trail) steps() (lines []string) {
 		case s.failure != "":
 			say("%s: %s", at, s.failure)
 		case t.to.Port == port.UDP(t.to.Port.Number):
-			say("%s: a packet was sent, and nobody refused it", at)
+			say("%s: a packet was sent, and was not rejected", at)
 		default:
 			say("%s: connected", at)
 		}
@@ -101,7 +101,7 @@ func (p place) String() string {
 	case task:
 		return fmt.Sprintf("%s in network %s", p.name, p.network)
 	case nobody:
-		return fmt.Sprintf("in network %s, where nobody has it", p.network)
+		return fmt.Sprintf("in network %s, but not assigned", p.network)
 	case published:
 		return fmt.Sprintf("node %s, where service %s publishes that port", p.name, p.by)
 	case machine:
@@ -126,11 +126,11 @@ func (e end) condition(to port.Key) string {
 	to.Number = e.port
 	switch {
 	case e.silent != "":
-		return "was not asked whether it listens: " + e.silent
+		return "could not be checked for listening ports: " + e.silent
 	case len(e.listens) == 0:
 		return fmt.Sprintf("does not listen on port %s", to)
 	case !e.answers():
-		return fmt.Sprintf("listens on port %s for itself alone, at %s", to, strings.Join(e.listens, " and "))
+		return fmt.Sprintf("listens on port %s on loopback only, at %s", to, strings.Join(e.listens, " and "))
 	}
 	return fmt.Sprintf("listens on port %s", to)
 }
@@ -159,7 +159,7 @@ func (t *trail) fault() string {
 			}
 			why := fmt.Sprintf("%s on %s %s", e.task, e.node, e.condition(t.to.Port))
 			if len(e.listens) > 0 {
-				why += ": its program has to listen on 0.0.0.0"
+				why += ": its process must listen on 0.0.0.0"
 			}
 			return why
 		}
@@ -169,7 +169,7 @@ func (t *trail) fault() string {
 	}
 	for _, s := range t.stops {
 		if s.failure != "" {
-			return fmt.Sprintf("%s does not answer %s: %s", port.Destination{Host: s.addr.String(), Port: t.to.Port}, t.task, s.failure)
+			return fmt.Sprintf("%s does not respond to %s: %s", port.Destination{Host: s.addr.String(), Port: t.to.Port}, t.task, s.failure)
 		}
 	}
 	return ""
@@ -181,9 +181,9 @@ func (t *trail) wall(s stop) string {
 	case service, task:
 		switch {
 		case s.network == network.Ingress:
-			return fmt.Sprintf("%s has %s for published ports alone: tasks call those at any node's address, or %s by its name in a network of both", s.name, s.addr, s.name)
+			return fmt.Sprintf("%s uses %s only for published ports: connect to those at any node's address, or to %s by name in a shared network", s.name, s.addr, s.name)
 		case !s.shared:
-			return fmt.Sprintf("%s is not in network %s: let it in with \"muster service update --network-add %s %s\"", t.task, s.network, s.network, t.service)
+			return fmt.Sprintf("%s is not in network %s: connect it with \"muster service update --network-add %s %s\"", t.task, s.network, s.network, t.service)
 		case len(s.ends) == 0:
 			return idle(s.name, s.place)
 		}
@@ -194,14 +194,14 @@ func (t *trail) wall(s stop) string {
 		}
 		return s.closed
 	case nobody:
-		return fmt.Sprintf("nobody has %s in network %s: a task that had it is gone", s.addr, s.network)
+		return fmt.Sprintf("%s is not assigned in network %s: any task that had it no longer exists", s.addr, s.network)
 	case machine:
 		if s.own && !t.hostAccess {
 			return fmt.Sprintf("no service publishes port %s, and a task reaches nothing else on its own node unless it is in a network with --opt host-access", t.to.Port)
 		}
 	case outside:
 		if t.internal {
-			return fmt.Sprintf("%s has no way out of the cluster: all its networks are internal (%s)", t.task, strings.Join(t.networks, ", "))
+			return fmt.Sprintf("%s has no route out of the cluster: all its networks are internal (%s)", t.task, strings.Join(t.networks, ", "))
 		}
 	case itself:
 	}
@@ -211,9 +211,9 @@ func (t *trail) wall(s stop) string {
 // idle explains why no task of a service accepts connections.
 func idle(name string, p place) string {
 	if len(p.idle) == 0 {
-		return fmt.Sprintf("service %s has no task: \"muster service ps %s\" tells what became of them", name, name)
+		return fmt.Sprintf("service %s has no task: \"muster service ps %s\" shows what happened to its tasks", name, name)
 	}
-	return fmt.Sprintf("no task of service %s takes connections: %s", name, p.idle[0])
+	return fmt.Sprintf("no task of service %s accepts connections: %s", name, p.idle[0])
 }
 
 // stranger explains why a name does not resolve.
@@ -221,13 +221,13 @@ func (t *trail) stranger() string {
 	k := t.known
 	if k == nil {
 		if t.internal {
-			return fmt.Sprintf("no service has the name %s, and %s asks nobody outside of the cluster: all its networks are internal", t.to.Host, t.task)
+			return fmt.Sprintf("no service has the name %s, and %s cannot use external DNS: all its networks are internal", t.to.Host, t.task)
 		}
-		return fmt.Sprintf("nobody knows %s: no service has that name, and neither do the name servers of %s know it", t.to.Host, t.node)
+		return fmt.Sprintf("cannot resolve %s: no service has that name, and the name servers of %s have no record of it", t.to.Host, t.node)
 	}
 	for _, n := range k.networks {
 		if network.IsPredefined(n) {
-			return fmt.Sprintf("service %s has network %s, where no task finds it", k.name, n)
+			return fmt.Sprintf("service %s uses network %s, which has no service discovery", k.name, n)
 		}
 		if !slices.Contains(t.networks, n) {
 			continue
@@ -235,14 +235,14 @@ func (t *trail) stranger() string {
 		if len(k.ends) == 0 {
 			return idle(k.name, k.place)
 		}
-		return fmt.Sprintf("%s and %s are both in network %s, but %s does not know that yet: ask \"muster node doctor\" there", t.service, k.name, n, t.node)
+		return fmt.Sprintf("%s and %s are both in network %s, but %s has not applied that yet: run \"muster node doctor\" there", t.service, k.name, n, t.node)
 	}
-	add := "make one with \"muster network create\", and let both in with \"muster service update --network-add\""
+	add := "create one with \"muster network create\", and connect both with \"muster service update --network-add\""
 	switch {
 	case len(k.networks) > 0:
-		add = fmt.Sprintf("let %s in with \"muster service update --network-add %s %s\"", t.service, k.networks[0], t.service)
+		add = fmt.Sprintf("connect %s with \"muster service update --network-add %s %s\"", t.service, k.networks[0], t.service)
 	case len(t.networks) > 0:
-		add = fmt.Sprintf("let %s in with \"muster service update --network-add %s %s\"", k.name, t.networks[0], k.name)
+		add = fmt.Sprintf("connect %s with \"muster service update --network-add %s %s\"", k.name, t.networks[0], k.name)
 	}
 	return fmt.Sprintf("%s and %s have no network in common: %s", t.service, k.name, add)
 }

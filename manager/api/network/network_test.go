@@ -87,11 +87,11 @@ func TestCreateNetwork(t *testing.T) {
 		"as large as a node carries": {spec: &clusterpb.NetworkSpec{Options: mtu(1450)}, want: "[10.129.1.0/24]"},
 		"larger than a node carries": {
 			spec: &clusterpb.NetworkSpec{Options: mtu(1451)}, kind: errdefs.IsInvalidArgument,
-			want: "network back: an MTU of 1451 bytes: node one carries 1450 at most",
+			want: "network back: MTU of 1451 bytes is too large: node one supports at most 1450",
 		},
 		"larger than it carries encrypted": {
 			spec: &clusterpb.NetworkSpec{Options: map[string]string{"com.docker.network.driver.mtu": "1391", "encrypted": ""}}, kind: errdefs.IsInvalidArgument,
-			want: "network back: an MTU of 1391 bytes: node one carries 1390 at most where it encrypts",
+			want: "network back: MTU of 1391 bytes is too large: node one supports at most 1390 with encryption",
 		},
 		"a name taken":    {spec: &clusterpb.NetworkSpec{Name: "front"}, kind: errdefs.IsAlreadyExists, want: `a network named "front" exists already`},
 		"what may not be": {spec: &clusterpb.NetworkSpec{Name: "a.b"}, kind: errdefs.IsInvalidArgument, want: `network name "a.b"`},
@@ -200,10 +200,10 @@ func TestConnectTask(t *testing.T) {
 		{enter("side", "web.1"), "", 3},
 		{enter("side", "t3"), "task t3 is in network side already", 3},
 		{enter("shut", "t3"), "network shut is not attachable", 3},
-		{enter("office", "t3"), "task web.1 cannot enter network office: subnet 10.129.3.0/24 overlaps 10.129.2.0/23 of node one", 3},
-		{enter("host", "t3"), "no task enters or leaves network host", 3},
+		{enter("office", "t3"), "task web.1 cannot connect to network office: subnet 10.129.3.0/24 overlaps 10.129.2.0/23 of node one", 3},
+		{enter("host", "t3"), "a running task cannot connect to or disconnect from network host", 3},
 		{enter("side", "web.9"), `no task "web.9"`, 3},
-		{leave("front", false), "service web names network front", 3},
+		{leave("front", false), "service web specifies network front", 3},
 	} {
 		if (step.err == nil) != (step.want == "") || step.err != nil && !strings.Contains(step.err.Error(), step.want) || in() != step.networks {
 			t.Errorf("%v in %d networks, want %q in %d", step.err, in(), step.want, step.networks)
@@ -227,7 +227,7 @@ func TestDisconnectedFromInside(t *testing.T) {
 		state.AssignTask("t9", "n1", []*clusterpb.Attachment{{NetworkId: "ingress", Addresses: []string{"10.128.0.9"}}, {NetworkId: "x2", Addresses: []string{"10.3.0.9"}}}),
 	)
 	_, err := server.DisconnectTask(apitest.Request(t, "out"), &controlpb.DisconnectTaskRequest{Network: "vault", Task: "keys.1", Force: true})
-	if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "task keys.1, which would have a way to the outside without it") {
+	if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "task keys.1, which would gain external access without it") {
 		t.Errorf("%v", err)
 	}
 }

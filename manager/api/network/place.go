@@ -114,7 +114,7 @@ func closed(svc *clusterpb.Service, n *clusterpb.Network, from *clusterpb.Task, 
 	if spec.Admits(svc.GetSpec(), n.GetSpec(), by, network.In(from.GetAttachments(), n.GetId()).GetAddresses(), to) {
 		return ""
 	}
-	return fmt.Sprintf("service %s does not let %s call port %s: allow it with \"muster service update --allow-from-add %s %s\"", name, by, to, by, name)
+	return fmt.Sprintf("service %s does not allow %s to connect to port %s: allow it with \"muster service update --allow-from-add %s %s\"", name, by, to, by, name)
 }
 
 // placeOn identifies the owner of a port on a node.
@@ -133,7 +133,7 @@ func placeOn(st *state.State, n *clusterpb.Node, from *clusterpb.Task, to port.K
 			p.kind, p.by = published, svc.GetSpec().GetName()
 			for _, published := range svc.GetPorts() {
 				if port.Of(published) == to && !spec.AdmitsClient(published, network.Answering(from.GetAttachments())) {
-					p.closed = fmt.Sprintf("service %s publishes port %s for %s alone", p.by, to, strings.Join(published.GetAllow(), " and "))
+					p.closed = fmt.Sprintf("service %s publishes port %s only for %s", p.by, to, strings.Join(published.GetAllow(), " and "))
 				}
 			}
 			p.lead(st, svc, func(t *clusterpb.Task) uint32 { return target(t.GetPorts(), false) })
@@ -174,9 +174,9 @@ func idleness(t *clusterpb.Task, n *clusterpb.Node) string {
 	case s.GetHealth().GetState() == clusterpb.HealthStatus_STATE_UNHEALTHY:
 		return pod.ShortName(t) + " is unhealthy"
 	case s.GetUnready():
-		return pod.ShortName(t) + " runs, but takes no connections: " + s.GetMessage()
+		return pod.ShortName(t) + " is running, but accepts no connections: " + s.GetMessage()
 	case lifecycle.Serving(t):
-		return pod.ShortName(t) + " runs, but not for this"
+		return pod.ShortName(t) + " is running, but is not a backend for this destination"
 	}
 	line := pod.ShortName(t) + " is " + lifecycle.Name(s.GetState())
 	if why := cmp.Or(s.GetErr(), s.GetMessage()); why != "" {

@@ -71,7 +71,7 @@ func TestPlaceOf(t *testing.T) {
 		"10.129.0.2:80":  "web.1 itself; web.1 on one at 80",
 		"10.129.0.3:80":  "db.1 in network front; db.1 on two at 80",
 		"10.128.0.3:80":  "db.1 in network ingress; db.1 on two at 80",
-		"10.129.0.99:80": "in network front, where nobody has it",
+		"10.129.0.99:80": "in network front, but not assigned",
 		db.GetVirtual()[0].GetAddresses()[0] + ":80": "service db in network front; db.1 on two at 80; db.2 is preparing: pulling",
 		"192.0.2.1:8111":     "node one, where service db publishes that port; db.1 on two at 6379; db.2 is preparing: pulling",
 		"192.0.2.1:8111/udp": "node one, where no service publishes that port",
@@ -109,7 +109,7 @@ func TestAcquaintance(t *testing.T) {
 
 func TestCallerOf(t *testing.T) {
 	st := cluster(t)
-	for ref, want := range map[string]string{"db": "t2", "s2": "t2", "t2": "t2", "t3": "task db.2 does not run", "no": `no service or task "no"`} {
+	for ref, want := range map[string]string{"db": "t2", "s2": "t2", "t2": "t2", "t3": "task db.2 is not running", "no": `no service or task "no"`} {
 		got, err := callerOf(st, ref)
 		if err == nil && got.GetId() != want || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s is %s, %v; want %s", ref, got.GetId(), err, want)
@@ -129,7 +129,7 @@ func TestClosed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	refused := `service db does not let web call port 80/tcp: allow it with "muster service update --allow-from-add web db"`
+	refused := `service db does not allow web to connect to port 80/tcp: allow it with "muster service update --allow-from-add web db"`
 	for text, want := range map[string]string{
 		"10.129.0.3:6379": "",
 		"10.129.0.3:80":   refused,

@@ -43,7 +43,7 @@ func (s *Server) TraceConnection(ctx context.Context, r *controlpb.TraceConnecti
 		return nil, err
 	}
 	if instead := network.Instead(from.GetSpec()); instead != "" {
-		return nil, fmt.Errorf("task %s has network %s: the cluster has no part in what it connects to: %w", pod.ShortName(from), instead, errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("task %s uses network %s: the cluster does not route its connections: %w", pod.ShortName(from), instead, errdefs.ErrFailedPrecondition)
 	}
 	ctx, cancel := context.WithTimeout(ctx, traceTimeout)
 	defer cancel()
@@ -51,7 +51,7 @@ func (s *Server) TraceConnection(ctx context.Context, r *controlpb.TraceConnecti
 	defer nodes.close()
 	t, err := follow(ctx, st, nodes, from, to)
 	if err != nil { // not wrapped: clients retry on Unavailable
-		return nil, fmt.Errorf("node %s, where %s runs, does not answer: %s: %w", hostOf(st, from.GetNodeId()), pod.ShortName(from), err.Error(), errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("node %s, where %s runs, does not respond: %s: %w", hostOf(st, from.GetNodeId()), pod.ShortName(from), err.Error(), errdefs.ErrFailedPrecondition)
 	}
 	return &controlpb.TraceConnectionResponse{Steps: t.steps(), Fault: t.fault()}, nil
 }
@@ -65,7 +65,7 @@ func callerOf(st *state.State, ref string) (first *clusterpb.Task, err error) {
 		case errdefs.IsNotFound(err):
 			return nil, fmt.Errorf("no service or task %q: %w", ref, errdefs.ErrNotFound)
 		case err == nil && !isUp(t):
-			return nil, fmt.Errorf("task %s does not run: there is nothing to connect from: %w", pod.ShortName(t), errdefs.ErrFailedPrecondition)
+			return nil, fmt.Errorf("task %s is not running: there is nothing to connect from: %w", pod.ShortName(t), errdefs.ErrFailedPrecondition)
 		}
 		return t, err
 	}
@@ -78,7 +78,7 @@ func callerOf(st *state.State, ref string) (first *clusterpb.Task, err error) {
 		}
 	}
 	if first == nil {
-		return nil, fmt.Errorf("no task of service %s runs: there is nothing to connect from: %w", svc.GetSpec().GetName(), errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("service %s has no running task: there is nothing to connect from: %w", svc.GetSpec().GetName(), errdefs.ErrFailedPrecondition)
 	}
 	return first, nil
 }

@@ -31,7 +31,7 @@ func TestTraceFromANodeThatDoesNotAnswer(t *testing.T) {
 		return nil, errdefs.ErrUnavailable.WithMessage("connection refused")
 	}}
 	_, err := s.TraceConnection(t.Context(), &controlpb.TraceConnectionRequest{From: "web", To: "db:6379"})
-	if errdefs.IsUnavailable(err) || err == nil || !strings.HasPrefix(err.Error(), "node one, where web.1 runs, does not answer: connection refused") {
+	if errdefs.IsUnavailable(err) || err == nil || !strings.HasPrefix(err.Error(), "node one, where web.1 runs, does not respond: connection refused") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -41,7 +41,7 @@ func TestTraceFromTheNodesOwnNetwork(t *testing.T) {
 	agent := &clusterpb.Task{Id: "t9", ServiceName: "agent", Slot: 1, Desired: lifecycle.Running, Spec: &clusterpb.TaskSpec{Networks: storetest.Networks("host")}}
 	st := storetest.Apply(t, cluster(t), state.CreateTask(agent), state.AssignTask("t9", "n1", nil), state.ObserveTask("t9", &clusterpb.TaskStatus{State: lifecycle.Running}))
 	_, err := (&Server{Store: held{state: st}}).TraceConnection(t.Context(), &controlpb.TraceConnectionRequest{From: "t9", To: "db:6379"})
-	if !errdefs.IsFailedPrecondition(err) || !strings.HasPrefix(err.Error(), "task agent.1 has network host") {
+	if !errdefs.IsFailedPrecondition(err) || !strings.HasPrefix(err.Error(), "task agent.1 uses network host") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -53,7 +53,7 @@ func (s *LeaderServer) TransferLeadership(ctx context.Context, r *quorumpb.Trans
 // there is at least one.
 func candidates(st *state.State, r *quorumpb.TransferLeadershipRequest) (ids []string, err error) {
 	if (r.GetTo() == "") == (r.GetFrom() == "") {
-		return nil, fmt.Errorf("name either the node to transfer the lead to, or the one to take it from: %w", errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("specify either the node to transfer leadership to, or the node to transfer it from: %w", errdefs.ErrInvalidArgument)
 	}
 	named, err := lookup.Node(st, cmp.Or(r.GetTo(), r.GetFrom()))
 	if err != nil {
@@ -62,7 +62,7 @@ func candidates(st *state.State, r *quorumpb.TransferLeadershipRequest) (ids []s
 	name := named.GetDescription().GetHostname()
 	if r.GetTo() != "" {
 		if !mayLead(named) {
-			return nil, fmt.Errorf(`node %s is not a manager with a vote: run "muster node promote %s" first: %w`, name, name, errdefs.ErrFailedPrecondition)
+			return nil, fmt.Errorf(`node %s is not a voting manager: run "muster node promote %s" first: %w`, name, name, errdefs.ErrFailedPrecondition)
 		}
 		return []string{named.GetId()}, nil
 	}

@@ -194,7 +194,7 @@ func TestRemoveNode(t *testing.T) {
 		"down manager":             {ref: "m2", refused: "node host-m2 is a manager: demote it first, or remove it with --force"},
 		"down manager, forced":     {ref: "m2", force: true, vote: true},
 		"the quorum would be lost": {ref: "m2", force: true, refuse: errors.New("the quorum"), refused: "the quorum"},
-		"the leader":               {ref: "m1", force: true, refused: "node host-m1 leads the cluster"},
+		"the leader":               {ref: "m1", force: true, refused: "node host-m1 is the leader"},
 		"unknown":                  {ref: "nope", refused: `no node "nope"`},
 		"several":                  {ref: "m", force: true, refused: "ambiguous"},
 	}

@@ -47,7 +47,7 @@ func removable(n *clusterpb.Node, leads, force bool) error {
 	name := n.GetDescription().GetHostname()
 	switch {
 	case leads:
-		return fmt.Errorf("node %s leads the cluster: demote it first, or run \"muster swarm leave\" on it: %w", name, errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("node %s is the leader: demote it first, or run \"muster swarm leave\" on it: %w", name, errdefs.ErrFailedPrecondition)
 	case lifecycle.Connected(n) && !force:
 		return fmt.Errorf("node %s is connected: run \"muster swarm leave\" on it, or remove it with --force: %w", name, errdefs.ErrFailedPrecondition)
 	case n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER && !force:

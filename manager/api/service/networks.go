@@ -20,7 +20,7 @@ func nameNetworks(st *state.State, next *clusterpb.ServiceSpec) error {
 	for _, a := range next.GetTask().GetNetworks() {
 		n, err := lookup.Network(st, a.GetNetwork())
 		if errdefs.IsNotFound(err) {
-			return fmt.Errorf("no network %q; there is %s: %w", a.GetNetwork(), networksOf(st), errdefs.ErrNotFound)
+			return fmt.Errorf("no network %q; available networks: %s: %w", a.GetNetwork(), networksOf(st), errdefs.ErrNotFound)
 		}
 		if err != nil {
 			return err

@@ -23,8 +23,8 @@ func TestNetworksAreNamed(t *testing.T) {
 		"by name":                 {[]string{"front", "back"}, "front back", nil},
 		"by id":                   {[]string{"x2"}, "back", nil},
 		"by a part of it":         {[]string{"y"}, "idle", nil},
-		"unknown":                 {[]string{"front", "nope"}, `no network "nope"; there is back, front, idle`, errdefs.IsNotFound},
-		"one in two ways":         {[]string{"front", "x1"}, "network front is named twice", errdefs.IsInvalidArgument},
+		"unknown":                 {[]string{"front", "nope"}, `no network "nope"; available networks: back, front, idle`, errdefs.IsNotFound},
+		"one in two ways":         {[]string{"front", "x1"}, "network front is specified twice", errdefs.IsInvalidArgument},
 		"that of published ports": {[]string{"ingr"}, "network ingress cannot be named", errdefs.IsInvalidArgument},
 	}
 	for name, tt := range tests {
@@ -65,7 +65,7 @@ func TestNoNetworkYet(t *testing.T) {
 	spec := called("db")
 	spec.Task.Networks = storetest.Networks("back")
 	_, err := serve(s).CreateService(t.Context(), unresolved(spec))
-	if err == nil || !strings.Contains(err.Error(), `no network "back"; there is none yet`) {
+	if err == nil || !strings.Contains(err.Error(), `no network "back"; available networks: none yet`) {
 		t.Errorf("got %v", err)
 	}
 }

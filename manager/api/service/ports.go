@@ -23,7 +23,7 @@ func hostPortWarnings(s *clusterpb.ServiceSpec) (warnings []string) {
 			warn(port.Of(p), "updates and rollbacks stop a task before they start the next")
 		}
 		if s.GetUpdate().GetCanary() > 0 {
-			warn(port.Of(p), "canaries need nodes of their own, and answer there before they are promoted")
+			warn(port.Of(p), "canaries need nodes of their own, and receive traffic there before they are promoted")
 		}
 	}
 	return warnings

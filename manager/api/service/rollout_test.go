@@ -107,8 +107,8 @@ func TestControlRollout(t *testing.T) {
 		"pause":                      {state: updating, action: pauseRollout, want: paused},
 		"pause a rollback":           {state: rollbackStarted, action: pauseRollout, want: rollbackPaused},
 		"pause canaries":             {state: canariesWait, canary: 1, action: pauseRollout, want: paused},
-		"pause twice":                {state: paused, action: pauseRollout, refused: "paused already"},
-		"pause nothing":              {state: completed, action: pauseRollout, refused: "no rollout is under way"},
+		"pause twice":                {state: paused, action: pauseRollout, refused: "already paused"},
+		"pause nothing":              {state: completed, action: pauseRollout, refused: "no rollout is in progress"},
 		"resume":                     {state: paused, from: updating, action: resumeRollout, want: updating},
 		"resume canaries":            {state: paused, from: canariesWait, canary: 1, action: resumeRollout, want: canariesWait},
 		"resume a rollback":          {state: rollbackPaused, from: rollbackStarted, action: resumeRollout, want: rollbackStarted},
@@ -117,7 +117,7 @@ func TestControlRollout(t *testing.T) {
 		"resume nothing":             {state: updating, action: resumeRollout, refused: "no rollout is paused"},
 		"promote":                    {state: canariesWait, canary: 1, action: promoteRollout, want: canariesWait},
 		"promote what is not proved": {state: updating, canary: 1, action: promoteRollout, refused: "canaries have not all run for long enough yet"},
-		"promote nothing":            {state: updating, action: promoteRollout, refused: "no canary waits to be promoted"},
+		"promote nothing":            {state: updating, action: promoteRollout, refused: "no canary is awaiting promotion"},
 		"restart":                    {state: completed, action: restartByRollout, want: updating},
 		"no action":                  {state: updating, refused: "rollout action"},
 	}
@@ -226,8 +226,8 @@ func TestRollbackTarget(t *testing.T) {
 		"the one before":           {updated: true, image: "nginx:1"},
 		"by number":                {updated: true, to: 1, image: "nginx:1"},
 		"nothing before":           {refused: "no earlier spec to roll back to"},
-		"a number that is gone":    {updated: true, to: 7, refused: "no spec number 7: it keeps 1 to 1"},
-		"what failed":              {updated: true, auto: true, refused: "was just rolled back: name the spec to go to (--to 1 to 2)"},
+		"a number that is gone":    {updated: true, to: 7, refused: "no spec number 7: its history contains 1 to 1"},
+		"what failed":              {updated: true, auto: true, refused: "was just rolled back: specify the target spec (--to 1 to 2)"},
 		"what failed, by its name": {updated: true, auto: true, to: 2, image: "nginx:2"},
 	}
 	for name, tt := range tests {
@@ -294,7 +294,7 @@ func TestHostPortWarnings(t *testing.T) {
 	}{
 		"start-first":             {host, startFirst, nil, "8080/tcp is published with mode=host, which two tasks on a node cannot share: updates and rollbacks stop"},
 		"rollback is start-first": {host, nil, startFirst, "updates and rollbacks stop a task before they start the next"},
-		"canaries":                {host, &clusterpb.UpdateConfig{Canary: 1}, nil, "canaries need nodes of their own, and answer there before"},
+		"canaries":                {host, &clusterpb.UpdateConfig{Canary: 1}, nil, "canaries need nodes of their own, and receive traffic there before"},
 		"stop-first":              {host, nil, nil, ""},
 		"in the mesh":             {meshed, startFirst, nil, ""},
 		"any port of the node":    {chosen, startFirst, nil, ""},

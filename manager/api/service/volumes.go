@@ -21,7 +21,7 @@ func keepImageVolumes(want *clusterpb.ServiceSpec, images []*clusterpb.ResolvedI
 	for _, c := range want.GetTask().GetContainers() {
 		resolved := pod.Resolved(images, c.GetImage())
 		if resolved == nil {
-			return fmt.Errorf("image %s is not looked up, so its volumes are not known: name them with --mount: %w", c.GetImage(), errdefs.ErrInvalidArgument)
+			return fmt.Errorf("image %s is not resolved, so its volumes are unknown: specify them with --mount: %w", c.GetImage(), errdefs.ErrInvalidArgument)
 		}
 		for _, at := range resolved.GetVolumes() {
 			declared = true
@@ -32,7 +32,7 @@ func keepImageVolumes(want *clusterpb.ServiceSpec, images []*clusterpb.ResolvedI
 		}
 	}
 	if !declared {
-		return fmt.Errorf("image %s declares no volume, as far as it could be read: name what is to be kept with --mount: %w", pod.Main(want.GetTask()).GetImage(), errdefs.ErrInvalidArgument)
+		return fmt.Errorf("image %s declares no volume, as far as it could be read: specify the paths to keep with --mount: %w", pod.Main(want.GetTask()).GetImage(), errdefs.ErrInvalidArgument)
 	}
 	return spec.ValidateService(want)
 }
@@ -51,7 +51,7 @@ func keptName(service, container, at string) string {
 func volumeWarnings(before, svc *clusterpb.Service) (warnings []string) {
 	for _, at := range spec.AnonymousVolumes(svc) {
 		if !slices.Contains(spec.AnonymousVolumes(before), at) {
-			warnings = append(warnings, fmt.Sprintf("what is written to the image's volume %s is lost with each update, reboot or move of a task: keep it with --keep-image-volumes or a mount", at))
+			warnings = append(warnings, fmt.Sprintf("data written to the image's volume %s is lost with each update, reboot or move of a task: keep it with --keep-image-volumes or a mount", at))
 		}
 	}
 	return warnings

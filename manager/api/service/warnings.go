@@ -47,8 +47,8 @@ func monitorWarnings(s *clusterpb.ServiceSpec, h *clusterpb.HealthCheck) (warnin
 	}{{"update", s.GetUpdate()}, {"rollback", s.GetRollback()}} {
 		if watched := spec.Monitor(c.cfg); watched < needs {
 			warnings = append(warnings, fmt.Sprintf(
-				"the %s monitor period of %s is shorter than the %s that the health check needs to call a task unhealthy (--health-interval %s, --health-retries %d): "+
-					"what fails later than that is not noticed (--%[1]s-monitor)", c.flag, watched, needs, interval, retries))
+				"the %s monitor period of %s is shorter than the %s that the health check needs to mark a task unhealthy (--health-interval %s, --health-retries %d): "+
+					"later failures are not detected (--%[1]s-monitor)", c.flag, watched, needs, interval, retries))
 		}
 	}
 	return warnings

@@ -65,7 +65,7 @@ func TestRefusals(t *testing.T) {
 		"service db: dependency x": {invalid, func(f *fixture) {
 			f.db.DependsOn = []*clusterpb.Dependency{{Service: f.declare("x").GetName(), Condition: dependency.Completed}}
 		}},
-		"service x exists already and belongs to no stack": {taken, func(f *fixture) {
+		"service x already exists and belongs to no stack": {taken, func(f *fixture) {
 			f.store.Commit(f.edit(f.declare("x").GetName(), func(*serviceSpec) {}))
 		}},
 		"stack shop: the change takes": {invalid, func(f *fixture) {
@@ -87,7 +87,7 @@ func TestObjectsOfAnotherStack(t *testing.T) {
 		"network net": {Networks: f.set.GetNetworks()}, "secret key": {Files: f.set.GetFiles()},
 		"volume data": {Volumes: f.set.GetVolumes()}, "service db": {Services: f.set.GetServices()},
 	} {
-		f.refuse(errdefs.IsAlreadyExists, name+` exists already and belongs to stack "shop"`, func(r *request) { r.Stack, r.Objects = "blog", set })
+		f.refuse(errdefs.IsAlreadyExists, name+` already exists and belongs to stack "shop"`, func(r *request) { r.Stack, r.Objects = "blog", set })
 	}
 }
 
@@ -141,19 +141,19 @@ func TestNewContentsRollEachUserOnce(t *testing.T) {
 func TestDrift(t *testing.T) {
 	f := deployed(t)
 	f.store.Commit(f.edit("web", func(s *serviceSpec) { spec.SetReplicas(s, 5); mainOf(s).Env = []string{"DEBUG=1"} }))
-	f.refuse(errdefs.IsFailedPrecondition, "stack shop was changed by hand: service web (task.env.DEBUG, replicas)")
+	f.refuse(errdefs.IsFailedPrecondition, "stack shop was changed manually: service web (task.env.DEBUG, replicas)")
 	mainOf(f.web).Env = []string{"A=1"}
 	f.apply("change web [task.env.A] drift:task.env.DEBUG drift:replicas", keep)
 	spec.SetReplicas(f.web, 5)
-	f.refuse(errdefs.IsFailedPrecondition, "stack shop was changed by hand: service web (task.env.DEBUG)")
+	f.refuse(errdefs.IsFailedPrecondition, "stack shop was changed manually: service web (task.env.DEBUG)")
 	f.apply("change web [task.env.DEBUG] drift:task.env.DEBUG", overwrite)
 
 	key, _ := f.secret()
 	f.store.Commit(state.PutFile(&raftpb.PutFile{Id: key.GetId(), Version: key.GetVersion(), Spec: key.GetSpec(), Content: []byte("rotated")}))
 	f.apply("keep key drift:content", keep)
-	f.refuse(errdefs.IsFailedPrecondition, "stack shop was changed by hand: secret key (content)")
+	f.refuse(errdefs.IsFailedPrecondition, "stack shop was changed manually: secret key (content)")
 	f.set.Files[0].Content = []byte("other")
-	f.refuse(errdefs.IsFailedPrecondition, "secret key has one new content by hand", keep)
+	f.refuse(errdefs.IsFailedPrecondition, "secret key was changed manually and differently", keep)
 	f.set.Files[0].Content = []byte("rotated")
 	f.apply("")
 	f.set.Files[0].Content = []byte("three")
@@ -194,7 +194,7 @@ func TestAutomaticRollbackIsNoDrift(t *testing.T) {
 		f.store.Commit(state.SetUpdateStatus(svc, rollout.Complete(svc.GetUpdate(), time.Now())))
 	}
 	f.fail("db")
-	f.refuse(errdefs.IsFailedPrecondition, "stack shop was changed by hand: service db (task.image)")
+	f.refuse(errdefs.IsFailedPrecondition, "stack shop was changed manually: service db (task.image)")
 }
 
 func TestKeptDriftOutlastsAnAutomaticRollback(t *testing.T) {
@@ -204,7 +204,7 @@ func TestKeptDriftOutlastsAnAutomaticRollback(t *testing.T) {
 	f.apply("change web [task.image] drift:replicas", keep)
 	f.fail("web")
 	mainOf(f.web).Image = "v2"
-	f.refuse(errdefs.IsFailedPrecondition, "stack shop was changed by hand: service web (replicas)")
+	f.refuse(errdefs.IsFailedPrecondition, "stack shop was changed manually: service web (replicas)")
 	f.apply("change web [task.image] drift:replicas", keep)
 }
 
@@ -216,7 +216,7 @@ func TestVolumes(t *testing.T) {
 		state.CreateVolume(&clusterpb.VolumeSpec{Name: "restored"}, nil))
 	f.set.Volumes[0].Spec.Labels = map[string]string{"a": "b"}
 	f.set.Volumes = append(f.set.Volumes, &clusterpb.DeclaredVolume{Spec: &clusterpb.VolumeSpec{Name: "restored"}})
-	equal(t, "warnings", fmt.Sprint(f.apply("change data [labels.a]").GetWarnings()), "[volume restored exists already and belongs to no stack: it is used as it is]")
+	equal(t, "warnings", fmt.Sprint(f.apply("change data [labels.a]").GetWarnings()), "[volume restored already exists and belongs to no stack: it is used as is]")
 	v, _ = f.store.State().Volume("data")
 	equal(t, "availability", volume.Availability(v), drain)
 }

@@ -26,14 +26,14 @@ func TestPruneAndRollback(t *testing.T) {
 	f.apply("remove net, remove key, remove conf, orphan data, create new, remove web", prune)
 	f.sweep("file_content volume service stack")
 
-	f.rollback(9, "stack shop has no revision 9: it keeps 1 to 2")
+	f.rollback(9, "stack shop has no revision 9: its history contains 1 to 2")
 	f.rollback(0, "to 1: create net, create key, create conf, remove new, create web")
 	key, content := f.secret()
 	equal(t, "the secret", content, "hunter2")
 	f.rollback(0, "stack shop was just rolled back")
 
 	f.store.Commit(state.DeleteService(f.service("web").GetId()), state.DeleteFile(key.GetId()))
-	f.rollback(3, "stack shop cannot go back to revision 3: secret key was removed by hand")
+	f.rollback(3, "stack shop cannot roll back to revision 3: secret key has since been removed manually")
 }
 
 func TestPruneWaitsForTheRollout(t *testing.T) {
@@ -74,7 +74,7 @@ func TestHistoryIsBounded(t *testing.T) {
 	equal(t, "contents of the secret", len(key.GetRevisions()), stack.MaxRevisions)
 	_, kept := f.store.State().FileContent(conf.GetId(), 1)
 	equal(t, "the pruned config is kept", kept, false)
-	f.rollback(2, "stack shop has no revision 2: it keeps 3 to 12")
+	f.rollback(2, "stack shop has no revision 2: its history contains 3 to 12")
 	f.rollback(3, "to 3: change key [content]")
 	_, content := f.secret()
 	equal(t, "the secret", content, "0")
@@ -102,7 +102,7 @@ func TestRollbackNeverRestoresARevisionThatWasRolledBack(t *testing.T) {
 	f.declare("new")
 	f.apply("create new")
 	f.fail("web")
-	f.rollback(0, "stack shop keeps no earlier revision that worked")
+	f.rollback(0, "stack shop has no earlier successful revision")
 }
 
 func TestFileThatWasNeverDeclaredNeedsPrune(t *testing.T) {

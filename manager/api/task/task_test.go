@@ -84,7 +84,7 @@ func TestListTasks(t *testing.T) {
 func TestListTasksOfVeryMany(t *testing.T) {
 	_, server := serve(t)
 	for _, r := range []*controlpb.ListTasksRequest{{ServiceIds: make([]string, 1001)}, {NodeIds: make([]string, 1001)}} {
-		if _, err := server.ListTasks(t.Context(), r); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "name 1000 at most") {
+		if _, err := server.ListTasks(t.Context(), r); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "specify at most 1000") {
 			t.Errorf("got %v", err)
 		}
 	}

@@ -63,7 +63,7 @@ func (s *Server) UpdateUser(ctx context.Context, r *accesspb.UpdateUserRequest) 
 		}
 		for _, g := range r.GetRemoveGrants() {
 			if !access.HasGrant(u.GetGrants(), g) {
-				return nil, errdefs.ErrNotFound.WithMessage(fmt.Sprintf("user %s does not have the role %s, but %s",
+				return nil, errdefs.ErrNotFound.WithMessage(fmt.Sprintf("user %s does not have the role %s; current roles: %s",
 					u.GetName(), text.Quote(access.FormatGrant(g)), cmp.Or(access.FormatGrants(u), "none")))
 			}
 		}

@@ -25,7 +25,7 @@ func (s *Server) BackupVolume(r *controlpb.BackupVolumeRequest, out controlpb.Vo
 		return err
 	}
 	if len(v.GetHolders()) == 0 {
-		return cmp.Or(checkCopyable(v), refuse("no node has made volume %s yet: there is nothing to back up", r.GetName()))
+		return cmp.Or(checkCopyable(v), refuse("no node has created volume %s yet: there is nothing to back up", r.GetName()))
 	}
 	n, err := nodeOf(st, v, r.GetNode())
 	if err != nil {

@@ -80,7 +80,7 @@ func newMove(st *state.State, names []string, to string) (*move, error) {
 		m.source = state.SoleVolumeHolder(st, name)
 	}
 	if !lifecycle.TakesTasks(target) {
-		return nil, refuse("node %s takes no tasks: move to one that is ready and active", state.NodeName(st, target.GetId()))
+		return nil, refuse("node %s does not accept tasks: move to one that is ready and active", state.NodeName(st, target.GetId()))
 	}
 	return m, nil
 }
@@ -91,13 +91,13 @@ func (m *move) checkHolder(v *controlpb.VolumeView) error {
 	case volume.Moving(v.GetVolume().GetMove()):
 		return refuse("node %s has yet to remove its old copy of volume %s: wait for it, or remove that node", v.GetMoveSource(), name)
 	case len(volume.Missing(v.GetVolume())) > 0:
-		return refuse(`the copy of volume %s on node %s is missing: bring it back, or give it up with "muster volume choose"`, name, volume.Missing(v.GetVolume())[0].GetHostname())
+		return refuse(`the copy of volume %s on node %s is missing: restore it, or discard it with "muster volume choose"`, name, volume.Missing(v.GetVolume())[0].GetHostname())
 	case source == nil && len(v.GetHolders()) > 1:
 		return refuse(`nodes %s each have a volume %s of their own: copy one with backup and restore, or select one with "muster volume choose"`, holderNames(v), name)
 	case source == nil:
-		return refuse("no node has made volume %s yet: there is nothing to move", name)
+		return refuse("no node has created volume %s yet: there is nothing to move", name)
 	case source.GetId() == m.target.GetId():
-		return refuse("volume %s is on node %s already", name, lifecycle.NodeName(source))
+		return refuse("volume %s is already on node %s", name, lifecycle.NodeName(source))
 	case volume.On(m.target, name) != nil:
 		return refuse("node %s has another copy of volume %s: delete its directory there and restart the daemon first", lifecycle.NodeName(m.target), name)
 	case lifecycle.Down(source):
@@ -163,7 +163,7 @@ func (m *move) checkTask(svc *clusterpb.Service, t *clusterpb.Task) error {
 		case m.has(name) && !binds:
 			return refuse("service %s has a volume %s on whichever node it runs, and would not follow this one", t.GetServiceName(), name)
 		case !m.has(name) && binds && held != nil && !volume.IsExternal(held.GetSpec()):
-			return refuse("service %s needs volume %s on the same node: name it too", t.GetServiceName(), name)
+			return refuse("service %s needs volume %s on the same node: specify it too", t.GetServiceName(), name)
 		}
 		if err := checkTopology(v, m.target); err != nil {
 			return err
@@ -184,7 +184,7 @@ func (s *Server) CancelVolumeMove(ctx context.Context, r *controlpb.CancelVolume
 			case !volume.Moving(m):
 				return nil, refuse("volume %s is not being moved", r.GetName())
 			case !volume.Reversible(m):
-				return nil, refuse("volume %s has been handed to node %s: move it back afterwards, or remove that node if it is lost", r.GetName(), v.GetMoveTarget())
+				return nil, refuse("volume %s has been handed over to node %s: move it back afterwards, or remove that node if it is lost", r.GetName(), v.GetMoveTarget())
 			}
 			return state.AdvanceVolumeMove(m, volume.Failed, "it was cancelled"), nil
 		},

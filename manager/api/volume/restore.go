@@ -82,7 +82,7 @@ func (s *Server) supersedeMissing(ctx context.Context, nodeID, name string) erro
 // not be restored.
 func restoreTarget(st *state.State, r *controlpb.RestoreVolumeRequest) (*clusterpb.Volume, *clusterpb.Node, error) {
 	if len(r.GetData()) > 0 {
-		return nil, nil, fmt.Errorf("the first message of a restore has data: send the archive in those that follow: %w", errdefs.ErrInvalidArgument)
+		return nil, nil, fmt.Errorf("the first message of a restore has data: send the archive in the following messages: %w", errdefs.ErrInvalidArgument)
 	}
 	name := r.GetName()
 	plain := &clusterpb.Volume{Id: name, Spec: &clusterpb.VolumeSpec{Name: name}}
@@ -95,7 +95,7 @@ func restoreTarget(st *state.State, r *controlpb.RestoreVolumeRequest) (*cluster
 		return nil, nil, err
 	}
 	if volume.On(n, name) != nil && !r.GetReplace() {
-		return nil, nil, refuse("volume %s exists on node %s: --force replaces all that is in it", name, state.NodeName(st, n.GetId()))
+		return nil, nil, refuse("volume %s exists on node %s: --force replaces all of its contents", name, state.NodeName(st, n.GetId()))
 	}
 	return v.GetVolume(), n, cmp.Or(checkIdle(st, name, n, ""), checkTopology(v.GetVolume(), n))
 }

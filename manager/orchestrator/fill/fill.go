@@ -50,7 +50,7 @@ func (p planner) plan(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
 		left[s.Number] = true
 		why := "its service was scaled down"
 		if s.Node != "" {
-			why = "its service is not for its node any more"
+			why = "its node is no longer eligible for its service"
 		}
 		changes = append(changes, removeAll(s.Tasks, why)...)
 	}

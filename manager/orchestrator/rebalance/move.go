@@ -48,7 +48,7 @@ func (p planner) next() []*raftpb.Change {
 	if p.restarts() {
 		old, ok := p.state.Task(p.status.GetRestart())
 		if !ok || !lifecycle.Wanted(old) {
-			return p.end("the task has ended meanwhile")
+			return p.end("the task has already stopped")
 		}
 		return p.replace(old, "")
 	}
@@ -68,7 +68,7 @@ func (p planner) replace(old *clusterpb.Task, nodeID string) []*raftpb.Change {
 	slots := slot.Group(p.state.TasksOf(p.svc.GetId()))
 	s := slots[slices.IndexFunc(slots, func(s slot.Slot) bool { return s.Number == old.GetSlot() })]
 	if len(s.Wanted()) > 1 { // a second successor would run next to the first
-		return p.end("the task is being replaced already")
+		return p.end("the task is already being replaced")
 	}
 	t := slot.Current(p.svc).Successor(p.id(), s, old, p.now)
 	t.MoveTo, p.status.TaskId = nodeID, t.GetId()
@@ -99,7 +99,7 @@ func (p planner) watch(t *clusterpb.Task) (changes []*raftpb.Change, again time.
 	case failure != "":
 		if beside {
 			// Not kept as history: the restart policy would treat it as the slot's last attempt.
-			changes = append(changes, slot.Desire(t, lifecycle.Remove, "its move was given up"))
+			changes = append(changes, slot.Desire(t, lifecycle.Remove, "its move was abandoned"))
 		}
 		if !p.restarts() {
 			failure = fmt.Sprintf("moving %s: %s", pod.ShortName(t), failure)
@@ -132,7 +132,7 @@ func (p planner) trial(t *clusterpb.Task) (wait time.Duration, failure string) {
 		return spec.Monitor(cfg) - slot.Uptime(t, p.now), ""
 	}
 	if wait = spec.ProgressDeadline(cfg) - p.now.Sub(t.GetCreatedAt().AsTime()); wait <= 0 {
-		return 0, fmt.Sprintf("the new task does not serve after %s", spec.ProgressDeadline(cfg))
+		return 0, fmt.Sprintf("the new task is not ready after %s", spec.ProgressDeadline(cfg))
 	}
 	return wait, ""
 }

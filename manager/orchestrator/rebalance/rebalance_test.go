@@ -108,13 +108,13 @@ func TestStopFirst(t *testing.T) {
 
 func TestFailedMoveLeavesTheOldTask(t *testing.T) {
 	for want, harm := range map[string]func(scene){
-		"exit status 1":              func(s scene) { s.pass(time.Second); s.Observe(s.mover(), lifecycle.Failed) },
-		"not ready: busy":            func(s scene) { s.pass(time.Second); s.Unready(s.mover()) },
-		"no such image":              func(s scene) { s.Observe(s.mover(), lifecycle.Rejected) },
-		"its node is down":           func(s scene) { s.settle(); s.SetNode("b", clusterpb.NodeStatus_STATE_DOWN) },
-		"does not serve after 10m0s": func(s scene) { s.settle(); s.Now = s.Now.Add(time.Hour) },
-		"the service was updated":    func(s scene) { s.settle(); s.Restart("web") },
-		"not available":              func(s scene) { s.Turn(Controller(s.ID)); s.SetNode("b", clusterpb.NodeStatus_STATE_UNWELL) },
+		"exit status 1":            func(s scene) { s.pass(time.Second); s.Observe(s.mover(), lifecycle.Failed) },
+		"not ready: busy":          func(s scene) { s.pass(time.Second); s.Unready(s.mover()) },
+		"no such image":            func(s scene) { s.Observe(s.mover(), lifecycle.Rejected) },
+		"its node is down":         func(s scene) { s.settle(); s.SetNode("b", clusterpb.NodeStatus_STATE_DOWN) },
+		"is not ready after 10m0s": func(s scene) { s.settle(); s.Now = s.Now.Add(time.Hour) },
+		"the service was updated":  func(s scene) { s.settle(); s.Restart("web") },
+		"not available":            func(s scene) { s.Turn(Controller(s.ID)); s.SetNode("b", clusterpb.NodeStatus_STATE_UNWELL) },
 	} {
 		t.Run(want, func(t *testing.T) {
 			s := newScene(t, asItIs)

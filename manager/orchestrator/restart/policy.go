@@ -93,14 +93,14 @@ func backoff(policy *clusterpb.RestartPolicy, attempt uint32) time.Duration {
 // describe returns the cause of the task's exit, followed by the action, because listings truncate
 // the end. The text stays true over time; clients compute the remaining delay from StartAfter.
 func describe(delay time.Duration, attempt uint32, last *clusterpb.Task) string {
-	what := "restarts at once"
+	what := "restarts immediately"
 	if delay > 0 {
 		what = "restarts after " + delay.Round(time.Millisecond).String()
 	}
 	if attempt > 1 {
 		ends := "failures"
 		if last.GetStatus().GetState() == lifecycle.Complete {
-			ends = "ends"
+			ends = "exits"
 		}
 		what += fmt.Sprintf(", %d %s in a row", attempt, ends)
 	}

@@ -19,7 +19,7 @@ func TestOverlap(t *testing.T) {
 		tasks   int
 		skipped string
 	}{
-		{clusterpb.JobPolicy_OVERLAP_UNSPECIFIED, "1 completed 01:00, 2 running 03:00", 2, "run 1 has not ended"},
+		{clusterpb.JobPolicy_OVERLAP_UNSPECIFIED, "1 completed 01:00, 2 running 03:00", 2, "run 1 has not finished"},
 		{clusterpb.JobPolicy_OVERLAP_QUEUE, "1 completed 01:00, 2 running 02:30, 3 queued", 2, ""},
 		{clusterpb.JobPolicy_OVERLAP_REPLACE, "1 replaced 01:00, 2 replaced 02:00, 3 running 03:00", 3, ""},
 	} {
@@ -37,7 +37,7 @@ func TestOverlap(t *testing.T) {
 func TestQueueIsBounded(t *testing.T) {
 	w := newWorld(t, &policy{Schedule: "@every 1s", Overlap: clusterpb.JobPolicy_OVERLAP_QUEUE}, time.Hour)
 	w.pass(20)
-	if s := w.status(); len(s.GetQueue()) != 10 || s.GetSkippedReason() != "10 runs are queued already" {
+	if s := w.status(); len(s.GetQueue()) != 10 || s.GetSkippedReason() != "10 runs are already queued" {
 		t.Errorf("status is %v, want 10 queued and the others skipped", s)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/manager/control/controltest"
 	"github.com/muster/muster/manager/orchestrator/fill"
 	"github.com/muster/muster/manager/orchestrator/reaper"
@@ -14,7 +15,6 @@ import (
 	"github.com/muster/muster/manager/orchestrator/slot"
 	"github.com/muster/muster/manager/scheduler"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
 )

@@ -44,7 +44,7 @@ func Drained(t *clusterpb.Task, nodes Nodes) string {
 func Emptied(n *clusterpb.Node) string {
 	switch {
 	case n.GetDescription().GetStopping():
-		return "its node shuts down"
+		return "its node is shutting down"
 	case n.GetSpec().GetAvailability() == clusterpb.NodeSpec_AVAILABILITY_DRAIN:
 		return "its node is being drained"
 	}

@@ -32,7 +32,7 @@ func TestWhyATaskLeavesItsNode(t *testing.T) {
 		"it is down":        {"down", "its node is down", ""},
 		"it was removed":    {"gone", "its node was removed", ""},
 		"it is drained":     {"leaving", "", "its node is being drained"},
-		"it shuts down":     {"stopping", "", "its node shuts down"},
+		"it shuts down":     {"stopping", "", "its node is shutting down"},
 		"a pause moves not": {"paused", "", ""},
 		// A new leader has no node status at first, and must not move every task.
 		"a leader has not heard of it yet": {"unseen", "", ""},

@@ -34,7 +34,7 @@ func (p *planner) promote() {
 			text = fmt.Sprintf("%d canaries run and wait to be promoted", n)
 		}
 		if p.blueGreen() {
-			text += "; no connections go to them before"
+			text += "; they get no connections until then"
 		}
 		p.status = await(p.status, text)
 	}

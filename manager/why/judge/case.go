@@ -155,7 +155,7 @@ func (c *Case) Answer(e Evidence) *whypb.WhyResponse {
 	resp := answer(slices.Concat(first, deeper, c.findings, silent, others), steps, c.service.GetSpec().GetName())
 	resp.Remedies = append(resp.GetRemedies(), c.volumeRemedies(resp.GetCause())...)
 	if resp.GetVerdict() != broken && slices.ContainsFunc(c.parties, func(p party) bool { return !e.Reports[p.node.GetId()].complete() }) {
-		resp.Summary += " (not everything could be examined)"
+		resp.Summary += " (not everything could be checked)"
 	}
 	lines := told.GetLastLines()
 	for _, line := range lines[max(0, len(lines)-maxLines):] {

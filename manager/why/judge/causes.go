@@ -12,7 +12,7 @@ const (
 	waiting = whypb.Verdict_VERDICT_WAITING
 	broken  = whypb.Verdict_VERDICT_BROKEN
 
-	readLogs  = "Read what it printed: muster service logs {service}"
+	readLogs  = "Read its logs: muster service logs {service}"
 	runDoctor = "See all findings, on {node}: muster node doctor"
 )
 
@@ -40,93 +40,93 @@ var causes = map[whypb.Cause]struct {
 		"Wait, and watch it: muster service ps {service}",
 	}},
 	whypb.Cause_CAUSE_DEPENDENCY: {"waiting for a dependency", waiting, []string{
-		"Ask about the service that it waits for: muster service why SERVICE",
+		"Diagnose the service that it is waiting for: muster service why SERVICE",
 	}},
 	whypb.Cause_CAUSE_NO_CAPACITY: {"no capacity", broken, []string{
 		"Reserve less (--reserve-cpu, --reserve-memory), allow more replicas per node, scale down, or add a node.",
-		"See what each node lacks: muster service explain {service}",
+		"See which resources each node is missing: muster service explain {service}",
 	}},
 	whypb.Cause_CAUSE_NO_NODE_FITS: {"no node fits", broken, []string{
 		"Drop the constraint (muster service update --constraint-rm), or label a node (muster node update --label-add).",
-		"See what is against each node: muster service explain {service}",
+		"See why each node was rejected: muster service explain {service}",
 	}},
 	whypb.Cause_CAUSE_NO_NODE_AVAILABLE: {"no node available", broken, []string{
 		"Bring the node back into service: muster node why {node}",
 	}},
 	whypb.Cause_CAUSE_PORT_TAKEN: {"port taken", broken, []string{
-		"Publish another port, or stop what has this one: see muster node ps {node}, and ss -ltunp there.",
+		"Publish another port, or stop the task or process that uses this one: see muster node ps {node}, and ss -ltunp there.",
 		"A port in host mode allows one task per node; mode ingress has no such limit.",
 	}},
 	whypb.Cause_CAUSE_VOLUME_ELSEWHERE: {"volume elsewhere", broken, []string{
 		"Let the task run on {node}, or move the data: muster volume move VOLUME --to NODE",
 	}},
 	whypb.Cause_CAUSE_VOLUME_UNAVAILABLE: {"volume unavailable", broken, []string{
-		"See where it is, who uses it and what it allows: muster volume inspect --pretty VOLUME",
+		"See its location, tasks and access mode: muster volume inspect --pretty VOLUME",
 	}},
 	whypb.Cause_CAUSE_NOT_PLACED: {"not placed", broken, []string{
 		"See how the scheduler rates each node: muster service explain {service}",
 	}},
 	whypb.Cause_CAUSE_IMAGE_MISSING: {"image missing", broken, []string{
 		"Correct the name or the tag: muster service update --image IMAGE {service}",
-		"Or push the image, or give it to a node: muster image load -i FILE",
+		"Or push the image, or load it on a node: muster image load -i FILE",
 	}},
-	whypb.Cause_CAUSE_REGISTRY_REFUSES: {"registry refuses", broken, []string{
-		"Check the name: many registries answer the same for an image that does not exist.",
-		"Log in (docker login), and pass the login on: muster service update --with-registry-auth {service}",
+	whypb.Cause_CAUSE_REGISTRY_REFUSES: {"registry access denied", broken, []string{
+		"Check the name: many registries return the same error for an image that does not exist.",
+		"Log in (docker login), and send the credentials: muster service update --with-registry-auth {service}",
 	}},
 	whypb.Cause_CAUSE_REGISTRY_UNREACHABLE: {"registry unreachable", broken, []string{
 		"Check DNS, firewall and proxy of {node}; try it there: muster image pull IMAGE",
 	}},
 	whypb.Cause_CAUSE_WRONG_COMMAND: {"wrong command", broken, []string{
-		"Name a program that the image has: muster service update --entrypoint PROGRAM --args ARGS {service}",
+		"Specify an executable that exists in the image: muster service update --entrypoint PROGRAM --args ARGS {service}",
 	}},
 	whypb.Cause_CAUSE_CANNOT_START: {"cannot start", broken, []string{
-		"Correct what the error names, in the service or on {node}: muster service inspect --pretty {service}",
+		"Fix the cause given in the error, in the service or on {node}: muster service inspect --pretty {service}",
 	}},
-	whypb.Cause_CAUSE_EXITS_AT_ONCE: {"exits at once", broken, []string{
+	whypb.Cause_CAUSE_EXITS_AT_ONCE: {"exits immediately", broken, []string{
 		readLogs,
-		"A service's program must stay in the foreground. One that is meant to end is a job: --mode replicated-job",
+		"A service's process must stay in the foreground. If it is meant to exit, use a job: --mode replicated-job",
 	}},
 	whypb.Cause_CAUSE_CRASH_LOOP: {"crash loop", broken, []string{
 		readLogs,
-		"If it began with an update: muster service rollback {service}",
+		"If it started with an update: muster service rollback {service}",
 	}},
 	whypb.Cause_CAUSE_EXITED: {"exited", broken, []string{
 		readLogs,
-		"If it is not restarted by itself: muster service restart {service}",
+		"If it is not restarted automatically: muster service restart {service}",
 	}},
 	whypb.Cause_CAUSE_OUT_OF_MEMORY: {"out of memory", broken, []string{
-		"Have the program use less, or give it more: muster service update --limit-memory SIZE {service}",
+		"Reduce its memory use, or raise the limit: muster service update --limit-memory SIZE {service}",
 	}},
 	whypb.Cause_CAUSE_UNHEALTHY: {"unhealthy", broken, []string{
-		"Repair what the health check reports, or the check itself (--health-cmd).",
-		"If the program is only slow to start: muster service update --health-start-period DURATION {service}",
+		"Fix the problem that the health check reports, or the check itself (--health-cmd).",
+		"If the process is only slow to start: muster service update --health-start-period DURATION {service}",
 	}},
 	whypb.Cause_CAUSE_NOT_READY: {"not ready", broken, []string{
-		"Repair what the readiness check reports. The task gets connections as soon as it passes.",
+		"Fix the problem that the readiness check reports. The task gets connections as soon as it passes.",
 	}},
 	whypb.Cause_CAUSE_NOT_LISTENING: {"not listening", broken, []string{
-		"Have the program listen on 0.0.0.0 rather than localhost, or publish the port that it does listen on.",
+		"Make the process listen on 0.0.0.0 rather than localhost, or publish the port that it does listen on.",
 	}},
 	whypb.Cause_CAUSE_ROLLING_OUT: {"rolling out", waiting, []string{
 		"Wait, and watch it: muster service ps {service}",
 		"Canaries may be waiting for you: muster service promote {service}",
 	}},
 	whypb.Cause_CAUSE_ROLLOUT_PAUSED: {"rollout paused", broken, []string{
-		"Go back: muster service rollback {service}",
-		"Or correct it by another update, or go on as it is: muster service resume {service}",
+		"Roll back: muster service rollback {service}",
+		"Or fix it with another update, or continue as is: muster service resume {service}",
 	}},
 	whypb.Cause_CAUSE_ROLLED_BACK: {"rolled back", fine, []string{
-		"See what was tried: muster service history {service}",
+		"See the attempted update: muster service history {service}",
 	}},
 	whypb.Cause_CAUSE_NO_QUORUM: {"no quorum", broken, []string{
-		"Ask another manager too: this one may be the one that is cut off.",
+		"Check another manager too: this one may be the one that is cut off.",
 		"Bring the missing managers back. Until then tasks keep running, but nothing is changed or replaced.",
-		"Only if they are lost for good, on one manager that is left: muster swarm recover",
+		"Only if they are permanently lost, on one remaining manager: muster swarm recover",
 	}},
 	whypb.Cause_CAUSE_CERTIFICATE_EXPIRED: {"certificate expired", broken, []string{
 		"Check the clocks. A manager renews its own certificate; a worker has to join again:",
-		"on {node} run muster swarm leave --force, then what muster swarm join-token worker prints on a manager.",
+		"on {node} run muster swarm leave --force, then the command that muster swarm join-token worker prints on a manager.",
 	}},
 	whypb.Cause_CAUSE_CERTIFICATE_REFUSED: {"certificate refused", broken, []string{
 		"On {node}, check the clock (date) and that it still belongs to this cluster (muster info, muster node ls).",
@@ -136,20 +136,20 @@ var causes = map[whypb.Cause]struct {
 	}},
 	whypb.Cause_CAUSE_NODE_UNREACHABLE: {"node unreachable", broken, []string{
 		"Check power, network and firewall of {node}. If you can log in there: muster node why self",
-		"If it is gone for good: muster node rm --force {node}",
+		"If it is permanently lost: muster node rm --force {node}",
 	}},
 	whypb.Cause_CAUSE_NODE_DISCONNECTED: {"node disconnected", broken, []string{
-		"Check that {node} may connect to the control port of every manager; its log says more: journalctl -u muster",
+		"Check that {node} may connect to the control port of every manager; see its log for details: journalctl -u muster",
 	}},
 	whypb.Cause_CAUSE_DISK_FULL: {"disk full", broken, []string{
-		"Free space on {node}, such as by muster image rm there. The node recovers by itself.",
+		"Free space on {node}, for example with muster image rm. The node recovers automatically.",
 	}},
 	whypb.Cause_CAUSE_CONTAINERD_HUNG: {"containerd hung", broken, []string{
 		"On {node}, read containerd/containerd.log in the state directory, then kill containerd with SIGKILL.",
 		"The daemon restarts the containerd that it manages, and containers keep running.",
 	}},
 	whypb.Cause_CAUSE_NODE_UNWELL: {"node unwell", broken, []string{
-		"Repair it on {node}, which recovers by itself. To move its tasks: muster node update --availability drain {node}",
+		"Fix it on {node}, which then recovers automatically. To move its tasks: muster node update --availability drain {node}",
 	}},
 	whypb.Cause_CAUSE_CLOCK_SKEW: {"clock skew", broken, []string{
 		"Synchronize the clock of {node}: timedatectl set-ntp true. The order of logs, schedules and certificates depend on it.",

@@ -87,9 +87,9 @@ func summarize(st *state.State, node string, found []*whypb.Finding) (faults []f
 		f.peers = slices.Compact(f.peers)
 		switch cause {
 		case whypb.Cause_CAUSE_TUNNEL_CLOSED:
-			f.text = fmt.Sprintf("%s gets no answer on %s from %s", node, list(alike[0].GetPorts()), list(f.peers))
+			f.text = fmt.Sprintf("%s gets no response on %s from %s", node, list(alike[0].GetPorts()), list(f.peers))
 		case whypb.Cause_CAUSE_MTU_TOO_LARGE:
-			f.text = fmt.Sprintf("%s loses packets of full size on the way to %s", node, list(f.peers))
+			f.text = fmt.Sprintf("%s loses full-size packets sent to %s", node, list(f.peers))
 		case whypb.Cause_CAUSE_FORWARD_DROP:
 			f.text = node + " has a firewall that drops the packets of tasks"
 		default:
@@ -130,7 +130,7 @@ func (c *chain) addFaults(faults []fault) (findings []finding) {
 func (c *chain) addIncomplete(node string, a *whypb.ExamineResponse) {
 	incomplete := a.GetIncomplete()
 	for _, why := range incomplete[:min(len(incomplete), maxListed)] {
-		c.addf("node", true, "%s could not examine its %s", node, why)
+		c.addf("node", true, "%s could not check its %s", node, why)
 	}
 }
 

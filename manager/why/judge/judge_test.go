@@ -104,7 +104,7 @@ func TestService(t *testing.T) {
 	}{
 		"no task yet":     {func(*scene) {}, "starting: web has 0/1 tasks running"},
 		"runs":            {func(s *scene) { s.run(0) }, allWell},
-		"exits at once":   {func(s *scene) { s.crash(time.Millisecond); s.create() }, "exits at once: web.1 on b: exit status 1 after 1ms"},
+		"exits at once":   {func(s *scene) { s.crash(time.Millisecond); s.create() }, "exits immediately: web.1 on b: exit status 1 after 1ms"},
 		"crashed once":    {func(s *scene) { s.crash(minute); s.run(time.Second) }, "exited: web.1 on b: exit status 1 after 1m0s"},
 		"and recovered":   {func(s *scene) { s.crash(minute); s.run(minProbation) }, allWell},
 		"between crashes": {func(s *scene) { s.crash(minute, minute); s.run(minute) }, "crash loop: web.1 on b: exit status 1 after 1m0s (attempt 2)"},
@@ -138,7 +138,7 @@ func TestService(t *testing.T) {
 			s.run(0)
 			s.clock("b", minute, 0)
 		}, "exited: web.1 on b: exit status 1 after 1m0s"},
-		"a node that takes no calls": {func(s *scene) { s.run(0); s.silent("b") }, allWell + " (not everything could be examined)"},
+		"a node that takes no calls": {func(s *scene) { s.run(0); s.silent("b") }, allWell + " (not everything could be checked)"},
 		"needs no tunnel":            {func(s *scene) { s.run(0); s.finds("b", closed, "c") }, allWell},
 		"the end that most peers miss": {func(s *scene) {
 			s.publish()
@@ -146,7 +146,7 @@ func TestService(t *testing.T) {
 			s.finds("b", closed, "c", "4789/udp")
 			s.finds("c", closed, "b", "4789/udp")
 			s.finds("c", closed, "a", "4789/udp")
-		}, "tunnel port closed: c gets no answer on 4789/udp from a, b"},
+		}, "tunnel port closed: c gets no response on 4789/udp from a, b"},
 		"the disk of a node that only routes": {func(s *scene) { s.publish(); s.run(0); s.finds("c", whypb.Cause_CAUSE_DISK_FULL, "") }, allWell},
 		"another's port is taken":             {func(s *scene) { s.publish(); s.run(0); s.finds("c", whypb.Cause_CAUSE_PORT_TAKEN, "", "22/tcp") }, allWell},
 		"its port is taken": {func(s *scene) {
@@ -180,14 +180,14 @@ func TestNode(t *testing.T) {
 	}{
 		"well":                   {func(*scene) {}, ready},
 		"silent":                 {func(s *scene) { s.silent("b") }, "node unreachable: b: no answer"},
-		"answers, but is down":   {func(s *scene) { s.SetNode("b", clusterpb.NodeStatus_STATE_DOWN) }, "node disconnected: b: the managers have it as down (for 0s)"},
+		"answers, but is down":   {func(s *scene) { s.SetNode("b", clusterpb.NodeStatus_STATE_DOWN) }, "node disconnected: b: the managers report it as down (for 0s)"},
 		"a peer is down":         {func(s *scene) { s.finds("b", closed, "c"); s.SetNode("c", clusterpb.NodeStatus_STATE_DOWN) }, ready},
 		"behind":                 {func(s *scene) { s.clock("b", -minute, 0) }, "clock skew: b: its clock is 1m0s behind the cluster's"},
 		"ahead of its only peer": {func(s *scene) { s.clock("b", minute, 0); s.silent("c") }, "clock skew: b: its clock is 1m0s ahead of the cluster's"},
 		"a slow call":            {func(s *scene) { s.clock("b", 0, minute) }, ready},
 		"the asker's clock":      {func(s *scene) { s.clock("b", minute, 0); s.clock("c", minute, 0) }, ready},
 		"an unknown cause":       {func(s *scene) { s.finds("b", 999, "") }, "node warning: b: so it says"},
-		"no leader is elected":   {func(s *scene) { s.Leader = "" }, "no quorum: a reaches 3 of 3 managers, but knows no leader"},
+		"no leader is elected":   {func(s *scene) { s.Leader = "" }, "no quorum: a reaches 3 of 3 managers, but has no leader"},
 		"the deeper fault": {func(s *scene) {
 			s.finds("b", whypb.Cause_CAUSE_CONTAINERD_HUNG, "")
 			s.finds("b", whypb.Cause_CAUSE_DISK_FULL, "")

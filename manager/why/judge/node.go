@@ -61,7 +61,7 @@ func (c *Case) judgeNodes(e Evidence, steps *chain) (deeper, others []finding) {
 			steps.addCertificate(report.Answer)
 		}
 		if report.Answer == nil && len(found) == 0 {
-			steps.addf("node", true, "%s could not be examined: %s", name, report.Failure.GetText())
+			steps.addf("node", true, "%s could not be checked: %s", name, report.Failure.GetText())
 		}
 		steps.addIncomplete(name, report.Answer)
 		if report.complete() && len(found) == 0 {
@@ -79,7 +79,7 @@ func (c *Case) judgeNodes(e Evidence, steps *chain) (deeper, others []finding) {
 		steps.addf("probes", false, "no relevant fault in runtime, disk, clock, mesh or network of %s", list(sound))
 	}
 	if c.skipped {
-		steps.addf("probes", false, "only %d nodes were examined; ask about others with muster node why", maxProbed)
+		steps.addf("probes", false, "only %d nodes were checked; check others with muster node why", maxProbed)
 	}
 	return deeper, others
 }
@@ -97,7 +97,7 @@ func (c *Case) findingsOf(p party, e Evidence) []*whypb.Finding {
 		if !lifecycle.Connected(p.node) {
 			cause = whypb.Cause_CAUSE_NODE_DISCONNECTED
 		}
-		found = append(found, &whypb.Finding{Cause: cause, Text: "the managers have it as " + statusOf(p.node, c.now)})
+		found = append(found, &whypb.Finding{Cause: cause, Text: "the managers report it as " + statusOf(p.node, c.now)})
 	}
 	if skew := ClockFinding(report, e.Reports); skew != nil {
 		found = append(found, skew)
@@ -140,7 +140,7 @@ func (c *Case) concerns(r role, f *whypb.Finding) bool {
 // address to the connection failure, or to nil on success.
 func Worker(name string, own *whypb.ExamineResponse, managers map[string]*whypb.Finding) *whypb.WhyResponse {
 	var steps chain
-	lost := &whypb.Finding{Cause: whypb.Cause_CAUSE_NODE_DISCONNECTED, Text: "it reaches no manager"}
+	lost := &whypb.Finding{Cause: whypb.Cause_CAUSE_NODE_DISCONNECTED, Text: "it cannot reach any manager"}
 	reached := false
 	for _, addr := range slices.Sorted(maps.Keys(managers)) {
 		failure := managers[addr]
@@ -157,6 +157,6 @@ func Worker(name string, own *whypb.ExamineResponse, managers map[string]*whypb.
 	steps.addCertificate(own)
 	steps.addIncomplete(name, own)
 	faults := steps.addFaults(summarize(state.NewState(), name, found))
-	well := finding{cause: whypb.Cause_CAUSE_NONE, text: name + " finds no fault in itself; a manager can tell more"}
+	well := finding{cause: whypb.Cause_CAUSE_NONE, text: name + " passes its own checks; run this command on a manager for more"}
 	return answer(append(faults, well), steps, "")
 }

@@ -31,12 +31,12 @@ func (c *Case) quorum(e Evidence, steps *chain) []finding {
 	}
 	self := state.NodeName(c.state, e.Self)
 	if len(c.chain) > 0 {
-		steps.addf("quorum", false, "the state below is the last that %s knows, and may be out of date", self)
+		steps.addf("quorum", false, "the state below is the last that %s received, and may be out of date", self)
 	}
 	reached, needed := len(e.Voters)-len(missing), len(e.Voters)/2+1
 	text := fmt.Sprintf("%s reaches %d of %d managers", self, reached, len(e.Voters))
 	if reached >= needed {
-		text += ", but knows no leader"
+		text += ", but has no leader"
 	} else {
 		text += fmt.Sprintf(" and needs %d; missing: %s", needed, list(missing))
 	}

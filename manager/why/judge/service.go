@@ -114,11 +114,11 @@ func (c *Case) count(slots []slot.Slot) finding {
 	case job.IsScheduled(svc.GetSpec()):
 		text = fmt.Sprintf("waits for its schedule %q", svc.GetSpec().GetJob().GetSchedule())
 	case completed > 0:
-		cause, text = whypb.Cause_CAUSE_COMPLETED, "has no more to do"
+		cause, text = whypb.Cause_CAUSE_COMPLETED, "has completed"
 	case autoscale.Asleep(svc):
-		text = "is scaled to zero until a connection comes"
+		text = "is scaled to zero until a connection arrives"
 	default:
-		cause, text = whypb.Cause_CAUSE_STOPPED, "asks for no tasks"
+		cause, text = whypb.Cause_CAUSE_STOPPED, "has no desired tasks"
 	}
 	return finding{cause: cause, text: svc.GetSpec().GetName() + " " + text}
 }
@@ -140,6 +140,6 @@ func (c *Case) rollout() []finding {
 		cause = whypb.Cause_CAUSE_ROLLING_OUT
 	}
 	text := cmp.Or(u.GetMessage(), rollout.Name(u.GetState())) + detail(u.GetBlocked())
-	c.chain.addf("rollout", rollout.IsPaused(u.GetState()), "began %s ago; %s", span(c.now.Sub(u.GetStartedAt().AsTime())), text)
+	c.chain.addf("rollout", rollout.IsPaused(u.GetState()), "started %s ago; %s", span(c.now.Sub(u.GetStartedAt().AsTime())), text)
 	return []finding{{cause: cause, text: c.service.GetSpec().GetName() + detail(text)}}
 }

@@ -191,7 +191,7 @@ func memoryLimit(t *clusterpb.Task) string {
 	if limit := pod.NarrowSpec(t.GetSpec(), culprit(t)).GetLimits().GetMemoryBytes(); limit > 0 {
 		return "; its limit is " + units.BytesSize(float64(limit))
 	}
-	return "; it has no limit, so the node ran out"
+	return "; it has no limit, so the node ran out of memory"
 }
 
 // culprit returns the index of the container that terminated or is blocking a task, or else the

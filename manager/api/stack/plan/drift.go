@@ -38,7 +38,7 @@ func (p *planner) checkDrift() error {
 	if len(drifted) == 0 {
 		return nil
 	}
-	return fmt.Errorf("stack %s was changed by hand: %s: use --on-drift overwrite to undo that, or --on-drift keep: %w",
+	return fmt.Errorf("stack %s was changed manually: %s: use --on-drift overwrite to undo that, or --on-drift keep: %w",
 		p.request.GetStack(), text.List(drifted, maxListed), errdefs.ErrFailedPrecondition)
 }
 

@@ -32,7 +32,7 @@ func (p *planner) planFile(want *clusterpb.DeclaredFile) (err error) {
 		next = reconcile(p, o, cmp.Or(base, live), live, want)
 		if !bytes.Equal(next.GetContent(), want.GetContent()) && !bytes.Equal(base.GetContent(), want.GetContent()) {
 			// The revision could not refer to the declared content, which would be stored nowhere.
-			return fmt.Errorf("%s has one new content by hand and another in the declaration: declare the one that it has, or use --on-drift overwrite: %w",
+			return fmt.Errorf("%s was changed manually and differently in the declaration: declare its current content, or use --on-drift overwrite: %w",
 				k, errdefs.ErrFailedPrecondition)
 		}
 		if o.Fields = fields.Diff(live, next); len(o.GetFields()) > 0 {

@@ -23,7 +23,7 @@ func (p *planner) planNetworks(all []*clusterpb.NetworkSpec) error {
 func (p *planner) planNetwork(want *clusterpb.NetworkSpec) error {
 	k := networkKey(want)
 	if want.GetIngress() {
-		return fmt.Errorf("%s: the network of published ports cannot belong to a stack: %w", k, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("%s: the ingress network cannot belong to a stack: %w", k, errdefs.ErrInvalidArgument)
 	}
 	p.next.Objects.Networks = append(p.next.Objects.Networks, want)
 	live, exists := p.before.NetworkByName(k.name)

@@ -67,9 +67,9 @@ func checkOwner(k key, owner, declarer string) error {
 		whose = "no stack"
 	}
 	if k.kind == stack.Service {
-		remedy = fmt.Sprintf("choose another name, or hand it over by the label %s=%s", stack.Label, declarer)
+		remedy = fmt.Sprintf("choose another name, or transfer it with the label %s=%s", stack.Label, declarer)
 	}
-	return fmt.Errorf("%s exists already and belongs to %s: %s: %w", k, whose, remedy, errdefs.ErrAlreadyExists)
+	return fmt.Errorf("%s already exists and belongs to %s: %s: %w", k, whose, remedy, errdefs.ErrAlreadyExists)
 }
 
 // checkVersions returns a conflict error if the request is based on objects that have since

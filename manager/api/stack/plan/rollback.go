@@ -22,7 +22,7 @@ func Rollback(ctx context.Context, st *state.State, name string, to *clusterpb.S
 		k := fileKey(f.GetSpec())
 		was, kept := fileIn(st, to, k)
 		if !kept {
-			return nil, fmt.Errorf("stack %s cannot go back to revision %d: %s was removed by hand since, and its content with it: %w",
+			return nil, fmt.Errorf("stack %s cannot roll back to revision %d: %s has since been removed manually, along with its content: %w",
 				name, to.GetNumber(), k, errdefs.ErrFailedPrecondition)
 		}
 		f.Content = was.GetContent()

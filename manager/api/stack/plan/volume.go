@@ -28,7 +28,7 @@ func (p *planner) planVolume(want *clusterpb.DeclaredVolume) error {
 		return nil
 	}
 	if stack.Of(v.GetSpec()) == "" { // such as one that was restored from a backup
-		p.warn("%s exists already and belongs to no stack: it is used as it is", k)
+		p.warn("%s already exists and belongs to no stack: it is used as is", k)
 		return nil
 	}
 	if err := checkOwner(k, stack.Of(v.GetSpec()), p.request.GetStack()); err != nil {

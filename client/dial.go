@@ -50,7 +50,7 @@ func DialContext(ctx context.Context, cfg Config, c contexts.Context) (*grpc.Cli
 	if err := probe(ctx, cfg, to, insecure.NewCredentials()); err != nil {
 		return nil, unreachable(to, err)
 	}
-	return socketClient(cfg.notices(), func(ctx context.Context) (net.Conn, error) { return reach(ctx, cfg, to) }, userAgent(cfg))
+	return socketClient(cfg.notices(), func(ctx context.Context) (net.Conn, error) { return dialEndpoint(ctx, cfg, to) }, userAgent(cfg))
 }
 
 func connectTCP(ctx context.Context, cfg Config, c contexts.Context) (*grpc.ClientConn, error) {
@@ -58,7 +58,7 @@ func connectTCP(ctx context.Context, cfg Config, c contexts.Context) (*grpc.Clie
 	if err != nil {
 		return nil, err
 	}
-	first, err := firstToAnswer(ctx, cfg, c.Hosts, creds)
+	first, err := firstResponder(ctx, cfg, c.Hosts, creds)
 	if err != nil {
 		return nil, err
 	}
@@ -123,8 +123,8 @@ func newClient(notices io.Writer, transport ...grpc.DialOption) (*grpc.ClientCon
 	return conn, nil
 }
 
-// reach dials a unix or tcp endpoint.
-func reach(ctx context.Context, cfg Config, to endpoint.Endpoint) (net.Conn, error) {
+// dialEndpoint dials a unix or tcp endpoint.
+func dialEndpoint(ctx context.Context, cfg Config, to endpoint.Endpoint) (net.Conn, error) {
 	dial := cfg.Dial
 	if dial == nil {
 		dial = new(net.Dialer).DialContext
@@ -142,7 +142,7 @@ func DialSocket(ctx context.Context, cfg Config) (net.Conn, error) {
 	if to.Scheme != endpoint.Unix {
 		return nil, errtext.Invalidf("this command needs a unix:// host, not %s", to)
 	}
-	conn, err := reach(ctx, cfg, to)
+	conn, err := dialEndpoint(ctx, cfg, to)
 	if err != nil {
 		return nil, unreachable(to, err)
 	}

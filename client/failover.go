@@ -33,7 +33,7 @@ func withFailover(cfg Config, hosts []endpoint.Endpoint, first int) []grpc.DialO
 		grpc.WithChainStreamInterceptor(f.stream),
 		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 			to := endpoint.Endpoint{Scheme: endpoint.TCP, Addr: addr}
-			conn, err := reach(ctx, cfg, to)
+			conn, err := dialEndpoint(ctx, cfg, to)
 			if err != nil {
 				return nil, err
 			}

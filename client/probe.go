@@ -20,11 +20,11 @@ import (
 	"github.com/muster/muster/dispatcher/rpcerror"
 )
 
-// headStart is the delay before the next host is tried in parallel, as in RFC 8305.
-const headStart = 250 * time.Millisecond
+// fallbackDelay is the delay before the next host is tried in parallel, as in RFC 8305.
+const fallbackDelay = 250 * time.Millisecond
 
-// firstToAnswer returns the index of the first host to respond, or the errors from all hosts.
-func firstToAnswer(ctx context.Context, cfg Config, hosts []endpoint.Endpoint, creds credentials.TransportCredentials) (int, error) {
+// firstResponder returns the index of the first host to respond, or the errors from all hosts.
+func firstResponder(ctx context.Context, cfg Config, hosts []endpoint.Endpoint, creds credentials.TransportCredentials) (int, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	errs, ended := make([]error, len(hosts)), make(chan int, len(hosts))
@@ -36,7 +36,7 @@ func firstToAnswer(ctx context.Context, cfg Config, hosts []endpoint.Endpoint, c
 			}()
 		}
 		select {
-		case <-time.After(headStart):
+		case <-time.After(fallbackDelay):
 		case i := <-ended:
 			if errs[i] == nil {
 				return i, nil
@@ -54,7 +54,7 @@ const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x0
 // probe opens a connection manually to get the error that gRPC hides. It waits for the first
 // response byte, which is the only proof that the peer accepted our certificate.
 func probe(ctx context.Context, cfg Config, to endpoint.Endpoint, creds credentials.TransportCredentials) error {
-	conn, err := reach(ctx, cfg, to)
+	conn, err := dialEndpoint(ctx, cfg, to)
 	if err != nil {
 		return err
 	}

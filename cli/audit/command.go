@@ -68,7 +68,7 @@ func run(ctx context.Context, env *command.Env, request *auditpb.ReadAuditReques
 		}
 		return err
 	}}
-	if err := m.past(ctx); err != nil || !follow {
+	if err := m.printExisting(ctx); err != nil || !follow {
 		return err
 	}
 	return m.follow(ctx)

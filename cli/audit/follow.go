@@ -15,30 +15,30 @@ import (
 const (
 	// listPeriod is how often --follow refreshes the list of managers.
 	listPeriod = 10 * time.Second
-	// lateness is how long to wait after --until for records that are still in flight.
-	lateness = time.Second
+	// untilGrace is how long to wait after --until for records that are still in flight.
+	untilGrace = time.Second
 )
 
-// news is the result of one request in follow mode.
-type news struct {
+// batch is the result of one request in follow mode.
+type batch struct {
 	records  []*auditpb.Record
 	warnings []string
 	denied   error
 }
 
-// follow prints new records as they arrive, starting where past stopped. It returns when --until is
+// follow prints new records as they arrive, starting where printExisting stopped. It returns when --until is
 // reached or the user loses read permission. After a node is disconnected, reading resumes from its
 // last position.
 func (m *merger) follow(ctx context.Context) error {
 	var end <-chan time.Time
 	if until := m.request.GetUntil(); until != nil {
-		end = time.After(time.Until(until.AsTime()) + lateness)
+		end = time.After(time.Until(until.AsTime()) + untilGrace)
 	}
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	arrived, stops := make(chan news), make(map[string]context.CancelFunc)
+	arrived, stops := make(chan batch), make(map[string]context.CancelFunc)
 	start := func(s *source) {
 		ctx, stop := context.WithCancel(ctx)
 		stops[s.id] = stop
@@ -50,7 +50,7 @@ func (m *merger) follow(ctx context.Context) error {
 	for list := time.Tick(listPeriod); ; {
 		select {
 		case n := <-arrived:
-			if err := m.take(n); err != nil {
+			if err := m.handleBatch(n); err != nil {
 				return err
 			}
 		case <-list:
@@ -63,7 +63,7 @@ func (m *merger) follow(ctx context.Context) error {
 	}
 }
 
-func (m *merger) take(n news) error {
+func (m *merger) handleBatch(n batch) error {
 	for _, w := range n.warnings {
 		m.warn(w)
 	}
@@ -97,7 +97,7 @@ func (m *merger) relist(ctx context.Context, stops map[string]context.CancelFunc
 }
 
 // follow sends the node's new records until ctx is done. It warns once per problem.
-func (s *source) follow(ctx context.Context, client auditpb.AuditServiceClient, to chan<- news) {
+func (s *source) follow(ctx context.Context, client auditpb.AuditServiceClient, to chan<- batch) {
 	delays := backoff.NewExponentialBackOff()
 	delays.MaxInterval = 5 * time.Second
 	for s.request.Wait = true; ; {
@@ -105,7 +105,7 @@ func (s *source) follow(ctx context.Context, client auditpb.AuditServiceClient, 
 		if s.fetch(ctx, client); ctx.Err() != nil {
 			return
 		}
-		n := news{records: s.page.GetRecords()}
+		n := batch{records: s.page.GetRecords()}
 		switch {
 		case errdefs.IsPermissionDenied(s.err):
 			n.denied = s.err

@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	// answerTimeout limits one request, because a node with a hung disk still responds to pings.
-	answerTimeout = 30 * time.Second
-	// remembered is the minimum size of the deduplication window, in records.
-	remembered = 200_000
+	// requestTimeout limits one request, because a node with a hung disk still responds to pings.
+	requestTimeout = 30 * time.Second
+	// dedupWindow is the minimum size of the deduplication window, in records.
+	dedupWindow = 200_000
 )
 
 // merger merges several audit logs and removes duplicate records.
@@ -50,13 +50,13 @@ func (m *merger) newSource(nodeID, name string) *source {
 
 // fetch replaces the current page with the next page.
 func (s *source) fetch(ctx context.Context, client auditpb.AuditServiceClient) {
-	ctx, cancel := context.WithTimeout(call.To(ctx, s.id), answerTimeout)
+	ctx, cancel := context.WithTimeout(call.To(ctx, s.id), requestTimeout)
 	defer cancel()
 	switch s.page, s.err = client.ReadAudit(ctx, s.request); {
 	case s.err == nil:
 		s.request.Cursor = s.page.GetCursor()
 	case errdefs.IsDeadlineExceeded(s.err):
-		s.err = fmt.Errorf("no response within %s: %w", answerTimeout, errdefs.ErrUnavailable)
+		s.err = fmt.Errorf("no response within %s: %w", requestTimeout, errdefs.ErrUnavailable)
 	case call.IsUnknownMethod(s.err):
 		s.err = fmt.Errorf("its muster version has no audit log: %w", errdefs.ErrNotImplemented)
 	}
@@ -74,13 +74,13 @@ func (s *source) warnings() (all []string) {
 }
 
 func (m *merger) nodes(ctx context.Context) (*auditpb.ListAuditNodesResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return m.client.ListAuditNodes(ctx, new(auditpb.ListAuditNodesRequest))
 }
 
-// past prints the existing records in time order. It fails if no log can be read.
-func (m *merger) past(ctx context.Context) error {
+// printExisting prints the existing records in time order. It fails if no log can be read.
+func (m *merger) printExisting(ctx context.Context) error {
 	nodes, err := m.nodes(ctx)
 	if err != nil {
 		return err
@@ -100,7 +100,7 @@ func (m *merger) past(ctx context.Context) error {
 	}
 	slices.SortStableFunc(m.sources, func(a, b *source) int { return cmp.Compare(a.name, b.name) })
 	for _, s := range m.sources {
-		m.warnOf(s)
+		m.printWarnings(s)
 	}
 	if n := int(m.request.GetTail()); n > 0 {
 		return m.showLast(ctx, n)
@@ -108,7 +108,7 @@ func (m *merger) past(ctx context.Context) error {
 	return m.each(ctx, m.show)
 }
 
-func (m *merger) warnOf(s *source) {
+func (m *merger) printWarnings(s *source) {
 	for _, w := range s.warnings() {
 		m.warn(w)
 	}
@@ -137,7 +137,7 @@ func (m *merger) each(ctx context.Context, f func(*auditpb.Record) error) error 
 				if s.fetch(ctx, m.client); ctx.Err() != nil {
 					return ctx.Err()
 				}
-				m.warnOf(s)
+				m.printWarnings(s)
 			}
 			if records := s.page.GetRecords(); len(records) > 0 && (next == nil || audit.Compare(records[0], next.GetRecords()[0]) < 0) {
 				next = s.page
@@ -160,7 +160,7 @@ func (m *merger) isNew(r *auditpb.Record) bool {
 	if m.seen[r.GetId()] || m.former[r.GetId()] {
 		return false
 	}
-	if m.seen == nil || len(m.seen) >= remembered {
+	if m.seen == nil || len(m.seen) >= dedupWindow {
 		m.seen, m.former = make(map[string]bool), m.seen
 	}
 	m.seen[r.GetId()] = true

@@ -82,10 +82,10 @@ func (r record) text() string {
 	var pairs []string
 	for _, key := range []string{"user", "credential", "source", "node", "exitCode", "lost", "error"} {
 		if about[key] != "" {
-			pairs = append(pairs, key+"="+word(about[key]))
+			pairs = append(pairs, key+"="+quoteIfNeeded(about[key]))
 		}
 	}
-	head := []string{r.Time.Local().Format(eventstream.TimeLayout), word(r.Result), word(cmp.Or(r.Method, "-")), "(" + strings.Join(pairs, ", ") + ")"}
+	head := []string{r.Time.Local().Format(eventstream.TimeLayout), quoteIfNeeded(r.Result), quoteIfNeeded(cmp.Or(r.Method, "-")), "(" + strings.Join(pairs, ", ") + ")"}
 	lines := []string{strings.Join(append(head, human.Pairs(r.Request)...), " ")}
 	for _, o := range r.Objects {
 		lines = append(lines, fmt.Sprintf("  %s %s %s", cmp.Or(o.Action, "in"), o.Type, cmp.Or(o.Name, o.ID)))
@@ -109,8 +109,8 @@ func (c change) text() string {
 	return fmt.Sprintf("%s: %s -> %s", c.Field, c.From, cmp.Or(c.To, "(unset)"))
 }
 
-// word quotes a string that contains separators, so that it cannot spoof other fields.
-func word(s string) string {
+// quoteIfNeeded quotes a string that contains separators, so that it cannot spoof other fields.
+func quoteIfNeeded(s string) string {
 	if strings.ContainsAny(s, ` ,()="`) {
 		return strconv.Quote(s)
 	}

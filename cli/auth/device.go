@@ -22,8 +22,8 @@ const (
 	requestTimeout = 30 * time.Second
 	// maxWait limits the wait for the user if the provider's device code is valid for longer.
 	maxWait = 15 * time.Minute
-	// maxSaid limits the displayed length of a provider's error message, in bytes.
-	maxSaid = 300
+	// maxProviderError limits the displayed length of a provider's error message, in bytes.
+	maxProviderError = 300
 )
 
 var errNotConfirmed = errors.New("the login was not confirmed before its code expired: run the command again")
@@ -71,14 +71,14 @@ func providerError(ctx context.Context, p *oidcpb.GetProviderResponse, err error
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	said := err.Error()
+	message := err.Error()
 	if refusal, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
 		switch refusal.ErrorCode {
 		case "expired_token":
 			return errNotConfirmed
 		case "access_denied":
-			said = "the login was denied"
+			message = "the login was denied"
 		}
 	}
-	return fmt.Errorf("identity provider %s: %s", text.Quote(p.GetIssuer()), command.Printable(text.Clean(said, maxSaid)))
+	return fmt.Errorf("identity provider %s: %s", text.Quote(p.GetIssuer()), command.Printable(text.Clean(message, maxProviderError)))
 }

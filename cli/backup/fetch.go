@@ -19,9 +19,9 @@ import (
 	backuppb "github.com/muster/muster/proto/backup/v1"
 )
 
-// silenceLimit is the idle timeout for a manager that stops sending, for example because its disk
+// idleTimeout limits the wait for a manager that stops sending, for example because its disk
 // hangs.
-const silenceLimit = time.Minute
+const idleTimeout = time.Minute
 
 // source is the manager from which an archive is requested.
 type source struct {
@@ -82,15 +82,15 @@ func (s source) fetch(ctx context.Context, notices io.Writer) (archive []byte, m
 func (s source) receive(ctx context.Context) ([]byte, backup.Manifest, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silence := time.AfterFunc(silenceLimit, func() { cancel(fmt.Errorf("the manager has sent no backup data for %s", silenceLimit)) })
-	defer silence.Stop()
+	idle := time.AfterFunc(idleTimeout, func() { cancel(fmt.Errorf("the manager has sent no backup data for %s", idleTimeout)) })
+	defer idle.Stop()
 	stream, err := s.open(ctx)
 	if err != nil {
 		return nil, backup.Manifest{}, err
 	}
 	var archive bytes.Buffer
 	m, err := backup.Verify(io.TeeReader(chunk.Receive(func() (*backuppb.Chunk, error) {
-		silence.Reset(silenceLimit)
+		idle.Reset(idleTimeout)
 		return stream.Recv()
 	}), &archive))
 	if err != nil && ctx.Err() != nil {

@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	// firstLimit limits the wait for the first backup. It is longer than the timeout for a hung
+	// firstBackupTimeout limits the wait for the first backup. It is longer than the timeout for a hung
 	// destination.
-	firstLimit = 5 * time.Minute
+	firstBackupTimeout = 5 * time.Minute
 	// pollPeriod is how often the result is polled.
 	pollPeriod = 200 * time.Millisecond
 )
@@ -102,7 +102,7 @@ func runSet(ctx context.Context, env *command.Env, spec *clusterpb.BackupSpec, d
 
 // awaitFirst returns the schedule once its first backup has succeeded or failed.
 func awaitFirst(ctx context.Context, env *command.Env, b *clusterpb.BackupSchedule) (_ *clusterpb.BackupSchedule, err error) {
-	version, limit := b.GetVersion(), time.After(firstLimit)
+	version, limit := b.GetVersion(), time.After(firstBackupTimeout)
 	for b != nil && b.GetVersion() == version {
 		if b.GetLastSuccess() != nil || b.GetFailures() > 0 {
 			return b, nil
@@ -111,7 +111,7 @@ func awaitFirst(ctx context.Context, env *command.Env, b *clusterpb.BackupSchedu
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-limit:
-			return nil, fmt.Errorf(`the schedule is set, but its first backup did not finish within %s: see "muster swarm backup schedule show"`, firstLimit)
+			return nil, fmt.Errorf(`the schedule is set, but its first backup did not finish within %s: see "muster swarm backup schedule show"`, firstBackupTimeout)
 		case <-time.After(pollPeriod):
 		}
 		if b, err = getSchedule(ctx, env); err != nil {

@@ -91,9 +91,9 @@ func (d *Decryption) decrypt(ctx context.Context, env *command.Env, file *bufio.
 	case refusal != nil:
 		return nil, refusal
 	case err != nil:
-		return nil, explain(err)
+		return nil, wrapCorrupt(err)
 	}
-	return explained{archive}, nil
+	return decryptReader{archive}, nil
 }
 
 // identityFunc lets the file's header determine whether a key or a passphrase is required.
@@ -119,7 +119,7 @@ func (d *Decryption) unwrapWithPassphrase(ctx context.Context, env *command.Env,
 	if errors.Is(err, age.ErrIncorrectIdentity) {
 		return nil, errors.New("the passphrase does not decrypt the backup")
 	}
-	return fileKey, explain(err)
+	return fileKey, wrapCorrupt(err)
 }
 
 func (d *Decryption) unwrapWithKeys(env *command.Env, stanzas []*age.Stanza) ([]byte, error) {
@@ -137,15 +137,15 @@ func (d *Decryption) unwrapWithKeys(env *command.Env, stanzas []*age.Stanza) ([]
 		}
 		for _, id := range ids {
 			if fileKey, err := id.Unwrap(stanzas); !errors.Is(err, age.ErrIncorrectIdentity) {
-				return fileKey, explain(err)
+				return fileKey, wrapCorrupt(err)
 			}
 		}
 	}
 	return nil, fmt.Errorf("no key in %s decrypts the backup", strings.Join(d.identityFiles, ", "))
 }
 
-// explain converts an age error to a user-facing error. File system errors are returned unchanged.
-func explain(err error) error {
+// wrapCorrupt converts an age error to a user-facing error. File system errors are returned unchanged.
+func wrapCorrupt(err error) error {
 	if _, system := errors.AsType[*fs.PathError](err); err == nil || system {
 		return err
 	}
@@ -153,13 +153,13 @@ func explain(err error) error {
 	return errors.New("the backup is corrupt or truncated: " + err.Error())
 }
 
-type explained struct{ io.Reader }
+type decryptReader struct{ io.Reader }
 
 // Read implements io.Reader.
-func (e explained) Read(p []byte) (int, error) {
+func (e decryptReader) Read(p []byte) (int, error) {
 	n, err := e.Reader.Read(p)
 	if err == io.EOF { // only an unwrapped io.EOF ends the stream
 		return n, err
 	}
-	return n, explain(err)
+	return n, wrapCorrupt(err)
 }

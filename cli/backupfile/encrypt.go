@@ -92,7 +92,7 @@ func (e *Encryption) Recipients(ctx context.Context, env *command.Env) ([]age.Re
 	if err != nil {
 		return nil, err
 	}
-	if typed(env, e.passphraseFile) {
+	if promptsForPassphrase(env, e.passphraseFile) {
 		again, err := command.ReadSecret(ctx, env, "Confirm passphrase: ")
 		if err != nil {
 			return nil, err

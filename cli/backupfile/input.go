@@ -58,15 +58,15 @@ func readKeyFile(env *command.Env, flag, name string) (string, error) {
 	return string(data), nil
 }
 
-// typed reports whether the passphrase is read from the terminal. file is the value of
+// promptsForPassphrase reports whether the passphrase is read from the terminal. file is the value of
 // --passphrase-file.
-func typed(env *command.Env, file string) bool {
+func promptsForPassphrase(env *command.Env, file string) bool {
 	return file == "" || file == Stdio && env.AtTerminal()
 }
 
 // readPassphrase returns the single line in file, or prompts on the terminal if file is "".
 func readPassphrase(ctx context.Context, env *command.Env, file string) (passphrase string, err error) {
-	if typed(env, file) {
+	if promptsForPassphrase(env, file) {
 		passphrase, err = command.ReadSecret(ctx, env, "Enter passphrase: ")
 	} else {
 		passphrase, err = readKeyFile(env, "passphrase-file", file)

@@ -73,16 +73,16 @@ func run(ctx context.Context, env *command.Env, opts options) error {
 	if local, err := env.Local(); err == nil && !opts.listen.IsValid() {
 		link, err := local.CreateDashboardLink(ctx, &nodepb.CreateDashboardLinkRequest{Role: opts.role.String()})
 		if err == nil {
-			present(ctx, env, link, opts)
+			showLink(ctx, env, link, opts)
 		}
 		if !errdefs.IsFailedPrecondition(err) {
 			return err
 		}
 	}
-	return serveHere(ctx, env, opts)
+	return serveLocally(ctx, env, opts)
 }
 
-func serveHere(ctx context.Context, env *command.Env, opts options) error {
+func serveLocally(ctx context.Context, env *command.Env, opts options) error {
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", cmp.Or(opts.listen, netip.MustParseAddrPort(defaultAddr)).String())
 	if err != nil {
 		return fmt.Errorf("%w; choose another address with --listen", err)
@@ -92,13 +92,13 @@ func serveHere(ctx context.Context, env *command.Env, opts options) error {
 	if err != nil {
 		return err
 	}
-	present(ctx, env, server.Link(opts.role, ""), opts)
+	showLink(ctx, env, server.Link(opts.role, ""), opts)
 	fmt.Fprintln(env.Err, "Serving the dashboard; press Ctrl-C to stop.")
 	return server.Serve(ctx, l)
 }
 
-// present prints a link, and opens it if there is a desktop and the output is a terminal.
-func present(ctx context.Context, env *command.Env, link *nodepb.CreateDashboardLinkResponse, opts options) {
+// showLink prints a link, and opens it if there is a desktop and the output is a terminal.
+func showLink(ctx context.Context, env *command.Env, link *nodepb.CreateDashboardLinkResponse, opts options) {
 	fmt.Fprintln(env.Out, link.GetUrl())
 	fmt.Fprintf(env.Err, "The link signs in as %s, can be used once, and expires in %.0f minutes.\n", opts.role, session.TokenLifetime.Minutes())
 	if link.GetFingerprint() != "" {

@@ -18,8 +18,8 @@ import (
 
 func newCreateCommand(env *command.Env) *cobra.Command {
 	var (
-		s     clusterpb.NetworkSpec
-		asked subnets
+		s         clusterpb.NetworkSpec
+		requested subnets
 	)
 	cmd := &cobra.Command{
 		Use:   "create [OPTIONS] NETWORK",
@@ -30,17 +30,17 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 			s.Name = args[0]
 			// Like the ingress network created at bootstrap, keep serving IPv6 clients by default.
 			s.Ipv6 = s.GetIpv6() || s.GetIngress() && !cmd.Flags().Changed("ipv6")
-			return runCreate(cmd.Context(), env, &s, asked)
+			return runCreate(cmd.Context(), env, &s, requested)
 		},
 	}
 	fs := cmd.Flags()
-	flags.Repeatable(flags.Var(fs, "subnet", "", "subnet in CIDR format, such as 10.1.0.0/24; at most one IPv4 and one IPv6 subnet (default allocated automatically)", flags.Subnet, flags.Append(&asked.prefixes)))
-	flags.Repeatable(flags.Var(fs, "ip-range", "", "allocate addresses from this sub-range of a subnet", flags.Subnet, flags.Append(&asked.ranges)))
+	flags.Repeatable(flags.Var(fs, "subnet", "", "subnet in CIDR format, such as 10.1.0.0/24; at most one IPv4 and one IPv6 subnet (default allocated automatically)", flags.Subnet, flags.Append(&requested.prefixes)))
+	flags.Repeatable(flags.Var(fs, "ip-range", "", "allocate addresses from this sub-range of a subnet", flags.Subnet, flags.Append(&requested.ranges)))
 	flags.Repeatable(flags.Var(fs, "gateway", "", "gateway address to reserve in a subnet; outbound traffic does not use it", flags.IP, func(ip string) {
-		asked.reserve("gateway", ip, docker.Gateway, ip)
+		requested.reserve("gateway", ip, docker.Gateway, ip)
 	}))
 	flags.Repeatable(flags.Var(fs, "aux-address", "", "auxiliary address to reserve in a subnet: NAME=IP", reservation, func(r [2]string) {
-		asked.reserve("aux-address", r[0]+"="+r[1], r[0], r[1])
+		requested.reserve("aux-address", r[0]+"="+r[1], r[0], r[1])
 	}))
 	flags.Default(flags.Switch(fs, "ipv4", "", "enable IPv4 address assignment", func(on bool) { s.Ipv4 = &on }), "true")
 	flags.On(fs, &s.Ipv6, "ipv6", "", "enable IPv6 address assignment; implied by an IPv6 subnet or --ingress")
@@ -64,15 +64,15 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 	}))
 	flags.Default(flags.Var(fs, "driver", "d", "network driver: overlay (spans all nodes) or bridge (local to each node)", driver, flags.Into(&s.Local)), docker.DriverOverlay)
 	flags.Default(flags.Var(fs, "ipam-driver", "", "IP address management driver; the cluster assigns all addresses", ipamDriver, func(string) {}), "default")
-	flags.Default(flags.Var(fs, "scope", "", "network scope: swarm for overlay, local for bridge (default set by the driver)", scope, flags.Into(&asked.scope)), "")
+	flags.Default(flags.Var(fs, "scope", "", "network scope: swarm for overlay, local for bridge (default set by the driver)", scope, flags.Into(&requested.scope)), "")
 	return cmd
 }
 
-func runCreate(ctx context.Context, env *command.Env, s *clusterpb.NetworkSpec, asked subnets) (err error) {
-	if is := docker.NetworkScope(&clusterpb.Network{Spec: s}); asked.scope != "" && asked.scope != is {
-		return command.Misusef("--scope %s: a network with the driver %s has the scope %s", asked.scope, docker.NetworkDriver(&clusterpb.Network{Spec: s}), is)
+func runCreate(ctx context.Context, env *command.Env, s *clusterpb.NetworkSpec, requested subnets) (err error) {
+	if is := docker.NetworkScope(&clusterpb.Network{Spec: s}); requested.scope != "" && requested.scope != is {
+		return command.Misusef("--scope %s: a network with the driver %s has the scope %s", requested.scope, docker.NetworkDriver(&clusterpb.Network{Spec: s}), is)
 	}
-	if s.Subnets, err = asked.specs(); err != nil {
+	if s.Subnets, err = requested.specs(); err != nil {
 		return err
 	}
 	if err := spec.ValidateNetwork(s); err != nil {

@@ -29,8 +29,8 @@ func newTraceCommand(env *command.Env) *cobra.Command {
 	return cmd
 }
 
-// traced is the machine-readable output of "network trace".
-type traced struct {
+// traceResult is the machine-readable output of "network trace".
+type traceResult struct {
 	Steps []string
 	Fault string
 }
@@ -48,7 +48,7 @@ func runTrace(ctx context.Context, env *command.Env, from, to, format string) er
 		return err
 	}
 	if format != "" {
-		if err := render.Inspect(env.Out, format, []any{traced{append([]string{}, r.GetSteps()...), r.GetFault()}}); err != nil {
+		if err := render.Inspect(env.Out, format, []any{traceResult{append([]string{}, r.GetSteps()...), r.GetFault()}}); err != nil {
 			return err
 		}
 	} else {

@@ -19,8 +19,8 @@ const (
 	// drainPoll is the polling interval for a drain. There is no stream of a node's tasks, and a
 	// drain takes at least seconds.
 	drainPoll = 500 * time.Millisecond
-	// drainReasons is the number of polls between queries for why tasks are waiting.
-	drainReasons = 10
+	// reasonPollCount is the number of polls between queries for why tasks are waiting.
+	reasonPollCount = 10
 )
 
 // waitEmpty waits until no task is left on a node, and reports progress.
@@ -36,8 +36,8 @@ func waitEmpty(
 			fmt.Fprintln(env.Out, "drained: no task is left")
 			return nil
 		}
-		if err == nil && look%drainReasons == 0 {
-			waits, err = waitsFor(ctx, tasks, names, left)
+		if err == nil && look%reasonPollCount == 0 {
+			waits, err = pendingReason(ctx, tasks, names, left)
 		}
 		if err != nil && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) { // the manager's clock may be ahead
 			return fmt.Errorf("list the tasks left: %w", err)
@@ -48,7 +48,7 @@ func waitEmpty(
 		}
 		select {
 		case <-ctx.Done():
-			return drainEnded(context.Cause(ctx), limit, waits)
+			return drainError(context.Cause(ctx), limit, waits)
 		case <-time.After(drainPoll):
 		}
 	}
@@ -67,9 +67,9 @@ func tasksLeft(ctx context.Context, tasks controlpb.TaskServiceClient, node stri
 	return slices.DeleteFunc(all, func(t *clusterpb.Task) bool { return lifecycle.Ended(t.GetStatus().GetState()) }), err
 }
 
-// waitsFor explains why a replacement for one of the remaining tasks has no node. It returns "" if
+// pendingReason explains why a replacement for one of the remaining tasks has no node. It returns "" if
 // every replacement has one.
-func waitsFor(ctx context.Context, tasks controlpb.TaskServiceClient, names task.Names, left []*clusterpb.Task) (string, error) {
+func pendingReason(ctx context.Context, tasks controlpb.TaskServiceClient, names task.Names, left []*clusterpb.Task) (string, error) {
 	slots := make(map[string]bool)
 	r := new(controlpb.ListTasksRequest)
 	for _, t := range left {
@@ -101,7 +101,7 @@ func waitsFor(ctx context.Context, tasks controlpb.TaskServiceClient, names task
 
 var errDrainTimeout = errors.New("drain timed out")
 
-func drainEnded(cause error, limit time.Duration, waits string) error {
+func drainError(cause error, limit time.Duration, waits string) error {
 	if errors.Is(cause, errDrainTimeout) {
 		return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("not drained in %s%s; the node keeps draining in the background", limit, waits)}
 	}

@@ -35,7 +35,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 		Compare: func(a, b *controlpb.NodeView) int {
 			return cmp.Or(cmp.Compare(hostname(a.GetNode()), hostname(b.GetNode())), cmp.Compare(a.GetNode().GetId(), b.GetNode().GetId()))
 		},
-		Notes: notes,
+		Notes: statusMessages,
 		Rows:  noun.Each(func(v *controlpb.NodeView) render.Row { return listRow(v, self) }),
 	}.Command(env, &cobra.Command{
 		Use:     "ls [OPTIONS]",
@@ -45,9 +45,9 @@ func newListCommand(env *command.Env) *cobra.Command {
 	})
 }
 
-// notes returns each node's status message: why it is not ready, or which problem it has despite
+// statusMessages returns each node's status message: why it is not ready, or which problem it has despite
 // being ready.
-func notes(nodes []*controlpb.NodeView) (lines []string) {
+func statusMessages(nodes []*controlpb.NodeView) (lines []string) {
 	for _, v := range nodes {
 		if message := v.GetNode().GetStatus().GetMessage(); message != "" {
 			lines = append(lines, hostname(v.GetNode())+": "+message)

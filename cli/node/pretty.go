@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/proto/resource"
 )
 
-// amounts writes the resources that a node offers to tasks.
-func amounts(line func(key string, value any), r *clusterpb.Resources) {
+// writeResources writes the resources that a node offers to tasks.
+func writeResources(line func(key string, value any), r *clusterpb.Resources) {
 	line(" CPUs", float64(r.GetNanoCpus())/1e9)
 	line(" Memory", human.Memory(r.GetMemoryBytes()))
 	for _, g := range r.GetGeneric() {
@@ -27,8 +27,8 @@ func amounts(line func(key string, value any), r *clusterpb.Resources) {
 	}
 }
 
-// manages writes a node's manager status.
-func manages(line func(key string, value any), m *swarm.ManagerStatus) {
+// writeManagerStatus writes a node's manager status.
+func writeManagerStatus(line func(key string, value any), m *swarm.ManagerStatus) {
 	line(" Address", m.Addr)
 	line(" Reachability", title(string(m.Reachability)))
 	leader := "No"
@@ -68,14 +68,14 @@ func pretty(w io.Writer, v *controlpb.NodeView, now time.Time) {
 	line(" Gossip", n.Status.Gossip)
 	if n.ManagerStatus != nil {
 		fmt.Fprintln(w, "Manager Status:")
-		manages(line, n.ManagerStatus)
+		writeManagerStatus(line, n.ManagerStatus)
 	}
 	fmt.Fprintln(w, "Platform:")
 	line(" Operating System", n.Description.Platform.OS)
 	line(" Architecture", n.Description.Platform.Architecture)
 	line(" Kernel", n.Description.Kernel)
 	fmt.Fprintln(w, "Resources:")
-	amounts(line, v.GetNode().GetDescription().GetResources())
+	writeResources(line, v.GetNode().GetDescription().GetResources())
 	fmt.Fprintln(w, "Engine:")
 	line(" Version", n.Description.Engine.EngineVersion)
 	line(" containerd", n.Description.Engine.ContainerdVersion)

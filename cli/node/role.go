@@ -23,9 +23,9 @@ import (
 const (
 	// roleTimeout is the default wait for a role change.
 	roleTimeout = 2 * time.Minute
-	// rolePoll is the polling interval, and roleQuiet the delay before progress is reported.
-	rolePoll  = 100 * time.Millisecond
-	roleQuiet = 3 * time.Second
+	// rolePoll is the polling interval, and roleProgressDelay the delay before progress is reported.
+	rolePoll          = 100 * time.Millisecond
+	roleProgressDelay = 3 * time.Second
 )
 
 const roleExitHelp = `Exit status:
@@ -88,13 +88,13 @@ func (c roleChange) run(ctx context.Context, names []string) error {
 		}
 		targets = append(targets, v)
 	}
-	slices.SortStableFunc(targets, func(a, b *controlpb.NodeView) int { return c.turn(a) - c.turn(b) })
+	slices.SortStableFunc(targets, func(a, b *controlpb.NodeView) int { return c.priority(a) - c.priority(b) })
 	return noun.ForEach(targets, func(v *controlpb.NodeView) error { return c.change(ctx, v.GetNode()) })
 }
 
-// turn orders the nodes. Unreachable managers come first, because the quorum has already lost them.
+// priority orders the nodes. Unreachable managers come first, because the quorum has already lost them.
 // The node that the client is connected to comes last.
-func (c roleChange) turn(v *controlpb.NodeView) int {
+func (c roleChange) priority(v *controlpb.NodeView) int {
 	switch {
 	case v.GetNode().GetId() == c.self:
 		return 1
@@ -140,7 +140,7 @@ func (c roleChange) wait(ctx context.Context, id, name string) error {
 		case waited >= c.timeout:
 			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf(
 				`node %s is not a %s after %s: %s; the change continues in the background, see "muster swarm health"`, name, docker.Role(c.to), c.timeout, pending)}
-		case waited >= roleQuiet && pending != told:
+		case waited >= roleProgressDelay && pending != told:
 			told = pending
 			fmt.Fprintln(c.env.Err, command.Printable("muster: waiting for "+name+": "+pending))
 		}

@@ -49,7 +49,7 @@ func newInitCommand(env *command.Env) *cobra.Command {
 	command.CompleteFlag(cmd, "availability", flags.Availabilities()...)
 	flags.On(fs, &r.ForceNewCluster, "force-new-cluster", "", `force a new cluster from this manager's state; same as "muster swarm recover --force --yes"`)
 	opts.settings.addFlags(fs)
-	settingsByDefault(fs)
+	setHelpDefaults(fs)
 	return cmd
 }
 

@@ -13,8 +13,8 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// leaveQuiet is the delay before a leave reports the reason for its wait.
-const leaveQuiet = 3 * time.Second
+// leaveNoticeDelay is the delay before a leave reports the reason for its wait.
+const leaveNoticeDelay = 3 * time.Second
 
 func newLeaveCommand(env *command.Env) *cobra.Command {
 	var force bool
@@ -49,7 +49,7 @@ func runLeave(ctx context.Context, env *command.Env, force bool) error {
 	}()
 	select {
 	case err = <-left:
-	case <-time.After(leaveQuiet):
+	case <-time.After(leaveNoticeDelay):
 		if !force {
 			fmt.Fprintln(env.Err, "muster: waiting up to two minutes for this node's tasks to move to other nodes; --force does not wait")
 		}

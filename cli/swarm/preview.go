@@ -22,7 +22,7 @@ func writePreview(w io.Writer, p *recoverypb.Preview) error {
 	if err := writeNodes(w, p.GetNodes()); err != nil {
 		return err
 	}
-	fmt.Fprintln(w, verdict(p))
+	fmt.Fprintln(w, lossSummary(p))
 	if lost := p.GetLost(); len(lost) > 0 {
 		fmt.Fprintln(w, "Most recent lost writes:")
 		for _, e := range lost {
@@ -61,7 +61,7 @@ func writeList(w io.Writer, what string, items []string) {
 	}
 }
 
-func verdict(p *recoverypb.Preview) string {
+func lossSummary(p *recoverypb.Preview) string {
 	switch {
 	case p.GetComplete():
 		return "No acknowledged write is lost."
@@ -98,7 +98,7 @@ func nameOf(r *recoverypb.NodeReport) string {
 // outcome summarizes a recovery's effect on the cluster, without the details that vary between
 // surveys of the nodes.
 func outcome(p *recoverypb.Preview) []string {
-	lines := []string{verdict(p), p.GetRefusal()}
+	lines := []string{lossSummary(p), p.GetRefusal()}
 	for _, r := range p.GetNodes() {
 		lines = append(lines, fmt.Sprint(r.GetNode().GetId(), r.GetAdded(), r.GetRemoval() != "", r.GetDoubt() != ""))
 	}

@@ -54,8 +54,8 @@ func (s *settings) apply(c *clusterpb.ClusterSpec) {
 	}
 }
 
-// settingsByDefault sets the defaults that help shows for a new cluster.
-func settingsByDefault(fs *pflag.FlagSet) {
+// setHelpDefaults sets the defaults that help shows for a new cluster.
+func setHelpDefaults(fs *pflag.FlagSet) {
 	for name, text := range map[string]string{"cert-expiry": "2160h", "dead-manager-timeout": "10m", "dispatcher-heartbeat": "1s", "task-history-limit": "5"} {
 		flags.Default(fs.Lookup(name), text)
 	}

@@ -45,7 +45,7 @@ func runUnlockKey(ctx context.Context, env *command.Env, opts unlockKeyOptions) 
 	r, err := cluster.GetUnlockKey(ctx, &controlpb.GetUnlockKeyRequest{Confirm: opts.rotate || !opts.quiet})
 	switch {
 	case err != nil && opts.rotate:
-		return keyNotShown(err)
+		return keyNotShownError(err)
 	case err != nil:
 		return err
 	case r.GetKey() == "":
@@ -67,7 +67,7 @@ func confirmAutolock(ctx context.Context, env *command.Env) error {
 	}
 	r, err := controlpb.NewClusterServiceClient(conn).GetUnlockKey(ctx, &controlpb.GetUnlockKeyRequest{Confirm: true})
 	if err != nil {
-		return keyNotShown(err)
+		return keyNotShownError(err)
 	}
 	if r.GetKey() != "" {
 		fmt.Fprintln(env.Out)
@@ -76,7 +76,7 @@ func confirmAutolock(ctx context.Context, env *command.Env) error {
 	return nil
 }
 
-func keyNotShown(err error) error {
+func keyNotShownError(err error) error {
 	return fmt.Errorf(`the unlock key has changed but cannot be shown: run "muster swarm unlock-key" before you restart a manager: %w`, err)
 }
 

@@ -33,7 +33,7 @@ func newDiskUsageCommand(env *command.Env) *cobra.Command {
 		if err := table.Check(format); err != nil {
 			return err
 		}
-		items, err := list(cmd.Context(), env, onDisk)
+		items, err := list(cmd.Context(), env, diskKinds)
 		if err != nil {
 			return err
 		}
@@ -42,7 +42,7 @@ func newDiskUsageCommand(env *command.Env) *cobra.Command {
 	return cmd
 }
 
-var onDisk = []systempb.Kind{images, containers, volumes, logs}
+var diskKinds = []systempb.Kind{images, containers, volumes, logs}
 
 var summaryTable = render.Table{
 	{Field: "Type", Header: "TYPE"},
@@ -53,7 +53,7 @@ var summaryTable = render.Table{
 }
 
 func summaryRows(items []*systempb.Item) (rows []render.Row) {
-	for _, kind := range onDisk {
+	for _, kind := range diskKinds {
 		var total, active, size, unused int64
 		for _, i := range items {
 			if i.GetKind() != kind {

@@ -58,9 +58,9 @@ func runInfo(ctx context.Context, env *command.Env, format string) error {
 	}
 	i := info{
 		ServerVersion: s.GetVersion(), Swarm: docker.SwarmOf(s),
-		State:  word(s.GetState().String(), "STATE_"),
+		State:  enumName(s.GetState().String(), "STATE_"),
 		Error:  s.GetErr(),
-		NodeID: s.GetNodeId(), ClusterID: s.GetClusterId(), Role: word(s.GetRole().String(), "NODE_ROLE_"),
+		NodeID: s.GetNodeId(), ClusterID: s.GetClusterId(), Role: enumName(s.GetRole().String(), "NODE_ROLE_"),
 		NodeAddr: s.GetNodeAddr(), Managers: s.GetManagers(),
 		Version: s.GetVersion(), ContainerdVersion: s.GetContainerdVersion(), ContainerdPID: s.GetContainerdPid(),
 		DataPathEncrypted: s.GetDataPathEncrypted(),
@@ -97,8 +97,8 @@ func (i info) write(w io.Writer) {
 	line("containerd PID", i.ContainerdPID)
 }
 
-// word returns the user-facing name of an enum value.
-func word(s, prefix string) string {
+// enumName returns the user-facing name of an enum value.
+func enumName(s, prefix string) string {
 	if s = strings.TrimPrefix(s, prefix); s == "UNSPECIFIED" {
 		return ""
 	}

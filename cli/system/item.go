@@ -36,6 +36,6 @@ func list(ctx context.Context, env *command.Env, kinds []systempb.Kind) ([]*syst
 	return items, err
 }
 
-func kindOf(i *systempb.Item) string { return word(i.GetKind().String(), "KIND_") }
+func kindOf(i *systempb.Item) string { return enumName(i.GetKind().String(), "KIND_") }
 
 func nameOf(i *systempb.Item) string { return cmp.Or(strings.Join(i.GetNames(), ", "), i.GetId()) }

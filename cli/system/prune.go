@@ -61,7 +61,7 @@ func runPrune(ctx context.Context, env *command.Env, o pruneOptions) error {
 	if err != nil {
 		return err
 	}
-	chosen := choose(items, func(i *systempb.Item) bool {
+	chosen := selectPrunable(items, func(i *systempb.Item) bool {
 		return i.GetUnused() && fits(i.GetLabels(), i.GetCreatedAt().AsTime()) && (o.all || !tagged(i))
 	})
 	var lines []string
@@ -105,9 +105,9 @@ func tagged(i *systempb.Item) bool {
 	return i.GetKind() == images && slices.ContainsFunc(i.GetNames(), image.HasTag)
 }
 
-// choose merges the copies of an object on several nodes into one item. It returns the items that
+// selectPrunable merges the copies of an object on several nodes into one item. It returns the items that
 // may be removed on all their nodes.
-func choose(items []*systempb.Item, mayGo func(*systempb.Item) bool) (chosen []*systempb.Item) {
+func selectPrunable(items []*systempb.Item, prunable func(*systempb.Item) bool) (chosen []*systempb.Item) {
 	merged := make(map[string]*systempb.Item)
 	for _, i := range items {
 		key := kindOf(i) + " " + i.GetId()
@@ -118,7 +118,7 @@ func choose(items []*systempb.Item, mayGo func(*systempb.Item) bool) (chosen []*
 		}
 		m.Names = slices.Compact(slices.Sorted(slices.Values(slices.Concat(m.GetNames(), i.GetNames()))))
 		m.SizeBytes += i.GetSizeBytes()
-		m.Unused = m.GetUnused() && mayGo(i)
+		m.Unused = m.GetUnused() && prunable(i)
 	}
 	return slices.DeleteFunc(chosen, func(m *systempb.Item) bool { return !m.GetUnused() })
 }

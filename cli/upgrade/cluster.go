@@ -55,8 +55,8 @@ func (c *cluster) checkManagers(ctx context.Context) (*quorumpb.GetHealthRespons
 	return h, err
 }
 
-// checkWell returns an error that describes why a node is not ready.
-func checkWell(n *clusterpb.Node) error {
+// checkReady returns an error that describes why a node is not ready.
+func checkReady(n *clusterpb.Node) error {
 	if lifecycle.Well(n) {
 		return nil
 	}

@@ -18,8 +18,8 @@ import (
 
 const (
 	pollInterval = 500 * time.Millisecond
-	// quietWait is the delay before a step reports the reason for its wait.
-	quietWait = 10 * time.Second
+	// progressDelay is the delay before a step reports the reason for its wait.
+	progressDelay = 10 * time.Second
 )
 
 // upgradeNode takes one node through all steps. Each step is idempotent.
@@ -59,7 +59,7 @@ func (u *upgrader) upgradeNode(ctx context.Context, n *clusterpb.Node) error {
 }
 
 func (u *upgrader) drain(ctx context.Context, n *clusterpb.Node) error {
-	u.say(n, "draining")
+	u.printStatus(n, "draining")
 	if err := u.editNode(ctx, n.GetId(), markDrained); err != nil {
 		return err
 	}
@@ -89,11 +89,11 @@ func (u *upgrader) restart(ctx context.Context, s step) error {
 			return err
 		}
 	}
-	if s.byHand {
-		u.say(n, fmt.Sprintf(`its daemon is too old to restart itself: install version %s there and run "systemctl restart muster" now`, u.version))
+	if s.manualRestart {
+		u.printStatus(n, fmt.Sprintf(`its daemon is too old to restart itself: install version %s there and run "systemctl restart muster" now`, u.version))
 		return nil
 	}
-	u.say(n, "restarting")
+	u.printStatus(n, "restarting")
 	return u.await(ctx, n, func(ctx context.Context) error {
 		_, err := u.programs.RestartDaemon(call.To(ctx, n.GetId()), &upgradepb.RestartDaemonRequest{Version: u.version})
 		return err
@@ -123,7 +123,7 @@ func (u *upgrader) checkUpgraded(ctx context.Context, id string) (instance strin
 	if err != nil {
 		return "", err
 	}
-	if err := checkWell(n); err != nil {
+	if err := checkReady(n); err != nil {
 		return "", err
 	}
 	if v := n.GetDescription().GetVersion(); v != u.version {
@@ -140,7 +140,7 @@ func (u *upgrader) checkUpgraded(ctx context.Context, id string) (instance strin
 func (u *upgrader) await(ctx context.Context, n *clusterpb.Node, check func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, u.timeout)
 	defer cancel()
-	why, told, spoke := "no response", "", time.Now()
+	why, reported, reportedAt := "no response", "", time.Now()
 	for {
 		err := check(ctx)
 		if err == nil {
@@ -149,9 +149,9 @@ func (u *upgrader) await(ctx context.Context, n *clusterpb.Node, check func(cont
 		if ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) {
 			why = command.Text(err)
 		}
-		if why != told && time.Since(spoke) >= quietWait {
-			u.say(n, "waiting: "+why)
-			told, spoke = why, time.Now()
+		if why != reported && time.Since(reportedAt) >= progressDelay {
+			u.printStatus(n, "waiting: "+why)
+			reported, reportedAt = why, time.Now()
 		}
 		select {
 		case <-ctx.Done():
@@ -161,6 +161,6 @@ func (u *upgrader) await(ctx context.Context, n *clusterpb.Node, check func(cont
 	}
 }
 
-func (u *upgrader) say(n *clusterpb.Node, text string) {
+func (u *upgrader) printStatus(n *clusterpb.Node, text string) {
 	fmt.Fprintln(u.env.Err, command.Printable(lifecycle.NodeName(n)+": "+text))
 }

@@ -21,8 +21,8 @@ import (
 // parallelChecks is how many nodes are checked concurrently.
 const parallelChecks = 16
 
-// inOrder sorts nodes in upgrade order: a partly upgraded node, workers, followers, the leader.
-func inOrder(a, b *controlpb.NodeView) int {
+// compareUpgradeOrder sorts nodes in upgrade order: a partly upgraded node, workers, followers, the leader.
+func compareUpgradeOrder(a, b *controlpb.NodeView) int {
 	rank := func(v *controlpb.NodeView) int {
 		n := v.GetNode()
 		return slices.Index([]bool{drainedByUpgrade(n), n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER, !v.GetLeader(), true}, true)
@@ -36,14 +36,14 @@ type step struct {
 	drain, restart bool
 	// noDrain is the reason why a requested drain is skipped.
 	noDrain string
-	// byHand is set if the daemon is too old to restart on request.
-	byHand bool
+	// manualRestart is set if the daemon is too old to restart on request.
+	manualRestart bool
 }
 
 // String describes the step in the plan.
 func (s step) String() string {
 	action := "restart"
-	if s.byHand {
+	if s.manualRestart {
 		action = "wait for a manual restart"
 	}
 	switch {
@@ -63,7 +63,7 @@ func (s step) String() string {
 func (u *upgrader) plan(ctx context.Context, n *clusterpb.Node) (step, error) {
 	s := step{node: n, restart: n.GetDescription().GetVersion() != u.version}
 	// Another version may fix an unhealthy node, so such a node only has to be reachable.
-	if err := checkWell(n); err != nil && (!s.restart || lifecycle.Down(n)) {
+	if err := checkReady(n); err != nil && (!s.restart || lifecycle.Down(n)) {
 		return s, err
 	}
 	if !s.restart {
@@ -72,7 +72,7 @@ func (u *upgrader) plan(ctx context.Context, n *clusterpb.Node) (step, error) {
 	p, err := u.programs.GetProgram(call.To(ctx, n.GetId()), &upgradepb.GetProgramRequest{})
 	switch {
 	case call.IsUnknownMethod(err):
-		s.byHand = true
+		s.manualRestart = true
 	case err != nil:
 		return s, err
 	case p.GetInstalled() == nil:

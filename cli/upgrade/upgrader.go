@@ -95,7 +95,7 @@ func (u *upgrader) checkCluster(ctx context.Context) (newFormat bool, err error)
 // selected lists the nodes to upgrade, in upgrade order.
 func (u *upgrader) selected(ctx context.Context) ([]*controlpb.NodeView, error) {
 	views, err := client.ListNodes(ctx, u.nodes)
-	slices.SortStableFunc(views, inOrder)
+	slices.SortStableFunc(views, compareUpgradeOrder)
 	return slices.DeleteFunc(views, func(v *controlpb.NodeView) bool {
 		return len(u.named) > 0 && !slices.Contains(u.named, v.GetNode().GetId())
 	}), err

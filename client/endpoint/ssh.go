@@ -57,9 +57,9 @@ func DialSSH(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	var said lastWords
+	var stderr tailBuffer
 	cmd := exec.CommandContext(context.WithoutCancel(ctx), "ssh", args...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = theirs, theirs, &said
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = theirs, theirs, &stderr
 	cmd.WaitDelay = sshGrace // a ControlMaster may keep stderr open
 	err = cmd.Start()
 	theirs.Close()
@@ -79,7 +79,7 @@ func DialSSH(ctx context.Context, addr string) (net.Conn, error) {
 	case err == nil:
 		return nil, errors.New("the remote shell writes to standard output when it starts: silence its start-up files")
 	}
-	return nil, fmt.Errorf("ssh exited: %s: %s", cmd.ProcessState, strings.TrimSpace(string(said)))
+	return nil, fmt.Errorf("ssh exited: %s: %s", cmd.ProcessState, strings.TrimSpace(string(stderr)))
 }
 
 // socketPair is used instead of pipes because gRPC needs a connection with deadlines.
@@ -118,10 +118,10 @@ func (c *sshConn) Close() error {
 	return err
 }
 
-// lastWords keeps the last KiB that is written to it.
-type lastWords []byte
+// tailBuffer keeps the last KiB that is written to it.
+type tailBuffer []byte
 
-func (w *lastWords) Write(p []byte) (int, error) {
+func (w *tailBuffer) Write(p []byte) (int, error) {
 	*w = append(*w, p...)
 	*w = (*w)[max(len(*w)-1<<10, 0):]
 	return len(p), nil

@@ -30,9 +30,9 @@ func Images(now func() time.Time) []Filter[*controlpb.LocalImage] {
 	}
 }
 
-// bounds returns a predicate on an image's build time for the filters before, since and until. All
+// timeFilter returns a predicate on an image's build time for the filters before, since and until. All
 // values of a key must match, as in Docker. An image without a build time counts as the oldest.
-func bounds(f Values, all []*controlpb.LocalImage, now time.Time) (within func(*controlpb.LocalImage) bool, err error) {
+func timeFilter(f Values, all []*controlpb.LocalImage, now time.Time) (within func(*controlpb.LocalImage) bool, err error) {
 	before, err := Until(f, now)
 	if err != nil {
 		return nil, err
@@ -69,7 +69,7 @@ func SelectImages(list func() ([]*controlpb.LocalImage, error), args []string, f
 	if err != nil {
 		return nil, fmt.Errorf("list images: %w", err)
 	}
-	within, err := bounds(f, all, now)
+	within, err := timeFilter(f, all, now)
 	if err != nil {
 		return nil, err
 	}

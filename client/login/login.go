@@ -25,8 +25,8 @@ import (
 const (
 	// helperTimeout limits a credential helper, which may query a keychain.
 	helperTimeout = 30 * time.Second
-	// maxAnswer limits how much of a helper's output is read, and maxReason how much of it is shown.
-	maxAnswer = 1 << 20
+	// maxOutput limits how much of a helper's output is read, and maxReason how much of it is shown.
+	maxOutput = 1 << 20
 	maxReason = 200
 )
 
@@ -114,7 +114,7 @@ func (c config) find(ctx context.Context, host string) (*auth, error) {
 		key = credential.HubAddress
 	}
 	if helper := cmp.Or(c.CredHelpers[host], c.CredsStore); helper != "" {
-		return ask(ctx, helper, key)
+		return queryHelper(ctx, helper, key)
 	}
 	for name, a := range c.Auths {
 		if name == key || credential.Host(name) == host {
@@ -133,8 +133,8 @@ func (e *helperError) Error() string {
 	return fmt.Sprintf("docker-credential-%s: get credentials for %s: %s", e.helper, e.key, e.reason)
 }
 
-// ask runs "docker-credential-HELPER get", which reads the key and prints JSON.
-func ask(ctx context.Context, helper, key string) (*auth, error) {
+// queryHelper runs "docker-credential-HELPER get", which reads the key and prints JSON.
+func queryHelper(ctx context.Context, helper, key string) (*auth, error) {
 	out, err := run(ctx, helper, key)
 	if err != nil && strings.Contains(out, "credentials not found") { // the helpers' protocol
 		return nil, nil //nolint:nilnil // no login, as documented
@@ -167,7 +167,7 @@ func run(ctx context.Context, helper, key string) (string, error) {
 	cmd := exec.CommandContext(ctx, "docker-credential-"+helper, "get")
 	cmd.Stdin = strings.NewReader(key)
 	cmd.WaitDelay = time.Second
-	out := &bounded{left: maxAnswer}
+	out := &limitedBuffer{left: maxOutput}
 	cmd.Stdout = out
 	err := cmd.Run()
 	if errors.Is(err, exec.ErrWaitDelay) { // the helper succeeded, but a child is still running
@@ -179,13 +179,13 @@ func run(ctx context.Context, helper, key string) (string, error) {
 	return out.String(), err
 }
 
-// bounded keeps the first bytes written to it and discards the rest.
-type bounded struct {
+// limitedBuffer keeps the first bytes written to it and discards the rest.
+type limitedBuffer struct {
 	bytes.Buffer
 	left int
 }
 
-func (b *bounded) Write(p []byte) (int, error) {
+func (b *limitedBuffer) Write(p []byte) (int, error) {
 	n, _ := b.Buffer.Write(p[:min(len(p), b.left)]) // never fails
 	b.left -= n
 	return len(p), nil

@@ -21,12 +21,12 @@ func NewCommand(version string) *cobra.Command {
 	var validate bool
 	cmd := &cobra.Command{
 		Use:   "daemon [OPTIONS]",
-		Short: "Run this machine as a node",
-		Long: `Run this machine as a node: containerd and, once it is part of a cluster, the worker, the data plane and, if its role says so, the manager.
+		Short: "Run the node daemon",
+		Long: `Run the node daemon and its containerd. Once the node is part of a cluster, the daemon also runs the worker, the data plane and, on a manager node, the manager.
 
 Every option can also be set in the environment (MUSTER_STATE_DIR for --state-dir) or in the configuration file (state-dir: DIR). Options take precedence over the environment, and the environment over the file.
 
-SIGTERM stops the daemon. Containers keep running, and the next daemon takes them over.`,
+SIGTERM stops the daemon. Containers keep running, and the next daemon adopts them.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			// The client's --host flag does not apply to the daemon.
@@ -50,7 +50,7 @@ SIGTERM stops the daemon. Containers keep running, and the next daemon takes the
 				return nil
 			}
 			if os.Geteuid() != 0 {
-				return fmt.Errorf("the daemon needs root: it makes namespaces, mounts and network devices: %w", errdefs.ErrPermissionDenied)
+				return fmt.Errorf("the daemon must run as root: it creates namespaces, mounts and network devices: %w", errdefs.ErrPermissionDenied)
 			}
 			return program.Run(cmd.Context(), func(ctx context.Context, installed program.Installed) error {
 				return Run(ctx, cfg, version, installed)
@@ -59,7 +59,7 @@ SIGTERM stops the daemon. Containers keep running, and the next daemon takes the
 	}
 	cfg.AddFlags(cmd.Flags())
 	AddFileFlag(cmd.Flags())
-	cmd.Flags().BoolVar(&validate, program.ValidateFlag, false, "check the configuration and exit")
+	cmd.Flags().BoolVar(&validate, program.ValidateFlag, false, "validate the configuration and exit")
 	return cmd
 }
 
@@ -93,7 +93,7 @@ func NewResolverCommand() *cobra.Command {
 	var cfg Config
 	cmd := &cobra.Command{
 		Use:    ResolverCommand,
-		Short:  "Answer what this node's tasks look up (run by the daemon)",
+		Short:  "Serve DNS for this node's tasks (run by the daemon)",
 		Hidden: true,
 		Args:   cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -113,7 +113,7 @@ func NewWireguardCommand() *cobra.Command {
 	var cfg Config
 	cmd := &cobra.Command{
 		Use:    WireguardCommand,
-		Short:  "Encrypt what this node sends others, where the kernel has no WireGuard (run by the daemon)",
+		Short:  "Run userspace WireGuard if the kernel has no WireGuard support (run by the daemon)",
 		Hidden: true,
 		Args:   cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -75,17 +75,17 @@ const DefaultConfigFile = "/etc/muster/daemon.yaml"
 
 // AddFlags declares the daemon's flags.
 func (c *Config) AddFlags(set *pflag.FlagSet) {
-	set.StringVar(&c.StateDir, "state-dir", "/var/lib/muster", "directory for what must survive a reboot")
+	set.StringVar(&c.StateDir, "state-dir", "/var/lib/muster", "directory for persistent state")
 	set.StringVar(&c.RunDir, "run-dir", "/run/muster", "directory for sockets and pipes")
-	set.StringVar(&c.Name, "name", "", "name of this node (default the host's name)")
-	set.StringVar(&c.Containerd, "containerd", "", "socket of a containerd to use instead of the one that muster brings")
-	set.StringVar(&c.BinDir, "bin-dir", "", "directory with containerd, its shim and runc (default beside muster, ../lib/muster, then PATH)")
-	set.StringVar(&c.CgroupParent, "cgroup-parent", "/muster", "cgroup to put containers under")
+	set.StringVar(&c.Name, "name", "", "name of this node (default the hostname)")
+	set.StringVar(&c.Containerd, "containerd", "", "socket of an external containerd to use instead of the bundled one")
+	set.StringVar(&c.BinDir, "bin-dir", "", "directory with containerd, its shim and runc (default next to muster, ../lib/muster, then PATH)")
+	set.StringVar(&c.CgroupParent, "cgroup-parent", "/muster", "parent cgroup for all containers")
 	set.StringVar(&c.HostsDir, "registry-dir", "/etc/muster/certs.d", "directory with registry settings, REGISTRY/hosts.toml")
-	set.Uint16Var(&c.GossipPort, "gossip-port", 7946, "membership port, TCP and UDP")
+	set.Uint16Var(&c.GossipPort, "gossip-port", 7946, "gossip port, TCP and UDP")
 	set.StringVar(&c.Metrics.Addr, "metrics-addr", "", "serve /metrics for Prometheus over HTTPS at `[ip]:port`")
-	set.StringVar(&c.Metrics.TokenFile, "metrics-token-file", "", "`file` with the bearer token that admits to /metrics")
-	set.StringVar(&c.Metrics.ClientCA, "metrics-client-ca", "", "PEM `file` with the CAs whose client certificates admit to /metrics")
+	set.StringVar(&c.Metrics.TokenFile, "metrics-token-file", "", "`file` with the bearer token for /metrics")
+	set.StringVar(&c.Metrics.ClientCA, "metrics-client-ca", "", "PEM `file` with the CAs that verify client certificates for /metrics")
 	c.Dashboard.addFlags(set)
 	c.Docker.addFlags(set)
 	set.StringVar(&c.LogLevel, "log-level", "info", "log level: debug, info, warn or error")
@@ -100,7 +100,7 @@ func (c *Config) AddFlags(set *pflag.FlagSet) {
 	set.StringVar(&c.PluginDir, "plugin-dir", "/run/docker/plugins", "`directory` with the sockets of secret drivers")
 	set.StringArrayVar(&c.CDIDirs, "cdi-spec-dir", []string{"/etc/cdi", "/var/run/cdi"}, "`directory` with CDI specs of devices such as GPUs (repeatable)")
 	set.StringArrayVar(&c.GenericResources, "node-generic-resource", nil,
-		"what tasks can reserve on this node, such as gpu=2, or gpu=NAME for each one: `kind=value` (repeatable)")
+		"generic resource that tasks can reserve, such as gpu=2, or gpu=NAME per unit: `kind=value` (repeatable)")
 }
 
 // fileFlag names the configuration file.
@@ -122,7 +122,7 @@ func Fill(set *pflag.FlagSet, getenv func(string) string) error {
 	}
 	for name := range settings {
 		if !isSetting(set.Lookup(name)) {
-			return fmt.Errorf("configuration file %s: unknown setting %q: the settings are named as the flags of \"muster daemon\": %w", file, name, errdefs.ErrInvalidArgument)
+			return fmt.Errorf("configuration file %s: unknown setting %q: settings have the same names as the flags of \"muster daemon\": %w", file, name, errdefs.ErrInvalidArgument)
 		}
 	}
 	var errs []error
@@ -232,7 +232,7 @@ const (
 func (c *Config) Complete() (err error) {
 	if c.Name == "" {
 		if c.Name, err = os.Hostname(); err != nil {
-			return fmt.Errorf("find the host's name: %w", err)
+			return fmt.Errorf("get the hostname: %w", err)
 		}
 	}
 	if !hostname.MatchString(c.Name) {

@@ -77,7 +77,7 @@ func TestBadConfig(t *testing.T) {
 		"no state dir":     {[]string{"--state-dir", ""}, nil, "", "--state-dir is empty"},
 		"no run dir":       {nil, nil, "run-dir: ''", "--run-dir is empty"},
 		"no gossip port":   {[]string{"--gossip-port", "0"}, nil, "", "--gossip-port 0: use 1 to 65535"},
-		"a resource twice": {[]string{"--node-generic-resource", "gpu=1", "--node-generic-resource", "gpu=2"}, nil, "", "gpu is there already"},
+		"a resource twice": {[]string{"--node-generic-resource", "gpu=1", "--node-generic-resource", "gpu=2"}, nil, "", "gpu is already defined"},
 		"label's name":     {[]string{"--label", "=x"}, nil, "", `--label "=x"`},
 		"nested":           {nil, nil, "label: {zone: a}", `"label": use a value or a list`},
 		"list of lists":    {nil, nil, "label: [[a=1]]", `"label": use a value or a list`},

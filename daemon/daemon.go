@@ -45,11 +45,11 @@ func Run(ctx context.Context, cfg Config, version string, installed program.Inst
 		return err
 	}
 	defer func() { err = errors.Join(err, dockerSock.Close()) }()
-	log.InfoContext(ctx, "muster starts", "version", version, "state", cfg.StateDir, "pid", os.Getpid())
+	log.InfoContext(ctx, "starting muster", "version", version, "state", cfg.StateDir, "pid", os.Getpid())
 	// The daemon accepts commands from here on. NOTIFY_SOCKET is unset, or runc would pass it to
 	// containers.
 	if _, err := systemd.SdNotify(true, systemd.SdNotifyReady); err != nil {
-		log.WarnContext(ctx, "cannot tell systemd that the daemon is ready", "err", err)
+		log.WarnContext(ctx, "cannot notify systemd that the daemon is ready", "err", err)
 	}
 	return runParts(ctx, cfg, version, installed, sock, dockerSock, log)
 }
@@ -109,7 +109,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 	g.Go(func() error { return engine.Run(ctx) })
 	g.Go(func() error { return n.Run(ctx) })
 	err = g.Wait()
-	log.Info("muster stops", "err", err)
+	log.Info("stopping muster", "err", err)
 	return err
 }
 

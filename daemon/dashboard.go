@@ -39,7 +39,7 @@ func (c *DashboardConfig) address() (addr netip.AddrPort, err error) {
 		return addr, nil
 	}
 	if c.Addr == "" || (c.CertFile == "") != (c.KeyFile == "") {
-		return addr, fmt.Errorf("--dashboard-cert and --dashboard-key need each other and --dashboard-addr: %w", errdefs.ErrInvalidArgument)
+		return addr, fmt.Errorf("--dashboard-cert and --dashboard-key must be used together and require --dashboard-addr: %w", errdefs.ErrInvalidArgument)
 	}
 	return listenAddress("--dashboard-addr", c.Addr, 2378)
 }

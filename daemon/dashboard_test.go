@@ -12,8 +12,8 @@ func TestDashboardAddress(t *testing.T) {
 		{Addr: "2378"}:                "use [IP]:PORT",
 		{Addr: ":0"}:                  "use [IP]:PORT",
 		{Addr: "example.org:1"}:       "use [IP]:PORT",
-		{Addr: ":1", CertFile: "c"}:   "need each other",
-		{CertFile: "c", KeyFile: "k"}: "need each other",
+		{Addr: ":1", CertFile: "c"}:   "must be used together",
+		{CertFile: "c", KeyFile: "k"}: "must be used together",
 	} {
 		addr, err := config.address()
 		got := addr.String()

@@ -25,11 +25,11 @@ type DockerConfig struct {
 }
 
 func (c *DockerConfig) addFlags(set *pflag.FlagSet) {
-	set.StringVar(&c.Link, "docker-socket", "", "also offer the socket of Docker's API at this `path`, such as /var/run/docker.sock")
-	set.StringVar(&c.Addr, "docker-addr", "", "serve Docker's API with mutual TLS on this `address`, [IP]:PORT")
+	set.StringVar(&c.Link, "docker-socket", "", "also expose the Docker API socket at this `path`, such as /var/run/docker.sock")
+	set.StringVar(&c.Addr, "docker-addr", "", "serve the Docker API with mutual TLS on this `address`, [IP]:PORT")
 	set.StringVar(&c.TLS.CertFile, "docker-cert", "", "PEM `file` with the certificate of --docker-addr")
 	set.StringVar(&c.TLS.KeyFile, "docker-key", "", "PEM `file` with the key of --docker-cert")
-	set.StringVar(&c.TLS.ClientCA, "docker-client-ca", "", "PEM `file` with the CAs whose client certificates have root's rights at --docker-addr")
+	set.StringVar(&c.TLS.ClientCA, "docker-client-ca", "", "PEM `file` with the CAs whose client certificates grant root access on --docker-addr")
 }
 
 // address validates the flags. The returned address is invalid if TCP is disabled.
@@ -38,8 +38,8 @@ func (c *DockerConfig) address() (addr netip.AddrPort, err error) {
 		return addr, nil
 	}
 	if c.Addr == "" || c.TLS.CertFile == "" || c.TLS.KeyFile == "" {
-		return addr, fmt.Errorf("--docker-addr, --docker-cert and --docker-key need each other, and --docker-client-ca needs them: "+
-			"Docker's API is served over TCP only with mutual TLS: %w", errdefs.ErrInvalidArgument)
+		return addr, fmt.Errorf("--docker-addr, --docker-cert and --docker-key must be used together, and --docker-client-ca requires them: "+
+			"the Docker API is served over TCP only with mutual TLS: %w", errdefs.ErrInvalidArgument)
 	}
 	if addr, err = listenAddress("--docker-addr", c.Addr, 2376); err != nil {
 		return addr, err

@@ -30,7 +30,7 @@ func listenDocker(ctx context.Context, cfg Config, log *slog.Logger) (*socket, e
 		err = errors.Join(s.resume(ctx, held), held.Close())
 	}
 	if err != nil {
-		log.DebugContext(ctx, "no socket of an earlier daemon to take over", "socket", s.path, "err", err)
+		log.DebugContext(ctx, "no socket inherited from a previous daemon", "socket", s.path, "err", err)
 		if err := s.open(); err != nil {
 			return nil, err
 		}
@@ -47,13 +47,13 @@ func listenDocker(ctx context.Context, cfg Config, log *slog.Logger) (*socket, e
 func (s *socket) resume(ctx context.Context, held *os.File) error {
 	name, _ := unix.Getsockname(int(held.Fd())) // nil if it is not a socket
 	if addr, ok := name.(*unix.SockaddrUnix); !ok || addr.Name != s.path {
-		return errors.New("the file that was kept is not this socket")
+		return errors.New("the inherited file descriptor is not this socket")
 	}
 	if err := os.Rename(s.parked, s.path); err != nil && !errors.Is(err, fs.ErrNotExist) { // not parked after a crash
 		return err
 	}
 	if dead(ctx, s.path) {
-		return errors.New("the socket that was kept has been removed since")
+		return errors.New("the inherited socket has been removed")
 	}
 	made, err := os.Stat(s.path)
 	if err != nil {
@@ -90,9 +90,9 @@ func linkSocket(ctx context.Context, path, link string) error {
 	case stands(path, there):
 		return nil
 	case there.Mode().Type() != fs.ModeSocket:
-		return fmt.Errorf("it exists and is no socket: remove it, or choose another path: %w", errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("it exists and is not a socket: remove it, or choose another path: %w", errdefs.ErrFailedPrecondition)
 	case !dead(ctx, link):
-		return fmt.Errorf(`another daemon listens there: stop it ("systemctl disable --now docker.socket docker"), or choose another path: %w`,
+		return fmt.Errorf(`another daemon is listening on it: stop it ("systemctl disable --now docker.socket docker"), or choose another path: %w`,
 			errdefs.ErrFailedPrecondition)
 	}
 	if err := os.Remove(link); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -29,7 +29,7 @@ func lock(f *os.File) error {
 // any file in it may be removed. It returns ErrFailedPrecondition if another daemon holds the lock.
 func hold(kind, dir string, mode os.FileMode) (*os.File, error) {
 	if err := os.MkdirAll(dir, mode); err != nil {
-		return nil, fmt.Errorf("make %s directory: %w", kind, err)
+		return nil, fmt.Errorf("create %s directory: %w", kind, err)
 	}
 	f, err := os.Open(dir)
 	if err != nil {
@@ -45,7 +45,7 @@ func hold(kind, dir string, mode os.FileMode) (*os.File, error) {
 		if len(holder) == 0 {
 			holder = []byte("unknown")
 		}
-		return nil, fmt.Errorf("the %s directory %s is in use by another daemon (process %s): stop it, or give this one another --%s-dir: %w",
+		return nil, fmt.Errorf("the %s directory %s is in use by another daemon (process %s): stop it, or use a different --%s-dir: %w",
 			kind, dir, holder, kind, errdefs.ErrFailedPrecondition)
 	}
 	if err := os.WriteFile(note, fmt.Append(nil, os.Getpid()), 0o600); err != nil {

@@ -125,7 +125,7 @@ func (r *runtime) release(ctx context.Context, x *containerd.Executor, logs *log
 func (r *runtime) volumeStore() (*volumes.Store, error) {
 	dir := filepath.Join(r.cfg.StateDir, "volumes")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make directory of volumes: %w", err)
+		return nil, fmt.Errorf("create volume directory: %w", err)
 	}
 	store := volumes.New(dir)
 	store.Fetch = r.fetch

@@ -21,7 +21,7 @@ func binDir(cfg Config) (string, error) {
 	if path := findProgram(places, "containerd"); path != "" {
 		return filepath.Dir(path), nil
 	}
-	return "", fmt.Errorf("containerd is neither in %s nor in %s nor in PATH: run \"make build\", name its directory with --bin-dir, or a running one with --containerd: %w",
+	return "", fmt.Errorf("containerd was not found in %s, %s or PATH: run \"make build\", specify its directory with --bin-dir, or use a running containerd with --containerd: %w",
 		places[0], places[1], errdefs.ErrNotFound)
 }
 
@@ -47,7 +47,7 @@ func initProgram(cfg Config) (string, error) {
 func programDirs() ([]string, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("find this program: %w", err)
+		return nil, fmt.Errorf("locate the muster binary: %w", err)
 	}
 	beside := filepath.Dir(self)
 	return []string{beside, filepath.Join(beside, "..", "lib", "muster")}, nil

@@ -44,7 +44,7 @@ func resolverSocket(cfg Config) string { return filepath.Join(cfg.RunDir, "resol
 func newResolver(cfg Config, succeed func(ctx context.Context, pid int) error, log *slog.Logger) (*supervise.Child, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("find this program: %w", err)
+		return nil, fmt.Errorf("locate the muster binary: %w", err)
 	}
 	socket := resolverSocket(cfg)
 	return supervise.New(supervise.Config{

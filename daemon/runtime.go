@@ -91,7 +91,7 @@ func newRuntime(cfg Config, sock, dockerSock *socket, peers images.Fetcher, fetc
 func newLogger(cfg Config, holds func() (*os.File, error), log *slog.Logger) (*supervise.Child, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("find this program: %w", err)
+		return nil, fmt.Errorf("locate the muster binary: %w", err)
 	}
 	return supervise.New(supervise.Config{
 		Name:  "logger",

@@ -27,11 +27,11 @@ func untilStop(ctx context.Context, n *node.Node, log *slog.Logger) (_ context.C
 		if !machineStops(running) {
 			return
 		}
-		log.InfoContext(running, "the machine shuts down: tasks move to other nodes", "limit", evacuationLimit)
+		log.InfoContext(running, "the host is shutting down: moving tasks to other nodes", "limit", evacuationLimit)
 		limit, cancel := context.WithTimeout(running, evacuationLimit)
 		defer cancel()
 		if err := n.Evacuate(limit); err != nil {
-			log.WarnContext(running, "the machine shuts down with tasks on it", "err", err)
+			log.WarnContext(running, "the host is shutting down with tasks still running", "err", err)
 		}
 	})
 	return running, func() { watch(); end() }

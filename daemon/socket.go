@@ -60,13 +60,13 @@ func (s *socket) open() error {
 	}
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: s.path, Net: "unix"})
 	if err != nil {
-		return fmt.Errorf("listen for the client: %w", err)
+		return fmt.Errorf("listen on the client socket: %w", err)
 	}
 	l.SetUnlinkOnClose(false) // the path may belong to another socket by then
 	err = os.Chmod(s.path, 0o600)
 	made, errStat := os.Stat(s.path)
 	if err := errors.Join(err, errStat); err != nil {
-		return errors.Join(fmt.Errorf("protect the socket: %w", err), l.Close())
+		return errors.Join(fmt.Errorf("set socket permissions: %w", err), l.Close())
 	}
 	if s.l != nil {
 		_ = s.l.Close()
@@ -109,9 +109,9 @@ func (s *socket) look() error {
 	s.lost = s.again()
 	switch {
 	case s.lost == nil:
-		s.log.Warn("the run directory was emptied: the daemon listens anew", "socket", s.path)
+		s.log.Warn("the run directory was emptied: recreated the socket", "socket", s.path)
 	case before == nil:
-		s.log.Warn("the run directory was emptied, and the daemon cannot listen anew: will retry", "err", s.lost)
+		s.log.Warn("the run directory was emptied, and the socket cannot be recreated: will retry", "err", s.lost)
 	}
 	return s.lost
 }

@@ -31,12 +31,12 @@ func (r *runtime) checks(plane *ingress.Plane, names names, x *containerd.Execut
 		{Name: "state directory", Look: r.writes},
 		{Name: "run directory", Look: r.sock.trouble},
 		{Name: "data plane", Look: func(context.Context) error { return plane.Trouble() }},
-		{Name: "name look-ups", Look: names.Trouble},
+		{Name: "DNS", Look: names.Trouble},
 		{Name: "network", Look: near.Overlapping, Period: obstaclePeriod},
 		{Name: "route", Look: near.Covering, Period: obstaclePeriod, Warning: true},
-		{Name: "left out", Look: near.LeftOut, Warning: true},
+		{Name: "excluded networks", Look: near.LeftOut, Warning: true},
 		{Name: "encrypted networks", Look: func(context.Context) error { return ingress.Unencrypted(plane) }, Warning: true},
-		{Name: "services at zero", Look: func(context.Context) error { return ingress.HoldTrouble(plane) }, Warning: true},
+		{Name: "scale to zero", Look: func(context.Context) error { return ingress.HoldTrouble(plane) }, Warning: true},
 		{Name: port.ConflictCheck, Look: plane.Shadowed, Period: listenerPeriod, Warning: true},
 		{Name: "tasks", Look: func(ctx context.Context) error { return containerd.Lost(ctx, x, obstaclePeriod) }, Period: obstaclePeriod, Warning: true},
 		{Name: "log drivers", Look: logs.Trouble, Warning: true},
@@ -48,7 +48,7 @@ func (r *runtime) checks(plane *ingress.Plane, names names, x *containerd.Execut
 // answers checks that containerd responds.
 func (r *runtime) answers(ctx context.Context) error {
 	if _, err := r.client.Version(ctx); err != nil {
-		return fmt.Errorf("does not answer at %s: %w", r.address, err)
+		return fmt.Errorf("is not responding at %s: %w", r.address, err)
 	}
 	return nil
 }

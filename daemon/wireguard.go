@@ -97,7 +97,7 @@ func (e *encryption) stop(ctx context.Context) error {
 func (e *encryption) child() (*supervise.Child, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("find this program: %w", err)
+		return nil, fmt.Errorf("locate the muster binary: %w", err)
 	}
 	return supervise.New(supervise.Config{
 		Name:         "wireguard",

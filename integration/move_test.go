@@ -53,7 +53,7 @@ func TestNodeMoves(t *testing.T) {
 				before, n := ids(c.Serving("web")), which(c)
 				if name == "one, in vain" {
 					_, err := n.Local().MoveNode(ctx, &nodepb.MoveNodeRequest{AdvertiseAddr: "192.0.2.78"})
-					if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "192.0.2.78 is on no interface") {
+					if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "192.0.2.78 is not assigned to an interface") {
 						t.Errorf("to an address that it has not: %v", err)
 					}
 				} else {
@@ -126,7 +126,7 @@ func TestNodeAnnouncesItsNewAddress(t *testing.T) {
 // TestCopyOfANodeHalts checks that a cloned node neither becomes leader nor replaces the original,
 // and that it can leave without removing the original.
 func TestCopyOfANodeHalts(t *testing.T) {
-	const refusal = "this machine has a copy of its state directory"
+	const refusal = "this host has a copy of its state directory"
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		o, m1, clone := operator{c}, c.Nodes["m1"], c.Nodes["i1"]
 		begin := func(original *cluster.Node, order ...*cluster.Node) {

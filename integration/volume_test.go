@@ -200,7 +200,7 @@ func TestVolumeBackupAndRestore(t *testing.T) {
 		d.write(w1, "later")
 		later := d.content(w1)
 
-		if out := d.muster(1, backup[:len(backup)-1024], "volume restore -f data"); !strings.Contains(out.Err, "cut short") {
+		if out := d.muster(1, backup[:len(backup)-1024], "volume restore -f data"); !strings.Contains(out.Err, "is truncated") {
 			t.Error(out.Err)
 		}
 		ctx, die := context.WithCancel(d.ctx)

@@ -46,9 +46,9 @@ func shipBind(p *project, v value) *clusterpb.FileReference {
 	switch {
 	case get(readOnly, flags.Bool):
 	case readOnly.IsSet() || strings.Contains(v.Written(), ":rw"):
-		v.Errorf("%s is to be writable, but its copies on the nodes are read-only; %s", source, bindRemedy)
+		v.Errorf("%s is declared writable, but its copies on the nodes are read-only; %s", source, bindRemedy)
 	case isPlaceholder(p.Abs(source)) || holdsData(p.Abs(source), ref.GetTarget()):
-		v.Errorf("%s looks like a place for data, but its copies on the nodes are read-only; add :ro, %s", source, bindRemedy)
+		v.Errorf("%s looks like a data directory, but its copies on the nodes are read-only; add :ro, %s", source, bindRemedy)
 	default:
 		v.Warnf("%s is copied to the nodes and mounted read-only; add :ro, or use a named volume if it is written to", source)
 	}
@@ -81,14 +81,14 @@ func checkConfidential(p *project, v value, source string) {
 		content, err := os.Stat(p.Abs(secret.Get("file").Text()))
 		isContent := func(info fs.FileInfo) bool { return os.SameFile(info, content) }
 		if secret.Has("file") && err == nil && findInTree(root, isContent) != "" {
-			v.Errorf("%s holds the file of secret %s, which would be stored as a readable config; move that file elsewhere", source, secret.Key())
+			v.Errorf("%s contains the file of secret %s, which would be stored as a readable config; move that file elsewhere", source, secret.Key())
 		}
 	}
 	isPrivate := func(info fs.FileInfo) bool {
 		return info.Name() == ".env" || info.Name() == ".git" || info.Mode().IsRegular() && info.Mode().Perm()&0o044 == 0
 	}
 	if name := findInTree(root, isPrivate); name != "" {
-		v.Warnf("%s looks private, but whoever may inspect configs can read its copy; pass it as a secret, or move it", filepath.Join(source, name))
+		v.Warnf("%s looks private, but any user who can inspect configs can read its copy; pass it as a secret, or move it", filepath.Join(source, name))
 	}
 }
 

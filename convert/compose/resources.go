@@ -114,7 +114,7 @@ func addRequest(c *clusterpb.ContainerSpec, v value) {
 		}
 		request = parse(v, flags.GPUs, which+",driver="+driver)
 	} else if len(request.Devices) == 0 {
-		v.Errorf("the driver cdi needs device_ids, such as vendor.com/class=name")
+		v.Errorf("the cdi driver requires device_ids, such as vendor.com/class=name")
 	}
 	for _, name := range request.Devices {
 		replace(&c.Devices, &clusterpb.Device{Path: name}, spec.DeviceTarget)

@@ -20,14 +20,14 @@ func declareServices(p *project) (services []*clusterpb.DeclaredService, built m
 		noteAwaited(p, v)
 	}
 	if len(p.workloads) == 0 {
-		p.Root().Get("services").Errorf("there is none to deploy: add one, or activate its profile with --profile")
+		p.Root().Get("services").Errorf("there are no services to deploy: add one, or activate its profile with --profile")
 	}
 	byName := make(map[string]*clusterpb.ServiceSpec)
 	for _, v := range p.Workloads() {
 		declared := validated(p, v, readService, validateService)
 		s := declared.GetSpec()
 		if byName[s.GetName()] != nil {
-			v.Errorf("another service is called %s too: rename one of them", s.GetName())
+			v.Errorf("another service is also named %s: rename one of them", s.GetName())
 		}
 		services, byName[s.GetName()] = append(services, declared), s
 		if v.Get("build").IsSet() {

@@ -58,7 +58,7 @@ func readHosts(v value) (lines []string) {
 		case name == "host.docker.internal":
 			at.Warnf("%s is always the node; to reach its unpublished ports, a network needs host-access in its driver_opts", name)
 		default:
-			at.Errorf("not supported: each node has another address; call it host.docker.internal")
+			at.Errorf("not supported: each node has a different address; use host.docker.internal")
 		}
 	}
 	if v.IsList() {

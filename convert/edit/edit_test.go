@@ -322,7 +322,7 @@ func TestMisuse(t *testing.T) {
 		args   []string
 		want   string
 	}{
-		"replicas":           {false, []string{"--replicas", "-1"}, `--replicas "-1": must be a whole number from 0 to 4294967295`},
+		"replicas":           {false, []string{"--replicas", "-1"}, `--replicas "-1": must be an integer from 0 to 4294967295`},
 		"port, short flag":   {false, []string{"-p", "x"}, `--publish "x": must be [[HOST-IP:]PUBLISHED:]TARGET`},
 		"env without key":    {false, []string{"-e", "=1"}, `--env "=1": must be KEY=VALUE`},
 		"order":              {false, []string{"--update-order", "last"}, `--update-order "last": must be stop-first or start-first`},
@@ -336,9 +336,9 @@ func TestMisuse(t *testing.T) {
 		"flag of update":     {false, []string{"--env-add", "A=1"}, "unknown flag: --env-add"},
 		"flag of create":     {true, []string{"--env", "A=1"}, "unknown flag: --env"},
 		"mode is not there":  {false, []string{"--mode", "daemon"}, `--mode "daemon": must be replicated, global, replicated-job or global-job`},
-		"concurrent, no job": {false, []string{"--max-concurrent", "2"}, "--max-concurrent is for --mode replicated-job alone"},
+		"concurrent, no job": {false, []string{"--max-concurrent", "2"}, "--max-concurrent can only be used with --mode replicated-job"},
 		"global replicas":    {false, []string{"--replicas", "2", "--mode", "global"}, "--mode global and --replicas cannot be used together"},
-		"two mounts at once": {false, []string{"--mount", "source=a,target=/a", "--mount", "source=b,target=/a/"}, `mounts at /a for the second time`},
+		"two mounts at once": {false, []string{"--mount", "source=a,target=/a", "--mount", "source=b,target=/a/"}, `duplicate mount target /a`},
 		"no mount's path":    {true, []string{"--mount-rm", "data"}, `--mount-rm "data": must be the path in the container`},
 		"no value":           {false, []string{"--replicas"}, "flag needs an argument: --replicas"},
 		"a resource's name":  {false, []string{"--generic-resource", "ssd=disk1"}, `--generic-resource "ssd=disk1": use an amount, such as ssd=1`},
@@ -387,7 +387,7 @@ func TestWordsWithSpaces(t *testing.T) {
 	if err := os.WriteFile(profile, []byte("allow: all"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := flagsOf(t, false, "--security-opt", "seccomp="+profile); err == nil || !strings.Contains(err.Error(), "is no profile in JSON") {
+	if _, err := flagsOf(t, false, "--security-opt", "seccomp="+profile); err == nil || !strings.Contains(err.Error(), "is not a JSON profile") {
 		t.Errorf("a profile that is none: %v", err)
 	}
 }

@@ -32,7 +32,7 @@ var (
 	CallsPerSecond = perDevice("COUNT such as /dev/sda:1000, 0 for no limit", func(s string) (int64, error) { return strconv.ParseInt(s, 10, 64) })
 )
 
-const deviceForm = "must be a device of the node as PATH[:PATH_IN_CONTAINER][:PERMISSIONS] such as /dev/fuse or /dev/sda:/dev/xvda:r, or a CDI device as VENDOR/CLASS=NAME"
+const deviceForm = "must be a host device as PATH[:PATH_IN_CONTAINER][:PERMISSIONS] such as /dev/fuse or /dev/sda:/dev/xvda:r, or a CDI device as VENDOR/CLASS=NAME"
 
 func parseDevice(s string) (*clusterpb.Device, error) {
 	if device.IsCDI(s) {
@@ -98,7 +98,7 @@ func parseSecurityOpt(s string) ([2]string, error) {
 		profile, err := readProfile(value)
 		return [2]string{key, profile}, err
 	case key == "label":
-		return [2]string{}, errorf("must be label=disable: muster gives containers no label of SELinux")
+		return [2]string{}, errorf("must be label=disable: muster does not apply SELinux labels to containers")
 	}
 	return [2]string{}, errorf("must be no-new-privileges, seccomp=FILE|unconfined|builtin, apparmor=PROFILE|unconfined, label=disable or systempaths=unconfined|confined")
 }
@@ -125,7 +125,7 @@ func readProfile(path string) (string, error) {
 	}
 	var line bytes.Buffer
 	if err := json.Compact(&line, raw); err != nil {
-		return "", errorf("is no profile in JSON: %w", err)
+		return "", errorf("is not a JSON profile: %w", err)
 	}
 	return line.String(), nil
 }

@@ -51,7 +51,7 @@ func parseImage(s string) (string, error) {
 func parseCapability(s string) (string, error) {
 	name, err := spec.Capability(s)
 	if err != nil {
-		return "", errorf("must be a capability of Linux such as NET_ADMIN, or ALL")
+		return "", errorf("must be a Linux capability such as NET_ADMIN, or ALL")
 	}
 	return name, nil
 }

@@ -31,7 +31,7 @@ func parseGPUs(s string) (GPURequest, error) {
 			key, word = k, v
 		}
 		if key == "capabilities" && word != "gpu" {
-			return GPURequest{}, errorf("must have no capabilities but gpu: the node's CDI spec says what comes with a GPU")
+			return GPURequest{}, errorf("must have no capabilities other than gpu: the node's CDI spec configures the GPU")
 		}
 		if !slices.Contains([]string{"count", "device", "driver", "capabilities"}, key) {
 			return GPURequest{}, errorf("%s", gpusForm)

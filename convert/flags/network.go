@@ -66,11 +66,11 @@ func driverOption(option string) string {
 	name, _, _ := strings.Cut(option, "=")
 	switch name {
 	case "com.docker.network.endpoint.sysctls":
-		return "driver option " + name + ": use --sysctl, a task has one device for all networks"
+		return "driver option " + name + ": use --sysctl, a task has one interface for all networks"
 	case "com.docker.network.endpoint.ifname":
-		return "driver option " + name + ": a task has one device for all networks, eth0"
+		return "driver option " + name + ": a task has one interface for all networks, eth0"
 	}
-	return fmt.Sprintf("driver option %q is not known; there is none", name)
+	return fmt.Sprintf("driver option %q is unknown; no driver options are supported", name)
 }
 
 // attachable rejects names that cannot refer to a user-defined network.
@@ -79,7 +79,7 @@ func attachable(network string) error {
 	case "":
 		return errorf("%s", attachmentForm)
 	case "bridge":
-		return errorf(`bridge is a network of each machine's Docker; "muster network create -d bridge NAME" makes one`)
+		return errorf(`bridge is Docker's default network on each host; create a network with "muster network create -d bridge NAME"`)
 	}
 	return nil
 }

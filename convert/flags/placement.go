@@ -64,7 +64,7 @@ func GenericResource() Kind[*clusterpb.GenericResource] {
 		case err != nil:
 			return nil, err
 		case given[r.GetKind()]:
-			return nil, errorf("%s is given twice", r.GetKind())
+			return nil, errorf("%s is specified twice", r.GetKind())
 		}
 		given[r.GetKind()] = true
 		return r, nil

@@ -186,7 +186,7 @@ func parseRange(s string) (first, last uint32, err error) {
 		return first, first, err
 	}
 	if last, err = parsePort(high); err == nil && last < first {
-		err = errorf("range %q ends before it begins", s)
+		err = errorf("range %q ends before it starts", s)
 	}
 	return first, last, err
 }

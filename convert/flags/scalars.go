@@ -69,7 +69,7 @@ func parseBool(s string) (bool, error) {
 func parseCount(s string) (uint32, error) {
 	n, err := strconv.ParseUint(s, 10, 32)
 	if err != nil {
-		return 0, errorf("must be a whole number from 0 to %d", uint32(math.MaxUint32))
+		return 0, errorf("must be an integer from 0 to %d", uint32(math.MaxUint32))
 	}
 	return uint32(n), nil
 }
@@ -82,9 +82,9 @@ func Int(low, high int64) Kind[int64] {
 		case err == nil && n >= low && n <= high:
 			return n, nil
 		case high == math.MaxInt64:
-			return 0, errorf("must be a whole number, %d or more", low)
+			return 0, errorf("must be an integer, %d or more", low)
 		}
-		return 0, errorf("must be a whole number from %d to %d", low, high)
+		return 0, errorf("must be an integer from %d to %d", low, high)
 	}}
 }
 
@@ -172,7 +172,7 @@ func parseIP(s string) (string, error) {
 func parseSubnet(s string) (netip.Prefix, error) {
 	p, err := netip.ParsePrefix(s)
 	if err != nil || p != p.Masked() || p.Addr().Is4In6() {
-		return p, errorf("must be a network such as 10.1.0.0/24 or fd00:1::/64, its host bits zero")
+		return p, errorf("must be a subnet such as 10.1.0.0/24 or fd00:1::/64, with no host bits set")
 	}
 	return p, nil
 }

@@ -26,7 +26,7 @@ func ParseTime(s string, now time.Time) (time.Time, error) {
 			}
 		}
 	}
-	return time.Time{}, errtext.Invalidf("must be a time such as 2026-01-02T15:04:05Z, seconds since 1970, or a duration such as 42m")
+	return time.Time{}, errtext.Invalidf("must be a time such as 2026-01-02T15:04:05Z, a Unix timestamp, or a duration such as 42m")
 }
 
 // parseUnix reads SECONDS[.FRACTION] since 1970.

@@ -19,7 +19,7 @@ func parseWords(s string) ([]string, error) {
 	}
 	if p.Position >= 0 {
 		// The parser stops at an operator, where a shell would start another command.
-		return nil, errorf("holds a shell operator (one of ;&|<>) outside quotes: quote it, or run it with sh -c")
+		return nil, errorf("contains a shell operator (one of ;&|<>) outside quotes: quote it, or run it with sh -c")
 	}
 	return words, nil
 }
@@ -43,11 +43,11 @@ func noArray(s string) error {
 	case !isArray && !array.MatchString(s):
 		return nil
 	case isArray && len(words) == 0:
-		return errorf(`is an array: write "" for no words`)
+		return errorf(`is an array: use "" for an empty command`)
 	case isArray && len(s) < 100:
-		return errorf("is an array: write its words as for a shell: %s", shellLine(words))
+		return errorf("is an array: use shell syntax: %s", shellLine(words))
 	}
-	return errorf("is an array: write its words as for a shell, with spaces between them")
+	return errorf("is an array: use shell syntax, with spaces between the arguments")
 }
 
 // plain matches a word that needs no shell quoting.

@@ -125,7 +125,7 @@ func splitPort(s string, fallback uint16) (name string, port uint16, err error) 
 	}
 	n, err := strconv.ParseUint(p, 10, 16)
 	if err != nil || n == 0 {
-		return "", 0, fmt.Errorf("address %q: port %q is not 1 to 65535: %w", s, p, errdefs.ErrInvalidArgument)
+		return "", 0, fmt.Errorf("address %q: port %q is not between 1 and 65535: %w", s, p, errdefs.ErrInvalidArgument)
 	}
 	return name, uint16(n), nil
 }
@@ -146,7 +146,7 @@ func (h Host) lookup(name string) (netip.Addr, error) {
 			return addrs[i], nil
 		}
 	}
-	return netip.Addr{}, fmt.Errorf("interface %s has no address that others can reach: %w", name, errdefs.ErrInvalidArgument)
+	return netip.Addr{}, fmt.Errorf("interface %s has no routable address: %w", name, errdefs.ErrInvalidArgument)
 }
 
 // has reports whether a is an address of this host.
@@ -202,12 +202,12 @@ func (h Host) only() (netip.Addr, error) {
 	}
 	switch len(candidates) {
 	case 0:
-		return netip.Addr{}, fmt.Errorf("this host has no address that others can reach: name one with --advertise-addr, or 127.0.0.1 for a single-node cluster: %w", errdefs.ErrFailedPrecondition)
+		return netip.Addr{}, fmt.Errorf("this host has no routable address: specify one with --advertise-addr, or 127.0.0.1 for a single-node cluster: %w", errdefs.ErrFailedPrecondition)
 	case 1:
 		return candidates[0], nil
 	}
 	slices.SortFunc(candidates, netip.Addr.Compare)
-	return netip.Addr{}, fmt.Errorf("this host has several addresses (%v): name the one that others reach with --advertise-addr: %w", candidates, errdefs.ErrFailedPrecondition)
+	return netip.Addr{}, fmt.Errorf("this host has several addresses (%v): specify the one to advertise with --advertise-addr: %w", candidates, errdefs.ErrFailedPrecondition)
 }
 
 // reachable reports whether an address may be selected for a node automatically.
@@ -241,7 +241,7 @@ func (h Host) tunnelEnd(advertised netip.Addr, dataPath string) (netip.Addr, err
 	if dataPath == "" {
 		if !h.has(advertised) {
 			return netip.Addr{}, fmt.Errorf(
-				"--advertise-addr %s is on no interface of this host: correct it, or, if others reach this host at it, name an address of this host with --data-path-addr: %w",
+				"--advertise-addr %s is not assigned to an interface of this host: correct it or, if other nodes reach this host at that address, specify a local address with --data-path-addr: %w",
 				advertised, errdefs.ErrInvalidArgument)
 		}
 		return advertised, nil
@@ -254,7 +254,7 @@ func (h Host) tunnelEnd(advertised netip.Addr, dataPath string) (netip.Addr, err
 		return addr, fmt.Errorf("--data-path-addr: %w", err)
 	}
 	if !h.has(addr) {
-		return addr, fmt.Errorf("--data-path-addr %s is on no interface of this host: %w", addr, errdefs.ErrInvalidArgument)
+		return addr, fmt.Errorf("--data-path-addr %s is not assigned to an interface of this host: %w", addr, errdefs.ErrInvalidArgument)
 	}
 	return addr, nil
 }

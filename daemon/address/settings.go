@@ -46,14 +46,14 @@ func Load(dir string) (Settings, error) {
 	var s Settings
 	data, err := os.ReadFile(filepath.Join(dir, SettingsFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return s, fmt.Errorf("%s is missing: restore it, or remove the directory identity beside it and join again: %w",
+		return s, fmt.Errorf("%s is missing: restore it, or remove the identity directory next to it and join again: %w",
 			filepath.Join(dir, SettingsFile), errdefs.ErrDataLoss)
 	}
 	if err != nil {
-		return s, fmt.Errorf("read how this node became a member: %w", err)
+		return s, fmt.Errorf("read member settings: %w", err)
 	}
 	if err := json.Unmarshal(data, &s); err != nil {
-		return s, fmt.Errorf("%s is damaged (%w): restore it, or remove it with the directory identity beside it and join again: %w",
+		return s, fmt.Errorf("%s is damaged (%w): restore it, or remove it and the identity directory next to it and join again: %w",
 			filepath.Join(dir, SettingsFile), err, errdefs.ErrDataLoss)
 	}
 	return s, nil

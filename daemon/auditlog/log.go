@@ -47,7 +47,7 @@ const (
 	excess    = "excess"    // records over their caller's quota in another series
 )
 
-var errSlow = errors.New("the disk does not answer")
+var errSlow = errors.New("the disk is not responding")
 
 // series holds the files and the write queue of one series.
 type series struct {
@@ -104,7 +104,7 @@ func (l *Log) Applying(ctx context.Context) func([]*auditpb.Record) {
 		s := l.named(name)
 		_, last, err := s.files.tail(ctx, 1, func(r *auditpb.Record) bool { return r.GetIndex() > 0 })
 		if err != nil {
-			l.log.WarnContext(ctx, "the audit log may get records twice", "err", err)
+			l.log.WarnContext(ctx, "the audit log may contain duplicate records", "err", err)
 		}
 		l.mu.Lock()
 		// A record from a clock that was ahead would make all entries of the next cluster look old.
@@ -199,7 +199,7 @@ func (l *Log) run(ctx context.Context) {
 	case <-time.After(flushTimeout):
 	}
 	if err := l.backlog(); err != nil {
-		l.log.ErrorContext(ctx, "audit records are lost", "err", err)
+		l.log.ErrorContext(ctx, "audit records were lost", "err", err)
 	}
 }
 
@@ -289,5 +289,5 @@ func (l *Log) backlog() error {
 	if missing == 0 {
 		return nil
 	}
-	return fmt.Errorf("%d of the newest records are not written: %w", missing, cause)
+	return fmt.Errorf("%d of the newest records have not been written: %w", missing, cause)
 }

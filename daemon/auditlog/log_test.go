@@ -119,7 +119,7 @@ func TestPagesMergeTheSeries(t *testing.T) {
 }
 
 func TestDiskThatTakesNothing(t *testing.T) {
-	for fault, warning := range map[string]string{"full": "no space left", "hangs": "does not answer"} {
+	for fault, warning := range map[string]string{"full": "no space left", "hangs": "is not responding"} {
 		synctest.Test(t, func(t *testing.T) {
 			l, mended := newLog(t.TempDir(), 0), make(chan struct{})
 			l.write = func(f files, lines [][]byte) (int, error) {

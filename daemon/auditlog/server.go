@@ -80,7 +80,7 @@ func (s *Server) ReadAudit(ctx context.Context, r *auditpb.ReadAuditRequest) (*a
 func (s *Server) read(ctx context.Context, q query, cursor map[string]*auditpb.Position) (*auditpb.ReadAuditResponse, error) {
 	defer s.readers.Add(-1)
 	if s.readers.Add(1) > maxReaders {
-		return nil, fmt.Errorf("%d calls are reading the audit log already: %w", maxReaders, errdefs.ErrResourceExhausted)
+		return nil, fmt.Errorf("%d requests are already reading the audit log: %w", maxReaders, errdefs.ErrResourceExhausted)
 	}
 	return s.Log.read(ctx, q, cursor)
 }

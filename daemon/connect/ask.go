@@ -67,7 +67,7 @@ func (c Connector) ask(ctx context.Context, managers []string, call func(context
 	defer cancel()
 	err = call(waiting, conn)
 	if errdefs.IsDeadlineExceeded(err) && ctx.Err() == nil {
-		err = fmt.Errorf("manager at %s: no answer in half of the time that was left: %w", addr, errdefs.ErrUnavailable)
+		err = fmt.Errorf("manager at %s: no response within half of the remaining time: %w", addr, errdefs.ErrUnavailable)
 	}
 	return errors.Join(err, conn.Close())
 }
@@ -93,7 +93,7 @@ func (c Connector) Reach(ctx context.Context, managers []string) (conn *grpc.Cli
 		}
 	}
 	if err == nil {
-		err = fmt.Errorf("no manager was reached: %w: %w", context.Cause(ctx), errdefs.ErrUnavailable)
+		err = fmt.Errorf("no manager is reachable: %w: %w", context.Cause(ctx), errdefs.ErrUnavailable)
 	}
 	return nil, "", err
 }
@@ -106,7 +106,7 @@ func (c Connector) connected(ctx context.Context, addr string) (*grpc.ClientConn
 		return nil, err
 	}
 	if !forward.Connect(ctx, conn, connectTimeout) {
-		silent := fmt.Errorf("manager at %s: no answer within %s: %w", addr, connectTimeout, errdefs.ErrUnavailable)
+		silent := fmt.Errorf("manager at %s: no response within %s: %w", addr, connectTimeout, errdefs.ErrUnavailable)
 		return nil, errors.Join(silent, conn.Close())
 	}
 	return conn, nil

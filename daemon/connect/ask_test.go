@@ -83,7 +83,7 @@ func TestAskTellsWhichManagerWasSilent(t *testing.T) {
 			t.Error("a manager that does not answer is called")
 			return nil
 		})
-		const want = "manager at 192.0.2.1:2377: no answer within 2s: unavailable"
+		const want = "manager at 192.0.2.1:2377: no response within 2s: unavailable"
 		if !errdefs.IsUnavailable(err) || err.Error() != want {
 			t.Errorf("got %v, want %s", err, want)
 		}

@@ -44,7 +44,7 @@ const staysDrained = "this node stays drained until \"muster node update --avail
 // Forget removes the node that owns the credentials from the cluster. The cluster accepted the node
 // a moment ago, so a denial means that an earlier call succeeded and its response was lost.
 func (c Connector) Forget(ctx context.Context, managers func() []string) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, forgetTimeout, fmt.Errorf("no manager took note of the leave within %s: %w", forgetTimeout, errdefs.ErrUnavailable))
+	ctx, cancel := context.WithTimeoutCause(ctx, forgetTimeout, fmt.Errorf("no manager acknowledged the leave request within %s: %w", forgetTimeout, errdefs.ErrUnavailable))
 	defer cancel()
 	err := c.AskAny(ctx, managers, func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := memberpb.NewMemberServiceClient(conn).Leave(ctx, &memberpb.LeaveRequest{})
@@ -77,7 +77,7 @@ func (c Connector) drain(ctx context.Context, managers func() []string) error {
 			return nil
 		}
 		if drained = true; !pause(ctx) {
-			return fmt.Errorf("%d tasks still run here after %s, since no other node may run them (\"muster service ps\" says why); %s: %w",
+			return fmt.Errorf("%d tasks are still running here after %s because no other node can run them (\"muster service ps\" shows why); %s: %w",
 				left, drainTimeout, staysDrained, errdefs.ErrUnavailable)
 		}
 	}

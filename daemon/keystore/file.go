@@ -68,7 +68,7 @@ func parseKeyFile(data []byte, lock *seal.Key) (keyFile, error) {
 	}
 	body, ok := bytes.CutPrefix(data[:end], []byte(lockedHeader))
 	if !ok {
-		return keyFile{}, errors.New("this version of muster does not know its format")
+		return keyFile{}, errors.New("this version of muster does not support its format")
 	}
 	if lock == nil {
 		return keyFile{}, call.ErrLocked()
@@ -83,7 +83,7 @@ func parseKeyFile(data []byte, lock *seal.Key) (keyFile, error) {
 func parsePayload(data []byte, lock *seal.Key) (keyFile, error) {
 	var p payload
 	if json.Unmarshal(data, &p) != nil || len(p.Keys) == 0 {
-		return keyFile{}, errors.New("it holds no keys")
+		return keyFile{}, errors.New("it contains no keys")
 	}
 	keys := make([]*seal.Key, len(p.Keys))
 	for i, secret := range p.Keys {

@@ -43,7 +43,7 @@ func (k *Keeper) Run(ctx context.Context, changed <-chan struct{}, policy func()
 			continue
 		}
 		d := retry.NextBackOff()
-		k.Log.WarnContext(ctx, "seal the state on disk: will retry", "in", d, "err", err)
+		k.Log.WarnContext(ctx, "cannot encrypt the state on disk: will retry", "in", d, "err", err)
 		wait(ctx, time.After(d))
 	}
 }
@@ -85,7 +85,7 @@ func (k *Keeper) Warnings() []string {
 	if k.failure == nil {
 		return nil
 	}
-	return []string{"the state on disk cannot be sealed with a new key: is the disk full? The daemon's log has the cause"}
+	return []string{"the state on disk cannot be encrypted with a new key: is the disk full? The daemon's log has the cause"}
 }
 
 // AwaitLock implements LockService.

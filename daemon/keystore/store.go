@@ -124,14 +124,14 @@ func (s *Store) loadKeys(lock *seal.Key) error {
 // Explain names the cause and the remedy if err is due to a missing key file.
 func (s *Store) Explain(err error) error {
 	if errors.Is(err, seal.ErrUnknownKey) && s.Keys.Current() == nil {
-		return s.lost("the data key " + s.path() + " is missing, and this node's state is sealed with it")
+		return s.lost("the data key " + s.path() + " is missing, and this node's state is encrypted with it")
 	}
 	return err
 }
 
 func (s *Store) lost(cause string) error {
 	return errdefs.ErrDataLoss.WithMessage(fmt.Sprintf(
-		"%s: put back a copy of the file, or delete %s and member.json beside it, which discards this node's state, and join again or restore a backup",
+		"%s: restore a copy of the file, or delete %s and member.json next to it, which discards this node's state, and join again or restore a backup",
 		cause, s.dir))
 }
 

@@ -48,12 +48,12 @@ func (c Config) Validate() error {
 	var err error
 	switch guarded := c.TokenFile != "" || c.ClientCA != ""; {
 	case c.Addr == "" && guarded:
-		err = errors.New("--metrics-token-file and --metrics-client-ca need --metrics-addr")
+		err = errors.New("--metrics-token-file and --metrics-client-ca require --metrics-addr")
 	case c.Addr == "":
 	case c.Port() == 0:
 		err = fmt.Errorf("--metrics-addr %q: use IP:PORT or :PORT, such as :9323", c.Addr)
 	case !guarded:
-		err = errors.New("--metrics-addr needs --metrics-token-file or --metrics-client-ca")
+		err = errors.New("--metrics-addr requires --metrics-token-file or --metrics-client-ca")
 	default:
 		if _, err = c.token(); err == nil {
 			_, err = c.authorities()
@@ -76,7 +76,7 @@ func (c Config) token() ([]byte, error) {
 	}
 	token = bytes.TrimSpace(token)
 	if len(token) < minToken || bytes.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return nil, fmt.Errorf("--metrics-token-file %s: want one word of at least %d ASCII characters", c.TokenFile, minToken)
+		return nil, fmt.Errorf("--metrics-token-file %s: must contain one token of at least %d ASCII characters", c.TokenFile, minToken)
 	}
 	return token, nil
 }
@@ -93,7 +93,7 @@ func (c Config) authorities() (*x509.CertPool, error) {
 		return pool, fmt.Errorf("--metrics-client-ca: %w", err)
 	}
 	if !pool.AppendCertsFromPEM(pem) {
-		return pool, fmt.Errorf("--metrics-client-ca %s: want certificates in PEM format", c.ClientCA)
+		return pool, fmt.Errorf("--metrics-client-ca %s: must contain certificates in PEM format", c.ClientCA)
 	}
 	return pool, nil
 }

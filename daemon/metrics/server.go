@@ -124,7 +124,7 @@ func (s *Server) guard(next http.Handler) http.HandlerFunc {
 		s.warn(err)
 		if !admitted {
 			w.Header().Set("WWW-Authenticate", "Bearer")
-			http.Error(w, "show the token of --metrics-token-file, or a certificate signed by --metrics-client-ca", http.StatusUnauthorized)
+			http.Error(w, "present the bearer token from --metrics-token-file, or a client certificate signed by --metrics-client-ca", http.StatusUnauthorized)
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -137,6 +137,6 @@ func (s *Server) warn(err error) {
 		return
 	}
 	if _, due := s.warned.Pass(err.Error()); due {
-		s.log.Warn("scrapes are refused", "err", err)
+		s.log.Warn("rejecting metrics scrapes", "err", err)
 	}
 }

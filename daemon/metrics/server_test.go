@@ -128,8 +128,8 @@ func TestValidate(t *testing.T) {
 	for cfg, want := range map[Config]string{
 		{}:                                    "",
 		{Addr: "[::1]:9323", TokenFile: good}: "",
-		{Addr: ":9323"}:                       "needs --metrics-token-file or --metrics-client-ca",
-		{TokenFile: good}:                     "need --metrics-addr",
+		{Addr: ":9323"}:                       "requires --metrics-token-file or --metrics-client-ca",
+		{TokenFile: good}:                     "require --metrics-addr",
 		{Addr: "9323", TokenFile: good}:       `"9323": use IP:PORT`,
 		{Addr: ":70000", TokenFile: good}:     "use IP:PORT",
 		{Addr: "host:1", TokenFile: good}:     "use IP:PORT",
@@ -137,7 +137,7 @@ func TestValidate(t *testing.T) {
 		{Addr: ":1", ClientCA: good}:          "PEM",
 
 		{Addr: ":1", TokenFile: write(t, "short")}:        "at least 16",
-		{Addr: ":1", TokenFile: write(t, token+"\nmore")}: "one word",
+		{Addr: ":1", TokenFile: write(t, token+"\nmore")}: "one token",
 	} {
 		if err := cfg.Validate(); errdefs.IsInvalidArgument(err) != (want != "") || !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%+v: %v, want %q", cfg, err, want)

@@ -11,14 +11,14 @@ import (
 func collectTasks(out metric.Out, tasks []*statspb.TaskStats) {
 	labels := []string{"service", "slot", "task_id", "node"}
 	var (
-		cpu              = out.Counter("muster_task_cpu_usage_seconds_total", "Processor time on all cores.", labels...)
-		periods          = out.Counter("muster_task_cpu_cfs_periods_total", "Periods of the CPU limit in which the task ran.", labels...)
-		throttledPeriods = out.Counter("muster_task_cpu_cfs_throttled_periods_total", "Periods in which it reached the limit.", labels...)
-		throttledTime    = out.Counter("muster_task_cpu_cfs_throttled_seconds_total", "Time that it waited because of the limit.", labels...)
+		cpu              = out.Counter("muster_task_cpu_usage_seconds_total", "CPU time consumed on all cores.", labels...)
+		periods          = out.Counter("muster_task_cpu_cfs_periods_total", "CFS enforcement periods in which the task ran.", labels...)
+		throttledPeriods = out.Counter("muster_task_cpu_cfs_throttled_periods_total", "CFS periods in which the task was throttled.", labels...)
+		throttledTime    = out.Counter("muster_task_cpu_cfs_throttled_seconds_total", "Time for which the task was throttled.", labels...)
 		cpuLimit         = out.Gauge("muster_task_cpu_limit_cores", "CPU limit.", labels...)
 		memory           = out.Gauge("muster_task_memory_working_set_bytes", "Memory without the inactive page cache.", labels...)
 		memoryLimit      = out.Gauge("muster_task_memory_limit_bytes", "Memory limit.", labels...)
-		oomKills         = out.Counter("muster_task_oom_kills_total", "Processes killed for lack of memory.", labels...)
+		oomKills         = out.Counter("muster_task_oom_kills_total", "Processes killed by the OOM killer.", labels...)
 		pids             = out.Gauge("muster_task_pids", "Processes and threads.", labels...)
 		read             = out.Counter("muster_task_fs_reads_bytes_total", "Bytes read from block devices.", labels...)
 		written          = out.Counter("muster_task_fs_writes_bytes_total", "Bytes written to block devices.", labels...)

@@ -70,7 +70,7 @@ func ImageUsers(ctx context.Context, n *Node, r *dispatchpb.FindImageUsersReques
 func FetchFile(ctx context.Context, n *Node, r *dispatchpb.FetchFileRequest) (got *dispatchpb.FetchFileResponse, err error) {
 	m := n.member.Load()
 	if m == nil {
-		return nil, fmt.Errorf("this node is in no cluster yet: %w", errdefs.ErrUnavailable)
+		return nil, fmt.Errorf("this node has not joined a cluster yet: %w", errdefs.ErrUnavailable)
 	}
 	limit := inventoryTimeout
 	if r.GetTaskId() != "" {
@@ -84,7 +84,7 @@ func FetchFile(ctx context.Context, n *Node, r *dispatchpb.FetchFileRequest) (go
 }
 
 func askInventory(ctx context.Context, m *member, limit time.Duration, call func(context.Context, dispatchpb.InventoryServiceClient) error) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer within %s: %w", limit, errdefs.ErrUnavailable))
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no response within %s: %w", limit, errdefs.ErrUnavailable))
 	defer cancel()
 	return m.ask(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		return call(ctx, dispatchpb.NewInventoryServiceClient(conn))

@@ -129,7 +129,7 @@ func (g *stateGuard) halt(ctx context.Context, finding string) {
 		return
 	}
 	refusal := divergence.Refusal(finding)
-	n.log.ErrorContext(ctx, "this manager halts", "err", refusal)
+	n.log.ErrorContext(ctx, "halting this manager", "err", refusal)
 	n.halted.set(refusal)
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
@@ -173,7 +173,7 @@ func (h *halted) refuse(ctx context.Context) error {
 		return nil
 	case recoverypb.RecoveryService_Recover_FullMethodName:
 		if err := h.err(); err != nil && !call.IsLocked(err) { // the error's advice could destroy the last copy of the state
-			return fmt.Errorf(`%w; if it has the last state of the cluster, first save that with "muster swarm backup --stale", for "muster swarm restore"`, err)
+			return fmt.Errorf(`%w; if it has the latest cluster state, first save it with "muster swarm backup --stale", for "muster swarm restore"`, err)
 		}
 	}
 	return h.err()

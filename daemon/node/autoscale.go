@@ -18,7 +18,7 @@ import (
 func Wake(ctx context.Context, n *Node, serviceIDs []string) error {
 	m := n.member.Load()
 	if m == nil {
-		return fmt.Errorf("this node is in no cluster yet: %w", errdefs.ErrUnavailable)
+		return fmt.Errorf("this node has not joined a cluster yet: %w", errdefs.ErrUnavailable)
 	}
 	ctx, cancel := context.WithTimeout(ctx, inventoryTimeout)
 	defer cancel()
@@ -39,7 +39,7 @@ func (s trafficServer) MeasureTraffic(ctx context.Context, r *autoscalepb.Measur
 	addrs := make([]netip.Addr, len(r.GetAddresses()))
 	for i, a := range r.GetAddresses() {
 		if addrs[i], err = netip.ParseAddr(a); err != nil {
-			return nil, fmt.Errorf("address %s: want an IP address: %w", text.Quote(a), errdefs.ErrInvalidArgument)
+			return nil, fmt.Errorf("address %s: must be an IP address: %w", text.Quote(a), errdefs.ErrInvalidArgument)
 		}
 	}
 	found, err := s.machine.Traffic(ctx, addrs)

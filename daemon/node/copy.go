@@ -22,10 +22,10 @@ import (
 
 // errCopy is the halt reason for such a host.
 var errCopy = errdefs.ErrFailedPrecondition.WithMessage(
-	`this machine has a copy of its state directory; run "muster swarm leave --force" here, which does not affect that node, and join with a token`)
+	`this host has a copy of its state directory; run "muster swarm leave --force" here, which does not affect that node, and join with a token`)
 
 func copyRefusal(s address.Settings, id mtls.Identity) error {
-	return fmt.Errorf("node %s is another machine, at %s: %w", id.NodeID, s.Advertise, errCopy)
+	return fmt.Errorf("node %s is another host, at %s: %w", id.NodeID, s.Advertise, errCopy)
 }
 
 // originalAnswers reports whether this host is missing the node's address and the host at that
@@ -58,7 +58,7 @@ func refuseCopy(ctx context.Context, n *Node, s address.Settings, credentials *m
 		ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 		defer cancel()
 		managers := func() []string { return slices.Concat([]string{s.Advertise.String()}, s.Managers) }
-		report := reportHalt(event.Copied, "machine "+n.cfg.Name+" has a copy of its state directory, and has halted")
+		report := reportHalt(event.Copied, "host "+n.cfg.Name+" has a copy of its state directory, and has halted")
 		if err := errors.Join(s.Save(n.cfg.StateDir), connectAs(n, credentials).AskAny(ctx, managers, report)); err != nil {
 			n.log.WarnContext(ctx, "error while halting", "err", err)
 		}
@@ -83,7 +83,7 @@ func haltCopy(ctx context.Context, m *member) bool {
 		if refusal == nil {
 			return m.startAgain(ctx)
 		}
-		n.log.ErrorContext(ctx, "this node halts", "err", refusal)
+		n.log.ErrorContext(ctx, "halting this node", "err", refusal)
 		n.halted.set(refusal)
 		return none, nil
 	})

@@ -126,7 +126,7 @@ func (g *gossiper) run(ctx context.Context) error {
 		}
 		pause := retry.NextBackOff()
 		g.note(nil, err)
-		g.member.log.WarnContext(ctx, "this node does not gossip: will retry", "in", pause, "err", err)
+		g.member.log.WarnContext(ctx, "gossip failed: will retry", "in", pause, "err", err)
 		again = time.After(pause)
 	}
 }
@@ -175,7 +175,7 @@ func (g *gossiper) gossip(ctx context.Context, s *dispatchpb.Settings) error {
 			case <-g.news:
 				s, _ := g.last()
 				if err := running.SetKeys(s.GetGossipKeys()); err != nil {
-					return errors.Join(errors.New("use the cluster's gossip keys"), err)
+					return errors.Join(errors.New("apply the cluster's gossip keys"), err)
 				}
 			case <-running.Changed():
 				g.hint(running)

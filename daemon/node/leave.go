@@ -45,7 +45,7 @@ func (n *Node) leave(ctx context.Context, force bool) error {
 		return err
 	}
 	for _, warning := range warnings {
-		n.log.WarnContext(ctx, "this node leaves the cluster with data", "detail", warning)
+		n.log.WarnContext(ctx, "leaving the cluster with data on this node", "detail", warning)
 	}
 	n.member.Store(nil)
 	ctx = context.WithoutCancel(ctx) // do not stop halfway through leaving
@@ -111,17 +111,17 @@ func (n *Node) farewell(ctx context.Context, m *member, force bool) error {
 	}
 	if m.store != nil && alone(m.store) {
 		if !force {
-			return fmt.Errorf("this is the last manager: leaving ends the cluster and all its services; use --force if you mean it: %w", errdefs.ErrFailedPrecondition)
+			return fmt.Errorf("this is the last manager: leaving destroys the cluster and all its services; use --force to leave anyway: %w", errdefs.ErrFailedPrecondition)
 		}
 		return nil
 	}
 	err := m.connect.Leave(ctx, m.others, m.resign, force)
 	if err != nil && force {
-		n.log.WarnContext(ctx, "the cluster was not told that this node leaves", "err", err)
+		n.log.WarnContext(ctx, "cannot notify the cluster that this node is leaving", "err", err)
 		return nil
 	}
 	if err != nil && !errdefs.IsFailedPrecondition(err) { // --force is bad advice if leaving would break the quorum
-		return fmt.Errorf("%w; with --force this node leaves without the cluster's help", err)
+		return fmt.Errorf("%w; use --force to leave without the cluster's confirmation", err)
 	}
 	return err
 }
@@ -138,14 +138,14 @@ func (m *member) resign(ctx context.Context) error {
 		return nil
 	}
 	if err := m.store.TransferLeadership(ctx); err != nil {
-		return fmt.Errorf("hand leadership over: %w", err)
+		return fmt.Errorf("transfer leadership: %w", err)
 	}
 	return nil
 }
 
 // empty removes every container that muster has on this node.
 func empty(ctx context.Context, on *Machine) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, emptyTimeout, fmt.Errorf("containers are not removed after %s: %w", emptyTimeout, errdefs.ErrUnavailable))
+	ctx, cancel := context.WithTimeoutCause(ctx, emptyTimeout, fmt.Errorf("containers were not removed within %s: %w", emptyTimeout, errdefs.ErrUnavailable))
 	defer cancel()
 	traces, err := on.Executor.List(ctx)
 	if err != nil {

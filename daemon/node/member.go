@@ -184,7 +184,7 @@ func (m *member) closeStore(ctx context.Context) error {
 func (m *member) assembleWorker() (*state.DB, error) {
 	dir := m.node.cfg.workerDir()
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make directory of the worker: %w", err)
+		return nil, fmt.Errorf("create worker directory: %w", err)
 	}
 	db, err := state.Open(filepath.Join(dir, "tasks.db"), &m.node.cfg.keys.Keys)
 	if err != nil {

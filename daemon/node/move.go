@@ -27,7 +27,7 @@ func move(ctx context.Context, n *Node, r *nodepb.MoveNodeRequest) (*nodepb.Move
 	defer end()
 	m := n.member.Load()
 	if m == nil {
-		return nil, fmt.Errorf("this node is in no cluster: it has no address there: %w", errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("this node is in no cluster: it has no advertised address to change: %w", errdefs.ErrFailedPrecondition)
 	}
 	old := m.settings
 	next, err := moved(m, r)
@@ -40,7 +40,7 @@ func move(ctx context.Context, n *Node, r *nodepb.MoveNodeRequest) (*nodepb.Move
 	if originalAnswers(ctx, n, old, m.holder.Current()) {
 		return nil, copyRefusal(old, m.identity())
 	}
-	n.log.InfoContext(ctx, "this node moves", "from", old.Advertise, "to", next.Advertise, "data_path", next.DataPath)
+	n.log.InfoContext(ctx, "changing this node's address", "from", old.Advertise, "to", next.Advertise, "data_path", next.DataPath)
 	again, err := n.restart(ctx, m, func(ctx context.Context) (*member, error) {
 		return settle(ctx, n, next, m.holder.Current())
 	})

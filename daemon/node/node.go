@@ -137,7 +137,7 @@ func (n *Node) resume(ctx context.Context) error {
 	defer end()
 	err = n.load(ctx, "")
 	if call.IsLocked(err) || call.IsHalted(err) || errors.Is(err, errCopy) {
-		n.log.WarnContext(ctx, "this node does not take part", "err", err)
+		n.log.WarnContext(ctx, "this node is not participating in the cluster", "err", err)
 		n.halted.set(err)
 		return nil
 	}
@@ -242,7 +242,7 @@ func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls
 // mustBeAlone rejects a bootstrap or join if this node is already a member.
 func (n *Node) mustBeAlone() error {
 	if m := n.member.Load(); m != nil {
-		return fmt.Errorf("this node is part of cluster %s already: run \"muster swarm leave\" first: %w",
+		return fmt.Errorf("this node is already part of cluster %s: run \"muster swarm leave\" first: %w",
 			m.identity().ClusterID, errdefs.ErrFailedPrecondition)
 	}
 	return n.halted.err()

@@ -63,7 +63,7 @@ func (r recoverer) forceNewCluster(ctx context.Context, req *nodepb.InitClusterR
 func (r recoverer) recover(ctx context.Context, req *recoverypb.RecoverRequest) (*recoverypb.RecoverResponse, error) {
 	n, m := r.node, r.node.member.Load()
 	if m == nil || m.store == nil {
-		return nil, fmt.Errorf(`a recovery goes on from the state of a manager, which this node is not: run it on one, or use "muster swarm restore": %w`,
+		return nil, fmt.Errorf(`recovery requires a manager's state, and this node is not a manager: run it on a manager, or use "muster swarm restore": %w`,
 			errdefs.ErrFailedPrecondition)
 	}
 	s, err := recoveredSettings(ctx, m, req)
@@ -134,7 +134,7 @@ func (r recoverer) rewrite(ctx context.Context, c recovery.Case, old, next addre
 		return err
 	}
 	if notice.Outdated || notice.Removed {
-		return fmt.Errorf("another manager has recovered the cluster meanwhile: %w", errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("another manager has recovered the cluster in the meantime: %w", errdefs.ErrFailedPrecondition)
 	}
 	if err := next.Save(cfg.StateDir); err != nil {
 		return err
@@ -149,7 +149,7 @@ func (r recoverer) rewrite(ctx context.Context, c recovery.Case, old, next addre
 // grown before the store was closed.
 func (r recoverer) write(ctx context.Context, c recovery.Case, from *state.State) (err error) {
 	c.Now = time.Now()
-	r.node.log.WarnContext(ctx, "this node recovers the cluster as its only manager", "from_backup", from != nil)
+	r.node.log.WarnContext(ctx, "recovering the cluster with this node as the only manager", "from_backup", from != nil)
 	cfg := r.node.cfg.raft(c.Self)
 	cfg.Audit = r.node.audit.Log.Applying(ctx)
 	r.node.recovered, err = raftstore.Recover(ctx, cfg, raftstore.Recovery{Addr: c.Addr, From: from, Decide: c.Changes})
@@ -181,7 +181,7 @@ func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case
 	}
 	if plan.Longest != nil {
 		if plan.Preview.Lost, err = recovery.LostEvents(ctx, dial, plan.Longest, plan.Kept); err != nil {
-			r.node.log.WarnContext(ctx, "cannot list the events that a recovery loses", "node", plan.Longest.GetId(), "err", err)
+			r.node.log.WarnContext(ctx, "cannot list the events lost in the recovery", "node", plan.Longest.GetId(), "err", err)
 		}
 	}
 	return *plan, nil
@@ -237,7 +237,7 @@ func (r recoverer) recorded(ctx context.Context) (*state.State, error) {
 	defer end()
 	reason := n.halted.err()
 	if reason == nil {
-		return nil, fmt.Errorf("this node is not a manager, so its disk does not hold the cluster's state: %w", errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("this node is not a manager, so its disk does not contain the cluster state: %w", errdefs.ErrFailedPrecondition)
 	}
 	if call.IsLocked(reason) {
 		return nil, reason
@@ -259,14 +259,14 @@ func (r recoverer) Restore(stream recoverypb.RecoveryService_RestoreServer) erro
 	ctx := stream.Context()
 	first, err := stream.Recv()
 	if errors.Is(err, io.EOF) || err == nil && (first.GetOptions() == nil || len(first.GetData()) > 0) {
-		err = fmt.Errorf("the first message of a restore has its options, and no data: %w", errdefs.ErrInvalidArgument)
+		err = fmt.Errorf("the first message of a restore must contain options and no data: %w", errdefs.ErrInvalidArgument)
 	}
 	if err != nil {
 		return err
 	}
 	opts := first.GetOptions()
 	if opts.GetIsolated() && opts.GetAvailability() != 0 {
-		return fmt.Errorf("the node of an isolated copy is drained: leave the availability out: %w", errdefs.ErrInvalidArgument)
+		return fmt.Errorf("the node of an isolated copy is always drained: omit the availability: %w", errdefs.ErrInvalidArgument)
 	}
 	if err := cmp.Or(text.Check(opts), r.node.mustBeAlone()); err != nil {
 		return err
@@ -300,7 +300,7 @@ func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Re
 	c.Availability, c.Isolated = opts.GetAvailability(), opts.GetIsolated()
 	credentials, err := ca.AuthorityOf(head.Cluster(), head.Secrets()).Via(ca.Client{Dial: n.cfg.Network.Dial}).Issue(ctx, c.Self, role.Manager)
 	if err != nil {
-		return nil, fmt.Errorf("make this node's certificate with the root in the backup: %w", err)
+		return nil, fmt.Errorf("issue this node's certificate from the root CA in the backup: %w", err)
 	}
 	// Survey concurrently: dead nodes take as long to time out as a large state takes to read.
 	var surveying sync.WaitGroup

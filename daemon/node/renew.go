@@ -37,7 +37,7 @@ func (m *member) certify(ctx context.Context, csr []byte) (resp *capb.IssueNodeC
 			return nil, cmp.Or(skew, errors.New("managers accept only a valid certificate"))
 		}
 		if skew != nil { // unauthenticated, so it must not lock a manager out
-			m.log.ErrorContext(ctx, "this manager's certificate is not valid by its clock", "err", skew)
+			m.log.ErrorContext(ctx, "this manager's certificate is not valid according to its clock", "err", skew)
 		}
 		return m.manager.Reissue(ctx, csr)
 	}
@@ -53,7 +53,7 @@ func (m *member) certify(ctx context.Context, csr []byte) (resp *capb.IssueNodeC
 // always sends one.
 func (m *member) rejoin(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.JoinClusterResponse, error) {
 	if r.GetAdvertiseAddr() != "" || r.GetDataPathAddr() != "" || r.GetAvailability() > clusterpb.NodeSpec_AVAILABILITY_ACTIVE {
-		return nil, fmt.Errorf("this node is a member that only needs a new certificate, and keeps its addresses and availability: leave those out: %w",
+		return nil, fmt.Errorf("this node is a member that only needs a new certificate, and keeps its addresses and availability: omit those options: %w",
 			errdefs.ErrInvalidArgument)
 	}
 	next, err := mtls.Rejoin(ctx, r.GetRemoteAddr(), r.GetToken(), m.holder.Current(), grpc.WithContextDialer(m.connect.Dial))

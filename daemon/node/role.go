@@ -82,7 +82,7 @@ func (f *roleFollower) ask(ctx context.Context) bool {
 		signal(m.renew)
 	case m.store != nil && m.isManager() && (len(m.store.Members()) == 0 || known && !slices.Contains(told.GetVoterIds(), self)):
 		if err := m.askForVote(ctx, m.others); err != nil && ctx.Err() == nil {
-			m.log.WarnContext(ctx, "this manager has no vote yet: will retry", "err", err)
+			m.log.WarnContext(ctx, "this manager is not a voter yet: will retry", "err", err)
 			f.refusal.Store(new(err.Error()))
 		}
 	default:
@@ -140,7 +140,7 @@ func (n *Node) changeRole(ctx context.Context) {
 	if m == nil || m.role() == m.identity().Role {
 		return
 	}
-	n.log.InfoContext(ctx, "this node changes its role", "role", mtls.RoleName(m.identity().Role))
+	n.log.InfoContext(ctx, "changing this node's role", "role", mtls.RoleName(m.identity().Role))
 	_, err = n.restart(ctx, m, m.startAgain)
 	if err != nil {
 		n.log.ErrorContext(ctx, "error while restarting in the new role", "err", err)

@@ -62,7 +62,7 @@ func (c *Config) mustHaveLostNothing() error {
 			return nil //nolint:nilerr // no manager was here
 		}
 	}
-	return fmt.Errorf("%s is missing, but %s holds the state of a manager: restore it, or remove %s to start again without that state: %w",
+	return fmt.Errorf("%s is missing, but %s contains manager state: restore it, or remove %s to start again without that state: %w",
 		c.identityDir(), c.raftDir(), settings, errdefs.ErrDataLoss)
 }
 

@@ -140,7 +140,7 @@ const maxAnnounced = 100
 func (s *survivor) Announce(ctx context.Context, req *recoverypb.AnnounceRequest) (*recoverypb.AnnounceResponse, error) {
 	malformed := func(addr string) bool { _, err := netip.ParseAddrPort(addr); return err != nil }
 	if req.GetEpoch() == 0 || len(req.GetManagers()) > maxAnnounced || slices.ContainsFunc(req.GetManagers(), malformed) {
-		return nil, fmt.Errorf("an announcement has an epoch, and IP:PORT of at most %d managers: %w", maxAnnounced, errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("an announcement must contain an epoch and the IP:PORT of at most %d managers: %w", maxAnnounced, errdefs.ErrInvalidArgument)
 	}
 	m, notice := s.member, recovery.Notice{Epoch: req.GetEpoch(), At: req.GetAt().AsTime(), Managers: req.GetManagers()}
 	if m.store != nil {
@@ -197,15 +197,15 @@ func stepAside(ctx context.Context, n *Node) {
 	}
 	switch notice := m.survivor.notice.Load(); {
 	case notice.Removed:
-		n.log.ErrorContext(ctx, "this manager halts", "err", notice.Refusal())
+		n.log.ErrorContext(ctx, "halting this manager", "err", notice.Refusal())
 		n.halted.set(notice.Refusal())
 		n.member.Store(nil)
 		err = m.stop()
 	case notice.Outdated:
-		n.log.WarnContext(ctx, "the cluster was recovered without this manager: it discards its log and rejoins", "at", notice.At)
+		n.log.WarnContext(ctx, "the cluster was recovered without this manager: discarding the raft log and rejoining", "at", notice.At)
 		_, err = n.restart(ctx, m, m.startAgain)
 	}
 	if err != nil {
-		n.log.ErrorContext(ctx, "error while stepping aside", "err", err)
+		n.log.ErrorContext(ctx, "error while halting or rejoining after a recovery", "err", err)
 	}
 }

@@ -73,7 +73,7 @@ func route(m *member, kind error) grpc.StreamHandler {
 func finder(m *member) inside.Finder {
 	if m.store == nil {
 		return inside.Finder{
-			Tasks: m.inside.Tasks, Scope: " on this worker, which reaches only its own tasks",
+			Tasks: m.inside.Tasks, Scope: " on this worker, which can access only its own tasks",
 			Hostname: func(string) string { return m.node.cfg.Name },
 		}
 	}

@@ -68,7 +68,7 @@ func (c command) Inspect(ctx context.Context) (*upgradepb.Program, error) {
 		err = errors.New(firstLine(exit.Stderr))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the installed %s fails: %w", c.args[0], err)
+		return nil, fmt.Errorf("the installed %s failed: %w", c.args[0], err)
 	}
 	p := new(upgradepb.Program)
 	if _, err := fmt.Sscanf(firstLine(out), validated, &p.Version, &p.MaxFormat); err != nil {

@@ -35,7 +35,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case !s.isOwnHost(r.Host):
 		http.Error(w, "unknown host: use an IP address, localhost, or a name in the dashboard's certificate", http.StatusMisdirectedRequest)
 	case writes(r) && r.Header.Get("Origin") != s.scheme()+"://"+r.Host:
-		s.audit(r, nil, "a change from a page of another origin")
+		s.audit(r, nil, "a cross-origin write request")
 		http.Error(w, "this request does not come from a page of the dashboard", http.StatusForbidden)
 	default:
 		s.mux.ServeHTTP(w, r)
@@ -76,8 +76,8 @@ func (s *Server) guard(rt route) http.HandlerFunc {
 				s.audit(r, who, rt.pattern+" without the CSRF token")
 				refuse(w, r, http.StatusForbidden, "The CSRF token is missing or wrong. Sign in again, with JavaScript enabled.")
 			case who.Role < rt.role:
-				s.audit(r, who, fmt.Sprintf("%s needs the role %s", rt.pattern, rt.role))
-				refuse(w, r, http.StatusForbidden, fmt.Sprintf("This needs the role %s; you are signed in as %s.", rt.role, who.Role))
+				s.audit(r, who, fmt.Sprintf("%s requires the role %s", rt.pattern, rt.role))
+				refuse(w, r, http.StatusForbidden, fmt.Sprintf("This action requires the role %s; you are signed in as %s.", rt.role, who.Role))
 			default:
 				s.admit(w, r.WithContext(ctx), rt, who, verified)
 			}
@@ -119,7 +119,7 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt route, who *se
 	}
 	defer open.Add(-1)
 	if open.Add(1) > maxRequests {
-		refuse(w, r, http.StatusTooManyRequests, fmt.Sprintf("%d pages and shells are open already. Close some.", maxRequests))
+		refuse(w, r, http.StatusTooManyRequests, fmt.Sprintf("%d pages and shells are already open. Close some.", maxRequests))
 		return
 	}
 	conn, err := s.cfg.Connect()

@@ -137,7 +137,7 @@ func TestRefusalsAreAudited(t *testing.T) {
 	send(s, session.Admin, "POST /services/web/remove", "Cookie: muster-2378=guess")
 	send(s, session.Admin, "POST /login")
 	if want := []string{
-		"dashboard:viewer 192.0.2.1 POST /services/{name}/remove needs the role admin",
+		"dashboard:viewer 192.0.2.1 POST /services/{name}/remove requires the role admin",
 		" 192.0.2.1 POST /services/{name}/remove without a session",
 		" 192.0.2.1 the link or the token is not valid",
 	}; !slices.Equal(got, want) {

@@ -74,7 +74,7 @@ func New(cfg Config) (s *Server, err error) {
 		s.cert, err = selfSigned(filepath.Join(cfg.StateDir, "dashboard.pem"), cfg.Hostname)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("certificate of the dashboard: %w", err)
+		return nil, fmt.Errorf("dashboard certificate: %w", err)
 	}
 	s.register()
 	return s, nil

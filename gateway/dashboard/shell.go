@@ -124,7 +124,7 @@ func (t *terminal) listen(ctx context.Context, sessionID string) {
 			t.hangUp(err)
 			return
 		case kind == websocket.MessageBinary && len(input) == inputQueue:
-			t.hangUp(errors.New("the command does not keep up with its input"))
+			t.hangUp(errors.New("the command is not reading its input fast enough"))
 		case kind == websocket.MessageBinary:
 			input <- data
 		case string(data) == "ack" && len(t.inFlight) > 0:

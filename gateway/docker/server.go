@@ -62,7 +62,7 @@ func (s Server) serve(ctx context.Context, l net.Listener, handler http.Handler)
 	}
 	context.AfterFunc(ctx, func() { _ = server.Close() })
 	if err := server.Serve(l); ctx.Err() == nil {
-		return fmt.Errorf("serve Docker's API on %s: %w", l.Addr(), err)
+		return fmt.Errorf("serve the Docker API on %s: %w", l.Addr(), err)
 	}
 	return nil
 }

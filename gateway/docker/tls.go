@@ -75,7 +75,7 @@ func (t TLS) authorities() (*x509.CertPool, error) {
 		return nil, fmt.Errorf("client CA: %w", err)
 	}
 	if !authorities.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("client CA %s: want certificates in PEM format", t.ClientCA)
+		return nil, fmt.Errorf("client CA %s: must contain certificates in PEM format", t.ClientCA)
 	}
 	return authorities, nil
 }
@@ -85,7 +85,7 @@ func (t TLS) authorities() (*x509.CertPool, error) {
 func (t TLS) verify(chain []*x509.Certificate) error {
 	// Otherwise the cluster's root, given as ClientCA, would make every worker root.
 	if _, err := mtls.FromCertificate(chain[0]); err == nil {
-		return errors.New("the certificate of a node gives no access to Docker's API")
+		return errors.New("a node certificate does not grant access to the Docker API")
 	}
 	return t.verifyChain(chain)
 }

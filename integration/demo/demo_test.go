@@ -20,7 +20,7 @@ func TestMakeDemo(t *testing.T) {
 	before := world(t)
 	out := makeTarget(t, "demo")
 	for _, want := range []string{
-		"All three replicas answered.", "Three replicas run again", "make demo-down", "$ muster service create",
+		"All three replicas responded.", "Three replicas are running again", "make demo-down", "$ muster service create",
 		"muster swarm join-token worker",
 	} {
 		if !strings.Contains(out, want) {
@@ -40,7 +40,7 @@ func TestMakeDemo(t *testing.T) {
 // join token.
 func tryAll(t *testing.T, out string) {
 	t.Helper()
-	_, told, _ := strings.Cut(out, "Look around, as root:\n")
+	_, told, _ := strings.Cut(out, "Explore it as root:\n")
 	lines, _, found := strings.Cut(told, "Stop it with:")
 	if !found {
 		t.Fatalf("the demo does not say what to do next:\n%s", out)

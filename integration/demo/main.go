@@ -44,7 +44,7 @@ func (t *stage) play(args []string) (err error) {
 	case len(args) == 2 && switches[args[0]] != nil:
 		return t.operate(args[1], switches[args[0]])
 	}
-	return errors.New("use: demo up|down, or demo start|stop|kill NODE")
+	return errors.New("usage: demo up|down, or demo start|stop|kill NODE")
 }
 
 // switches are the operations on a node of a running demo.
@@ -53,7 +53,7 @@ var switches = map[string]func(*nodes.Node){"start": (*nodes.Node).Start, "stop"
 func (t *stage) operate(name string, do func(*nodes.Node)) error {
 	rack, err := nodes.Attach(t, config())
 	if errors.Is(err, fs.ErrNotExist) {
-		return errors.New(`there is no demo here: "make demo" starts one`)
+		return errors.New(`no demo is running: "make demo" starts one`)
 	}
 	if err != nil {
 		return err
@@ -69,7 +69,7 @@ func (t *stage) operate(name string, do func(*nodes.Node)) error {
 func (t *stage) down() error {
 	rack, err := nodes.Attach(t, config())
 	if errors.Is(err, fs.ErrNotExist) {
-		fmt.Println("There is no demo here.")
+		fmt.Println("No demo is running.")
 		return nil
 	}
 	if err != nil {
@@ -78,20 +78,20 @@ func (t *stage) down() error {
 	if err := rack.Close(); err != nil {
 		return err
 	}
-	fmt.Println("The demo is gone: namespaces, processes, mounts, rules and directories.")
+	fmt.Println("Removed the demo's namespaces, processes, mounts, rules and directories.")
 	return nil
 }
 
 func (t *stage) up() error {
 	if rack, err := nodes.Attach(t, config()); err == nil {
-		t.say("An earlier demo is in the way; taking it down.")
+		t.say("Removing an earlier demo.")
 		if err := rack.Close(); err != nil {
 			return err
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	t.say("Packing nginx from this distribution's packages.")
+	t.say("Building an nginx image from this distribution's packages.")
 	image, err := pack.Debian(context.Background(), pack.DefaultCache(), pack.Nginx("nginx:latest"))
 	if err != nil {
 		return err
@@ -116,7 +116,7 @@ func (t *stage) found(rack *nodes.Rack) {
 	}
 	rack.Eventually("all nodes to be ready", replicasBack, func() error {
 		if out := first.MustMuster("node", "ls", "--format", "{{.Status}}"); strings.Count(out, "Ready") != len(rack.Nodes) {
-			return fmt.Errorf("they are %s", strings.Join(strings.Fields(out), ", "))
+			return fmt.Errorf("node states: %s", strings.Join(strings.Fields(out), ", "))
 		}
 		return nil
 	})
@@ -126,7 +126,7 @@ func (t *stage) found(rack *nodes.Rack) {
 // serve creates the service and sends requests to it through every node.
 func (t *stage) serve(rack *nodes.Rack, image string) {
 	first := rack.Nodes[0]
-	t.say("The image is given to one node; the others fetch it from there.")
+	t.say("The image is loaded on one node; the other nodes fetch it from there.")
 	t.run(first, "image", "load", "-i", image)
 	t.run(first, "service", "create", "--replicas", "3", "--name", "web-server", "-p", "8111:80", "nginx:latest")
 	t.run(first, "service", "ps", "web-server")
@@ -137,7 +137,7 @@ func (t *stage) serve(rack *nodes.Rack, image string) {
 // it saw.
 func (t *stage) ask(rack *nodes.Rack, through []*nodes.Node) {
 	client := rack.Clients[0]
-	t.say(fmt.Sprintf("Requests from a client at %s. Each answer names the replica and the address it saw:", client.Addr))
+	t.say(fmt.Sprintf("Requests from a client at %s. Each response shows the replica and the source address it saw:", client.Addr))
 	seen := make(map[string]bool)
 	for _, n := range through {
 		for range 3 {
@@ -155,16 +155,16 @@ func (t *stage) ask(rack *nodes.Rack, through []*nodes.Node) {
 		}
 	}
 	if len(seen) != 3 {
-		t.Fatalf("%d replicas answered, want 3", len(seen))
+		t.Fatalf("%d replicas responded, want 3", len(seen))
 	}
-	fmt.Println("  All three replicas answered.")
+	fmt.Println("  All three replicas responded.")
 }
 
 // lose powers off the last node and waits for its replica to run on another node.
 func (t *stage) lose(rack *nodes.Rack) {
 	last := rack.Nodes[len(rack.Nodes)-1]
 	rest := rack.Nodes[:len(rack.Nodes)-1]
-	t.say(last.Name + " loses its power.")
+	t.say("Powering off " + last.Name + ".")
 	began := time.Now()
 	last.Kill()
 	rack.Eventually("three replicas on the other nodes", replicasBack, func() error {
@@ -178,7 +178,7 @@ func (t *stage) lose(rack *nodes.Rack) {
 		}
 		return nil
 	})
-	fmt.Printf("  Three replicas run again %.1f s later.\n", time.Since(began).Seconds())
+	fmt.Printf("  Three replicas are running again after %.1f s.\n", time.Since(began).Seconds())
 	t.run(rest[0], "node", "ls")
 	t.run(rest[0], "service", "ps", "web-server")
 	t.ask(rack, rest)
@@ -187,13 +187,13 @@ func (t *stage) lose(rack *nodes.Rack) {
 func (t *stage) farewell(rack *nodes.Rack) {
 	first := rack.Nodes[0]
 	fmt.Printf(`
-The cluster stays. Look around, as root:
+The cluster is still running. Explore it as root:
   muster() { nsenter --net=%s env MUSTER_HOST=unix://%s bin/muster "$@"; }
   muster service ls
-  muster swarm join-token worker   # what another node would join with
+  muster swarm join-token worker   # the join command for another node
   nsenter --net=%s curl http://%s:8111/whoami
-  go run ./integration/demo start node3   # power it on again; "stop" ends a daemon, "kill" cuts the power
-  # For the other nodes, put n2 or n3 in place of n1.
+  go run ./integration/demo start node3   # power it on again; "stop" stops a daemon, "kill" cuts the power
+  # For the other nodes, replace n1 with n2 or n3.
 Stop it with:
   make demo-down
 `, first.Path(), first.Socket(), rack.Clients[0].Path(), first.Addr)

@@ -128,8 +128,8 @@ func TestHostileArchivesStayInside(t *testing.T) {
 		entries []tar.Header
 		want    string // part of the error; empty for a harmless archive
 	}{
-		"dots":                       {[]tar.Header{{Name: "a/../../outside/new"}}, "leads out"},
-		"an absolute name":           {[]tar.Header{{Name: "/proc/new"}}, "leads out"},
+		"dots":                       {[]tar.Header{{Name: "a/../../outside/new"}}, "escapes the volume"},
+		"an absolute name":           {[]tar.Header{{Name: "/proc/new"}}, "escapes the volume"},
 		"a file through a link":      {[]tar.Header{soft("l", "../outside"), {Name: "l/new"}}, `"l" is not a directory`},
 		"a directory over a link":    {[]tar.Header{soft("l", "../outside"), {Name: "l/"}}, `"l" is not a directory`},
 		"a link over a directory":    {[]tar.Header{{Name: "d/"}, soft("d", "../outside"), {Name: "d/new"}}, "is a directory"},

@@ -22,7 +22,7 @@ import (
 // ErrNoBase indicates that an archive refers to a file that the first pass did not transfer.
 var ErrNoBase = errors.New("its content is not in the archive")
 
-var errTruncated = errors.New("the archive is cut short")
+var errTruncated = errors.New("the archive is truncated")
 
 const (
 	// holeSize is the size of the all-zero blocks that become holes, so that sparse files stay
@@ -93,7 +93,7 @@ func (x *extractor) add(ctx context.Context, h *tar.Header, content io.Reader) e
 	name := path.Clean(h.Name)
 	switch {
 	case !filepath.IsLocal(name):
-		return errors.New("its name leads out of the volume")
+		return errors.New("its path escapes the volume")
 	case len(name) >= unix.PathMax:
 		return unix.ENAMETOOLONG
 	case h.Typeflag == tar.TypeDir:

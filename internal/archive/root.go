@@ -67,7 +67,7 @@ func (r Root) ReadFile(path string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() || info.Size() > limit || ofKernel(fd) {
-		return nil, fmt.Errorf("it is not an ordinary file of at most %d bytes", limit)
+		return nil, fmt.Errorf("it is not a regular file of at most %d bytes", limit)
 	}
 	f, err := os.Open(handle(fd))
 	if err != nil {

@@ -68,7 +68,7 @@ func within(name, dir string) bool {
 func (u *unpacker) allowed(name string) (string, error) {
 	clean := path.Clean(name)
 	if !filepath.IsLocal(clean) || !within(clean, cmp.Or(u.Confine, ".")) {
-		return "", fmt.Errorf("%s is outside of what is being copied", text.Quote(name))
+		return "", fmt.Errorf("%s is outside the path being copied", text.Quote(name))
 	}
 	return clean, nil
 }
@@ -117,7 +117,7 @@ func (u *unpacker) addDir(name string, h *tar.Header) error {
 func (u *unpacker) openDir(name string) (fd int, err error) {
 	fd, err = openPath(u.top, name, unix.O_DIRECTORY, unix.RESOLVE_BENEATH|unix.RESOLVE_NO_SYMLINKS)
 	if errors.Is(err, unix.ELOOP) {
-		err = errors.New("a symbolic link is in its way, which a copy does not follow")
+		err = errors.New("its path contains a symbolic link, which a copy does not follow")
 	}
 	return fd, err
 }
@@ -202,7 +202,7 @@ func (u *unpacker) finish(parent int, name string, kind uint32, h *tar.Header) e
 	defer unix.Close(fd)
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil || st.Mode&unix.S_IFMT != kind {
-		return cmp.Or(err, errors.New("it was replaced while it was being made"))
+		return cmp.Or(err, errors.New("it was replaced while it was being created"))
 	}
 	return u.setAttributes(fd, h)
 }

@@ -56,7 +56,7 @@ func readThrough(path string) (err error) {
 	defer func() { err = errors.Join(err, db.Close()) }()
 	return db.View(func(tx *bbolt.Tx) error {
 		if info.Size() < tx.Size() {
-			return fmt.Errorf("it was cut off: it has %d of %d bytes", info.Size(), tx.Size())
+			return fmt.Errorf("it is truncated: it has %d of %d bytes", info.Size(), tx.Size())
 		}
 		file, err := os.Open(path)
 		if err != nil {
@@ -76,7 +76,7 @@ func Explain(path string, err error) error {
 	_, system := errors.AsType[syscall.Errno](err)
 	switch {
 	case errors.Is(err, berrors.ErrTimeout):
-		return fmt.Errorf("open %s: another daemon uses it: %w", path, errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("open %s: it is in use by another daemon: %w", path, errdefs.ErrFailedPrecondition)
 	case system:
 		return fmt.Errorf("open %s: %w", path, err)
 	}

@@ -86,7 +86,7 @@ func TestOpenTellsOtherTrouble(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(path); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "another daemon uses it") {
+	if _, err := Open(path); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "it is in use by another daemon") {
 		t.Errorf("a file in use: %v", err)
 	}
 	if err := db.Close(); err != nil {

@@ -51,7 +51,7 @@ func (t *tree) read(id uint64) ([]byte, error) {
 	}
 	end := id + 1 + uint32At(header[:], 12)
 	if binary.NativeEndian.Uint64(header[:]) != id || end > uint64(len(t.seen)) {
-		return nil, errors.New("its header is garbled")
+		return nil, errors.New("its header is corrupt")
 	}
 	for i := id; i < end; i++ {
 		if t.seen[i] {
@@ -91,7 +91,7 @@ func (t *tree) checkElements(page, low, high []byte) error {
 
 func (t *tree) checkBucket(value []byte) error {
 	if len(value) < bucketHeader {
-		return errors.New("a bucket is cut off")
+		return errors.New("a bucket is truncated")
 	}
 	if root := binary.NativeEndian.Uint64(value); root != 0 {
 		return t.check(root, nil, nil)
@@ -108,11 +108,11 @@ type element struct {
 
 func parsePage(page []byte) ([]element, error) {
 	if len(page) < pageHeader {
-		return nil, errors.New("it is cut off")
+		return nil, errors.New("it is truncated")
 	}
 	kind, count := binary.NativeEndian.Uint16(page[8:]), int(binary.NativeEndian.Uint16(page[10:]))
 	if kind != leafPage && (kind != branchPage || count == 0) || pageHeader+count*elementSize > len(page) {
-		return nil, errors.New("its header is garbled")
+		return nil, errors.New("its header is corrupt")
 	}
 	elements := make([]element, count)
 	for i := range elements {

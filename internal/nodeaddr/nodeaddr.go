@@ -20,7 +20,7 @@ func Check(a netip.Addr) error {
 	case !a.IsValid() || a.Zone() != "":
 		return errors.New("use an IP address, without a port or zone")
 	case a.IsUnspecified() || a.IsMulticast() || a == netip.AddrFrom4([4]byte{255, 255, 255, 255}) || a.Is6() && a.IsLinkLocalUnicast():
-		return errors.New("others cannot send to it; use a unicast address of the node that they reach")
+		return errors.New("it is not routable; use a unicast address that other nodes can reach")
 	}
 	return nil
 }
@@ -29,7 +29,7 @@ func Check(a netip.Addr) error {
 // that has other nodes.
 func CheckShared(a netip.Addr) error {
 	if a.IsLoopback() {
-		return errors.New("others cannot send to it: a loopback address only works in a single-node cluster")
+		return errors.New("other nodes cannot reach it: a loopback address only works in a single-node cluster")
 	}
 	return Check(a)
 }
@@ -49,7 +49,7 @@ func CheckAmong(nodes iter.Seq[*clusterpb.Node], nodeID string, a netip.Addr) er
 			return err
 		}
 		if other == a.Unmap() && lifecycle.Connected(n) {
-			return fmt.Errorf("node %s (%s) has it and is connected; give one of them another", n.GetId(), n.GetDescription().GetHostname())
+			return fmt.Errorf("node %s (%s) already uses it and is connected; change the address of one of them", n.GetId(), n.GetDescription().GetHostname())
 		}
 	}
 	return nil

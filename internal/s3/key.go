@@ -31,7 +31,7 @@ func ParseKey(content []byte) (Key, error) {
 		}
 	}
 	if c.AccessKeyID == "" || c.SecretAccessKey == "" {
-		return Key{}, errors.New("it needs the lines AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=..., both with a value")
+		return Key{}, errors.New("it must contain the lines AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=..., both with a value")
 	}
 	return Key{c}, nil
 }

@@ -78,7 +78,7 @@ func (b Bucket) List(ctx context.Context, prefix string) (objects []Object, err 
 			NextContinuationToken string
 		}
 		if xml.Unmarshal(answer, &page) != nil || page.IsTruncated && page.NextContinuationToken == "" {
-			return nil, errors.New("the answer is not a listing of S3 (ListObjectsV2)")
+			return nil, errors.New("the response is not an S3 listing (ListObjectsV2)")
 		}
 		if objects = append(objects, page.Contents...); !page.IsTruncated {
 			return objects, nil
@@ -124,7 +124,7 @@ func (b Bucket) do(ctx context.Context, method, key string, query url.Values, bo
 		return nil, r
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the answer of %s: %w", request.URL.Host, err)
+		return nil, fmt.Errorf("read the response from %s: %w", request.URL.Host, err)
 	}
 	return answer, nil
 }
@@ -155,7 +155,7 @@ type refusal struct {
 
 // Error implements error.
 func (r *refusal) Error() string {
-	s := fmt.Sprintf("%s answers with HTTP status %d", r.host, r.status)
+	s := fmt.Sprintf("%s returned HTTP status %d", r.host, r.status)
 	if r.Code != "" {
 		s += ": " + strings.Join(strings.Fields(text.Clean(r.Code+": "+r.Message, 300)), " ")
 	}

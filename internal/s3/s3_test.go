@@ -80,10 +80,10 @@ func answering(status int, body string) Bucket {
 func TestBadAnswers(t *testing.T) {
 	const endless = `<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>x</NextContinuationToken></ListBucketResult>`
 	for want, b := range map[string]Bucket{
-		"host answers with HTTP status 403: AccessDenied: Go away": answering(403, "<Error><Code>AccessDenied</Code><Message>Go\naway</Message></Error>"),
-		"host answers with HTTP status 307":                        answering(307, "elsewhere"),
-		"not a listing":                                            answering(200, "<html></html>"),
-		"more than":                                                answering(200, endless),
+		"host returned HTTP status 403: AccessDenied: Go away": answering(403, "<Error><Code>AccessDenied</Code><Message>Go\naway</Message></Error>"),
+		"host returned HTTP status 307":                        answering(307, "elsewhere"),
+		"not an S3 listing":                                    answering(200, "<html></html>"),
+		"more than":                                            answering(200, endless),
 	} {
 		if _, err := b.List(t.Context(), ""); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

@@ -32,9 +32,9 @@ const KeySize = chacha20poly1305.KeySize
 
 // Errors for data that cannot be opened.
 var (
-	ErrDamaged    = errdefs.ErrDataLoss.WithMessage("it was changed after it was written")
-	ErrUnknownKey = errdefs.ErrDataLoss.WithMessage("it is sealed with a data key that this node does not have")
-	ErrNotSealed  = errdefs.ErrDataLoss.WithMessage("it should be sealed and is not")
+	ErrDamaged    = errdefs.ErrDataLoss.WithMessage("it was modified after it was written")
+	ErrUnknownKey = errdefs.ErrDataLoss.WithMessage("it is encrypted with a data key that this node does not have")
+	ErrNotSealed  = errdefs.ErrDataLoss.WithMessage("it should be encrypted but is not")
 )
 
 // Key seals and opens data. A nil Key means plaintext: it passes data through.

@@ -112,7 +112,7 @@ func fault(fd protoreflect.FieldDescriptor, v protoreflect.Value) error {
 	switch fd.Kind() {
 	case protoreflect.EnumKind:
 		if words := fd.Enum().Values(); words.ByNumber(v.Enum()) == nil {
-			return fmt.Errorf("%s %d: this version knows %d to %d: %w",
+			return fmt.Errorf("%s %d: this version supports %d to %d: %w",
 				name(fd), v.Enum(), words.Get(0).Number(), words.Get(words.Len()-1).Number(), errdefs.ErrInvalidArgument)
 		}
 	case protoreflect.MessageKind:

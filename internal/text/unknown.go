@@ -12,7 +12,7 @@ import (
 func checkKnown(m protoreflect.Message) error {
 	return eachMessage(m, func(m protoreflect.Message) error {
 		if n := len(m.GetUnknown()); n > 0 {
-			return fmt.Errorf("%s has %d bytes of fields that this version does not know: %w", m.Descriptor().Name(), n, errdefs.ErrInvalidArgument)
+			return fmt.Errorf("%s has %d bytes of fields that are unknown to this version: %w", m.Descriptor().Name(), n, errdefs.ErrInvalidArgument)
 		}
 		return nil
 	})

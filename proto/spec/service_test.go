@@ -176,10 +176,10 @@ func TestValidateService(t *testing.T) {
 			func(s *clusterpb.ServiceSpec) { s.Ports = []*clusterpb.Port{limited("", "10.1.2.3/8")} }, "allowed clients 10.1.2.3/8: use 10.0.0.0/8",
 		},
 		"clients twice": {
-			func(s *clusterpb.ServiceSpec) { s.Ports = []*clusterpb.Port{limited("", "::/0", "::/0")} }, "port 80/tcp is allowed to ::/0 twice",
+			func(s *clusterpb.ServiceSpec) { s.Ports = []*clusterpb.Port{limited("", "::/0", "::/0")} }, "port 80/tcp allows ::/0 twice",
 		},
 		"too many clients": {
-			func(s *clusterpb.ServiceSpec) { s.Ports = []*clusterpb.Port{limited("", make([]string, 257)...)} }, "port 80/tcp is allowed to 257 prefixes: at most 256",
+			func(s *clusterpb.ServiceSpec) { s.Ports = []*clusterpb.Port{limited("", make([]string, 257)...)} }, "port 80/tcp allows 257 prefixes: at most 256",
 		},
 		"some clients at one address": {
 			func(s *clusterpb.ServiceSpec) {
@@ -212,7 +212,7 @@ func TestValidateService(t *testing.T) {
 		"a word of another version": {
 			func(s *clusterpb.ServiceSpec) {
 				s.Ports = []*clusterpb.Port{{Target: 80, Published: 80, Protocol: 99, Mode: 1}}
-			}, "protocol 99: this version knows",
+			}, "protocol 99: this version supports",
 		},
 		"NUL in the environment": {
 			func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Env = []string{"A=\x00"} }, `env "A=\x00": has a NUL character`,
@@ -261,16 +261,16 @@ func TestValidateService(t *testing.T) {
 		"a check elsewhere":        {checked(&clusterpb.HealthCheck{Http: "80@evil.example:90/x"}), `health http "80@evil.example:90/x": use PORT[/PATH]`},
 		"a check of port 0":        {checked(&clusterpb.HealthCheck{Http: "0/x"}), `health http "0/x": use PORT[/PATH]`},
 		"a check by name":          {checked(&clusterpb.HealthCheck{Http: "http/x"}), `health http "http/x": use PORT[/PATH]`},
-		"a check of no URL":        {checked(&clusterpb.HealthCheck{Http: "80/%zz"}), `health http "80/%zz": use a path of a URL`},
+		"a check of no URL":        {checked(&clusterpb.HealthCheck{Http: "80/%zz"}), `health http "80/%zz": use a URL path`},
 		"a check with a host":      {checked(&clusterpb.HealthCheck{Http: "80/@evil.example?a=b"}), ""},
-		"a check of nothing":       {checked(&clusterpb.HealthCheck{Test: []string{"CMD"}}), "health test CMD: a command has to follow"},
-		"of no line":               {checked(&clusterpb.HealthCheck{Test: []string{"CMD-SHELL", ""}}), "health test CMD-SHELL: a command has to follow"},
+		"a check of nothing":       {checked(&clusterpb.HealthCheck{Test: []string{"CMD"}}), "health test CMD: must be followed by a command"},
+		"of no line":               {checked(&clusterpb.HealthCheck{Test: []string{"CMD-SHELL", ""}}), "health test CMD-SHELL: must be followed by a command"},
 		"signals":                  {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).StopSignal = "RTMIN+3" }, ""},
 		"a capability that is none": {
 			func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).CapAdd = []string{"cap_net admin"} }, `capability "cap_net admin"`,
 		},
 		"a capability that Linux does not have": {
-			func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).CapDrop = []string{"CAP_CHOWN", "CAP_NOSUCH"} }, `capability "CAP_NOSUCH": Linux has none`,
+			func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).CapDrop = []string{"CAP_CHOWN", "CAP_NOSUCH"} }, `capability "CAP_NOSUCH": not a Linux capability`,
 		},
 		"a capability by another name": {
 			func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).CapAdd = []string{"net_admin"} }, `capability "net_admin": use the name CAP_NET_ADMIN`,
@@ -288,7 +288,7 @@ func TestValidateService(t *testing.T) {
 		"logs of a few bytes":            {logged("", "max-size", "10k"), `log option max-size "10k": use 16k or more, such as 10m`},
 		"logs of no size":                {logged("local", "max-size", "much"), `log option max-size "much": use 16k`},
 		"no log file":                    {logged("local", "max-file", "0"), `log option max-file "0": use 1 to 1000`},
-		"limits of no logs":              {logged("none", "max-size", "1m"), `log option "max-size": the log driver none keeps nothing`},
+		"limits of no logs":              {logged("none", "max-size", "1m"), `log option "max-size": the log driver none stores no logs`},
 		"limits of logs":                 {logged("json-file", "max-size", "16k", "max-file", "1"), ""},
 		"no logs":                        {logged("none"), ""},
 		"more canaries than replicas": {

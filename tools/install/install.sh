@@ -1,6 +1,6 @@
 #!/bin/sh
-# Installs one version of muster. It starts and restarts nothing.
-# Nothing happens before the last line, so a download that is cut short does no harm.
+# Installs one version of muster. It does not start or restart the daemon.
+# Nothing runs before the last line, so a truncated download is harmless.
 set -eu
 
 # These are filled in when the release is packed.
@@ -14,10 +14,10 @@ Usage: sh install.sh [--from DIRECTORY|URL] [--prefix DIRECTORY]
 
 Install muster $version and its systemd unit.
 
-  --from    where the tarball is (default: beside this script${url:+, or else $url})
-  --prefix  where to install (default: /usr/local)
+  --from    location of the tarball (default: next to this script${url:+, or else $url})
+  --prefix  installation prefix (default: /usr/local)
 
-DESTDIR in the environment is put before all paths, for building an image of a machine.
+If DESTDIR is set, it is prepended to all paths, for building a machine image.
 EOF
 }
 
@@ -33,7 +33,7 @@ parse() {
     --from=*) from=${1#*=} ;;
     --prefix=*) prefix=${1#*=} ;;
     --from | --prefix)
-      [ $# -gt 1 ] || fail "$1 needs a value"
+      [ $# -gt 1 ] || fail "$1 requires a value"
       if [ "$1" = --from ]; then from=$2; else prefix=$2; fi
       shift
       ;;
@@ -51,23 +51,23 @@ architecture() {
   case $(uname -sm) in
   'Linux x86_64') echo amd64 ;;
   'Linux aarch64') echo arm64 ;;
-  *) fail "this machine is $(uname -sm): muster runs on Linux, on x86_64 and aarch64" ;;
+  *) fail "this host is $(uname -sm): muster runs on Linux, on x86_64 and aarch64" ;;
   esac
 }
 
-# fetch FILE brings a file of the release into $work and verifies it.
+# fetch FILE downloads or copies a release file into $work and verifies it.
 fetch() {
   want=$(echo "$checksums" | grep -F "  $1") || fail "this release has no $1"
   if [ -z "$from" ] && [ -f "$(dirname "$0")/$1" ]; then from=$(dirname "$0"); fi
   case ${from:=$url} in
-  '') fail "$1 is not beside this script: name its directory or URL with --from" ;;
+  '') fail "$1 is not next to this script: specify its directory or URL with --from" ;;
   http://* | https://*) curl -fsSL --retry 3 --connect-timeout 30 --speed-time 60 -o "$work/$1" "${from%/}/$1" ;;
   *) cp "$from/$1" "$work/$1" ;;
-  esac || fail "cannot get $1 from $from"
+  esac || fail "cannot fetch $1 from $from"
   [ "$(cd "$work" && sha256sum "$1")" = "$want" ] || fail "$1 from $from has the wrong checksum; nothing was installed"
 }
 
-# replace FILE DIRECTORY renames a copy into place, so that a running daemon never starts half a program.
+# replace FILE DIRECTORY renames a copy into place, so that a running daemon never executes a partially written binary.
 replace() {
   cp "$1" "$2/.muster.new"
   sync "$2/.muster.new"
@@ -78,7 +78,7 @@ main() {
   parse "$@"
   name=muster-$version-linux-$(architecture)
   to=${DESTDIR:-}$prefix units=${DESTDIR:-}/etc/systemd/system
-  [ -n "${DESTDIR:-}" ] || [ "$(id -u)" = 0 ] || fail "installing needs root"
+  [ -n "${DESTDIR:-}" ] || [ "$(id -u)" = 0 ] || fail "installation requires root"
   umask 022
   work=$(mktemp -d)
   trap 'rm -rf "$work"' EXIT
@@ -94,7 +94,7 @@ main() {
   sed "s|/usr/local|$prefix|g" "$work/$name/lib/systemd/system/muster.service" >"$work/muster.service"
   replace "$work/muster.service" "$units"
   for program in "$work/$name"/lib/muster/*; do replace "$program" "$to/lib/muster"; done
-  # Last, because from now on the node reports the new version as installed.
+  # Replaced last, because from then on the node reports the new version as installed.
   replace "$work/$name/bin/muster" "$to/bin"
 
   echo "Installed muster $version in $to."

@@ -6,7 +6,7 @@ section: admin
 maintainer: The muster authors
 license: Apache-2.0
 description: |-
-  runs containers on a cluster
+  container orchestrator
   The client and the daemon, with their own copies of containerd and runc.
 recommends: [ca-certificates]
 # A tree would make the rpm own its directories, so only muster's own are trees.

@@ -88,7 +88,7 @@ func (m *Model) selectFiles() (files []string, origin string, err error) {
 		return files, " (from " + consts.ComposeFilePath + ")", nil
 	}
 	if files = m.defaultFiles(); len(files) == 0 {
-		return nil, "", errtext.Invalidf("there is no compose.yaml or docker-compose.yml in %s: name a file with --compose-file", m.options.Dir)
+		return nil, "", errtext.Invalidf("there is no compose.yaml or docker-compose.yml in %s: specify a file with --compose-file", m.options.Dir)
 	}
 	return files, "", nil
 }

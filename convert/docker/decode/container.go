@@ -58,7 +58,7 @@ func environment(r *reader, list []string) (out []string) {
 		if strings.Contains(entry, "=") {
 			out = append(out, entry)
 		} else {
-			r.warn("ContainerSpec.Env", "%s has no value and is left out", text.Quote(entry))
+			r.warn("ContainerSpec.Env", "%s has no value and is ignored", text.Quote(entry))
 		}
 	}
 	return out
@@ -74,15 +74,15 @@ func capabilities(r *reader, names []string) (out []string) {
 }
 
 func setPrivileges(r *reader, c *clusterpb.ContainerSpec, p swarm.Privileges) {
-	r.unsupported(orZero(p.CredentialSpec) != swarm.CredentialSpec{}, "Privileges.CredentialSpec", "it is for Windows")
+	r.unsupported(orZero(p.CredentialSpec) != swarm.CredentialSpec{}, "Privileges.CredentialSpec", "it applies only to Windows")
 	selinux := orZero(p.SELinuxContext)
-	r.unsupported(selinux != swarm.SELinuxContext{Disable: selinux.Disable}, "Privileges.SELinuxContext", "containers get no SELinux labels")
+	r.unsupported(selinux != swarm.SELinuxContext{Disable: selinux.Disable}, "Privileges.SELinuxContext", "containers have no SELinux labels")
 	c.NoNewPrivileges = p.NoNewPrivileges
 
 	seccomp := orZero(p.Seccomp)
 	oneOf(r, "Privileges.Seccomp.Mode", seccomp.Mode, "default", "unconfined", "custom")
 	if (seccomp.Mode == swarm.SeccompModeCustom) != (len(seccomp.Profile) > 0) {
-		r.refuse("Privileges.Seccomp.Profile", "the mode custom needs one, and the other modes take none")
+		r.refuse("Privileges.Seccomp.Profile", "required in mode custom, and not allowed in other modes")
 	}
 	c.Seccomp = string(seccomp.Profile)
 	if seccomp.Mode == swarm.SeccompModeUnconfined {
@@ -140,7 +140,7 @@ func fileReferences(r *reader, c swarm.ContainerSpec) (out []*clusterpb.FileRefe
 	}
 	for _, config := range c.Configs {
 		ref := orZero(config)
-		r.unsupported(ref.Runtime != nil, "Configs.Runtime", "it is for credential specs on Windows")
+		r.unsupported(ref.Runtime != nil, "Configs.Runtime", "it applies only to credential specs on Windows")
 		out = append(out, fileReference(r, file.Config, ref.ConfigName, (*swarm.SecretReferenceFileTarget)(ref.File)))
 	}
 	return out

@@ -30,7 +30,7 @@ func UpdateFile(old *clusterpb.File, s swarm.SecretSpec) (*controlpb.UpdateFileR
 func fileSpec(r *reader, kind clusterpb.FileKind, s swarm.SecretSpec) *clusterpb.FileSpec {
 	driver, templating := orZero(s.Driver), orZero(s.Templating)
 	oneOf(r, "Templating.Name", templating.Name, docker.TemplateDriver)
-	r.unsupported(len(templating.Options) > 0, "Templating.Options", "templates have none")
-	r.unsupported(len(driver.Options) > 0, "Driver.Options", "a driver is given the secret's labels")
+	r.unsupported(len(templating.Options) > 0, "Templating.Options", "templates have no options")
+	r.unsupported(len(driver.Options) > 0, "Driver.Options", "a driver receives the secret's labels")
 	return &clusterpb.FileSpec{Kind: kind, Name: s.Name, Labels: s.Labels, Template: templating.Name != "", Driver: driver.Name}
 }

@@ -51,7 +51,7 @@ func NetworkSpec(n Network) (*clusterpb.NetworkSpec, error) {
 	oneOf(r, "Scope", n.Scope, docker.ScopeSwarm, docker.ScopeLocal)
 	oneOf(r, "IPAM.Driver", ipam.Driver, "default")
 	r.unsupported(n.Driver == docker.DriverOverlay && n.Scope == docker.ScopeLocal, "Scope", "an overlay network has the scope swarm")
-	r.unsupported(len(ipam.Options) > 0, "IPAM.Options", "the default driver has none")
+	r.unsupported(len(ipam.Options) > 0, "IPAM.Options", "the default driver has no options")
 	r.unsupported(n.ConfigOnly, "ConfigOnly", "a network has one configuration for all nodes")
 	r.unsupported(orZero(n.ConfigFrom).Network != "", "ConfigFrom", "a network has one configuration for all nodes")
 	out := &clusterpb.NetworkSpec{
@@ -71,7 +71,7 @@ func NetworkSpec(n Network) (*clusterpb.NetworkSpec, error) {
 
 func subnetSpec(r *reader, c mobynetwork.IPAMConfig) *clusterpb.SubnetSpec {
 	if !c.Subnet.IsValid() {
-		r.refuse("IPAM.Config.Subnet", "each entry needs one, such as 10.1.0.0/24")
+		r.refuse("IPAM.Config.Subnet", "each entry requires a subnet, such as 10.1.0.0/24")
 	}
 	out := &clusterpb.SubnetSpec{Subnet: c.Subnet.String(), Reserved: make(map[string]string)}
 	if c.IPRange.IsValid() {
@@ -99,7 +99,7 @@ func ConnectTask(c mobynetwork.ConnectRequest) (*controlpb.ConnectTaskRequest, e
 			out.Addresses = append(out.Addresses, addr.String())
 		}
 	}
-	const why = "a task can be given Aliases, an IPv4Address and an IPv6Address"
+	const why = "only Aliases, IPv4Address and IPv6Address can be set for a task"
 	r.unsupported(len(ipam.LinkLocalIPs) > 0, "EndpointConfig.IPAMConfig.LinkLocalIPs", why)
 	endpoint.Aliases, endpoint.IPAMConfig = nil, nil
 	for field, v := range reflect.ValueOf(endpoint).Fields() {

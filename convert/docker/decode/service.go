@@ -31,7 +31,7 @@ func serviceSpec(r *reader, s ServiceSpec) *clusterpb.ServiceSpec {
 	if len(s.TaskTemplate.Networks) == 0 {
 		s.TaskTemplate.Networks = s.Networks
 	} else if len(s.Networks) > 0 {
-		r.warn("Networks", "not used, because TaskTemplate.Networks is set")
+		r.warn("Networks", "ignored because TaskTemplate.Networks is set")
 	}
 	endpoint := orZero(s.EndpointSpec)
 	out := &clusterpb.ServiceSpec{
@@ -90,7 +90,7 @@ func updateConfig(r *reader, field string, u *swarm.UpdateConfig) *clusterpb.Upd
 func ports(r *reader, list []swarm.PortConfig) (out []*clusterpb.Port) {
 	for _, p := range list {
 		if p.Name != "" {
-			r.warn("Ports.Name", "%s is not kept: ports have no names", text.Quote(p.Name))
+			r.warn("Ports.Name", "%s is ignored: ports have no names", text.Quote(p.Name))
 		}
 		out = append(out, &clusterpb.Port{
 			Protocol:  enum[clusterpb.Port_Protocol](r, "Ports.Protocol", cmp.Or(p.Protocol, "tcp")),
@@ -138,7 +138,7 @@ func limits(r *reader, all swarm.ResourceRequirements) *clusterpb.Resources {
 func reservations(r *reader, asked swarm.Resources) *clusterpb.Resources {
 	out := &clusterpb.Resources{NanoCpus: asked.NanoCPUs, MemoryBytes: asked.MemoryBytes}
 	for _, g := range asked.GenericResources {
-		r.unsupported(g.NamedResourceSpec != nil, "GenericResources.NamedResourceSpec", "reserve a number of them with DiscreteResourceSpec")
+		r.unsupported(g.NamedResourceSpec != nil, "GenericResources.NamedResourceSpec", "reserve a count with DiscreteResourceSpec")
 		discrete := orZero(g.DiscreteResourceSpec)
 		out.Generic = append(out.Generic, &clusterpb.GenericResource{Kind: discrete.Kind, Amount: discrete.Value})
 	}

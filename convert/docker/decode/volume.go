@@ -36,7 +36,7 @@ func CreateVolume(v mobyvolume.CreateRequest) (*controlpb.CreateVolumeRequest, e
 		Policy: volumePolicy(r, cluster),
 	}
 	if limit := orZero(cluster.CapacityRange).LimitBytes; limit != 0 {
-		r.unsupported(v.DriverOpts[volume.SizeOption] != "", "CapacityRange.LimitBytes", "the option size sets a limit already")
+		r.unsupported(v.DriverOpts[volume.SizeOption] != "", "CapacityRange.LimitBytes", "the size option already sets a limit")
 		out.Spec.Options[volume.SizeOption] = strconv.FormatInt(limit, 10)
 	}
 	return out, r.err

@@ -30,7 +30,7 @@ func adoptChildren(stateDir, runDir string) error {
 			err = os.Remove(old)
 		}
 		if err != nil {
-			return fmt.Errorf("take over a process of release %s: %w", release, err)
+			return fmt.Errorf("adopt a process of release %s: %w", release, err)
 		}
 	}
 	return nil

@@ -112,7 +112,7 @@ func Load(ctx context.Context, r *Request, find Finder, content Content) *Page {
 // Message formats an error as one line for the user.
 func Message(err error) string {
 	if errdefs.IsDeadlineExceeded(err) {
-		return "the cluster did not answer in time; its managers may have no quorum"
+		return "the cluster did not respond in time; its managers may have no quorum"
 	}
 	return errtext.Line(err)
 }

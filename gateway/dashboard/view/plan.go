@@ -87,7 +87,7 @@ func UpdateRequest(svc *clusterpb.Service, options string) (*controlpb.UpdateSer
 		return nil, flags.Error("muster service update", err)
 	}
 	if set.NArg() > 0 {
-		return nil, errtext.Invalidf("%.64q is not an option: write them as in --image nginx:1.29", set.Arg(0))
+		return nil, errtext.Invalidf("%.64q is not an option: use options such as --image nginx:1.29", set.Arg(0))
 	}
 	if err := edits.Check(); err != nil {
 		return nil, err

@@ -76,7 +76,7 @@ func checkSupported(in swarm.Spec) error {
 	case len(in.Labels) > 0:
 		return rest.Unsupportedf("Labels: a muster cluster has no labels; label its nodes or services")
 	case in.Raft.ElectionTick != 0 || in.Raft.HeartbeatTick != 0 || in.Raft.LogEntriesForSlowFollowers != 0:
-		return rest.Unsupportedf("Raft: only SnapshotInterval and KeepOldSnapshots can be set; leave the others out")
+		return rest.Unsupportedf("Raft: only SnapshotInterval and KeepOldSnapshots can be set; omit the other fields")
 	case logs != nil && (logs.Name != "" || len(logs.Options) > 0):
 		return rest.Unsupportedf("TaskDefaults.LogDriver: a muster cluster has no default log driver; set it on each service")
 	}

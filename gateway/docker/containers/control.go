@@ -28,7 +28,7 @@ func start(_ context.Context, c *rest.Call, v view) error {
 	if v.running() {
 		return c.Status(http.StatusNotModified)
 	}
-	return rest.Unsupportedf("only its service starts a container, and never twice; \"docker service update --force %s\" starts new ones", v.GetTask().GetServiceName())
+	return rest.Unsupportedf("a container is started only by its service, and only once; \"docker service update --force %s\" starts new ones", v.GetTask().GetServiceName())
 }
 
 // kill returns immediately, except that after SIGKILL it waits for the container to exit, as in
@@ -104,7 +104,7 @@ func (a api) restart(ctx context.Context, c *rest.Call, v view) error {
 		return err
 	}
 	if own := spec.StopGracePeriod(v.spec()); grace != own || c.Query.Get("signal") != "" {
-		return rest.Unsupportedf("a task restarts with the stop signal and the grace period (%s) of its service; leave out the signal and the timeout", own)
+		return rest.Unsupportedf("a task restarts with the stop signal and the grace period (%s) of its service; omit the signal and the timeout", own)
 	}
 	return noContent(c, client.RestartTask(ctx, a.conn, v.id(), pod.ShortName(v.GetTask())))
 }
@@ -145,7 +145,7 @@ func (a api) wait(ctx context.Context, c *rest.Call, v view) error {
 	out := c.JSONStream() // clients block until they have the headers
 	r, err := a.containers.WaitContainer(ctx, request)
 	if err == nil && !pod.Ended(r.GetStatus()) {
-		err = errors.New("the task has ended, and the container has left no exit status")
+		err = errors.New("the task has stopped, and the container has no exit status")
 	}
 	if err != nil {
 		return out.Encode(container.WaitResponse{StatusCode: -1, Error: &container.WaitExitError{Message: rest.ErrorOf(err).Message}})

@@ -108,7 +108,7 @@ func byName(value string) (predicate, error) {
 func byExitCode(value string) (predicate, error) {
 	code, err := strconv.Atoi(value)
 	if err != nil {
-		return nil, errors.New("must be a whole number")
+		return nil, errors.New("must be an integer")
 	}
 	return func(v view) bool { return v.state() == container.StateExited && int(v.status().GetExitCode()) == code }, nil
 }

@@ -79,7 +79,7 @@ func (r *registry) add(e *exec) error {
 	for r.bytes+e.bytes() > registryBytes {
 		i := r.surplus()
 		if i < 0 {
-			return rest.Errorf(http.StatusTooManyRequests, "%d execs are running; wait for one to end", len(r.execs))
+			return rest.Errorf(http.StatusTooManyRequests, "%d execs are running; wait for one to exit", len(r.execs))
 		}
 		r.bytes -= r.execs[i].bytes()
 		r.execs = slices.Delete(r.execs, i, i+1)

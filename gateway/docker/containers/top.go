@@ -16,7 +16,7 @@ import (
 // top lists processes with their host PIDs, as Docker does.
 func (a api) top(ctx context.Context, c *rest.Call, v view) error {
 	if args := c.Query.Get("ps_args"); args != "" && args != "-ef" {
-		return rest.Unsupportedf("ps_args %s: muster runs no ps, and always shows the columns of -ef", text.Quote(args))
+		return rest.Unsupportedf("ps_args %s: muster does not run ps, and always shows the columns of -ef", text.Quote(args))
 	}
 	if err := v.checkRunning(); err != nil {
 		return err

@@ -47,7 +47,7 @@ func (h handlers) info(ctx context.Context, c *rest.Call) error {
 	if info.Swarm.ControlAvailable {
 		info.Swarm.Cluster = &swarm.ClusterInfo{ID: status.GetClusterId()}
 		if err := h.addCluster(ctx, &info.Swarm); err != nil {
-			info.Swarm.Error = cmp.Or(info.Swarm.Error, "The swarm does not have a leader that answers: "+errtext.Line(err))
+			info.Swarm.Error = cmp.Or(info.Swarm.Error, "The swarm does not have a reachable leader: "+errtext.Line(err))
 		}
 	}
 	if err := h.addCounts(ctx, &info); err != nil {

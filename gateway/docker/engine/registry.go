@@ -24,7 +24,7 @@ func (h handlers) auth(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	if _, secret := body.UserAndSecret(); secret == "" {
-		return rest.Invalidf("a login needs a password or an identitytoken")
+		return rest.Invalidf("login requires a password or an identitytoken")
 	}
 	if _, err := h.local.CheckLogin(ctx, &nodepb.CheckLoginRequest{RegistryAuth: body.Header()}); err != nil {
 		return err

@@ -21,7 +21,7 @@ func checkPlatforms(list []string) error {
 		case err != nil && json.Unmarshal([]byte(written), &p) != nil:
 			return rest.Invalidf("invalid platform %s: must be OS[/ARCH[/VARIANT]]", text.Quote(written))
 		case !platforms.DefaultStrict().Match(p):
-			return rest.Unsupportedf("platform %s: this node holds images for %s only", platforms.Format(p), platforms.DefaultString())
+			return rest.Unsupportedf("platform %s: this node stores images for %s only", platforms.Format(p), platforms.DefaultString())
 		}
 	}
 	return nil

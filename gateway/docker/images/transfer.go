@@ -20,7 +20,7 @@ import (
 
 func (a api) pull(ctx context.Context, c *rest.Call) error {
 	if c.Query.Get("fromSrc") != "" {
-		return rest.Unsupportedf("muster does not make images of root file systems; import it elsewhere, then push or load the image")
+		return rest.Unsupportedf("muster does not create images from root file systems; import it elsewhere, then push or load the image")
 	}
 	ref, err := reference(c.Query.Get("fromImage"), c.Query.Get("tag"))
 	auth, authErr := c.RegistryAuth()
@@ -28,7 +28,7 @@ func (a api) pull(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	if ref.Tag == "" && !ref.IsPinned() {
-		return rest.Unsupportedf("muster does not pull all tags of a repository; name one, such as %s", image.Familiar(ref.Name()))
+		return rest.Unsupportedf("muster does not pull all tags of a repository; specify one, such as %s", image.Familiar(ref.Name()))
 	}
 	before, _ := client.DescribeImage(ctx, a.node, ref.Exact()) // empty if the image is not present
 	stream, err := a.node.PullImage(ctx, &controlpb.PullImageRequest{Image: ref.Familiar(), RegistryAuth: auth})

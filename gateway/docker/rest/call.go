@@ -62,7 +62,7 @@ func (c *Call) Int(key string, fallback int) (int, error) {
 	}
 	n, err := strconv.Atoi(written)
 	if err != nil {
-		return 0, Invalidf("invalid %s %s: must be a whole number", key, text.Quote(written))
+		return 0, Invalidf("invalid %s %s: must be an integer", key, text.Quote(written))
 	}
 	return n, nil
 }

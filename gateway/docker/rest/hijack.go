@@ -41,7 +41,7 @@ func (s Stdio) Probe() error {
 func (c *Call) Hijack(ctx context.Context, tty bool) (Stdio, error) {
 	conn, buffered, err := http.NewResponseController(c.w).Hijack()
 	if err != nil {
-		return Stdio{}, fmt.Errorf("take over the connection: %w", err)
+		return Stdio{}, fmt.Errorf("hijack the connection: %w", err)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	c.finish = func(err error) {

@@ -39,7 +39,7 @@ func (a *api) readSpec(ctx context.Context, c *rest.Call) (s decode.ServiceSpec,
 func (a *api) nameNetworks(ctx context.Context, list []swarm.NetworkAttachmentConfig) error {
 	for i, attachment := range list {
 		if attachment.Target == "" {
-			return rest.Invalidf("Networks[%d].Target is missing: give the name or id of a network", i)
+			return rest.Invalidf("Networks[%d].Target is missing: specify a network name or ID", i)
 		}
 		r, err := controlpb.NewNetworkServiceClient(a.conn).GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: attachment.Target})
 		if err != nil {
@@ -61,9 +61,9 @@ func (a *api) fileName(ctx context.Context, kind clusterpb.FileKind, id, name st
 	case err != nil:
 		return "", rest.Missing(err, file.Word(kind), id)
 	case f.GetId() != id:
-		return "", rest.Invalidf("%s is not the whole id of a %s", text.Quote(id), file.Word(kind))
+		return "", rest.Invalidf("%s is not the full ID of a %s", text.Quote(id), file.Word(kind))
 	case name != "" && name != f.GetSpec().GetName():
-		return "", rest.Invalidf("%s is the id of %s, not of %s", id, file.Name(f.GetSpec()), text.Quote(name))
+		return "", rest.Invalidf("%s is the ID of %s, not of %s", id, file.Name(f.GetSpec()), text.Quote(name))
 	default:
 		return f.GetSpec().GetName(), nil
 	}

@@ -56,7 +56,7 @@ func (a api) create(ctx context.Context, c *rest.Call) error {
 	v := r.GetVolume()
 	if errdefs.IsAlreadyExists(err) { // not an error in Docker, and scripts rely on that
 		if v, err = a.get(ctx, body.Name); err == nil && !satisfies(v.GetVolume(), request) {
-			return rest.Errorf(http.StatusConflict, "volume %s already exists with other labels or options", body.Name)
+			return rest.Errorf(http.StatusConflict, "volume %s already exists with different labels or options", body.Name)
 		}
 	}
 	if err != nil {

@@ -53,7 +53,7 @@ func TestDashboardInABrowser(t *testing.T) {
 	b.Await(`row.isConnected && $("[name=replicas]").value == 7`) // changed in place
 
 	t.Log("logs, stats and why fit a narrow screen")
-	for tab, want := range map[string]string{"logs": "<b>version 2</b>", "stats": `web\.2 .*iB / `, "events": "service web update", "why": "Ask again"} {
+	for tab, want := range map[string]string{"logs": "<b>version 2</b>", "stats": `web\.2 .*iB / `, "events": "service web update", "why": "Diagnose again"} {
 		b.Open(home + "/services/web/" + tab)
 		b.AwaitText("main", want)
 		b.Screenshots(tab)

@@ -76,7 +76,7 @@ func TestInstallScript(t *testing.T) {
 		const setting = "export URL=$1 DESTDIR=$2\n"
 		for script, want := range map[string]string{
 			`curl -s $URL/install.sh | sh -s -- --from $URL/forged`:       "wrong checksum",
-			`curl -s $URL/install.sh | sh -s -- --from $URL/missing`:      "cannot get",
+			`curl -s $URL/install.sh | sh -s -- --from $URL/missing`:      "cannot fetch",
 			`curl -s $URL/install.sh | sh -s -- --from $URL --prefix opt`: "use an absolute path",
 			`curl -s $URL/install.sh | sh`:                                "with --from",
 			`curl -s $URL/install.sh | head -c -8 | sh -s -- --from $URL`: "end of file",

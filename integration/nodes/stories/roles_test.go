@@ -94,7 +94,7 @@ func TestManagersAreLostOneByOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	spare.Start()
-	refused(t, spare, []string{"node", "ls"}, "this machine has a copy of its state directory")
+	refused(t, spare, []string{"node", "ls"}, "this host has a copy of its state directory")
 	spare.MustMuster("swarm", "leave", "--force")
 	c.AwaitReady(2)
 }

@@ -26,8 +26,8 @@ function retry() {
   const refused = source.readyState === EventSource.CLOSED;
   disconnect();
   // The first failure may be no more than the browser leaving the page.
-  if (refused) show("offline", "bad", "the dashboard refuses to update it; reload to see why");
-  else if (failures > 0) show("offline", "bad", "the dashboard does not answer");
+  if (refused) show("offline", "bad", "the dashboard rejected the update request; reload to see why");
+  else if (failures > 0) show("offline", "bad", "the dashboard is not responding");
   timer = setTimeout(connect, Math.min(500 * 2 ** failures++, 15_000));
 }
 

@@ -29,9 +29,9 @@ import (
 func newInspectCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "inspect [OPTIONS] NAME|ID [NAME|ID...]",
-		Short: "Show details of objects of any kind",
+		Short: "Show details of objects of any type",
 		Long: "Show details of services, tasks, nodes, networks, volumes, secrets, configs and this node's images. " +
-			"Where several have the name, the first in this order is shown.",
+			"If several objects have the same name, the first one in this order is shown.",
 		Args: command.MinArgs(1),
 	}
 	tasks := taskcmd.Kind(env, cmd.Flags())
@@ -43,7 +43,7 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 		byType[k.Name] = k
 	}
 	kind, types := noun.Kind{Find: s.find}, slices.Sorted(maps.Keys(byType))
-	flags.Var(cmd.Flags(), "type", "", "look only for this kind: "+strings.Join(types, ", "), flags.OneOf(types, byType), flags.Into(&kind))
+	flags.Var(cmd.Flags(), "type", "", "only inspect objects of this type: "+strings.Join(types, ", "), flags.OneOf(types, byType), flags.Into(&kind))
 	command.CompleteFlag(cmd, "type", types...)
 	return noun.Inspect[noun.Kind, noun.Object]{
 		Connect: func() (noun.Kind, error) { return kind, nil },
@@ -79,11 +79,11 @@ func (s search) find(ctx context.Context, name string) (noun.Object, error) {
 		return noun.Object{}, err
 	case len(named) > 0:
 		for _, other := range named[1:] {
-			s.env.Warn(fmt.Sprintf("showing the %s %s; --type %s shows the %[3]s of that name", named[0].kind, name, other.kind))
+			s.env.Warn(fmt.Sprintf("showing the %s %s; --type %s shows the %[3]s with the same name", named[0].kind, name, other.kind))
 		}
 		return named[0].Object, nil
 	case len(found) > 1:
-		return noun.Object{}, command.Misusef("%q is ambiguous: %d ids begin so; use the whole id", name, len(found))
+		return noun.Object{}, command.Misusef("%q is ambiguous: %d IDs have this prefix; use the full ID", name, len(found))
 	case len(found) == 1 && !errdefs.IsInvalidArgument(err):
 		return found[0].Object, nil
 	}

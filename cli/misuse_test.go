@@ -84,7 +84,7 @@ var misuses = map[string]string{
 	"service create --isolation hyperv nginx":              `unknown flag: --isolation: this Docker feature is for Windows containers, and nodes run Linux; see`,
 	"service create --cpus 2 nginx":                        `unknown flag: --cpus: this is a "docker run" flag; for a service, use --limit-cpu; see`,
 	"service create --log-driver gelf nginx":               `--log-driver "gelf": must be local, json-file, journald, syslog, fluentd, otlp or none`,
-	"service create --log-opt tags=a nginx":                `log option "tags": the driver local takes env, env-regex, labels, labels-regex, max-buffer-size, max-file, max-size, mode, tag`,
+	"service create --log-opt tags=a nginx":                `log option "tags": the driver local supports env, env-regex, labels, labels-regex, max-buffer-size, max-file, max-size, mode, tag`,
 	"service create --device fuse nginx":                   `--device "fuse": must be a host device as PATH`,
 	"service create --device vendor.com/gpu nginx":         `must be a host device as PATH`,
 	"service create --device-cgroup-rule x nginx":          `device cgroup rule "x": use TYPE MAJOR:MINOR PERMISSIONS`,

@@ -65,7 +65,7 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	flags.Default(fs.Lookup("host"), client.DefaultHost)
 	fs.StringVar(&env.Context, "context", env.Context, "context to use instead of the current one [$MUSTER_CONTEXT]")
 	command.CompleteFlagFrom(env, root, "context", contextcmd.Names)
-	fs.StringVar(&env.Identity, "identity", env.Identity, "directory of the node certificate to show to a tcp host [$MUSTER_IDENTITY]")
+	fs.StringVar(&env.Identity, "identity", env.Identity, "directory of the node certificate to present to a tcp host [$MUSTER_IDENTITY]")
 	flags.Default(fs.Lookup("identity"), client.DefaultIdentity)
 	help.Install(root, func() int { return help.Width(env.Getenv("COLUMNS"), env.Width) })
 	return root
@@ -96,7 +96,7 @@ func addCompletion(root *cobra.Command) {
 	root.RemoveCommand(theirs.Parent())
 	theirs.Parent().RemoveCommand(shells...)
 	shells = slices.DeleteFunc(slices.Clone(shells), func(c *cobra.Command) bool { return c.Name() == "powershell" })
-	root.AddCommand(command.Group("completion", "Write the script that completes words in a shell", shells...))
+	root.AddCommand(command.Group("completion", "Generate a shell completion script", shells...))
 }
 
 // plainUse stops cobra from adding "[flags]" to usage lines, which already show their options. It

@@ -30,7 +30,7 @@ func addStale(parent *cobra.Command) {
 			continue
 		}
 		var stale bool
-		flags.On(cmd.Flags(), &stale, "stale", "", "show what the manager that is asked knows, which may be out of date; works without a quorum")
+		flags.On(cmd.Flags(), &stale, "stale", "", "read the connected manager's local state, which may be out of date; works without a quorum")
 		run := cmd.RunE
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
 			if stale {

@@ -17,7 +17,7 @@ func newVersionCommand(env *command.Env) *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
 		Use:   "version [OPTIONS]",
-		Short: "Show the versions of this program and of the daemon",
+		Short: "Show the client and daemon versions",
 		Args:  command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runVersion(cmd.Context(), env, format)

@@ -145,7 +145,7 @@ func TestWaitForATaskThatNeverStarts(t *testing.T) {
 		go func() { waited <- m.Muster(ctx, "wait", "web.1") }()
 		time.Sleep(time.Second) // on the fake clock: until the command waits
 		scale(ctx, t, c, "web", 0)
-		if out := <-waited; out.Status != 1 || out.Out != "" || !strings.Contains(out.Err, "ended without an exit code") {
+		if out := <-waited; out.Status != 1 || out.Out != "" || !strings.Contains(out.Err, "stopped without an exit code") {
 			t.Errorf("wait: %+v", out)
 		}
 	})

@@ -17,7 +17,7 @@ const typos = 2
 // NoArgs rejects all arguments.
 func NoArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return Misusef("%q takes no argument, got %q%s; usage: %s", cmd.CommandPath(), args[0], asOption(cmd, args[0]), cmd.UseLine())
+		return Misusef("%q accepts no arguments, got %q%s; usage: %s", cmd.CommandPath(), args[0], asOption(cmd, args[0]), cmd.UseLine())
 	}
 	return nil
 }
@@ -50,7 +50,7 @@ func FileOrCommand(guessed ...string) cobra.PositionalArgs {
 		case len(args) > 1:
 			return unknown(cmd, args[0])
 		case slices.Contains(guessed, args[0]) || len(suggestions(cmd, args[0])) > 0:
-			return Misusef("%w, or write ./%s for a file of that name", unknown(cmd, args[0]), args[0])
+			return Misusef("%w, or use ./%s for a file with that name", unknown(cmd, args[0]), args[0])
 		}
 		return nil
 	}
@@ -60,7 +60,7 @@ func FileOrCommand(guessed ...string) cobra.PositionalArgs {
 func ExactArgs(n int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) != n {
-			return Misusef("%q needs %s, got %d; usage: %s", cmd.CommandPath(), count(n), len(args), cmd.UseLine())
+			return Misusef("%q requires %s, got %d; usage: %s", cmd.CommandPath(), count(n), len(args), cmd.UseLine())
 		}
 		return nil
 	}
@@ -70,7 +70,7 @@ func ExactArgs(n int) cobra.PositionalArgs {
 func MinArgs(n int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) < n {
-			return Misusef("%q needs at least %s, got %d; usage: %s", cmd.CommandPath(), count(n), len(args), cmd.UseLine())
+			return Misusef("%q requires at least %s, got %d; usage: %s", cmd.CommandPath(), count(n), len(args), cmd.UseLine())
 		}
 		return nil
 	}
@@ -80,7 +80,7 @@ func MinArgs(n int) cobra.PositionalArgs {
 func MaxArgs(n int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) > n {
-			return Misusef("%q takes at most %s, got %d; usage: %s", cmd.CommandPath(), count(n), len(args), cmd.UseLine())
+			return Misusef("%q accepts at most %s, got %d; usage: %s", cmd.CommandPath(), count(n), len(args), cmd.UseLine())
 		}
 		return nil
 	}

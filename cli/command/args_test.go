@@ -20,11 +20,11 @@ func TestNumberOfArguments(t *testing.T) {
 		few  string // errors for too few and too many
 		many string
 	}{
-		"none":        {NoArgs, 0, "", `"thing" takes no argument, got "a1"; usage: thing ARG...`},
-		"exactly one": {ExactArgs(1), 1, `"thing" needs 1 argument, got 0; usage: thing ARG...`, `"thing" needs 1 argument, got 2; usage: thing ARG...`},
-		"exactly two": {ExactArgs(2), 2, `"thing" needs 2 arguments, got 1; usage: thing ARG...`, `"thing" needs 2 arguments, got 3; usage: thing ARG...`},
-		"one or more": {MinArgs(1), 1, `"thing" needs at least 1 argument, got 0; usage: thing ARG...`, ""},
-		"at most one": {MaxArgs(1), 1, "", `"thing" takes at most 1 argument, got 2; usage: thing ARG...`},
+		"none":        {NoArgs, 0, "", `"thing" accepts no arguments, got "a1"; usage: thing ARG...`},
+		"exactly one": {ExactArgs(1), 1, `"thing" requires 1 argument, got 0; usage: thing ARG...`, `"thing" requires 1 argument, got 2; usage: thing ARG...`},
+		"exactly two": {ExactArgs(2), 2, `"thing" requires 2 arguments, got 1; usage: thing ARG...`, `"thing" requires 2 arguments, got 3; usage: thing ARG...`},
+		"one or more": {MinArgs(1), 1, `"thing" requires at least 1 argument, got 0; usage: thing ARG...`, ""},
+		"at most one": {MaxArgs(1), 1, "", `"thing" accepts at most 1 argument, got 2; usage: thing ARG...`},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -48,7 +48,7 @@ func TestReport(t *testing.T) {
 		"kind before":        {fmt.Errorf("%w: port 80 is taken", errdefs.ErrInvalidArgument), "muster: port 80 is taken\n"},
 		"kind that tells":    {fmt.Errorf("service web: %w", errdefs.ErrNotFound), "muster: service web: not found\n"},
 		"not there":          {fmt.Errorf("no service %q: %w", "a b", errdefs.ErrNotFound), "muster: no service \"a b\"\n"},
-		"nor of a kind":      {fmt.Errorf("logs: no service or task is called web: %w", errdefs.ErrNotFound), "muster: logs: no service or task is called web\n"},
+		"nor of a kind":      {fmt.Errorf("logs: no service or task named web: %w", errdefs.ErrNotFound), "muster: logs: no service or task named web\n"},
 		"no, but of another": {fmt.Errorf("no use: service web: %w", errdefs.ErrNotFound), "muster: no use: service web: not found\n"},
 		"conflict":           {fmt.Errorf("web has changed; look at it again: %w", errdefs.ErrConflict), "muster: web has changed; look at it again\n"},
 		"nothing left":       {fmt.Errorf("no host port is free: %w", errdefs.ErrResourceExhausted), "muster: no host port is free\n"},

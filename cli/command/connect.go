@@ -42,7 +42,7 @@ func (l *link) dialLocal() (*grpc.ClientConn, error) {
 		return nil, err
 	}
 	if c.IsTCP() {
-		return nil, Misusef("this command works on the socket of one node and cannot be used with %s: use --context default or --host ssh://NODE", c.Hosts[0])
+		return nil, Misusef("this command requires a node's local socket and cannot be used with %s: use --context default or --host ssh://NODE", c.Hosts[0])
 	}
 	return l.dial()
 }
@@ -96,7 +96,7 @@ func Items(ctx context.Context, env *Env, request *systempb.ListItemsRequest) ([
 	}
 	items, warnings, err := client.ListItems(ctx, api, request, env.Err)
 	for _, w := range warnings {
-		env.Warn("left out: " + w)
+		env.Warn("incomplete results: " + w)
 	}
 	return items, err
 }

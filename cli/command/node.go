@@ -38,7 +38,7 @@ func selfID(ctx context.Context, env *Env) (string, error) {
 	}
 	status, err := local.GetStatus(ctx, &nodepb.GetStatusRequest{})
 	if err != nil {
-		return "", fmt.Errorf("ask this node who it is: %w", err)
+		return "", fmt.Errorf("get this node's ID: %w", err)
 	}
 	if status.GetNodeId() == "" {
 		return "", fmt.Errorf("this node is in no cluster: run \"muster swarm init\" or \"muster swarm join\": %w", errdefs.ErrFailedPrecondition)

@@ -30,7 +30,7 @@ func (o *Output) Err() error {
 	if o.err == nil {
 		return nil
 	}
-	return fmt.Errorf("write the result: %w", o.err)
+	return fmt.Errorf("write output: %w", o.err)
 }
 
 // WriteArchive calls write with the --output file, or with standard output if output is "-".
@@ -39,7 +39,7 @@ func WriteArchive(env *Env, output string, write func(io.Writer) error) error {
 	case output != "-":
 		return writeFile(output, write)
 	case env.Width > 0:
-		return Misusef("standard output is a terminal: name a file with --output, or redirect it")
+		return Misusef("standard output is a terminal: specify a file with --output, or redirect it")
 	}
 	return write(env.Out)
 }
@@ -47,7 +47,7 @@ func WriteArchive(env *Env, output string, write func(io.Writer) error) error {
 // writeFile replaces a file atomically, so a failed command leaves the previous file intact.
 func writeFile(name string, write func(io.Writer) error) error {
 	if info, err := os.Lstat(name); err == nil && !info.Mode().IsRegular() {
-		return Misusef("--output %s is not a regular file: name one, or redirect standard output", name)
+		return Misusef("--output %s is not a regular file: specify a regular file, or redirect standard output", name)
 	}
 	f, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".partial-")
 	if err != nil {

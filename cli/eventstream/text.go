@@ -33,5 +33,5 @@ func GapText(g *eventspb.Gap) string {
 
 // Warn returns a callback that warns the user that client.FollowEvents was interrupted.
 func Warn(env *command.Env) func(error) {
-	return func(err error) { env.Warn("waiting for a manager that leads: " + command.Text(err)) }
+	return func(err error) { env.Warn("waiting for a leader: " + command.Text(err)) }
 }

@@ -15,9 +15,9 @@ import (
 // Install makes root and all commands below it show their help in our layout,
 // at most width columns wide. Call it when root has all its commands.
 func Install(root *cobra.Command, width func() int) {
-	flags.On(root.PersistentFlags(), new(bool), "help", "h", "show help about a command") // replaces cobra's own description
+	flags.On(root.PersistentFlags(), new(bool), "help", "h", "show help for a command") // replaces cobra's own description
 	if root.Version != "" {
-		flags.On(root.Flags(), new(bool), "version", "v", "show the version of this program")
+		flags.On(root.Flags(), new(bool), "version", "v", "show the version of this binary")
 	}
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { write(cmd.OutOrStdout(), cmd, width()) })
 	root.SetUsageFunc(func(cmd *cobra.Command) error {
@@ -29,7 +29,7 @@ func Install(root *cobra.Command, width func() int) {
 func write(w io.Writer, cmd *cobra.Command, width int) {
 	fmt.Fprintf(w, "Usage: %s\n", useLine(cmd))
 	if len(cmd.Aliases) > 0 {
-		fmt.Fprintf(w, "Also called: %s\n", strings.Join(cmd.Aliases, ", "))
+		fmt.Fprintf(w, "Aliases: %s\n", strings.Join(cmd.Aliases, ", "))
 	}
 	about := cmd.Long
 	if about == "" {
@@ -42,7 +42,7 @@ func write(w io.Writer, cmd *cobra.Command, width int) {
 	}
 	writeFlags(w, "global options", cmd.InheritedFlags(), width)
 	if cmd.HasAvailableSubCommands() {
-		fmt.Fprintf(w, "\nSee \"%s COMMAND --help\" for more about a command.\n", cmd.CommandPath())
+		fmt.Fprintf(w, "\nSee \"%s COMMAND --help\" for more information on a command.\n", cmd.CommandPath())
 	}
 }
 

@@ -59,7 +59,7 @@ func TestLayout(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := `Usage: root sub ARG
-Also called: under
+Aliases: under
 
 Do one thing.
 
@@ -74,7 +74,7 @@ Money options:
       --cost string   of another
 
 Global options:
-  -h, --help         show help about a command
+  -h, --help         show help for a command
       --speed uint   how fast to go (default 3)
 `
 	if out.String() != want {

@@ -15,9 +15,9 @@ func newAttachCommand(env *command.Env) *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "attach [OPTIONS] TARGET",
-		Short: "Connect to the input and output of a task",
-		Long: "Connect to the output of a task's own process, and to its input if the service was created with --stdin. " +
-			"Ctrl-C goes to the process and may end the task. If the process ends, the exit status is its own.\n\n" + targetHelp,
+		Short: "Attach to the input and output of a task",
+		Long: "Attach to the output of a task's main process, and to its input if the service was created with --stdin. " +
+			"Ctrl-C is sent to the process and may stop the task. If the process exits, this command returns its exit status.\n\n" + targetHelp,
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, command.TargetNames),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -30,8 +30,8 @@ func newAttachCommand(env *command.Env) *cobra.Command {
 			})
 		},
 	}
-	flags.On(cmd.Flags(), &noStdin, "no-stdin", "", "do not pass standard input on")
-	flags.Default(flags.Switch(cmd.Flags(), "sig-proxy", "", "pass signals on to a process without a terminal", flags.Into(&s.proxySignals)), "true")
+	flags.On(cmd.Flags(), &noStdin, "no-stdin", "", "do not attach standard input")
+	flags.Default(flags.Switch(cmd.Flags(), "sig-proxy", "", "proxy received signals to the process (non-TTY mode only)", flags.Into(&s.proxySignals)), "true")
 	addDetachKeys(cmd.Flags(), &s.detachKeys)
 	return cmd
 }

@@ -37,7 +37,7 @@ func forEachTask(env *command.Env, cmd *cobra.Command, do func(context.Context, 
 // checkWhole rejects a sidecar's name in commands that apply to the entire task.
 func (t target) checkWhole() error {
 	if t.GetContainerId() != t.GetTaskId() {
-		return command.Misusef("this command is for all containers of a task: write %s without :CONTAINER", t.GetName())
+		return command.Misusef("this command applies to all containers of a task: use %s without :CONTAINER", t.GetName())
 	}
 	return nil
 }
@@ -45,16 +45,16 @@ func (t target) checkWhole() error {
 func newPauseCommand(env *command.Env) *cobra.Command {
 	return forEachTask(env, &cobra.Command{
 		Use:   "pause TASK...",
-		Short: "Freeze the processes of tasks",
-		Long:  "Freeze all processes of tasks. A paused task takes no traffic, is not checked for health, and keeps its slot.",
+		Short: "Pause all processes of tasks",
+		Long:  "Pause all processes of tasks. A paused task receives no traffic, is not health-checked, and keeps its slot.",
 	}, setPaused(true))
 }
 
 func newUnpauseCommand(env *command.Env) *cobra.Command {
 	return forEachTask(env, &cobra.Command{
 		Use:   "unpause TASK...",
-		Short: "Let paused tasks run again",
-		Long:  "Let paused tasks run and take traffic again.",
+		Short: "Unpause all processes of tasks",
+		Long:  "Unpause all processes of tasks. The tasks receive traffic again.",
 	}, setPaused(false))
 }
 
@@ -73,7 +73,7 @@ func newKillCommand(env *command.Env) *cobra.Command {
 	cmd := forEachTask(env, &cobra.Command{
 		Use:   "kill [OPTIONS] TASK[:CONTAINER]...",
 		Short: "Send a signal to tasks",
-		Long:  "Send a signal to the first process of tasks. If one ends, its service's restart policy decides what follows.",
+		Long:  "Send a signal to the main process of tasks. If a task exits, its service's restart policy applies.",
 		PreRunE: func(*cobra.Command, []string) error {
 			_, err := spec.Signal(signal)
 			return err

@@ -28,8 +28,8 @@ func newCopyCommand(env *command.Env) *cobra.Command {
 		Use:   "cp [OPTIONS] SOURCE DESTINATION",
 		Short: "Copy files into or out of a task",
 		Long: "Copy a file or a directory into or out of a task, or from one task to another. SOURCE and DESTINATION are " +
-			"TARGET:PATH, a path of this machine, or - for a tar archive on standard input or output. " +
-			"DIRECTORY/. copies what is in a directory.\n\n" + targetHelp,
+			"TARGET:PATH, a local path, or - for a tar archive on standard input or output. " +
+			"DIRECTORY/. copies the contents of a directory.\n\n" + targetHelp,
 		Args:              command.ExactArgs(2),
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -42,7 +42,7 @@ func newCopyCommand(env *command.Env) *cobra.Command {
 	}
 	flags.On(cmd.Flags(), &opts.keepOwners, "archive", "a", "keep the numeric owners and groups of the files")
 	flags.On(cmd.Flags(), &opts.follow, "follow-link", "L", "follow a symbolic link at SOURCE")
-	flags.On(cmd.Flags(), &opts.quiet, "quiet", "q", "do not tell a terminal how much was copied")
+	flags.On(cmd.Flags(), &opts.quiet, "quiet", "q", "do not print the copied size on a terminal")
 	return cmd
 }
 
@@ -67,9 +67,9 @@ func runCopy(ctx context.Context, env *command.Env, src, dst location, opts copy
 	case src.path == "" || dst.path == "":
 		return 0, command.Misusef("a path is empty: use TARGET:PATH, PATH or -")
 	case src.target == "" && dst.target == "":
-		return 0, command.Misusef("neither %q nor %q is in a task: write TARGET:PATH", src.path, dst.path)
+		return 0, command.Misusef("neither %q nor %q is in a task: use TARGET:PATH", src.path, dst.path)
 	case dst.isStream() && env.Width > 0:
-		return 0, command.Misusef("standard output is a terminal: redirect it, or name a path")
+		return 0, command.Misusef("standard output is a terminal: redirect it, or specify a path")
 	}
 	from, err := treeOf(ctx, env, src, anyTask)
 	if err != nil {
@@ -120,11 +120,11 @@ func locate(ctx context.Context, from, to tree, src, dst string, follow bool) (p
 	case err != nil && (!missing || !source.IsDir() && strings.HasSuffix(dst, "/")):
 		return place{}, err
 	case there&fs.ModeSymlink != 0:
-		return place{}, fmt.Errorf("%q is a symbolic link: remove it, or write %q to copy into the directory that it leads to", dst, dst+"/")
+		return place{}, fmt.Errorf("%q is a symbolic link: remove it, or use %q to copy into the directory that it points to", dst, dst+"/")
 	case there.IsDir():
 		return place{dst, nameOf(src)}, nil
 	case !there.IsRegular():
-		return place{}, fmt.Errorf("%q is neither an ordinary file nor a directory: write - for standard output", dst)
+		return place{}, fmt.Errorf("%q is neither a regular file nor a directory: use - for standard output", dst)
 	case source.IsDir() && !missing:
 		return place{}, fmt.Errorf("cannot copy the directory %q to the file %q", src, dst)
 	}

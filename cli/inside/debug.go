@@ -21,10 +21,10 @@ func newDebugCommand(env *command.Env) *cobra.Command {
 	opts := debugOptions{image: "busybox:latest"}
 	cmd := &cobra.Command{
 		Use:   "debug [OPTIONS] TARGET [COMMAND [ARG...]]",
-		Short: "Run a container with tools beside a task",
-		Long: "Run a container of another image that shares a task's processes and network, for images without a shell. " +
-			"The task's files are under /proc/1/root. Without a command the image's own runs, in a terminal as with -it. " +
-			"The container is removed when the command or the connection ends.\n\n" + targetHelp + "\n\n" + commandExitHelp,
+		Short: "Run a debug container alongside a task",
+		Long: "Run a container from another image in a task's PID and network namespaces, to debug images without a shell. " +
+			"The task's files are under /proc/1/root. Without COMMAND, the image's default command runs; on a terminal, -it is implied. " +
+			"The container is removed when the command exits or the connection closes.\n\n" + targetHelp + "\n\n" + commandExitHelp,
 		Args:              command.MinArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, command.TargetNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -39,8 +39,8 @@ func newDebugCommand(env *command.Env) *cobra.Command {
 		},
 	}
 	opts.addFlags(cmd.Flags(), env)
-	flags.Default(flags.Var(cmd.Flags(), "image", "", "image with the tools", flags.Name, flags.Into(&opts.image)), opts.image)
-	flags.On(cmd.Flags(), &opts.withLogin, "with-registry-auth", "", "send the registry login to the task's node")
+	flags.Default(flags.Var(cmd.Flags(), "image", "", "image of the debug container", flags.Name, flags.Into(&opts.image)), opts.image)
+	flags.On(cmd.Flags(), &opts.withLogin, "with-registry-auth", "", "send this client's registry credentials to the task's node")
 	return cmd
 }
 

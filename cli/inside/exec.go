@@ -22,7 +22,7 @@ func newExecCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "exec [OPTIONS] TARGET COMMAND [ARG...]",
 		Short: "Run a command in a task",
-		Long: "Run a command in a task, on whichever node that is. If the connection is lost, the command is ended.\n\n" +
+		Long: "Run a command in a task, on any node. If the connection is lost, the command is terminated.\n\n" +
 			targetHelp + "\n\n" + commandExitHelp,
 		Args:              command.MinArgs(2),
 		ValidArgsFunction: command.Complete(env, 1, command.TargetNames),
@@ -56,7 +56,7 @@ type commandOptions struct {
 
 func (o *commandOptions) addFlags(fs *pflag.FlagSet, env *command.Env) {
 	fs.SetInterspersed(false)
-	flags.On(fs, &o.interactive, "interactive", "i", "pass standard input on to the command")
+	flags.On(fs, &o.interactive, "interactive", "i", "attach standard input to the command")
 	flags.On(fs, &o.tty, "tty", "t", "allocate a pseudo-TTY")
 	flags.On(fs, &o.privileged, "privileged", "", "give the command all capabilities")
 	flags.Var(fs, "user", "u", "run as NAME|UID[:GROUP|GID]", flags.Text, flags.Into(&o.user))

@@ -27,9 +27,9 @@ func newForwardCommand(env *command.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "port-forward TARGET [[ADDRESS:]LOCAL:]REMOTE...",
 		Short: "Forward local TCP ports to a task",
-		Long: "Forward TCP ports of this machine to ports of a task, published or not, until interrupted. ADDRESS is 127.0.0.1 " +
-			"unless given. LOCAL is REMOTE unless given, and a free port if it is 0 or empty. " +
-			"TARGET is looked up for each connection, so forwarding goes on when a task is replaced.\n\n" + targetHelp,
+		Long: "Forward local TCP ports to ports of a task, published or not, until interrupted. ADDRESS defaults to " +
+			"127.0.0.1. LOCAL defaults to REMOTE; if it is 0 or empty, a free port is chosen. " +
+			"TARGET is resolved for each connection, so forwarding continues when a task is replaced.\n\n" + targetHelp,
 		Args:              command.MinArgs(2),
 		ValidArgsFunction: command.Complete(env, 1, command.TargetNames),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -44,7 +44,7 @@ func (t target) on(ctx context.Context) context.Context { return call.To(ctx, t.
 
 func find(ctx context.Context, env *command.Env, name string, c choice) (target, error) {
 	if name == "" {
-		return target{}, command.Misusef("the name of the task is empty: use a task's ID, SERVICE.SLOT or SERVICE")
+		return target{}, command.Misusef("the task name is empty: use a task's ID, SERVICE.SLOT or SERVICE")
 	}
 	conn, err := env.Control()
 	if err != nil {

@@ -40,7 +40,7 @@ type session struct {
 func (s *session) run(interruptible context.Context, start *insidepb.Start) error {
 	typed := s.tty && start.GetStdin()
 	if _, ok := keyboard(s.env); typed && !ok {
-		return command.Misusef("standard input is not a terminal: leave out -t, or attach with --no-stdin")
+		return command.Misusef("standard input is not a terminal: omit -t, or attach with --no-stdin")
 	}
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(s.target.on(interruptible)))
 	defer cancel(nil)
@@ -165,7 +165,7 @@ func (s *session) relay(ctx context.Context, signals <-chan os.Signal) error {
 			}
 			askedToEnd = askedToEnd || ends
 			if err := s.signal(ctx, sig); ends && err != nil && !errdefs.IsNotFound(err) {
-				return fmt.Errorf("pass the signal on: %w", err)
+				return fmt.Errorf("forward signal: %w", err)
 			}
 		}
 	}

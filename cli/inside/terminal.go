@@ -15,7 +15,7 @@ import (
 func addDetachKeys(fs *pflag.FlagSet, keys *[]byte) {
 	*keys, _ = flags.ParseKeys(flags.DefaultDetachKeys)
 	kind := flags.Kind[[]byte]{Name: "keys", Parse: flags.ParseKeys}
-	flags.Default(flags.Var(fs, "detach-keys", "", `keys that leave a terminal and let the process run on; "" for none`, kind, flags.Into(keys)), flags.DefaultDetachKeys)
+	flags.Default(flags.Var(fs, "detach-keys", "", `key sequence for detaching from a terminal, leaving the process running; "" for none`, kind, flags.Into(keys)), flags.DefaultDetachKeys)
 }
 
 // keyboard returns the descriptor of standard input if that is a terminal.

@@ -162,7 +162,7 @@ func (p *Printer) flush() error {
 	}
 	_, err := p.writer(p.current).Write(p.pending)
 	if p.pending = p.pending[:0]; err != nil {
-		return fmt.Errorf("write what tasks print: %w", err)
+		return fmt.Errorf("write logs: %w", err)
 	}
 	return nil
 }

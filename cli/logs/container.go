@@ -27,10 +27,10 @@ func NewCommand(env *command.Env) *cobra.Command {
 	var opts containerOptions
 	cmd := &cobra.Command{
 		Use:   "logs [OPTIONS] TASK|SERVICE[.SLOT][:CONTAINER]",
-		Short: "Show the output of a container",
-		Long: `Show the output of a task's main container, or of the one that is named. A slot stands for the task that runs in it, or else the last that ran; a service stands for all of its slots.
+		Short: "Show the logs of a container",
+		Long: `Show the logs of a task's main container, or of the specified container. A slot resolves to its running task, or else to the last task that ran in it; a service resolves to all of its slots.
 
-"muster service logs" shows all containers of all attempts, and follows new tasks too.`,
+"muster service logs" shows all containers of all attempts, and also follows new tasks.`,
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, command.TargetNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -41,7 +41,7 @@ func NewCommand(env *command.Env) *cobra.Command {
 	fs := cmd.Flags()
 	opts.define(env, fs)
 	flags.On(fs, &opts.Details, "details", "", "show the tag, labels and variables that --log-opt adds to each line")
-	flags.On(fs, &opts.previous, "previous", "p", "show the latest task of the slot that has ended")
+	flags.On(fs, &opts.previous, "previous", "p", "show the logs of the slot's most recently exited task")
 	return cmd
 }
 
@@ -60,7 +60,7 @@ func runContainer(ctx context.Context, env *command.Env, opts *containerOptions)
 	}
 	if inService {
 		if s.tasks = pod.Named(slices.Values(s.tasks), name, s.names.Node); len(s.tasks) == 0 {
-			return fmt.Errorf("no task is called %s: %w", name, errdefs.ErrNotFound)
+			return fmt.Errorf("no task named %s: %w", name, errdefs.ErrNotFound)
 		}
 	}
 	if err := s.checkContainer("container", container); err != nil {
@@ -69,7 +69,7 @@ func runContainer(ctx context.Context, env *command.Env, opts *containerOptions)
 	s.services, s.tasks = nil, latestAttempts(s.tasks, opts.previous, opts.part.GetFollow())
 	switch {
 	case len(s.tasks) == 0 && opts.previous:
-		return fmt.Errorf("no task of %s has run and ended: %w", name, errdefs.ErrNotFound)
+		return fmt.Errorf("no task of %s has run and exited: %w", name, errdefs.ErrNotFound)
 	case len(s.tasks) == 0:
 		return fmt.Errorf("no task of %s has started: %w", name, errdefs.ErrFailedPrecondition)
 	}

@@ -23,17 +23,17 @@ type options struct {
 
 func (o *options) define(env *command.Env, fs *pflag.FlagSet) {
 	o.part.Tail = -1
-	flags.On(fs, &o.part.Follow, "follow", "f", "keep showing new lines as they come")
-	flags.On(fs, &o.Timestamps, "timestamps", "t", "show the time of each line")
+	flags.On(fs, &o.part.Follow, "follow", "f", "follow log output")
+	flags.On(fs, &o.Timestamps, "timestamps", "t", "show timestamps")
 	flags.Default(flags.Var(fs, "tail", "n", `number of lines to show from the end of each task's log, or "all"`, tailKind(), flags.Into(&o.part.Tail)), "all")
 	moment := logprint.TimeKind(env)
-	flags.Var(fs, "since", "", "show lines after a time (2026-01-02T15:04:05Z) or of the last while (42m)", moment, flags.Into(&o.part.Since))
-	flags.Var(fs, "until", "", "show lines before a time (2026-01-02T15:04:05Z) or before a while ago (42m)", moment, flags.Into(&o.part.Until))
+	flags.Var(fs, "since", "", "show logs since a timestamp (2026-01-02T15:04:05Z) or a relative time (42m)", moment, flags.Into(&o.part.Since))
+	flags.Var(fs, "until", "", "show logs before a timestamp (2026-01-02T15:04:05Z) or a relative time (42m)", moment, flags.Into(&o.part.Until))
 	pattern := flags.Kind[string]{Name: "regexp", Parse: func(s string) (string, error) {
 		_, err := loggrep.Compile(s)
 		return s, err
 	}}
-	flags.Var(fs, "grep", "", "show only lines that match a regular expression; --tail counts those", pattern, flags.Into(&o.part.Grep))
+	flags.Var(fs, "grep", "", "show only lines that match a regular expression; --tail counts matching lines", pattern, flags.Into(&o.part.Grep))
 }
 
 func tailKind() flags.Kind[int64] {

@@ -39,7 +39,7 @@ func find(ctx context.Context, env *command.Env, name string) (*selection, error
 	if errdefs.IsNotFound(err) {
 		t, err := s.getTask(ctx, name)
 		if errdefs.IsNotFound(err) {
-			return nil, fmt.Errorf("no service or task is called %s: %w", name, errdefs.ErrNotFound)
+			return nil, fmt.Errorf("no service or task named %s: %w", name, errdefs.ErrNotFound)
 		}
 		s.tasks = []*clusterpb.Task{t}
 		return s, err

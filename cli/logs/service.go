@@ -19,7 +19,7 @@ type serviceOptions struct {
 func NewServiceCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "logs [OPTIONS] SERVICE|TASK",
-		Short: "Show the output of a service or task",
+		Short: "Show the logs of a service or task",
 		Args:  command.ExactArgs(1),
 	}
 	return serviceCommand(env, cmd, func(ctx context.Context, args []string) (*selection, error) { return find(ctx, env, args[0]) })
@@ -54,10 +54,10 @@ func serviceCommand(env *command.Env, cmd *cobra.Command, which func(ctx context
 	fs := cmd.Flags()
 	opts.define(env, fs)
 	flags.On(fs, &opts.noResolve, "no-resolve", "", "show IDs instead of names")
-	flags.On(fs, &opts.NoTaskIDs, "no-task-ids", "", "leave out task IDs")
-	flags.On(fs, &opts.NoTrunc, "no-trunc", "", "do not shorten output")
-	flags.On(fs, &opts.Raw, "raw", "", "show lines as they are, without a prefix")
-	flags.On(fs, &opts.Details, "details", "", "show the IDs of each line's node, service and task, and what --log-opt adds")
+	flags.On(fs, &opts.NoTaskIDs, "no-task-ids", "", "do not include task IDs in output")
+	flags.On(fs, &opts.NoTrunc, "no-trunc", "", "do not truncate output")
+	flags.On(fs, &opts.Raw, "raw", "", "show raw lines, without a prefix")
+	flags.On(fs, &opts.Details, "details", "", "show the IDs of each line's node, service and task, and the attributes that --log-opt adds")
 	flags.Var(fs, "container", "c", `show only one container of each task: an init container, a sidecar or "main"`, flags.Name, flags.Into(&opts.part.Container))
 	return cmd
 }

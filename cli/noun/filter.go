@@ -20,7 +20,7 @@ func flag[T any](fs *pflag.FlagSet, filters []filter.Filter[T]) filter.Values {
 	}
 	note := ""
 	if len(begins) > 0 {
-		note = "; of " + strings.Join(begins, " and ") + " the beginning is enough"
+		note = "; a prefix is enough for " + strings.Join(begins, " and ")
 	}
 	return render.FilterFlag(fs, note, keys...)
 }

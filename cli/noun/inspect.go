@@ -33,7 +33,7 @@ func (i Inspect[C, T]) Command(env *command.Env, cmd *cobra.Command) *cobra.Comm
 		pretty bool
 	)
 	cmd.Flags().StringVarP(&format, "format", "f", "", `output format: json, pretty or a Go template`)
-	flags.On(cmd.Flags(), &pretty, "pretty", "", "print a readable layout instead of JSON")
+	flags.On(cmd.Flags(), &pretty, "pretty", "", "print in a human-friendly format instead of JSON")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if pretty && format != "" {
 			return command.Misusef("--pretty and --format cannot be used together")

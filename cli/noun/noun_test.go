@@ -107,7 +107,7 @@ func TestListRefusesBeforeItAsks(t *testing.T) {
 
 // TestFilterHelp checks that the help identifies keys that match by prefix.
 func TestFilterHelp(t *testing.T) {
-	const want = "keys are name, colour; of name the beginning is enough (repeatable)"
+	const want = "keys are name, colour; a prefix is enough for name (repeatable)"
 	if usage := listFruit(new(command.Env), nil).Flags().Lookup("filter").Usage; !strings.HasSuffix(usage, want) {
 		t.Errorf("help %q, want %q at its end", usage, want)
 	}

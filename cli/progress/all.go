@@ -78,7 +78,7 @@ func (b *board) follow(ctx context.Context, ask clients, i int, t Target, wait W
 	err := f.run(ctx)
 	fmt.Fprint(b, outcome.String())
 	if command.ExitStatus(err) == command.ExitInterrupted && errors.Is(context.Cause(ctx), errDependency) {
-		return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("service %s is not waited for: %w", f.name, errDependency)}
+		return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("stopped waiting for service %s: %w", f.name, errDependency)}
 	}
 	return err
 }

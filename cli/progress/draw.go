@@ -39,7 +39,7 @@ func count(r converge.Report) string {
 	}
 	s := fmt.Sprintf("%d of %d running", r.Running, r.Desired)
 	if r.Before > 0 {
-		s += fmt.Sprintf(", %d as before", r.Before)
+		s += fmt.Sprintf(", %d not updated", r.Before)
 	}
 	return s
 }

@@ -22,10 +22,10 @@ func TestLines(t *testing.T) {
 	r := converge.NewTracker(converge.Goal{}).Look(servicetest.Routed(svc, tasks), servicetest.Start)
 	got := strings.Join(view{"web", func(id string) string { return id + "1" }}.lines(r, maxLines), "\n")
 	want := strings.Join([]string{
-		"web: 1 of 4 running, 1 as before, updating",
+		"web: 1 of 4 running, 1 not updated, updating",
 		"  web.1  running",
-		"  web.2  running    on node1  waits for its turn",
-		"  web.3  ready      on node1  restarts in 9s, the last one failed: exit 1",
+		"  web.2  running    on node1  waiting to be updated",
+		"  web.3  ready      on node1  restarts in 9s, previous task failed: exit 1",
 		"  web.4  new        no task yet",
 	}, "\n")
 	if got != want {
@@ -43,17 +43,17 @@ func TestCount(t *testing.T) {
 	}{
 		"start-first, the new ones find no node": {
 			servicetest.Service(3, 2, paused), "1:running@1 2:running@1 3:running@1 1:pending@2",
-			"0 of 3 running, 3 as before, update paused", "waits for its turn",
+			"0 of 3 running, 3 not updated, update paused", "waiting to be updated",
 		},
 		"stop-first, under way": {
 			servicetest.Service(3, 2, updating), "1:running@1! 1:running@2 2:running@1! 2:starting@2 3:running@1",
-			"1 of 3 running, 1 as before, updating", "waits for its turn",
+			"1 of 3 running, 1 not updated, updating", "waiting to be updated",
 		},
 		"scaled up while the old ones of the slots stop": {
-			servicetest.Service(3, 1, none), "1:running@1 2:running@1! 3:running@1!", "1 of 3 running", "running    on node  is asked to stop",
+			servicetest.Service(3, 1, none), "1:running@1 2:running@1! 3:running@1!", "1 of 3 running", "running    on node  stopping",
 		},
 		"all updated":        {servicetest.Service(1, 2, completed), "1:running@1! 1:running@2", "1 of 1 running", "running    on node"},
-		"canary beside them": {servicetest.Service(1, 2, canary), "1:running@1 1:running@2c", "0 of 1 running, 1 as before, canary", "running    on node"},
+		"canary beside them": {servicetest.Service(1, 2, canary), "1:running@1 1:running@2c", "0 of 1 running, 1 not updated, canary", "running    on node"},
 	} {
 		r := converge.NewTracker(converge.Goal{}).Look(servicetest.Routed(tt.svc, servicetest.ParseTasks(t, tt.tasks)), servicetest.Start)
 		lines := view{"web", func(id string) string { return id }}.lines(r, maxLines)

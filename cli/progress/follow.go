@@ -91,7 +91,7 @@ type follower struct {
 }
 
 // errTimeout is the cause when a wait times out.
-var errTimeout = errors.New("time is up")
+var errTimeout = errors.New("timed out")
 
 // withTimeout cancels ctx with errTimeout after limit, unless limit is 0.
 func withTimeout(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {

@@ -139,7 +139,7 @@ func TestFollowUntilNodesRoute(t *testing.T) {
 			t.Errorf("ended after %s: %v, %q", s.took, err, s.err.String())
 		}
 		err = s.follow(t.Context(), Options{Quiet: true}, []step{{svc: svc, tasks: tasks, unrouted: true}})
-		if err != nil || s.took != converge.RouteLimit || !strings.Contains(s.err.String(), "not every node has confirmed in 5s") {
+		if err != nil || s.took != converge.RouteLimit || !strings.Contains(s.err.String(), "not all nodes confirmed within 5s") {
 			t.Errorf("without them, ended after %s: %v, %q", s.took, err, s.err.String())
 		}
 	})
@@ -193,7 +193,7 @@ func TestFollowEndsWithTheRollout(t *testing.T) {
 				if err == nil || !strings.Contains(err.Error(), tt.text) {
 					t.Errorf("error = %v, want %q", err, tt.text)
 				}
-				want := "task web.1 (task0) on alpha: exit 7\nits last log lines:\n  | no config\n  | giving up\n"
+				want := "task web.1 (task0) on alpha: exit 7\nlast log lines:\n  | no config\n  | giving up\n"
 				if s.err.String() != want {
 					t.Errorf("explanation:\n%s\nwant:\n%s", s.err.String(), want)
 				}

@@ -30,7 +30,7 @@ const (
 // outcome converts the verdict to the command's result.
 func (f *follower) outcome(ctx context.Context) error {
 	if f.report.Unrouted {
-		fmt.Fprintf(f.env.Err, "%s: not every node has confirmed in %s that it routes to the tasks as they are; see \"muster node doctor\"\n", f.name, converge.RouteLimit)
+		fmt.Fprintf(f.env.Err, "%s: not all nodes confirmed within %s that they route to the current tasks; see \"muster node doctor\"\n", f.name, converge.RouteLimit)
 	}
 	f.warnDeferred()
 	message := ""
@@ -44,12 +44,12 @@ func (f *follower) outcome(ctx context.Context) error {
 		}
 		return nil
 	case converge.Canary:
-		what := "the canaries are running; let them take over"
+		what := "the canaries are running; promote them"
 		if f.report.Desired == 0 {
-			what = "it has no replicas, so its canaries start once it is scaled up; let the update go on without them"
+			what = "it has no replicas, so its canaries start once it is scaled up; continue the update without them"
 		}
 		if !f.opts.Quiet {
-			fmt.Fprintf(f.env.Err, "%s: %s with \"muster service promote %s\", or go back with \"muster service rollback %s\"\n", f.name, what, f.name, f.name)
+			fmt.Fprintf(f.env.Err, "%s: %s with \"muster service promote %s\", or roll back with \"muster service rollback %s\"\n", f.name, what, f.name, f.name)
 		}
 		return nil
 	case converge.RolledBack:
@@ -69,12 +69,12 @@ func (f *follower) outcome(ctx context.Context) error {
 	case converge.Ended:
 		if f.report.Failure.TaskID == "" {
 			if !f.opts.Quiet {
-				fmt.Fprintf(f.env.Err, "%s: its tasks have ended and are not restarted\n", f.name)
+				fmt.Fprintf(f.env.Err, "%s: its tasks have exited and will not be restarted\n", f.name)
 			}
 			return nil
 		}
 		f.explain(ctx)
-		err := fmt.Errorf("service %s: tasks failed and are not restarted", f.name)
+		err := fmt.Errorf("service %s: tasks failed and will not be restarted", f.name)
 		if status := f.report.Failure.Status; f.opts.ExitStatus && status > 0 {
 			return &command.StatusError{Status: status, Err: err}
 		}
@@ -107,9 +107,9 @@ func reached(r converge.Report) string {
 	case r.Job:
 		return "complete"
 	case r.Desired == 0 && r.Global:
-		return "converged; no node fits it, so it has no tasks until one does"
+		return "converged; it has no tasks until a node is eligible"
 	case r.Desired == 0:
-		return "converged; it has no replicas, so nothing shows that they would run"
+		return "converged; it has no replicas, so its spec is untested"
 	case len(deferred(r)) > 0:
 		return "converged; " + count(r)
 	default:
@@ -121,9 +121,9 @@ func reached(r converge.Report) string {
 // that is known to work.
 func (f *follower) back() string {
 	if rollout.IsRollback(f.report.Phase) {
-		return fmt.Sprintf(", or choose a spec of \"muster service history %s\" for \"muster service rollback --to\"", f.name)
+		return fmt.Sprintf(", or choose a spec from \"muster service history %s\" for \"muster service rollback --to\"", f.name)
 	}
-	return fmt.Sprintf(" or go back with \"muster service rollback %s\"", f.name)
+	return fmt.Sprintf(" or roll back with \"muster service rollback %s\"", f.name)
 }
 
 // interrupted returns the error for Ctrl-C. The requested change continues.
@@ -166,13 +166,13 @@ func (f *follower) explain(ctx context.Context) {
 	fmt.Fprintf(f.env.Err, "task %s.%s (%s)%s: %s\n", f.name, failure.Slot, id.Short(failure.TaskID), command.Printable(where), command.Printable(failure.Err))
 	lines, err := f.tail(ctx, failure.TaskID)
 	if len(lines) > 0 {
-		fmt.Fprintln(f.env.Err, "its last log lines:")
+		fmt.Fprintln(f.env.Err, "last log lines:")
 	}
 	for _, line := range lines {
 		fmt.Fprintf(f.env.Err, "  | %s\n", line)
 	}
 	if err != nil {
-		fmt.Fprintf(f.env.Err, "its logs cannot be read: %s\n", command.Text(err))
+		fmt.Fprintf(f.env.Err, "cannot read its logs: %s\n", command.Text(err))
 	}
 }
 

@@ -21,5 +21,5 @@ type Wait struct {
 func (w *Wait) AddFlags(fs *pflag.FlagSet) {
 	flags.On(fs, &w.Detach, "detach", "d", "return immediately, without waiting for the service to converge")
 	flags.On(fs, &w.Quiet, "quiet", "q", "suppress progress output")
-	flags.Var(fs, "timeout", "", "wait at most this long; 0 waits as long as there is progress", flags.Limit, flags.Into(&w.Timeout))
+	flags.Var(fs, "timeout", "", "maximum time to wait; 0 waits as long as there is progress", flags.Limit, flags.Into(&w.Timeout))
 }

@@ -24,7 +24,7 @@ func PruneFlag(fs *pflag.FlagSet, allowed ...string) filter.Values {
 
 func filterFlag(fs *pflag.FlagSet, short, does string, allowed []string, note string) filter.Values {
 	f := make(filter.Values)
-	flags.Repeatable(fs.VarPF(&filterValue{f, allowed}, "filter", short, does+" only what matches KEY=VALUE; keys are "+strings.Join(allowed, ", ")+note))
+	flags.Repeatable(fs.VarPF(&filterValue{f, allowed}, "filter", short, does+" only objects that match KEY=VALUE; keys are "+strings.Join(allowed, ", ")+note))
 	return f
 }
 

@@ -35,7 +35,7 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create [OPTIONS] IMAGE [COMMAND] [ARG...]",
 		Short: "Create a service",
-		Long: "Create a service and wait until it has converged. What a task writes is removed with it, unless it is in a volume or another place that --mount names.\n\n" +
+		Long: "Create a service and wait until it has converged. Data that a task writes is removed with the task, unless it is in a volume or another mount (see --mount).\n\n" +
 			command.ExitHelp,
 		Args: command.MinArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -48,10 +48,10 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 	}
 	fs := cmd.Flags()
 	fs.SetInterspersed(false) // flags after IMAGE belong to the container
-	flags.Var(fs, "name", "", "service name (default a random one)", flags.Name, flags.Into(&opts.name))
+	flags.Var(fs, "name", "", "service name (default a random name)", flags.Name, flags.Into(&opts.name))
 	flags.On(fs, &opts.keepVolumes, "keep-image-volumes", "", "mount a named volume for each replica wherever the image declares a volume")
-	flags.On(fs, &opts.noResolve, "no-resolve-image", "", "use the image as written, without looking up its digest")
-	flags.On(fs, &opts.registryAuth, "with-registry-auth", "", "pass the registry login of this client on to the nodes")
+	flags.On(fs, &opts.noResolve, "no-resolve-image", "", "do not query the registry to resolve the image digest")
+	flags.On(fs, &opts.registryAuth, "with-registry-auth", "", "send this client's registry credentials to the nodes")
 	opts.AddFlags(fs)
 	opts.edits = edit.ForCreate(fs, env.LookupEnv)
 	command.CompleteFlagFrom(env, cmd, "network", command.NetworkNames)

@@ -22,9 +22,9 @@ const oneScreen = 20
 func newExplainCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "explain [OPTIONS] SERVICE",
-		Short: "Tell why a service's tasks are where they are",
-		Long: "Tell where a service's tasks are and could be, node by node, and why. PLACE is the order in which nodes would get\n" +
-			"one more task now; those without could not take it.",
+		Short: "Explain the placement of a service's tasks",
+		Long: "Explain for each node whether a service's tasks run or could run there, and why. PLACE is the node's rank for\n" +
+			"the next task; a node without a rank cannot run that task.",
 		Args: command.ExactArgs(1),
 	}
 	var (
@@ -32,8 +32,8 @@ func newExplainCommand(env *command.Env) *cobra.Command {
 		all     bool
 		leftOut uint32
 	)
-	flags.Var(cmd.Flags(), "node", "", "tell about this node only", flags.Name, flags.Into(&node))
-	flags.On(cmd.Flags(), &all, "all", "a", fmt.Sprintf("tell about every node, not only the first %d", oneScreen))
+	flags.Var(cmd.Flags(), "node", "", "show only this node", flags.Name, flags.Into(&node))
+	flags.On(cmd.Flags(), &all, "all", "a", fmt.Sprintf("show all nodes, not only the first %d", oneScreen))
 	command.CompleteFlagFrom(env, cmd, "node", command.NodeNames)
 	return noun.List[controlpb.ServiceServiceClient, render.Row]{
 		Connect: command.Client(env, controlpb.NewServiceServiceClient),
@@ -60,7 +60,7 @@ func newExplainCommand(env *command.Env) *cobra.Command {
 			if leftOut == 0 {
 				return nil
 			}
-			return []string{fmt.Sprintf("and %d more nodes: --all tells about them, --node NAME about one", leftOut)}
+			return []string{fmt.Sprintf("and %d more nodes: use --all to show them, or --node NAME to show one", leftOut)}
 		},
 	}.Command(env, cmd)
 }
@@ -68,7 +68,7 @@ func newExplainCommand(env *command.Env) *cobra.Command {
 // explained returns a row for each waiting task and for each node.
 func explained(told *controlpb.ExplainServiceResponse) (rows []render.Row) {
 	for _, t := range told.GetWaiting() {
-		why := "waits"
+		why := "waiting"
 		if t.GetWhy() != "" {
 			why += ": " + t.GetWhy()
 		}

@@ -30,7 +30,7 @@ func newHistoryCommand(env *command.Env) *cobra.Command {
 		Args:  command.ExactArgs(1),
 	}
 	var noTrunc bool
-	flags.On(cmd.Flags(), &noTrunc, "no-trunc", "", "do not shorten output")
+	flags.On(cmd.Flags(), &noTrunc, "no-trunc", "", "do not truncate output")
 	return noun.List[controlpb.ServiceServiceClient, entry]{
 		Connect: command.Client(env, controlpb.NewServiceServiceClient),
 		Table:   historyTable,

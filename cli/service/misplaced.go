@@ -26,5 +26,5 @@ func misplaced(fs *pflag.FlagSet, args []string) string {
 	if !known {
 		return ""
 	}
-	return fmt.Sprintf("%s stands behind the image, so it goes to the container; options of \"service create\" stand before IMAGE", name)
+	return fmt.Sprintf("%s comes after the image, so it is passed to the container; put \"service create\" options before IMAGE", name)
 }

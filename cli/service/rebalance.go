@@ -24,11 +24,11 @@ import (
 const rebalancePoll = 500 * time.Millisecond
 
 const rebalanceExitHelp = `Exit status:
-    0  balanced; with --detach, begun
-    1  refused, or a move failed
-    2  a flag, an argument or a value is wrong; nothing was done
-    5  not done in time; the rebalance goes on in the background
-  130  interrupted; the rebalance goes on in the background`
+    0  balanced; with --detach, started
+    1  rejected, or a move failed
+    2  invalid flag, argument or value; nothing was changed
+    5  timed out; the rebalance continues in the background
+  130  interrupted; the rebalance continues in the background`
 
 type rebalanceOptions struct {
 	progress.Wait
@@ -41,12 +41,12 @@ func newRebalanceCommand(env *command.Env) *cobra.Command {
 		Use:   "rebalance [OPTIONS] SERVICE",
 		Short: "Move tasks of a service to less loaded nodes",
 		Long: "Move tasks of a service to less loaded nodes, one at a time. A task stops once its replacement has served for the\n" +
-			"service's --update-monitor period. If a replacement fails, the old task stays and the rebalance ends.\n\n" + rebalanceExitHelp,
+			"service's --update-monitor period. If a replacement fails, the old task keeps running and the rebalance stops.\n\n" + rebalanceExitHelp,
 		Args: command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return runRebalance(cmd.Context(), env, args[0], opts) },
 	}
 	opts.AddFlags(cmd.Flags())
-	flags.On(cmd.Flags(), &opts.plan, "plan", "", "show which tasks would move, and move none")
+	flags.On(cmd.Flags(), &opts.plan, "plan", "", "show which tasks would move, without moving them")
 	return cmd
 }
 
@@ -69,7 +69,7 @@ func runRebalance(ctx context.Context, env *command.Env, service string, opts re
 	}
 	err = awaitRebalance(ctx, env, services, response.GetService(), opts.Wait)
 	if err != nil && ctx.Err() != nil {
-		return &command.StatusError{Status: command.ExitInterrupted, Err: errors.New("interrupted: the rebalance goes on in the background")}
+		return &command.StatusError{Status: command.ExitInterrupted, Err: errors.New("interrupted: the rebalance continues in the background")}
 	}
 	return err
 }
@@ -118,7 +118,7 @@ func awaitRebalance(ctx context.Context, env *command.Env, services controlpb.Se
 		case !rollout.IsRebalancing(svc):
 			return nil
 		case opts.Timeout > 0 && time.Since(began) >= opts.Timeout:
-			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("service %s: %s in %s; the rebalance goes on in the background", name, moved, opts.Timeout)}
+			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("service %s: %s in %s; the rebalance continues in the background", name, moved, opts.Timeout)}
 		}
 		select {
 		case <-ctx.Done():

@@ -29,15 +29,15 @@ func newRollbackCommand(env *command.Env) *cobra.Command {
 	var opts rollbackOptions
 	cmd := &cobra.Command{
 		Use:   "rollback [OPTIONS] SERVICE",
-		Short: "Go back to an earlier spec of a service",
-		Long:  "Go back to the last spec of a service that was rolled out whole and has other tasks than the present one, or to one that \"service history\" lists, and wait until it is rolled out.\n\n" + command.ExitHelp,
+		Short: "Roll back a service to an earlier spec",
+		Long:  "Roll back a service and wait for the rollout to finish. The target is the last fully rolled out spec whose tasks differ from the current spec's, or a spec from \"service history\" selected with --to.\n\n" + command.ExitHelp,
 		Args:  command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts.service = args[0]
 			return runRollback(cmd.Context(), env, opts)
 		},
 	}
-	flags.Var(cmd.Flags(), "to", "", "number of the spec in \"service history\" (default the last one that was rolled out whole)", flags.Int(1, math.MaxInt64),
+	flags.Var(cmd.Flags(), "to", "", "number of the spec in \"service history\" (default the last fully rolled out spec)", flags.Int(1, math.MaxInt64),
 		func(n int64) { opts.to = uint64(n) })
 	opts.AddFlags(cmd.Flags())
 	return cmd
@@ -61,7 +61,7 @@ func runRollback(ctx context.Context, env *command.Env, opts rollbackOptions) er
 	}
 	fmt.Fprintln(env.Out, opts.service)
 	if !opts.Quiet {
-		fmt.Fprintf(env.Err, "%s: back to %s: %s\n", opts.service, target(response.GetTo()), changed(before, response.GetService()))
+		fmt.Fprintf(env.Err, "%s: rolling back to %s: %s\n", opts.service, target(response.GetTo()), changed(before, response.GetService()))
 	}
 	return wait(ctx, env, opts.Wait, response.GetService(), converge.Goal{Before: before, Rollback: true})
 }

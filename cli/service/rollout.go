@@ -25,18 +25,18 @@ func newPauseCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "pause [OPTIONS] SERVICE",
 		Short: "Pause the rollout of a service, or stop all of its tasks",
-		Long: `Pause the rollout of a service or, with --to-zero, stop all of its tasks and wait until they have ended.
+		Long: `Pause the rollout of a service or, with --to-zero, stop all of its tasks and wait until they have stopped.
 
 Exit status:
     0  paused
-    5  the tasks have not ended in time; they go on stopping
-  130  interrupted; they go on stopping`,
+    5  timed out; the tasks keep stopping in the background
+  130  interrupted; the tasks keep stopping in the background`,
 		Args: command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts.service, opts.action = args[0], controlpb.ControlRolloutRequest_ACTION_PAUSE_TO_ZERO
 			if !toZero {
 				if opts.Wait != (progress.Wait{}) {
-					return command.Misusef("--detach, --quiet and --timeout need --to-zero: pausing a rollout waits for nothing")
+					return command.Misusef("--detach, --quiet and --timeout require --to-zero: pausing a rollout does not wait")
 				}
 				opts.action, opts.Detach = controlpb.ControlRolloutRequest_ACTION_PAUSE, true
 			}
@@ -57,14 +57,14 @@ func newResumeCommand(env *command.Env) *cobra.Command {
 
 func newPromoteCommand(env *command.Env) *cobra.Command {
 	opts := rolloutOptions{action: controlpb.ControlRolloutRequest_ACTION_PROMOTE}
-	cmd := newRolloutCommand(env, &opts, "promote [OPTIONS] SERVICE", "Let the canaries of a service take over")
+	cmd := newRolloutCommand(env, &opts, "promote [OPTIONS] SERVICE", "Promote the canaries of a service")
 	opts.AddFlags(cmd.Flags())
 	return cmd
 }
 
 func newRestartCommand(env *command.Env) *cobra.Command {
 	opts := rolloutOptions{action: controlpb.ControlRolloutRequest_ACTION_RESTART}
-	cmd := newRolloutCommand(env, &opts, "restart [OPTIONS] SERVICE", "Replace the tasks of a service, following its update settings")
+	cmd := newRolloutCommand(env, &opts, "restart [OPTIONS] SERVICE", "Replace the tasks of a service with a rolling restart")
 	opts.AddFlags(cmd.Flags())
 	return cmd
 }

@@ -17,12 +17,12 @@ func newRunCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run [OPTIONS] JOB [-- ARG...]",
 		Short: "Run a job now",
-		Long: "Run a job now, print the number of the run, and wait until it has ended. " +
-			"Arguments replace, for this run only, those that follow the image in \"service create\".\n\n" + jobExitHelp,
+		Long: "Run a job now, print the run number, and wait until the run has finished. " +
+			"For this run only, ARG replaces the arguments that follow the image in \"service create\".\n\n" + jobExitHelp,
 		Args: command.MinArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 1 && cmd.ArgsLenAtDash() != 1 {
-				return command.Misusef("%q: name one job, and put -- between it and its arguments", args[1])
+				return command.Misusef("%q: specify one job, and put -- between it and its arguments", args[1])
 			}
 			return runJob(cmd.Context(), env, &controlpb.RunServiceRequest{Service: args[0], Args: args[1:]}, opts)
 		},

@@ -33,7 +33,7 @@ func newScaleCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "scale [OPTIONS] SERVICE=REPLICAS [SERVICE=REPLICAS...]",
 		Short: "Set the number of replicas of services",
-		Long:  "Set the number of replicas of services and wait until they run.\n\n" + command.ExitHelp,
+		Long:  "Set the number of replicas of services and wait until they are running.\n\n" + command.ExitHelp,
 		Args:  command.MinArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if opts.targets, err = parseTargets(args); err != nil {
@@ -75,7 +75,7 @@ func parseTargets(args []string) (targets []scaleTarget, err error) {
 		name, n, _ := strings.Cut(arg, "=")
 		replicas, err := flags.Count.Parse(n)
 		if name == "" || err != nil {
-			return nil, command.Misusef("%q: must be SERVICE=REPLICAS, with a whole number of replicas, 0 or more", arg)
+			return nil, command.Misusef("%q: must be SERVICE=REPLICAS, where REPLICAS is a non-negative integer", arg)
 		}
 		targets = append(targets, scaleTarget{name, replicas})
 	}

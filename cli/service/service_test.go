@@ -156,7 +156,7 @@ func TestRefusalIsTold(t *testing.T) {
 
 func TestOptionsBehindTheImageAreTold(t *testing.T) {
 	r := serve(t, new(manager)).Run(t, "service", "create", "-d", "--name", "web", "nginx", "-p", "80:80")
-	const want = "muster: warning: -p stands behind the image, so it goes to the container; options of \"service create\" stand before IMAGE\n"
+	const want = "muster: warning: -p comes after the image, so it is passed to the container; put \"service create\" options before IMAGE\n"
 	if r.Status != command.ExitOK || !strings.HasPrefix(r.Err, want) {
 		t.Errorf("%+v, want %s", r, want)
 	}

@@ -40,8 +40,8 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 	var opts updateOptions
 	cmd := &cobra.Command{
 		Use:   "update [OPTIONS] SERVICE",
-		Short: "Change a service",
-		Long: "Change a service and wait until the change is rolled out. Settings without a flag stay as they are.\n\n" +
+		Short: "Update a service",
+		Long: "Update a service and wait until the update is rolled out. Settings that are not specified are unchanged.\n\n" +
 			command.ExitHelp,
 		Args: command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -51,14 +51,14 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 	}
 	fs := cmd.Flags()
 	flags.On(fs, &opts.force, "force", "", "replace all tasks even if nothing changes")
-	flags.On(fs, &opts.rollback, "rollback", "", "go back to the previous spec")
-	flags.On(fs, &opts.plan, "plan", "", "show which fields and slots would change, and change nothing")
+	flags.On(fs, &opts.rollback, "rollback", "", "roll back to the previous spec")
+	flags.On(fs, &opts.plan, "plan", "", "show which fields and slots would change, without applying the update")
 	version := flags.Int(1, math.MaxInt64)
 	flags.Var(fs, "if-version", "", "update only if the service is at this version (Version.Index in \"service inspect\")", version,
 		func(n int64) { opts.ifVersion = uint64(n) })
 	flags.On(fs, &opts.keepVolumes, "keep-image-volumes", "", "mount a named volume for each replica wherever the image declares a volume")
-	flags.On(fs, &opts.noResolve, "no-resolve-image", "", "do not look up the image's digest")
-	flags.On(fs, &opts.registryAuth, "with-registry-auth", "", "pass the registry login of this client on to the nodes")
+	flags.On(fs, &opts.noResolve, "no-resolve-image", "", "do not query the registry to resolve the image digest")
+	flags.On(fs, &opts.registryAuth, "with-registry-auth", "", "send this client's registry credentials to the nodes")
 	opts.AddFlags(fs)
 	opts.edits = edit.ForUpdate(fs, env.LookupEnv)
 	command.CompleteFlagFrom(env, cmd, "network-add", command.NetworkNames)
@@ -74,11 +74,11 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 func (o updateOptions) check() error {
 	switch {
 	case o.rollback && (o.edits.Any() || o.force || o.keepVolumes):
-		return command.Misusef("--rollback takes the whole spec back and cannot be combined with other changes")
+		return command.Misusef("--rollback restores the entire spec and cannot be combined with other changes")
 	case o.rollback && o.plan:
-		return command.Misusef("--plan cannot be combined with --rollback; see \"muster service history\" for what a rollback goes to")
+		return command.Misusef("--plan cannot be combined with --rollback; see \"muster service history\" for the specs that a rollback can restore")
 	case o.plan && o.Detach:
-		return command.Misusef("--plan changes nothing to be detached from: leave out --detach")
+		return command.Misusef("--plan makes no changes and does not wait: omit --detach")
 	}
 	return o.edits.Check()
 }
@@ -179,7 +179,7 @@ func getService(ctx context.Context, services controlpb.ServiceServiceClient, na
 	}
 	svc := response.GetService()
 	if wantVersion != 0 && svc.GetVersion() != wantVersion {
-		return nil, fmt.Errorf("service %s is at version %d, not %d: it has changed since: %w", name, svc.GetVersion(), wantVersion, errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("service %s is at version %d, not %d: it was modified in the meantime: %w", name, svc.GetVersion(), wantVersion, errdefs.ErrFailedPrecondition)
 	}
 	return svc, nil
 }

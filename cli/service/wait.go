@@ -16,23 +16,23 @@ import (
 
 // jobExitHelp explains the exit status of the commands that wait for a run.
 const jobExitHelp = `Exit status:
-    0  all of its tasks have completed
-    N  that of the task which failed last and is not restarted; 1 if it has none
-    5  also: not ended in time; the job goes on in the background
-  130  also: interrupted; the job goes on in the background`
+    0  all tasks of the job completed
+    N  exit code of the last task that failed permanently; 1 if it has none
+    5  also: timed out; the job continues in the background
+  130  also: interrupted; the job continues in the background`
 
 func newWaitCommand(env *command.Env) *cobra.Command {
 	var opts progress.Options
 	cmd := &cobra.Command{
 		Use:   "wait [OPTIONS] JOB",
-		Short: "Wait until a job has ended",
-		Long:  "Wait until the current run of a job has ended. If a scheduled job has none, wait for its next run.\n\n" + jobExitHelp,
+		Short: "Wait until a job has finished",
+		Long:  "Wait until the current run of a job has finished. If a scheduled job has no current run, wait for its next run.\n\n" + jobExitHelp,
 		Args:  command.ExactArgs(1),
 		RunE:  func(cmd *cobra.Command, args []string) error { return runWait(cmd.Context(), env, args[0], opts) },
 	}
 	fs := cmd.Flags()
 	flags.On(fs, &opts.Quiet, "quiet", "q", "suppress progress output")
-	flags.Var(fs, "timeout", "", "wait at most this long; 0 waits as long as it runs", flags.Limit, flags.Into(&opts.Timeout))
+	flags.Var(fs, "timeout", "", "maximum time to wait; 0 waits as long as the job is running", flags.Limit, flags.Into(&opts.Timeout))
 	return cmd
 }
 
@@ -46,7 +46,7 @@ func runWait(ctx context.Context, env *command.Env, name string, opts progress.O
 		return err
 	}
 	if !spec.IsJob(svc.GetSpec()) {
-		return command.Misusef("service %s is %s, which does not end: only jobs can be waited for", name, spec.Mode(svc.GetSpec()))
+		return command.Misusef("service %s is %s and does not run to completion: only jobs can be waited for", name, spec.Mode(svc.GetSpec()))
 	}
 	run := job.Current(svc.GetJob()).GetNumber()
 	if run == 0 && job.IsScheduled(svc.GetSpec()) {

@@ -24,14 +24,14 @@ type changeOptions struct {
 
 func (o *changeOptions) addFlags(cmd *cobra.Command) {
 	addWaitFlags(cmd.Flags(), &o.Wait)
-	flags.On(cmd.Flags(), &o.plan, "plan", "", "show which objects, fields and slots would change, and change nothing")
-	choice(cmd, &o.onDrift, "on-drift", "what to do about changes made by hand since the last deploy: refuse, overwrite or keep",
+	flags.On(cmd.Flags(), &o.plan, "plan", "", "show which objects, fields and slots would change, without applying the changes")
+	choice(cmd, &o.onDrift, "on-drift", "action on manual changes made since the last deploy: refuse, overwrite or keep",
 		[]string{"refuse", "overwrite", "keep"}, controlpb.OnDrift_ON_DRIFT_REFUSE, controlpb.OnDrift_ON_DRIFT_OVERWRITE, controlpb.OnDrift_ON_DRIFT_KEEP)
 }
 
 func (o *changeOptions) check() error {
 	if o.plan && o.Wait != (progress.Wait{}) {
-		return command.Misusef("--plan changes nothing and waits for nothing: leave out --detach, --quiet and --timeout")
+		return command.Misusef("--plan makes no changes and does not wait: omit --detach, --quiet and --timeout")
 	}
 	return nil
 }

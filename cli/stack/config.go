@@ -11,11 +11,11 @@ import (
 func newConfigCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config [OPTIONS]",
-		Short: "Show compose files merged and interpolated",
+		Short: "Show the compose config after merging and interpolation",
 		Args:  command.NoArgs,
 	}
 	opts := composeFlags(env, cmd.Flags())
-	flags.On(cmd.Flags(), &opts.SkipInterpolation, "skip-interpolation", "", "only merge, and leave variables as they are written")
+	flags.On(cmd.Flags(), &opts.SkipInterpolation, "skip-interpolation", "", "only merge the files; do not interpolate variables")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		merged, warnings, err := compose.Config(cmd.Context(), *opts)
 		if err != nil {

@@ -17,7 +17,7 @@ func newDeployCommand(env *command.Env) *cobra.Command {
 		Aliases: []string{"up"},
 		Short:   "Create or update a stack from compose files",
 		Long: "Create or update a stack from compose files, and wait until its services have converged. " +
-			"The cluster accepts all of the changes or none. " + exitHelp,
+			"The changes are accepted atomically: all or none. " + exitHelp,
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, stackNames),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -20,7 +20,7 @@ func newDiffCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "diff [OPTIONS] STACK",
 		Short:             "Compare a stack with compose files",
-		Long:              "Show what must change for a stack to match compose files, including what was changed by hand. Nothing is changed.",
+		Long:              "Show the changes needed for a stack to match compose files, including reverting manual changes. The stack is not modified.",
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, stackNames),
 		RunE: func(cmd *cobra.Command, args []string) error {

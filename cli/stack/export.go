@@ -22,8 +22,8 @@ func newExportCommand(env *command.Env) *cobra.Command {
 	var dir string
 	cmd := &cobra.Command{
 		Use:               "export [OPTIONS] STACK",
-		Short:             "Write a running stack as a compose file",
-		Long:              "Write a stack as it runs now as a compose file. Secrets become external, because their contents never leave the cluster.",
+		Short:             "Export a running stack as a compose file",
+		Long:              "Export the current state of a stack as a compose file. Secrets become external, because their contents never leave the cluster.",
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, stackNames),
 		RunE:              func(cmd *cobra.Command, args []string) error { return runExport(cmd.Context(), env, args[0], dir) },
@@ -47,7 +47,7 @@ func runExport(ctx context.Context, env *command.Env, name, dir string) error {
 	}
 	if dir == "" {
 		if len(trees) > 0 {
-			env.Warn("the compose file refers to files that only --output writes: " + abridge(slices.Sorted(maps.Keys(trees))))
+			env.Warn("the compose file refers to files that are written only with --output: " + abridge(slices.Sorted(maps.Keys(trees))))
 		}
 		_, err = env.Out.Write(yaml)
 		return err

@@ -32,7 +32,7 @@ func newHistoryCommand(env *command.Env) *cobra.Command {
 		ValidArgsFunction: command.Complete(env, 1, stackNames),
 	}
 	var noTrunc bool
-	flags.On(cmd.Flags(), &noTrunc, "no-trunc", "", "do not shorten output")
+	flags.On(cmd.Flags(), &noTrunc, "no-trunc", "", "do not truncate output")
 	return noun.List[controlpb.StackServiceClient, *clusterpb.StackRevision]{
 		Connect: command.Client(env, controlpb.NewStackServiceClient),
 		Table:   historyTable,

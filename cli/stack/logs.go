@@ -13,8 +13,8 @@ import (
 func newLogsCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "logs [OPTIONS] STACK [SERVICE...]",
-		Short:             "Show the output of a stack's services",
-		Long:              "Show the output of the named services, or of all that the stack has now, in order of time.",
+		Short:             "Show the logs of a stack's services",
+		Long:              "Show the logs of the specified services, or of all current services of the stack, in chronological order.",
 		Args:              command.MinArgs(1),
 		ValidArgsFunction: completeMembers(env),
 	}

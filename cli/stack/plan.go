@@ -72,7 +72,7 @@ func writeFields(w io.Writer, p *controlpb.PlannedObject) {
 	for _, f := range p.GetFields() {
 		note := ""
 		if hasField(p.GetDrift(), f) {
-			note = "  (undoes a change made by hand)"
+			note = "  (reverts a manual change)"
 		}
 		line(w, "    %s: %s -> %s%s", f.GetField(), cmp.Or(f.GetFrom(), "(unset)"), cmp.Or(f.GetTo(), "(unset)"), note)
 	}
@@ -98,7 +98,7 @@ func writeLeft(w io.Writer, plan *controlpb.StackPlan) {
 		case p.GetAction() == stack.Orphan:
 			line(w, "! %s is no longer in the files, and is kept", name)
 		case len(kept) > 0 && (p.GetAction() == stack.Keep || p.GetAction() == stack.Change):
-			line(w, "! %s keeps what was changed by hand: %s", name, fieldNames(kept))
+			line(w, "! %s keeps its manual changes: %s", name, fieldNames(kept))
 		}
 	}
 }

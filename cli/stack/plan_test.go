@@ -34,17 +34,17 @@ func TestPlanText(t *testing.T) {
 	writeApplied(&got, "a", plan)
 	const want = `+ config a_new
 ~ service a_web
-    replicas: 12 -> 1  (undoes a change made by hand)
+    replicas: 12 -> 1  (reverts a manual change)
     task.env.KEY: (unset) -> s3cret
     slots to remove: 2, 3, 4, 5, 6, 7, 8, 9, 10, 11 and 1 more
     slots to replace: 1
 - secret a_old
-! service a_db keeps what was changed by hand: replicas
+! service a_db keeps its manual changes: replicas
 Stack a: 1 to create, 1 to change, 1 to remove.
 + config a_new
 ~ service a_web: replicas, task.env.KEY
 - secret a_old
-! service a_db keeps what was changed by hand: replicas
+! service a_db keeps its manual changes: replicas
 Stack a is at revision 7: 1 created, 1 changed, 1 removed.
 `
 	if got.String() != want {

@@ -16,7 +16,7 @@ func newRestartCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restart [OPTIONS] STACK [SERVICE...]",
 		Short: "Replace the tasks of a stack",
-		Long: "Replace the tasks of the named services, or of all that are not jobs. Each service follows its update settings. " +
+		Long: "Replace the tasks of the specified services, or of all services except jobs. Each service follows its update settings. " +
 			exitHelp,
 		Args:              command.MinArgs(1),
 		ValidArgsFunction: completeMembers(env),

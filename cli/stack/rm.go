@@ -38,21 +38,21 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 		Use:     "rm [OPTIONS] STACK [STACK...]",
 		Aliases: []string{"remove", "down"},
 		Short:   "Remove stacks",
-		Long: `Remove the services, networks, secrets and configs of stacks, and wait until they are gone.
+		Long: `Remove the services, networks, secrets and configs of stacks, and wait until the removal is complete.
 
 Exit status:
-    0  gone; with --detach, accepted
+    0  removed; with --detach, accepted
     1  failed
-    5  not gone in time; the removal goes on in the background
-  130  interrupted; the removal goes on in the background`,
+    5  timed out; the removal continues in the background
+  130  interrupted; the removal continues in the background`,
 		Args:              command.MinArgs(1),
 		ValidArgsFunction: command.Complete(env, 0, stackNames),
 		RunE:              func(cmd *cobra.Command, args []string) error { return runRemove(cmd.Context(), env, args, opts) },
 	}
 	fs := cmd.Flags()
-	flags.On(fs, &opts.detach, "detach", "d", "return immediately, without waiting until all is gone")
-	flags.On(fs, &opts.volumes, "volumes", "", "remove the volumes too, with their data")
-	flags.Default(flags.Var(fs, "timeout", "", "wait at most this long; 0 is no limit", flags.Limit, flags.Into(&opts.timeout)), removeTimeout.String())
+	flags.On(fs, &opts.detach, "detach", "d", "return immediately, without waiting for the removal to complete")
+	flags.On(fs, &opts.volumes, "volumes", "", "also remove the volumes and their data")
+	flags.Default(flags.Var(fs, "timeout", "", "maximum time to wait; 0 is unlimited", flags.Limit, flags.Into(&opts.timeout)), removeTimeout.String())
 	return cmd
 }
 
@@ -99,14 +99,14 @@ func awaitRemoval(ctx context.Context, env *command.Env, name string, removed []
 			line(env.Out, "Stack %s is removed.", name)
 			return nil
 		case ctx.Err() != nil:
-			return &command.StatusError{Status: command.ExitInterrupted, Err: fmt.Errorf("interrupted: the removal of stack %s goes on in the background", name)}
+			return &command.StatusError{Status: command.ExitInterrupted, Err: fmt.Errorf("interrupted: the removal of stack %s continues in the background", name)}
 		case err != nil:
-			return fmt.Errorf("the removal of stack %s goes on in the background, but cannot be followed: %w", name, err)
+			return fmt.Errorf("the removal of stack %s continues in the background, but its progress cannot be checked: %w", name, err)
 		case !gone && !r.GetStack().GetStack().GetRemoving():
 			return fmt.Errorf("stack %s was deployed again while waiting for its removal", name)
 		case timeout > 0 && waited >= timeout:
 			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf(
-				"stack %s is not gone after %s: %s; the removal goes on in the background", name, timeout, why)}
+				"stack %s is not removed after %s: %s; the removal continues in the background", name, timeout, why)}
 		case waited >= removeQuiet && why != told:
 			told = why
 			line(env.Err, "%s: waiting: %s", name, why)
@@ -142,7 +142,7 @@ func pendingVolume(ctx context.Context, env *command.Env, removed []*clusterpb.O
 			if !h.GetDown() {
 				return fmt.Sprintf("node %s has not deleted volume %s yet", h.GetHostname(), ref.GetName()), nil
 			}
-			warnings = append(warnings, fmt.Sprintf("what node %s has of volume %s goes when it is back", h.GetHostname(), ref.GetName()))
+			warnings = append(warnings, fmt.Sprintf("node %s is down and will delete its data of volume %s when it reconnects", h.GetHostname(), ref.GetName()))
 		}
 	}
 	warn(env, warnings)

@@ -16,16 +16,16 @@ func newRollbackCommand(env *command.Env) *cobra.Command {
 	opts := changeOptions{rollback: true}
 	cmd := &cobra.Command{
 		Use:   "rollback [OPTIONS] STACK",
-		Short: "Go back to an earlier revision of a stack",
-		Long: "Go back to an earlier revision of a stack, with the images, secrets and configs that it had, and wait until its services have converged. " +
-			"Services that came later are removed; data in volumes stays as it is. " + exitHelp,
+		Short: "Roll back a stack to an earlier revision",
+		Long: "Roll back a stack to an earlier revision, including that revision's images, secrets and configs, and wait until its services have converged. " +
+			"Services added later are removed; data in volumes is not changed. " + exitHelp,
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, stackNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return runRollback(cmd.Context(), env, args[0], uint64(to), opts)
 		},
 	}
-	flags.Var(cmd.Flags(), "to", "", `number of the revision in "stack history" (default the last one before this that did not fail)`,
+	flags.Var(cmd.Flags(), "to", "", `number of the revision in "stack history" (default the latest earlier revision that did not fail)`,
 		flags.Int(1, math.MaxInt64), flags.Into(&to))
 	opts.addFlags(cmd)
 	return cmd
@@ -43,6 +43,6 @@ func runRollback(ctx context.Context, env *command.Env, name string, to uint64, 
 	if err != nil {
 		return err
 	}
-	line(env.Out, "Back to revision %d:", r.GetTo())
+	line(env.Out, "Rollback to revision %d:", r.GetTo())
 	return opts.conclude(ctx, env, name, r.GetPlan())
 }

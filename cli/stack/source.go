@@ -67,11 +67,11 @@ type source struct {
 func (s *source) addFlags(env *command.Env, cmd *cobra.Command) {
 	fs := cmd.Flags()
 	s.files = composeFlags(env, fs)
-	flags.On(fs, &s.prune, "prune", "", "remove the services and networks that are no longer in the files; such secrets and configs go even without it, once unused")
-	flags.On(fs, &s.registryAuth, "with-registry-auth", "", "pass the registry logins of this client on to the nodes")
-	choice(cmd, &s.files.BindHost, "bind", `where relative bind mounts come from: "config" sends the files to the nodes, "host" expects them there`,
+	flags.On(fs, &s.prune, "prune", "", "remove the services and networks that are no longer in the files; secrets and configs that are no longer in the files are always removed once unused")
+	flags.On(fs, &s.registryAuth, "with-registry-auth", "", "send this client's registry credentials to the nodes")
+	choice(cmd, &s.files.BindHost, "bind", `source of relative bind mounts: "config" sends the files to the nodes, "host" expects them to exist on the nodes`,
 		[]string{"config", "host"}, false, true)
-	choice(cmd, &s.resolve, "resolve-image", "when to look up the digests of images: always, changed or never", []string{"always", "changed", "never"},
+	choice(cmd, &s.resolve, "resolve-image", "when to query the registry to resolve image digests: always, changed or never", []string{"always", "changed", "never"},
 		controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS, controlpb.ResolveImages_RESOLVE_IMAGES_CHANGED, controlpb.ResolveImages_RESOLVE_IMAGES_NEVER)
 }
 

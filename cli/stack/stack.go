@@ -16,7 +16,7 @@ import (
 
 // New returns the stack command.
 func New(env *command.Env) *cobra.Command {
-	return command.Group("stack", "Manage stacks: the services of compose files",
+	return command.Group("stack", "Manage stacks deployed from compose files",
 		newConfigCommand(env),
 		newDeployCommand(env),
 		newDiffCommand(env),

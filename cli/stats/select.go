@@ -52,7 +52,7 @@ func (q *query) add(ctx context.Context, env *command.Env, name string) error {
 		q.taskIDs, q.taskHosts = append(q.taskIDs, r.GetTask().GetId()), append(q.taskHosts, r.GetTask().GetNodeId())
 		return err
 	}
-	return fmt.Errorf("no service, node or task is called %q: %w", name, errdefs.ErrNotFound)
+	return fmt.Errorf("no service, node or task named %q: %w", name, errdefs.ErrNotFound)
 }
 
 func (q *query) service(ctx context.Context, name string) (*clusterpb.Service, error) {

@@ -35,20 +35,20 @@ func New(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "stats [OPTIONS] [SERVICE|NODE|TASK...]",
 		Short: "Show the resource usage of tasks",
-		Long: `Show the resource usage of tasks: all of the cluster, or those that are named.
+		Long: `Show the resource usage of all tasks in the cluster, or of the specified services, nodes or tasks.
 
-A node that does not answer is left out with a warning. "muster stats self" asks only
-this node, and so works on a worker and without a leader.`,
+A node that does not respond is skipped with a warning. "muster stats self" queries only
+this node, so it works on a worker and without a leader.`,
 		ValidArgsFunction: command.Complete(env, 0, names),
 		RunE:              func(cmd *cobra.Command, args []string) error { return o.run(cmd.Context(), env, args) },
 	}
 	fs := cmd.Flags()
-	flags.On(fs, &o.all, "all", "a", "also show the tasks that ended within the last hour")
+	flags.On(fs, &o.all, "all", "a", "also show tasks that exited within the last hour")
 	flags.On(fs, &o.noStream, "no-stream", "", "print one table and exit")
 	flags.On(fs, &o.noTrunc, "no-trunc", "", "do not truncate output")
 	fs.StringVar(&o.format, "format", "", `output format: table, "table TEMPLATE", json, raw or a Go template`)
-	flags.Var(fs, "since", "", "print the history of this long a time, up to 1h, and exit", span, flags.Into(&o.since))
-	flags.Default(flags.Var(fs, "step", "", "time that a line of the history covers", span, flags.Into(&o.step)), usage.Period.String())
+	flags.Var(fs, "since", "", "print the usage history for this duration, up to 1h, and exit", span, flags.Into(&o.since))
+	flags.Default(flags.Var(fs, "step", "", "interval that each line of the history covers", span, flags.Into(&o.step)), usage.Period.String())
 	return cmd
 }
 
@@ -56,7 +56,7 @@ this node, and so works on a worker and without a leader.`,
 var span = flags.Kind[time.Duration]{Name: "duration", Parse: func(s string) (time.Duration, error) {
 	d, err := time.ParseDuration(s)
 	if err != nil || d < usage.Period || d > usage.Retention {
-		return 0, errors.New("want a duration from 10s to 1h")
+		return 0, errors.New("must be a duration from 10s to 1h")
 	}
 	return d, nil
 }}
@@ -79,7 +79,7 @@ func (o options) table() render.Table {
 
 func (o options) run(ctx context.Context, env *command.Env, args []string) error {
 	if o.step > 0 && o.since == 0 {
-		return command.Misusef("--step needs --since")
+		return command.Misusef("--step requires --since")
 	}
 	if err := o.table().Check(o.format); err != nil {
 		return err

@@ -43,7 +43,7 @@ func NewTop(env *command.Env) *cobra.Command {
 		ValidArgsFunction: command.Complete(env, 0, command.ServiceNames),
 	}
 	measure, keys := measures["cpu"], slices.Sorted(maps.Keys(measures))
-	flags.Default(flags.Var(cmd.Flags(), "sort", "", "order by cpu, memory, network or block", flags.OneOf(keys, measures), flags.Into(&measure)), "cpu")
+	flags.Default(flags.Var(cmd.Flags(), "sort", "", "sort by cpu, memory, network or block", flags.OneOf(keys, measures), flags.Into(&measure)), "cpu")
 	command.CompleteFlag(cmd, "sort", keys...)
 	return noun.List[grpc.ClientConnInterface, *total]{
 		Connect: env.Control,

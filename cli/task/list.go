@@ -36,7 +36,7 @@ func Command(env *command.Env, cmd *cobra.Command, which Select) *cobra.Command 
 		pods      bool // some task has several containers
 	)
 	flags.On(cmd.Flags(), &noResolve, "no-resolve", "", "show IDs instead of names")
-	flags.On(cmd.Flags(), &opts.noTrunc, "no-trunc", "", "do not shorten output")
+	flags.On(cmd.Flags(), &opts.noTrunc, "no-trunc", "", "do not truncate output")
 	return noun.List[grpc.ClientConnInterface, *clusterpb.Task]{
 		Connect: env.Control,
 		Table:   func() render.Table { return table(pods) },
@@ -107,7 +107,7 @@ func filters() []filter.Filter[*clusterpb.Task] {
 func checkState(f filter.Values) error {
 	for _, state := range f["desired-state"] {
 		if _, ok := lifecycle.Parse(state); !ok {
-			return command.Misusef("--filter %q: no task state %q; such as running, shutdown or ready", "desired-state="+state, state)
+			return command.Misusef("--filter %q: unknown task state %q; use a state such as running, shutdown or ready", "desired-state="+state, state)
 		}
 	}
 	return nil

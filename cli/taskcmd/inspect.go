@@ -43,7 +43,7 @@ func Kind(env *command.Env, fs *pflag.FlagSet) noun.Kind {
 
 func inspector(env *command.Env, fs *pflag.FlagSet) noun.Inspect[grpc.ClientConnInterface, inspected] {
 	var size bool
-	flags.On(fs, &size, "size", "s", "show how many bytes the containers of a task have written, as SizeRw")
+	flags.On(fs, &size, "size", "s", "show the size of the writable layers of the task's containers, as SizeRw")
 	return noun.Inspect[grpc.ClientConnInterface, inspected]{
 		Connect: env.Control,
 		Get: func(ctx context.Context, conn grpc.ClientConnInterface, name string) (inspected, error) {

@@ -17,14 +17,14 @@ import (
 
 // NewCommand returns "muster task".
 func NewCommand(env *command.Env) *cobra.Command {
-	return command.Group("task", "Look at single tasks",
+	return command.Group("task", "Inspect individual tasks",
 		newInspectCommand(env),
 		NewWaitCommand(env),
 		why.NewCommand(env, whypb.Kind_KIND_TASK),
 	)
 }
 
-const namesHelp = "A TASK is an id, the beginning of one, or SERVICE.SLOT for the newest task of that slot."
+const namesHelp = "TASK is an ID, an ID prefix, or SERVICE.SLOT for the newest task of that slot."
 
 // find reads a task by any name that namesHelp allows.
 func find(ctx context.Context, conn grpc.ClientConnInterface, name string) (*clusterpb.Task, error) {

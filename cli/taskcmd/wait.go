@@ -25,27 +25,27 @@ import (
 )
 
 const waitExitHelp = `Exit status:
-    0  every task has ended with an exit code, whatever the code
-    1  a task was not found, or ended without one
-    5  not ended in time`
+    0  every task stopped with an exit code, zero or not
+    1  a task was not found, or stopped without an exit code
+    5  timed out`
 
 // NewWaitCommand returns "muster wait", which is also "muster task wait".
 func NewWaitCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "wait [OPTIONS] TASK [TASK...]",
-		Short: "Wait until tasks have ended, and print their exit codes",
-		Long: "Wait until tasks have ended, and print their exit codes. " + namesHelp +
-			" \"muster service wait\" waits for a whole job.\n\n" + waitExitHelp,
+		Short: "Wait until tasks stop, then print their exit codes",
+		Long: "Wait until tasks stop, then print their exit codes. " + namesHelp +
+			" \"muster service wait\" waits for an entire job.\n\n" + waitExitHelp,
 		Args: command.MinArgs(1),
 	}
 	var timeout time.Duration
-	flags.Var(cmd.Flags(), "timeout", "", "wait at most this long; 0 waits as long as they run", flags.Limit, flags.Into(&timeout))
+	flags.Var(cmd.Flags(), "timeout", "", "maximum time to wait; 0 waits as long as the tasks are running", flags.Limit, flags.Into(&timeout))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		// No deadline: the server would see it too, and might end the call first.
 		ctx, cancel := context.WithCancelCause(cmd.Context())
 		defer cancel(nil)
 		if timeout > 0 {
-			late := &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("not all tasks have ended after %s", timeout)}
+			late := &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("not all tasks have stopped after %s", timeout)}
 			defer time.AfterFunc(timeout, func() { cancel(late) }).Stop()
 		}
 		if err := runWait(ctx, env, args); err != nil {
@@ -74,7 +74,7 @@ func runWait(ctx context.Context, env *command.Env, names []string) error {
 			return err
 		}
 		if end.code == "" {
-			return fmt.Errorf("task %s ended without an exit code: %s", pod.ShortName(t), cmp.Or(end.reason, "it was removed"))
+			return fmt.Errorf("task %s stopped without an exit code: %s", pod.ShortName(t), cmp.Or(end.reason, "it was removed"))
 		}
 		fmt.Fprintln(env.Out, end.code)
 		return nil
@@ -84,7 +84,7 @@ func runWait(ctx context.Context, env *command.Env, names []string) error {
 // ending is a task's result. code is empty if no process left an exit code.
 type ending struct{ code, reason string }
 
-var errSeen = errors.New("the stream has told enough")
+var errSeen = errors.New("task result received")
 
 // await waits for a task to exit. It reads the result from the events after the task's version,
 // because the task itself may be deleted as soon as it has exited.

@@ -18,21 +18,21 @@ import (
 // timeout guards against a hung daemon. A working daemon responds within 20 s.
 const timeout = 30 * time.Second
 
-const help = `The first line names the cause. Then come the evidence, where "!" marks what is wrong, and what to do.
-Any manager answers, even without a quorum. Nothing is changed.
+const help = `The first line names the cause. It is followed by the evidence, where "!" marks a problem, and by suggested fixes.
+The command is read-only and works on any manager, even without a quorum.
 
 Exit status:
-    0  nothing is wrong
-    1  there is no answer
-    2  a flag, an argument or a value is wrong
-    5  nothing is wrong, but it is not there yet
-    6  something is wrong`
+    0  no problem found
+    1  the request failed
+    2  invalid flag, argument or value
+    5  no problem found, but the desired state is not reached yet
+    6  a problem was found`
 
 // NewCommand returns the "why" subcommand for one kind of object.
 func NewCommand(env *command.Env, kind whypb.Kind) *cobra.Command {
 	var format string
 	noun := word(kind)
-	short := "Find out why a " + noun + " does not work"
+	short := "Diagnose why a " + noun + " is not working"
 	cmd := &cobra.Command{
 		Use:   "why [OPTIONS] " + strings.ToUpper(noun),
 		Short: short,
@@ -90,7 +90,7 @@ func show(w io.Writer, resp *whypb.WhyResponse) {
 	}
 	section(w, "Evidence", "", chain)
 	section(w, "Last lines", "  ", resp.GetLastLines())
-	section(w, "Also wrong", "  ", resp.GetAlso())
+	section(w, "Other problems", "  ", resp.GetAlso())
 	section(w, "What to do", "  ", resp.GetRemedies())
 }
 

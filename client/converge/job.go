@@ -48,7 +48,7 @@ func lookAtJob(goal Goal, v *controlpb.FollowServiceResponse, now time.Time) Rep
 		r.Verdict, r.Failure = Ended, failure(svc, failed)
 	}
 	if r.Verdict == Waiting && svc.GetPausedToZero() && svc.GetVersion() >= goal.Version {
-		r.Verdict, r.Message = Flawed, fmt.Sprintf("it is paused, and run %d has not ended", goal.Run)
+		r.Verdict, r.Message = Flawed, fmt.Sprintf("it is paused, and run %d has not finished", goal.Run)
 	}
 	return r
 }
@@ -58,7 +58,7 @@ func nextRun(svc *clusterpb.Service) (Verdict, string) {
 	next := svc.GetJob().GetNextAt()
 	switch {
 	case !job.IsScheduled(svc.GetSpec()), strings.TrimSpace(svc.GetSpec().GetJob().GetSchedule()) == schedule.Manual:
-		return Converged, "it has no schedule; \"muster service run\" runs it"
+		return Converged, "it has no schedule; start it with \"muster service run\""
 	case next == nil:
 		return Waiting, ""
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // WaitsForTurn is the reason shown for a slot that the rollout has not reached yet.
-const WaitsForTurn = "waits for its turn"
+const WaitsForTurn = "waiting to be updated"
 
 // slots returns the status of each slot of svc, followed by its canaries.
 func slots(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(*clusterpb.Task) bool, now time.Time) []Slot {
@@ -108,7 +108,7 @@ func slot(number uint32, tasks []*clusterpb.Task, current func(*clusterpb.Task) 
 	}
 	switch {
 	case s.State == lifecycle.Running && t.GetDesired() > lifecycle.Running:
-		s.Reason = "is asked to stop"
+		s.Reason = "stopping"
 	case !current(t):
 		s.Reason = WaitsForTurn
 	case lifecycle.Serving(t):
@@ -167,5 +167,5 @@ func reason(t, died *clusterpb.Task, now time.Time) string {
 	if text != "" {
 		text += ", "
 	}
-	return text + "the last one failed: " + cmp.Or(died.GetStatus().GetErr(), "no reason given")
+	return text + "previous task failed: " + cmp.Or(died.GetStatus().GetErr(), "no reason given")
 }

@@ -25,23 +25,23 @@ var mode = flags.OneOf(spec.Modes(), map[string]func(*Spec){
 
 // service defines the service-level flags.
 func (e *Edits) service() {
-	replicas := one(e, "replicas", "", "number of tasks to run; of a replicated-job, how many have to complete", flags.Count, spec.SetReplicas)
+	replicas := one(e, "replicas", "", "number of tasks to run; for a replicated-job, the number of completions", flags.Count, spec.SetReplicas)
 	e.byDefault(replicas, "1")
 	if !e.update { // the mode cannot change later, as in Docker
-		const kinds = "kind of service: replicated (as many tasks as --replicas says), global (one on each node that fits), replicated-job or global-job (likewise, until they complete)"
+		const kinds = "service mode: replicated (--replicas tasks), global (one task on each eligible node), replicated-job or global-job (the same, but tasks run to completion)"
 		e.byDefault(e.grouped(flags.Var(e.fs, "mode", "", kinds, mode, func(set func(*Spec)) {
 			e.first = append(e.first, set) // the others depend on it
 		})), "replicated")
 	}
-	concurrent := one(e, "max-concurrent", "", "number of tasks of a replicated-job that run at a time; 0 is as many as are left", flags.Count, func(s *Spec, n uint32) {
+	concurrent := one(e, "max-concurrent", "", "number of replicated-job tasks to run concurrently; 0 runs all remaining tasks", flags.Count, func(s *Spec, n uint32) {
 		s.Mode = &clusterpb.ServiceSpec_ReplicatedJob{ReplicatedJob: &clusterpb.ReplicatedJobMode{Completions: spec.Replicas(s), MaxConcurrent: n}}
 	})
 	e.byDefault(concurrent, "--replicas")
 	many(e, list{"label", "l", "service label", "add or replace a service label", "remove a service label by its key"}, flags.Label,
 		func(s *Spec, kv [2]string) { put(&s.Labels, kv) },
 		func(s *Spec, key string) { delete(s.Labels, key) })
-	const forms = ": [[HOST-IP:]PUBLISHED:]TARGET[/PROTOCOL], or KEY=VALUE[,...] with the keys target, published, protocol (tcp, udp or sctp), mode (ingress or host), host_ip and allow (CIDR[;CIDR...], who may call it)"
-	manyKinds(e, list{"publish", "p", "publish a port" + forms, "publish another port" + forms, "unpublish a port: TARGET[/PROTOCOL]"}, flags.Ports,
+	const forms = ": [[HOST-IP:]PUBLISHED:]TARGET[/PROTOCOL], or KEY=VALUE[,...] with the keys target, published, protocol (tcp, udp or sctp), mode (ingress or host), host_ip and allow (CIDR[;CIDR...], the allowed clients)"
+	manyKinds(e, list{"publish", "p", "publish a port" + forms, "add a published port" + forms, "remove a published port: TARGET[/PROTOCOL]"}, flags.Ports,
 		addPorts, flags.Target, removePort)
 }
 
@@ -66,9 +66,9 @@ func removePort(s *Spec, target *clusterpb.Port) {
 func (e *Edits) process() {
 	if e.update {
 		one(e, "image", "", "image to run", flags.Image, func(s *Spec, v string) { container(s).Image = v })
-		one(e, "args", "", "arguments for the command, split as by a shell", flags.Words, func(s *Spec, v []string) { container(s).Args = v })
+		one(e, "args", "", "arguments for the command, split like a shell command line", flags.Words, func(s *Spec, v []string) { container(s).Args = v })
 	}
-	one(e, "entrypoint", "", "command that replaces the image's entrypoint, split as by a shell", flags.Words, func(s *Spec, v []string) {
+	one(e, "entrypoint", "", "override the image's entrypoint; split like a shell command line", flags.Words, func(s *Spec, v []string) {
 		if len(v) == 0 { // "" clears the image's entrypoint, as in Docker
 			v = []string{""}
 		}
@@ -84,13 +84,13 @@ func (e *Edits) process() {
 		func(s *Spec, kv [2]string) { put(&container(s).Labels, kv) },
 		func(s *Spec, key string) { delete(container(s).Labels, key) })
 	e.toggle("init", "", "run an init in the container that forwards signals and reaps processes", func(s *Spec, on bool) { container(s).Init = &on })
-	e.toggle("stdin", "i", "keep the program's input open, for muster attach", func(s *Spec, on bool) { container(s).Stdin = on })
+	e.toggle("stdin", "i", "keep standard input open, for muster attach", func(s *Spec, on bool) { container(s).Stdin = on })
 	e.toggle("tty", "t", "allocate a pseudo-TTY", func(s *Spec, on bool) { container(s).Tty = on })
 	e.toggle("read-only", "", "mount the root filesystem read-only", func(s *Spec, on bool) { container(s).ReadOnly = on })
-	one(e, "stop-signal", "", "signal that stops the container instead of the image's, or SIGTERM", flags.Signal, func(s *Spec, v string) { container(s).StopSignal = v })
+	one(e, "stop-signal", "", "signal to stop the container; if unset, the image's stop signal or SIGTERM", flags.Signal, func(s *Spec, v string) { container(s).StopSignal = v })
 	e.byDefault(one(e, "stop-grace-period", "", "time between the stop signal and SIGKILL", flags.Duration,
 		func(s *Spec, d *durationpb.Duration) { container(s).StopGracePeriod = d }), "10s")
-	e.byDefault(one(e, "drain-timeout", "", "time that open connections have to finish before the stop signal", flags.Duration,
+	e.byDefault(one(e, "drain-timeout", "", "time to wait for open connections to finish before the stop signal", flags.Duration,
 		func(s *Spec, d *durationpb.Duration) { container(s).DrainTimeout = d }), "10s")
 }
 
@@ -153,15 +153,15 @@ func (e *Edits) logs() {
 		names[name] = name
 	}
 	driver := flags.OneOf(logdriver.Names(), names)
-	usage := "where output goes: local, json-file, journald, syslog, fluentd, otlp or none"
+	usage := "logging driver: local, json-file, journald, syslog, fluentd, otlp or none"
 	if e.update {
-		usage += "; its options begin anew"
+		usage += "; resets the log options"
 	}
 	e.byDefault(e.grouped(flags.Var(e.fs, "log-driver", "", usage, driver, func(name string) {
 		// Applied first, so that log options apply to the new driver regardless of flag order.
 		e.first = append(e.first, func(s *Spec) { task(s).Log = &clusterpb.LogDriver{Name: name} })
 	})), logdriver.Local)
-	flags.Repeatable(one(e, "log-opt", "", "option of the log driver, such as max-size=10m or syslog-address=tcp://HOST", flags.Pair,
+	flags.Repeatable(one(e, "log-opt", "", "logging driver option, such as max-size=10m or syslog-address=tcp://HOST", flags.Pair,
 		func(s *Spec, kv [2]string) { logdriver.Set(part(&task(s).Log), kv[0], kv[1]) }))
 }
 
@@ -174,8 +174,8 @@ func (e *Edits) resources() {
 	one(e, "reserve-memory", "", "memory to reserve for a task", flags.Bytes, func(s *Spec, n int64) { reservations(s).MemoryBytes = n })
 	one(e, "gpus", "", "GPUs for each task: a number to reserve, or all or device=NAME[,NAME] to share; add ,driver=VENDOR unless it is nvidia", flags.GPUs, setGPUs)
 	many(e, list{
-		"generic-resource", "", "generic resource of nodes to reserve for a task, such as gpu=1",
-		"add or change what a task reserves of a generic resource, such as gpu=1", "reserve a generic resource no longer, by its kind",
+		"generic-resource", "", "generic resource to reserve for a task, such as gpu=1",
+		"add or update a generic resource reservation, such as gpu=1", "remove a generic resource reservation by its kind",
 	}, flags.GenericResource(),
 		func(s *Spec, r *clusterpb.GenericResource) {
 			to := reservations(s)

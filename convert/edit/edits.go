@@ -104,7 +104,7 @@ func (e *Edits) Check() error {
 		case strings.HasPrefix(is, "global") && e.fs.Changed("replicas"):
 			return errtext.Invalidf("--mode %s and --replicas cannot be used together: there is one task on each node", is)
 		case is != "replicated-job" && e.fs.Changed("max-concurrent"):
-			return errtext.Invalidf("--max-concurrent is for --mode replicated-job alone")
+			return errtext.Invalidf("--max-concurrent can only be used with --mode replicated-job")
 		}
 	}
 	return cmp.Or(checkFlags(e.fs, "health", "no-healthcheck"), checkFlags(e.fs, "readiness", "no-readiness-check"))

@@ -48,7 +48,7 @@ func (e *Edits) health() {
 	one(e, "health-cmd", "", "command line to run in the container as the health check", flags.ShellLine, func(s *Spec, line string) {
 		setCheck(healthOf(s), []string{"CMD-SHELL", line}, "", 0)
 	})
-	one(e, "health-http", "", "check health by an HTTP request to PORT[/PATH]; a status below 400 is healthy", flags.HTTPCheck, func(s *Spec, v string) {
+	one(e, "health-http", "", "check health with an HTTP request to PORT[/PATH]; a status below 400 is healthy", flags.HTTPCheck, func(s *Spec, v string) {
 		setCheck(healthOf(s), nil, v, 0)
 	})
 	one(e, "health-tcp", "", "check health by connecting to a TCP port", flags.Port, func(s *Spec, port uint32) {
@@ -65,10 +65,10 @@ func (e *Edits) health() {
 		e.byDefault(one(e, name, "", usage, healthDuration, func(s *Spec, d *durationpb.Duration) { set(healthOf(s), d) }), byDefault)
 	}
 	duration("health-interval", "time between health checks", "30s", func(h *clusterpb.HealthCheck, d *durationpb.Duration) { h.Interval = d })
-	duration("health-timeout", "time that a health check may take", "30s", func(h *clusterpb.HealthCheck, d *durationpb.Duration) { h.Timeout = d })
-	duration("health-start-period", "time after the start in which failed checks do not count", "0", func(h *clusterpb.HealthCheck, d *durationpb.Duration) { h.StartPeriod = d })
+	duration("health-timeout", "maximum time to allow one health check to run", "30s", func(h *clusterpb.HealthCheck, d *durationpb.Duration) { h.Timeout = d })
+	duration("health-start-period", "start period during which failed checks do not count toward the retries", "0", func(h *clusterpb.HealthCheck, d *durationpb.Duration) { h.StartPeriod = d })
 	duration("health-start-interval", "time between health checks in the start period", "5s", func(h *clusterpb.HealthCheck, d *durationpb.Duration) { h.StartInterval = d })
-	e.byDefault(one(e, "health-retries", "", "consecutive failures that make a task unhealthy", flags.Count,
+	e.byDefault(one(e, "health-retries", "", "consecutive failures needed to report unhealthy", flags.Count,
 		func(s *Spec, n uint32) { healthOf(s).Retries = n }), "3")
 }
 
@@ -77,7 +77,7 @@ func readiness(e *Edits) {
 	of := func(s *Spec) *clusterpb.HealthCheck { return part(&container(s).Readiness) }
 	one(e, "readiness-cmd", "", "command line to run in the container; while it fails, the task gets no new connections but is not replaced", flags.ShellLine,
 		func(s *Spec, line string) { setCheck(of(s), []string{"CMD-SHELL", line}, "", 0) })
-	one(e, "readiness-http", "", "check readiness by an HTTP request to PORT[/PATH]; a status below 400 is ready", flags.HTTPCheck,
+	one(e, "readiness-http", "", "check readiness with an HTTP request to PORT[/PATH]; a status below 400 is ready", flags.HTTPCheck,
 		func(s *Spec, v string) { setCheck(of(s), nil, v, 0) })
 	one(e, "readiness-tcp", "", "check readiness by connecting to a TCP port", flags.Port,
 		func(s *Spec, port uint32) { setCheck(of(s), nil, "", port) })
@@ -93,13 +93,13 @@ func readiness(e *Edits) {
 	}
 	duration("readiness-interval", "time between readiness checks", spec.DefaultReadinessInterval,
 		func(s *Spec, d *durationpb.Duration) { of(s).Interval = d })
-	duration("readiness-timeout", "time that a readiness check may take", spec.DefaultReadinessTimeout,
+	duration("readiness-timeout", "maximum time to allow one readiness check to run", spec.DefaultReadinessTimeout,
 		func(s *Spec, d *durationpb.Duration) { of(s).Timeout = d })
-	duration("readiness-start-period", "time after the start in which a task that is not ready yet is checked more often", spec.DefaultReadinessStartPeriod,
+	duration("readiness-start-period", "start period during which a task that is not ready yet is checked more often", spec.DefaultReadinessStartPeriod,
 		func(s *Spec, d *durationpb.Duration) { of(s).StartPeriod = d })
 	duration("readiness-start-interval", "time between readiness checks in the start period", spec.DefaultReadinessStartInterval,
 		func(s *Spec, d *durationpb.Duration) { of(s).StartInterval = d })
-	e.byDefault(one(e, "readiness-retries", "", "consecutive failures after which a task is not ready", flags.Count,
+	e.byDefault(one(e, "readiness-retries", "", "consecutive failures needed to report not ready", flags.Count,
 		func(s *Spec, n uint32) { of(s).Retries = n }), "3")
 }
 

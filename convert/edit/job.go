@@ -37,13 +37,13 @@ func jobs(e *Edits) {
 	})
 	e.byDefault(one(e, "time-zone", "", "time zone of the schedule, such as Europe/Berlin", flags.Name,
 		func(s *Spec, v string) { part(&s.Job).TimeZone = v }), "UTC")
-	e.byDefault(one(e, "overlap", "", "what to do with a run while another is under way: skip, queue or replace", overlap,
+	e.byDefault(one(e, "overlap", "", "action when a run is due while another is in progress: skip, queue or replace", overlap,
 		func(s *Spec, v clusterpb.JobPolicy_Overlap) { part(&s.Job).Overlap = v }), "skip")
-	e.byDefault(one(e, "missed-runs", "", "what to do about runs missed while the cluster had no leader: once (one run for all) or skip", missed,
+	e.byDefault(one(e, "missed-runs", "", "action on runs missed while the cluster had no leader: once (one run for all) or skip", missed,
 		func(s *Spec, v clusterpb.JobPolicy_Missed) { part(&s.Job).Missed = v }), "once")
-	e.byDefault(one(e, "run-history", "", "number of ended runs to keep, with their tasks and logs", flags.Int(1, spec.MaxRunHistory),
+	e.byDefault(one(e, "run-history", "", "number of finished runs to keep, with their tasks and logs", flags.Int(1, spec.MaxRunHistory),
 		func(s *Spec, n int64) { part(&s.Job).History = uint32(n) }), strconv.Itoa(spec.DefaultRunHistory))
-	one(e, "ttl", "", "time to keep an ended run; a job without a schedule is removed with its last run; 0 is no limit", flags.Duration,
+	one(e, "ttl", "", "time to keep a finished run; a job without a schedule is removed with its last run; 0 is unlimited", flags.Duration,
 		func(s *Spec, d *durationpb.Duration) { part(&s.Job).Ttl = d })
 }
 

@@ -24,8 +24,8 @@ func (e *Edits) Leaving() []*clusterpb.AttachmentSpec { return e.leaving }
 
 // networks defines the flags for network attachments.
 func (e *Edits) networks() {
-	const forms = ": NETWORK, or name=NETWORK[,alias=NAME...][,ip=ADDRESS] for further names of the service there, and the address that it answers at"
-	manyKinds(e, list{"network", "", "network to be in" + forms, "be in a network" + forms, "leave a network"}, once(flags.Attachment, "names network", (*clusterpb.AttachmentSpec).GetNetwork),
+	const forms = ": NETWORK, or name=NETWORK[,alias=NAME...][,ip=ADDRESS] to set the service's aliases and IP address in that network"
+	manyKinds(e, list{"network", "", "network to attach to" + forms, "add a network" + forms, "remove a network"}, once(flags.Attachment, "network", (*clusterpb.AttachmentSpec).GetNetwork),
 		func(s *Spec, a *clusterpb.AttachmentSpec) {
 			// An existing attachment is replaced in place, so the command is idempotent.
 			t := task(s)
@@ -44,10 +44,10 @@ func (e *Edits) networks() {
 			t := task(s)
 			t.Networks = slices.DeleteFunc(t.GetNetworks(), func(a *clusterpb.AttachmentSpec) bool { return a.GetNetwork() == left.GetNetwork() })
 		})
-	const callers = ": SERVICE, NETWORK or CIDR, and :PORT[/PROTOCOL] for that port alone"
+	const callers = ": SERVICE, NETWORK or CIDR, with :PORT[/PROTOCOL] to allow only that port"
 	manyKinds(e, list{
-		"allow-from", "", "who may call the service in its networks" + callers + " (default all in them)",
-		"let others call the service in its networks" + callers, "let others call the service no more: without a port all that was allowed to them; once nobody is named, all in its networks may",
+		"allow-from", "", "clients allowed to connect to the service in its networks" + callers + " (default all clients in those networks)",
+		"allow a client to connect to the service in its networks" + callers, "remove an allowed client; without a port, remove all of its entries; an empty list allows all clients in the service's networks",
 	}, flags.Caller,
 		func(s *Spec, c *clusterpb.Caller) {
 			if !slices.ContainsFunc(s.GetAllowFrom(), func(old *clusterpb.Caller) bool { return proto.Equal(old, c) }) {
@@ -59,7 +59,7 @@ func (e *Edits) networks() {
 				return old.GetFrom() == c.GetFrom() && (c.GetPort() == 0 || proto.Equal(old, c))
 			})
 		})
-	e.byDefault(one(e, "endpoint-mode", "", "what the service's name stands for in its networks: vip (one address of its own) or dnsrr (those of its tasks)", endpointMode,
+	e.byDefault(one(e, "endpoint-mode", "", "how the service name resolves in its networks: vip (to a virtual IP) or dnsrr (to the task IPs)", endpointMode,
 		func(s *Spec, m clusterpb.ServiceSpec_EndpointMode) { s.EndpointMode = m }), "vip")
 }
 
@@ -73,7 +73,7 @@ func once[T any](kind flags.Kind[T], does string, key func(T) string) flags.Kind
 			return v, err
 		}
 		if given[key(v)] {
-			return v, errtext.Invalidf("%s %s for the second time", does, key(v))
+			return v, errtext.Invalidf("duplicate %s %s", does, key(v))
 		}
 		given[key(v)] = true
 		return v, nil

@@ -18,9 +18,9 @@ const companionForm = "name=NAME,image=IMAGE[,args=ARGS][,OPTION=VALUE...]"
 
 // companions defines the init containers and sidecars.
 func companions(e *Edits) {
-	const form = ": KEY=VALUE[,...] with the keys name, image, args and any flag for one container, such as env, mount, secret or limit-memory"
+	const form = ": KEY=VALUE[,...] with the keys name, image, args and any per-container flag, such as env, mount, secret or limit-memory"
 	companion(e, pod.Init, list{
-		"init-container", "", "container that has to complete before the next one starts" + form,
+		"init-container", "", "container that must complete before the next one starts" + form,
 		"add or replace an init container" + form, "remove an init container by its name",
 	})
 	companion(e, pod.Sidecar, list{
@@ -37,7 +37,7 @@ func companion(e *Edits, role clusterpb.ContainerSpec_Role, l list) {
 	kind := flags.Kind[*clusterpb.ContainerSpec]{Name: "container", Parse: func(text string) (*clusterpb.ContainerSpec, error) {
 		return parseCompanion(text, role, e.lookup)
 	}}
-	many(e, l, once(kind, "names", (*clusterpb.ContainerSpec).GetName),
+	many(e, l, once(kind, "container name", (*clusterpb.ContainerSpec).GetName),
 		func(s *Spec, c *clusterpb.ContainerSpec) {
 			if i := find(s, c.GetName()); i >= 0 {
 				s.Task.Containers[i] = c // it keeps its place in the order
@@ -51,7 +51,7 @@ func companion(e *Edits, role clusterpb.ContainerSpec_Role, l list) {
 				s.Task.Containers = slices.Delete(s.Task.Containers, i, i+1)
 				return
 			}
-			e.missing = append(e.missing, fmt.Errorf("--%s-rm %q: the service has none of that name", l.name, name))
+			e.missing = append(e.missing, fmt.Errorf("--%s-rm %q: the service has no such container", l.name, name))
 		})
 }
 
@@ -73,14 +73,14 @@ func parseCompanion(text string, role clusterpb.ContainerSpec_Role, lookup flags
 			return nil, err
 		}
 		if slices.ContainsFunc(slices.Concat(e.first, e.set), concernsTask) {
-			return nil, fmt.Errorf("%s cannot be set for one container: use --%[1]s for the whole service", keyOf(field))
+			return nil, fmt.Errorf("%s cannot be set per container: use --%[1]s for the entire service", keyOf(field))
 		}
 	}
 	s := &Spec{}
 	e.Apply(s)
 	c := container(s)
 	if c.GetName() == "" || c.GetImage() == "" {
-		return nil, errors.New("needs a name and an image: must be " + companionForm)
+		return nil, errors.New("requires a name and an image: must be " + companionForm)
 	}
 	c.Role, c.Limits, c.Reservations = role, s.GetTask().GetLimits(), s.GetTask().GetReservations()
 	return c, e.Check()
@@ -88,12 +88,12 @@ func parseCompanion(text string, role clusterpb.ContainerSpec_Role, lookup flags
 
 // setKey sets the flag that a field KEY[=VALUE] names.
 func setKey(fs *pflag.FlagSet, field string) error {
-	const hint = `a field with commas goes in double quotes: "mount=type=pod,source=work,target=/work"`
+	const hint = `put a field that contains commas in double quotes: "mount=type=pod,source=work,target=/work"`
 	key, value, given := strings.Cut(field, "=")
 	f := fs.Lookup(key)
 	switch {
 	case f == nil:
-		return fmt.Errorf("unknown key %q: must be name, image, args or a flag for one container; %s", key, hint)
+		return fmt.Errorf("unknown key %q: must be name, image, args or a per-container flag; %s", key, hint)
 	case !given && f.NoOptDefVal == "":
 		return fmt.Errorf("%s has no value", key)
 	case !given:

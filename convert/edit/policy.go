@@ -25,19 +25,19 @@ func (e *Edits) restart() {
 	conditions.Parse = func(s string) (clusterpb.RestartPolicy_Condition, error) {
 		c, err := known(s)
 		if err != nil && (s == "always" || s == "unless-stopped") { // of Compose and docker run
-			err = fmt.Errorf("%w; %s is any here", err, s)
+			err = fmt.Errorf("%w; use any instead of %s", err, s)
 		}
 		return c, err
 	}
-	e.byDefault(one(e, "restart-condition", "", "when to replace a task that has ended: none, on-failure or any", conditions,
+	e.byDefault(one(e, "restart-condition", "", "when to restart a task that has exited: none, on-failure or any", conditions,
 		func(s *Spec, c clusterpb.RestartPolicy_Condition) { restartOf(s).Condition = c }), "any")
-	e.byDefault(one(e, "restart-delay", "", "delay before the first of several restarts in a row; it doubles with each", flags.Duration,
+	e.byDefault(one(e, "restart-delay", "", "initial delay between restart attempts; doubles with each consecutive restart", flags.Duration,
 		func(s *Spec, d *durationpb.Duration) { restartOf(s).Delay = d }), "5s")
-	e.byDefault(one(e, "restart-max-delay", "", "longest delay between restarts", flags.Duration,
+	e.byDefault(one(e, "restart-max-delay", "", "maximum delay between restarts", flags.Duration,
 		func(s *Spec, d *durationpb.Duration) { restartOf(s).MaxDelay = d }), "5m")
-	one(e, "restart-max-attempts", "", "number of restarts before a slot is given up; 0 is unlimited", flags.Count,
+	one(e, "restart-max-attempts", "", "maximum number of restarts of a slot before giving up; 0 is unlimited", flags.Count,
 		func(s *Spec, n uint32) { restartOf(s).MaxAttempts = n })
-	one(e, "restart-window", "", "time over which restarts are counted; 0 is unlimited", flags.Duration,
+	one(e, "restart-window", "", "window in which restarts are counted; 0 is unlimited", flags.Duration,
 		func(s *Spec, d *durationpb.Duration) { restartOf(s).Window = d })
 }
 
@@ -57,8 +57,8 @@ func (e *Edits) placement() {
 		flags.Spread,
 		func(s *Spec, v string) { exclude(&placementOf(s).Spread, v) })
 	many(e, list{
-		"affinity", "", "prefer nodes: service==NAME (that have tasks of it), service!=NAME or a constraint; ,weight=N is how many tasks of this service that is worth",
-		"add or change a preference for nodes: service==NAME, service!=NAME or a constraint, and ,weight=N", "remove a preference for nodes",
+		"affinity", "", "prefer nodes: service==NAME (nodes that run that service), service!=NAME or a constraint; with ,weight=N a matching node gets N tasks before other nodes get one",
+		"add or update an affinity: service==NAME, service!=NAME or a constraint, with an optional ,weight=N", "remove an affinity",
 	}, flags.Affinity,
 		func(s *Spec, v string) {
 			p := placementOf(s)
@@ -73,19 +73,19 @@ func (e *Edits) placement() {
 			p.Affinities = slices.DeleteFunc(p.GetAffinities(), sameCondition(v))
 		})
 	many(e, list{
-		"toleration", "", "run tasks on nodes with a taint too: KEY[=VALUE][:no-schedule|:no-execute], or * for all taints",
-		"tolerate one more taint of nodes: KEY[=VALUE][:no-schedule|:no-execute], or *", "tolerate a taint of nodes no longer",
+		"toleration", "", "allow tasks on nodes with a matching taint: KEY[=VALUE][:no-schedule|:no-execute], or * for all taints",
+		"add a toleration: KEY[=VALUE][:no-schedule|:no-execute], or *", "remove a toleration",
 	}, flags.Toleration,
 		func(s *Spec, v string) { include(&placementOf(s).Tolerations, v) },
 		func(s *Spec, v string) { exclude(&placementOf(s).Tolerations, v) })
-	one(e, "replicas-max-per-node", "", "maximum number of tasks on a node; 0 is unlimited", flags.Count,
+	one(e, "replicas-max-per-node", "", "maximum number of tasks per node; 0 is unlimited", flags.Count,
 		func(s *Spec, n uint32) { placementOf(s).MaxPerNode = n })
 	priority(e)
 }
 
 // priority defines the flags that decide which services get scarce capacity.
 func priority(e *Edits) {
-	one(e, "priority", "", "from -1000 to 1000: if no node has room, tasks of services with a lower priority are preempted", flags.Int(-spec.MaxPriority, spec.MaxPriority),
+	one(e, "priority", "", "scheduling priority, from -1000 to 1000; if no node has capacity, tasks of lower-priority services are preempted", flags.Int(-spec.MaxPriority, spec.MaxPriority),
 		func(s *Spec, n int64) { s.Priority = int32(n) })
 	e.byDefault(one(e, "preemption-budget", "", "number of this service's replicas that preemption may leave unavailable; -1 is unlimited", flags.Int(-1, math.MaxUint16),
 		func(s *Spec, n int64) {
@@ -104,13 +104,13 @@ func sameCondition(v string) func(string) bool {
 // updates defines how an update is rolled out.
 func (e *Edits) updates() {
 	e.rollout("update", updateOf, rolloutTexts{
-		parallelism:      "number of slots to update at a time; 0 is all",
+		parallelism:      "maximum number of slots updated simultaneously; 0 updates all",
 		delay:            "delay between updating one slot and the next",
-		monitor:          "time after its start in which the failure of a new task counts",
-		maxFailureRatio:  "share of slots whose update may fail, from 0 to 1",
-		order:            "what comes first when a task is updated: stop-first or start-first",
-		progressDeadline: "time in which an updated task must be running",
-		failureAction:    "what to do when an update fails: pause, continue or rollback",
+		monitor:          "time to monitor each new task for failure after it starts",
+		maxFailureRatio:  "failure rate to tolerate during an update, from 0 to 1",
+		order:            "update order: stop-first or start-first",
+		progressDeadline: "maximum time for an updated task to reach the running state",
+		failureAction:    "action on update failure: pause, continue or rollback",
 	}, "pause", "continue", "rollback")
 	e.canary()
 }
@@ -118,13 +118,13 @@ func (e *Edits) updates() {
 // rollbacks defines how a rollback is rolled out. A failed rollback is not itself rolled back.
 func (e *Edits) rollbacks() {
 	e.rollout("rollback", rollbackOf, rolloutTexts{
-		parallelism:      "number of slots to roll back at a time; 0 is all",
+		parallelism:      "maximum number of slots rolled back simultaneously; 0 rolls back all",
 		delay:            "delay between rolling back one slot and the next",
-		monitor:          "time after its start in which the failure of a task counts",
-		maxFailureRatio:  "share of slots whose rollback may fail, from 0 to 1",
-		order:            "what comes first when a task is rolled back: stop-first or start-first",
-		progressDeadline: "time in which a rolled back task must be running",
-		failureAction:    "what to do when a rollback fails: pause or continue",
+		monitor:          "time to monitor each rolled back task for failure after it starts",
+		maxFailureRatio:  "failure rate to tolerate during a rollback, from 0 to 1",
+		order:            "rollback order: stop-first or start-first",
+		progressDeadline: "maximum time for a rolled back task to reach the running state",
+		failureAction:    "action on rollback failure: pause or continue",
 	}, "pause", "continue")
 }
 
@@ -163,9 +163,9 @@ func (e *Edits) rollout(prefix string, config func(*Spec) *clusterpb.UpdateConfi
 
 // canary defines the flags for an update whose tasks first run alongside the old ones.
 func (e *Edits) canary() {
-	one(e, "update-canary", "", "number of new replicas to start beside the old ones first; as many as there are old ones makes a blue-green update, which moves all traffic in one step", flags.Count,
+	one(e, "update-canary", "", "number of canary replicas to start first, alongside the old ones; if equal to the replica count, the update is blue-green and switches all traffic in one step", flags.Count,
 		func(s *Spec, n uint32) { updateOf(s).Canary = n })
-	e.byDefault(one(e, "update-promote", "", "how canaries take over: manual (by \"service promote\") or auto (once they are healthy)",
+	e.byDefault(one(e, "update-promote", "", "how canaries are promoted: manual (with \"service promote\") or auto (once they are healthy)",
 		flags.OneOf([]string{"manual", "auto"}, map[string]clusterpb.UpdateConfig_Promote{
 			"manual": clusterpb.UpdateConfig_PROMOTE_MANUAL,
 			"auto":   clusterpb.UpdateConfig_PROMOTE_AUTO,

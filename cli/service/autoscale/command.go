@@ -18,12 +18,12 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-const long = `Let the cluster choose the number of replicas of a service from its load.
+const long = `Scale the number of replicas of a service automatically, based on its load.
 
-With options, set the policy; settings without an option stay as they are. A value of 0 removes --cpu, --memory or
---connections. Of several targets, the one that needs the most replicas counts.
+With options, set the policy; settings that are not specified are unchanged. A value of 0 removes --cpu, --memory or
+--connections. With several targets, the highest resulting replica count is used.
 
-Without options, show the policy, the present measurements and the last decisions.`
+Without options, show the policy, the current metrics and the latest scaling decisions.`
 
 type options struct {
 	service string
@@ -37,7 +37,7 @@ func NewCommand(env *command.Env) *cobra.Command {
 	var opts options
 	cmd := &cobra.Command{
 		Use:   "autoscale [OPTIONS] SERVICE",
-		Short: "Scale a service with its load",
+		Short: "Scale a service automatically based on its load",
 		Long:  long,
 		Args:  command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -47,8 +47,8 @@ func NewCommand(env *command.Env) *cobra.Command {
 	}
 	cmd.ValidArgsFunction = command.Complete(env, 1, command.ServiceNames)
 	opts.edits.addFlags(cmd.Flags())
-	flags.On(cmd.Flags(), &opts.off, "off", "", "switch autoscaling off, and keep the present number of replicas")
-	flags.Var(cmd.Flags(), "format", "", `show as "json", or by a Go template`, flags.Text, flags.Into(&opts.format))
+	flags.On(cmd.Flags(), &opts.off, "off", "", "disable autoscaling and keep the current number of replicas")
+	flags.Var(cmd.Flags(), "format", "", `output format: json or a Go template`, flags.Text, flags.Into(&opts.format))
 	return cmd
 }
 
@@ -57,9 +57,9 @@ func (o options) changes() bool { return o.off || len(o.edits) > 0 }
 func (o options) check() error {
 	switch {
 	case o.off && len(o.edits) > 0:
-		return command.Misusef("--off removes the whole policy and cannot be combined with its settings")
+		return command.Misusef("--off removes the policy and cannot be combined with its settings")
 	case o.format != "" && o.changes():
-		return command.Misusef("--format is for showing the policy and cannot be combined with changes")
+		return command.Misusef("--format applies only when showing the policy and cannot be combined with changes")
 	}
 	return render.CheckInspect(o.format, "json")
 }

@@ -22,7 +22,7 @@ var (
 	percent = flags.Kind[uint32]{Name: "percent", Parse: func(s string) (uint32, error) {
 		n, err := flags.Count.Parse(strings.TrimSuffix(s, "%"))
 		if err != nil {
-			return 0, errors.New("must be a whole percentage such as 70 or 70%, or 0 for none")
+			return 0, errors.New("must be an integer percentage such as 70 or 70%, or 0 for none")
 		}
 		return n, nil
 	}}
@@ -36,33 +36,33 @@ var (
 )
 
 func (e *edits) addFlags(fs *pflag.FlagSet) {
-	flags.Default(define(fs, e, "min", "fewest replicas; with 0 an idle service has none, and a connection starts one", flags.Count,
+	flags.Default(define(fs, e, "min", "minimum number of replicas; with 0, an idle service scales to zero and a new connection starts a replica", flags.Count,
 		func(p *policy, n uint32) { p.Min = n }), "1")
-	define(fs, e, "max", "most replicas", flags.Count, func(p *policy, n uint32) { p.Max = n })
-	define(fs, e, "cpu", "target CPU use of a replica, relative to its limit, else its reservation, else one core", percent,
+	define(fs, e, "max", "maximum number of replicas", flags.Count, func(p *policy, n uint32) { p.Max = n })
+	define(fs, e, "cpu", "target CPU utilization per replica, relative to its limit, else its reservation, else one core", percent,
 		func(p *policy, n uint32) { p.CpuPercent = n })
-	define(fs, e, "memory", "target memory use of a replica, relative to its limit, else its reservation", percent,
+	define(fs, e, "memory", "target memory utilization per replica, relative to its limit, else its reservation", percent,
 		func(p *policy, n uint32) { p.MemoryPercent = n })
-	define(fs, e, "connections", "target number of open TCP connections to a replica", flags.Count,
+	define(fs, e, "connections", "target number of open TCP connections per replica", flags.Count,
 		func(p *policy, n uint32) { p.Connections = n })
-	define(fs, e, "metric", `PromQL query for the load of the whole service; "" removes it`, flags.Text, func(p *policy, query string) {
+	define(fs, e, "metric", `PromQL query for the total load of the service; "" removes it`, flags.Text, func(p *policy, query string) {
 		if metric(p).Query = query; query == "" {
 			p.Metric = nil
 		}
 	})
-	define(fs, e, "metric-server", "URL of the Prometheus server that answers --metric", flags.Name,
+	define(fs, e, "metric-server", "URL of the Prometheus server to query for --metric", flags.Name,
 		func(p *policy, url string) { metric(p).Server = url })
-	define(fs, e, "metric-target", "how much of --metric one replica handles", number,
+	define(fs, e, "metric-target", "target value of --metric per replica", number,
 		func(p *policy, f float64) { metric(p).Target = f })
 	flags.Default(define(fs, e, "interval", "time between measurements", flags.Duration,
 		func(p *policy, d *durationpb.Duration) { p.Interval = d }), autoscale.DefaultInterval.String())
-	define(fs, e, "up-window", "how long the load must call for more replicas before they are added", flags.Duration,
+	define(fs, e, "up-window", "stabilization window: how long the load must require more replicas before scaling up", flags.Duration,
 		func(p *policy, d *durationpb.Duration) { p.UpWindow = d })
-	flags.Default(define(fs, e, "down-window", "how long the load must call for fewer replicas before they are removed", flags.Duration,
+	flags.Default(define(fs, e, "down-window", "stabilization window: how long the load must require fewer replicas before scaling down", flags.Duration,
 		func(p *policy, d *durationpb.Duration) { p.DownWindow = d }), autoscale.DefaultDownWindow.String())
-	define(fs, e, "up-step", "most replicas to add per interval; 0 is as many as there are, or 4 if that is more", flags.Count,
+	define(fs, e, "up-step", "maximum number of replicas to add per interval; 0 means the current number or 4, whichever is greater", flags.Count,
 		func(p *policy, n uint32) { p.UpStep = n })
-	define(fs, e, "down-step", "most replicas to remove per interval; 0 is no limit", flags.Count,
+	define(fs, e, "down-step", "maximum number of replicas to remove per interval; 0 is unlimited", flags.Count,
 		func(p *policy, n uint32) { p.DownStep = n })
 }
 

@@ -47,7 +47,7 @@ func writePolicy(w io.Writer, p *policy) {
 		fmt.Fprintf(w, "Metric:\t%s at %s\n", m.GetQuery(), m.GetServer())
 	}
 	pace := func(window time.Duration, step uint32) string {
-		when := "at once"
+		when := "immediately"
 		if window > 0 {
 			when = "after " + window.String()
 		}

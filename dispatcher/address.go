@@ -18,15 +18,15 @@ import (
 // every change.
 const maxDescription = 128 << 10
 
-// maySay rejects a node description that is too large or has an invalid address or key. Other nodes
-// would send the traffic for the node's tasks to that address.
-func (t *term) maySay(nodeID string, d *clusterpb.NodeDescription) error {
+// checkDescription rejects a node description that is too large or has an invalid address or key.
+// Other nodes would send the traffic for the node's tasks to that address.
+func (t *term) checkDescription(nodeID string, d *clusterpb.NodeDescription) error {
 	err := boundedDescription(d)
 	if err == nil {
-		err = soundAddr(t.cfg.Store.State().Nodes(), nodeID, d.GetDataAddr())
+		err = checkDataPathAddr(t.cfg.Store.State().Nodes(), nodeID, d.GetDataAddr())
 	}
 	if err == nil {
-		err = soundKey(t.cfg.Store.State().Nodes(), nodeID, d.GetWireguardKey())
+		err = checkWireGuardKey(t.cfg.Store.State().Nodes(), nodeID, d.GetWireguardKey())
 	}
 	if err != nil {
 		t.log.Warn("rejected a node description", "node", nodeID, "err", err)
@@ -43,9 +43,9 @@ func boundedDescription(d *clusterpb.NodeDescription) error {
 	return resource.CheckOffer(d.GetResources().GetGeneric())
 }
 
-// soundAddr rejects an address that is not a valid data-path address or that belongs to another
-// connected node. An empty address is allowed: the node may not have one yet.
-func soundAddr(nodes iter.Seq[*clusterpb.Node], nodeID, addr string) error {
+// checkDataPathAddr rejects an address that is not a valid data-path address or that belongs to
+// another connected node. An empty address is allowed: the node may not have one yet.
+func checkDataPathAddr(nodes iter.Seq[*clusterpb.Node], nodeID, addr string) error {
 	if addr == "" {
 		return nil
 	}
@@ -56,9 +56,9 @@ func soundAddr(nodes iter.Seq[*clusterpb.Node], nodeID, addr string) error {
 	return nil
 }
 
-// soundKey rejects an invalid WireGuard key or another node's key, which would misdirect that
-// node's traffic. An empty key is allowed: the node may not have one yet.
-func soundKey(nodes iter.Seq[*clusterpb.Node], nodeID string, key []byte) error {
+// checkWireGuardKey rejects an invalid WireGuard key or another node's key, which would misdirect
+// that node's traffic. An empty key is allowed: the node may not have one yet.
+func checkWireGuardKey(nodes iter.Seq[*clusterpb.Node], nodeID string, key []byte) error {
 	const size = 32
 	switch len(key) {
 	case 0:

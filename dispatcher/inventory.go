@@ -38,7 +38,7 @@ func (i *Inventory) FindImageUsers(ctx context.Context, r *dispatchpb.FindImageU
 	if err != nil {
 		return nil, fmt.Errorf("identify node: %w", err)
 	}
-	if err := checkAsked(r); err != nil {
+	if err := checkImageRequest(r); err != nil {
 		return nil, err
 	}
 	st := i.Store.State()
@@ -50,7 +50,7 @@ func (i *Inventory) FindImageUsers(ctx context.Context, r *dispatchpb.FindImageU
 	}, nil
 }
 
-func checkAsked(r *dispatchpb.FindImageUsersRequest) error {
+func checkImageRequest(r *dispatchpb.FindImageUsersRequest) error {
 	if len(r.GetNames()) > maxNames {
 		return fmt.Errorf("image has %d names: the limit is %d: %w", len(r.GetNames()), maxNames, errdefs.ErrInvalidArgument)
 	}

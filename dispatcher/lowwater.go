@@ -9,7 +9,7 @@ import (
 // raiseLowWaterMark computes the low-water mark and wakes the sessions whose tasks wait for it. The
 // mark never decreases within a term: a node that reconnects later does not affect anything that
 // was already dropped.
-func (r *roster) raiseLowWaterMark(index uint64) {
+func (r *sessionTable) raiseLowWaterMark(index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	mark := r.leases.LowWaterMark(index, time.Now(), func(id string) (uint64, bool) {
@@ -36,7 +36,7 @@ func (r *roster) raiseLowWaterMark(index uint64) {
 }
 
 // currentLowWaterMark returns the low-water mark and a channel that is closed when it rises.
-func (r *roster) currentLowWaterMark() (mark uint64, risen <-chan struct{}) {
+func (r *sessionTable) currentLowWaterMark() (mark uint64, risen <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.lowWater, r.risen

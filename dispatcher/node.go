@@ -22,18 +22,18 @@ type daemon struct{ addr, instance string }
 // connected returns the status of a node with description d whose daemon, by, has a session.
 func connected(d *clusterpb.NodeDescription, by daemon, now time.Time) *clusterpb.NodeStatus {
 	s := &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_READY, Since: timestamppb.New(now), Addr: by.addr, Instance: by.instance}
-	s.Message = sentences(d.GetWarnings())
+	s.Message = joinMessages(d.GetWarnings())
 	switch {
 	case d.GetStopping():
 		s.State, s.Message = clusterpb.NodeStatus_STATE_UNWELL, "its host is shutting down; its tasks are being moved"
 	case len(d.GetTroubles()) > 0:
-		s.State, s.Message = clusterpb.NodeStatus_STATE_UNWELL, sentences(slices.Concat(d.GetTroubles(), d.GetWarnings()))
+		s.State, s.Message = clusterpb.NodeStatus_STATE_UNWELL, joinMessages(slices.Concat(d.GetTroubles(), d.GetWarnings()))
 	}
 	return s
 }
 
-// sentences joins texts into a single line.
-func sentences(texts []string) string {
+// joinMessages joins texts into a single line.
+func joinMessages(texts []string) string {
 	const most = 3
 	if more := len(texts) - most; more > 0 {
 		texts = append(slices.Clone(texts[:most]), fmt.Sprintf("and %d more", more))

@@ -247,7 +247,7 @@ func TestLeaderForgivesWhatItMissed(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRoster(lease.New(stateOf(t).Nodes(), time.Second, time.Now()), newStatusQueue())
+				r := newSessionTable(lease.New(stateOf(t).Nodes(), time.Second, time.Now()), newStatusQueue())
 				r.admit(newSession("n1", daemon{}), connected(nil, daemon{}, time.Now()))
 				time.Sleep(3500 * time.Millisecond)
 				r.leases.SetLeader("", time.Now().Add(-lease.TickPeriod-tt.late)) // its previous tick
@@ -262,7 +262,7 @@ func TestLeaderForgivesWhatItMissed(t *testing.T) {
 
 func TestLeasesAreLookedAtWithinALease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRoster(lease.New(stateOf(t).Nodes(), time.Second, time.Now()), newStatusQueue())
+		r := newSessionTable(lease.New(stateOf(t).Nodes(), time.Second, time.Now()), newStatusQueue())
 		if _, _, next := r.expired(time.Now()); !next.Equal(time.Now().Add(3 * time.Second)) {
 			t.Errorf("without a lease it looks again in %s", time.Until(next))
 		}

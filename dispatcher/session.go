@@ -94,10 +94,10 @@ func (t *term) serve(str stream, nodeID string) error {
 		return err
 	}
 	by := daemon{call.From(ctx).Addr, reg.GetInstance()}
-	if err := t.alone(ctx, nodeID, by); err != nil {
+	if err := t.checkDuplicate(ctx, nodeID, by); err != nil {
 		return err
 	}
-	if err := t.maySay(nodeID, reg.GetDescription()); err != nil {
+	if err := t.checkDescription(nodeID, reg.GetDescription()); err != nil {
 		t.nodes.reject(nodeID)
 		return err
 	}
@@ -136,12 +136,12 @@ func (t *term) exchange(str stream, s *session, in <-chan *dispatchpb.SessionReq
 	if err != nil {
 		return err
 	}
-	return t.awaitGoodbye(str.Context(), s)
+	return t.awaitDisconnect(str.Context(), s)
 }
 
-// awaitGoodbye waits until the node's Goodbye, if any, is recorded. The node takes the close of the
-// session as confirmation.
-func (t *term) awaitGoodbye(ctx context.Context, s *session) error {
+// awaitDisconnect waits until the node's Goodbye, if any, is recorded. The node takes the close of
+// the session as confirmation.
+func (t *term) awaitDisconnect(ctx context.Context, s *session) error {
 	s.mu.Lock()
 	recorded := s.goodbye
 	s.mu.Unlock()
@@ -254,7 +254,7 @@ func (t *term) handle(s *session, msg *dispatchpb.SessionRequest) {
 
 // describe handles an updated node description.
 func (t *term) describe(s *session, d *clusterpb.NodeDescription) {
-	if err := t.maySay(s.nodeID, d); err != nil {
+	if err := t.checkDescription(s.nodeID, d); err != nil {
 		s.kick() // it gets the error when it registers again
 		return
 	}

@@ -37,15 +37,15 @@ type statusQueue struct {
 
 	mu    sync.Mutex
 	tasks map[reportKey]*clusterpb.TaskStatus
-	nodes map[string]*nodeNews
+	nodes map[string]*nodeUpdate
 	// upTo is the sequence up to which a session's reports are queued.
 	upTo map[*session]uint64
 	// spent holds the token buckets that are not full.
-	spent map[string]*allowance
+	spent map[string]*writeLimiter
 }
 
-// nodeNews is a node update that has not been committed yet.
-type nodeNews struct {
+// nodeUpdate is a node update that has not been committed yet.
+type nodeUpdate struct {
 	seen    *raftpb.ObserveNode
 	written chan struct{} // closed once it is committed
 	held    bool          // delayed by the node's rate limit
@@ -68,8 +68,8 @@ type reportKey struct{ taskID, nodeID string }
 
 func newStatusQueue() *statusQueue {
 	return &statusQueue{
-		due: make(chan struct{}, 1), tasks: make(map[reportKey]*clusterpb.TaskStatus), nodes: make(map[string]*nodeNews),
-		upTo: make(map[*session]uint64), spent: make(map[string]*allowance),
+		due: make(chan struct{}, 1), tasks: make(map[reportKey]*clusterpb.TaskStatus), nodes: make(map[string]*nodeUpdate),
+		upTo: make(map[*session]uint64), spent: make(map[string]*writeLimiter),
 	}
 }
 
@@ -84,7 +84,7 @@ func (q *statusQueue) put(st *state.State, s *session, sequence uint64, reports 
 	q.mu.Lock()
 	for _, rep := range reports {
 		task, ok := st.Task(rep.GetTaskId())
-		if !ok || !news(task, s.nodeID, rep.GetStatus()) {
+		if !ok || !advancesStatus(task, s.nodeID, rep.GetStatus()) {
 			continue
 		}
 		key := reportKey{taskID: rep.GetTaskId(), nodeID: s.nodeID}
@@ -106,7 +106,7 @@ func (q *statusQueue) putNode(o *raftpb.ObserveNode) (written <-chan struct{}) {
 	defer wake(q.due)
 	n := q.nodes[o.GetId()]
 	if n == nil {
-		n = &nodeNews{seen: o, written: make(chan struct{})}
+		n = &nodeUpdate{seen: o, written: make(chan struct{})}
 		q.nodes[o.GetId()] = n
 		return n.written
 	}
@@ -149,12 +149,12 @@ func (q *statusQueue) drop(ids []string) {
 func (q *statusQueue) take(st *state.State, now time.Time) taken {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	maps.DeleteFunc(q.spent, func(_ string, a *allowance) bool { return a.full.Before(now) })
+	maps.DeleteFunc(q.spent, func(_ string, a *writeLimiter) bool { return a.full.Before(now) })
 	t := taken{upTo: make(map[*session]uint64), held: make(map[string]struct{})}
 	bytes := make(map[string]int) // size of each node's updates
 	for key, status := range q.tasks {
 		task, ok := st.Task(key.taskID)
-		if ok && news(task, key.nodeID, status) {
+		if ok && advancesStatus(task, key.nodeID, status) {
 			if status.GetState() == task.GetStatus().GetState() {
 				if q.hold(key.nodeID, now, &t) {
 					continue
@@ -205,14 +205,14 @@ func (q *statusQueue) hold(nodeID string, now time.Time, t *taken) bool {
 
 func (q *statusQueue) spend(nodeID string, now time.Time, bytes int) {
 	if q.spent[nodeID] == nil {
-		q.spent[nodeID] = &allowance{}
+		q.spent[nodeID] = &writeLimiter{}
 	}
 	q.spent[nodeID].spend(now, bytes)
 }
 
-// news reports whether a status should be stored: it comes from the task's own node, has a state
-// that nodes may report, and is not behind the stored state.
-func news(t *clusterpb.Task, nodeID string, status *clusterpb.TaskStatus) bool {
+// advancesStatus reports whether a status should be stored: it comes from the task's own node, has
+// a state that nodes may report, and is not behind the stored state.
+func advancesStatus(t *clusterpb.Task, nodeID string, status *clusterpb.TaskStatus) bool {
 	return t.GetNodeId() == nodeID && lifecycle.Reportable(status.GetState()) && lifecycle.Advances(t.GetStatus().GetState(), status.GetState())
 }
 
@@ -271,14 +271,14 @@ func (t *term) statusLoop(ctx context.Context) error {
 		}
 		again = nil
 		if len(batch.held) > 0 {
-			t.tellHeld(ctx, batch.held, told)
+			t.logThrottled(ctx, batch.held, told)
 			again = time.After(batch.again)
 		}
 	}
 }
 
-// tellHeld logs a warning for each rate-limited node, at most once a minute.
-func (t *term) tellHeld(ctx context.Context, held map[string]struct{}, told map[string]time.Time) {
+// logThrottled logs a warning for each rate-limited node, at most once a minute.
+func (t *term) logThrottled(ctx context.Context, held map[string]struct{}, told map[string]time.Time) {
 	now := time.Now()
 	maps.DeleteFunc(told, func(_ string, at time.Time) bool { return now.Sub(at) >= time.Minute })
 	for id := range held {

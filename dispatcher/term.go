@@ -22,7 +22,7 @@ type term struct {
 
 	plan     atomic.Pointer[plan.Plan] // never nil
 	statuses *statusQueue
-	nodes    *roster
+	nodes    *sessionTable
 
 	// sessions counts the goroutines of sessions. None is added once closed.
 	sessions sync.WaitGroup
@@ -42,7 +42,7 @@ func newTerm(ctx context.Context, cfg Config) *term {
 	if cfg.LastLeader != nil && now.Sub(cfg.LastLeader()) > lease.Outage {
 		leases.Excuse(now)
 	}
-	t.nodes = newRoster(leases, t.statuses)
+	t.nodes = newSessionTable(leases, t.statuses)
 	return t
 }
 

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// electionPatience is how long a call waits for a leader election before it fails with a
+	// electionWait is how long a call waits for a leader election before it fails with a
 	// retryable error. Waiting finds the new leader sooner than a retry would.
-	electionPatience = time.Second
+	electionWait = time.Second
 	// electionPeriod is the maximum polling interval of such a call. Polling starts faster, because a
 	// planned leadership transfer takes milliseconds.
 	electionPeriod = 20 * time.Millisecond
@@ -72,7 +72,7 @@ func (d *director) successor(ctx context.Context, failed *grpc.ClientConn) *grpc
 // has confirmed this manager. That includes writes, because a write that is rejected or changes
 // nothing is served from the state, like a read.
 func (d *director) await(ctx context.Context, except *grpc.ClientConn) (*grpc.ClientConn, error) {
-	ctx, cancel := context.WithTimeout(ctx, electionPatience)
+	ctx, cancel := context.WithTimeout(ctx, electionWait)
 	defer cancel()
 	for pause := time.Millisecond; ; pause = min(pause*3/2, electionPeriod) {
 		switch conn, err := d.route(ctx); {

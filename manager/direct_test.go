@@ -97,11 +97,11 @@ func TestDirect(t *testing.T) {
 		"it leads, handed on":                {"m1", true, true, "inside", 0},
 		"another leads":                      {"m2", false, false, "m2:2377", 0},
 		"another leads, handed on":           {"m2", false, true, "forwarded to a manager that is not the leader", 0},
-		"nobody leads":                       {"", false, false, "no leader now", electionPatience},
-		"elected, and does not act yet":      {"m1", false, false, "no leader now", electionPatience},
-		"elected, not yet, and handed on":    {"m1", false, true, "no leader now", electionPatience},
+		"nobody leads":                       {"", false, false, "no leader now", electionWait},
+		"elected, and does not act yet":      {"m1", false, false, "no leader now", electionWait},
+		"elected, not yet, and handed on":    {"m1", false, true, "no leader now", electionWait},
 		"acts still, another is elected":     {"m2", true, false, "inside", 0},
-		"nobody leads, and it was handed on": {"", false, true, "no leader now", electionPatience},
+		"nobody leads, and it was handed on": {"", false, true, "no leader now", electionWait},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -26,25 +26,27 @@ func (m *Manager) Reissue(ctx context.Context, csrPEM []byte) (*capb.IssueNodeCe
 	self := call.NewContext(ctx, call.Principal{
 		Kind: call.Manager, NodeID: m.cfg.Store.ID(), ClusterID: st.Cluster().GetId(),
 	})
-	return ca.NewService(recorded{st}, m.cfg.ExternalCA, m.cfg.Log.With("part", "ca")).
+	return ca.NewService(readOnlyCAState{st}, m.cfg.ExternalCA, m.cfg.Log.With("part", "ca")).
 		IssueNodeCertificate(self, &capb.IssueNodeCertificateRequest{CsrPem: csrPEM})
 }
 
-// recorded exposes a read-only state to the certificate service.
-type recorded struct{ state *state.State }
+// readOnlyCAState exposes a read-only state to the certificate service.
+type readOnlyCAState struct{ state *state.State }
 
-var _ ca.State = recorded{}
+var _ ca.State = readOnlyCAState{}
 
 // Cluster implements ca.State.
-func (r recorded) Cluster() (ca.Cluster, bool) { return clusterOf(r.state) }
+func (r readOnlyCAState) Cluster() (ca.Cluster, bool) { return clusterOf(r.state) }
 
 // NodeRole implements ca.State.
-func (r recorded) NodeRole(nodeID string) (clusterpb.NodeRole, bool) { return roleOf(r.state, nodeID) }
+func (r readOnlyCAState) NodeRole(nodeID string) (clusterpb.NodeRole, bool) {
+	return roleOf(r.state, nodeID)
+}
 
 // Removed implements ca.State.
-func (r recorded) Removed(nodeID string) bool { return removed(r.state, nodeID) }
+func (r readOnlyCAState) Removed(nodeID string) bool { return removed(r.state, nodeID) }
 
 // RegisterNode implements ca.State.
-func (recorded) RegisterNode(_ context.Context, nodeID string, _ clusterpb.NodeRole) error {
+func (readOnlyCAState) RegisterNode(_ context.Context, nodeID string, _ clusterpb.NodeRole) error {
 	return fmt.Errorf("node %s must join through the leader: %w", nodeID, errdefs.ErrUnavailable)
 }

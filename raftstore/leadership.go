@@ -69,7 +69,7 @@ func (s *Store) AwaitLeadership(ctx context.Context) error {
 // Leader returns the last known leader, or empty strings. It also works while this member's disk
 // hangs, so that the member can still forward calls.
 func (s *Store) Leader() (id, addr string) {
-	if id, addr, ok := s.link.leads(s.raft.CurrentTerm()); ok {
+	if id, addr, ok := s.observedTransport.leads(s.raft.CurrentTerm()); ok {
 		return id, addr // raft enters that term only after persisting it
 	}
 	a, i := s.raft.LeaderWithID()

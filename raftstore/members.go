@@ -34,7 +34,7 @@ type Member struct {
 // state.
 func (s *Store) Bootstrap(ctx context.Context) error {
 	err := s.call(ctx, "bootstrap", func(context.Context) error {
-		return s.raft.BootstrapCluster(lone(s.id, s.link)).Error()
+		return s.raft.BootstrapCluster(lone(s.id, s.observedTransport)).Error()
 	})
 	if errors.Is(err, raft.ErrCantBootstrap) {
 		return fmt.Errorf("this manager already belongs to a cluster: %w", errdefs.ErrFailedPrecondition)
@@ -42,7 +42,7 @@ func (s *Store) Bootstrap(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.log.InfoContext(ctx, "bootstrapped", "node", s.id, "addr", s.link.LocalAddr())
+	s.log.InfoContext(ctx, "bootstrapped", "node", s.id, "addr", s.observedTransport.LocalAddr())
 	return nil
 }
 
@@ -97,7 +97,7 @@ func (g *Group) Reachable() map[string]bool {
 	}
 	reachable := make(map[string]bool)
 	for _, m := range g.Members() {
-		reachable[m.ID] = m.ID == g.store.id || time.Since(g.store.link.contact(m.ID).at) < reachableFor
+		reachable[m.ID] = m.ID == g.store.id || time.Since(g.store.observedTransport.contact(m.ID).at) < reachableFor
 	}
 	return reachable
 }
@@ -134,7 +134,7 @@ func (g *Group) AddVoter(ctx context.Context, id, addr string) error {
 // stage adds a member as a non-voter and waits until it has the log. If that fails, stage removes
 // the member.
 func (g *Group) stage(ctx context.Context, id, addr string) error {
-	g.store.link.forget(id)
+	g.store.observedTransport.forget(id)
 	err := g.store.call(ctx, "add manager "+id, func(ctx context.Context) error {
 		return g.store.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(addr), 0, left(ctx)).Error()
 	})
@@ -158,7 +158,7 @@ func (g *Group) awaitLog(ctx context.Context, id string, index uint64) error {
 	defer cancel()
 	tick := time.NewTicker(catchUpPoll)
 	defer tick.Stop()
-	for g.store.link.contact(id).lastLog < index {
+	for g.store.observedTransport.contact(id).lastLog < index {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

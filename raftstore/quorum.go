@@ -119,7 +119,7 @@ func (g *Group) probe(ctx context.Context, what string, check func(answered map[
 	for pause := answerPoll; s.raft.State() == raft.Leader; pause = min(2*pause, catchUpPoll) {
 		answered := make(map[string]bool)
 		for _, m := range g.Members() {
-			c := s.link.contact(m.ID)
+			c := s.observedTransport.contact(m.ID)
 			answered[m.ID] = m.ID == s.id || !c.at.Before(began) && c.lastLog >= last
 		}
 		if err := check(answered); err == nil || time.Since(began) >= reachableFor {

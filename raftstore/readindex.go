@@ -16,8 +16,8 @@ import (
 // applied, because writes are acknowledged only after that.
 func (s *Store) VerifyLeader(ctx context.Context) error {
 	term, _ := s.lead.get()
-	read := s.link.acks.reads.Add(1)
-	if s.raft.State() == raft.Leader && s.raft.CurrentTerm() == term && s.link.acks.quorum(s.Members(), s.id, ack{term, read}) {
+	read := s.observedTransport.acks.reads.Add(1)
+	if s.raft.State() == raft.Leader && s.raft.CurrentTerm() == term && s.observedTransport.acks.quorum(s.Members(), s.id, ack{term, read}) {
 		return nil // the only voter needs neither a round trip nor its disk
 	}
 	return s.call(ctx, "verify leadership", func(ctx context.Context) error {
@@ -25,7 +25,7 @@ func (s *Store) VerifyLeader(ctx context.Context) error {
 			if s.raft.State() != raft.Leader || s.raft.CurrentTerm() != term {
 				return raft.ErrNotLeader
 			}
-			if s.link.acks.quorum(s.Members(), s.id, ack{term, read}) {
+			if s.observedTransport.acks.quorum(s.Members(), s.id, ack{term, read}) {
 				return nil
 			}
 			// This call only triggers heartbeats and waits for some responses. Its success proves

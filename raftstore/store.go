@@ -36,18 +36,18 @@ type Store struct {
 	// Files are this member's files on disk. Reseal re-encrypts them with the current key.
 	Files interface{ Reseal() error }
 
-	fsm     *FSM
-	id      string
-	raft    *raft.Raft
-	link    *link
-	disk    *disk
-	log     *slog.Logger
-	lead    leadership
-	stall   *stall
-	calls   gate
-	compact compactor
-	elect   electionTimer
-	now     func() time.Time
+	fsm               *FSM
+	id                string
+	raft              *raft.Raft
+	observedTransport *observedTransport
+	disk              *disk
+	log               *slog.Logger
+	lead              leadership
+	stall             *stall
+	calls             gate
+	compact           compactor
+	elect             electionTimer
+	now               func() time.Time
 	// room limits the total bytes of in-flight proposals.
 	room *semaphore.Weighted
 
@@ -74,32 +74,32 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{
-		fsm:  NewFSM(),
-		id:   c.ID,
-		link: newLink(c, rc),
-		disk: d,
-		log:  c.log(),
-		lead: newLeadership(notify),
-		now:  c.clock(),
-		room: semaphore.NewWeighted(underWay),
+		fsm:               NewFSM(),
+		id:                c.ID,
+		observedTransport: newObservedTransport(c, rc),
+		disk:              d,
+		log:               c.log(),
+		lead:              newLeadership(notify),
+		now:               c.clock(),
+		room:              semaphore.NewWeighted(underWay),
 	}
-	s.stall = newStall(s.link.onlyVoter)
+	s.stall = newStall(s.observedTransport.onlyVoter)
 	s.fsm.audit, s.beforeSubscribe = c.Audit, c.BeforeSubscribe
 	s.Events, s.Digests, s.Files = &s.fsm.events, &s.fsm.digests, d.files
 	s.Group = Group{store: s, changing: semaphore.NewWeighted(1)}
 	if err := d.dropRecoveredLog(); err != nil {
-		return nil, errors.Join(d.openError(err), s.link.Close(), d.close())
+		return nil, errors.Join(d.openError(err), s.observedTransport.Close(), d.close())
 	}
 	measured, err := measure(d.log)
 	if err != nil {
-		return nil, errors.Join(d.damaged(err), s.link.Close(), d.close())
+		return nil, errors.Join(d.damaged(err), s.observedTransport.Close(), d.close())
 	}
-	d.log, s.link.stall = watchedLog{&suffixLog{LogStore: measured, pending: s.link.pending}, s.stall}, s.stall
+	d.log, s.observedTransport.stall = watchedLog{&suffixLog{LogStore: measured, pending: s.observedTransport.pending}, s.stall}, s.stall
 	rc.NoSnapshotRestoreOnStart = c.Recovered.load(s.fsm, d)
-	if s.raft, err = startRaft(rc, s.fsm, d, s.link); err != nil {
-		return nil, errors.Join(err, s.link.Close(), d.close())
+	if s.raft, err = startRaft(rc, s.fsm, d, s.observedTransport); err != nil {
+		return nil, errors.Join(err, s.observedTransport.Close(), d.close())
 	}
-	s.link.raft.Store(s.raft)
+	s.observedTransport.raft.Store(s.raft)
 	tune := &tuning{raft: s.raft}
 	s.elect = electionTimer{store: s, tuning: tune, timeout: rc.HeartbeatTimeout}
 	s.compact = compactor{
@@ -110,7 +110,7 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 }
 
 // startRaft turns raft's panics about a log with holes into an error.
-func startRaft(rc *raft.Config, fsm *FSM, d *disk, l *link) (r *raft.Raft, err error) {
+func startRaft(rc *raft.Config, fsm *FSM, d *disk, l *observedTransport) (r *raft.Raft, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = d.damaged(fmt.Errorf("%v", p))
@@ -168,10 +168,10 @@ func (s *Store) close(ctx context.Context) error {
 	}
 	// Raft waits for in-flight sends before it closes the connections. For a snapshot that the peer
 	// does not read, that takes 40 s per MiB.
-	hangUp := time.AfterFunc(sendTimeout, func() { _ = s.link.Close() })
+	hangUp := time.AfterFunc(sendTimeout, func() { _ = s.observedTransport.Close() })
 	defer hangUp.Stop()
 	err := s.raft.Shutdown().Error()
-	if !s.link.handOvers.close(rpcTimeout) {
+	if !s.observedTransport.handOvers.close(rpcTimeout) {
 		s.log.Warn("stopping with a leadership transfer pending", "in", rpcTimeout)
 	}
 	return err

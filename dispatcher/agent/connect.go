@@ -73,9 +73,9 @@ func (l *line) close() {
 type connection struct {
 	*line
 
-	cfg   Config
-	taker *taker
-	idle  *idle
+	cfg     Config
+	applier *applier
+	idle    *idle
 }
 
 // run registers, exchanges messages until either side ends the session, and closes the line.
@@ -105,7 +105,7 @@ func (c *connection) run(ctx context.Context, registered func()) error {
 		ended <- receive(c.stream, in)
 	}()
 	out := newSender(c.stream, c.cfg.Log)
-	err = c.talk(ctx, out, in, ended, reg.GetHeartbeatPeriod().AsDuration())
+	err = c.runSession(ctx, out, in, ended, reg.GetHeartbeatPeriod().AsDuration())
 	c.cancel() // unblocks a pending Send or Recv
 	out.stop()
 	<-reading

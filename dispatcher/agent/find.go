@@ -18,13 +18,13 @@ const retryMin, retryMax = 100 * time.Millisecond, 2 * time.Second
 // Run keeps a session open until ctx is done. It returns nil then, after the
 // stop of a node that ever had a session is recorded, or announcing it has timed out.
 func Run(ctx context.Context, cfg Config) error {
-	t := newTaker(cfg.Handler)
+	t := newApplier(cfg.Handler)
 	var taking sync.WaitGroup
 	taking.Go(func() { t.run(ctx) })
 	defer taking.Wait()
 	retry := backoff.NewExponentialBackOff()
 	retry.InitialInterval, retry.Multiplier, retry.MaxInterval = retryMin, 2, retryMax
-	f := &finder{cfg: cfg, taker: t, told: make(map[string]string)}
+	f := &finder{cfg: cfg, applier: t, told: make(map[string]string)}
 	defer f.idle.clear()
 	known := cfg.Registered
 	for ctx.Err() == nil {
@@ -46,7 +46,7 @@ func Run(ctx context.Context, cfg Config) error {
 		}
 	}
 	if known {
-		farewell(ctx, f)
+		disconnect(ctx, f)
 	}
 	return nil
 }
@@ -59,10 +59,10 @@ const (
 	electionTimeout = 5 * time.Second
 )
 
-// farewell sends the Goodbye to the current leader. It is needed when the session's manager has
+// disconnect sends the Goodbye to the current leader. It is needed when the session's manager has
 // stepped down, stopped responding or died. Without a recorded Goodbye, the node would be
 // considered lost.
-func farewell(ctx context.Context, f *finder) {
+func disconnect(ctx context.Context, f *finder) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	began, giveUp := time.Now(), time.AfterFunc(farewellTimeout, cancel)

@@ -14,9 +14,9 @@ const maxRedirects = 3
 
 // finder tries managers until one accepts the session.
 type finder struct {
-	cfg   Config
-	taker *taker
-	idle  idle
+	cfg     Config
+	applier *applier
+	idle    idle
 	// redirected, if set, is called for every redirect.
 	redirected func()
 
@@ -52,7 +52,7 @@ func (f *finder) round(ctx context.Context) (ok bool, err error) {
 func (f *finder) follow(ctx context.Context, a Attempt[*line], settled func()) (ok bool, err error) {
 	for asked := 1; ; asked++ {
 		if err = a.Err; err == nil {
-			c := &connection{line: a.Conn, cfg: f.cfg, taker: f.taker, idle: &f.idle}
+			c := &connection{line: a.Conn, cfg: f.cfg, applier: f.applier, idle: &f.idle}
 			err = c.run(ctx, func() {
 				ok = true
 				clear(f.told)

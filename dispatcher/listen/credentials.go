@@ -14,7 +14,7 @@ import (
 
 // ServerCredentials returns the transport credentials for a gRPC server that serves this package's
 // listeners: those from For, whose handshake is already done, and those from Local.
-func ServerCredentials() credentials.TransportCredentials { return handshaked{} }
+func ServerCredentials() credentials.TransportCredentials { return handshakeCredentials{} }
 
 // Local marks a listener's connections as local, so that their callers are [mtls.Local]. Use it
 // only for a listener that no other user can reach, such as a unix socket with mode 0600.
@@ -32,10 +32,10 @@ func (l localListener) Accept() (net.Conn, error) {
 	return localConn{conn}, nil
 }
 
-// handshaked passes a connection's existing authentication state to gRPC.
-type handshaked struct{}
+// handshakeCredentials passes a connection's existing authentication state to gRPC.
+type handshakeCredentials struct{}
 
-func (handshaked) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (handshakeCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	safe := credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}
 	switch c := conn.(type) {
 	case *tls.Conn:
@@ -51,14 +51,14 @@ func (handshaked) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo
 	}
 }
 
-func (handshaked) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (handshakeCredentials) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return nil, nil, errors.New("these credentials are for servers; clients use mtls.ClientCredentials")
 }
 
-func (handshaked) Info() credentials.ProtocolInfo {
+func (handshakeCredentials) Info() credentials.ProtocolInfo {
 	return credentials.ProtocolInfo{SecurityProtocol: "tls"}
 }
 
-func (c handshaked) Clone() credentials.TransportCredentials { return c }
+func (c handshakeCredentials) Clone() credentials.TransportCredentials { return c }
 
-func (handshaked) OverrideServerName(string) error { return nil }
+func (handshakeCredentials) OverrideServerName(string) error { return nil }

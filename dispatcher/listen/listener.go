@@ -137,7 +137,7 @@ func (l *Listener) Run(ctx context.Context) error {
 		release, err := l.admission.admit(source, l.IsNode != nil && l.IsNode(source))
 		if err != nil {
 			// Reject this connection, so that stalled handshakes cannot block all peers.
-			l.tellRefusal(ctx, slog.LevelWarn, conn, err)
+			l.logRejection(ctx, slog.LevelWarn, conn, err)
 			_ = conn.Close()
 			continue
 		}
@@ -156,7 +156,7 @@ func (l *Listener) serve(ctx context.Context, conn *closing) {
 	}
 	l.admission.unproven.Count(quota.Source(conn), time.Now())
 	if ctx.Err() == nil {
-		l.tellRefusal(ctx, slog.LevelInfo, conn, err)
+		l.logRejection(ctx, slog.LevelInfo, conn, err)
 	}
 	if conn.refused {
 		conn.linger()
@@ -164,7 +164,7 @@ func (l *Listener) serve(ctx context.Context, conn *closing) {
 	_ = conn.Close()
 }
 
-func (l *Listener) tellRefusal(ctx context.Context, level slog.Level, conn net.Conn, err error) {
+func (l *Listener) logRejection(ctx context.Context, level slog.Level, conn net.Conn, err error) {
 	if skipped, ok := l.refusals.Pass(quota.Source(conn)); ok {
 		l.log.Log(ctx, level, "connection refused", "addr", conn.RemoteAddr(), "not_logged", skipped, "err", err)
 	}

@@ -40,19 +40,20 @@ func LogRefusals(log *slog.Logger) []grpc.ServerOption {
 		}),
 		grpc.ChainStreamInterceptor(func(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 			noted := func(err error) error { return note(ss.Context(), info.FullMethod, err) }
-			return noted(handler(srv, notingStream{ss, noted}))
+			return noted(handler(srv, rejectionLoggingStream{ss, noted}))
 		}),
 	}
 }
 
-// notingStream observes the rejection of an oversized message, which gRPC sends automatically.
-type notingStream struct {
+// rejectionLoggingStream observes the rejection of an oversized message, which gRPC sends
+// automatically.
+type rejectionLoggingStream struct {
 	grpc.ServerStream
 	noted func(error) error
 }
 
 // RecvMsg implements grpc.ServerStream.
-func (s notingStream) RecvMsg(m any) error { return s.noted(s.ServerStream.RecvMsg(m)) }
+func (s rejectionLoggingStream) RecvMsg(m any) error { return s.noted(s.ServerStream.RecvMsg(m)) }
 
 // isRefusal reports whether an error is a rejection worth logging. It excludes invalid requests
 // from users, including those that managers forward: they are typing errors. A daemon never

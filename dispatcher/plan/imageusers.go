@@ -57,7 +57,7 @@ func NamedImages(v View) map[string]bool {
 	for digest := range n.count { // includes images that no node has reported yet
 		digests[digest] = true
 	}
-	for digest, s := range takeStock(v, n) {
+	for digest, s := range takeInventory(v, n) {
 		if s.named {
 			digests[digest] = true
 		}

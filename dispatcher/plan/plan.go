@@ -11,12 +11,12 @@ import (
 // Plan is one cluster state as the nodes should see it. It is immutable, built once for each state
 // change and shared by all sessions.
 type Plan struct {
-	index   uint64
-	view    View
-	mesh    *mesh
-	sources *sources
-	named   *named
-	upkeep  *upkeep
+	index          uint64
+	view           View
+	mesh           *mesh
+	sources        *sources
+	named          *named
+	imagePlacement *imagePlacement
 	// settings are the same for every node, except for self_index.
 	settings *dispatchpb.Settings
 }
@@ -49,21 +49,21 @@ func (p *Plan) Next(v View, index uint64, changed map[state.Ref]struct{}) Step {
 }
 
 func (p *Plan) next(v View, index uint64, d dirty) Step {
-	q := &Plan{index: index, view: v, sources: p.sources, upkeep: p.upkeep, settings: p.settings}
+	q := &Plan{index: index, view: v, sources: p.sources, imagePlacement: p.imagePlacement, settings: p.settings}
 	q.mesh = p.mesh.next(v, d.peers, d.services)
 	if d.images {
 		q.sources = newSources(v.Nodes())
 	}
 	q.named = p.named.next(v, d.services)
-	if d.images || q.named != p.named || p.upkeep == nil {
-		q.upkeep = p.upkeep.next(v, q.named)
+	if d.images || q.named != p.named || p.imagePlacement == nil {
+		q.imagePlacement = p.imagePlacement.next(v, q.named)
 	}
 	if d.settings {
 		if s := settingsOf(v); !proto.Equal(s, p.settings) {
 			q.settings = s
 		}
 	}
-	step := Step{Plan: q, Nodes: d.nodes, All: q.mesh != p.mesh || q.settings != p.settings || q.sources != p.sources || q.upkeep != p.upkeep}
+	step := Step{Plan: q, Nodes: d.nodes, All: q.mesh != p.mesh || q.settings != p.settings || q.sources != p.sources || q.imagePlacement != p.imagePlacement}
 	for id := range d.nodes {
 		if n, ok := v.Node(id); !ok || lifecycle.Down(n) {
 			step.Lost = append(step.Lost, id)

@@ -28,9 +28,9 @@ type destination interface {
 	remove(ctx context.Context, name string) error
 }
 
-// bounded returns a context with the timeout for a request that sends size bytes. who names the
+// withTimeout returns a context with the timeout for a request that sends size bytes. who names the
 // peer in the timeout error.
-func bounded(ctx context.Context, who string, size int) (context.Context, context.CancelFunc) {
+func withTimeout(ctx context.Context, who string, size int) (context.Context, context.CancelFunc) {
 	limit := requestTimeout + time.Duration(size/slowestRate)*time.Second
 	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("%s did not respond within %s", who, limit))
 }
@@ -56,7 +56,7 @@ type bucket struct {
 }
 
 func (b bucket) list(ctx context.Context, prefix string) (files []file, err error) {
-	ctx, cancel := bounded(ctx, "the server", 0)
+	ctx, cancel := withTimeout(ctx, "the server", 0)
 	defer cancel()
 	objects, err := b.s3.List(ctx, b.prefix+prefix)
 	for _, o := range objects {
@@ -68,13 +68,13 @@ func (b bucket) list(ctx context.Context, prefix string) (files []file, err erro
 }
 
 func (b bucket) put(ctx context.Context, name string, data []byte) error {
-	ctx, cancel := bounded(ctx, "the server", len(data))
+	ctx, cancel := withTimeout(ctx, "the server", len(data))
 	defer cancel()
 	return b.s3.Put(ctx, b.prefix+name, data)
 }
 
 func (b bucket) remove(ctx context.Context, name string) error {
-	ctx, cancel := bounded(ctx, "the server", 0)
+	ctx, cancel := withTimeout(ctx, "the server", 0)
 	defer cancel()
 	return b.s3.Delete(ctx, b.prefix+name)
 }

@@ -14,13 +14,13 @@ import (
 
 // directory is a destination on this host. It is created if it is missing.
 type directory struct {
-	path  string
-	turns *turns
+	path           string
+	directoryQueue *directoryQueue
 }
 
 func (d directory) list(ctx context.Context, prefix string) ([]file, error) {
 	var files []file
-	err := d.turns.run(ctx, d.path, 0, func() error {
+	err := d.directoryQueue.run(ctx, d.path, 0, func() error {
 		entries, err := os.ReadDir(d.path)
 		for _, e := range entries {
 			if !e.Type().IsRegular() || !strings.HasPrefix(e.Name(), prefix) {
@@ -39,7 +39,7 @@ func (d directory) list(ctx context.Context, prefix string) ([]file, error) {
 }
 
 func (d directory) put(ctx context.Context, name string, data []byte) error {
-	return d.turns.run(ctx, d.path, len(data), func() error {
+	return d.directoryQueue.run(ctx, d.path, len(data), func() error {
 		if err := os.MkdirAll(d.path, 0o700); err != nil {
 			return err
 		}
@@ -48,7 +48,7 @@ func (d directory) put(ctx context.Context, name string, data []byte) error {
 }
 
 func (d directory) remove(ctx context.Context, name string) error {
-	return d.turns.run(ctx, d.path, 0, func() error { return unlessMissing(os.Remove(filepath.Join(d.path, name))) })
+	return d.directoryQueue.run(ctx, d.path, 0, func() error { return unlessMissing(os.Remove(filepath.Join(d.path, name))) })
 }
 
 func unlessMissing(err error) error {
@@ -58,17 +58,17 @@ func unlessMissing(err error) error {
 	return err
 }
 
-// turns serializes, per directory, operations that may hang forever. A dead mount therefore costs
-// one thread, however often it is retried.
-type turns struct {
+// directoryQueue serializes, per directory, operations that may hang forever. A dead mount
+// therefore costs one thread, however often it is retried.
+type directoryQueue struct {
 	mu   sync.Mutex
 	busy map[string]chan struct{} // closed when the directory is free again
 }
 
 // run runs f and waits up to the timeout for a request that sends size bytes. After that, f
 // continues in the background.
-func (t *turns) run(ctx context.Context, dir string, size int, f func() error) error {
-	ctx, cancel := bounded(ctx, "directory "+dir, size)
+func (t *directoryQueue) run(ctx context.Context, dir string, size int, f func() error) error {
+	ctx, cancel := withTimeout(ctx, "directory "+dir, size)
 	defer cancel()
 	for ctx.Err() == nil {
 		result := make(chan error, 1)
@@ -85,7 +85,7 @@ func (t *turns) run(ctx context.Context, dir string, size int, f func() error) e
 
 // start starts f unless the directory is busy. It returns a channel that is closed once the
 // directory is free.
-func (t *turns) start(dir string, f func()) <-chan struct{} {
+func (t *directoryQueue) start(dir string, f func()) <-chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if free, busy := t.busy[dir]; busy {

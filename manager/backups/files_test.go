@@ -48,7 +48,7 @@ func TestExpired(t *testing.T) {
 func TestHangingDirectoryCostsOneThread(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var (
-			disks turns
+			disks directoryQueue
 			calls atomic.Int32
 		)
 		thawed := make(chan struct{})

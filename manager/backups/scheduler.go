@@ -52,7 +52,7 @@ type Config struct {
 type Scheduler struct {
 	cfg   Config
 	web   *http.Transport
-	disks turns
+	disks directoryQueue
 }
 
 // New returns a scheduler that does nothing until Lead is called.

@@ -13,15 +13,15 @@ import (
 // period is the interval for checking whether this leader's own clock was corrected.
 const period = 5 * time.Second
 
-// agenda is the controller's only key: there is one clock.
-const agenda = "clock"
+// onlyKey is the controller's only key: there is one clock.
+const onlyKey = "clock"
 
 // Controller returns the controller that sets the clock back if the last command's time is ahead of
 // this leader's clock. It must run before the controllers that depend on times in the state.
 func Controller() *control.Controller {
 	return &control.Controller{
 		Name:   "clock",
-		Keys:   func(*state.State) []string { return []string{agenda} },
+		Keys:   func(*state.State) []string { return []string{onlyKey} },
 		KeysOf: func(*state.State, state.Ref) []string { return nil },
 		Plan: func(s *state.State, _ string, now time.Time) ([]*raftpb.Change, time.Duration) {
 			if s.IsAhead(now) {

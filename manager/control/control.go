@@ -51,7 +51,7 @@ func Run(ctx context.Context, store Store, log *slog.Logger, controllers ...*Con
 	for i, c := range controllers {
 		loops[i] = newLoop(c, store, log)
 		for _, k := range c.Keys(store.State()) {
-			loops[i].agenda.add(k, time.Time{})
+			loops[i].workQueue.add(k, time.Time{})
 		}
 	}
 
@@ -78,7 +78,7 @@ func notice(loops []*loop, store Store, sub *raftstore.Subscription) {
 	for ref := range refs {
 		for _, l := range loops {
 			for _, k := range l.KeysOf(st, ref) {
-				l.agenda.add(k, time.Time{})
+				l.workQueue.add(k, time.Time{})
 			}
 		}
 	}
@@ -89,7 +89,7 @@ func wait(loops []*loop) time.Duration {
 	next := time.Hour
 	now := time.Now()
 	for _, l := range loops {
-		next = min(next, l.agenda.wait(now))
+		next = min(next, l.workQueue.wait(now))
 	}
 	return next
 }

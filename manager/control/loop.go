@@ -34,10 +34,10 @@ const (
 // loop is the running state of one controller.
 type loop struct {
 	*Controller
-	store  Store
-	log    *slog.Logger
-	agenda *agenda
-	retry  map[string]time.Duration
+	store     Store
+	log       *slog.Logger
+	workQueue *workQueue
+	retry     map[string]time.Duration
 	// refused holds the keys that were part of a rejected command. They are proposed individually, so
 	// that one of them cannot block the others for long.
 	refused map[string]bool
@@ -46,7 +46,7 @@ type loop struct {
 func newLoop(c *Controller, store Store, log *slog.Logger) *loop {
 	return &loop{
 		Controller: c, store: store, log: log.With("controller", c.Name),
-		agenda: newAgenda(), retry: make(map[string]time.Duration), refused: make(map[string]bool),
+		workQueue: newWorkQueue(), retry: make(map[string]time.Duration), refused: make(map[string]bool),
 	}
 }
 
@@ -54,7 +54,7 @@ func newLoop(c *Controller, store Store, log *slog.Logger) *loop {
 func (l *loop) turn(ctx context.Context) error {
 	batch := new(batch)
 	state := l.store.State()
-	due := l.agenda.take(time.Now())
+	due := l.workQueue.take(time.Now())
 	l.backlog.Store(int64(max(len(due), len(l.retry))))
 	defer func() { l.backlog.Store(int64(len(l.retry))) }()
 	for _, key := range due {
@@ -68,10 +68,10 @@ func (l *loop) turn(ctx context.Context) error {
 			return err
 		}
 		if took := time.Since(began); took > longPlan {
-			l.agenda.pause(key, time.Now().Add(restFactor*took))
+			l.workQueue.pause(key, time.Now().Add(restFactor*took))
 		}
 		if again > 0 {
-			l.agenda.add(key, began.Add(again))
+			l.workQueue.add(key, began.Add(again))
 		}
 		if len(changes) == 0 {
 			l.settled(key)
@@ -127,7 +127,7 @@ func (l *loop) failed(ctx context.Context, keys []string, err error) {
 		}
 		delay := min(max(2*l.retry[key], minRetry), maxRetry)
 		l.retry[key] = delay
-		l.agenda.add(key, time.Now().Add(delay))
+		l.workQueue.add(key, time.Now().Add(delay))
 		l.log.WarnContext(ctx, "will retry", "key", key, "in", delay, "err", err)
 	}
 }

@@ -20,8 +20,8 @@ const (
 	hurried = time.Second
 	// size selects AES-256.
 	size = 32
-	// agenda is the controller's only key: there is one set of secrets.
-	agenda = "gossip"
+	// onlyKey is the controller's only key: there is one set of secrets.
+	onlyKey = "gossip"
 )
 
 // First returns the keys of a new cluster.
@@ -39,10 +39,10 @@ func Controller() *control.Controller { return controller(newKey) }
 func controller(newKey func() []byte) *control.Controller {
 	return &control.Controller{
 		Name: "gossip keys",
-		Keys: func(*state.State) []string { return []string{agenda} },
+		Keys: func(*state.State) []string { return []string{onlyKey} },
 		KeysOf: func(_ *state.State, ref state.Ref) []string {
 			if ref.Kind == state.KindSecrets {
-				return []string{agenda}
+				return []string{onlyKey}
 			}
 			return nil
 		},

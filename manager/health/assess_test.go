@@ -107,7 +107,7 @@ func TestAssess(t *testing.T) {
 		{"b: no containerd", false, 1, func(s *scene) {
 			s.seen["b"].Status = &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_UNWELL, Message: "no containerd"}
 		}},
-		{"c: its role change is not complete: it has no vote", false, 0, func(s *scene) { s.Voters, s.nodes["c"].RaftAddr = s.Voters[:2], "" }},
+		{"c: its role change is not complete: it is not a raft voter", false, 0, func(s *scene) { s.Voters, s.nodes["c"].RaftAddr = s.Voters[:2], "" }},
 		{"2 managers tolerate no more failures than 1", true, 0, func(s *scene) { s.Voters = s.Voters[:2]; delete(s.Reports, "c") }},
 		{"the root certificate is valid only until 2030-02-01", true, 1, func(s *scene) { s.cluster.RootCa = rootFor(t, 31*day) }},
 		{"the root certificate is valid only until 2030-01-02", false, 1, func(s *scene) { s.cluster.RootCa = rootFor(t, day) }},

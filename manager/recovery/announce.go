@@ -48,7 +48,7 @@ func (a Announcer) Lead(term context.Context) error {
 // round tries every pending node once. Failures are logged only in the first round.
 func (a Announcer) round(ctx context.Context, first bool) error {
 	st := a.Store.State()
-	r, nodes := st.Cluster().GetRecovery(), toTell(st)
+	r, nodes := st.Cluster().GetRecovery(), nodesToNotify(st)
 	var managers []string
 	for _, m := range a.Store.Members() {
 		managers = append(managers, m.Addr)
@@ -75,10 +75,10 @@ func (a Announcer) round(ctx context.Context, first bool) error {
 	return a.Store.Propose(ctx, state.SetRecovery(next))
 }
 
-// toTell returns the pending nodes that still need a call, with their current addresses. It
+// nodesToNotify returns the pending nodes that still need a call, with their current addresses. It
 // includes a removed manager, which would otherwise keep acting as one, until another node is
 // connected at its address.
-func toTell(st *state.State) (nodes []*clusterpb.FormerNode) {
+func nodesToNotify(st *state.State) (nodes []*clusterpb.FormerNode) {
 	taken := make(map[string]bool)
 	for n := range st.Nodes() {
 		taken[addrOf(n)] = taken[addrOf(n)] || lifecycle.Connected(n)

@@ -74,7 +74,7 @@ func (p *preemption) affordable(tasks []*clusterpb.Task) (within []*clusterpb.Ta
 // protected returns a message naming the budget that prevents a task of the group from preempting
 // on a node, or "".
 func (p *preemption) protected(g *group, h *host) string {
-	victims, _ := inTheWay(g, h, p.candidatesOn(h, g.priority-1))
+	victims, _ := blockingTasks(g, h, p.candidatesOn(h, g.priority-1))
 	within := p.affordable(victims)
 	for _, v := range victims {
 		if !slices.Contains(within, v) {

@@ -111,12 +111,12 @@ func (g *group) comesHome(t *clusterpb.Task, h *host, c *cluster) string {
 		return ""
 	}
 	if why == notReady {
-		return g.whereabouts(t, h) + ", which " + unready(h.node)
+		return g.describeHome(t, h) + ", which " + unready(h.node)
 	}
-	return g.whereabouts(t, h) + ": " + g.words(why, h)
+	return g.describeHome(t, h) + ": " + g.words(why, h)
 }
 
-func (g *group) whereabouts(t *clusterpb.Task, h *host) string {
+func (g *group) describeHome(t *clusterpb.Task, h *host) string {
 	return fmt.Sprintf("its volume %s is on node %s", strings.Join(g.volumesOn(t, h), ", "), hostname(h))
 }
 

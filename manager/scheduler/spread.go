@@ -37,14 +37,14 @@ func (s *seat) before(o *seat) bool { //nolint:unused // by pile, which the lint
 	return cmp.Or(slices.Compare(own[:], other[:]), cmp.Compare(s.host.node.GetId(), o.host.node.GetId())) < 0
 }
 
-// pile is a heap with the best element on top.
-type pile[T interface{ before(other T) bool }] []T
+// bestHeap is a heap with the best element on top.
+type bestHeap[T interface{ before(other T) bool }] []T
 
-func (p pile[T]) Len() int           { return len(p) }
-func (p pile[T]) Less(i, j int) bool { return p[i].before(p[j]) }
-func (p pile[T]) Swap(i, j int)      { p[i], p[j] = p[j], p[i] }
-func (p *pile[T]) Push(x any)        { *p = append(*p, x.(T)) } //nolint:forcetypeassert // heap.Interface has no types
-func (p *pile[T]) Pop() any {
+func (p bestHeap[T]) Len() int           { return len(p) }
+func (p bestHeap[T]) Less(i, j int) bool { return p[i].before(p[j]) }
+func (p bestHeap[T]) Swap(i, j int)      { p[i], p[j] = p[j], p[i] }
+func (p *bestHeap[T]) Push(x any)        { *p = append(*p, x.(T)) } //nolint:forcetypeassert // heap.Interface has no types
+func (p *bestHeap[T]) Pop() any {
 	old := *p
 	last := old[len(old)-1]
 	*p = old[:len(old)-1]
@@ -59,8 +59,8 @@ type branch struct {
 	copies   int // tasks of the service on all nodes below, including those without a seat
 	inner    bool
 	byValue  map[string]*branch
-	children pile[*branch] // children that may have seats left
-	seats    pile[*seat]
+	children bestHeap[*branch] // children that may have seats left
+	seats    bestHeap[*seat]
 }
 
 // arrange builds the preference tree, with a seat for each admitted node.

@@ -61,9 +61,9 @@ func Explain(s *state.State, svc *clusterpb.Service, now time.Time) []*controlpb
 			v.Place, v.Why = place, []string{g.compare(s, first)}
 			place++
 		case home == s.host:
-			v.Place, v.Why = 1, []string{"takes the next task: " + g.whereabouts(next, home)}
+			v.Place, v.Why = 1, []string{"takes the next task: " + g.describeHome(next, home)}
 		default:
-			v.Why = []string{g.whereabouts(next, home)}
+			v.Why = []string{g.describeHome(next, home)}
 		}
 	}
 	list := make([]*controlpb.NodeVerdict, 0, len(c.hosts))

@@ -42,7 +42,7 @@ func (p *preemption) candidatesOn(h *host, ceiling int32) (tasks []*clusterpb.Ta
 // tasks with a priority up to ceiling and within their budgets. The list is empty if the tasks
 // already stopping free enough. ok is false if no choice does.
 func (p *preemption) victims(g *group, h *host, ceiling int32) (victims []*clusterpb.Task, ok bool) {
-	return inTheWay(g, h, p.affordable(p.candidatesOn(h, ceiling)))
+	return blockingTasks(g, h, p.affordable(p.candidatesOn(h, ceiling)))
 }
 
 // fits reports whether preemption up to a priority frees enough capacity on a node.
@@ -51,10 +51,10 @@ func (p *preemption) fits(g *group, h *host, ceiling int32) bool {
 	return ok
 }
 
-// inTheWay returns which of the tasks must stop for a task of the group to fit. Like
+// blockingTasks returns which of the tasks must stop for a task of the group to fit. Like
 // kube-scheduler, it removes them all and then, in reverse order, restores each task that leaves
 // enough capacity.
-func inTheWay(g *group, h *host, tasks []*clusterpb.Task) (victims []*clusterpb.Task, ok bool) {
+func blockingTasks(g *group, h *host, tasks []*clusterpb.Task) (victims []*clusterpb.Task, ok bool) {
 	defer h.without(h.stopping)()
 	restore := h.without(tasks)
 	if g.refuses(h) != "" {

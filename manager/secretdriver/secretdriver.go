@@ -30,8 +30,8 @@ const (
 	maxError = 512
 	// maxCalls and maxCallsOfNode limit concurrent calls, so that one node cannot starve the others.
 	maxCalls, maxCallsOfNode = 64, 8
-	// startPatience is how long to retry connecting to a restarting plugin.
-	startPatience = 5 * time.Second
+	// startTimeout is how long to retry connecting to a restarting plugin.
+	startTimeout = 5 * time.Second
 )
 
 // Drivers are the secret plugins on this host.
@@ -67,7 +67,7 @@ func (d Drivers) Get(ctx context.Context, secret *clusterpb.FileSpec, svc *clust
 		return nil, fmt.Errorf("driver %s is busy with other tasks: %w", secret.GetDriver(), errdefs.ErrUnavailable)
 	}
 	defer release()
-	value, err := ask(ctx, filepath.Join(d.dir, secret.GetDriver()+".sock"), request{
+	value, err := callDriver(ctx, filepath.Join(d.dir, secret.GetDriver()+".sock"), request{
 		SecretName: secret.GetName(), SecretLabels: secret.GetLabels(),
 		ServiceID: t.GetServiceId(), ServiceName: t.GetServiceName(), ServiceHostname: t.GetSpec().GetHostname(), ServiceLabels: svc.GetSpec().GetLabels(),
 		TaskID: t.GetId(), TaskName: pod.Name(t), TaskImage: pod.Main(t.GetSpec()).GetImage(), NodeID: t.GetNodeId(),
@@ -78,7 +78,7 @@ func (d Drivers) Get(ctx context.Context, secret *clusterpb.FileSpec, svc *clust
 	return value, nil
 }
 
-func ask(ctx context.Context, socket string, r request) ([]byte, error) {
+func callDriver(ctx context.Context, socket string, r request) ([]byte, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, file.DriverTimeout, fmt.Errorf("no response within %s", file.DriverTimeout))
 	defer cancel()
 	body, err := json.Marshal(r)
@@ -94,7 +94,7 @@ func ask(ctx context.Context, socket string, r request) ([]byte, error) {
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			dial := func() (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "unix", socket) }
-			return backoff.Retry(ctx, dial, backoff.WithMaxElapsedTime(startPatience))
+			return backoff.Retry(ctx, dial, backoff.WithMaxElapsedTime(startTimeout))
 		},
 	}
 	resp, err := transport.RoundTrip(req)

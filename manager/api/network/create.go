@@ -42,7 +42,7 @@ func Creation(st *state.State, want *clusterpb.NetworkSpec) (*raftpb.CreateNetwo
 	if err := spec.ValidateNetwork(want); err != nil {
 		return nil, err
 	}
-	if err := carried(st, want); err != nil {
+	if err := checkMTU(st, want); err != nil {
 		return nil, err
 	}
 	n := &clusterpb.Network{Id: id.New(), Spec: want}
@@ -53,11 +53,11 @@ func Creation(st *state.State, want *clusterpb.NetworkSpec) (*raftpb.CreateNetwo
 	if n.Subnets, err = subnetsFor(st, n); err != nil {
 		return nil, err
 	}
-	return &raftpb.CreateNetwork{Id: n.GetId(), Spec: want, Subnets: n.GetSubnets()}, holdsAll(st, n)
+	return &raftpb.CreateNetwork{Id: n.GetId(), Spec: want, Subnets: n.GetSubnets()}, checkIngressCapacity(st, n)
 }
 
-// carried rejects an MTU that is too large for any node.
-func carried(st *state.State, n *clusterpb.NetworkSpec) error {
+// checkMTU rejects an MTU that is too large for any node.
+func checkMTU(st *state.State, n *clusterpb.NetworkSpec) error {
 	mtu := network.MTU(n.GetOptions())
 	ports, _ := st.Network(network.Ingress)
 	encrypted := network.IsEncrypted(n) || ports.GetEncrypted() && !n.GetIngress()
@@ -75,9 +75,9 @@ func carried(st *state.State, n *clusterpb.NetworkSpec) error {
 	return nil
 }
 
-// holdsAll rejects an ingress network that is too small for the existing tasks. Each task gets an
-// address in it when it is replaced.
-func holdsAll(st *state.State, n *clusterpb.Network) error {
+// checkIngressCapacity rejects an ingress network that is too small for the existing tasks. Each
+// task gets an address in it when it is replaced.
+func checkIngressCapacity(st *state.State, n *clusterpb.Network) error {
 	tasks, room := 0, network.HostsOf(n).Len()
 	if n.GetId() == network.Ingress {
 		for range st.TasksIn(network.Ingress) {

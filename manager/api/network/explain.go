@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// trail holds the results of a connection trace. The report is derived from it alone.
-type trail struct {
+// traceResult holds the results of a connection trace. The report is derived from it alone.
+type traceResult struct {
 	// task, service and node identify the source, and networks lists its networks. internal is set if
 	// none of them has external access. hostAccess is set if one allows access to all ports of the
 	// node.
@@ -25,7 +25,7 @@ type trail struct {
 	// unanswered is the reason the DNS lookup failed. If the name was not found, known is the service
 	// with that name, or nil.
 	unanswered string
-	known      *acquaintance
+	known      *unresolvedService
 	stops      []stop
 	// far lists the other nodes on the route, and findings the problems found on it.
 	far, findings []string
@@ -39,8 +39,8 @@ type stop struct {
 	failure string
 }
 
-func newTrail(st *state.State, from *clusterpb.Task, to port.Destination) *trail {
-	t := &trail{task: pod.ShortName(from), service: from.GetServiceName(), node: hostOf(st, from.GetNodeId()), to: to}
+func newTraceResult(st *state.State, from *clusterpb.Task, to port.Destination) *traceResult {
+	t := &traceResult{task: pod.ShortName(from), service: from.GetServiceName(), node: hostOf(st, from.GetNodeId()), to: to}
 	for _, a := range network.Own(from.GetAttachments()) {
 		n, _ := st.Network(a.GetNetworkId())
 		t.internal = n.GetSpec().GetInternal() && (t.internal || len(t.networks) == 0)
@@ -51,7 +51,7 @@ func newTrail(st *state.State, from *clusterpb.Task, to port.Destination) *trail
 }
 
 // steps returns the trace results in route order.
-func (t *trail) steps() (lines []string) {
+func (t *traceResult) steps() (lines []string) {
 	say := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	switch {
 	case t.unanswered != "":
@@ -136,18 +136,18 @@ func (e end) condition(to port.Key) string {
 }
 
 // fault returns the cause of the failure, or "" if every backend accepts connections.
-func (t *trail) fault() string {
+func (t *traceResult) fault() string {
 	switch {
 	case t.unanswered != "" && t.known == nil: // a service name would not be forwarded
 		return fmt.Sprintf("%s cannot look up %s: %s", t.task, t.to.Host, t.unanswered)
 	case len(t.stops) == 0:
-		return t.stranger()
+		return t.explainUnresolved()
 	}
 	for _, s := range t.stops {
 		if s.failure == "" {
 			continue
 		}
-		if why := t.wall(s); why != "" {
+		if why := t.explainBlocked(s); why != "" {
 			return why
 		}
 	}
@@ -175,8 +175,9 @@ func (t *trail) fault() string {
 	return ""
 }
 
-// wall returns the cluster rule or missing object that keeps the task from reaching an address.
-func (t *trail) wall(s stop) string {
+// explainBlocked returns the cluster rule or missing object that keeps the task from reaching an
+// address.
+func (t *traceResult) explainBlocked(s stop) string {
 	switch s.kind {
 	case service, task:
 		switch {
@@ -216,8 +217,8 @@ func idle(name string, p place) string {
 	return fmt.Sprintf("no task of service %s accepts connections: %s", name, p.idle[0])
 }
 
-// stranger explains why a name does not resolve.
-func (t *trail) stranger() string {
+// explainUnresolved explains why a name does not resolve.
+func (t *traceResult) explainUnresolved() string {
 	k := t.known
 	if k == nil {
 		if t.internal {

@@ -10,13 +10,13 @@ import (
 )
 
 // trailTo returns a trail from web.1, which runs on node one and is in network front.
-func trailTo(t *testing.T, to string, stops ...stop) *trail {
+func trailTo(t *testing.T, to string, stops ...stop) *traceResult {
 	t.Helper()
 	d, err := port.ParseDestination(to)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &trail{task: "web.1", service: "web", node: "one", networks: []string{"front"}, to: d, stops: stops}
+	return &traceResult{task: "web.1", service: "web", node: "one", networks: []string{"front"}, to: d, stops: stops}
 }
 
 const refused = "connection refused"
@@ -32,7 +32,7 @@ func TestExplain(t *testing.T) {
 	for name, tt := range map[string]struct {
 		to     string
 		stops  []stop
-		change func(*trail)
+		change func(*traceResult)
 		step   string // one of the steps
 		fault  string // part of the fault; empty for none
 	}{
@@ -40,7 +40,7 @@ func TestExplain(t *testing.T) {
 		"packets come through": {
 			"db:6379",
 			[]stop{at("", shared(db(everywhere...)))},
-			func(t *trail) { t.far = []string{"two"} },
+			func(t *traceResult) { t.far = []string{"two"} },
 			"full-size packets get through from one to two", "",
 		},
 		"a packet":           {"db:6379/udp", []stop{at("", shared(db(everywhere...)))}, nil, "10.9.0.254:6379/udp: a packet was sent, and was not rejected", ""},
@@ -82,49 +82,49 @@ func TestExplain(t *testing.T) {
 			nil,
 			"10.9.0.254 is node two, where service db publishes that port", "no task of service db accepts connections: db.1 is unhealthy",
 		},
-		"no way out":  {"10.9.0.254:80", []stop{at("no route to host", place{})}, func(t *trail) { t.internal = true }, "10.9.0.254 is outside of the cluster", "all its networks are internal (front)"},
+		"no way out":  {"10.9.0.254:80", []stop{at("no route to host", place{})}, func(t *traceResult) { t.internal = true }, "10.9.0.254 is outside of the cluster", "all its networks are internal (front)"},
 		"the outside": {"10.9.0.254:80", []stop{at(refused, place{})}, nil, "10.9.0.254:80/tcp: connection refused", "10.9.0.254:80/tcp does not respond to web.1"},
 		"itself":      {"127.0.0.1:80", []stop{{addr: netip.MustParseAddr("127.0.0.1"), place: place{kind: itself, name: "web.1", ends: []end{{task: "web.1", node: "one", port: 80, listens: []string{"127.0.0.1"}}}}}}, nil, "127.0.0.1 is web.1 itself", ""},
 		"the tunnel": {
 			"db:6379",
 			[]stop{at("", shared(db(everywhere...)))},
-			func(t *trail) { t.findings = []string{"one: node two answers, but not to packets of 1450 bytes"} },
+			func(t *traceResult) { t.findings = []string{"one: node two answers, but not to packets of 1450 bytes"} },
 			"one: node two answers, but not to packets of 1450 bytes", "but not to packets",
 		},
-		"no name server":  {"db:6379", nil, func(t *trail) { t.unanswered = "nobody answers" }, "web.1 on one looks up db and gets no response", "web.1 cannot look up db: nobody answers"},
+		"no name server":  {"db:6379", nil, func(t *traceResult) { t.unanswered = "nobody answers" }, "web.1 on one looks up db and gets no response", "web.1 cannot look up db: nobody answers"},
 		"a name unknown":  {"db:6379", nil, nil, "web.1 on one cannot resolve db", "cannot resolve db: no service has that name"},
-		"and none to ask": {"db:6379", nil, func(t *trail) { t.internal = true }, "web.1 on one cannot resolve db", "cannot use external DNS"},
+		"and none to ask": {"db:6379", nil, func(t *traceResult) { t.internal = true }, "web.1 on one cannot resolve db", "cannot use external DNS"},
 		"no common network": {
-			"db:6379", nil, func(t *trail) { t.known = &acquaintance{name: "db", networks: []string{"back"}} }, "web.1 on one cannot resolve db",
+			"db:6379", nil, func(t *traceResult) { t.known = &unresolvedService{name: "db", networks: []string{"back"}} }, "web.1 on one cannot resolve db",
 			`web and db have no network in common: connect web with "muster service update --network-add back web"`,
 		},
 		"no common network, nor a name server": {
-			"db:6379", nil, func(t *trail) { t.known, t.unanswered = &acquaintance{name: "db"}, "nobody answers" },
+			"db:6379", nil, func(t *traceResult) { t.known, t.unanswered = &unresolvedService{name: "db"}, "nobody answers" },
 			"web.1 on one looks up db and gets no response", "web and db have no network in common",
 		},
 		"its node, with host access": {
 			"10.9.0.254:22",
 			[]stop{at(refused, place{kind: machine, name: "one", own: true})},
-			func(t *trail) { t.hostAccess = true },
+			func(t *traceResult) { t.hostAccess = true },
 			"10.9.0.254:22/tcp: connection refused", "does not respond to web.1: connection refused",
 		},
 		"the node's own network": {
-			"db:6379", nil, func(t *trail) { t.known = &acquaintance{name: "db", networks: []string{"host"}} }, "web.1 on one cannot resolve db",
+			"db:6379", nil, func(t *traceResult) { t.known = &unresolvedService{name: "db", networks: []string{"host"}} }, "web.1 on one cannot resolve db",
 			"service db uses network host, which has no service discovery",
 		},
 		"that of the caller alone": {
-			"db:6379", nil, func(t *trail) { t.known = &acquaintance{name: "db"} }, "web.1 on one cannot resolve db",
+			"db:6379", nil, func(t *traceResult) { t.known = &unresolvedService{name: "db"} }, "web.1 on one cannot resolve db",
 			`connect db with "muster service update --network-add front db"`,
 		},
 		"no network at all": {
-			"db:6379", nil, func(t *trail) { t.known, t.networks = &acquaintance{name: "db"}, nil }, "web.1 on one cannot resolve db", `create one with "muster network create"`,
+			"db:6379", nil, func(t *traceResult) { t.known, t.networks = &unresolvedService{name: "db"}, nil }, "web.1 on one cannot resolve db", `create one with "muster network create"`,
 		},
 		"a name without a task": {
-			"tasks.db:6379", nil, func(t *trail) { t.known = &acquaintance{name: "db", networks: []string{"front"}} }, "web.1 on one cannot resolve tasks.db", "service db has no task",
+			"tasks.db:6379", nil, func(t *traceResult) { t.known = &unresolvedService{name: "db", networks: []string{"front"}} }, "web.1 on one cannot resolve tasks.db", "service db has no task",
 		},
 		"a name that is not there yet": {
-			"db:6379", nil, func(t *trail) {
-				t.known = &acquaintance{name: "db", networks: []string{"front"}, place: place{ends: []end{db()}}}
+			"db:6379", nil, func(t *traceResult) {
+				t.known = &unresolvedService{name: "db", networks: []string{"front"}, place: place{ends: []end{db()}}}
 			}, "web.1 on one cannot resolve db", "one has not applied that yet",
 		},
 	} {

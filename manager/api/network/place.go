@@ -160,13 +160,13 @@ func (p *place) lead(st *state.State, svc *clusterpb.Service, at func(*clusterpb
 				p.ends = append(p.ends, endOf(st, t, to))
 			}
 		case lifecycle.Wanted(t) && len(p.idle) < traced:
-			p.idle = append(p.idle, idleness(t, n))
+			p.idle = append(p.idle, explainIdle(t, n))
 		}
 	}
 }
 
-// idleness explains why a task that should be running accepts no connections.
-func idleness(t *clusterpb.Task, n *clusterpb.Node) string {
+// explainIdle explains why a task that should be running accepts no connections.
+func explainIdle(t *clusterpb.Task, n *clusterpb.Node) string {
 	s := t.GetStatus()
 	switch {
 	case n != nil && lifecycle.Down(n):
@@ -201,15 +201,15 @@ func hostOf(st *state.State, nodeID string) string {
 	return cmp.Or(n.GetDescription().GetHostname(), id.Short(nodeID))
 }
 
-// acquaintance is a service whose name a task cannot resolve.
-type acquaintance struct {
+// unresolvedService is a service whose name a task cannot resolve.
+type unresolvedService struct {
 	name     string
 	networks []string
 	place    // its tasks
 }
 
-// acquaintanceOf returns the service that a DNS name refers to, or nil.
-func acquaintanceOf(st *state.State, name string) *acquaintance {
+// unresolvedServiceOf returns the service that a DNS name refers to, or nil.
+func unresolvedServiceOf(st *state.State, name string) *unresolvedService {
 	base := strings.TrimPrefix(strings.ToLower(name), "tasks.")
 	if first, rest, ok := strings.Cut(base, "."); ok { // SLOT.NAME or NAME.SLOT
 		if _, err := strconv.ParseUint(first, 10, 32); err == nil {
@@ -219,7 +219,7 @@ func acquaintanceOf(st *state.State, name string) *acquaintance {
 		}
 	}
 	for svc := range st.Services() {
-		a := &acquaintance{name: svc.GetSpec().GetName()}
+		a := &unresolvedService{name: svc.GetSpec().GetName()}
 		meant := strings.EqualFold(a.name, base)
 		for _, n := range svc.GetSpec().GetTask().GetNetworks() {
 			a.networks = append(a.networks, n.GetNetwork())

@@ -96,12 +96,12 @@ func TestPlaceOf(t *testing.T) {
 func TestAcquaintance(t *testing.T) {
 	st := cluster(t)
 	for _, name := range []string{"db", "DB", "tasks.db", "db.1", "1.db", "the-db"} {
-		if a := acquaintanceOf(st, name); a == nil || a.name != "db" || !slices.Equal(a.networks, []string{"front"}) || len(a.ends) != 1 {
+		if a := unresolvedServiceOf(st, name); a == nil || a.name != "db" || !slices.Equal(a.networks, []string{"front"}) || len(a.ends) != 1 {
 			t.Errorf("%s is of %+v", name, a)
 		}
 	}
 	for _, name := range []string{"dc", "db.example.com", "db.x", "1"} {
-		if a := acquaintanceOf(st, name); a != nil {
+		if a := unresolvedServiceOf(st, name); a != nil {
 			t.Errorf("%s is of %+v", name, a)
 		}
 	}

@@ -47,7 +47,7 @@ func (s *Server) TraceConnection(ctx context.Context, r *controlpb.TraceConnecti
 	}
 	ctx, cancel := context.WithTimeout(ctx, traceTimeout)
 	defer cancel()
-	nodes := &askedNodes{state: st, connect: s.Node, conns: make(map[string]*grpc.ClientConn)}
+	nodes := &nodeClients{state: st, connect: s.Node, conns: make(map[string]*grpc.ClientConn)}
 	defer nodes.close()
 	t, err := follow(ctx, st, nodes, from, to)
 	if err != nil { // not wrapped: clients retry on Unavailable
@@ -87,8 +87,8 @@ func isUp(t *clusterpb.Task) bool {
 	return t.GetStatus().GetState() == lifecycle.Starting || t.GetStatus().GetState() == lifecycle.Running
 }
 
-// askedNodes holds the connections to the nodes that a trace queries.
-type askedNodes struct {
+// nodeClients holds the connections to the nodes that a trace queries.
+type nodeClients struct {
 	state   *state.State
 	connect func(id, addr string) (*grpc.ClientConn, error)
 
@@ -97,7 +97,7 @@ type askedNodes struct {
 }
 
 // at returns a client of a node.
-func (a *askedNodes) at(id string) (nodepb.TraceServiceClient, error) {
+func (a *nodeClients) at(id string) (nodepb.TraceServiceClient, error) {
 	n, ok := a.state.Node(id)
 	if !ok || lifecycle.Down(n) {
 		return nil, errors.New("it is down")
@@ -114,7 +114,7 @@ func (a *askedNodes) at(id string) (nodepb.TraceServiceClient, error) {
 	return nodepb.NewTraceServiceClient(a.conns[id]), nil
 }
 
-func (a *askedNodes) close() {
+func (a *nodeClients) close() {
 	for _, c := range a.conns {
 		_ = c.Close()
 	}
@@ -122,8 +122,8 @@ func (a *askedNodes) close() {
 
 // follow queries the nodes on the route of a connection. It returns an error if the source node
 // does not respond.
-func follow(ctx context.Context, st *state.State, nodes *askedNodes, from *clusterpb.Task, to port.Destination) (*trail, error) {
-	t := newTrail(st, from, to)
+func follow(ctx context.Context, st *state.State, nodes *nodeClients, from *clusterpb.Task, to port.Destination) (*traceResult, error) {
+	t := newTraceResult(st, from, to)
 	source, err := nodes.at(from.GetNodeId())
 	if err != nil {
 		return nil, err
@@ -139,7 +139,7 @@ func follow(ctx context.Context, st *state.State, nodes *askedNodes, from *clust
 		}
 	}
 	if len(t.stops) == 0 {
-		t.known = acquaintanceOf(st, to.Host)
+		t.known = unresolvedServiceOf(st, to.Host)
 		return t, nil
 	}
 	var asking sync.WaitGroup
@@ -158,10 +158,10 @@ func follow(ctx context.Context, st *state.State, nodes *askedNodes, from *clust
 		}
 	}
 	findings := make([][]string, 1+len(far))
-	asking.Go(func() { findings[0] = checkWays(ctx, nodes, from.GetNodeId(), far) })
+	asking.Go(func() { findings[0] = checkRoutes(ctx, nodes, from.GetNodeId(), far) })
 	for i, id := range far {
 		t.far = append(t.far, hostOf(st, id))
-		asking.Go(func() { findings[1+i] = checkWays(ctx, nodes, id, nil) })
+		asking.Go(func() { findings[1+i] = checkRoutes(ctx, nodes, id, nil) })
 	}
 	asking.Wait()
 	for i, id := range append([]string{from.GetNodeId()}, far...) {
@@ -202,7 +202,7 @@ func try(ctx context.Context, node nodepb.TraceServiceClient, from *clusterpb.Ta
 }
 
 // ask queries the addresses on which the destination task listens.
-func (e *end) ask(ctx context.Context, nodes *askedNodes, p clusterpb.Port_Protocol) {
+func (e *end) ask(ctx context.Context, nodes *nodeClients, p clusterpb.Port_Protocol) {
 	node, err := nodes.at(e.nodeID)
 	if err == nil {
 		var r *nodepb.FindListenersResponse
@@ -214,8 +214,8 @@ func (e *end) ask(ctx context.Context, nodes *askedNodes, p clusterpb.Port_Proto
 	}
 }
 
-// checkWays returns the problems that a node finds on its routes to other nodes.
-func checkWays(ctx context.Context, nodes *askedNodes, nodeID string, others []string) []string {
+// checkRoutes returns the problems that a node finds on its routes to other nodes.
+func checkRoutes(ctx context.Context, nodes *nodeClients, nodeID string, others []string) []string {
 	node, err := nodes.at(nodeID)
 	if err != nil {
 		return []string{err.Error()}

@@ -30,7 +30,7 @@ func (s *Server) FollowService(r *controlpb.FollowServiceRequest, stream grpc.Se
 	if err != nil {
 		return err
 	}
-	f := &following{server: s, id: svc.GetId(), sub: sub, stream: stream}
+	f := &followStream{server: s, id: svc.GetId(), sub: sub, stream: stream}
 	changed := all(s.Store.State(), f.id)
 	for {
 		st := s.Store.State()
@@ -48,8 +48,8 @@ func (s *Server) FollowService(r *controlpb.FollowServiceRequest, stream grpc.Se
 	}
 }
 
-// following is the state of one FollowService stream.
-type following struct {
+// followStream is the state of one FollowService stream.
+type followStream struct {
 	server *Server
 	id     string
 	sub    *raftstore.Subscription
@@ -74,7 +74,7 @@ func all(st *state.State, serviceID string) map[string]struct{} {
 
 // tell sends the service, its changed tasks and its changed rollout slots, in as many messages as
 // needed. It reports whether all nodes route to the tasks.
-func (f *following) tell(st *state.State, changed map[string]struct{}) (routed bool, err error) {
+func (f *followStream) tell(st *state.State, changed map[string]struct{}) (routed bool, err error) {
 	svc, _ := st.Service(f.id)
 	slots, dropped := rollout.Changes(f.rollout, svc.GetUpdate())
 	f.rollout = svc.GetUpdate()
@@ -124,7 +124,7 @@ func stopping(st *state.State, svc *clusterpb.Service) (count uint32) {
 }
 
 // sendFull sends the message if it is full.
-func (f *following) sendFull() error {
+func (f *followStream) sendFull() error {
 	if !f.size.Full() {
 		return nil
 	}
@@ -158,7 +158,7 @@ func without[M proto.Message](m M, field protoreflect.Name) M {
 
 // wait blocks until there is an update to send, and returns the changed tasks. gone reports whether
 // the client has disconnected.
-func (f *following) wait(routed bool) (changed map[string]struct{}, gone bool) {
+func (f *followStream) wait(routed bool) (changed map[string]struct{}, gone bool) {
 	for {
 		mark, risen := f.server.LowWaterMark()
 		switch {
@@ -182,7 +182,7 @@ func (f *following) wait(routed bool) (changed map[string]struct{}, gone bool) {
 // concerned returns the service's tasks among refs. news reports whether refs include the service,
 // one of its tasks, or a relevant node. A node change can add a node to a global service, or remove
 // a node that a paused service waits for.
-func (f *following) concerned(st *state.State, refs map[state.Ref]struct{}) (tasks map[string]struct{}, news bool) {
+func (f *followStream) concerned(st *state.State, refs map[state.Ref]struct{}) (tasks map[string]struct{}, news bool) {
 	svc, _ := st.Service(f.id)
 	tasks = make(map[string]struct{})
 	for ref := range refs {

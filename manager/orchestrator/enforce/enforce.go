@@ -70,16 +70,16 @@ func (e enforcer) plan() (changes []*raftpb.Change) {
 			stay = append(stay, t)
 		}
 	}
-	for _, t := range tooMuch(stay, e.node.GetDescription().GetResources()) {
+	for _, t := range overcommitted(stay, e.node.GetDescription().GetResources()) {
 		svc, _ := e.state.Service(t.GetServiceId())
 		changes = append(changes, e.evict(t, svc, "its node no longer has the resources it reserves")...)
 	}
 	return changes
 }
 
-// tooMuch picks the tasks to evict, newest first, so that the remaining reservations fit the node's
-// resources.
-func tooMuch(tasks []*clusterpb.Task, have *clusterpb.Resources) (gone []*clusterpb.Task) {
+// overcommitted picks the tasks to evict, newest first, so that the remaining reservations fit the
+// node's resources.
+func overcommitted(tasks []*clusterpb.Task, have *clusterpb.Resources) (gone []*clusterpb.Task) {
 	if have == nil {
 		return nil // the node has not reported its resources yet
 	}

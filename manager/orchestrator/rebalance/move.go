@@ -21,9 +21,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// overtaken is the reason recorded when a rebalance yields to a rollout, which reschedules the
-// tasks anyway.
-const overtaken = "the service was updated"
+// reasonServiceUpdated is the reason recorded when a rebalance yields to a rollout, which
+// reschedules the tasks anyway.
+const reasonServiceUpdated = "the service was updated"
 
 // planner takes one step of a service's rebalance.
 type planner struct {
@@ -40,7 +40,7 @@ func (p planner) next() []*raftpb.Change {
 		return p.end("")
 	}
 	if !rollout.IsOver(p.svc.GetUpdate().GetState()) {
-		return p.end(overtaken)
+		return p.end(reasonServiceUpdated)
 	}
 	if why := dependency.Unmet(p.svc.GetSpec(), p.state); why != "" && !p.restarts() {
 		return p.end("a new task would be " + why)
@@ -120,7 +120,7 @@ func (p planner) trial(t *clusterpb.Task) (wait time.Duration, failure string) {
 	cfg := p.svc.GetSpec().GetUpdate()
 	switch {
 	case t.GetSpecVersion() != p.svc.GetSpecVersion():
-		return 0, overtaken
+		return 0, reasonServiceUpdated
 	case lifecycle.EndedByItself(t.GetStatus().GetState()), slot.Unplaceable(t):
 		return 0, slot.Cause(t)
 	case !lifecycle.Wanted(t):

@@ -19,7 +19,7 @@ import (
 
 // follow adds the stages that a task has reached to the chain, and makes the nodes involved
 // parties.
-func (c *Case) follow(f fate) {
+func (c *Case) follow(f taskDiagnosis) {
 	t := f.witness
 	c.followed = t
 	if t.GetNodeId() == "" {
@@ -37,7 +37,7 @@ func (c *Case) follow(f fate) {
 	c.followRestarts(f)
 }
 
-func (c *Case) followUnplaced(f fate) {
+func (c *Case) followUnplaced(f taskDiagnosis) {
 	t := f.task
 	c.waitsForVolume = f.cause == whypb.Cause_CAUSE_VOLUME_ELSEWHERE || f.cause == whypb.Cause_CAUSE_VOLUME_UNAVAILABLE
 	if t.GetStatus().GetState() == lifecycle.Pending {
@@ -109,7 +109,7 @@ func (c *chain) addCheck(stage string, h *clusterpb.HealthStatus) {
 	}
 }
 
-func (c *Case) followRestarts(f fate) {
+func (c *Case) followRestarts(f taskDiagnosis) {
 	later := f.witness
 	for _, t := range attemptsBefore(c.state, f.witness) {
 		how := slot.Cause(t)

@@ -32,7 +32,7 @@ func Service(st *state.State, svc *clusterpb.Service, now time.Time) *Case {
 	}
 	whole := c.count(slots)
 	c.findings = c.rollout()
-	fates := c.fates(slots)
+	fates := c.diagnoseTasks(slots)
 	for i, f := range fates {
 		if i == 0 {
 			c.follow(f)
@@ -55,8 +55,8 @@ func Service(st *state.State, svc *clusterpb.Service, now time.Time) *Case {
 	return c
 }
 
-// fates diagnoses each slot and returns the most severe first.
-func (c *Case) fates(slots []slot.Slot) (fates []fate) {
+// diagnoseTasks diagnoses each slot and returns the most severe first.
+func (c *Case) diagnoseTasks(slots []slot.Slot) (fates []taskDiagnosis) {
 	unplaced := make(map[string]bool)
 	for _, s := range slots {
 		t := s.Newest()
@@ -70,21 +70,21 @@ func (c *Case) fates(slots []slot.Slot) (fates []fate) {
 			}
 			unplaced[why] = true
 		}
-		fates = append(fates, fateOf(c.state, t, c.now))
+		fates = append(fates, diagnoseTask(c.state, t, c.now))
 	}
-	if of := c.service.GetSpec(); spec.IsGlobal(of) && !spec.IsJob(of) && !slices.ContainsFunc(fates, fate.holdsSlot) {
+	if of := c.service.GetSpec(); spec.IsGlobal(of) && !spec.IsJob(of) && !slices.ContainsFunc(fates, taskDiagnosis.holdsSlot) {
 		// No task is created for a node that cannot run it, so no task status has the reason.
 		t := slot.Current(c.service).Task("", slot.Slot{}, c.now)
-		if f := unplacedFate(c.state, t, of.GetName(), c.now); f.cause != whypb.Cause_CAUSE_NOT_PLACED {
+		if f := diagnoseUnplaced(c.state, t, of.GetName(), c.now); f.cause != whypb.Cause_CAUSE_NOT_PLACED {
 			fates = append(fates, f)
 		}
 	}
-	slices.SortStableFunc(fates, func(a, b fate) int { return worstFirst(a.finding, b.finding) })
+	slices.SortStableFunc(fates, func(a, b taskDiagnosis) int { return worstFirst(a.finding, b.finding) })
 	return fates
 }
 
 // holdsSlot reports whether the task still occupies its slot, running or not.
-func (f fate) holdsSlot() bool { return f.cause != whypb.Cause_CAUSE_STOPPED }
+func (f taskDiagnosis) holdsSlot() bool { return f.cause != whypb.Cause_CAUSE_STOPPED }
 
 // count adds the number of running tasks to the chain. It returns the finding to report if no task
 // has a fault.

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// atOnce is the lifetime below which a process counts as having exited immediately.
-	atOnce = 1500 * time.Millisecond
+	// immediateExit is the lifetime below which a process counts as having exited immediately.
+	immediateExit = 1500 * time.Millisecond
 	// A restarted task has recovered when it has run for minProbation; after several
 	// failures, for twice as long as the last attempt, up to maxProbation.
 	minProbation = 10 * time.Second
@@ -32,14 +32,14 @@ const (
 // Task opens a case about a task.
 func Task(st *state.State, t *clusterpb.Task, now time.Time) *Case {
 	svc, _ := st.Service(t.GetServiceId())
-	f := fateOf(st, t, now)
+	f := diagnoseTask(st, t, now)
 	c := &Case{state: st, now: now, service: svc, findings: []finding{f.finding}}
 	c.follow(f)
 	return c
 }
 
-// fate is the diagnosis of one task.
-type fate struct {
+// taskDiagnosis is the diagnosis of one task.
+type taskDiagnosis struct {
 	finding
 
 	task *clusterpb.Task
@@ -49,16 +49,16 @@ type fate struct {
 	refusals []*controlpb.NodeVerdict
 }
 
-func fateOf(st *state.State, t *clusterpb.Task, now time.Time) fate {
+func diagnoseTask(st *state.State, t *clusterpb.Task, now time.Time) taskDiagnosis {
 	status, name := t.GetStatus(), taskName(st, t)
-	f := fate{task: t, witness: t, finding: finding{node: state.NodeName(st, t.GetNodeId())}}
+	f := taskDiagnosis{task: t, witness: t, finding: finding{node: state.NodeName(st, t.GetNodeId())}}
 	switch earlier := attemptsBefore(st, t); {
 	case lifecycle.EndedByItself(status.GetState()) && !lifecycle.Asked(t):
 		f.finding = ending(st, t)
 	case !lifecycle.Wanted(t):
 		f.cause, f.text = whypb.Cause_CAUSE_STOPPED, name+detail(cmp.Or(t.GetDesiredReason(), status.GetErr(), "it is no longer needed"))
 	case status.GetState() == lifecycle.Pending:
-		return unplacedFate(st, t, name, now)
+		return diagnoseUnplaced(st, t, name, now)
 	case status.GetState() == lifecycle.Ready && status.GetMessage() != "": // its node delays the start
 		f.cause, f.text = whypb.Cause_CAUSE_STARTING, name+" is "+stateOf(t, now)
 	case len(earlier) > 0 && !recovered(t, earlier, now):
@@ -66,7 +66,7 @@ func fateOf(st *state.State, t *clusterpb.Task, now time.Time) fate {
 	case t.GetAttempt() > 1 && slot.Uptime(t, now) < minProbation: // no history is kept
 		f.cause, f.text = whypb.Cause_CAUSE_CRASH_LOOP, fmt.Sprintf("%s was restarted %d times in a row%s", name, t.GetAttempt(), detail(t.GetDesiredReason()))
 	case failing(pod.Health(status, culprit(t))):
-		f.cause, f.text = whypb.Cause_CAUSE_UNHEALTHY, name+companion(t)+" fails its health check"+lastResult(pod.Health(status, culprit(t)))
+		f.cause, f.text = whypb.Cause_CAUSE_UNHEALTHY, name+containerSuffix(t)+" fails its health check"+lastResult(pod.Health(status, culprit(t)))
 	case failing(pod.StatusAt(status, culprit(t)).GetReadiness()), lifecycle.Unready(t):
 		f.cause, f.text = whypb.Cause_CAUSE_NOT_READY, name+" gets no connections"+detail(status.GetMessage())
 	case lifecycle.Serving(t):
@@ -84,10 +84,10 @@ func stateOf(t *clusterpb.Task, now time.Time) string {
 	return fmt.Sprintf("%s (for %s)%s", lifecycle.Name(s.GetState()), span(now.Sub(since)), detail(cmp.Or(s.GetMessage(), s.GetErr())))
 }
 
-// unplacedFate diagnoses a task without a node.
-func unplacedFate(st *state.State, t *clusterpb.Task, name string, now time.Time) fate {
+// diagnoseUnplaced diagnoses a task without a node.
+func diagnoseUnplaced(st *state.State, t *clusterpb.Task, name string, now time.Time) taskDiagnosis {
 	o := scheduler.ObstacleOf(st, t, now)
-	f := fate{finding: finding{cause: o.Cause}, task: t, witness: t}
+	f := taskDiagnosis{finding: finding{cause: o.Cause}, task: t, witness: t}
 	why := t.GetStatus().GetErr()
 	if len(o.Nodes) > 0 && o.Cause != whypb.Cause_CAUSE_NOT_PLACED {
 		f.refusals, f.node = o.Nodes, o.Nodes[0].GetHostname()
@@ -134,9 +134,9 @@ func ending(st *state.State, t *clusterpb.Task) finding {
 	f := finding{cause: causeOfEnd(t, inARow), text: taskName(st, t), node: state.NodeName(st, t.GetNodeId())}
 	switch f.cause {
 	case whypb.Cause_CAUSE_OUT_OF_MEMORY:
-		f.text += companion(t) + " was killed by the kernel after " + span(lifetime(t)) + memoryLimit(t)
+		f.text += containerSuffix(t) + " was killed by the kernel after " + span(lifetime(t)) + memoryLimit(t)
 	case whypb.Cause_CAUSE_UNHEALTHY:
-		f.text += companion(t) + " failed its health check" + lastResult(pod.Health(t.GetStatus(), culprit(t)))
+		f.text += containerSuffix(t) + " failed its health check" + lastResult(pod.Health(t.GetStatus(), culprit(t)))
 	default:
 		f.text += detail(slot.Cause(t)) + after(t)
 	}
@@ -170,7 +170,7 @@ func causeOfEnd(t *clusterpb.Task, inARow int) whypb.Cause {
 		return whypb.Cause_CAUSE_UNHEALTHY
 	case !started(t):
 		return whypb.Cause_CAUSE_CANNOT_START
-	case lifetime(t) < atOnce && !ofJob && pod.At(t.GetSpec(), i).GetRole() != pod.Init:
+	case lifetime(t) < immediateExit && !ofJob && pod.At(t.GetSpec(), i).GetRole() != pod.Init:
 		return whypb.Cause_CAUSE_EXITS_AT_ONCE
 	case looping(t, inARow):
 		return whypb.Cause_CAUSE_CRASH_LOOP
@@ -210,8 +210,8 @@ func culprit(t *clusterpb.Task) int {
 	return 0
 }
 
-// companion names the culprit as a detail, unless it is the main container.
-func companion(t *clusterpb.Task) string {
+// containerSuffix names the culprit as a detail, unless it is the main container.
+func containerSuffix(t *clusterpb.Task) string {
 	if i := culprit(t); i > 0 {
 		return detail(pod.Describe(pod.At(t.GetSpec(), i)))
 	}

@@ -31,7 +31,7 @@ func TestAllowance(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			start := time.Unix(1000, 0)
-			var a allowance
+			var a writeLimiter
 			writes, first := 0, 0
 			for now := start; now.Before(start.Add(time.Minute)); {
 				if wait := a.wait(now); wait > 0 {

@@ -26,15 +26,15 @@ func KeepaliveParams() grpc.DialOption {
 	})
 }
 
-// talk exchanges messages until the session ends.
-func (c *connection) talk(ctx context.Context, out *sender, in <-chan *dispatchpb.SessionResponse, ended <-chan error, period time.Duration) error {
+// runSession exchanges messages until the session ends.
+func (c *connection) runSession(ctx context.Context, out *sender, in <-chan *dispatchpb.SessionResponse, ended <-chan error, period time.Duration) error {
 	out.put(c.cfg.Handler.Outgoing()...)
 	if c.cfg.leaving {
 		return c.leave(ctx, out, in, ended)
 	}
-	p := newPulse(out, period)
+	p := newHeartbeater(out, period)
 	defer p.beat.Stop()
-	behind := newBacklog(c.taker)
+	behind := newBacklog(c.applier)
 	defer close(behind.over)
 	for {
 		work, oldest := behind.next()
@@ -68,7 +68,7 @@ func (c *connection) talk(ctx context.Context, out *sender, in <-chan *dispatchp
 	}
 }
 
-// take handles a message, or queues it for the taker.
+// take handles a message, or queues it for the applier.
 func (c *connection) take(msg *dispatchpb.SessionResponse, behind *backlog) error {
 	switch k := msg.GetKind().(type) {
 	case *dispatchpb.SessionResponse_Assignments:
@@ -80,7 +80,7 @@ func (c *connection) take(msg *dispatchpb.SessionResponse, behind *backlog) erro
 	case *dispatchpb.SessionResponse_Redirect:
 		return redirected{leader: k.Redirect.GetLeaderAddr()}
 	case *dispatchpb.SessionResponse_Registered, *dispatchpb.SessionResponse_Heartbeat:
-		// Registered was the first message, and pulse handles heartbeats.
+		// Registered was the first message, and the heartbeater handles heartbeats.
 	}
 	return nil
 }

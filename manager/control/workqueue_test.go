@@ -8,7 +8,7 @@ import (
 
 func TestAgenda(t *testing.T) {
 	now := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
-	a := newAgenda()
+	a := newWorkQueue()
 	expect := func(at time.Time, want string, wait time.Duration) {
 		t.Helper()
 		if got := strings.Join(a.take(at), " "); got != want {

@@ -20,11 +20,11 @@ const (
 	rivalReturn = 2500 * time.Millisecond
 )
 
-// alone returns an error if a live daemon other than by uses this node's identity. A host with a
-// copy of the node's state directory is rejected while the original is alive. Otherwise each would
-// take the session from the other and report the other's tasks as gone.
-func (t *term) alone(ctx context.Context, nodeID string, by daemon) error {
-	rival := t.rival(ctx, nodeID, by)
+// checkDuplicate returns an error if a live daemon other than by uses this node's identity. A host
+// with a copy of the node's state directory is rejected while the original is alive. Otherwise each
+// would take the session from the other and report the other's tasks as gone.
+func (t *term) checkDuplicate(ctx context.Context, nodeID string, by daemon) error {
+	rival := t.findDuplicate(ctx, nodeID, by)
 	if rival == nil || !rival.answers(ctx) {
 		return nil
 	}
@@ -34,9 +34,9 @@ func (t *term) alone(ctx context.Context, nodeID string, by daemon) error {
 		"empty that directory and join with a token, or stop the other host: %w", nodeID, rival.by.addr, by.addr, errdefs.ErrFailedPrecondition)
 }
 
-// rival returns the session of another daemon with the node's identity, or nil. A daemon that is
-// recorded in the state gets a short time to reconnect.
-func (t *term) rival(ctx context.Context, nodeID string, by daemon) *session {
+// findDuplicate returns the session of another daemon with the node's identity, or nil. A daemon
+// that is recorded in the state gets a short time to reconnect.
+func (t *term) findDuplicate(ctx context.Context, nodeID string, by daemon) *session {
 	n, _ := t.cfg.Store.State().Node(nodeID)
 	was := n.GetStatus()
 	// A daemon that reconnects from the same address runs on the same host.

@@ -9,7 +9,7 @@ import (
 // TestSuspendedWorkerKeepsItsSession: the manager's responses are still unread when it resumes.
 func TestSuspendedWorkerKeepsItsSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPulse(new(sender), time.Second)
+		p := newHeartbeater(new(sender), time.Second)
 		defer p.beat.Stop()
 		time.Sleep(time.Minute)
 		for i := range echoPeriods {

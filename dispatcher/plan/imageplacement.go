@@ -21,8 +21,8 @@ const (
 	maxFetches = 20
 )
 
-// upkeep lists the images that each node should store. It is immutable.
-type upkeep struct {
+// imagePlacement lists the images that each node should store. It is immutable.
+type imagePlacement struct {
 	byNode map[string]*dispatchpb.ImageOrders
 }
 
@@ -35,9 +35,9 @@ type stock struct {
 	named    bool              // referenced by a service
 }
 
-// next returns the upkeep for the nodes in v. It returns u if nothing changed.
-func (u *upkeep) next(v View, n *named) *upkeep {
-	stocks := takeStock(v, n)
+// next returns the placement for the nodes in v. It returns u if nothing changed.
+func (u *imagePlacement) next(v View, n *named) *imagePlacement {
+	stocks := takeInventory(v, n)
 	orders := make(map[string]*dispatchpb.ImageOrders)
 	for node := range v.Nodes() {
 		orders[node.GetId()] = keeps(node, stocks)
@@ -56,18 +56,18 @@ func (u *upkeep) next(v View, n *named) *upkeep {
 	if same {
 		return u
 	}
-	return &upkeep{orders}
+	return &imagePlacement{orders}
 }
 
 // of returns a node's orders, never nil.
-func (u *upkeep) of(nodeID string) *dispatchpb.ImageOrders {
+func (u *imagePlacement) of(nodeID string) *dispatchpb.ImageOrders {
 	if o := u.byNode[nodeID]; o != nil {
 		return o
 	}
 	return &dispatchpb.ImageOrders{}
 }
 
-func takeStock(v View, n *named) map[string]*stock {
+func takeInventory(v View, n *named) map[string]*stock {
 	stocks := make(map[string]*stock)
 	for node := range v.Nodes() {
 		for _, img := range node.GetImages() {

@@ -19,11 +19,11 @@ import (
 // reports. Nodes store the same number of removals.
 const maxNamed = 1000
 
-// testimony maps each claim to the nodes that report it.
-type testimony[Claim comparable] map[Claim][]*clusterpb.FormerNode
+// claimReports maps each claim to the nodes that report it.
+type claimReports[Claim comparable] map[Claim][]*clusterpb.FormerNode
 
 // add counts a witness once per claim, provided that its claims are added consecutively.
-func (t testimony[Claim]) add(c Claim, witness *clusterpb.FormerNode) {
+func (t claimReports[Claim]) add(c Claim, witness *clusterpb.FormerNode) {
 	if said := t[c]; len(said) == 0 || said[len(said)-1] != witness {
 		t[c] = append(said, witness)
 	}
@@ -31,7 +31,7 @@ func (t testimony[Claim]) add(c Claim, witness *clusterpb.FormerNode) {
 
 // ranked returns the claims, those with the most witnesses first, so that a malicious node cannot
 // crowd them out.
-func (t testimony[Claim]) ranked(tie func(a, b Claim) int) []Claim {
+func (t claimReports[Claim]) ranked(tie func(a, b Claim) int) []Claim {
 	return slices.SortedFunc(maps.Keys(t), func(a, b Claim) int { return cmp.Or(cmp.Compare(len(t[b]), len(t[a])), tie(a, b)) })
 }
 
@@ -42,7 +42,7 @@ func newerNodes(st *state.State, found []Finding) (nodes []*clusterpb.FormerNode
 		id, addr, hostname string
 		manager            bool
 	}
-	said, skip := make(testimony[claim]), revokedIn(st)
+	said, skip := make(claimReports[claim]), revokedIn(st)
 	for _, f := range found {
 		named := f.Answer.GetNewerNodes()
 		for _, n := range named[:min(len(named), maxNamed)] {
@@ -65,7 +65,7 @@ func newerNodes(st *state.State, found []Finding) (nodes []*clusterpb.FormerNode
 // map a node ID to the reporting node: believed for the accepted reports, and doubted for the
 // others.
 func reportedRemovals(st *state.State, c Case) (believed, doubted map[string]string) {
-	said, answering, revoked := make(testimony[string]), make(map[string]bool), revokedIn(st)
+	said, answering, revoked := make(claimReports[string]), make(map[string]bool), revokedIn(st)
 	for _, f := range c.Found {
 		if f.Answer != nil {
 			answering[f.Node.GetId()] = true

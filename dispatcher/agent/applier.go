@@ -13,25 +13,25 @@ import (
 // behind, it is better to resend the full set.
 const maxBehind = 16
 
-// taker passes assignments to the handler in order, from its own goroutine, which outlives
+// applier passes assignments to the handler in order, from its own goroutine, which outlives
 // sessions. A handler that blocks on disk I/O must not keep the node from sending heartbeats or
 // from finding the next leader.
-type taker struct {
+type applier struct {
 	handler Handler
 	work    chan taken
 }
 
 // taken holds assignments and the channel for the handler's error.
 type taken struct {
-	assignments *dispatchpb.Assignments // nil only probes whether the taker is idle
+	assignments *dispatchpb.Assignments // nil only probes whether the applier is idle
 	failed      chan<- error
 	over        <-chan struct{} // closed with the session; the next one resends everything
 }
 
-func newTaker(h Handler) *taker { return &taker{handler: h, work: make(chan taken)} }
+func newApplier(h Handler) *applier { return &applier{handler: h, work: make(chan taken)} }
 
 // run applies assignments until ctx is done.
-func (t *taker) run(ctx context.Context) {
+func (t *applier) run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -42,7 +42,7 @@ func (t *taker) run(ctx context.Context) {
 	}
 }
 
-func (t *taker) take(w taken) {
+func (t *applier) take(w taken) {
 	select {
 	case <-w.over:
 		return
@@ -56,17 +56,17 @@ func (t *taker) take(w taken) {
 	}
 }
 
-// backlog is one session's queue of assignments for the taker.
+// backlog is one session's queue of assignments for the applier.
 type backlog struct {
-	taker   *taker
+	applier *applier
 	queue   []*dispatchpb.Assignments
 	overrun bool       // the queue overflowed and was discarded
-	failed  chan error // buffered for every error the taker may still send
+	failed  chan error // buffered for every error the applier may still send
 	over    chan struct{}
 }
 
-func newBacklog(t *taker) *backlog {
-	return &backlog{taker: t, failed: make(chan error, maxBehind+1), over: make(chan struct{})}
+func newBacklog(t *applier) *backlog {
+	return &backlog{applier: t, failed: make(chan error, maxBehind+1), over: make(chan struct{})}
 }
 
 func (b *backlog) put(a *dispatchpb.Assignments) {
@@ -85,7 +85,7 @@ func (b *backlog) next() (work chan<- taken, w taken) {
 	} else if !b.overrun {
 		return nil, w
 	}
-	return b.taker.work, w
+	return b.applier.work, w
 }
 
 // shift records that the item returned by next was sent.

@@ -26,10 +26,10 @@ const returnPoll = 100 * time.Millisecond
 // message within rpcTimeout.
 const maxAppend = 4 << 20
 
-// link wraps the raft transport. Heartbeat responses give each follower's last index and last
-// contact; incoming heartbeats identify the leader. Raft itself does not expose the former, nor the
-// latter while the disk hangs.
-type link struct {
+// observedTransport wraps the raft transport. Heartbeat responses give each follower's last index
+// and last contact; incoming heartbeats identify the leader. Raft itself does not expose the
+// former, nor the latter while the disk hangs.
+type observedTransport struct {
 	Transport
 	inbox     *transport.Inbox
 	raft      atomic.Pointer[raft.Raft] // nil until it has started
@@ -56,8 +56,8 @@ type leader struct {
 	id, addr string
 }
 
-func newLink(c Config, rc *raft.Config) *link {
-	l := &link{Transport: c.Transport, heard: make(map[raft.ServerID]contact)}
+func newObservedTransport(c Config, rc *raft.Config) *observedTransport {
+	l := &observedTransport{Transport: c.Transport, heard: make(map[raft.ServerID]contact)}
 	if l.Transport == nil {
 		l.Transport = transport.ByID{NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream:  c.Stream,
@@ -78,7 +78,7 @@ func newLink(c Config, rc *raft.Config) *link {
 }
 
 // correct rewrites or responds to requests that raft would handle incorrectly.
-func (l *link) correct(rpc raft.RPC) (raft.RPC, bool) {
+func (l *observedTransport) correct(rpc raft.RPC) (raft.RPC, bool) {
 	if r := l.raft.Load(); r != nil {
 		rpc = transport.Vouch(rpc, r.GetConfiguration().Configuration().Servers, r.LastIndex())
 		return transport.Trim(rpc, r.CurrentTerm(), r.AppliedIndex())
@@ -87,13 +87,13 @@ func (l *link) correct(rpc raft.RPC) (raft.RPC, bool) {
 }
 
 // pending reports whether raft has not applied the entry at that index.
-func (l *link) pending(index uint64) bool {
+func (l *observedTransport) pending(index uint64) bool {
 	r := l.raft.Load()
 	return r != nil && index > r.AppliedIndex()
 }
 
 // onlyVoter reports whether the cluster has a single voter, and it is the leader.
-func (l *link) onlyVoter() bool {
+func (l *observedTransport) onlyVoter() bool {
 	r := l.raft.Load()
 	if r == nil || r.State() != raft.Leader {
 		return false
@@ -103,16 +103,16 @@ func (l *link) onlyVoter() bool {
 }
 
 // Consumer implements raft.Transport.
-func (l *link) Consumer() <-chan raft.RPC { return l.inbox.Requests() }
+func (l *observedTransport) Consumer() <-chan raft.RPC { return l.inbox.Requests() }
 
 // Close implements raft.WithClose.
-func (l *link) Close() error {
+func (l *observedTransport) Close() error {
 	l.inbox.Close()
 	return l.Transport.Close()
 }
 
 // AppendEntries implements raft.Transport.
-func (l *link) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (l *observedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if l.stall.resigns() {
 		return errStalled
 	}
@@ -140,7 +140,7 @@ func (l *link) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *
 // ends. Raft doubles its backoff with each replication failure, up to ten seconds, and a recovered
 // member would not contribute to the quorum during that time. With this wait, raft sees only one
 // failure.
-func (l *link) awaitReturn(id raft.ServerID, term uint64) {
+func (l *observedTransport) awaitReturn(id raft.ServerID, term uint64) {
 	failed, r := time.Now(), l.raft.Load()
 	isMember := func() bool {
 		return slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id })
@@ -164,7 +164,7 @@ func fitting(entries []*raft.Log, limit int) []*raft.Log {
 // unless they change this member's term or role. Raft would make that change outside its main loop.
 // A deposed leader would then keep writing entries under its successor's term, and apply them
 // instead of the successor's.
-func (l *link) SetHeartbeatHandler(handle func(raft.RPC)) {
+func (l *observedTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	l.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
 			l.follow(leader{a.Term, string(a.ID), string(l.DecodePeer(a.Addr))})
@@ -177,7 +177,7 @@ func (l *link) SetHeartbeatHandler(handle func(raft.RPC)) {
 	})
 }
 
-func (l *link) follow(next leader) {
+func (l *observedTransport) follow(next leader) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if next.term > l.leader.term {
@@ -186,21 +186,21 @@ func (l *link) follow(next leader) {
 }
 
 // leads returns the leader of a term later than after, if there is one.
-func (l *link) leads(after uint64) (id, addr string, ok bool) {
+func (l *observedTransport) leads(after uint64) (id, addr string, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.leader.id, l.leader.addr, l.leader.term > after
 }
 
-// AppendEntriesPipeline implements raft.Transport. Pipelines are disabled; see newLink. They would
-// also bypass the silencing of a leader whose disk hangs.
-func (*link) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+// AppendEntriesPipeline implements raft.Transport. Pipelines are disabled; see
+// newObservedTransport. They would also bypass the silencing of a leader whose disk hangs.
+func (*observedTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
 // TimeoutNow implements raft.Transport. It requests that a member take over leadership. Raft does
 // not wait for this call on shutdown, so the store does.
-func (l *link) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+func (l *observedTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	if !l.handOvers.enter() {
 		return errors.New("the store is closed")
 	}
@@ -208,13 +208,13 @@ func (l *link) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raf
 	return l.Transport.TimeoutNow(id, target, args, resp)
 }
 
-func (l *link) contact(id string) contact {
+func (l *observedTransport) contact(id string) contact {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.heard[raft.ServerID(id)]
 }
 
-func (l *link) forget(id string) {
+func (l *observedTransport) forget(id string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.heard, raft.ServerID(id))

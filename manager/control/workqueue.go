@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// agenda is a work queue of keys and their due times.
-type agenda struct {
+// workQueue holds keys and their due times.
+type workQueue struct {
 	// ready holds the due keys in FIFO order, so that none starves.
 	ready  []string
 	queued map[string]bool
@@ -16,13 +16,13 @@ type agenda struct {
 	rest map[string]time.Time
 }
 
-func newAgenda() *agenda {
-	return &agenda{queued: make(map[string]bool), later: make(map[string]time.Time), rest: make(map[string]time.Time)}
+func newWorkQueue() *workQueue {
+	return &workQueue{queued: make(map[string]bool), later: make(map[string]time.Time), rest: make(map[string]time.Time)}
 }
 
 // add schedules a key for the given time, unless it is already due earlier. The zero time means
 // now.
-func (a *agenda) add(key string, at time.Time) {
+func (a *workQueue) add(key string, at time.Time) {
 	if a.queued[key] {
 		return
 	}
@@ -41,7 +41,7 @@ func (a *agenda) add(key string, at time.Time) {
 }
 
 // take removes and returns the keys that are due at now.
-func (a *agenda) take(now time.Time) []string {
+func (a *workQueue) take(now time.Time) []string {
 	for key, at := range a.rest {
 		if !at.After(now) {
 			delete(a.rest, key)
@@ -64,10 +64,10 @@ func (a *agenda) take(now time.Time) []string {
 }
 
 // pause defers the key until the given time.
-func (a *agenda) pause(key string, until time.Time) { a.rest[key] = until }
+func (a *workQueue) pause(key string, until time.Time) { a.rest[key] = until }
 
 // wait returns the time until the next key is due, at most an hour.
-func (a *agenda) wait(now time.Time) time.Duration {
+func (a *workQueue) wait(now time.Time) time.Duration {
 	if len(a.ready) > 0 {
 		return 0
 	}

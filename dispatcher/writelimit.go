@@ -14,15 +14,15 @@ const (
 	allowedBytes = 64 << 10
 )
 
-// allowance is a token bucket that limits the writes of one node. A large write may overdraw the
+// writeLimiter is a token bucket that limits the writes of one node. A large write may overdraw the
 // bucket, which delays the next write accordingly.
-type allowance struct {
+type writeLimiter struct {
 	// full is the time at which the bucket is full again. Each write advances it.
 	full time.Time
 }
 
 // wait returns how long the next write must wait, or 0.
-func (a *allowance) wait(now time.Time) time.Duration {
+func (a *writeLimiter) wait(now time.Time) time.Duration {
 	if next := a.full.Add(-(allowedAtOnce - 1) * allowedEvery); next.After(now) {
 		return next.Sub(now)
 	}
@@ -30,7 +30,7 @@ func (a *allowance) wait(now time.Time) time.Duration {
 }
 
 // spend records a write of the given size.
-func (a *allowance) spend(now time.Time, bytes int) {
+func (a *writeLimiter) spend(now time.Time, bytes int) {
 	if a.full.Before(now) {
 		a.full = now
 	}

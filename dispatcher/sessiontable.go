@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// roster is the leader's table of nodes: their sessions, their leases and the low-water mark.
-type roster struct {
+// sessionTable is the leader's table of nodes: their sessions, their leases and the low-water mark.
+type sessionTable struct {
 	statuses *statusQueue
 	// lowWaterDue signals the plan loop to recompute the low-water mark.
 	lowWaterDue chan struct{}
@@ -32,8 +32,8 @@ type roster struct {
 	ownExpired bool
 }
 
-func newRoster(leases *lease.Table, statuses *statusQueue) *roster {
-	return &roster{
+func newSessionTable(leases *lease.Table, statuses *statusQueue) *sessionTable {
+	return &sessionTable{
 		statuses: statuses, lowWaterDue: make(chan struct{}, 1),
 		byNode: make(map[string]*session), arrived: make(chan struct{}), leases: leases, risen: make(chan struct{}),
 	}
@@ -41,14 +41,14 @@ func newRoster(leases *lease.Table, statuses *statusQueue) *roster {
 
 // session returns the node's session, or nil, and a channel that is closed when any session is
 // admitted.
-func (r *roster) session(nodeID string) (*session, <-chan struct{}) {
+func (r *sessionTable) session(nodeID string) (*session, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.byNode[nodeID], r.arrived
 }
 
 // len is the number of sessions.
-func (r *roster) len() int {
+func (r *sessionTable) len() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.byNode)
@@ -56,7 +56,7 @@ func (r *roster) len() int {
 
 // admit makes s the node's session and closes the previous one. status is the node's status since
 // it registered.
-func (r *roster) admit(s *session, status *clusterpb.NodeStatus) {
+func (r *sessionTable) admit(s *session, status *clusterpb.NodeStatus) {
 	r.mu.Lock()
 	old := r.byNode[s.nodeID]
 	r.byNode[s.nodeID] = s
@@ -74,7 +74,7 @@ func (r *roster) admit(s *session, status *clusterpb.NodeStatus) {
 }
 
 // dismiss records that s has closed, unless the node already has another session.
-func (r *roster) dismiss(s *session) {
+func (r *sessionTable) dismiss(s *session) {
 	r.statuses.leave(s)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -87,39 +87,39 @@ func (r *roster) dismiss(s *session) {
 
 // expel removes the lease and the session of a node that is down or deleted. The node may still be
 // connected but silent, and must register again. r.mu is held.
-func (r *roster) expel(nodeID string) {
+func (r *sessionTable) expel(nodeID string) {
 	r.leases.Forget(nodeID)
 	r.endSession(nodeID)
 }
 
 // endSession makes the node register again. r.mu is held.
-func (r *roster) endSession(nodeID string) {
+func (r *sessionTable) endSession(nodeID string) {
 	if s := r.byNode[nodeID]; s != nil {
 		s.kick()
 		delete(r.byNode, nodeID)
 	}
 }
 
-func (r *roster) heard(nodeID string) {
+func (r *sessionTable) heard(nodeID string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.leases.Heard(nodeID, time.Now())
 }
 
-func (r *roster) reject(nodeID string) {
+func (r *sessionTable) reject(nodeID string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.leases.Reject(nodeID)
 }
 
 // period returns how often nodes should send a heartbeat now.
-func (r *roster) period() time.Duration {
+func (r *sessionTable) period() time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.leases.Period()
 }
 
-func (r *roster) suspect(nodeID string) {
+func (r *sessionTable) suspect(nodeID string) {
 	r.mu.Lock()
 	connected := r.leases.Suspect(nodeID, time.Now())
 	s := r.byNode[nodeID]
@@ -132,7 +132,7 @@ func (r *roster) suspect(nodeID string) {
 
 // goodbye records a graceful disconnect, unless the node has already reconnected. A host that is
 // shutting down gets no grace period.
-func (r *roster) goodbye(s *session) {
+func (r *sessionTable) goodbye(s *session) {
 	now := time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -150,7 +150,7 @@ func (r *roster) goodbye(s *session) {
 	s.goodbye = r.statuses.putNode(disconnected(s.nodeID, now))
 }
 
-func (r *roster) acknowledge(s *session, index uint64) {
+func (r *sessionTable) acknowledge(s *session, index uint64) {
 	s.mu.Lock()
 	s.acked = max(s.acked, index)
 	s.mu.Unlock()
@@ -161,14 +161,14 @@ func (r *roster) acknowledge(s *session, index uint64) {
 }
 
 // tick returns for how long the leader has stalled, or 0; see [lease.Table.Tick].
-func (r *roster) tick(now time.Time) time.Duration {
+func (r *sessionTable) tick(now time.Time) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.leases.Tick(now)
 }
 
 // spread wakes the sessions affected by a new plan of st, and updates the leases.
-func (r *roster) spread(s plan.Step, st *state.State) {
+func (r *sessionTable) spread(s plan.Step, st *state.State) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.leases.SetPeriod(spec.HeartbeatPeriod(st.Cluster().GetSpec()))
@@ -196,7 +196,7 @@ func (r *roster) spread(s plan.Step, st *state.State) {
 // expired returns the nodes to declare down, how long each was silent, and when the next
 // lease can end. It handles the expired leases that do not mean that a node is down: those of
 // excused nodes, and the leader's own.
-func (r *roster) expired(now time.Time) (ids []string, silence time.Duration, next time.Time) {
+func (r *sessionTable) expired(now time.Time) (ids []string, silence time.Duration, next time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id, since := range r.leases.Postpone(now) {
@@ -219,7 +219,7 @@ func (r *roster) expired(now time.Time) (ids []string, silence time.Duration, ne
 }
 
 // lose removes the leases and sessions of nodes that were marked down.
-func (r *roster) lose(ids []string) {
+func (r *sessionTable) lose(ids []string) {
 	r.mu.Lock()
 	for _, id := range ids {
 		r.expel(id)

@@ -14,8 +14,9 @@ import (
 // a new session would cost it more CPU than the one it has.
 const echoPeriods = 3
 
-// pulse exchanges heartbeats, so that each side of a session can detect that the other is alive.
-type pulse struct {
+// heartbeater exchanges heartbeats, so that each side of a session can detect that the other is
+// alive.
+type heartbeater struct {
 	out    *sender
 	period time.Duration
 	beat   *time.Ticker
@@ -24,15 +25,15 @@ type pulse struct {
 	owed   int // heartbeats that were not echoed yet
 }
 
-func newPulse(out *sender, period time.Duration) *pulse {
+func newHeartbeater(out *sender, period time.Duration) *heartbeater {
 	if period <= 0 {
 		period = time.Second
 	}
-	return &pulse{out: out, period: period, beat: time.NewTicker(period), heard: time.Now()}
+	return &heartbeater{out: out, period: period, beat: time.NewTicker(period), heard: time.Now()}
 }
 
 // send sends a heartbeat, unless the manager has been silent for too long.
-func (p *pulse) send() error {
+func (p *heartbeater) send() error {
 	if p.missed >= echoPeriods {
 		return fmt.Errorf("no response for %v: %w", time.Since(p.heard).Round(time.Millisecond), errdefs.ErrUnavailable)
 	}
@@ -43,7 +44,7 @@ func (p *pulse) send() error {
 }
 
 // hear records that a message was received, and reports whether it was only a heartbeat.
-func (p *pulse) hear(msg *dispatchpb.SessionResponse) bool {
+func (p *heartbeater) hear(msg *dispatchpb.SessionResponse) bool {
 	p.heard, p.missed = time.Now(), 0
 	if msg.GetHeartbeat() != nil {
 		if p.owed > 0 {

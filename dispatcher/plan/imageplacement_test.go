@@ -85,7 +85,7 @@ func TestUpkeep(t *testing.T) {
 					n.count[tag]++
 				}
 			}
-			u := (*upkeep)(nil).next(w.st, n)
+			u := (*imagePlacement)(nil).next(w.st, n)
 			var got []string
 			for _, id := range []string{"n1", "n2", "n3"} {
 				for _, f := range u.of(id).GetFetch() {
@@ -115,7 +115,7 @@ func TestUpkeepIsBounded(t *testing.T) {
 		list = append(list, fmt.Sprintf("docker.io/library/web:%d=sha256:%064d loaded", i, i))
 	}
 	w := newWorld(t, slices.Concat(addNode("n1"), addNode("n2"), []*raftpb.Change{machine("n1", "amd64"), machine("n2", "amd64"), has("n1", list...)})...)
-	if n := len((*upkeep)(nil).next(w.st, &named{}).of("n2").GetFetch()); n != maxFetches {
+	if n := len((*imagePlacement)(nil).next(w.st, &named{}).of("n2").GetFetch()); n != maxFetches {
 		t.Errorf("%d at a time, want %d", n, maxFetches)
 	}
 }

@@ -222,16 +222,16 @@ func TestLabelsAreSplitAtTheFirstEqualsSign(t *testing.T) {
 
 func TestHold(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "state")
-	f, err := hold("state", dir, 0o700)
+	f, err := lockDir("state", dir, 0o700)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := hold("state", dir, 0o700); err == nil || !strings.Contains(err.Error(), "in use by another daemon (process") {
+	if _, err := lockDir("state", dir, 0o700); err == nil || !strings.Contains(err.Error(), "in use by another daemon (process") {
 		t.Errorf("a second daemon got: %v", err)
 	}
 	// A killed daemon holds the lock until its process has exited.
 	time.AfterFunc(100*time.Millisecond, func() { _ = f.Close() })
-	again, err := hold("state", dir, 0o700)
+	again, err := lockDir("state", dir, 0o700)
 	if err != nil {
 		t.Fatalf("after the first let go: %v", err)
 	}

@@ -42,7 +42,7 @@ func sweepFlows(ctx context.Context, p *Plane) {
 			return flows.DeleteStale(k, nil, latest)
 		})
 		if err != nil && ctx.Err() == nil {
-			p.log.WarnContext(ctx, "connections that lead nowhere may be left", "err", err)
+			p.log.WarnContext(ctx, "stale conntrack entries may remain", "err", err)
 		}
 	}
 }

@@ -23,12 +23,12 @@ func TestNodeInTheNetworkOfTasks(t *testing.T) {
 	}
 	subnet := l.want(0).Networks[0].Subnets[0]
 	l.ip(ns, "addr add %s/24 dev e0", subnet.Addr().Next())
-	if err := p.Overlapping(t.Context()); err == nil || !strings.Contains(err.Error(), "this machine's network") {
+	if err := p.Overlapping(t.Context()); err == nil || !strings.Contains(err.Error(), "this host's network") {
 		t.Errorf("a network: %v", err)
 	}
 	l.ip(ns, "addr del %s/24 dev e0", subnet.Addr().Next())
 	l.ip(ns, "route add %s/32 dev e0", subnet.Addr().Next())
-	if err := p.Overlapping(t.Context()); err == nil || !strings.Contains(err.Error(), "this machine's route to") {
+	if err := p.Overlapping(t.Context()); err == nil || !strings.Contains(err.Error(), "this host's route to") {
 		t.Errorf("a route: %v", err)
 	}
 	l.ip(ns, "route del %s/32 dev e0", subnet.Addr().Next())
@@ -53,7 +53,7 @@ func TestNetworkLeftOut(t *testing.T) {
 	l.service(250, a)
 	l.apply()
 	l.applyNode(0, true)
-	if err := p.LeftOut(t.Context()); err == nil || !strings.HasPrefix(err.Error(), "this machine's network 10.1.0.0/24 (e0) overlaps with 10.1.0.0/24 of network front") ||
+	if err := p.LeftOut(t.Context()); err == nil || !strings.HasPrefix(err.Error(), "this host's network 10.1.0.0/24 (e0) overlaps with 10.1.0.0/24 of network front") ||
 		!strings.HasSuffix(err.Error(), "with another --subnet") {
 		t.Errorf("it says %v", err)
 	}
@@ -73,7 +73,7 @@ func TestNetworkLeftOut(t *testing.T) {
 
 	l.taskNetns(l.nodes[0], "c")
 	c := Task{ID: "c", Attachments: []Attachment{{Network: "ingress", Addrs: desiredtest.Addrs("ingress", 20)}, {Network: "front", Addrs: desiredtest.Addrs("front", 20)}}}
-	if err := l.nodes[0].plane.Attach(t.Context(), c); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "no task of that can run here") {
+	if err := l.nodes[0].plane.Attach(t.Context(), c); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "tasks on that network cannot run here") {
 		t.Errorf("a task in the network is attached: %v", err)
 	}
 	l.ip(ns, "addr del 10.1.0.99/24 dev e0")

@@ -38,12 +38,12 @@ func discoverPathMTUs(ctx context.Context, p *Plane) {
 		for nodes := range slices.Chunk(schedule.Due(w.Nodes, time.Now()), surveyBatch) {
 			found, err := pathmtu.Survey(ctx, p.cfg.Netns, w, nodes, mtu)
 			if err != nil {
-				p.log.DebugContext(ctx, "paths to nodes are not surveyed", "err", err)
+				p.log.DebugContext(ctx, "cannot probe the path MTU to nodes", "err", err)
 				break
 			}
 			p.mu.Lock()
 			if next := found.Update(p.pathMTUs, w.Nodes); !maps.Equal(next, p.pathMTUs) {
-				p.log.InfoContext(ctx, "paths to nodes carry other packet sizes", "mtu", mtu, "narrow_paths", len(next))
+				p.log.InfoContext(ctx, "path MTU to nodes changed", "mtu", mtu, "narrow_paths", len(next))
 				p.pathMTUs = next
 				setWant(p, p.want.Load())
 			}

@@ -126,7 +126,7 @@ func New(cfg Config) *Plane {
 func (p *Plane) Set(w *Want) {
 	w, bad := desired.DropInvalidNodes(w)
 	for _, err := range bad {
-		p.log.Warn("the data plane leaves a node out", "err", err)
+		p.log.Warn("the data plane skips a node", "err", err)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -83,7 +83,7 @@ func (t Trace) Connect(ctx context.Context, taskID string, protocol uint8, to ne
 func (t Trace) Ways(ctx context.Context, nodeIDs []string) (lines []string) {
 	w := t.Plane.want.Load()
 	if w == nil {
-		return []string{"the data plane of this node was told nothing yet"}
+		return []string{"the data plane of this node has not received its desired state yet"}
 	}
 	some := *w
 	some.Nodes = slices.DeleteFunc(slices.Clone(w.Nodes), func(n Node) bool { return !slices.Contains(nodeIDs, n.ID) })
@@ -135,7 +135,7 @@ func (p *Plane) Silent(_ context.Context, taskID string, ports []uint16) (silent
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("look who listens in task %s: %w", taskID, err)
+		return nil, fmt.Errorf("list listening sockets of task %s: %w", taskID, err)
 	}
 	for _, port := range ports {
 		if !slices.ContainsFunc(sockets, func(s netip.AddrPort) bool { return s.Port() == port && !s.Addr().Unmap().IsLoopback() }) {
@@ -154,7 +154,7 @@ func (t Trace) Listening(_ context.Context, taskID string, protocol uint8, port 
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("look who listens in task %s: %w", taskID, err)
+		return nil, fmt.Errorf("list listening sockets of task %s: %w", taskID, err)
 	}
 	for _, s := range sockets {
 		if s.Port() == port {

@@ -35,19 +35,19 @@ func TestProbe(t *testing.T) {
 	}{
 		"4789 closed on the other node": {
 			n2.netns, "nft add table ip fw; nft add chain ip fw in '{ type filter hook input priority -5; }'; nft add rule ip fw in udp dport 4789 drop", "nft delete table ip fw",
-			[]string{"node 10.77.0.102 (n2) does not answer through the tunnel: UDP port 4789", "task 10.88.0.11 of node 10.77.0.102 (n2), published at 8001/tcp"},
+			[]string{"node 10.77.0.102 (n2) does not respond through the tunnel: UDP port 4789", "task 10.88.0.11 of node 10.77.0.102 (n2), published at 8001/tcp"},
 		},
 		"4789 closed here": {
 			n1.netns, "nft add table inet fw; nft add chain inet fw in '{ type filter hook input priority 0; policy drop; }'; nft add rule inet fw in ct state established,related accept", "nft delete table inet fw",
-			[]string{"(n2) does not answer through the tunnel", "(n3) does not answer through the tunnel", "task 10.88.0.11", "task 10.88.0.12"},
+			[]string{"(n2) does not respond through the tunnel", "(n3) does not respond through the tunnel", "task 10.88.0.11", "task 10.88.0.12"},
 		},
 		"4789 open here to what is new": {
 			n1.netns, "nft add table inet fw; nft add chain inet fw in '{ type filter hook input priority 0; policy drop; }'; nft add rule inet fw in ct state established,related accept; nft add rule inet fw in udp dport 4789 ct state new accept", "nft delete table inet fw",
-			[]string{"(n2) does not answer through the tunnel", "(n3) does not answer through the tunnel", "task 10.88.0.11", "task 10.88.0.12"},
+			[]string{"(n2) does not respond through the tunnel", "(n3) does not respond through the tunnel", "task 10.88.0.11", "task 10.88.0.12"},
 		},
 		"4789 open on the other node to what is new": {
 			n2.netns, "nft add table inet fw; nft add chain inet fw in '{ type filter hook input priority 0; policy drop; }'; nft add rule inet fw in ct state established,related accept; nft add rule inet fw in udp dport 4789 ct state new accept", "nft delete table inet fw",
-			[]string{"node 10.77.0.102 (n2) does not answer through the tunnel: UDP port 4789 is closed on the way between 10.77.0.101 and it, or open to packets of the state NEW alone", "task 10.88.0.11"},
+			[]string{"node 10.77.0.102 (n2) does not respond through the tunnel: UDP port 4789 is blocked between 10.77.0.101 and that node, or is open only for conntrack state NEW", "task 10.88.0.11"},
 		},
 		"4789 open to what is new or untracked": {
 			n1.netns, "nft add table inet fw; nft add chain inet fw in '{ type filter hook input priority 0; policy drop; }'; nft add rule inet fw in ct state established,related accept; nft add rule inet fw in udp dport 4789 ct state new,untracked accept", "nft delete table inet fw", nil,
@@ -57,19 +57,19 @@ func TestProbe(t *testing.T) {
 		},
 		"a way that carries less": {
 			n2.netns, "ip link set e0 mtu 1400", "ip link set e0 mtu 1500",
-			[]string{"node 10.77.0.102 (n2) answers through the tunnel, but not to packets of 1450 bytes: the way there carries less than the 1500 bytes of this node's device, so its MTU has to be 1404 at most"}, // the device's MTU plus 4, for a VLAN tag
+			[]string{"node 10.77.0.102 (n2) responds through the tunnel, but not to packets of 1450 bytes: the path MTU is below the 1500 bytes of this node's device, so the device's MTU must be 1404 at most"}, // the device's MTU plus 4, for a VLAN tag
 		},
 		"the other node drops what it forwards": {
 			n2.netns, dropForwarded, "nft delete table ip filter",
-			[]string{"task 10.88.0.11 of node 10.77.0.102 (n2), published at 8001/tcp, does not answer"},
+			[]string{"task 10.88.0.11 of node 10.77.0.102 (n2), published at 8001/tcp, does not respond"},
 		},
 		"Docker's policy": {
 			n1.netns, dropForwarded, "nft delete table ip filter",
-			[]string{"chain FORWARD of table ip filter of nftables drops what this node forwards: let it accept"},
+			[]string{"nftables chain FORWARD of table ip filter drops traffic that this node forwards: allow traffic"},
 		},
 		"firewalld's last rule": {
 			n1.netns, "nft add table inet firewalld; nft add chain inet firewalld filter_FORWARD '{ type filter hook forward priority 10; }'; nft add rule inet firewalld filter_FORWARD counter reject with icmpx admin-prohibited", "nft delete table inet firewalld",
-			[]string{"chain filter_FORWARD of table inet firewalld of nftables drops"},
+			[]string{"nftables chain filter_FORWARD of table inet firewalld drops"},
 		},
 		"IPv6 alone": {
 			n1.netns, "nft add table ip6 filter; nft add chain ip6 filter FORWARD '{ type filter hook forward priority 0; policy drop; }'", "nft delete table ip6 filter",
@@ -80,7 +80,7 @@ func TestProbe(t *testing.T) {
 		},
 		"a device that does not forward": {
 			n1.netns, "ip link add wan type bridge; ip addr add 192.0.2.9/24 dev wan; sysctl -qw net.ipv4.conf.wan.forwarding=0", "ip link del wan",
-			[]string{"device wan does not forward: clients that come in by it reach no task; set net.ipv4.conf.wan.forwarding to 1"},
+			[]string{"device wan does not forward: clients that connect through it cannot reach tasks; set net.ipv4.conf.wan.forwarding to 1"},
 		},
 	}
 	for name, tt := range tests {
@@ -134,7 +134,7 @@ func TestOwnPorts(t *testing.T) {
 		if got := l.get(l.client, "udp", "10.77.0.101:2377"); !strings.HasPrefix(got, "a saw") {
 			t.Errorf("own %t: the other protocol: %q", own, got)
 		}
-		if err := l.nodes[0].plane.Shadowed(t.Context()); err == nil || strings.HasPrefix(err.Error(), "2377/tcp: this node listens there for the cluster") != own {
+		if err := l.nodes[0].plane.Shadowed(t.Context()); err == nil || strings.HasPrefix(err.Error(), "2377/tcp: this node uses the port for the cluster") != own {
 			t.Errorf("own %t: the node says %v", own, err)
 		}
 	}
@@ -204,7 +204,7 @@ func TestHostListeners(t *testing.T) {
 	}
 	l.serveOn(l.nodes[0].netns, "host", 8002)
 	l.serveOn(l.nodes[0].netns, "host", 9000)
-	if err := plane.Shadowed(t.Context()); err == nil || !strings.HasPrefix(err.Error(), "8002/tcp, 8002/udp: a process of this machine listens") {
+	if err := plane.Shadowed(t.Context()); err == nil || !strings.HasPrefix(err.Error(), "8002/tcp, 8002/udp: a process on this host listens") {
 		t.Errorf("got %v", err)
 	}
 	l.limit(cidr.Host(l.addr4(101)))

@@ -22,7 +22,7 @@ import (
 func (p *Plane) Diff(ctx context.Context) ([]string, error) {
 	w := p.want.Load()
 	if w == nil {
-		return nil, fmt.Errorf("the data plane has not been told what to hold: %w", errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("the data plane has not received its desired state: %w", errdefs.ErrFailedPrecondition)
 	}
 	if err := desired.Validate(w); err != nil {
 		return nil, err

@@ -33,7 +33,7 @@ func TestStatsStreamOutlivesTheQuorum(t *testing.T) {
 
 		r := <-ended
 		lines := slices.Compact(slices.Collect(strings.Lines(r.Out)))
-		if strings.Join(lines, "") != "1MiB / 64GiB\n2MiB / 64GiB\n" || strings.Count(r.Err, "node m2 are left out") != 1 || r.Status != command.ExitInterrupted {
+		if strings.Join(lines, "") != "1MiB / 64GiB\n2MiB / 64GiB\n" || strings.Count(r.Err, "node m2 are omitted") != 1 || r.Status != command.ExitInterrupted {
 			c.T().Errorf("%+v", r)
 		}
 	})

@@ -108,7 +108,7 @@ func (d *describer) look(ctx context.Context) {
 	defer cancel()
 	desc, err := d.now(ctx)
 	if err != nil {
-		d.log.WarnContext(ctx, "what this node is cannot be told", "err", err)
+		d.log.WarnContext(ctx, "cannot describe this node", "err", err)
 		return
 	}
 	d.mu.Lock()

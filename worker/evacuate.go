@@ -26,7 +26,7 @@ func (w *Worker) Evacuate(ctx context.Context) error {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("%d tasks still run here: %w", left, context.Cause(ctx))
+			return fmt.Errorf("%d tasks are still running on this node: %w", left, context.Cause(ctx))
 		}
 	}
 }

@@ -104,7 +104,7 @@ func (h *handler) Assignments(a *dispatchpb.Assignments) error {
 	// A manager from before the recovery rejects the session, unless it runs an older version or the
 	// session already existed.
 	if epoch, _ := (*Worker)(h).recovery(); a.GetSettings().GetEpoch() < epoch {
-		return fmt.Errorf("they are from before the cluster was recovered: %w", errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("the assignments predate the cluster's recovery: %w", errdefs.ErrFailedPrecondition)
 	}
 	next, gone, err := (*Worker)(h).told().apply(a)
 	if err != nil {
@@ -114,7 +114,7 @@ func (h *handler) Assignments(a *dispatchpb.Assignments) error {
 	// also updated only afterwards. Otherwise, if the write failed, removals would not be detected
 	// when the assignments are resent.
 	if err := h.cfg.State.Apply(a); err != nil {
-		return fmt.Errorf("remember assignments: %w", err)
+		return fmt.Errorf("persist assignments: %w", err)
 	}
 	h.mu.Lock()
 	h.held = next

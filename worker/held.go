@@ -79,7 +79,7 @@ func (h *held) apply(a *dispatchpb.Assignments) (next *held, gone []string, err 
 	case a.GetFull():
 		next.tasks, next.peers, next.ports = map[string]*dispatchpb.TaskAssignment{}, map[string]*peer{}, map[port.Key]*dispatchpb.MeshPort{}
 	case a.GetBase() != h.index:
-		return nil, nil, fmt.Errorf("a difference to index %d, but this node holds %d: %w", a.GetBase(), h.index, errdefs.ErrFailedPrecondition)
+		return nil, nil, fmt.Errorf("incremental update is based on index %d, but this node is at index %d: %w", a.GetBase(), h.index, errdefs.ErrFailedPrecondition)
 	default:
 		next.tasks, next.peers, next.ports = maps.Clone(h.tasks), maps.Clone(h.peers), maps.Clone(h.ports)
 		next.services, next.virtual = h.services, h.virtual

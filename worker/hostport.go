@@ -39,12 +39,12 @@ func chooseHostPorts(
 		p = proto.CloneOf(p)
 		if p.GetPublished() == 0 {
 			if p.Published = freePort(port.Protocol(p), used, mesh); p.GetPublished() == 0 {
-				return nil, fmt.Errorf("no host port of %s is free on this node: %w", port.HostRange(), errdefs.ErrResourceExhausted)
+				return nil, fmt.Errorf("no host port in %s is free on this node: %w", port.HostRange(), errdefs.ErrResourceExhausted)
 			}
 		}
 		k := port.Of(p)
 		if other := used[k]; other != "" {
-			return nil, fmt.Errorf("host port %d is taken on this node by %s: %w", p.GetPublished(), other, errdefs.ErrAlreadyExists)
+			return nil, fmt.Errorf("host port %d is already in use on this node by %s: %w", p.GetPublished(), other, errdefs.ErrAlreadyExists)
 		}
 		used[k] = "task " + t.GetId()
 		chosen = append(chosen, p)

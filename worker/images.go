@@ -35,7 +35,7 @@ func (r *imageReporter) atRegistration(ctx context.Context) []*clusterpb.NodeIma
 	defer cancel()
 	list, err := r.held(ctx)
 	if err != nil {
-		r.log.WarnContext(ctx, "register with the images that were held last", "err", err)
+		r.log.WarnContext(ctx, "registering with the last known image list", "err", err)
 		r.setDue()
 	}
 	return list

@@ -24,7 +24,7 @@ const (
 	logWindow = 100 * time.Millisecond
 )
 
-var errNoLogs = errors.New("this node keeps no logs")
+var errNoLogs = errors.New("this node stores no logs")
 
 // logPublisher serves the log subscriptions of the manager that the node has a session with.
 type logPublisher struct {

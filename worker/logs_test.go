@@ -146,7 +146,7 @@ func TestFollowedLogs(t *testing.T) {
 func TestNodeWithoutLogsSaysSo(t *testing.T) {
 	on(t, func(m *machine) {
 		m.ask(&dispatchpb.LogSubscription{Id: "s", TaskIds: []string{"t1"}})
-		if got := m.published(); got != "task t1: this node keeps no logs" {
+		if got := m.published(); got != "task t1: this node stores no logs" {
 			t.Errorf("published %q", got)
 		}
 	})

@@ -40,7 +40,7 @@ func (m *lowWaterMark) wait(ctx context.Context, index uint64) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("wait for all nodes to hold index %d, they hold %d: %w", index, at, ctx.Err())
+			return fmt.Errorf("wait for all nodes to apply index %d, they are at %d: %w", index, at, ctx.Err())
 		case <-moved:
 		}
 	}

@@ -84,7 +84,7 @@ func (m *mesh) Up(ctx context.Context, taskID string) error {
 		return ctx.Err() // if the network is not up, attaching fails with the reason
 	}
 	if err := m.held.wait(waiting, index); err != nil || waiting.Err() != nil {
-		return cmp.Or(ctx.Err(), fmt.Errorf("after %s this node's kernel does not hold yet who may call the task: %w", upTimeout, errdefs.ErrUnavailable))
+		return cmp.Or(ctx.Err(), fmt.Errorf("after %s this node's kernel has not applied the task's network policy: %w", upTimeout, errdefs.ErrUnavailable))
 	}
 	return nil
 }

@@ -172,7 +172,7 @@ func TestWaitForTheMarkSaysWhatItWaitedFor(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	err := m.Left(ctx, 8)
-	if !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "index 8, they hold 7") {
+	if !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "index 8, they are at 7") {
 		t.Errorf("error %v", err)
 	}
 }

@@ -65,7 +65,7 @@ func (n *naming) tell(d *directory, index uint64) {
 	}
 	if u := n.note(d, index); u != nil {
 		if err := n.resolver.Change(u); err != nil {
-			n.log.Warn("names are left out of what tasks can look up", "err", err)
+			n.log.Warn("some names are omitted from the DNS table", "err", err)
 		}
 	}
 	n.changed()
@@ -148,7 +148,7 @@ func (n *naming) known(ctx context.Context, taskID string) {
 		case <-ctx.Done():
 			return
 		case <-timeout.C:
-			n.log.Warn("a task starts although it cannot look up names yet", "task", taskID, "waited", knownTimeout)
+			n.log.Warn("starting a task before its DNS resolver is ready", "task", taskID, "waited", knownTimeout)
 			return
 		}
 	}

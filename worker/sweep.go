@@ -33,7 +33,7 @@ func (s *sweeper) run(ctx context.Context) error {
 		}
 		if err := s.sweep(ctx); err != nil && ctx.Err() == nil {
 			d := b.NextBackOff()
-			s.log.WarnContext(ctx, "look for unknown tasks: will retry", "in", d, "err", err)
+			s.log.WarnContext(ctx, "cannot check for unknown tasks: will retry", "in", d, "err", err)
 			select {
 			case <-ctx.Done():
 			case <-time.After(d):
@@ -61,7 +61,7 @@ func (s *sweeper) sweep(ctx context.Context) error {
 		if _, was := before[id]; was || stuck[id] || s.tasks.has(id) {
 			continue
 		}
-		s.log.InfoContext(ctx, "removing a task that no manager knows", "task", f.TaskID, "running", f.Running)
+		s.log.InfoContext(ctx, "removing a task that is unknown to the managers", "task", f.TaskID, "running", f.Running)
 		if err := s.executor.Remove(ctx, f.TaskID); err != nil && !errdefs.IsNotFound(err) {
 			// A leftover that cannot be removed must not keep the others running.
 			failed = errors.Join(failed, err)

@@ -273,7 +273,7 @@ func (w *Worker) forget(id string) {
 	w.reports.Forget(id)
 	w.writers.forget(id)
 	if err := w.cfg.State.Forget(id); err != nil {
-		w.cfg.Log.Warn("a task that is gone stays in the node's state", "task", id, "err", err)
+		w.cfg.Log.Warn("cannot delete a removed task from the node's state", "task", id, "err", err)
 	}
 	wake(w.mesh.due)
 }

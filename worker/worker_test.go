@@ -222,7 +222,7 @@ func TestTaskWhoseHostPortIsTakenIsNotStarted(t *testing.T) {
 		m.assign(first)
 		m.assign(first, second)
 		m.wantState("t1", lifecycle.Running)
-		if s := m.manager.Status("t2"); !lifecycle.Ended(s.GetState()) || !strings.Contains(s.GetErr(), "host port 9000 is taken on this node by task t1") {
+		if s := m.manager.Status("t2"); !lifecycle.Ended(s.GetState()) || !strings.Contains(s.GetErr(), "host port 9000 is already in use on this node by task t1") {
 			t.Errorf("the second is reported as %v", s)
 		}
 		first.Desired = lifecycle.Shutdown // then the port is free

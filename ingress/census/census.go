@@ -48,7 +48,7 @@ func (c *Census[T]) Count(ctx context.Context, addrs []netip.Addr) (map[netip.Ad
 	defer c.addWaiters(addrs, -1)
 	called := time.Now() // any later count includes these addresses
 	if err := c.counting.Acquire(ctx, 1); err != nil {
-		return nil, fmt.Errorf("wait for a count of connections: %w", err)
+		return nil, fmt.Errorf("wait for a connection count: %w", err)
 	}
 	defer c.counting.Release(1)
 	if c.began.Before(called) {
@@ -91,7 +91,7 @@ func (c *Census[T]) take(ctx context.Context) error {
 		select {
 		case <-time.After(early):
 		case <-ctx.Done():
-			return fmt.Errorf("wait for a count of connections: %w", context.Cause(ctx))
+			return fmt.Errorf("wait for a connection count: %w", context.Cause(ctx))
 		}
 	}
 	c.began = time.Now()

@@ -24,16 +24,16 @@ import (
 func listen(ctx context.Context, path string) (net.Listener, error) {
 	draft := fmt.Sprintf("%s.%d", path, os.Getpid())
 	if err := os.Remove(draft); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("listen for the table: %w", err)
+		return nil, fmt.Errorf("listen on the control socket: %w", err)
 	}
 	var lc net.ListenConfig
 	l, err := lc.Listen(ctx, "unix", draft)
 	if err != nil {
-		return nil, fmt.Errorf("listen for the table: %w", err)
+		return nil, fmt.Errorf("listen on the control socket: %w", err)
 	}
 	l.(*net.UnixListener).SetUnlinkOnClose(false) //nolint:forcetypeassert // it is one. The path may be another's by then
 	if err := errors.Join(os.Chmod(draft, 0o600), os.Rename(draft, path)); err != nil {
-		return nil, errors.Join(fmt.Errorf("listen for the table: %w", err), l.Close())
+		return nil, errors.Join(fmt.Errorf("listen on the control socket: %w", err), l.Close())
 	}
 	return l, nil
 }
@@ -43,7 +43,7 @@ func listen(ctx context.Context, path string) (net.Listener, error) {
 func join(socket string) (others bool, leave func() error, err error) {
 	f, err := os.OpenFile(socket+".lock", os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return false, nil, fmt.Errorf("look for other resolvers: %w", err)
+		return false, nil, fmt.Errorf("check for other resolvers: %w", err)
 	}
 	fd := int(f.Fd())
 	if err = unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
@@ -53,7 +53,7 @@ func join(socket string) (others bool, leave func() error, err error) {
 		err = unix.Flock(fd, unix.LOCK_SH)
 	}
 	if err != nil {
-		return false, nil, errors.Join(fmt.Errorf("look for other resolvers: %w", err), f.Close())
+		return false, nil, errors.Join(fmt.Errorf("check for other resolvers: %w", err), f.Close())
 	}
 	return others, f.Close, nil
 }
@@ -71,7 +71,7 @@ func (r *resolver) serve(ctx context.Context, l net.Listener) {
 			conn, err := l.Accept()
 			if err != nil {
 				if ctx.Err() == nil {
-					r.cfg.Log.Error("cannot listen for the table any more", "err", err)
+					r.cfg.Log.Error("cannot accept connections on the control socket", "err", err)
 				}
 				return
 			}
@@ -117,7 +117,7 @@ func (r *resolver) apply(from *daemonConn, u *names.Update) {
 	}
 	t, err := from.draft.Apply(u)
 	if err != nil {
-		r.cfg.Log.Error("the daemon's table is not sound: what is wrong in it is left out", "err", err)
+		r.cfg.Log.Error("the daemon's DNS table has invalid entries: skipping them", "err", err)
 	}
 	from.draft = t
 	from.parts.Whole = from.parts.Whole || u.Whole
@@ -158,7 +158,7 @@ func (r *resolver) handshake(conn net.Conn) *daemonConn {
 	t := &daemonConn{conn: conn, got: make(chan *names.Update), done: make(chan struct{})}
 	_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
 	if err := write(conn, hello{Format: Format, Pid: os.Getpid()}); err != nil {
-		r.cfg.Log.Warn("cannot greet the daemon", "err", err)
+		r.cfg.Log.Warn("cannot send the handshake to the daemon", "err", err)
 	}
 	go func() {
 		in := bufio.NewReader(conn)

@@ -43,7 +43,7 @@ func (f *Feed) Probe(ctx context.Context) []string {
 	silent := f.said.Silent
 	f.mu.Unlock()
 	for _, server := range silent {
-		lines = append(lines, fmt.Sprintf("name server %s of this node did not answer when tasks last looked up names outside of the cluster: see /etc/resolv.conf", server))
+		lines = append(lines, fmt.Sprintf("name server %s of this node did not respond when tasks last resolved external names: see /etc/resolv.conf", server))
 	}
 	return lines
 }
@@ -58,11 +58,11 @@ func (f *Feed) diagnose(ctx context.Context, asked int) (lines []string) {
 		return nil // the resolver is not needed yet
 	}
 	if !connected {
-		return []string{fmt.Sprintf("the resolver of tasks does not run, or takes no names: %v", reason)}
+		return []string{fmt.Sprintf("the DNS resolver for tasks is not running or not accepting updates: %v", reason)}
 	}
 	for _, id := range slices.Sorted(maps.Keys(trouble)) {
 		if c := table.Client(id); c != nil && netnsExists(c.Netns) {
-			lines = append(lines, fmt.Sprintf("task %s cannot look up names: %s", id, trouble[id]))
+			lines = append(lines, fmt.Sprintf("task %s cannot resolve names: %s", id, trouble[id]))
 		}
 	}
 	for c := range table.Clients() {
@@ -74,7 +74,7 @@ func (f *Feed) diagnose(ctx context.Context, asked int) (lines []string) {
 		}
 		asked--
 		if err := queryOwnName(ctx, c); err != nil && netnsExists(c.Netns) {
-			lines = append(lines, fmt.Sprintf("the resolver does not answer in task %s: %v", c.ID, err))
+			lines = append(lines, fmt.Sprintf("the resolver does not respond in task %s: %v", c.ID, err))
 		}
 	}
 	return lines
@@ -93,11 +93,11 @@ func queryOwnName(ctx context.Context, c *names.Client) error {
 	m, err := sendQuery(ctx, c, strings.ToLower(c.Hosts[0].Name), dns.TypeA)
 	switch {
 	case ctx.Err() != nil:
-		return fmt.Errorf("no answer in %s", askTimeout)
+		return fmt.Errorf("no response within %s", askTimeout)
 	case err != nil:
 		return err
 	case m.Rcode != dns.RcodeSuccess:
-		return fmt.Errorf("%s is answered %s", c.Hosts[0].Name, dns.RcodeToString[m.Rcode])
+		return fmt.Errorf("query for %s returned %s", c.Hosts[0].Name, dns.RcodeToString[m.Rcode])
 	}
 	return nil
 }
@@ -127,7 +127,7 @@ func (f *Feed) LookUp(ctx context.Context, taskID, name string) (found []netip.A
 	c := f.table.Client(taskID)
 	f.mu.Unlock()
 	if c == nil {
-		return nil, fmt.Errorf("the resolver of this node was told of no task %q", taskID)
+		return nil, fmt.Errorf("the resolver of this node has no entry for task %q", taskID)
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookUpTimeout)
 	defer cancel()
@@ -135,15 +135,15 @@ func (f *Feed) LookUp(ctx context.Context, taskID, name string) (found []netip.A
 		m, err := sendQuery(ctx, c, name, kind)
 		switch {
 		case ctx.Err() != nil:
-			return nil, fmt.Errorf("the resolver does not answer in %s", lookUpTimeout)
+			return nil, fmt.Errorf("the resolver did not respond within %s", lookUpTimeout)
 		case err != nil:
-			return nil, fmt.Errorf("the resolver does not answer: %w", err)
+			return nil, fmt.Errorf("the resolver does not respond: %w", err)
 		case m.Rcode == dns.RcodeServerFailure:
-			return nil, errors.New("the name servers that are asked for names outside of the cluster do not answer")
+			return nil, errors.New("the upstream name servers for external names do not respond")
 		case m.Rcode == dns.RcodeRefused && c.Internal:
 			return nil, nil // internal clients have no upstream
 		case m.Rcode != dns.RcodeSuccess && m.Rcode != dns.RcodeNameError:
-			return nil, fmt.Errorf("it is answered %s", dns.RcodeToString[m.Rcode])
+			return nil, fmt.Errorf("the query returned %s", dns.RcodeToString[m.Rcode])
 		}
 		for _, rr := range m.Answer {
 			switch rr := rr.(type) {

@@ -133,7 +133,7 @@ func (f *Feed) Run(ctx context.Context) error {
 		}
 		if err.Error() != reason && ctx.Err() == nil && !f.isWaiting() {
 			reason = err.Error()
-			f.cfg.Log.WarnContext(ctx, "the resolver is not told of changes: will retry", "err", err)
+			f.cfg.Log.WarnContext(ctx, "cannot send updates to the resolver: will retry", "err", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -186,7 +186,7 @@ func (f *Feed) stream(ctx context.Context) error {
 	}
 	_ = conn.SetReadDeadline(time.Time{})
 	if h.Format != Format {
-		return fmt.Errorf("the resolver (process %d) speaks format %d, and this daemon %d: it will be replaced", h.Pid, h.Format, Format)
+		return fmt.Errorf("the resolver (process %d) uses format %d, but this daemon uses %d: it will be replaced", h.Pid, h.Format, Format)
 	}
 	whole, err := f.begin(conn, h.Pid)
 	if err != nil {
@@ -220,7 +220,7 @@ func (f *Feed) begin(conn net.Conn, pid int) (whole *names.Update, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.wanted != 0 && f.wanted != pid {
-		return nil, fmt.Errorf("resolver %d is to be told, and %d answers", f.wanted, pid)
+		return nil, fmt.Errorf("expected resolver process %d, but connected to process %d", f.wanted, pid)
 	}
 	f.conn, f.behind, f.sent, f.ready = conn, nil, 1, 0
 	return f.table.Whole(), nil

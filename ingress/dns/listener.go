@@ -127,7 +127,7 @@ func steer(fd int) error {
 	err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_REUSEPORT_CBPF,
 		&unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
 	if err != nil {
-		return fmt.Errorf("take over what comes: %w", err)
+		return fmt.Errorf("steer traffic to the new socket: %w", err)
 	}
 	return nil
 }

@@ -30,10 +30,10 @@ func newLoop(r *resolver) (*loop, error) {
 	l.streams.resolver = r
 	var err error
 	if l.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
-		return nil, fmt.Errorf("make epoll: %w", err)
+		return nil, fmt.Errorf("create epoll: %w", err)
 	}
 	if l.event, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK); err != nil {
-		return nil, errors.Join(fmt.Errorf("make eventfd: %w", err), l.close())
+		return nil, errors.Join(fmt.Errorf("create eventfd: %w", err), l.close())
 	}
 	if err := l.watch(l.event); err != nil {
 		return nil, errors.Join(err, l.close())
@@ -76,7 +76,7 @@ func (l *loop) run() error {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("wait for questions: %w", err)
+			return fmt.Errorf("wait for queries: %w", err)
 		}
 		for _, e := range events[:n] {
 			if e.Fd == int32(l.event) {

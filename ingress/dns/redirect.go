@@ -96,7 +96,7 @@ func byRewriting(c *nftables.Conn, t *nftables.Table) {
 // library, and a restarted resolver checks every task on the node.
 func redirects() (bool, error) {
 	fail := func(err error) (bool, error) {
-		return false, fmt.Errorf("look for nftables table %s: %w", redirectTable, err)
+		return false, fmt.Errorf("look up nftables table %s: %w", redirectTable, err)
 	}
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_NETFILTER)
 	if err != nil {

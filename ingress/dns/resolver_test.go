@@ -236,7 +236,7 @@ func TestLook(t *testing.T) {
 	if err := n.feed.Change(&names.Update{Whole: true, Index: 1, Clients: []names.Client{{ID: "task", Netns: task, Hosts: []names.Host{host}}}}); err != nil {
 		t.Fatal(err)
 	}
-	says("no resolver", "does not run")
+	says("no resolver", "is not running")
 	cmd := n.resolver()
 	says("all well", "")
 	if err := n.feed.Trouble(t.Context()); err != nil {
@@ -245,14 +245,14 @@ func TestLook(t *testing.T) {
 	if got := n.ask(n.connect(task, "udp"), "example.com."); got != "SERVFAIL" {
 		t.Errorf("without a server: %s", got)
 	}
-	says("a dead server", "name server 127.0.0.1:53 of this node did not answer")
+	says("a dead server", "name server 127.0.0.1:53 of this node did not respond")
 	if err := n.feed.Trouble(t.Context()); err != nil {
 		t.Errorf("others' server is taken for trouble of the node's: %v", err)
 	}
 	_ = cmd.Process.Signal(syscall.SIGSTOP)
 	eventually(t, "a resolver that hangs to be told", func() bool { // it may still be running
 		err := n.feed.Trouble(t.Context())
-		return err != nil && strings.Contains(err.Error(), "does not answer in task task")
+		return err != nil && strings.Contains(err.Error(), "does not respond in task task")
 	})
 	_ = cmd.Process.Signal(syscall.SIGCONT)
 }

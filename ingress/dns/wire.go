@@ -64,7 +64,7 @@ func write(w io.Writer, message any) error {
 		return fmt.Errorf("write message: %w", err)
 	}
 	if len(raw) > maxFrame {
-		return fmt.Errorf("write message: %d bytes are more than %d", len(raw), maxFrame)
+		return fmt.Errorf("write message: %d bytes exceed the limit of %d", len(raw), maxFrame)
 	}
 	if _, err := w.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(raw))), raw...)); err != nil {
 		return fmt.Errorf("write message: %w", err)
@@ -80,7 +80,7 @@ func read(r io.Reader, message any) error {
 	}
 	n := binary.BigEndian.Uint32(size[:])
 	if n > maxFrame {
-		return fmt.Errorf("read message: %d bytes are more than %d", n, maxFrame)
+		return fmt.Errorf("read message: %d bytes exceed the limit of %d", n, maxFrame)
 	}
 	if err := json.NewDecoder(io.LimitReader(r, int64(n))).Decode(message); err != nil {
 		return fmt.Errorf("read message: %w", err)

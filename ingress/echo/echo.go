@@ -48,13 +48,13 @@ func Answered(ctx context.Context, echoes []Request) ([]bool, error) {
 	fam := familyOf(echoes[0].To)
 	packets, err := new(net.ListenConfig).ListenPacket(ctx, fam.network, fam.any)
 	if err != nil {
-		return nil, fmt.Errorf("open a socket for ICMP: %w", err)
+		return nil, fmt.Errorf("open ICMP socket: %w", err)
 	}
 	defer packets.Close()
 	defer context.AfterFunc(ctx, func() { _ = packets.Close() })()
 	conn, ok := packets.(*net.IPConn)
 	if !ok {
-		return nil, fmt.Errorf("open a socket for ICMP: got a %T", packets)
+		return nil, fmt.Errorf("open ICMP socket: got a %T", packets)
 	}
 	id := rand.IntN(1 << 16) //nolint:gosec // it tells our answers from others', and keeps no secret
 	for range tries {
@@ -103,7 +103,7 @@ const icmpHeader = 8 // size of the echo header in bytes
 func (f family) send(conn *net.IPConn, e Request, id, seq int) error {
 	raw, err := conn.SyscallConn()
 	if err != nil {
-		return fmt.Errorf("set up a socket for ICMP: %w", err)
+		return fmt.Errorf("set up ICMP socket: %w", err)
 	}
 	var failed error
 	err = raw.Control(func(fd uintptr) {
@@ -113,12 +113,12 @@ func (f family) send(conn *net.IPConn, e Request, id, seq int) error {
 		)
 	})
 	if err := errors.Join(err, failed); err != nil {
-		return fmt.Errorf("set up a socket for ICMP: %w", err)
+		return fmt.Errorf("set up ICMP socket: %w", err)
 	}
 	data := make([]byte, max(0, e.Size-f.header-icmpHeader))
 	msg, err := (&icmp.Message{Type: f.request, Body: &icmp.Echo{ID: id, Seq: seq, Data: data}}).Marshal(nil)
 	if err != nil {
-		return fmt.Errorf("make an echo: %w", err)
+		return fmt.Errorf("build echo request: %w", err)
 	}
 	_, err = conn.WriteTo(msg, &net.IPAddr{IP: e.To.AsSlice()})
 	if isUnroutable(err) {
@@ -138,7 +138,7 @@ func isUnroutable(err error) bool {
 // collect records responses until all have arrived or the timeout expires.
 func (f family) collect(conn net.PacketConn, id int, got []bool) error {
 	if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
-		return fmt.Errorf("set up a socket for ICMP: %w", err)
+		return fmt.Errorf("set up ICMP socket: %w", err)
 	}
 	buf := make([]byte, 64<<10)
 	for slices.Contains(got, false) {

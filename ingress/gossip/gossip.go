@@ -70,7 +70,7 @@ func New(cfg Config) (*Gossip, error) {
 		return nil, fmt.Errorf("gossip: no node id: %w", errdefs.ErrInvalidArgument)
 	}
 	if len(cfg.Meta) > MaxMeta {
-		return nil, fmt.Errorf("gossip: %d bytes of metadata, the most is %d: %w", len(cfg.Meta), MaxMeta, errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("gossip: %d bytes of metadata, the maximum is %d: %w", len(cfg.Meta), MaxMeta, errdefs.ErrInvalidArgument)
 	}
 	if err := validateKeys(cfg.Keys); err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 	g.rejoin(ctx, list)
 	self.leaving.Store(true)
 	if err := errors.Join(list.UpdateNode(leaveTimeout), list.Leave(leaveTimeout)); err != nil {
-		g.cfg.Log.DebugContext(ctx, "left the gossip unheard", "err", err)
+		g.cfg.Log.DebugContext(ctx, "cannot announce leaving the gossip cluster", "err", err)
 	}
 	if err := list.Shutdown(); err != nil {
 		return fmt.Errorf("stop gossip: %w", err)
@@ -139,7 +139,7 @@ func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) {
 	for {
 		if absent := g.absent(); len(absent) > 0 {
 			if n, err := list.Join(absent); err != nil {
-				g.cfg.Log.DebugContext(ctx, "some nodes did not answer gossip", "answered", n, "err", err)
+				g.cfg.Log.DebugContext(ctx, "some nodes did not respond to gossip", "answered", n, "err", err)
 			}
 		}
 		again := g.cfg.Rejoin

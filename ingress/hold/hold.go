@@ -134,7 +134,7 @@ func (h *Holder) serve(ctx context.Context) error {
 	wake := func(ids []string) bool {
 		return waking.TryGo(func() error {
 			if err := h.cfg.Wake(ctx, ids); err != nil && ctx.Err() == nil {
-				h.cfg.Log.WarnContext(ctx, "connections wait for services that could not be woken", "services", len(ids), "err", err)
+				h.cfg.Log.WarnContext(ctx, "connections are waiting for services that could not be woken", "services", len(ids), "err", err)
 			}
 			return nil
 		})

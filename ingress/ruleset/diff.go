@@ -95,9 +95,9 @@ func structure(have, want *Table) string {
 			return fmt.Sprintf("set %s is missing", name)
 		case s.Spec.KeyType.Bytes != w.Spec.KeyType.Bytes && !w.verdicts() || // the library misreads the key of a verdict map
 			s.Spec.IsMap != w.Spec.IsMap || s.Spec.Interval != w.Spec.Interval:
-			return fmt.Sprintf("set %s has another type", name)
+			return fmt.Sprintf("set %s has a different type", name)
 		case !sameOptions(s, w):
-			return fmt.Sprintf("set %s has other options", name)
+			return fmt.Sprintf("set %s has different options", name)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(have.Sets)) {
@@ -138,7 +138,7 @@ func chainDiffers(name string, have, want *Chain) string {
 	case have.drops:
 		return fmt.Sprintf("chain %s has the policy drop", name)
 	case !slices.EqualFunc(have.Rules, want.Rules, sameRule):
-		return fmt.Sprintf("chain %s has other rules", name)
+		return fmt.Sprintf("chain %s has different rules", name)
 	}
 	return ""
 }

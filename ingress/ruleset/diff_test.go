@@ -56,11 +56,11 @@ func TestDiff(t *testing.T) {
 		}},
 		"a rule is gone": {
 			spoiled(func(m *Table) { m.Chains["publish"].Rules = nil }), one,
-			[]string{"nftables ip muster: chain publish has other rules"},
+			[]string{"nftables ip muster: chain publish has different rules"},
 		},
 		"a balancer's rule is gone": {
 			spoiled(func(m *Table) { m.Chains["d1_16"].Rules = nil }), one,
-			[]string{"nftables ip muster: chain d1_16 has other rules"},
+			[]string{"nftables ip muster: chain d1_16 has different rules"},
 		},
 		"a chain is gone": {
 			spoiled(func(m *Table) { delete(m.Chains, "forget") }), one,

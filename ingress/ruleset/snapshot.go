@@ -35,7 +35,7 @@ func consistentChains(list func() ([]*nftables.Chain, error)) ([]*nftables.Chain
 		}
 		before = after
 	}
-	return nil, fmt.Errorf("list nftables chains: others changed some each of %d times: %w", steadyTries, unix.EAGAIN)
+	return nil, fmt.Errorf("list nftables chains: concurrent changes interrupted all %d attempts: %w", steadyTries, unix.EAGAIN)
 }
 
 // generation returns the ruleset generation of the calling thread's network namespace. Every
@@ -43,7 +43,7 @@ func consistentChains(list func() ([]*nftables.Chain, error)) ([]*nftables.Chain
 func generation() (uint32, error) {
 	answers, err := netlinkRequest(nftables.TableFamilyUnspecified, unix.NFT_MSG_GETGEN, netlink.Request, func(*netlink.AttributeEncoder) {})
 	if err != nil {
-		return 0, fmt.Errorf("ask for the generation of nftables: %w", err)
+		return 0, fmt.Errorf("query the nftables generation: %w", err)
 	}
 	for _, m := range answers {
 		if len(m.Data) < headerLen {
@@ -51,7 +51,7 @@ func generation() (uint32, error) {
 		}
 		attributes, err := netlink.UnmarshalAttributes(m.Data[headerLen:])
 		if err != nil {
-			return 0, fmt.Errorf("ask for the generation of nftables: %w", err)
+			return 0, fmt.Errorf("query the nftables generation: %w", err)
 		}
 		for _, a := range attributes {
 			if a.Type == unix.NFTA_GEN_ID && len(a.Data) == 4 {
@@ -59,5 +59,5 @@ func generation() (uint32, error) {
 			}
 		}
 	}
-	return 0, fmt.Errorf("ask for the generation of nftables: %d messages without it: %w", len(answers), unix.EBADMSG)
+	return 0, fmt.Errorf("query the nftables generation: %d messages without it: %w", len(answers), unix.EBADMSG)
 }

@@ -63,7 +63,7 @@ func find(nl *netlink.Handle) (netlink.Link, error) {
 		return nil, nil //nolint:nilnil // there is none
 	}
 	if err != nil {
-		return nil, fmt.Errorf("look at device %s: %w", Device, err)
+		return nil, fmt.Errorf("look up device %s: %w", Device, err)
 	}
 	return link, nil
 }
@@ -75,7 +75,7 @@ func (l *Link) add(nl *netlink.Handle, mtu int) (netlink.Link, error) {
 	err := nl.LinkAdd(&netlink.Wireguard{LinkAttrs: attrs})
 	if errors.Is(err, unix.EOPNOTSUPP) {
 		l.cfg.Serve(true)
-		return nil, fmt.Errorf("the kernel has no WireGuard, and \"muster wireguard\" in its place has not made the device %s: see wireguard.log in the state directory: %w",
+		return nil, fmt.Errorf("the kernel has no WireGuard, and the userspace fallback \"muster wireguard\" has not created the device %s: see wireguard.log in the state directory: %w",
 			Device, errdefs.ErrUnavailable)
 	}
 	if err != nil {

@@ -20,7 +20,7 @@ type Key = wgtypes.Key
 func LoadKey(path string) (Key, error) {
 	raw, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return Key{}, fmt.Errorf("read the key of this node's encrypted traffic: %w", err)
+		return Key{}, fmt.Errorf("read this node's WireGuard key: %w", err)
 	}
 	if key, err := wgtypes.ParseKey(strings.TrimSpace(string(raw))); err == nil {
 		return key, nil
@@ -30,7 +30,7 @@ func LoadKey(path string) (Key, error) {
 		err = save(path, key)
 	}
 	if err != nil {
-		return Key{}, fmt.Errorf("make a key for this node's encrypted traffic: %w", err)
+		return Key{}, fmt.Errorf("generate this node's WireGuard key: %w", err)
 	}
 	return key, nil
 }

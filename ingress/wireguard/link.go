@@ -130,7 +130,7 @@ func (l *Link) try(ctx context.Context) error {
 			l.recordResult(ctx, w, err)
 			return err
 		case <-late:
-			l.recordResult(ctx, w, fmt.Errorf("device %s does not answer: %w", Device, errdefs.ErrUnavailable))
+			l.recordResult(ctx, w, fmt.Errorf("device %s is not responding: %w", Device, errdefs.ErrUnavailable))
 		case <-ctx.Done():
 			select { // otherwise apply could create the device after Remove
 			case err := <-done:
@@ -154,7 +154,7 @@ func (l *Link) recordResult(ctx context.Context, w *Want, err error) {
 	}
 	if err != nil && time.Since(l.began) >= patience && err.Error() != l.logged { // do not repeat the same error
 		l.logged = err.Error()
-		l.cfg.Log.WarnContext(ctx, "encrypted traffic waits", "err", err)
+		l.cfg.Log.WarnContext(ctx, "encrypted traffic is blocked until WireGuard is ready", "err", err)
 	}
 	l.made, l.err = w, err
 	if err != nil {

@@ -246,7 +246,7 @@ func TestServerThatHangs(t *testing.T) {
 	a.Set(&next)
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
 	defer cancel()
-	if err := a.Ready(ctx); err == nil || !strings.Contains(err.Error(), "does not answer") {
+	if err := a.Ready(ctx); err == nil || !strings.Contains(err.Error(), "is not responding") {
 		t.Errorf("a device that hangs is ready: %v", err)
 	}
 	if err := syscall.Kill(pid, syscall.SIGCONT); err != nil {

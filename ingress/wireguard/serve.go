@@ -35,12 +35,12 @@ func Serve(ctx context.Context, name string, port uint16, log *slog.Logger) erro
 	}
 	packets, err := tun.CreateTUN(Device, device.DefaultMTU)
 	if err != nil {
-		return fmt.Errorf("make device %s: %w", Device, err)
+		return fmt.Errorf("create device %s: %w", Device, err)
 	}
 	dev := device.NewDevice(packets, conn.NewDefaultBind(), &device.Logger{
 		Verbosef: keepOneHandshakeWorker,
 		Errorf: func(format string, args ...any) {
-			log.WarnContext(ctx, "device has trouble", "err", fmt.Sprintf(format, args...))
+			log.WarnContext(ctx, "device error", "err", fmt.Sprintf(format, args...))
 		},
 	})
 	defer dev.Close()
@@ -60,16 +60,16 @@ func Serve(ctx context.Context, name string, port uint16, log *slog.Logger) erro
 		return fmt.Errorf("listen at %s: %w", SocketOf(name), err)
 	}
 	defer orders.Close()
-	log.InfoContext(ctx, "carries encrypted packets", "device", Device, "port", port)
+	log.InfoContext(ctx, "serving encrypted traffic", "device", Device, "port", port)
 	failed := make(chan error, 1)
 	go func() { failed <- acceptConns(orders, dev) }()
 	select {
 	case <-ctx.Done():
 		return nil
 	case err := <-failed:
-		return fmt.Errorf("take configuration: %w", err)
+		return fmt.Errorf("accept configuration connection: %w", err)
 	case <-dev.Wait():
-		return fmt.Errorf("device %s was taken away", Device)
+		return fmt.Errorf("device %s was removed", Device)
 	}
 }
 

@@ -103,10 +103,10 @@ func ValidateGrant(g *clusterpb.Grant) error {
 		return err
 	}
 	if g.GetRole() == Admin && !unscoped(g) {
-		return invalid("the role admin cannot have a scope, since an admin could lift it: use operator or deployer")
+		return invalid("the role admin cannot have a scope, since an admin could remove it: use operator or deployer")
 	}
 	if n := len(FormatGrant(g)); n > maxGrant {
-		return invalid("a role with its scope has %d bytes: at most %d are allowed", n, maxGrant)
+		return invalid("role and scope are %d bytes long: at most %d are allowed", n, maxGrant)
 	}
 	for _, pattern := range []string{g.GetStack(), g.GetNamePattern()} {
 		if pattern != "" && !isWord(pattern, "_.-*") {

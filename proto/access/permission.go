@@ -144,7 +144,7 @@ func ParsePermission(verb, kind string) (Permission, error) {
 	if verbs, ok := all[kind]; ok {
 		return "", invalid("verb %s: with %s, use one of %s", text.Quote(verb), kind, strings.Join(verbs, ", "))
 	}
-	return "", invalid("kind of object %s: use one of %s", text.Quote(kind), strings.Join(slices.Sorted(maps.Keys(all)), ", "))
+	return "", invalid("object kind %s: use one of %s", text.Quote(kind), strings.Join(slices.Sorted(maps.Keys(all)), ", "))
 }
 
 func invalid(format string, args ...any) error {

@@ -64,7 +64,7 @@ func raisesPriority(l *clusterpb.Ulimit) bool {
 
 func limitsPrivilege(r *clusterpb.Resources) string {
 	if r.GetOomKillDisable() {
-		return "the OOM killer disabled"
+		return "disabling the OOM killer"
 	}
 	return ""
 }
@@ -73,7 +73,7 @@ func limitsPrivilege(r *clusterpb.Resources) string {
 func VolumePrivilege(v *clusterpb.VolumeSpec) string {
 	for _, value := range v.GetOptions() {
 		if strings.Contains(value, ".Service.Labels") { // setting the labels would control the options
-			return "volume options that are made of labels"
+			return "volume options templated from labels"
 		}
 	}
 	harmless := slices.Contains([]string{"nfs", "nfs4", "cifs", "tmpfs"}, v.GetOptions()["type"]) && !strings.Contains(v.GetOptions()["o"], "bind")
@@ -104,7 +104,7 @@ func NetworkPrivilege(n *clusterpb.NetworkSpec) string {
 // NetworkSetting names a setting that only admins may use when creating a network.
 func NetworkSetting(n *clusterpb.NetworkSpec) string {
 	if len(n.GetSubnets()) > 0 { // it could capture traffic meant for other hosts
-		return "a chosen subnet"
+		return "a custom subnet"
 	}
 	return NetworkPrivilege(n)
 }

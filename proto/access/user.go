@@ -31,11 +31,11 @@ const (
 func ValidateUser(u *clusterpb.User) error {
 	switch name := u.GetName(); {
 	case len(name) > maxName || !isWord(name, "_.@:+-") || !isWord(name[:1], ""):
-		return invalid("user name %s: use 1 to %d letters, digits and _.@:+-, a letter or digit first", text.Quote(name), maxName)
+		return invalid("user name %s: use 1 to %d letters, digits and _.@:+-, starting with a letter or digit", text.Quote(name), maxName)
 	case name == "root" || name == "manager" || strings.HasPrefix(name, "root@") || strings.HasPrefix(name, "cert:"):
-		return invalid("user name %s is reserved: events use it for callers that are no users", text.Quote(name))
+		return invalid("user name %s is reserved: events use it for callers that are not users", text.Quote(name))
 	case strings.HasPrefix(name, ProviderPrefix) != (u.GetIdentity() != nil):
-		return invalid("user name %s: %s is reserved for those who log in through an identity provider", text.Quote(name), text.Quote(ProviderPrefix))
+		return invalid("user name %s: %s is reserved for users who log in through an identity provider", text.Quote(name), text.Quote(ProviderPrefix))
 	case len(u.GetGrants()) > maxGrants && u.GetIdentity() == nil: // the provider's settings limit the grants of its users
 		return invalid("user %s would have %d roles: at most %d are allowed", name, len(u.GetGrants()), maxGrants)
 	}
@@ -54,9 +54,9 @@ func WithCredential(u *clusterpb.User, c *clusterpb.Credential, ttl time.Duratio
 	case !userkey.IsID(c.GetId()):
 		return nil, invalid("the id of a credential must be the SHA-256 of its public key, in lower-case hex")
 	case c.GetKind() != clusterpb.Credential_KIND_TOKEN && c.GetKind() != clusterpb.Credential_KIND_CERTIFICATE:
-		return nil, invalid("kind of credential %s: use token or certificate", c.GetKind())
+		return nil, invalid("credential kind %s: use token or certificate", c.GetKind())
 	case len(c.GetDescription()) > maxDescription:
-		return nil, invalid("a description of %d bytes: at most %d are allowed", len(c.GetDescription()), maxDescription)
+		return nil, invalid("description is %d bytes long: at most %d are allowed", len(c.GetDescription()), maxDescription)
 	case ttl < time.Second || ttl > maxTTL:
 		return nil, invalid("ttl %s: use 1s to %dh", ttl, maxTTL/time.Hour)
 	}
@@ -66,7 +66,7 @@ func WithCredential(u *clusterpb.User, c *clusterpb.Credential, ttl time.Duratio
 		return old.GetId() == c.GetId() || Expired(old, now)
 	}), c)
 	if len(u.GetCredentials()) > maxCredentials {
-		return nil, fmt.Errorf("user %s has %d credentials already: revoke one: %w", u.GetName(), maxCredentials, errdefs.ErrResourceExhausted)
+		return nil, fmt.Errorf("user %s already has %d credentials: revoke one: %w", u.GetName(), maxCredentials, errdefs.ErrResourceExhausted)
 	}
 	return u, ValidateUser(u)
 }

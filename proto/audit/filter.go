@@ -41,7 +41,7 @@ func ParseFilter(terms []string) (Filter, error) {
 		case key == "result" && !slices.Contains(Results(), value):
 			return Filter{}, fmt.Errorf("filter %s: result must be one of %s: %w", text.Quote(term), strings.Join(Results(), ", "), errdefs.ErrInvalidArgument)
 		case key == "method" && !isMethod(value):
-			return Filter{}, fmt.Errorf("filter %s: must name a method of the API as records do, such as UpdateNode: %w", text.Quote(term), errdefs.ErrInvalidArgument)
+			return Filter{}, fmt.Errorf("filter %s: must be an API method name as shown in audit records, such as UpdateNode: %w", text.Quote(term), errdefs.ErrInvalidArgument)
 		}
 		f.values[key] = append(f.values[key], value)
 	}

@@ -97,7 +97,7 @@ func validateMetric(m *clusterpb.ExternalMetric) error {
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || len(m.GetServer()) > maxText:
 		return invalid("autoscale metric server %s: set --metric-server to a URL such as http://192.0.2.5:9090", text.Quote(m.GetServer()))
 	case m.GetTarget() <= 0 || math.IsNaN(m.GetTarget()) || math.IsInf(m.GetTarget(), 0):
-		return invalid("autoscale metric target %v: set --metric-target to what one replica handles, a number above 0", m.GetTarget())
+		return invalid("autoscale metric target %v: set --metric-target to the target value per replica, a number above 0", m.GetTarget())
 	}
 	return cmp.Or(text.CheckLine("autoscale metric", m.GetQuery()), text.CheckLine("autoscale metric server", m.GetServer()))
 }
@@ -105,11 +105,11 @@ func validateMetric(m *clusterpb.ExternalMetric) error {
 func validateFit(p *clusterpb.AutoscalePolicy, s *clusterpb.ServiceSpec) error {
 	switch instead := network.Instead(s.GetTask()); {
 	case p.GetMemoryPercent() > 0 && FullMemory(s.GetTask()) == 0:
-		return invalid("autoscale memory %d%%: service %s needs --limit-memory or --reserve-memory to say of how much", p.GetMemoryPercent(), s.GetName())
+		return invalid("autoscale memory %d%%: service %s needs --limit-memory or --reserve-memory as the base of the percentage", p.GetMemoryPercent(), s.GetName())
 	case p.GetConnections() > 0 && instead != "":
-		return invalid("autoscale connections %d: they are not counted for tasks in the network %s", p.GetConnections(), instead)
+		return invalid("autoscale connections %d: connections are not counted for tasks on network %s", p.GetConnections(), instead)
 	case p.GetMin() == 0 && p.GetMetric() == nil && !hasStableAddress(s):
-		return invalid("autoscale min 0: nothing would start service %s again: it needs a port published in mode ingress, a network in endpoint mode vip, or --metric", s.GetName())
+		return invalid("autoscale min 0: nothing would scale service %s up from zero: it needs a port published in mode ingress, a network in endpoint mode vip, or --metric", s.GetName())
 	}
 	largest := proto.CloneOf(s)
 	spec.SetReplicas(largest, p.GetMax())

@@ -116,7 +116,7 @@ func read(from io.Reader, limit int64, readState func(Manifest, io.Reader) error
 	case src.err != nil:
 		return Manifest{}, src.err
 	case snapshot.N == 0:
-		return Manifest{}, invalid("the state in the backup is longer than the limit of %d bytes", limit)
+		return Manifest{}, invalid("the state in the backup exceeds the limit of %d bytes", limit)
 	case err != nil || !in.intact():
 		return Manifest{}, damaged()
 	case refusal != nil:
@@ -129,7 +129,7 @@ func invalid(format string, args ...any) error {
 	return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(format, args...))
 }
 
-func damaged() error { return invalid("the backup is damaged or cut short") }
+func damaged() error { return invalid("the backup is corrupt or truncated") }
 
 // source records the first error of a reader, to distinguish I/O errors from corruption.
 type source struct {
@@ -168,7 +168,7 @@ func (c *content) header() (m Manifest, err error) {
 	}
 	if v > version {
 		return m, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
-			"the backup has archive version %d, but this program reads only up to version %d: install a newer version of muster", v, version))
+			"the backup has archive version %d, but this binary reads only up to version %d: install a newer version of muster", v, version))
 	}
 	if line, err = c.line(); err != nil || json.Unmarshal([]byte(line), &m) != nil {
 		return m, damaged()

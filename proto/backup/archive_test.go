@@ -62,8 +62,8 @@ func TestAnyDamageIsFound(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	for in, want := range map[string]string{
 		"":                  "not a backup of a muster cluster",
-		"muster-backup 2\n": "archive version 2, but this program reads only up to version 1",
-		"muster-backup 1\n" + strings.Repeat(" ", maxLine) + "{}\n": "damaged",
+		"muster-backup 2\n": "archive version 2, but this binary reads only up to version 1",
+		"muster-backup 1\n" + strings.Repeat(" ", maxLine) + "{}\n": "corrupt or truncated",
 	} {
 		if _, err := Verify(strings.NewReader(in)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.20q: %v, want %q", in, err, want)

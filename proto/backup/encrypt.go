@@ -49,7 +49,7 @@ func parseRecipient(key string) (r age.Recipient, err error) {
 		r, err = age.ParseX25519Recipient(key)
 	}
 	if err != nil {
-		return nil, invalid(`recipient %s is not a public key of age (age1...): "muster swarm backup keygen" makes one`, text.Quote(key))
+		return nil, invalid(`recipient %s is not an age public key (age1...): create one with "muster swarm backup keygen"`, text.Quote(key))
 	}
 	return r, nil
 }

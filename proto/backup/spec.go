@@ -58,19 +58,19 @@ func validateDestination(s *clusterpb.BackupSpec) error {
 	case !isS3 && !path.IsAbs(to):
 		return invalid("destination %s: use an absolute directory or s3://BUCKET[/PREFIX]", text.Quote(to))
 	case !isS3 && s.GetS3Endpoint()+s.GetS3Region()+s.GetS3Secret() != "":
-		return invalid("destination %s is a directory: an S3 endpoint, region or secret goes with s3://BUCKET[/PREFIX]", text.Quote(to))
+		return invalid("destination %s is a directory: an S3 endpoint, region or secret requires s3://BUCKET[/PREFIX]", text.Quote(to))
 	case !isS3:
 		return text.CheckLine("destination", to)
 	case strings.Contains(to, "@"): // not shown, as it may hold a password
-		return invalid("the destination has an @: put the access key into a secret, and name that with --s3-secret")
+		return invalid("the destination contains an @: store the access key in a secret and specify it with --s3-secret")
 	case !bucketName.MatchString(bucket):
-		return invalid("bucket %s: use 3 to 255 letters, digits, dots, dashes and underscores; name the server with --s3-endpoint", text.Quote(bucket))
+		return invalid("bucket %s: use 3 to 255 letters, digits, dots, dashes and underscores; specify the server with --s3-endpoint", text.Quote(bucket))
 	case !keyPrefix.MatchString(prefix):
 		return invalid("prefix %s: use names of letters, digits, dots, dashes and underscores, separated by slashes", text.Quote(prefix))
 	case !regionName.MatchString(s.GetS3Region()):
 		return invalid("S3 region %s: use a name such as eu-central-1", text.Quote(s.GetS3Region()))
 	case s.GetS3Secret() == "":
-		return invalid("destination %s needs an access key: name the secret that holds it with --s3-secret", text.Quote(to))
+		return invalid("destination %s needs an access key: specify the secret that contains it with --s3-secret", text.Quote(to))
 	}
 	return validateEndpoint(s.GetS3Endpoint())
 }
@@ -79,7 +79,7 @@ func validateEndpoint(endpoint string) error {
 	switch u, err := url.Parse(endpoint); {
 	case endpoint == "":
 	case strings.Contains(endpoint, "@"):
-		return invalid("the S3 endpoint has an @: put the access key into a secret, and name that with --s3-secret")
+		return invalid("the S3 endpoint contains an @: store the access key in a secret and specify it with --s3-secret")
 	case err != nil || len(endpoint) > maxLocation || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" ||
 		strings.TrimSuffix(endpoint, "/") != u.Scheme+"://"+u.Host:
 		return invalid("S3 endpoint %s: use https://HOST[:PORT] or http://HOST[:PORT]", text.Quote(endpoint))

@@ -38,7 +38,7 @@ func Forwarded(ctx context.Context) (Principal, error) {
 	md, _ := metadata.FromIncomingContext(ctx)
 	values := md.Get(principalKey)
 	if len(values) != 1 {
-		return Principal{}, fmt.Errorf("a call that was handed on names %d principals, it must be one: %w", len(values), errdefs.ErrInvalidArgument)
+		return Principal{}, fmt.Errorf("forwarded request has %d principals, expected one: %w", len(values), errdefs.ErrInvalidArgument)
 	}
 	return decode(values[0])
 }

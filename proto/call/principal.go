@@ -72,7 +72,7 @@ func (p Principal) Check(now time.Time) error {
 		return nil
 	}
 	return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
-		`certificate of node %s expired on %s and it is %s here; if the clock is right, run "muster swarm join" with a token on that node`,
+		`certificate of node %s expired on %s and the current time is %s; if the clock is correct, run "muster swarm join" with a token on that node`,
 		p.NodeID, p.Expires.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339)))
 }
 
@@ -108,7 +108,7 @@ func decode(data string) (Principal, error) {
 	}
 	nowhere := p.NodeID == "" || p.ClusterID == ""
 	if p.Kind&Anyone == 0 || p.Kind != Anonymous && nowhere || p.Kind&AnyNode != 0 && p.Expires.IsZero() {
-		return Principal{}, fmt.Errorf("principal %v names no one: %w", &m, errdefs.ErrInvalidArgument)
+		return Principal{}, fmt.Errorf("principal %v has no identity: %w", &m, errdefs.ErrInvalidArgument)
 	}
 	return p, nil
 }
@@ -133,7 +133,7 @@ func From(ctx context.Context) Principal {
 func Node(ctx context.Context) (nodeID string, err error) {
 	p := From(ctx)
 	if p.Kind&AnyNode == 0 {
-		return "", fmt.Errorf("a node certificate is needed: %w", errdefs.ErrPermissionDenied)
+		return "", fmt.Errorf("a node certificate is required: %w", errdefs.ErrPermissionDenied)
 	}
 	return p.NodeID, nil
 }

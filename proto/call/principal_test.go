@@ -117,8 +117,8 @@ func TestCheckExpiry(t *testing.T) {
 		t.Errorf("at the end: %v", err)
 	}
 	err := p.Check(end.Add(1))
-	if !errdefs.IsPermissionDenied(err) || err.Error() != "certificate of node w1 expired on 2027-01-02T03:04:05Z and it is 2027-01-02T03:04:05Z here; "+
-		`if the clock is right, run "muster swarm join" with a token on that node` {
+	if !errdefs.IsPermissionDenied(err) || err.Error() != "certificate of node w1 expired on 2027-01-02T03:04:05Z and the current time is 2027-01-02T03:04:05Z; "+
+		`if the clock is correct, run "muster swarm join" with a token on that node` {
 		t.Errorf("after the end: %v", err)
 	}
 	if err := (Principal{Kind: Local}).Check(end); err != nil {

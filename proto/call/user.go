@@ -44,7 +44,7 @@ func User(ctx context.Context) (string, error) {
 		return "", nil
 	}
 	if len(names) > 1 || len(names[0]) > maxUser || !userName.MatchString(names[0]) {
-		return "", fmt.Errorf("a call may name one user, in at most %d printable ASCII characters: %w", maxUser, errdefs.ErrInvalidArgument)
+		return "", fmt.Errorf("a request may specify only one user, of at most %d printable ASCII characters: %w", maxUser, errdefs.ErrInvalidArgument)
 	}
 	return names[0], nil
 }

@@ -73,7 +73,7 @@ func TestModes(t *testing.T) {
 func TestPackRefuses(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.WriteFile(dir+"/huge", nil, 0o600), os.Truncate(dir+"/huge", 1<<32), syscall.Mkfifo(dir+"/pipe", 0o600))
-	for name, want := range map[string]string{"huge": "larger than the 1000 KiB", "pipe": "not a regular file", "missing": "no such file"} {
+	for name, want := range map[string]string{"huge": "larger than the config size limit of 1000 KiB", "pipe": "not a regular file", "missing": "no such file"} {
 		if _, err := Pack(filepath.Join(dir, name)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", name, err, want)
 		}
@@ -95,7 +95,7 @@ func TestHostileArchivesWriteNothing(t *testing.T) {
 		"absolute":       {[]tar.Header{root, {Name: "/a"}}, "relative path"},
 		"through a link": {[]tar.Header{root, link, {Name: "link/a"}}, "its parent"},
 		"over a link":    {[]tar.Header{root, link, {Typeflag: tar.TypeDir, Name: "link"}}, "twice"},
-		"empty link":     {[]tar.Header{root, {Typeflag: tar.TypeSymlink, Name: "a"}}, "target of a link"},
+		"empty link":     {[]tar.Header{root, {Typeflag: tar.TypeSymlink, Name: "a"}}, "link target"},
 		"hard link":      {[]tar.Header{root, {Typeflag: tar.TypeLink, Name: "a", Linkname: "/etc/shadow"}}, "only regular files"},
 		"device":         {[]tar.Header{root, {Typeflag: tar.TypeBlock, Name: "a"}}, "only regular files"},
 		"long name":      {[]tar.Header{root, {Name: strings.Repeat("a", 256)}}, "a name 255"},

@@ -14,7 +14,7 @@ import (
 )
 
 // ErrTooLarge is returned by Pack if the tree exceeds the size limit of a config.
-var ErrTooLarge = fmt.Errorf("larger than the %d KiB that a config can hold", file.MaxSize(file.Config)>>10)
+var ErrTooLarge = fmt.Errorf("larger than the config size limit of %d KiB", file.MaxSize(file.Config)>>10)
 
 // Pack returns the tree of the directory or regular file at path. A symbolic link
 // at path is followed; those below it are kept as links, as in a bind mount.

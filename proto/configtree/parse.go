@@ -66,7 +66,7 @@ func readEntry(r io.Reader, header *tar.Header, room int64) (Entry, error) {
 		return e, nil
 	case tar.TypeSymlink:
 		if header.Linkname == "" || len(header.Linkname) > maxPath {
-			return e, fmt.Errorf("the target of a link must have 1 to %d bytes", maxPath)
+			return e, fmt.Errorf("a link target must be 1 to %d bytes long", maxPath)
 		}
 		e.Type, e.Content = fs.ModeSymlink, []byte(header.Linkname)
 		return e, nil
@@ -90,7 +90,7 @@ func checkPath(e Entry, before map[string]fs.FileMode) error {
 	case !fs.ValidPath(e.Path) || strings.ContainsRune(e.Path, 0):
 		return errors.New(`use a relative path in UTF-8, without "." and ".."`)
 	case len(e.Path) > maxPath || len(path.Base(e.Path)) > maxName:
-		return fmt.Errorf("a path can have %d bytes, and a name %d", maxPath, maxName)
+		return fmt.Errorf("a path is limited to %d bytes, and a name to %d", maxPath, maxName)
 	case twice:
 		return errors.New("it is in the archive twice")
 	case e.Path != "." && !before[path.Dir(e.Path)].IsDir():

@@ -45,7 +45,7 @@ func ParseAffinity(s string) (Affinity, error) {
 	}
 	var err error
 	if a.Constraint, err = Parse(condition); err != nil {
-		return Affinity{}, fmt.Errorf("affinity %q: use service==NAME, or a constraint, and ,weight=N behind it: %w", s, err)
+		return Affinity{}, fmt.Errorf("affinity %q: use service==NAME or a constraint, optionally followed by ,weight=N: %w", s, err)
 	}
 	return a, nil
 }

@@ -62,7 +62,7 @@ func Parse(s string) (Constraint, error) {
 	}
 	c := Constraint{Key: key, Not: not, Value: value}
 	if !knownKey(c.Key) {
-		return refuse(fmt.Sprintf("unknown key %q: known are %s", c.Key, knownKeys))
+		return refuse(fmt.Sprintf("unknown key %q: valid keys are %s", c.Key, knownKeys))
 	}
 	if !values.MatchString(c.Value) {
 		return refuse(fmt.Sprintf("bad value %q: %s", c.Value, expectedShape))

@@ -64,7 +64,7 @@ func brokenRule(key, value string) string {
 	case key == "type" && !slices.Contains(Types(), value):
 		return "type must be one of " + strings.Join(Types(), ", ")
 	case key == "scope" && value != Scope:
-		return "all events have the scope swarm; node=NAME selects those of one node"
+		return "all events have the scope swarm; node=NAME selects the events of one node"
 	}
 	return ""
 }

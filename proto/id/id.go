@@ -35,7 +35,7 @@ func Valid(s string) bool { return len(s) == Length && strings.Trim(s, digits) =
 // the message.
 func Few(what string, ids []string) error {
 	if len(ids) > Most {
-		return fmt.Errorf("%d %s in a request: name %d at most: %w", len(ids), what, Most, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("%d %s in a request: specify at most %d: %w", len(ids), what, Most, errdefs.ErrInvalidArgument)
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ func TestFew(t *testing.T) {
 		t.Error(err)
 	}
 	err := Few("tasks", make([]string, Most+1))
-	if !errdefs.IsInvalidArgument(err) || !strings.HasPrefix(err.Error(), "1001 tasks in a request: name 1000 at most") {
+	if !errdefs.IsInvalidArgument(err) || !strings.HasPrefix(err.Error(), "1001 tasks in a request: specify at most 1000") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // LoadRemedy ends an error message about an image that could not be pulled.
-const LoadRemedy = `or give it to a node with "muster image load"`
+const LoadRemedy = `or load it onto a node with "muster image load"`
 
 // plainHTTP is the net/http error for a server without TLS. It is available only as text.
 const plainHTTP = "server gave HTTP response to HTTPS client"
@@ -37,10 +37,10 @@ type Refusal struct {
 type NoAnswer time.Duration
 
 // Error implements error.
-func (n NoAnswer) Error() string { return "no answer in " + time.Duration(n).String() }
+func (n NoAnswer) Error() string { return "no response within " + time.Duration(n).String() }
 
 // wayThere is the remedy for an unreachable registry.
-const wayThere = "check the name, and how nodes get there (DNS, firewall, proxy)"
+const wayThere = "check the name and the nodes' connectivity (DNS, firewall, proxy)"
 
 // Error returns a line such as "registry docker.io does not have it; check the name".
 func (r *Refusal) Error() string {
@@ -62,20 +62,20 @@ func (r *Refusal) judge() (what, remedy string, kind error) {
 		return "does not have it", "check the name", errdefs.ErrNotFound
 	case r.Unauthorized || errdefs.IsUnauthorized(r.Err) || errdefs.IsPermissionDenied(r.Err):
 		// Registries do not reveal to unauthenticated clients whether an image exists.
-		return "does not have it or wants a login",
-			"check the name, pass on the login of this client with --with-registry-auth", errdefs.ErrPermissionDenied
+		return "does not have it or requires a login",
+			"check the name, send this client's credentials with --with-registry-auth", errdefs.ErrPermissionDenied
 	case r.StatusCode == http.StatusUnauthorized || r.StatusCode == http.StatusForbidden:
-		return fmt.Sprintf("refuses the login given with --with-registry-auth (%d %s)", r.StatusCode, http.StatusText(r.StatusCode)),
+		return fmt.Sprintf("rejected the credentials sent with --with-registry-auth (%d %s)", r.StatusCode, http.StatusText(r.StatusCode)),
 			"log in again", errdefs.ErrPermissionDenied
 	case strings.Contains(r.Err.Error(), plainHTTP):
-		return "speaks HTTP, not HTTPS",
-			`to allow that, name it as server = "http://…" in its hosts.toml, see --registry-dir of the daemon`, errdefs.ErrUnavailable
+		return "uses HTTP, not HTTPS",
+			`to allow that, set server = "http://…" in its hosts.toml, see --registry-dir of the daemon`, errdefs.ErrUnavailable
 	case unreached:
 		return "cannot be reached: " + request.Err.Error(), wayThere, errdefs.ErrUnavailable
 	case silent:
 		return "cannot be reached: " + r.Err.Error(), wayThere, errdefs.ErrUnavailable
 	case r.StatusCode >= http.StatusBadRequest && r.StatusCode < http.StatusInternalServerError && r.StatusCode != http.StatusTooManyRequests:
-		return "cannot be asked: " + r.Err.Error(), "check the name", errdefs.ErrUnavailable
+		return "cannot be queried: " + r.Err.Error(), "check the name", errdefs.ErrUnavailable
 	}
-	return "cannot be asked: " + r.Err.Error(), "try again later", errdefs.ErrUnavailable
+	return "cannot be queried: " + r.Err.Error(), "try again later", errdefs.ErrUnavailable
 }

@@ -32,9 +32,9 @@ func Submit(s *clusterpb.JobStatus, r *clusterpb.JobRun, overlap clusterpb.JobPo
 	case !busy && len(s.GetQueue()) == 0, overlap == clusterpb.JobPolicy_OVERLAP_REPLACE:
 		Begin(s, r, now)
 	case overlap != clusterpb.JobPolicy_OVERLAP_QUEUE:
-		return fmt.Sprintf("run %d has not ended", Current(s).GetNumber())
+		return fmt.Sprintf("run %d has not finished", Current(s).GetNumber())
 	case len(s.GetQueue()) >= maxQueued:
-		return fmt.Sprintf("%d runs are queued already", maxQueued)
+		return fmt.Sprintf("%d runs are already queued", maxQueued)
 	default:
 		number(s, r)
 		r.State, s.Queue = Queued, append(s.Queue, r)

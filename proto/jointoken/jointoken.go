@@ -50,10 +50,10 @@ func (t Token) Pins(rootPEM []byte) bool {
 func Make(rootPEM []byte, secret string) (string, error) {
 	d, err := Digest(rootPEM)
 	if err != nil {
-		return "", fmt.Errorf("make join token: %w", err)
+		return "", fmt.Errorf("generate join token: %w", err)
 	}
 	if err := checkPart("secret", secret, secretLength); err != nil {
-		return "", fmt.Errorf("make join token: %w", err)
+		return "", fmt.Errorf("generate join token: %w", err)
 	}
 	return Token{Digest: d, Secret: secret}.String(), nil
 }
@@ -96,7 +96,7 @@ func Parse(s string) (Token, error) {
 		return Token{}, errdefs.ErrInvalidArgument.WithMessage("join token is empty; " + where)
 	case strings.HasPrefix(s, dockerPrefix):
 		return Token{}, errdefs.ErrInvalidArgument.WithMessage(
-			"join token is one of Docker Swarm's (" + dockerPrefix + "…), not of a muster cluster; " + where)
+			"join token is for Docker Swarm (" + dockerPrefix + "…), not for a muster cluster; " + where)
 	case !strings.HasPrefix(s, prefix):
 		return Token{}, errdefs.ErrInvalidArgument.WithMessage(
 			fmt.Sprintf("join token starts with %.7q, it must start with %q; %s", s, prefix, where))
@@ -115,11 +115,11 @@ func Parse(s string) (Token, error) {
 func checkPart(name, s string, length int) error {
 	if i := strings.IndexFunc(s, func(r rune) bool { return !strings.ContainsRune(digits, r) }); i >= 0 {
 		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(
-			"join token has a wrong character at position %d of its %s; only 0-9 and a-z are allowed", i+1, name))
+			"join token has an invalid character at position %d of its %s; only 0-9 and a-z are allowed", i+1, name))
 	}
 	if len(s) < length {
 		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(
-			"join token is truncated: its %s has %d of %d characters; copy it whole", name, len(s), length))
+			"join token is truncated: its %s has %d of %d characters; copy the entire token", name, len(s), length))
 	}
 	if len(s) > length {
 		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(

@@ -45,7 +45,7 @@ func KeepCredentials(next, old *clusterpb.LogDriver) {
 func allOptions(d *clusterpb.LogDriver) (map[string]string, error) {
 	all := maps.Collect(maps.All(d.GetOptions()))
 	if _, ok := all[headersOption]; ok {
-		return nil, fmt.Errorf("log option %s: pass it among the driver's credentials, which are never shown", headersOption)
+		return nil, fmt.Errorf("log option %s: pass it in the driver's credentials, which are never shown", headersOption)
 	}
 	for key, value := range d.GetCredentials() {
 		if key != headersOption {

@@ -133,11 +133,11 @@ func (c *Config) parse(d *clusterpb.LogDriver) error {
 // whyUnknown explains an option that the driver does not support.
 func (c *Config) whyUnknown(key string) string {
 	if c.Name == None {
-		return "the log driver none keeps nothing"
+		return "the log driver none stores no logs"
 	}
 	switch key {
 	case "fluentd-buffer-limit", "fluentd-max-retries", "cache-disabled", "cache-max-size", "cache-max-file":
-		return "lines wait in the task's log files until they are delivered; use max-size and max-file to limit those"
+		return "lines are buffered in the task's log files until they are delivered; use max-size and max-file to limit the files"
 	}
-	return "the driver " + c.Name + " takes " + strings.Join(slices.Sorted(maps.Keys(c.options())), ", ")
+	return "the driver " + c.Name + " supports " + strings.Join(slices.Sorted(maps.Keys(c.options())), ", ")
 }

@@ -42,7 +42,7 @@ func TestAddresses(t *testing.T) {
 
 func TestRefusals(t *testing.T) {
 	for in, want := range map[string]string{
-		"journald syslog-facility=1":                         `"syslog-facility": the driver journald takes env, env-regex,`,
+		"journald syslog-facility=1":                         `"syslog-facility": the driver journald supports env, env-regex,`,
 		"local mode=blocking":                                "use non-blocking",
 		"local env-regex=(":                                  "missing closing )",
 		"local labels=a=b":                                   "names without values",

@@ -22,7 +22,7 @@ const (
 )
 
 // ErrDropped is returned to a source that was dropped.
-var ErrDropped = errors.New("its lines are not waited for any more")
+var ErrDropped = errors.New("log source was dropped from the merge")
 
 // Merge merges the lines of its sources in time order. Each source adds lines from its own
 // goroutine, and one goroutine takes them out.

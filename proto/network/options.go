@@ -26,22 +26,22 @@ type Option struct {
 // receive a network's options together with its subnets.
 var options = []Option{ //nolint:gochecknoglobals // a constant
 	{
-		Name: mtu, Short: "mtu", Does: "has no packets of more bytes than that",
+		Name: mtu, Short: "mtu", Does: "limits packets to this many bytes",
 		Values: "a number of bytes from 1280 to 65535", Valid: func(value string) bool {
 			n, err := strconv.ParseUint(value, 10, 16)
 			return err == nil && n >= leastMTU
 		},
 	},
 	{
-		Name: Encrypted, Does: "has nodes encrypt what they send each other of it",
+		Name: Encrypted, Does: "encrypts its traffic between nodes",
 		Values: "true or false", Valid: isSwitch,
 	},
 	{
-		Name: policy, Does: "lets nobody call a service that does not allow it (--allow-from)",
+		Name: policy, Does: "rejects connections that a service does not allow (--allow-from)",
 		Values: policyDeny, Valid: func(value string) bool { return value == policyDeny },
 	},
 	{
-		Name: hostAccess, Does: "lets its tasks call all ports of their own node",
+		Name: hostAccess, Does: "lets its tasks connect to any port of their own node",
 		Values: "true or false", Valid: isSwitch,
 	},
 }

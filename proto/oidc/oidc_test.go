@@ -32,10 +32,10 @@ func TestValidate(t *testing.T) {
 	for fields, want := range map[string]string{
 		`issuer:"http://login.example.com"`:                  "https URL",
 		`issuer:"https://login.example.com?a"`:               "without a query",
-		`issuer:"https://me:secret@example.com"`:             `"example.com": its URL must not hold a login`,
+		`issuer:"https://me:secret@example.com"`:             `"example.com": its URL must not contain credentials`,
 		`client_id:"a\nb"`:                                   "one line",
 		`ca:"text"`:                                          "PEM",
-		`scopes:"email groups"`:                              "by itself",
+		`scopes:"email groups"`:                              "each scope separately",
 		`token_ttl{}`:                                        "1m to 720h",
 		`token_ttl{seconds:2592001}`:                         "1m to 720h",
 		`groups{grant{role:ROLE_VIEWER}}`:                    `group ""`,

@@ -78,15 +78,15 @@ func Validate(o *clusterpb.OIDC) error {
 	}
 	switch u, err := url.Parse(o.GetIssuer()); {
 	case err == nil && u.User != nil:
-		return invalid("issuer at %s: its URL must not hold a login", text.Quote(u.Host))
+		return invalid("issuer at %s: its URL must not contain credentials", text.Quote(u.Host))
 	case err != nil || u.Scheme != "https" || u.Hostname() == "" || strings.ContainsAny(o.GetIssuer(), "?#"):
 		return invalid("issuer %s: use an https URL without a query, such as https://login.example.com", text.Quote(o.GetIssuer()))
 	case len(o.GetCa()) > MaxCA || len(o.GetCa()) > 0 && !x509.NewCertPool().AppendCertsFromPEM(o.GetCa()):
-		return invalid("CA of the provider: use certificates in PEM format, at most %d KiB", MaxCA>>10)
+		return invalid("provider CA: use certificates in PEM format, at most %d KiB", MaxCA>>10)
 	case strings.Contains(string(o.GetCa()), "PRIVATE KEY"):
-		return invalid("CA of the provider: it holds a private key, and anybody may read it: use the certificates alone")
+		return invalid("provider CA: it contains a private key, and this setting is public: use only the certificates")
 	case TTL(o) < minTTL || TTL(o) > maxTTL:
-		return invalid("ttl of logins %s: use 1m to %dh", TTL(o), maxTTL/time.Hour)
+		return invalid("login ttl %s: use 1m to %dh", TTL(o), maxTTL/time.Hour)
 	}
 	return cmp.Or(
 		checkText("issuer", o.GetIssuer()), checkText("client id", o.GetClientId()),
@@ -101,7 +101,7 @@ func validateScopes(scopes []string) error {
 	}
 	for _, scope := range scopes {
 		if strings.Contains(scope, " ") {
-			return invalid("scope %s: name each scope by itself", text.Quote(scope))
+			return invalid("scope %s: specify each scope separately", text.Quote(scope))
 		}
 		if err := checkText("scope", scope); err != nil {
 			return err

@@ -48,7 +48,7 @@ type Page struct {
 func Of(list string, r Request) (Page, error) {
 	p := Page{list: list, Most: Most}
 	if size := r.GetPageSize(); size < 0 {
-		return Page{}, fmt.Errorf("page size %d: want 1 to %d, or 0 for the most: %w", size, Most, errdefs.ErrInvalidArgument)
+		return Page{}, fmt.Errorf("page size %d: want 1 to %d, or 0 for the maximum: %w", size, Most, errdefs.ErrInvalidArgument)
 	} else if size > 0 {
 		p.Most = min(int(size), Most)
 	}
@@ -57,7 +57,7 @@ func Of(list string, r Request) (Page, error) {
 	}
 	after, ok := p.read(r.GetPageToken())
 	if !ok {
-		return Page{}, fmt.Errorf("page token %.64q: want the next_page_token of an earlier answer to the same call: %w",
+		return Page{}, fmt.Errorf("page token %.64q: want the next_page_token of an earlier response to the same request: %w",
 			r.GetPageToken(), errdefs.ErrInvalidArgument)
 	}
 	p.After = after
@@ -137,7 +137,7 @@ func Each[T any](ask func(token string) (part []T, next string, err error)) iter
 		for token := ""; ; {
 			part, next, err := ask(token)
 			if err == nil && next != "" && next == token {
-				err = fmt.Errorf("the list does not go on: its page %.64q is followed by itself: %w", token, errdefs.ErrInternal)
+				err = fmt.Errorf("pagination does not advance: page token %.64q was returned again: %w", token, errdefs.ErrInternal)
 			}
 			if err != nil {
 				yield(*new(T), err)

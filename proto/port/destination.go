@@ -51,14 +51,14 @@ func ParseDestination(s string) (Destination, error) {
 	if inner, ok := strings.CutPrefix(host, "["); ok {
 		host = strings.TrimSuffix(inner, "]")
 		if a, err := netip.ParseAddr(host); err != nil || !a.Is6() || a.Zone() != "" || !strings.HasSuffix(inner, "]") {
-			return wrong("in brackets is no IPv6 address")
+			return wrong("the host in brackets is not an IPv6 address")
 		}
 	} else if !hostName.MatchString(host) {
 		return wrong("its host is neither a name nor an address")
 	}
 	n, err := strconv.ParseUint(number, 10, 16)
 	if err != nil || n == 0 {
-		return wrong(fmt.Sprintf("port %q is not 1 to %d", number, Max))
+		return wrong(fmt.Sprintf("port %q is not between 1 and %d", number, Max))
 	}
 	p, ok := ParseProtocol(protocol)
 	if !ok || p == clusterpb.Port_PROTOCOL_SCTP { // few kernels support SCTP sockets

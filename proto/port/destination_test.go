@@ -22,14 +22,14 @@ func TestParseDestination(t *testing.T) {
 		"fd00::1:80":                     "neither a name nor an address",
 		"a b:80":                         "neither a name nor an address",
 		strings.Repeat("a", 254) + ":80": "neither a name nor an address",
-		"db:0":                           `port "0" is not 1 to 65535`,
+		"db:0":                           `port "0" is not between 1 and 65535`,
 		"db:65536":                       `port "65536" is not`,
 		"db:http":                        `port "http" is not`,
 		"db:80/sctp":                     `protocol "sctp" is neither`,
 		"db:80/":                         `protocol "" is neither`,
-		"[10.0.0.2]:80":                  "in brackets is no IPv6 address",
-		"[fd00::1:80":                    "in brackets is no IPv6 address",
-		"[fe80::1%eth0]:80":              "in brackets is no IPv6 address",
+		"[10.0.0.2]:80":                  "the host in brackets is not an IPv6 address",
+		"[fd00::1:80":                    "the host in brackets is not an IPv6 address",
+		"[fe80::1%eth0]:80":              "the host in brackets is not an IPv6 address",
 	} {
 		d, err := port.ParseDestination(text)
 		if err == nil {

@@ -16,9 +16,9 @@ func ParseHostIP(s string) (netip.Prefix, error) {
 	case err != nil || a.String() != s || a.Is4In6() || a.Zone() != "":
 		return netip.Prefix{}, fmt.Errorf("host IP %q: use an IP address such as 192.0.2.1 or 2001:db8::1: %w", s, errdefs.ErrInvalidArgument)
 	case a == netip.IPv6Loopback():
-		return netip.Prefix{}, fmt.Errorf("host IP ::1: the kernel lets nothing from there out to a task; use 127.0.0.1: %w", errdefs.ErrInvalidArgument)
+		return netip.Prefix{}, fmt.Errorf("host IP ::1: the kernel does not route from this address to a task; use 127.0.0.1: %w", errdefs.ErrInvalidArgument)
 	case a.IsMulticast() || a.IsLinkLocalUnicast():
-		return netip.Prefix{}, fmt.Errorf("host IP %s: it is no address of one node that clients can call: %w", s, errdefs.ErrInvalidArgument)
+		return netip.Prefix{}, fmt.Errorf("host IP %s: multicast and link-local addresses are not supported: %w", s, errdefs.ErrInvalidArgument)
 	case a.IsUnspecified():
 		return netip.PrefixFrom(a, 0), nil
 	}

@@ -25,8 +25,8 @@ var (
 )
 
 const (
-	kindRule = "1 to 64 letters, digits and . _ / -, a letter or digit first"
-	nameRule = "1 to 128 letters, digits and . _ : / @ + -, a letter, a digit or / first"
+	kindRule = "1 to 64 letters, digits and . _ / -, starting with a letter or digit"
+	nameRule = "1 to 128 letters, digits and . _ : / @ + -, starting with a letter, a digit or /"
 )
 
 func invalid(format string, args ...any) error {
@@ -41,7 +41,7 @@ func Parse(s string) (*clusterpb.GenericResource, error) {
 	}
 	amount, err := strconv.ParseInt(value, 10, 64)
 	if err != nil {
-		return nil, invalid("generic resource %q: use an amount, such as %s=1: a service cannot ask for one by its name", s, kind)
+		return nil, invalid("generic resource %q: use an amount, such as %s=1: a service cannot request one by name", s, kind)
 	}
 	r := &clusterpb.GenericResource{Kind: kind, Amount: amount}
 	return r, CheckReserved([]*clusterpb.GenericResource{r})
@@ -63,7 +63,7 @@ func ParseOffer(list []string) (offer []*clusterpb.GenericResource, err error) {
 		case r == nil:
 			offer = append(offer, &clusterpb.GenericResource{Kind: kind, Names: []string{value}})
 		case notAmount == nil || len(r.GetNames()) == 0:
-			return nil, invalid("generic resource %q: %s is there already: use one amount, or a name that is no number for each one", s, kind)
+			return nil, invalid("generic resource %q: %s is already defined: use a single amount, or a non-numeric name for each resource", s, kind)
 		default:
 			r.Names = append(r.Names, value)
 		}
@@ -82,7 +82,7 @@ func split(s string) (kind, value string, ok bool) {
 func CheckReserved(list []*clusterpb.GenericResource) error {
 	for _, r := range list {
 		if len(r.GetNames()) > 0 {
-			return invalid("generic resource %s: use an amount: a service cannot ask for one by its name", Format(r))
+			return invalid("generic resource %s: use an amount: a service cannot request one by name", Format(r))
 		}
 	}
 	return check(list)
@@ -116,11 +116,11 @@ func check(list []*clusterpb.GenericResource) error {
 			return invalid("generic resource %q: use %s for its kind", r.GetKind(), kindRule)
 		}
 		if kind := r.GetKind(); kind == "cpu" || kind == "memory" {
-			return invalid("generic resource %s: every node has it, and --reserve-%s is for it", kind, kind)
+			return invalid("generic resource %s: this resource is built in; use --reserve-%s", kind, kind)
 		}
 		// The environment variable is upper case, so kinds must differ in more than case.
 		if other, twice := seen[variable(r.GetKind())]; twice {
-			return invalid("generic resources %s and %s: each kind once, and not in two spellings", other, r.GetKind())
+			return invalid("generic resources %s and %s: specify each kind only once, in one spelling", other, r.GetKind())
 		}
 		seen[variable(r.GetKind())] = r.GetKind()
 		if len(r.GetNames()) > 0 && r.GetAmount() == 0 {

@@ -26,9 +26,9 @@ func Votes(n *clusterpb.Node) bool { return n.GetRole() == Manager && n.GetRaftA
 func Pending(n *clusterpb.Node) string {
 	switch want := Desired(n); {
 	case n.GetRole() == Manager && want == Worker:
-		return "its vote has not been removed yet"
+		return "it is still a raft voter"
 	case n.GetRole() == Manager && !Votes(n):
-		return "it has no vote yet"
+		return "it is not a raft voter yet"
 	case n.GetRole() == Manager:
 		return ""
 	case n.GetDescription().GetRunsManager() && !lifecycle.Down(n):

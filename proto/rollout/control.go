@@ -18,9 +18,9 @@ import (
 func Pause(svc *clusterpb.Service) (*clusterpb.UpdateStatus, error) {
 	switch state := svc.GetUpdate().GetState(); {
 	case IsPaused(state):
-		return nil, cannot("the rollout is paused already")
+		return nil, cannot("the rollout is already paused")
 	case !IsUnderWay(state):
-		return nil, cannot("no rollout is under way to pause")
+		return nil, cannot("no rollout is in progress to pause")
 	}
 	return pause(svc.GetUpdate(), "paused by the user"), nil
 }
@@ -63,7 +63,7 @@ func Promote(svc *clusterpb.Service) (*clusterpb.UpdateStatus, error) {
 	case IsUnderWay(state) && IsAtCanaries(svc):
 		return nil, cannot("its canaries have not all run for long enough yet")
 	default:
-		return nil, cannot("no canary waits to be promoted")
+		return nil, cannot("no canary is awaiting promotion")
 	}
 	next := proto.CloneOf(svc.GetUpdate())
 	next.Promoted = true

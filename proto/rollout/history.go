@@ -168,11 +168,11 @@ func Earlier(svc *clusterpb.Service, number uint64) (*clusterpb.SpecRecord, erro
 	}
 	switch present := Present(svc).GetNumber(); {
 	case number == present:
-		return nil, fmt.Errorf("service %s has spec number %d already: %w", name, number, errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("service %s is already at spec number %d: %w", name, number, errdefs.ErrFailedPrecondition)
 	case len(history) == 0:
-		return nil, fmt.Errorf("service %s has no spec number %d: it keeps none before its present one: %w", name, number, errdefs.ErrNotFound)
+		return nil, fmt.Errorf("service %s has no spec number %d: its history has no earlier spec: %w", name, number, errdefs.ErrNotFound)
 	}
-	return nil, fmt.Errorf("service %s has no spec number %d: it keeps %d to %d: %w",
+	return nil, fmt.Errorf("service %s has no spec number %d: its history contains %d to %d: %w",
 		name, number, history[0].GetNumber(), history[len(history)-1].GetNumber(), errdefs.ErrNotFound)
 }
 
@@ -184,11 +184,11 @@ func previous(svc *clusterpb.Service) (*clusterpb.SpecRecord, error) {
 	}
 	first, last := history[0].GetNumber(), history[len(history)-1].GetNumber()
 	if IsRollback(svc.GetUpdate().GetState()) {
-		return nil, fmt.Errorf("service %s was just rolled back: name the spec to go to (--to %d to %d): %w", name, first, last, errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("service %s was just rolled back: specify the target spec (--to %d to %d): %w", name, first, last, errdefs.ErrFailedPrecondition)
 	}
 	back := Retreat(svc)
 	if back == nil {
-		return nil, fmt.Errorf("service %s has no earlier spec with other tasks; to undo what replaced none, name the spec to go to (--to %d to %d): %w",
+		return nil, fmt.Errorf("service %s has no earlier spec with different tasks; to undo a change that replaced no tasks, specify the target spec (--to %d to %d): %w",
 			name, first, last, errdefs.ErrFailedPrecondition)
 	}
 	return back, nil

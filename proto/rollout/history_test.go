@@ -190,11 +190,11 @@ func TestEarlier(t *testing.T) {
 		"by number":                     {completed, history, 3, "a", "", nil},
 		"what rolled nothing, named":    {completed, more, 5, "scaled", "", nil},
 		"none":                          {never, nil, 0, "", "no earlier spec", errdefs.IsFailedPrecondition},
-		"none of other tasks":           {never, more[2:], 0, "", "no earlier spec with other tasks; to undo what replaced none, name the spec to go to (--to 5 to 5)", errdefs.IsFailedPrecondition},
-		"none of that number":           {completed, history, 9, "", "no spec number 9: it keeps 3 to 4", errdefs.IsNotFound},
-		"nothing to name":               {completed, nil, 9, "", "no spec number 9: it keeps none", errdefs.IsNotFound},
-		"the present one":               {completed, history, 5, "", "has spec number 5 already", errdefs.IsFailedPrecondition},
-		"twice in a row":                {rollbackCompleted, history, 0, "", "was just rolled back: name the spec to go to (--to 3 to 4)", errdefs.IsFailedPrecondition},
+		"none of other tasks":           {never, more[2:], 0, "", "no earlier spec with different tasks; to undo a change that replaced no tasks, specify the target spec (--to 5 to 5)", errdefs.IsFailedPrecondition},
+		"none of that number":           {completed, history, 9, "", "no spec number 9: its history contains 3 to 4", errdefs.IsNotFound},
+		"nothing to name":               {completed, nil, 9, "", "no spec number 9: its history has no earlier spec", errdefs.IsNotFound},
+		"the present one":               {completed, history, 5, "", "is already at spec number 5", errdefs.IsFailedPrecondition},
+		"twice in a row":                {rollbackCompleted, history, 0, "", "was just rolled back: specify the target spec (--to 3 to 4)", errdefs.IsFailedPrecondition},
 		"twice in a row, by number":     {rollbackCompleted, history, 4, "b", "", nil},
 	}
 	for name, tt := range tests {

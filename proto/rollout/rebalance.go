@@ -34,9 +34,9 @@ func CheckRestart(svc *clusterpb.Service, t *clusterpb.Task) error {
 	why := busy(svc)
 	switch {
 	case svc == nil || !lifecycle.Wanted(t):
-		why = "it has ended or is stopping"
+		why = "it has exited or is stopping"
 	case t.GetRun() > 0:
-		why = `it belongs to a job, which "muster service run" runs again`
+		why = `it belongs to a job; rerun the job with "muster service run"`
 	case why == "":
 		return nil
 	}
@@ -53,5 +53,5 @@ func busy(svc *clusterpb.Service) string {
 	case svc.GetRebalance().GetRestart() != "":
 		return "a task of the service is being restarted"
 	}
-	return "a rebalance is under way already"
+	return "a rebalance is already in progress"
 }

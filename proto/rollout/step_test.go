@@ -165,10 +165,10 @@ func TestPause(t *testing.T) {
 			t.Errorf("%s is paused as %v, %v", s, got, err)
 		}
 	}
-	if _, err := rollout.Pause(service(paused)); !strings.Contains(err.Error(), "paused already") {
+	if _, err := rollout.Pause(service(paused)); !strings.Contains(err.Error(), "already paused") {
 		t.Errorf("pausing twice: %v", err)
 	}
-	if _, err := rollout.Pause(&clusterpb.Service{}); !strings.Contains(err.Error(), "no rollout is under way") {
+	if _, err := rollout.Pause(&clusterpb.Service{}); !strings.Contains(err.Error(), "no rollout is in progress") {
 		t.Errorf("pausing nothing: %v", err)
 	}
 }

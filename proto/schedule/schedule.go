@@ -62,7 +62,7 @@ func parse(expression string) (Schedule, error) {
 	case len(expression) > maxLength:
 		return Schedule{}, fmt.Errorf("use at most %d characters", maxLength)
 	case strings.Contains(expression, "TZ="):
-		return Schedule{}, errors.New("give the time zone with --time-zone")
+		return Schedule{}, errors.New("specify the time zone with --time-zone")
 	case isInterval:
 		every, err := time.ParseDuration(interval)
 		if err != nil || every < time.Second || every%time.Second != 0 {

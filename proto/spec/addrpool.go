@@ -32,7 +32,7 @@ func NewAddrPools(prefixes []string, bits uint32) (pools []*clusterpb.AddrPool, 
 	for _, s := range prefixes {
 		p, err := netip.ParsePrefix(s)
 		if err != nil || p.Masked().String() != s {
-			return nil, invalid("address pool %s: use a prefix such as %s, its host bits zero", text.Quote(s), DefaultAddrPool)
+			return nil, invalid("address pool %s: use a prefix such as %s, with no host bits set", text.Quote(s), DefaultAddrPool)
 		}
 		if i := slices.IndexFunc(seen, p.Overlaps); i >= 0 {
 			return nil, invalid("address pools %s and %s overlap", seen[i], p)
@@ -58,13 +58,13 @@ func newAddrPool(p netip.Prefix, bits uint32) (*clusterpb.AddrPool, error) {
 	}
 	switch {
 	case p.Addr().Is6() && p.Bits() > SubnetBits6:
-		return nil, invalid("address pool %s has no room for subnets of /%d, which those of IPv6 are: use a larger pool", p, SubnetBits6)
+		return nil, invalid("address pool %s is too small for IPv6 subnets, which are /%d: use a larger pool", p, SubnetBits6)
 	case p.Addr().Is6():
 		bits = SubnetBits6
 	case p.Bits() > MaxSubnetBits:
 		return nil, invalid("address pool %s is too small: use a /%d or larger", p, MaxSubnetBits)
 	case bits < uint32(p.Bits()) || bits > MaxSubnetBits:
-		return nil, invalid("address pool %s has no room for subnets of /%d: use --default-addr-pool-mask-length %d to %d, or a larger pool",
+		return nil, invalid("address pool %s is too small for /%d subnets: use --default-addr-pool-mask-length %d to %d, or a larger pool",
 			p, bits, p.Bits(), MaxSubnetBits)
 	}
 	return &clusterpb.AddrPool{Prefix: p.String(), SubnetBits: bits}, nil

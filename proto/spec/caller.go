@@ -20,7 +20,7 @@ const maxCallers = 64
 // syntax.
 func ParseCaller(s string) (*clusterpb.Caller, error) {
 	wrong := func() error {
-		return invalid("caller %s: use a service, a network or a prefix such as 10.1.0.0/24, and if need be :PORT[/PROTOCOL] behind it", text.Quote(s))
+		return invalid("caller %s: use a service, a network or a prefix such as 10.1.0.0/24, optionally followed by :PORT[/PROTOCOL]", text.Quote(s))
 	}
 	c := &clusterpb.Caller{From: s}
 	if _, isPrefix := prefixOf(s); !isPrefix {
@@ -135,10 +135,10 @@ func validateCaller(c *clusterpb.Caller) error {
 func validateCallers(s *clusterpb.ServiceSpec) error {
 	callers := s.GetAllowFrom()
 	if len(callers) > maxCallers {
-		return invalid("%d callers are allowed: at most %d", len(callers), maxCallers)
+		return invalid("%d allowed callers: at most %d", len(callers), maxCallers)
 	}
 	if len(callers) > 0 && len(s.GetTask().GetNetworks()) == 0 {
-		return invalid("caller %s is allowed, but the service is in no network: who may call a published port is said there", callers[0].GetFrom())
+		return invalid("caller %s is allowed, but the service is not attached to a network: to restrict a published port, use its allow= option", callers[0].GetFrom())
 	}
 	seen := make(map[string]bool)
 	for _, c := range callers {

@@ -47,14 +47,14 @@ func TestCallersOfASpec(t *testing.T) {
 		want     string
 	}{
 		"some":                   {networks, []*clusterpb.Caller{caller("app", 0, 0), caller("app", 80, 1), caller("10.0.0.0/8", 0, 0)}, ""},
-		"without a network":      {nil, []*clusterpb.Caller{caller("app", 0, 0)}, "caller app is allowed, but the service is in no network"},
+		"without a network":      {nil, []*clusterpb.Caller{caller("app", 0, 0)}, "caller app is allowed, but the service is not attached to a network"},
 		"twice":                  {networks, []*clusterpb.Caller{caller("app", 80, 1), caller("app", 80, 1)}, "caller app:80/tcp is allowed twice"},
 		"no name":                {networks, []*clusterpb.Caller{caller("", 0, 0)}, `caller "": use`},
 		"host bits":              {networks, []*clusterpb.Caller{caller("10.0.0.1/8", 0, 0)}, "caller 10.0.0.1/8: use 10.0.0.0/8"},
 		"a port of no protocol":  {networks, []*clusterpb.Caller{caller("app", 80, 0)}, "caller app: port 80: use 1 to 65535 with a protocol, or neither"},
 		"no port of a protocol":  {networks, []*clusterpb.Caller{caller("app", 0, 1)}, "caller app: port 0: use"},
 		"a port beyond the last": {networks, []*clusterpb.Caller{caller("app", 65536, 1)}, "caller app: port 65536: use"},
-		"too many":               {networks, make([]*clusterpb.Caller, 65), "65 callers are allowed: at most 64"},
+		"too many":               {networks, make([]*clusterpb.Caller, 65), "65 allowed callers: at most 64"},
 	} {
 		s := valid()
 		s.Task.Networks, s.AllowFrom = tt.networks, tt.callers

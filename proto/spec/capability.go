@@ -46,7 +46,7 @@ func Capability(name string) (string, error) {
 		full = "CAP_" + full
 	}
 	if !slices.Contains(Capabilities(), full) {
-		return "", fmt.Errorf("capability %s: Linux has none of this name; use one such as NET_ADMIN, or ALL: %w", text.Quote(name), errdefs.ErrInvalidArgument)
+		return "", fmt.Errorf("capability %s: not a Linux capability; use one such as NET_ADMIN, or ALL: %w", text.Quote(name), errdefs.ErrInvalidArgument)
 	}
 	return full, nil
 }

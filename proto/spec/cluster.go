@@ -92,7 +92,7 @@ func validateCertificates(c *clusterpb.ClusterSpec) error {
 	for _, e := range c.GetExternalCas() {
 		switch u, err := url.Parse(e.GetUrl()); {
 		case err == nil && u.User != nil:
-			return invalid("external CA at %s: a URL must not hold a login; managers show their certificate", text.Quote(u.Host))
+			return invalid("external CA at %s: a URL must not contain credentials; managers authenticate with their certificate", text.Quote(u.Host))
 		case err != nil || u.Scheme != "https" || u.Hostname() == "":
 			return invalid("external CA %s: use a URL such as https://ca.example.com/api/v1/cfssl/sign", text.Quote(e.GetUrl()))
 		}
@@ -134,7 +134,7 @@ func ValidateNode(n *clusterpb.NodeSpec) error {
 			return err
 		}
 		if keys[t.Key] {
-			return invalid("taint %s: the node has one with that key already", t)
+			return invalid("taint %s: the node already has a taint with that key", t)
 		}
 		keys[t.Key] = true
 	}

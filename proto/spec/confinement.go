@@ -47,7 +47,7 @@ func validateConfinement(t *clusterpb.TaskSpec) error {
 		}
 	}
 	if p := c.GetApparmor(); p != "" && !profileName.MatchString(p) {
-		return invalid("apparmor profile %s: use the name of one, or %s", text.Quote(p), Unconfined)
+		return invalid("apparmor profile %s: use a profile name, or %s", text.Quote(p), Unconfined)
 	}
 	return nil
 }
@@ -65,17 +65,17 @@ func validateNamespaces(t *clusterpb.TaskSpec) error {
 	}
 	switch shm, ipc := t.GetShmBytes(), t.GetIpc(); {
 	case t.GetUts() == onHost && t.GetHostname() != "":
-		return invalid("hostname %s: with uts host a task has its node's", text.Quote(t.GetHostname()))
+		return invalid("hostname %s: with uts host a task uses the node's hostname", text.Quote(t.GetHostname()))
 	case shm < 0 || shm > maxMemory:
 		return invalid("shm size %d: use up to 1 PiB, or 0 for 64 MiB", shm)
 	case shm != 0 && ipc == onHost:
-		return invalid("shm size: with ipc host a task has its node's /dev/shm")
+		return invalid("shm size: with ipc host a task uses the node's /dev/shm")
 	case shm != 0 && ipc == without:
 		return invalid("shm size: with ipc none a task has no /dev/shm")
 	case ipc == onHost:
 		for _, key := range slices.Sorted(maps.Keys(t.GetSysctls())) {
 			if !strings.HasPrefix(key, "net.") {
-				return invalid("sysctl %s: with ipc host it would be the node's", key)
+				return invalid("sysctl %s: with ipc host it would change the node's setting", key)
 			}
 		}
 	}
@@ -155,12 +155,12 @@ func validateSeccomp(profile string) error {
 	}
 	var p seccomp.Seccomp
 	if err := json.Unmarshal([]byte(profile), &p); err != nil {
-		return invalid("seccomp profile: use %s, or JSON as Docker's default.json: %v", Unconfined, err)
+		return invalid("seccomp profile: use %s, or JSON in the format of Docker's default.json: %v", Unconfined, err)
 	}
 	actions := []specs.LinuxSeccompAction{p.DefaultAction}
 	for _, call := range p.Syscalls {
 		if call == nil || (call.Name == "") == (len(call.Names) == 0) { //nolint:staticcheck // old profiles have a name
-			return invalid("seccomp profile: each of its syscalls has names, or a name")
+			return invalid("seccomp profile: each syscalls entry must have either names or name")
 		}
 		actions = append(actions, call.Action)
 	}
@@ -194,7 +194,7 @@ func validateDevices(c *clusterpb.ContainerSpec) error {
 			return invalid("permissions %s of device %s: use some of r, w and m", text.Quote(d.GetPermissions()), d.GetPath())
 		}
 		if seen[DeviceTarget(d)] {
-			return invalid("two devices are to be %s in the container", DeviceTarget(d))
+			return invalid("two devices are mapped to %s in the container", DeviceTarget(d))
 		}
 		seen[DeviceTarget(d)] = true
 	}

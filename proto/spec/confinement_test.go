@@ -43,19 +43,19 @@ func TestConfinement(t *testing.T) {
 		"the node's name, and one": {task(func(s *clusterpb.TaskSpec) { s.Uts, s.Hostname = onHost, "web" }), `hostname "web": with uts host`},
 		"a sysctl of the node": {task(func(s *clusterpb.TaskSpec) {
 			s.Ipc, s.Sysctls = onHost, map[string]string{"kernel.shmmax": "1"}
-		}), "sysctl kernel.shmmax: with ipc host it would be the node's"},
-		"the size of the node's":     {task(func(s *clusterpb.TaskSpec) { s.Ipc, s.ShmBytes = onHost, 1 }), "with ipc host a task has its node's /dev/shm"},
+		}), "sysctl kernel.shmmax: with ipc host it would change the node's setting"},
+		"the size of the node's":     {task(func(s *clusterpb.TaskSpec) { s.Ipc, s.ShmBytes = onHost, 1 }), "with ipc host a task uses the node's /dev/shm"},
 		"the size of none":           {task(func(s *clusterpb.TaskSpec) { s.Ipc, s.ShmBytes = without, 1 }), "with ipc none a task has no /dev/shm"},
 		"less than nothing":          {task(func(s *clusterpb.TaskSpec) { s.ShmBytes = -1 }), "shm size -1: use up to 1 PiB"},
 		"an AppArmor profile":        {main(func(c *clusterpb.ContainerSpec) { c.Apparmor = "docker-default" }), ""},
-		"two":                        {main(func(c *clusterpb.ContainerSpec) { c.Apparmor = "a b" }), `apparmor profile "a b": use the name of one, or unconfined`},
+		"two":                        {main(func(c *clusterpb.ContainerSpec) { c.Apparmor = "a b" }), `apparmor profile "a b": use a profile name, or unconfined`},
 		"no filter":                  {filter(Unconfined), ""},
 		"a filter":                   {filter(`{"defaultAction":"SCMP_ACT_ALLOW","syscalls":[{"names":["chmod"],"action":"SCMP_ACT_ERRNO"}]}`), ""},
 		"the path of a filter":       {filter("/etc/seccomp.json"), "seccomp profile: use unconfined, or JSON"},
 		"a filter of something else": {filter(`{}`), `seccomp profile: action "": use one of`},
 		"a filter that asks":         {filter(`{"defaultAction":"SCMP_ACT_NOTIFY"}`), `seccomp profile: action "SCMP_ACT_NOTIFY": use one of`},
-		"a rule about no call":       {filter(`{"defaultAction":"SCMP_ACT_ALLOW","syscalls":[{"action":"SCMP_ACT_ERRNO"}]}`), "each of its syscalls has names"},
-		"a rule that is none":        {filter(`{"defaultAction":"SCMP_ACT_ALLOW","syscalls":[null]}`), "each of its syscalls has names"},
+		"a rule about no call":       {filter(`{"defaultAction":"SCMP_ACT_ALLOW","syscalls":[{"action":"SCMP_ACT_ERRNO"}]}`), "each syscalls entry must have either names"},
+		"a rule that is none":        {filter(`{"defaultAction":"SCMP_ACT_ALLOW","syscalls":[null]}`), "each syscalls entry must have either names"},
 		"architectures twice": {
 			filter(`{"defaultAction":"SCMP_ACT_ALLOW","architectures":["SCMP_ARCH_X86"],"archMap":[{"architecture":"SCMP_ARCH_X86"}]}`), "use one of them",
 		},
@@ -67,7 +67,7 @@ func TestConfinement(t *testing.T) {
 		"other places":      {devices(&clusterpb.Device{Path: "/proc"}), `device "/proc": use a path in /dev`},
 		"a fourth right":    {devices(&clusterpb.Device{Path: "/dev/fuse", Permissions: "rwx"}), `permissions "rwx" of device /dev/fuse: use some of r, w and m`},
 		"two in one place": {
-			devices(&clusterpb.Device{Path: "/dev/fuse"}, &clusterpb.Device{Path: "/dev/kvm", Target: "/dev/fuse"}), "two devices are to be /dev/fuse in the container",
+			devices(&clusterpb.Device{Path: "/dev/fuse"}, &clusterpb.Device{Path: "/dev/kvm", Target: "/dev/fuse"}), "two devices are mapped to /dev/fuse in the container",
 		},
 		"rules":              {main(func(c *clusterpb.ContainerSpec) { c.DeviceRules = []string{"c 13:* r", "a *:* rwm"} }), ""},
 		"a rule by name":     {main(func(c *clusterpb.ContainerSpec) { c.DeviceRules = []string{"c fuse r"} }), `device cgroup rule "c fuse r": use TYPE MAJOR:MINOR`},

@@ -20,7 +20,7 @@ func validateDependencies(list []*clusterpb.Dependency) error {
 		}
 		name := strings.ToLower(d.GetService())
 		if seen[name] {
-			return invalid("dependency %s is named twice", d.GetService())
+			return invalid("dependency %s is specified twice", d.GetService())
 		}
 		seen[name] = true
 	}

@@ -25,7 +25,7 @@ const (
 // fileName matches valid names of secrets and configs.
 var fileName = regexp.MustCompile(`^[a-zA-Z0-9]([-_.a-zA-Z0-9]*[a-zA-Z0-9])?$`)
 
-const fileNameRule = "1 to 64 letters, digits, hyphens, underscores and dots, a letter or digit at either end"
+const fileNameRule = "1 to 64 letters, digits, hyphens, underscores and dots, starting and ending with a letter or digit"
 
 func validateFileName(f interface {
 	GetKind() clusterpb.FileKind
@@ -56,12 +56,12 @@ func ValidateFile(f *clusterpb.FileSpec, content []byte) error {
 	case f.GetDriver() != "":
 		return validateDriver(f, content)
 	case len(content) == 0:
-		return invalid("%s is empty: it needs a content", file.Name(f))
+		return invalid("%s is empty: content is required", file.Name(f))
 	case len(content) > most:
 		return invalid("%s is too large: at most %d KiB are allowed", file.Name(f), most>>10)
 	case f.GetTree():
 		if _, err := configtree.Parse(content); err != nil {
-			return invalid("%s is a tree, which \"muster stack deploy\" makes from a bind mount: %v", file.Name(f), err)
+			return invalid("%s is a tree, which \"muster stack deploy\" creates from a bind mount: %v", file.Name(f), err)
 		}
 	}
 	if !f.GetTemplate() {
@@ -78,7 +78,7 @@ func validateDriver(f *clusterpb.FileSpec, content []byte) error {
 	case f.GetKind() != file.Secret:
 		return invalid("%s has driver %s: only secrets can have one", file.Name(f), text.Quote(f.GetDriver()))
 	case len(content) > 0:
-		return invalid("%s gets its content from driver %s: it cannot be given one", file.Name(f), f.GetDriver())
+		return invalid("%s gets its content from driver %s: content cannot be specified", file.Name(f), f.GetDriver())
 	}
 	return shape("driver name", fileName, maxFileName, fileNameRule, f.GetDriver())
 }
@@ -86,7 +86,7 @@ func validateDriver(f *clusterpb.FileSpec, content []byte) error {
 // validateFiles validates a container's secret and config references and their targets.
 func validateFiles(list []*clusterpb.FileReference) error {
 	if len(list) > maxFiles {
-		return invalid("%d secrets and configs: a container can have %d", len(list), maxFiles)
+		return invalid("%d secrets and configs: a container can have at most %d", len(list), maxFiles)
 	}
 	for i, ref := range list {
 		if err := validateFileName(ref); err != nil {
@@ -97,7 +97,7 @@ func validateFiles(list []*clusterpb.FileReference) error {
 			return invalid("%s: target %s: use the path of a file, without \"..\"", name, text.Quote(t))
 		}
 		if within(at, "/proc") || within(at, "/sys") {
-			return invalid("%s: target %s: nothing can be put among what the kernel has there", name, at)
+			return invalid("%s: target %s: cannot mount inside a kernel file system", name, at)
 		}
 		if mode := file.Mode(ref); mode > 0o777 {
 			return invalid("%s: mode %#o: use 0 to 0777", name, mode)
@@ -170,7 +170,7 @@ func FillFile(t *clusterpb.Task, node template.Node, n int, read func(n int) ([]
 	filled, err := template.New(valuesOf(t, node)).With(fileCalls(pod.Main(t.GetSpec()), read)).Expand(string(content))
 	if err != nil && pod.Main(t.GetSpec()).GetFiles()[n].GetKind() == file.Secret {
 		// The text may quote the template.
-		return nil, invalid("its templates cannot be filled in: does the service have all labels, secrets and configs that they name?")
+		return nil, invalid("its templates cannot be expanded: check that the service has all labels, secrets and configs that they reference")
 	}
 	return []byte(filled), err
 }

@@ -108,7 +108,7 @@ func TestTemplatesInFiles(t *testing.T) {
 // created.
 func TestBadTemplates(t *testing.T) {
 	for in, want := range map[string]string{
-		"{{.Nope}}": "there is no .Nope", `{{secrets "x"}}`: `function "secrets" not defined`, "{{range 5}}{{end}}": "cannot be used", "{{": "unclosed action",
+		"{{.Nope}}": "unknown field .Nope", `{{secrets "x"}}`: `function "secrets" not defined`, "{{range 5}}{{end}}": "cannot be used", "{{": "unclosed action",
 	} {
 		err := ValidateFile(&clusterpb.FileSpec{Kind: file.Secret, Name: "key", Template: true}, []byte(in))
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.HasPrefix(err.Error(), "secret key: ") {

@@ -42,7 +42,7 @@ func Readiness(c *clusterpb.ContainerSpec) *clusterpb.HealthCheck {
 
 func validateReadiness(h *clusterpb.HealthCheck) error {
 	if h != nil && !Checks(h) {
-		return invalid("the readiness check has nothing to check: give it a command, http or tcp")
+		return invalid("the readiness check has nothing to check: specify a command, http or tcp")
 	}
 	return validateCheck("readiness", h)
 }
@@ -69,7 +69,7 @@ func validateCheck(what string, h *clusterpb.HealthCheck) error {
 		}
 	}
 	if kinds > 1 {
-		return invalid("a service has one %s check: a command, http or tcp", what)
+		return invalid("a service can have only one %s check: a command, http or tcp", what)
 	}
 	if h.GetTcp() > port.Max {
 		return invalid("%s tcp port %d: use 1 to 65535", what, h.GetTcp())
@@ -87,9 +87,9 @@ func validateTest(what string, test []string) error {
 	case len(test) == 0 || test[0] == "NONE":
 		return nil
 	case test[0] != "CMD" && test[0] != "CMD-SHELL":
-		return invalid("%s test %s: use NONE, CMD or CMD-SHELL first", what, text.Quote(test[0]))
+		return invalid("%s test %s: must start with NONE, CMD or CMD-SHELL", what, text.Quote(test[0]))
 	case len(test) == 1 || test[1] == "":
-		return invalid("%s test %s: a command has to follow", what, test[0])
+		return invalid("%s test %s: must be followed by a command", what, test[0])
 	}
 	return nil
 }
@@ -104,7 +104,7 @@ func HTTPCheckURL(check, host string) (*url.URL, error) {
 	}
 	u, err := url.Parse("http://" + net.JoinHostPort(host, strconv.FormatUint(n, 10)) + "/" + path)
 	if err != nil {
-		return nil, invalid("health http %s: use a path of a URL: %v", text.Quote(check), err)
+		return nil, invalid("health http %s: use a URL path: %v", text.Quote(check), err)
 	}
 	return u, nil
 }

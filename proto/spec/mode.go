@@ -55,7 +55,7 @@ func ValidateChange(was, next *clusterpb.ServiceSpec) error {
 	case IsGlobal(was) && next.GetReplicated() != nil:
 		return invalid("service %s is %s: it has one task on each node, not a number of replicas", was.GetName(), Mode(was))
 	case next.GetReplicatedJob() != nil:
-		return invalid("service %s is %s: only a replicated-job has a number of tasks that run at a time", was.GetName(), Mode(was))
+		return invalid("service %s is %s: only a replicated-job has a maximum number of concurrent tasks", was.GetName(), Mode(was))
 	}
 	return invalid("service %s is %s and cannot become %s: create another one", was.GetName(), Mode(was), Mode(next))
 }
@@ -68,7 +68,7 @@ func validateMode(s *clusterpb.ServiceSpec) error {
 		return invalid("replicas %d: at most %d, the addresses of a /16", n, maxReplicas)
 	}
 	if IsJob(s) && (s.GetUpdate() != nil || s.GetRollback() != nil) {
-		return invalid("update and rollback settings are not for jobs: an update runs a job anew")
+		return invalid("update and rollback settings do not apply to jobs: an update reruns the job")
 	}
 	if IsGlobal(s) {
 		return validateGlobal(s)
@@ -88,7 +88,7 @@ func validateGlobal(s *clusterpb.ServiceSpec) error {
 	case len(p.GetAffinities()) > 0:
 		return invalid("affinity %s: a global service has a task on each node, there is nothing to choose", p.GetAffinities()[0])
 	case canary > 0:
-		return invalid("update canary %d: a global service has one task on each node and none beside it; the update parallelism says how many change at a time", canary)
+		return invalid("update canary %d: a global service has one task on each node and no room for a canary; the update parallelism sets how many are updated at a time", canary)
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ func MountPath(m *clusterpb.Mount) string { return path.Clean(m.GetTarget()) }
 // expanded.
 func validateMounts(c *clusterpb.ContainerSpec) error {
 	if n := len(c.GetMounts()); n > maxMounts {
-		return invalid("%d mounts: a container can have %d", n, maxMounts)
+		return invalid("%d mounts: a container can have at most %d", n, maxMounts)
 	}
 	for i, m := range c.GetMounts() {
 		if err := validateTarget(m.GetTarget()); err != nil {
@@ -51,7 +51,7 @@ func validateMounts(c *clusterpb.ContainerSpec) error {
 		at := MountPath(m)
 		for _, other := range c.GetMounts()[:i] {
 			if MountPath(other) == at {
-				return invalid("two mounts at %s: a path can have one", at)
+				return invalid("two mounts at %s: a path can have only one", at)
 			}
 		}
 		for _, ref := range c.GetFiles() {
@@ -69,7 +69,7 @@ func validateTarget(target string) error {
 	case !path.IsAbs(target) || at == "/" || len(target) > maxPath:
 		return invalid("mount target %s: use an absolute path below /", text.Quote(target))
 	case within(at, "/proc") && !slices.Contains(strings.Fields(ofProc), at):
-		return invalid("mount target %s: nothing can be put among what the kernel has there", text.Quote(target))
+		return invalid("mount target %s: cannot mount inside a kernel file system", text.Quote(target))
 	}
 	return text.CheckLine("mount target", target)
 }
@@ -81,7 +81,7 @@ func validateSource(m *clusterpb.Mount) error {
 		return validateVolumeMount(from.Volume)
 	case *clusterpb.Mount_Bind:
 		if s := from.Bind.GetSource(); !path.IsAbs(s) || len(s) > maxPath {
-			return invalid("bind source %s: use an absolute path of the node", text.Quote(s))
+			return invalid("bind source %s: use an absolute path on the node", text.Quote(s))
 		}
 		return text.CheckLine("bind source", from.Bind.GetSource())
 	case *clusterpb.Mount_Pod:
@@ -100,13 +100,13 @@ func validateSource(m *clusterpb.Mount) error {
 func validateVolumeMount(m *clusterpb.VolumeMount) error {
 	v := m.GetVolume()
 	if path.IsAbs(v.GetName()) {
-		return invalid("volume name %s: for a path of the node use a mount of type bind", text.Quote(v.GetName()))
+		return invalid("volume name %s: for a path on the node use a mount of type bind", text.Quote(v.GetName()))
 	}
 	if strings.HasPrefix(v.GetName(), "group:") {
 		return invalid("volume name %s: tasks do not pick from a group; give each replica its own volume with a name such as data-{{.Task.Slot}}", text.Quote(v.GetName()))
 	}
 	if v.GetName() == "" && m.GetSubpath() != "" {
-		return invalid("a volume without a name is empty: it has no subpath")
+		return invalid("an anonymous volume is empty: it cannot have a subpath")
 	}
 	if err := validateVolume(v); err != nil {
 		return err
@@ -127,7 +127,7 @@ func validateTmpfs(t *clusterpb.TmpfsMount) error {
 // validateSubpath rejects a subpath that lexically escapes its volume or image.
 func validateSubpath(sub string) error {
 	if sub != "" && !filepath.IsLocal(sub) || len(sub) > maxPath {
-		return invalid("subpath %s: use a relative path that does not lead out", text.Quote(sub))
+		return invalid("subpath %s: use a relative path that does not escape the mount source", text.Quote(sub))
 	}
 	return text.CheckLine("subpath", sub)
 }

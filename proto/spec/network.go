@@ -59,7 +59,7 @@ func ValidateNetwork(n *clusterpb.NetworkSpec) error {
 	}
 	switch n.GetName() {
 	case "host", "none", "bridge", "default":
-		return invalid("network name %q: it means something else to Docker's users; use another", n.GetName())
+		return invalid("network name %q: the name has a special meaning in Docker; use another", n.GetName())
 	}
 	if err := validateTexts(n); err != nil {
 		return err
@@ -84,7 +84,7 @@ func ValidateNetwork(n *clusterpb.NetworkSpec) error {
 func validateIngress(n *clusterpb.NetworkSpec) error {
 	if !n.GetIngress() {
 		if n.GetName() == network.Ingress {
-			return invalid("network name %s: it is for the network that published ports lead into (--ingress); use another", n.GetName())
+			return invalid("network name %s: reserved for the ingress network (--ingress); use another", n.GetName())
 		}
 		return nil
 	}
@@ -93,13 +93,13 @@ func validateIngress(n *clusterpb.NetworkSpec) error {
 		what, why string
 	}{
 		{n.GetInternal(), "internal", "clients come from outside"},
-		{n.GetLocal(), "of the driver bridge", "each node leads to the tasks of all others"},
-		{n.GetAttachable(), "attachable", "every task is in it anyway"},
-		{network.HasHostAccess(n.GetOptions()), "one with host access", "every task would have that"},
-		{network.Denies(n), "one with a policy", "who calls a published port is said where it is published (allow=)"},
+		{n.GetLocal(), "a bridge network", "each node routes to the tasks on all other nodes"},
+		{n.GetAttachable(), "attachable", "every task is already attached to it"},
+		{network.HasHostAccess(n.GetOptions()), "a network with host access", "every task would have host access"},
+		{network.Denies(n), "a network with a policy", "to restrict a published port, use its allow= option"},
 	} {
 		if not.is {
-			return invalid("network %s: published ports lead into it, so it cannot be %s: %s", n.GetName(), not.what, not.why)
+			return invalid("network %s is the ingress network, so it cannot be %s: %s", n.GetName(), not.what, not.why)
 		}
 	}
 	return nil
@@ -116,7 +116,7 @@ func validateOptions(options map[string]string) error {
 		o, known := network.OptionNamed(name)
 		switch value := options[name]; {
 		case !known:
-			return invalid("network option %s is not known; there is %s", text.Quote(name), network.OptionNames())
+			return invalid("network option %s is unknown; valid options: %s", text.Quote(name), network.OptionNames())
 		case name != o.Name:
 			return invalid("network option %s: use its long name %s", name, o.Name)
 		case !o.Valid(value):
@@ -136,11 +136,11 @@ func validateSubnets(n *clusterpb.NetworkSpec) error {
 			return err
 		}
 		if other, twice := families[subnet.Addr().Is4()]; twice {
-			return invalid("subnets %s and %s: a network has one of each family", other, subnet)
+			return invalid("subnets %s and %s: a network can have only one per address family", other, subnet)
 		}
 		families[subnet.Addr().Is4()] = subnet.String()
 		if subnet.Addr().Is4() && !HasIPv4(n) {
-			return invalid("subnet %s: network %s is to have no IPv4", subnet, n.GetName())
+			return invalid("subnet %s: network %s has IPv4 disabled", subnet, n.GetName())
 		}
 		if err := validateParts(subnet, s); err != nil {
 			return err
@@ -194,14 +194,14 @@ func prefix(what, s string) (netip.Prefix, error) {
 // checkUsable rejects a prefix that overlaps a reserved range or is too large.
 func checkUsable(what string, p netip.Prefix) error {
 	for _, u := range []struct{ prefix, why string }{
-		{"0.0.0.0/8", "stands for no network"},
-		{"127.0.0.0/8", "is each machine's own"},
-		{"169.254.0.0/16", "muster's data path and clouds use"},
+		{"0.0.0.0/8", "is the unspecified network"},
+		{"127.0.0.0/8", "is for loopback"},
+		{"169.254.0.0/16", "is used by muster's data path and by cloud providers"},
 		{"224.0.0.0/3", "is for multicast and reserved"},
 		{"::/8", "is reserved"},
-		{"fe80::/10", "is each link's own"},
+		{"fe80::/10", "is link-local"},
 		{"ff00::/8", "is for multicast"},
-		{"fd6d:7573:7465:7200::/62", "muster's data path uses"},
+		{"fd6d:7573:7465:7200::/62", "is used by muster's data path"},
 	} {
 		if netip.MustParsePrefix(u.prefix).Overlaps(p) {
 			return invalid("%s %s overlaps %s, which %s", what, p, u.prefix, u.why)
@@ -212,7 +212,7 @@ func checkUsable(what string, p netip.Prefix) error {
 		least = minBits6
 	}
 	if p.Bits() < least {
-		return invalid("%s %s is too large: use a /%d or smaller, nodes reach nothing else there", what, p, least)
+		return invalid("%s %s is too large: use a /%d or smaller, because nodes cannot reach other hosts in this range", what, p, least)
 	}
 	return nil
 }
@@ -221,7 +221,7 @@ func checkUsable(what string, p netip.Prefix) error {
 func validateAttachments(s *clusterpb.ServiceSpec) error {
 	list := s.GetTask().GetNetworks()
 	if len(list) > maxNetworks {
-		return invalid("%d networks: a task can be in %d", len(list), maxNetworks)
+		return invalid("%d networks: a task can be attached to at most %d", len(list), maxNetworks)
 	}
 	seen := make(map[string]bool)
 	for _, a := range list {
@@ -233,7 +233,7 @@ func validateAttachments(s *clusterpb.ServiceSpec) error {
 			return invalid("%s", NotNamed(name))
 		}
 		if seen[name] {
-			return invalid("network %s is named twice", name)
+			return invalid("network %s is specified twice", name)
 		}
 		seen[name] = true
 		if err := validateAliases(a); err != nil {
@@ -250,7 +250,7 @@ func validateAttachments(s *clusterpb.ServiceSpec) error {
 // the aliases and addresses.
 func ValidateConnection(t *clusterpb.Task, a *clusterpb.AttachmentSpec) error {
 	if n := len(network.Own(t.GetAttachments())); n >= maxNetworks {
-		return invalid("the task is in %d networks already, and can be in no more", n)
+		return invalid("the task is already attached to %d networks, which is the limit", n)
 	}
 	if err := validateAliases(a); err != nil {
 		return err
@@ -285,7 +285,7 @@ func validateAlias(alias string) error {
 	}
 	isNumber := func(label string) bool { return strings.Trim(label, "0123456789") == "" }
 	if strings.EqualFold(labels[0], "tasks") || isNumber(labels[0]) || isNumber(labels[len(labels)-1]) {
-		return invalid("alias %s: tasks.NAME, NUMBER.NAME and NAME.NUMBER are the names of tasks; use another", text.Quote(alias))
+		return invalid("alias %s: tasks.NAME, NUMBER.NAME and NAME.NUMBER are reserved for task names; use another", text.Quote(alias))
 	}
 	return nil
 }
@@ -299,11 +299,11 @@ func validateAddresses(s *clusterpb.ServiceSpec, a *clusterpb.AttachmentSpec) er
 			return invalid("address %s in network %s: use an IP address such as 10.1.0.9", text.Quote(given), a.GetNetwork())
 		}
 		if other, twice := families[addr.Is4()]; twice {
-			return invalid("addresses %s and %s in network %s: a service has one of each family", other, addr, a.GetNetwork())
+			return invalid("addresses %s and %s in network %s: a service can have only one per address family", other, addr, a.GetNetwork())
 		}
 		families[addr.Is4()] = given
 		if !HasVirtual(s) {
-			return invalid("address %s in network %s: with endpoint mode dnsrr a service has no address of its own; use vip", addr, a.GetNetwork())
+			return invalid("address %s in network %s: with endpoint mode dnsrr a service has no virtual IP; use vip", addr, a.GetNetwork())
 		}
 	}
 	return nil

@@ -34,28 +34,28 @@ func TestValidateNetwork(t *testing.T) {
 
 		"no name":               {&clusterpb.NetworkSpec{}, `network name "": use 1 to 63 letters`},
 		"a dot":                 {&clusterpb.NetworkSpec{Name: "back.net"}, `network name "back.net"`},
-		"a name of Docker's":    {&clusterpb.NetworkSpec{Name: "host"}, `network name "host": it means something else`},
+		"a name of Docker's":    {&clusterpb.NetworkSpec{Name: "host"}, `network name "host": the name has a special meaning`},
 		"a bad label":           {&clusterpb.NetworkSpec{Name: "back", Labels: map[string]string{"a b": ""}}, `network label "a b"`},
 		"published ports":       {&clusterpb.NetworkSpec{Name: "mesh", Ingress: true, Ipv6: true}, ""},
-		"their name":            {&clusterpb.NetworkSpec{Name: "ingress"}, "network name ingress: it is for the network that published ports lead into"},
-		"ports of nowhere":      {&clusterpb.NetworkSpec{Name: "mesh", Ingress: true, Internal: true}, "published ports lead into it, so it cannot be internal"},
-		"ports of a node":       {&clusterpb.NetworkSpec{Name: "mesh", Ingress: true, Local: true}, "so it cannot be of the driver bridge"},
+		"their name":            {&clusterpb.NetworkSpec{Name: "ingress"}, "network name ingress: reserved for the ingress network"},
+		"ports of nowhere":      {&clusterpb.NetworkSpec{Name: "mesh", Ingress: true, Internal: true}, "is the ingress network, so it cannot be internal"},
+		"ports of a node":       {&clusterpb.NetworkSpec{Name: "mesh", Ingress: true, Local: true}, "so it cannot be a bridge network"},
 		"ports to enter":        {&clusterpb.NetworkSpec{Name: "mesh", Ingress: true, Attachable: true}, "so it cannot be attachable"},
-		"ports for nobody":      {&clusterpb.NetworkSpec{Name: "mesh", Ingress: true, Options: map[string]string{"policy": "deny"}}, "so it cannot be one with a policy"},
-		"an unknown option":     {&clusterpb.NetworkSpec{Name: "back", Options: map[string]string{"colour": "red"}}, `network option "colour" is not known; there is `},
+		"ports for nobody":      {&clusterpb.NetworkSpec{Name: "mesh", Ingress: true, Options: map[string]string{"policy": "deny"}}, "so it cannot be a network with a policy"},
+		"an unknown option":     {&clusterpb.NetworkSpec{Name: "back", Options: map[string]string{"colour": "red"}}, `network option "colour" is unknown; valid options: `},
 		"neither family":        {&clusterpb.NetworkSpec{Name: "back", Ipv4: new(false)}, "network back has neither IPv4 nor IPv6"},
-		"a subnet not wanted":   {&clusterpb.NetworkSpec{Name: "back", Ipv4: new(false), Ipv6: true, Subnets: with(subnet("10.1.0.0/24", "")).GetSubnets()}, "subnet 10.1.0.0/24: network back is to have no IPv4"},
-		"two of a family":       {with(subnet("10.1.0.0/24", ""), subnet("10.2.0.0/24", "")), "subnets 10.1.0.0/24 and 10.2.0.0/24: a network has one of each family"},
+		"a subnet not wanted":   {&clusterpb.NetworkSpec{Name: "back", Ipv4: new(false), Ipv6: true, Subnets: with(subnet("10.1.0.0/24", "")).GetSubnets()}, "subnet 10.1.0.0/24: network back has IPv4 disabled"},
+		"two of a family":       {with(subnet("10.1.0.0/24", ""), subnet("10.2.0.0/24", "")), "subnets 10.1.0.0/24 and 10.2.0.0/24: a network can have only one per address family"},
 		"no subnet":             {with(subnet("", "")), `subnet "": use a prefix such as 10.1.0.0/24`},
 		"host bits":             {with(subnet("10.1.0.1/24", "")), "subnet 10.1.0.1/24: use 10.1.0.0/24"},
 		"another form":          {with(subnet("fd00:0:0:1::/64", "")), ""},
 		"not the one form":      {with(subnet("FD00::/64", "")), "subnet FD00::/64: use fd00::/64"},
-		"loopback":              {with(subnet("127.1.0.0/16", "")), "subnet 127.1.0.0/16 overlaps 127.0.0.0/8, which is each machine's own"},
+		"loopback":              {with(subnet("127.1.0.0/16", "")), "subnet 127.1.0.0/16 overlaps 127.0.0.0/8, which is for loopback"},
 		"multicast":             {with(subnet("239.0.0.0/24", "")), "overlaps 224.0.0.0/3"},
 		"link-local":            {with(subnet("fe80::/64", "")), "overlaps fe80::/10"},
-		"the tunnels":           {with(subnet("169.254.128.0/24", "")), "overlaps 169.254.0.0/16, which muster's data path and clouds use"},
+		"the tunnels":           {with(subnet("169.254.128.0/24", "")), "overlaps 169.254.0.0/16, which is used by muster's data path and by cloud providers"},
 		"the tunnels of IPv6":   {with(subnet("fd6d:7573::/32", "")), "overlaps fd6d:7573:7465:7200::/62"},
-		"the encrypted tunnels": {with(subnet("fd6d:7573:7465:7202::/64", "")), "which muster's data path uses"},
+		"the encrypted tunnels": {with(subnet("fd6d:7573:7465:7202::/64", "")), "which is used by muster's data path"},
 		"most of IPv6":          {with(subnet("2000::/3", "")), "subnet 2000::/3 is too large: use a /32 or smaller"},
 		"much of IPv4":          {with(subnet("32.0.0.0/3", "")), "subnet 32.0.0.0/3 is too large: use a /8 or smaller"},
 		"all of 10":             {with(subnet("10.0.0.0/8", "")), ""},
@@ -98,17 +98,17 @@ func TestNetworksOfAService(t *testing.T) {
 	}{
 		"two, with names alike":   {[]*clusterpb.AttachmentSpec{in("front", "www", "api_2"), in("back", "www")}, ""},
 		"as many as can be":       {many[1:], ""},
-		"too many":                {many, "33 networks: a task can be in 32"},
+		"too many":                {many, "33 networks: a task can be attached to at most 32"},
 		"without a name":          {[]*clusterpb.AttachmentSpec{in("")}, `network name ""`},
 		"of published ports":      {[]*clusterpb.AttachmentSpec{in("ingress")}, "network ingress cannot be named"},
-		"one twice":               {[]*clusterpb.AttachmentSpec{in("back"), in("front"), in("back")}, "network back is named twice"},
+		"one twice":               {[]*clusterpb.AttachmentSpec{in("back"), in("front"), in("back")}, "network back is specified twice"},
 		"addresses":               {at("10.1.0.9", "fd00::9"), ""},
-		"two of a family":         {at("10.1.0.9", "10.1.0.8"), "addresses 10.1.0.9 and 10.1.0.8 in network back: a service has one of each family"},
+		"two of a family":         {at("10.1.0.9", "10.1.0.8"), "addresses 10.1.0.9 and 10.1.0.8 in network back: a service can have only one per address family"},
 		"an address that is none": {at("db"), `address "db" in network back: use an IP address`},
 		"another form of one":     {at("fd00::0"), `address "fd00::0" in network back`},
 		"a domain as an alias":    {[]*clusterpb.AttachmentSpec{in("back", "db.example.com")}, ""},
 		"an empty label":          {[]*clusterpb.AttachmentSpec{in("back", "db..com")}, "or a domain name"},
-		"the name of a slot":      {[]*clusterpb.AttachmentSpec{in("back", "db.1")}, "are the names of tasks"},
+		"the name of a slot":      {[]*clusterpb.AttachmentSpec{in("back", "db.1")}, "are reserved for task names"},
 		"the name of all tasks":   {[]*clusterpb.AttachmentSpec{in("back", "tasks.db")}, `alias "tasks.db": tasks.NAME`},
 		"an alias twice":          {[]*clusterpb.AttachmentSpec{in("back", "db", "DB")}, "alias DB is given twice in network back"},
 	}
@@ -125,7 +125,7 @@ func TestNoAddressWithoutOne(t *testing.T) {
 	s := valid()
 	s.EndpointMode = clusterpb.ServiceSpec_ENDPOINT_MODE_DNSRR
 	s.Task.Networks = []*clusterpb.AttachmentSpec{{Network: "back", Addresses: []string{"10.1.0.9"}}}
-	refusedWith(t, ValidateService(s), "address 10.1.0.9 in network back: with endpoint mode dnsrr a service has no address of its own; use vip")
+	refusedWith(t, ValidateService(s), "address 10.1.0.9 in network back: with endpoint mode dnsrr a service has no virtual IP; use vip")
 }
 
 // TestConnection checks that the network limit also applies when a single task is connected to
@@ -135,7 +135,7 @@ func TestConnection(t *testing.T) {
 	for i := range maxNetworks + 1 {
 		want := ""
 		if i == maxNetworks {
-			want = "the task is in 32 networks already, and can be in no more"
+			want = "the task is already attached to 32 networks, which is the limit"
 		}
 		refusedWith(t, ValidateConnection(task, &clusterpb.AttachmentSpec{Network: "side"}), want)
 		task.Attachments = append(task.Attachments, &clusterpb.Attachment{NetworkId: fmt.Sprint("x", i)})

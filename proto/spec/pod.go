@@ -42,7 +42,7 @@ func validateCompanions(s *clusterpb.ServiceSpec) error {
 			return err
 		}
 		if taken[c.GetName()] {
-			return invalid("two containers are called %s: each needs a name of its own", c.GetName())
+			return invalid("two containers are named %s: container names must be unique", c.GetName())
 		}
 		taken[c.GetName()] = true
 		if c.GetRole() != pod.Init && c.GetRole() != pod.Sidecar {
@@ -79,7 +79,7 @@ func validateCompanion(s *clusterpb.ServiceSpec) error {
 	case len(t.GetReservations().GetGeneric())+len(t.GetLimits().GetGeneric()) > 0:
 		return invalid("only the main container can have generic resources")
 	case c.GetRole() == pod.Init && (c.GetHealth() != nil || c.GetReadiness() != nil):
-		return invalid("it runs to its end and cannot have a health or readiness check")
+		return invalid("it runs to completion and cannot have a health or readiness check")
 	case c.GetRole() == pod.Sidecar && network.Instead(t) == network.None:
 		return invalid("with network none there is no network to share: use an internal network")
 	}

@@ -14,11 +14,11 @@ func TestValidateCompanions(t *testing.T) {
 		proxy + `readiness {tcp: 80} health {tcp: 80} limits {pids: 9} mounts {target: "/a" pod {name: "work"}}`: "",
 
 		`name: "../x"`:              `container name "../x": use`,
-		`name: "main"`:              "two containers are called main",
+		`name: "main"`:              "two containers are named main",
 		`name: "a" image: "envoy"`:  "container a has no role",
 		`name: "a" role: ROLE_INIT`: "init container a: it has no image",
 		`name: "a" role: ROLE_INIT image: "a" health {tcp: 1}`:   "cannot have a health or readiness check",
-		proxy + `} containers {` + proxy:                         "two containers are called proxy",
+		proxy + `} containers {` + proxy:                         "two containers are named proxy",
 		strings.Repeat("} containers {", 15):                     "17 containers: 1 to 16",
 		proxy + `} networks {network: "none"`:                    "sidecar proxy: with network none",
 		proxy + `drain_timeout {}`:                               "sidecar proxy: a drain timeout",

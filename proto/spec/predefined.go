@@ -18,28 +18,28 @@ func validatePredefined(s *clusterpb.ServiceSpec) error {
 		return nil
 	}
 	if len(t.GetNetworks()) > 1 {
-		return invalid("network %s cannot be had beside others", name)
+		return invalid("network %s cannot be combined with other networks", name)
 	}
 	if a := t.GetNetworks()[0]; len(a.GetAliases())+len(a.GetAddresses()) > 0 {
-		return invalid("network %s: a service has neither name nor address there", name)
+		return invalid("network %s: a service cannot have an alias or an address on this network", name)
 	}
 	main := pod.Main(t)
 	switch {
 	case len(s.GetAllowFrom()) > 0:
-		return invalid("nobody can be allowed to call a service with network %s: it has no address there", name)
+		return invalid("callers cannot be allowed for a service with network %s: it has no address on that network", name)
 	case name == network.None && len(s.GetPorts()) > 0:
-		return invalid("ports cannot be published with network none: nobody reaches its tasks")
+		return invalid("ports cannot be published with network none: its tasks are unreachable")
 	case name == network.None && dials(main.GetReadiness()):
 		return invalid("a readiness check by HTTP or TCP needs a network; with network none use a command")
 	case name == network.None && dials(main.GetHealth()):
 		return invalid("a health check by HTTP or TCP needs a network; with network none use a command")
 	case name == network.Host && len(s.GetPorts()) > 0:
-		return invalid("ports cannot be published with network host: those of its tasks are the node's already")
+		return invalid("ports cannot be published with network host: its tasks already listen on the node's ports")
 	}
 	if name == network.Host {
 		for _, key := range slices.Sorted(maps.Keys(t.GetSysctls())) {
 			if strings.HasPrefix(key, "net.") {
-				return invalid("sysctl %s: with network host it would be the node's", key)
+				return invalid("sysctl %s: with network host it would change the node's setting", key)
 			}
 		}
 	}

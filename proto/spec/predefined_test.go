@@ -27,13 +27,13 @@ func TestNetworksThatAreThere(t *testing.T) {
 		{"none", func(*clusterpb.ServiceSpec) {}, ""},
 		{"host", http, ""},
 		{"none", sysctl, ""},
-		{"host", beside, "network host cannot be had beside others"},
-		{"none", alias, "network none: a service has neither name nor address there"},
-		{"host", allow, "nobody can be allowed to call a service with network host"},
+		{"host", beside, "network host cannot be combined with other networks"},
+		{"none", alias, "network none: a service cannot have an alias or an address on this network"},
+		{"host", allow, "callers cannot be allowed for a service with network host"},
 		{"host", publish, "ports cannot be published with network host"},
 		{"none", publish, "ports cannot be published with network none"},
 		{"none", http, "with network none use a command"},
-		{"host", sysctl, "sysctl net.core.somaxconn: with network host it would be the node's"},
+		{"host", sysctl, "sysctl net.core.somaxconn: with network host it would change the node's setting"},
 	}
 	for _, tt := range tests {
 		s := valid()

@@ -79,7 +79,7 @@ func ValidateService(s *clusterpb.ServiceSpec) error {
 }
 
 func validateName(what, name string) error {
-	return shape(what, objectName, maxName, "1 to 63 letters, digits, hyphens and underscores, a letter or digit at either end", name)
+	return shape(what, objectName, maxName, "1 to 63 letters, digits, hyphens and underscores, starting and ending with a letter or digit", name)
 }
 
 func validateContainer(c *clusterpb.ContainerSpec) error {
@@ -186,7 +186,7 @@ func validateUpdate(what string, u *clusterpb.UpdateConfig) error {
 		return invalid("%s max failure ratio %g: use 0 to 1", what, r)
 	}
 	if d := u.GetProgressDeadline(); d != nil && d.AsDuration() == 0 {
-		return invalid("%s progress deadline 0s: use more than 0s, to %gh", what, longest.Hours())
+		return invalid("%s progress deadline 0s: use more than 0s, up to %gh", what, longest.Hours())
 	}
 	return validateDurations(what+" ", longest,
 		timed{"delay", u.GetDelay()}, timed{"monitor", u.GetMonitor()}, timed{"progress deadline", u.GetProgressDeadline()})
@@ -229,14 +229,14 @@ func validateAccess(p *clusterpb.Port) error {
 		}
 	}
 	if n := len(p.GetAllow()); n > maxAllowed {
-		return invalid("port %s is allowed to %d prefixes: at most %d", port.Of(p), n, maxAllowed)
+		return invalid("port %s allows %d prefixes: at most %d", port.Of(p), n, maxAllowed)
 	}
 	for i, s := range p.GetAllow() {
 		if _, err := prefix("allowed clients", s); err != nil {
 			return err
 		}
 		if slices.Contains(p.GetAllow()[:i], s) {
-			return invalid("port %s is allowed to %s twice", port.Of(p), s)
+			return invalid("port %s allows %s twice", port.Of(p), s)
 		}
 	}
 	return nil

@@ -19,7 +19,7 @@ const (
 // validateShares validates the swap, OOM, CPU share, cpuset and block I/O settings.
 func validateShares(limits, reservations *clusterpb.Resources) error {
 	if hasShares(reservations) {
-		return invalid("swap, shares, sets and devices are limits: they cannot be reserved")
+		return invalid("swap, shares, cpusets and devices are limits: they cannot be reserved")
 	}
 	swap, memory := limits.GetSwapBytes(), limits.GetMemoryBytes()
 	switch {
@@ -36,7 +36,7 @@ func validateShares(limits, reservations *clusterpb.Resources) error {
 		return invalid("cpu shares %d: use %d to %d, or 0 for 1024", n, minShares, maxShares)
 	}
 	if n := limits.GetBlkioWeight(); n != 0 && (n < minWeight || n > maxWeight) {
-		return invalid("blkio weight %d: use %d to %d, or 0 for the node's own", n, minWeight, maxWeight)
+		return invalid("blkio weight %d: use %d to %d, or 0 for the node's default", n, minWeight, maxWeight)
 	}
 	for _, set := range [][2]string{{"cpuset cpus", limits.GetCpusetCpus()}, {"cpuset mems", limits.GetCpusetMems()}} {
 		if _, ok := Numbers(set[1]); !ok {

@@ -40,7 +40,7 @@ func Expand(t *clusterpb.Task, node template.Node) (*clusterpb.Task, error) {
 			return nil, &envError{i, err}
 		}
 		if env[i] = name + "=" + value; len(env[i]) > text.MaxWord {
-			return nil, &envError{i, invalid("its template makes %d bytes, at most %d are allowed", len(env[i]), text.MaxWord)}
+			return nil, &envError{i, invalid("its template expands to %d bytes, at most %d are allowed", len(env[i]), text.MaxWord)}
 		}
 	}
 	for _, m := range pod.Main(t.GetSpec()).GetMounts() {

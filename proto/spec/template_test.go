@@ -42,8 +42,8 @@ func TestExpand(t *testing.T) {
 		"hostname of a node that is none":      {templated("{{.Node.Hostname}}"), `hostname "a b": use 1 to 63`},
 		"hostname too long":                    {templated("{{.Task.Name}}-" + strings.Repeat("h", 60)), "use 1 to 63"},
 		"a label that is gone, of no telling":  {templated("", "OK=1", "SECRET=hush{{.Service.Labels.no}}"), "environment variable 2: the service has no label no"},
-		"a variable longer than the kernel's":  {templated("", "SECRET="+strings.Repeat("x", 128<<10-20)+"{{.Task.Name}}{{.Task.Name}}{{.Task.Name}}"), "environment variable 1: its template makes"},
-		"the same as a program's own template": {templated("", "SECRET={{.Names}}"), "environment variable 1: there is no .Names"},
+		"a variable longer than the kernel's":  {templated("", "SECRET="+strings.Repeat("x", 128<<10-20)+"{{.Task.Name}}{{.Task.Name}}{{.Task.Name}}"), "environment variable 1: its template expands to"},
+		"the same as a program's own template": {templated("", "SECRET={{.Names}}"), "environment variable 1: unknown field .Names"},
 	} {
 		_, err := Expand(tt.task, template.Node{Hostname: "a b"})
 		if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), "SECRET") || strings.Contains(err.Error(), "hush") {
@@ -62,7 +62,7 @@ func TestTemplatesOfServices(t *testing.T) {
 	}{
 		"good":                       {"{{.Node.Hostname}}-{{.Task.Slot}}", "A={{.Service.Labels.tier}}", ""},
 		"a bad hostname":             {"{{.Node.Hostname}} {{.Task.Slot}}", "A=", `hostname "node 1": use 1 to 63`},
-		"an unknown field":           {"{{.Host}}", "A=", "hostname: there is no .Host"},
+		"an unknown field":           {"{{.Host}}", "A=", "hostname: unknown field .Host"},
 		"too long in any case":       {"{{.Task.Name}}." + strings.Repeat("h", 40), "A=", "use 1 to 63"},
 		"a variable, by its name":    {"", "A={{.Service.Labels.none}}", `environment variable "A": the service has no label none`},
 		"unfinished":                 {"", "A={{", `environment variable "A": unclosed action`},

@@ -81,7 +81,7 @@ func validateLabels(what string, labels map[string]string) error {
 func ValidateNodeLabels(labels map[string]string) error {
 	for _, k := range slices.Sorted(maps.Keys(labels)) {
 		for _, err := range []error{
-			shape("label", nodeLabel, maxLabelKey, "letters, digits and - _ . / for its name, a letter, digit or _ first", k),
+			shape("label", nodeLabel, maxLabelKey, "letters, digits and - _ . / for its name, starting with a letter, digit or _", k),
 			shape("value of label "+k, nodeLabelValue, maxLabelKey, "at most 128 letters, digits, spaces and : - _ . * ( ) ? + [ ] \\ ^ $ | /", labels[k]),
 		} {
 			if err != nil {
@@ -116,17 +116,17 @@ func validateNames(t *clusterpb.TaskSpec) error {
 	if err := shape("dns search domain", domain, maxDomain, "a domain such as example.com, or \".\" for none", t.GetDns().GetSearch()...); err != nil {
 		return err
 	}
-	if err := shape("dns option", dnsOption, maxDomain, "an option of resolv.conf(5) such as ndots:2", t.GetDns().GetOptions()...); err != nil {
+	if err := shape("dns option", dnsOption, maxDomain, "a resolv.conf(5) option such as ndots:2", t.GetDns().GetOptions()...); err != nil {
 		return err
 	}
-	return shape("sysctl", namespaced, maxDomain, "one that each container has its own of: net.*, fs.mqueue.*, kernel.shm*, kernel.msg* or kernel.sem",
+	return shape("sysctl", namespaced, maxDomain, "a namespaced sysctl: net.*, fs.mqueue.*, kernel.shm*, kernel.msg* or kernel.sem",
 		slices.Sorted(maps.Keys(t.GetSysctls()))...)
 }
 
 // validateWords validates the container settings that the runtime interprets.
 func validateWords(c *clusterpb.ContainerSpec) error {
 	if u := c.GetUser(); u != "" {
-		if err := shape("user", account, maxDomain, "NAME or UID, and :GROUP or :GID behind it", u); err != nil {
+		if err := shape("user", account, maxDomain, "NAME or UID, optionally followed by :GROUP or :GID", u); err != nil {
 			return err
 		}
 	}

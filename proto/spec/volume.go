@@ -50,7 +50,7 @@ func validateVolumeOptions(v *clusterpb.VolumeSpec) error {
 	options := v.GetOptions()
 	for _, key := range slices.Sorted(maps.Keys(options)) {
 		if !slices.Contains([]string{"type", "device", "o", volume.SizeOption}, key) {
-			return invalid("volume option %s: use type, device and o, as mount(8) has them, or size", text.Quote(key))
+			return invalid("volume option %s: use type, device and o, as in mount(8), or size", text.Quote(key))
 		}
 		if err := text.CheckLine("volume option "+key, options[key]); err != nil {
 			return err
@@ -58,11 +58,11 @@ func validateVolumeOptions(v *clusterpb.VolumeSpec) error {
 	}
 	switch size, limited := options[volume.SizeOption]; {
 	case limited && len(options) > 1:
-		return invalid("volume option size limits a volume on a node's disk: leave it out with type, device and o")
+		return invalid("volume option size limits a volume on a node's disk: omit it when using type, device and o")
 	case limited && (volume.Limit(v) < minVolumeSize || volume.Limit(v) > maxVolumeSize):
 		return invalid("volume size %s: use 1m to 1024p, such as 10g", text.Quote(size))
 	case !limited && len(options) > 0 && (options["type"] == "" || options["device"] == ""):
-		return invalid("volume options: type and device are needed to mount something, such as type=nfs and device=server:/path")
+		return invalid("volume options: type and device are both required for a mount, such as type=nfs and device=server:/path")
 	}
 	return nil
 }
@@ -75,13 +75,13 @@ func ValidateVolumePolicy(v *clusterpb.VolumeSpec, p *clusterpb.VolumePolicy) er
 	external, limit := volume.IsExternal(v), cmp.Or(volume.Limit(v), maxVolumeSize)
 	switch {
 	case p.GetScope() == clusterpb.VolumePolicy_SCOPE_MULTI && !external:
-		return invalid("scope multi: a volume on a node's disk is on that node alone; use scope single, or name a file server with the options type and device")
+		return invalid("scope multi: a volume on a node's disk exists only on that node; use scope single, or specify a file server with the options type and device")
 	case len(p.GetSecrets()) > 0 && !external:
-		return invalid("secrets are mount options, and this volume mounts nothing: name a file server with the options type and device")
+		return invalid("secrets are mount options, and this volume mounts nothing: specify a file server with the options type and device")
 	case len(p.GetSecrets()) > maxVolumeSecrets:
-		return invalid("%d secrets: a volume can have %d", len(p.GetSecrets()), maxVolumeSecrets)
+		return invalid("%d secrets: a volume can have at most %d", len(p.GetSecrets()), maxVolumeSecrets)
 	case p.GetRequiredBytes() != 0 && external:
-		return invalid("required bytes are of a node's disk: leave them out for a volume with type and device")
+		return invalid("required bytes apply to a node's disk: omit them for a volume with type and device")
 	case p.GetRequiredBytes() < 0 || p.GetRequiredBytes() > limit:
 		return invalid("%d required bytes: use 0 up to the volume's limit of %d", p.GetRequiredBytes(), limit)
 	}
@@ -97,7 +97,7 @@ func ValidateVolumePolicy(v *clusterpb.VolumeSpec, p *clusterpb.VolumePolicy) er
 }
 
 func validateVolumeWords(what string, words ...string) error {
-	return shape(what, volumeName, maxVolumeName, "1 to 255 letters, digits, hyphens, underscores and dots, a letter or digit first", words...)
+	return shape(what, volumeName, maxVolumeName, "1 to 255 letters, digits, hyphens, underscores and dots, starting with a letter or digit", words...)
 }
 
 func validateTopologies(list []*clusterpb.Topology) error {
@@ -106,7 +106,7 @@ func validateTopologies(list []*clusterpb.Topology) error {
 	}
 	for _, t := range list {
 		if len(t.GetLabels()) == 0 {
-			return invalid("a topology is empty: name labels of nodes, such as zone=a")
+			return invalid("a topology is empty: specify node labels, such as zone=a")
 		}
 		if err := ValidateNodeLabels(t.GetLabels()); err != nil {
 			return fmt.Errorf("topology: %w", err)

@@ -43,7 +43,7 @@ var validName = regexp.MustCompile(`^[a-zA-Z0-9][-_a-zA-Z0-9]*$`)
 // ValidateName returns InvalidArgument if name is not a valid prefix for a service name.
 func ValidateName(name string) error {
 	if len(name) > maxName || !validName.MatchString(name) {
-		return fmt.Errorf("stack name %s: use 1 to %d letters, digits, hyphens and underscores, a letter or digit first: %w",
+		return fmt.Errorf("stack name %s: use 1 to %d letters, digits, hyphens and underscores, starting with a letter or digit: %w",
 			text.Quote(name), maxName, errdefs.ErrInvalidArgument)
 	}
 	return nil

@@ -26,20 +26,20 @@ func (v Values) check(n parse.Node) error {
 		return each(v, n.Args)
 	case *parse.IdentifierNode:
 		if !slices.Contains(strings.Fields(functions), n.Ident) && v.calls[n.Ident] == nil {
-			return fmt.Errorf("there is no function %s: use one of %s", n.Ident, functions)
+			return fmt.Errorf("unknown function %s: use one of %s", n.Ident, functions)
 		}
 	case *parse.FieldNode:
 		return v.checkField(n)
 	case *parse.TextNode, *parse.StringNode, *parse.NumberNode, *parse.BoolNode:
 	default:
-		return fmt.Errorf("%s cannot be used: there are fields, texts, functions, if and else", n)
+		return fmt.Errorf("%s cannot be used: only fields, strings, functions, if and else are supported", n)
 	}
 	return nil
 }
 
 func (v Values) checkPipe(p *parse.PipeNode) error {
 	if len(p.Decl) > 0 {
-		return fmt.Errorf("%s cannot be used: there are no variables", p.Decl[0])
+		return fmt.Errorf("%s cannot be used: variables are not supported", p.Decl[0])
 	}
 	return each(v, p.Cmds)
 }
@@ -66,7 +66,7 @@ func (v Values) checkField(n *parse.FieldNode) error {
 		known = containerFields + " " + fields
 	}
 	if !slices.Contains(strings.Fields(known), n.String()) {
-		return fmt.Errorf("there is no %s: use one of %s", n, known)
+		return fmt.Errorf("unknown field %s: use one of %s", n, known)
 	}
 	return nil
 }

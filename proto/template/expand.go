@@ -46,7 +46,7 @@ func Check(s string, calls ...string) error {
 }
 
 // errLong aborts a template that exceeds MaxOutput.
-var errLong = fmt.Errorf("the templates of a task make more than %d bytes", MaxOutput)
+var errLong = fmt.Errorf("the templates of a task expand to more than %d bytes", MaxOutput)
 
 // Expand returns s with its templates expanded. Text without templates is returned unchanged.
 // Errors are InvalidArgument and quote only the invalid part of s.
@@ -133,5 +133,5 @@ func refusal(err error) error {
 		why = errLong.Error()
 	}
 	const most = 300
-	return fmt.Errorf("%s; two braces alone are {{\"{{\"}}: %w", text.Clean(why, most), errdefs.ErrInvalidArgument)
+	return fmt.Errorf("%s; write two literal braces as {{\"{{\"}}: %w", text.Clean(why, most), errdefs.ErrInvalidArgument)
 }

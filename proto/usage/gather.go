@@ -42,7 +42,7 @@ func Gather(
 	for i, n := range nodes {
 		if errs[i] != nil {
 			name := lifecycle.NodeName(n)
-			warnings = append(warnings, fmt.Errorf("the tasks of node %s are left out: %w", name, errs[i]))
+			warnings = append(warnings, fmt.Errorf("the tasks of node %s are omitted: %w", name, errs[i]))
 		}
 	}
 	return slices.Concat(answers...), warnings
@@ -56,7 +56,7 @@ func ask(ctx context.Context, client statspb.StatsServiceClient, n *clusterpb.No
 	defer cancel()
 	tasks, err := List(ctx, client, request)
 	if errdefs.IsDeadlineExceeded(err) {
-		return nil, errdefs.ErrUnavailable.WithMessage("it did not answer in time")
+		return nil, errdefs.ErrUnavailable.WithMessage("it did not respond in time")
 	}
 	// A node may report only its own tasks, and only those that were requested.
 	tasks = slices.DeleteFunc(tasks, func(t *statspb.TaskStats) bool { return !Selects(request, t) })

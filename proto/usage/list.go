@@ -41,7 +41,7 @@ func List(ctx context.Context, client statspb.StatsServiceClient, request *stats
 		if tasks > maxTasks || slices.ContainsFunc(r.GetTasks(), func(t *statspb.TaskStats) bool {
 			return len(t.GetSamples()) > samples || proto.Size(t) > taskBytes+samples*sampleBytes
 		}) {
-			err = fmt.Errorf("the answer is larger than %d tasks of %d samples: %w", maxTasks, samples, errdefs.ErrResourceExhausted)
+			err = fmt.Errorf("the response is larger than %d tasks of %d samples: %w", maxTasks, samples, errdefs.ErrResourceExhausted)
 		}
 		return r.GetTasks(), r.GetNextPageToken(), err
 	})

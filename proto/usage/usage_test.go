@@ -76,9 +76,9 @@ func TestGatherLeavesOutNodesThatDoNotAnswer(t *testing.T) {
 			t.Errorf("tasks %v after %s", ids, time.Since(began))
 		}
 		const want = `the tasks of node hangs are left out: it did not answer in time
-the tasks of node off are left out: it is down
-the tasks of node fails are left out: refused
-the tasks of node hangs are left out: it did not answer in time`
+the tasks of node off are omitted: it is down
+the tasks of node fails are omitted: refused
+the tasks of node hangs are omitted: it did not respond in time`
 		if got := fmt.Sprint(errors.Join(warnings...)); got != want {
 			t.Errorf("warnings:\n%s", got)
 		}

@@ -49,7 +49,7 @@ func hash(publicKeyInfo []byte) string {
 func NewCertificate(name string, notAfter time.Time) (certPEM, keyPEM []byte, id string, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, nil, "", fmt.Errorf("make private key: %w", err)
+		return nil, nil, "", fmt.Errorf("generate private key: %w", err)
 	}
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
@@ -74,7 +74,7 @@ func ParseCertificate(certPEM []byte) (*x509.Certificate, error) {
 		return nil, fmt.Errorf("%w: %w", err, errdefs.ErrInvalidArgument)
 	}
 	if !IsUser(cert) {
-		return nil, fmt.Errorf("certificate of %.100q: a user's must have the subject OU=%s: %w", cert.Subject, unit, errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("certificate of %.100q: a user certificate must have the subject OU=%s: %w", cert.Subject, unit, errdefs.ErrInvalidArgument)
 	}
 	return cert, nil
 }
@@ -87,7 +87,7 @@ func selfSigned(key crypto.Signer, name string, notAfter time.Time) (*x509.Certi
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
-		return nil, fmt.Errorf("make certificate: %w", err)
+		return nil, fmt.Errorf("create certificate: %w", err)
 	}
 	return x509.ParseCertificate(der)
 }

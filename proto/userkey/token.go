@@ -31,7 +31,7 @@ func ParseToken(secret string) (t Token, err error) {
 	seed, err := hex.DecodeString(strings.TrimPrefix(secret, prefix))
 	copy(t.seed[:], seed)
 	if err != nil || t.Secret() != secret {
-		return Token{}, fmt.Errorf("not a user's token: want %s and %d hexadecimal digits: %w", prefix, hex.EncodedLen(len(t.seed)), errdefs.ErrInvalidArgument)
+		return Token{}, fmt.Errorf("not a user token: want %s and %d hexadecimal digits: %w", prefix, hex.EncodedLen(len(t.seed)), errdefs.ErrInvalidArgument)
 	}
 	return t, nil
 }

@@ -87,8 +87,8 @@ func LeftBehind(node string, names []string, users map[string][]string) (warning
 // recorded is whether the cluster's state format can record a missing copy.
 func RemovalAdvice(recorded bool) string {
 	if recorded {
-		return `a service that needs such a volume waits until the machine joins again; "muster volume choose --empty VOLUME" gives up the data and starts it empty`
+		return `a service that needs such a volume waits until the node rejoins; "muster volume choose --empty VOLUME" discards the data and starts it with an empty volume`
 	}
 	return `the cluster's state format cannot record where such a volume is, so it is paused when its node is removed: ` +
-		`run "muster volume update --availability active VOLUME" after the machine has joined again; any earlier, its service starts empty`
+		`run "muster volume update --availability active VOLUME" after the node has rejoined; if you run it earlier, its service starts with an empty volume`
 }

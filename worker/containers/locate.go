@@ -27,7 +27,7 @@ func (s *Server) LocateContainer(_ context.Context, r *containerspb.LocateContai
 	}
 	switch len(found) {
 	case 0:
-		return nil, errdefs.ErrNotFound.WithMessage("no container is called " + text.Quote(name))
+		return nil, errdefs.ErrNotFound.WithMessage("no container is named " + text.Quote(name))
 	case 1:
 		return &containerspb.LocateContainerResponse{NodeId: found[0].task.GetNodeId(), ContainerId: found[0].id()}, nil
 	}

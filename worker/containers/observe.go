@@ -29,9 +29,9 @@ func (s *Server) ReadLog(r *containerspb.ReadLogRequest, stream containerspb.Con
 	case err != nil:
 		return err
 	case r.GetOptions().GetContainer() != "":
-		return fmt.Errorf("the options name a container: name it by container_id only: %w", errdefs.ErrInvalidArgument)
+		return fmt.Errorf("the options specify a container: use only container_id: %w", errdefs.ErrInvalidArgument)
 	case s.Logs == nil || !spec.KeepsLogs(c.task.GetSpec()):
-		return fmt.Errorf("the output of %s is not kept: %w", c.name(), errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("the logs of %s are not stored: %w", c.name(), errdefs.ErrFailedPrecondition)
 	case !c.started(): // it may never start, so there is nothing to follow
 		return nil
 	}

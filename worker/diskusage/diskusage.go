@@ -120,7 +120,7 @@ func (s Server) measureLogs(ctx context.Context) (items []*systempb.Item, err er
 // DeleteImage removes an image unless containers use it.
 func (s Server) DeleteImage(ctx context.Context, r *systempb.DeleteImageRequest) (*systempb.DeleteImageResponse, error) {
 	if s.Images == nil {
-		return nil, fmt.Errorf("this node keeps no images: %w", errdefs.ErrNotFound)
+		return nil, fmt.Errorf("this node has no image store: %w", errdefs.ErrNotFound)
 	}
 	// Skip the usage query: it would go to the leader, which is the caller and has just checked.
 	noUsers := func(context.Context, *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error) {

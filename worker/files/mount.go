@@ -12,7 +12,7 @@ import (
 // mount mounts the tmpfs unless it is already mounted.
 func (s *Store) mount() error {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
-		return fmt.Errorf("make directory of secrets: %w", err)
+		return fmt.Errorf("create secrets directory: %w", err)
 	}
 	if there, err := s.mounted(); there || err != nil {
 		return err
@@ -33,7 +33,7 @@ func (s *Store) mount() error {
 func (s *Store) mounted() (bool, error) {
 	var own, above unix.Stat_t
 	if err := errors.Join(unix.Stat(s.dir, &own), unix.Stat(filepath.Dir(s.dir), &above)); err != nil {
-		return false, fmt.Errorf("look at the directory of secrets: %w", err)
+		return false, fmt.Errorf("stat secrets directory: %w", err)
 	}
 	return own.Dev != above.Dev, nil
 }
@@ -43,7 +43,7 @@ func (s *Store) mounted() (bool, error) {
 func (s *Store) unmount() error {
 	err := unix.Unmount(s.dir, unix.MNT_DETACH)
 	if err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
-		return fmt.Errorf("unmount the tmpfs of secrets: %w", err)
+		return fmt.Errorf("unmount the secrets tmpfs: %w", err)
 	}
 	return nil
 }

@@ -100,17 +100,17 @@ func TestLoadWhatToolsWrite(t *testing.T) {
 	}{
 		"all platforms":            {packed(t, "web:1", many(t, map[string]v1.Image{"amd64": amd, "arm64": arm})), ""},
 		"others left out":          {packed(t, "web:1", many(t, map[string]v1.Image{"amd64": amd, "386": other, "arm64": arm}), other, arm), ""},
-		"this one left out":        {packed(t, "web:1", many(t, map[string]v1.Image{"amd64": amd, "arm64": arm}), amd), "lacks a part"},
+		"this one left out":        {packed(t, "web:1", many(t, map[string]v1.Image{"amd64": amd, "arm64": arm}), amd), "is missing the manifest"},
 		"for other machines":       {archive(t, "web:1", arm), "it is for linux/arm64, this node is linux/amd64"},
 		"a layout for others":      {packed(t, "web:1", arm), "it is for linux/arm64"},
 		"an index for others":      {packed(t, "web:1", many(t, map[string]v1.Image{"arm64": arm})), "it is for linux/arm64"},
 		"an index that lies":       {packed(t, "web:1", many(t, map[string]v1.Image{"amd64": arm})), "it is for linux/arm64, this node is linux/amd64"},
-		"a digest that is not its": {packed(t, zeros, amd), "what the archive holds under this name is sha256:"},
+		"a digest that is not its": {packed(t, zeros, amd), "the archive entry with this name is sha256:"},
 		"xz":                       {xzipped(t, archive(t, "web:1", amd)), ""},
 		"bzip2":                    {bzipped(t, archive(t, "web:1", amd)), ""},
-		"lz4":                      {[]byte("\x04\x22\x4d\x18 and so on"), "compressed by lz4; gzip, zstd, xz, bzip2"},
-		"nothing":                  {nil, "there is nothing in it: did what was to write it fail?"},
-		"torn xz":                  {xzipped(t, archive(t, "web:1", amd))[:1<<20], "ends too early"},
+		"lz4":                      {[]byte("\x04\x22\x4d\x18 and so on"), "compressed with lz4; the supported formats are gzip, zstd, xz, bzip2"},
+		"nothing":                  {nil, "it is empty: check whether the command that wrote it failed"},
+		"torn xz":                  {xzipped(t, archive(t, "web:1", amd))[:1<<20], "is truncated"},
 	}
 	for what, tt := range tests {
 		t.Run(what, func(t *testing.T) {

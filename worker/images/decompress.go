@@ -29,7 +29,7 @@ func decompress(r io.Reader) (io.ReadCloser, error) {
 		return nil, err
 	}
 	if len(head) == 0 {
-		return nil, fmt.Errorf("there is nothing in it: did what was to write it fail?: %w", errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("it is empty: check whether the command that wrote it failed: %w", errdefs.ErrInvalidArgument)
 	}
 	switch magic := string(head); {
 	case strings.HasPrefix(magic, xzMagic):
@@ -41,7 +41,7 @@ func decompress(r io.Reader) (io.ReadCloser, error) {
 	case strings.HasPrefix(magic, bzip2Magic):
 		return io.NopCloser(bzip2.NewReader(in)), nil
 	case strings.HasPrefix(magic, lz4Magic):
-		return nil, fmt.Errorf("it is compressed by lz4; gzip, zstd, xz, bzip2 and plain tar are read: %w", errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("it is compressed with lz4; the supported formats are gzip, zstd, xz, bzip2 and plain tar: %w", errdefs.ErrInvalidArgument)
 	}
 	return compression.DecompressStream(in)
 }

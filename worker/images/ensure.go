@@ -117,7 +117,7 @@ func (s *Store) fetch(ctx context.Context, r image.Ref, source Source, auth stri
 		return images.Image{}, context.Cause(ctx)
 	}
 	if errPeers == nil {
-		errPeers = errors.New("no node holds it")
+		errPeers = errors.New("no node has it")
 	}
 	return images.Image{}, fmt.Errorf("%w, %s (%w)", err, image.LoadRemedy, errPeers)
 }

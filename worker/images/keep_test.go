@@ -72,7 +72,7 @@ func TestMovedTagKeepsContent(t *testing.T) {
 		wantHeld(t, s, "web:1")
 	})
 	t.Run("the content goes with its last tag", func(t *testing.T) {
-		if _, err := s.Remove(t.Context(), "web@"+second, false, nobody); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "web:1 stands for it") {
+		if _, err := s.Remove(t.Context(), "web@"+second, false, nobody); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "it is tagged as web:1") {
 			t.Errorf("Remove = %v", err)
 		}
 		if removed, err := s.Remove(t.Context(), "web:1", false, nobody); err != nil || len(removed.GetUntagged()) != 1 {
@@ -90,7 +90,7 @@ func nobody(context.Context, *dispatchpb.FindImageUsersRequest) (*dispatchpb.Fin
 // TestRemoveWhatTheClusterNeeds checks that Remove queries the managers first. This node may have
 // the only copy of an image that a service uses or may roll back to.
 func TestRemoveWhatTheClusterNeeds(t *testing.T) {
-	const forced = "; --force removes it from this node all the same"
+	const forced = "; --force removes it from this node anyway"
 	tests := map[string]struct {
 		answer *dispatchpb.FindImageUsersResponse
 		err    error
@@ -98,8 +98,8 @@ func TestRemoveWhatTheClusterNeeds(t *testing.T) {
 	}{
 		"one service":  {&dispatchpb.FindImageUsersResponse{Services: []string{"a"}}, nil, `conflict: image "web:1" is used by service a` + forced},
 		"services":     {&dispatchpb.FindImageUsersResponse{Services: []string{"a", "b"}, More: 3}, nil, `conflict: image "web:1" is used by services a, b (and 3 more)` + forced},
-		"a copy":       {&dispatchpb.FindImageUsersResponse{Elsewhere: true}, nil, `conflict: image "web:1" is a copy of what was loaded on another node, kept for when that is lost` + forced},
-		"nobody tells": {nil, errdefs.ErrUnavailable, `image "web:1": no manager says whether a service needs it` + forced},
+		"a copy":       {&dispatchpb.FindImageUsersResponse{Elsewhere: true}, nil, `conflict: image "web:1" is a replica of an image loaded on another node, kept in case that node is lost` + forced},
+		"nobody tells": {nil, errdefs.ErrUnavailable, `image "web:1": cannot check with a manager whether a service needs it` + forced},
 	}
 	s := store(t, nil)
 	dgst := load(t, s, "web:1", sample(t))

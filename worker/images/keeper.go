@@ -118,7 +118,7 @@ func (k *keeper) fetch(ctx context.Context, orders []*dispatchpb.ImageSource) (n
 		r.at = time.Now().Add(r.delay)
 		wanted[source.Digest] = r
 		next = min(next, r.delay)
-		k.log.WarnContext(ctx, "a copy of an image that this node should hold cannot be fetched",
+		k.log.WarnContext(ctx, "cannot fetch an image replica assigned to this node",
 			"image", o.GetImage(), "again_in", r.delay, "err", err)
 	}
 	k.retries = wanted
@@ -131,7 +131,7 @@ func (k *keeper) tidy(ctx context.Context, keep []string) (next time.Duration) {
 	next = keeperPeriod
 	spare, err := k.shelf.spare(ctx)
 	if err != nil {
-		k.log.WarnContext(ctx, "images cannot be tidied up", "err", err)
+		k.log.WarnContext(ctx, "cannot garbage-collect images", "err", err)
 		return next
 	}
 	idle := make(map[digest.Digest]time.Time)
@@ -150,10 +150,10 @@ func (k *keeper) tidy(ctx context.Context, keep []string) (next time.Duration) {
 			continue
 		}
 		if err := k.shelf.discard(ctx, content); err != nil {
-			k.log.WarnContext(ctx, "an image that nobody needs cannot be removed", "digest", content, "err", err)
+			k.log.WarnContext(ctx, "cannot remove unused image", "digest", content, "err", err)
 			continue
 		}
-		k.log.InfoContext(ctx, "removed an image that nobody needs", "digest", content)
+		k.log.InfoContext(ctx, "removed unused image", "digest", content)
 	}
 	k.idle = idle
 	return next

@@ -40,7 +40,7 @@ func (s *Store) Load(ctx context.Context, r io.Reader, progress func(Progress)) 
 		return nil, unreadable(ctx, err)
 	}
 	if len(list) == 0 {
-		return nil, fmt.Errorf("image archive names no image: tag it, such as web:1.0, when it is saved: %w",
+		return nil, fmt.Errorf("image archive contains no tagged image: save the image with a tag, such as web:1.0: %w",
 			errdefs.ErrInvalidArgument)
 	}
 	progress(Progress{Stage: "unpacking", Done: counted.n})
@@ -76,7 +76,7 @@ func unpackAll(ctx context.Context, s *Store, list []archived) (usable []archive
 		case err == nil:
 			usable = append(usable, a)
 		case errdefs.IsNotFound(err) && omitsThisPlatform(ctx, cs, a.target):
-			skipped = append(skipped, fmt.Sprintf("image %q: the archive lacks a part: the manifest for %s", a.ref.Familiar(), thisPlatform()))
+			skipped = append(skipped, fmt.Sprintf("image %q: the archive is missing the manifest for %s", a.ref.Familiar(), thisPlatform()))
 		default:
 			return nil, nil, incomplete(err)
 		}
@@ -110,7 +110,7 @@ func unreadable(ctx context.Context, err error) error {
 	case strings.Contains(err.Error(), syscall.ENOSPC.Error()): // containerd returns only text
 		return fmt.Errorf("the disk of this node is full: %w: %w", err, errdefs.ErrResourceExhausted)
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return fmt.Errorf("image archive ends too early: is it whole, and a docker-archive or OCI layout? (%w): %w", err, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("image archive is truncated: check that it is a complete docker-archive or OCI layout (%w): %w", err, errdefs.ErrInvalidArgument)
 	case errdefs.IsInvalidArgument(err):
 		return fmt.Errorf("read image archive: %w", err)
 	}
@@ -120,7 +120,7 @@ func unreadable(ctx context.Context, err error) error {
 // incomplete converts NotFound to an error that reports an incomplete archive.
 func incomplete(err error) error {
 	if errdefs.IsNotFound(err) {
-		return fmt.Errorf("image archive lacks a part: %w: %w", err, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("image archive is incomplete: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
 	return err
 }

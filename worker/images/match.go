@@ -33,14 +33,14 @@ func (rs records) match(ctx context.Context, name string) ([]images.Image, error
 	}
 	records, listErr := rs.List(ctx, fmt.Sprintf("target.digest~=%q", "^sha256:"+hex))
 	if listErr != nil {
-		return nil, fmt.Errorf("look for image %q: %w", name, listErr)
+		return nil, fmt.Errorf("look up image %q: %w", name, listErr)
 	}
 	if len(records) == 0 {
 		return nil, err
 	}
 	for _, r := range records {
 		if r.Target.Digest != records[0].Target.Digest {
-			return nil, fmt.Errorf("image %q: several images begin like this: write more of the id: %w", name, errdefs.ErrInvalidArgument)
+			return nil, fmt.Errorf("image %q: several images match this prefix: use more of the id: %w", name, errdefs.ErrInvalidArgument)
 		}
 	}
 	return records, nil
@@ -88,7 +88,7 @@ func (rs records) find(ctx context.Context, r image.Ref) (images.Image, error) {
 	}
 	records, err := rs.List(ctx, fmt.Sprintf("target.digest==%s", r.Digest))
 	if err != nil {
-		return images.Image{}, fmt.Errorf("look for it in containerd: %w", err)
+		return images.Image{}, fmt.Errorf("look it up in containerd: %w", err)
 	}
 	if len(records) == 0 {
 		return images.Image{}, fmt.Errorf("%s: %w", r.Digest, errdefs.ErrNotFound)

@@ -64,7 +64,7 @@ type peers struct {
 }
 
 // errSilent is the error for a node that timed out.
-var errSilent = errors.New("it gives nothing")
+var errSilent = errors.New("timed out waiting for data")
 
 // order returns the nodes in the order to try them.
 func (p *peers) order() []string {
@@ -90,7 +90,7 @@ var _ remotes.Resolver = (*peers)(nil)
 func (p *peers) Resolve(ctx context.Context, _ string) (string, ocispec.Descriptor, error) {
 	// Managers forward the digest as a node reported it.
 	if err := p.digest.Validate(); err != nil {
-		return "", ocispec.Descriptor{}, fmt.Errorf("the nodes hold it as %q: %w: %w", p.digest, err, errdefs.ErrInvalidArgument)
+		return "", ocispec.Descriptor{}, fmt.Errorf("the nodes store it as %q: %w: %w", p.digest, err, errdefs.ErrInvalidArgument)
 	}
 	body := &peerBody{ctx: ctx, peers: p, digest: p.digest}
 	defer func() { _ = body.Close() }()
@@ -99,7 +99,7 @@ func (p *peers) Resolve(ctx context.Context, _ string) (string, ocispec.Descript
 		return "", ocispec.Descriptor{}, err
 	}
 	if len(raw) > maxManifest || p.digest.Algorithm().FromBytes(raw) != p.digest {
-		return "", ocispec.Descriptor{}, fmt.Errorf("what the nodes hold as %s is something else", p.digest)
+		return "", ocispec.Descriptor{}, fmt.Errorf("the content from other nodes does not match digest %s", p.digest)
 	}
 	mediaType, err := mediaTypeOf(raw)
 	if err != nil {
@@ -213,7 +213,7 @@ func (b *peerBody) open() error {
 		b.failed = errors.Join(b.failed, fmt.Errorf("node %s: %w", addr, err))
 	}
 	if b.failed == nil {
-		return fmt.Errorf("no node holds it: %w", errdefs.ErrNotFound)
+		return fmt.Errorf("no node has it: %w", errdefs.ErrNotFound)
 	}
 	return b.failed
 }
@@ -225,7 +225,7 @@ func (b *peerBody) openAt(addr string) error {
 	heard := b.listen(next)
 	body, size, err := b.peers.fetcher.FetchBlob(ctx, addr, b.digest.String(), b.offset)
 	if err = heard(err); err == nil && b.want > 0 && size != b.want {
-		err = fmt.Errorf("it holds %d bytes of %d", size, b.want)
+		err = fmt.Errorf("it has %d of %d bytes", size, b.want)
 	}
 	if err != nil {
 		if body != nil {

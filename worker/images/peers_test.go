@@ -97,9 +97,9 @@ func TestBlobIsReadFromWhicheverNodeAnswers(t *testing.T) {
 		"it breaks off three times": {[]string{"weak", "away", "weak"}, "n0@0 n1@4 n2@4", ""},
 		"nobody answers":            {[]string{"away", "lacks it"}, "n0@0 n1@0", "node n1: not found"},
 		"nobody has the rest":       {[]string{"weak", "away"}, "n0@0 n1@4", "node n0: connection reset\nnode n1: unavailable"},
-		"there are none":            {nil, "", "no node holds it"},
+		"there are none":            {nil, "", "no node has it"},
 		"the first lost a half":     {[]string{"cut", "ok"}, "n0@0 n1@0", ""},
-		"all lost a half":           {[]string{"cut"}, "n0@0", "node n0: it holds 4 bytes of 8"},
+		"all lost a half":           {[]string{"cut"}, "n0@0", "node n0: it has 4 of 8 bytes"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -202,10 +202,10 @@ func TestResolveFromNodes(t *testing.T) {
 		"a manifest":         {manifest, []string{"ok"}, ocispec.MediaTypeImageManifest, ""},
 		"one that says so":   {docker, []string{"ok"}, "application/vnd.docker.distribution.manifest.v2+json", ""},
 		"from the next":      {manifest, []string{"weak", "ok"}, ocispec.MediaTypeImageManifest, ""},
-		"another content":    {manifest, []string{"forged"}, "", "is something else"},
+		"another content":    {manifest, []string{"forged"}, "", "does not match digest"},
 		"no JSON":            {"hello", []string{"ok"}, "", "parse manifest"},
 		"neither":            {"{}", []string{"ok"}, "", "neither config nor manifests"},
-		"far too long":       {strings.Repeat("x", maxManifest+1), []string{"ok"}, "", "is something else"},
+		"far too long":       {strings.Repeat("x", maxManifest+1), []string{"ok"}, "", "does not match digest"},
 		"nobody has it":      {manifest, []string{"lacks it"}, "", "not found"},
 		"the most it can be": {`{"config":{}}` + strings.Repeat(" ", maxManifest-len(manifest)), []string{"ok"}, ocispec.MediaTypeImageManifest, ""},
 	}

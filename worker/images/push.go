@@ -54,7 +54,7 @@ func Push(ctx context.Context, s *Store, r *controlpb.PushImageRequest, progress
 			return nil, err
 		}
 		if err := notePushed(ctx, s.records(), record); err != nil && !errdefs.IsNotFound(err) {
-			return nil, fmt.Errorf("image %q: note that it was pushed: %w", image.Familiar(record.Name), err)
+			return nil, fmt.Errorf("image %q: record the push: %w", image.Familiar(record.Name), err)
 		}
 		pushed = append(pushed, &clusterpb.NodeImage{Name: record.Name, Digest: manifest.Digest.String(), SizeBytes: manifest.Size})
 	}
@@ -79,7 +79,7 @@ func toPush(ctx context.Context, rs records, r *controlpb.PushImageRequest) ([]i
 	case err != nil:
 		return nil, err
 	case r.GetAllTags() && ref.Tag != "":
-		return nil, fmt.Errorf("image %q: to push all tags, name it without one: %w", r.GetImage(), errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("image %q: to push all tags, omit the tag: %w", r.GetImage(), errdefs.ErrInvalidArgument)
 	case r.GetAllTags():
 		return rs.tags(ctx, ref)
 	}
@@ -111,7 +111,7 @@ func push(ctx context.Context, cfg Config, record images.Image, login credential
 		err = silent
 	}
 	if err = refusal(ref, err); errdefs.IsPermissionDenied(err) {
-		err = fmt.Errorf(`registry %[1]s denies the push; check the name, and run "docker login %[1]s": %w`, ref.Registry(), errdefs.ErrPermissionDenied)
+		err = fmt.Errorf(`registry %[1]s denied the push; check the name, and run "docker login %[1]s": %w`, ref.Registry(), errdefs.ErrPermissionDenied)
 	}
 	return manifest, fmt.Errorf("image %q: %w", ref.Familiar(), err)
 }
@@ -152,7 +152,7 @@ func platformManifest(ctx context.Context, cs content.Store, record images.Image
 	this := platforms.Default()
 	best := images.LimitManifests(images.FilterPlatforms(images.ChildrenHandler(cs), this), this, 1)
 	if err = images.Walk(ctx, images.Handlers(check, best), record.Target); errdefs.IsNotFound(err) {
-		err = fmt.Errorf("image %q: this node holds only a part of it; pull or load it again: %w", image.Familiar(record.Name), errdefs.ErrFailedPrecondition)
+		err = fmt.Errorf("image %q: it is incomplete on this node; pull or load it again: %w", image.Familiar(record.Name), errdefs.ErrFailedPrecondition)
 	}
 	return manifest, size, err
 }

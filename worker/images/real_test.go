@@ -361,7 +361,7 @@ func TestPull(t *testing.T) {
 	})
 	t.Run("refused login", func(t *testing.T) {
 		_, err := s.Ensure(t.Context(), host+"/team/web:1", images.Source{}, login("bob", "wrong"), quiet)
-		if !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "refuses the login") {
+		if !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "rejected the credentials") {
 			t.Errorf("Ensure = %v", err)
 		}
 	})

@@ -54,7 +54,7 @@ func (rs records) adopt(ctx context.Context, r image.Ref, target ocispec.Descrip
 	}
 	old, err := rs.Get(ctx, r.Name())
 	if err != nil && !errdefs.IsNotFound(err) {
-		return images.Image{}, fmt.Errorf("look for image %q: %w", image.Familiar(r.Name()), err)
+		return images.Image{}, fmt.Errorf("look up image %q: %w", image.Familiar(r.Name()), err)
 	}
 	if old.Labels[taggedAtLabel] != "" {
 		return kept, nil
@@ -76,7 +76,7 @@ func (rs records) keep(ctx context.Context, name string, target ocispec.Descript
 		_, err = rs.Update(ctx, record, fields...)
 	}
 	if err != nil && !errdefs.IsAlreadyExists(err) {
-		return fmt.Errorf("keep image %q: %w", image.Familiar(name), err)
+		return fmt.Errorf("store image %q: %w", image.Familiar(name), err)
 	}
 	return nil
 }
@@ -91,7 +91,7 @@ func (rs records) put(ctx context.Context, record images.Image) (images.Image, e
 		put, err = rs.Update(ctx, record, "target", "labels")
 	}
 	if err != nil {
-		return images.Image{}, fmt.Errorf("name image %q: %w", image.Familiar(record.Name), err)
+		return images.Image{}, fmt.Errorf("tag image %q: %w", image.Familiar(record.Name), err)
 	}
 	return put, nil
 }

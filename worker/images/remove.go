@@ -105,12 +105,12 @@ func (r removal) check(force bool) error {
 	name := image.Familiar(r.asked[0].Name)
 	switch {
 	case !r.tagged() && r.left != "":
-		return fmt.Errorf("image %q: %s stands for it: remove that: %w", name, image.Familiar(r.left), errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("image %q: it is tagged as %s: remove that tag: %w", name, image.Familiar(r.left), errdefs.ErrFailedPrecondition)
 	case r.left == "" && r.containers > 0 && !force:
-		return fmt.Errorf("conflict: image %q is used by containers of this node (%d); --force removes its name all the same: %w",
+		return fmt.Errorf("conflict: image %q is used by containers on this node (%d); --force untags it anyway: %w",
 			name, r.containers, errdefs.ErrFailedPrecondition)
 	case !r.tagged() && r.containers > 0:
-		return fmt.Errorf("image %q: containers of this node use it (%d), and it goes with them: %w", name, r.containers, errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("image %q: it is used by containers on this node (%d) and is removed with them: %w", name, r.containers, errdefs.ErrFailedPrecondition)
 	}
 	return nil
 }
@@ -128,13 +128,13 @@ func (r removal) mayGo(ctx context.Context, users Users) error {
 	answer, err := users(ctx, question)
 	switch {
 	case err != nil:
-		return fmt.Errorf("image %q: no manager says whether a service needs it; --force removes it from this node all the same: %w", name, err)
+		return fmt.Errorf("image %q: cannot check with a manager whether a service needs it; --force removes it from this node anyway: %w", name, err)
 	case len(answer.GetServices()) > 0:
-		return fmt.Errorf("conflict: image %q is used by %s; --force removes it from this node all the same: %w",
+		return fmt.Errorf("conflict: image %q is used by %s; --force removes it from this node anyway: %w",
 			name, list(answer), errdefs.ErrFailedPrecondition)
 	case answer.GetElsewhere():
-		return fmt.Errorf("conflict: image %q is a copy of what was loaded on another node, kept for when that is lost; "+
-			"--force removes it from this node all the same: %w", name, errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("conflict: image %q is a replica of an image loaded on another node, kept in case that node is lost; "+
+			"--force removes it from this node anyway: %w", name, errdefs.ErrFailedPrecondition)
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ import (
 // all names of its image. Nothing is written if any image is missing.
 func Save(ctx context.Context, s *Store, names []string, w io.Writer) error {
 	if len(names) == 0 || len(names) > id.Most {
-		return fmt.Errorf("%d images to save: name 1 to %d: %w", len(names), id.Most, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("%d images to save: specify 1 to %d: %w", len(names), id.Most, errdefs.ErrInvalidArgument)
 	}
 	ctx = s.inNamespace(ctx)
 	var all []images.Image

@@ -28,7 +28,7 @@ func (s stock) copy(ctx context.Context, name string, source Source) error {
 		return err
 	}
 	if r.Digest != source.Digest || !source.holds(r) || s.cfg.Fetcher == nil {
-		return fmt.Errorf("image %q: managers name no node to fetch it from: %w", name, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("image %q: the managers listed no node to fetch it from: %w", name, errdefs.ErrInvalidArgument)
 	}
 	if _, err := s.records().find(ctx, r); !errdefs.IsNotFound(err) {
 		return err
@@ -78,7 +78,7 @@ func (s stock) discard(ctx context.Context, content digest.Digest) error {
 	defer s.Forget(&Image{Digest: content})
 	for _, record := range records {
 		if record.Labels[taggedAtLabel] != "" {
-			return fmt.Errorf("image %q was named on this node: %w", image.Familiar(record.Name), errdefs.ErrFailedPrecondition)
+			return fmt.Errorf("image %q was tagged on this node: %w", image.Familiar(record.Name), errdefs.ErrFailedPrecondition)
 		}
 		if err := s.records().drop(ctx, record); err != nil {
 			return err

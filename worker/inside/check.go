@@ -23,11 +23,11 @@ func checkStart(start *insidepb.Start) error {
 	exec, debug := start.GetExec(), start.GetDebug()
 	switch args := exec.GetCommand().GetArgs(); {
 	case start.GetKind() == nil:
-		return invalid("a session begins with a start of exec, attach or debug")
+		return invalid("the first message of a session must start an exec, attach or debug")
 	case exec != nil && (len(args) == 0 || args[0] == ""):
 		return invalid("exec needs a command")
 	case exec.GetDetached() && start.GetStdin():
-		return invalid("a detached command has no input")
+		return invalid("a detached command cannot use stdin")
 	case debug != nil && debug.GetImage().GetReference() == "":
 		return invalid("debug needs an image")
 	}
@@ -53,7 +53,7 @@ func checkCommand(c *insidepb.Command) error {
 
 func checkSize(s *insidepb.Size) error {
 	if max(s.GetColumns(), s.GetRows()) > math.MaxUint16 {
-		return invalid("terminal size %dx%d: at most %d each way", s.GetColumns(), s.GetRows(), math.MaxUint16)
+		return invalid("terminal size %dx%d: at most %d in each dimension", s.GetColumns(), s.GetRows(), math.MaxUint16)
 	}
 	return nil
 }
@@ -64,9 +64,9 @@ func (c container) admits(start *insidepb.Start) error {
 	case start.GetDebug() != nil:
 		return nil // it has a cgroup of its own, which is not frozen
 	case attach && !spec.KeepsLogs(c.task.GetSpec()):
-		return fmt.Errorf("cannot attach to %s: with the log driver none its output goes nowhere: %w", c, errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("cannot attach to %s: with the log driver none its output is discarded: %w", c, errdefs.ErrFailedPrecondition)
 	case attach && start.GetStdin() && !c.spec.GetStdin():
-		return fmt.Errorf("%s has no input: its service was not created with --stdin: %w", c, errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("%s has no stdin: its service was not created with --stdin: %w", c, errdefs.ErrFailedPrecondition)
 	}
 	return c.checkNotPaused()
 }

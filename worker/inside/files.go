@@ -61,7 +61,7 @@ func (s *Server) StatPath(ctx context.Context, r *insidepb.StatPathRequest) (*in
 // ReadArchive streams a file or a directory of a container.
 func (s *Server) ReadArchive(r *insidepb.ReadArchiveRequest, stream insidepb.InsideService_ReadArchiveServer) error {
 	if r.GetName() == ".." || strings.Contains(r.GetName(), "/") {
-		return invalid(`name %s: use one element of a path, or "."`, text.Quote(r.GetName()))
+		return invalid(`name %s: use a single path element, or "."`, text.Quote(r.GetName()))
 	}
 	ctx := stream.Context()
 	return s.withRoot(ctx, r.GetContainerId(), r.GetPath(), func(c container, root archive.Root) error {
@@ -78,7 +78,7 @@ func (s *Server) WriteArchive(stream insidepb.InsideService_WriteArchiveServer) 
 		return err
 	}
 	if r.GetPath() == "" || len(r.GetData()) > 0 {
-		return invalid("the first message of an archive has a path and no data")
+		return invalid("the first message of an archive must have a path and no data")
 	}
 	ctx := stream.Context()
 	err = s.withRoot(ctx, r.GetContainerId(), r.GetPath(), func(c container, root archive.Root) error {

@@ -45,7 +45,7 @@ func (f Finder) FindContainer(_ context.Context, r *insidepb.FindContainerReques
 	name, container, _ := strings.Cut(r.GetTarget(), ":")
 	named := pod.Named(f.Tasks(), name, f.Hostname)
 	if len(named) == 0 {
-		return nil, errdefs.ErrNotFound.WithMessage("no task, and no service with tasks, is called " + text.Quote(name) + f.Scope)
+		return nil, errdefs.ErrNotFound.WithMessage("no task, and no service with tasks, is named " + text.Quote(name) + f.Scope)
 	}
 	t, err := choose(named, name, r.GetExact())
 	if err != nil {
@@ -71,7 +71,7 @@ func choose(tasks []*clusterpb.Task, name string, exact bool) (*clusterpb.Task, 
 	some := tasks[0]
 	inOtherSlot := func(t *clusterpb.Task) bool { return pod.ShortName(t) != pod.ShortName(some) }
 	if name != some.GetServiceName() && name != some.GetServiceId() && slices.ContainsFunc(tasks, inOtherSlot) {
-		return nil, fmt.Errorf("task %s is ambiguous: %d match; use the whole id: %w", text.Quote(name), len(tasks), errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("task %s is ambiguous: %d match; use the full id: %w", text.Quote(name), len(tasks), errdefs.ErrInvalidArgument)
 	}
 	best := slices.MinFunc(tasks, func(a, b *clusterpb.Task) int {
 		return cmp.Or(cmp.Compare(fitness(b), fitness(a)), cmp.Compare(a.GetSlot(), b.GetSlot()), lifecycle.NewestFirst(a, b))
@@ -80,7 +80,7 @@ func choose(tasks []*clusterpb.Task, name string, exact bool) (*clusterpb.Task, 
 	case fitness(best) == unreachable:
 		return nil, fmt.Errorf("task %s is not running: its state is %s: %w", pod.ShortName(best), lifecycle.Name(best.GetStatus().GetState()), errdefs.ErrFailedPrecondition)
 	case exact && slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool { return lifecycle.Wanted(t) && t.GetSlot() != best.GetSlot() }):
-		return nil, fmt.Errorf("service %s has several tasks: name one, such as %s: %w", best.GetServiceName(), pod.ShortName(best), errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("service %s has several tasks: specify one, such as %s: %w", best.GetServiceName(), pod.ShortName(best), errdefs.ErrInvalidArgument)
 	}
 	return best, nil
 }

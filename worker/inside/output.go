@@ -45,7 +45,7 @@ func (o *output) Stderr(data []byte) {
 
 // Dropped implements executor.Output.
 func (o *output) Dropped() {
-	o.notice("output was dropped here: the task prints faster than this client reads")
+	o.notice("output was dropped here: the task writes faster than this client reads")
 }
 
 func (o *output) notice(line string) {

@@ -30,7 +30,7 @@ const runtimeTimeout = 30 * time.Second
 // explainTimeout annotates a runtime timeout to identify containerd as the cause.
 func explainTimeout(err error) error {
 	if errdefs.IsDeadlineExceeded(err) {
-		return fmt.Errorf("containerd on the task's node does not answer: %w", err)
+		return fmt.Errorf("containerd on the task's node is not responding: %w", err)
 	}
 	return err
 }
@@ -118,7 +118,7 @@ func (s *Server) running(id string) (container, error) {
 		case status.GetState() == pod.Waiting:
 			return c, fmt.Errorf("%s has not started: %w", c, errdefs.ErrFailedPrecondition)
 		case pod.Ended(status):
-			return c, fmt.Errorf("%s has ended: %w", c, errdefs.ErrFailedPrecondition)
+			return c, fmt.Errorf("%s has exited: %w", c, errdefs.ErrFailedPrecondition)
 		}
 		return c, nil
 	}

@@ -89,7 +89,7 @@ func (s *session) open(ctx context.Context) (_ <-chan error, err error) {
 		defer s.server.sessions.remove(s)
 		ended <- s.wait(life)
 		if err := s.process.Close(context.WithoutCancel(life)); err != nil && !errdefs.IsNotFound(err) {
-			s.server.Log.WarnContext(life, "cannot free the process of a session", "container", s.in.id, "err", err)
+			s.server.Log.WarnContext(life, "cannot clean up a session's process", "container", s.in.id, "err", err)
 		}
 	}()
 	return ended, nil
@@ -167,7 +167,7 @@ func (s *session) feed(stream insidepb.InsideService_OpenSessionServer) error {
 		case r.GetDetach() && s.start.GetDebug() == nil:
 			return nil
 		default:
-			return invalid("after its start a session takes only input, if that was announced, and detach, unless it debugs")
+			return invalid("a started session accepts only input (if stdin was requested) and detach (except in a debug session)")
 		}
 	}
 }

@@ -44,7 +44,7 @@ func (all *sessions) add(s *session) error {
 	case ofTask >= maxOfTask:
 		return fmt.Errorf("%s has %d sessions, detached commands included, which is the limit for a task: %w", s.in, maxOfTask, errdefs.ErrResourceExhausted)
 	case len(all.byID) >= maxSessions:
-		return fmt.Errorf("this node has %d sessions of exec, attach and debug, which is the limit: %w", maxSessions, errdefs.ErrResourceExhausted)
+		return fmt.Errorf("this node has %d exec, attach and debug sessions, which is the limit: %w", maxSessions, errdefs.ErrResourceExhausted)
 	case all.byID == nil:
 		all.byID = make(map[string]*session)
 	}

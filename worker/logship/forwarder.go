@@ -29,7 +29,7 @@ const (
 const (
 	rotated   = "the log files were rotated before they were delivered"
 	rejected  = "the receiver rejected them"
-	abandoned = "their task was removed and the receiver did not take them in time"
+	abandoned = "their task was removed and the receiver did not accept them in time"
 )
 
 // forwarder ships the log of one container.

@@ -58,7 +58,7 @@ func describe(cfg logdriver.Config, err error) string {
 		err = errors.New("cannot resolve " + dns.Name)
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = fmt.Errorf("no answer within %s", cfg.Timeout)
+		err = fmt.Errorf("no response within %s", cfg.Timeout)
 	}
 	if cfg.Address == (logdriver.Address{}) {
 		return fmt.Sprintf("%s: %v", cfg.Name, err)

@@ -46,7 +46,7 @@ func Arguments(spec *clusterpb.ContainerSpec, image *dockerspec.DockerOCIImageCo
 	entrypoint, command := Command(spec, image)
 	args := slices.Concat(entrypoint, command)
 	if len(args) == 0 || args[0] == "" {
-		return nil, fmt.Errorf("image %q has no command and the service gives none: %w",
+		return nil, fmt.Errorf("image %q has no command and the service specifies none: %w",
 			spec.GetImage(), errdefs.ErrInvalidArgument)
 	}
 	return args, nil
@@ -110,7 +110,7 @@ func WithMachineHostname(t *clusterpb.Task) (_ *clusterpb.Task, err error) {
 	if ofNode && t.GetSpec().GetHostname() == "" {
 		t = proto.CloneOf(t)
 		if t.Spec.Hostname, err = os.Hostname(); err != nil {
-			return nil, fmt.Errorf("ask for the node's name: %w", err)
+			return nil, fmt.Errorf("get the node's hostname: %w", err)
 		}
 	}
 	return t, nil

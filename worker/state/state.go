@@ -47,12 +47,12 @@ type DB struct{ file *sealdb.DB }
 func Open(path string, keys *seal.Keyring) (*DB, error) {
 	file, err := sealdb.Open(path, keys)
 	if errdefs.IsDataLoss(err) {
-		return nil, fmt.Errorf("the worker's memory cannot be used (remove it: the managers tell this node again what to run): %w", err)
+		return nil, fmt.Errorf("the worker's state file is unusable (remove it: the managers resend this node's assignments): %w", err)
 	} else if err != nil {
-		return nil, fmt.Errorf("open the worker's memory: %w", err)
+		return nil, fmt.Errorf("open the worker's state file: %w", err)
 	}
 	if err := file.Update(checkFormat); err != nil {
-		return nil, errors.Join(fmt.Errorf("open the worker's memory %s: %w", path, err), file.Close())
+		return nil, errors.Join(fmt.Errorf("open the worker's state file %s: %w", path, err), file.Close())
 	}
 	return &DB{file}, nil
 }
@@ -210,7 +210,7 @@ func (db *DB) Forget(taskID string) error {
 		)
 	})
 	if err != nil {
-		return fmt.Errorf("forget task %s: %w", taskID, err)
+		return fmt.Errorf("delete state of task %s: %w", taskID, err)
 	}
 	return nil
 }

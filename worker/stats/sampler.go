@@ -113,7 +113,7 @@ func (s *Sampler) refresh(r *statspb.ListStatsRequest) {
 		measuring.Go(func() error {
 			if err := t.measure(s.cfg.Meter, of, status, time.Since(s.epoch)); err != nil && !t.logged {
 				t.logged = true
-				s.cfg.Log.Warn("cannot measure what a task uses", "task", of.GetId(), "err", err)
+				s.cfg.Log.Warn("cannot measure a task's resource usage", "task", of.GetId(), "err", err)
 			}
 			return nil
 		})

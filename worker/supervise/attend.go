@@ -26,7 +26,7 @@ func (c *Child) attend(ctx context.Context, p *process) error {
 			return err
 		}
 		if !c.reachable() {
-			c.cfg.Log.WarnContext(ctx, "the run directory was emptied, or a socket in it removed: the child is started anew", "dir", c.cfg.RunDir, "pid", p.pid)
+			c.cfg.Log.WarnContext(ctx, "the run directory was emptied, or a socket in it removed: restarting the child", "dir", c.cfg.RunDir, "pid", p.pid)
 			return c.end(ctx, p, replaceGrace)
 		}
 	}
@@ -79,7 +79,7 @@ func (c *Child) makeDirs() error {
 			continue
 		}
 		if err := os.MkdirAll(dir, 0o711); err != nil {
-			return fmt.Errorf("%s: make directory: %w", c.cfg.Name, err)
+			return fmt.Errorf("%s: create directory: %w", c.cfg.Name, err)
 		}
 	}
 	return nil

@@ -40,7 +40,7 @@ func (c *Child) retire(ctx context.Context, pid int) (stop func()) {
 				err = c.endBefore(ctx, replaceGrace)
 			}
 			if err != nil && ctx.Err() == nil {
-				c.cfg.Log.ErrorContext(ctx, "cannot end the child of another version: the next start tries again", "err", err)
+				c.cfg.Log.ErrorContext(ctx, "cannot stop the child of another version: will retry at the next start", "err", err)
 			}
 		})
 	}

@@ -116,7 +116,7 @@ func (c *Child) Run(ctx context.Context) error {
 			pause.Reset()
 		}
 		in := pause.NextBackOff()
-		c.cfg.Log.WarnContext(ctx, "child ended, will start it again", "in", in, "err", err)
+		c.cfg.Log.WarnContext(ctx, "child exited, will restart it", "in", in, "err", err)
 		select {
 		case <-ctx.Done():
 			return nil
@@ -156,7 +156,7 @@ func (c *Child) once(ctx context.Context) error {
 	c.setPid(0)
 	_ = os.Remove(c.pidFile())
 	if cmd == nil {
-		return errors.New("it was not our child: how it ended is unknown")
+		return errors.New("exit status unknown: the process was adopted")
 	}
 	if err := cmd.Wait(); err != nil {
 		return err
@@ -172,15 +172,15 @@ func (c *Child) takeOver(ctx context.Context) (*process, error) {
 		return nil, nil //nolint:nilnil // there is none
 	}
 	if runs == c.runs() && c.reachable() {
-		c.cfg.Log.InfoContext(ctx, "took over running child", "pid", p.pid)
+		c.cfg.Log.InfoContext(ctx, "adopted running child", "pid", p.pid)
 		return p, nil
 	}
 	defer p.close()
 	if c.cfg.Succeed != nil && runs != c.runs() && c.reachable() && c.keepBefore() {
-		c.cfg.Log.InfoContext(ctx, "the child that runs is of another version or has other options: it runs on until another one is ready", "pid", p.pid)
+		c.cfg.Log.InfoContext(ctx, "the running child has a different version or options: keeping it until its replacement is ready", "pid", p.pid)
 		return nil, nil //nolint:nilnil // there is none that runs what it should
 	}
-	c.cfg.Log.InfoContext(ctx, "the child that runs is of another version, has other options or lost its run directory: it is started anew",
+	c.cfg.Log.InfoContext(ctx, "the running child has a different version or options, or lost its run directory: restarting it",
 		"pid", p.pid)
 	return nil, c.end(ctx, p, replaceGrace)
 }
@@ -216,7 +216,7 @@ func (c *Child) start() (*exec.Cmd, error) {
 	if c.cfg.Holds != nil {
 		held, err := c.cfg.Holds()
 		if err != nil {
-			return nil, fmt.Errorf("open the file that the child holds: %w", err)
+			return nil, fmt.Errorf("open the file to pass to the child: %w", err)
 		}
 		defer func() { _ = held.Close() }()
 		cmd.ExtraFiles = []*os.File{held}
@@ -265,12 +265,12 @@ func (c *Child) kill(ctx context.Context, p *process, grace time.Duration) error
 	if p.wait(polite) == nil {
 		return nil
 	}
-	c.cfg.Log.WarnContext(ctx, "child did not stop in time and is killed", "grace", grace)
+	c.cfg.Log.WarnContext(ctx, "child did not stop in time, killing it", "grace", grace)
 	if err := p.signal(syscall.SIGKILL); err != nil {
 		return fmt.Errorf("kill %s: %w", c.cfg.Name, err)
 	}
 	if err := p.wait(ctx); err != nil {
-		return fmt.Errorf("wait for the end of %s: %w", c.cfg.Name, err)
+		return fmt.Errorf("wait for %s to exit: %w", c.cfg.Name, err)
 	}
 	return nil
 }

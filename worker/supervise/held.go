@@ -27,7 +27,7 @@ func (c *Child) Held() (*os.File, error) {
 	var fd int
 	controlErr := raw.Control(func(pidfd uintptr) { fd, err = unix.PidfdGetfd(int(pidfd), heldFD, 0) })
 	if err := errors.Join(controlErr, err); err != nil {
-		return nil, fmt.Errorf("copy the file that %s holds: %w", c.cfg.Name, err)
+		return nil, fmt.Errorf("duplicate the file descriptor of %s: %w", c.cfg.Name, err)
 	}
 	return os.NewFile(uintptr(fd), "held by "+c.cfg.Name), nil
 }

@@ -25,7 +25,7 @@ type process struct {
 func open(pid int) (*process, error) {
 	fd, err := unix.PidfdOpen(pid, unix.PIDFD_NONBLOCK)
 	if err != nil {
-		return nil, fmt.Errorf("refer to process %d: %w", pid, err)
+		return nil, fmt.Errorf("open pidfd of process %d: %w", pid, err)
 	}
 	return &process{pid: pid, file: os.NewFile(uintptr(fd), "pidfd")}, nil
 }
@@ -48,7 +48,7 @@ func adopt(pidFile string) (p *process, runs string, err error) {
 	// Compare after opening: if the start time still matches, the pidfd refers to the right process.
 	if now, err := startTime(pid); err != nil || now != started+" "+boot {
 		p.close()
-		return nil, "", fmt.Errorf("process %d is another one than before", pid)
+		return nil, "", fmt.Errorf("pid %d now belongs to another process", pid)
 	}
 	p.adopted = true
 	return p, runs, nil
@@ -76,16 +76,16 @@ func writePidFile(path string, pid int, runs string) error {
 func startTime(pid int) (string, error) {
 	raw, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
-		return "", fmt.Errorf("look at process %d: %w", pid, err)
+		return "", fmt.Errorf("read status of process %d: %w", pid, err)
 	}
 	// The name in parentheses may contain any character; state is the field after it.
 	fields := strings.Fields(string(raw[strings.LastIndexByte(string(raw), ')')+1:]))
 	if len(fields) < 20 || fields[0] == "Z" || fields[0] == "X" {
-		return "", fmt.Errorf("process %d has ended", pid)
+		return "", fmt.Errorf("process %d has exited", pid)
 	}
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
-		return "", fmt.Errorf("tell this boot of the machine from others: %w", err)
+		return "", fmt.Errorf("read boot id: %w", err)
 	}
 	return fields[19] + " " + strings.TrimSpace(string(boot)), nil
 }

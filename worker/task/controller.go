@@ -295,10 +295,10 @@ func (c *Controller) report(state clusterpb.TaskState, edit func(*clusterpb.Task
 	c.status = next
 	c.mu.Unlock()
 
-	c.log.Debug("task moves on", "to", lifecycle.Name(state), "err", next.GetErr())
+	c.log.Debug("task state changed", "to", lifecycle.Name(state), "err", next.GetErr())
 	if !c.discarded() {
 		if err := c.memory.remember(); err != nil {
-			c.log.Warn("status is not on disk: a restart of the daemon may see an older one", "err", err)
+			c.log.Warn("cannot persist task status: a restarted daemon may load an older status", "err", err)
 		}
 		c.cfg.Report(c.id, next)
 	}

@@ -190,7 +190,7 @@ func TestEnds(t *testing.T) {
 		"cannot be started": {executortest.Behaviour{StartErr: errors.New("exec: not found")}, "accepted preparing ready failed", "start: exec: not found"},
 		"out of memory": {
 			executortest.Behaviour{ExitAfter: time.Second, Exit: executor.Exit{Code: 137, OOMKilled: true}},
-			"accepted preparing ready starting running failed", "exit status 137: killed for lack of memory (limit reached)",
+			"accepted preparing ready starting running failed", "exit status 137: OOM killed (memory limit reached)",
 		},
 	}
 	for name, tt := range tests {

@@ -45,9 +45,9 @@ func awaitListeners(ctx context.Context, mesh Mesh, run executor.Executor, t *cl
 	silent, err := awaitPorts(ctx, mesh, t.GetId(), ports, 0, listenTimeout)
 	switch {
 	case err != nil:
-		return fmt.Sprintf("whether it listens is not known: %v", err)
+		return fmt.Sprintf("cannot determine whether it is listening: %v", err)
 	case len(silent) > 0:
-		return fmt.Sprintf("nothing in it listens on %s after %s; it gets connections all the same", list(silent), listenTimeout)
+		return fmt.Sprintf("nothing in it listens on %s after %s; it receives connections anyway", list(silent), listenTimeout)
 	}
 	return ""
 }

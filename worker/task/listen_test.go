@@ -33,7 +33,7 @@ func TestRunsOnceItListens(t *testing.T) {
 	}{
 		"at once":                  {0, 0, "", web(lifecycle.Running).GetPorts(), nil},
 		"later":                    {2 * time.Second, 2250 * time.Millisecond, "", web(lifecycle.Running).GetPorts(), nil},
-		"never":                    {time.Hour, listenTimeout, "nothing in it listens on 80/tcp after 10s; it gets connections all the same", web(lifecycle.Running).GetPorts(), nil},
+		"never":                    {time.Hour, listenTimeout, "nothing in it listens on 80/tcp after 10s; it receives connections anyway", web(lifecycle.Running).GetPorts(), nil},
 		"udp":                      {time.Hour, 0, "", []*clusterpb.Port{{Published: 53, Target: 53, Protocol: clusterpb.Port_PROTOCOL_UDP}}, nil},
 		"no port":                  {time.Hour, 0, "", nil, nil},
 		"on the hosts":             {time.Second, 1250 * time.Millisecond, "", []*clusterpb.Port{{Published: 80, Target: 80, Mode: clusterpb.Port_MODE_HOST}}, nil},

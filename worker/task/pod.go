@@ -78,7 +78,7 @@ func exitCause(t *clusterpb.TaskSpec, i int, how error) error {
 	case pod.At(t, i).GetRole() == pod.Init:
 		return nil
 	default:
-		return blame(t, i, errors.New("exit status 0: it has to run for as long as the main container"))
+		return blame(t, i, errors.New("exit status 0: it must keep running as long as the main container"))
 	}
 }
 

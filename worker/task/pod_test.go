@@ -102,7 +102,7 @@ func TestPodEnds(t *testing.T) {
 		"main cannot start":       {"web", behaviour{StartErr: errOther}, all, "start: no such image", 0},
 		"init fails":              {"setup", exits(4), "proxy setup", "init container setup: exit status 4", 4},
 		"sidecar fails":           {"logs", exits(5), all, "sidecar logs: exit status 5", 5},
-		"sidecar completes":       {"logs", exits(0), all, "sidecar logs: exit status 0: it has to run for as long as the main container", 0},
+		"sidecar completes":       {"logs", exits(0), all, "sidecar logs: exit status 0: it must keep running as long as the main container", 0},
 		"sidecar turns unhealthy": {"proxy", behaviour{UnhealthyAfter: 6 * time.Second, Output: "is\nstuck\n"}, all, "sidecar proxy: unhealthy: is stuck", 0},
 		"sidecar has no image":    {"logs", behaviour{PrepareErr: errOther}, "", "sidecar logs: no such image", 0},
 	} {

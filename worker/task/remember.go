@@ -32,13 +32,13 @@ func (m *memory) remember() error {
 	case m.busy <- struct{}{}:
 		go m.catchUp(saved)
 	case <-timeout.C:
-		return fmt.Errorf("the disk has not answered for %s", saveTimeout)
+		return fmt.Errorf("the disk has not responded for %s", saveTimeout)
 	}
 	select {
 	case err := <-saved:
 		return err
 	case <-timeout.C:
-		return fmt.Errorf("the disk has not answered for %s", saveTimeout)
+		return fmt.Errorf("the disk has not responded for %s", saveTimeout)
 	}
 }
 

@@ -36,7 +36,7 @@ type exited struct{ executor.Exit }
 func (e exited) Error() string {
 	switch {
 	case e.OOMKilled:
-		return fmt.Sprintf("exit status %d: killed for lack of memory (limit reached)", e.Code)
+		return fmt.Sprintf("exit status %d: OOM killed (memory limit reached)", e.Code)
 	case e.Code == 0:
 		return ""
 	case e.Reason != "":

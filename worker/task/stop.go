@@ -74,7 +74,7 @@ func (c *Controller) drain(ctx context.Context, t *clusterpb.Task, act action) {
 		err := c.cfg.Mesh.Left(left, t.GetDesiredIndex())
 		done()
 		if err != nil && ctx.Err() == nil {
-			c.log.Warn("stopping although not every node has said that its mesh let go", "waited", leaveTimeout)
+			c.log.Warn("stopping before all nodes confirmed the task's removal from the routing mesh", "waited", leaveTimeout)
 		}
 	}
 	if named(t) {
@@ -160,4 +160,4 @@ func (p *process) terminate(ctx context.Context, t *clusterpb.Task) error {
 	return nil
 }
 
-var errUnkillable = errors.New("the process does not end although it was killed")
+var errUnkillable = errors.New("the process did not exit after SIGKILL")

@@ -27,7 +27,7 @@ func (l Limits) write(path string) error {
 		err = os.Rename(draft, path)
 	}
 	if err != nil {
-		return fmt.Errorf("write the limits of logs: %w", err)
+		return fmt.Errorf("write log limits: %w", err)
 	}
 	return nil
 }
@@ -41,7 +41,7 @@ func (l *logger) limits(taskID string) Limits {
 		_ = f.Close()
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		l.cfg.Log.Error("cannot read how much to keep of what a task prints", "task", taskID, "err", err)
+		l.cfg.Log.Error("cannot read a task's log limits", "task", taskID, "err", err)
 		own = Limits{}
 	}
 	return Limits{MaxSize: cmp.Or(own.MaxSize, l.cfg.MaxSize), MaxFiles: cmp.Or(own.MaxFiles, l.cfg.MaxFiles)}

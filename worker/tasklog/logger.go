@@ -51,7 +51,7 @@ func RunLogger(ctx context.Context, cfg Config) error {
 	}
 	for _, dir := range []string{cfg.RunDir, Dir(cfg.StateDir)} {
 		if err := os.MkdirAll(dir, 0o711); err != nil {
-			return fmt.Errorf("make directory of the logger: %w", err)
+			return fmt.Errorf("create logger directory: %w", err)
 		}
 	}
 	unlock, err := lock(filepath.Join(cfg.RunDir, "logger.lock"))
@@ -113,10 +113,10 @@ type pipe struct {
 func (l *logger) open() (err error) {
 	l.epoll, l.event, l.taps = -1, -1, make(taps)
 	if l.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
-		return fmt.Errorf("make epoll: %w", err)
+		return fmt.Errorf("create epoll: %w", err)
 	}
 	if l.event, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK); err != nil {
-		return fmt.Errorf("make eventfd: %w", err)
+		return fmt.Errorf("create eventfd: %w", err)
 	}
 	if err := l.poll(l.event); err != nil {
 		return err
@@ -147,7 +147,7 @@ func (l *logger) loop(ctx context.Context) error {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("wait for tasks to print: %w", err)
+			return fmt.Errorf("wait for task output: %w", err)
 		}
 		for _, e := range events[:n] {
 			if e.Fd == int32(l.watch.fd) {
@@ -203,7 +203,7 @@ func (l *logger) take(name string) {
 		return
 	}
 	if err := l.takePipe(&pipe{taskID: taskID, name: name, splitter: splitter{stream: stream}}); err != nil {
-		l.cfg.Log.Error("cannot log what a task prints", "task", taskID, "err", err)
+		l.cfg.Log.Error("cannot capture task output", "task", taskID, "err", err)
 	}
 }
 
@@ -266,7 +266,7 @@ func (l *logger) read(p *pipe) {
 		case errors.Is(err, unix.EAGAIN), errors.Is(err, unix.EINTR):
 			return
 		case err != nil:
-			l.cfg.Log.Error("cannot read what a task prints", "task", p.taskID, "err", err)
+			l.cfg.Log.Error("cannot read task output", "task", p.taskID, "err", err)
 			l.drop(p)
 			return
 		case n == 0:
@@ -301,7 +301,7 @@ func (l *logger) stored(taskID string, s *sink, err error) {
 		reason = err.Error()
 	}
 	if reason != s.told && err != nil {
-		l.cfg.Log.Error("cannot store what a task prints", "task", taskID, "err", err)
+		l.cfg.Log.Error("cannot store task logs", "task", taskID, "err", err)
 	}
 	s.told = reason
 }
@@ -322,7 +322,7 @@ func (l *logger) drop(p *pipe) {
 	l.taps.end(p.taskID)
 	delete(l.sinks, p.taskID)
 	if err := s.end(); err != nil {
-		l.cfg.Log.Error("cannot end logs", "task", p.taskID, "err", err)
+		l.cfg.Log.Error("cannot finalize task logs", "task", p.taskID, "err", err)
 	}
 }
 

@@ -61,7 +61,7 @@ func (p Pipes) Create(limits Limits) (*Hold, error) {
 		return h, nil
 	}
 	if err := os.MkdirAll(filepath.Dir(p.Stdout), 0o711); err != nil {
-		return nil, fmt.Errorf("make directory of the pipes: %w", err)
+		return nil, fmt.Errorf("create pipe directory: %w", err)
 	}
 	if limits != (Limits{}) {
 		if err := limits.write(task + limitsExt); err != nil {
@@ -99,7 +99,7 @@ func (h *Hold) Close() {
 // lost if the task exits first.
 func (h *Hold) Await(ctx context.Context, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout,
-		fmt.Errorf("the logger does not read after %v: %w", timeout, errdefs.ErrUnavailable))
+		fmt.Errorf("the logger is not reading after %v: %w", timeout, errdefs.ErrUnavailable))
 	defer cancel()
 	for _, fd := range h.fds {
 		for !taken(fd) {
@@ -129,7 +129,7 @@ func makePipe(path string) (int, error) {
 	draft := path + ".new"
 	_ = os.Remove(draft)
 	if err := unix.Mkfifo(draft, 0o600); err != nil {
-		return -1, fmt.Errorf("make pipe %s: %w", path, err)
+		return -1, fmt.Errorf("create pipe %s: %w", path, err)
 	}
 	fd, err := unix.Open(draft, unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err == nil {

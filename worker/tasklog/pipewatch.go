@@ -18,11 +18,11 @@ const lookPeriod = 5 * time.Second
 func (l *logger) follow() error {
 	path := PipeDir(l.cfg.RunDir)
 	if err := os.MkdirAll(path, 0o711); err != nil {
-		return fmt.Errorf("make directory of the pipes: %w", err)
+		return fmt.Errorf("create pipe directory: %w", err)
 	}
 	dir, err := os.Stat(path) // before the watch, so the next check detects a replacement in between
 	if err != nil {
-		return fmt.Errorf("look at the pipes: %w", err)
+		return fmt.Errorf("stat pipe directory: %w", err)
 	}
 	w, err := newWatch()
 	if err != nil {
@@ -48,9 +48,9 @@ func (l *logger) look() {
 	if err == nil && os.SameFile(now, l.dir) {
 		return
 	}
-	l.cfg.Log.Warn("the directory of pipes was removed: another is followed")
+	l.cfg.Log.Warn("the pipe directory was removed: watching a new one")
 	if err := l.follow(); err != nil {
-		l.cfg.Log.Error("cannot log tasks that start now: will retry", "err", err)
+		l.cfg.Log.Error("cannot capture logs of new tasks: will retry", "err", err)
 	}
 }
 

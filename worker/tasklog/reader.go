@@ -51,7 +51,7 @@ func (r *Reader) Read(ctx context.Context, taskID string, o *logspb.LogOptions, 
 }
 
 // errUntil stops the read at the first line after the requested time range.
-var errUntil = errors.New("past the end of the time asked for")
+var errUntil = errors.New("past the end of the requested time range")
 
 // awaitDir waits for the log directory of a task that has no output yet. It returns false if ctx is
 // done first.
@@ -60,7 +60,7 @@ func awaitDir(ctx context.Context, n *notifier, parent, name string) (bool, erro
 	if errors.Is(err, unix.ENOENT) {
 		// The logger has never run on this node.
 		if err := os.MkdirAll(parent, 0o711); err != nil {
-			return false, fmt.Errorf("make directory of logs: %w", err)
+			return false, fmt.Errorf("create log directory: %w", err)
 		}
 		w, err = n.subscribe(parent)
 	}

@@ -34,7 +34,7 @@ func newSink(stateDir, taskID string, l Limits) *sink {
 // begin reopens the task's newest file, or creates the first.
 func (s *sink) begin() error {
 	if err := os.MkdirAll(s.dir, 0o750); err != nil {
-		return fmt.Errorf("make directory of logs: %w", err)
+		return fmt.Errorf("create log directory: %w", err)
 	}
 	// If the task's start was retried, its log is no longer ended.
 	if err := os.Remove(filepath.Join(s.dir, endName)); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -66,7 +66,7 @@ func (s *sink) open() error {
 	var last [1]byte
 	if _, err := f.ReadAt(last[:], size-1); err == nil && last[0] != '\n' {
 		if _, err := f.Write([]byte{'\n'}); err != nil {
-			return errors.Join(fmt.Errorf("end a record that is torn: %w", err), f.Close())
+			return errors.Join(fmt.Errorf("terminate a torn record: %w", err), f.Close())
 		}
 		size++
 	}

@@ -28,7 +28,7 @@ type change struct {
 func newWatch() (*watch, error) {
 	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
 	if err != nil {
-		return nil, fmt.Errorf("make inotify (fs.inotify.max_user_instances may be used up): %w", err)
+		return nil, fmt.Errorf("create inotify instance (fs.inotify.max_user_instances may be exhausted): %w", err)
 	}
 	return &watch{fd: fd, file: os.NewFile(uintptr(fd), "inotify")}, nil
 }

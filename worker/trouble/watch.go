@@ -127,7 +127,7 @@ func (w *Watch) run(ctx context.Context, i int) {
 			hanging = nil
 			w.note(ctx, i, err)
 		case <-timeout.C:
-			w.note(ctx, i, fmt.Errorf("has not answered for %s", Timeout))
+			w.note(ctx, i, fmt.Errorf("has not responded for %s", Timeout))
 		case <-ctx.Done():
 		}
 		timeout.Stop()
@@ -162,9 +162,9 @@ func (w *Watch) note(ctx context.Context, i int, err error) {
 	w.mu.Unlock()
 	switch said, says := before.inARow >= patience, now.inARow >= patience; {
 	case said && !says:
-		w.log.InfoContext(ctx, "this node is well again", "what", w.checks[i].Name)
+		w.log.InfoContext(ctx, "node condition cleared", "what", w.checks[i].Name)
 	case says && !said:
-		w.log.WarnContext(ctx, "this node is unwell", "what", w.checks[i].Name, "err", err)
+		w.log.WarnContext(ctx, "node condition detected", "what", w.checks[i].Name, "err", err)
 	case !says || before.err.Error() == err.Error():
 		return
 	}

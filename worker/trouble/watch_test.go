@@ -79,7 +79,7 @@ func TestHangingCheck(t *testing.T) {
 		defer cancel()
 		go w.Run(ctx) //nolint:errcheck // it returns nil
 		after(10*Period + time.Second)
-		if got, _ := w.Now(); len(got) != 1 || got[0] != "disk: has not answered for 3s" {
+		if got, _ := w.Now(); len(got) != 1 || got[0] != "disk: has not responded for 3s" {
 			t.Errorf("trouble %q", got)
 		}
 		if asked.Load() != 1 || others.Load() < 10 {

@@ -95,7 +95,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		a.mu.Unlock()
 		a.stopExcept(incoming)
 		if err := a.removeCopiesExcept(incoming); err != nil {
-			a.log.WarnContext(ctx, "what a volume move left cannot be removed", "err", err)
+			a.log.WarnContext(ctx, "cannot remove leftovers of a volume move", "err", err)
 		}
 		a.mu.Lock()
 		for name, v := range incoming {

@@ -39,7 +39,7 @@ func (s *Store) ensure(v directory, want *clusterpb.VolumeSpec) (*clusterpb.Volu
 	}
 	made, err := v.spec()
 	if err == nil && len(want.GetOptions()) > 0 && !maps.Equal(want.GetOptions(), made.GetOptions()) {
-		return nil, errors.New("it is there on this node with other options than the service asks for: give it another name")
+		return nil, errors.New("it already exists on this node with different options than the service specifies: use another name")
 	}
 	return made, err
 }
@@ -91,5 +91,5 @@ func checkPresent(s *Store, name string, writable bool) error {
 	}
 	delete(s.listed, name)
 	signal(s.changed)
-	return fmt.Errorf(`volume %s has disappeared from %s: put it back, or give up its data with "muster volume choose"`, name, s.dir)
+	return fmt.Errorf(`volume %s has disappeared from %s: restore it, or discard its data with "muster volume choose"`, name, s.dir)
 }

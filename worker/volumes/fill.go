@@ -48,10 +48,10 @@ func IsEmpty(dir string) (bool, error) {
 func (s *Store) Fill(dir, from string) error {
 	_, err, _ := s.fills.Do(dir, func() (any, error) { return nil, confined(dir, from, s.dir, fill) })
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.EROFS) {
-		return fmt.Errorf("fill it with what is in the image, which volume-nocopy leaves out: %w", err)
+		return fmt.Errorf("populate it from the image (volume-nocopy skips this): %w", err)
 	}
 	if err != nil {
-		return fmt.Errorf("fill it with what is in the image: %w", err)
+		return fmt.Errorf("populate it from the image: %w", err)
 	}
 	return nil
 }
@@ -145,7 +145,7 @@ func enter(dir, from, room string) error {
 		return fmt.Errorf("unshare mounts: %w", err)
 	}
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
-		return fmt.Errorf("keep mounts to the thread: %w", err)
+		return fmt.Errorf("stop mount propagation from the thread: %w", err)
 	}
 	// Open these first: paths under room are hidden once it is mounted over.
 	fds := make(map[string]int)
@@ -166,7 +166,7 @@ func enter(dir, from, room string) error {
 			return err
 		}
 		if err := unix.Mount(fmt.Sprintf("/proc/thread-self/fd/%d", fd), at, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
-			return fmt.Errorf("show %s to the thread: %w", name, err)
+			return fmt.Errorf("bind-mount %s for the thread: %w", name, err)
 		}
 	}
 	if err := errors.Join(unix.Chroot(room), unix.Chdir("/")); err != nil {

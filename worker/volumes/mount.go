@@ -136,11 +136,11 @@ func device(options map[string]string, lookup func(host string) (string, error))
 	})
 	host = strings.Trim(host, "[]")
 	if host == "" {
-		return m, fmt.Errorf("device %s: which server? Use device=HOST:/PATH, or addr=HOST in the option o", m.Source)
+		return m, fmt.Errorf("device %s: no server specified: use device=HOST:/PATH, or addr=HOST in the option o", m.Source)
 	}
 	addr, err := lookup(host)
 	if err != nil {
-		return m, fmt.Errorf("find the server of device %s: %w", m.Source, err)
+		return m, fmt.Errorf("resolve the server of device %s: %w", m.Source, err)
 	}
 	m.Options = append(m.Options, "addr="+addr)
 	return m, nil

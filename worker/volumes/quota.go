@@ -51,7 +51,7 @@ type fsxattr struct {
 const projectRange = 1 << 30
 
 var errNoQuota = errors.New("a size limit needs project quotas, which the node's disk does not enforce: " +
-	"put its state directory on XFS or ext4 mounted with prjquota (Linux 5.14 or later), or leave the limit out")
+	"put its state directory on XFS or ext4 mounted with prjquota (Linux 5.14 or later), or omit the limit")
 
 // Limit assigns the directory its own project ID and sets a quota on that project.
 func (linux) Limit(dir string, size int64) error {

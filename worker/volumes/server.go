@@ -75,7 +75,7 @@ func (s Server) FetchVolume(r *nodepb.FetchVolumeRequest, stream nodepb.VolumeDa
 	}
 	m, first := s.Store.ordered(r.GetName()).GetMove(), r.GetPass() == nodepb.FetchVolumeRequest_PASS_BASE
 	if m.GetId() != r.GetMoveId() || m.GetTarget() != caller || !volume.Transferring(m) || !first && m.GetPhase() < volume.Syncing {
-		return fmt.Errorf("this node knows of no such move of volume %s to the caller: %w", text.Quote(r.GetName()), errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("this node has no matching move of volume %s to the caller: %w", text.Quote(r.GetName()), errdefs.ErrFailedPrecondition)
 	}
 	var since time.Time
 	if r.GetPass() != nodepb.FetchVolumeRequest_PASS_FULL && stampsMappedWrites(s.Store.dir) {
@@ -191,7 +191,7 @@ func (s Server) commit(next directory, name string, replace bool) error {
 	case err != nil:
 		return err
 	case !replace:
-		return fmt.Errorf("the node has a volume %s: %w", name, errdefs.ErrAlreadyExists)
+		return fmt.Errorf("the node already has a volume %s: %w", name, errdefs.ErrAlreadyExists)
 	}
 	return s.Store.install(next, name, unix.RENAME_EXCHANGE)
 }

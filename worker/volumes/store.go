@@ -76,7 +76,7 @@ func (s *Store) ReadOnlyVolume(ctx context.Context, taskID string, n int, m *clu
 func (s *Store) acquire(ctx context.Context, taskID string, n int, m *clusterpb.VolumeMount, writable bool) (string, error) {
 	at, name := s.mountDir(taskID, n), m.GetVolume().GetName()
 	if err := os.MkdirAll(at, 0o700); err != nil {
-		return "", fmt.Errorf("make directory of the task's mounts: %w", err)
+		return "", fmt.Errorf("create the task's mount directory: %w", err)
 	}
 	v := directory(filepath.Join(at, ownDir))
 	if name != "" {
@@ -106,7 +106,7 @@ func (s *Store) claim(at, name string, writable bool) error {
 		return err
 	}
 	if err := os.WriteFile(filepath.Join(at, nameFile), []byte(name), 0o600); err != nil {
-		return fmt.Errorf("note that the task has volume %s: %w", name, err)
+		return fmt.Errorf("record that the task uses volume %s: %w", name, err)
 	}
 	if writable {
 		return s.named(name).markWritten()
@@ -150,7 +150,7 @@ func (s *Store) Image(taskID string, n int, subpath string, layers func() ([]mou
 	at := s.mountDir(taskID, n)
 	root := filepath.Join(at, imageDir)
 	if err := os.MkdirAll(root, 0o700); err != nil { // first, so that Release can find the layers
-		return "", fmt.Errorf("make directory of the task's mounts: %w", err)
+		return "", fmt.Errorf("create the task's mount directory: %w", err)
 	}
 	there, err := isMounted(root)
 	if err != nil {
@@ -184,7 +184,7 @@ func (s *Store) Release(taskID string, free func(n int) error) error {
 			return fmt.Errorf("mount of task %s: %w", taskID, err)
 		}
 		if err := s.release(s.mountDir(taskID, n), func() error { return free(n) }); err != nil {
-			return fmt.Errorf("end mount %d of the task: %w", n, err)
+			return fmt.Errorf("release mount %d of the task: %w", n, err)
 		}
 	}
 	return os.RemoveAll(s.task(taskID))

@@ -123,7 +123,7 @@ func (t *transfer) work(ctx context.Context) error {
 		if phase == volume.Switching {
 			return synced(s.dir) // an earlier try installed it
 		}
-		return fmt.Errorf("it has a volume %s of its own", name)
+		return fmt.Errorf("it already has its own volume %s", name)
 	}
 	if err := t.prepare(); err != nil {
 		return err

@@ -95,7 +95,7 @@ func TestVolumesOutliveTasks(t *testing.T) {
 		t.Errorf("tasks %v, %v", ids, err)
 	}
 	_, err := s.Volume(t.Context(), "t3", 0, named("data", "tmpfs", "tmpfs", ""))
-	if err == nil || !strings.Contains(err.Error(), "volume data: it is there on this node with other options") {
+	if err == nil || !strings.Contains(err.Error(), "volume data: it already exists on this node with different options") {
 		t.Errorf("other options: %v", err)
 	}
 }
@@ -289,8 +289,8 @@ func TestDeviceOptions(t *testing.T) {
 		"by address":               {"nfs4", "[fd00::9]:/x", "", "addr=fd00::9"},
 		"by option":                {"nfs", ":/x", "addr=nas,rw", "rw,addr=10.0.0.9"},
 		"a share":                  {"cifs", "//nas/share/x", "username=u", "username=u,addr=10.0.0.9"},
-		"no server":                {"nfs", ":/x", "rw", "which server"},
-		"a server that is unknown": {"nfs", "nope:/x", "", "find the server of device nope:/x: no such host nope"},
+		"no server":                {"nfs", ":/x", "rw", "no server specified"},
+		"a server that is unknown": {"nfs", "nope:/x", "", "resolve the server of device nope:/x: no such host nope"},
 	}
 	for name, tt := range tests {
 		m, err := device(map[string]string{"type": tt.kind, "device": tt.device, "o": tt.o}, lookup)

@@ -53,7 +53,7 @@ func (f *Forwarder) query(ctx context.Context, query *dns.Msg, servers []server)
 			m, err := f.try(ctx, query, try)
 			f.health.record(try.server, err == nil, time.Now())
 			if err != nil {
-				f.cfg.Log.Debug("an upstream server does not answer", "server", try.addr, "err", err)
+				f.cfg.Log.Debug("an upstream server is not responding", "server", try.addr, "err", err)
 				continue
 			}
 			if m.Rcode == dns.RcodeSuccess || m.Rcode == dns.RcodeNameError {
@@ -104,7 +104,7 @@ func (f *Forwarder) exchange(ctx context.Context, query *dns.Msg, s server) (*dn
 	query.Id = binary.BigEndian.Uint16(id[:])
 	raw, err := query.Pack()
 	if err != nil {
-		return nil, fmt.Errorf("pack the question: %w", err)
+		return nil, fmt.Errorf("pack the query: %w", err)
 	}
 	m, err := f.roundTrip(ctx, "udp", query, raw, s)
 	if err == nil && !m.Truncated || err != nil && !errors.Is(err, errForged) {
@@ -117,7 +117,7 @@ func (f *Forwarder) exchange(ctx context.Context, query *dns.Msg, s server) (*dn
 	return whole, tcpErr
 }
 
-var errForged = errors.New("too many answers to something else")
+var errForged = errors.New("too many responses that do not match the query")
 
 // roundTrip sends a query from a new socket with a random port, and reads until the matching
 // response arrives.

@@ -42,7 +42,7 @@ func (w *Want) validateNode(n Node) error {
 	case !n.Underlay.IsValid():
 		return fmt.Errorf("node %s: no data-path address: %w", n.ID, errdefs.ErrInvalidArgument)
 	case n.Underlay.Unmap().Is4() != w.Self.Underlay.Unmap().Is4():
-		return fmt.Errorf("node %s: data-path address %s is of another family than this node's %s: %w",
+		return fmt.Errorf("node %s: data-path address %s is in a different address family than this node's %s: %w",
 			n.ID, n.Underlay, w.Self.Underlay, errdefs.ErrInvalidArgument)
 	}
 	return nil

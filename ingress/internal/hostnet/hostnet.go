@@ -97,7 +97,7 @@ func Overlaps(tasks []netip.Prefix, near []Network) (conflicts, wider error) {
 			}
 		}
 		if inTunnel(n.Prefix) {
-			both[0] = append(both[0], overlapError("what nodes have in the tunnel", n))
+			both[0] = append(both[0], overlapError("the nodes' tunnel addresses", n))
 		}
 	}
 	return errors.Join(both[0]...), errors.Join(both[1]...)
@@ -110,8 +110,8 @@ func (n Network) conflictsWith(subnet netip.Prefix) bool {
 }
 
 func overlapError(with string, n Network) error {
-	return fmt.Errorf("this machine's %s overlaps with %s: what is there cannot be reached from here while a task has its address; "+
-		"move the machine to other addresses, or found the cluster with another --default-addr-pool", n.describe(), with)
+	return fmt.Errorf("this host's %s overlaps with %s: an address in that range is unreachable from this host while a task uses it; "+
+		"move the host to other addresses, or create the cluster with another --default-addr-pool", n.describe(), with)
 }
 
 // describe describes the network as one of the host's networks or routes.
@@ -138,8 +138,8 @@ func Excluded(w *desired.Want, tasks []desired.Task, near []Network) map[string]
 		}
 		for _, subnet := range network.Subnets {
 			if i := slices.IndexFunc(near, func(n Network) bool { return n.conflictsWith(subnet) }); i >= 0 {
-				out[network.ID] = fmt.Errorf("this machine's %s overlaps with %s of network %s: no task of that can run here; "+
-					"move the machine to other addresses, or make the network anew with another --subnet",
+				out[network.ID] = fmt.Errorf("this host's %s overlaps with %s of network %s: tasks on that network cannot run here; "+
+					"move the host to other addresses, or recreate the network with another --subnet",
 					near[i].describe(), subnet, cmp.Or(network.Name, network.ID))
 			}
 		}

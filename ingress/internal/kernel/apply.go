@@ -192,7 +192,7 @@ func (k *Handle) applyDevice(name string, have, want *netstate.State) (int, erro
 	}
 	link, err := k.Netlink.LinkByName(name)
 	if err != nil {
-		return 0, fmt.Errorf("look at device %s: %w", name, err)
+		return 0, fmt.Errorf("look up device %s: %w", name, err)
 	}
 	if h.MAC != w.MAC {
 		if err := k.Netlink.LinkSetHardwareAddr(link, w.MAC.HardwareAddr()); err != nil {

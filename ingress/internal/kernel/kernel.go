@@ -95,7 +95,7 @@ func (k *Handle) Underlay(a netip.Addr) (*netlink.LinkAttrs, error) {
 		if got, ok := netip.AddrFromSlice(have.IP); ok && got.Unmap() == a.Unmap() {
 			link, err := k.Netlink.LinkByIndex(have.LinkIndex)
 			if err != nil {
-				return nil, fmt.Errorf("look at the device of %s: %w", a, err)
+				return nil, fmt.Errorf("look up the device of %s: %w", a, err)
 			}
 			dev := link.Attrs()
 			if a.IsLoopback() {
@@ -106,7 +106,7 @@ func (k *Handle) Underlay(a netip.Addr) (*netlink.LinkAttrs, error) {
 			return dev, nil
 		}
 	}
-	return nil, fmt.Errorf("data-path address %s is on no device of this node: if the machine has another one now, \"muster swarm move\" on it tells the cluster: %w", a, errdefs.ErrFailedPrecondition)
+	return nil, fmt.Errorf("data-path address %s is not assigned to any device of this node: if the host's address has changed, run \"muster swarm move\" on it to update the cluster: %w", a, errdefs.ErrFailedPrecondition)
 }
 
 func (k *Handle) families() []int {
@@ -123,7 +123,7 @@ func (k *Handle) DeleteLink(name string) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("look at device %s: %w", name, err)
+		return fmt.Errorf("look up device %s: %w", name, err)
 	}
 	if err := k.Netlink.LinkDel(link); err != nil && !isGone(err) {
 		return fmt.Errorf("delete device %s: %w", name, err)

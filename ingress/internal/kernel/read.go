@@ -75,7 +75,7 @@ func (k *Handle) readOverlays(s *netstate.State) (Links, error) {
 			continue
 		}
 		if err != nil {
-			return nil, fmt.Errorf("look at device %s: %w", name, err)
+			return nil, fmt.Errorf("look up device %s: %w", name, err)
 		}
 		a := link.Attrs()
 		d := netstate.Device{MTU: a.MTU, Group: a.Group, Up: a.Flags&net.FlagUp != 0, NoARP: a.RawFlags&unix.IFF_NOARP != 0, HasMaster: a.MasterIndex != 0}

@@ -43,7 +43,7 @@ func rootCause(err error) error {
 		return errno
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("no answer in %s", dialTimeout)
+		return fmt.Errorf("no response within %s", dialTimeout)
 	}
 	return err
 }

@@ -45,7 +45,7 @@ func (p Prober) Firewall(ctx context.Context) error {
 			names = append(names, d.String())
 		}
 	}
-	text := fmt.Sprintf("%s of nftables drops what this node forwards: let it accept what comes from and goes to the devices %s and %s*; docs/guides/ports.md has the commands",
+	text := fmt.Sprintf("nftables %s drops traffic that this node forwards: allow traffic from and to the devices %s and %s*; docs/guides/ports.md has the commands",
 		strings.Join(names, ", "), reserved.Overlay, reserved.TaskLinkPrefix)
 	return &Finding{Fault: ForwardDropped, Text: text}
 }
@@ -60,7 +60,7 @@ func (p Prober) forwardingLost(ctx context.Context) (lost [2]bool, err error) {
 	defer release()
 	dir, err := os.MkdirTemp("", "muster-probe-")
 	if err != nil {
-		return lost, fmt.Errorf("make a place for network namespaces: %w", err)
+		return lost, fmt.Errorf("create directory for network namespaces: %w", err)
 	}
 	defer os.Remove(dir)
 	ipv6 := false
@@ -81,7 +81,7 @@ func (p Prober) forwardingLost(ctx context.Context) (lost [2]bool, err error) {
 		})
 		defer kernel.In(p.Netns, func(k *kernel.Handle) error { return k.DeleteLink(reserved.TaskLink(t.ID)) }) //nolint:errcheck // it goes with the namespace
 		if err != nil {
-			return lost, fmt.Errorf("attach an end to try forwarding: %w", err)
+			return lost, fmt.Errorf("attach an endpoint for the forwarding probe: %w", err)
 		}
 	}
 	err = namespace.In(filepath.Join(dir, ends[0].ID), func() error {

@@ -88,7 +88,7 @@ func (p Prober) tunnels(ctx context.Context) (findings []Finding, err error) {
 		if desired.AllEncrypted(w.Networks) {
 			continue // see Prober.encrypted
 		}
-		text := fmt.Sprintf("node %s does not answer through the tunnel: UDP port %d is closed on the way between %s and it, or open to packets of the state NEW alone, which these are not (UNTRACKED), or its data plane does not work",
+		text := fmt.Sprintf("node %s does not respond through the tunnel: UDP port %d is blocked between %s and that node, or is open only for conntrack state NEW (tunnel packets are UNTRACKED), or its data plane does not work",
 			describeNode(n), desired.VXLANPort(w, p.Port), w.Self.Underlay.Unmap())
 		findings = append(findings, tunnelFinding(n, uint16(desired.VXLANPort(w, p.Port)), text))
 	}
@@ -97,7 +97,7 @@ func (p Prober) tunnels(ctx context.Context) (findings []Finding, err error) {
 		if found.MTUs[i] > 0 {
 			lower = fmt.Sprintf("%d at most", found.MTUs[i]+reserved.Overhead(w.Self.Underlay))
 		}
-		text := fmt.Sprintf("node %s answers through the tunnel, but not to packets of %d bytes: the way there carries less than the %d bytes of this node's device, so its MTU has to be %s",
+		text := fmt.Sprintf("node %s responds through the tunnel, but not to packets of %d bytes: the path MTU is below the %d bytes of this node's device, so the device's MTU must be %s",
 			describeNode(n), mtu, mtu+reserved.Overhead(w.Self.Underlay), lower)
 		findings = append(findings, Finding{Fault: PathNarrow, Text: text, NodeID: n.ID})
 	}
@@ -113,9 +113,9 @@ func (p Prober) encrypted(context.Context) (findings []Finding, err error) {
 	for _, n := range p.Want.Nodes {
 		switch {
 		case n.Key == (wireguard.Key{}):
-			findings = append(findings, Finding{NodeID: n.ID, Text: fmt.Sprintf("node %s has no key of WireGuard: nothing is sent to it in encrypted networks", describeNode(n))})
+			findings = append(findings, Finding{NodeID: n.ID, Text: fmt.Sprintf("node %s has no WireGuard key: no traffic is sent to it on encrypted networks", describeNode(n))})
 		case slices.Contains(silent, n.Key):
-			text := fmt.Sprintf("node %s does not answer by WireGuard: UDP port %d is closed on the way between %s and it, or it cannot encrypt, as \"muster node ls\" says then",
+			text := fmt.Sprintf("node %s does not respond over WireGuard: UDP port %d is blocked between %s and that node, or it cannot encrypt, which \"muster node ls\" would show",
 				describeNode(n), p.Want.EncryptedPort, p.Want.Self.Underlay.Unmap())
 			findings = append(findings, tunnelFinding(n, p.Want.EncryptedPort, text))
 		}
@@ -140,7 +140,7 @@ func (p Prober) tasks(ctx context.Context) (findings []Finding, err error) {
 			if err := p.dial(ctx, e); err != nil {
 				mu.Lock()
 				defer mu.Unlock()
-				text := fmt.Sprintf("task %s of node %s, published at %d/tcp, does not answer: %v; that node may drop what it forwards, ask \"muster node doctor\" there",
+				text := fmt.Sprintf("task %s of node %s, published at %d/tcp, does not respond: %v; that node may be dropping forwarded traffic, run \"muster node doctor\" there",
 					e.Addr(), describeNode(n), published, err)
 				findings = append(findings, Finding{Text: text, NodeID: n.ID, Ports: []string{desired.PortKey{Protocol: unix.IPPROTO_TCP, Port: published}.String()}})
 			}
@@ -204,7 +204,7 @@ func (p Prober) devices(context.Context) (findings []Finding, err error) {
 			for _, family := range []string{"ipv4", "ipv6"} {
 				path := "net/" + family + "/conf/" + name + "/forwarding"
 				if v, err := sysctl.Read(path); err == nil && v == "0" && families[l.Attrs().Index][family] && name != "lo" {
-					text := fmt.Sprintf("device %s does not forward: clients that come in by it reach no task; set %s to 1",
+					text := fmt.Sprintf("device %s does not forward: clients that connect through it cannot reach tasks; set %s to 1",
 						name, strings.ReplaceAll(path, "/", "."))
 					findings = append(findings, Finding{Text: text})
 				}
@@ -225,11 +225,11 @@ func (p Prober) Shadowed(context.Context) error {
 	own := listeners.Contested(p.Want)
 	if len(own) > 0 {
 		lines = append(lines, strings.Join(own, ", ")+
-			": this node listens there for the cluster, and a service publishes it: the service is not reached by this node")
+			": this node uses the port for the cluster, and a service publishes it: the service is unreachable through this node")
 	}
 	if len(taken) > 0 {
 		lines = append(lines, strings.Join(taken, ", ")+
-			": a process of this machine listens there, and a service publishes it: new connections go to the service")
+			": a process on this host listens on the port, and a service publishes it: new connections go to the service")
 	}
 	if len(lines) == 0 {
 		return nil

@@ -80,11 +80,11 @@ func ensureVeth(k *kernel.Handle, t desired.Task, ns *os.File, mtu int) (int, er
 	}
 	link, err := k.Netlink.LinkByName(name)
 	if err != nil {
-		return 0, fmt.Errorf("look at veth %s: %w", name, err)
+		return 0, fmt.Errorf("look up veth %s: %w", name, err)
 	}
 	// The alias helps operators, and distinguishes our devices from others with a similar name.
 	if err := k.Netlink.LinkSetAlias(link, t.ID); err != nil {
-		return 0, fmt.Errorf("name the task of veth %s: %w", name, err)
+		return 0, fmt.Errorf("set the alias of veth %s: %w", name, err)
 	}
 	return link.Attrs().Index, nil
 }
@@ -116,11 +116,11 @@ func hasPeerIn(link netlink.Link, netns string) bool {
 func setUpTask(k *kernel.Handle, t desired.Task, routes []Route) error {
 	lo, err := k.Netlink.LinkByName("lo")
 	if err != nil {
-		return fmt.Errorf("look at lo of the task: %w", err)
+		return fmt.Errorf("look up lo of the task: %w", err)
 	}
 	dev, err := k.Netlink.LinkByName(taskDevice)
 	if err != nil {
-		return fmt.Errorf("look at %s of the task: %w", taskDevice, err)
+		return fmt.Errorf("look up %s of the task: %w", taskDevice, err)
 	}
 	for _, l := range []netlink.Link{lo, dev} {
 		if err := k.Netlink.LinkSetUp(l); err != nil {
@@ -193,7 +193,7 @@ func waitUp(ctx context.Context, k *kernel.Handle, index int) error {
 	for {
 		link, err := k.Netlink.LinkByIndex(index)
 		if err != nil {
-			return fmt.Errorf("look at the host's end of the veth: %w", err)
+			return fmt.Errorf("look up the host's end of the veth: %w", err)
 		}
 		if link.Attrs().OperState == netlink.OperUp {
 			return nil
@@ -243,14 +243,14 @@ func RemoveOldAddrs(k *kernel.Handle, before, now desired.Task, netns string) er
 	}
 	link, err := k.Netlink.LinkByName(reserved.TaskLink(now.ID))
 	if err != nil {
-		return fmt.Errorf("look at %s: %w", reserved.TaskLink(now.ID), err)
+		return fmt.Errorf("look up %s: %w", reserved.TaskLink(now.ID), err)
 	}
 	return errors.Join(kernel.TryAll(left, func(a netip.Addr) error {
 		return kernel.DeleteError("route", a, k.Netlink.RouteDel(hostRoute(a.Unmap(), link.Attrs().Index)))
 	}), kernel.In(netns, func(inner *kernel.Handle) error {
 		dev, err := inner.Netlink.LinkByName(taskDevice)
 		if err != nil {
-			return fmt.Errorf("look at %s of the task: %w", taskDevice, err)
+			return fmt.Errorf("look up %s of the task: %w", taskDevice, err)
 		}
 		return kernel.TryAll(left, func(a netip.Addr) error {
 			a = a.Unmap()

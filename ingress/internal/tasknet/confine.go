@@ -25,7 +25,7 @@ func Confine(k *kernel.Handle, t desired.Task, networks []desired.Network) error
 			ruleset.Confined: table.Sets[ruleset.Confined].Elements,
 		}}
 		if err := ruleset.Apply(add, table); err != nil {
-			return fmt.Errorf("leave the task no way out: %w", err)
+			return fmt.Errorf("block the task's external traffic: %w", err)
 		}
 	}
 	return nil

@@ -49,7 +49,7 @@ func Routes(t desired.Task, networks []desired.Network) (list []Route, err error
 	for _, at := range t.Attachments[min(1, len(t.Attachments)):] {
 		i := slices.IndexFunc(networks, func(n desired.Network) bool { return n.ID == at.Network })
 		if i < 0 {
-			return nil, fmt.Errorf("this node has not been told of network %s: %w", at.Network, errdefs.ErrUnavailable)
+			return nil, fmt.Errorf("this node has not received network %s: %w", at.Network, errdefs.ErrUnavailable)
 		}
 		narrower := 0
 		if networks[i].Encrypted && !desired.AllEncrypted(networks) {

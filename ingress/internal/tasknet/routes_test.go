@@ -29,7 +29,7 @@ func TestRoutes(t *testing.T) {
 		"its id need not be known":    {[]desired.Attachment{in("", "10.88.0.9")}, "0.0.0.0/0 from 10.88.0.9"},
 		"a network":                   {[]desired.Attachment{in("ingress", "10.88.0.9"), in("front", "10.1.0.9")}, "0.0.0.0/0 from 10.88.0.9, 10.1.0.0/24 from 10.1.0.9"},
 		"IPv6 in the second alone":    {[]desired.Attachment{in("ingress", "10.88.0.9"), in("front", "fd01::9")}, "0.0.0.0/0 from 10.88.0.9, ::/0 from fd01::9, fd01::/64 from fd01::9"},
-		"a network that nobody named": {[]desired.Attachment{in("ingress", "10.88.0.9"), in("side", "10.3.0.9")}, "this node has not been told of network side: unavailable"},
+		"a network that nobody named": {[]desired.Attachment{in("ingress", "10.88.0.9"), in("side", "10.3.0.9")}, "this node has not received network side: unavailable"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -136,7 +136,7 @@ func (w *Watcher) listen(ctx context.Context, family int, groups []uint32, relev
 		if errors.Is(err, unix.ENOBUFS) {
 			wait = minRetry // a buffer overflow is not a fault
 		} else {
-			w.log.WarnContext(ctx, "changes of the kernel go unnoticed for now", "in", wait, "err", err)
+			w.log.WarnContext(ctx, "cannot watch for kernel changes: will retry", "in", wait, "err", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -152,11 +152,11 @@ func (w *Watcher) receive(ctx context.Context, family int, groups []uint32, rele
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("open netlink for notices: %w", err)
+		return fmt.Errorf("open netlink for notifications: %w", err)
 	}
 	defer c.Close()
 	if err := c.SetReadBuffer(watchBuffer); err != nil {
-		return fmt.Errorf("open netlink for notices: %w", err)
+		return fmt.Errorf("open netlink for notifications: %w", err)
 	}
 	for _, g := range groups {
 		if err := c.JoinGroup(g); err != nil {
@@ -169,7 +169,7 @@ func (w *Watcher) receive(ctx context.Context, family int, groups []uint32, rele
 	for {
 		messages, err := c.Receive()
 		if err != nil {
-			return fmt.Errorf("read notices: %w", err)
+			return fmt.Errorf("read netlink notifications: %w", err)
 		}
 		if slices.ContainsFunc(messages, relevant) {
 			w.Notice()

@@ -104,7 +104,7 @@ func TestStatsAndMetrics(t *testing.T) {
 	})
 	t.Run("a stopped daemon costs a warning, and its successor measures on", func(t *testing.T) {
 		worker.Stop()
-		if r := manager.Muster("stats", "--no-stream"); r.Exit != 0 || !strings.Contains(r.Stderr, "the tasks of node node2 are left out") {
+		if r := manager.Muster("stats", "--no-stream"); r.Exit != 0 || !strings.Contains(r.Stderr, "the tasks of node node2 are omitted") {
 			t.Errorf("%+v", r)
 		}
 		worker.Start()

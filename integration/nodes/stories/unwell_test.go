@@ -55,7 +55,7 @@ func TestUnwellNode(t *testing.T) {
 			"containerd stands still",
 			func() error { return signal(unix.SIGSTOP) },
 			func() error { return signal(unix.SIGCONT) },
-			"containerd: does not answer at",
+			"containerd: is not responding at",
 		},
 	}
 	for _, tt := range tests {

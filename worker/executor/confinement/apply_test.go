@@ -38,18 +38,18 @@ func TestMachines(t *testing.T) {
 		"some swap":                 {Machine{Swap: true}, limits(&clusterpb.Resources{MemoryBytes: 64, SwapBytes: 32}), swap, int64(96)},
 		"all swap":                  {Machine{Swap: true}, limits(&clusterpb.Resources{MemoryBytes: 64, SwapBytes: -1}), swap, int64(-1)},
 		"swap that nobody counts":   {Machine{}, limits(&clusterpb.Resources{MemoryBytes: 64}), swap, nil},
-		"a limit that nobody keeps": {Machine{}, limits(&clusterpb.Resources{MemoryBytes: 64, SwapBytes: 32}), swap, "limit of swap, which this node's kernel does not know"},
-		"swappiness, version 2":     {Machine{Unified: true}, limits(&clusterpb.Resources{Swappiness: new(uint32(1))}), swap, "its cgroups are version 2"},
-		"OOM killer, version 2":     {Machine{Unified: true}, limits(&clusterpb.Resources{MemoryBytes: 64, OomKillDisable: true}), swap, "its cgroups are version 2"},
+		"a limit that nobody keeps": {Machine{}, limits(&clusterpb.Resources{MemoryBytes: 64, SwapBytes: 32}), swap, "swap limit, which this node's kernel does not support"},
+		"swappiness, version 2":     {Machine{Unified: true}, limits(&clusterpb.Resources{Swappiness: new(uint32(1))}), swap, "it uses cgroup v2"},
+		"OOM killer, version 2":     {Machine{Unified: true}, limits(&clusterpb.Resources{MemoryBytes: 64, OomKillDisable: true}), swap, "it uses cgroup v2"},
 		"AppArmor": {
 			Machine{AppArmor: true}, func(s *clusterpb.TaskSpec) { pod.Main(s).Apparmor = "web" }, func(s *specs.Spec) any { return s.Process.ApparmorProfile }, "web",
 		},
 		"no AppArmor": {Machine{}, func(s *clusterpb.TaskSpec) { pod.Main(s).Apparmor = "web" }, swap, "this node's kernel has no AppArmor"},
 		"a profile that nobody keeps": {
-			Machine{}, func(s *clusterpb.TaskSpec) { pod.Main(s).Seccomp = `{"defaultAction":"SCMP_ACT_ALLOW"}` }, swap, "this node's kernel does not filter them",
+			Machine{}, func(s *clusterpb.TaskSpec) { pod.Main(s).Seccomp = `{"defaultAction":"SCMP_ACT_ALLOW"}` }, swap, "this node's kernel does not support seccomp",
 		},
 		"a capability that nobody has": {
-			Machine{Caps: []string{"CAP_CHOWN"}}, func(s *clusterpb.TaskSpec) { pod.Main(s).CapAdd = []string{"CAP_BPF"} }, swap, "CAP_BPF, which no process of this node can have",
+			Machine{Caps: []string{"CAP_CHOWN"}}, func(s *clusterpb.TaskSpec) { pod.Main(s).CapAdd = []string{"CAP_BPF"} }, swap, "CAP_BPF, which is not available on this node",
 		},
 		"all capabilities that there are": {
 			Machine{Caps: []string{"CAP_CHOWN"}},

@@ -33,7 +33,7 @@ func devices(ctx context.Context, s *specs.Spec, c *clusterpb.ContainerSpec) err
 		}
 		err = change(ctx, s, oci.WithDevices(path, spec.DeviceTarget(d), spec.DevicePermissions(d)))
 		if errors.Is(err, oci.ErrNotADevice) {
-			return lacks("%s of this node is no device", d.GetPath())
+			return lacks("%s on this node is not a device", d.GetPath())
 		}
 		if err != nil {
 			return err

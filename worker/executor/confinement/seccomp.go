@@ -22,7 +22,7 @@ func filter(s *specs.Spec, c *clusterpb.ContainerSpec, m Machine) (*specs.LinuxS
 	case own == "":
 		return defaultFilter(s)
 	case !m.Seccomp:
-		return nil, lacks("the service has a profile of system calls, and this node's kernel does not filter them")
+		return nil, lacks("the service has a seccomp profile, but this node's kernel does not support seccomp")
 	default:
 		profile, err := seccomp.LoadProfile(own, s)
 		if err != nil {
@@ -39,7 +39,7 @@ func filter(s *specs.Spec, c *clusterpb.ContainerSpec, m Machine) (*specs.LinuxS
 func defaultFilter(s *specs.Spec) (*specs.LinuxSeccomp, error) {
 	profile, err := seccomp.GetDefaultProfile(s)
 	if err != nil {
-		return nil, fmt.Errorf("make seccomp profile: %w", err)
+		return nil, fmt.Errorf("build seccomp profile: %w", err)
 	}
 	profile.Architectures = slices.DeleteFunc(profile.Architectures, func(a specs.Arch) bool { return a == specs.ArchX32 })
 	return profile, nil

@@ -86,7 +86,7 @@ func await(ctx context.Context, cc *grpc.ClientConn) error {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			return fmt.Errorf("containerd does not answer at %s: %w", cc.Target(), errdefs.ErrUnavailable)
+			return fmt.Errorf("containerd is not responding at %s: %w", cc.Target(), errdefs.ErrUnavailable)
 		}
 	}
 }

@@ -144,8 +144,8 @@ func TestShares(t *testing.T) {
 		"weight of cores":  {&clusterpb.Resources{CpuShares: 512}, "cpu/cpu.shares", "512", "cpu.weight", "59"},
 		"no swap":          {&clusterpb.Resources{MemoryBytes: 64 << 20}, "memory/memory.memsw.limit_in_bytes", "67108864", "memory.swap.max", "0"},
 		"swap":             {&clusterpb.Resources{MemoryBytes: 64 << 20, SwapBytes: 32 << 20}, "memory/memory.memsw.limit_in_bytes", "100663296", "memory.swap.max", "33554432"},
-		"swappiness":       {&clusterpb.Resources{Swappiness: new(uint32(7))}, "memory/memory.swappiness", "7", "", "its cgroups are version 2"},
-		"nothing killed":   {&clusterpb.Resources{MemoryBytes: 64 << 20, OomKillDisable: true}, "memory/memory.oom_control", "oom_kill_disable 1", "", "its cgroups are version 2"},
+		"swappiness":       {&clusterpb.Resources{Swappiness: new(uint32(7))}, "memory/memory.swappiness", "7", "", "it uses cgroup v2"},
+		"nothing killed":   {&clusterpb.Resources{MemoryBytes: 64 << 20, OomKillDisable: true}, "memory/memory.oom_control", "oom_kill_disable 1", "", "it uses cgroup v2"},
 		"reads of a disk":  {block(&clusterpb.BlockLimit{ReadBps: 1 << 20}), "blkio/blkio.throttle.read_bps_device", numbers + " 1048576", "io.max", numbers + " rbps=1048576"},
 		"writes to a disk": {block(&clusterpb.BlockLimit{WriteIops: 9}), "blkio/blkio.throttle.write_iops_device", numbers + " 9", "io.max", numbers + " rbps=max wbps=max riops=max wiops=9"},
 	}
@@ -190,10 +190,10 @@ func TestWhatANodeLacks(t *testing.T) {
 		want   string
 	}{
 		"a device":      {device("/dev/none"), "this node has no device /dev/none"},
-		"a file for it": {device("/etc/passwd"), "/etc/passwd of this node is no device"},
-		"cores":         {limit(&clusterpb.Resources{CpusetCpus: "0,8000"}), "the service is to keep to the cores 0,8000, and this node has 0"},
-		"memory nodes":  {limit(&clusterpb.Resources{CpusetMems: "900"}), "the service is to keep to the memory nodes 900, and this node has 0"},
-		"a disk":        {limit(&clusterpb.Resources{Blocks: []*clusterpb.BlockLimit{{Path: "/dev/null", ReadBps: 1}}}), "/dev/null of this node is no block device"},
+		"a file for it": {device("/etc/passwd"), "/etc/passwd on this node is not a device"},
+		"cores":         {limit(&clusterpb.Resources{CpusetCpus: "0,8000"}), "the service is pinned to CPUs 0,8000, but this node has 0"},
+		"memory nodes":  {limit(&clusterpb.Resources{CpusetMems: "900"}), "the service is pinned to memory nodes 900, but this node has 0"},
+		"a disk":        {limit(&clusterpb.Resources{Blocks: []*clusterpb.BlockLimit{{Path: "/dev/null", ReadBps: 1}}}), "/dev/null on this node is not a block device"},
 	}
 	if raw, _ := os.ReadFile("/sys/module/apparmor/parameters/enabled"); !strings.HasPrefix(string(raw), "Y") {
 		tests["AppArmor"] = struct {

@@ -104,7 +104,7 @@ func (d debugContainer) create(ctx context.Context, io session.Stdio) error {
 	}
 	runcOptions, err := optionsOfRunc(x, d.task)
 	if err != nil {
-		return fmt.Errorf("make options of runc: %w", err)
+		return fmt.Errorf("build runc options: %w", err)
 	}
 	_, err = x.tasks().Create(ctx, &tasks.CreateTaskRequest{
 		ContainerID: id, Rootfs: mount.ToProto(layers), Options: runcOptions,

@@ -70,7 +70,7 @@ func runCheck(ctx context.Context, x *Executor, taskID string, argv []string) ou
 	p, err := task.Exec(whole, id.New(), spec,
 		cio.NewCreator(cio.WithStreams(nil, out, out), cio.WithFIFODir(execDir(x.cfg.RunDir, taskID))))
 	if err != nil {
-		return failed(fmt.Errorf("make process: %w", reason(err)))
+		return failed(fmt.Errorf("create process: %w", reason(err)))
 	}
 	code, err := wait(ctx, p)
 	if err == nil {
@@ -199,7 +199,7 @@ func deleteExec(ctx context.Context, p client.Process, log *slog.Logger) {
 		}
 	}
 	if _, err := p.Delete(ctx); err != nil && !errdefs.IsNotFound(err) {
-		log.WarnContext(ctx, "cannot free the process of a health check", "err", err)
+		log.WarnContext(ctx, "cannot clean up a health check process", "err", err)
 	}
 }
 

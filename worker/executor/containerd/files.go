@@ -27,7 +27,7 @@ const (
 func (x *Executor) writeFiles(t *clusterpb.Task) ([]specs.Mount, error) {
 	dir := x.taskDir(pod.TaskID(t.GetId()))
 	if err := os.MkdirAll(dir, 0o711); err != nil {
-		return nil, fmt.Errorf("make directory of the task: %w", err)
+		return nil, fmt.Errorf("create task directory: %w", err)
 	}
 	files := []struct{ at, content string }{
 		{hostnameFile, runconfig.Hostname(t) + "\n"},

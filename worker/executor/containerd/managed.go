@@ -46,13 +46,13 @@ func NewManaged(cfg ManagedConfig) (*Managed, error) {
 	}
 	for _, dir := range []string{cfg.StateDir, cfg.RunDir} {
 		if err := os.MkdirAll(dir, 0o711); err != nil {
-			return nil, fmt.Errorf("make directory of containerd: %w", err)
+			return nil, fmt.Errorf("create containerd directory: %w", err)
 		}
 	}
 	m := &Managed{cfg: cfg}
 	config := filepath.Join(cfg.StateDir, "containerd.toml")
 	if err := os.WriteFile(config, []byte(m.config()), 0o644); err != nil {
-		return nil, fmt.Errorf("write configuration of containerd: %w", err)
+		return nil, fmt.Errorf("write containerd configuration: %w", err)
 	}
 	m.child = supervise.New(supervise.Config{
 		Name:    "containerd",

@@ -247,7 +247,7 @@ func fillVolume(s *volumes.Store, m mounted, root string) error {
 		if !m.declared {
 			return nil // the service overrides this path on purpose
 		}
-		return fmt.Errorf("at %s a container has what is no image's: %w", inside, errdefs.ErrInvalidArgument)
+		return fmt.Errorf("%s is reserved for a mount of the container runtime: %w", inside, errdefs.ErrInvalidArgument)
 	}
 	stat, err := os.Stat(source)
 	switch {
@@ -302,7 +302,7 @@ func (m mounted) options(h host, stateDir string) ([]string, error) {
 	case h.recursive:
 		return append(options, "ro", "rro"), nil
 	case b.GetRecursion() == clusterpb.BindMount_RECURSION_READONLY:
-		return nil, fmt.Errorf("bind-recursive=readonly: this node's kernel cannot do it, Linux 5.12 and later can: %w", errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("bind-recursive=readonly: not supported by this node's kernel, requires Linux 5.12 or later: %w", errdefs.ErrInvalidArgument)
 	}
 	return append(options, "ro"), nil
 }

@@ -35,14 +35,14 @@ func TestOddImages(t *testing.T) {
 		change  func(*v1.Config)
 		refused string // empty if the image runs
 	}{
-		"volume for devices":              {declares("/dev"), `volume "/dev" of the image: at /dev a container has`},
+		"volume for devices":              {declares("/dev"), `volume "/dev" of the image: /dev is reserved`},
 		"volume among devices":            {declares("/dev/data", "/dev/shm"), ""},
-		"volume in proc":                  {declares("/a/../proc/x"), `volume "/proc/x" of the image: at /proc/x a container has`},
-		"volume in sys":                   {declares("sys/fs"), `at /sys/fs a container has`},
-		"volume for the hosts file":       {declares("/etc/hosts"), `at /etc/hosts a container has`},
-		"volume below the hosts file":     {declares("/etc/hosts/x"), `at /etc/hosts/x a container has`},
-		"volume for the init":             {declares("/dev/muster-init"), `at /dev/muster-init a container has`},
-		"volume for the name servers":     {declares("/etc/resolv.conf"), `at /etc/resolv.conf a container has`},
+		"volume in proc":                  {declares("/a/../proc/x"), `volume "/proc/x" of the image: /proc/x is reserved`},
+		"volume in sys":                   {declares("sys/fs"), `/sys/fs is reserved`},
+		"volume for the hosts file":       {declares("/etc/hosts"), `/etc/hosts is reserved`},
+		"volume below the hosts file":     {declares("/etc/hosts/x"), `/etc/hosts/x is reserved`},
+		"volume for the init":             {declares("/dev/muster-init"), `/dev/muster-init is reserved`},
+		"volume for the name servers":     {declares("/etc/resolv.conf"), `/etc/resolv.conf is reserved`},
 		"volumes outside":                 {declares("data", "../../up", "a/../../b", "/", "", "."), ""},
 		"volume of two lines":             {declares("/a\nb c"), ""},
 		"volume with a NUL":               {declares("/a\x00b"), `volume "/a\x00b" of the image: find it in the image: invalid argument`},

@@ -89,7 +89,7 @@ func Lost(ctx context.Context, x *Executor, start time.Duration) error {
 		}
 	}
 	if lost > 0 {
-		return fmt.Errorf("containerd lost %d that run, as when its run directory is emptied: they go on, without checks by command, until they are replaced (service update --force)", lost)
+		return fmt.Errorf("containerd lost track of %d running containers, as happens when its run directory is emptied: they keep running, without command health checks, until they are replaced (service update --force)", lost)
 	}
 	return nil
 }
@@ -180,18 +180,18 @@ func endOrphans(x *Executor, taskID string) error {
 	if len(left) == 0 && !exists(shimSocket(x, taskID)) {
 		return nil
 	}
-	x.cfg.Log.Warn("containerd lost a task: what is left of it is ended", "task", taskID)
+	x.cfg.Log.Warn("containerd lost a task: killing its remaining processes", "task", taskID)
 	if err := killShims(taskID, x.cfg.Namespace, x.cfg.RunDir); err != nil {
 		return err
 	}
 	deadline := time.Now().Add(emptying)
 	for _, path := range left {
 		if err := killCgroup(path, deadline); err != nil {
-			return fmt.Errorf("end what is left of task %s: %w", taskID, err)
+			return fmt.Errorf("kill remaining processes of task %s: %w", taskID, err)
 		}
 	}
 	if err := os.RemoveAll(filepath.Join(runcRoot(x), x.cfg.Namespace, taskID)); err != nil {
-		return fmt.Errorf("remove notes about the container: %w", err)
+		return fmt.Errorf("remove runc state of the container: %w", err)
 	}
 	return removeShimSocket(x, taskID)
 }
@@ -211,7 +211,7 @@ func removeShimSocket(x *Executor, taskID string) error {
 		return nil
 	}
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("remove the socket of a shim: %w", err)
+		return fmt.Errorf("remove shim socket: %w", err)
 	}
 	return nil
 }
@@ -229,7 +229,7 @@ func killShims(taskID, namespace, runDir string) error {
 			continue // exited, or not this task's shim
 		}
 		if err := killPid(filepath.Base(filepath.Dir(file))); err != nil {
-			return fmt.Errorf("end the shim of task %s: %w", taskID, err)
+			return fmt.Errorf("kill the shim of task %s: %w", taskID, err)
 		}
 	}
 	return nil
@@ -294,7 +294,7 @@ func killProcesses(dir string) error {
 func killPid(pid string) error {
 	n, err := strconv.Atoi(pid)
 	if err != nil || n <= 1 {
-		return fmt.Errorf("process id %q is none to kill", pid)
+		return fmt.Errorf("cannot kill invalid process id %q", pid)
 	}
 	if err := syscall.Kill(n, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
 		return fmt.Errorf("kill process %d: %w", n, err)

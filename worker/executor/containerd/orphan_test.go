@@ -90,7 +90,7 @@ func TestTasksThatContainerdLost(t *testing.T) {
 		t.Errorf("nothing is lost, and it says: %v", err)
 	}
 	n.empty(t)
-	if err := containerd.Lost(t.Context(), n.Executor, 0); err == nil || !strings.Contains(err.Error(), "containerd lost 3 that run") {
+	if err := containerd.Lost(t.Context(), n.Executor, 0); err == nil || !strings.Contains(err.Error(), "containerd lost track of 3 running containers") {
 		t.Errorf("three are lost, and it says: %v", err)
 	}
 	select {

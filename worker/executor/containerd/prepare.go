@@ -53,7 +53,7 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 		return nil
 	}
 	if !errdefs.IsNotFound(err) {
-		return fmt.Errorf("look for the container: %w", err)
+		return fmt.Errorf("look up the container: %w", err)
 	}
 	img, err := x.ensureImage(ctx, r, pod.Main(t.GetSpec()).GetImage(), progress)
 	if err != nil {
@@ -174,7 +174,7 @@ func (x *Executor) snapshot(ctx context.Context, key, parent string, opts []snap
 		return err
 	})
 	if err != nil && !errdefs.IsAlreadyExists(err) {
-		return fmt.Errorf("make root file system: %w", err)
+		return fmt.Errorf("create root file system: %w", err)
 	}
 	return nil
 }

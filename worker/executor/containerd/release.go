@@ -86,7 +86,7 @@ func (x *Executor) deleteTask(ctx context.Context, taskID string) error {
 		return endOrphans(x, taskID)
 	}
 	if err != nil {
-		return fmt.Errorf("look for the process: %w", err)
+		return fmt.Errorf("look up the process: %w", err)
 	}
 	if p {
 		if err := x.kill(ctx, taskID, syscall.SIGKILL); err != nil {
@@ -95,7 +95,7 @@ func (x *Executor) deleteTask(ctx context.Context, taskID string) error {
 		wait, cancel := context.WithTimeout(ctx, killTimeout)
 		defer cancel()
 		if _, err := x.Wait(wait, taskID); err != nil && !errdefs.IsNotFound(err) {
-			return fmt.Errorf("wait for the end of the process: %w", err)
+			return fmt.Errorf("wait for the process to exit: %w", err)
 		}
 	}
 	// containerd drops its record of a task before the shim has exited. If a daemon shutdown

@@ -267,7 +267,7 @@ func TestBadTasks(t *testing.T) {
 		},
 		"capability": {
 			prepare(func(c *clusterpb.ContainerSpec) { c.CapAdd = []string{"FLY"} }),
-			`capability "FLY": Linux has none`, errdefs.IsInvalidArgument,
+			`capability "FLY": not a Linux capability`, errdefs.IsInvalidArgument,
 		},
 		"working directory": {
 			prepare(func(c *clusterpb.ContainerSpec) { c.Dir = "here" }),

@@ -55,7 +55,7 @@ func (r recipe) spec(ctx context.Context) (*specs.Spec, error) {
 		}}),
 		oci.WithMounts(r.files))
 	if err != nil {
-		return nil, fmt.Errorf("make OCI spec: %w", err)
+		return nil, fmt.Errorf("build OCI spec: %w", err)
 	}
 	s.Root.Readonly = c.GetReadOnly()
 	s.Linux.Sysctl = sysctls(r.task.GetSpec().GetSysctls())

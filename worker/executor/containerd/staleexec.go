@@ -44,7 +44,7 @@ func endStaleExecs(ctx context.Context, x *Executor, taskID string) {
 	x.mu.Unlock()
 	for _, id := range ids {
 		if err := endStaleExec(ctx, x, taskID, id); err != nil {
-			x.cfg.Log.WarnContext(ctx, "cannot free a health check of the daemon before", "task", taskID, "err", err)
+			x.cfg.Log.WarnContext(ctx, "cannot clean up a health check left by the previous daemon", "task", taskID, "err", err)
 		}
 	}
 }

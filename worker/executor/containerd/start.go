@@ -81,7 +81,7 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) error {
 	defer hold.Close()
 	runcOptions, err := optionsOfRunc(x, t)
 	if err != nil {
-		return fmt.Errorf("make options of runc: %w", err)
+		return fmt.Errorf("build runc options: %w", err)
 	}
 	req := &tasks.CreateTaskRequest{
 		ContainerID: t.GetId(), Terminal: tty, Stdin: stdin, Stdout: pipes.Stdout, Stderr: pipes.Stderr, Options: runcOptions,
@@ -117,7 +117,7 @@ func openInput(x *Executor, t *clusterpb.Task) (path string, err error) {
 	}
 	path = inputPipe(x, t.GetId())
 	if err := unix.Mkfifo(path, 0o600); err != nil && !errors.Is(err, fs.ErrExist) {
-		return "", fmt.Errorf("make the pipe %s: %w", path, err)
+		return "", fmt.Errorf("create pipe %s: %w", path, err)
 	}
 	return path, nil
 }
@@ -169,7 +169,7 @@ func (x *Executor) Signal(ctx context.Context, t *clusterpb.Task) error {
 		if own, err := spec.Signal(name); err == nil {
 			sig = own
 		} else { // the image's value may be invalid; stop the task anyway
-			x.cfg.Log.WarnContext(ctx, "stop with SIGTERM: the image's stop signal is none", "task", t.GetId(), "signal", name)
+			x.cfg.Log.WarnContext(ctx, "stopping with SIGTERM: the image's stop signal is invalid", "task", t.GetId(), "signal", name)
 		}
 	}
 	return x.kill(ctx, t.GetId(), sig)

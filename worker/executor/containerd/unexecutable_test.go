@@ -35,9 +35,9 @@ func TestUnexecutable(t *testing.T) {
 		"its loader is missing":        {"", `exec "/x": its loader "/lib/ld-nosuch.so" is not in the image, or not executable`},
 		"its interpreter is missing":   {"#!/no/such\n", `exec "/x": its interpreter "/no/such" is not in the image, or not executable`},
 		"its interpreter is for other": {"#!/y -e\n", `exec "/y": exec format error: it is for arm64`},
-		"empty":                        {"", `exec "/x": exec format error: it is neither a program nor a script`},
-		"text":                         {"echo hello\n", `exec "/x": exec format error: it is neither a program nor a script`},
-		"names no interpreter":         {"#!\n", `exec "/x": exec format error: its first line names no interpreter`},
+		"empty":                        {"", `exec "/x": exec format error: it is neither a binary nor a script`},
+		"text":                         {"echo hello\n", `exec "/x": exec format error: it is neither a binary nor a script`},
+		"names no interpreter":         {"#!\n", `exec "/x": exec format error: its first line specifies no interpreter`},
 		"exits with 255":               {"#!/bin/sh\nexit 255\n", ""},
 	}
 	for what, tt := range tests {

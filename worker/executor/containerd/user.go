@@ -70,11 +70,11 @@ func checkAccounts(root string) error {
 		switch info, err := os.Stat(path); {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
-			return fmt.Errorf("look at %s of the image: %w", name, err)
+			return fmt.Errorf("stat %s in the image: %w", name, err)
 		case !info.Mode().IsRegular():
-			return fmt.Errorf("%s of the image is no file (%s): users cannot be looked up in it: %w", name, info.Mode().Type(), errdefs.ErrInvalidArgument)
+			return fmt.Errorf("%s in the image is not a regular file (%s): users cannot be looked up in it: %w", name, info.Mode().Type(), errdefs.ErrInvalidArgument)
 		case info.Size() > maxAccounts:
-			return fmt.Errorf("%s of the image has %d bytes: users are looked up in %d at most: %w", name, info.Size(), maxAccounts, errdefs.ErrInvalidArgument)
+			return fmt.Errorf("%s in the image has %d bytes: the limit for user lookups is %d: %w", name, info.Size(), maxAccounts, errdefs.ErrInvalidArgument)
 		}
 	}
 	return nil

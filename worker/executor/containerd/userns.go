@@ -41,10 +41,10 @@ func userNamespace(ctx context.Context, x *Executor, taskID string, attached boo
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("ask what the snapshotter can do: %w", err)
+		return nil, fmt.Errorf("query snapshotter capabilities: %w", err)
 	}
 	if !slices.Contains(can, remapIDs) {
-		return nil, fmt.Errorf("the service asks for a user namespace, and this node cannot idmap images: use Linux 6.3 or later: %w", errdefs.ErrInvalidArgument)
+		return nil, fmt.Errorf("the service requests a user namespace, but this node cannot idmap images: use Linux 6.3 or later: %w", errdefs.ErrInvalidArgument)
 	}
 	return x.ranges.Ensure(x.taskDir(taskID), func(netns string) error {
 		if !attached {

@@ -113,11 +113,11 @@ func unexecutable(root, name string, head []byte, interpreters int) string {
 		line, _, _ := bytes.Cut(head[2:], []byte("\n"))
 		words := strings.Fields(string(line))
 		if len(words) == 0 {
-			return fmt.Sprintf("exec %q: exec format error: its first line names no interpreter", name)
+			return fmt.Sprintf("exec %q: exec format error: its first line specifies no interpreter", name)
 		}
 		interpreter, kind = words[0], "interpreter"
 	default:
-		return fmt.Sprintf("exec %q: exec format error: it is neither a program nor a script that begins with #!", name)
+		return fmt.Sprintf("exec %q: exec format error: it is neither a binary nor a script that begins with #!", name)
 	}
 	if interpreter == "" || interpreters == 0 {
 		return ""

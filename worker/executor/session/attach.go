@@ -27,7 +27,7 @@ func Attach(ctx context.Context, ref Ref, runDir, stdin string) (_ executor.Proc
 	a := &attached{Ref: ref}
 	if stdin != "" {
 		if a.pipe, err = os.OpenFile(stdin, os.O_WRONLY|unix.O_NONBLOCK, 0); err != nil {
-			return nil, fmt.Errorf("open the input: %w", err)
+			return nil, fmt.Errorf("open stdin: %w", err)
 		}
 	}
 	if a.tap, err = tasklog.OpenTap(ctx, runDir, ref.Container); err != nil {

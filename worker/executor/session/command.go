@@ -80,14 +80,14 @@ func (c *command) start(ctx context.Context) error {
 		return errgrpc.ToNative(err)
 	}
 	if c.pid = int(started.GetPid()); c.pid <= 1 { // group signals would hit our group or every process
-		return fmt.Errorf("containerd says that the process has the pid %d", c.pid)
+		return fmt.Errorf("containerd reported the invalid pid %d", c.pid)
 	}
 	if c.leader, err = os.FindProcess(c.pid); err != nil || paths.Stdin == "" {
 		return err
 	}
 	// This blocks until the shim opens its end. Input written and closed before that would be lost.
 	if c.pipe, err = fifo.OpenFifo(ctx, paths.Stdin, unix.O_WRONLY, 0); err != nil {
-		return errors.Join(fmt.Errorf("open the input: %w", err), c.Signal(ctx, unix.SIGKILL))
+		return errors.Join(fmt.Errorf("open stdin: %w", err), c.Signal(ctx, unix.SIGKILL))
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func makePipes(cfg Config) (Stdio, error) {
 	}
 	paths := Stdio{pipe("stdin", cfg.Stdin), pipe("stdout", true), pipe("stderr", !cfg.TTY)}
 	if err := errors.Join(errs...); err != nil {
-		return Stdio{}, fmt.Errorf("make pipes: %w", err)
+		return Stdio{}, fmt.Errorf("create pipes: %w", err)
 	}
 	return paths, nil
 }

@@ -70,7 +70,7 @@ func (p *Pool) Ensure(dir string, adopt func(netns string) error) (*Namespace, e
 		return unix.Mount(fmt.Sprintf("/proc/%d/ns/user", pid), ns.path, "", unix.MS_BIND, "") // last, because it marks completion
 	})
 	if err != nil {
-		return nil, fmt.Errorf("make user namespace: %w", err)
+		return nil, fmt.Errorf("create user namespace: %w", err)
 	}
 	return ns, nil
 }

@@ -63,7 +63,7 @@ func (o *otlp) Send(ctx context.Context, lines []Line) error {
 	case status/100 != 2:
 		// OTLP would also drop the lines on 401, 404 or 500. Those errors are not caused by the lines,
 		// and waiting for a fix costs nothing here.
-		return fmt.Errorf("the receiver answers %s", reason)
+		return fmt.Errorf("the receiver returned %s", reason)
 	}
 	var response collector.ExportLogsServiceResponse
 	_ = proto.Unmarshal(answer, &response) // the status already confirms acceptance

@@ -97,7 +97,7 @@ func (s *socket) awaitRefusal(d time.Duration) error {
 	case errors.Is(err, io.EOF):
 		return errClosed
 	case err == nil:
-		return errors.New("the receiver speaks another protocol, or asks for a login")
+		return errors.New("the receiver uses another protocol or requires authentication")
 	default:
 		return err
 	}

@@ -55,7 +55,7 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	root.SetErr(env.Err)
 	addCompletion(root)
 	addStale(root)
-	plainUse(root)
+	setUsageDefaults(root)
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return makeRepeatable(cmd, env) }
 	root.SetFlagErrorFunc(command.BadFlag)
 	fs := root.PersistentFlags()
@@ -99,15 +99,15 @@ func addCompletion(root *cobra.Command) {
 	root.AddCommand(command.Group("completion", "Generate a shell completion script", shells...))
 }
 
-// plainUse stops cobra from adding "[flags]" to usage lines, which already show their options. It
-// also disables file completion for commands that take no files.
-func plainUse(cmd *cobra.Command) {
+// setUsageDefaults stops cobra from adding "[flags]" to usage lines, which already show their
+// options. It also disables file completion for commands that take no files.
+func setUsageDefaults(cmd *cobra.Command) {
 	cmd.DisableFlagsInUseLine = true
 	if cmd.Runnable() && cmd.ValidArgsFunction == nil && !cmd.HasSubCommands() {
 		cmd.ValidArgsFunction = cobra.NoFileCompletions
 	}
 	for _, c := range cmd.Commands() {
-		plainUse(c)
+		setUsageDefaults(c)
 	}
 }
 

@@ -41,7 +41,7 @@ type serverVersion struct{ Version, ContainerdVersion string }
 func runVersion(ctx context.Context, env *command.Env, format string) error {
 	v := versions{Client: clientVersion{env.Version, runtime.Version(), runtime.GOOS, runtime.GOARCH}}
 	var errDaemon error
-	if v.Server, errDaemon = askVersion(ctx, env); format != "" {
+	if v.Server, errDaemon = fetchServerVersion(ctx, env); format != "" {
 		return errors.Join(render.Inspect(env.Out, format, []any{v}), errDaemon)
 	}
 	fmt.Fprintf(env.Out, "Client: %s (%s, %s/%s)\n", v.Client.Version, v.Client.GoVersion, v.Client.Os, v.Client.Arch)
@@ -51,7 +51,7 @@ func runVersion(ctx context.Context, env *command.Env, format string) error {
 	return errDaemon
 }
 
-func askVersion(ctx context.Context, env *command.Env) (*serverVersion, error) {
+func fetchServerVersion(ctx context.Context, env *command.Env) (*serverVersion, error) {
 	local, err := env.Local()
 	if err != nil {
 		return nil, err

@@ -11,20 +11,20 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// typos is the maximum edit distance between a word and a suggested command.
-const typos = 2
+// maxEditDistance is the maximum edit distance between a word and a suggested command.
+const maxEditDistance = 2
 
 // NoArgs rejects all arguments.
 func NoArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return Misusef("%q accepts no arguments, got %q%s; usage: %s", cmd.CommandPath(), args[0], asOption(cmd, args[0]), cmd.UseLine())
+		return Misusef("%q accepts no arguments, got %q%s; usage: %s", cmd.CommandPath(), args[0], flagHint(cmd, args[0]), cmd.UseLine())
 	}
 	return nil
 }
 
-// asOption returns a hint for an argument that was meant as a flag or as the value of a boolean
+// flagHint returns a hint for an argument that was meant as a flag or as the value of a boolean
 // flag.
-func asOption(cmd *cobra.Command, arg string) (hint string) {
+func flagHint(cmd *cobra.Command, arg string) (hint string) {
 	if f := cmd.Flags().Lookup(arg); f != nil && !f.Hidden {
 		return fmt.Sprintf(" (did you mean --%s?)", arg)
 	}
@@ -45,7 +45,7 @@ func FileOrCommand(guessed ...string) cobra.PositionalArgs {
 		if len(args) == 0 || strings.ContainsAny(args[0], "./") {
 			return ExactArgs(1)(cmd, args)
 		}
-		cmd.SuggestionsMinimumDistance = typos
+		cmd.SuggestionsMinimumDistance = maxEditDistance
 		switch {
 		case len(args) > 1:
 			return unknown(cmd, args[0])
@@ -108,7 +108,7 @@ func Group(use, short string, commands ...*cobra.Command) *cobra.Command {
 		},
 		Args: cobra.ArbitraryArgs,
 	}
-	cmd.SuggestionsMinimumDistance = typos
+	cmd.SuggestionsMinimumDistance = maxEditDistance
 	cmd.AddCommand(commands...)
 	return cmd
 }
@@ -137,15 +137,17 @@ func suggestions(cmd *cobra.Command, name string) []string {
 		return nil
 	}
 	near := cmd.SuggestionsFor(name) // must come first: listing the commands sorts them
-	if same := elsewhere(cmd, name); len(same) > 0 {
+	if same := findInSubcommands(cmd, name); len(same) > 0 {
 		return same
 	}
 	// Any two two-letter words are within the edit distance, but "ls" is not a typo for "rm".
-	return slices.DeleteFunc(near, func(c string) bool { return len(c) <= typos && !strings.ContainsAny(c, strings.ToLower(name)) })
+	return slices.DeleteFunc(near, func(c string) bool {
+		return len(c) <= maxEditDistance && !strings.ContainsAny(c, strings.ToLower(name))
+	})
 }
 
-// elsewhere looks for name one level down, because Docker has short forms such as "ps".
-func elsewhere(cmd *cobra.Command, name string) (paths []string) {
+// findInSubcommands looks for name one level down, because Docker has short forms such as "ps".
+func findInSubcommands(cmd *cobra.Command, name string) (paths []string) {
 	for _, group := range cmd.Commands() {
 		for _, c := range group.Commands() {
 			if !c.Hidden && (c.Name() == name || c.HasAlias(name)) {
@@ -162,15 +164,15 @@ func BadFlag(cmd *cobra.Command, err error) error {
 	if words := cmd.Flags().Args(); IsGroup(cmd) && len(words) > 0 {
 		return unknown(cmd, words[0])
 	}
-	if meant := respelled(cmd, err); meant != "" {
+	if meant := matchMisspelledFlag(cmd, err); meant != "" {
 		err = fmt.Errorf("%w (did you mean --%s?)", err, meant)
 	}
 	return FlagError(cmd.CommandPath(), err)
 }
 
-// respelled returns the flag that matches an unknown flag when hyphens, underscores and case are
-// ignored, or "".
-func respelled(cmd *cobra.Command, err error) (name string) {
+// matchMisspelledFlag returns the flag that matches an unknown flag when hyphens, underscores and
+// case are ignored, or "".
+func matchMisspelledFlag(cmd *cobra.Command, err error) (name string) {
 	unknown, ok := errors.AsType[*pflag.NotExistError](err)
 	if !ok {
 		return ""

@@ -81,11 +81,11 @@ func TestCompletion(t *testing.T) {
 	}
 	away := func(context.Context, *Env) ([]string, error) { return []string{"web"}, errors.New("no daemon") }
 	tests := map[string]struct {
-		most  int
-		list  func(context.Context, *Env) ([]string, error)
-		args  []string
-		begun string
-		want  []string
+		most       int
+		list       func(context.Context, *Env) ([]string, error)
+		args       []string
+		toComplete string
+		want       []string
 	}{
 		"all, each once":          {0, names, nil, "", []string{"db", "web", "worker"}},
 		"what was begun":          {0, names, nil, "w", []string{"web", "worker"}},
@@ -99,7 +99,7 @@ func TestCompletion(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cmd := &cobra.Command{}
 			cmd.SetContext(t.Context())
-			got, how := Complete(&Env{}, tt.most, tt.list)(cmd, tt.args, tt.begun)
+			got, how := Complete(&Env{}, tt.most, tt.list)(cmd, tt.args, tt.toComplete)
 			if !slices.Equal(got, tt.want) || how != cobra.ShellCompDirectiveNoFileComp {
 				t.Errorf("offered %q (%d), want %q and no files", got, how, tt.want)
 			}

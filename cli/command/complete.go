@@ -24,7 +24,7 @@ const completeTimeout = time.Second
 // twice. A shell cannot show errors, so nothing is offered if list fails or takes more than a
 // second.
 func Complete(env *Env, most int, list func(context.Context, *Env) ([]string, error)) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	return func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if most > 0 && len(args) >= most {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
@@ -36,7 +36,7 @@ func Complete(env *Env, most int, list func(context.Context, *Env) ([]string, er
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		names = slices.DeleteFunc(names, func(name string) bool {
-			return name == "" || !strings.HasPrefix(name, begun) || slices.Contains(args, name)
+			return name == "" || !strings.HasPrefix(name, toComplete) || slices.Contains(args, name)
 		})
 		slices.Sort(names)
 		return slices.Compact(names), cobra.ShellCompDirectiveNoFileComp
@@ -53,8 +53,8 @@ func CompleteFlag(cmd *cobra.Command, flag string, words ...string) {
 // CompleteFlagFrom offers the names from list as the values of a flag.
 func CompleteFlagFrom(env *Env, cmd *cobra.Command, flag string, list func(context.Context, *Env) ([]string, error)) {
 	complete := Complete(env, 0, list)
-	err := cmd.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		return complete(cmd, nil, begun)
+	err := cmd.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		return complete(cmd, nil, toComplete)
 	})
 	if err != nil {
 		panic(err) // the command has no such flag

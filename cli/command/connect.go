@@ -12,8 +12,8 @@ import (
 	systempb "github.com/muster/muster/proto/system/v1"
 )
 
-// link is a command's only connection. It is dialed on first use.
-type link struct {
+// lazyConn is a command's only connection. It is dialed on first use.
+type lazyConn struct {
 	env *Env
 
 	mu   sync.Mutex
@@ -21,7 +21,7 @@ type link struct {
 }
 
 // dial returns the connection, creating it unless an earlier call succeeded.
-func (l *link) dial() (*grpc.ClientConn, error) {
+func (l *lazyConn) dial() (*grpc.ClientConn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conn != nil {
@@ -36,7 +36,7 @@ func (l *link) dial() (*grpc.ClientConn, error) {
 }
 
 // dialLocal is like dial, for the APIs that a daemon serves only on its socket.
-func (l *link) dialLocal() (*grpc.ClientConn, error) {
+func (l *lazyConn) dialLocal() (*grpc.ClientConn, error) {
 	c, err := l.env.Selected()
 	if err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func (l *link) dialLocal() (*grpc.ClientConn, error) {
 	return l.dial()
 }
 
-func (l *link) close() error {
+func (l *lazyConn) close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conn == nil {

@@ -103,8 +103,8 @@ func (e *Env) Confirmed(ctx context.Context, question string) bool {
 	}
 }
 
-// usualWidth is the fallback for a terminal that reports no size, such as a serial console.
-const usualWidth = 80
+// fallbackWidth is the fallback for a terminal that reports no size, such as a serial console.
+const fallbackWidth = 80
 
 // NewEnv returns the environment of a process with the given streams. Call closeConn when the
 // command is done.
@@ -112,29 +112,29 @@ func NewEnv(in io.Reader, out, err *os.File, version string) (env *Env, closeCon
 	env = &Env{In: in, Out: out, Err: err, LookupEnv: os.LookupEnv, Environ: os.Environ(), Now: time.Now, Version: version}
 	if fd := int(out.Fd()); term.IsTerminal(fd) {
 		columns, _, _ := term.GetSize(fd)
-		env.Width = cmp.Or(max(columns, 0), usualWidth)
+		env.Width = cmp.Or(max(columns, 0), fallbackWidth)
 	}
-	if fd := int(err.Fd()); term.IsTerminal(fd) && redraws(env.Getenv("TERM")) {
+	if fd := int(err.Fd()); term.IsTerminal(fd) && supportsRedraw(env.Getenv("TERM")) {
 		env.Screen = func() (columns, rows int) {
 			columns, rows, _ = term.GetSize(fd) // 0 if the size is unknown
 			return columns, rows
 		}
 	}
-	link := &link{env: env}
-	env.Control = func() (grpc.ClientConnInterface, error) { return link.dial() }
+	lazy := &lazyConn{env: env}
+	env.Control = func() (grpc.ClientConnInterface, error) { return lazy.dial() }
 	env.Images = func() (controlpb.ImageServiceClient, error) {
-		conn, err := link.dialLocal()
+		conn, err := lazy.dialLocal()
 		return controlpb.NewImageServiceClient(conn), err
 	}
 	env.Local = func() (nodepb.LocalServiceClient, error) {
-		conn, err := link.dialLocal()
+		conn, err := lazy.dialLocal()
 		return nodepb.NewLocalServiceClient(conn), err
 	}
-	return env, link.close
+	return env, lazy.close
 }
 
-// redraws reports whether a terminal type supports cursor movement.
-func redraws(kind string) bool { return kind != "" && kind != "dumb" }
+// supportsRedraw reports whether a terminal type supports cursor movement.
+func supportsRedraw(kind string) bool { return kind != "" && kind != "dumb" }
 
 // Client returns a function that connects to the managers and creates a typed gRPC client with
 // newClient.

@@ -13,14 +13,14 @@ func TestTerminalWithoutASize(t *testing.T) {
 		t.Skipf("needs a terminal: %v", err)
 	}
 	defer pty.Close()
-	if env, _ := NewEnv(nil, pty, pty, "test"); env.Width != usualWidth {
+	if env, _ := NewEnv(nil, pty, pty, "test"); env.Width != fallbackWidth {
 		t.Errorf("the width is %d", env.Width)
 	}
 }
 
 func TestRedraws(t *testing.T) {
 	for kind, want := range map[string]bool{"": false, "dumb": false, "xterm-256color": true, "linux": true} {
-		if got := redraws(kind); got != want {
+		if got := supportsRedraw(kind); got != want {
 			t.Errorf("TERM=%q: redrawn %v, want %v", kind, got, want)
 		}
 	}

@@ -9,29 +9,29 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// notYet is the message for a Docker command or flag that muster does not implement yet, as opposed
-// to a typo.
-const notYet = "this Docker feature is not implemented yet"
+// notImplemented is the message for a Docker command or flag that muster does not implement yet, as
+// opposed to a typo.
+const notImplemented = "this Docker feature is not implemented yet"
 
 // gaps maps unimplemented Docker commands, without the binary name, to an alternative, or to "" if
 // there is none.
 var gaps = map[string]string{
-	"build":         loadIt,
-	"builder":       loadIt,
-	"buildx":        loadIt,
+	"build":         buildHint,
+	"builder":       buildHint,
+	"buildx":        buildHint,
 	"checkpoint":    "",
 	"commit":        "",
 	"compose":       `"muster stack deploy" runs a compose file`,
 	"container":     `"muster service ps" and "muster node ps" list tasks`,
 	"diff":          "",
 	"export":        "",
-	"image build":   loadIt,
+	"image build":   buildHint,
 	"image import":  "",
 	"image inspect": `"muster image ls --format json" shows image details`,
 	"image prune":   "unused images are removed automatically: see docs/guides/images.md",
 	"import":        "",
-	"login":         loginIt,
-	"logout":        loginIt,
+	"login":         loginHint,
+	"logout":        loginHint,
 	"manifest":      "",
 	"plugin":        "",
 	"port":          `"muster service ls" shows published ports`,
@@ -44,8 +44,8 @@ var gaps = map[string]string{
 }
 
 const (
-	loadIt  = `"docker build", then "docker save IMAGE | muster image load"`
-	loginIt = `"docker login" stores the credentials that "muster service create --with-registry-auth" and "muster image pull" use`
+	buildHint = `"docker build", then "docker save IMAGE | muster image load"`
+	loginHint = `"docker login" stores the credentials that "muster service create --with-registry-auth" and "muster image pull" use`
 )
 
 // short maps Docker's short forms that are not muster commands to their equivalents.
@@ -83,16 +83,16 @@ var flagReasons = map[string]string{
 	"network connect --driver-opt":  "no driver has per-task options",
 	"network connect --gw-priority": "a task has one default route for all its networks",
 	"network connect --link":        "tasks in the same network resolve each other by name",
-	"network create --config-from":  oneForAll,
-	"network create --config-only":  oneForAll,
+	"network create --config-from":  clusterWideReason,
+	"network create --config-only":  clusterWideReason,
 	"restart --signal":              "the service's --stop-signal applies",
 	"restart --timeout":             "the service's --stop-grace-period applies",
 }
 
-const oneForAll = "a network is the same on all nodes"
+const clusterWideReason = "a network is the same on all nodes"
 
-// below returns a command path without the binary name.
-func below(path string) string {
+// trimBinaryName returns a command path without the binary name.
+func trimBinaryName(path string) string {
 	_, rest, _ := strings.Cut(path, " ")
 	return rest
 }
@@ -100,8 +100,8 @@ func below(path string) string {
 // gap reports whether name is an unimplemented Docker command and returns a message with the
 // alternative.
 func gap(cmd *cobra.Command, name string) (text string, known bool) {
-	instead, known := gaps[strings.TrimSpace(below(cmd.CommandPath())+" "+name)]
-	return because(instead), known
+	instead, known := gaps[strings.TrimSpace(trimBinaryName(cmd.CommandPath())+" "+name)]
+	return notImplementedMessage(instead), known
 }
 
 // flagGap is like gap, for the unknown flag in err.
@@ -112,34 +112,34 @@ func flagGap(path string, err error) (text string, known bool) {
 	}
 	name, dashes := unknown.GetSpecifiedName(), "--"
 	if unknown.GetSpecifiedShortnames() != "" {
-		dashes, known = "-", strings.Contains(shortGaps[below(path)], name)
+		dashes, known = "-", strings.Contains(shortGaps[trimBinaryName(path)], name)
 	} else {
-		known = slices.Contains(flagGaps[below(path)], name)
+		known = slices.Contains(flagGaps[trimBinaryName(path)], name)
 	}
-	if slices.Contains(ofWindows, name) {
+	if slices.Contains(windowsFlags, name) {
 		return "this Docker feature is for Windows containers, and nodes run Linux", true
 	}
-	if other := ofRun[name]; other != "" && below(path) == "service create" {
+	if other := dockerRunFlags[name]; other != "" && trimBinaryName(path) == "service create" {
 		return `this is a "docker run" flag; for a service, use --` + other, true
 	}
-	return because(flagReasons[below(path)+" "+dashes+name]), known
+	return notImplementedMessage(flagReasons[trimBinaryName(path)+" "+dashes+name]), known
 }
 
-// ofRun maps "docker run" flags to their names on services, which match Docker's.
-var ofRun = map[string]string{
+// dockerRunFlags maps "docker run" flags to their names on services, which match Docker's.
+var dockerRunFlags = map[string]string{
 	"add-host": "host", "cpus": "limit-cpu", "group-add": "group", "memory": "limit-memory", "memory-reservation": "reserve-memory",
 	"net": "network", "pids-limit": "limit-pids", "restart": "restart-condition", "stop-timeout": "stop-grace-period",
 }
 
-// ofWindows lists the Docker flags that apply only to Windows containers.
-var ofWindows = []string{"credential-spec", "isolation"}
+// windowsFlags lists the Docker flags that apply only to Windows containers.
+var windowsFlags = []string{"credential-spec", "isolation"}
 
-// because returns the notYet message, followed by more if it is not empty.
-func because(more string) string {
+// notImplementedMessage returns the notImplemented message, followed by more if it is not empty.
+func notImplementedMessage(more string) string {
 	if more == "" {
-		return notYet
+		return notImplemented
 	}
-	return notYet + "; " + more
+	return notImplemented + "; " + more
 }
 
 // Gaps returns the Docker commands, and the flags by command, that muster does not implement yet.

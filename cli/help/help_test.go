@@ -20,7 +20,7 @@ func TestWidth(t *testing.T) {
 		"COLUMNS before it":     {"100", 132, 100},
 		"COLUMNS that is none":  {"wide", 132, 132},
 		"COLUMNS of nothing":    {"0", 0, 80},
-		"too narrow to read in": {"12", 0, narrowest},
+		"too narrow to read in": {"12", 0, minWidth},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

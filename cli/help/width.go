@@ -6,23 +6,23 @@ import (
 	"unicode/utf8"
 )
 
-// plainWidth is the width when the output is not a terminal. narrowest is the minimum readable
+// defaultWidth is the width when the output is not a terminal. minWidth is the minimum readable
 // width.
 const (
-	plainWidth = 80
-	narrowest  = 40
+	defaultWidth = 80
+	minWidth     = 40
 )
 
 // Width returns the width of help text: the value of COLUMNS if set, otherwise the terminal width.
 // terminal is 0 if there is no terminal.
 func Width(columns string, terminal int) int {
 	if n, err := strconv.Atoi(columns); err == nil && n > 0 {
-		return max(n, narrowest)
+		return max(n, minWidth)
 	}
 	if terminal > 0 {
-		return max(terminal, narrowest)
+		return max(terminal, minWidth)
 	}
-	return plainWidth
+	return defaultWidth
 }
 
 // wrapText wraps paragraphs, which are separated by blank lines. A paragraph with indented lines is

@@ -34,8 +34,8 @@ func forEachTask(env *command.Env, cmd *cobra.Command, do func(context.Context, 
 	return cmd
 }
 
-// checkWhole rejects a sidecar's name in commands that apply to the entire task.
-func (t target) checkWhole() error {
+// checkEntireTask rejects a sidecar's name in commands that apply to the entire task.
+func (t target) checkEntireTask() error {
 	if t.GetContainerId() != t.GetTaskId() {
 		return command.Misusef("this command applies to all containers of a task: use %s without :CONTAINER", t.GetName())
 	}
@@ -60,7 +60,7 @@ func newUnpauseCommand(env *command.Env) *cobra.Command {
 
 func setPaused(paused bool) func(context.Context, target) error {
 	return func(ctx context.Context, t target) error {
-		if err := t.checkWhole(); err != nil {
+		if err := t.checkEntireTask(); err != nil {
 			return err
 		}
 		_, err := t.client.PauseTask(t.on(ctx), &insidepb.PauseTaskRequest{TaskId: t.GetTaskId(), Paused: paused})

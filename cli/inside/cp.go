@@ -82,7 +82,7 @@ func runCopy(ctx context.Context, env *command.Env, src, dst location, opts copy
 	if err != nil {
 		return 0, err
 	}
-	in, at := &counter{Reader: env.In}, place{dst.path, "."}
+	in, at := &counter{Reader: env.In}, destination{dst.path, "."}
 	if !src.isStream() {
 		if at, err = locate(ctx, from, to, src.path, dst.path, opts.follow); err != nil {
 			return 0, err
@@ -100,17 +100,17 @@ func runCopy(ctx context.Context, env *command.Env, src, dst location, opts copy
 	return in.n, err
 }
 
-// place is the destination of a copy: name inside dir, or the contents of dir if name is ".".
-type place struct{ dir, name string }
+// destination is the destination of a copy: name inside dir, or the contents of dir if name is ".".
+type destination struct{ dir, name string }
 
 // locate applies the rules of "docker cp", which are those of "cp -a".
-func locate(ctx context.Context, from, to tree, src, dst string, follow bool) (place, error) {
+func locate(ctx context.Context, from, to tree, src, dst string, follow bool) (destination, error) {
 	source, err := from.stat(ctx, src, follow)
 	if err != nil {
-		return place{}, err
+		return destination{}, err
 	}
-	if source.IsDir() && intoItself(from, to, src, dst) {
-		return place{}, command.Misusef("cannot copy the directory %q into itself, to %q", src, dst)
+	if source.IsDir() && copiesIntoItself(from, to, src, dst) {
+		return destination{}, command.Misusef("cannot copy the directory %q into itself, to %q", src, dst)
 	}
 	// An earlier copy may have left a container-controlled symlink on this host.
 	_, isLocal := to.(localTree)
@@ -118,22 +118,22 @@ func locate(ctx context.Context, from, to tree, src, dst string, follow bool) (p
 	missing := errdefs.IsNotFound(err) || errors.Is(err, fs.ErrNotExist)
 	switch {
 	case err != nil && (!missing || !source.IsDir() && strings.HasSuffix(dst, "/")):
-		return place{}, err
+		return destination{}, err
 	case there&fs.ModeSymlink != 0:
-		return place{}, fmt.Errorf("%q is a symbolic link: remove it, or use %q to copy into the directory that it points to", dst, dst+"/")
+		return destination{}, fmt.Errorf("%q is a symbolic link: remove it, or use %q to copy into the directory that it points to", dst, dst+"/")
 	case there.IsDir():
-		return place{dst, nameOf(src)}, nil
+		return destination{dst, nameOf(src)}, nil
 	case !there.IsRegular():
-		return place{}, fmt.Errorf("%q is neither a regular file nor a directory: use - for standard output", dst)
+		return destination{}, fmt.Errorf("%q is neither a regular file nor a directory: use - for standard output", dst)
 	case source.IsDir() && !missing:
-		return place{}, fmt.Errorf("cannot copy the directory %q to the file %q", src, dst)
+		return destination{}, fmt.Errorf("cannot copy the directory %q to the file %q", src, dst)
 	}
 	dir, name := path.Split(strings.TrimRight(dst, "/"))
-	return place{cmp.Or(dir, "."), name}, nil
+	return destination{cmp.Or(dir, "."), name}, nil
 }
 
-// intoItself reports whether a copy would read its own output.
-func intoItself(from, to tree, src, dst string) bool {
+// copiesIntoItself reports whether a copy would read its own output.
+func copiesIntoItself(from, to tree, src, dst string) bool {
 	a, _ := from.(remoteTree)
 	b, _ := to.(remoteTree)
 	below, err := filepath.Rel("/"+src, "/"+dst)

@@ -32,7 +32,7 @@ func newDebugCommand(env *command.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if _, typed := keyboard(env); typed && len(c.GetArgs()) == 0 && !cmd.Flags().Changed("tty") && !cmd.Flags().Changed("interactive") {
+			if _, typed := stdinTerminal(env); typed && len(c.GetArgs()) == 0 && !cmd.Flags().Changed("tty") && !cmd.Flags().Changed("interactive") {
 				opts.interactive, c.Tty = true, true
 			}
 			return runDebug(cmd.Context(), env, args[0], c, opts)

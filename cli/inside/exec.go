@@ -51,7 +51,7 @@ func newExecCommand(env *command.Env) *cobra.Command {
 type commandOptions struct {
 	interactive, tty, privileged bool
 	user, dir                    string
-	env, envOfFiles              []string
+	env, envFromFiles            []string
 }
 
 func (o *commandOptions) addFlags(fs *pflag.FlagSet, env *command.Env) {
@@ -67,7 +67,7 @@ func (o *commandOptions) addFlags(fs *pflag.FlagSet, env *command.Env) {
 		}
 	}))
 	flags.Repeatable(flags.Var(fs, "env-file", "", "read environment variables from a file", flags.EnvFile(env.LookupEnv),
-		func(entries []string) { o.envOfFiles = append(o.envOfFiles, entries...) }))
+		func(entries []string) { o.envFromFiles = append(o.envFromFiles, entries...) }))
 }
 
 // command parses the arguments after the target: more options, an optional "--", and the command.
@@ -79,6 +79,6 @@ func (o *commandOptions) command(cmd *cobra.Command, rest []string) (*insidepb.C
 		return nil, pflag.ErrHelp
 	}
 	return &insidepb.Command{
-		Args: cmd.Flags().Args(), Env: slices.Concat(o.envOfFiles, o.env), User: o.user, Dir: o.dir, Tty: o.tty, Privileged: o.privileged,
+		Args: cmd.Flags().Args(), Env: slices.Concat(o.envFromFiles, o.env), User: o.user, Dir: o.dir, Tty: o.tty, Privileged: o.privileged,
 	}, nil
 }

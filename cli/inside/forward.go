@@ -114,7 +114,7 @@ func (f *forwarder) serve(ctx context.Context, l *net.TCPListener, port uint16) 
 		connections.Go(func() error {
 			defer conn.Close()
 			defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-			if err := f.carry(ctx, conn, port); err != nil && !errors.Is(err, context.Canceled) {
+			if err := f.forwardConn(ctx, conn, port); err != nil && !errors.Is(err, context.Canceled) {
 				_ = conn.SetLinger(0) // reset, so that a truncated response does not look complete
 				f.warning.Lock()
 				defer f.warning.Unlock()
@@ -125,9 +125,9 @@ func (f *forwarder) serve(ctx context.Context, l *net.TCPListener, port uint16) 
 	}
 }
 
-// carry forwards one connection until both sides have closed it. It returns context.Canceled if the
-// local side aborted.
-func (f *forwarder) carry(ctx context.Context, conn *net.TCPConn, port uint16) error {
+// forwardConn forwards one connection until both sides have closed it. It returns context.Canceled
+// if the local side aborted.
+func (f *forwarder) forwardConn(ctx context.Context, conn *net.TCPConn, port uint16) error {
 	t, err := find(ctx, f.env, f.name, anyTask)
 	if err != nil {
 		return err

@@ -25,12 +25,12 @@ func Commands(env *command.Env) []*cobra.Command {
 	}
 }
 
-// choice specifies how the name of a service with several tasks is resolved.
-type choice bool
+// resolveMode specifies how the name of a service with several tasks is resolved.
+type resolveMode bool
 
 const (
-	anyTask   choice = false // pick any task
-	exactTask choice = true  // the user must name the task
+	anyTask   resolveMode = false // pick any task
+	exactTask resolveMode = true  // the user must name the task
 )
 
 // target is a container and the client that reaches it.
@@ -42,7 +42,7 @@ type target struct {
 // on returns a context that routes calls to the target's node.
 func (t target) on(ctx context.Context) context.Context { return call.To(ctx, t.GetNodeId()) }
 
-func find(ctx context.Context, env *command.Env, name string, c choice) (target, error) {
+func find(ctx context.Context, env *command.Env, name string, c resolveMode) (target, error) {
 	if name == "" {
 		return target{}, command.Misusef("the task name is empty: use a task's ID, SERVICE.SLOT or SERVICE")
 	}

@@ -18,7 +18,7 @@ func newRestartCommand(env *command.Env) *cobra.Command {
 			"--update-monitor period, and keeps running if the new one fails. It stops first if the two cannot run concurrently: " +
 			"with --update-order stop-first, host-mode ports, or a writable volume or bind mount.",
 	}, func(ctx context.Context, t target) error {
-		if err := t.checkWhole(); err != nil {
+		if err := t.checkEntireTask(); err != nil {
 			return err
 		}
 		conn, err := env.Control()

@@ -39,7 +39,7 @@ type session struct {
 // run returns when the process has exited or the user has detached.
 func (s *session) run(interruptible context.Context, start *insidepb.Start) error {
 	typed := s.tty && start.GetStdin()
-	if _, ok := keyboard(s.env); typed && !ok {
+	if _, ok := stdinTerminal(s.env); typed && !ok {
 		return command.Misusef("standard input is not a terminal: omit -t, or attach with --no-stdin")
 	}
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(s.target.on(interruptible)))
@@ -154,16 +154,16 @@ func (s *session) sendInput(fail context.CancelCauseFunc) {
 // relay forwards signals. It gives up on the second SIGINT or SIGTERM, so that the user can leave a
 // process that ignores them.
 func (s *session) relay(ctx context.Context, signals <-chan os.Signal) error {
-	for askedToEnd := false; ; {
+	for stopRequested := false; ; {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case sig := <-signals:
 			ends := sig == syscall.SIGINT || sig == syscall.SIGTERM
-			if ends && askedToEnd {
+			if ends && stopRequested {
 				return context.Canceled
 			}
-			askedToEnd = askedToEnd || ends
+			stopRequested = stopRequested || ends
 			if err := s.signal(ctx, sig); ends && err != nil && !errdefs.IsNotFound(err) {
 				return fmt.Errorf("forward signal: %w", err)
 			}

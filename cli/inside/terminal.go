@@ -18,8 +18,8 @@ func addDetachKeys(fs *pflag.FlagSet, keys *[]byte) {
 	flags.Default(flags.Var(fs, "detach-keys", "", `key sequence for detaching from a terminal, leaving the process running; "" for none`, kind, flags.Into(keys)), flags.DefaultDetachKeys)
 }
 
-// keyboard returns the descriptor of standard input if that is a terminal.
-func keyboard(env *command.Env) (fd int, ok bool) {
+// stdinTerminal returns the descriptor of standard input if that is a terminal.
+func stdinTerminal(env *command.Env) (fd int, ok bool) {
 	f, isFile := env.In.(*os.File)
 	if !isFile {
 		return 0, false
@@ -30,7 +30,7 @@ func keyboard(env *command.Env) (fd int, ok bool) {
 // terminalSize returns the size of the user's terminal, or nil.
 func terminalSize(env *command.Env) *insidepb.Size {
 	var columns, rows int
-	if fd, ok := keyboard(env); ok {
+	if fd, ok := stdinTerminal(env); ok {
 		columns, rows, _ = term.GetSize(fd)
 	} else if env.Screen != nil {
 		columns, rows = env.Screen()
@@ -44,7 +44,7 @@ func terminalSize(env *command.Env) *insidepb.Size {
 // makeRaw puts the terminal in raw mode, so every key reaches the process as typed, including
 // Ctrl-C.
 func makeRaw(env *command.Env) (restore func(), err error) {
-	fd, _ := keyboard(env)
+	fd, _ := stdinTerminal(env)
 	before, err := term.MakeRaw(fd)
 	if err != nil {
 		return nil, fmt.Errorf("set up the terminal: %w", err)

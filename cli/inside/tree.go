@@ -22,7 +22,7 @@ type tree interface {
 	unpack(ctx context.Context, r io.Reader, dir string, opts archive.UnpackOptions) error
 }
 
-func treeOf(ctx context.Context, env *command.Env, l location, c choice) (tree, error) {
+func treeOf(ctx context.Context, env *command.Env, l location, c resolveMode) (tree, error) {
 	if l.target == "" {
 		return localTree{}, nil
 	}

@@ -11,16 +11,16 @@ import (
 
 // flag defines --filter and lists the keys in its help text.
 func flag[T any](fs *pflag.FlagSet, filters []filter.Filter[T]) filter.Values {
-	var keys, begins []string
+	var keys, prefixKeys []string
 	for _, f := range filters {
 		keys = append(keys, f.Key)
 		if f.Begins {
-			begins = append(begins, f.Key)
+			prefixKeys = append(prefixKeys, f.Key)
 		}
 	}
 	note := ""
-	if len(begins) > 0 {
-		note = "; a prefix is enough for " + strings.Join(begins, " and ")
+	if len(prefixKeys) > 0 {
+		note = "; a prefix is enough for " + strings.Join(prefixKeys, " and ")
 	}
 	return render.FilterFlag(fs, note, keys...)
 }

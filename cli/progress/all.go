@@ -31,7 +31,7 @@ type Target struct {
 // services that do not depend on it. The error lists each failed service and has the lowest of
 // their exit statuses. Once ctx is done, FollowAll returns ctx's error.
 func FollowAll(ctx context.Context, env *command.Env, targets []Target, wait Wait) error {
-	ask, err := command.Client(env, newClients)()
+	api, err := command.Client(env, newClients)()
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func FollowAll(ctx context.Context, env *command.Env, targets []Target, wait Wai
 		for _, d := range t.Service.GetSpec().GetDependsOn() {
 			dependents[d.GetService()] = append(dependents[d.GetService()], giveUp)
 		}
-		runs[i] = func() error { return b.follow(own, ask, i, t, wait) }
+		runs[i] = func() error { return b.follow(own, api, i, t, wait) }
 	}
 	var group errgroup.Group
 	group.SetLimit(maxFollowed)
@@ -65,13 +65,13 @@ func FollowAll(ctx context.Context, env *command.Env, targets []Target, wait Wai
 	if err := group.Wait(); err == nil || ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return together(errs)
+	return joinByExitStatus(errs)
 }
 
 // follow waits for target number i and shows it on the board.
-func (b *board) follow(ctx context.Context, ask clients, i int, t Target, wait Wait) error {
+func (b *board) follow(ctx context.Context, api clients, i int, t Target, wait Wait) error {
 	var outcome strings.Builder
-	f := newFollower(&command.Env{Err: &outcome}, ask, t.Service, Options{Goal: t.Goal, Quiet: wait.Quiet, Timeout: wait.Timeout})
+	f := newFollower(&command.Env{Err: &outcome}, api, t.Service, Options{Goal: t.Goal, Quiet: wait.Quiet, Timeout: wait.Timeout})
 	if !wait.Quiet {
 		f.drawer = b.drawer(i, view{f.name, f.nodeName})
 	}
@@ -83,8 +83,8 @@ func (b *board) follow(ctx context.Context, ask clients, i int, t Target, wait W
 	return err
 }
 
-// together joins errors, not all of them nil, under the lowest of their exit statuses.
-func together(errs []error) error {
+// joinByExitStatus joins errors, not all of them nil, under the lowest of their exit statuses.
+func joinByExitStatus(errs []error) error {
 	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
 	slices.SortStableFunc(errs, func(a, b error) int { return command.ExitStatus(a) - command.ExitStatus(b) })
 	errs[0] = &command.StatusError{Status: command.ExitStatus(errs[0]), Err: errs[0]}

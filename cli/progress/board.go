@@ -25,7 +25,7 @@ type board struct {
 type panel struct {
 	headline string
 	pending  []string // lines of the slots that are not done
-	over     bool
+	finished bool
 }
 
 func newBoard(env *command.Env, services int, quiet bool) *board {
@@ -55,10 +55,10 @@ func (f drawFunc) draw(r converge.Report) { f(r) }
 // drawer returns the drawer of service number i.
 func (b *board) drawer(i int, v view) drawer {
 	if b.screen == nil {
-		return &plain{view: v, w: b, slots: make(map[string]string)}
+		return &plainDrawer{view: v, w: b, slots: make(map[string]string)}
 	}
 	return drawFunc(func(r converge.Report) {
-		p := panel{headline: v.headline(r), over: r.Verdict != converge.Waiting}
+		p := panel{headline: v.headline(r), finished: r.Verdict != converge.Waiting}
 		for _, s := range r.Slots {
 			if !s.Done && len(p.pending) < maxLines {
 				p.pending = append(p.pending, v.slot(s))
@@ -78,15 +78,15 @@ func (b *board) drawer(i int, v view) drawer {
 
 // arrange returns at most room lines. Headlines take priority over slots, and unfinished services
 // over finished ones.
-func arrange(panels []panel, room int) (lines []string) {
+func arrange(panels []panel, maxRows int) (lines []string) {
 	shown := slices.DeleteFunc(slices.Clone(panels), func(p panel) bool { return p.headline == "" })
 	total := len(shown)
-	if total > room {
-		room-- // for the count of the rest
-		shown = slices.DeleteFunc(shown, func(p panel) bool { return p.over })
-		shown = shown[:min(len(shown), room)]
+	if total > maxRows {
+		maxRows-- // for the count of the rest
+		shown = slices.DeleteFunc(shown, func(p panel) bool { return p.finished })
+		shown = shown[:min(len(shown), maxRows)]
 	}
-	spare := room - len(shown)
+	spare := maxRows - len(shown)
 	for _, p := range shown {
 		n := min(len(p.pending), spare)
 		lines, spare = append(append(lines, p.headline), p.pending[:n]...), spare-n

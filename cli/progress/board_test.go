@@ -11,12 +11,12 @@ import (
 )
 
 func TestArrange(t *testing.T) {
-	panels := []panel{{headline: "a", over: true}, {headline: "b", pending: []string{"b.1", "b.2"}}, {}, {headline: "c", pending: []string{"c.1"}}}
-	for room, want := range map[int]string{
+	panels := []panel{{headline: "a", finished: true}, {headline: "b", pending: []string{"b.1", "b.2"}}, {}, {headline: "c", pending: []string{"c.1"}}}
+	for maxRows, want := range map[int]string{
 		9: "a b b.1 b.2 c c.1", 4: "a b b.1 c", 3: "a b c", 2: "b (2 services not shown)", 1: "(3 services not shown)",
 	} {
-		if got := strings.Join(arrange(panels, room), " "); got != want {
-			t.Errorf("in %d rows: %q, want %q", room, got, want)
+		if got := strings.Join(arrange(panels, maxRows), " "); got != want {
+			t.Errorf("in %d rows: %q, want %q", maxRows, got, want)
 		}
 	}
 }
@@ -39,7 +39,7 @@ func TestLowestExitStatusWins(t *testing.T) {
 		command.ExitFailure: {command.Exit(command.ExitPaused), nil, errors.New("failed")},
 		command.ExitPaused:  {command.Exit(command.ExitTimeout), command.Exit(command.ExitPaused)},
 	} {
-		if got := command.ExitStatus(together(errs)); got != want {
+		if got := command.ExitStatus(joinByExitStatus(errs)); got != want {
 			t.Errorf("exit status %d, want %d", got, want)
 		}
 	}

@@ -83,10 +83,10 @@ func (v view) lines(r converge.Report, limit int) []string {
 // drawer shows reports as they come.
 type drawer interface{ draw(converge.Report) }
 
-// silent is --quiet.
-type silent struct{}
+// quietDrawer is --quiet.
+type quietDrawer struct{}
 
-func (silent) draw(converge.Report) {}
+func (quietDrawer) draw(converge.Report) {}
 
 // screen redraws in place.
 type screen struct {
@@ -107,9 +107,9 @@ func usableRows(rows int) int {
 
 // fit returns the lines of a report that fit on a screen.
 func (s *screen) fit(r converge.Report, columns, rows int) []string {
-	room := usableRows(rows)
-	lines := s.lines(r, max(0, min(maxLines, room-2))) // leave room for the headline and the "more" line
-	lines = lines[:min(len(lines), room)]
+	maxRows := usableRows(rows)
+	lines := s.lines(r, max(0, min(maxLines, maxRows-2))) // leave room for the headline and the "more" line
+	lines = lines[:min(len(lines), maxRows)]
 	for i, line := range lines {
 		// A wrapped line would make the cursor-up count wrong.
 		lines[i] = human.Ellipsis(line, columns)
@@ -136,15 +136,15 @@ func (s *screen) redraw(lines []string) {
 	fmt.Fprint(s.w, b.String())
 }
 
-// plain writes a line whenever its content changes, for logs and pipes.
-type plain struct {
+// plainDrawer writes a line whenever its content changes, for logs and pipes.
+type plainDrawer struct {
 	view
 	w        io.Writer
 	headLine string
 	slots    map[string]string
 }
 
-func (p *plain) draw(r converge.Report) {
+func (p *plainDrawer) draw(r converge.Report) {
 	if head := p.headline(r); head != p.headLine {
 		p.headLine = head
 		fmt.Fprintln(p.w, head)

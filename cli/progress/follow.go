@@ -56,19 +56,19 @@ func newClients(conn grpc.ClientConnInterface) clients {
 	}
 }
 
-func newFollower(env *command.Env, ask clients, svc *clusterpb.Service, opts Options) *follower {
+func newFollower(env *command.Env, api clients, svc *clusterpb.Service, opts Options) *follower {
 	f := &follower{
-		env: env, ask: ask, opts: opts, id: svc.GetId(), name: svc.GetSpec().GetName(),
+		env: env, api: api, opts: opts, id: svc.GetId(), name: svc.GetSpec().GetName(),
 		tracker: converge.NewTracker(opts.Goal), nodes: make(map[string]string),
 	}
 	v := view{f.name, f.nodeName}
 	switch {
 	case opts.Quiet:
-		f.drawer = silent{}
+		f.drawer = quietDrawer{}
 	case env.Screen != nil:
 		f.drawer = &screen{view: v, w: env.Err, size: env.Screen}
 	default:
-		f.drawer = &plain{view: v, w: env.Err, slots: make(map[string]string)}
+		f.drawer = &plainDrawer{view: v, w: env.Err, slots: make(map[string]string)}
 	}
 	return f
 }
@@ -76,7 +76,7 @@ func newFollower(env *command.Env, ask clients, svc *clusterpb.Service, opts Opt
 // follower holds the state of one wait.
 type follower struct {
 	env      *command.Env
-	ask      clients
+	api      clients
 	opts     Options
 	id, name string
 	tracker  *converge.Tracker
@@ -105,7 +105,7 @@ func (f *follower) run(ctx context.Context) error {
 	ctx, cancel := withTimeout(ctx, f.opts.Timeout)
 	defer cancel()
 	f.bestAt = time.Now()
-	_, err := client.Wait(ctx, f.ask.services, f.id, f.opts.Goal, func(view *controlpb.FollowServiceResponse, r converge.Report) error {
+	_, err := client.Wait(ctx, f.api.services, f.id, f.opts.Goal, func(view *controlpb.FollowServiceResponse, r converge.Report) error {
 		f.seen, f.report = view, r
 		return f.show(ctx)
 	})
@@ -127,7 +127,7 @@ func (f *follower) run(ctx context.Context) error {
 // show draws the latest report. It returns errTimeout if the rollout has stopped making progress.
 func (f *follower) show(ctx context.Context) error {
 	now := time.Now()
-	f.learnNodes(ctx)
+	f.fetchNodeNames(ctx)
 	if !f.report.Idle {
 		f.drawer.draw(f.report)
 	}

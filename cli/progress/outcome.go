@@ -40,7 +40,7 @@ func (f *follower) outcome(ctx context.Context) error {
 	switch f.report.Verdict {
 	case converge.Converged, converge.Waiting:
 		if !f.opts.Quiet {
-			fmt.Fprintf(f.env.Err, "%s: %s\n", f.name, reached(f.report))
+			fmt.Fprintf(f.env.Err, "%s: %s\n", f.name, convergedMessage(f.report))
 		}
 		return nil
 	case converge.Canary:
@@ -62,7 +62,7 @@ func (f *follower) outcome(ctx context.Context) error {
 			why = strings.TrimSuffix(phase+": "+why, ": ")
 		}
 		return &command.StatusError{Status: command.ExitPaused, Err: fmt.Errorf("service %s: %s; continue with \"muster service resume %s\"%s",
-			f.name, why, f.name, f.back())}
+			f.name, why, f.name, f.rollbackHint())}
 	case converge.Flawed:
 		f.explain(ctx)
 		return fmt.Errorf("service %s%s", f.name, message)
@@ -99,8 +99,8 @@ func deferred(r converge.Report) []converge.Slot {
 	return slices.DeleteFunc(slices.Clone(r.Slots), func(s converge.Slot) bool { return !s.Deferred })
 }
 
-// reached returns the message for a service that has reached its desired state.
-func reached(r converge.Report) string {
+// convergedMessage returns the message for a service that has reached its desired state.
+func convergedMessage(r converge.Report) string {
 	switch {
 	case r.Idle:
 		return r.Message
@@ -117,9 +117,9 @@ func reached(r converge.Report) string {
 	}
 }
 
-// back describes how to roll back from the paused rollout. A paused rollback has no earlier spec
-// that is known to work.
-func (f *follower) back() string {
+// rollbackHint describes how to roll back from the paused rollout. A paused rollback has no earlier
+// spec that is known to work.
+func (f *follower) rollbackHint() string {
 	if rollout.IsRollback(f.report.Phase) {
 		return fmt.Sprintf(", or choose a spec from \"muster service history %s\" for \"muster service rollback --to\"", f.name)
 	}
@@ -178,7 +178,7 @@ func (f *follower) explain(ctx context.Context) {
 
 // tail fetches the last log lines of a task.
 func (f *follower) tail(ctx context.Context, task string) (lines []string, err error) {
-	stream, err := f.ask.logs.SubscribeLogs(ctx, &controlpb.SubscribeLogsRequest{TaskIds: []string{task}, Options: &logspb.LogOptions{Tail: tailLines}})
+	stream, err := f.api.logs.SubscribeLogs(ctx, &controlpb.SubscribeLogsRequest{TaskIds: []string{task}, Options: &logspb.LogOptions{Tail: tailLines}})
 	if err != nil {
 		return nil, err
 	}
@@ -197,9 +197,9 @@ func (f *follower) tail(ctx context.Context, task string) (lines []string, err e
 	}
 }
 
-// learnNodes fetches the names of nodes that are not cached yet. The names are optional: without
-// them, IDs are shown.
-func (f *follower) learnNodes(ctx context.Context) {
+// fetchNodeNames fetches the names of nodes that are not cached yet. The names are optional:
+// without them, IDs are shown.
+func (f *follower) fetchNodeNames(ctx context.Context) {
 	unknown := false
 	for _, s := range f.report.Slots {
 		if _, ok := f.nodes[s.NodeID]; s.NodeID != "" && !ok {
@@ -212,7 +212,7 @@ func (f *follower) learnNodes(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
 	defer cancel()
-	nodes, err := client.ListNodes(ctx, f.ask.nodes)
+	nodes, err := client.ListNodes(ctx, f.api.nodes)
 	if err != nil {
 		return
 	}

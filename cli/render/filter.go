@@ -22,9 +22,9 @@ func PruneFlag(fs *pflag.FlagSet, allowed ...string) filter.Values {
 	return filterFlag(fs, "", "remove", allowed, "")
 }
 
-func filterFlag(fs *pflag.FlagSet, short, does string, allowed []string, note string) filter.Values {
+func filterFlag(fs *pflag.FlagSet, short, verb string, allowed []string, note string) filter.Values {
 	f := make(filter.Values)
-	flags.Repeatable(fs.VarPF(&filterValue{f, allowed}, "filter", short, does+" only objects that match KEY=VALUE; keys are "+strings.Join(allowed, ", ")+note))
+	flags.Repeatable(fs.VarPF(&filterValue{f, allowed}, "filter", short, verb+" only objects that match KEY=VALUE; keys are "+strings.Join(allowed, ", ")+note))
 	return f
 }
 

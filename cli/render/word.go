@@ -22,9 +22,9 @@ func checkWord(format, known string) error {
 
 // The template package has no error types for field errors.
 var (
-	noField = regexp.MustCompile(`at <(.*)>: can't evaluate field (\S+) in type `)
-	typed   = regexp.MustCompile(`at <(.*)>: (.*) of type .*$`)
-	unset   = regexp.MustCompile(`at <(.*)>: nil pointer evaluating \S+\.(\w+)$`)
+	noField    = regexp.MustCompile(`at <(.*)>: can't evaluate field (\S+) in type `)
+	typeSuffix = regexp.MustCompile(`at <(.*)>: (.*) of type .*$`)
+	unset      = regexp.MustCompile(`at <(.*)>: nil pointer evaluating \S+\.(\w+)$`)
 )
 
 // explain rewrites a template execution error so that it does not mention muster's Go types.
@@ -38,7 +38,7 @@ func explain(format string, err error) error {
 	if m := unset.FindStringSubmatch(err.Error()); m != nil {
 		return command.Misusef("--format %q: %s has no %s for this object: its parent field is not set", format, m[1], m[2])
 	}
-	if m := typed.FindStringSubmatch(err.Error()); m != nil {
+	if m := typeSuffix.FindStringSubmatch(err.Error()); m != nil {
 		return command.Misusef("--format %q: %s: %s", format, m[1], m[2])
 	}
 	return command.Misusef("--format %q: %w", format, err)

@@ -16,8 +16,8 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// oneScreen is how many nodes a terminal shows at once.
-const oneScreen = 20
+// defaultNodeLimit is how many nodes a terminal shows at once.
+const defaultNodeLimit = 20
 
 func newExplainCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
@@ -33,7 +33,7 @@ func newExplainCommand(env *command.Env) *cobra.Command {
 		leftOut uint32
 	)
 	flags.Var(cmd.Flags(), "node", "", "show only this node", flags.Name, flags.Into(&node))
-	flags.On(cmd.Flags(), &all, "all", "a", fmt.Sprintf("show all nodes, not only the first %d", oneScreen))
+	flags.On(cmd.Flags(), &all, "all", "a", fmt.Sprintf("show all nodes, not only the first %d", defaultNodeLimit))
 	command.CompleteFlagFrom(env, cmd, "node", command.NodeNames)
 	return noun.List[controlpb.ServiceServiceClient, render.Row]{
 		Connect: command.Client(env, controlpb.NewServiceServiceClient),
@@ -47,13 +47,13 @@ func newExplainCommand(env *command.Env) *cobra.Command {
 			}
 		},
 		Find: func(ctx context.Context, services controlpb.ServiceServiceClient, args []string, _ filter.Values) ([]render.Row, error) {
-			r := &controlpb.ExplainServiceRequest{Service: args[0], Node: node, Most: oneScreen}
+			r := &controlpb.ExplainServiceRequest{Service: args[0], Node: node, Most: defaultNodeLimit}
 			if all {
 				r.Most = 0
 			}
-			told, err := services.ExplainService(ctx, r)
-			leftOut = told.GetLeftOut()
-			return explained(told), err
+			response, err := services.ExplainService(ctx, r)
+			leftOut = response.GetLeftOut()
+			return explainRows(response), err
 		},
 		Rows: func(rows []render.Row) []render.Row { return rows },
 		Notes: func([]render.Row) []string {
@@ -65,9 +65,9 @@ func newExplainCommand(env *command.Env) *cobra.Command {
 	}.Command(env, cmd)
 }
 
-// explained returns a row for each waiting task and for each node.
-func explained(told *controlpb.ExplainServiceResponse) (rows []render.Row) {
-	for _, t := range told.GetWaiting() {
+// explainRows returns a row for each waiting task and for each node.
+func explainRows(response *controlpb.ExplainServiceResponse) (rows []render.Row) {
+	for _, t := range response.GetWaiting() {
 		why := "waiting"
 		if t.GetWhy() != "" {
 			why += ": " + t.GetWhy()
@@ -78,7 +78,7 @@ func explained(told *controlpb.ExplainServiceResponse) (rows []render.Row) {
 		}
 		rows = append(rows, render.Row{"Node": "", "NodeID": "", "Tasks": tasks, "Place": "", "Why": why})
 	}
-	for _, n := range told.GetNodes() {
+	for _, n := range response.GetNodes() {
 		place := ""
 		if n.GetPlace() > 0 {
 			place = strconv.FormatUint(uint64(n.GetPlace()), 10)

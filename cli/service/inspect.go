@@ -29,41 +29,41 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 
 // Kind returns the service kind for "muster inspect".
 func Kind(env *command.Env) noun.Kind {
-	return inspector(env).Kind("service", func(v inspected) (string, string) {
+	return inspector(env).Kind("service", func(v inspectResult) (string, string) {
 		return v.GetId(), v.GetSpec().GetName()
 	})
 }
 
-func inspector(env *command.Env) noun.Inspect[grpc.ClientConnInterface, inspected] {
-	return noun.Inspect[grpc.ClientConnInterface, inspected]{
+func inspector(env *command.Env) noun.Inspect[grpc.ClientConnInterface, inspectResult] {
+	return noun.Inspect[grpc.ClientConnInterface, inspectResult]{
 		Connect: env.Control,
 		Get:     inspect,
-		Shape: func(s inspected) any {
+		Shape: func(s inspectResult) any {
 			shape := docker.ServiceOf(s.Service)
 			shape.Pods = s.pods
 			return shape
 		},
-		Pretty: func(w io.Writer, s inspected, now time.Time) {
+		Pretty: func(w io.Writer, s inspectResult, now time.Time) {
 			text.Pretty(w, s.Service, now)
 			text.Pods(w, s.pods)
 		},
 	}
 }
 
-// inspected is a service and, if its tasks have several containers, their states.
-type inspected struct {
+// inspectResult is a service and, if its tasks have several containers, their states.
+type inspectResult struct {
 	*clusterpb.Service
 	pods []docker.Pod
 }
 
-func inspect(ctx context.Context, conn grpc.ClientConnInterface, name string) (inspected, error) {
+func inspect(ctx context.Context, conn grpc.ClientConnInterface, name string) (inspectResult, error) {
 	svc, err := getService(ctx, controlpb.NewServiceServiceClient(conn), name, 0)
 	if err != nil || !pod.Several(svc.GetSpec().GetTask()) {
-		return inspected{Service: svc}, err
+		return inspectResult{Service: svc}, err
 	}
 	tasks, err := client.ListTasks(ctx, controlpb.NewTaskServiceClient(conn), &controlpb.ListTasksRequest{ServiceIds: []string{svc.GetId()}})
 	if err != nil {
-		return inspected{}, fmt.Errorf("list tasks: %w", err)
+		return inspectResult{}, fmt.Errorf("list tasks: %w", err)
 	}
-	return inspected{svc, docker.PodsOf(tasks)}, nil
+	return inspectResult{svc, docker.PodsOf(tasks)}, nil
 }

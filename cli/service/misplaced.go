@@ -8,10 +8,10 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// misplaced returns a warning if a "service create" option follows IMAGE, where the command starts.
-// The option is passed to the container, which may be intended. It returns "" if there is no such
-// option.
-func misplaced(fs *pflag.FlagSet, args []string) string {
+// misplacedFlagWarning returns a warning if a "service create" option follows IMAGE, where the
+// command starts. The option is passed to the container, which may be intended. It returns "" if
+// there is no such option.
+func misplacedFlagWarning(fs *pflag.FlagSet, args []string) string {
 	if len(args) == 0 {
 		return ""
 	}

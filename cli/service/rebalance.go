@@ -101,23 +101,23 @@ func showMoves(ctx context.Context, env *command.Env, nodes controlpb.NodeServic
 // awaitRebalance waits for the rebalance to finish. It finishes even without a timeout, because
 // managers apply the service's progress deadline to each move.
 func awaitRebalance(ctx context.Context, env *command.Env, services controlpb.ServiceServiceClient, svc *clusterpb.Service, opts progress.Wait) (err error) {
-	name, began, told := svc.GetSpec().GetName(), time.Now(), ""
+	name, start, lastReported := svc.GetSpec().GetName(), time.Now(), ""
 	for {
 		r := svc.GetRebalance()
 		moved := fmt.Sprintf("%d of %d tasks moved", r.GetMoved(), r.GetPlanned())
 		if r.GetPlanned() == 0 {
 			moved = "no task has a better node"
 		}
-		if moved != told && !opts.Quiet {
+		if moved != lastReported && !opts.Quiet {
 			fmt.Fprintf(env.Err, "%s: %s\n", name, moved)
-			told = moved
+			lastReported = moved
 		}
 		switch {
 		case r.GetErr() != "":
 			return fmt.Errorf("service %s: the rebalance stopped with %s: %s", name, moved, r.GetErr())
 		case !rollout.IsRebalancing(svc):
 			return nil
-		case opts.Timeout > 0 && time.Since(began) >= opts.Timeout:
+		case opts.Timeout > 0 && time.Since(start) >= opts.Timeout:
 			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("service %s: %s in %s; the rebalance continues in the background", name, moved, opts.Timeout)}
 		}
 		select {

@@ -94,7 +94,7 @@ func runUpdate(ctx context.Context, env *command.Env, opts updateOptions) error 
 	if err != nil {
 		return err
 	}
-	if err := nameNetworks(ctx, controlpb.NewNetworkServiceClient(conn), opts.edits.Leaving()); err != nil {
+	if err := resolveNetworkNames(ctx, controlpb.NewNetworkServiceClient(conn), opts.edits.Leaving()); err != nil {
 		return err
 	}
 	services := controlpb.NewServiceServiceClient(conn)
@@ -127,9 +127,9 @@ func runUpdate(ctx context.Context, env *command.Env, opts updateOptions) error 
 	return wait(ctx, env, opts.Wait, response.GetService(), converge.Goal{Before: before})
 }
 
-// nameNetworks replaces the network IDs that the user gave with names. An unknown network is an
-// error, so that the user does not believe that the service has left it.
-func nameNetworks(ctx context.Context, networks controlpb.NetworkServiceClient, list []*clusterpb.AttachmentSpec) error {
+// resolveNetworkNames replaces the network IDs that the user gave with names. An unknown network is
+// an error, so that the user does not believe that the service has left it.
+func resolveNetworkNames(ctx context.Context, networks controlpb.NetworkServiceClient, list []*clusterpb.AttachmentSpec) error {
 	for _, a := range list {
 		r, err := networks.GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: a.GetNetwork()})
 		if err != nil {

@@ -36,9 +36,9 @@ func (o *changeOptions) check() error {
 	return nil
 }
 
-// conclude shows the managers' response and, unless it is only a plan, waits for the services to
-// converge.
-func (o *changeOptions) conclude(ctx context.Context, env *command.Env, name string, plan *controlpb.StackPlan) error {
+// reportAndWait shows the managers' response and, unless it is only a plan, waits for the services
+// to converge.
+func (o *changeOptions) reportAndWait(ctx context.Context, env *command.Env, name string, plan *controlpb.StackPlan) error {
 	warn(env, plan.GetWarnings())
 	if o.plan {
 		writePlan(env.Out, name, plan)

@@ -28,7 +28,7 @@ func (o *overtaken) Invoke(_ context.Context, _ string, _, reply any, _ ...grpc.
 func TestSupersededDeployFails(t *testing.T) {
 	managers := new(overtaken)
 	env := &command.Env{Out: io.Discard, Err: io.Discard, Control: func() (grpc.ClientConnInterface, error) { return managers, nil }}
-	err := new(changeOptions).conclude(t.Context(), env, "shop", &controlpb.StackPlan{Revision: 1})
+	err := new(changeOptions).reportAndWait(t.Context(), env, "shop", &controlpb.StackPlan{Revision: 1})
 	if err == nil || !strings.Contains(err.Error(), "revision 1 was superseded by revision 2") {
 		t.Errorf("got %v", err)
 	}

@@ -23,9 +23,9 @@ func stackNames(ctx context.Context, env *command.Env) (names []string, err erro
 
 // completeMembers offers a stack, and then its services.
 func completeMembers(env *command.Env) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	return func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) == 0 {
-			return command.Complete(env, 1, stackNames)(cmd, args, begun)
+			return command.Complete(env, 1, stackNames)(cmd, args, toComplete)
 		}
 		return command.Complete(env, 0, func(ctx context.Context, env *command.Env) (names []string, err error) {
 			services, err := members(ctx, env, args[0], nil)
@@ -33,6 +33,6 @@ func completeMembers(env *command.Env) cobra.CompletionFunc {
 				names = append(names, shortName(args[0], svc))
 			}
 			return names, err
-		})(cmd, args[1:], begun)
+		})(cmd, args[1:], toComplete)
 	}
 }

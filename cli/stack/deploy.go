@@ -28,7 +28,7 @@ func newDeployCommand(env *command.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return opts.conclude(cmd.Context(), env, args[0], plan)
+			return opts.reportAndWait(cmd.Context(), env, args[0], plan)
 		},
 	}
 	from.addFlags(env, cmd)

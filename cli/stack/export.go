@@ -47,7 +47,7 @@ func runExport(ctx context.Context, env *command.Env, name, dir string) error {
 	}
 	if dir == "" {
 		if len(trees) > 0 {
-			env.Warn("the compose file refers to files that are written only with --output: " + abridge(slices.Sorted(maps.Keys(trees))))
+			env.Warn("the compose file refers to files that are written only with --output: " + truncateList(slices.Sorted(maps.Keys(trees))))
 		}
 		_, err = env.Out.Write(yaml)
 		return err

@@ -10,9 +10,9 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// stillOwned returns the external volumes that carry the stack's label. The others are omitted from
-// a request, because older managers reject a request that lists any.
-func stillOwned(ctx context.Context, env *command.Env, name string, external []string) (owned []string, err error) {
+// ownedVolumes returns the external volumes that carry the stack's label. The others are omitted
+// from a request, because older managers reject a request that lists any.
+func ownedVolumes(ctx context.Context, env *command.Env, name string, external []string) (owned []string, err error) {
 	if len(external) == 0 {
 		return nil, nil
 	}

@@ -43,7 +43,7 @@ func writePlan(w io.Writer, name string, plan *controlpb.StackPlan) {
 			counts = append(counts, fmt.Sprintf("%d to %s", len(objects), a.verb))
 		}
 	}
-	writeLeft(w, plan)
+	writeRemainingDrift(w, plan)
 	line(w, "Stack %s: %s.", name, cmp.Or(strings.Join(counts, ", "), "nothing to change"))
 }
 
@@ -60,7 +60,7 @@ func writeApplied(w io.Writer, name string, plan *controlpb.StackPlan) {
 			counts = append(counts, fmt.Sprintf("%d %s", len(objects), a.past))
 		}
 	}
-	writeLeft(w, plan)
+	writeRemainingDrift(w, plan)
 	line(w, "Stack %s is at revision %d: %s.", name, plan.GetRevision(), cmp.Or(strings.Join(counts, ", "), "nothing changed"))
 }
 
@@ -84,12 +84,12 @@ func writeSlots(w io.Writer, slots []*controlpb.PlannedSlot) {
 		byAction[s.GetAction()] = append(byAction[s.GetAction()], strconv.FormatUint(uint64(s.GetSlot()), 10))
 	}
 	for _, action := range slices.Sorted(maps.Keys(byAction)) {
-		line(w, "    slots to %s: %s", action, abridge(byAction[action]))
+		line(w, "    slots to %s: %s", action, truncateList(byAction[action]))
 	}
 }
 
-// writeLeft shows where the stack still differs from its files after the write.
-func writeLeft(w io.Writer, plan *controlpb.StackPlan) {
+// writeRemainingDrift shows where the stack still differs from its files after the write.
+func writeRemainingDrift(w io.Writer, plan *controlpb.StackPlan) {
 	for _, p := range plan.GetObjects() {
 		kept := slices.DeleteFunc(slices.Clone(p.GetDrift()), func(f *controlpb.FieldChange) bool { return hasField(p.GetFields(), f) })
 		switch name := stack.Name(p.GetObject()); {
@@ -112,11 +112,11 @@ func fieldNames(list []*controlpb.FieldChange) string {
 	for _, f := range list {
 		names = append(names, f.GetField())
 	}
-	return abridge(names)
+	return truncateList(names)
 }
 
-// abridge lists the first items and counts the rest.
-func abridge(items []string) string { return text.List(items, maxListed) }
+// truncateList lists the first items and counts the rest.
+func truncateList(items []string) string { return text.List(items, maxListed) }
 
 // line writes one line without control characters.
 func line(w io.Writer, format string, args ...any) {

@@ -78,23 +78,23 @@ func runRemove(ctx context.Context, env *command.Env, names []string, opts remov
 	if opts.detach {
 		return err
 	}
-	began := time.Now()
+	start := time.Now()
 	return errors.Join(err, noun.ForEach(removing, func(name string) error {
-		return awaitRemoval(ctx, env, name, removed[name], began, opts.timeout)
+		return awaitRemoval(ctx, env, name, removed[name], start, opts.timeout)
 	}))
 }
 
 // awaitRemoval waits until a stack and the objects removed with it are gone, and reports the cause
 // of any delay.
-func awaitRemoval(ctx context.Context, env *command.Env, name string, removed []*clusterpb.ObjectRef, began time.Time, timeout time.Duration) error {
-	for told := ""; ; {
+func awaitRemoval(ctx context.Context, env *command.Env, name string, removed []*clusterpb.ObjectRef, start time.Time, timeout time.Duration) error {
+	for lastReported := ""; ; {
 		r, err := getStack(ctx, env, name)
 		why := cmp.Or(append(r.GetWaiting(), "its tasks are stopping")...)
 		gone := errdefs.IsNotFound(err)
 		if gone {
 			why, err = pendingVolume(ctx, env, removed)
 		}
-		switch waited := time.Since(began); {
+		switch waited := time.Since(start); {
 		case err == nil && why == "":
 			line(env.Out, "Stack %s is removed.", name)
 			return nil
@@ -107,8 +107,8 @@ func awaitRemoval(ctx context.Context, env *command.Env, name string, removed []
 		case timeout > 0 && waited >= timeout:
 			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf(
 				"stack %s is not removed after %s: %s; the removal continues in the background", name, timeout, why)}
-		case waited >= removeQuiet && why != told:
-			told = why
+		case waited >= removeQuiet && why != lastReported:
+			lastReported = why
 			line(env.Err, "%s: waiting: %s", name, why)
 		}
 		select {

@@ -44,5 +44,5 @@ func runRollback(ctx context.Context, env *command.Env, name string, to uint64, 
 		return err
 	}
 	line(env.Out, "Rollback to revision %d:", r.GetTo())
-	return opts.conclude(ctx, env, name, r.GetPlan())
+	return opts.reportAndWait(ctx, env, name, r.GetPlan())
 }

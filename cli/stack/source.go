@@ -85,7 +85,7 @@ func (s *source) apply(ctx context.Context, env *command.Env, request *controlpb
 	warn(env, loaded.Warnings)
 	for _, f := range loaded.Objects.GetFiles() {
 		if links := escapingLinks(f); len(links) > 0 {
-			env.Warn(fmt.Sprintf("config %s has links to files outside it, which are not sent to the nodes: %s", f.GetSpec().GetName(), abridge(links)))
+			env.Warn(fmt.Sprintf("config %s has links to files outside it, which are not sent to the nodes: %s", f.GetSpec().GetName(), truncateList(links)))
 		}
 	}
 	if s.registryAuth {
@@ -101,7 +101,7 @@ func (s *source) apply(ctx context.Context, env *command.Env, request *controlpb
 	}
 	warnOfReinterpretedEnv(ctx, env, request.GetStack(), loaded)
 	request.Objects, request.Resolve, request.Prune, request.PruneFiles = loaded.Objects, s.resolve, s.prune, true
-	if request.ExternalVolumes, err = stillOwned(ctx, env, request.GetStack(), loaded.UnmountedExternal); err != nil {
+	if request.ExternalVolumes, err = ownedVolumes(ctx, env, request.GetStack(), loaded.UnmountedExternal); err != nil {
 		return nil, err
 	}
 	r, err := stacks.Apply(ctx, request)

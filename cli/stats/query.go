@@ -33,10 +33,10 @@ type query struct {
 	window, step time.Duration
 }
 
-// answer holds the nodes' responses.
-type answer struct {
+// result holds the nodes' responses.
+type result struct {
 	tasks    []*statspb.TaskStats // ordered by name
-	asked    int
+	queried  int
 	warnings []error // one for each node that did not respond
 }
 
@@ -88,42 +88,42 @@ func (q *query) refreshNodes(ctx context.Context) {
 	_, _ = q.listNodes(ctx), q.locateServices(ctx)
 }
 
-// first is like ask, but waits a second for the rates of tasks that were never measured before. It
-// fails if no node responds.
-func (q *query) first(ctx context.Context) (answer, error) {
+// first is like collect, but waits a second for the rates of tasks that were never measured before.
+// It fails if no node responds.
+func (q *query) first(ctx context.Context) (result, error) {
 	if err := q.locateServices(ctx); err != nil {
-		return answer{}, err
+		return result{}, err
 	}
-	a := q.ask(ctx)
+	a := q.collect(ctx)
 	if slices.ContainsFunc(a.tasks, func(t *statspb.TaskStats) bool { return !t.GetEnded() && len(t.GetSamples()) < 2 }) {
 		if err := pause(ctx, time.Second); err != nil {
 			return a, err
 		}
-		a = q.ask(ctx)
+		a = q.collect(ctx)
 	}
-	if ctx.Err() == nil && len(a.warnings) == a.asked {
+	if ctx.Err() == nil && len(a.warnings) == a.queried {
 		return a, errors.Join(a.warnings...)
 	}
 	return a, ctx.Err()
 }
 
-func (q *query) ask(ctx context.Context) (a answer) {
-	var whole, partly []*clusterpb.Node
+func (q *query) collect(ctx context.Context) (a result) {
+	var allTasks, someTasks []*clusterpb.Node
 	for _, n := range q.nodes {
 		if slices.Contains(q.nodeIDs, n.GetId()) {
-			whole = append(whole, n)
+			allTasks = append(allTasks, n)
 		} else if q.mayHaveTasks(n.GetId()) {
-			partly = append(partly, n)
+			someTasks = append(someTasks, n)
 		}
 	}
 	gather := func(nodes []*clusterpb.Node, serviceIDs, taskIDs []string) {
 		tasks, warnings := usage.Gather(ctx, statspb.NewStatsServiceClient(q.conn), nodes, &statspb.ListStatsRequest{
 			ServiceIds: serviceIDs, TaskIds: taskIDs, Ended: q.ended, Window: durationpb.New(q.window), Step: durationpb.New(q.step),
 		})
-		a.tasks, a.asked, a.warnings = append(a.tasks, tasks...), a.asked+len(nodes), append(a.warnings, warnings...)
+		a.tasks, a.queried, a.warnings = append(a.tasks, tasks...), a.queried+len(nodes), append(a.warnings, warnings...)
 	}
-	gather(whole, nil, nil)
-	gather(partly, q.serviceIDs, q.taskIDs)
+	gather(allTasks, nil, nil)
+	gather(someTasks, q.serviceIDs, q.taskIDs)
 	slices.SortStableFunc(a.tasks, usage.Compare)
 	return a
 }

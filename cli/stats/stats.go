@@ -105,7 +105,7 @@ func (o options) run(ctx context.Context, env *command.Env, args []string) error
 
 // stream prints a, and then new results until ctx is done. On a terminal each table replaces the
 // previous one.
-func (o options) stream(ctx context.Context, env *command.Env, q *query, a answer) error {
+func (o options) stream(ctx context.Context, env *command.Env, q *query, a result) error {
 	redraws := env.Width > 0 && env.Screen != nil && (o.format == "" || strings.HasPrefix(o.format, "table"))
 	var shown []string // the warnings that are still visible
 	for ctx.Err() == nil {
@@ -125,13 +125,13 @@ func (o options) stream(ctx context.Context, env *command.Env, q *query, a answe
 			return err
 		}
 		q.refreshNodes(ctx)
-		a = q.ask(ctx)
+		a = q.collect(ctx)
 	}
 	return ctx.Err()
 }
 
 // warn prints the warnings that are not in shown, and returns all warnings.
-func (a answer) warn(env *command.Env, shown []string) (all []string) {
+func (a result) warn(env *command.Env, shown []string) (all []string) {
 	for _, err := range a.warnings {
 		text := command.Text(err)
 		if !slices.Contains(shown, text) {

@@ -38,55 +38,55 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 
 // Kind returns the task kind for "muster inspect", and adds --size to fs.
 func Kind(env *command.Env, fs *pflag.FlagSet) noun.Kind {
-	return inspector(env, fs).Kind("task", func(t inspected) (string, string) { return t.GetId(), t.shape.Name })
+	return inspector(env, fs).Kind("task", func(t inspectResult) (string, string) { return t.GetId(), t.shape.Name })
 }
 
-func inspector(env *command.Env, fs *pflag.FlagSet) noun.Inspect[grpc.ClientConnInterface, inspected] {
+func inspector(env *command.Env, fs *pflag.FlagSet) noun.Inspect[grpc.ClientConnInterface, inspectResult] {
 	var size bool
 	flags.On(fs, &size, "size", "s", "show the size of the writable layers of the task's containers, as SizeRw")
-	return noun.Inspect[grpc.ClientConnInterface, inspected]{
+	return noun.Inspect[grpc.ClientConnInterface, inspectResult]{
 		Connect: env.Control,
-		Get: func(ctx context.Context, conn grpc.ClientConnInterface, name string) (inspected, error) {
+		Get: func(ctx context.Context, conn grpc.ClientConnInterface, name string) (inspectResult, error) {
 			t, err := inspect(ctx, conn, name)
 			if err == nil && size && t.GetNodeId() != "" {
-				t.shape.SizeRw, err = written(ctx, env, t.Task)
+				t.shape.SizeRw, err = writableSize(ctx, env, t.Task)
 			}
 			return t, err
 		},
-		Shape:  func(t inspected) any { return t.shape },
+		Shape:  func(t inspectResult) any { return t.shape },
 		Pretty: pretty,
 	}
 }
 
-// inspected is a task with its references resolved.
-type inspected struct {
+// inspectResult is a task with its references resolved.
+type inspectResult struct {
 	*clusterpb.Task
 	shape docker.Task
 	node  string
 }
 
-func inspect(ctx context.Context, conn grpc.ClientConnInterface, name string) (inspected, error) {
+func inspect(ctx context.Context, conn grpc.ClientConnInterface, name string) (inspectResult, error) {
 	t, err := find(ctx, conn, name)
 	if err != nil {
-		return inspected{}, err
+		return inspectResult{}, err
 	}
 	names, err := task.Resolve(ctx, controlpb.NewNodeServiceClient(conn))
 	if err != nil {
-		return inspected{}, err
+		return inspectResult{}, err
 	}
 	views, err := client.ListNetworks(ctx, controlpb.NewNetworkServiceClient(conn))
 	if err != nil {
-		return inspected{}, fmt.Errorf("list networks: %w", err)
+		return inspectResult{}, fmt.Errorf("list networks: %w", err)
 	}
 	networks := make(map[string]*clusterpb.Network)
 	for _, v := range views {
 		networks[v.GetNetwork().GetId()] = v.GetNetwork()
 	}
-	return inspected{t, docker.TaskOf(t, networks), names.Node(t.GetNodeId())}, nil
+	return inspectResult{t, docker.TaskOf(t, networks), names.Node(t.GetNodeId())}, nil
 }
 
-// written queries a task's node for the size of its containers' writable layers.
-func written(ctx context.Context, env *command.Env, t *clusterpb.Task) (*int64, error) {
+// writableSize queries a task's node for the size of its containers' writable layers.
+func writableSize(ctx context.Context, env *command.Env, t *clusterpb.Task) (*int64, error) {
 	items, err := command.Items(ctx, env, &systempb.ListItemsRequest{Kinds: []systempb.Kind{systempb.Kind_KIND_CONTAINER}, NodeId: t.GetNodeId()})
 	var size int64
 	for _, i := range items {
@@ -97,7 +97,7 @@ func written(ctx context.Context, env *command.Env, t *clusterpb.Task) (*int64, 
 	return &size, err
 }
 
-func pretty(w io.Writer, t inspected, now time.Time) {
+func pretty(w io.Writer, t inspectResult, now time.Time) {
 	line := render.Fields(w)
 	line("ID", t.GetId())
 	line("Name", t.shape.Name)

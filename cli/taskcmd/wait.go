@@ -81,15 +81,15 @@ func runWait(ctx context.Context, env *command.Env, names []string) error {
 	})
 }
 
-// ending is a task's result. code is empty if no process left an exit code.
-type ending struct{ code, reason string }
+// taskResult is a task's result. code is empty if no process left an exit code.
+type taskResult struct{ code, reason string }
 
-var errSeen = errors.New("task result received")
+var errResultReceived = errors.New("task result received")
 
 // await waits for a task to exit. It reads the result from the events after the task's version,
 // because the task itself may be deleted as soon as it has exited.
-func await(ctx context.Context, env *command.Env, conn grpc.ClientConnInterface, t *clusterpb.Task) (*ending, error) {
-	end := endingOf(t)
+func await(ctx context.Context, env *command.Env, conn grpc.ClientConnInterface, t *clusterpb.Task) (*taskResult, error) {
+	end := resultOf(t)
 	if end != nil {
 		return end, nil
 	}
@@ -99,16 +99,16 @@ func await(ctx context.Context, env *command.Env, conn grpc.ClientConnInterface,
 	}
 	err := client.FollowEvents(ctx, eventspb.NewEventServiceClient(conn), request, func(r *eventspb.WatchEventsResponse) error {
 		if events := r.GetEvents(); len(events) > 0 {
-			end = &ending{events[0].GetAttributes()[event.ExitCode], events[0].GetReason()}
+			end = &taskResult{events[0].GetAttributes()[event.ExitCode], events[0].GetReason()}
 		} else if r.GetGap() != nil { // its exit may be among the dropped events
 			now, err := find(ctx, conn, t.GetId())
 			if err != nil {
 				return err
 			}
-			end = endingOf(now)
+			end = resultOf(now)
 		}
 		if end != nil {
-			return errSeen
+			return errResultReceived
 		}
 		return nil
 	}, eventstream.Warn(env))
@@ -118,14 +118,14 @@ func await(ctx context.Context, env *command.Env, conn grpc.ClientConnInterface,
 	return end, nil
 }
 
-// endingOf returns the task's result, or nil if the task is not in a terminal state.
-func endingOf(t *clusterpb.Task) *ending {
+// resultOf returns the task's result, or nil if the task is not in a terminal state.
+func resultOf(t *clusterpb.Task) *taskResult {
 	switch s := t.GetStatus(); {
 	case !lifecycle.Ended(s.GetState()):
 		return nil
 	case pod.HasExitCode(s):
-		return &ending{code: strconv.Itoa(int(pod.ExitCode(s)))}
+		return &taskResult{code: strconv.Itoa(int(pod.ExitCode(s)))}
 	default:
-		return &ending{reason: cmp.Or(s.GetErr(), t.GetDesiredReason())}
+		return &taskResult{reason: cmp.Or(s.GetErr(), t.GetDesiredReason())}
 	}
 }

@@ -31,7 +31,7 @@ Exit status:
 // NewCommand returns the "why" subcommand for one kind of object.
 func NewCommand(env *command.Env, kind whypb.Kind) *cobra.Command {
 	var format string
-	noun := word(kind)
+	noun := enumName(kind)
 	short := "Diagnose why a " + noun + " is not working"
 	cmd := &cobra.Command{
 		Use:   "why [OPTIONS] " + strings.ToUpper(noun),
@@ -65,7 +65,7 @@ func run(ctx context.Context, env *command.Env, r *whypb.WhyRequest, format stri
 	}
 	if format == "" {
 		show(env.Out, resp)
-	} else if err := render.Inspect(env.Out, format, []any{answerOf(resp)}); err != nil {
+	} else if err := render.Inspect(env.Out, format, []any{diagnosisOf(resp)}); err != nil {
 		return err
 	}
 	switch resp.GetVerdict() {
@@ -103,8 +103,8 @@ func section(w io.Writer, title, indent string, lines []string) {
 	}
 }
 
-// answer is the machine-readable output. Its lists are never null.
-type answer struct {
+// diagnosis is the machine-readable output. Its lists are never null.
+type diagnosis struct {
 	Verdict, Cause, Summary   string
 	Chain                     []step
 	LastLines, Also, Remedies []string
@@ -115,9 +115,9 @@ type step struct {
 	Fault       bool
 }
 
-func answerOf(resp *whypb.WhyResponse) answer {
-	a := answer{
-		Verdict: word(resp.GetVerdict()), Cause: word(resp.GetCause()), Summary: resp.GetSummary(), Chain: []step{},
+func diagnosisOf(resp *whypb.WhyResponse) diagnosis {
+	a := diagnosis{
+		Verdict: enumName(resp.GetVerdict()), Cause: enumName(resp.GetCause()), Summary: resp.GetSummary(), Chain: []step{},
 		LastLines: append([]string{}, resp.GetLastLines()...),
 		Also:      append([]string{}, resp.GetAlso()...),
 		Remedies:  append([]string{}, resp.GetRemedies()...),
@@ -128,8 +128,8 @@ func answerOf(resp *whypb.WhyResponse) answer {
 	return a
 }
 
-// word converts an enum name such as CAUSE_NO_QUORUM to "no-quorum".
-func word(value fmt.Stringer) string {
+// enumName converts an enum name such as CAUSE_NO_QUORUM to "no-quorum".
+func enumName(value fmt.Stringer) string {
 	_, name, _ := strings.Cut(value.String(), "_")
 	return strings.ReplaceAll(strings.ToLower(name), "_", "-")
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// lookAtJob evaluates a view of a job, using the managers' record of the awaited run.
-func lookAtJob(goal Goal, v *controlpb.FollowServiceResponse, now time.Time) Report {
+// evaluateJob evaluates a view of a job, using the managers' record of the awaited run.
+func evaluateJob(goal Goal, v *controlpb.FollowServiceResponse, now time.Time) Report {
 	svc := v.GetService()
 	tasks := slices.DeleteFunc(slices.Clone(v.GetTasks()), func(t *clusterpb.Task) bool {
 		return t.GetRun() != goal.Run || t.GetDesired() >= lifecycle.Remove

@@ -29,7 +29,7 @@ func slots(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(*cluste
 		bySlot[t.GetSlot()] = append(bySlot[t.GetSlot()], t)
 	}
 	var list []Slot
-	for _, number := range numbers(int(svc.GetSpec().GetReplicated().GetReplicas()), bySlot) {
+	for _, number := range slotNumbers(int(svc.GetSpec().GetReplicated().GetReplicas()), bySlot) {
 		s := slot(number, bySlot[number], current, now)
 		if t := deferredTask(svc, bySlot[number], current); t != nil {
 			s.Deferred, s.Reason = true, t.GetStatus().GetErr()
@@ -66,11 +66,11 @@ func deferredTask(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(
 	return nil
 }
 
-// numbers returns the numbers of the relevant slots, sorted. These are the slots with a task that
-// managers either have not requested to stop or have given up on, whatever their numbers after a
-// scale-down. If there are fewer than replicas, it adds slots with non-terminal tasks, then the
+// slotNumbers returns the numbers of the relevant slots, sorted. These are the slots with a task
+// that managers either have not requested to stop or have given up on, whatever their numbers after
+// a scale-down. If there are fewer than replicas, it adds slots with non-terminal tasks, then the
 // lowest unused numbers.
-func numbers(replicas int, bySlot map[uint32][]*clusterpb.Task) (list []uint32) {
+func slotNumbers(replicas int, bySlot map[uint32][]*clusterpb.Task) (list []uint32) {
 	var rest []uint32
 	for number, tasks := range bySlot {
 		if slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool { return t.GetDesired() <= lifecycle.Running }) || givenUp(tasks) != nil {
@@ -100,7 +100,7 @@ func slot(number uint32, tasks []*clusterpb.Task, current func(*clusterpb.Task) 
 	if len(tasks) == 0 {
 		return Slot{Name: strconv.FormatUint(uint64(number), 10), State: lifecycle.New, Reason: "no task yet"}
 	}
-	t := slices.MinFunc(tasks, func(a, b *clusterpb.Task) int { return matters(a, b, current) })
+	t := slices.MinFunc(tasks, func(a, b *clusterpb.Task) int { return compareRelevance(a, b, current) })
 	s := Slot{
 		Name: id.Short(pod.Slot(t)), TaskID: t.GetId(), NodeID: t.GetNodeId(), State: t.GetStatus().GetState(),
 		Reason: reason(t, lastFailure(tasks, t), now),
@@ -119,9 +119,9 @@ func slot(number uint32, tasks []*clusterpb.Task, current func(*clusterpb.Task) 
 	return s
 }
 
-// matters orders the tasks of a slot by relevance: tasks that should run first, then tasks with the
-// desired spec, then the newest.
-func matters(a, b *clusterpb.Task, current func(*clusterpb.Task) bool) int {
+// compareRelevance orders the tasks of a slot by relevance: tasks that should run first, then tasks
+// with the desired spec, then the newest.
+func compareRelevance(a, b *clusterpb.Task, current func(*clusterpb.Task) bool) int {
 	rank := func(t *clusterpb.Task) (n int) {
 		if lifecycle.Wanted(t) {
 			n -= 2

@@ -60,10 +60,10 @@ func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report
 		return Report{Verdict: Removed}
 	}
 	if svc.GetPausedToZero() && t.goal.Run == 0 {
-		return lookAtPaused(t.goal, v)
+		return evaluatePaused(t.goal, v)
 	}
 	if spec.IsJob(svc.GetSpec()) {
-		return lookAtJob(t.goal, v, now)
+		return evaluateJob(t.goal, v, now)
 	}
 	current := t.current(svc)
 	r := Report{
@@ -97,11 +97,11 @@ func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report
 			r.Before++
 		}
 	}
-	r.Headway = headway(svc, r)
+	r.Headway = rolloutProgress(svc, r)
 	if svc.GetVersion() < t.goal.Version || svc.GetUpdate().GetVersion() < t.goal.Rollout {
 		return r
 	}
-	r.Verdict, r.Again = t.judge(svc, done == r.Desired, gaveUp, strings.Join(ids, " "), now)
+	r.Verdict, r.Again = t.evaluate(svc, done == r.Desired, gaveUp, strings.Join(ids, " "), now)
 	return t.awaitRouting(r, v.GetRouted(), now)
 }
 
@@ -121,10 +121,10 @@ func (t *Tracker) awaitRouting(r Report, routed bool, now time.Time) Report {
 	return r
 }
 
-// judge returns the verdict. full is set if no slot needs more waiting.
-func (t *Tracker) judge(svc *clusterpb.Service, full, gaveUp bool, ids string, now time.Time) (Verdict, time.Duration) {
+// evaluate returns the verdict. full is set if no slot needs more waiting.
+func (t *Tracker) evaluate(svc *clusterpb.Service, full, gaveUp bool, ids string, now time.Time) (Verdict, time.Duration) {
 	var state rollout.State // none
-	if !t.past(svc) {
+	if !t.rolloutPredatesCommand(svc) {
 		state = svc.GetUpdate().GetState()
 	}
 	switch {
@@ -133,8 +133,8 @@ func (t *Tracker) judge(svc *clusterpb.Service, full, gaveUp bool, ids string, n
 	case rollout.AwaitsPromotion(state):
 		// Canaries are promoted automatically, unless the service has no replicas to run them
 		// alongside.
-		itself := svc.GetSpec().GetUpdate().GetPromote() == clusterpb.UpdateConfig_PROMOTE_AUTO && svc.GetSpec().GetReplicated().GetReplicas() > 0
-		if svc.GetUpdate().GetPromoted() || itself {
+		automatic := svc.GetSpec().GetUpdate().GetPromote() == clusterpb.UpdateConfig_PROMOTE_AUTO && svc.GetSpec().GetReplicated().GetReplicas() > 0
+		if svc.GetUpdate().GetPromoted() || automatic {
 			return Waiting, 0
 		}
 		return Canary, 0
@@ -164,8 +164,9 @@ func (t *Tracker) judge(svc *clusterpb.Service, full, gaveUp bool, ids string, n
 	return Converged, 0
 }
 
-// past reports whether the rollout in svc had already stopped before the command started.
-func (t *Tracker) past(svc *clusterpb.Service) bool {
+// rolloutPredatesCommand reports whether the rollout in svc had already stopped before the command
+// started.
+func (t *Tracker) rolloutPredatesCommand(svc *clusterpb.Service) bool {
 	before := t.goal.Before.GetUpdate()
 	return t.goal.Before != nil && !rollout.IsUnderWay(before.GetState()) &&
 		before.GetState() == svc.GetUpdate().GetState() &&
@@ -175,7 +176,7 @@ func (t *Tracker) past(svc *clusterpb.Service) bool {
 // current returns a predicate for tasks that run the desired spec. While an earlier rollout is
 // stopped, both its old and its new tasks qualify.
 func (t *Tracker) current(svc *clusterpb.Service) func(*clusterpb.Task) bool {
-	if t.goal.Before != nil && svc.GetSpecVersion() == t.goal.Before.GetSpecVersion() && t.past(svc) {
+	if t.goal.Before != nil && svc.GetSpecVersion() == t.goal.Before.GetSpecVersion() && t.rolloutPredatesCommand(svc) {
 		return func(*clusterpb.Task) bool { return true }
 	}
 	return func(task *clusterpb.Task) bool {
@@ -186,8 +187,8 @@ func (t *Tracker) current(svc *clusterpb.Service) func(*clusterpb.Task) bool {
 	}
 }
 
-// headway measures the progress within a rollout phase.
-func headway(svc *clusterpb.Service, r Report) int {
+// rolloutProgress measures the progress within a rollout phase.
+func rolloutProgress(svc *clusterpb.Service, r Report) int {
 	n := r.Running
 	for _, s := range svc.GetUpdate().GetProgress() {
 		if s.GetRunningAt() != nil {

@@ -11,25 +11,25 @@ import (
 
 // security defines the flags for a container's privileges on its node.
 func security(e *Edits) {
-	flags.Repeatable(one(e, "cap-add", "", "add a Linux capability, or ALL", flags.Capability, func(s *Spec, v string) {
+	flags.Repeatable(scalarFlag(e, "cap-add", "", "add a Linux capability, or ALL", flags.Capability, func(s *Spec, v string) {
 		exclude(&container(s).CapDrop, v)
 		include(&container(s).CapAdd, v)
 	}))
-	flags.Repeatable(one(e, "cap-drop", "", "drop a Linux capability, or ALL", flags.Capability, func(s *Spec, v string) {
+	flags.Repeatable(scalarFlag(e, "cap-drop", "", "drop a Linux capability, or ALL", flags.Capability, func(s *Spec, v string) {
 		exclude(&container(s).CapAdd, v)
 		include(&container(s).CapDrop, v)
 	}))
 	e.toggle("privileged", "", "give the container all capabilities and devices; equivalent to root on the node", func(s *Spec, on bool) { container(s).Privileged = on })
-	flags.Repeatable(one(e, "security-opt", "", "no-new-privileges, seccomp=FILE|unconfined|builtin, apparmor=PROFILE|unconfined, label=disable or systempaths=unconfined|confined", flags.SecurityOpt,
+	flags.Repeatable(scalarFlag(e, "security-opt", "", "no-new-privileges, seccomp=FILE|unconfined|builtin, apparmor=PROFILE|unconfined, label=disable or systempaths=unconfined|confined", flags.SecurityOpt,
 		func(s *Spec, option [2]string) { flags.SetSecurityOpt(container(s), option) }))
 	const form = ": PATH[:PATH_IN_CONTAINER][:PERMISSIONS] with any of the permissions r, w and m, or the CDI name VENDOR/CLASS=NAME"
-	many(e, list{"device", "", "add a host device to the container" + form, "add or replace a device" + form, "remove a device by its path on the node"}, flags.Device,
+	listFlag(e, list{"device", "", "add a host device to the container" + form, "add or replace a device" + form, "remove a device by its path on the node"}, flags.Device,
 		func(s *Spec, d *clusterpb.Device) {
 			removeDevice(s, d.GetPath())
 			container(s).Devices = append(container(s).Devices, d)
 		}, removeDevice)
 	const rule = `: "TYPE MAJOR:MINOR PERMISSIONS", such as "c 13:* r"`
-	many(e, list{"device-cgroup-rule", "", "device cgroup rule" + rule, "add a device cgroup rule" + rule, "remove a device cgroup rule"}, flags.Name,
+	listFlag(e, list{"device-cgroup-rule", "", "device cgroup rule" + rule, "add a device cgroup rule" + rule, "remove a device cgroup rule"}, flags.Name,
 		func(s *Spec, v string) { include(&container(s).DeviceRules, v) },
 		func(s *Spec, v string) { exclude(&container(s).DeviceRules, v) })
 	namespaces(e)
@@ -57,36 +57,36 @@ func setGPUs(s *Spec, want flags.GPURequest) {
 // namespaces defines the flags for the namespaces that a task shares with its node.
 func namespaces(e *Edits) {
 	const private = "private"
-	e.byDefault(one(e, "pid", "", "PID namespace to use: private or host", flags.Namespace,
+	e.setDefault(scalarFlag(e, "pid", "", "PID namespace to use: private or host", flags.Namespace,
 		func(s *Spec, m clusterpb.NamespaceMode) { task(s).Pid = m }), private)
-	e.byDefault(one(e, "ipc", "", "IPC mode to use: private, none (no /dev/shm) or host", flags.IPC,
+	e.setDefault(scalarFlag(e, "ipc", "", "IPC mode to use: private, none (no /dev/shm) or host", flags.IPC,
 		func(s *Spec, m clusterpb.NamespaceMode) { task(s).Ipc = m }), private)
-	e.byDefault(one(e, "uts", "", "UTS namespace to use: private or host", flags.Namespace,
+	e.setDefault(scalarFlag(e, "uts", "", "UTS namespace to use: private or host", flags.Namespace,
 		func(s *Spec, m clusterpb.NamespaceMode) { task(s).Uts = m }), private)
-	e.byDefault(one(e, "cgroupns", "", "cgroup namespace to use: private or host", flags.Namespace,
+	e.setDefault(scalarFlag(e, "cgroupns", "", "cgroup namespace to use: private or host", flags.Namespace,
 		func(s *Spec, m clusterpb.NamespaceMode) { task(s).Cgroupns = m }), private)
-	e.byDefault(one(e, "userns", "", "user namespace to use: host, or auto for a range of unprivileged IDs unique to the task",
+	e.setDefault(scalarFlag(e, "userns", "", "user namespace to use: host, or auto for a range of unprivileged IDs unique to the task",
 		flags.OneOf([]string{"host", "auto"}, map[string]bool{"host": false, "auto": true}), func(s *Spec, own bool) { task(s).Userns = own }), "host")
 }
 
 // kernel defines rarely needed flags: kernel settings and the sharing of contended resources.
 func kernel(e *Edits) {
-	many(e, list{"sysctl", "", "kernel parameter in the container", "add or replace a kernel parameter in the container", "remove a kernel parameter by its key"}, flags.Pair,
+	listFlag(e, list{"sysctl", "", "kernel parameter in the container", "add or replace a kernel parameter in the container", "remove a kernel parameter by its key"}, flags.Pair,
 		func(s *Spec, kv [2]string) { put(&task(s).Sysctls, kv) },
 		func(s *Spec, key string) { delete(task(s).Sysctls, key) })
-	many(e, list{"ulimit", "", "ulimit: NAME=SOFT[:HARD]", "add or replace a ulimit: NAME=SOFT[:HARD]", "remove a ulimit by its name"}, flags.Ulimit,
+	listFlag(e, list{"ulimit", "", "ulimit: NAME=SOFT[:HARD]", "add or replace a ulimit: NAME=SOFT[:HARD]", "remove a ulimit by its name"}, flags.Ulimit,
 		func(s *Spec, u *clusterpb.Ulimit) {
 			removeUlimit(s, u.GetName())
 			container(s).Ulimits = append(container(s).Ulimits, u)
 		}, removeUlimit)
-	e.byDefault(one(e, "shm-size", "", "size of /dev/shm", flags.Size, func(s *Spec, n int64) { task(s).ShmBytes = n }), "64m")
+	e.setDefault(scalarFlag(e, "shm-size", "", "size of /dev/shm", flags.Size, func(s *Spec, n int64) { task(s).ShmBytes = n }), "64m")
 	memory(e)
-	one(e, "cpu-shares", "", "CPU shares (relative weight), from 2 to 262144; 0 means 1024", flags.Count, func(s *Spec, n uint32) { limits(s).CpuShares = n })
-	one(e, "cpuset-cpus", "", "CPUs in which to allow execution, such as 0-2,7", flags.Text, func(s *Spec, v string) { limits(s).CpusetCpus = v })
-	one(e, "cpuset-mems", "", "memory nodes in which to allow execution, such as 0,1", flags.Text, func(s *Spec, v string) { limits(s).CpusetMems = v })
-	one(e, "blkio-weight", "", "block I/O (relative weight), from 10 to 1000; 0 uses the node's setting", flags.Count, func(s *Spec, n uint32) { limits(s).BlkioWeight = n })
+	scalarFlag(e, "cpu-shares", "", "CPU shares (relative weight), from 2 to 262144; 0 means 1024", flags.Count, func(s *Spec, n uint32) { limits(s).CpuShares = n })
+	scalarFlag(e, "cpuset-cpus", "", "CPUs in which to allow execution, such as 0-2,7", flags.Text, func(s *Spec, v string) { limits(s).CpusetCpus = v })
+	scalarFlag(e, "cpuset-mems", "", "memory nodes in which to allow execution, such as 0,1", flags.Text, func(s *Spec, v string) { limits(s).CpusetMems = v })
+	scalarFlag(e, "blkio-weight", "", "block I/O (relative weight), from 10 to 1000; 0 uses the node's setting", flags.Count, func(s *Spec, n uint32) { limits(s).BlkioWeight = n })
 	rate := func(name, usage string, kind flags.Kind[flags.DeviceRate], field func(*clusterpb.BlockLimit) *uint64) {
-		flags.Repeatable(one(e, name, "", usage, kind, func(s *Spec, r flags.DeviceRate) { limitBlock(s, r, field) }))
+		flags.Repeatable(scalarFlag(e, name, "", usage, kind, func(s *Spec, r flags.DeviceRate) { limitBlock(s, r, field) }))
 	}
 	rate("device-read-bps", "limit the read rate (bytes per second) from a device: PATH:RATE", flags.BytesPerSecond, func(b *clusterpb.BlockLimit) *uint64 { return &b.ReadBps })
 	rate("device-write-bps", "limit the write rate (bytes per second) to a device: PATH:RATE", flags.BytesPerSecond, func(b *clusterpb.BlockLimit) *uint64 { return &b.WriteBps })
@@ -96,14 +96,14 @@ func kernel(e *Edits) {
 
 // memory defines the flags for swap and out-of-memory behavior.
 func memory(e *Edits) {
-	one(e, "memory-swap", "", "swap that a task may use in addition to --limit-memory; -1 is unlimited", flags.Swap, func(s *Spec, n int64) { limits(s).SwapBytes = n })
-	one(e, "memory-swappiness", "", "tune a task's memory swappiness, from 0 to 100; -1 uses the node's setting", flags.Int(-1, 100), func(s *Spec, n int64) {
+	scalarFlag(e, "memory-swap", "", "swap that a task may use in addition to --limit-memory; -1 is unlimited", flags.Swap, func(s *Spec, n int64) { limits(s).SwapBytes = n })
+	scalarFlag(e, "memory-swappiness", "", "tune a task's memory swappiness, from 0 to 100; -1 uses the node's setting", flags.Int(-1, 100), func(s *Spec, n int64) {
 		limits(s).Swappiness = nil
 		if n >= 0 {
 			limits(s).Swappiness = new(uint32(n))
 		}
 	})
-	one(e, "oom-score-adj", "", "adjust the OOM score of the process, from -1000 to 1000", flags.Int(-1000, 1000),
+	scalarFlag(e, "oom-score-adj", "", "adjust the OOM score of the process, from -1000 to 1000", flags.Int(-1000, 1000),
 		func(s *Spec, n int64) { container(s).OomScoreAdj = int32(n) })
 	e.toggle("oom-kill-disable", "", "disable the OOM killer; processes that exceed --limit-memory block instead", func(s *Spec, on bool) { limits(s).OomKillDisable = on })
 }

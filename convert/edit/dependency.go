@@ -18,5 +18,5 @@ func dependencies(e *Edits) {
 		s.DependsOn = append(s.DependsOn, d)
 	}
 	const what = "service that tasks wait for before they start: NAME[:started], NAME:healthy or NAME:completed"
-	manyKinds(e, list{"depends-on", "", what, "add or replace a " + what, "remove a dependency by its name"}, flags.Dependency, add, flags.Dependency, remove)
+	listFlagWithKey(e, list{"depends-on", "", what, "add or replace a " + what, "remove a dependency by its name"}, flags.Dependency, add, flags.Dependency, remove)
 }

@@ -59,7 +59,7 @@ func newEdits(fs *pflag.FlagSet, lookup flags.Lookup, update bool) *Edits {
 		{"log", e.logs},
 		{"health check", e.health},
 		{"readiness check", func() { readiness(e) }},
-		{"pod", func() { companions(e) }},
+		{"pod", func() { auxContainers(e) }},
 		{"placement", e.placement},
 		{"job", func() { jobs(e) }},
 		{"restart", e.restart},
@@ -110,8 +110,8 @@ func (e *Edits) Check() error {
 	return cmp.Or(checkFlags(e.fs, "health", "no-healthcheck"), checkFlags(e.fs, "readiness", "no-readiness-check"))
 }
 
-// one defines a flag with a single value.
-func one[T any](e *Edits, name, short, usage string, kind flags.Kind[T], set func(*Spec, T)) *pflag.Flag {
+// scalarFlag defines a flag with a single value.
+func scalarFlag[T any](e *Edits, name, short, usage string, kind flags.Kind[T], set func(*Spec, T)) *pflag.Flag {
 	return e.grouped(flags.Var(e.fs, name, short, usage, kind, func(t T) {
 		e.set = append(e.set, func(s *Spec) { set(s, t) })
 	}))
@@ -123,9 +123,9 @@ func (e *Edits) grouped(f *pflag.Flag) *pflag.Flag {
 	return f
 }
 
-// byDefault sets the default that help shows for "service create". In an update, an omitted flag
+// setDefault sets the default that help shows for "service create". In an update, an omitted flag
 // changes nothing.
-func (e *Edits) byDefault(f *pflag.Flag, text string) {
+func (e *Edits) setDefault(f *pflag.Flag, text string) {
 	if !e.update {
 		flags.Default(f, text)
 	}
@@ -145,18 +145,18 @@ type list struct {
 	create, add, rm string
 }
 
-// many defines the flags of a list.
-func many[T any](e *Edits, l list, kind flags.Kind[T], add func(*Spec, T), remove func(*Spec, string)) {
-	manyKinds(e, l, kind, add, flags.Name, remove)
+// listFlag defines the flags of a list.
+func listFlag[T any](e *Edits, l list, kind flags.Kind[T], add func(*Spec, T), remove func(*Spec, string)) {
+	listFlagWithKey(e, l, kind, add, flags.Name, remove)
 }
 
-// manyKinds is many where -rm takes another kind of value.
-func manyKinds[T, K any](e *Edits, l list, kind flags.Kind[T], add func(*Spec, T), key flags.Kind[K], remove func(*Spec, K)) {
+// listFlagWithKey is like listFlag, but -rm takes another kind of value.
+func listFlagWithKey[T, K any](e *Edits, l list, kind flags.Kind[T], add func(*Spec, T), key flags.Kind[K], remove func(*Spec, K)) {
 	if !e.update {
-		flags.Repeatable(one(e, l.name, l.short, l.create, kind, add))
+		flags.Repeatable(scalarFlag(e, l.name, l.short, l.create, kind, add))
 		return
 	}
-	flags.Repeatable(one(e, l.name+"-add", "", l.add, kind, add))
+	flags.Repeatable(scalarFlag(e, l.name+"-add", "", l.add, kind, add))
 	flags.Repeatable(e.grouped(flags.Var(e.fs, l.name+"-rm", "", l.rm, key, func(k K) {
 		e.remove = append(e.remove, func(s *Spec) { remove(s, k) })
 	})))

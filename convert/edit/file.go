@@ -13,7 +13,7 @@ func (e *Edits) files() {
 	for _, kind := range []clusterpb.FileKind{file.Secret, file.Config} {
 		word, at := file.Word(kind), file.Path(&clusterpb.FileReference{Kind: kind, Name: "NAME"})
 		const forms = ": NAME, or KEY=VALUE[,...] with the keys source, target, uid, gid and mode"
-		many(e, list{word, "", word + " to mount at " + at + forms, "add or replace a " + word + forms, "remove a " + word + " by its name"}, flags.File(kind),
+		listFlag(e, list{word, "", word + " to mount at " + at + forms, "add or replace a " + word + forms, "remove a " + word + " by its name"}, flags.File(kind),
 			func(s *Spec, ref *clusterpb.FileReference) {
 				// A reference with the same target path is replaced, so the command is idempotent.
 				c := container(s)

@@ -10,6 +10,6 @@ import (
 func FuzzCompanion(f *testing.F) {
 	f.Add("name=log,image=busybox,env=A=b")
 	f.Fuzz(func(_ *testing.T, s string) {
-		_, _ = parseCompanion(s, clusterpb.ContainerSpec_ROLE_SIDECAR, func(string) (string, bool) { return "", false })
+		_, _ = parseAuxContainer(s, clusterpb.ContainerSpec_ROLE_SIDECAR, func(string) (string, bool) { return "", false })
 	})
 }

@@ -45,13 +45,13 @@ var healthDuration = flags.Kind[*durationpb.Duration]{Name: "duration", Parse: f
 
 // health defines the health check.
 func (e *Edits) health() {
-	one(e, "health-cmd", "", "command line to run in the container as the health check", flags.ShellLine, func(s *Spec, line string) {
+	scalarFlag(e, "health-cmd", "", "command line to run in the container as the health check", flags.ShellLine, func(s *Spec, line string) {
 		setCheck(healthOf(s), []string{"CMD-SHELL", line}, "", 0)
 	})
-	one(e, "health-http", "", "check health with an HTTP request to PORT[/PATH]; a status below 400 is healthy", flags.HTTPCheck, func(s *Spec, v string) {
+	scalarFlag(e, "health-http", "", "check health with an HTTP request to PORT[/PATH]; a status below 400 is healthy", flags.HTTPCheck, func(s *Spec, v string) {
 		setCheck(healthOf(s), nil, v, 0)
 	})
-	one(e, "health-tcp", "", "check health by connecting to a TCP port", flags.Port, func(s *Spec, port uint32) {
+	scalarFlag(e, "health-tcp", "", "check health by connecting to a TCP port", flags.Port, func(s *Spec, port uint32) {
 		setCheck(healthOf(s), nil, "", port)
 	})
 	e.toggle("no-healthcheck", "", "disable health checks, including the image's", func(s *Spec, on bool) {
@@ -61,25 +61,25 @@ func (e *Edits) health() {
 			container(s).Health = nil
 		}
 	})
-	duration := func(name, usage, byDefault string, set func(*clusterpb.HealthCheck, *durationpb.Duration)) {
-		e.byDefault(one(e, name, "", usage, healthDuration, func(s *Spec, d *durationpb.Duration) { set(healthOf(s), d) }), byDefault)
+	duration := func(name, usage, defaultText string, set func(*clusterpb.HealthCheck, *durationpb.Duration)) {
+		e.setDefault(scalarFlag(e, name, "", usage, healthDuration, func(s *Spec, d *durationpb.Duration) { set(healthOf(s), d) }), defaultText)
 	}
 	duration("health-interval", "time between health checks", "30s", func(h *clusterpb.HealthCheck, d *durationpb.Duration) { h.Interval = d })
 	duration("health-timeout", "maximum time to allow one health check to run", "30s", func(h *clusterpb.HealthCheck, d *durationpb.Duration) { h.Timeout = d })
 	duration("health-start-period", "start period during which failed checks do not count toward the retries", "0", func(h *clusterpb.HealthCheck, d *durationpb.Duration) { h.StartPeriod = d })
 	duration("health-start-interval", "time between health checks in the start period", "5s", func(h *clusterpb.HealthCheck, d *durationpb.Duration) { h.StartInterval = d })
-	e.byDefault(one(e, "health-retries", "", "consecutive failures needed to report unhealthy", flags.Count,
+	e.setDefault(scalarFlag(e, "health-retries", "", "consecutive failures needed to report unhealthy", flags.Count,
 		func(s *Spec, n uint32) { healthOf(s).Retries = n }), "3")
 }
 
 // readiness defines the readiness check.
 func readiness(e *Edits) {
 	of := func(s *Spec) *clusterpb.HealthCheck { return part(&container(s).Readiness) }
-	one(e, "readiness-cmd", "", "command line to run in the container; while it fails, the task gets no new connections but is not replaced", flags.ShellLine,
+	scalarFlag(e, "readiness-cmd", "", "command line to run in the container; while it fails, the task gets no new connections but is not replaced", flags.ShellLine,
 		func(s *Spec, line string) { setCheck(of(s), []string{"CMD-SHELL", line}, "", 0) })
-	one(e, "readiness-http", "", "check readiness with an HTTP request to PORT[/PATH]; a status below 400 is ready", flags.HTTPCheck,
+	scalarFlag(e, "readiness-http", "", "check readiness with an HTTP request to PORT[/PATH]; a status below 400 is ready", flags.HTTPCheck,
 		func(s *Spec, v string) { setCheck(of(s), nil, v, 0) })
-	one(e, "readiness-tcp", "", "check readiness by connecting to a TCP port", flags.Port,
+	scalarFlag(e, "readiness-tcp", "", "check readiness by connecting to a TCP port", flags.Port,
 		func(s *Spec, port uint32) { setCheck(of(s), nil, "", port) })
 	if e.update {
 		e.toggle("no-readiness-check", "", "remove the readiness check", func(s *Spec, on bool) {
@@ -88,8 +88,8 @@ func readiness(e *Edits) {
 			}
 		})
 	}
-	duration := func(name, usage string, byDefault time.Duration, set func(*Spec, *durationpb.Duration)) {
-		e.byDefault(one(e, name, "", usage, healthDuration, set), byDefault.String())
+	duration := func(name, usage string, defaultValue time.Duration, set func(*Spec, *durationpb.Duration)) {
+		e.setDefault(scalarFlag(e, name, "", usage, healthDuration, set), defaultValue.String())
 	}
 	duration("readiness-interval", "time between readiness checks", spec.DefaultReadinessInterval,
 		func(s *Spec, d *durationpb.Duration) { of(s).Interval = d })
@@ -99,7 +99,7 @@ func readiness(e *Edits) {
 		func(s *Spec, d *durationpb.Duration) { of(s).StartPeriod = d })
 	duration("readiness-start-interval", "time between readiness checks in the start period", spec.DefaultReadinessStartInterval,
 		func(s *Spec, d *durationpb.Duration) { of(s).StartInterval = d })
-	e.byDefault(one(e, "readiness-retries", "", "consecutive failures needed to report not ready", flags.Count,
+	e.setDefault(scalarFlag(e, "readiness-retries", "", "consecutive failures needed to report not ready", flags.Count,
 		func(s *Spec, n uint32) { of(s).Retries = n }), "3")
 }
 

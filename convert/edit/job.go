@@ -26,7 +26,7 @@ func jobs(e *Edits) {
 	if e.update {
 		kind, more = flags.Text, `"" removes the schedule`
 	}
-	one(e, "schedule", "", `when to run the job: a cron expression such as "30 2 * * *", @daily or "@every 10m"; `+more, kind, func(s *Spec, v string) {
+	scalarFlag(e, "schedule", "", `when to run the job: a cron expression such as "30 2 * * *", @daily or "@every 10m"; `+more, kind, func(s *Spec, v string) {
 		if !e.update && !e.fs.Changed("mode") && !spec.IsJob(s) {
 			asReplicatedJob(s)
 		}
@@ -35,15 +35,15 @@ func jobs(e *Edits) {
 			p.TimeZone, p.Missed = "", clusterpb.JobPolicy_MISSED_UNSPECIFIED
 		}
 	})
-	e.byDefault(one(e, "time-zone", "", "time zone of the schedule, such as Europe/Berlin", flags.Name,
+	e.setDefault(scalarFlag(e, "time-zone", "", "time zone of the schedule, such as Europe/Berlin", flags.Name,
 		func(s *Spec, v string) { part(&s.Job).TimeZone = v }), "UTC")
-	e.byDefault(one(e, "overlap", "", "action when a run is due while another is in progress: skip, queue or replace", overlap,
+	e.setDefault(scalarFlag(e, "overlap", "", "action when a run is due while another is in progress: skip, queue or replace", overlap,
 		func(s *Spec, v clusterpb.JobPolicy_Overlap) { part(&s.Job).Overlap = v }), "skip")
-	e.byDefault(one(e, "missed-runs", "", "action on runs missed while the cluster had no leader: once (one run for all) or skip", missed,
+	e.setDefault(scalarFlag(e, "missed-runs", "", "action on runs missed while the cluster had no leader: once (one run for all) or skip", missed,
 		func(s *Spec, v clusterpb.JobPolicy_Missed) { part(&s.Job).Missed = v }), "once")
-	e.byDefault(one(e, "run-history", "", "number of finished runs to keep, with their tasks and logs", flags.Int(1, spec.MaxRunHistory),
+	e.setDefault(scalarFlag(e, "run-history", "", "number of finished runs to keep, with their tasks and logs", flags.Int(1, spec.MaxRunHistory),
 		func(s *Spec, n int64) { part(&s.Job).History = uint32(n) }), strconv.Itoa(spec.DefaultRunHistory))
-	one(e, "ttl", "", "time to keep a finished run; a job without a schedule is removed with its last run; 0 is unlimited", flags.Duration,
+	scalarFlag(e, "ttl", "", "time to keep a finished run; a job without a schedule is removed with its last run; 0 is unlimited", flags.Duration,
 		func(s *Spec, d *durationpb.Duration) { part(&s.Job).Ttl = d })
 }
 

@@ -25,7 +25,7 @@ func (e *Edits) Leaving() []*clusterpb.AttachmentSpec { return e.leaving }
 // networks defines the flags for network attachments.
 func (e *Edits) networks() {
 	const forms = ": NETWORK, or name=NETWORK[,alias=NAME...][,ip=ADDRESS] to set the service's aliases and IP address in that network"
-	manyKinds(e, list{"network", "", "network to attach to" + forms, "add a network" + forms, "remove a network"}, once(flags.Attachment, "network", (*clusterpb.AttachmentSpec).GetNetwork),
+	listFlagWithKey(e, list{"network", "", "network to attach to" + forms, "add a network" + forms, "remove a network"}, rejectDuplicates(flags.Attachment, "network", (*clusterpb.AttachmentSpec).GetNetwork),
 		func(s *Spec, a *clusterpb.AttachmentSpec) {
 			// An existing attachment is replaced in place, so the command is idempotent.
 			t := task(s)
@@ -45,7 +45,7 @@ func (e *Edits) networks() {
 			t.Networks = slices.DeleteFunc(t.GetNetworks(), func(a *clusterpb.AttachmentSpec) bool { return a.GetNetwork() == left.GetNetwork() })
 		})
 	const callers = ": SERVICE, NETWORK or CIDR, with :PORT[/PROTOCOL] to allow only that port"
-	manyKinds(e, list{
+	listFlagWithKey(e, list{
 		"allow-from", "", "clients allowed to connect to the service in its networks" + callers + " (default all clients in those networks)",
 		"allow a client to connect to the service in its networks" + callers, "remove an allowed client; without a port, remove all of its entries; an empty list allows all clients in the service's networks",
 	}, flags.Caller,
@@ -59,13 +59,13 @@ func (e *Edits) networks() {
 				return old.GetFrom() == c.GetFrom() && (c.GetPort() == 0 || proto.Equal(old, c))
 			})
 		})
-	e.byDefault(one(e, "endpoint-mode", "", "how the service name resolves in its networks: vip (to a virtual IP) or dnsrr (to the task IPs)", endpointMode,
+	e.setDefault(scalarFlag(e, "endpoint-mode", "", "how the service name resolves in its networks: vip (to a virtual IP) or dnsrr (to the task IPs)", endpointMode,
 		func(s *Spec, m clusterpb.ServiceSpec_EndpointMode) { s.EndpointMode = m }), "vip")
 }
 
-// once wraps kind to reject a second value with the same key in one command, because two different
-// values would be ambiguous. does and key describe the duplicate in the error.
-func once[T any](kind flags.Kind[T], does string, key func(T) string) flags.Kind[T] {
+// rejectDuplicates wraps kind to reject a second value with the same key in one command, because
+// two different values would be ambiguous. label and key describe the duplicate in the error.
+func rejectDuplicates[T any](kind flags.Kind[T], label string, key func(T) string) flags.Kind[T] {
 	given := make(map[string]bool)
 	return flags.Kind[T]{Name: kind.Name, Parse: func(s string) (T, error) {
 		v, err := kind.Parse(s)
@@ -73,7 +73,7 @@ func once[T any](kind flags.Kind[T], does string, key func(T) string) flags.Kind
 			return v, err
 		}
 		if given[key(v)] {
-			return v, errtext.Invalidf("duplicate %s %s", does, key(v))
+			return v, errtext.Invalidf("duplicate %s %s", label, key(v))
 		}
 		given[key(v)] = true
 		return v, nil

@@ -14,30 +14,30 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-const companionForm = "name=NAME,image=IMAGE[,args=ARGS][,OPTION=VALUE...]"
+const auxContainerForm = "name=NAME,image=IMAGE[,args=ARGS][,OPTION=VALUE...]"
 
-// companions defines the init containers and sidecars.
-func companions(e *Edits) {
+// auxContainers defines the init containers and sidecars.
+func auxContainers(e *Edits) {
 	const form = ": KEY=VALUE[,...] with the keys name, image, args and any per-container flag, such as env, mount, secret or limit-memory"
-	companion(e, pod.Init, list{
+	auxContainerFlags(e, pod.Init, list{
 		"init-container", "", "container that must complete before the next one starts" + form,
 		"add or replace an init container" + form, "remove an init container by its name",
 	})
-	companion(e, pod.Sidecar, list{
+	auxContainerFlags(e, pod.Sidecar, list{
 		"sidecar", "", "container that starts before the main one and stops after it" + form,
 		"add or replace a sidecar" + form, "remove a sidecar by its name",
 	})
 }
 
-// companion defines the flags for the containers of one role.
-func companion(e *Edits, role clusterpb.ContainerSpec_Role, l list) {
+// auxContainerFlags defines the flags for the containers of one role.
+func auxContainerFlags(e *Edits, role clusterpb.ContainerSpec_Role, l list) {
 	find := func(s *Spec, name string) int {
 		return slices.IndexFunc(task(s).GetContainers(), func(c *clusterpb.ContainerSpec) bool { return c.GetRole() == role && c.GetName() == name })
 	}
 	kind := flags.Kind[*clusterpb.ContainerSpec]{Name: "container", Parse: func(text string) (*clusterpb.ContainerSpec, error) {
-		return parseCompanion(text, role, e.lookup)
+		return parseAuxContainer(text, role, e.lookup)
 	}}
-	many(e, l, once(kind, "container name", (*clusterpb.ContainerSpec).GetName),
+	listFlag(e, l, rejectDuplicates(kind, "container name", (*clusterpb.ContainerSpec).GetName),
 		func(s *Spec, c *clusterpb.ContainerSpec) {
 			if i := find(s, c.GetName()); i >= 0 {
 				s.Task.Containers[i] = c // it keeps its place in the order
@@ -55,24 +55,24 @@ func companion(e *Edits, role clusterpb.ContainerSpec_Role, l list) {
 		})
 }
 
-// parseCompanion parses the long form of an init container or sidecar. Its keys are the flags of
+// parseAuxContainer parses the long form of an init container or sidecar. Its keys are the flags of
 // "service create". They are applied to a separate spec, so each has the same meaning as there.
-func parseCompanion(text string, role clusterpb.ContainerSpec_Role, lookup flags.Lookup) (*clusterpb.ContainerSpec, error) {
+func parseAuxContainer(text string, role clusterpb.ContainerSpec_Role, lookup flags.Lookup) (*clusterpb.ContainerSpec, error) {
 	reader := csv.NewReader(strings.NewReader(text))
 	reader.LazyQuotes = true // for args=sh -c "..."
 	lines, err := reader.ReadAll()
 	if err != nil || len(lines) != 1 {
-		return nil, errors.New("must be " + companionForm + " on one line")
+		return nil, errors.New("must be " + auxContainerForm + " on one line")
 	}
 	e := ForCreate(pflag.NewFlagSet("", pflag.ContinueOnError), lookup)
-	one(e, "name", "", "", flags.Name, func(s *Spec, v string) { container(s).Name = v })
-	one(e, "image", "", "", flags.Image, func(s *Spec, v string) { container(s).Image = v })
-	one(e, "args", "", "", flags.Words, func(s *Spec, v []string) { container(s).Args = v })
+	scalarFlag(e, "name", "", "", flags.Name, func(s *Spec, v string) { container(s).Name = v })
+	scalarFlag(e, "image", "", "", flags.Image, func(s *Spec, v string) { container(s).Image = v })
+	scalarFlag(e, "args", "", "", flags.Words, func(s *Spec, v []string) { container(s).Args = v })
 	for _, field := range lines[0] {
 		if err := setKey(e.fs, field); err != nil {
 			return nil, err
 		}
-		if slices.ContainsFunc(slices.Concat(e.first, e.set), concernsTask) {
+		if slices.ContainsFunc(slices.Concat(e.first, e.set), affectsTask) {
 			return nil, fmt.Errorf("%s cannot be set per container: use --%[1]s for the entire service", keyOf(field))
 		}
 	}
@@ -80,7 +80,7 @@ func parseCompanion(text string, role clusterpb.ContainerSpec_Role, lookup flags
 	e.Apply(s)
 	c := container(s)
 	if c.GetName() == "" || c.GetImage() == "" {
-		return nil, errors.New("requires a name and an image: must be " + companionForm)
+		return nil, errors.New("requires a name and an image: must be " + auxContainerForm)
 	}
 	c.Role, c.Limits, c.Reservations = role, s.GetTask().GetLimits(), s.GetTask().GetReservations()
 	return c, e.Check()
@@ -108,9 +108,9 @@ func setKey(fs *pflag.FlagSet, field string) error {
 	return nil
 }
 
-// concernsTask reports whether an edit affects more than a single container. It checks which parts
+// affectsTask reports whether an edit affects more than a single container. It checks which parts
 // of a spec the edit creates, because a value such as pid=private leaves no other trace.
-func concernsTask(edit func(*Spec)) bool {
+func affectsTask(edit func(*Spec)) bool {
 	s := &Spec{}
 	edit(s)
 	t := s.GetTask()

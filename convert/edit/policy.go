@@ -29,34 +29,34 @@ func (e *Edits) restart() {
 		}
 		return c, err
 	}
-	e.byDefault(one(e, "restart-condition", "", "when to restart a task that has exited: none, on-failure or any", conditions,
+	e.setDefault(scalarFlag(e, "restart-condition", "", "when to restart a task that has exited: none, on-failure or any", conditions,
 		func(s *Spec, c clusterpb.RestartPolicy_Condition) { restartOf(s).Condition = c }), "any")
-	e.byDefault(one(e, "restart-delay", "", "initial delay between restart attempts; doubles with each consecutive restart", flags.Duration,
+	e.setDefault(scalarFlag(e, "restart-delay", "", "initial delay between restart attempts; doubles with each consecutive restart", flags.Duration,
 		func(s *Spec, d *durationpb.Duration) { restartOf(s).Delay = d }), "5s")
-	e.byDefault(one(e, "restart-max-delay", "", "maximum delay between restarts", flags.Duration,
+	e.setDefault(scalarFlag(e, "restart-max-delay", "", "maximum delay between restarts", flags.Duration,
 		func(s *Spec, d *durationpb.Duration) { restartOf(s).MaxDelay = d }), "5m")
-	one(e, "restart-max-attempts", "", "maximum number of restarts of a slot before giving up; 0 is unlimited", flags.Count,
+	scalarFlag(e, "restart-max-attempts", "", "maximum number of restarts of a slot before giving up; 0 is unlimited", flags.Count,
 		func(s *Spec, n uint32) { restartOf(s).MaxAttempts = n })
-	one(e, "restart-window", "", "window in which restarts are counted; 0 is unlimited", flags.Duration,
+	scalarFlag(e, "restart-window", "", "window in which restarts are counted; 0 is unlimited", flags.Duration,
 		func(s *Spec, d *durationpb.Duration) { restartOf(s).Window = d })
 }
 
 // placement defines where tasks may run.
 func (e *Edits) placement() {
-	many(e, list{
+	listFlag(e, list{
 		"constraint", "", "run tasks only on matching nodes: KEY==VALUE or KEY!=VALUE",
 		"add a placement constraint: KEY==VALUE or KEY!=VALUE", "remove a placement constraint",
 	}, flags.Constraint,
 		func(s *Spec, v string) { include(&placementOf(s).Constraints, v) },
 		func(s *Spec, v string) { exclude(&placementOf(s).Constraints, v) })
-	manyKinds(e, list{
+	listFlagWithKey(e, list{
 		"placement-pref", "", "spread tasks evenly over the values of a label: spread=node.labels.NAME",
 		"add a placement preference: spread=node.labels.NAME", "remove a placement preference: spread=node.labels.NAME",
 	}, flags.Spread,
 		func(s *Spec, v string) { include(&placementOf(s).Spread, v) },
 		flags.Spread,
 		func(s *Spec, v string) { exclude(&placementOf(s).Spread, v) })
-	many(e, list{
+	listFlag(e, list{
 		"affinity", "", "prefer nodes: service==NAME (nodes that run that service), service!=NAME or a constraint; with ,weight=N a matching node gets N tasks before other nodes get one",
 		"add or update an affinity: service==NAME, service!=NAME or a constraint, with an optional ,weight=N", "remove an affinity",
 	}, flags.Affinity,
@@ -72,22 +72,22 @@ func (e *Edits) placement() {
 			p := placementOf(s)
 			p.Affinities = slices.DeleteFunc(p.GetAffinities(), sameCondition(v))
 		})
-	many(e, list{
+	listFlag(e, list{
 		"toleration", "", "allow tasks on nodes with a matching taint: KEY[=VALUE][:no-schedule|:no-execute], or * for all taints",
 		"add a toleration: KEY[=VALUE][:no-schedule|:no-execute], or *", "remove a toleration",
 	}, flags.Toleration,
 		func(s *Spec, v string) { include(&placementOf(s).Tolerations, v) },
 		func(s *Spec, v string) { exclude(&placementOf(s).Tolerations, v) })
-	one(e, "replicas-max-per-node", "", "maximum number of tasks per node; 0 is unlimited", flags.Count,
+	scalarFlag(e, "replicas-max-per-node", "", "maximum number of tasks per node; 0 is unlimited", flags.Count,
 		func(s *Spec, n uint32) { placementOf(s).MaxPerNode = n })
 	priority(e)
 }
 
 // priority defines the flags that decide which services get scarce capacity.
 func priority(e *Edits) {
-	one(e, "priority", "", "scheduling priority, from -1000 to 1000; if no node has capacity, tasks of lower-priority services are preempted", flags.Int(-spec.MaxPriority, spec.MaxPriority),
+	scalarFlag(e, "priority", "", "scheduling priority, from -1000 to 1000; if no node has capacity, tasks of lower-priority services are preempted", flags.Int(-spec.MaxPriority, spec.MaxPriority),
 		func(s *Spec, n int64) { s.Priority = int32(n) })
-	e.byDefault(one(e, "preemption-budget", "", "number of this service's replicas that preemption may leave unavailable; -1 is unlimited", flags.Int(-1, math.MaxUint16),
+	e.setDefault(scalarFlag(e, "preemption-budget", "", "number of this service's replicas that preemption may leave unavailable; -1 is unlimited", flags.Int(-1, math.MaxUint16),
 		func(s *Spec, n int64) {
 			s.PreemptionBudget = nil
 			if n >= 0 {
@@ -136,19 +136,19 @@ type rolloutTexts struct {
 // rollout defines the flags of an update or a rollback. actions lists the allowed failure actions.
 func (e *Edits) rollout(prefix string, config func(*Spec) *clusterpb.UpdateConfig, texts rolloutTexts, actions ...string) {
 	name := func(s string) string { return prefix + "-" + s }
-	e.byDefault(one(e, name("parallelism"), "", texts.parallelism, flags.Count,
+	e.setDefault(scalarFlag(e, name("parallelism"), "", texts.parallelism, flags.Count,
 		func(s *Spec, n uint32) { config(s).Parallelism = &n }), "1")
-	one(e, name("delay"), "", texts.delay, flags.Duration,
+	scalarFlag(e, name("delay"), "", texts.delay, flags.Duration,
 		func(s *Spec, d *durationpb.Duration) { config(s).Delay = d })
-	e.byDefault(one(e, name("monitor"), "", texts.monitor, flags.Duration,
+	e.setDefault(scalarFlag(e, name("monitor"), "", texts.monitor, flags.Duration,
 		func(s *Spec, d *durationpb.Duration) { config(s).Monitor = d }), "5s")
-	one(e, name("max-failure-ratio"), "", texts.maxFailureRatio, flags.Ratio,
+	scalarFlag(e, name("max-failure-ratio"), "", texts.maxFailureRatio, flags.Ratio,
 		func(s *Spec, r float64) { config(s).MaxFailureRatio = r })
-	e.byDefault(one(e, name("order"), "", texts.order, flags.OneOf([]string{"stop-first", "start-first"}, map[string]clusterpb.UpdateConfig_Order{
+	e.setDefault(scalarFlag(e, name("order"), "", texts.order, flags.OneOf([]string{"stop-first", "start-first"}, map[string]clusterpb.UpdateConfig_Order{
 		"stop-first":  clusterpb.UpdateConfig_ORDER_STOP_FIRST,
 		"start-first": clusterpb.UpdateConfig_ORDER_START_FIRST,
 	}), func(s *Spec, o clusterpb.UpdateConfig_Order) { config(s).Order = o }), "stop-first")
-	e.byDefault(one(e, name("progress-deadline"), "", texts.progressDeadline, flags.Duration,
+	e.setDefault(scalarFlag(e, name("progress-deadline"), "", texts.progressDeadline, flags.Duration,
 		func(s *Spec, d *durationpb.Duration) { config(s).ProgressDeadline = d }), "10m")
 
 	all := map[string]clusterpb.UpdateConfig_FailureAction{
@@ -157,15 +157,15 @@ func (e *Edits) rollout(prefix string, config func(*Spec) *clusterpb.UpdateConfi
 		"rollback": clusterpb.UpdateConfig_FAILURE_ACTION_ROLLBACK,
 	}
 	maps.DeleteFunc(all, func(name string, _ clusterpb.UpdateConfig_FailureAction) bool { return !slices.Contains(actions, name) })
-	e.byDefault(one(e, name("failure-action"), "", texts.failureAction, flags.OneOf(actions, all),
+	e.setDefault(scalarFlag(e, name("failure-action"), "", texts.failureAction, flags.OneOf(actions, all),
 		func(s *Spec, a clusterpb.UpdateConfig_FailureAction) { config(s).FailureAction = a }), "pause")
 }
 
 // canary defines the flags for an update whose tasks first run alongside the old ones.
 func (e *Edits) canary() {
-	one(e, "update-canary", "", "number of canary replicas to start first, alongside the old ones; if equal to the replica count, the update is blue-green and switches all traffic in one step", flags.Count,
+	scalarFlag(e, "update-canary", "", "number of canary replicas to start first, alongside the old ones; if equal to the replica count, the update is blue-green and switches all traffic in one step", flags.Count,
 		func(s *Spec, n uint32) { updateOf(s).Canary = n })
-	e.byDefault(one(e, "update-promote", "", "how canaries are promoted: manual (with \"service promote\") or auto (once they are healthy)",
+	e.setDefault(scalarFlag(e, "update-promote", "", "how canaries are promoted: manual (with \"service promote\") or auto (once they are healthy)",
 		flags.OneOf([]string{"manual", "auto"}, map[string]clusterpb.UpdateConfig_Promote{
 			"manual": clusterpb.UpdateConfig_PROMOTE_MANUAL,
 			"auto":   clusterpb.UpdateConfig_PROMOTE_AUTO,

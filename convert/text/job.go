@@ -18,7 +18,7 @@ func writeJob(p layout, policy *docker.JobPolicy, status *clusterpb.JobStatus, n
 	p.line(1, "Missed runs", policy.MissedRuns)
 	p.line(1, "Overlap", policy.Overlap)
 	p.line(1, "History", policy.RunHistory)
-	p.lasting("TTL", policy.TTL)
+	p.nonzeroDuration("TTL", policy.TTL)
 	if run := job.Current(status); run != nil {
 		p.line(1, "Last run", fmt.Sprintf("%s (run %d, %s)", human.Ago(run.GetStartedAt(), now), run.GetNumber(), docker.RunState(run)))
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/muster/muster/convert/docker"
 )
 
-// companions writes the init containers and sidecars. Their sections are indented to distinguish
-// them from the main container's.
-func companions(w io.Writer, list []docker.Container) {
+// writeAuxContainers writes the init containers and sidecars. Their sections are indented to
+// distinguish them from the main container's.
+func writeAuxContainers(w io.Writer, list []docker.Container) {
 	for _, c := range list {
 		p := layout{w}
 		p.section("Container " + c.Name)

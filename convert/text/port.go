@@ -22,10 +22,10 @@ func portText(p docker.PortConfig) string {
 	if p.PublishMode == swarm.PortConfigPublishModeHost {
 		s += " (host)"
 	}
-	return s + allowed(p)
+	return s + allowText(p)
 }
 
-func allowed(p docker.PortConfig) string {
+func allowText(p docker.PortConfig) string {
 	if len(p.Allow) == 0 {
 		return ""
 	}
@@ -41,21 +41,21 @@ func Ports(list []*clusterpb.Port) string {
 // range.
 func portTexts(list []docker.PortConfig) (texts []string) {
 	for i := 0; i < len(list); {
-		n := run(list[i:])
+		n := consecutivePorts(list[i:])
 		first, last := list[i], list[i+n-1]
 		if n == 1 {
 			texts = append(texts, portText(first))
 		} else {
 			texts = append(texts, fmt.Sprintf("%s:%d-%d->%d-%d/%s%s", port.HostText(first.HostIP), first.PublishedPort, last.PublishedPort,
-				first.TargetPort, last.TargetPort, first.Protocol, allowed(first)))
+				first.TargetPort, last.TargetPort, first.Protocol, allowText(first)))
 		}
 		i += n
 	}
 	return texts
 }
 
-// run returns the number of consecutive ports at the start of list.
-func run(list []docker.PortConfig) int {
+// consecutivePorts returns the number of consecutive ports at the start of list.
+func consecutivePorts(list []docker.PortConfig) int {
 	n := 1
 	for n < len(list) && list[0].PublishMode == swarm.PortConfigPublishModeIngress && list[0].PublishedPort != 0 {
 		next := list[0]

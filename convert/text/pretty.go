@@ -66,7 +66,7 @@ func Pretty(w io.Writer, s *clusterpb.Service, now time.Time) {
 	p.health("Healthcheck", v.Spec.TaskTemplate.ContainerSpec.Healthcheck)
 	p.health("Readiness check", v.Spec.TaskTemplate.ContainerSpec.Readiness)
 	p.resources(v.Spec.TaskTemplate.Resources)
-	companions(w, v.Spec.TaskTemplate.Containers)
+	writeAuxContainers(w, v.Spec.TaskTemplate.Containers)
 	p.log(v.Spec.TaskTemplate.LogDriver)
 	p.networks(v.Spec.TaskTemplate.Networks)
 	p.line(0, "Allowed From", strings.Join(v.Spec.AllowFrom, " "))
@@ -87,20 +87,20 @@ func (p layout) line(depth int, key string, value any) {
 	fmt.Fprintf(p.w, "%-20s%s\n", indent+key+":", human.Printable(text))
 }
 
-// when writes a time unless it is unset.
-func (p layout) when(key string, t *timestamppb.Timestamp, now time.Time) {
+// timestamp writes a time unless it is unset.
+func (p layout) timestamp(key string, t *timestamppb.Timestamp, now time.Time) {
 	p.line(1, key, human.Ago(t, now))
 }
 
-// span writes a duration unless it is unset.
-func (p layout) span(key string, d *time.Duration) {
+// optionalDuration writes a duration unless it is unset.
+func (p layout) optionalDuration(key string, d *time.Duration) {
 	if d != nil {
 		p.line(1, key, *d)
 	}
 }
 
-// lasting writes a duration unless it is 0, which is unset.
-func (p layout) lasting(key string, d time.Duration) {
+// nonzeroDuration writes a duration unless it is 0, which is unset.
+func (p layout) nonzeroDuration(key string, d time.Duration) {
 	if d != 0 {
 		p.line(1, key, d)
 	}
@@ -136,8 +136,8 @@ func (p layout) updateStatus(u *clusterpb.UpdateStatus, now time.Time) {
 	}
 	p.section("UpdateStatus")
 	p.line(1, "State", docker.UpdateState(u.GetState()))
-	p.when("Started", u.GetStartedAt(), now)
-	p.when("Completed", u.GetCompletedAt(), now)
+	p.timestamp("Started", u.GetStartedAt(), now)
+	p.timestamp("Completed", u.GetCompletedAt(), now)
 	p.line(1, "Message", u.GetMessage())
 	p.line(1, "Blocked", u.GetBlocked())
 	for _, s := range u.GetProgress() {
@@ -201,12 +201,12 @@ func (p layout) updateConfig(name string, u *docker.UpdateConfig) {
 	} else {
 		p.line(1, "Parallelism", *u.Parallelism)
 	}
-	p.lasting("Delay", u.Delay)
+	p.nonzeroDuration("Delay", u.Delay)
 	p.line(1, "On failure", u.FailureAction)
-	p.span("Monitor", u.Monitor)
+	p.optionalDuration("Monitor", u.Monitor)
 	p.line(1, "Max failure ratio", u.MaxFailureRatio)
 	p.line(1, "Order", u.Order)
-	p.span("Progress deadline", u.ProgressDeadline)
+	p.optionalDuration("Progress deadline", u.ProgressDeadline)
 	number(p, "Canary", u.Canary)
 	p.line(1, "Promote", u.Promote)
 }
@@ -217,10 +217,10 @@ func (p layout) restart(r *docker.RestartPolicy) {
 	}
 	p.section("RestartPolicy")
 	p.line(1, "Condition", r.Condition)
-	p.span("Delay", r.Delay)
-	p.span("Max delay", r.MaxDelay)
+	p.optionalDuration("Delay", r.Delay)
+	p.optionalDuration("Max delay", r.MaxDelay)
 	number(p, "Max attempts", *r.MaxAttempts)
-	p.span("Window", r.Window)
+	p.optionalDuration("Window", r.Window)
 }
 
 func (p layout) container(c docker.ContainerSpec) {
@@ -245,8 +245,8 @@ func (p layout) container(c docker.ContainerSpec) {
 		p.line(1, "Read-only", true)
 	}
 	p.line(1, "Stop signal", c.StopSignal)
-	p.span("Stop grace period", c.StopGracePeriod)
-	p.span("Drain timeout", c.DrainTimeout)
+	p.optionalDuration("Stop grace period", c.StopGracePeriod)
+	p.optionalDuration("Drain timeout", c.DrainTimeout)
 	p.line(1, "Hosts", strings.Join(c.Hosts, ", "))
 	if d := c.DNSConfig; d != nil {
 		p.line(1, "DNS", strings.Trim(fmt.Sprint(d.Nameservers), "[]"))
@@ -274,10 +274,10 @@ func (p layout) health(name string, h *docker.Healthcheck) {
 	p.words("Test", h.Test)
 	p.line(1, "HTTP", h.HTTP)
 	number(p, "TCP", h.TCP)
-	p.lasting("Interval", h.Interval)
-	p.lasting("Timeout", h.Timeout)
-	p.lasting("Start period", h.StartPeriod)
-	p.lasting("Start interval", h.StartInterval)
+	p.nonzeroDuration("Interval", h.Interval)
+	p.nonzeroDuration("Timeout", h.Timeout)
+	p.nonzeroDuration("Start period", h.StartPeriod)
+	p.nonzeroDuration("Start interval", h.StartInterval)
 	number(p, "Retries", h.Retries)
 }
 

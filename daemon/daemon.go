@@ -25,7 +25,7 @@ import (
 
 // Run runs the daemon until ctx is done or an essential component fails. Containers keep running.
 func Run(ctx context.Context, cfg Config, version string, installed program.Installed) (err error) {
-	state, err := hold("state", cfg.StateDir, 0o700)
+	state, err := lockDir("state", cfg.StateDir, 0o700)
 	if err != nil {
 		return err
 	}

@@ -56,7 +56,7 @@ func TestLinkSocket(t *testing.T) {
 	for name, taken := range map[string]bool{
 		"new": true, "dead": true, "dangling": true, "to-ours": true, "s": true, "live": false, "to-live": false, "file": false,
 	} {
-		if err := linkSocket(t.Context(), ours.path, at(name)); (err == nil) != taken || stands(at(name), ours.made) != taken {
+		if err := linkSocket(t.Context(), ours.path, at(name)); (err == nil) != taken || isSameFile(at(name), ours.made) != taken {
 			t.Errorf("%s: %v; want it taken: %t", name, err, taken)
 		}
 	}
@@ -72,14 +72,14 @@ func TestResumeSocket(t *testing.T) {
 	succeed(t, err)
 	defer held.Close()
 	succeed(t, first.Close())
-	if !dead(t.Context(), first.path) || dead(t.Context(), mounted) {
+	if !hasNoListener(t.Context(), first.path) || hasNoListener(t.Context(), mounted) {
 		t.Error("without a daemon, clients of the machine must fail and those of containers wait")
 	}
 	if next.resume(t.Context(), os.Stdin) == nil {
 		t.Fatal("any file is taken for the socket")
 	}
 	succeed(t, next.resume(t.Context(), held))
-	if !stands(mounted, next.made) {
+	if !isSameFile(mounted, next.made) {
 		t.Error("the container has another socket than the daemon")
 	}
 	succeed(t, os.Remove(next.path))

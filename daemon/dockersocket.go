@@ -52,7 +52,7 @@ func (s *socket) resume(ctx context.Context, held *os.File) error {
 	if err := os.Rename(s.parked, s.path); err != nil && !errors.Is(err, fs.ErrNotExist) { // not parked after a crash
 		return err
 	}
-	if dead(ctx, s.path) {
+	if hasNoListener(ctx, s.path) {
 		return errors.New("the inherited socket has been removed")
 	}
 	made, err := os.Stat(s.path)
@@ -87,11 +87,11 @@ func linkSocket(ctx context.Context, path, link string) error {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return err
-	case stands(path, there):
+	case isSameFile(path, there):
 		return nil
 	case there.Mode().Type() != fs.ModeSocket:
 		return fmt.Errorf("it exists and is not a socket: remove it, or choose another path: %w", errdefs.ErrFailedPrecondition)
-	case !dead(ctx, link):
+	case !hasNoListener(ctx, link):
 		return fmt.Errorf(`another daemon is listening on it: stop it ("systemctl disable --now docker.socket docker"), or choose another path: %w`,
 			errdefs.ErrFailedPrecondition)
 	}
@@ -101,8 +101,8 @@ func linkSocket(ctx context.Context, path, link string) error {
 	return os.Symlink(path, link)
 }
 
-// dead reports whether path definitely has no listener.
-func dead(ctx context.Context, path string) bool {
+// hasNoListener reports whether path definitely has no listener.
+func hasNoListener(ctx context.Context, path string) bool {
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", path) // does not wait for Accept
 	if err == nil {
 		_ = conn.Close()

@@ -83,7 +83,7 @@ func (l *local) PullImage(r *controlpb.PullImageRequest, stream controlpb.ImageS
 	p := newProgress(func(p *controlpb.ImageProgress) error {
 		return stream.Send(&controlpb.PullImageResponse{Progress: p})
 	})
-	image, err := l.runtime.images.Pull(stream.Context(), r.GetImage(), r.GetRegistryAuth(), p.tell)
+	image, err := l.runtime.images.Pull(stream.Context(), r.GetImage(), r.GetRegistryAuth(), p.report)
 	return p.end(err, image)
 }
 
@@ -92,7 +92,7 @@ func (l *local) LoadImage(stream controlpb.ImageService_LoadImageServer) error {
 	p := newProgress(func(p *controlpb.ImageProgress) error {
 		return stream.Send(&controlpb.LoadImageResponse{Progress: p})
 	})
-	loaded, err := l.runtime.images.Load(stream.Context(), chunk.Receive(stream.Recv), p.tell)
+	loaded, err := l.runtime.images.Load(stream.Context(), chunk.Receive(stream.Recv), p.report)
 	return p.end(err, loaded...)
 }
 
@@ -117,7 +117,7 @@ func (l *local) PushImage(r *controlpb.PushImageRequest, stream controlpb.ImageS
 	p := newProgress(func(p *controlpb.ImageProgress) error {
 		return stream.Send(&controlpb.PushImageResponse{Progress: p})
 	})
-	pushed, err := images.Push(stream.Context(), l.runtime.images, r, p.tell)
+	pushed, err := images.Push(stream.Context(), l.runtime.images, r, p.report)
 	return p.end(err, pushed...)
 }
 
@@ -146,7 +146,7 @@ func newProgress(send func(*controlpb.ImageProgress) error) *progress {
 	return p
 }
 
-func (p *progress) tell(u images.Progress) {
+func (p *progress) report(u images.Progress) {
 	if u.Warning != "" {
 		p.warnings = append(p.warnings, u.Warning)
 	}

@@ -24,10 +24,10 @@ func lock(f *os.File) error {
 	}
 }
 
-// hold creates the directory for --kind-dir and locks it against other daemons until the returned
+// lockDir creates the directory for --kind-dir and locks it against other daemons until the returned
 // file is closed or this process exits for any reason. The lock is on the directory itself, because
 // any file in it may be removed. It returns ErrFailedPrecondition if another daemon holds the lock.
-func hold(kind, dir string, mode os.FileMode) (*os.File, error) {
+func lockDir(kind, dir string, mode os.FileMode) (*os.File, error) {
 	if err := os.MkdirAll(dir, mode); err != nil {
 		return nil, fmt.Errorf("create %s directory: %w", kind, err)
 	}

@@ -29,7 +29,7 @@ import (
 func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, error) {
 	plane := r.newPlane(applied)
 	names, logs := newNames(r.cfg, named, r.log.With("part", "names")), newShipper(r.cfg, r.log)
-	first, err := initProgram(r.cfg)
+	first, err := initBinary(r.cfg)
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ func untilStop(ctx context.Context, n *node.Node, log *slog.Logger) (_ context.C
 	running, end := context.WithCancel(context.WithoutCancel(ctx))
 	watch := context.AfterFunc(ctx, func() {
 		defer end()
-		if !machineStops(running) {
+		if !hostIsShuttingDown(running) {
 			return
 		}
 		log.InfoContext(running, "the host is shutting down: moving tasks to other nodes", "limit", evacuationLimit)
@@ -37,9 +37,9 @@ func untilStop(ctx context.Context, n *node.Node, log *slog.Logger) (_ context.C
 	return running, func() { watch(); end() }
 }
 
-// machineStops queries systemd and reports whether the host is shutting down. Without systemd, a
+// hostIsShuttingDown queries systemd and reports whether the host is shutting down. Without systemd, a
 // shutdown cannot be distinguished from a daemon restart.
-func machineStops(ctx context.Context) bool {
+func hostIsShuttingDown(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, systemdTimeout)
 	defer cancel()
 	// Ignore the error: systemctl has a different exit status for each state (systemctl(1)).

@@ -27,7 +27,7 @@ func TestMachineStops(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if got := machineStops(t.Context()); got != tt.want {
+			if got := hostIsShuttingDown(t.Context()); got != tt.want {
 				t.Errorf("the machine shuts down: %t, want %t", got, tt.want)
 			}
 		})

@@ -38,7 +38,7 @@ var _ net.Listener = (*socket)(nil)
 
 // listen locks the socket's directory and listens in it.
 func listen(path string, log *slog.Logger) (*socket, error) {
-	dir, err := hold("run", filepath.Dir(path), 0o711)
+	dir, err := lockDir("run", filepath.Dir(path), 0o711)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func (s *socket) keep(ctx context.Context, beside ...*socket) error {
 func (s *socket) look() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || stands(s.path, s.made) {
+	if s.closed || isSameFile(s.path, s.made) {
 		return nil
 	}
 	before := s.lost
@@ -124,8 +124,8 @@ func (s *socket) again() error {
 	if err != nil {
 		return err
 	}
-	if !stands(filepath.Dir(s.path), held) {
-		dir, err := hold("run", filepath.Dir(s.path), 0o711)
+	if !isSameFile(filepath.Dir(s.path), held) {
+		dir, err := lockDir("run", filepath.Dir(s.path), 0o711)
 		if err != nil {
 			return err
 		}
@@ -135,8 +135,8 @@ func (s *socket) again() error {
 	return s.open()
 }
 
-// stands reports whether path still refers to the same file as made.
-func stands(path string, made os.FileInfo) bool {
+// isSameFile reports whether path still refers to the same file as made.
+func isSameFile(path string, made os.FileInfo) bool {
 	now, err := os.Stat(path)
 	return err == nil && os.SameFile(now, made)
 }
@@ -177,7 +177,7 @@ func (s *socket) Close() error {
 	}
 	s.closed = true
 	switch {
-	case !stands(s.path, s.made):
+	case !isSameFile(s.path, s.made):
 	case s.parked != "":
 		_ = os.Rename(s.path, s.parked)
 	default:

@@ -118,7 +118,7 @@ func TestRunDirectoryOfAnother(t *testing.T) {
 	if err := os.RemoveAll(filepath.Dir(path)); err != nil {
 		t.Fatal(err)
 	}
-	other, err := hold("run", filepath.Dir(path), 0o711)
+	other, err := lockDir("run", filepath.Dir(path), 0o711)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,9 +15,9 @@ import (
 	"github.com/muster/muster/worker/trouble"
 )
 
-// obstaclePeriod is how often the node reads third-party rules and routes and checks for tasks that
+// conflictPeriod is how often the node reads third-party rules and routes and checks for tasks that
 // containerd has lost.
-const obstaclePeriod = time.Minute
+const conflictPeriod = time.Minute
 
 // listenerPeriod is how often published ports are compared with the node's listening sockets.
 // Two periods fit into the default monitor period, so a conflict is listed when "service create" returns.
@@ -27,34 +27,34 @@ const listenerPeriod = 2 * time.Second
 func (r *runtime) checks(plane *ingress.Plane, names names, x *containerd.Executor, logs *logship.Shipper) []trouble.Check {
 	near := ingress.Neighbourhood{Plane: plane}
 	return []trouble.Check{
-		{Name: "containerd", Look: r.answers, Cause: whypb.Cause_CAUSE_CONTAINERD_HUNG},
-		{Name: "state directory", Look: r.writes},
+		{Name: "containerd", Look: r.checkContainerd, Cause: whypb.Cause_CAUSE_CONTAINERD_HUNG},
+		{Name: "state directory", Look: r.checkWritable},
 		{Name: "run directory", Look: r.sock.trouble},
 		{Name: "data plane", Look: func(context.Context) error { return plane.Trouble() }},
 		{Name: "DNS", Look: names.Trouble},
-		{Name: "network", Look: near.Overlapping, Period: obstaclePeriod},
-		{Name: "route", Look: near.Covering, Period: obstaclePeriod, Warning: true},
+		{Name: "network", Look: near.Overlapping, Period: conflictPeriod},
+		{Name: "route", Look: near.Covering, Period: conflictPeriod, Warning: true},
 		{Name: "excluded networks", Look: near.LeftOut, Warning: true},
 		{Name: "encrypted networks", Look: func(context.Context) error { return ingress.Unencrypted(plane) }, Warning: true},
 		{Name: "scale to zero", Look: func(context.Context) error { return ingress.HoldTrouble(plane) }, Warning: true},
 		{Name: port.ConflictCheck, Look: plane.Shadowed, Period: listenerPeriod, Warning: true},
-		{Name: "tasks", Look: func(ctx context.Context) error { return containerd.Lost(ctx, x, obstaclePeriod) }, Period: obstaclePeriod, Warning: true},
+		{Name: "tasks", Look: func(ctx context.Context) error { return containerd.Lost(ctx, x, conflictPeriod) }, Period: conflictPeriod, Warning: true},
 		{Name: "log drivers", Look: logs.Trouble, Warning: true},
-		{Name: "CDI specs", Look: r.cfg.catalog().Check, Period: obstaclePeriod, Warning: true},
-		{Name: "firewall", Look: plane.Obstructed, Period: obstaclePeriod, Warning: true},
+		{Name: "CDI specs", Look: r.cfg.catalog().Check, Period: conflictPeriod, Warning: true},
+		{Name: "firewall", Look: plane.Obstructed, Period: conflictPeriod, Warning: true},
 	}
 }
 
-// answers checks that containerd responds.
-func (r *runtime) answers(ctx context.Context) error {
+// checkContainerd checks that containerd responds.
+func (r *runtime) checkContainerd(ctx context.Context) error {
 	if _, err := r.client.Version(ctx); err != nil {
 		return fmt.Errorf("is not responding at %s: %w", r.address, err)
 	}
 	return nil
 }
 
-// writes checks that the state directory is writable.
-func (r *runtime) writes(context.Context) (err error) {
+// checkWritable checks that the state directory is writable.
+func (r *runtime) checkWritable(context.Context) (err error) {
 	f, err := os.CreateTemp(r.cfg.StateDir, ".probe-*")
 	if err != nil {
 		return err

@@ -25,9 +25,9 @@ func isRelativeBind(mount value) bool {
 	return mount.Get("type").Text() == "bind" && source != "" && !filepath.IsAbs(source) && !strings.HasPrefix(source, "~")
 }
 
-// shipBind converts a relative bind to a config tree. The copies on the nodes are read-only,
+// copyBind converts a relative bind to a config tree. The copies on the nodes are read-only,
 // because writes to them would be lost. A bind that is clearly meant for data is rejected.
-func shipBind(p *project, v value) *clusterpb.FileReference {
+func copyBind(p *project, v value) *clusterpb.FileReference {
 	source, target, readOnly := v.Get("source").Text(), v.Get("target"), v.Get("read_only")
 	ref := &clusterpb.FileReference{Kind: file.Config, Name: treeName(p.name, source), Target: parse(target, flags.MountTarget, target.Text())}
 	refuseOptions(v, "a copy of "+source, "bind", "volume", "tmpfs", "image", extension)
@@ -47,7 +47,7 @@ func shipBind(p *project, v value) *clusterpb.FileReference {
 	case get(readOnly, flags.Bool):
 	case readOnly.IsSet() || strings.Contains(v.Written(), ":rw"):
 		v.Errorf("%s is declared writable, but its copies on the nodes are read-only; %s", source, bindRemedy)
-	case isPlaceholder(p.Abs(source)) || holdsData(p.Abs(source), ref.GetTarget()):
+	case isPlaceholder(p.Abs(source)) || looksLikeData(p.Abs(source), ref.GetTarget()):
 		v.Errorf("%s looks like a data directory, but its copies on the nodes are read-only; add :ro, %s", source, bindRemedy)
 	default:
 		v.Warnf("%s is copied to the nodes and mounted read-only; add :ro, or use a named volume if it is written to", source)
@@ -65,8 +65,8 @@ func isPlaceholder(path string) bool {
 	return err == nil && info.Size() == 0
 }
 
-// holdsData reports whether target is a common data directory or path contains a database.
-func holdsData(path, target string) bool {
+// looksLikeData reports whether target is a common data directory or path contains a database.
+func looksLikeData(path, target string) bool {
 	isDatabase := func(info fs.FileInfo) bool {
 		return slices.Contains([]string{".db", ".sqlite", ".sqlite3"}, filepath.Ext(info.Name()))
 	}

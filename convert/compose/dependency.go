@@ -21,8 +21,8 @@ func conditionOf(entry value) clusterpb.Dependency_Condition {
 	return get(entry.Get("condition"), flags.OneOf(slices.Sorted(maps.Keys(conditions)), conditions))
 }
 
-// noteAwaited records the services whose completion v waits for. They become jobs.
-func noteAwaited(p *project, v value) {
+// recordAwaited records the services whose completion v waits for. They become jobs.
+func recordAwaited(p *project, v value) {
 	for _, entry := range v.Get("depends_on").Entries() {
 		if conditionOf(entry) == dependency.Completed {
 			p.awaited[entry.Key()] = true

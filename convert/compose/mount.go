@@ -12,7 +12,7 @@ import (
 func addMounts(p *project, c *clusterpb.ContainerSpec, v value) {
 	for _, item := range v.Get("volumes").Items() {
 		if isRelativeBind(item) && !p.bindHost {
-			c.Files = append(c.Files, shipBind(p, item))
+			c.Files = append(c.Files, copyBind(p, item))
 		} else {
 			c.Mounts = append(c.Mounts, readMount(p, item))
 		}

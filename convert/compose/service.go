@@ -17,7 +17,7 @@ const imageLabel = "com.docker.stack.image"
 func declareServices(p *project) (services []*clusterpb.DeclaredService, built map[string]string) {
 	for _, v := range p.Workloads() {
 		p.workloads[v.Key()] = v
-		noteAwaited(p, v)
+		recordAwaited(p, v)
 	}
 	if len(p.workloads) == 0 {
 		p.Root().Get("services").Errorf("there are no services to deploy: add one, or activate its profile with --profile")

@@ -18,7 +18,7 @@ func mounts(list []*clusterpb.Mount) (out []mount.Mount) {
 		case *clusterpb.Mount_Volume:
 			v := from.Volume.GetVolume()
 			shown.Type, shown.Source = mount.TypeVolume, v.GetName()
-			shown.VolumeOptions = filled(mount.VolumeOptions{
+			shown.VolumeOptions = nilIfEmpty(mount.VolumeOptions{
 				NoCopy: from.Volume.GetNoCopy(), Subpath: from.Volume.GetSubpath(), Labels: v.GetLabels(), DriverConfig: driver(v.GetOptions()),
 			}, from.Volume.GetNoCopy() || from.Volume.GetSubpath() != "" || len(v.GetLabels())+len(v.GetOptions()) > 0)
 		case *clusterpb.Mount_Bind:
@@ -26,21 +26,21 @@ func mounts(list []*clusterpb.Mount) (out []mount.Mount) {
 			shown.BindOptions = bindOptions(from.Bind)
 		case *clusterpb.Mount_Tmpfs:
 			shown.Type = mount.TypeTmpfs
-			shown.TmpfsOptions = filled(mount.TmpfsOptions{SizeBytes: from.Tmpfs.GetSizeBytes(), Mode: os.FileMode(from.Tmpfs.GetMode())},
+			shown.TmpfsOptions = nilIfEmpty(mount.TmpfsOptions{SizeBytes: from.Tmpfs.GetSizeBytes(), Mode: os.FileMode(from.Tmpfs.GetMode())},
 				from.Tmpfs.GetSizeBytes() != 0 || from.Tmpfs.GetMode() != 0)
 		case *clusterpb.Mount_Pod:
 			shown.Type, shown.Source = "pod", from.Pod.GetName()
 		case *clusterpb.Mount_Image:
 			shown.Type, shown.Source = mount.TypeImage, from.Image.GetImage()
-			shown.ImageOptions = filled(mount.ImageOptions{Subpath: from.Image.GetSubpath()}, from.Image.GetSubpath() != "")
+			shown.ImageOptions = nilIfEmpty(mount.ImageOptions{Subpath: from.Image.GetSubpath()}, from.Image.GetSubpath() != "")
 		}
 		out = append(out, shown)
 	}
 	return out
 }
 
-// filled returns nil if no option is set, as Docker does.
-func filled[T any](options T, isSet bool) *T {
+// nilIfEmpty returns nil if no option is set, as Docker does.
+func nilIfEmpty[T any](options T, isSet bool) *T {
 	if !isSet {
 		return nil
 	}
@@ -48,7 +48,7 @@ func filled[T any](options T, isSet bool) *T {
 }
 
 func driver(options map[string]string) *mount.Driver {
-	return filled(mount.Driver{Name: VolumeDriver, Options: options}, len(options) > 0)
+	return nilIfEmpty(mount.Driver{Name: VolumeDriver, Options: options}, len(options) > 0)
 }
 
 func bindOptions(b *clusterpb.BindMount) *mount.BindOptions {
@@ -59,5 +59,5 @@ func bindOptions(b *clusterpb.BindMount) *mount.BindOptions {
 		ReadOnlyNonRecursive:   b.GetRecursion() == clusterpb.BindMount_RECURSION_WRITABLE,
 		ReadOnlyForceRecursive: b.GetRecursion() == clusterpb.BindMount_RECURSION_READONLY,
 	}
-	return filled(o, o != mount.BindOptions{})
+	return nilIfEmpty(o, o != mount.BindOptions{})
 }

@@ -76,7 +76,7 @@ func (h Host) MustBeApart(subnets []string) error {
 // default port.
 func (h Host) advertised(s string, port uint16) (netip.AddrPort, error) {
 	if s == "" {
-		addr, err := h.only()
+		addr, err := h.onlyAddress()
 		return netip.AddrPortFrom(addr, port), err
 	}
 	name, port, err := splitPort(s, port)
@@ -182,8 +182,8 @@ func (h Host) Successor(s Settings) (netip.Addr, bool) {
 	return found[0], true
 }
 
-// only returns the host's only address that other nodes could reach, preferring IPv4.
-func (h Host) only() (netip.Addr, error) {
+// onlyAddress returns the host's only address that other nodes could reach, preferring IPv4.
+func (h Host) onlyAddress() (netip.Addr, error) {
 	var v4, all []netip.Addr
 	for _, addrs := range h.Interfaces {
 		for _, a := range addrs {
@@ -228,16 +228,16 @@ func (h Host) Resolve(advertise, listen, dataPath string) (s Settings, err error
 		// Listen on the advertised port, which may not be the default.
 		s.Listen = netip.AddrPortFrom(s.Listen.Addr(), s.Advertise.Port())
 	}
-	s.DataPath, err = h.tunnelEnd(s.Advertise.Addr(), dataPath)
+	s.DataPath, err = h.dataPathAddress(s.Advertise.Addr(), dataPath)
 	return s, err
 }
 
 // CheckShared returns an InvalidArgument if the settings only work in a single-node cluster.
 func (s Settings) CheckShared() error { return invalid(s.DataPath, nodeaddr.CheckShared(s.DataPath)) }
 
-// tunnelEnd returns the source address for traffic between tasks. It must belong to this host,
+// dataPathAddress returns the source address for traffic between tasks. It must belong to this host,
 // whereas the advertised address may be a router's.
-func (h Host) tunnelEnd(advertised netip.Addr, dataPath string) (netip.Addr, error) {
+func (h Host) dataPathAddress(advertised netip.Addr, dataPath string) (netip.Addr, error) {
 	if dataPath == "" {
 		if !h.has(advertised) {
 			return netip.Addr{}, fmt.Errorf(

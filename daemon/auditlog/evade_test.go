@@ -52,7 +52,7 @@ func TestFloodOfAUserPushesOutNoEarlierRecord(t *testing.T) {
 			add("alice", "meanwhile")
 			flood()
 			add("mallory", "newest")
-			time.Sleep(allowancePeriod)
+			time.Sleep(quotaPeriod)
 			add("mallory", "tomorrow")
 			flood()
 			all, _ := readAll(t, l, new(auditpb.ReadAuditRequest))

@@ -60,7 +60,7 @@ type series struct {
 	lostAt  time.Time
 	failure error           // error from the last write
 	applied *auditpb.Record // newest record created from a raft log entry
-	allowed allowance
+	allowed callerQuota
 }
 
 // Log is the audit log of one node. Its methods may be called concurrently.
@@ -88,7 +88,7 @@ func New(dir, node string, size int64, log *slog.Logger) *Log {
 	}
 	for _, name := range []string{changes, calls, copies, refusals} {
 		s := l.named(name)
-		s.allowed.each = s.files.limit / allowanceParts
+		s.allowed.each = s.files.limit / quotaParts
 	}
 	return l
 }

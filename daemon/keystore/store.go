@@ -115,7 +115,7 @@ func (s *Store) loadKeys(lock *seal.Key) error {
 		return err
 	}
 	if err != nil {
-		return s.lost(fmt.Sprintf("the data key %s is damaged (%v)", s.path(), err))
+		return s.lostKeyError(fmt.Sprintf("the data key %s is damaged (%v)", s.path(), err))
 	}
 	s.use(f)
 	return nil
@@ -124,12 +124,12 @@ func (s *Store) loadKeys(lock *seal.Key) error {
 // Explain names the cause and the remedy if err is due to a missing key file.
 func (s *Store) Explain(err error) error {
 	if errors.Is(err, seal.ErrUnknownKey) && s.Keys.Current() == nil {
-		return s.lost("the data key " + s.path() + " is missing, and this node's state is encrypted with it")
+		return s.lostKeyError("the data key " + s.path() + " is missing, and this node's state is encrypted with it")
 	}
 	return err
 }
 
-func (s *Store) lost(cause string) error {
+func (s *Store) lostKeyError(cause string) error {
 	return errdefs.ErrDataLoss.WithMessage(fmt.Sprintf(
 		"%s: restore a copy of the file, or delete %s and member.json next to it, which discards this node's state, and join again or restore a backup",
 		cause, s.dir))
@@ -142,7 +142,7 @@ func (s *Store) openIdentity(data []byte) ([]byte, error) {
 	}
 	data, _, err := s.Keys.Open(identityHeader, record)
 	if err != nil && s.file.current != nil {
-		return nil, s.lost(fmt.Sprintf("the node identity in %s is damaged (%v)", s.dir, err))
+		return nil, s.lostKeyError(fmt.Sprintf("the node identity in %s is damaged (%v)", s.dir, err))
 	}
 	return data, s.Explain(err)
 }

@@ -56,7 +56,7 @@ func (c Config) Validate() error {
 		err = errors.New("--metrics-addr requires --metrics-token-file or --metrics-client-ca")
 	default:
 		if _, err = c.token(); err == nil {
-			_, err = c.authorities()
+			_, err = c.clientCAs()
 		}
 	}
 	if err != nil {
@@ -81,9 +81,9 @@ func (c Config) token() ([]byte, error) {
 	return token, nil
 }
 
-// authorities returns the client CA pool, which is empty if certificate authentication is disabled.
+// clientCAs returns the client CA pool, which is empty if certificate authentication is disabled.
 // It is never nil, because TLS would then trust the system CAs.
-func (c Config) authorities() (*x509.CertPool, error) {
+func (c Config) clientCAs() (*x509.CertPool, error) {
 	pool := x509.NewCertPool()
 	if c.ClientCA == "" {
 		return pool, nil
@@ -98,8 +98,8 @@ func (c Config) authorities() (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// admits reports whether a client has presented a verified certificate or the token.
-func (c Config) admits(r *http.Request) (bool, error) {
+// isAuthorized reports whether a client has presented a verified certificate or the token.
+func (c Config) isAuthorized(r *http.Request) (bool, error) {
 	if len(r.TLS.VerifiedChains) > 0 {
 		return true, nil
 	}

@@ -106,7 +106,7 @@ func (s *Server) tlsConfig(*tls.ClientHelloInfo) (*tls.Config, error) {
 	if m == nil {
 		return nil, errors.New("this node has no certificate: it is in no cluster")
 	}
-	authorities, err := s.cfg.authorities()
+	authorities, err := s.cfg.clientCAs()
 	s.warn(err)
 	c := &tls.Config{
 		MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true,
@@ -120,7 +120,7 @@ func (s *Server) tlsConfig(*tls.ClientHelloInfo) (*tls.Config, error) {
 
 func (s *Server) guard(next http.Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		admitted, err := s.cfg.admits(r)
+		admitted, err := s.cfg.isAuthorized(r)
 		s.warn(err)
 		if !admitted {
 			w.Header().Set("WWW-Authenticate", "Bearer")

@@ -23,7 +23,7 @@ func (m *member) managers() []string { return m.gossip.managers() }
 // retries with the next manager until ctx is done. It uses managers other than this node if there
 // are any, because these calls must not depend on this node.
 func (m *member) ask(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
-	return m.connect.AskAny(ctx, m.others, call)
+	return m.connect.AskAny(ctx, m.otherManagers, call)
 }
 
 // newUplink returns the route from a worker's socket to the managers. Each new connection starts
@@ -31,15 +31,15 @@ func (m *member) ask(ctx context.Context, call func(context.Context, *grpc.Clien
 func newUplink(m *member) *forward.Uplink {
 	var turn atomic.Uint64
 	return &forward.Uplink{Reach: func(ctx context.Context) (*grpc.ClientConn, error) {
-		addrs := m.others()
+		addrs := m.otherManagers()
 		first := (turn.Add(1) - 1) % uint64(len(addrs))
 		conn, _, err := m.connect.Reach(ctx, slices.Concat(addrs[first:], addrs[:first]))
 		return conn, err
 	}}
 }
 
-// others returns the managers except this node, or this node if there are no others.
-func (m *member) others() []string {
+// otherManagers returns the managers except this node, or this node if there are no others.
+func (m *member) otherManagers() []string {
 	own := m.settings.Advertise.String()
 	others := slices.DeleteFunc(slices.Clone(m.managers()), func(a string) bool { return a == own })
 	if len(others) == 0 {
@@ -58,7 +58,7 @@ func ImageUsers(ctx context.Context, n *Node, r *dispatchpb.FindImageUsersReques
 	if m == nil {
 		return nil, n.halted.err() // the zero message means that nothing needs it
 	}
-	err = askInventory(ctx, m, inventoryTimeout, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
+	err = queryInventory(ctx, m, inventoryTimeout, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
 		users, err = c.FindImageUsers(ctx, r)
 		return err
 	})
@@ -76,14 +76,14 @@ func FetchFile(ctx context.Context, n *Node, r *dispatchpb.FetchFileRequest) (go
 	if r.GetTaskId() != "" {
 		limit += 2 * file.DriverTimeout // one manager gets half of the time
 	}
-	err = askInventory(ctx, m, limit, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
+	err = queryInventory(ctx, m, limit, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
 		got, err = c.FetchFile(ctx, r)
 		return err
 	})
 	return got, err
 }
 
-func askInventory(ctx context.Context, m *member, limit time.Duration, call func(context.Context, dispatchpb.InventoryServiceClient) error) error {
+func queryInventory(ctx context.Context, m *member, limit time.Duration, call func(context.Context, dispatchpb.InventoryServiceClient) error) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no response within %s: %w", limit, errdefs.ErrUnavailable))
 	defer cancel()
 	return m.ask(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {

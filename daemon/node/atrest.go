@@ -210,5 +210,5 @@ func (n *Node) abandon(ctx context.Context) error {
 		return err
 	}
 	defer n.halted.set(nil)
-	return errors.Join(empty(ctx, machine), machine.Plane.Remove(ctx), n.cfg.wipe())
+	return errors.Join(removeContainers(ctx, machine), machine.Plane.Remove(ctx), n.cfg.wipe())
 }

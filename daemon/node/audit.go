@@ -14,7 +14,7 @@ import (
 // newRecorder returns the recorder for the node's audit log, which outlives cluster memberships.
 func newRecorder(n *Node) *auditlog.Recorder {
 	log := auditlog.New(filepath.Join(n.cfg.StateDir, "audit"), n.cfg.Name, n.cfg.AuditSize, n.log.With("part", "audit"))
-	return auditlog.NewRecorder(log, audited{n})
+	return auditlog.NewRecorder(log, auditCluster{n})
 }
 
 // Refuse is [auditlog.Recorder.Refuse] for the log of n.
@@ -22,10 +22,10 @@ func Refuse(ctx context.Context, n *Node, who call.Principal, server, why string
 	n.audit.Refuse(ctx, who, server, why)
 }
 
-// audited implements [auditlog.Cluster] with the node's current member, if any.
-type audited struct{ node *Node }
+// auditCluster implements [auditlog.Cluster] with the node's current member, if any.
+type auditCluster struct{ node *Node }
 
-func (a audited) Task(id string) *clusterpb.Task {
+func (a auditCluster) Task(id string) *clusterpb.Task {
 	switch m := a.node.member.Load(); {
 	case m == nil || id == "":
 	case m.store != nil:
@@ -39,7 +39,7 @@ func (a audited) Task(id string) *clusterpb.Task {
 	return nil
 }
 
-func (a audited) Report(note *eventspb.Note) {
+func (a auditCluster) Report(note *eventspb.Note) {
 	if m := a.node.member.Load(); m != nil {
 		m.records.Add(note)
 	}

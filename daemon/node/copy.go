@@ -28,9 +28,9 @@ func copyRefusal(s address.Settings, id mtls.Identity) error {
 	return fmt.Errorf("node %s is another host, at %s: %w", id.NodeID, s.Advertise, errCopy)
 }
 
-// originalAnswers reports whether this host is missing the node's address and the host at that
+// originalResponds reports whether this host is missing the node's address and the host at that
 // address authenticates as the node.
-func originalAnswers(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) bool {
+func originalResponds(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) bool {
 	if h, err := n.cfg.Network.Host(); err != nil || !h.Lost(s) {
 		return false
 	}
@@ -47,11 +47,11 @@ func connectAs(n *Node, credentials *mtls.Credentials) connect.Connector {
 	return connect.Connector{Dial: n.cfg.Network.Dial, Credentials: func() *mtls.Credentials { return credentials }}
 }
 
-// refuseCopy returns an errCopy if this host is a copy. It notifies the cluster and records the
+// rejectCopy returns an errCopy if this host is a copy. It notifies the cluster and records the
 // result on disk, because a copy must not take over when the original is briefly unavailable.
-func refuseCopy(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) error {
+func rejectCopy(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) error {
 	if !s.Copy {
-		if !originalAnswers(ctx, n, s, credentials) {
+		if !originalResponds(ctx, n, s, credentials) {
 			return nil
 		}
 		s.Copy = true
@@ -79,7 +79,7 @@ func haltCopy(ctx context.Context, m *member) bool {
 		return false
 	}
 	_, err = n.restart(ctx, m, func(ctx context.Context) (none *member, _ error) {
-		refusal := refuseCopy(ctx, n, m.settings, m.holder.Current())
+		refusal := rejectCopy(ctx, n, m.settings, m.holder.Current())
 		if refusal == nil {
 			return m.startAgain(ctx)
 		}

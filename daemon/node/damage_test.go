@@ -41,7 +41,7 @@ func TestCrashBeforeCredentials(t *testing.T) {
 	if err := errors.Join(n.cfg.prepare(restored), address.Settings{}.Save(n.cfg.StateDir)); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(n.resume(t.Context()), n.mustBeAlone()); err != nil {
+	if err := errors.Join(n.resume(t.Context()), n.checkNotMember()); err != nil {
 		t.Errorf("it cannot try again: %v", err)
 	}
 	for _, path := range []string{n.cfg.raftDir(), n.cfg.unfinishedFile()} {

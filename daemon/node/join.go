@@ -24,7 +24,7 @@ func (n *Node) join(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.
 	if m := n.member.Load(); m != nil && m.holder.Current().Check(time.Now()) != nil {
 		return m.rejoin(ctx, r)
 	}
-	if err := n.mustBeAlone(); err != nil {
+	if err := n.checkNotMember(); err != nil {
 		return nil, err
 	}
 	h, err := n.cfg.Network.Host()
@@ -52,12 +52,12 @@ func (n *Node) join(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.
 		err = n.become(ctx, s, credentials, origin{format: answer.GetFormat()})
 	}
 	if err != nil {
-		n.takeBack(ctx, remote, credentials)
+		n.undoJoin(ctx, remote, credentials)
 		return nil, err
 	}
 	id := credentials.Identity
 	if a := r.GetAvailability(); a != clusterpb.NodeSpec_AVAILABILITY_UNSPECIFIED && a != clusterpb.NodeSpec_AVAILABILITY_ACTIVE {
-		if err := n.introduce(ctx, a); err != nil {
+		if err := n.sendAvailability(ctx, a); err != nil {
 			return nil, fmt.Errorf("this node has joined, but its availability is not set (%w): use \"muster node update --availability\" on a manager", err)
 		}
 	}
@@ -73,9 +73,9 @@ func probe(network Network, s address.Settings) error {
 	return port.Close()
 }
 
-// takeBack removes a node from the cluster that was issued a certificate but then failed to become
+// undoJoin removes a node from the cluster that was issued a certificate but then failed to become
 // a member.
-func (n *Node) takeBack(ctx context.Context, manager string, credentials *mtls.Credentials) {
+func (n *Node) undoJoin(ctx context.Context, manager string, credentials *mtls.Credentials) {
 	ctx = context.WithoutCancel(ctx)
 	err := connectAs(n, credentials).Forget(ctx, func() []string { return []string{manager} })
 	if err != nil {
@@ -84,12 +84,12 @@ func (n *Node) takeBack(ctx context.Context, manager string, credentials *mtls.C
 	}
 }
 
-// introduceTimeout limits the request that reports the availability to the managers.
-const introduceTimeout = 10 * time.Second
+// availabilityTimeout limits the request that reports the availability to the managers.
+const availabilityTimeout = 10 * time.Second
 
-// introduce sends this node's initial availability to the managers.
-func (n *Node) introduce(ctx context.Context, a clusterpb.NodeSpec_Availability) error {
-	ctx, cancel := context.WithTimeout(ctx, introduceTimeout)
+// sendAvailability sends this node's initial availability to the managers.
+func (n *Node) sendAvailability(ctx context.Context, a clusterpb.NodeSpec_Availability) error {
+	ctx, cancel := context.WithTimeout(ctx, availabilityTimeout)
 	defer cancel()
 	return n.member.Load().ask(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := memberpb.NewMemberServiceClient(conn).Introduce(ctx, &memberpb.IntroduceRequest{Availability: a})

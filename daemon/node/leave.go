@@ -19,8 +19,8 @@ import (
 	"github.com/muster/muster/worker/volumes"
 )
 
-// emptyTimeout limits the time for removing the remaining containers.
-const emptyTimeout = 30 * time.Second
+// removeContainersTimeout limits the time for removing the remaining containers.
+const removeContainersTimeout = 30 * time.Second
 
 // leave hands over this node's work, removes the node from the cluster and deletes all of its
 // member state. With force it does not wait for other nodes and cannot fail because of them.
@@ -41,7 +41,7 @@ func (n *Node) leave(ctx context.Context, force bool) error {
 		return fmt.Errorf("this node is in no cluster: %w", errdefs.ErrFailedPrecondition)
 	}
 	warnings, _ := volumeWarnings(n) // for callers without a preview, such as Docker's CLI
-	if err := n.farewell(ctx, m, force); err != nil {
+	if err := n.prepareLeave(ctx, m, force); err != nil {
 		return err
 	}
 	for _, warning := range warnings {
@@ -49,7 +49,7 @@ func (n *Node) leave(ctx context.Context, force bool) error {
 	}
 	n.member.Store(nil)
 	ctx = context.WithoutCancel(ctx) // do not stop halfway through leaving
-	return errors.Join(m.stop(), empty(ctx, m.machine), m.machine.Plane.Remove(ctx), n.cfg.wipe())
+	return errors.Join(m.stop(), removeContainers(ctx, m.machine), m.machine.Plane.Remove(ctx), n.cfg.wipe())
 }
 
 // PreviewLeave lists the volumes with data on this node, and their services.
@@ -79,7 +79,7 @@ func volumeWarnings(n *Node) ([]string, error) {
 		return volume.LeftBehind(hostname, names, nil), nil
 	}
 	warnings := volume.LeftBehind(hostname, names, volumeUsers(m, hostname))
-	if m.store != nil && alone(m.store) { // the cluster ends, so no service is left waiting
+	if m.store != nil && isOnlyMember(m.store) { // the cluster ends, so no service is left waiting
 		return warnings, nil
 	}
 	settings, _ := m.gossip.last()
@@ -101,21 +101,21 @@ func volumeUsers(m *member, hostname string) map[string][]string {
 	return users
 }
 
-// farewell prepares the cluster for this node's departure.
-func (n *Node) farewell(ctx context.Context, m *member, force bool) error {
-	if originalAnswers(ctx, n, m.settings, m.holder.Current()) { // a copy that has not halted yet
+// prepareLeave prepares the cluster for this node's departure.
+func (n *Node) prepareLeave(ctx context.Context, m *member, force bool) error {
+	if originalResponds(ctx, n, m.settings, m.holder.Current()) { // a copy that has not halted yet
 		if !force {
 			return copyRefusal(m.settings, m.identity())
 		}
 		return nil
 	}
-	if m.store != nil && alone(m.store) {
+	if m.store != nil && isOnlyMember(m.store) {
 		if !force {
 			return fmt.Errorf("this is the last manager: leaving destroys the cluster and all its services; use --force to leave anyway: %w", errdefs.ErrFailedPrecondition)
 		}
 		return nil
 	}
-	err := m.connect.Leave(ctx, m.others, m.resign, force)
+	err := m.connect.Leave(ctx, m.otherManagers, m.resign, force)
 	if err != nil && force {
 		n.log.WarnContext(ctx, "cannot notify the cluster that this node is leaving", "err", err)
 		return nil
@@ -126,8 +126,8 @@ func (n *Node) farewell(ctx context.Context, m *member, force bool) error {
 	return err
 }
 
-// alone reports whether this node is the store's only member.
-func alone(s *raftstore.Store) bool {
+// isOnlyMember reports whether this node is the store's only member.
+func isOnlyMember(s *raftstore.Store) bool {
 	members := s.Members()
 	return len(members) == 1 && members[0].ID == s.ID()
 }
@@ -143,9 +143,9 @@ func (m *member) resign(ctx context.Context) error {
 	return nil
 }
 
-// empty removes every container that muster has on this node.
-func empty(ctx context.Context, on *Machine) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, emptyTimeout, fmt.Errorf("containers were not removed within %s: %w", emptyTimeout, errdefs.ErrUnavailable))
+// removeContainers removes every container that muster has on this node.
+func removeContainers(ctx context.Context, on *Machine) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, removeContainersTimeout, fmt.Errorf("containers were not removed within %s: %w", removeContainersTimeout, errdefs.ErrUnavailable))
 	defer cancel()
 	traces, err := on.Executor.List(ctx)
 	if err != nil {

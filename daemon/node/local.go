@@ -146,7 +146,7 @@ func (l *Local) GetStatus(ctx context.Context, _ *nodepb.GetStatusRequest) (*nod
 
 // InitCluster makes this node the first manager of a new cluster.
 func (l *Local) InitCluster(ctx context.Context, r *nodepb.InitClusterRequest) (*nodepb.InitClusterResponse, error) {
-	return l.Node.found(ctx, r)
+	return l.Node.bootstrap(ctx, r)
 }
 
 // JoinCluster joins this node to a cluster.

@@ -86,7 +86,7 @@ func (n *Node) startMember(ctx context.Context, s address.Settings, credentials 
 	if err != nil {
 		return nil, s.ExplainListen(err)
 	}
-	m.listener = listen.New(port, controlPort{m}.entrance().TLS(), m.log.With("part", "port"))
+	m.listener = listen.New(port, controlPort{m}.tlsSettings().TLS(), m.log.With("part", "port"))
 	m.listener.IsNode = controlPort{m}.isNode
 	run, err := m.assemble(ctx)
 	if err != nil {
@@ -102,7 +102,7 @@ func (n *Node) startMember(ctx context.Context, s address.Settings, credentials 
 		}
 	}()
 	if f != nil {
-		if err := m.found(ctx, f); err != nil {
+		if err := m.bootstrap(ctx, f); err != nil {
 			return nil, errors.Join(err, m.stop())
 		}
 	}
@@ -132,7 +132,7 @@ func (m *member) assemble(ctx context.Context) (run func(context.Context) error,
 	if err != nil {
 		return nil, errors.Join(err, m.closeStore(ctx))
 	}
-	if m.targets, err = forward.NewInside(func(s grpc.ServiceRegistrar) { registerTargets(s, m) }, (controlPort{m}).standing, nil); err != nil {
+	if m.targets, err = forward.NewInside(func(s grpc.ServiceRegistrar) { registerTargets(s, m) }, (controlPort{m}).effectiveRole, nil); err != nil {
 		return nil, errors.Join(err, db.Close(), m.closeStore(ctx))
 	}
 	return func(ctx context.Context) error {
@@ -207,12 +207,12 @@ func (m *member) run(ctx context.Context) error {
 	base, _ := errgroup.WithContext(inner)
 	g, gctx := errgroup.WithContext(ctx)
 	// Register these before the listener runs, because it reads the registrations.
-	calls, server := m.listener.For(listen.ProtocolGRPC), controlPort{m}.server(ofNodes())        //nolint:contextcheck // each call has its own
-	asked, strangers := m.listener.ForStrangers(), controlPort{m}.server(ofStrangers())           //nolint:contextcheck // each call has its own
-	known, users := m.listener.ForUsers(controlPort{m}.users()), controlPort{m}.server(ofUsers()) //nolint:contextcheck // each call has its own
+	calls, server := m.listener.For(listen.ProtocolGRPC), controlPort{m}.server(nodeLimits())        //nolint:contextcheck // each call has its own
+	asked, strangers := m.listener.ForStrangers(), controlPort{m}.server(unauthenticatedLimits())    //nolint:contextcheck // each call has its own
+	known, users := m.listener.ForUsers(controlPort{m}.users()), controlPort{m}.server(userLimits()) //nolint:contextcheck // each call has its own
 	base.Go(func() error { return m.listener.Run(inner) })
 	if m.manager != nil {
-		base.Go(func() error { return m.listener.Watch(inner, controlPort{m}.stands) })
+		base.Go(func() error { return m.listener.Watch(inner, controlPort{m}.checkPeer) })
 	}
 	base.Go(func() error { return listen.Serve(inner, server, calls) })
 	base.Go(func() error { return listen.Serve(inner, strangers, asked) })
@@ -227,7 +227,7 @@ func (m *member) run(ctx context.Context) error {
 		g.Go(func() error { return m.stats.Run(gctx) })
 	}
 	if exporter := m.node.cfg.Metrics; exporter != nil {
-		g.Go(func() error { return exporter.Export(gctx, exported(m)) })
+		g.Go(func() error { return exporter.Export(gctx, metricsSource(m)) })
 	}
 	// The manager outlives the worker, because it may have to record the worker's graceful
 	// disconnect.
@@ -255,8 +255,8 @@ func (m *member) stop() error {
 	return <-m.ended
 }
 
-// found bootstraps the empty store with the new cluster.
-func (m *member) found(ctx context.Context, f *founding.Founding) error {
+// bootstrap initializes the empty store with the new cluster.
+func (m *member) bootstrap(ctx context.Context, f *founding.Founding) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, leadTimeout, fmt.Errorf("the new cluster has no leader after %s: %w", leadTimeout, errdefs.ErrUnavailable))
 	defer cancel()
 	if err := m.store.Bootstrap(ctx); err != nil {
@@ -272,9 +272,9 @@ func (m *member) found(ctx context.Context, f *founding.Founding) error {
 // first.
 const voteTimeout = 45 * time.Second
 
-// askForVote requests that the managers add this node as a voter, or update its address if it
+// requestVoterRole requests that the managers add this node as a voter, or update its address if it
 // already is one.
-func (m *member) askForVote(ctx context.Context, managers func() []string) error {
+func (m *member) requestVoterRole(ctx context.Context, managers func() []string) error {
 	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
 	defer cancel()
 	err := m.connect.AskAny(ctx, managers, func(_ context.Context, conn *grpc.ClientConn) error {
@@ -327,8 +327,8 @@ func (m *member) isManager() bool { return m.identity().Role == clusterpb.NodeRo
 // trouble returns the condition that keeps this node from working, or nil.
 func (m *member) trouble() error { return m.holder.Current().Check(time.Now()) }
 
-// exported returns the source of /metrics for a member's components.
-func exported(m *member) metrics.Member {
+// metricsSource returns the source of /metrics for a member's components.
+func metricsSource(m *member) metrics.Member {
 	e := metrics.Member{Name: m.node.cfg.Name, Version: m.node.cfg.Version, Credentials: m.holder.Current}
 	e.Figures = func() metrics.Figures {
 		troubles, warnings := m.machine.Troubles.Now()

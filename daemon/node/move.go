@@ -37,7 +37,7 @@ func move(ctx context.Context, n *Node, r *nodepb.MoveNodeRequest) (*nodepb.Move
 	if err := checkMove(m, next, r); err != nil {
 		return nil, err
 	}
-	if originalAnswers(ctx, n, old, m.holder.Current()) {
+	if originalResponds(ctx, n, old, m.holder.Current()) {
 		return nil, copyRefusal(old, m.identity())
 	}
 	n.log.InfoContext(ctx, "changing this node's address", "from", old.Advertise, "to", next.Advertise, "data_path", next.DataPath)
@@ -56,7 +56,7 @@ func checkMove(m *member, next address.Settings, r *nodepb.MoveNodeRequest) erro
 	if r.GetListenAddr() == "" && next.Listen.Addr().IsLoopback() && next.Advertise.Addr() != next.Listen.Addr() {
 		return fmt.Errorf("this node listens on %s only: change that too, with --listen-addr: %w", next.Listen, errdefs.ErrInvalidArgument)
 	}
-	if m.store == nil || !alone(m.store) || len(m.worker.Peers()) > 0 {
+	if m.store == nil || !isOnlyMember(m.store) || len(m.worker.Peers()) > 0 {
 		return next.CheckShared()
 	}
 	return nil
@@ -94,7 +94,7 @@ func settle(ctx context.Context, n *Node, s address.Settings, credentials *mtls.
 	}
 	if m.manager != nil {
 		// Any manager may be or become the leader. A single manager needs a moment to elect itself.
-		err = m.askForVote(ctx, func() []string { return s.Managers })
+		err = m.requestVoterRole(ctx, func() []string { return s.Managers })
 	}
 	if err == nil {
 		err = s.Save(n.cfg.StateDir)
@@ -125,7 +125,7 @@ type addressWatch struct {
 // look moves the node if necessary and returns the delay until the next check.
 func (w *addressWatch) look(ctx context.Context) time.Duration {
 	m, before := w.node.member.Load(), w.seen
-	if m != nil && originalAnswers(ctx, w.node, m.settings, m.holder.Current()) {
+	if m != nil && originalResponds(ctx, w.node, m.settings, m.holder.Current()) {
 		w.seen = netip.Addr{}
 		if !haltCopy(ctx, m) {
 			return moveRetry

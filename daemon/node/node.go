@@ -78,7 +78,7 @@ func (n *Node) Run(ctx context.Context) error {
 		case <-n.roleChanged:
 			n.changeRole(ctx)
 		case <-n.superseded:
-			stepAside(ctx, n)
+			leaveRaftGroup(ctx, n)
 		case <-look.C:
 			look.Reset(addresses.look(ctx))
 		}
@@ -148,7 +148,7 @@ func (n *Node) resume(ctx context.Context) error {
 func (n *Node) load(ctx context.Context, unlockKey string) error {
 	credentials, err := n.cfg.keys.Load(unlockKey)
 	if errdefs.IsNotFound(err) {
-		if err := n.cfg.mustHaveLostNothing(); err != nil {
+		if err := n.cfg.checkNoOrphanedState(); err != nil {
 			return err
 		}
 		// Discard the leftovers of an interrupted bootstrap, join or restore.
@@ -165,7 +165,7 @@ func (n *Node) load(ctx context.Context, unlockKey string) error {
 	if err != nil {
 		return err
 	}
-	if err := refuseCopy(ctx, n, s, credentials); err != nil {
+	if err := rejectCopy(ctx, n, s, credentials); err != nil {
 		return err
 	}
 	m, err := n.startMember(ctx, s, credentials, nil)
@@ -219,7 +219,7 @@ func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls
 		}
 	}
 	if m.store != nil && from.founding == nil && from.restore == nil {
-		if err := m.askForVote(context.WithoutCancel(ctx), m.others); err != nil {
+		if err := m.requestVoterRole(context.WithoutCancel(ctx), m.otherManagers); err != nil {
 			return err
 		}
 	}
@@ -239,8 +239,8 @@ func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls
 	return nil
 }
 
-// mustBeAlone rejects a bootstrap or join if this node is already a member.
-func (n *Node) mustBeAlone() error {
+// checkNotMember rejects a bootstrap or join if this node is already a member.
+func (n *Node) checkNotMember() error {
 	if m := n.member.Load(); m != nil {
 		return fmt.Errorf("this node is already part of cluster %s: run \"muster swarm leave\" first: %w",
 			m.identity().ClusterID, errdefs.ErrFailedPrecondition)

@@ -28,9 +28,9 @@ import (
 // controlPort is the member's interface for other hosts.
 type controlPort struct{ *member }
 
-// standing returns a node's current effective role. Workers rely on the list of removed nodes that
+// effectiveRole returns a node's current effective role. Workers rely on the list of removed nodes that
 // the managers sent.
-func (m controlPort) standing(nodeID string, kind call.Callers) (call.Callers, error) {
+func (m controlPort) effectiveRole(nodeID string, kind call.Callers) (call.Callers, error) {
 	if m.manager != nil {
 		may, err := m.manager.Standing(nodeID, kind)
 		if may == call.Worker {
@@ -46,30 +46,30 @@ func (m controlPort) standing(nodeID string, kind call.Callers) (call.Callers, e
 	return kind, nil
 }
 
-// survivorStanding is like standing, for SurvivorService, which an unknown manager may call.
-func (m controlPort) survivorStanding(nodeID string, kind call.Callers) (call.Callers, error) {
+// recoveryPeerRole is like effectiveRole, for SurvivorService, which an unknown manager may call.
+func (m controlPort) recoveryPeerRole(nodeID string, kind call.Callers) (call.Callers, error) {
 	if m.manager != nil {
 		return m.manager.SurvivorStanding(nodeID, kind)
 	}
-	return m.standing(nodeID, kind)
+	return m.effectiveRole(nodeID, kind)
 }
 
-// standingFor returns the standing function for a protocol. For gRPC it is the most permissive one
+// roleFuncFor returns the effective-role function for a protocol. For gRPC it is the most permissive one
 // that any method uses.
-func (m controlPort) standingFor(protocol string) mtls.Standing {
+func (m controlPort) roleFuncFor(protocol string) mtls.Standing {
 	if protocol == listen.ProtocolRaft && m.manager != nil {
 		return m.roles.raftStanding
 	}
-	return m.survivorStanding
+	return m.recoveryPeerRole
 }
 
-// entrance returns the control port's TLS settings, which authenticate this node and its callers.
-func (m controlPort) entrance() mtls.Server {
+// tlsSettings returns the control port's TLS settings, which authenticate this node and its callers.
+func (m controlPort) tlsSettings() mtls.Server {
 	protocols := map[string]call.Callers{listen.ProtocolGRPC: call.Anyone | call.Person}
 	if m.isManager() {
 		protocols[listen.ProtocolRaft] = call.Manager
 	}
-	return mtls.Server{Credentials: m.holder.Current, Protocols: protocols, Standing: m.standingFor}
+	return mtls.Server{Credentials: m.holder.Current, Protocols: protocols, Standing: m.roleFuncFor}
 }
 
 // users authenticates and authorizes the users who call this node.
@@ -77,8 +77,8 @@ func (m controlPort) users() authz.Guard {
 	return authz.Guard{Store: func() *raftstore.Store { return m.store }, Forwards: true}
 }
 
-// stands returns an error if the peer node or user may no longer keep its connection.
-func (m controlPort) stands(cs tls.ConnectionState) error {
+// checkPeer returns an error if the peer node or user may no longer keep its connection.
+func (m controlPort) checkPeer(cs tls.ConnectionState) error {
 	if credentialID, ok := mtls.UserKey(cs); ok {
 		return m.users().Valid(credentialID)
 	}
@@ -89,7 +89,7 @@ func (m controlPort) stands(cs tls.ConnectionState) error {
 			return err
 		}
 	}
-	return m.entrance().Stands(cs)
+	return m.tlsSettings().Stands(cs)
 }
 
 // isNode reports whether another node advertises that IP address.
@@ -102,8 +102,8 @@ func (m controlPort) isNode(ip string) bool {
 // manager forwards the calls of all its clients over a single connection.
 const maxStreams = 1000
 
-// ofNodes returns the limits for connections from nodes.
-func ofNodes() []grpc.ServerOption {
+// nodeLimits returns the limits for connections from nodes.
+func nodeLimits() []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.MaxRecvMsgSize(call.MaxMessage),
 		grpc.MaxConcurrentStreams(maxStreams),
@@ -112,15 +112,15 @@ func ofNodes() []grpc.ServerOption {
 	}
 }
 
-// ofUsers returns the limits for users. They match ofNodes except for the request size: the largest
+// userLimits returns the limits for users. They match nodeLimits except for the request size: the largest
 // request is a stack, which must fit into one command.
-func ofUsers() []grpc.ServerOption {
-	return append(ofNodes(), grpc.MaxRecvMsgSize(4*state.MaxCommand), grpc.MaxHeaderListSize(16<<10))
+func userLimits() []grpc.ServerOption {
+	return append(nodeLimits(), grpc.MaxRecvMsgSize(4*state.MaxCommand), grpc.MaxHeaderListSize(16<<10))
 }
 
-// ofStrangers returns the limits for unauthenticated clients. A joining node requests the root and
+// unauthenticatedLimits returns the limits for unauthenticated clients. A joining node requests the root and
 // a certificate, which takes a few KiB and a few seconds.
-func ofStrangers() []grpc.ServerOption {
+func unauthenticatedLimits() []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.MaxRecvMsgSize(16 << 10),
 		grpc.MaxHeaderListSize(16 << 10),
@@ -136,10 +136,10 @@ func ofStrangers() []grpc.ServerOption {
 
 // server returns a gRPC server for the control port with the given limits.
 func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
-	gate := mtls.Gate{Peer: m.holder.Peer, Standing: m.standing, Users: m.users(), Auditor: m.node.audit, StandingFor: map[string]mtls.Standing{
-		recoverypb.SurvivorService_Probe_FullMethodName:            m.survivorStanding,
-		recoverypb.SurvivorService_ListLoggedEvents_FullMethodName: m.survivorStanding,
-		recoverypb.SurvivorService_Announce_FullMethodName:         m.survivorStanding,
+	gate := mtls.Gate{Peer: m.holder.Peer, Standing: m.effectiveRole, Users: m.users(), Auditor: m.node.audit, StandingFor: map[string]mtls.Standing{
+		recoverypb.SurvivorService_Probe_FullMethodName:            m.recoveryPeerRole,
+		recoverypb.SurvivorService_ListLoggedEvents_FullMethodName: m.recoveryPeerRole,
+		recoverypb.SurvivorService_Announce_FullMethodName:         m.recoveryPeerRole,
 	}}
 	gate.Version = m.node.cfg.Version
 	opts := slices.Concat(listen.LogRefusals(m.log.With("part", "port")), rpcerror.ServerOptions(), gate.ServerOptions(), limits)

@@ -111,7 +111,7 @@ func recoveredSettings(ctx context.Context, m *member, req *recoverypb.RecoverRe
 			to.AdvertiseAddr = m.settings.Advertise.Addr().String()
 		}
 	}
-	if originalAnswers(ctx, m.node, m.settings, m.holder.Current()) {
+	if originalResponds(ctx, m.node, m.settings, m.holder.Current()) {
 		return address.Settings{}, copyRefusal(m.settings, m.identity())
 	}
 	s, err := moved(m, to)
@@ -268,7 +268,7 @@ func (r recoverer) Restore(stream recoverypb.RecoveryService_RestoreServer) erro
 	if opts.GetIsolated() && opts.GetAvailability() != 0 {
 		return fmt.Errorf("the node of an isolated copy is always drained: omit the availability: %w", errdefs.ErrInvalidArgument)
 	}
-	if err := cmp.Or(text.Check(opts), r.node.mustBeAlone()); err != nil {
+	if err := cmp.Or(text.Check(opts), r.node.checkNotMember()); err != nil {
 		return err
 	}
 	// Read before begin, so that a slow client cannot keep the daemon from stopping.
@@ -335,7 +335,7 @@ func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Re
 
 // restoredSettings returns this host's settings after checking that it can be a manager for st.
 func (r recoverer) restoredSettings(st *state.State, opts *recoverypb.RestoreOptions) (s address.Settings, err error) {
-	if err := r.node.mustBeAlone(); err != nil {
+	if err := r.node.checkNotMember(); err != nil {
 		return s, err
 	}
 	h, err := r.node.cfg.Network.Host()

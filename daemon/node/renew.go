@@ -19,7 +19,7 @@ import (
 func (m *member) renewer() *mtls.Renewer {
 	return &mtls.Renewer{
 		Holder:      m.holder,
-		Request:     m.certify,
+		Request:     m.requestCertificate,
 		Soon:        m.renew,
 		RoleChanged: func(clusterpb.NodeRole) { signal(m.node.roleChanged) },
 		Save:        m.node.cfg.keys.SaveCredentials,
@@ -27,12 +27,12 @@ func (m *member) renewer() *mtls.Renewer {
 	}
 }
 
-// certify requests a certificate from a manager. Managers reject a node whose own certificate is
+// requestCertificate requests a certificate from a manager. Managers reject a node whose own certificate is
 // invalid. Such a node checks whether clock skew is the cause and, if it is a manager, reissues its
 // own certificate.
-func (m *member) certify(ctx context.Context, csr []byte) (resp *capb.IssueNodeCertificateResponse, err error) {
+func (m *member) requestCertificate(ctx context.Context, csr []byte) (resp *capb.IssueNodeCertificateResponse, err error) {
 	if m.trouble() != nil {
-		skew := mtls.CheckClock(ctx, m.others(), grpc.WithContextDialer(m.connect.Dial))
+		skew := mtls.CheckClock(ctx, m.otherManagers(), grpc.WithContextDialer(m.connect.Dial))
 		if m.manager == nil {
 			return nil, cmp.Or(skew, errors.New("managers accept only a valid certificate"))
 		}

@@ -81,7 +81,7 @@ func (f *roleFollower) ask(ctx context.Context) bool {
 	case known && slices.Contains(told.GetManagerIds(), self) != m.isManager():
 		signal(m.renew)
 	case m.store != nil && m.isManager() && (len(m.store.Members()) == 0 || known && !slices.Contains(told.GetVoterIds(), self)):
-		if err := m.askForVote(ctx, m.others); err != nil && ctx.Err() == nil {
+		if err := m.requestVoterRole(ctx, m.otherManagers); err != nil && ctx.Err() == nil {
 			m.log.WarnContext(ctx, "this manager is not a voter yet: will retry", "err", err)
 			f.refusal.Store(new(err.Error()))
 		}
@@ -106,7 +106,7 @@ func (f *roleFollower) warnings() []string {
 func (f *roleFollower) raftStanding(nodeID string, kind call.Callers) (call.Callers, error) {
 	store, managers := f.member.store, f.told.Load().GetManagerIds()
 	votes := slices.ContainsFunc(store.Members(), func(m raftstore.Member) bool { return m.Voter && m.ID == store.ID() })
-	if !votes && len(managers) > 0 && !slices.Contains(managers, nodeID) || !f.member.survivor.hearsRaft(nodeID) {
+	if !votes && len(managers) > 0 && !slices.Contains(managers, nodeID) || !f.member.survivor.acceptsRaft(nodeID) {
 		return call.Worker, nil
 	}
 	return f.member.manager.RaftStanding(nodeID, kind)

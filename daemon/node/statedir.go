@@ -50,9 +50,9 @@ func (c *Config) prepare(from origin) error {
 	return from.restore()
 }
 
-// mustHaveLostNothing prevents wiping the state of a manager that has lost only its identity,
+// checkNoOrphanedState prevents wiping the state of a manager that has lost only its identity,
 // because the state may be the only copy.
-func (c *Config) mustHaveLostNothing() error {
+func (c *Config) checkNoOrphanedState() error {
 	if _, err := os.Stat(c.unfinishedFile()); err == nil {
 		return nil // it never had an identity
 	}

@@ -78,9 +78,9 @@ func (s *survivor) recovery() (epoch uint64, managers []string) {
 	return s.epoch(), s.notice.Load().Managers
 }
 
-// hearsRaft reports whether to accept raft traffic from a manager. It rejects a manager that may
+// acceptsRaft reports whether to accept raft traffic from a manager. It rejects a manager that may
 // still lead or vote with a log from before the last recovery.
-func (s *survivor) hearsRaft(nodeID string) bool {
+func (s *survivor) acceptsRaft(nodeID string) bool {
 	store, epoch := s.member.store, s.epoch()
 	if told, _ := s.member.gossip.last(); epoch == 0 || told.GetEpoch() == epoch && slices.Contains(told.GetManagerIds(), nodeID) {
 		return true
@@ -182,10 +182,10 @@ func (s *survivor) keep(notice recovery.Notice) error {
 	return nil
 }
 
-// stepAside removes a former manager from its raft group. It restarts with an empty log, like a
+// leaveRaftGroup removes a former manager from its raft group. It restarts with an empty log, like a
 // newly promoted node, or halts if it was removed. The notice is on disk, so a daemon that crashes
 // in between does the same.
-func stepAside(ctx context.Context, n *Node) {
+func leaveRaftGroup(ctx context.Context, n *Node) {
 	end, err := n.begin(ctx)
 	if err != nil {
 		return

@@ -53,8 +53,8 @@ func field[T any](form url.Values, name string, kind flags.Kind[T]) (T, error) {
 	return value, nil
 }
 
-// seenService returns the service if it is still at the version that the user saw.
-func seenService(ctx context.Context, req *view.Request, form url.Values) (*clusterpb.Service, error) {
+// serviceAtVersion returns the service if it is still at the version that the user saw.
+func serviceAtVersion(ctx context.Context, req *view.Request, form url.Values) (*clusterpb.Service, error) {
 	version, err := field(form, "version", flags.Int(1, math.MaxInt64))
 	if err != nil {
 		return nil, err
@@ -83,7 +83,7 @@ func control(action controlpb.ControlRolloutRequest_Action) change {
 }
 
 func rollback(ctx context.Context, req *view.Request, form url.Values) (string, error) {
-	svc, err := seenService(ctx, req, form)
+	svc, err := serviceAtVersion(ctx, req, form)
 	if err != nil {
 		return "", err
 	}
@@ -97,7 +97,7 @@ func runJob(ctx context.Context, req *view.Request, _ url.Values) (string, error
 }
 
 func update(ctx context.Context, req *view.Request, form url.Values) (string, error) {
-	svc, err := seenService(ctx, req, form)
+	svc, err := serviceAtVersion(ctx, req, form)
 	if err != nil {
 		return "", err
 	}

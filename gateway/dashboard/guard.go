@@ -34,7 +34,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case !s.isOwnHost(r.Host):
 		http.Error(w, "unknown host: use an IP address, localhost, or a name in the dashboard's certificate", http.StatusMisdirectedRequest)
-	case writes(r) && r.Header.Get("Origin") != s.scheme()+"://"+r.Host:
+	case isWrite(r) && r.Header.Get("Origin") != s.scheme()+"://"+r.Host:
 		s.audit(r, nil, "a cross-origin write request")
 		http.Error(w, "this request does not come from a page of the dashboard", http.StatusForbidden)
 	default:
@@ -49,8 +49,8 @@ func (s *Server) isOwnHost(hostPort string) bool {
 	return host == "localhost" || net.ParseIP(host) != nil || s.cert != nil && s.cert.leaf().VerifyHostname(host) == nil
 }
 
-// writes reports whether a request can change something. A WebSocket can.
-func writes(r *http.Request) bool {
+// isWrite reports whether a request can change something. A WebSocket can.
+func isWrite(r *http.Request) bool {
 	return r.Method != http.MethodGet && r.Method != http.MethodHead || len(r.Header.Values("Upgrade")) > 0
 }
 
@@ -72,7 +72,7 @@ func (s *Server) guard(rt route) http.HandlerFunc {
 			// Scripts can set no other header on a WebSocket.
 			verified := who.HasCSRF(cmp.Or(r.Header.Get("X-Csrf-Token"), r.Header.Get("Sec-WebSocket-Protocol")))
 			switch {
-			case writes(r) && !verified:
+			case isWrite(r) && !verified:
 				s.audit(r, who, rt.pattern+" without the CSRF token")
 				refuse(w, r, http.StatusForbidden, "The CSRF token is missing or wrong. Sign in again, with JavaScript enabled.")
 			case who.Role < rt.role:
@@ -85,7 +85,7 @@ func (s *Server) guard(rt route) http.HandlerFunc {
 		const notSignedIn = `You are not signed in. Run "muster dashboard" for a link.`
 		switch {
 		case signedIn:
-		case writes(r):
+		case isWrite(r):
 			s.audit(r, nil, rt.pattern+" without a session")
 			refuse(w, r, http.StatusUnauthorized, notSignedIn)
 		default:

@@ -47,7 +47,7 @@ func writeNotice(w http.ResponseWriter, status int, notice view.Notice) {
 // refuse sends the reason for rejecting a request: as plain text to a script, or as a page to a
 // user.
 func refuse(w http.ResponseWriter, r *http.Request, status int, why string) {
-	if writes(r) {
+	if isWrite(r) {
 		http.Error(w, why, status)
 		return
 	}

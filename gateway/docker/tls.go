@@ -49,7 +49,7 @@ func (t TLS) config(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("certificate %s with key %s: %w", t.CertFile, t.KeyFile, err)
 	}
-	if _, err := t.authorities(); err != nil {
+	if _, err := t.clientCAs(); err != nil {
 		return nil, err
 	}
 	return &tls.Config{
@@ -65,7 +65,7 @@ func (t TLS) config(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	}, nil
 }
 
-func (t TLS) authorities() (*x509.CertPool, error) {
+func (t TLS) clientCAs() (*x509.CertPool, error) {
 	authorities := x509.NewCertPool()
 	if t.ClientCA == "" {
 		return authorities, nil
@@ -91,7 +91,7 @@ func (t TLS) verify(chain []*x509.Certificate) error {
 }
 
 func (t TLS) verifyChain(chain []*x509.Certificate) error {
-	roots, err := t.authorities()
+	roots, err := t.clientCAs()
 	if err != nil {
 		return err
 	}

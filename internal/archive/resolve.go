@@ -42,7 +42,7 @@ func (r Root) readlink(name string) (target string, ok bool) {
 	defer unix.Close(fd)
 	buffer := make([]byte, unix.PathMax)
 	n, err := unix.Readlinkat(fd, "", buffer)
-	if err != nil || ofKernel(fd) {
+	if err != nil || isKernelFile(fd) {
 		return "", false
 	}
 	return string(buffer[:n]), true

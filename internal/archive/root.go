@@ -66,7 +66,7 @@ func (r Root) ReadFile(path string, limit int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !info.Mode().IsRegular() || info.Size() > limit || ofKernel(fd) {
+	if !info.Mode().IsRegular() || info.Size() > limit || isKernelFile(fd) {
 		return nil, fmt.Errorf("it is not a regular file of at most %d bytes", limit)
 	}
 	f, err := os.Open(handle(fd))
@@ -77,11 +77,11 @@ func (r Root) ReadFile(path string, limit int64) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, limit))
 }
 
-var errOfKernel = errors.New("files of /proc and /sys are not copied")
+var errKernelFile = errors.New("files of /proc and /sys are not copied")
 
-// ofKernel reports whether a file is a kernel interface. Through such files, the node's root user
+// isKernelFile reports whether a file is a kernel interface. Through such files, the node's root user
 // would have more access than the container is allowed.
-func ofKernel(fd int) bool {
+func isKernelFile(fd int) bool {
 	var st unix.Statfs_t
 	if unix.Fstatfs(fd, &st) != nil {
 		return true
@@ -106,12 +106,12 @@ func (r Root) Pack(w io.Writer, path, name string, follow bool) error {
 		return err
 	}
 	defer unix.Close(fd)
-	if ofKernel(fd) {
-		return errOfKernel
+	if isKernelFile(fd) {
+		return errKernelFile
 	}
 	out := newWriter(w)
 	err = walkFrom(fd, name, func(e *entry) error {
-		if e.kind() == unix.S_IFSOCK || ofKernel(e.fd) {
+		if e.kind() == unix.S_IFSOCK || isKernelFile(e.fd) {
 			return fs.SkipDir
 		}
 		h, err := out.header(e)

@@ -132,8 +132,8 @@ func (u *unpacker) ensureDir(name string, mode uint32) (fd int, made bool, err e
 		return -1, false, err
 	}
 	defer unix.Close(parent)
-	if ofKernel(parent) {
-		return -1, false, errOfKernel
+	if isKernelFile(parent) {
+		return -1, false, errKernelFile
 	}
 	if err := unix.Mkdirat(parent, path.Base(name), mode); err != nil {
 		return -1, false, err

@@ -9,18 +9,18 @@ import (
 // Every is how long repeats of a message are suppressed.
 const Every = 10 * time.Second
 
-// most is the number of distinct messages allowed per Every, so that a client that varies its
+// maxDistinct is the number of distinct messages allowed per Every, so that a client that varies its
 // messages cannot flood the log either.
-const most = 1000
+const maxDistinct = 1000
 
 // Filter passes a repeated message once per Every. Its zero value is ready to use, and it is safe
 // for concurrent use.
 type Filter struct {
 	mu   sync.Mutex
-	said map[string]*said
+	seen map[string]*lastLogged
 }
 
-type said struct {
+type lastLogged struct {
 	at      time.Time
 	skipped int
 }
@@ -31,28 +31,28 @@ func (f *Filter) Pass(key string) (skipped int, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
-	if s := f.said[key]; s != nil {
+	if s := f.seen[key]; s != nil {
 		if now.Sub(s.at) < Every {
 			s.skipped++
 			return 0, false
 		}
 		skipped = s.skipped
-		*s = said{at: now}
+		*s = lastLogged{at: now}
 		return skipped, true
 	}
-	if len(f.said) >= most {
-		for k, s := range f.said {
+	if len(f.seen) >= maxDistinct {
+		for k, s := range f.seen {
 			if now.Sub(s.at) >= Every {
-				delete(f.said, k)
+				delete(f.seen, k)
 			}
 		}
-		if len(f.said) >= most {
+		if len(f.seen) >= maxDistinct {
 			return 0, false
 		}
 	}
-	if f.said == nil {
-		f.said = make(map[string]*said)
+	if f.seen == nil {
+		f.seen = make(map[string]*lastLogged)
 	}
-	f.said[key] = &said{at: now}
+	f.seen[key] = &lastLogged{at: now}
 	return 0, true
 }

@@ -31,13 +31,13 @@ func TestPassOfMadeUpThings(t *testing.T) {
 		var f Filter
 		for round := range 2 {
 			passed := 0
-			for i := range 10 * most {
+			for i := range 10 * maxDistinct {
 				if _, ok := f.Pass(fmt.Sprint(round, "/", i)); ok {
 					passed++
 				}
 			}
-			if passed != most || len(f.said) != most {
-				t.Errorf("%d of %d things are said, %d are remembered; want %d", passed, 10*most, len(f.said), most)
+			if passed != maxDistinct || len(f.seen) != maxDistinct {
+				t.Errorf("%d of %d things are said, %d are remembered; want %d", passed, 10*maxDistinct, len(f.seen), maxDistinct)
 			}
 			time.Sleep(Every)
 		}

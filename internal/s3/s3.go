@@ -57,7 +57,7 @@ func (b Bucket) Put(ctx context.Context, key string, data []byte) error {
 // Delete removes an object. A missing object is not an error.
 func (b Bucket) Delete(ctx context.Context, key string) error {
 	_, err := b.do(ctx, http.MethodDelete, key, nil, nil)
-	if r, ok := errors.AsType[*refusal](err); ok && r.Code == "NoSuchKey" {
+	if r, ok := errors.AsType[*responseError](err); ok && r.Code == "NoSuchKey" {
 		return nil
 	}
 	return err
@@ -119,7 +119,7 @@ func (b Bucket) do(ctx context.Context, method, key string, query url.Values, bo
 	defer response.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(response.Body, maxAnswer))
 	if response.StatusCode/100 != 2 {
-		r := &refusal{host: request.URL.Host, status: response.StatusCode}
+		r := &responseError{host: request.URL.Host, status: response.StatusCode}
 		_ = xml.Unmarshal(answer, r) // a proxy uses another format; the status is then enough
 		return nil, r
 	}
@@ -146,15 +146,15 @@ type allHeaders struct{}
 // IsSigned implements v4.SignedHeaderRules.
 func (allHeaders) IsSigned(string) bool { return true }
 
-// refusal is an error response.
-type refusal struct {
+// responseError is an error response.
+type responseError struct {
 	host          string
 	status        int
 	Code, Message string
 }
 
 // Error implements error.
-func (r *refusal) Error() string {
+func (r *responseError) Error() string {
 	s := fmt.Sprintf("%s returned HTTP status %d", r.host, r.status)
 	if r.Code != "" {
 		s += ": " + strings.Join(strings.Fields(text.Clean(r.Code+": "+r.Message, 300)), " ")

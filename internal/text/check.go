@@ -34,7 +34,7 @@ func Check(m proto.Message) error {
 	if err := checkKnown(m.ProtoReflect()); err != nil {
 		return err
 	}
-	return checkWords(m.ProtoReflect())
+	return checkValues(m.ProtoReflect())
 }
 
 func checkString(p place, s string) error {
@@ -55,7 +55,7 @@ func checkString(p place, s string) error {
 // CheckLine rejects s unless it is a single line of printable characters. what names the value in
 // the error.
 func CheckLine(what, s string) error {
-	if !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool { return r == '\n' || r == '\t' || steers(r) }) {
+	if !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool { return r == '\n' || r == '\t' || isControl(r) }) {
 		return fmt.Errorf("%s %s: use one line without control characters: %w", what, Quote(s), errdefs.ErrInvalidArgument)
 	}
 	return nil
@@ -76,34 +76,34 @@ func Quote(s string) string {
 	return fmt.Sprintf("%q", s)
 }
 
-// checkWords checks enum values, times and durations.
-func checkWords(m protoreflect.Message) (err error) {
+// checkValues checks enum values, times and durations.
+func checkValues(m protoreflect.Message) (err error) {
 	m.Range(func(fd protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {
 		case fd.IsMap():
 			v.Map().Range(func(_ protoreflect.MapKey, v protoreflect.Value) bool {
-				err = checkWord(fd.MapValue(), v)
+				err = checkValue(fd.MapValue(), v)
 				return err == nil
 			})
 		case fd.IsList():
 			for i := range v.List().Len() {
-				if err = checkWord(fd, v.List().Get(i)); err != nil {
+				if err = checkValue(fd, v.List().Get(i)); err != nil {
 					return false
 				}
 			}
 		default:
-			err = checkWord(fd, v)
+			err = checkValue(fd, v)
 		}
 		return err == nil
 	})
 	return err
 }
 
-func checkWord(fd protoreflect.FieldDescriptor, v protoreflect.Value) error {
+func checkValue(fd protoreflect.FieldDescriptor, v protoreflect.Value) error {
 	if err := fault(fd, v); err != nil || fd.Kind() != protoreflect.MessageKind {
 		return err
 	}
-	return checkWords(v.Message())
+	return checkValues(v.Message())
 }
 
 // fault returns an error if v is an unknown enum value or an invalid time or duration, and nil

@@ -33,7 +33,7 @@ func Clean(s string, limit int) string {
 	}
 	s = strings.ReplaceAll(strings.ReplaceAll(s, "\r\n", "\n"), "\r", "\n")
 	s = strings.Map(func(r rune) rune {
-		if steers(r) {
+		if isControl(r) {
 			return utf8.RuneError
 		}
 		return r
@@ -44,11 +44,11 @@ func Clean(s string, limit int) string {
 	return s
 }
 
-func clean(s string) bool { return utf8.ValidString(s) && !strings.ContainsFunc(s, steers) }
+func clean(s string) bool { return utf8.ValidString(s) && !strings.ContainsFunc(s, isControl) }
 
-// steers reports whether a terminal interprets r instead of displaying it: control characters, and
+// isControl reports whether a terminal interprets r instead of displaying it: control characters, and
 // characters that change the text direction (Unicode Standard Annex 9, section 2).
-func steers(r rune) bool {
+func isControl(r rune) bool {
 	return unicode.IsControl(r) && r != '\n' && r != '\t' || unicode.Is(unicode.Bidi_Control, r)
 }
 

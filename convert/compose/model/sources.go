@@ -125,7 +125,7 @@ func (s *sources) find(v Value) []node {
 		s.index()
 		return s.roots
 	case v.isItem:
-		return s.mostAlike(itemsOf(s.find(*v.parent)), v.raw)
+		return s.closestMatch(itemsOf(s.find(*v.parent)), v.raw)
 	case v.parent.path() == "services":
 		return s.withBases(nil, get(v.key, s.find(*v.parent)...))
 	}
@@ -152,9 +152,9 @@ func (s *sources) withBases(all, services []node) []node {
 	return all
 }
 
-// mostAlike picks the source item of raw. Merging changes an item's index and the long syntax
+// closestMatch picks the source item of raw. Merging changes an item's index and the long syntax
 // changes its form, so it picks the item with the most matching words and the fewest other words.
-func (s *sources) mostAlike(items []node, raw any) (best []node) {
+func (s *sources) closestMatch(items []node, raw any) (best []node) {
 	var wanted []string
 	mapScalars(raw, func(scalar any) any {
 		wanted = append(wanted, words(scalarText(scalar))...)

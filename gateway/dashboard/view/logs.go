@@ -93,14 +93,14 @@ func logLines(messages []*logspb.LogMessage, tasks []*clusterpb.Task) (lines []l
 		lines = append(lines, logLine{
 			Key: fmt.Sprintf("%x-%d", at, seen[at]), At: m.GetAt(), Container: m.GetContainer(),
 			Task: link{Text: cmp.Or(names[m.GetTaskId()], id.Short(m.GetTaskId())), Path: "/tasks/" + m.GetTaskId() + "/logs"},
-			Text: legible(m.GetData()), Stderr: m.GetStream() == logspb.LogMessage_STREAM_STDERR,
+			Text: printableLine(m.GetData()), Stderr: m.GetStream() == logspb.LogMessage_STREAM_STDERR,
 		})
 	}
 	return lines
 }
 
-// legible converts arbitrary bytes to a printable line of limited length.
-func legible(data []byte) string {
+// printableLine converts arbitrary bytes to a printable line of limited length.
+func printableLine(data []byte) string {
 	line := strings.ToValidUTF8(colours().ReplaceAllString(string(data), ""), "\uFFFD")
 	line = strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    ")
 	return human.Ellipsis(human.Printable(line), maxLine)

@@ -34,7 +34,7 @@ func TestLegible(t *testing.T) {
 		"a\tb\xff":                 "a    b\uFFFD",
 		"\x1b[2J\u202e":            `\x1b[2J\u202e`,
 	} {
-		if got := legible([]byte(line)); got != want {
+		if got := printableLine([]byte(line)); got != want {
 			t.Errorf("%q: %q, want %q", line, got, want)
 		}
 	}

@@ -22,7 +22,7 @@ func (h handlers) initSwarm(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	if !body.ForceNewCluster {
-		if err := h.mustBeAlone(ctx); err != nil {
+		if err := h.checkNotMember(ctx); err != nil {
 			return err
 		}
 	}
@@ -51,7 +51,7 @@ func (h handlers) join(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	if err := h.mustBeAlone(ctx); err != nil {
+	if err := h.checkNotMember(ctx); err != nil {
 		return err
 	}
 	for _, addr := range body.RemoteAddrs {
@@ -69,9 +69,9 @@ func (h handlers) join(ctx context.Context, c *rest.Call) error {
 	return c.Status(http.StatusOK)
 }
 
-// mustBeAlone fails if the node is already in a cluster. The daemon checks this too, but scripts
+// checkNotMember fails if the node is already in a cluster. The daemon checks this too, but scripts
 // match on Docker's error message.
-func (h handlers) mustBeAlone(ctx context.Context) error {
+func (h handlers) checkNotMember(ctx context.Context) error {
 	status, err := h.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
 	if status.GetNodeId() != "" {
 		return rest.Errorf(http.StatusServiceUnavailable, `This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.`)

@@ -41,8 +41,8 @@ type exec struct {
 
 func (e *exec) running() bool { return e.claimed.Load() && e.exitCode.Load() == nil }
 
-// shownTo reports whether the caller may see the exec. Its command may contain a password.
-func (e *exec) shownTo(ctx context.Context) bool {
+// visibleTo reports whether the caller may see the exec. Its command may contain a password.
+func (e *exec) visibleTo(ctx context.Context) bool {
 	caller := call.ActingCredential(ctx)
 	return caller == "" || caller == e.owner
 }
@@ -51,7 +51,7 @@ func (e *exec) bytes() int { return execOverhead + proto.Size(e.command) + len(e
 
 // finish records the exit status, or the status that corresponds to err.
 func (e *exec) finish(code int, err error) {
-	if failure, ok := errors.AsType[notExecuted](err); ok {
+	if failure, ok := errors.AsType[execError](err); ok {
 		code = int(failure.GetCode())
 	} else if err != nil {
 		code = exitUnknown
@@ -77,7 +77,7 @@ func (r *registry) add(e *exec) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for r.bytes+e.bytes() > registryBytes {
-		i := r.surplus()
+		i := r.nextToEvict()
 		if i < 0 {
 			return rest.Errorf(http.StatusTooManyRequests, "%d execs are running; wait for one to exit", len(r.execs))
 		}
@@ -88,8 +88,8 @@ func (r *registry) add(e *exec) error {
 	return nil
 }
 
-// surplus returns the index of the next exec to evict, or -1 if all are running.
-func (r *registry) surplus() int {
+// nextToEvict returns the index of the next exec to evict, or -1 if all are running.
+func (r *registry) nextToEvict() int {
 	bytes, most := make(map[string]int), ""
 	for _, e := range r.execs {
 		if !e.running() {
@@ -105,7 +105,7 @@ func (r *registry) get(ctx context.Context, id string) (*exec, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, e := range slices.Backward(r.execs) {
-		if e.id == id && e.shownTo(ctx) {
+		if e.id == id && e.visibleTo(ctx) {
 			return e, nil
 		}
 	}
@@ -126,7 +126,7 @@ func (r *registry) runningIn(ctx context.Context, containerID string) (ids []str
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, e := range r.execs {
-		if e.containerID == containerID && e.running() && e.shownTo(ctx) {
+		if e.containerID == containerID && e.running() && e.visibleTo(ctx) {
 			ids = append(ids, e.id)
 		}
 	}

@@ -50,10 +50,10 @@ func parseDetachKeys(written string, tty bool) ([]byte, error) {
 	return keys, nil
 }
 
-// notExecuted is the error for a command whose binary could not be executed.
-type notExecuted struct{ *insidepb.Exit }
+// execError is the error for a command whose binary could not be executed.
+type execError struct{ *insidepb.Exit }
 
-func (e notExecuted) Error() string { return "exec failed: " + e.GetErr() }
+func (e execError) Error() string { return "exec failed: " + e.GetErr() }
 
 // session is the connection to a process on a node.
 type session struct {
@@ -75,7 +75,7 @@ func openSession(ctx context.Context, node insidepb.InsideServiceClient, begin *
 			return s, err
 		}
 		if r.GetExit() != nil {
-			return s, notExecuted{r.GetExit()}
+			return s, execError{r.GetExit()}
 		}
 		s.id = r.GetSessionId()
 	}

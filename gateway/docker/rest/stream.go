@@ -24,15 +24,15 @@ func (c *Call) Stream(contentType string) io.Writer {
 	_ = control.EnableFullDuplex() // supported by HTTP/1, the only protocol served
 	c.begin(http.StatusOK, contentType)
 	_ = control.Flush() // the first write fails too
-	return flushing{c.w, control}
+	return flushWriter{c.w, control}
 }
 
-type flushing struct {
+type flushWriter struct {
 	w       io.Writer
 	control *http.ResponseController
 }
 
-func (f flushing) Write(p []byte) (int, error) {
+func (f flushWriter) Write(p []byte) (int, error) {
 	_ = f.control.SetWriteDeadline(time.Now().Add(stallTimeout)) // a closed connection fails the write too
 	defer func() { _ = f.control.SetWriteDeadline(time.Time{}) }()
 	n, err := f.w.Write(p)
@@ -58,7 +58,7 @@ func (c *Call) JSONStream() *json.Encoder { return newEncoder(c.Stream(jsonType)
 // Progress sends one message of a pull, push or load. The first message starts the response. Before
 // that, a handler's error determines the status; afterwards, it is sent as the last message.
 func (c *Call) Progress(m jsonstream.Message) error {
-	encoder := newEncoder(flushing{c.w, http.NewResponseController(c.w)})
+	encoder := newEncoder(flushWriter{c.w, http.NewResponseController(c.w)})
 	if c.finish == nil {
 		c.Stream(jsonType)
 		c.finish = func(err error) {

@@ -7,12 +7,12 @@ import (
 	auditpb "github.com/muster/muster/proto/audit/v1"
 )
 
-// One caller may fill 1/allowanceParts of a series per allowancePeriod.
-const allowanceParts, allowancePeriod = 8, 24 * time.Hour
+// One caller may fill 1/quotaParts of a series per quotaPeriod.
+const quotaParts, quotaPeriod = 8, 24 * time.Hour
 
-// allowance is a per-caller quota. It keeps one caller from evicting other callers' records, or its
+// callerQuota keeps one caller from evicting other callers' records, or its
 // own earlier records, from a series. The zero value allows everything.
-type allowance struct {
+type callerQuota struct {
 	each  int64 // bytes
 	since time.Time
 	spent map[string]int64
@@ -20,7 +20,7 @@ type allowance struct {
 
 // take charges size bytes to the record's caller and reports whether the caller is within its
 // quota.
-func (a *allowance) take(r *auditpb.Record, size int) bool {
+func (a *callerQuota) take(r *auditpb.Record, size int) bool {
 	who := r.GetCall().GetUser()
 	switch {
 	case a.each == 0:
@@ -30,7 +30,7 @@ func (a *allowance) take(r *auditpb.Record, size int) bool {
 	case who == "", who == audit.Root: // root could delete the files anyway
 		return true
 	}
-	if time.Since(a.since) >= allowancePeriod {
+	if time.Since(a.since) >= quotaPeriod {
 		a.since, a.spent = time.Now(), make(map[string]int64)
 	}
 	a.spent[who] += int64(size)

@@ -14,37 +14,37 @@ func binDir(cfg Config) (string, error) {
 	if cfg.BinDir != "" {
 		return filepath.Abs(cfg.BinDir)
 	}
-	places, err := programDirs()
+	places, err := binaryDirs()
 	if err != nil {
 		return "", err
 	}
-	if path := findProgram(places, "containerd"); path != "" {
+	if path := findBinary(places, "containerd"); path != "" {
 		return filepath.Dir(path), nil
 	}
 	return "", fmt.Errorf("containerd was not found in %s, %s or PATH: run \"make build\", specify its directory with --bin-dir, or use a running containerd with --containerd: %w",
 		places[0], places[1], errdefs.ErrNotFound)
 }
 
-// initProgram returns the init binary for containers that request one, searching BinDir first. It
+// initBinary returns the init binary for containers that request one, searching BinDir first. It
 // returns "" if there is none; such containers are then rejected.
-func initProgram(cfg Config) (string, error) {
-	places, err := programDirs()
+func initBinary(cfg Config) (string, error) {
+	places, err := binaryDirs()
 	if err != nil {
 		return "", err
 	}
 	if cfg.BinDir != "" {
 		places = append([]string{cfg.BinDir}, places...)
 	}
-	path := findProgram(places, "muster-init")
+	path := findBinary(places, "muster-init")
 	if path == "" {
 		return "", nil
 	}
 	return filepath.Abs(path)
 }
 
-// programDirs returns the directories of the binaries that are built with muster: muster's own
+// binaryDirs returns the directories of the binaries that are built with muster: muster's own
 // directory and the install location.
-func programDirs() ([]string, error) {
+func binaryDirs() ([]string, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("locate the muster binary: %w", err)
@@ -53,8 +53,8 @@ func programDirs() ([]string, error) {
 	return []string{beside, filepath.Join(beside, "..", "lib", "muster")}, nil
 }
 
-// findProgram returns the path of a binary in one of dirs or in PATH, or "" if it is not found.
-func findProgram(dirs []string, name string) string {
+// findBinary returns the path of a binary in one of dirs or in PATH, or "" if it is not found.
+func findBinary(dirs []string, name string) string {
 	for _, dir := range dirs {
 		path := filepath.Join(dir, name)
 		if _, err := os.Stat(path); err == nil {

@@ -14,7 +14,7 @@ func TestPrograms(t *testing.T) {
 	dir, inPath := t.TempDir(), t.TempDir()
 	t.Setenv("PATH", inPath)
 	for _, cfg := range []Config{{}, {BinDir: dir}} {
-		if got, err := initProgram(cfg); got != "" || err != nil {
+		if got, err := initBinary(cfg); got != "" || err != nil {
 			t.Errorf("nowhere: %q, %v", got, err)
 		}
 	}
@@ -30,7 +30,7 @@ func TestPrograms(t *testing.T) {
 		t.Errorf("containerd in PATH: %q, %v", got, err)
 	}
 	for want, cfg := range map[string]Config{filepath.Join(inPath, "muster-init"): {}, filepath.Join(dir, "muster-init"): {BinDir: dir}} {
-		if got, err := initProgram(cfg); got != want || err != nil {
+		if got, err := initBinary(cfg); got != want || err != nil {
 			t.Errorf("%q: %q, %v, want %q", cfg.BinDir, got, err, want)
 		}
 	}

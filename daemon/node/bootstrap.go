@@ -8,8 +8,8 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// found bootstraps a new cluster with this node as its first manager.
-func (n *Node) found(ctx context.Context, r *nodepb.InitClusterRequest) (*nodepb.InitClusterResponse, error) {
+// bootstrap creates a new cluster with this node as its first manager.
+func (n *Node) bootstrap(ctx context.Context, r *nodepb.InitClusterRequest) (*nodepb.InitClusterResponse, error) {
 	end, err := n.begin(ctx)
 	if err != nil {
 		return nil, err
@@ -18,7 +18,7 @@ func (n *Node) found(ctx context.Context, r *nodepb.InitClusterRequest) (*nodepb
 	if r.GetForceNewCluster() {
 		return recoverer{node: n}.forceNewCluster(ctx, r)
 	}
-	if err := n.mustBeAlone(); err != nil {
+	if err := n.checkNotMember(); err != nil {
 		return nil, err
 	}
 	h, err := n.cfg.Network.Host()

@@ -17,10 +17,10 @@ const (
 	describePeriod = 15 * time.Second
 	// describeTimeout limits one refresh.
 	describeTimeout = 5 * time.Second
-	// registerPatience is how long a registration waits for a call that may hang. A new leader waits
+	// registerTimeout is how long a registration waits for a call that may hang. A new leader waits
 	// only 6 s before it considers a node lost, and the node may have to find it through other
 	// managers.
-	registerPatience = 500 * time.Millisecond
+	registerTimeout = 500 * time.Millisecond
 )
 
 // describer reports the node's description to managers when it changes.
@@ -34,13 +34,13 @@ type describer struct {
 	changed func()
 
 	mu   sync.Mutex
-	told *clusterpb.NodeDescription
+	sent *clusterpb.NodeDescription
 	news *clusterpb.NodeDescription // not reported yet
 }
 
 // atRegistration returns the description to register with.
 func (d *describer) atRegistration(ctx context.Context) (*clusterpb.NodeDescription, error) {
-	ctx, cancel := context.WithTimeout(ctx, registerPatience)
+	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
 	desc, err := d.now(ctx)
 	if err != nil {
@@ -48,7 +48,7 @@ func (d *describer) atRegistration(ctx context.Context) (*clusterpb.NodeDescript
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.told, d.news = desc, nil
+	d.sent, d.news = desc, nil
 	return desc, nil
 }
 
@@ -73,7 +73,7 @@ func (d *describer) take() *clusterpb.NodeDescription {
 	defer d.mu.Unlock()
 	news := d.news
 	if news != nil {
-		d.told, d.news = news, nil
+		d.sent, d.news = news, nil
 	}
 	return news
 }
@@ -98,12 +98,12 @@ func (d *describer) run(ctx context.Context) error {
 		case <-stopping:
 			stopping = nil
 		}
-		d.look(ctx)
+		d.checkChanged(ctx)
 	}
 }
 
-// look checks whether the description has changed. The first report is left to the registration.
-func (d *describer) look(ctx context.Context) {
+// checkChanged checks whether the description has changed. The first report is left to the registration.
+func (d *describer) checkChanged(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
 	desc, err := d.now(ctx)
@@ -112,7 +112,7 @@ func (d *describer) look(ctx context.Context) {
 		return
 	}
 	d.mu.Lock()
-	if d.told != nil && !proto.Equal(d.told, desc) {
+	if d.sent != nil && !proto.Equal(d.sent, desc) {
 		d.news = desc
 	}
 	news := d.news != nil

@@ -42,7 +42,7 @@ var hostNames = []string{"host.docker.internal", "host.muster.internal"} //nolin
 // directoryOf returns the names that tasks can resolve. It combines the data from managers with the
 // node's more current view of its own tasks. It returns nil for a node that also has no data plane
 // (see wantOf).
-func directoryOf(h *held, tasks map[string]task.Snapshot, nodeID, dataAddr string, netns func(taskID string) string) *directory {
+func directoryOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAddr string, netns func(taskID string) string) *directory {
 	if h.settings.GetSelfIndex() == 0 {
 		return nil
 	}

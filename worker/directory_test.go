@@ -25,7 +25,7 @@ func inNetworks(id string, networks ...string) task.Snapshot {
 }
 
 func TestClients(t *testing.T) {
-	h := &held{settings: &dispatchpb.Settings{SelfIndex: 1, Networks: []*dispatchpb.Network{
+	h := &desiredState{settings: &dispatchpb.Settings{SelfIndex: 1, Networks: []*dispatchpb.Network{
 		{Id: network.Ingress, Subnets: []string{"10.0.0.0/16"}}, {Id: "open"}, {Id: "shut", Internal: true}, {Id: "shut2", Internal: true},
 	}}}
 	asks := inNetworks("t")
@@ -74,7 +74,7 @@ func TestSince(t *testing.T) {
 	}
 	stays := service("a", "stays", "10.1.0.250")
 	of := func(networks string, services []*dispatchpb.MeshService, tasks ...task.Snapshot) *directory {
-		h, _, err := remembered(&state.Saved{}).apply(&dispatchpb.Assignments{Full: true, Settings: &dispatchpb.Settings{SelfIndex: 1}, Services: services})
+		h, _, err := restoreDesired(&state.Saved{}).apply(&dispatchpb.Assignments{Full: true, Settings: &dispatchpb.Settings{SelfIndex: 1}, Services: services})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -128,7 +128,7 @@ func TestNamesOfServices(t *testing.T) {
 		{TaskId: "t2", NodeId: "n2", Slot: 2, Addresses: []string{"10.1.0.2"}},
 		{TaskId: "t3", NodeId: "n1", Slot: 3, Addresses: []string{"10.1.0.3"}},
 	}
-	h, _, err := remembered(&state.Saved{}).apply(&dispatchpb.Assignments{
+	h, _, err := restoreDesired(&state.Saved{}).apply(&dispatchpb.Assignments{
 		Full: true, Settings: &dispatchpb.Settings{SelfIndex: 1, Networks: []*dispatchpb.Network{{Id: "a"}, {Id: "b"}}},
 		Tasks: []*dispatchpb.TaskAssignment{{Task: &clusterpb.Task{Id: "t3", ServiceId: "1", Attachments: []*clusterpb.Attachment{{NetworkId: "a"}}}}},
 		Services: []*dispatchpb.MeshService{

@@ -16,7 +16,7 @@ import (
 
 // guards returns the network policies for the node's tasks, in networks where access is restricted.
 // A policy exists from before its task is attached until the task has ended.
-func guards(h *held, tasks map[string]task.Snapshot) (list []ingress.Guard) {
+func guards(h *desiredState, tasks map[string]task.Snapshot) (list []ingress.Guard) {
 	here := make(map[string]*clusterpb.Task)
 	for id, a := range h.tasks {
 		if t := a.GetTask(); !lifecycle.Ended(t.GetStatus().GetState()) { // an ended task's address may have been reused
@@ -35,7 +35,7 @@ func guards(h *held, tasks map[string]task.Snapshot) (list []ingress.Guard) {
 }
 
 // guardsOf returns the network policies of one task.
-func guardsOf(h *held, t *clusterpb.Task) (list []ingress.Guard) {
+func guardsOf(h *desiredState, t *clusterpb.Task) (list []ingress.Guard) {
 	for _, a := range network.Own(t.GetAttachments()) {
 		s := h.services.Get(state.ServiceKey(&dispatchpb.MeshService{ServiceId: t.GetServiceId(), NetworkId: a.GetNetworkId()}))
 		switch {

@@ -25,7 +25,7 @@ func (h *handler) Register(ctx context.Context) (*dispatchpb.Register, error) {
 	if err != nil {
 		return nil, err
 	}
-	volumes, err := h.volumes.held()
+	volumes, err := h.volumes.list()
 	if err != nil {
 		return nil, fmt.Errorf("list volumes: %w", err)
 	}
@@ -93,7 +93,7 @@ func (h *handler) Outgoing() (msgs []*dispatchpb.SessionRequest) {
 func (h *handler) acknowledged() (index uint64, news bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	index = h.naming.holds(h.applied)
+	index = h.dnsSync.holds(h.applied)
 	news = index > h.acked
 	h.acked = max(h.acked, index)
 	return index, news
@@ -106,7 +106,7 @@ func (h *handler) Assignments(a *dispatchpb.Assignments) error {
 	if epoch, _ := (*Worker)(h).recovery(); a.GetSettings().GetEpoch() < epoch {
 		return fmt.Errorf("the assignments predate the cluster's recovery: %w", errdefs.ErrFailedPrecondition)
 	}
-	next, gone, err := (*Worker)(h).told().apply(a)
+	next, gone, err := (*Worker)(h).currentDesired().apply(a)
 	if err != nil {
 		return err
 	}
@@ -117,37 +117,37 @@ func (h *handler) Assignments(a *dispatchpb.Assignments) error {
 		return fmt.Errorf("persist assignments: %w", err)
 	}
 	h.mu.Lock()
-	h.held = next
+	h.desired = next
 	h.mu.Unlock()
 	h.mesh.lowWater.raise(a.GetLowWaterMark())
 	h.volumes.order(a.GetSettings())
 	h.tasks.steer(a.GetTasks(), gone, next.ports, next.own(h.cfg.Own))
 	if a.GetFull() {
-		h.restate(a.GetTasks())
+		h.requeueStatuses(a.GetTasks())
 		wake(h.sweeper.due)
 	}
-	(*Worker)(h).passOn(next)
+	(*Worker)(h).forwardSettings(next)
 	h.images.order(a.GetImageOrders())
 	wake(h.mesh.due)
 	return nil
 }
 
-// restate queues the task statuses that managers are missing: changes that happened while no
+// requeueStatuses queues the task statuses that managers are missing: changes that happened while no
 // manager was reachable.
-func (h *handler) restate(assigned []*dispatchpb.TaskAssignment) {
+func (h *handler) requeueStatuses(assigned []*dispatchpb.TaskAssignment) {
 	now := h.tasks.snapshots()
 	for _, a := range assigned {
 		t := a.GetTask()
 		s, ok := now[t.GetId()]
-		if ok && ahead(s.Status, t.GetStatus()) {
+		if ok && isNewerStatus(s.Status, t.GetStatus()) {
 			h.reports.Restate(t.GetId(), s.Status)
 		}
 	}
 }
 
-// ahead reports whether a node's own status of a task is newer than the managers' status. Readiness
+// isNewerStatus reports whether a node's own status of a task is newer than the managers' status. Readiness
 // and the progress of a pod change without a change of state.
-func ahead(own, known *clusterpb.TaskStatus) bool {
+func isNewerStatus(own, known *clusterpb.TaskStatus) bool {
 	if own.GetState() != known.GetState() {
 		return own.GetState() > known.GetState()
 	}

@@ -31,9 +31,9 @@ type imageReporter struct {
 // block registration. In that case the node registers with the last known list, and reports the
 // current list once it is available.
 func (r *imageReporter) atRegistration(ctx context.Context) []*clusterpb.NodeImage {
-	ctx, cancel := context.WithTimeout(ctx, registerPatience)
+	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
-	list, err := r.held(ctx)
+	list, err := r.storedImages(ctx)
 	if err != nil {
 		r.log.WarnContext(ctx, "registering with the last known image list", "err", err)
 		r.setDue()
@@ -41,9 +41,9 @@ func (r *imageReporter) atRegistration(ctx context.Context) []*clusterpb.NodeIma
 	return list
 }
 
-// held returns the node's images, or nothing if it has no image store. On an error it returns the
+// storedImages returns the node's images, or nothing if it has no image store. On an error it returns the
 // last known list.
-func (r *imageReporter) held(ctx context.Context) ([]*clusterpb.NodeImage, error) {
+func (r *imageReporter) storedImages(ctx context.Context) ([]*clusterpb.NodeImage, error) {
 	if r.images == nil {
 		return nil, nil
 	}
@@ -105,7 +105,7 @@ func (r *imageReporter) run(ctx context.Context) error {
 }
 
 func (r *imageReporter) list(ctx context.Context) {
-	list, err := r.held(ctx)
+	list, err := r.storedImages(ctx)
 	if err != nil {
 		r.setDue() // the ticker tries again
 		return

@@ -22,20 +22,20 @@ const (
 // mesh is the worker's interface to the data plane. It sets the kernel's desired state and provides
 // network status to tasks. It implements task.Mesh.
 type mesh struct {
-	plane    Plane
-	due      chan struct{} // the kernel's desired state may have changed
-	up       latch         // tasks can be attached
-	held     *lowWaterMark // the highest index of a Want that was fully applied
-	lowWater *lowWaterMark
+	plane        Plane
+	due          chan struct{} // the kernel's desired state may have changed
+	up           latch         // tasks can be attached
+	appliedIndex *lowWaterMark // the highest index of a Want that was fully applied
+	lowWater     *lowWaterMark
 	// guardOf reports whether a network policy restricts a task, and the index of the first Want that
 	// is certain to contain the policy.
 	guardOf func(taskID string) (index uint64, guarded bool)
-	naming  *naming
+	dnsSync *dnsSync
 }
 
-func newMesh(plane Plane, names *naming) *mesh {
+func newMesh(plane Plane, names *dnsSync) *mesh {
 	return &mesh{
-		plane: plane, naming: names, due: make(chan struct{}, 1), up: newLatch(), held: newLowWaterMark(), lowWater: newLowWaterMark(),
+		plane: plane, dnsSync: names, due: make(chan struct{}, 1), up: newLatch(), appliedIndex: newLowWaterMark(), lowWater: newLowWaterMark(),
 		guardOf: func(string) (uint64, bool) { return 0, false },
 	}
 }
@@ -67,7 +67,7 @@ func (m *mesh) run(ctx context.Context, want func() *ingress.Want) error {
 
 // applied records that the Want of an index is programmed in the kernel.
 func (m *mesh) applied(index uint64) {
-	m.held.raise(index)
+	m.appliedIndex.raise(index)
 	m.up.set()
 }
 
@@ -83,14 +83,14 @@ func (m *mesh) Up(ctx context.Context, taskID string) error {
 	if !guarded || ctx.Err() != nil {
 		return ctx.Err() // if the network is not up, attaching fails with the reason
 	}
-	if err := m.held.wait(waiting, index); err != nil || waiting.Err() != nil {
+	if err := m.appliedIndex.wait(waiting, index); err != nil || waiting.Err() != nil {
 		return cmp.Or(ctx.Err(), fmt.Errorf("after %s this node's kernel has not applied the task's network policy: %w", upTimeout, errdefs.ErrUnavailable))
 	}
 	return nil
 }
 
 // Known implements task.Mesh.
-func (m *mesh) Known(ctx context.Context, taskID string) { m.naming.known(ctx, taskID) }
+func (m *mesh) Known(ctx context.Context, taskID string) { m.dnsSync.known(ctx, taskID) }
 
 // Left implements task.Mesh.
 func (m *mesh) Left(ctx context.Context, index uint64) error { return m.lowWater.wait(ctx, index) }

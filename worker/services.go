@@ -48,7 +48,7 @@ func (s *service) serving(tasks map[string]task.Snapshot, nodeID string) *servic
 // servingNow returns the services, by state.ServiceKey, that have endpoints that currently accept
 // no new connections from this node. Those endpoints are removed. It finds local endpoints through
 // the node's own tasks, because few of possibly ten thousand services run here.
-func servingNow(h *held, tasks map[string]task.Snapshot, nodeID string) map[string]*service {
+func servingNow(h *desiredState, tasks map[string]task.Snapshot, nodeID string) map[string]*service {
 	fewer := make(map[string]*service)
 	if slices.ContainsFunc(h.settings.GetNetworks(), (*dispatchpb.Network).GetLocal) {
 		for key, s := range h.services.All() {

@@ -35,9 +35,9 @@ type volumeReporter struct {
 	news *dispatchpb.ReportVolumes // not reported yet
 }
 
-// held lists the volumes. An error must not be reported as an empty list: managers would
+// list lists the volumes. An error must not be reported as an empty list: managers would
 // start their tasks on other nodes, without the data.
-func (r *volumeReporter) held() ([]*clusterpb.NodeVolume, error) {
+func (r *volumeReporter) list() ([]*clusterpb.NodeVolume, error) {
 	if r.volumes == nil {
 		return nil, nil
 	}
@@ -67,7 +67,7 @@ func (r *volumeReporter) watch(ctx context.Context) error {
 		case <-r.volumes.Changed():
 		case <-again:
 		}
-		list, err := r.held()
+		list, err := r.list()
 		if err != nil {
 			r.log.WarnContext(ctx, "the node's volumes cannot be listed", "err", err)
 			again = time.After(relistDelay)

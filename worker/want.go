@@ -17,7 +17,7 @@ import (
 // the node's more current view of its own tasks. It returns nil for a node without an index: before
 // a manager has assigned one, and after the node is removed from the cluster. own are the node's
 // cluster ports, except for the data path port.
-func wantOf(h *held, tasks map[string]task.Snapshot, nodeID, dataAddr string, own ...port.Key) *ingress.Want {
+func wantOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAddr string, own ...port.Key) *ingress.Want {
 	if h.settings.GetSelfIndex() == 0 {
 		return nil
 	}
@@ -84,8 +84,8 @@ func targets(ports []*clusterpb.Port) (list []ingress.Listener) {
 	return list
 }
 
-// endpointed is an endpoint from managers: a task that accepts connections.
-type endpointed interface {
+// endpointView is an endpoint from managers: a task that accepts connections.
+type endpointView interface {
 	GetNodeId() string
 	GetTaskId() string
 }
@@ -93,12 +93,12 @@ type endpointed interface {
 // takes reports whether an endpoint accepts new connections. A local endpoint does so only if its
 // task is serving right now, so a stopping or unhealthy task is removed before managers learn of
 // it.
-func takes(e endpointed, nodeID string, tasks map[string]task.Snapshot) bool {
+func takes(e endpointView, nodeID string, tasks map[string]task.Snapshot) bool {
 	return e.GetNodeId() != nodeID || tasks[e.GetTaskId()].Serving
 }
 
 // meshPorts returns the ports that are published on every node.
-func meshPorts(h *held, tasks map[string]task.Snapshot, nodeID string) (ports []ingress.Port) {
+func meshPorts(h *desiredState, tasks map[string]task.Snapshot, nodeID string) (ports []ingress.Port) {
 	for _, p := range slices.SortedFunc(maps.Values(h.ports), port.Compare) {
 		meshed := published(p)
 		if p.GetOnDemand() {

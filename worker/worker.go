@@ -25,24 +25,24 @@ type Worker struct {
 	instance string // of this run of the daemon, see dispatchpb.Register
 	dataAddr string
 
-	tasks     *tasks
-	writers   *writerGate
-	mesh      *mesh
-	naming    *naming
-	arriving  arriving
-	images    *imageReporter
-	volumes   *volumeReporter
-	describer *describer
-	logs      *logPublisher
-	sweeper   *sweeper
-	reports   *report.Queue
+	tasks       *tasks
+	writers     *writerGate
+	mesh        *mesh
+	dnsSync     *dnsSync
+	pendingVIPs pendingVIPs
+	images      *imageReporter
+	volumes     *volumeReporter
+	describer   *describer
+	logs        *logPublisher
+	sweeper     *sweeper
+	reports     *report.Queue
 
 	due     chan struct{} // the session may have something to send
 	routing latch         // see Routing
 	session latch         // see AwaitSession
 
-	mu   sync.Mutex
-	held *held
+	mu      sync.Mutex
+	desired *desiredState
 	// applied is the highest index programmed in the kernel. acked is the highest index acknowledged
 	// in this session.
 	applied, acked uint64
@@ -58,18 +58,18 @@ func New(cfg Config) (*Worker, error) {
 	}
 	w := &Worker{
 		cfg: cfg, instance: newInstance(),
-		due: make(chan struct{}, 1), routing: newLatch(), session: newLatch(), held: remembered(saved),
+		due: make(chan struct{}, 1), routing: newLatch(), session: newLatch(), desired: restoreDesired(saved),
 	}
-	w.naming = newNaming(cfg.Names, cfg.Log, w.wake)
-	w.mesh = newMesh(cfg.Plane, w.naming)
+	w.dnsSync = newDNSSync(cfg.Names, cfg.Log, w.wake)
+	w.mesh = newMesh(cfg.Plane, w.dnsSync)
 	w.mesh.guardOf = func(taskID string) (uint64, bool) {
-		h := w.told()
+		h := w.currentDesired()
 		return h.index, len(guardsOf(h, h.tasks[taskID].GetTask())) > 0
 	}
 	w.reports = report.New(w.wake)
 	w.images = &imageReporter{images: cfg.Images, log: cfg.Log, changed: w.wake}
 	w.volumes = &volumeReporter{volumes: cfg.Volumes, log: cfg.Log, changed: w.wake}
-	w.volumes.order(w.held.settings)
+	w.volumes.order(w.desired.settings)
 	w.describer = &describer{describe: cfg.Describe, troubles: cfg.Troubles, renewed: cfg.Renewed, log: cfg.Log, changed: w.wake, stopping: newLatch()}
 	w.writers = newWriterGate(cfg, func() map[string]task.Snapshot { return w.tasks.snapshots() })
 	w.tasks = w.newTasks(saved)
@@ -100,8 +100,8 @@ func (w *Worker) newTasks(saved *state.Saved) *tasks {
 		forgotten: w.forget,
 		byID:      make(map[string]*task.Controller),
 		chosen:    make(map[string][]*clusterpb.Port),
-		mesh:      w.held.ports,
-		own:       w.held.own(w.cfg.Own),
+		mesh:      w.desired.ports,
+		own:       w.desired.own(w.cfg.Own),
 	}
 	for id, a := range saved.Tasks {
 		t.add(a, saved.Statuses[id])
@@ -135,11 +135,11 @@ func (w *Worker) Run(ctx context.Context) error {
 	}
 	w.dataAddr = desc.GetDataAddr()
 	w.writers.resolver.node = runconfig.Node(desc.GetHostname())
-	w.passOn(w.told())
+	w.forwardSettings(w.currentDesired())
 
 	g, ctx := errgroup.WithContext(ctx)
 	// Start the mesh first: tasks that are already running must not drop out of it.
-	g.Go(func() error { return w.mesh.run(ctx, w.look) })
+	g.Go(func() error { return w.mesh.run(ctx, w.refresh) })
 	w.tasks.run(ctx, g)
 	g.Go(func() error { return w.writers.watchStrays(ctx) })
 	g.Go(func() error { return w.sweeper.run(ctx) })
@@ -152,7 +152,7 @@ func (w *Worker) Run(ctx context.Context) error {
 		return agent.Run(ctx, agent.Config{
 			Managers: w.managers, Local: w.cfg.Local, Dial: w.cfg.Dial, Handler: (*handler)(w), Log: w.cfg.Log,
 			Superseded: w.cfg.Announced, Refused: (*handler)(w).refused, Failed: (*handler)(w).failed,
-			Registered: w.told().settings != nil,
+			Registered: w.currentDesired().settings != nil,
 		})
 	})
 	return g.Wait()
@@ -168,21 +168,21 @@ func (w *Worker) Applied(index uint64) {
 	w.mu.Lock()
 	w.applied = max(w.applied, index)
 	w.mu.Unlock()
-	if w.arriving.waits.Load() {
+	if w.pendingVIPs.waits.Load() {
 		wake(w.mesh.due)
 	}
 	w.wake()
 }
 
-// kernelHolds returns the highest index programmed in the kernel.
-func (w *Worker) kernelHolds() uint64 {
+// kernelIndex returns the highest index programmed in the kernel.
+func (w *Worker) kernelIndex() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.applied
 }
 
 // Named reports that the resolver has applied the update with that index.
-func (w *Worker) Named(index uint64) { w.naming.named(index) }
+func (w *Worker) Named(index uint64) { w.dnsSync.named(index) }
 
 // Observed yields each task on the node with the status that the node observed last.
 func (w *Worker) Observed(yield func(*clusterpb.Task, *clusterpb.TaskStatus) bool) {
@@ -194,10 +194,10 @@ func (w *Worker) Observed(yield func(*clusterpb.Task, *clusterpb.TaskStatus) boo
 }
 
 // Networks returns the cluster's networks as last received from managers.
-func (w *Worker) Networks() []*dispatchpb.Network { return w.told().settings.GetNetworks() }
+func (w *Worker) Networks() []*dispatchpb.Network { return w.currentDesired().settings.GetNetworks() }
 
 // Peers returns the other nodes as last received from managers.
-func (w *Worker) Peers() []*dispatchpb.Peer { return w.told().peerList() }
+func (w *Worker) Peers() []*dispatchpb.Peer { return w.currentDesired().peerList() }
 
 // Refusal returns the error with which a manager has rejected this node since its last session, or
 // nil.
@@ -213,23 +213,23 @@ func (w *Worker) Unrecorded() int { return w.reports.Len() }
 // wake makes the session check for outgoing messages.
 func (w *Worker) wake() { wake(w.due) }
 
-// told returns the desired state last received from managers.
-func (w *Worker) told() *held {
+// currentDesired returns the desired state last received from managers.
+func (w *Worker) currentDesired() *desiredState {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.held
+	return w.desired
 }
 
-// look returns the current desired state of the node's kernel, and sends the matching records to
+// refresh returns the current desired state of the node's kernel, and sends the matching records to
 // the resolver.
-func (w *Worker) look() *ingress.Want {
+func (w *Worker) refresh() *ingress.Want {
 	// Read tasks first. A task is attached before it is held ready, so a Want never omits a task that
 	// an older Want had.
 	snapshots := w.tasks.snapshots()
-	h := w.told()
+	h := w.currentDesired()
 	if w.cfg.Names != nil {
 		if d := directoryOf(h, snapshots, w.cfg.NodeID, w.dataAddr, w.cfg.Names.Netns); d != nil {
-			w.naming.tell(d, w.arriving.hold(d, h.index, w.kernelHolds()))
+			w.dnsSync.send(d, w.pendingVIPs.hold(d, h.index, w.kernelIndex()))
 		}
 	}
 	return wantOf(h, snapshots, w.cfg.NodeID, w.dataAddr, w.cfg.Own...)
@@ -241,14 +241,14 @@ func (w *Worker) recovery() (epoch uint64, managers []string) {
 	if w.cfg.Recovery != nil {
 		epoch, managers = w.cfg.Recovery()
 	}
-	return max(epoch, w.told().settings.GetEpoch()), managers
+	return max(epoch, w.currentDesired().settings.GetEpoch()), managers
 }
 
 // managers returns the manager addresses to try: the last list from the cluster (unless the cluster
 // was recovered since), the managers that announced the recovery, and the configured ones.
 func (w *Worker) managers() (all []string) {
 	epoch, announced := w.recovery()
-	named := w.told().settings
+	named := w.currentDesired().settings
 	if named.GetEpoch() < epoch {
 		named = nil
 	}
@@ -260,8 +260,8 @@ func (w *Worker) managers() (all []string) {
 	return all
 }
 
-// passOn forwards the settings and peers from managers to the rest of the daemon.
-func (w *Worker) passOn(h *held) {
+// forwardSettings forwards the settings and peers from managers to the rest of the daemon.
+func (w *Worker) forwardSettings(h *desiredState) {
 	if w.cfg.Heard == nil || h.settings == nil {
 		return
 	}

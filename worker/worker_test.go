@@ -237,11 +237,11 @@ func TestTaskWhoseHostPortIsTakenIsNotStarted(t *testing.T) {
 }
 
 func TestManagersToTry(t *testing.T) {
-	w := &Worker{cfg: Config{Managers: []string{"a:1", "b:1"}}, held: &held{}}
+	w := &Worker{cfg: Config{Managers: []string{"a:1", "b:1"}}, desired: &desiredState{}}
 	if got := w.managers(); !slices.Equal(got, []string{"a:1", "b:1"}) {
 		t.Errorf("before the first contact %v", got)
 	}
-	w.held = &held{settings: &dispatchpb.Settings{Managers: []string{"c:1", "b:1"}}}
+	w.desired = &desiredState{settings: &dispatchpb.Settings{Managers: []string{"c:1", "b:1"}}}
 	if got := w.managers(); !slices.Equal(got, []string{"c:1", "b:1", "a:1"}) {
 		t.Errorf("once told %v, want those of the cluster first and none twice", got)
 	}

@@ -75,7 +75,7 @@ func ruleOf(method protoreflect.MethodDescriptor) (r Rule, ok bool) {
 	r.Leader, r.Target = answer == callpb.Answer_ANSWER_LEADER, answer == callpb.Answer_ANSWER_TARGET
 	r.Stale, _ = proto.GetExtension(options, callpb.E_Stale).(bool)
 	r.Stream = method.IsStreamingClient() || method.IsStreamingServer()
-	r.Audited = r.Write || (r.Callers&Local != 0 || r.Permission != "") && !onlyLooks(r.Permission)
+	r.Audited = r.Write || (r.Callers&Local != 0 || r.Permission != "") && !isViewOnly(r.Permission)
 	if proto.HasExtension(options, callpb.E_Audited) {
 		r.Audited, _ = proto.GetExtension(options, callpb.E_Audited).(bool)
 	}
@@ -83,8 +83,8 @@ func ruleOf(method protoreflect.MethodDescriptor) (r Rule, ok bool) {
 	return r, known
 }
 
-// onlyLooks reports whether a permission yields neither secrets nor the data of tasks.
-func onlyLooks(permission string) bool {
+// isViewOnly reports whether a permission yields neither secrets nor the data of tasks.
+func isViewOnly(permission string) bool {
 	verb, _, _ := strings.Cut(permission, " ")
 	return verb == "read" || verb == "logs" || verb == "resolve" || verb == "trace"
 }

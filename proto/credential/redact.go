@@ -73,7 +73,7 @@ func waysFrom(d protoreflect.MessageDescriptor) []protoreflect.FieldDescriptor {
 	}
 	var list []protoreflect.FieldDescriptor
 	for i := range d.Fields().Len() {
-		if f := d.Fields().Get(i); IsSecret(f) || leadsToSecret(messageOf(f), map[protoreflect.MessageDescriptor]bool{}) {
+		if f := d.Fields().Get(i); IsSecret(f) || canContainSecret(messageOf(f), map[protoreflect.MessageDescriptor]bool{}) {
 			list = append(list, f)
 		}
 	}
@@ -81,15 +81,15 @@ func waysFrom(d protoreflect.MessageDescriptor) []protoreflect.FieldDescriptor {
 	return list
 }
 
-// leadsToSecret reports whether a message of type d can contain a secret. Types may be recursive,
+// canContainSecret reports whether a message of type d can contain a secret. Types may be recursive,
 // so seen records the visited ones.
-func leadsToSecret(d protoreflect.MessageDescriptor, seen map[protoreflect.MessageDescriptor]bool) bool {
+func canContainSecret(d protoreflect.MessageDescriptor, seen map[protoreflect.MessageDescriptor]bool) bool {
 	if d == nil || seen[d] {
 		return false
 	}
 	seen[d] = true
 	for i := range d.Fields().Len() {
-		if f := d.Fields().Get(i); IsSecret(f) || leadsToSecret(messageOf(f), seen) {
+		if f := d.Fields().Get(i); IsSecret(f) || canContainSecret(messageOf(f), seen) {
 			return true
 		}
 	}

@@ -39,22 +39,22 @@ type NoAnswer time.Duration
 // Error implements error.
 func (n NoAnswer) Error() string { return "no response within " + time.Duration(n).String() }
 
-// wayThere is the remedy for an unreachable registry.
-const wayThere = "check the name and the nodes' connectivity (DNS, firewall, proxy)"
+// connectivityRemedy is the remedy for an unreachable registry.
+const connectivityRemedy = "check the name and the nodes' connectivity (DNS, firewall, proxy)"
 
 // Error returns a line such as "registry docker.io does not have it; check the name".
 func (r *Refusal) Error() string {
-	what, remedy, _ := r.judge()
+	what, remedy, _ := r.diagnose()
 	return fmt.Sprintf("registry %s %s; %s", r.Registry, what, remedy)
 }
 
 // Unwrap returns the kind.
 func (r *Refusal) Unwrap() error {
-	_, _, kind := r.judge()
+	_, _, kind := r.diagnose()
 	return kind
 }
 
-func (r *Refusal) judge() (what, remedy string, kind error) {
+func (r *Refusal) diagnose() (what, remedy string, kind error) {
 	request, unreached := errors.AsType[*url.Error](r.Err)
 	_, silent := errors.AsType[NoAnswer](r.Err)
 	switch {
@@ -71,9 +71,9 @@ func (r *Refusal) judge() (what, remedy string, kind error) {
 		return "uses HTTP, not HTTPS",
 			`to allow that, set server = "http://…" in its hosts.toml, see --registry-dir of the daemon`, errdefs.ErrUnavailable
 	case unreached:
-		return "cannot be reached: " + request.Err.Error(), wayThere, errdefs.ErrUnavailable
+		return "cannot be reached: " + request.Err.Error(), connectivityRemedy, errdefs.ErrUnavailable
 	case silent:
-		return "cannot be reached: " + r.Err.Error(), wayThere, errdefs.ErrUnavailable
+		return "cannot be reached: " + r.Err.Error(), connectivityRemedy, errdefs.ErrUnavailable
 	case r.StatusCode >= http.StatusBadRequest && r.StatusCode < http.StatusInternalServerError && r.StatusCode != http.StatusTooManyRequests:
 		return "cannot be queried: " + r.Err.Error(), "check the name", errdefs.ErrUnavailable
 	}

@@ -105,8 +105,8 @@ func outcome(svc *clusterpb.Service, rollback bool) Outcome {
 	return wentThrough
 }
 
-// isWhole reports whether a record's spec was rolled out to all slots.
-func isWhole(r *clusterpb.SpecRecord) bool {
+// isFullyRolledOut reports whether a record's spec was rolled out to all slots.
+func isFullyRolledOut(r *clusterpb.SpecRecord) bool {
 	is := r.GetOutcome()
 	return is == noOutcome || is == wentThrough || is == wentBack
 }
@@ -117,7 +117,7 @@ func FellShort(svc *clusterpb.Service, specVersion uint64) bool {
 	if svc.GetSpecVersion() == specVersion {
 		return IsPaused(svc.GetUpdate().GetState())
 	}
-	return slices.ContainsFunc(svc.GetHistory(), func(r *clusterpb.SpecRecord) bool { return r.GetSpecVersion() == specVersion && !isWhole(r) })
+	return slices.ContainsFunc(svc.GetHistory(), func(r *clusterpb.SpecRecord) bool { return r.GetSpecVersion() == specVersion && !isFullyRolledOut(r) })
 }
 
 // trim drops the oldest record if there are too many, but never the rollback target of specVersion.
@@ -128,19 +128,19 @@ func trim(history []*clusterpb.SpecRecord, specVersion uint64) []*clusterpb.Spec
 		return history
 	}
 	drop := 0
-	if history[0] == wayBack(history, specVersion) {
+	if history[0] == rollbackTarget(history, specVersion) {
 		drop = 1
 	}
 	return slices.Delete(slices.Clone(history), drop, drop+1)
 }
 
-// wayBack returns the last completely rolled out record with a spec version other than specVersion,
+// rollbackTarget returns the last completely rolled out record with a spec version other than specVersion,
 // or else the last record with another spec version. It returns nil if there is none.
-func wayBack(history []*clusterpb.SpecRecord, specVersion uint64) (found *clusterpb.SpecRecord) {
+func rollbackTarget(history []*clusterpb.SpecRecord, specVersion uint64) (found *clusterpb.SpecRecord) {
 	for _, r := range slices.Backward(history) {
 		switch {
 		case r.GetSpecVersion() == specVersion:
-		case isWhole(r):
+		case isFullyRolledOut(r):
 			return r
 		case found == nil:
 			found = r
@@ -198,7 +198,7 @@ func previous(svc *clusterpb.Service) (*clusterpb.SpecRecord, error) {
 // with another spec version, or else the last record with another spec version. It returns nil if
 // there is none. The current replica count is kept if it was changed after the rollout started.
 func Retreat(svc *clusterpb.Service) *clusterpb.SpecRecord {
-	found := wayBack(svc.GetHistory(), svc.GetSpecVersion())
+	found := rollbackTarget(svc.GetHistory(), svc.GetSpecVersion())
 	if found == nil {
 		return nil
 	}

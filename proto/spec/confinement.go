@@ -198,7 +198,7 @@ func validateDevices(c *clusterpb.ContainerSpec) error {
 		}
 		seen[DeviceTarget(d)] = true
 	}
-	return shape("device cgroup rule", deviceRule, maxDomain, `TYPE MAJOR:MINOR PERMISSIONS such as "c 13:* rwm"`, c.GetDeviceRules()...)
+	return validatePattern("device cgroup rule", deviceRule, maxDomain, `TYPE MAJOR:MINOR PERMISSIONS such as "c 13:* rwm"`, c.GetDeviceRules()...)
 }
 
 // validateDevicePath requires a clean path under /dev. A node scans entire directories, and a scan
@@ -216,8 +216,8 @@ func DeviceTarget(d *clusterpb.Device) string { return cmp.Or(d.GetTarget(), d.G
 // DevicePermissions returns the container's permissions for a device.
 func DevicePermissions(d *clusterpb.Device) string { return cmp.Or(d.GetPermissions(), "rwm") }
 
-// confinementMeaning normalizes the isolation settings of t.
-func confinementMeaning(t *clusterpb.TaskSpec) {
+// normalizeConfinement normalizes the isolation settings of t.
+func normalizeConfinement(t *clusterpb.TaskSpec) {
 	for _, mode := range []*clusterpb.NamespaceMode{&t.Pid, &t.Ipc, &t.Uts, &t.Cgroupns} {
 		*mode = cmp.Or(*mode, private)
 	}

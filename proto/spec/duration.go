@@ -11,15 +11,15 @@ import (
 // then cannot overflow.
 const longest = 10 * 365 * 24 * time.Hour
 
-// timed is a named duration. An unset duration is 0. Durations are checked in a fixed order, so
+// namedDuration is a named duration. An unset duration is 0. Durations are checked in a fixed order, so
 // that the same spec always yields the same error.
-type timed struct {
+type namedDuration struct {
 	name string
 	*durationpb.Duration
 }
 
 // validateDurations rejects durations below 0 or above most.
-func validateDurations(what string, most time.Duration, list ...timed) error {
+func validateDurations(what string, most time.Duration, list ...namedDuration) error {
 	for _, t := range list {
 		if d := t.AsDuration(); d < 0 || d > most {
 			return invalid("%s%s %s: use 0s to %gh", what, t.name, d, most.Hours())

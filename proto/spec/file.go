@@ -35,7 +35,7 @@ func validateFileName(f interface {
 	if f.GetKind() == clusterpb.FileKind_FILE_KIND_UNSPECIFIED {
 		return invalid("file %s has no kind: use secret or config", text.Quote(f.GetName()))
 	}
-	return shape(file.Word(f.GetKind())+" name", fileName, maxFileName, fileNameRule, f.GetName())
+	return validatePattern(file.Word(f.GetKind())+" name", fileName, maxFileName, fileNameRule, f.GetName())
 }
 
 // ValidateFile rejects an invalid secret or config. The error names the value and the allowed
@@ -80,7 +80,7 @@ func validateDriver(f *clusterpb.FileSpec, content []byte) error {
 	case len(content) > 0:
 		return invalid("%s gets its content from driver %s: content cannot be specified", file.Name(f), f.GetDriver())
 	}
-	return shape("driver name", fileName, maxFileName, fileNameRule, f.GetDriver())
+	return validatePattern("driver name", fileName, maxFileName, fileNameRule, f.GetDriver())
 }
 
 // validateFiles validates a container's secret and config references and their targets.

@@ -52,7 +52,7 @@ func validateCheck(what string, h *clusterpb.HealthCheck) error {
 	if h == nil {
 		return nil
 	}
-	for _, t := range []timed{
+	for _, t := range []namedDuration{
 		{"interval", h.GetInterval()},
 		{"timeout", h.GetTimeout()},
 		{"start period", h.GetStartPeriod()},

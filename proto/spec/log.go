@@ -55,8 +55,8 @@ func validateLog(s *clusterpb.ServiceSpec) error {
 	return err
 }
 
-// logMeaning normalizes a log driver by making its name and limits explicit. It modifies d.
-func logMeaning(d *clusterpb.LogDriver) *clusterpb.LogDriver {
+// normalizeLog normalizes a log driver by making its name and limits explicit. It modifies d.
+func normalizeLog(d *clusterpb.LogDriver) *clusterpb.LogDriver {
 	if logdriver.Name(d) == logdriver.Local && len(d.GetOptions()) == 0 {
 		return nil
 	}

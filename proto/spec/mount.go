@@ -219,8 +219,8 @@ func volumesOf(t *clusterpb.Task, n *clusterpb.Node, is func(*clusterpb.Mount) b
 	return names
 }
 
-// spellOut normalizes a mount by making its defaults explicit. images are the resolved images.
-func spellOut(m *clusterpb.Mount, images []*clusterpb.ResolvedImage) {
+// normalizeMount normalizes a mount by making its defaults explicit. images are the resolved images.
+func normalizeMount(m *clusterpb.Mount, images []*clusterpb.ResolvedImage) {
 	m.Target = MountPath(m)
 	if i := m.GetImage(); i != nil {
 		i.Image = content(images, i.GetImage())

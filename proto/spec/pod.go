@@ -33,8 +33,8 @@ func validatePod(t *clusterpb.TaskSpec) error {
 	return cmp.Or(validateNames(t), validateContainer(main))
 }
 
-// validateCompanions checks the init containers and sidecars of a service.
-func validateCompanions(s *clusterpb.ServiceSpec) error {
+// validateAuxContainers checks the init containers and sidecars of a service.
+func validateAuxContainers(s *clusterpb.ServiceSpec) error {
 	taken := map[string]bool{pod.MainName: true}
 	for i := 1; i < min(len(s.GetTask().GetContainers()), maxContainers); i++ {
 		c := pod.At(s.GetTask(), i)
@@ -48,7 +48,7 @@ func validateCompanions(s *clusterpb.ServiceSpec) error {
 		if c.GetRole() != pod.Init && c.GetRole() != pod.Sidecar {
 			return invalid("container %s has no role: use init or sidecar", c.GetName())
 		}
-		if err := validateCompanion(narrow(s, i)); err != nil {
+		if err := validateAuxContainer(narrow(s, i)); err != nil {
 			return fmt.Errorf("%s: %w", pod.Describe(c), err)
 		}
 	}
@@ -57,7 +57,7 @@ func validateCompanions(s *clusterpb.ServiceSpec) error {
 
 // validatePodName checks the name of a container or of a pod volume.
 func validatePodName(what, name string) error {
-	return shape(what, containerName, maxContainerName, "1 to 40 lower-case letters and digits, with single hyphens between them", name)
+	return validatePattern(what, containerName, maxContainerName, "1 to 40 lower-case letters and digits, with single hyphens between them", name)
 }
 
 // narrow returns the service with only container i in its task.
@@ -67,8 +67,8 @@ func narrow(s *clusterpb.ServiceSpec, i int) *clusterpb.ServiceSpec {
 	return one
 }
 
-// validateCompanion checks a service that was narrowed to an init container or sidecar.
-func validateCompanion(s *clusterpb.ServiceSpec) error {
+// validateAuxContainer checks a service that was narrowed to an init container or sidecar.
+func validateAuxContainer(s *clusterpb.ServiceSpec) error {
 	t := s.GetTask()
 	c := pod.Main(t)
 	switch {

@@ -64,7 +64,7 @@ func ValidateService(s *clusterpb.ServiceSpec) error {
 		validateUpdate("rollback", s.GetRollback()),
 		ValidatePorts(s.GetPorts()),
 		validateCallers(s),
-		validateCompanions(s),
+		validateAuxContainers(s),
 		validateJob(s),
 		validateDependencies(s.GetDependsOn()),
 	} {
@@ -79,7 +79,7 @@ func ValidateService(s *clusterpb.ServiceSpec) error {
 }
 
 func validateName(what, name string) error {
-	return shape(what, objectName, maxName, "1 to 63 letters, digits, hyphens and underscores, starting and ending with a letter or digit", name)
+	return validatePattern(what, objectName, maxName, "1 to 63 letters, digits, hyphens and underscores, starting and ending with a letter or digit", name)
 }
 
 func validateContainer(c *clusterpb.ContainerSpec) error {
@@ -97,7 +97,7 @@ func validateContainer(c *clusterpb.ContainerSpec) error {
 	if d := c.GetDir(); d != "" && !strings.HasPrefix(d, "/") {
 		return invalid("working directory %q: use an absolute path", d)
 	}
-	if err := validateDurations("", 24*time.Hour, timed{"stop grace period", c.GetStopGracePeriod()}, timed{"drain timeout", c.GetDrainTimeout()}); err != nil {
+	if err := validateDurations("", 24*time.Hour, namedDuration{"stop grace period", c.GetStopGracePeriod()}, namedDuration{"drain timeout", c.GetDrainTimeout()}); err != nil {
 		return err
 	}
 	if n := c.GetOomScoreAdj(); n < -1000 || n > 1000 {
@@ -139,7 +139,7 @@ func validateGeneric(t *clusterpb.TaskSpec) error {
 }
 
 func validateRestart(r *clusterpb.RestartPolicy) error {
-	return validateDurations("restart ", longest, timed{"delay", r.GetDelay()}, timed{"max delay", r.GetMaxDelay()}, timed{"window", r.GetWindow()})
+	return validateDurations("restart ", longest, namedDuration{"delay", r.GetDelay()}, namedDuration{"max delay", r.GetMaxDelay()}, namedDuration{"window", r.GetWindow()})
 }
 
 func validatePlacement(service string, p *clusterpb.Placement) error {
@@ -189,7 +189,7 @@ func validateUpdate(what string, u *clusterpb.UpdateConfig) error {
 		return invalid("%s progress deadline 0s: use more than 0s, up to %gh", what, longest.Hours())
 	}
 	return validateDurations(what+" ", longest,
-		timed{"delay", u.GetDelay()}, timed{"monitor", u.GetMonitor()}, timed{"progress deadline", u.GetProgressDeadline()})
+		namedDuration{"delay", u.GetDelay()}, namedDuration{"monitor", u.GetMonitor()}, namedDuration{"progress deadline", u.GetProgressDeadline()})
 }
 
 // maxAllowed limits the prefixes in a published port's allow list.

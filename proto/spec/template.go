@@ -116,5 +116,5 @@ func validateHostname(h string) error {
 	if h == "" {
 		return nil
 	}
-	return shape("hostname", hostname, maxHostname, "1 to 63 letters, digits, hyphens and dots", h)
+	return validatePattern("hostname", hostname, maxHostname, "1 to 63 letters, digits, hyphens and dots", h)
 }

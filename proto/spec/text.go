@@ -63,8 +63,8 @@ func validateTexts(s proto.Message) error {
 	})
 }
 
-// shape rejects values that are too long or do not match form.
-func shape(what string, form *regexp.Regexp, longest int, allowed string, values ...string) error {
+// validatePattern rejects values that are too long or do not match form.
+func validatePattern(what string, form *regexp.Regexp, longest int, allowed string, values ...string) error {
 	for _, v := range values {
 		if len(v) > longest || !form.MatchString(v) {
 			return invalid("%s %s: use %s", what, text.Quote(v), allowed)
@@ -74,15 +74,15 @@ func shape(what string, form *regexp.Regexp, longest int, allowed string, values
 }
 
 func validateLabels(what string, labels map[string]string) error {
-	return shape(what+" label", labelKey, maxLabelKey, "1 to 128 bytes without spaces and \"=\" for its name", slices.Sorted(maps.Keys(labels))...)
+	return validatePattern(what+" label", labelKey, maxLabelKey, "1 to 128 bytes without spaces and \"=\" for its name", slices.Sorted(maps.Keys(labels))...)
 }
 
 // ValidateNodeLabels rejects node or daemon labels that no constraint could match.
 func ValidateNodeLabels(labels map[string]string) error {
 	for _, k := range slices.Sorted(maps.Keys(labels)) {
 		for _, err := range []error{
-			shape("label", nodeLabel, maxLabelKey, "letters, digits and - _ . / for its name, starting with a letter, digit or _", k),
-			shape("value of label "+k, nodeLabelValue, maxLabelKey, "at most 128 letters, digits, spaces and : - _ . * ( ) ? + [ ] \\ ^ $ | /", labels[k]),
+			validatePattern("label", nodeLabel, maxLabelKey, "letters, digits and - _ . / for its name, starting with a letter, digit or _", k),
+			validatePattern("value of label "+k, nodeLabelValue, maxLabelKey, "at most 128 letters, digits, spaces and : - _ . * ( ) ? + [ ] \\ ^ $ | /", labels[k]),
 		} {
 			if err != nil {
 				return err
@@ -104,7 +104,7 @@ func validateNames(t *clusterpb.TaskSpec) error {
 		if _, err := netip.ParseAddr(addr); err != nil {
 			return invalid("host %s: use an IP address, a space and a name", text.Quote(line))
 		}
-		if err := shape("host", hostname, maxDomain, "letters, digits, hyphens and dots", name); err != nil {
+		if err := validatePattern("host", hostname, maxDomain, "letters, digits, hyphens and dots", name); err != nil {
 			return err
 		}
 	}
@@ -113,24 +113,24 @@ func validateNames(t *clusterpb.TaskSpec) error {
 			return invalid("dns server %s: use an IP address", text.Quote(addr))
 		}
 	}
-	if err := shape("dns search domain", domain, maxDomain, "a domain such as example.com, or \".\" for none", t.GetDns().GetSearch()...); err != nil {
+	if err := validatePattern("dns search domain", domain, maxDomain, "a domain such as example.com, or \".\" for none", t.GetDns().GetSearch()...); err != nil {
 		return err
 	}
-	if err := shape("dns option", dnsOption, maxDomain, "a resolv.conf(5) option such as ndots:2", t.GetDns().GetOptions()...); err != nil {
+	if err := validatePattern("dns option", dnsOption, maxDomain, "a resolv.conf(5) option such as ndots:2", t.GetDns().GetOptions()...); err != nil {
 		return err
 	}
-	return shape("sysctl", namespaced, maxDomain, "a namespaced sysctl: net.*, fs.mqueue.*, kernel.shm*, kernel.msg* or kernel.sem",
+	return validatePattern("sysctl", namespaced, maxDomain, "a namespaced sysctl: net.*, fs.mqueue.*, kernel.shm*, kernel.msg* or kernel.sem",
 		slices.Sorted(maps.Keys(t.GetSysctls()))...)
 }
 
 // validateWords validates the container settings that the runtime interprets.
 func validateWords(c *clusterpb.ContainerSpec) error {
 	if u := c.GetUser(); u != "" {
-		if err := shape("user", account, maxDomain, "NAME or UID, optionally followed by :GROUP or :GID", u); err != nil {
+		if err := validatePattern("user", account, maxDomain, "NAME or UID, optionally followed by :GROUP or :GID", u); err != nil {
 			return err
 		}
 	}
-	if err := shape("group", account, maxDomain, "a name or a number", c.GetGroups()...); err != nil {
+	if err := validatePattern("group", account, maxDomain, "a name or a number", c.GetGroups()...); err != nil {
 		return err
 	}
 	if err := validateCapabilities(slices.Concat(c.GetCapAdd(), c.GetCapDrop())...); err != nil {

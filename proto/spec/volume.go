@@ -97,7 +97,7 @@ func ValidateVolumePolicy(v *clusterpb.VolumeSpec, p *clusterpb.VolumePolicy) er
 }
 
 func validateVolumeWords(what string, words ...string) error {
-	return shape(what, volumeName, maxVolumeName, "1 to 255 letters, digits, hyphens, underscores and dots, starting with a letter or digit", words...)
+	return validatePattern(what, volumeName, maxVolumeName, "1 to 255 letters, digits, hyphens, underscores and dots, starting with a letter or digit", words...)
 }
 
 func validateTopologies(list []*clusterpb.Topology) error {
@@ -129,7 +129,7 @@ func NextTasks(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes it
 		if !yield(after(&clusterpb.Task{Slot: 1})) || !hasTemplates(svc.GetSpec().GetTask()) {
 			return
 		}
-		for _, t := range slices.AppendSeq(furtherSlots(svc, nodes), tasks) {
+		for _, t := range slices.AppendSeq(additionalSlots(svc, nodes), tasks) {
 			if t.GetDesired() < lifecycle.Remove && !yield(after(t)) {
 				return
 			}
@@ -137,10 +137,10 @@ func NextTasks(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes it
 	}
 }
 
-// furtherSlots returns a bare task for each slot after the first. A scheduled job may keep
+// additionalSlots returns a bare task for each slot after the first. A scheduled job may keep
 // no task between its runs, so if it is global, each node counts as a slot. An autoscaled
 // service may come back to any slot up to its maximum.
-func furtherSlots(svc *clusterpb.Service, nodes iter.Seq[*clusterpb.Node]) (slots []*clusterpb.Task) {
+func additionalSlots(svc *clusterpb.Service, nodes iter.Seq[*clusterpb.Node]) (slots []*clusterpb.Task) {
 	s := svc.GetSpec()
 	for slot := uint32(2); slot <= max(Replicas(s), svc.GetAutoscale().GetPolicy().GetMax()); slot++ {
 		slots = append(slots, &clusterpb.Task{Slot: slot})

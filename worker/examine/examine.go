@@ -144,7 +144,7 @@ func (s *Server) probe(ctx context.Context, r *whypb.ExamineRequest, resp *whypb
 	if !r.GetProbe() {
 		return nil
 	}
-	differences, err := standing(ctx, s.Plane.Diff)
+	differences, err := persistentDifferences(ctx, s.Plane.Diff)
 	resp.Findings = s.network(ctx)
 	if len(differences) > 0 {
 		resp.Findings = append(resp.Findings, &whypb.Finding{

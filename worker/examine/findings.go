@@ -16,7 +16,7 @@ import (
 // Diagnose returns the differences between the kernel and its desired state, and all other problems
 // of the node. Unlike Examine, it has no timeout.
 func (s *Server) Diagnose(ctx context.Context) (differences []string, findings []*whypb.Finding, err error) {
-	if differences, err = standing(ctx, s.Plane.Diff); err != nil {
+	if differences, err = persistentDifferences(ctx, s.Plane.Diff); err != nil {
 		return nil, nil, err
 	}
 	return differences, withTroubles(s.Failures(), s.network(ctx)), nil

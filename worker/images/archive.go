@@ -17,15 +17,15 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-// archived is one image of an archive.
-type archived struct {
+// archiveEntry is one image of an archive.
+type archiveEntry struct {
 	ref    image.Ref
 	target ocispec.Descriptor
 }
 
 // readArchive imports an archive's content into the store and returns the images that it names. No
 // image records exist yet, so ctx must carry a lease that protects the content.
-func readArchive(ctx context.Context, cs content.Store, tar io.Reader) ([]archived, error) {
+func readArchive(ctx context.Context, cs content.Store, tar io.Reader) ([]archiveEntry, error) {
 	desc, err := archive.ImportIndex(ctx, cs, tar)
 	if err != nil {
 		return nil, err
@@ -38,14 +38,14 @@ func readArchive(ctx context.Context, cs content.Store, tar io.Reader) ([]archiv
 	if err := json.Unmarshal(raw, &index); err != nil {
 		return nil, fmt.Errorf("parse its index: %w", err)
 	}
-	var list []archived
+	var list []archiveEntry
 	for _, m := range index.Manifests {
 		ref, ok, err := nameOf(m)
 		if err != nil {
 			return nil, err
 		}
 		if ok {
-			list = append(list, archived{ref, m})
+			list = append(list, archiveEntry{ref, m})
 		}
 	}
 	return list, nil

@@ -23,7 +23,7 @@ func (s *Store) Ensure(ctx context.Context, name string, source Source, auth str
 		return nil, err
 	}
 	ctx = s.inNamespace(ctx)
-	if img := s.remembered(r); img != nil {
+	if img := s.cachedImage(r); img != nil {
 		return img, nil
 	}
 	return s.flights.do(ctx, subject{contentKey(r), auth}, progress, func(ctx context.Context, progress func(Progress)) (*Image, error) {
@@ -77,8 +77,8 @@ func contentKey(r image.Ref) string {
 	return r.Name()
 }
 
-// remembered returns the cached image for r's digest, or nil.
-func (s *Store) remembered(r image.Ref) *Image {
+// cachedImage returns the cached image for r's digest, or nil.
+func (s *Store) cachedImage(r image.Ref) *Image {
 	if !r.IsPinned() {
 		return nil
 	}

@@ -74,7 +74,7 @@ func (f *flights) join(ctx context.Context, key subject, w *waiter,
 		f.running[key] = fl
 		go func() {
 			defer cancel()
-			fl.image, fl.err = work(runCtx, fl.tell)
+			fl.image, fl.err = work(runCtx, fl.notifyWaiters)
 			f.end(key, fl)
 			close(fl.done)
 		}()
@@ -115,8 +115,8 @@ func (f *flights) end(key subject, fl *flight) {
 	}
 }
 
-// tell sends progress to all waiters.
-func (fl *flight) tell(p Progress) {
+// notifyWaiters sends progress to all waiters.
+func (fl *flight) notifyWaiters(p Progress) {
 	fl.mu.Lock()
 	defer fl.mu.Unlock()
 	fl.last = &p

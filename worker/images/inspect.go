@@ -56,7 +56,7 @@ func Lookup(ctx context.Context, s *Store, name string) (Stored, error) {
 	}
 	ctx = s.inNamespace(ctx)
 	record, err := s.records().find(ctx, r)
-	img := s.remembered(r)
+	img := s.cachedImage(r)
 	if err == nil && img == nil {
 		img, err = describe(ctx, client.NewImage(s.cfg.Client, record))
 	}

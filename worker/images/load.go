@@ -61,7 +61,7 @@ func (s *Store) Load(ctx context.Context, r io.Reader, progress func(Progress)) 
 }
 
 // unpackAll unpacks the images for this node's platform, and describes the others.
-func unpackAll(ctx context.Context, s *Store, list []archived) (usable []archived, skipped []string, err error) {
+func unpackAll(ctx context.Context, s *Store, list []archiveEntry) (usable []archiveEntry, skipped []string, err error) {
 	cs := s.cfg.Client.ContentStore()
 	for _, a := range list {
 		if err := link(ctx, cs, a.target); err != nil {
@@ -88,7 +88,7 @@ func unpackAll(ctx context.Context, s *Store, list []archived) (usable []archive
 }
 
 // bindAll creates the records for the images of an archive.
-func (s *Store) bindAll(ctx context.Context, list []archived) ([]*clusterpb.NodeImage, error) {
+func (s *Store) bindAll(ctx context.Context, list []archiveEntry) ([]*clusterpb.NodeImage, error) {
 	labels := taggedNow()
 	labels[loadedLabel] = "true"
 	loaded := make([]*clusterpb.NodeImage, 0, len(list))

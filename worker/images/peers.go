@@ -44,9 +44,9 @@ type Fetcher interface {
 func (s *Store) fromPeers(ctx context.Context, r image.Ref, source Source, progress func(Progress)) (images.Image, error) {
 	r = r.Pin(source.Digest)
 	// Each node gets its turn before the whole transfer counts as stalled.
-	patience := s.cfg.Stall / 2
-	stall := patience * time.Duration(len(source.Addrs)+1)
-	p := &peers{fetcher: s.cfg.Fetcher, name: r.Exact(), digest: source.Digest, addrs: source.Addrs, patience: patience}
+	stallTimeout := s.cfg.Stall / 2
+	stall := stallTimeout * time.Duration(len(source.Addrs)+1)
+	p := &peers{fetcher: s.cfg.Fetcher, name: r.Exact(), digest: source.Digest, addrs: source.Addrs, stallTimeout: stallTimeout}
 	return s.pull(ctx, r, p, stall, progress)
 }
 
@@ -56,8 +56,8 @@ type peers struct {
 	fetcher Fetcher
 	name    string
 	digest  digest.Digest
-	// patience is how long a node may send no data before the next one is tried.
-	patience time.Duration
+	// stallTimeout is how long a node may send no data before the next one is tried.
+	stallTimeout time.Duration
 
 	mu    sync.Mutex
 	addrs []string // in the order to try them
@@ -242,13 +242,13 @@ func (b *peerBody) openAt(addr string) error {
 // listen cancels a node's turn if the node sends nothing for too long. Call the returned function
 // with the result of the read. It stops the timer and annotates the error if the timeout caused it.
 func (b *peerBody) listen(to *turn) (heard func(error) error) {
-	timer := time.AfterFunc(b.peers.patience, func() { to.cancel(errSilent) })
+	timer := time.AfterFunc(b.peers.stallTimeout, func() { to.cancel(errSilent) })
 	return func(err error) error {
 		if timer.Stop() || err == nil {
 			return err
 		}
 		b.peers.silent(to.addr)
-		return fmt.Errorf("%w for %s: %w", errSilent, b.peers.patience, err)
+		return fmt.Errorf("%w for %s: %w", errSilent, b.peers.stallTimeout, err)
 	}
 }
 

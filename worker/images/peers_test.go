@@ -75,7 +75,7 @@ func (c *closer) Close() error { c.closed(); return nil }
 // holding returns nodes n0, n1 … with the given behaviors, and a resolver that reads from them.
 func holding(blob string, nodes ...string) (*cluster, *peers) {
 	c := &cluster{blob: []byte(blob), nodes: make(map[string]string)}
-	p := &peers{fetcher: c, name: "docker.io/library/web:1", digest: digest.FromString(blob), patience: time.Second}
+	p := &peers{fetcher: c, name: "docker.io/library/web:1", digest: digest.FromString(blob), stallTimeout: time.Second}
 	for i, how := range nodes {
 		addr := fmt.Sprint("n", i)
 		c.nodes[addr], p.addrs = how, append(p.addrs, addr)

@@ -24,9 +24,9 @@ import (
 const (
 	// maxUploads is how many layers of an image are sent at the same time.
 	maxUploads = 3
-	// pushPatience is the factor by which a push may stall longer than a pull. Registries verify and
+	// pushStallFactor is the factor by which a push may stall longer than a pull. Registries verify and
 	// move a layer before they respond.
-	pushPatience = 30
+	pushStallFactor = 30
 )
 
 // Push sends a tag, or all tags of a repository, to their registry. It returns each name with the
@@ -95,7 +95,7 @@ func push(ctx context.Context, cfg Config, record images.Image, login credential
 	}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	stall := pushPatience * cfg.Stall
+	stall := pushStallFactor * cfg.Stall
 	watchdog := time.AfterFunc(stall, func() { stop(image.NoAnswer(stall)) })
 	defer watchdog.Stop()
 	var done atomic.Int64

@@ -44,7 +44,7 @@ func (s *Store) Remove(ctx context.Context, name string, force bool, users Users
 		r.containers = len(used[r.content])
 		err := r.check(force)
 		if err == nil && !force {
-			err = r.mayGo(ctx, users)
+			err = r.checkRemovable(ctx, users)
 		}
 		if err == nil {
 			err = s.remove(ctx, r, went)
@@ -115,8 +115,8 @@ func (r removal) check(force bool) error {
 	return nil
 }
 
-// mayGo rejects the removal if the cluster needs the image or cannot be queried.
-func (r removal) mayGo(ctx context.Context, users Users) error {
+// checkRemovable rejects the removal if the cluster needs the image or cannot be queried.
+func (r removal) checkRemovable(ctx context.Context, users Users) error {
 	question := &dispatchpb.FindImageUsersRequest{}
 	for _, record := range r.asked {
 		question.Names = append(question.Names, record.Name)

@@ -54,8 +54,8 @@ type Store struct {
 	changed chan struct{}
 	flights flights
 	// transfers limits the number of concurrent transfers.
-	transfers turns
-	keeper    *keeper
+	transfers    turns
+	imageManager *imageManager
 
 	mu sync.Mutex
 	// ready caches unpacked images by digest.
@@ -86,7 +86,7 @@ func New(cfg Config) *Store {
 		sizes:     make(map[digest.Digest]int64),
 		volumes:   make(map[digest.Digest][]string),
 	}
-	s.keeper = newKeeper(stock{s}, cfg.Log)
+	s.imageManager = newImageManager(storeAdapter{s}, cfg.Log)
 	return s
 }
 

@@ -63,7 +63,7 @@ func (s *Server) OpenSession(stream insidepb.InsideService_OpenSessionServer) er
 	if err != nil || one.start.GetExec().GetDetached() {
 		return err
 	}
-	return one.converse(stream, ended)
+	return one.serveClient(stream, ended)
 }
 
 // open starts the process. The returned channel receives a value once all output and the exit
@@ -129,8 +129,8 @@ func (s *session) wait(ctx context.Context) error {
 	return err
 }
 
-// converse serves the client until the process exits or the client disconnects.
-func (s *session) converse(stream insidepb.InsideService_OpenSessionServer, ended <-chan error) (err error) {
+// serveClient serves the client until the process exits or the client disconnects.
+func (s *session) serveClient(stream insidepb.InsideService_OpenSessionServer, ended <-chan error) (err error) {
 	left := make(chan error, 1)
 	go func() {
 		if err := s.feed(stream); errors.Is(err, io.EOF) {

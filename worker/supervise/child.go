@@ -145,7 +145,7 @@ func (c *Child) once(ctx context.Context) error {
 	defer p.close()
 	c.setPid(p.pid)
 	stop := c.retire(ctx, p.pid)
-	err = c.attend(ctx, p)
+	err = c.monitor(ctx, p)
 	stop()
 	if err != nil {
 		if cmd != nil {
@@ -176,7 +176,7 @@ func (c *Child) takeOver(ctx context.Context) (*process, error) {
 		return p, nil
 	}
 	defer p.close()
-	if c.cfg.Succeed != nil && runs != c.runs() && c.reachable() && c.keepBefore() {
+	if c.cfg.Succeed != nil && runs != c.runs() && c.reachable() && c.recordPrevious() {
 		c.cfg.Log.InfoContext(ctx, "the running child has a different version or options: keeping it until its replacement is ready", "pid", p.pid)
 		return nil, nil //nolint:nilnil // there is none that runs what it should
 	}
@@ -238,7 +238,7 @@ func (c *Child) Stop(ctx context.Context, grace time.Duration) error {
 	c.mu.Lock()
 	c.stopping = true
 	c.mu.Unlock()
-	before := c.endBefore(ctx, grace)
+	before := c.stopPrevious(ctx, grace)
 	p, _, err := adopt(c.pidFile())
 	if err != nil {
 		return before // no child is running

@@ -34,7 +34,7 @@ func (w *watcher) startChecks(ctx context.Context, i int) {
 	liveness, err := w.livenessCheck(ctx, pod.Narrow(w.of, i))
 	if err != nil {
 		if ctx.Err() == nil {
-			w.conclude(i, blame(w.of.GetSpec(), i, err), nil)
+			w.conclude(i, attributeError(w.of.GetSpec(), i, err), nil)
 		}
 		return
 	}
@@ -114,7 +114,7 @@ func (w *watcher) takeLiveness(i int, h *clusterpb.HealthStatus) {
 		}
 	})
 	if h.GetState() == failing {
-		w.conclude(i, blame(w.of.GetSpec(), i, unhealthy{output: lastOutput(h)}), nil)
+		w.conclude(i, attributeError(w.of.GetSpec(), i, unhealthy{output: lastOutput(h)}), nil)
 	}
 }
 

@@ -77,9 +77,9 @@ type Controller struct {
 	lastNews time.Time // last progress report, for rate limiting
 
 	// The remaining fields are owned by Run.
-	memory   *memory
-	prepared bool // since the daemon started
-	cause    error
+	statusSaver *statusSaver
+	prepared    bool // since the daemon started
+	cause       error
 	// processes are the containers' processes in spec order, with the main container first.
 	processes []*process
 }
@@ -93,7 +93,7 @@ func New(cfg Config, a *dispatchpb.TaskAssignment, status *clusterpb.TaskStatus)
 		ordered: make(chan struct{}, 1), unwanted: make(chan struct{}), gone: make(chan struct{}),
 		pauses: make(chan pauseRequest),
 	}
-	c.memory = newMemory(func(s *clusterpb.TaskStatus) error { return cfg.Save(c.id, s) },
+	c.statusSaver = newStatusSaver(func(s *clusterpb.TaskStatus) error { return cfg.Save(c.id, s) },
 		func() *clusterpb.TaskStatus { return c.Snapshot().Status })
 	c.setUnwanted = sync.OnceFunc(func() { close(c.unwanted) })
 	c.setGone = sync.OnceFunc(func() { close(c.gone) })
@@ -297,7 +297,7 @@ func (c *Controller) report(state clusterpb.TaskState, edit func(*clusterpb.Task
 
 	c.log.Debug("task state changed", "to", lifecycle.Name(state), "err", next.GetErr())
 	if !c.discarded() {
-		if err := c.memory.remember(); err != nil {
+		if err := c.statusSaver.remember(); err != nil {
 			c.log.Warn("cannot persist task status: a restarted daemon may load an older status", "err", err)
 		}
 		c.cfg.Report(c.id, next)

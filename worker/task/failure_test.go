@@ -18,7 +18,7 @@ func TestFailureOf(t *testing.T) {
 		clusterpb.TaskStatus_FAILURE_UNSPECIFIED: {
 			exited{}, exited{executor.Exit{Code: 1}}, errdefs.ErrNotFound, unhealthy{"no space left on device"},
 		},
-		clusterpb.TaskStatus_FAILURE_IMAGE_NOT_FOUND:      {pull(errdefs.ErrNotFound), blame(nil, 1, pull(errdefs.ErrNotFound))},
+		clusterpb.TaskStatus_FAILURE_IMAGE_NOT_FOUND:      {pull(errdefs.ErrNotFound), attributeError(nil, 1, pull(errdefs.ErrNotFound))},
 		clusterpb.TaskStatus_FAILURE_REGISTRY_DENIED:      {errors.Join(pull(errdefs.ErrPermissionDenied), errdefs.ErrNotFound)},
 		clusterpb.TaskStatus_FAILURE_REGISTRY_UNAVAILABLE: {pull(image.NoAnswer(1))},
 		clusterpb.TaskStatus_FAILURE_NO_SPACE:             {pull(errors.New("write blob: no space left on device"))},

@@ -78,7 +78,7 @@ func (c *Controller) prepare(ctx context.Context, t *clusterpb.Task) error {
 			return c.cfg.Executor.Prepare(ctx, executor.Request{Task: pod.Narrow(t, i), Sources: c.imageSources()}, c.progress)
 		})
 		if err != nil {
-			return blame(t.GetSpec(), i, err)
+			return attributeError(t.GetSpec(), i, err)
 		}
 	}
 	c.prepared = true
@@ -143,7 +143,7 @@ func (c *Controller) start(ctx context.Context, t *clusterpb.Task, i int) (edit 
 		return err
 	})
 	if err != nil {
-		return nil, unstarted{blame(t.GetSpec(), i, fmt.Errorf("start: %w", err))}
+		return nil, unstarted{attributeError(t.GetSpec(), i, fmt.Errorf("start: %w", err))}
 	}
 	return func(s *clusterpb.TaskStatus) {
 		own := statusOf(s, i)

@@ -51,7 +51,7 @@ func obstacle(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (message string, f
 			if output := lastOutput(own.GetReadiness()); output != "" {
 				message += ": " + output
 			}
-			return blame(t, i, errors.New(message)).Error(), true
+			return attributeError(t, i, errors.New(message)).Error(), true
 		}
 	}
 	return "", false
@@ -74,19 +74,19 @@ func summarize(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) {
 func exitCause(t *clusterpb.TaskSpec, i int, how error) error {
 	switch {
 	case i == 0 || !succeeded(how):
-		return blame(t, i, how)
+		return attributeError(t, i, how)
 	case pod.At(t, i).GetRole() == pod.Init:
 		return nil
 	default:
-		return blame(t, i, errors.New("exit status 0: it must keep running as long as the main container"))
+		return attributeError(t, i, errors.New("exit status 0: it must keep running as long as the main container"))
 	}
 }
 
 // succeeded reports whether a process has exited with status 0.
 func succeeded(how error) bool { return errors.Is(how, exited{}) }
 
-// blame names the init container or sidecar that an error is about.
-func blame(t *clusterpb.TaskSpec, i int, err error) error {
+// attributeError names the init container or sidecar that an error is about.
+func attributeError(t *clusterpb.TaskSpec, i int, err error) error {
 	if i == 0 {
 		return err
 	}

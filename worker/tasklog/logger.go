@@ -163,7 +163,7 @@ func (l *logger) loop(ctx context.Context) error {
 		}
 		l.writeUnfinished(time.Now())
 		if time.Since(looked) >= lookPeriod {
-			l.look()
+			l.checkPipeDir()
 			looked = time.Now()
 		}
 	}

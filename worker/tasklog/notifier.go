@@ -61,13 +61,13 @@ func (n *notifier) run(w *watch) {
 			return
 		}
 		for _, c := range parseChanges(buf[:size]) {
-			n.tell(w, c)
+			n.wakeAffected(w, c)
 		}
 	}
 }
 
-// tell wakes the subscriptions affected by a change, or all of them if events were lost.
-func (n *notifier) tell(w *watch, c change) {
+// wakeAffected wakes the subscriptions affected by a change, or all of them if events were lost.
+func (n *notifier) wakeAffected(w *watch, c change) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.watch != w {

@@ -41,9 +41,9 @@ func (l *logger) follow() error {
 	return l.scan()
 }
 
-// look switches to a new pipe directory if the old one was replaced, such as after the run
+// checkPipeDir switches to a new pipe directory if the old one was replaced, such as after the run
 // directory was emptied.
-func (l *logger) look() {
+func (l *logger) checkPipeDir() {
 	now, err := os.Stat(PipeDir(l.cfg.RunDir))
 	if err == nil && os.SameFile(now, l.dir) {
 		return
@@ -67,7 +67,7 @@ func (l *logger) changed() error {
 				return err
 			}
 		case c.mask&unix.IN_IGNORED != 0:
-			l.look()
+			l.checkPipeDir()
 		case c.mask&unix.IN_MOVED_TO != 0:
 			l.take(c.name)
 		}

@@ -54,7 +54,7 @@ func tailFile(path string, n int64, o *logspb.LogOptions) (offset, found int64, 
 	if err != nil {
 		return 0, 0, err
 	}
-	back := &backward{f: f, offset: end}
+	back := &reverseReader{f: f, offset: end}
 	// Any data after the last newline is a record being written.
 	start, _, err := back.previous(end)
 	if err != nil {
@@ -75,8 +75,8 @@ func tailFile(path string, n int64, o *logspb.LogOptions) (offset, found int64, 
 	return 0, found, nil
 }
 
-// backward reads a file from its end, in chunks.
-type backward struct {
+// reverseReader reads a file from its end, in chunks.
+type reverseReader struct {
 	f      *os.File
 	buf    []byte // holds the file from offset on
 	offset int64
@@ -84,7 +84,7 @@ type backward struct {
 
 // previous returns the record that ends before end, and its start offset. The record is valid until
 // the next call.
-func (b *backward) previous(end int64) (start int64, record []byte, err error) {
+func (b *reverseReader) previous(end int64) (start int64, record []byte, err error) {
 	for {
 		if have := b.buf[:max(0, end-b.offset)]; len(have) > 0 || b.offset == 0 {
 			at := bytes.LastIndexByte(have, '\n')
@@ -99,7 +99,7 @@ func (b *backward) previous(end int64) (start int64, record []byte, err error) {
 }
 
 // more reads the chunk before the buffered data, and discards the data after end.
-func (b *backward) more(end int64) error {
+func (b *reverseReader) more(end int64) error {
 	size := min(tailChunk, b.offset)
 	keep := b.buf[:max(0, min(int64(len(b.buf)), end-b.offset))]
 	buf := make([]byte, size, size+int64(len(keep)))

@@ -17,9 +17,9 @@ const (
 	Timeout = 3 * time.Second
 	// grace lets a probe that has timed out return its own, more specific error.
 	grace = 500 * time.Millisecond
-	// patience is the failure threshold: how many consecutive probes must fail before a condition is
+	// failureThreshold is how many consecutive probes must fail before a condition is
 	// reported. A single failure is treated as transient.
-	patience = 2
+	failureThreshold = 2
 )
 
 // Check probes one dependency of the node.
@@ -83,7 +83,7 @@ func (w *Watch) Failures() (list []Failure) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i, f := range w.found {
-		if f.inARow >= patience {
+		if f.inARow >= failureThreshold {
 			list = append(list, Failure{w.checks[i], f.err})
 		}
 	}
@@ -119,7 +119,7 @@ func (w *Watch) run(ctx context.Context, i int) {
 	for {
 		if hanging == nil || len(hanging) > 0 { // a late result is stale and was counted as a timeout
 			hanging = make(chan error, 1)
-			go look(ctx, c, hanging)
+			go probe(ctx, c, hanging)
 		}
 		timeout := time.NewTimer(Timeout + grace)
 		select {
@@ -139,9 +139,9 @@ func (w *Watch) run(ctx context.Context, i int) {
 	}
 }
 
-// look runs one probe. It needs its own goroutine, because a hung disk or kernel call cannot be
+// probe runs one probe. It needs its own goroutine, because a hung disk or kernel call cannot be
 // canceled.
-func look(ctx context.Context, c Check, done chan<- error) {
+func probe(ctx context.Context, c Check, done chan<- error) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	done <- c.Look(ctx)
@@ -160,7 +160,7 @@ func (w *Watch) note(ctx context.Context, i int, err error) {
 	}
 	w.found[i] = now
 	w.mu.Unlock()
-	switch said, says := before.inARow >= patience, now.inARow >= patience; {
+	switch said, says := before.inARow >= failureThreshold, now.inARow >= failureThreshold; {
 	case said && !says:
 		w.log.InfoContext(ctx, "node condition cleared", "what", w.checks[i].Name)
 	case says && !said:

@@ -115,7 +115,7 @@ func settle(dir string) error {
 // that link must not lead to host files. room is a directory that is mounted over for that thread
 // only.
 func confined(dir, from, room string, f func(dir, from string) error) error {
-	return onThreadThatEnds(func() error {
+	return runOnDisposableThread(func() error {
 		if err := enter(dir, from, room); err != nil {
 			return err
 		}
@@ -123,8 +123,8 @@ func confined(dir, from, room string, f func(dir, from string) error) error {
 	})
 }
 
-// onThreadThatEnds calls f on a thread that is discarded afterward.
-func onThreadThatEnds(f func() error) error {
+// runOnDisposableThread calls f on a thread that is discarded afterward.
+func runOnDisposableThread(f func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread()
@@ -132,7 +132,7 @@ func onThreadThatEnds(f func() error) error {
 			// The main thread lives as long as the process, and /proc/self describes it. Block it here so
 			// that f runs on another thread.
 			defer runtime.UnlockOSThread()
-			done <- onThreadThatEnds(f)
+			done <- runOnDisposableThread(f)
 			return
 		}
 		done <- f() // never unlocked, so the thread and its mounts are discarded

@@ -73,7 +73,7 @@ func TestProjectQuota(t *testing.T) {
 	}
 	for n, name := range []string{"one", "two"} {
 		dir := give(t, s, "a", n, limited(name))
-		must(t, onThreadThatEnds(func() error {
+		must(t, runOnDisposableThread(func() error {
 			// As in a container: ext4 lets CAP_SYS_RESOURCE exceed a quota.
 			if err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &new([2]unix.CapUserData)[0]); err != nil {
 				return err

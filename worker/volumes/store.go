@@ -219,13 +219,13 @@ func (s *Store) release(at string, free func() error) error {
 		err = os.Remove(filepath.Join(at, nameFile))
 	}
 	if err == nil {
-		s.letGo(string(name))
+		s.releaseUnused(string(name))
 	}
 	return err
 }
 
-// letGo unmounts a volume that no task uses anymore, and deletes it if it is marked as removed.
-func (s *Store) letGo(name string) {
+// releaseUnused unmounts a volume that no task uses anymore, and deletes it if it is marked as removed.
+func (s *Store) releaseUnused(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.isClaimed(name) {

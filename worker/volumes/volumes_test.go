@@ -306,7 +306,7 @@ func TestFirstThread(t *testing.T) {
 	needs.Root(t, "mounts")
 	before, err := os.Readlink("/proc/self/ns/mnt")
 	for range 50 {
-		err = errors.Join(err, onThreadThatEnds(func() error { return unix.Unshare(unix.CLONE_NEWNS) }))
+		err = errors.Join(err, runOnDisposableThread(func() error { return unix.Unshare(unix.CLONE_NEWNS) }))
 	}
 	if after, errAfter := os.Readlink("/proc/self/ns/mnt"); err != nil || errAfter != nil || after != before {
 		t.Errorf("from %s to %s: %v, %v", before, after, err, errAfter)

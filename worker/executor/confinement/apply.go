@@ -63,7 +63,7 @@ func profile(s *specs.Spec, c *clusterpb.ContainerSpec, m Machine) error {
 		return nil
 	}
 	if !m.AppArmor {
-		return lacks("the service requests the AppArmor profile %s, and this node's kernel has no AppArmor", name)
+		return errUnsupported("the service requests the AppArmor profile %s, and this node's kernel has no AppArmor", name)
 	}
 	s.Process.ApparmorProfile = name
 	return nil

@@ -33,7 +33,7 @@ func devices(ctx context.Context, s *specs.Spec, c *clusterpb.ContainerSpec) err
 		}
 		err = change(ctx, s, oci.WithDevices(path, spec.DeviceTarget(d), spec.DevicePermissions(d)))
 		if errors.Is(err, oci.ErrNotADevice) {
-			return lacks("%s on this node is not a device", d.GetPath())
+			return errUnsupported("%s on this node is not a device", d.GetPath())
 		}
 		if err != nil {
 			return err
@@ -49,7 +49,7 @@ func devices(ctx context.Context, s *specs.Spec, c *clusterpb.ContainerSpec) err
 func find(name string) (path string, err error) {
 	path, err = filepath.EvalSymlinks(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", lacks("this node has no device %s", name)
+		return "", errUnsupported("this node has no device %s", name)
 	}
 	return path, err
 }

@@ -34,14 +34,14 @@ func limit(s *specs.Spec, l *clusterpb.Resources, m Machine) (err error) {
 func memory(l *clusterpb.Resources, m Machine) (*specs.LinuxMemory, error) {
 	out := &specs.LinuxMemory{}
 	if m.Unified && l.GetOomKillDisable() {
-		return nil, lacks("the service disables the OOM killer, which this node does not support: it uses cgroup v2")
+		return nil, errUnsupported("the service disables the OOM killer, which this node does not support: it uses cgroup v2")
 	}
 	if l.GetOomKillDisable() {
 		out.DisableOOMKiller = new(true)
 	}
 	if l != nil && l.Swappiness != nil {
 		if m.Unified {
-			return nil, lacks("the service sets memory swappiness, which this node does not support: it uses cgroup v2")
+			return nil, errUnsupported("the service sets memory swappiness, which this node does not support: it uses cgroup v2")
 		}
 		out.Swappiness = new(uint64(l.GetSwappiness()))
 	}
@@ -52,7 +52,7 @@ func memory(l *clusterpb.Resources, m Machine) (*specs.LinuxMemory, error) {
 	switch {
 	case bytes == 0 || !m.Swap && swap <= 0:
 	case !m.Swap:
-		return nil, lacks("the service sets a swap limit, which this node's kernel does not support")
+		return nil, errUnsupported("the service sets a swap limit, which this node's kernel does not support")
 	case swap < 0:
 		out.Swap = new(int64(-1))
 	default:
@@ -87,7 +87,7 @@ func cpu(l *clusterpb.Resources, m Machine) (*specs.LinuxCPU, error) {
 		have, ok := spec.Numbers(set.have)
 		for n := range want {
 			if ok && set.have != "" && !have[n] {
-				return nil, lacks("the service is pinned to %s %s, but this node has %s", set.what, set.want, set.have)
+				return nil, errUnsupported("the service is pinned to %s %s, but this node has %s", set.what, set.want, set.have)
 			}
 		}
 	}
@@ -137,11 +137,11 @@ func disk(device string) (major, minor int64, err error) {
 		return 0, 0, fmt.Errorf("stat %s: %w", device, err)
 	}
 	if stat.Mode&unix.S_IFMT != unix.S_IFBLK {
-		return 0, 0, lacks("%s on this node is not a block device", device)
+		return 0, 0, errUnsupported("%s on this node is not a block device", device)
 	}
 	major, minor = int64(unix.Major(stat.Rdev)), int64(unix.Minor(stat.Rdev))
 	if exists(fmt.Sprintf("/sys/dev/block/%d:%d/partition", major, minor)) {
-		return 0, 0, lacks("%s on this node is a partition, and only whole disks can be limited", device)
+		return 0, 0, errUnsupported("%s on this node is a partition, and only whole disks can be limited", device)
 	}
 	return major, minor, nil
 }

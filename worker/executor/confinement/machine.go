@@ -67,7 +67,7 @@ func read(path string) string {
 	return strings.TrimSpace(string(raw))
 }
 
-// lacks returns an error for a feature that a service needs and the node does not provide.
-func lacks(format string, args ...any) error {
+// errUnsupported returns an error for a feature that a service needs and the node does not provide.
+func errUnsupported(format string, args ...any) error {
 	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), errdefs.ErrInvalidArgument)
 }

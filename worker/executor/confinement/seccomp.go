@@ -22,11 +22,11 @@ func filter(s *specs.Spec, c *clusterpb.ContainerSpec, m Machine) (*specs.LinuxS
 	case own == "":
 		return defaultFilter(s)
 	case !m.Seccomp:
-		return nil, lacks("the service has a seccomp profile, but this node's kernel does not support seccomp")
+		return nil, errUnsupported("the service has a seccomp profile, but this node's kernel does not support seccomp")
 	default:
 		profile, err := seccomp.LoadProfile(own, s)
 		if err != nil {
-			return nil, lacks("seccomp profile of the service: %v", err)
+			return nil, errUnsupported("seccomp profile of the service: %v", err)
 		}
 		return profile, nil
 	}

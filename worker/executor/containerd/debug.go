@@ -122,7 +122,7 @@ func (d debugContainer) spec(ctx context.Context) (typeurl.Any, error) {
 	files := slices.DeleteFunc(slices.Clone(target.Mounts), func(m specs.Mount) bool {
 		return !slices.Contains([]string{hostnameFile, hostsFile, resolvFile}, m.Destination)
 	})
-	s, err := recipe{task: d.task, image: d.image, host: d.x.host, user: user, cgroup: d.x.cgroup(id), files: files}.spec(ctx)
+	s, err := specInputs{task: d.task, image: d.image, host: d.x.host, user: user, cgroup: d.x.cgroup(id), files: files}.spec(ctx)
 	if err != nil {
 		return nil, err
 	}

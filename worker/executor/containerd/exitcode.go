@@ -8,28 +8,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// witness holds a pidfd for a process. On startup, containerd discards tasks that exited while it
+// exitWatcher holds a pidfd for a process. On startup, containerd discards tasks that exited while it
 // was down, including their exit status. The kernel still reports the status through a pidfd (Linux
 // 6.15 and later).
-type witness struct {
+type exitWatcher struct {
 	fd int // negative when there is none
 }
 
 // watch opens a pidfd for a running process.
-func watch(pid uint32) witness {
+func watch(pid uint32) exitWatcher {
 	if pid == 0 {
-		return witness{fd: -1}
+		return exitWatcher{fd: -1}
 	}
 	fd, err := unix.PidfdOpen(int(pid), 0)
 	if err != nil {
 		fd = -1
 	}
-	return witness{fd: fd}
+	return exitWatcher{fd: fd}
 }
 
 // exitCode returns the exit status as containerd would have reported it. It returns false if the
 // process is still running or the kernel does not provide the status.
-func (w witness) exitCode() (int32, bool) {
+func (w exitWatcher) exitCode() (int32, bool) {
 	if w.fd < 0 {
 		return 0, false
 	}
@@ -46,7 +46,7 @@ func (w witness) exitCode() (int32, bool) {
 
 // await waits until the process has exited, and returns immediately if there is no process. It
 // returns ctx's error if ctx is done first.
-func (w witness) await(ctx context.Context) error {
+func (w exitWatcher) await(ctx context.Context) error {
 	for w.lives() {
 		select {
 		case <-ctx.Done():
@@ -57,7 +57,7 @@ func (w witness) await(ctx context.Context) error {
 	return nil
 }
 
-func (w witness) lives() bool {
+func (w exitWatcher) lives() bool {
 	if w.fd < 0 {
 		return false
 	}
@@ -65,7 +65,7 @@ func (w witness) lives() bool {
 	return n == 0 && (err == nil || errors.Is(err, unix.EINTR))
 }
 
-func (w witness) close() {
+func (w exitWatcher) close() {
 	if w.fd >= 0 {
 		_ = unix.Close(w.fd)
 	}

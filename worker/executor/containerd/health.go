@@ -20,9 +20,9 @@ import (
 // depend on its image record, which may be deleted or replaced.
 const checkExtension = "io.muster.health"
 
-// rememberedCheck encodes a task's health check for storage in its container. The result is empty
+// encodeHealthCheck encodes a task's health check for storage in its container. The result is empty
 // if the task has no check.
-func rememberedCheck(t *clusterpb.Task, img *images.Image) (*anypb.Any, error) {
+func encodeHealthCheck(t *clusterpb.Task, img *images.Image) (*anypb.Any, error) {
 	check := executor.MergeHealth(pod.Main(t.GetSpec()).GetHealth(), imageHealth(img.Config.Healthcheck))
 	if check == nil {
 		check = &clusterpb.HealthCheck{}

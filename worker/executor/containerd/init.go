@@ -13,7 +13,7 @@ import (
 const initPath = "/dev/muster-init"
 
 // addInit prepends the init binary to the arguments of the container's process.
-func (r recipe) addInit(s *specs.Spec) error {
+func (r specInputs) addInit(s *specs.Spec) error {
 	if r.init == "" {
 		return fmt.Errorf("the service requests an init process, but this node has no muster-init next to its containerd or muster binary: %w", errdefs.ErrInvalidArgument)
 	}

@@ -225,9 +225,9 @@ func (m mounted) name() string {
 	return "mount at " + m.GetTarget()
 }
 
-// taken reports whether a container path does not come from the image: /dev itself, /proc and /sys
+// isReservedPath reports whether a container path does not come from the image: /dev itself, /proc and /sys
 // and everything below them, and the files that muster mounts.
-func taken(at string) bool {
+func isReservedPath(at string) bool {
 	return at == "/dev" || slices.ContainsFunc([]string{"/proc", "/sys", initPath, hostnameFile, hostsFile, resolvFile}, func(p string) bool {
 		return at == p || strings.HasPrefix(at, p+"/")
 	})
@@ -243,7 +243,7 @@ func fillVolume(s *volumes.Store, m mounted, root string) error {
 	if err != nil {
 		return fmt.Errorf("find it in the image: %w", err)
 	}
-	if inside := strings.TrimPrefix(source, root); taken(inside) {
+	if inside := strings.TrimPrefix(source, root); isReservedPath(inside) {
 		if !m.declared {
 			return nil // the service overrides this path on purpose
 		}

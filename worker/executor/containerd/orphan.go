@@ -121,7 +121,7 @@ func orphan(x *Executor, taskID string) (pid uint32) {
 			if err != nil {
 				continue
 			}
-			first, onNode := standing(readFile(fmt.Sprintf("/proc/%d/status", n)))
+			first, onNode := isContainerInit(readFile(fmt.Sprintf("/proc/%d/status", n)))
 			if first && oldest == math.MaxUint64 {
 				pid = uint32(n)
 			}
@@ -133,9 +133,9 @@ func orphan(x *Executor, taskID string) (pid uint32) {
 	return pid
 }
 
-// standing reports whether a process with this status is PID 1 of a direct child of our PID
+// isContainerInit reports whether a process with this status is PID 1 of a direct child of our PID
 // namespace, and whether it is in our own.
-func standing(status string) (first, onNode bool) {
+func isContainerInit(status string) (first, onNode bool) {
 	for line := range strings.Lines(status) {
 		if ids, ok := strings.CutPrefix(line, "NSpid:"); ok {
 			fields := strings.Fields(ids)
@@ -184,7 +184,7 @@ func endOrphans(x *Executor, taskID string) error {
 	if err := killShims(taskID, x.cfg.Namespace, x.cfg.RunDir); err != nil {
 		return err
 	}
-	deadline := time.Now().Add(emptying)
+	deadline := time.Now().Add(cgroupEmptyTimeout)
 	for _, path := range left {
 		if err := killCgroup(path, deadline); err != nil {
 			return fmt.Errorf("kill remaining processes of task %s: %w", taskID, err)

@@ -135,7 +135,7 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, img *images.Im
 	if err != nil {
 		return fmt.Errorf("encode OCI spec: %w", err)
 	}
-	check, err := rememberedCheck(t, img)
+	check, err := encodeHealthCheck(t, img)
 	if err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, img *images.Imag
 	if err != nil {
 		return nil, err
 	}
-	return recipe{
+	return specInputs{
 		task: t, image: img, host: x.host, user: user, netns: netns, cgroup: x.cgroup(t.GetId()),
 		files: slices.Concat(files, secrets), mounts: mounts, init: x.cfg.Init,
 	}.spec(ctx)

@@ -138,7 +138,7 @@ func (x *Executor) RemoveCgroups() error {
 		return err
 	}
 	var errs []error
-	deadline := time.Now().Add(emptying)
+	deadline := time.Now().Add(cgroupEmptyTimeout)
 	for _, root := range roots {
 		if err := removeCgroup(filepath.Join(root, x.cfg.CgroupParent), deadline); err != nil {
 			errs = append(errs, fmt.Errorf("remove cgroup: %w", err))
@@ -147,9 +147,9 @@ func (x *Executor) RemoveCgroups() error {
 	return errors.Join(errs...)
 }
 
-// emptying is how long a cgroup may stay busy after its last process was killed. The kernel removes
+// cgroupEmptyTimeout is how long a cgroup may stay busy after its last process was killed. The kernel removes
 // a process from the cgroup only after tearing it down.
-const emptying = 5 * time.Second
+const cgroupEmptyTimeout = 5 * time.Second
 
 // removeCgroup removes a cgroup, if it exists, as soon as it is empty.
 func removeCgroup(path string, deadline time.Time) error {

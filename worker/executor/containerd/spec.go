@@ -22,8 +22,8 @@ import (
 	"github.com/muster/muster/worker/runconfig"
 )
 
-// recipe contains all inputs to a container's OCI spec.
-type recipe struct {
+// specInputs contains all inputs to a container's OCI spec.
+type specInputs struct {
 	task  *clusterpb.Task
 	image *images.Image
 	host  host
@@ -38,7 +38,7 @@ type recipe struct {
 }
 
 // spec builds the OCI spec. It has no side effects and inspects only devices on the host.
-func (r recipe) spec(ctx context.Context) (*specs.Spec, error) {
+func (r specInputs) spec(ctx context.Context) (*specs.Spec, error) {
 	c := pod.Main(r.task.GetSpec())
 	// containerd's defaults need a namespace in the context to derive the cgroup, which is overridden
 	// below.
@@ -71,7 +71,7 @@ func (r recipe) spec(ctx context.Context) (*specs.Spec, error) {
 }
 
 // process sets the command to run and its user.
-func (r recipe) process(s *specs.Spec) (err error) {
+func (r specInputs) process(s *specs.Spec) (err error) {
 	c, p := pod.Main(r.task.GetSpec()), s.Process
 	if p.Args, err = runconfig.Arguments(c, &r.image.Config); err != nil {
 		return err

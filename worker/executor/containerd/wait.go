@@ -22,7 +22,7 @@ const rewait = 100 * time.Millisecond
 // kernel.
 func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, error) {
 	ctx = x.inNamespace(ctx)
-	process := witness{fd: -1}
+	process := exitWatcher{fd: -1}
 	if p, err := x.process(ctx, taskID); err == nil && running(p) {
 		process = watch(p.GetPid())
 	}

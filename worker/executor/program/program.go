@@ -129,23 +129,23 @@ func unexecutable(root, name string, head []byte, interpreters int) string {
 	return unexecutable(root, interpreter, next, interpreters-1)
 }
 
-// beginning is the information parsed from the start of an ELF file.
-type beginning struct {
+// elfHeader is the information parsed from the start of an ELF file.
+type elfHeader struct {
 	machine elf.Machine
 	loader  string // dynamic loader, if named in the bytes read
 }
 
 // readELF parses only the given bytes. debug/elf is not designed for untrusted files.
-func readELF(head []byte) (beginning, error) {
+func readELF(head []byte) (elfHeader, error) {
 	var order binary.ByteOrder = binary.LittleEndian
 	if len(head) > elf.EI_DATA && elf.Data(head[elf.EI_DATA]) == elf.ELFDATA2MSB {
 		order = binary.BigEndian
 	}
 	var h elf.Header64 // e_machine has the same offset in 32-bit headers
 	if err := binary.Read(bytes.NewReader(head), order, &h); err != nil {
-		return beginning{}, err
+		return elfHeader{}, err
 	}
-	p := beginning{machine: elf.Machine(h.Machine)}
+	p := elfHeader{machine: elf.Machine(h.Machine)}
 	if elf.Class(head[elf.EI_CLASS]) != elf.ELFCLASS64 {
 		return p, nil
 	}

@@ -28,38 +28,38 @@ const (
 	knownTimeout = 5 * time.Second
 )
 
-// naming is the worker's interface to the resolver of the node's tasks. It numbers its updates, and
+// dnsSync is the worker's interface to the resolver of the node's tasks. It numbers its updates, and
 // the resolver acknowledges each number as the update's index.
-type naming struct {
+type dnsSync struct {
 	resolver Names // nil if tasks have no resolver
 	log      *slog.Logger
 	changed  func() // called when the result of holds may have changed
 
-	mu   sync.Mutex
-	told *directory // nil before the first
-	said uint64     // the number of the last update
-	held uint64     // the number of the last update that the resolver applied
+	mu    sync.Mutex
+	sent  *directory // nil before the first
+	said  uint64     // the number of the last update
+	acked uint64     // the number of the last update that the resolver applied
 	// open lists the updates that the resolver has not applied yet. index is the index of the last
 	// state that it has fully applied.
-	open  []saying
+	open  []pendingUpdate
 	index uint64
 	// since maps each task to the update that first included it.
 	since map[string]uint64
-	moved chan struct{} // closed when held or since change
+	moved chan struct{} // closed when acked or since change
 }
 
-// saying is a pending update and the index of the state that it produces.
-type saying struct {
+// pendingUpdate is a pending update and the index of the state that it produces.
+type pendingUpdate struct {
 	number, index uint64
 	at            time.Time
 }
 
-func newNaming(resolver Names, log *slog.Logger, changed func()) *naming {
-	return &naming{resolver: resolver, log: log, changed: changed, since: make(map[string]uint64), moved: make(chan struct{})}
+func newDNSSync(resolver Names, log *slog.Logger, changed func()) *dnsSync {
+	return &dnsSync{resolver: resolver, log: log, changed: changed, since: make(map[string]uint64), moved: make(chan struct{})}
 }
 
-// tell sends the resolver the changes up to the state at index. Only one goroutine may call it.
-func (n *naming) tell(d *directory, index uint64) {
+// send passes the changes up to the state at index to the resolver. Only one goroutine may call it.
+func (n *dnsSync) send(d *directory, index uint64) {
 	if n.resolver == nil || d == nil {
 		return
 	}
@@ -72,16 +72,16 @@ func (n *naming) tell(d *directory, index uint64) {
 }
 
 // note returns the update to send, or nil if nothing changed.
-func (n *naming) note(d *directory, index uint64) *names.Update {
+func (n *dnsSync) note(d *directory, index uint64) *names.Update {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	u := d.since(n.told)
-	n.told = d
+	u := d.since(n.sent)
+	n.sent = d
 	switch {
 	case u != nil:
 		n.said++
 		u.Index = n.said
-		n.open = append(n.open, saying{n.said, index, time.Now()})
+		n.open = append(n.open, pendingUpdate{n.said, index, time.Now()})
 		time.AfterFunc(lagLimit, n.changed)
 		for _, c := range u.Clients {
 			if n.since[c.ID] == 0 {
@@ -101,15 +101,15 @@ func (n *naming) note(d *directory, index uint64) *names.Update {
 }
 
 // wake wakes all waiters. n.mu must be held.
-func (n *naming) wake() {
+func (n *dnsSync) wake() {
 	close(n.moved)
 	n.moved = make(chan struct{})
 }
 
 // named records that the resolver has applied the update with that number.
-func (n *naming) named(number uint64) {
+func (n *dnsSync) named(number uint64) {
 	n.mu.Lock()
-	n.held = number
+	n.acked = number
 	for len(n.open) > 0 && n.open[0].number <= number {
 		n.index, n.open = n.open[0].index, n.open[1:]
 	}
@@ -120,7 +120,7 @@ func (n *naming) named(number uint64) {
 
 // holds returns the index up to which both the resolver and the kernel are current. kernel is the
 // index that the kernel has applied.
-func (n *naming) holds(kernel uint64) uint64 {
+func (n *dnsSync) holds(kernel uint64) uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.resolver == nil || len(n.open) > 0 && time.Since(n.open[0].at) >= lagLimit {
@@ -130,7 +130,7 @@ func (n *naming) holds(kernel uint64) uint64 {
 }
 
 // known waits until a task can resolve names, for at most knownTimeout.
-func (n *naming) known(ctx context.Context, taskID string) {
+func (n *dnsSync) known(ctx context.Context, taskID string) {
 	if n.resolver == nil {
 		return
 	}
@@ -138,9 +138,9 @@ func (n *naming) known(ctx context.Context, taskID string) {
 	defer timeout.Stop()
 	for {
 		n.mu.Lock()
-		since, held, moved := n.since[taskID], n.held, n.moved
+		since, acked, moved := n.since[taskID], n.acked, n.moved
 		n.mu.Unlock()
-		if since > 0 && held >= since {
+		if since > 0 && acked >= since {
 			return
 		}
 		select {

@@ -45,7 +45,7 @@ func TestApply(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			h, _, err := remembered(&state.Saved{Tasks: map[string]*dispatchpb.TaskAssignment{}}).apply(first)
+			h, _, err := restoreDesired(&state.Saved{Tasks: map[string]*dispatchpb.TaskAssignment{}}).apply(first)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -82,7 +82,7 @@ func TestDiskTakesAssignmentsInAsMemoryDoes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = db.Close() }()
-	h := remembered(&state.Saved{})
+	h := restoreDesired(&state.Saved{})
 	for i, a := range []*dispatchpb.Assignments{
 		{
 			Index: 5, Full: true, Tasks: assigned("a", "b"), Peers: []*dispatchpb.Peer{{Id: "n2"}, {Id: "n3"}},
@@ -112,7 +112,7 @@ func TestDiskTakesAssignmentsInAsMemoryDoes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(h, remembered(saved), cmp.AllowUnexported(held{}, service{}, peer{}), cmpopts.IgnoreFields(held{}, "index"),
+		if diff := cmp.Diff(h, restoreDesired(saved), cmp.AllowUnexported(desiredState{}, service{}, peer{}), cmpopts.IgnoreFields(desiredState{}, "index"),
 			cmp.Transformer("services", sharded.Map[*service].Values), cmp.Transformer("virtual", sharded.Map[ingress.Service].Values),
 			cmpopts.EquateComparable(netip.Addr{}), protocmp.Transform()); diff != "" {
 			t.Errorf("after message %d, held (-) and remembered (+):\n%s", i, diff)
@@ -130,7 +130,7 @@ func assigned(ids ...string) (list []*dispatchpb.TaskAssignment) {
 // TestWantPorts checks which endpoints are programmed in the kernel, depending on the local state
 // of task t1.
 func TestWantPorts(t *testing.T) {
-	h := &held{
+	h := &desiredState{
 		settings: &dispatchpb.Settings{SelfIndex: 1},
 		ports: map[port.Key]*dispatchpb.MeshPort{{Protocol: 1, Number: 80}: {Protocol: 1, Published: 80, Endpoints: []*dispatchpb.MeshEndpoint{
 			{TaskId: "t1", NodeId: "n1", Addresses: []string{"10.0.0.1", "fd00::1"}, Target: 8080},
@@ -160,10 +160,10 @@ func TestWantPorts(t *testing.T) {
 			}
 		})
 	}
-	if w := wantOf(&held{}, nil, "n1", "192.0.2.1"); w != nil {
+	if w := wantOf(&desiredState{}, nil, "n1", "192.0.2.1"); w != nil {
 		t.Errorf("a node nobody has talked to wants %v", w)
 	}
-	if w := wantOf(&held{settings: &dispatchpb.Settings{}}, nil, "n1", "192.0.2.1"); w != nil {
+	if w := wantOf(&desiredState{settings: &dispatchpb.Settings{}}, nil, "n1", "192.0.2.1"); w != nil {
 		t.Errorf("a node that was removed wants %v", w)
 	}
 }
@@ -171,7 +171,7 @@ func TestWantPorts(t *testing.T) {
 // TestWantLimitsOfPorts checks that a port's bind address and allow list reach the kernel, for both
 // ingress and host ports.
 func TestWantLimitsOfPorts(t *testing.T) {
-	h := &held{settings: &dispatchpb.Settings{SelfIndex: 1}, ports: map[port.Key]*dispatchpb.MeshPort{
+	h := &desiredState{settings: &dispatchpb.Settings{SelfIndex: 1}, ports: map[port.Key]*dispatchpb.MeshPort{
 		port.TCP(80): {Protocol: 1, Published: 80, HostIp: "10.0.0.5", Allow: []string{"10.0.0.0/8"}},
 	}}
 	w := wantOf(h, map[string]task.Snapshot{"t1": {Serving: true, Task: &clusterpb.Task{}, Status: &clusterpb.TaskStatus{HostPorts: []*clusterpb.Port{
@@ -193,7 +193,7 @@ func TestGuards(t *testing.T) {
 	attachments := func(ip string) []*clusterpb.Attachment {
 		return []*clusterpb.Attachment{{NetworkId: "ingress", Addresses: []string{"10.0.0.1"}}, {NetworkId: "x1", Addresses: []string{ip}}, {NetworkId: "x2", Addresses: []string{"10.2.0.1"}}}
 	}
-	h, _, err := remembered(&state.Saved{}).apply(&dispatchpb.Assignments{
+	h, _, err := restoreDesired(&state.Saved{}).apply(&dispatchpb.Assignments{
 		Full: true, Settings: &dispatchpb.Settings{SelfIndex: 1},
 		Tasks: []*dispatchpb.TaskAssignment{
 			{Task: &clusterpb.Task{Id: "t1", ServiceId: "db", Attachments: attachments("10.1.0.1")}},
@@ -224,7 +224,7 @@ func TestGuards(t *testing.T) {
 // TestWantServices checks the endpoints behind the VIPs of service web, depending on the local
 // state of task t1.
 func TestWantServices(t *testing.T) {
-	h, _, err := remembered(&state.Saved{}).apply(&dispatchpb.Assignments{
+	h, _, err := restoreDesired(&state.Saved{}).apply(&dispatchpb.Assignments{
 		Full: true, Settings: &dispatchpb.Settings{SelfIndex: 1},
 		Tasks: []*dispatchpb.TaskAssignment{{Task: &clusterpb.Task{Id: "t1", ServiceId: "web", Attachments: []*clusterpb.Attachment{{NetworkId: "ingress"}, {NetworkId: "x1"}}}}},
 		Services: []*dispatchpb.MeshService{
@@ -262,7 +262,7 @@ func TestWantNetworks(t *testing.T) {
 	both := []*clusterpb.Attachment{
 		{NetworkId: "x1", Addresses: []string{"10.1.0.1"}}, {NetworkId: "ingress", Addresses: []string{"10.0.0.1", "fd00::1"}},
 	}
-	h := &held{
+	h := &desiredState{
 		settings: &dispatchpb.Settings{SelfIndex: 1, Networks: []*dispatchpb.Network{
 			{Id: "ingress", Subnets: []string{"10.0.0.0/16", "fd00::/64"}},
 			{Id: "x1", Name: "vault", Subnets: []string{"10.1.0.0/16"}, Internal: true, Encrypted: true},

@@ -22,12 +22,12 @@ import (
 // For settings that an image can also supply (user, working directory, stop signal, health check),
 // an explicit value always differs from an unset one.
 func SameTask(a, b *clusterpb.TaskSpec, imagesOfA, imagesOfB []*clusterpb.ResolvedImage) bool {
-	return proto.Equal(meaning(a, imagesOfA), meaning(b, imagesOfB))
+	return proto.Equal(normalize(a, imagesOfA), normalize(b, imagesOfB))
 }
 
 // SameButPlacement is like SameTask but ignores placement.
 func SameButPlacement(a, b *clusterpb.TaskSpec, imagesOfA, imagesOfB []*clusterpb.ResolvedImage) bool {
-	x, y := meaning(a, imagesOfA), meaning(b, imagesOfB)
+	x, y := normalize(a, imagesOfA), normalize(b, imagesOfB)
 	x.Placement, y.Placement = nil, nil
 	return proto.Equal(x, y)
 }
@@ -54,8 +54,8 @@ func inOrder(ports []*clusterpb.Port) []*clusterpb.Port {
 	})
 }
 
-// meaning returns a normalized copy of a spec with all defaults explicit. It is never nil.
-func meaning(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage) *clusterpb.TaskSpec {
+// normalize returns a normalized copy of a spec with all defaults explicit. It is never nil.
+func normalize(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage) *clusterpb.TaskSpec {
 	t = proto.CloneOf(t)
 	if t == nil {
 		t = &clusterpb.TaskSpec{}
@@ -75,7 +75,7 @@ func meaning(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage) *clusterp
 		}
 		slices.SortFunc(c.GetFiles(), func(a, b *clusterpb.FileReference) int { return cmp.Compare(a.GetTarget(), b.GetTarget()) })
 		for _, m := range c.GetMounts() {
-			spellOut(m, images)
+			normalizeMount(m, images)
 		}
 		slices.SortFunc(c.GetMounts(), func(a, b *clusterpb.Mount) int { return cmp.Compare(a.GetTarget(), b.GetTarget()) })
 		slices.SortFunc(c.GetUlimits(), func(a, b *clusterpb.Ulimit) int { return cmp.Compare(a.GetName(), b.GetName()) })
@@ -85,9 +85,9 @@ func meaning(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage) *clusterp
 		a.Aliases, a.Addresses = nil, nil
 	}
 	slices.SortFunc(t.GetNetworks(), func(a, b *clusterpb.AttachmentSpec) int { return cmp.Compare(a.GetNetwork(), b.GetNetwork()) })
-	t.Log = logMeaning(t.GetLog())
+	t.Log = normalizeLog(t.GetLog())
 	slices.SortFunc(t.GetReservations().GetGeneric(), func(a, b *clusterpb.GenericResource) int { return cmp.Compare(a.GetKind(), b.GetKind()) })
-	confinementMeaning(t)
+	normalizeConfinement(t)
 	r := t.GetRestart()
 	t.Restart = &clusterpb.RestartPolicy{
 		Condition: cmp.Or(r.GetCondition(), clusterpb.RestartPolicy_CONDITION_ANY), MaxAttempts: r.GetMaxAttempts(),

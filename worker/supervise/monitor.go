@@ -14,9 +14,9 @@ import (
 // lookPeriod is how often a child's run directory is checked.
 const lookPeriod = time.Second
 
-// attend returns nil once the child has exited. It stops a child whose run directory was emptied or
+// monitor returns nil once the child has exited. It stops a child whose run directory was emptied or
 // whose sockets are gone, because that child is unreachable.
-func (c *Child) attend(ctx context.Context, p *process) error {
+func (c *Child) monitor(ctx context.Context, p *process) error {
 	for {
 		look, cancel := context.WithTimeout(ctx, lookPeriod)
 		err := p.wait(look)

@@ -22,12 +22,12 @@ const (
 	firstRetry, lastRetry = 15 * time.Second, 10 * time.Minute
 )
 
-// keeper carries out the managers' image orders, apart from the pulls for tasks. It fetches copies
+// imageManager carries out the managers' image orders, apart from the pulls for tasks. It fetches copies
 // and garbage-collects unneeded images.
-type keeper struct {
-	shelf shelf
-	log   *slog.Logger
-	due   chan struct{}
+type imageManager struct {
+	imageStore imageStore
+	log        *slog.Logger
+	due        chan struct{}
 
 	mu     sync.Mutex
 	orders *dispatchpb.ImageOrders // nil until the first orders arrive
@@ -37,8 +37,8 @@ type keeper struct {
 	idle    map[digest.Digest]time.Time // when the content became unneeded
 }
 
-// shelf is the part of the Store that the keeper uses.
-type shelf interface {
+// imageStore is the part of the Store that the imageManager uses.
+type imageStore interface {
 	// copy fetches content from other nodes unless it is present.
 	copy(ctx context.Context, name string, source Source) error
 	// spare returns the content that no user has tagged on this node and no container uses.
@@ -52,15 +52,15 @@ type retry struct {
 	delay time.Duration
 }
 
-func newKeeper(s shelf, log *slog.Logger) *keeper {
-	return &keeper{
-		shelf: s, log: log, due: make(chan struct{}, 1),
+func newImageManager(s imageStore, log *slog.Logger) *imageManager {
+	return &imageManager{
+		imageStore: s, log: log, due: make(chan struct{}, 1),
 		retries: make(map[digest.Digest]retry), idle: make(map[digest.Digest]time.Time),
 	}
 }
 
 // order replaces the orders.
-func (k *keeper) order(o *dispatchpb.ImageOrders) {
+func (k *imageManager) order(o *dispatchpb.ImageOrders) {
 	k.mu.Lock()
 	k.orders = o
 	k.mu.Unlock()
@@ -70,14 +70,14 @@ func (k *keeper) order(o *dispatchpb.ImageOrders) {
 	}
 }
 
-func (k *keeper) ordered() *dispatchpb.ImageOrders {
+func (k *imageManager) ordered() *dispatchpb.ImageOrders {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.orders
 }
 
 // run carries out orders until ctx is done, and then clears them.
-func (k *keeper) run(ctx context.Context) error {
+func (k *imageManager) run(ctx context.Context) error {
 	defer k.order(nil)
 	wait := time.NewTimer(keeperPeriod)
 	defer wait.Stop()
@@ -99,7 +99,7 @@ func (k *keeper) run(ctx context.Context) error {
 
 // fetch fetches the ordered images sequentially and returns the delay until failed ones should be
 // retried.
-func (k *keeper) fetch(ctx context.Context, orders []*dispatchpb.ImageSource) (next time.Duration) {
+func (k *imageManager) fetch(ctx context.Context, orders []*dispatchpb.ImageSource) (next time.Duration) {
 	next = keeperPeriod
 	wanted := make(map[digest.Digest]retry)
 	for _, o := range orders {
@@ -110,7 +110,7 @@ func (k *keeper) fetch(ctx context.Context, orders []*dispatchpb.ImageSource) (n
 			next = min(next, wait)
 			continue
 		}
-		err := k.shelf.copy(ctx, o.GetImage(), source)
+		err := k.imageStore.copy(ctx, o.GetImage(), source)
 		if err == nil || ctx.Err() != nil {
 			continue
 		}
@@ -127,9 +127,9 @@ func (k *keeper) fetch(ctx context.Context, orders []*dispatchpb.ImageSource) (n
 
 // tidy removes content that has been unneeded for keepUnneeded and returns the delay until the next
 // removal.
-func (k *keeper) tidy(ctx context.Context, keep []string) (next time.Duration) {
+func (k *imageManager) tidy(ctx context.Context, keep []string) (next time.Duration) {
 	next = keeperPeriod
-	spare, err := k.shelf.spare(ctx)
+	spare, err := k.imageStore.spare(ctx)
 	if err != nil {
 		k.log.WarnContext(ctx, "cannot garbage-collect images", "err", err)
 		return next
@@ -149,7 +149,7 @@ func (k *keeper) tidy(ctx context.Context, keep []string) (next time.Duration) {
 			next = min(next, left)
 			continue
 		}
-		if err := k.shelf.discard(ctx, content); err != nil {
+		if err := k.imageStore.discard(ctx, content); err != nil {
 			k.log.WarnContext(ctx, "cannot remove unused image", "digest", content, "err", err)
 			continue
 		}

@@ -8,18 +8,18 @@ import (
 	"github.com/muster/muster/internal/sharded"
 )
 
-// arriving keeps a new VIP out of DNS until it is programmed in the kernel. Otherwise a client
+// pendingVIPs keeps a new VIP out of DNS until it is programmed in the kernel. Otherwise a client
 // could resolve it and find no route. Until then, the service's name resolves as before. Only waits
 // may be used concurrently.
-type arriving struct {
-	services sharded.Map[*service] // as sent by managers, at the last check
-	index    uint64                // index of the last check
-	earlier  map[string]earlier    // by state.ServiceKey
-	waits    atomic.Bool           // VIPs are pending: recheck when the kernel advances
+type pendingVIPs struct {
+	services sharded.Map[*service]      // as sent by managers, at the last check
+	index    uint64                     // index of the last check
+	earlier  map[string]previousService // by state.ServiceKey
+	waits    atomic.Bool                // VIPs are pending: recheck when the kernel advances
 }
 
-// earlier is a service as it was before the state at index gave it a VIP.
-type earlier struct {
+// previousService is a service as it was before the state at index gave it a VIP.
+type previousService struct {
 	*service
 	index uint64
 }
@@ -27,7 +27,7 @@ type earlier struct {
 // hold makes the directory at index serve the previous version of each service whose new VIPs may
 // be missing from the kernel. kernel is the index that the kernel has applied. hold returns the
 // index up to which the directory is complete.
-func (a *arriving) hold(d *directory, index, kernel uint64) (whole uint64) {
+func (a *pendingVIPs) hold(d *directory, index, kernel uint64) (whole uint64) {
 	if index != a.index {
 		a.note(d.services, index)
 	}
@@ -45,7 +45,7 @@ func (a *arriving) hold(d *directory, index, kernel uint64) (whole uint64) {
 }
 
 // note finds the services that gained a VIP since the last check.
-func (a *arriving) note(services sharded.Map[*service], index uint64) {
+func (a *pendingVIPs) note(services sharded.Map[*service], index uint64) {
 	for _, key := range services.Since(a.services) {
 		before, now := a.services.Get(key), services.Get(key)
 		if before == nil || now == nil || !gained(before.kernel.Virtual, now.kernel.Virtual) {
@@ -55,9 +55,9 @@ func (a *arriving) note(services sharded.Map[*service], index uint64) {
 			before = was.service
 		}
 		if a.earlier == nil {
-			a.earlier = make(map[string]earlier)
+			a.earlier = make(map[string]previousService)
 		}
-		a.earlier[key] = earlier{before, index}
+		a.earlier[key] = previousService{before, index}
 	}
 	a.services, a.index = services, index
 }

@@ -11,18 +11,18 @@ import (
 	"github.com/muster/muster/proto/image"
 )
 
-var _ shelf = stock{}
+var _ imageStore = storeAdapter{}
 
 // Order sets the images that the managers want the node to have.
-func (s *Store) Order(o *dispatchpb.ImageOrders) { s.keeper.order(o) }
+func (s *Store) Order(o *dispatchpb.ImageOrders) { s.imageManager.order(o) }
 
 // Run carries out the managers' orders until ctx is done.
-func (s *Store) Run(ctx context.Context) error { return s.keeper.run(s.inNamespace(ctx)) }
+func (s *Store) Run(ctx context.Context) error { return s.imageManager.run(s.inNamespace(ctx)) }
 
-// stock adapts the Store for its keeper.
-type stock struct{ *Store }
+// storeAdapter adapts the Store for its imageManager.
+type storeAdapter struct{ *Store }
 
-func (s stock) copy(ctx context.Context, name string, source Source) error {
+func (s storeAdapter) copy(ctx context.Context, name string, source Source) error {
 	r, err := image.Parse(name)
 	if err != nil {
 		return err
@@ -46,7 +46,7 @@ func (s stock) copy(ctx context.Context, name string, source Source) error {
 	return err
 }
 
-func (s stock) spare(ctx context.Context) (list []digest.Digest, err error) {
+func (s storeAdapter) spare(ctx context.Context) (list []digest.Digest, err error) {
 	records, err := s.records().List(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list images: %w", err)
@@ -70,7 +70,7 @@ func (s stock) spare(ctx context.Context) (list []digest.Digest, err error) {
 	return list, nil
 }
 
-func (s stock) discard(ctx context.Context, content digest.Digest) error {
+func (s storeAdapter) discard(ctx context.Context, content digest.Digest) error {
 	records, err := s.records().List(ctx, fmt.Sprintf("target.digest==%s", content))
 	if err != nil {
 		return fmt.Errorf("list images: %w", err)

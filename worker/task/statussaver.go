@@ -11,20 +11,20 @@ import (
 // hide from them that a task has ended.
 const saveTimeout = time.Second
 
-// memory saves a task's statuses on this node, one at a time.
-type memory struct {
+// statusSaver saves a task's statuses on this node, one at a time.
+type statusSaver struct {
 	save   func(*clusterpb.TaskStatus) error
 	newest func() *clusterpb.TaskStatus
 	busy   chan struct{} // holds a token while it saves
 }
 
-func newMemory(save func(*clusterpb.TaskStatus) error, newest func() *clusterpb.TaskStatus) *memory {
-	return &memory{save: save, newest: newest, busy: make(chan struct{}, 1)}
+func newStatusSaver(save func(*clusterpb.TaskStatus) error, newest func() *clusterpb.TaskStatus) *statusSaver {
+	return &statusSaver{save: save, newest: newest, busy: make(chan struct{}, 1)}
 }
 
 // remember saves the newest status. It returns when the status is on disk, or after saveTimeout, in
 // which case the save completes once the disk responds.
-func (m *memory) remember() error {
+func (m *statusSaver) remember() error {
 	timeout := time.NewTimer(saveTimeout)
 	defer timeout.Stop()
 	saved := make(chan error, 1)
@@ -43,7 +43,7 @@ func (m *memory) remember() error {
 }
 
 // catchUp saves repeatedly until the saved status is the newest.
-func (m *memory) catchUp(saved chan<- error) {
+func (m *statusSaver) catchUp(saved chan<- error) {
 	defer func() { <-m.busy }()
 	for {
 		s := m.newest()

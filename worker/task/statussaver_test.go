@@ -18,7 +18,7 @@ func TestDiskThatHangs(t *testing.T) {
 		var newest *clusterpb.TaskStatus
 		var onDisk []clusterpb.TaskState
 		thaw := make(chan struct{})
-		m := newMemory(func(s *clusterpb.TaskStatus) error {
+		m := newStatusSaver(func(s *clusterpb.TaskStatus) error {
 			<-thaw
 			mu.Lock()
 			defer mu.Unlock()

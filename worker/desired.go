@@ -14,9 +14,9 @@ import (
 	"github.com/muster/muster/worker/state"
 )
 
-// held is the node's desired state, as last received from managers. It is immutable: apply returns
+// desiredState is the node's desired state, as last received from managers. It is immutable: apply returns
 // the next version.
-type held struct {
+type desiredState struct {
 	// index is 0 until the first assignments arrive after the daemon starts.
 	index    uint64
 	tasks    map[string]*dispatchpb.TaskAssignment
@@ -28,9 +28,9 @@ type held struct {
 	settings *dispatchpb.Settings // nil before the first contact ever
 }
 
-// remembered returns the desired state that was saved before the daemon restarted.
-func remembered(s *state.Saved) *held {
-	h := &held{
+// restoreDesired returns the desired state that was saved before the daemon restarted.
+func restoreDesired(s *state.Saved) *desiredState {
+	h := &desiredState{
 		tasks: s.Tasks, settings: s.Settings,
 		peers: make(map[string]*peer), ports: make(map[port.Key]*dispatchpb.MeshPort),
 	}
@@ -45,14 +45,14 @@ func remembered(s *state.Saved) *held {
 }
 
 // own adds the data path port to the node's cluster ports.
-func (h *held) own(ports []port.Key) []port.Key {
+func (h *desiredState) own(ports []port.Key) []port.Key {
 	if n := h.settings.GetDataPathPort(); n != 0 {
 		ports = append(slices.Clip(ports), port.UDP(n))
 	}
 	return ports
 }
 
-func (h *held) peerList() []*dispatchpb.Peer {
+func (h *desiredState) peerList() []*dispatchpb.Peer {
 	peers := make([]*dispatchpb.Peer, 0, len(h.peers))
 	for _, p := range h.peers {
 		peers = append(peers, p.Peer)
@@ -61,7 +61,7 @@ func (h *held) peerList() []*dispatchpb.Peer {
 }
 
 // localNetworks returns the IDs of the node-local networks.
-func (h *held) localNetworks() map[string]bool {
+func (h *desiredState) localNetworks() map[string]bool {
 	local := make(map[string]bool)
 	for _, n := range h.settings.GetNetworks() {
 		if n.GetLocal() {
@@ -73,8 +73,8 @@ func (h *held) localNetworks() map[string]bool {
 
 // apply returns the desired state after a, and the tasks that a removes. It returns
 // FailedPrecondition if a is a delta against a different index than h's.
-func (h *held) apply(a *dispatchpb.Assignments) (next *held, gone []string, err error) {
-	next = &held{index: a.GetIndex(), settings: a.GetSettings()}
+func (h *desiredState) apply(a *dispatchpb.Assignments) (next *desiredState, gone []string, err error) {
+	next = &desiredState{index: a.GetIndex(), settings: a.GetSettings()}
 	switch {
 	case a.GetFull():
 		next.tasks, next.peers, next.ports = map[string]*dispatchpb.TaskAssignment{}, map[string]*peer{}, map[port.Key]*dispatchpb.MeshPort{}
@@ -113,7 +113,7 @@ func (h *held) apply(a *dispatchpb.Assignments) (next *held, gone []string, err 
 }
 
 // applyServices applies service updates and removals.
-func (h *held) applyServices(changed, gone []*dispatchpb.MeshService) {
+func (h *desiredState) applyServices(changed, gone []*dispatchpb.MeshService) {
 	put := make(map[string]*service, len(changed))
 	for _, s := range changed {
 		put[state.ServiceKey(s)] = newService(s)

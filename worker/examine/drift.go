@@ -9,10 +9,10 @@ import (
 // settles is how long the data plane has to finish pending changes and repairs.
 const settles = time.Second
 
-// standing checks for differences twice, with a delay, and returns those found both times. The
+// persistentDifferences checks for differences twice, with a delay, and returns those found both times. The
 // others were transient, for example while tasks start and stop, or have been repaired. They are
 // irrelevant to a diagnosis.
-func standing(ctx context.Context, look func(context.Context) ([]string, error)) ([]string, error) {
+func persistentDifferences(ctx context.Context, look func(context.Context) ([]string, error)) ([]string, error) {
 	first, err := look(ctx)
 	if err != nil || len(first) == 0 {
 		return nil, err

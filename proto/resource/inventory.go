@@ -9,10 +9,10 @@ import (
 // Stock tracks a node's free generic resources by kind. A node's offer may have changed since its
 // tasks were allocated. Names that it no longer offers consume nothing. An amount of a kind that is
 // now named consumes that many instances.
-type Stock map[string]*shelf
+type Stock map[string]*kindInventory
 
-// shelf is the inventory of one kind.
-type shelf struct {
+// kindInventory is the inventory of one kind.
+type kindInventory struct {
 	amount int64          // unnamed amount offered, minus the amount held
 	names  []string       // names that the node offers
 	held   map[string]int // how many tasks hold each: two only while one waits for the other
@@ -26,7 +26,7 @@ func NewStock(offer []*clusterpb.GenericResource) Stock {
 	}
 	s := make(Stock, len(offer))
 	for _, r := range offer {
-		s[r.GetKind()] = &shelf{amount: r.GetAmount(), names: r.GetNames(), held: make(map[string]int)}
+		s[r.GetKind()] = &kindInventory{amount: r.GetAmount(), names: r.GetNames(), held: make(map[string]int)}
 	}
 	return s
 }
@@ -40,7 +40,7 @@ func (s Stock) Free(kind string) int64 {
 	return on.free()
 }
 
-func (s *shelf) free() int64 {
+func (s *kindInventory) free() int64 {
 	if len(s.names) == 0 {
 		return s.amount
 	}
@@ -112,7 +112,7 @@ func (s Stock) move(has []*clusterpb.GenericResource, by int) {
 	}
 }
 
-func (s *shelf) moveName(name string, by int) {
+func (s *kindInventory) moveName(name string, by int) {
 	if len(s.names) == 0 { // the kind is now offered as an amount
 		s.amount -= int64(by)
 		return

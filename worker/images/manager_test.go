@@ -15,7 +15,7 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// rack is a fake shelf backed by a list of digests.
+// rack is a fake imageStore backed by a list of digests.
 type rack struct {
 	mu      sync.Mutex
 	content []digest.Digest
@@ -61,10 +61,10 @@ func (r *rack) left(t *testing.T) []digest.Digest {
 	return list
 }
 
-func keeping(t *testing.T, r *rack, test func(k *keeper)) {
+func keeping(t *testing.T, r *rack, test func(k *imageManager)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		k := newKeeper(r, slog.New(slog.DiscardHandler))
+		k := newImageManager(r, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
 		go func() { done <- k.run(ctx) }()
@@ -80,7 +80,7 @@ func keeping(t *testing.T, r *rack, test func(k *keeper)) {
 // the managers' keep list stay, and nothing is dropped before the first list arrives.
 func TestKeeperDropsWhatNobodyNeeds(t *testing.T) {
 	r := &rack{content: []digest.Digest{"old", "kept", "back"}}
-	keeping(t, r, func(k *keeper) {
+	keeping(t, r, func(k *imageManager) {
 		time.Sleep(3 * time.Hour)
 		synctest.Wait()
 		if left := r.left(t); len(left) != 3 {
@@ -108,7 +108,7 @@ func TestKeeperDropsWhatNobodyNeeds(t *testing.T) {
 // backoff however often orders arrive.
 func TestKeeperFetches(t *testing.T) {
 	r := &rack{failing: true}
-	keeping(t, r, func(k *keeper) {
+	keeping(t, r, func(k *imageManager) {
 		o := &dispatchpb.ImageOrders{Fetch: []*dispatchpb.ImageSource{{Image: "web@x", Digest: "x"}}, Keep: []string{"x"}}
 		for range 100 {
 			k.order(o)

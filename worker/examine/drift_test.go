@@ -28,7 +28,7 @@ func TestDoctorTellsWhatStays(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := 0
-				got, err := standing(t.Context(), func(context.Context) ([]string, error) {
+				got, err := persistentDifferences(t.Context(), func(context.Context) ([]string, error) {
 					n++
 					if tt.looks[n-1] == nil {
 						return nil, broken
@@ -45,7 +45,7 @@ func TestDoctorTellsWhatStays(t *testing.T) {
 
 func TestDoctorEndsWithItsCaller(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	_, err := standing(ctx, func(context.Context) ([]string, error) { cancel(); return []string{"route"}, nil })
+	_, err := persistentDifferences(ctx, func(context.Context) ([]string, error) { cancel(); return []string{"route"}, nil })
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("it ends with %v", err)
 	}

@@ -55,7 +55,7 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	root.SetErr(env.Err)
 	addCompletion(root)
 	addStale(root)
-	plainUse(root)
+	setUsageDefaults(root)
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return makeRepeatable(cmd, env) }
 	root.SetFlagErrorFunc(command.BadFlag)
 	fs := root.PersistentFlags()
@@ -65,7 +65,7 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	flags.Default(fs.Lookup("host"), client.DefaultHost)
 	fs.StringVar(&env.Context, "context", env.Context, "context to use instead of the current one [$MUSTER_CONTEXT]")
 	command.CompleteFlagFrom(env, root, "context", contextcmd.Names)
-	fs.StringVar(&env.Identity, "identity", env.Identity, "directory of the node certificate to show to a tcp host [$MUSTER_IDENTITY]")
+	fs.StringVar(&env.Identity, "identity", env.Identity, "directory of the node certificate to present to a tcp host [$MUSTER_IDENTITY]")
 	flags.Default(fs.Lookup("identity"), client.DefaultIdentity)
 	help.Install(root, func() int { return help.Width(env.Getenv("COLUMNS"), env.Width) })
 	return root
@@ -96,18 +96,18 @@ func addCompletion(root *cobra.Command) {
 	root.RemoveCommand(theirs.Parent())
 	theirs.Parent().RemoveCommand(shells...)
 	shells = slices.DeleteFunc(slices.Clone(shells), func(c *cobra.Command) bool { return c.Name() == "powershell" })
-	root.AddCommand(command.Group("completion", "Write the script that completes words in a shell", shells...))
+	root.AddCommand(command.Group("completion", "Generate a shell completion script", shells...))
 }
 
-// plainUse stops cobra from adding "[flags]" to usage lines, which already show their options. It
-// also disables file completion for commands that take no files.
-func plainUse(cmd *cobra.Command) {
+// setUsageDefaults stops cobra from adding "[flags]" to usage lines, which already show their
+// options. It also disables file completion for commands that take no files.
+func setUsageDefaults(cmd *cobra.Command) {
 	cmd.DisableFlagsInUseLine = true
 	if cmd.Runnable() && cmd.ValidArgsFunction == nil && !cmd.HasSubCommands() {
 		cmd.ValidArgsFunction = cobra.NoFileCompletions
 	}
 	for _, c := range cmd.Commands() {
-		plainUse(c)
+		setUsageDefaults(c)
 	}
 }
 

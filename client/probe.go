@@ -20,11 +20,11 @@ import (
 	"github.com/muster/muster/dispatcher/rpcerror"
 )
 
-// headStart is the delay before the next host is tried in parallel, as in RFC 8305.
-const headStart = 250 * time.Millisecond
+// fallbackDelay is the delay before the next host is tried in parallel, as in RFC 8305.
+const fallbackDelay = 250 * time.Millisecond
 
-// firstToAnswer returns the index of the first host to respond, or the errors from all hosts.
-func firstToAnswer(ctx context.Context, cfg Config, hosts []endpoint.Endpoint, creds credentials.TransportCredentials) (int, error) {
+// firstResponder returns the index of the first host to respond, or the errors from all hosts.
+func firstResponder(ctx context.Context, cfg Config, hosts []endpoint.Endpoint, creds credentials.TransportCredentials) (int, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	errs, ended := make([]error, len(hosts)), make(chan int, len(hosts))
@@ -36,7 +36,7 @@ func firstToAnswer(ctx context.Context, cfg Config, hosts []endpoint.Endpoint, c
 			}()
 		}
 		select {
-		case <-time.After(headStart):
+		case <-time.After(fallbackDelay):
 		case i := <-ended:
 			if errs[i] == nil {
 				return i, nil
@@ -54,7 +54,7 @@ const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x0
 // probe opens a connection manually to get the error that gRPC hides. It waits for the first
 // response byte, which is the only proof that the peer accepted our certificate.
 func probe(ctx context.Context, cfg Config, to endpoint.Endpoint, creds credentials.TransportCredentials) error {
-	conn, err := reach(ctx, cfg, to)
+	conn, err := dialEndpoint(ctx, cfg, to)
 	if err != nil {
 		return err
 	}
@@ -79,9 +79,9 @@ func unreachable(to endpoint.Endpoint, err error) error {
 	case to.Scheme == endpoint.Unix && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)):
 		return fmt.Errorf("cannot reach the muster daemon at %s: is it running? start it with \"systemctl start muster\" or \"muster daemon\"", to)
 	case errors.As(err, new(x509.UnknownAuthorityError)) && errors.As(err, new(*tls.CertificateVerificationError)):
-		return fmt.Errorf("cannot reach the muster daemon at %s: the context's root certificate does not verify it: it is of another cluster, or the context is out of date", to)
+		return fmt.Errorf("cannot reach the muster daemon at %s: the context's root certificate does not verify it: it belongs to another cluster, or the context is out of date", to)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
-		return fmt.Errorf("cannot reach the muster daemon at %s: no answer in %s: %w", to, timeoutOf(to), errdefs.ErrUnavailable)
+		return fmt.Errorf("cannot reach the muster daemon at %s: no response within %s: %w", to, timeoutOf(to), errdefs.ErrUnavailable)
 	}
 	return fmt.Errorf("cannot reach the muster daemon at %s: %w", to, rpcerror.FromWire(rpcerror.ToWire(err)))
 }

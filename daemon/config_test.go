@@ -77,7 +77,7 @@ func TestBadConfig(t *testing.T) {
 		"no state dir":     {[]string{"--state-dir", ""}, nil, "", "--state-dir is empty"},
 		"no run dir":       {nil, nil, "run-dir: ''", "--run-dir is empty"},
 		"no gossip port":   {[]string{"--gossip-port", "0"}, nil, "", "--gossip-port 0: use 1 to 65535"},
-		"a resource twice": {[]string{"--node-generic-resource", "gpu=1", "--node-generic-resource", "gpu=2"}, nil, "", "gpu is there already"},
+		"a resource twice": {[]string{"--node-generic-resource", "gpu=1", "--node-generic-resource", "gpu=2"}, nil, "", "gpu is already defined"},
 		"label's name":     {[]string{"--label", "=x"}, nil, "", `--label "=x"`},
 		"nested":           {nil, nil, "label: {zone: a}", `"label": use a value or a list`},
 		"list of lists":    {nil, nil, "label: [[a=1]]", `"label": use a value or a list`},
@@ -222,16 +222,16 @@ func TestLabelsAreSplitAtTheFirstEqualsSign(t *testing.T) {
 
 func TestHold(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "state")
-	f, err := hold("state", dir, 0o700)
+	f, err := lockDir("state", dir, 0o700)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := hold("state", dir, 0o700); err == nil || !strings.Contains(err.Error(), "in use by another daemon (process") {
+	if _, err := lockDir("state", dir, 0o700); err == nil || !strings.Contains(err.Error(), "in use by another daemon (process") {
 		t.Errorf("a second daemon got: %v", err)
 	}
 	// A killed daemon holds the lock until its process has exited.
 	time.AfterFunc(100*time.Millisecond, func() { _ = f.Close() })
-	again, err := hold("state", dir, 0o700)
+	again, err := lockDir("state", dir, 0o700)
 	if err != nil {
 		t.Fatalf("after the first let go: %v", err)
 	}

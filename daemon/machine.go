@@ -29,7 +29,7 @@ import (
 func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, error) {
 	plane := r.newPlane(applied)
 	names, logs := newNames(r.cfg, named, r.log.With("part", "names")), newShipper(r.cfg, r.log)
-	first, err := initProgram(r.cfg)
+	first, err := initBinary(r.cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +125,7 @@ func (r *runtime) release(ctx context.Context, x *containerd.Executor, logs *log
 func (r *runtime) volumeStore() (*volumes.Store, error) {
 	dir := filepath.Join(r.cfg.StateDir, "volumes")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make directory of volumes: %w", err)
+		return nil, fmt.Errorf("create volume directory: %w", err)
 	}
 	store := volumes.New(dir)
 	store.Fetch = r.fetch

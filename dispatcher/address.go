@@ -18,18 +18,18 @@ import (
 // every change.
 const maxDescription = 128 << 10
 
-// maySay rejects a node description that is too large or has an invalid address or key. Other nodes
-// would send the traffic for the node's tasks to that address.
-func (t *term) maySay(nodeID string, d *clusterpb.NodeDescription) error {
+// checkDescription rejects a node description that is too large or has an invalid address or key.
+// Other nodes would send the traffic for the node's tasks to that address.
+func (t *term) checkDescription(nodeID string, d *clusterpb.NodeDescription) error {
 	err := boundedDescription(d)
 	if err == nil {
-		err = soundAddr(t.cfg.Store.State().Nodes(), nodeID, d.GetDataAddr())
+		err = checkDataPathAddr(t.cfg.Store.State().Nodes(), nodeID, d.GetDataAddr())
 	}
 	if err == nil {
-		err = soundKey(t.cfg.Store.State().Nodes(), nodeID, d.GetWireguardKey())
+		err = checkWireGuardKey(t.cfg.Store.State().Nodes(), nodeID, d.GetWireguardKey())
 	}
 	if err != nil {
-		t.log.Warn("refused what a node says of itself", "node", nodeID, "err", err)
+		t.log.Warn("rejected a node description", "node", nodeID, "err", err)
 	}
 	return err
 }
@@ -37,15 +37,15 @@ func (t *term) maySay(nodeID string, d *clusterpb.NodeDescription) error {
 // boundedDescription rejects a description that exceeds the limits a real daemon stays within.
 func boundedDescription(d *clusterpb.NodeDescription) error {
 	if n := proto.Size(d); n > maxDescription {
-		return fmt.Errorf("the node's description of itself takes %d KiB: at most %d, use fewer or shorter labels: %w",
+		return fmt.Errorf("the node description is %d KiB: the limit is %d, use fewer or shorter labels: %w",
 			n>>10, maxDescription>>10, errdefs.ErrInvalidArgument)
 	}
 	return resource.CheckOffer(d.GetResources().GetGeneric())
 }
 
-// soundAddr rejects an address that is not a valid data-path address or that belongs to another
-// connected node. An empty address is allowed: the node may not have one yet.
-func soundAddr(nodes iter.Seq[*clusterpb.Node], nodeID, addr string) error {
+// checkDataPathAddr rejects an address that is not a valid data-path address or that belongs to
+// another connected node. An empty address is allowed: the node may not have one yet.
+func checkDataPathAddr(nodes iter.Seq[*clusterpb.Node], nodeID, addr string) error {
 	if addr == "" {
 		return nil
 	}
@@ -56,9 +56,9 @@ func soundAddr(nodes iter.Seq[*clusterpb.Node], nodeID, addr string) error {
 	return nil
 }
 
-// soundKey rejects an invalid WireGuard key or another node's key, which would misdirect that
-// node's traffic. An empty key is allowed: the node may not have one yet.
-func soundKey(nodes iter.Seq[*clusterpb.Node], nodeID string, key []byte) error {
+// checkWireGuardKey rejects an invalid WireGuard key or another node's key, which would misdirect
+// that node's traffic. An empty key is allowed: the node may not have one yet.
+func checkWireGuardKey(nodes iter.Seq[*clusterpb.Node], nodeID string, key []byte) error {
 	const size = 32
 	switch len(key) {
 	case 0:
@@ -69,7 +69,7 @@ func soundKey(nodes iter.Seq[*clusterpb.Node], nodeID string, key []byte) error 
 	}
 	for n := range nodes {
 		if bytes.Equal(n.GetDescription().GetWireguardKey(), key) && n.GetId() != nodeID {
-			return fmt.Errorf("WireGuard key of node %s: node %s (%s) has it: remove the directory wireguard in the run directory of one of them and restart its daemon: %w",
+			return fmt.Errorf("WireGuard key of node %s: node %s (%s) has the same key: remove the wireguard directory in the run directory of one of them and restart its daemon: %w",
 				nodeID, n.GetId(), n.GetDescription().GetHostname(), errdefs.ErrFailedPrecondition)
 		}
 	}

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// electionPatience is how long a call waits for a leader election before it fails with a
+	// electionWait is how long a call waits for a leader election before it fails with a
 	// retryable error. Waiting finds the new leader sooner than a retry would.
-	electionPatience = time.Second
+	electionWait = time.Second
 	// electionPeriod is the maximum polling interval of such a call. Polling starts faster, because a
 	// planned leadership transfer takes milliseconds.
 	electionPeriod = 20 * time.Millisecond
@@ -27,7 +27,7 @@ const (
 var errElecting = call.ErrNoLeader()
 
 // errNoState rejects a stale read that would show an empty cluster.
-var errNoState = fmt.Errorf("this manager has nothing to show: it has no snapshot, and has heard no leader since it started; ask another one: %w", errdefs.ErrFailedPrecondition)
+var errNoState = fmt.Errorf("this manager has no cluster state: it has no snapshot, and has had no contact with a leader since it started; try another manager: %w", errdefs.ErrFailedPrecondition)
 
 // election is a manager's view of the leadership.
 type election interface {
@@ -72,7 +72,7 @@ func (d *director) successor(ctx context.Context, failed *grpc.ClientConn) *grpc
 // has confirmed this manager. That includes writes, because a write that is rejected or changes
 // nothing is served from the state, like a read.
 func (d *director) await(ctx context.Context, except *grpc.ClientConn) (*grpc.ClientConn, error) {
-	ctx, cancel := context.WithTimeout(ctx, electionPatience)
+	ctx, cancel := context.WithTimeout(ctx, electionWait)
 	defer cancel()
 	for pause := time.Millisecond; ; pause = min(pause*3/2, electionPeriod) {
 		switch conn, err := d.route(ctx); {
@@ -102,7 +102,7 @@ func (d *director) route(ctx context.Context) (*grpc.ClientConn, error) {
 	case addr == "":
 		return nil, errElecting
 	case call.IsForwarded(ctx):
-		return nil, fmt.Errorf("another manager takes this one for the leader, which it is not: ask again: %w", errdefs.ErrUnavailable)
+		return nil, fmt.Errorf("the request was forwarded to a manager that is not the leader; retry: %w", errdefs.ErrUnavailable)
 	}
 	return d.leader.to(addr)
 }

@@ -34,15 +34,15 @@ type Member struct {
 // state.
 func (s *Store) Bootstrap(ctx context.Context) error {
 	err := s.call(ctx, "bootstrap", func(context.Context) error {
-		return s.raft.BootstrapCluster(lone(s.id, s.link)).Error()
+		return s.raft.BootstrapCluster(lone(s.id, s.observedTransport)).Error()
 	})
 	if errors.Is(err, raft.ErrCantBootstrap) {
-		return fmt.Errorf("this manager belongs to a cluster already: %w", errdefs.ErrFailedPrecondition)
+		return fmt.Errorf("this manager already belongs to a cluster: %w", errdefs.ErrFailedPrecondition)
 	}
 	if err != nil {
 		return err
 	}
-	s.log.InfoContext(ctx, "bootstrapped", "node", s.id, "addr", s.link.LocalAddr())
+	s.log.InfoContext(ctx, "bootstrapped", "node", s.id, "addr", s.observedTransport.LocalAddr())
 	return nil
 }
 
@@ -58,7 +58,7 @@ type Group struct {
 }
 
 func errBusy(ctx context.Context) error {
-	return fmt.Errorf("wait for another change of the managers: %w: %w", context.Cause(ctx), errdefs.ErrUnavailable)
+	return fmt.Errorf("wait for another raft membership change: %w: %w", context.Cause(ctx), errdefs.ErrUnavailable)
 }
 
 // Members returns this member's view of the membership, ordered by ID.
@@ -97,7 +97,7 @@ func (g *Group) Reachable() map[string]bool {
 	}
 	reachable := make(map[string]bool)
 	for _, m := range g.Members() {
-		reachable[m.ID] = m.ID == g.store.id || time.Since(g.store.link.contact(m.ID).at) < reachableFor
+		reachable[m.ID] = m.ID == g.store.id || time.Since(g.store.observedTransport.contact(m.ID).at) < reachableFor
 	}
 	return reachable
 }
@@ -116,8 +116,8 @@ func (g *Group) AddVoter(ctx context.Context, id, addr string) error {
 	}
 	for _, other := range g.Members() {
 		if other.Addr == addr && other.ID != id {
-			g.store.log.WarnContext(ctx, "a manager that is none asks for the vote of one at its address", "node", id, "addr", addr, "member", other.ID)
-			return fmt.Errorf("manager %s has the address %s: if that was this machine before it was set up anew, remove it with \"muster node rm --force %s\" and join again: %w",
+			g.store.log.WarnContext(ctx, "a joining manager has the address of an existing raft member", "node", id, "addr", addr, "member", other.ID)
+			return fmt.Errorf("manager %s has the address %s: if that was this host before it was reinstalled, remove it with \"muster node rm --force %s\" and join again: %w",
 				other.ID, addr, other.ID, errdefs.ErrFailedPrecondition)
 		}
 	}
@@ -134,7 +134,7 @@ func (g *Group) AddVoter(ctx context.Context, id, addr string) error {
 // stage adds a member as a non-voter and waits until it has the log. If that fails, stage removes
 // the member.
 func (g *Group) stage(ctx context.Context, id, addr string) error {
-	g.store.link.forget(id)
+	g.store.observedTransport.forget(id)
 	err := g.store.call(ctx, "add manager "+id, func(ctx context.Context) error {
 		return g.store.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(addr), 0, left(ctx)).Error()
 	})
@@ -154,11 +154,11 @@ func (g *Group) stage(ctx context.Context, id, addr string) error {
 
 func (g *Group) awaitLog(ctx context.Context, id string, index uint64) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, catchUpTimeout,
-		fmt.Errorf("it did not answer on its port or did not receive the log within %s: %w", catchUpTimeout, errdefs.ErrUnavailable))
+		fmt.Errorf("it did not respond on its port or did not receive the log within %s: %w", catchUpTimeout, errdefs.ErrUnavailable))
 	defer cancel()
 	tick := time.NewTicker(catchUpPoll)
 	defer tick.Stop()
-	for g.store.link.contact(id).lastLog < index {
+	for g.store.observedTransport.contact(id).lastLog < index {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

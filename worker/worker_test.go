@@ -222,7 +222,7 @@ func TestTaskWhoseHostPortIsTakenIsNotStarted(t *testing.T) {
 		m.assign(first)
 		m.assign(first, second)
 		m.wantState("t1", lifecycle.Running)
-		if s := m.manager.Status("t2"); !lifecycle.Ended(s.GetState()) || !strings.Contains(s.GetErr(), "host port 9000 is taken on this node by task t1") {
+		if s := m.manager.Status("t2"); !lifecycle.Ended(s.GetState()) || !strings.Contains(s.GetErr(), "host port 9000 is already in use on this node by task t1") {
 			t.Errorf("the second is reported as %v", s)
 		}
 		first.Desired = lifecycle.Shutdown // then the port is free
@@ -237,11 +237,11 @@ func TestTaskWhoseHostPortIsTakenIsNotStarted(t *testing.T) {
 }
 
 func TestManagersToTry(t *testing.T) {
-	w := &Worker{cfg: Config{Managers: []string{"a:1", "b:1"}}, held: &held{}}
+	w := &Worker{cfg: Config{Managers: []string{"a:1", "b:1"}}, desired: &desiredState{}}
 	if got := w.managers(); !slices.Equal(got, []string{"a:1", "b:1"}) {
 		t.Errorf("before the first contact %v", got)
 	}
-	w.held = &held{settings: &dispatchpb.Settings{Managers: []string{"c:1", "b:1"}}}
+	w.desired = &desiredState{settings: &dispatchpb.Settings{Managers: []string{"c:1", "b:1"}}}
 	if got := w.managers(); !slices.Equal(got, []string{"c:1", "b:1", "a:1"}) {
 		t.Errorf("once told %v, want those of the cluster first and none twice", got)
 	}

@@ -22,8 +22,8 @@ const (
 	requestTimeout = 30 * time.Second
 	// maxWait limits the wait for the user if the provider's device code is valid for longer.
 	maxWait = 15 * time.Minute
-	// maxSaid limits the displayed length of a provider's error message, in bytes.
-	maxSaid = 300
+	// maxProviderError limits the displayed length of a provider's error message, in bytes.
+	maxProviderError = 300
 )
 
 var errNotConfirmed = errors.New("the login was not confirmed before its code expired: run the command again")
@@ -38,7 +38,7 @@ func deviceFlow(ctx context.Context, env *command.Env, p *oidcpb.GetProviderResp
 	config := oauth2.Config{ClientID: p.GetClientId(), Scopes: p.GetScopes(), Endpoint: provider.Endpoint()}
 	config.Endpoint.AuthStyle = oauth2.AuthStyleInParams // a public client has no secret
 	if config.Endpoint.DeviceAuthURL == "" {
-		return "", providerError(ctx, p, errors.New("it does not offer the device authorization grant"))
+		return "", providerError(ctx, p, errors.New("it does not support the device authorization grant"))
 	}
 	code, err := config.DeviceAuth(ctx, gooidc.Nonce(oidc.Nonce(credentialID)))
 	if err != nil {
@@ -48,9 +48,9 @@ func deviceFlow(ctx context.Context, env *command.Env, p *oidcpb.GetProviderResp
 		code.Expiry = limit
 	}
 	if code.Interval < 0 || code.Interval > int64(maxWait/time.Second) { // oauth2 would panic
-		return "", providerError(ctx, p, fmt.Errorf("it wants to be asked every %d seconds", code.Interval))
+		return "", providerError(ctx, p, fmt.Errorf("it requires a polling interval of %d seconds", code.Interval))
 	}
-	fmt.Fprintf(env.Err, "Open %s and confirm the code %s.\nWaiting up to %s for that.\n",
+	fmt.Fprintf(env.Err, "Open %s and confirm the code %s.\nWaiting up to %s for confirmation.\n",
 		command.Printable(cmp.Or(code.VerificationURIComplete, code.VerificationURI)), command.Printable(code.UserCode), time.Until(code.Expiry).Round(time.Second))
 	token, err := config.DeviceAccessToken(ctx, code)
 	if err != nil && !time.Now().Before(code.Expiry) {
@@ -71,14 +71,14 @@ func providerError(ctx context.Context, p *oidcpb.GetProviderResponse, err error
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	said := err.Error()
+	message := err.Error()
 	if refusal, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
 		switch refusal.ErrorCode {
 		case "expired_token":
 			return errNotConfirmed
 		case "access_denied":
-			said = "the login was denied"
+			message = "the login was denied"
 		}
 	}
-	return fmt.Errorf("identity provider %s: %s", text.Quote(p.GetIssuer()), command.Printable(text.Clean(said, maxSaid)))
+	return fmt.Errorf("identity provider %s: %s", text.Quote(p.GetIssuer()), command.Printable(text.Clean(message, maxProviderError)))
 }

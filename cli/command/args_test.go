@@ -20,11 +20,11 @@ func TestNumberOfArguments(t *testing.T) {
 		few  string // errors for too few and too many
 		many string
 	}{
-		"none":        {NoArgs, 0, "", `"thing" takes no argument, got "a1"; usage: thing ARG...`},
-		"exactly one": {ExactArgs(1), 1, `"thing" needs 1 argument, got 0; usage: thing ARG...`, `"thing" needs 1 argument, got 2; usage: thing ARG...`},
-		"exactly two": {ExactArgs(2), 2, `"thing" needs 2 arguments, got 1; usage: thing ARG...`, `"thing" needs 2 arguments, got 3; usage: thing ARG...`},
-		"one or more": {MinArgs(1), 1, `"thing" needs at least 1 argument, got 0; usage: thing ARG...`, ""},
-		"at most one": {MaxArgs(1), 1, "", `"thing" takes at most 1 argument, got 2; usage: thing ARG...`},
+		"none":        {NoArgs, 0, "", `"thing" accepts no arguments, got "a1"; usage: thing ARG...`},
+		"exactly one": {ExactArgs(1), 1, `"thing" requires 1 argument, got 0; usage: thing ARG...`, `"thing" requires 1 argument, got 2; usage: thing ARG...`},
+		"exactly two": {ExactArgs(2), 2, `"thing" requires 2 arguments, got 1; usage: thing ARG...`, `"thing" requires 2 arguments, got 3; usage: thing ARG...`},
+		"one or more": {MinArgs(1), 1, `"thing" requires at least 1 argument, got 0; usage: thing ARG...`, ""},
+		"at most one": {MaxArgs(1), 1, "", `"thing" accepts at most 1 argument, got 2; usage: thing ARG...`},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -81,11 +81,11 @@ func TestCompletion(t *testing.T) {
 	}
 	away := func(context.Context, *Env) ([]string, error) { return []string{"web"}, errors.New("no daemon") }
 	tests := map[string]struct {
-		most  int
-		list  func(context.Context, *Env) ([]string, error)
-		args  []string
-		begun string
-		want  []string
+		most       int
+		list       func(context.Context, *Env) ([]string, error)
+		args       []string
+		toComplete string
+		want       []string
 	}{
 		"all, each once":          {0, names, nil, "", []string{"db", "web", "worker"}},
 		"what was begun":          {0, names, nil, "w", []string{"web", "worker"}},
@@ -99,7 +99,7 @@ func TestCompletion(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cmd := &cobra.Command{}
 			cmd.SetContext(t.Context())
-			got, how := Complete(&Env{}, tt.most, tt.list)(cmd, tt.args, tt.begun)
+			got, how := Complete(&Env{}, tt.most, tt.list)(cmd, tt.args, tt.toComplete)
 			if !slices.Equal(got, tt.want) || how != cobra.ShellCompDirectiveNoFileComp {
 				t.Errorf("offered %q (%d), want %q and no files", got, how, tt.want)
 			}

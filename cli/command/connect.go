@@ -12,8 +12,8 @@ import (
 	systempb "github.com/muster/muster/proto/system/v1"
 )
 
-// link is a command's only connection. It is dialed on first use.
-type link struct {
+// lazyConn is a command's only connection. It is dialed on first use.
+type lazyConn struct {
 	env *Env
 
 	mu   sync.Mutex
@@ -21,7 +21,7 @@ type link struct {
 }
 
 // dial returns the connection, creating it unless an earlier call succeeded.
-func (l *link) dial() (*grpc.ClientConn, error) {
+func (l *lazyConn) dial() (*grpc.ClientConn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conn != nil {
@@ -36,18 +36,18 @@ func (l *link) dial() (*grpc.ClientConn, error) {
 }
 
 // dialLocal is like dial, for the APIs that a daemon serves only on its socket.
-func (l *link) dialLocal() (*grpc.ClientConn, error) {
+func (l *lazyConn) dialLocal() (*grpc.ClientConn, error) {
 	c, err := l.env.Selected()
 	if err != nil {
 		return nil, err
 	}
 	if c.IsTCP() {
-		return nil, Misusef("this command works on the socket of one node and cannot be used with %s: use --context default or --host ssh://NODE", c.Hosts[0])
+		return nil, Misusef("this command requires a node's local socket and cannot be used with %s: use --context default or --host ssh://NODE", c.Hosts[0])
 	}
 	return l.dial()
 }
 
-func (l *link) close() error {
+func (l *lazyConn) close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conn == nil {
@@ -96,7 +96,7 @@ func Items(ctx context.Context, env *Env, request *systempb.ListItemsRequest) ([
 	}
 	items, warnings, err := client.ListItems(ctx, api, request, env.Err)
 	for _, w := range warnings {
-		env.Warn("left out: " + w)
+		env.Warn("incomplete results: " + w)
 	}
 	return items, err
 }

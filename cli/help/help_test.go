@@ -20,7 +20,7 @@ func TestWidth(t *testing.T) {
 		"COLUMNS before it":     {"100", 132, 100},
 		"COLUMNS that is none":  {"wide", 132, 132},
 		"COLUMNS of nothing":    {"0", 0, 80},
-		"too narrow to read in": {"12", 0, narrowest},
+		"too narrow to read in": {"12", 0, minWidth},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -59,7 +59,7 @@ func TestLayout(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := `Usage: root sub ARG
-Also called: under
+Aliases: under
 
 Do one thing.
 
@@ -74,7 +74,7 @@ Money options:
       --cost string   of another
 
 Global options:
-  -h, --help         show help about a command
+  -h, --help         show help for a command
       --speed uint   how fast to go (default 3)
 `
 	if out.String() != want {

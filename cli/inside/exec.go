@@ -22,7 +22,7 @@ func newExecCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "exec [OPTIONS] TARGET COMMAND [ARG...]",
 		Short: "Run a command in a task",
-		Long: "Run a command in a task, on whichever node that is. If the connection is lost, the command is ended.\n\n" +
+		Long: "Run a command in a task, on any node. If the connection is lost, the command is terminated.\n\n" +
 			targetHelp + "\n\n" + commandExitHelp,
 		Args:              command.MinArgs(2),
 		ValidArgsFunction: command.Complete(env, 1, command.TargetNames),
@@ -51,12 +51,12 @@ func newExecCommand(env *command.Env) *cobra.Command {
 type commandOptions struct {
 	interactive, tty, privileged bool
 	user, dir                    string
-	env, envOfFiles              []string
+	env, envFromFiles            []string
 }
 
 func (o *commandOptions) addFlags(fs *pflag.FlagSet, env *command.Env) {
 	fs.SetInterspersed(false)
-	flags.On(fs, &o.interactive, "interactive", "i", "pass standard input on to the command")
+	flags.On(fs, &o.interactive, "interactive", "i", "attach standard input to the command")
 	flags.On(fs, &o.tty, "tty", "t", "allocate a pseudo-TTY")
 	flags.On(fs, &o.privileged, "privileged", "", "give the command all capabilities")
 	flags.Var(fs, "user", "u", "run as NAME|UID[:GROUP|GID]", flags.Text, flags.Into(&o.user))
@@ -67,7 +67,7 @@ func (o *commandOptions) addFlags(fs *pflag.FlagSet, env *command.Env) {
 		}
 	}))
 	flags.Repeatable(flags.Var(fs, "env-file", "", "read environment variables from a file", flags.EnvFile(env.LookupEnv),
-		func(entries []string) { o.envOfFiles = append(o.envOfFiles, entries...) }))
+		func(entries []string) { o.envFromFiles = append(o.envFromFiles, entries...) }))
 }
 
 // command parses the arguments after the target: more options, an optional "--", and the command.
@@ -79,6 +79,6 @@ func (o *commandOptions) command(cmd *cobra.Command, rest []string) (*insidepb.C
 		return nil, pflag.ErrHelp
 	}
 	return &insidepb.Command{
-		Args: cmd.Flags().Args(), Env: slices.Concat(o.envOfFiles, o.env), User: o.user, Dir: o.dir, Tty: o.tty, Privileged: o.privileged,
+		Args: cmd.Flags().Args(), Env: slices.Concat(o.envFromFiles, o.env), User: o.user, Dir: o.dir, Tty: o.tty, Privileged: o.privileged,
 	}, nil
 }

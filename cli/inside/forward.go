@@ -27,9 +27,9 @@ func newForwardCommand(env *command.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "port-forward TARGET [[ADDRESS:]LOCAL:]REMOTE...",
 		Short: "Forward local TCP ports to a task",
-		Long: "Forward TCP ports of this machine to ports of a task, published or not, until interrupted. ADDRESS is 127.0.0.1 " +
-			"unless given. LOCAL is REMOTE unless given, and a free port if it is 0 or empty. " +
-			"TARGET is looked up for each connection, so forwarding goes on when a task is replaced.\n\n" + targetHelp,
+		Long: "Forward local TCP ports to ports of a task, published or not, until interrupted. ADDRESS defaults to " +
+			"127.0.0.1. LOCAL defaults to REMOTE; if it is 0 or empty, a free port is chosen. " +
+			"TARGET is resolved for each connection, so forwarding continues when a task is replaced.\n\n" + targetHelp,
 		Args:              command.MinArgs(2),
 		ValidArgsFunction: command.Complete(env, 1, command.TargetNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -114,7 +114,7 @@ func (f *forwarder) serve(ctx context.Context, l *net.TCPListener, port uint16) 
 		connections.Go(func() error {
 			defer conn.Close()
 			defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-			if err := f.carry(ctx, conn, port); err != nil && !errors.Is(err, context.Canceled) {
+			if err := f.forwardConn(ctx, conn, port); err != nil && !errors.Is(err, context.Canceled) {
 				_ = conn.SetLinger(0) // reset, so that a truncated response does not look complete
 				f.warning.Lock()
 				defer f.warning.Unlock()
@@ -125,9 +125,9 @@ func (f *forwarder) serve(ctx context.Context, l *net.TCPListener, port uint16) 
 	}
 }
 
-// carry forwards one connection until both sides have closed it. It returns context.Canceled if the
-// local side aborted.
-func (f *forwarder) carry(ctx context.Context, conn *net.TCPConn, port uint16) error {
+// forwardConn forwards one connection until both sides have closed it. It returns context.Canceled
+// if the local side aborted.
+func (f *forwarder) forwardConn(ctx context.Context, conn *net.TCPConn, port uint16) error {
 	t, err := find(ctx, f.env, f.name, anyTask)
 	if err != nil {
 		return err

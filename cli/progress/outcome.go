@@ -30,7 +30,7 @@ const (
 // outcome converts the verdict to the command's result.
 func (f *follower) outcome(ctx context.Context) error {
 	if f.report.Unrouted {
-		fmt.Fprintf(f.env.Err, "%s: not every node has confirmed in %s that it routes to the tasks as they are; see \"muster node doctor\"\n", f.name, converge.RouteLimit)
+		fmt.Fprintf(f.env.Err, "%s: not all nodes confirmed within %s that they route to the current tasks; see \"muster node doctor\"\n", f.name, converge.RouteLimit)
 	}
 	f.warnDeferred()
 	message := ""
@@ -40,16 +40,16 @@ func (f *follower) outcome(ctx context.Context) error {
 	switch f.report.Verdict {
 	case converge.Converged, converge.Waiting:
 		if !f.opts.Quiet {
-			fmt.Fprintf(f.env.Err, "%s: %s\n", f.name, reached(f.report))
+			fmt.Fprintf(f.env.Err, "%s: %s\n", f.name, convergedMessage(f.report))
 		}
 		return nil
 	case converge.Canary:
-		what := "the canaries are running; let them take over"
+		what := "the canaries are running; promote them"
 		if f.report.Desired == 0 {
-			what = "it has no replicas, so its canaries start once it is scaled up; let the update go on without them"
+			what = "it has no replicas, so its canaries start once it is scaled up; continue the update without them"
 		}
 		if !f.opts.Quiet {
-			fmt.Fprintf(f.env.Err, "%s: %s with \"muster service promote %s\", or go back with \"muster service rollback %s\"\n", f.name, what, f.name, f.name)
+			fmt.Fprintf(f.env.Err, "%s: %s with \"muster service promote %s\", or roll back with \"muster service rollback %s\"\n", f.name, what, f.name, f.name)
 		}
 		return nil
 	case converge.RolledBack:
@@ -62,19 +62,19 @@ func (f *follower) outcome(ctx context.Context) error {
 			why = strings.TrimSuffix(phase+": "+why, ": ")
 		}
 		return &command.StatusError{Status: command.ExitPaused, Err: fmt.Errorf("service %s: %s; continue with \"muster service resume %s\"%s",
-			f.name, why, f.name, f.back())}
+			f.name, why, f.name, f.rollbackHint())}
 	case converge.Flawed:
 		f.explain(ctx)
 		return fmt.Errorf("service %s%s", f.name, message)
 	case converge.Ended:
 		if f.report.Failure.TaskID == "" {
 			if !f.opts.Quiet {
-				fmt.Fprintf(f.env.Err, "%s: its tasks have ended and are not restarted\n", f.name)
+				fmt.Fprintf(f.env.Err, "%s: its tasks have exited and will not be restarted\n", f.name)
 			}
 			return nil
 		}
 		f.explain(ctx)
-		err := fmt.Errorf("service %s: tasks failed and are not restarted", f.name)
+		err := fmt.Errorf("service %s: tasks failed and will not be restarted", f.name)
 		if status := f.report.Failure.Status; f.opts.ExitStatus && status > 0 {
 			return &command.StatusError{Status: status, Err: err}
 		}
@@ -99,17 +99,17 @@ func deferred(r converge.Report) []converge.Slot {
 	return slices.DeleteFunc(slices.Clone(r.Slots), func(s converge.Slot) bool { return !s.Deferred })
 }
 
-// reached returns the message for a service that has reached its desired state.
-func reached(r converge.Report) string {
+// convergedMessage returns the message for a service that has reached its desired state.
+func convergedMessage(r converge.Report) string {
 	switch {
 	case r.Idle:
 		return r.Message
 	case r.Job:
 		return "complete"
 	case r.Desired == 0 && r.Global:
-		return "converged; no node fits it, so it has no tasks until one does"
+		return "converged; it has no tasks until a node is eligible"
 	case r.Desired == 0:
-		return "converged; it has no replicas, so nothing shows that they would run"
+		return "converged; it has no replicas, so its spec is untested"
 	case len(deferred(r)) > 0:
 		return "converged; " + count(r)
 	default:
@@ -117,13 +117,13 @@ func reached(r converge.Report) string {
 	}
 }
 
-// back describes how to roll back from the paused rollout. A paused rollback has no earlier spec
-// that is known to work.
-func (f *follower) back() string {
+// rollbackHint describes how to roll back from the paused rollout. A paused rollback has no earlier
+// spec that is known to work.
+func (f *follower) rollbackHint() string {
 	if rollout.IsRollback(f.report.Phase) {
-		return fmt.Sprintf(", or choose a spec of \"muster service history %s\" for \"muster service rollback --to\"", f.name)
+		return fmt.Sprintf(", or choose a spec from \"muster service history %s\" for \"muster service rollback --to\"", f.name)
 	}
-	return fmt.Sprintf(" or go back with \"muster service rollback %s\"", f.name)
+	return fmt.Sprintf(" or roll back with \"muster service rollback %s\"", f.name)
 }
 
 // interrupted returns the error for Ctrl-C. The requested change continues.
@@ -166,19 +166,19 @@ func (f *follower) explain(ctx context.Context) {
 	fmt.Fprintf(f.env.Err, "task %s.%s (%s)%s: %s\n", f.name, failure.Slot, id.Short(failure.TaskID), command.Printable(where), command.Printable(failure.Err))
 	lines, err := f.tail(ctx, failure.TaskID)
 	if len(lines) > 0 {
-		fmt.Fprintln(f.env.Err, "its last log lines:")
+		fmt.Fprintln(f.env.Err, "last log lines:")
 	}
 	for _, line := range lines {
 		fmt.Fprintf(f.env.Err, "  | %s\n", line)
 	}
 	if err != nil {
-		fmt.Fprintf(f.env.Err, "its logs cannot be read: %s\n", command.Text(err))
+		fmt.Fprintf(f.env.Err, "cannot read its logs: %s\n", command.Text(err))
 	}
 }
 
 // tail fetches the last log lines of a task.
 func (f *follower) tail(ctx context.Context, task string) (lines []string, err error) {
-	stream, err := f.ask.logs.SubscribeLogs(ctx, &controlpb.SubscribeLogsRequest{TaskIds: []string{task}, Options: &logspb.LogOptions{Tail: tailLines}})
+	stream, err := f.api.logs.SubscribeLogs(ctx, &controlpb.SubscribeLogsRequest{TaskIds: []string{task}, Options: &logspb.LogOptions{Tail: tailLines}})
 	if err != nil {
 		return nil, err
 	}
@@ -197,9 +197,9 @@ func (f *follower) tail(ctx context.Context, task string) (lines []string, err e
 	}
 }
 
-// learnNodes fetches the names of nodes that are not cached yet. The names are optional: without
-// them, IDs are shown.
-func (f *follower) learnNodes(ctx context.Context) {
+// fetchNodeNames fetches the names of nodes that are not cached yet. The names are optional:
+// without them, IDs are shown.
+func (f *follower) fetchNodeNames(ctx context.Context) {
 	unknown := false
 	for _, s := range f.report.Slots {
 		if _, ok := f.nodes[s.NodeID]; s.NodeID != "" && !ok {
@@ -212,7 +212,7 @@ func (f *follower) learnNodes(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
 	defer cancel()
-	nodes, err := client.ListNodes(ctx, f.ask.nodes)
+	nodes, err := client.ListNodes(ctx, f.api.nodes)
 	if err != nil {
 		return
 	}

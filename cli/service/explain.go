@@ -16,15 +16,15 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// oneScreen is how many nodes a terminal shows at once.
-const oneScreen = 20
+// defaultNodeLimit is how many nodes a terminal shows at once.
+const defaultNodeLimit = 20
 
 func newExplainCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "explain [OPTIONS] SERVICE",
-		Short: "Tell why a service's tasks are where they are",
-		Long: "Tell where a service's tasks are and could be, node by node, and why. PLACE is the order in which nodes would get\n" +
-			"one more task now; those without could not take it.",
+		Short: "Explain the placement of a service's tasks",
+		Long: "Explain for each node whether a service's tasks run or could run there, and why. PLACE is the node's rank for\n" +
+			"the next task; a node without a rank cannot run that task.",
 		Args: command.ExactArgs(1),
 	}
 	var (
@@ -32,8 +32,8 @@ func newExplainCommand(env *command.Env) *cobra.Command {
 		all     bool
 		leftOut uint32
 	)
-	flags.Var(cmd.Flags(), "node", "", "tell about this node only", flags.Name, flags.Into(&node))
-	flags.On(cmd.Flags(), &all, "all", "a", fmt.Sprintf("tell about every node, not only the first %d", oneScreen))
+	flags.Var(cmd.Flags(), "node", "", "show only this node", flags.Name, flags.Into(&node))
+	flags.On(cmd.Flags(), &all, "all", "a", fmt.Sprintf("show all nodes, not only the first %d", defaultNodeLimit))
 	command.CompleteFlagFrom(env, cmd, "node", command.NodeNames)
 	return noun.List[controlpb.ServiceServiceClient, render.Row]{
 		Connect: command.Client(env, controlpb.NewServiceServiceClient),
@@ -47,28 +47,28 @@ func newExplainCommand(env *command.Env) *cobra.Command {
 			}
 		},
 		Find: func(ctx context.Context, services controlpb.ServiceServiceClient, args []string, _ filter.Values) ([]render.Row, error) {
-			r := &controlpb.ExplainServiceRequest{Service: args[0], Node: node, Most: oneScreen}
+			r := &controlpb.ExplainServiceRequest{Service: args[0], Node: node, Most: defaultNodeLimit}
 			if all {
 				r.Most = 0
 			}
-			told, err := services.ExplainService(ctx, r)
-			leftOut = told.GetLeftOut()
-			return explained(told), err
+			response, err := services.ExplainService(ctx, r)
+			leftOut = response.GetLeftOut()
+			return explainRows(response), err
 		},
 		Rows: func(rows []render.Row) []render.Row { return rows },
 		Notes: func([]render.Row) []string {
 			if leftOut == 0 {
 				return nil
 			}
-			return []string{fmt.Sprintf("and %d more nodes: --all tells about them, --node NAME about one", leftOut)}
+			return []string{fmt.Sprintf("and %d more nodes: use --all to show them, or --node NAME to show one", leftOut)}
 		},
 	}.Command(env, cmd)
 }
 
-// explained returns a row for each waiting task and for each node.
-func explained(told *controlpb.ExplainServiceResponse) (rows []render.Row) {
-	for _, t := range told.GetWaiting() {
-		why := "waits"
+// explainRows returns a row for each waiting task and for each node.
+func explainRows(response *controlpb.ExplainServiceResponse) (rows []render.Row) {
+	for _, t := range response.GetWaiting() {
+		why := "waiting"
 		if t.GetWhy() != "" {
 			why += ": " + t.GetWhy()
 		}
@@ -78,7 +78,7 @@ func explained(told *controlpb.ExplainServiceResponse) (rows []render.Row) {
 		}
 		rows = append(rows, render.Row{"Node": "", "NodeID": "", "Tasks": tasks, "Place": "", "Why": why})
 	}
-	for _, n := range told.GetNodes() {
+	for _, n := range response.GetNodes() {
 		place := ""
 		if n.GetPlace() > 0 {
 			place = strconv.FormatUint(uint64(n.GetPlace()), 10)

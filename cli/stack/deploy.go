@@ -17,7 +17,7 @@ func newDeployCommand(env *command.Env) *cobra.Command {
 		Aliases: []string{"up"},
 		Short:   "Create or update a stack from compose files",
 		Long: "Create or update a stack from compose files, and wait until its services have converged. " +
-			"The cluster accepts all of the changes or none. " + exitHelp,
+			"The changes are accepted atomically: all or none. " + exitHelp,
 		Args:              command.ExactArgs(1),
 		ValidArgsFunction: command.Complete(env, 1, stackNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -28,7 +28,7 @@ func newDeployCommand(env *command.Env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return opts.conclude(cmd.Context(), env, args[0], plan)
+			return opts.reportAndWait(cmd.Context(), env, args[0], plan)
 		},
 	}
 	from.addFlags(env, cmd)

@@ -13,8 +13,8 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// leaveQuiet is the delay before a leave reports the reason for its wait.
-const leaveQuiet = 3 * time.Second
+// leaveNoticeDelay is the delay before a leave reports the reason for its wait.
+const leaveNoticeDelay = 3 * time.Second
 
 func newLeaveCommand(env *command.Env) *cobra.Command {
 	var force bool
@@ -22,13 +22,13 @@ func newLeaveCommand(env *command.Env) *cobra.Command {
 		Use:   "leave [OPTIONS]",
 		Short: "Remove this node from its cluster",
 		Long: "Remove this node from its cluster. Its volumes stay on its disk, and the command lists them first. " +
-			`A service that needs one of them waits until this machine joins again, or until "muster volume choose" selects another copy or an empty volume.`,
+			`A service that needs one of them waits until this host rejoins, or until "muster volume choose" selects another copy or an empty volume.`,
 		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runLeave(cmd.Context(), env, force)
 		},
 	}
-	flags.On(cmd.Flags(), &force, "force", "f", "leave without moving tasks to other nodes first, even as the last manager or when no manager answers")
+	flags.On(cmd.Flags(), &force, "force", "f", "leave without moving tasks to other nodes first, even as the last manager or when no manager is reachable")
 	return cmd
 }
 
@@ -49,15 +49,15 @@ func runLeave(ctx context.Context, env *command.Env, force bool) error {
 	}()
 	select {
 	case err = <-left:
-	case <-time.After(leaveQuiet):
+	case <-time.After(leaveNoticeDelay):
 		if !force {
-			fmt.Fprintln(env.Err, "muster: waiting for this node's tasks to run elsewhere, two minutes at most; --force does not wait")
+			fmt.Fprintln(env.Err, "muster: waiting up to two minutes for this node's tasks to move to other nodes; --force does not wait")
 		}
 		err = <-left
 	}
 	if err != nil && ctx.Err() != nil {
 		return &command.StatusError{Status: command.ExitInterrupted, Err: errors.New(
-			"interrupted: \"muster info\" tells whether this node is still a member; if it is, it may be drained, which \"muster node update --availability active\" ends")}
+			"interrupted: run \"muster info\" to check whether this node is still a member; if so, it may be drained: undo that with \"muster node update --availability active\"")}
 	}
 	if err != nil {
 		return err

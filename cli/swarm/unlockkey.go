@@ -19,13 +19,13 @@ func newUnlockKeyCommand(env *command.Env) *cobra.Command {
 	var opts unlockKeyOptions
 	cmd := &cobra.Command{
 		Use:   "unlock-key [OPTIONS]",
-		Short: "Show the key that unlocks managers",
+		Short: "Show or rotate the unlock key",
 		Args:  command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return runUnlockKey(cmd.Context(), env, opts)
 		},
 	}
-	flags.On(cmd.Flags(), &opts.rotate, "rotate", "", "replace the key with a new one; managers that are down still need the old one")
+	flags.On(cmd.Flags(), &opts.rotate, "rotate", "", "rotate the unlock key; managers that are down still need the old key")
 	flags.On(cmd.Flags(), &opts.quiet, "quiet", "q", "show only the key")
 	return cmd
 }
@@ -45,11 +45,11 @@ func runUnlockKey(ctx context.Context, env *command.Env, opts unlockKeyOptions) 
 	r, err := cluster.GetUnlockKey(ctx, &controlpb.GetUnlockKeyRequest{Confirm: opts.rotate || !opts.quiet})
 	switch {
 	case err != nil && opts.rotate:
-		return keyNotShown(err)
+		return keyNotShownError(err)
 	case err != nil:
 		return err
 	case r.GetKey() == "":
-		return fmt.Errorf(`no unlock key is set: turn autolock on with "muster swarm update --autolock": %w`, errdefs.ErrFailedPrecondition)
+		return fmt.Errorf(`no unlock key is set: enable autolock with "muster swarm update --autolock": %w`, errdefs.ErrFailedPrecondition)
 	}
 	if opts.rotate && !opts.quiet {
 		fmt.Fprint(env.Out, "Successfully rotated manager unlock key.\n\n")
@@ -67,7 +67,7 @@ func confirmAutolock(ctx context.Context, env *command.Env) error {
 	}
 	r, err := controlpb.NewClusterServiceClient(conn).GetUnlockKey(ctx, &controlpb.GetUnlockKeyRequest{Confirm: true})
 	if err != nil {
-		return keyNotShown(err)
+		return keyNotShownError(err)
 	}
 	if r.GetKey() != "" {
 		fmt.Fprintln(env.Out)
@@ -76,7 +76,7 @@ func confirmAutolock(ctx context.Context, env *command.Env) error {
 	return nil
 }
 
-func keyNotShown(err error) error {
+func keyNotShownError(err error) error {
 	return fmt.Errorf(`the unlock key has changed but cannot be shown: run "muster swarm unlock-key" before you restart a manager: %w`, err)
 }
 
@@ -88,6 +88,6 @@ func printUnlockKey(env *command.Env, r *controlpb.GetUnlockKeyResponse, quiet b
 			"Store the key in a password manager: without it you cannot restart the managers.\n", r.GetKey())
 	}
 	if names := r.GetUnconfirmed(); len(names) > 0 {
-		env.Warn("not confirmed by " + strings.Join(names, ", ") + ". A manager needs the key that it last ran with: keep any earlier key until all are back.")
+		env.Warn("not confirmed by " + strings.Join(names, ", ") + ". A manager needs the key that it last ran with: keep the previous keys until all managers are back online.")
 	}
 }

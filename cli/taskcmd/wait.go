@@ -25,27 +25,27 @@ import (
 )
 
 const waitExitHelp = `Exit status:
-    0  every task has ended with an exit code, whatever the code
-    1  a task was not found, or ended without one
-    5  not ended in time`
+    0  every task stopped with an exit code, zero or not
+    1  a task was not found, or stopped without an exit code
+    5  timed out`
 
 // NewWaitCommand returns "muster wait", which is also "muster task wait".
 func NewWaitCommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "wait [OPTIONS] TASK [TASK...]",
-		Short: "Wait until tasks have ended, and print their exit codes",
-		Long: "Wait until tasks have ended, and print their exit codes. " + namesHelp +
-			" \"muster service wait\" waits for a whole job.\n\n" + waitExitHelp,
+		Short: "Wait until tasks stop, then print their exit codes",
+		Long: "Wait until tasks stop, then print their exit codes. " + namesHelp +
+			" \"muster service wait\" waits for an entire job.\n\n" + waitExitHelp,
 		Args: command.MinArgs(1),
 	}
 	var timeout time.Duration
-	flags.Var(cmd.Flags(), "timeout", "", "wait at most this long; 0 waits as long as they run", flags.Limit, flags.Into(&timeout))
+	flags.Var(cmd.Flags(), "timeout", "", "maximum time to wait; 0 waits as long as the tasks are running", flags.Limit, flags.Into(&timeout))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		// No deadline: the server would see it too, and might end the call first.
 		ctx, cancel := context.WithCancelCause(cmd.Context())
 		defer cancel(nil)
 		if timeout > 0 {
-			late := &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("not all tasks have ended after %s", timeout)}
+			late := &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("not all tasks have stopped after %s", timeout)}
 			defer time.AfterFunc(timeout, func() { cancel(late) }).Stop()
 		}
 		if err := runWait(ctx, env, args); err != nil {
@@ -74,22 +74,22 @@ func runWait(ctx context.Context, env *command.Env, names []string) error {
 			return err
 		}
 		if end.code == "" {
-			return fmt.Errorf("task %s ended without an exit code: %s", pod.ShortName(t), cmp.Or(end.reason, "it was removed"))
+			return fmt.Errorf("task %s stopped without an exit code: %s", pod.ShortName(t), cmp.Or(end.reason, "it was removed"))
 		}
 		fmt.Fprintln(env.Out, end.code)
 		return nil
 	})
 }
 
-// ending is a task's result. code is empty if no process left an exit code.
-type ending struct{ code, reason string }
+// taskResult is a task's result. code is empty if no process left an exit code.
+type taskResult struct{ code, reason string }
 
-var errSeen = errors.New("the stream has told enough")
+var errResultReceived = errors.New("task result received")
 
 // await waits for a task to exit. It reads the result from the events after the task's version,
 // because the task itself may be deleted as soon as it has exited.
-func await(ctx context.Context, env *command.Env, conn grpc.ClientConnInterface, t *clusterpb.Task) (*ending, error) {
-	end := endingOf(t)
+func await(ctx context.Context, env *command.Env, conn grpc.ClientConnInterface, t *clusterpb.Task) (*taskResult, error) {
+	end := resultOf(t)
 	if end != nil {
 		return end, nil
 	}
@@ -99,16 +99,16 @@ func await(ctx context.Context, env *command.Env, conn grpc.ClientConnInterface,
 	}
 	err := client.FollowEvents(ctx, eventspb.NewEventServiceClient(conn), request, func(r *eventspb.WatchEventsResponse) error {
 		if events := r.GetEvents(); len(events) > 0 {
-			end = &ending{events[0].GetAttributes()[event.ExitCode], events[0].GetReason()}
+			end = &taskResult{events[0].GetAttributes()[event.ExitCode], events[0].GetReason()}
 		} else if r.GetGap() != nil { // its exit may be among the dropped events
 			now, err := find(ctx, conn, t.GetId())
 			if err != nil {
 				return err
 			}
-			end = endingOf(now)
+			end = resultOf(now)
 		}
 		if end != nil {
-			return errSeen
+			return errResultReceived
 		}
 		return nil
 	}, eventstream.Warn(env))
@@ -118,14 +118,14 @@ func await(ctx context.Context, env *command.Env, conn grpc.ClientConnInterface,
 	return end, nil
 }
 
-// endingOf returns the task's result, or nil if the task is not in a terminal state.
-func endingOf(t *clusterpb.Task) *ending {
+// resultOf returns the task's result, or nil if the task is not in a terminal state.
+func resultOf(t *clusterpb.Task) *taskResult {
 	switch s := t.GetStatus(); {
 	case !lifecycle.Ended(s.GetState()):
 		return nil
 	case pod.HasExitCode(s):
-		return &ending{code: strconv.Itoa(int(pod.ExitCode(s)))}
+		return &taskResult{code: strconv.Itoa(int(pod.ExitCode(s)))}
 	default:
-		return &ending{reason: cmp.Or(s.GetErr(), t.GetDesiredReason())}
+		return &taskResult{reason: cmp.Or(s.GetErr(), t.GetDesiredReason())}
 	}
 }

@@ -21,8 +21,8 @@ import (
 // parallelChecks is how many nodes are checked concurrently.
 const parallelChecks = 16
 
-// inOrder sorts nodes in upgrade order: a partly upgraded node, workers, followers, the leader.
-func inOrder(a, b *controlpb.NodeView) int {
+// compareUpgradeOrder sorts nodes in upgrade order: a partly upgraded node, workers, followers, the leader.
+func compareUpgradeOrder(a, b *controlpb.NodeView) int {
 	rank := func(v *controlpb.NodeView) int {
 		n := v.GetNode()
 		return slices.Index([]bool{drainedByUpgrade(n), n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER, !v.GetLeader(), true}, true)
@@ -36,19 +36,19 @@ type step struct {
 	drain, restart bool
 	// noDrain is the reason why a requested drain is skipped.
 	noDrain string
-	// byHand is set if the daemon is too old to restart on request.
-	byHand bool
+	// manualRestart is set if the daemon is too old to restart on request.
+	manualRestart bool
 }
 
 // String describes the step in the plan.
 func (s step) String() string {
 	action := "restart"
-	if s.byHand {
-		action = "wait for a restart by hand"
+	if s.manualRestart {
+		action = "wait for a manual restart"
 	}
 	switch {
 	case !s.restart && drainedByUpgrade(s.node):
-		return "make active again"
+		return "reactivate"
 	case !s.restart:
 		return "none"
 	case s.drain:
@@ -63,7 +63,7 @@ func (s step) String() string {
 func (u *upgrader) plan(ctx context.Context, n *clusterpb.Node) (step, error) {
 	s := step{node: n, restart: n.GetDescription().GetVersion() != u.version}
 	// Another version may fix an unhealthy node, so such a node only has to be reachable.
-	if err := checkWell(n); err != nil && (!s.restart || lifecycle.Down(n)) {
+	if err := checkReady(n); err != nil && (!s.restart || lifecycle.Down(n)) {
 		return s, err
 	}
 	if !s.restart {
@@ -72,13 +72,13 @@ func (u *upgrader) plan(ctx context.Context, n *clusterpb.Node) (step, error) {
 	p, err := u.programs.GetProgram(call.To(ctx, n.GetId()), &upgradepb.GetProgramRequest{})
 	switch {
 	case call.IsUnknownMethod(err):
-		s.byHand = true
+		s.manualRestart = true
 	case err != nil:
 		return s, err
 	case p.GetInstalled() == nil:
 		return s, errors.New(p.GetInstalledError())
 	case p.GetInstalled().GetVersion() != u.version:
-		return s, fmt.Errorf("it has version %s installed, and this manager %s", p.GetInstalled().GetVersion(), u.version)
+		return s, fmt.Errorf("it has version %s installed, but this manager has %s", p.GetInstalled().GetVersion(), u.version)
 	}
 	if u.noDrain || drainedByUpgrade(n) {
 		s.drain = !u.noDrain
@@ -110,7 +110,7 @@ func (u *upgrader) showPlan(ctx context.Context, views []*controlpb.NodeView) er
 		action := s.String()
 		if errs[i] != nil {
 			action = "blocked: " + command.Text(errs[i])
-			blocked = cmp.Or(blocked, fmt.Errorf("node %s is %s; fix that, or name the nodes to upgrade", lifecycle.NodeName(s.node), action))
+			blocked = cmp.Or(blocked, fmt.Errorf("node %s is %s; fix that, or specify the nodes to upgrade", lifecycle.NodeName(s.node), action))
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", lifecycle.NodeName(s.node), command.Printable(s.node.GetDescription().GetVersion()), u.version, command.Printable(action))
 	}

@@ -18,21 +18,21 @@ import (
 // timeout guards against a hung daemon. A working daemon responds within 20 s.
 const timeout = 30 * time.Second
 
-const help = `The first line names the cause. Then come the evidence, where "!" marks what is wrong, and what to do.
-Any manager answers, even without a quorum. Nothing is changed.
+const help = `The first line names the cause. It is followed by the evidence, where "!" marks a problem, and by suggested fixes.
+The command is read-only and works on any manager, even without a quorum.
 
 Exit status:
-    0  nothing is wrong
-    1  there is no answer
-    2  a flag, an argument or a value is wrong
-    5  nothing is wrong, but it is not there yet
-    6  something is wrong`
+    0  no problem found
+    1  the request failed
+    2  invalid flag, argument or value
+    5  no problem found, but the desired state is not reached yet
+    6  a problem was found`
 
 // NewCommand returns the "why" subcommand for one kind of object.
 func NewCommand(env *command.Env, kind whypb.Kind) *cobra.Command {
 	var format string
-	noun := word(kind)
-	short := "Find out why a " + noun + " does not work"
+	noun := enumName(kind)
+	short := "Diagnose why a " + noun + " is not working"
 	cmd := &cobra.Command{
 		Use:   "why [OPTIONS] " + strings.ToUpper(noun),
 		Short: short,
@@ -65,7 +65,7 @@ func run(ctx context.Context, env *command.Env, r *whypb.WhyRequest, format stri
 	}
 	if format == "" {
 		show(env.Out, resp)
-	} else if err := render.Inspect(env.Out, format, []any{answerOf(resp)}); err != nil {
+	} else if err := render.Inspect(env.Out, format, []any{diagnosisOf(resp)}); err != nil {
 		return err
 	}
 	switch resp.GetVerdict() {
@@ -90,7 +90,7 @@ func show(w io.Writer, resp *whypb.WhyResponse) {
 	}
 	section(w, "Evidence", "", chain)
 	section(w, "Last lines", "  ", resp.GetLastLines())
-	section(w, "Also wrong", "  ", resp.GetAlso())
+	section(w, "Other problems", "  ", resp.GetAlso())
 	section(w, "What to do", "  ", resp.GetRemedies())
 }
 
@@ -103,8 +103,8 @@ func section(w io.Writer, title, indent string, lines []string) {
 	}
 }
 
-// answer is the machine-readable output. Its lists are never null.
-type answer struct {
+// diagnosis is the machine-readable output. Its lists are never null.
+type diagnosis struct {
 	Verdict, Cause, Summary   string
 	Chain                     []step
 	LastLines, Also, Remedies []string
@@ -115,9 +115,9 @@ type step struct {
 	Fault       bool
 }
 
-func answerOf(resp *whypb.WhyResponse) answer {
-	a := answer{
-		Verdict: word(resp.GetVerdict()), Cause: word(resp.GetCause()), Summary: resp.GetSummary(), Chain: []step{},
+func diagnosisOf(resp *whypb.WhyResponse) diagnosis {
+	a := diagnosis{
+		Verdict: enumName(resp.GetVerdict()), Cause: enumName(resp.GetCause()), Summary: resp.GetSummary(), Chain: []step{},
 		LastLines: append([]string{}, resp.GetLastLines()...),
 		Also:      append([]string{}, resp.GetAlso()...),
 		Remedies:  append([]string{}, resp.GetRemedies()...),
@@ -128,8 +128,8 @@ func answerOf(resp *whypb.WhyResponse) answer {
 	return a
 }
 
-// word converts an enum name such as CAUSE_NO_QUORUM to "no-quorum".
-func word(value fmt.Stringer) string {
+// enumName converts an enum name such as CAUSE_NO_QUORUM to "no-quorum".
+func enumName(value fmt.Stringer) string {
 	_, name, _ := strings.Cut(value.String(), "_")
 	return strings.ReplaceAll(strings.ToLower(name), "_", "-")
 }

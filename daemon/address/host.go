@@ -76,7 +76,7 @@ func (h Host) MustBeApart(subnets []string) error {
 // default port.
 func (h Host) advertised(s string, port uint16) (netip.AddrPort, error) {
 	if s == "" {
-		addr, err := h.only()
+		addr, err := h.onlyAddress()
 		return netip.AddrPortFrom(addr, port), err
 	}
 	name, port, err := splitPort(s, port)
@@ -125,7 +125,7 @@ func splitPort(s string, fallback uint16) (name string, port uint16, err error) 
 	}
 	n, err := strconv.ParseUint(p, 10, 16)
 	if err != nil || n == 0 {
-		return "", 0, fmt.Errorf("address %q: port %q is not 1 to 65535: %w", s, p, errdefs.ErrInvalidArgument)
+		return "", 0, fmt.Errorf("address %q: port %q is not between 1 and 65535: %w", s, p, errdefs.ErrInvalidArgument)
 	}
 	return name, uint16(n), nil
 }
@@ -146,7 +146,7 @@ func (h Host) lookup(name string) (netip.Addr, error) {
 			return addrs[i], nil
 		}
 	}
-	return netip.Addr{}, fmt.Errorf("interface %s has no address that others can reach: %w", name, errdefs.ErrInvalidArgument)
+	return netip.Addr{}, fmt.Errorf("interface %s has no routable address: %w", name, errdefs.ErrInvalidArgument)
 }
 
 // has reports whether a is an address of this host.
@@ -182,8 +182,8 @@ func (h Host) Successor(s Settings) (netip.Addr, bool) {
 	return found[0], true
 }
 
-// only returns the host's only address that other nodes could reach, preferring IPv4.
-func (h Host) only() (netip.Addr, error) {
+// onlyAddress returns the host's only address that other nodes could reach, preferring IPv4.
+func (h Host) onlyAddress() (netip.Addr, error) {
 	var v4, all []netip.Addr
 	for _, addrs := range h.Interfaces {
 		for _, a := range addrs {
@@ -202,12 +202,12 @@ func (h Host) only() (netip.Addr, error) {
 	}
 	switch len(candidates) {
 	case 0:
-		return netip.Addr{}, fmt.Errorf("this host has no address that others can reach: name one with --advertise-addr, or 127.0.0.1 for a single-node cluster: %w", errdefs.ErrFailedPrecondition)
+		return netip.Addr{}, fmt.Errorf("this host has no routable address: specify one with --advertise-addr, or 127.0.0.1 for a single-node cluster: %w", errdefs.ErrFailedPrecondition)
 	case 1:
 		return candidates[0], nil
 	}
 	slices.SortFunc(candidates, netip.Addr.Compare)
-	return netip.Addr{}, fmt.Errorf("this host has several addresses (%v): name the one that others reach with --advertise-addr: %w", candidates, errdefs.ErrFailedPrecondition)
+	return netip.Addr{}, fmt.Errorf("this host has several addresses (%v): specify the one to advertise with --advertise-addr: %w", candidates, errdefs.ErrFailedPrecondition)
 }
 
 // reachable reports whether an address may be selected for a node automatically.
@@ -228,20 +228,20 @@ func (h Host) Resolve(advertise, listen, dataPath string) (s Settings, err error
 		// Listen on the advertised port, which may not be the default.
 		s.Listen = netip.AddrPortFrom(s.Listen.Addr(), s.Advertise.Port())
 	}
-	s.DataPath, err = h.tunnelEnd(s.Advertise.Addr(), dataPath)
+	s.DataPath, err = h.dataPathAddress(s.Advertise.Addr(), dataPath)
 	return s, err
 }
 
 // CheckShared returns an InvalidArgument if the settings only work in a single-node cluster.
 func (s Settings) CheckShared() error { return invalid(s.DataPath, nodeaddr.CheckShared(s.DataPath)) }
 
-// tunnelEnd returns the source address for traffic between tasks. It must belong to this host,
+// dataPathAddress returns the source address for traffic between tasks. It must belong to this host,
 // whereas the advertised address may be a router's.
-func (h Host) tunnelEnd(advertised netip.Addr, dataPath string) (netip.Addr, error) {
+func (h Host) dataPathAddress(advertised netip.Addr, dataPath string) (netip.Addr, error) {
 	if dataPath == "" {
 		if !h.has(advertised) {
 			return netip.Addr{}, fmt.Errorf(
-				"--advertise-addr %s is on no interface of this host: correct it, or, if others reach this host at it, name an address of this host with --data-path-addr: %w",
+				"--advertise-addr %s is not assigned to an interface of this host: correct it or, if other nodes reach this host at that address, specify a local address with --data-path-addr: %w",
 				advertised, errdefs.ErrInvalidArgument)
 		}
 		return advertised, nil
@@ -254,7 +254,7 @@ func (h Host) tunnelEnd(advertised netip.Addr, dataPath string) (netip.Addr, err
 		return addr, fmt.Errorf("--data-path-addr: %w", err)
 	}
 	if !h.has(addr) {
-		return addr, fmt.Errorf("--data-path-addr %s is on no interface of this host: %w", addr, errdefs.ErrInvalidArgument)
+		return addr, fmt.Errorf("--data-path-addr %s is not assigned to an interface of this host: %w", addr, errdefs.ErrInvalidArgument)
 	}
 	return addr, nil
 }

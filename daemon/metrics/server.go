@@ -106,7 +106,7 @@ func (s *Server) tlsConfig(*tls.ClientHelloInfo) (*tls.Config, error) {
 	if m == nil {
 		return nil, errors.New("this node has no certificate: it is in no cluster")
 	}
-	authorities, err := s.cfg.authorities()
+	authorities, err := s.cfg.clientCAs()
 	s.warn(err)
 	c := &tls.Config{
 		MinVersion: tls.VersionTLS13, SessionTicketsDisabled: true,
@@ -120,11 +120,11 @@ func (s *Server) tlsConfig(*tls.ClientHelloInfo) (*tls.Config, error) {
 
 func (s *Server) guard(next http.Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		admitted, err := s.cfg.admits(r)
+		admitted, err := s.cfg.isAuthorized(r)
 		s.warn(err)
 		if !admitted {
 			w.Header().Set("WWW-Authenticate", "Bearer")
-			http.Error(w, "show the token of --metrics-token-file, or a certificate signed by --metrics-client-ca", http.StatusUnauthorized)
+			http.Error(w, "present the bearer token from --metrics-token-file, or a client certificate signed by --metrics-client-ca", http.StatusUnauthorized)
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -137,6 +137,6 @@ func (s *Server) warn(err error) {
 		return
 	}
 	if _, due := s.warned.Pass(err.Error()); due {
-		s.log.Warn("scrapes are refused", "err", err)
+		s.log.Warn("rejecting metrics scrapes", "err", err)
 	}
 }

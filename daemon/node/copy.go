@@ -22,15 +22,15 @@ import (
 
 // errCopy is the halt reason for such a host.
 var errCopy = errdefs.ErrFailedPrecondition.WithMessage(
-	`this machine has a copy of its state directory; run "muster swarm leave --force" here, which does not affect that node, and join with a token`)
+	`this host has a copy of its state directory; run "muster swarm leave --force" here, which does not affect that node, and join with a token`)
 
 func copyRefusal(s address.Settings, id mtls.Identity) error {
-	return fmt.Errorf("node %s is another machine, at %s: %w", id.NodeID, s.Advertise, errCopy)
+	return fmt.Errorf("node %s is another host, at %s: %w", id.NodeID, s.Advertise, errCopy)
 }
 
-// originalAnswers reports whether this host is missing the node's address and the host at that
+// originalResponds reports whether this host is missing the node's address and the host at that
 // address authenticates as the node.
-func originalAnswers(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) bool {
+func originalResponds(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) bool {
 	if h, err := n.cfg.Network.Host(); err != nil || !h.Lost(s) {
 		return false
 	}
@@ -47,18 +47,18 @@ func connectAs(n *Node, credentials *mtls.Credentials) connect.Connector {
 	return connect.Connector{Dial: n.cfg.Network.Dial, Credentials: func() *mtls.Credentials { return credentials }}
 }
 
-// refuseCopy returns an errCopy if this host is a copy. It notifies the cluster and records the
+// rejectCopy returns an errCopy if this host is a copy. It notifies the cluster and records the
 // result on disk, because a copy must not take over when the original is briefly unavailable.
-func refuseCopy(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) error {
+func rejectCopy(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) error {
 	if !s.Copy {
-		if !originalAnswers(ctx, n, s, credentials) {
+		if !originalResponds(ctx, n, s, credentials) {
 			return nil
 		}
 		s.Copy = true
 		ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 		defer cancel()
 		managers := func() []string { return slices.Concat([]string{s.Advertise.String()}, s.Managers) }
-		report := reportHalt(event.Copied, "machine "+n.cfg.Name+" has a copy of its state directory, and has halted")
+		report := reportHalt(event.Copied, "host "+n.cfg.Name+" has a copy of its state directory, and has halted")
 		if err := errors.Join(s.Save(n.cfg.StateDir), connectAs(n, credentials).AskAny(ctx, managers, report)); err != nil {
 			n.log.WarnContext(ctx, "error while halting", "err", err)
 		}
@@ -79,11 +79,11 @@ func haltCopy(ctx context.Context, m *member) bool {
 		return false
 	}
 	_, err = n.restart(ctx, m, func(ctx context.Context) (none *member, _ error) {
-		refusal := refuseCopy(ctx, n, m.settings, m.holder.Current())
+		refusal := rejectCopy(ctx, n, m.settings, m.holder.Current())
 		if refusal == nil {
 			return m.startAgain(ctx)
 		}
-		n.log.ErrorContext(ctx, "this node halts", "err", refusal)
+		n.log.ErrorContext(ctx, "halting this node", "err", refusal)
 		n.halted.set(refusal)
 		return none, nil
 	})

@@ -19,7 +19,7 @@ import (
 func (m *member) renewer() *mtls.Renewer {
 	return &mtls.Renewer{
 		Holder:      m.holder,
-		Request:     m.certify,
+		Request:     m.requestCertificate,
 		Soon:        m.renew,
 		RoleChanged: func(clusterpb.NodeRole) { signal(m.node.roleChanged) },
 		Save:        m.node.cfg.keys.SaveCredentials,
@@ -27,17 +27,17 @@ func (m *member) renewer() *mtls.Renewer {
 	}
 }
 
-// certify requests a certificate from a manager. Managers reject a node whose own certificate is
+// requestCertificate requests a certificate from a manager. Managers reject a node whose own certificate is
 // invalid. Such a node checks whether clock skew is the cause and, if it is a manager, reissues its
 // own certificate.
-func (m *member) certify(ctx context.Context, csr []byte) (resp *capb.IssueNodeCertificateResponse, err error) {
+func (m *member) requestCertificate(ctx context.Context, csr []byte) (resp *capb.IssueNodeCertificateResponse, err error) {
 	if m.trouble() != nil {
-		skew := mtls.CheckClock(ctx, m.others(), grpc.WithContextDialer(m.connect.Dial))
+		skew := mtls.CheckClock(ctx, m.otherManagers(), grpc.WithContextDialer(m.connect.Dial))
 		if m.manager == nil {
 			return nil, cmp.Or(skew, errors.New("managers accept only a valid certificate"))
 		}
 		if skew != nil { // unauthenticated, so it must not lock a manager out
-			m.log.ErrorContext(ctx, "this manager's certificate is not valid by its clock", "err", skew)
+			m.log.ErrorContext(ctx, "this manager's certificate is not valid according to its clock", "err", skew)
 		}
 		return m.manager.Reissue(ctx, csr)
 	}
@@ -53,7 +53,7 @@ func (m *member) certify(ctx context.Context, csr []byte) (resp *capb.IssueNodeC
 // always sends one.
 func (m *member) rejoin(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.JoinClusterResponse, error) {
 	if r.GetAdvertiseAddr() != "" || r.GetDataPathAddr() != "" || r.GetAvailability() > clusterpb.NodeSpec_AVAILABILITY_ACTIVE {
-		return nil, fmt.Errorf("this node is a member that only needs a new certificate, and keeps its addresses and availability: leave those out: %w",
+		return nil, fmt.Errorf("this node is a member that only needs a new certificate, and keeps its addresses and availability: omit those options: %w",
 			errdefs.ErrInvalidArgument)
 	}
 	next, err := mtls.Rejoin(ctx, r.GetRemoteAddr(), r.GetToken(), m.holder.Current(), grpc.WithContextDialer(m.connect.Dial))

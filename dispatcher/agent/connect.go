@@ -43,7 +43,7 @@ func dial(ctx context.Context, cfg Config, addr string, conn *grpc.ClientConn) (
 	stop := context.AfterFunc(waiting, l.cancel)
 	err := l.open(own, cfg)
 	if !stop() {
-		err = fmt.Errorf("no answer within %v: %w", connectTimeout, errdefs.ErrUnavailable)
+		err = fmt.Errorf("no response within %v: %w", connectTimeout, errdefs.ErrUnavailable)
 	}
 	if err != nil {
 		l.close()
@@ -73,9 +73,9 @@ func (l *line) close() {
 type connection struct {
 	*line
 
-	cfg   Config
-	taker *taker
-	idle  *idle
+	cfg     Config
+	applier *applier
+	idle    *idle
 }
 
 // run registers, exchanges messages until either side ends the session, and closes the line.
@@ -105,7 +105,7 @@ func (c *connection) run(ctx context.Context, registered func()) error {
 		ended <- receive(c.stream, in)
 	}()
 	out := newSender(c.stream, c.cfg.Log)
-	err = c.talk(ctx, out, in, ended, reg.GetHeartbeatPeriod().AsDuration())
+	err = c.runSession(ctx, out, in, ended, reg.GetHeartbeatPeriod().AsDuration())
 	c.cancel() // unblocks a pending Send or Recv
 	out.stop()
 	<-reading
@@ -124,7 +124,7 @@ func (c *connection) register(ctx context.Context) (*dispatchpb.Registered, erro
 	stop := context.AfterFunc(waiting, c.cancel)
 	reg, err := c.introduce(waiting)
 	if !stop() {
-		err = fmt.Errorf("no answer within %v: %w", limit, errdefs.ErrUnavailable)
+		err = fmt.Errorf("no response within %v: %w", limit, errdefs.ErrUnavailable)
 	}
 	return reg, err
 }
@@ -147,7 +147,7 @@ func (c *connection) introduce(ctx context.Context) (*dispatchpb.Registered, err
 	case *dispatchpb.SessionResponse_Redirect:
 		return nil, redirected{leader: k.Redirect.GetLeaderAddr()}
 	default:
-		return nil, fmt.Errorf("unexpected first answer %T: %w", k, errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("unexpected first response %T: %w", k, errdefs.ErrFailedPrecondition)
 	}
 }
 

@@ -14,9 +14,9 @@ const maxRedirects = 3
 
 // finder tries managers until one accepts the session.
 type finder struct {
-	cfg   Config
-	taker *taker
-	idle  idle
+	cfg     Config
+	applier *applier
+	idle    idle
 	// redirected, if set, is called for every redirect.
 	redirected func()
 
@@ -24,7 +24,7 @@ type finder struct {
 	told   map[string]string // the last reason logged, by manager
 }
 
-var errNoManager = errors.New("no manager is known")
+var errNoManager = errors.New("no known manager address")
 
 // round tries each manager once until one accepts the session, and returns when that session ends.
 // ok reports whether a manager accepted. err is the result of the session, or of the last attempt.
@@ -52,7 +52,7 @@ func (f *finder) round(ctx context.Context) (ok bool, err error) {
 func (f *finder) follow(ctx context.Context, a Attempt[*line], settled func()) (ok bool, err error) {
 	for asked := 1; ; asked++ {
 		if err = a.Err; err == nil {
-			c := &connection{line: a.Conn, cfg: f.cfg, taker: f.taker, idle: &f.idle}
+			c := &connection{line: a.Conn, cfg: f.cfg, applier: f.applier, idle: &f.idle}
 			err = c.run(ctx, func() {
 				ok = true
 				clear(f.told)
@@ -100,5 +100,5 @@ func (e redirected) Error() string {
 	if e.leader == "" {
 		return "there is no leader now"
 	}
-	return "another manager leads: " + e.leader
+	return "another manager is the leader: " + e.leader
 }

@@ -72,7 +72,7 @@ func New(inner net.Listener, config *tls.Config, log *slog.Logger) *Listener {
 // whose handshake is done. Call it before Run, once for each protocol.
 func (l *Listener) For(protocol string) net.Listener {
 	if _, ok := l.byALPN[protocol]; ok {
-		panic(fmt.Sprintf("listen: protocol %q is listened for twice", protocol))
+		panic(fmt.Sprintf("listen: protocol %q is registered twice", protocol))
 	}
 	l.byALPN[protocol] = l.part()
 	return l.byALPN[protocol]
@@ -137,7 +137,7 @@ func (l *Listener) Run(ctx context.Context) error {
 		release, err := l.admission.admit(source, l.IsNode != nil && l.IsNode(source))
 		if err != nil {
 			// Reject this connection, so that stalled handshakes cannot block all peers.
-			l.tellRefusal(ctx, slog.LevelWarn, conn, err)
+			l.logRejection(ctx, slog.LevelWarn, conn, err)
 			_ = conn.Close()
 			continue
 		}
@@ -156,7 +156,7 @@ func (l *Listener) serve(ctx context.Context, conn *closing) {
 	}
 	l.admission.unproven.Count(quota.Source(conn), time.Now())
 	if ctx.Err() == nil {
-		l.tellRefusal(ctx, slog.LevelInfo, conn, err)
+		l.logRejection(ctx, slog.LevelInfo, conn, err)
 	}
 	if conn.refused {
 		conn.linger()
@@ -164,7 +164,7 @@ func (l *Listener) serve(ctx context.Context, conn *closing) {
 	_ = conn.Close()
 }
 
-func (l *Listener) tellRefusal(ctx context.Context, level slog.Level, conn net.Conn, err error) {
+func (l *Listener) logRejection(ctx context.Context, level slog.Level, conn net.Conn, err error) {
 	if skipped, ok := l.refusals.Pass(quota.Source(conn)); ok {
 		l.log.Log(ctx, level, "connection refused", "addr", conn.RemoteAddr(), "not_logged", skipped, "err", err)
 	}
@@ -195,7 +195,7 @@ func (l *Listener) handOver(ctx context.Context, conn *closing) error {
 	case <-p.closed:
 		return fmt.Errorf("protocol %q is no longer served", protocol)
 	case <-ctx.Done():
-		return fmt.Errorf("the server of protocol %q takes no connection", protocol)
+		return fmt.Errorf("the server for protocol %q is not accepting connections", protocol)
 	}
 }
 
@@ -211,7 +211,7 @@ func (l *Listener) partOf(ctx context.Context, state tls.ConnectionState, conn *
 	if protocol == ProtocolGRPC && (hasKey || len(state.PeerCertificates) == 0) && l.strangers != nil {
 		release, ok := l.anonymous.Take(quota.Source(conn))
 		if !ok {
-			return nil, protocol, errors.New("too many connections without a certificate at once")
+			return nil, protocol, errors.New("too many concurrent connections without a certificate")
 		}
 		conn.then(release)
 		l.admission.unproven.Count(quota.Source(conn), time.Now())

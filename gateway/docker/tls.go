@@ -49,7 +49,7 @@ func (t TLS) config(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("certificate %s with key %s: %w", t.CertFile, t.KeyFile, err)
 	}
-	if _, err := t.authorities(); err != nil {
+	if _, err := t.clientCAs(); err != nil {
 		return nil, err
 	}
 	return &tls.Config{
@@ -65,7 +65,7 @@ func (t TLS) config(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	}, nil
 }
 
-func (t TLS) authorities() (*x509.CertPool, error) {
+func (t TLS) clientCAs() (*x509.CertPool, error) {
 	authorities := x509.NewCertPool()
 	if t.ClientCA == "" {
 		return authorities, nil
@@ -75,7 +75,7 @@ func (t TLS) authorities() (*x509.CertPool, error) {
 		return nil, fmt.Errorf("client CA: %w", err)
 	}
 	if !authorities.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("client CA %s: want certificates in PEM format", t.ClientCA)
+		return nil, fmt.Errorf("client CA %s: must contain certificates in PEM format", t.ClientCA)
 	}
 	return authorities, nil
 }
@@ -85,13 +85,13 @@ func (t TLS) authorities() (*x509.CertPool, error) {
 func (t TLS) verify(chain []*x509.Certificate) error {
 	// Otherwise the cluster's root, given as ClientCA, would make every worker root.
 	if _, err := mtls.FromCertificate(chain[0]); err == nil {
-		return errors.New("the certificate of a node gives no access to Docker's API")
+		return errors.New("a node certificate does not grant access to the Docker API")
 	}
 	return t.verifyChain(chain)
 }
 
 func (t TLS) verifyChain(chain []*x509.Certificate) error {
-	roots, err := t.authorities()
+	roots, err := t.clientCAs()
 	if err != nil {
 		return err
 	}

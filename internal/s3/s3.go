@@ -57,7 +57,7 @@ func (b Bucket) Put(ctx context.Context, key string, data []byte) error {
 // Delete removes an object. A missing object is not an error.
 func (b Bucket) Delete(ctx context.Context, key string) error {
 	_, err := b.do(ctx, http.MethodDelete, key, nil, nil)
-	if r, ok := errors.AsType[*refusal](err); ok && r.Code == "NoSuchKey" {
+	if r, ok := errors.AsType[*responseError](err); ok && r.Code == "NoSuchKey" {
 		return nil
 	}
 	return err
@@ -78,7 +78,7 @@ func (b Bucket) List(ctx context.Context, prefix string) (objects []Object, err 
 			NextContinuationToken string
 		}
 		if xml.Unmarshal(answer, &page) != nil || page.IsTruncated && page.NextContinuationToken == "" {
-			return nil, errors.New("the answer is not a listing of S3 (ListObjectsV2)")
+			return nil, errors.New("the response is not an S3 listing (ListObjectsV2)")
 		}
 		if objects = append(objects, page.Contents...); !page.IsTruncated {
 			return objects, nil
@@ -119,12 +119,12 @@ func (b Bucket) do(ctx context.Context, method, key string, query url.Values, bo
 	defer response.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(response.Body, maxAnswer))
 	if response.StatusCode/100 != 2 {
-		r := &refusal{host: request.URL.Host, status: response.StatusCode}
+		r := &responseError{host: request.URL.Host, status: response.StatusCode}
 		_ = xml.Unmarshal(answer, r) // a proxy uses another format; the status is then enough
 		return nil, r
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the answer of %s: %w", request.URL.Host, err)
+		return nil, fmt.Errorf("read the response from %s: %w", request.URL.Host, err)
 	}
 	return answer, nil
 }
@@ -146,16 +146,16 @@ type allHeaders struct{}
 // IsSigned implements v4.SignedHeaderRules.
 func (allHeaders) IsSigned(string) bool { return true }
 
-// refusal is an error response.
-type refusal struct {
+// responseError is an error response.
+type responseError struct {
 	host          string
 	status        int
 	Code, Message string
 }
 
 // Error implements error.
-func (r *refusal) Error() string {
-	s := fmt.Sprintf("%s answers with HTTP status %d", r.host, r.status)
+func (r *responseError) Error() string {
+	s := fmt.Sprintf("%s returned HTTP status %d", r.host, r.status)
 	if r.Code != "" {
 		s += ": " + strings.Join(strings.Fields(text.Clean(r.Code+": "+r.Message, 300)), " ")
 	}

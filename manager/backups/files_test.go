@@ -48,7 +48,7 @@ func TestExpired(t *testing.T) {
 func TestHangingDirectoryCostsOneThread(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var (
-			disks turns
+			disks directoryQueue
 			calls atomic.Int32
 		)
 		thawed := make(chan struct{})
@@ -58,7 +58,7 @@ func TestHangingDirectoryCostsOneThread(t *testing.T) {
 			return nil
 		}
 		for range 3 {
-			if err := disks.run(t.Context(), "/nfs", 0, hang); err == nil || err.Error() != "directory /nfs did not answer within 1m0s" {
+			if err := disks.run(t.Context(), "/nfs", 0, hang); err == nil || err.Error() != "directory /nfs did not respond within 1m0s" {
 				t.Fatalf("got %v", err)
 			}
 		}

@@ -34,7 +34,7 @@ func (a Announcer) Lead(term context.Context) error {
 	retry.InitialInterval, retry.MaxInterval = retryMin, retryMax
 	for first := true; len(a.Store.State().Cluster().GetRecovery().GetPending()) > 0; first = false {
 		if err := a.round(term, first); err != nil && term.Err() == nil {
-			a.Log.WarnContext(term, "cannot record which nodes know of the recovery: will retry", "err", err)
+			a.Log.WarnContext(term, "cannot record which nodes were notified of the recovery: will retry", "err", err)
 		}
 		select {
 		case <-term.Done():
@@ -48,7 +48,7 @@ func (a Announcer) Lead(term context.Context) error {
 // round tries every pending node once. Failures are logged only in the first round.
 func (a Announcer) round(ctx context.Context, first bool) error {
 	st := a.Store.State()
-	r, nodes := st.Cluster().GetRecovery(), toTell(st)
+	r, nodes := st.Cluster().GetRecovery(), nodesToNotify(st)
 	var managers []string
 	for _, m := range a.Store.Members() {
 		managers = append(managers, m.Addr)
@@ -61,12 +61,12 @@ func (a Announcer) round(ctx context.Context, first bool) error {
 	next := &clusterpb.Recovery{Epoch: r.GetEpoch(), At: r.GetAt()}
 	for i, n := range nodes {
 		if errs[i] == nil {
-			a.Log.InfoContext(ctx, "told a node of the recovery", "node", n.GetId(), "hostname", n.GetHostname())
+			a.Log.InfoContext(ctx, "notified a node of the recovery", "node", n.GetId(), "hostname", n.GetHostname())
 			continue
 		}
 		next.Pending = append(next.Pending, n)
 		if first {
-			a.Log.InfoContext(ctx, "cannot tell a node of the recovery: will retry", "node", n.GetId(), "hostname", n.GetHostname(), "err", errs[i])
+			a.Log.InfoContext(ctx, "cannot notify a node of the recovery: will retry", "node", n.GetId(), "hostname", n.GetHostname(), "err", errs[i])
 		}
 	}
 	if len(next.GetPending()) == len(r.GetPending()) {
@@ -75,10 +75,10 @@ func (a Announcer) round(ctx context.Context, first bool) error {
 	return a.Store.Propose(ctx, state.SetRecovery(next))
 }
 
-// toTell returns the pending nodes that still need a call, with their current addresses. It
+// nodesToNotify returns the pending nodes that still need a call, with their current addresses. It
 // includes a removed manager, which would otherwise keep acting as one, until another node is
 // connected at its address.
-func toTell(st *state.State) (nodes []*clusterpb.FormerNode) {
+func nodesToNotify(st *state.State) (nodes []*clusterpb.FormerNode) {
 	taken := make(map[string]bool)
 	for n := range st.Nodes() {
 		taken[addrOf(n)] = taken[addrOf(n)] || lifecycle.Connected(n)

@@ -105,8 +105,8 @@ func outcome(svc *clusterpb.Service, rollback bool) Outcome {
 	return wentThrough
 }
 
-// isWhole reports whether a record's spec was rolled out to all slots.
-func isWhole(r *clusterpb.SpecRecord) bool {
+// isFullyRolledOut reports whether a record's spec was rolled out to all slots.
+func isFullyRolledOut(r *clusterpb.SpecRecord) bool {
 	is := r.GetOutcome()
 	return is == noOutcome || is == wentThrough || is == wentBack
 }
@@ -117,7 +117,7 @@ func FellShort(svc *clusterpb.Service, specVersion uint64) bool {
 	if svc.GetSpecVersion() == specVersion {
 		return IsPaused(svc.GetUpdate().GetState())
 	}
-	return slices.ContainsFunc(svc.GetHistory(), func(r *clusterpb.SpecRecord) bool { return r.GetSpecVersion() == specVersion && !isWhole(r) })
+	return slices.ContainsFunc(svc.GetHistory(), func(r *clusterpb.SpecRecord) bool { return r.GetSpecVersion() == specVersion && !isFullyRolledOut(r) })
 }
 
 // trim drops the oldest record if there are too many, but never the rollback target of specVersion.
@@ -128,19 +128,19 @@ func trim(history []*clusterpb.SpecRecord, specVersion uint64) []*clusterpb.Spec
 		return history
 	}
 	drop := 0
-	if history[0] == wayBack(history, specVersion) {
+	if history[0] == rollbackTarget(history, specVersion) {
 		drop = 1
 	}
 	return slices.Delete(slices.Clone(history), drop, drop+1)
 }
 
-// wayBack returns the last completely rolled out record with a spec version other than specVersion,
+// rollbackTarget returns the last completely rolled out record with a spec version other than specVersion,
 // or else the last record with another spec version. It returns nil if there is none.
-func wayBack(history []*clusterpb.SpecRecord, specVersion uint64) (found *clusterpb.SpecRecord) {
+func rollbackTarget(history []*clusterpb.SpecRecord, specVersion uint64) (found *clusterpb.SpecRecord) {
 	for _, r := range slices.Backward(history) {
 		switch {
 		case r.GetSpecVersion() == specVersion:
-		case isWhole(r):
+		case isFullyRolledOut(r):
 			return r
 		case found == nil:
 			found = r
@@ -168,11 +168,11 @@ func Earlier(svc *clusterpb.Service, number uint64) (*clusterpb.SpecRecord, erro
 	}
 	switch present := Present(svc).GetNumber(); {
 	case number == present:
-		return nil, fmt.Errorf("service %s has spec number %d already: %w", name, number, errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("service %s is already at spec number %d: %w", name, number, errdefs.ErrFailedPrecondition)
 	case len(history) == 0:
-		return nil, fmt.Errorf("service %s has no spec number %d: it keeps none before its present one: %w", name, number, errdefs.ErrNotFound)
+		return nil, fmt.Errorf("service %s has no spec number %d: its history has no earlier spec: %w", name, number, errdefs.ErrNotFound)
 	}
-	return nil, fmt.Errorf("service %s has no spec number %d: it keeps %d to %d: %w",
+	return nil, fmt.Errorf("service %s has no spec number %d: its history contains %d to %d: %w",
 		name, number, history[0].GetNumber(), history[len(history)-1].GetNumber(), errdefs.ErrNotFound)
 }
 
@@ -184,11 +184,11 @@ func previous(svc *clusterpb.Service) (*clusterpb.SpecRecord, error) {
 	}
 	first, last := history[0].GetNumber(), history[len(history)-1].GetNumber()
 	if IsRollback(svc.GetUpdate().GetState()) {
-		return nil, fmt.Errorf("service %s was just rolled back: name the spec to go to (--to %d to %d): %w", name, first, last, errdefs.ErrFailedPrecondition)
+		return nil, fmt.Errorf("service %s was just rolled back: specify the target spec (--to %d to %d): %w", name, first, last, errdefs.ErrFailedPrecondition)
 	}
 	back := Retreat(svc)
 	if back == nil {
-		return nil, fmt.Errorf("service %s has no earlier spec with other tasks; to undo what replaced none, name the spec to go to (--to %d to %d): %w",
+		return nil, fmt.Errorf("service %s has no earlier spec with different tasks; to undo a change that replaced no tasks, specify the target spec (--to %d to %d): %w",
 			name, first, last, errdefs.ErrFailedPrecondition)
 	}
 	return back, nil
@@ -198,7 +198,7 @@ func previous(svc *clusterpb.Service) (*clusterpb.SpecRecord, error) {
 // with another spec version, or else the last record with another spec version. It returns nil if
 // there is none. The current replica count is kept if it was changed after the rollout started.
 func Retreat(svc *clusterpb.Service) *clusterpb.SpecRecord {
-	found := wayBack(svc.GetHistory(), svc.GetSpecVersion())
+	found := rollbackTarget(svc.GetHistory(), svc.GetSpecVersion())
 	if found == nil {
 		return nil
 	}

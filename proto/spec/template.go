@@ -40,7 +40,7 @@ func Expand(t *clusterpb.Task, node template.Node) (*clusterpb.Task, error) {
 			return nil, &envError{i, err}
 		}
 		if env[i] = name + "=" + value; len(env[i]) > text.MaxWord {
-			return nil, &envError{i, invalid("its template makes %d bytes, at most %d are allowed", len(env[i]), text.MaxWord)}
+			return nil, &envError{i, invalid("its template expands to %d bytes, at most %d are allowed", len(env[i]), text.MaxWord)}
 		}
 	}
 	for _, m := range pod.Main(t.GetSpec()).GetMounts() {
@@ -116,5 +116,5 @@ func validateHostname(h string) error {
 	if h == "" {
 		return nil
 	}
-	return shape("hostname", hostname, maxHostname, "1 to 63 letters, digits, hyphens and dots", h)
+	return validatePattern("hostname", hostname, maxHostname, "1 to 63 letters, digits, hyphens and dots", h)
 }

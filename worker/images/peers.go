@@ -44,9 +44,9 @@ type Fetcher interface {
 func (s *Store) fromPeers(ctx context.Context, r image.Ref, source Source, progress func(Progress)) (images.Image, error) {
 	r = r.Pin(source.Digest)
 	// Each node gets its turn before the whole transfer counts as stalled.
-	patience := s.cfg.Stall / 2
-	stall := patience * time.Duration(len(source.Addrs)+1)
-	p := &peers{fetcher: s.cfg.Fetcher, name: r.Exact(), digest: source.Digest, addrs: source.Addrs, patience: patience}
+	stallTimeout := s.cfg.Stall / 2
+	stall := stallTimeout * time.Duration(len(source.Addrs)+1)
+	p := &peers{fetcher: s.cfg.Fetcher, name: r.Exact(), digest: source.Digest, addrs: source.Addrs, stallTimeout: stallTimeout}
 	return s.pull(ctx, r, p, stall, progress)
 }
 
@@ -56,15 +56,15 @@ type peers struct {
 	fetcher Fetcher
 	name    string
 	digest  digest.Digest
-	// patience is how long a node may send no data before the next one is tried.
-	patience time.Duration
+	// stallTimeout is how long a node may send no data before the next one is tried.
+	stallTimeout time.Duration
 
 	mu    sync.Mutex
 	addrs []string // in the order to try them
 }
 
 // errSilent is the error for a node that timed out.
-var errSilent = errors.New("it gives nothing")
+var errSilent = errors.New("timed out waiting for data")
 
 // order returns the nodes in the order to try them.
 func (p *peers) order() []string {
@@ -90,7 +90,7 @@ var _ remotes.Resolver = (*peers)(nil)
 func (p *peers) Resolve(ctx context.Context, _ string) (string, ocispec.Descriptor, error) {
 	// Managers forward the digest as a node reported it.
 	if err := p.digest.Validate(); err != nil {
-		return "", ocispec.Descriptor{}, fmt.Errorf("the nodes hold it as %q: %w: %w", p.digest, err, errdefs.ErrInvalidArgument)
+		return "", ocispec.Descriptor{}, fmt.Errorf("the nodes store it as %q: %w: %w", p.digest, err, errdefs.ErrInvalidArgument)
 	}
 	body := &peerBody{ctx: ctx, peers: p, digest: p.digest}
 	defer func() { _ = body.Close() }()
@@ -99,7 +99,7 @@ func (p *peers) Resolve(ctx context.Context, _ string) (string, ocispec.Descript
 		return "", ocispec.Descriptor{}, err
 	}
 	if len(raw) > maxManifest || p.digest.Algorithm().FromBytes(raw) != p.digest {
-		return "", ocispec.Descriptor{}, fmt.Errorf("what the nodes hold as %s is something else", p.digest)
+		return "", ocispec.Descriptor{}, fmt.Errorf("the content from other nodes does not match digest %s", p.digest)
 	}
 	mediaType, err := mediaTypeOf(raw)
 	if err != nil {
@@ -213,7 +213,7 @@ func (b *peerBody) open() error {
 		b.failed = errors.Join(b.failed, fmt.Errorf("node %s: %w", addr, err))
 	}
 	if b.failed == nil {
-		return fmt.Errorf("no node holds it: %w", errdefs.ErrNotFound)
+		return fmt.Errorf("no node has it: %w", errdefs.ErrNotFound)
 	}
 	return b.failed
 }
@@ -225,7 +225,7 @@ func (b *peerBody) openAt(addr string) error {
 	heard := b.listen(next)
 	body, size, err := b.peers.fetcher.FetchBlob(ctx, addr, b.digest.String(), b.offset)
 	if err = heard(err); err == nil && b.want > 0 && size != b.want {
-		err = fmt.Errorf("it holds %d bytes of %d", size, b.want)
+		err = fmt.Errorf("it has %d of %d bytes", size, b.want)
 	}
 	if err != nil {
 		if body != nil {
@@ -242,13 +242,13 @@ func (b *peerBody) openAt(addr string) error {
 // listen cancels a node's turn if the node sends nothing for too long. Call the returned function
 // with the result of the read. It stops the timer and annotates the error if the timeout caused it.
 func (b *peerBody) listen(to *turn) (heard func(error) error) {
-	timer := time.AfterFunc(b.peers.patience, func() { to.cancel(errSilent) })
+	timer := time.AfterFunc(b.peers.stallTimeout, func() { to.cancel(errSilent) })
 	return func(err error) error {
 		if timer.Stop() || err == nil {
 			return err
 		}
 		b.peers.silent(to.addr)
-		return fmt.Errorf("%w for %s: %w", errSilent, b.peers.patience, err)
+		return fmt.Errorf("%w for %s: %w", errSilent, b.peers.stallTimeout, err)
 	}
 }
 

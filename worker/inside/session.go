@@ -63,7 +63,7 @@ func (s *Server) OpenSession(stream insidepb.InsideService_OpenSessionServer) er
 	if err != nil || one.start.GetExec().GetDetached() {
 		return err
 	}
-	return one.converse(stream, ended)
+	return one.serveClient(stream, ended)
 }
 
 // open starts the process. The returned channel receives a value once all output and the exit
@@ -89,7 +89,7 @@ func (s *session) open(ctx context.Context) (_ <-chan error, err error) {
 		defer s.server.sessions.remove(s)
 		ended <- s.wait(life)
 		if err := s.process.Close(context.WithoutCancel(life)); err != nil && !errdefs.IsNotFound(err) {
-			s.server.Log.WarnContext(life, "cannot free the process of a session", "container", s.in.id, "err", err)
+			s.server.Log.WarnContext(life, "cannot clean up a session's process", "container", s.in.id, "err", err)
 		}
 	}()
 	return ended, nil
@@ -129,8 +129,8 @@ func (s *session) wait(ctx context.Context) error {
 	return err
 }
 
-// converse serves the client until the process exits or the client disconnects.
-func (s *session) converse(stream insidepb.InsideService_OpenSessionServer, ended <-chan error) (err error) {
+// serveClient serves the client until the process exits or the client disconnects.
+func (s *session) serveClient(stream insidepb.InsideService_OpenSessionServer, ended <-chan error) (err error) {
 	left := make(chan error, 1)
 	go func() {
 		if err := s.feed(stream); errors.Is(err, io.EOF) {
@@ -167,7 +167,7 @@ func (s *session) feed(stream insidepb.InsideService_OpenSessionServer) error {
 		case r.GetDetach() && s.start.GetDebug() == nil:
 			return nil
 		default:
-			return invalid("after its start a session takes only input, if that was announced, and detach, unless it debugs")
+			return invalid("a started session accepts only input (if stdin was requested) and detach (except in a debug session)")
 		}
 	}
 }

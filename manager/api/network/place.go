@@ -114,7 +114,7 @@ func closed(svc *clusterpb.Service, n *clusterpb.Network, from *clusterpb.Task, 
 	if spec.Admits(svc.GetSpec(), n.GetSpec(), by, network.In(from.GetAttachments(), n.GetId()).GetAddresses(), to) {
 		return ""
 	}
-	return fmt.Sprintf("service %s does not let %s call port %s: allow it with \"muster service update --allow-from-add %s %s\"", name, by, to, by, name)
+	return fmt.Sprintf("service %s does not allow %s to connect to port %s: allow it with \"muster service update --allow-from-add %s %s\"", name, by, to, by, name)
 }
 
 // placeOn identifies the owner of a port on a node.
@@ -133,7 +133,7 @@ func placeOn(st *state.State, n *clusterpb.Node, from *clusterpb.Task, to port.K
 			p.kind, p.by = published, svc.GetSpec().GetName()
 			for _, published := range svc.GetPorts() {
 				if port.Of(published) == to && !spec.AdmitsClient(published, network.Answering(from.GetAttachments())) {
-					p.closed = fmt.Sprintf("service %s publishes port %s for %s alone", p.by, to, strings.Join(published.GetAllow(), " and "))
+					p.closed = fmt.Sprintf("service %s publishes port %s only for %s", p.by, to, strings.Join(published.GetAllow(), " and "))
 				}
 			}
 			p.lead(st, svc, func(t *clusterpb.Task) uint32 { return target(t.GetPorts(), false) })
@@ -160,13 +160,13 @@ func (p *place) lead(st *state.State, svc *clusterpb.Service, at func(*clusterpb
 				p.ends = append(p.ends, endOf(st, t, to))
 			}
 		case lifecycle.Wanted(t) && len(p.idle) < traced:
-			p.idle = append(p.idle, idleness(t, n))
+			p.idle = append(p.idle, explainIdle(t, n))
 		}
 	}
 }
 
-// idleness explains why a task that should be running accepts no connections.
-func idleness(t *clusterpb.Task, n *clusterpb.Node) string {
+// explainIdle explains why a task that should be running accepts no connections.
+func explainIdle(t *clusterpb.Task, n *clusterpb.Node) string {
 	s := t.GetStatus()
 	switch {
 	case n != nil && lifecycle.Down(n):
@@ -174,9 +174,9 @@ func idleness(t *clusterpb.Task, n *clusterpb.Node) string {
 	case s.GetHealth().GetState() == clusterpb.HealthStatus_STATE_UNHEALTHY:
 		return pod.ShortName(t) + " is unhealthy"
 	case s.GetUnready():
-		return pod.ShortName(t) + " runs, but takes no connections: " + s.GetMessage()
+		return pod.ShortName(t) + " is running, but accepts no connections: " + s.GetMessage()
 	case lifecycle.Serving(t):
-		return pod.ShortName(t) + " runs, but not for this"
+		return pod.ShortName(t) + " is running, but is not a backend for this destination"
 	}
 	line := pod.ShortName(t) + " is " + lifecycle.Name(s.GetState())
 	if why := cmp.Or(s.GetErr(), s.GetMessage()); why != "" {
@@ -201,15 +201,15 @@ func hostOf(st *state.State, nodeID string) string {
 	return cmp.Or(n.GetDescription().GetHostname(), id.Short(nodeID))
 }
 
-// acquaintance is a service whose name a task cannot resolve.
-type acquaintance struct {
+// unresolvedService is a service whose name a task cannot resolve.
+type unresolvedService struct {
 	name     string
 	networks []string
 	place    // its tasks
 }
 
-// acquaintanceOf returns the service that a DNS name refers to, or nil.
-func acquaintanceOf(st *state.State, name string) *acquaintance {
+// unresolvedServiceOf returns the service that a DNS name refers to, or nil.
+func unresolvedServiceOf(st *state.State, name string) *unresolvedService {
 	base := strings.TrimPrefix(strings.ToLower(name), "tasks.")
 	if first, rest, ok := strings.Cut(base, "."); ok { // SLOT.NAME or NAME.SLOT
 		if _, err := strconv.ParseUint(first, 10, 32); err == nil {
@@ -219,7 +219,7 @@ func acquaintanceOf(st *state.State, name string) *acquaintance {
 		}
 	}
 	for svc := range st.Services() {
-		a := &acquaintance{name: svc.GetSpec().GetName()}
+		a := &unresolvedService{name: svc.GetSpec().GetName()}
 		meant := strings.EqualFold(a.name, base)
 		for _, n := range svc.GetSpec().GetTask().GetNetworks() {
 			a.networks = append(a.networks, n.GetNetwork())

@@ -21,9 +21,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// overtaken is the reason recorded when a rebalance yields to a rollout, which reschedules the
-// tasks anyway.
-const overtaken = "the service was updated"
+// reasonServiceUpdated is the reason recorded when a rebalance yields to a rollout, which
+// reschedules the tasks anyway.
+const reasonServiceUpdated = "the service was updated"
 
 // planner takes one step of a service's rebalance.
 type planner struct {
@@ -40,7 +40,7 @@ func (p planner) next() []*raftpb.Change {
 		return p.end("")
 	}
 	if !rollout.IsOver(p.svc.GetUpdate().GetState()) {
-		return p.end(overtaken)
+		return p.end(reasonServiceUpdated)
 	}
 	if why := dependency.Unmet(p.svc.GetSpec(), p.state); why != "" && !p.restarts() {
 		return p.end("a new task would be " + why)
@@ -48,7 +48,7 @@ func (p planner) next() []*raftpb.Change {
 	if p.restarts() {
 		old, ok := p.state.Task(p.status.GetRestart())
 		if !ok || !lifecycle.Wanted(old) {
-			return p.end("the task has ended meanwhile")
+			return p.end("the task has already stopped")
 		}
 		return p.replace(old, "")
 	}
@@ -68,7 +68,7 @@ func (p planner) replace(old *clusterpb.Task, nodeID string) []*raftpb.Change {
 	slots := slot.Group(p.state.TasksOf(p.svc.GetId()))
 	s := slots[slices.IndexFunc(slots, func(s slot.Slot) bool { return s.Number == old.GetSlot() })]
 	if len(s.Wanted()) > 1 { // a second successor would run next to the first
-		return p.end("the task is being replaced already")
+		return p.end("the task is already being replaced")
 	}
 	t := slot.Current(p.svc).Successor(p.id(), s, old, p.now)
 	t.MoveTo, p.status.TaskId = nodeID, t.GetId()
@@ -99,7 +99,7 @@ func (p planner) watch(t *clusterpb.Task) (changes []*raftpb.Change, again time.
 	case failure != "":
 		if beside {
 			// Not kept as history: the restart policy would treat it as the slot's last attempt.
-			changes = append(changes, slot.Desire(t, lifecycle.Remove, "its move was given up"))
+			changes = append(changes, slot.Desire(t, lifecycle.Remove, "its move was abandoned"))
 		}
 		if !p.restarts() {
 			failure = fmt.Sprintf("moving %s: %s", pod.ShortName(t), failure)
@@ -120,7 +120,7 @@ func (p planner) trial(t *clusterpb.Task) (wait time.Duration, failure string) {
 	cfg := p.svc.GetSpec().GetUpdate()
 	switch {
 	case t.GetSpecVersion() != p.svc.GetSpecVersion():
-		return 0, overtaken
+		return 0, reasonServiceUpdated
 	case lifecycle.EndedByItself(t.GetStatus().GetState()), slot.Unplaceable(t):
 		return 0, slot.Cause(t)
 	case !lifecycle.Wanted(t):
@@ -132,7 +132,7 @@ func (p planner) trial(t *clusterpb.Task) (wait time.Duration, failure string) {
 		return spec.Monitor(cfg) - slot.Uptime(t, p.now), ""
 	}
 	if wait = spec.ProgressDeadline(cfg) - p.now.Sub(t.GetCreatedAt().AsTime()); wait <= 0 {
-		return 0, fmt.Sprintf("the new task does not serve after %s", spec.ProgressDeadline(cfg))
+		return 0, fmt.Sprintf("the new task is not ready after %s", spec.ProgressDeadline(cfg))
 	}
 	return wait, ""
 }

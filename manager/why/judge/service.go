@@ -32,7 +32,7 @@ func Service(st *state.State, svc *clusterpb.Service, now time.Time) *Case {
 	}
 	whole := c.count(slots)
 	c.findings = c.rollout()
-	fates := c.fates(slots)
+	fates := c.diagnoseTasks(slots)
 	for i, f := range fates {
 		if i == 0 {
 			c.follow(f)
@@ -55,8 +55,8 @@ func Service(st *state.State, svc *clusterpb.Service, now time.Time) *Case {
 	return c
 }
 
-// fates diagnoses each slot and returns the most severe first.
-func (c *Case) fates(slots []slot.Slot) (fates []fate) {
+// diagnoseTasks diagnoses each slot and returns the most severe first.
+func (c *Case) diagnoseTasks(slots []slot.Slot) (fates []taskDiagnosis) {
 	unplaced := make(map[string]bool)
 	for _, s := range slots {
 		t := s.Newest()
@@ -70,21 +70,21 @@ func (c *Case) fates(slots []slot.Slot) (fates []fate) {
 			}
 			unplaced[why] = true
 		}
-		fates = append(fates, fateOf(c.state, t, c.now))
+		fates = append(fates, diagnoseTask(c.state, t, c.now))
 	}
-	if of := c.service.GetSpec(); spec.IsGlobal(of) && !spec.IsJob(of) && !slices.ContainsFunc(fates, fate.holdsSlot) {
+	if of := c.service.GetSpec(); spec.IsGlobal(of) && !spec.IsJob(of) && !slices.ContainsFunc(fates, taskDiagnosis.holdsSlot) {
 		// No task is created for a node that cannot run it, so no task status has the reason.
 		t := slot.Current(c.service).Task("", slot.Slot{}, c.now)
-		if f := unplacedFate(c.state, t, of.GetName(), c.now); f.cause != whypb.Cause_CAUSE_NOT_PLACED {
+		if f := diagnoseUnplaced(c.state, t, of.GetName(), c.now); f.cause != whypb.Cause_CAUSE_NOT_PLACED {
 			fates = append(fates, f)
 		}
 	}
-	slices.SortStableFunc(fates, func(a, b fate) int { return worstFirst(a.finding, b.finding) })
+	slices.SortStableFunc(fates, func(a, b taskDiagnosis) int { return worstFirst(a.finding, b.finding) })
 	return fates
 }
 
 // holdsSlot reports whether the task still occupies its slot, running or not.
-func (f fate) holdsSlot() bool { return f.cause != whypb.Cause_CAUSE_STOPPED }
+func (f taskDiagnosis) holdsSlot() bool { return f.cause != whypb.Cause_CAUSE_STOPPED }
 
 // count adds the number of running tasks to the chain. It returns the finding to report if no task
 // has a fault.
@@ -114,11 +114,11 @@ func (c *Case) count(slots []slot.Slot) finding {
 	case job.IsScheduled(svc.GetSpec()):
 		text = fmt.Sprintf("waits for its schedule %q", svc.GetSpec().GetJob().GetSchedule())
 	case completed > 0:
-		cause, text = whypb.Cause_CAUSE_COMPLETED, "has no more to do"
+		cause, text = whypb.Cause_CAUSE_COMPLETED, "has completed"
 	case autoscale.Asleep(svc):
-		text = "is scaled to zero until a connection comes"
+		text = "is scaled to zero until a connection arrives"
 	default:
-		cause, text = whypb.Cause_CAUSE_STOPPED, "asks for no tasks"
+		cause, text = whypb.Cause_CAUSE_STOPPED, "has no desired tasks"
 	}
 	return finding{cause: cause, text: svc.GetSpec().GetName() + " " + text}
 }
@@ -140,6 +140,6 @@ func (c *Case) rollout() []finding {
 		cause = whypb.Cause_CAUSE_ROLLING_OUT
 	}
 	text := cmp.Or(u.GetMessage(), rollout.Name(u.GetState())) + detail(u.GetBlocked())
-	c.chain.addf("rollout", rollout.IsPaused(u.GetState()), "began %s ago; %s", span(c.now.Sub(u.GetStartedAt().AsTime())), text)
+	c.chain.addf("rollout", rollout.IsPaused(u.GetState()), "started %s ago; %s", span(c.now.Sub(u.GetStartedAt().AsTime())), text)
 	return []finding{{cause: cause, text: c.service.GetSpec().GetName() + detail(text)}}
 }

@@ -104,7 +104,7 @@ func (d debugContainer) create(ctx context.Context, io session.Stdio) error {
 	}
 	runcOptions, err := optionsOfRunc(x, d.task)
 	if err != nil {
-		return fmt.Errorf("make options of runc: %w", err)
+		return fmt.Errorf("build runc options: %w", err)
 	}
 	_, err = x.tasks().Create(ctx, &tasks.CreateTaskRequest{
 		ContainerID: id, Rootfs: mount.ToProto(layers), Options: runcOptions,
@@ -122,7 +122,7 @@ func (d debugContainer) spec(ctx context.Context) (typeurl.Any, error) {
 	files := slices.DeleteFunc(slices.Clone(target.Mounts), func(m specs.Mount) bool {
 		return !slices.Contains([]string{hostnameFile, hostsFile, resolvFile}, m.Destination)
 	})
-	s, err := recipe{task: d.task, image: d.image, host: d.x.host, user: user, cgroup: d.x.cgroup(id), files: files}.spec(ctx)
+	s, err := specInputs{task: d.task, image: d.image, host: d.x.host, user: user, cgroup: d.x.cgroup(id), files: files}.spec(ctx)
 	if err != nil {
 		return nil, err
 	}

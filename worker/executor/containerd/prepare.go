@@ -53,7 +53,7 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 		return nil
 	}
 	if !errdefs.IsNotFound(err) {
-		return fmt.Errorf("look for the container: %w", err)
+		return fmt.Errorf("look up the container: %w", err)
 	}
 	img, err := x.ensureImage(ctx, r, pod.Main(t.GetSpec()).GetImage(), progress)
 	if err != nil {
@@ -135,7 +135,7 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, img *images.Im
 	if err != nil {
 		return fmt.Errorf("encode OCI spec: %w", err)
 	}
-	check, err := rememberedCheck(t, img)
+	check, err := encodeHealthCheck(t, img)
 	if err != nil {
 		return err
 	}
@@ -174,7 +174,7 @@ func (x *Executor) snapshot(ctx context.Context, key, parent string, opts []snap
 		return err
 	})
 	if err != nil && !errdefs.IsAlreadyExists(err) {
-		return fmt.Errorf("make root file system: %w", err)
+		return fmt.Errorf("create root file system: %w", err)
 	}
 	return nil
 }
@@ -208,7 +208,7 @@ func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, img *images.Imag
 	if err != nil {
 		return nil, err
 	}
-	return recipe{
+	return specInputs{
 		task: t, image: img, host: x.host, user: user, netns: netns, cgroup: x.cgroup(t.GetId()),
 		files: slices.Concat(files, secrets), mounts: mounts, init: x.cfg.Init,
 	}.spec(ctx)

@@ -86,7 +86,7 @@ func (x *Executor) deleteTask(ctx context.Context, taskID string) error {
 		return endOrphans(x, taskID)
 	}
 	if err != nil {
-		return fmt.Errorf("look for the process: %w", err)
+		return fmt.Errorf("look up the process: %w", err)
 	}
 	if p {
 		if err := x.kill(ctx, taskID, syscall.SIGKILL); err != nil {
@@ -95,7 +95,7 @@ func (x *Executor) deleteTask(ctx context.Context, taskID string) error {
 		wait, cancel := context.WithTimeout(ctx, killTimeout)
 		defer cancel()
 		if _, err := x.Wait(wait, taskID); err != nil && !errdefs.IsNotFound(err) {
-			return fmt.Errorf("wait for the end of the process: %w", err)
+			return fmt.Errorf("wait for the process to exit: %w", err)
 		}
 	}
 	// containerd drops its record of a task before the shim has exited. If a daemon shutdown
@@ -138,7 +138,7 @@ func (x *Executor) RemoveCgroups() error {
 		return err
 	}
 	var errs []error
-	deadline := time.Now().Add(emptying)
+	deadline := time.Now().Add(cgroupEmptyTimeout)
 	for _, root := range roots {
 		if err := removeCgroup(filepath.Join(root, x.cfg.CgroupParent), deadline); err != nil {
 			errs = append(errs, fmt.Errorf("remove cgroup: %w", err))
@@ -147,9 +147,9 @@ func (x *Executor) RemoveCgroups() error {
 	return errors.Join(errs...)
 }
 
-// emptying is how long a cgroup may stay busy after its last process was killed. The kernel removes
+// cgroupEmptyTimeout is how long a cgroup may stay busy after its last process was killed. The kernel removes
 // a process from the cgroup only after tearing it down.
-const emptying = 5 * time.Second
+const cgroupEmptyTimeout = 5 * time.Second
 
 // removeCgroup removes a cgroup, if it exists, as soon as it is empty.
 func removeCgroup(path string, deadline time.Time) error {

@@ -1,0 +1,38 @@
+package auditlog
+
+import (
+	"time"
+
+	"github.com/muster/muster/proto/audit"
+	auditpb "github.com/muster/muster/proto/audit/v1"
+)
+
+// One caller may fill 1/quotaParts of a series per quotaPeriod.
+const quotaParts, quotaPeriod = 8, 24 * time.Hour
+
+// callerQuota keeps one caller from evicting other callers' records, or its
+// own earlier records, from a series. The zero value allows everything.
+type callerQuota struct {
+	each  int64 // bytes
+	since time.Time
+	spent map[string]int64
+}
+
+// take charges size bytes to the record's caller and reports whether the caller is within its
+// quota.
+func (a *callerQuota) take(r *auditpb.Record, size int) bool {
+	who := r.GetCall().GetUser()
+	switch {
+	case a.each == 0:
+		return true
+	case r.GetCopiedAt() != nil:
+		who = r.GetNode() // the node could claim any user
+	case who == "", who == audit.Root: // root could delete the files anyway
+		return true
+	}
+	if time.Since(a.since) >= quotaPeriod {
+		a.since, a.spent = time.Now(), make(map[string]int64)
+	}
+	a.spent[who] += int64(size)
+	return a.spent[who] <= a.each
+}

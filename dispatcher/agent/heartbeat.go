@@ -1,0 +1,68 @@
+package agent
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+)
+
+// echoPeriods heartbeats without a message from the manager mean that it is gone. Heartbeats
+// are counted, not seconds: a worker that was starved of CPU has not read its messages, and
+// a new session would cost it more CPU than the one it has.
+const echoPeriods = 3
+
+// heartbeater exchanges heartbeats, so that each side of a session can detect that the other is
+// alive.
+type heartbeater struct {
+	out    *sender
+	period time.Duration
+	beat   *time.Ticker
+	heard  time.Time
+	missed int // heartbeats sent since heard
+	owed   int // heartbeats that were not echoed yet
+}
+
+func newHeartbeater(out *sender, period time.Duration) *heartbeater {
+	if period <= 0 {
+		period = time.Second
+	}
+	return &heartbeater{out: out, period: period, beat: time.NewTicker(period), heard: time.Now()}
+}
+
+// send sends a heartbeat, unless the manager has been silent for too long.
+func (p *heartbeater) send() error {
+	if p.missed >= echoPeriods {
+		return fmt.Errorf("no response for %v: %w", time.Since(p.heard).Round(time.Millisecond), errdefs.ErrUnavailable)
+	}
+	p.missed++
+	p.owed++
+	p.out.put(heartbeat())
+	return nil
+}
+
+// hear records that a message was received, and reports whether it was only a heartbeat.
+func (p *heartbeater) hear(msg *dispatchpb.SessionResponse) bool {
+	p.heard, p.missed = time.Now(), 0
+	if msg.GetHeartbeat() != nil {
+		if p.owed > 0 {
+			p.owed--
+		} else {
+			// This is not an echo: the manager requests an immediate heartbeat.
+			p.owed++
+			p.out.put(heartbeat())
+		}
+		return true
+	}
+	if d := msg.GetAssignments().GetSettings().GetHeartbeatPeriod().AsDuration(); d > 0 && d != p.period {
+		p.period = d // the cluster's settings changed
+		p.beat.Reset(d)
+	}
+	return false
+}
+
+func heartbeat() *dispatchpb.SessionRequest {
+	return &dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Heartbeat{Heartbeat: &dispatchpb.Heartbeat{}}}
+}

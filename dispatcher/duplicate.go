@@ -1,0 +1,81 @@
+package dispatcher
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/proto/call"
+)
+
+const (
+	// rivalAnswer is how long the daemon with a node's session has to respond when another daemon
+	// connects with the same identity. A host that reconnects after a power loss waits this long.
+	rivalAnswer = time.Second
+	// rivalReturn is how long the session's previous daemon has to reconnect before a daemon at
+	// another address gets the session. A live daemon retries more often than this; see
+	// dispatcher/agent.
+	rivalReturn = 2500 * time.Millisecond
+)
+
+// checkDuplicate returns an error if a live daemon other than by uses this node's identity. A host
+// with a copy of the node's state directory is rejected while the original is alive. Otherwise each
+// would take the session from the other and report the other's tasks as gone.
+func (t *term) checkDuplicate(ctx context.Context, nodeID string, by daemon) error {
+	rival := t.findDuplicate(ctx, nodeID, by)
+	if rival == nil || !rival.answers(ctx) {
+		return nil
+	}
+	t.log.WarnContext(ctx, "rejected a second host with the same node identity",
+		"node", nodeID, "addr", by.addr, "connected_from", rival.by.addr)
+	return fmt.Errorf("node %s is already connected from %s: this host, at %s, has a copy of its state directory; "+
+		"empty that directory and join with a token, or stop the other host: %w", nodeID, rival.by.addr, by.addr, errdefs.ErrFailedPrecondition)
+}
+
+// findDuplicate returns the session of another daemon with the node's identity, or nil. A daemon
+// that is recorded in the state gets a short time to reconnect.
+func (t *term) findDuplicate(ctx context.Context, nodeID string, by daemon) *session {
+	n, _ := t.cfg.Store.State().Node(nodeID)
+	was := n.GetStatus()
+	// A daemon that reconnects from the same address runs on the same host.
+	moved := was.GetInstance() != "" && was.GetInstance() != by.instance && call.Host(was.GetAddr()) != call.Host(by.addr)
+	ctx, cancel := context.WithTimeout(ctx, rivalReturn)
+	defer cancel()
+	for {
+		s, arrived := t.nodes.session(nodeID)
+		switch {
+		case s != nil && s.by.instance != by.instance:
+			return s
+		case s != nil || !moved:
+			return nil
+		}
+		select {
+		case <-arrived:
+		case <-t.done:
+			return nil
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// answers probes the node with a heartbeat and reports whether it responds.
+func (s *session) answers(ctx context.Context) bool {
+	select {
+	case <-s.lives: // discard an earlier signal
+	default:
+	}
+	s.post(func(o *outbox) { o.heartbeats++ })
+	timeout := time.NewTimer(rivalAnswer)
+	defer timeout.Stop()
+	select {
+	case <-s.lives:
+		return true
+	case <-s.kicked:
+	case <-timeout.C:
+	case <-ctx.Done():
+	}
+	return false
+}

@@ -1,0 +1,38 @@
+package dispatcher
+
+import "time"
+
+// Rate limit for the writes of one node other than task state changes: node updates, and status
+// details of a task whose state is unchanged. Healthy nodes send few of either. Each write goes to
+// the disks of all managers.
+const (
+	// allowedAtOnce is the burst size, in writes.
+	allowedAtOnce = 20
+	// allowedEvery is the time to regain one write.
+	allowedEvery = 500 * time.Millisecond
+	// allowedBytes is the number of bytes that count as one additional write.
+	allowedBytes = 64 << 10
+)
+
+// writeLimiter is a token bucket that limits the writes of one node. A large write may overdraw the
+// bucket, which delays the next write accordingly.
+type writeLimiter struct {
+	// full is the time at which the bucket is full again. Each write advances it.
+	full time.Time
+}
+
+// wait returns how long the next write must wait, or 0.
+func (a *writeLimiter) wait(now time.Time) time.Duration {
+	if next := a.full.Add(-(allowedAtOnce - 1) * allowedEvery); next.After(now) {
+		return next.Sub(now)
+	}
+	return 0
+}
+
+// spend records a write of the given size.
+func (a *writeLimiter) spend(now time.Time, bytes int) {
+	if a.full.Before(now) {
+		a.full = now
+	}
+	a.full = a.full.Add(allowedEvery + allowedEvery*time.Duration(bytes)/allowedBytes)
+}

@@ -1,0 +1,99 @@
+package recovery
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/id"
+	"github.com/muster/muster/proto/role"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// A node's reports about other nodes may be false. See "Whom to believe" in DESIGN.md.
+
+// maxNamed limits how many nodes of each kind, newer and removed, are accepted from other nodes'
+// reports. Nodes store the same number of removals.
+const maxNamed = 1000
+
+// claimReports maps each claim to the nodes that report it.
+type claimReports[Claim comparable] map[Claim][]*clusterpb.FormerNode
+
+// add counts a witness once per claim, provided that its claims are added consecutively.
+func (t claimReports[Claim]) add(c Claim, witness *clusterpb.FormerNode) {
+	if said := t[c]; len(said) == 0 || said[len(said)-1] != witness {
+		t[c] = append(said, witness)
+	}
+}
+
+// ranked returns the claims, those with the most witnesses first, so that a malicious node cannot
+// crowd them out.
+func (t claimReports[Claim]) ranked(tie func(a, b Claim) int) []Claim {
+	return slices.SortedFunc(maps.Keys(t), func(a, b Claim) int { return cmp.Or(cmp.Compare(len(t[b]), len(t[a])), tie(a, b)) })
+}
+
+// newerNodes returns the nodes that appear in responses but are unknown to the state. Each has the
+// description that most responses give.
+func newerNodes(st *state.State, found []Finding) (nodes []*clusterpb.FormerNode) {
+	type claim struct {
+		id, addr, hostname string
+		manager            bool
+	}
+	said, skip := make(claimReports[claim]), revokedIn(st)
+	for _, f := range found {
+		named := f.Answer.GetNewerNodes()
+		for _, n := range named[:min(len(named), maxNamed)] {
+			_, known := st.Node(n.GetId())
+			if _, err := netip.ParseAddrPort(n.GetAddr()); err == nil && !known && id.Valid(n.GetId()) {
+				said.add(claim{n.GetId(), n.GetAddr(), text.Clean(n.GetHostname(), maxName), n.GetManager()}, f.Node)
+			}
+		}
+	}
+	for _, c := range said.ranked(func(a, b claim) int { return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.addr, b.addr)) }) {
+		if !skip[c.id] && len(nodes) < maxNamed {
+			skip[c.id] = true
+			nodes = append(nodes, &clusterpb.FormerNode{Id: c.id, Hostname: c.hostname, Addr: c.addr, Manager: c.manager})
+		}
+	}
+	return nodes
+}
+
+// reportedRemovals evaluates reports of node removals that are missing from the state. Both results
+// map a node ID to the reporting node: believed for the accepted reports, and doubted for the
+// others.
+func reportedRemovals(st *state.State, c Case) (believed, doubted map[string]string) {
+	said, answering, revoked := make(claimReports[string]), make(map[string]bool), revokedIn(st)
+	for _, f := range c.Found {
+		if f.Answer != nil {
+			answering[f.Node.GetId()] = true
+		}
+		named := f.Answer.GetRemovedNodes()
+		for _, nodeID := range named[max(0, len(named)-maxNamed):] {
+			if id.Valid(nodeID) && nodeID != c.Self && !revoked[nodeID] {
+				said.add(nodeID, f.Node)
+			}
+		}
+	}
+	// Use the role in the state, because a worker can falsely report that it has a log.
+	trusted := func(witness *clusterpb.FormerNode) bool {
+		n, _ := st.Node(witness.GetId())
+		return n.GetRole() == role.Manager && len(said[witness.GetId()]) == 0
+	}
+	believed, doubted = make(map[string]string), make(map[string]string)
+	for _, nodeID := range said.ranked(cmp.Compare) {
+		witnesses, others := said[nodeID], len(answering)
+		if answering[nodeID] {
+			others--
+		}
+		manager := slices.IndexFunc(witnesses, trusted)
+		if name := nameOf(witnesses[max(manager, 0)]); len(believed) < maxNamed && (manager >= 0 || len(witnesses) > max(1, others/2)) {
+			believed[nodeID] = name
+		} else {
+			doubted[nodeID] = name
+		}
+	}
+	return believed, doubted
+}

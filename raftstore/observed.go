@@ -1,0 +1,221 @@
+package raftstore
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/muster/muster/raftstore/transport"
+)
+
+// Raft keeps poolSize connections to each member open and waits rpcTimeout for a response.
+// Heartbeats have their own connection and do not queue behind entries.
+const (
+	poolSize   = 3
+	rpcTimeout = 10 * time.Second
+)
+
+// returnPoll is the polling interval for a failed member. It equals the heartbeat interval.
+const returnPoll = 100 * time.Millisecond
+
+// maxAppend limits the bytes in a message with multiple entries. A lagging member must receive the
+// message within rpcTimeout.
+const maxAppend = 4 << 20
+
+// observedTransport wraps the raft transport. Heartbeat responses give each follower's last index
+// and last contact; incoming heartbeats identify the leader. Raft itself does not expose the
+// former, nor the latter while the disk hangs.
+type observedTransport struct {
+	Transport
+	inbox     *transport.Inbox
+	raft      atomic.Pointer[raft.Raft] // nil until it has started
+	acks      acks
+	handOvers gate
+	// stall silences a leader whose disk hangs, so that others elect one.
+	stall *stall
+
+	mu     sync.Mutex
+	heard  map[raft.ServerID]contact
+	leader leader
+}
+
+// contact records a member's last response.
+type contact struct {
+	at time.Time
+	// lastLog is the last index in the member's log.
+	lastLog uint64
+}
+
+// leader is the member that sent a heartbeat of the latest term.
+type leader struct {
+	term     uint64
+	id, addr string
+}
+
+func newObservedTransport(c Config, rc *raft.Config) *observedTransport {
+	l := &observedTransport{Transport: c.Transport, heard: make(map[raft.ServerID]contact)}
+	if l.Transport == nil {
+		l.Transport = transport.ByID{NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+			Stream:  c.Stream,
+			MaxPool: poolSize,
+			// No pipelining. A pipeline's reader exits if the member responds with a newer term or
+			// rejects entries. Raft's sender then blocks forever on that pipeline: it sends nothing more
+			// to the member, and raft cannot shut down.
+			MaxRPCsInFlight: 1,
+			Timeout:         rpcTimeout,
+			Logger:          rc.Logger,
+		})}
+	}
+	if c.WrapTransport != nil {
+		l.Transport = c.WrapTransport(l.Transport)
+	}
+	l.inbox, l.acks.latest = transport.NewInbox(l.Transport.Consumer(), l.correct), make(map[string]ack)
+	return l
+}
+
+// correct rewrites or responds to requests that raft would handle incorrectly.
+func (l *observedTransport) correct(rpc raft.RPC) (raft.RPC, bool) {
+	if r := l.raft.Load(); r != nil {
+		rpc = transport.Vouch(rpc, r.GetConfiguration().Configuration().Servers, r.LastIndex())
+		return transport.Trim(rpc, r.CurrentTerm(), r.AppliedIndex())
+	}
+	return rpc, true
+}
+
+// pending reports whether raft has not applied the entry at that index.
+func (l *observedTransport) pending(index uint64) bool {
+	r := l.raft.Load()
+	return r != nil && index > r.AppliedIndex()
+}
+
+// onlyVoter reports whether the cluster has a single voter, and it is the leader.
+func (l *observedTransport) onlyVoter() bool {
+	r := l.raft.Load()
+	if r == nil || r.State() != raft.Leader {
+		return false
+	}
+	servers := slices.Clone(r.GetConfiguration().Configuration().Servers)
+	return len(slices.DeleteFunc(servers, func(s raft.Server) bool { return s.Suffrage != raft.Voter })) == 1
+}
+
+// Consumer implements raft.Transport.
+func (l *observedTransport) Consumer() <-chan raft.RPC { return l.inbox.Requests() }
+
+// Close implements raft.WithClose.
+func (l *observedTransport) Close() error {
+	l.inbox.Close()
+	return l.Transport.Close()
+}
+
+// AppendEntries implements raft.Transport.
+func (l *observedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if l.stall.resigns() {
+		return errStalled
+	}
+	if fit := fitting(args.Entries, maxAppend); len(fit) < len(args.Entries) {
+		// Raft treats the entries in args after the call as sent, and sends the rest next.
+		args.Entries = fit
+	}
+	sent := ack{args.Term, l.acks.reads.Load()}
+	err := l.Transport.AppendEntries(id, target, args, resp)
+	if heartbeat := args.PrevLogEntry == 0 && len(args.Entries) == 0; err != nil && !heartbeat {
+		l.awaitReturn(id, args.Term)
+	}
+	if err == nil {
+		if resp.Success {
+			l.acks.record(string(id), sent)
+		}
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.heard[id] = contact{at: time.Now(), lastLog: resp.LastLog}
+	}
+	return err
+}
+
+// awaitReturn waits until a failed member responds to a heartbeat again, is removed, or the term
+// ends. Raft doubles its backoff with each replication failure, up to ten seconds, and a recovered
+// member would not contribute to the quorum during that time. With this wait, raft sees only one
+// failure.
+func (l *observedTransport) awaitReturn(id raft.ServerID, term uint64) {
+	failed, r := time.Now(), l.raft.Load()
+	isMember := func() bool {
+		return slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id })
+	}
+	for r != nil && r.State() == raft.Leader && r.CurrentTerm() == term && isMember() && !l.contact(string(id)).at.After(failed) {
+		<-time.After(returnPoll)
+	}
+}
+
+// fitting returns the longest prefix of entries that fits in limit bytes, but at least one entry.
+func fitting(entries []*raft.Log, limit int) []*raft.Log {
+	for i, e := range entries {
+		if limit -= sizeOf(e); limit < 0 && i > 0 {
+			return entries[:i]
+		}
+	}
+	return entries
+}
+
+// SetHeartbeatHandler implements raft.Transport. Heartbeats do not queue behind other requests,
+// unless they change this member's term or role. Raft would make that change outside its main loop.
+// A deposed leader would then keep writing entries under its successor's term, and apply them
+// instead of the successor's.
+func (l *observedTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
+	l.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
+		if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
+			l.follow(leader{a.Term, string(a.ID), string(l.DecodePeer(a.Addr))})
+			if r := l.raft.Load(); r == nil || r.State() != raft.Follower || r.CurrentTerm() < a.Term {
+				l.inbox.Put(rpc)
+				return
+			}
+		}
+		handle(rpc)
+	})
+}
+
+func (l *observedTransport) follow(next leader) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if next.term > l.leader.term {
+		l.leader = next
+	}
+}
+
+// leads returns the leader of a term later than after, if there is one.
+func (l *observedTransport) leads(after uint64) (id, addr string, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.leader.id, l.leader.addr, l.leader.term > after
+}
+
+// AppendEntriesPipeline implements raft.Transport. Pipelines are disabled; see
+// newObservedTransport. They would also bypass the silencing of a leader whose disk hangs.
+func (*observedTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+	return nil, raft.ErrPipelineReplicationNotSupported
+}
+
+// TimeoutNow implements raft.Transport. It requests that a member take over leadership. Raft does
+// not wait for this call on shutdown, so the store does.
+func (l *observedTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+	if !l.handOvers.enter() {
+		return errors.New("the store is closed")
+	}
+	defer l.handOvers.leave()
+	return l.Transport.TimeoutNow(id, target, args, resp)
+}
+
+func (l *observedTransport) contact(id string) contact {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.heard[raft.ServerID(id)]
+}
+
+func (l *observedTransport) forget(id string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.heard, raft.ServerID(id))
+}

@@ -1,0 +1,126 @@
+package worker
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/sharded"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/port"
+	"github.com/muster/muster/worker/state"
+)
+
+// desiredState is the node's desired state, as last received from managers. It is immutable: apply returns
+// the next version.
+type desiredState struct {
+	// index is 0 until the first assignments arrive after the daemon starts.
+	index    uint64
+	tasks    map[string]*dispatchpb.TaskAssignment
+	peers    map[string]*peer
+	ports    map[port.Key]*dispatchpb.MeshPort
+	services sharded.Map[*service] // by state.ServiceKey
+	// virtual holds the services that have VIPs, in the data plane's format.
+	virtual  sharded.Map[ingress.Service]
+	settings *dispatchpb.Settings // nil before the first contact ever
+}
+
+// restoreDesired returns the desired state that was saved before the daemon restarted.
+func restoreDesired(s *state.Saved) *desiredState {
+	h := &desiredState{
+		tasks: s.Tasks, settings: s.Settings,
+		peers: make(map[string]*peer), ports: make(map[port.Key]*dispatchpb.MeshPort),
+	}
+	for _, p := range s.Peers {
+		h.peers[p.GetId()] = newPeer(p)
+	}
+	for _, p := range s.Ports {
+		h.ports[port.Of(p)] = p
+	}
+	h.applyServices(s.Services, nil)
+	return h
+}
+
+// own adds the data path port to the node's cluster ports.
+func (h *desiredState) own(ports []port.Key) []port.Key {
+	if n := h.settings.GetDataPathPort(); n != 0 {
+		ports = append(slices.Clip(ports), port.UDP(n))
+	}
+	return ports
+}
+
+func (h *desiredState) peerList() []*dispatchpb.Peer {
+	peers := make([]*dispatchpb.Peer, 0, len(h.peers))
+	for _, p := range h.peers {
+		peers = append(peers, p.Peer)
+	}
+	return peers
+}
+
+// localNetworks returns the IDs of the node-local networks.
+func (h *desiredState) localNetworks() map[string]bool {
+	local := make(map[string]bool)
+	for _, n := range h.settings.GetNetworks() {
+		if n.GetLocal() {
+			local[n.GetId()] = true
+		}
+	}
+	return local
+}
+
+// apply returns the desired state after a, and the tasks that a removes. It returns
+// FailedPrecondition if a is a delta against a different index than h's.
+func (h *desiredState) apply(a *dispatchpb.Assignments) (next *desiredState, gone []string, err error) {
+	next = &desiredState{index: a.GetIndex(), settings: a.GetSettings()}
+	switch {
+	case a.GetFull():
+		next.tasks, next.peers, next.ports = map[string]*dispatchpb.TaskAssignment{}, map[string]*peer{}, map[port.Key]*dispatchpb.MeshPort{}
+	case a.GetBase() != h.index:
+		return nil, nil, fmt.Errorf("incremental update is based on index %d, but this node is at index %d: %w", a.GetBase(), h.index, errdefs.ErrFailedPrecondition)
+	default:
+		next.tasks, next.peers, next.ports = maps.Clone(h.tasks), maps.Clone(h.peers), maps.Clone(h.ports)
+		next.services, next.virtual = h.services, h.virtual
+	}
+	for _, t := range a.GetTasks() {
+		next.tasks[t.GetTask().GetId()] = t
+	}
+	for _, id := range a.GetGoneTasks() {
+		delete(next.tasks, id)
+	}
+	for _, p := range a.GetPeers() {
+		next.peers[p.GetId()] = newPeer(p)
+	}
+	for _, id := range a.GetGonePeers() {
+		delete(next.peers, id)
+	}
+	for _, p := range a.GetPorts() {
+		next.ports[port.Of(p)] = p
+	}
+	for _, p := range a.GetGonePorts() {
+		delete(next.ports, port.Of(p))
+	}
+	next.applyServices(a.GetServices(), a.GetGoneServices())
+	for id := range h.tasks {
+		if next.tasks[id] == nil {
+			gone = append(gone, id)
+		}
+	}
+	slices.Sort(gone)
+	return next, gone, nil
+}
+
+// applyServices applies service updates and removals.
+func (h *desiredState) applyServices(changed, gone []*dispatchpb.MeshService) {
+	put := make(map[string]*service, len(changed))
+	for _, s := range changed {
+		put[state.ServiceKey(s)] = newService(s)
+	}
+	remove := make([]string, len(gone))
+	for i, s := range gone {
+		remove[i] = state.ServiceKey(s)
+	}
+	h.services, h.virtual = h.services.With(put, remove...), withVirtual(h.virtual, put).With(nil, remove...)
+}

@@ -1,0 +1,160 @@
+package images
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/opencontainers/go-digest"
+
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+)
+
+const (
+	// keepUnneeded is how long content is kept once the managers no longer list it as needed. A user
+	// who removes a service may soon recreate it.
+	keepUnneeded = time.Hour
+	// keeperPeriod is how often the node checks for images to remove.
+	keeperPeriod = 10 * time.Minute
+	// Failed copies are retried with a backoff from firstRetry up to lastRetry.
+	firstRetry, lastRetry = 15 * time.Second, 10 * time.Minute
+)
+
+// imageManager carries out the managers' image orders, apart from the pulls for tasks. It fetches copies
+// and garbage-collects unneeded images.
+type imageManager struct {
+	imageStore imageStore
+	log        *slog.Logger
+	due        chan struct{}
+
+	mu     sync.Mutex
+	orders *dispatchpb.ImageOrders // nil until the first orders arrive
+
+	// Owned by the run goroutine:
+	retries map[digest.Digest]retry
+	idle    map[digest.Digest]time.Time // when the content became unneeded
+}
+
+// imageStore is the part of the Store that the imageManager uses.
+type imageStore interface {
+	// copy fetches content from other nodes unless it is present.
+	copy(ctx context.Context, name string, source Source) error
+	// spare returns the content that no user has tagged on this node and no container uses.
+	spare(ctx context.Context) ([]digest.Digest, error)
+	// discard deletes all records of content.
+	discard(ctx context.Context, content digest.Digest) error
+}
+
+type retry struct {
+	at    time.Time
+	delay time.Duration
+}
+
+func newImageManager(s imageStore, log *slog.Logger) *imageManager {
+	return &imageManager{
+		imageStore: s, log: log, due: make(chan struct{}, 1),
+		retries: make(map[digest.Digest]retry), idle: make(map[digest.Digest]time.Time),
+	}
+}
+
+// order replaces the orders.
+func (k *imageManager) order(o *dispatchpb.ImageOrders) {
+	k.mu.Lock()
+	k.orders = o
+	k.mu.Unlock()
+	select {
+	case k.due <- struct{}{}:
+	default:
+	}
+}
+
+func (k *imageManager) ordered() *dispatchpb.ImageOrders {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.orders
+}
+
+// run carries out orders until ctx is done, and then clears them.
+func (k *imageManager) run(ctx context.Context) error {
+	defer k.order(nil)
+	wait := time.NewTimer(keeperPeriod)
+	defer wait.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-k.due:
+		case <-wait.C:
+		}
+		next := keeperPeriod
+		if o := k.ordered(); o != nil {
+			next = min(next, k.fetch(ctx, o.GetFetch()))
+			next = min(next, k.tidy(ctx, o.GetKeep()))
+		}
+		wait.Reset(next)
+	}
+}
+
+// fetch fetches the ordered images sequentially and returns the delay until failed ones should be
+// retried.
+func (k *imageManager) fetch(ctx context.Context, orders []*dispatchpb.ImageSource) (next time.Duration) {
+	next = keeperPeriod
+	wanted := make(map[digest.Digest]retry)
+	for _, o := range orders {
+		source := Source{Digest: digest.Digest(o.GetDigest()), Addrs: o.GetAddrs(), Loaded: o.GetLoaded()}
+		r := k.retries[source.Digest]
+		if wait := time.Until(r.at); wait > 0 {
+			wanted[source.Digest] = r
+			next = min(next, wait)
+			continue
+		}
+		err := k.imageStore.copy(ctx, o.GetImage(), source)
+		if err == nil || ctx.Err() != nil {
+			continue
+		}
+		r.delay = min(max(2*r.delay, firstRetry), lastRetry)
+		r.at = time.Now().Add(r.delay)
+		wanted[source.Digest] = r
+		next = min(next, r.delay)
+		k.log.WarnContext(ctx, "cannot fetch an image replica assigned to this node",
+			"image", o.GetImage(), "again_in", r.delay, "err", err)
+	}
+	k.retries = wanted
+	return next
+}
+
+// tidy removes content that has been unneeded for keepUnneeded and returns the delay until the next
+// removal.
+func (k *imageManager) tidy(ctx context.Context, keep []string) (next time.Duration) {
+	next = keeperPeriod
+	spare, err := k.imageStore.spare(ctx)
+	if err != nil {
+		k.log.WarnContext(ctx, "cannot garbage-collect images", "err", err)
+		return next
+	}
+	idle := make(map[digest.Digest]time.Time)
+	for _, content := range spare {
+		if slices.Contains(keep, content.String()) {
+			continue
+		}
+		since, known := k.idle[content]
+		if !known {
+			since = time.Now()
+		}
+		left := keepUnneeded - time.Since(since)
+		if left > 0 {
+			idle[content] = since
+			next = min(next, left)
+			continue
+		}
+		if err := k.imageStore.discard(ctx, content); err != nil {
+			k.log.WarnContext(ctx, "cannot remove unused image", "digest", content, "err", err)
+			continue
+		}
+		k.log.InfoContext(ctx, "removed unused image", "digest", content)
+	}
+	k.idle = idle
+	return next
+}

@@ -1,0 +1,68 @@
+package worker
+
+import (
+	"net/netip"
+	"slices"
+	"sync/atomic"
+
+	"github.com/muster/muster/internal/sharded"
+)
+
+// pendingVIPs keeps a new VIP out of DNS until it is programmed in the kernel. Otherwise a client
+// could resolve it and find no route. Until then, the service's name resolves as before. Only waits
+// may be used concurrently.
+type pendingVIPs struct {
+	services sharded.Map[*service]      // as sent by managers, at the last check
+	index    uint64                     // index of the last check
+	earlier  map[string]previousService // by state.ServiceKey
+	waits    atomic.Bool                // VIPs are pending: recheck when the kernel advances
+}
+
+// previousService is a service as it was before the state at index gave it a VIP.
+type previousService struct {
+	*service
+	index uint64
+}
+
+// hold makes the directory at index serve the previous version of each service whose new VIPs may
+// be missing from the kernel. kernel is the index that the kernel has applied. hold returns the
+// index up to which the directory is complete.
+func (a *pendingVIPs) hold(d *directory, index, kernel uint64) (whole uint64) {
+	if index != a.index {
+		a.note(d.services, index)
+	}
+	whole = index
+	for key, was := range a.earlier {
+		if kernel >= was.index || d.services.Get(key) == nil {
+			delete(a.earlier, key)
+			continue
+		}
+		d.serving[key] = was.service
+		whole = min(whole, was.index-1)
+	}
+	a.waits.Store(len(a.earlier) > 0)
+	return whole
+}
+
+// note finds the services that gained a VIP since the last check.
+func (a *pendingVIPs) note(services sharded.Map[*service], index uint64) {
+	for _, key := range services.Since(a.services) {
+		before, now := a.services.Get(key), services.Get(key)
+		if before == nil || now == nil || !gained(before.kernel.Virtual, now.kernel.Virtual) {
+			continue
+		}
+		if was, held := a.earlier[key]; held {
+			before = was.service
+		}
+		if a.earlier == nil {
+			a.earlier = make(map[string]previousService)
+		}
+		a.earlier[key] = previousService{before, index}
+	}
+	a.services, a.index = services, index
+}
+
+// gained reports whether there is an address now that was not there before.
+func gained(before, now []netip.Addr) bool {
+	return slices.ContainsFunc(now, func(addr netip.Addr) bool { return !slices.Contains(before, addr) })
+}

@@ -1,0 +1,86 @@
+package supervise
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+)
+
+// lookPeriod is how often a child's run directory is checked.
+const lookPeriod = time.Second
+
+// monitor returns nil once the child has exited. It stops a child whose run directory was emptied or
+// whose sockets are gone, because that child is unreachable.
+func (c *Child) monitor(ctx context.Context, p *process) error {
+	for {
+		look, cancel := context.WithTimeout(ctx, lookPeriod)
+		err := p.wait(look)
+		over := look.Err() != nil
+		cancel()
+		if err == nil || !over || ctx.Err() != nil {
+			return err
+		}
+		if !c.reachable() {
+			c.cfg.Log.WarnContext(ctx, "the run directory was emptied, or a socket in it removed: restarting the child", "dir", c.cfg.RunDir, "pid", p.pid)
+			return c.end(ctx, p, replaceGrace)
+		}
+	}
+}
+
+// mark returns the path of a marker file that is created in the run directory when the child
+// starts. Its presence shows that the directory has not been emptied. It contains served once all
+// of the child's sockets have existed.
+func (c *Child) mark() string { return filepath.Join(c.cfg.RunDir, c.cfg.Name+".started") }
+
+// served in the marker file means that a missing socket was removed. Without it, the child may
+// still be starting.
+const served = "served"
+
+// reachable reports whether the child's run directory is intact. An unreadable directory counts as
+// intact.
+func (c *Child) reachable() bool {
+	if c.cfg.RunDir == "" {
+		return true
+	}
+	noted, err := os.ReadFile(c.mark())
+	if err != nil {
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+	if slices.ContainsFunc(c.cfg.Sockets, missing) {
+		return string(noted) != served
+	}
+	if string(noted) != served {
+		_ = c.note(served) // retried on the next check
+	}
+	return true
+}
+
+// note writes the marker file.
+func (c *Child) note(state string) error {
+	if c.cfg.RunDir == "" {
+		return nil
+	}
+	return os.WriteFile(c.mark(), []byte(state), 0o644)
+}
+
+func missing(path string) bool {
+	_, err := os.Lstat(path)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+func (c *Child) makeDirs() error {
+	for _, dir := range []string{c.cfg.RunDir, c.cfg.StateDir, filepath.Dir(c.cfg.LogFile)} {
+		if dir == "" {
+			continue
+		}
+		if err := os.MkdirAll(dir, 0o711); err != nil {
+			return fmt.Errorf("%s: create directory: %w", c.cfg.Name, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,56 @@
+package task
+
+import (
+	"fmt"
+	"time"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
+
+// saveTimeout is how long a report to the managers waits for the node's disk. A hung disk must not
+// hide from them that a task has ended.
+const saveTimeout = time.Second
+
+// statusSaver saves a task's statuses on this node, one at a time.
+type statusSaver struct {
+	save   func(*clusterpb.TaskStatus) error
+	newest func() *clusterpb.TaskStatus
+	busy   chan struct{} // holds a token while it saves
+}
+
+func newStatusSaver(save func(*clusterpb.TaskStatus) error, newest func() *clusterpb.TaskStatus) *statusSaver {
+	return &statusSaver{save: save, newest: newest, busy: make(chan struct{}, 1)}
+}
+
+// remember saves the newest status. It returns when the status is on disk, or after saveTimeout, in
+// which case the save completes once the disk responds.
+func (m *statusSaver) remember() error {
+	timeout := time.NewTimer(saveTimeout)
+	defer timeout.Stop()
+	saved := make(chan error, 1)
+	select {
+	case m.busy <- struct{}{}:
+		go m.catchUp(saved)
+	case <-timeout.C:
+		return fmt.Errorf("the disk has not responded for %s", saveTimeout)
+	}
+	select {
+	case err := <-saved:
+		return err
+	case <-timeout.C:
+		return fmt.Errorf("the disk has not responded for %s", saveTimeout)
+	}
+}
+
+// catchUp saves repeatedly until the saved status is the newest.
+func (m *statusSaver) catchUp(saved chan<- error) {
+	defer func() { <-m.busy }()
+	for {
+		s := m.newest()
+		err := m.save(s)
+		if m.newest() == s {
+			saved <- err
+			return
+		}
+	}
+}

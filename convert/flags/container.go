@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/docker/go-units"
-	"golang.org/x/sys/unix"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/image"
@@ -66,7 +65,7 @@ func parseSignal(s string) (string, error) {
 	if !strings.HasPrefix(name, "SIG") {
 		name = "SIG" + name
 	}
-	if unix.SignalNum(name) == 0 {
+	if _, err := spec.Signal(name); err != nil {
 		return "", errorf("must be a signal such as SIGTERM or QUIT, or its number from 1 to 64")
 	}
 	return name, nil

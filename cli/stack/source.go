@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -121,7 +121,7 @@ func escapingLinks(f *clusterpb.DeclaredFile) (links []string) {
 		if e.Type != os.ModeSymlink {
 			continue
 		}
-		if to := string(e.Content); !filepath.IsAbs(to) && !filepath.IsLocal(filepath.Join(filepath.Dir(e.Path), to)) {
+		if to := string(e.Content); !path.IsAbs(to) && strings.HasPrefix(path.Join(path.Dir(e.Path), to)+"/", "../") {
 			links = append(links, strconv.Quote(e.Path))
 		}
 	}

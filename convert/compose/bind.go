@@ -22,7 +22,7 @@ const bindRemedy = "use a named volume for data, or --bind host to mount this pa
 // isRelativeBind reports whether a mount is a bind of a path relative to the compose file.
 func isRelativeBind(mount value) bool {
 	source := mount.Get("source").Text()
-	return mount.Get("type").Text() == "bind" && source != "" && !filepath.IsAbs(source) && !strings.HasPrefix(source, "~")
+	return mount.Get("type").Text() == "bind" && source != "" && !filepath.IsAbs(source) && source[0] != '/' && source[0] != '~'
 }
 
 // shipBind converts a relative bind to a config tree. The copies on the nodes are read-only,
@@ -108,7 +108,7 @@ func findInTree(root string, matches func(info fs.FileInfo) bool) (found string)
 // treeName returns the config name for a relative path, at most 64 bytes long. The name does not
 // depend on the content, whose changes become revisions, or on where the project is checked out.
 func treeName(stackName, source string) string {
-	source = filepath.Clean(source)
+	source = filepath.ToSlash(filepath.Clean(source))
 	sum := sha256.Sum256([]byte(stackName + "/" + source))
 	return fmt.Sprintf("%.55s-%x", stackName+"_"+slug(source), sum[:4])
 }

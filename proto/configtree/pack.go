@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/file"
@@ -34,7 +35,7 @@ func Pack(path string) ([]byte, error) {
 		if err != nil {
 			return err
 		}
-		return packEntry(w, at, name, d.Type())
+		return packEntry(w, at, filepath.ToSlash(name), d.Type())
 	})
 	if err != nil {
 		return nil, err
@@ -56,7 +57,7 @@ func packEntry(w *tar.Writer, at, name string, kind fs.FileMode) error {
 		if err != nil {
 			return err
 		}
-		return w.WriteHeader(&tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: target, Mode: 0o777})
+		return w.WriteHeader(&tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: filepath.ToSlash(target), Mode: 0o777})
 	}
 	return fmt.Errorf("%s is not a regular file, a directory or a symbolic link", text.Quote(at))
 }
@@ -72,7 +73,7 @@ func packFile(w *tar.Writer, at, name string) error {
 		return err
 	}
 	header := &tar.Header{Typeflag: tar.TypeReg, Name: name, Size: info.Size(), Mode: 0o644}
-	if info.Mode()&0o100 != 0 {
+	if info.Mode()&0o100 != 0 || runtime.GOOS == "windows" && isScript(f) {
 		header.Mode = 0o755
 	}
 	if err := w.WriteHeader(header); err != nil {
@@ -83,6 +84,13 @@ func packFile(w *tar.Writer, at, name string) error {
 		return fmt.Errorf("%s changed while it was read", text.Quote(at))
 	}
 	return err
+}
+
+// isScript reports whether a file starts with "#!". Windows has no execute bit.
+func isScript(f *os.File) bool {
+	var start [2]byte
+	n, _ := f.ReadAt(start[:], 0) // a read error recurs when the content is copied
+	return string(start[:n]) == "#!"
 }
 
 // bounded is a buffer limited to the maximum size of a config.

@@ -2,9 +2,13 @@ package configtree
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
+
+	"github.com/muster/muster/internal/text"
 )
 
 // Access specifies the ownership and permissions of an unpacked tree.
@@ -25,6 +29,9 @@ func Unpack(archive []byte, path string, access Access) error {
 		return err
 	}
 	for _, e := range entries {
+		if _, err := filepath.Localize(e.Path); err != nil { // on Windows, `..\name` would leave the tree
+			return fmt.Errorf("%s is not a valid file name on this system", text.Quote(e.Path))
+		}
 		if err := e.create(filepath.Join(path, e.Path)); err != nil {
 			return err
 		}
@@ -54,6 +61,9 @@ func (e Entry) create(at string) error {
 }
 
 func (e Entry) grant(at string, access Access) error {
+	if runtime.GOOS == "windows" { // it has neither numeric owners nor permission bits
+		return nil
+	}
 	if err := os.Lchown(at, access.UID, access.GID); err != nil || e.Type == fs.ModeSymlink {
 		return err
 	}

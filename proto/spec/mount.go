@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -126,7 +125,7 @@ func validateTmpfs(t *clusterpb.TmpfsMount) error {
 
 // validateSubpath rejects a subpath that lexically escapes its volume or image.
 func validateSubpath(sub string) error {
-	if sub != "" && !filepath.IsLocal(sub) || len(sub) > maxPath {
+	if path.IsAbs(sub) || strings.HasPrefix(path.Clean(sub)+"/", "../") || len(sub) > maxPath {
 		return invalid("subpath %s: use a relative path that does not lead out", text.Quote(sub))
 	}
 	return text.CheckLine("subpath", sub)

@@ -83,7 +83,7 @@ func isReference(path string) bool {
 }
 
 func mentions(message, name string) bool {
-	return strings.Contains(message, "/"+filepath.Base(name)) ||
+	return strings.Contains(message, string(filepath.Separator)+filepath.Base(name)) ||
 		strings.Contains(message, strconv.Quote(name)+" not found") || strings.Contains(message, "extends "+name+" ")
 }
 

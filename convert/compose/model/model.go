@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"strings"
 
 	"github.com/compose-spec/compose-go/v2/consts"
 	"github.com/compose-spec/compose-go/v2/loader"
@@ -111,7 +112,7 @@ func (m *Model) LookupEnv(name string) (string, bool) { return m.details.LookupE
 func (m *Model) Abs(path string) string { return join(m.details.WorkingDir, paths.ExpandUser(path)) }
 
 func join(dir, path string) string {
-	if filepath.IsAbs(path) {
+	if filepath.IsAbs(path) || strings.HasPrefix(path, "/") { // a node's path is not absolute on Windows
 		return path
 	}
 	return filepath.Join(dir, path)

@@ -11,7 +11,8 @@
 // container can redirect.
 //
 // [Write] and [Extract] copy a whole volume into a new directory. [Root] copies files out of and
-// into a tree that is in use, for "muster cp", and preserves less metadata.
+// into a tree that is in use, for "muster cp", and preserves less metadata. These need Linux.
+// [PackPortable] and [UnpackPortable] are the local side of "muster cp" on other systems.
 //
 // # Two passes
 //

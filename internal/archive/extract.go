@@ -1,8 +1,9 @@
+//go:build linux
+
 package archive
 
 import (
 	"archive/tar"
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -22,12 +23,7 @@ import (
 // ErrNoBase indicates that an archive refers to a file that the first pass did not transfer.
 var ErrNoBase = errors.New("its content is not in the archive")
 
-var errTruncated = errors.New("the archive is cut short")
-
 const (
-	// holeSize is the size of the all-zero blocks that become holes, so that sparse files stay
-	// sparse.
-	holeSize = 64 << 10
 	// maxDirMemory limits the memory used to track directories, in bytes: about two million typical
 	// directories. dirMemory is the cost of each, excluding its strings.
 	maxDirMemory = 1 << 30
@@ -46,40 +42,6 @@ func Extract(ctx context.Context, r io.Reader, dir, base string) error {
 		return err
 	}
 	return x.finishDirs()
-}
-
-// eachEntry calls add for each entry of an archive, and reads r to EOF.
-func eachEntry(r io.Reader, add func(h *tar.Header, content io.Reader) error) error {
-	in := tar.NewReader(unending{r})
-	for count := 0; ; count++ {
-		h, err := in.Next()
-		switch {
-		case count == 0 && (errors.Is(err, io.EOF) || errors.Is(err, tar.ErrHeader) || errors.Is(err, errTruncated)):
-			return errors.New("this is not a tar archive, or an empty one; a compressed one must be piped through its decompressor")
-		case errors.Is(err, io.EOF):
-			_, err := io.Copy(io.Discard, r)
-			return err
-		case err != nil:
-			return err
-		case h.Typeflag == tar.TypeXGlobalHeader:
-			continue
-		}
-		if err := add(h, in); err != nil {
-			return entryError(h.Name, err)
-		}
-	}
-}
-
-// unending turns EOF into an error. Package tar would treat EOF between two entries as the end of
-// the archive, but a complete archive has an end marker before EOF.
-type unending struct{ io.Reader }
-
-func (r unending) Read(p []byte) (int, error) {
-	n, err := r.Reader.Read(p)
-	if errors.Is(err, io.EOF) {
-		err = errTruncated
-	}
-	return n, err
 }
 
 type extractor struct {
@@ -196,27 +158,6 @@ func (x *extractor) writeFile(ctx context.Context, at string, size int64, conten
 		return err
 	}
 	return cmp.Or(writeSparse(ctx, f, size, content, x.buf), f.Close())
-}
-
-// writeSparse fills an empty file. buf has holeSize bytes.
-func writeSparse(ctx context.Context, f *os.File, size int64, content io.Reader, buf []byte) error {
-	for offset := int64(0); offset < size; offset += holeSize {
-		// A sparse entry can yield exabytes of zeros without a read from the archive.
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		block := buf[:min(holeSize, size-offset)]
-		if _, err := io.ReadFull(content, block); err != nil {
-			return err
-		}
-		if bytes.Count(block, []byte{0}) == len(block) {
-			continue
-		}
-		if _, err := f.WriteAt(block, offset); err != nil {
-			return err
-		}
-	}
-	return f.Truncate(size)
 }
 
 // finishDirs sets directory attributes last, because new entries would change a directory's times

@@ -63,6 +63,11 @@ func TestConfinedArchivesTouchNothingElse(t *testing.T) {
 				t.Error("it was not refused")
 			}
 			unchanged(t, dir+"/other", before)
+			must(t, os.RemoveAll(dir+"/copy"))
+			if err := UnpackPortable(t.Context(), archiveOf(t, entries...), dir, UnpackOptions{Confine: "copy"}); err == nil {
+				t.Error("UnpackPortable did not reject it")
+			}
+			unchanged(t, dir+"/other", before)
 		})
 	}
 }

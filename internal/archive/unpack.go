@@ -1,3 +1,5 @@
+//go:build linux
+
 package archive
 
 import (
@@ -10,22 +12,9 @@ import (
 	"io"
 	"os"
 	"path"
-	"path/filepath"
-	"strings"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/muster/muster/internal/text"
 )
-
-// UnpackOptions specify how far an archive is trusted.
-type UnpackOptions struct {
-	// KeepOwners preserves the file owners recorded in the archive.
-	KeepOwners bool
-	// Confine is set for an archive that may be hostile. It is the only name that the archive may
-	// write to or below, or "." for any name. Setuid and setgid bits are then dropped.
-	Confine string
-}
 
 // Unpack adds the files of an archive to a directory, and reads in to EOF. Each file appears
 // atomically. Existing directories keep their attributes, and a file and a directory never replace
@@ -58,19 +47,6 @@ type newDir struct {
 	fd     int
 	name   string
 	header *tar.Header
-}
-
-func within(name, dir string) bool {
-	return dir == "." || name == dir || strings.HasPrefix(name, dir+"/")
-}
-
-// allowed returns the cleaned form of an archive name, or an error if the name is not allowed.
-func (u *unpacker) allowed(name string) (string, error) {
-	clean := path.Clean(name)
-	if !filepath.IsLocal(clean) || !within(clean, cmp.Or(u.Confine, ".")) {
-		return "", fmt.Errorf("%s is outside of what is being copied", text.Quote(name))
-	}
-	return clean, nil
 }
 
 func (u *unpacker) add(ctx context.Context, h *tar.Header, content io.Reader) error {
@@ -117,7 +93,7 @@ func (u *unpacker) addDir(name string, h *tar.Header) error {
 func (u *unpacker) openDir(name string) (fd int, err error) {
 	fd, err = openPath(u.top, name, unix.O_DIRECTORY, unix.RESOLVE_BENEATH|unix.RESOLVE_NO_SYMLINKS)
 	if errors.Is(err, unix.ELOOP) {
-		err = errors.New("a symbolic link is in its way, which a copy does not follow")
+		err = errLinkInPath
 	}
 	return fd, err
 }

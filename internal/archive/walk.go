@@ -1,8 +1,9 @@
+//go:build linux
+
 package archive
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -12,8 +13,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/muster/muster/internal/text"
 )
 
 // entry is a file held by a descriptor, so it stays the same file even if its name changes.
@@ -97,12 +96,4 @@ func walkChildren(fd int, name string, visit func(*entry) error) error {
 		return nil
 	}
 	return entryError(name, err)
-}
-
-// entryError adds the entry's name to err and removes the node's own paths from it.
-func entryError(name string, err error) error {
-	if e, ok := errors.AsType[*fs.PathError](err); ok {
-		err = e.Err
-	}
-	return fmt.Errorf("entry %s: %w", text.Quote(name), err)
 }

@@ -1,0 +1,110 @@
+package archive
+
+import (
+	"archive/tar"
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"github.com/muster/muster/internal/text"
+)
+
+var errTruncated = errors.New("the archive is cut short")
+
+var errLinkInPath = errors.New("a symbolic link is in its way, which a copy does not follow")
+
+// holeSize is the size of the all-zero blocks that become holes, so that sparse files stay sparse.
+const holeSize = 64 << 10
+
+// UnpackOptions specify how far an archive is trusted.
+type UnpackOptions struct {
+	// KeepOwners preserves the file owners recorded in the archive.
+	KeepOwners bool
+	// Confine is set for an archive that may be hostile. It is the only name that the archive may
+	// write to or below, or "." for any name. Setuid and setgid bits are then dropped.
+	Confine string
+}
+
+func within(name, dir string) bool {
+	return dir == "." || name == dir || strings.HasPrefix(name, dir+"/")
+}
+
+// allowed returns the cleaned form of an archive name, or an error if the name is not allowed.
+func (o UnpackOptions) allowed(name string) (string, error) {
+	clean := path.Clean(name)
+	if !filepath.IsLocal(clean) || !within(clean, cmp.Or(o.Confine, ".")) {
+		return "", fmt.Errorf("%s is outside of what is being copied", text.Quote(name))
+	}
+	return clean, nil
+}
+
+// eachEntry calls add for each entry of an archive, and reads r to EOF.
+func eachEntry(r io.Reader, add func(h *tar.Header, content io.Reader) error) error {
+	in := tar.NewReader(unending{r})
+	for count := 0; ; count++ {
+		h, err := in.Next()
+		switch {
+		case count == 0 && (errors.Is(err, io.EOF) || errors.Is(err, tar.ErrHeader) || errors.Is(err, errTruncated)):
+			return errors.New("this is not a tar archive, or an empty one; a compressed one must be piped through its decompressor")
+		case errors.Is(err, io.EOF):
+			_, err := io.Copy(io.Discard, r)
+			return err
+		case err != nil:
+			return err
+		case h.Typeflag == tar.TypeXGlobalHeader:
+			continue
+		}
+		if err := add(h, in); err != nil {
+			return entryError(h.Name, err)
+		}
+	}
+}
+
+// unending turns EOF into an error. Package tar would treat EOF between two entries as the end of
+// the archive, but a complete archive has an end marker before EOF.
+type unending struct{ io.Reader }
+
+func (r unending) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	if errors.Is(err, io.EOF) {
+		err = errTruncated
+	}
+	return n, err
+}
+
+// writeSparse fills an empty file. buf has holeSize bytes.
+func writeSparse(ctx context.Context, f *os.File, size int64, content io.Reader, buf []byte) error {
+	for offset := int64(0); offset < size; offset += holeSize {
+		// A sparse entry can yield exabytes of zeros without a read from the archive.
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		block := buf[:min(holeSize, size-offset)]
+		if _, err := io.ReadFull(content, block); err != nil {
+			return err
+		}
+		if bytes.Count(block, []byte{0}) == len(block) {
+			continue
+		}
+		if _, err := f.WriteAt(block, offset); err != nil {
+			return err
+		}
+	}
+	return f.Truncate(size)
+}
+
+// entryError adds the entry's name to err and removes the node's own paths from it.
+func entryError(name string, err error) error {
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
+		err = e.Err
+	}
+	return fmt.Errorf("entry %s: %w", text.Quote(name), err)
+}

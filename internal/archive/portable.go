@@ -1,0 +1,200 @@
+package archive
+
+import (
+	"archive/tar"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"runtime"
+	"strings"
+)
+
+// PackPortable is [Root.Pack] for the user's own files on any system. It writes hard links as separate
+// files.
+func PackPortable(w io.Writer, source, name string, follow bool) (err error) {
+	if follow {
+		if source, err = filepath.EvalSymlinks(source); err != nil {
+			return err
+		}
+	}
+	out := tar.NewWriter(w)
+	err = filepath.Walk(source, func(at string, info fs.FileInfo, err error) error {
+		if err != nil || info.Mode()&fs.ModeSocket != 0 {
+			return err
+		}
+		below, err := filepath.Rel(source, at)
+		if err != nil {
+			return err
+		}
+		if err := packFile(out, at, path.Join(name, filepath.ToSlash(below)), info); err != nil {
+			return entryError(at, err)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return out.Close()
+}
+
+func packFile(out *tar.Writer, at, name string, info fs.FileInfo) (err error) {
+	var target string
+	if info.Mode()&fs.ModeSymlink != 0 {
+		if target, err = os.Readlink(at); err != nil {
+			return err
+		}
+	}
+	h, err := tar.FileInfoHeader(info, filepath.ToSlash(target))
+	if err != nil {
+		return err
+	}
+	h.Name, h.Uname, h.Gname = name, "", ""
+	if runtime.GOOS == "windows" { // as in "docker cp", because Windows has no permission bits
+		h.Mode = h.Mode&0o755 | 0o111
+	}
+	if err := out.WriteHeader(h); err != nil || h.Size == 0 {
+		return err
+	}
+	f, err := os.Open(at)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if _, err = io.CopyN(out, f, h.Size); errors.Is(err, io.EOF) {
+		return errors.New("the file shrank while it was read")
+	}
+	return err
+}
+
+// UnpackPortable is [Root.Unpack] for any system. It also omits FIFOs, set-ID bits and the times of
+// directories, and leaves new directories writable for their owner.
+func UnpackPortable(ctx context.Context, in io.Reader, dir string, opts UnpackOptions) error {
+	top, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer top.Close()
+	u := portableUnpacker{opts, top, make([]byte, holeSize)}
+	return eachEntry(in, func(h *tar.Header, content io.Reader) error { return u.add(ctx, h, content) })
+}
+
+type portableUnpacker struct {
+	UnpackOptions
+	top *os.Root
+	buf []byte
+}
+
+func (u portableUnpacker) add(ctx context.Context, h *tar.Header, content io.Reader) error {
+	if h.Typeflag == tar.TypeChar || h.Typeflag == tar.TypeBlock || h.Typeflag == tar.TypeFifo {
+		return nil
+	}
+	parent, name, err := u.openParent(h.Name)
+	if err != nil {
+		return err
+	}
+	defer parent.Close()
+	if h.Typeflag == tar.TypeDir {
+		created, err := ensureDirIn(parent, path.Base(name), h.FileInfo().Mode().Perm()|0o700)
+		if !created {
+			return err
+		}
+		return u.setOwner(parent, path.Base(name), h)
+	}
+	// Never open an existing file at the name: it may be a link, a device or a FIFO.
+	draft := ".muster-" + rand.Text()
+	defer func() { _ = parent.Remove(draft) }()
+	switch h.Typeflag {
+	case tar.TypeReg, tar.TypeGNUSparse:
+		err = u.writeFile(ctx, parent, draft, h, content)
+	case tar.TypeSymlink:
+		err = parent.Symlink(filepath.FromSlash(h.Linkname), draft)
+	case tar.TypeLink:
+		err = u.link(h.Linkname, path.Join(path.Dir(name), draft))
+	default:
+		err = fmt.Errorf("its type %q is not supported", h.Typeflag)
+	}
+	if err = cmp.Or(err, u.setOwner(parent, draft, h)); err != nil {
+		return err
+	}
+	return parent.Rename(draft, path.Base(name))
+}
+
+// openParent validates an archive name, and opens or creates its directory. It checks each path
+// element, because os.Root follows links that stay in the root but leave Confine.
+func (u portableUnpacker) openParent(name string) (parent *os.Root, clean string, err error) {
+	if clean, err = u.allowed(name); err != nil {
+		return nil, "", err
+	}
+	if _, err := filepath.Localize(clean); err != nil { // such as a name with a backslash on Windows
+		return nil, "", errors.New("the name is not valid on this system")
+	}
+	if parent, err = u.top.OpenRoot("."); err != nil {
+		return nil, "", err
+	}
+	for element := range strings.SplitSeq(path.Dir(clean), "/") {
+		above := parent
+		if _, err = ensureDirIn(above, element, 0o755); err == nil {
+			parent, err = above.OpenRoot(element)
+		}
+		above.Close()
+		if err != nil {
+			return nil, "", err
+		}
+	}
+	return parent, clean, nil
+}
+
+// ensureDirIn creates a directory unless it exists. It rejects a link to a directory.
+func ensureDirIn(parent *os.Root, name string, mode fs.FileMode) (created bool, err error) {
+	switch info, err := parent.Lstat(name); {
+	case errors.Is(err, fs.ErrNotExist):
+		err = parent.Mkdir(name, mode)
+		return err == nil, err
+	case err != nil || info.IsDir():
+		return false, err
+	case info.Mode()&fs.ModeSymlink != 0:
+		return false, errLinkInPath
+	}
+	return false, errors.New("not a directory")
+}
+
+func (u portableUnpacker) writeFile(ctx context.Context, parent *os.Root, name string, h *tar.Header, content io.Reader) error {
+	f, err := parent.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	err = writeSparse(ctx, f, h.Size, content, u.buf)
+	if runtime.GOOS != "windows" { // there, a later copy could not replace a read-only file
+		err = cmp.Or(err, f.Chmod(h.FileInfo().Mode().Perm()))
+	}
+	return cmp.Or(err, f.Close(), parent.Chtimes(name, h.ModTime, h.ModTime))
+}
+
+func (u portableUnpacker) link(first, name string) error {
+	from, first, err := u.openParent(first)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	if info, err := from.Lstat(path.Base(first)); err != nil || !info.Mode().IsRegular() {
+		return cmp.Or(err, errors.New("the target of the hard link is not a regular file"))
+	}
+	return u.top.Link(first, name)
+}
+
+func (u portableUnpacker) setOwner(parent *os.Root, name string, h *tar.Header) error {
+	switch {
+	case !u.KeepOwners:
+		return nil
+	case runtime.GOOS == "windows":
+		return errors.New("files on Windows have no numeric owners: omit --archive")
+	}
+	return parent.Lchown(name, h.Uid, h.Gid)
+}

@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"runtime"
 	"syscall"
 	"time"
 
@@ -74,7 +75,9 @@ func probe(ctx context.Context, cfg Config, to endpoint.Endpoint, creds credenti
 // unreachable returns an error for an unreachable daemon, with a suggested remedy.
 func unreachable(to endpoint.Endpoint, err error) error {
 	switch {
-	case errors.Is(err, fs.ErrPermission):
+	case runtime.GOOS != "linux" && to.Scheme == endpoint.Unix:
+		return fmt.Errorf(`cannot reach a muster daemon at %s (%w): the daemon runs only on Linux, so select a cluster with "muster context use" or --host ssh://NODE`, to, err)
+	case runtime.GOOS == "linux" && errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("cannot reach the muster daemon at %s: permission denied: run this as root (sudo)", to)
 	case to.Scheme == endpoint.Unix && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)):
 		return fmt.Errorf("cannot reach the muster daemon at %s: is it running? start it with \"systemctl start muster\" or \"muster daemon\"", to)

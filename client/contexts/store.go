@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -37,7 +38,7 @@ type Store struct{ dir string }
 // Open returns the store in the directory that the environment specifies. Without a directory, the
 // store contains only Default and is read-only.
 func Open(getenv func(string) string) Store {
-	switch own, config, home := getenv("MUSTER_CONTEXT_DIR"), getenv("XDG_CONFIG_HOME"), getenv("HOME"); {
+	switch own, config, home := getenv("MUSTER_CONTEXT_DIR"), getenv("XDG_CONFIG_HOME"), cmp.Or(getenv("HOME"), getenv("USERPROFILE")); {
 	case own != "":
 		return Store{own}
 	case config != "":
@@ -86,7 +87,8 @@ func (s Store) Get(name string) (Context, error) {
 	if err != nil {
 		return Context{}, fmt.Errorf("%s: %w", path, err)
 	}
-	if info, err := os.Stat(path); err == nil && c.HasCredential() && info.Mode().Perm()&0o077 != 0 {
+	// Windows has no permission bits. A file there inherits the ACL of the user's profile.
+	if info, err := os.Stat(path); err == nil && runtime.GOOS != "windows" && c.HasCredential() && info.Mode().Perm()&0o077 != 0 {
 		return Context{}, fmt.Errorf("other users have access to the credential of context %q: run \"chmod 600 %s\"", name, path)
 	}
 	c.Name = name

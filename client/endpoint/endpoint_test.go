@@ -2,11 +2,13 @@ package endpoint
 
 import (
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestParse(t *testing.T) {
@@ -69,6 +71,30 @@ func TestSSHThatFails(t *testing.T) {
 		if _, err := DialSSH(t.Context(), "m1"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", script, err, want)
 		}
+	}
+}
+
+// TestSSHCarriesData uses an ssh that echoes more data than a pipe buffers.
+func TestSSHCarriesData(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "ssh"), []byte("#!/bin/sh\nprintf '\\0'; exec cat"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	conn, err := DialSSH(t.Context(), "m1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	sent := strings.Repeat("data", 1<<18)
+	go func() { _, _ = io.WriteString(conn, sent) }()
+	got := make([]byte, 1+len(sent))
+	if _, err := io.ReadFull(conn, got); err != nil || string(got) != "\x00"+sent {
+		t.Fatalf("the echo differs: %v", err)
+	}
+	_ = conn.SetDeadline(time.Now())
+	if _, err := conn.Read(got); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("a read after the deadline returned %v", err)
 	}
 }
 

@@ -6,8 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
-	"os"
 	"os/exec"
 	"regexp"
 	"strings"
@@ -53,18 +53,13 @@ func DialSSH(ctx context.Context, addr string) (net.Conn, error) {
 	if !ok {
 		return nil, errSyntax
 	}
-	ours, theirs, err := socketPair()
-	if err != nil {
-		return nil, err
-	}
 	var said lastWords
 	cmd := exec.CommandContext(context.WithoutCancel(ctx), "ssh", args...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = theirs, theirs, &said
+	cmd.Stderr = &said
 	cmd.WaitDelay = sshGrace // a ControlMaster may keep stderr open
-	err = cmd.Start()
-	theirs.Close()
+	ours, err := startPiped(cmd)
 	if err != nil {
-		return nil, errors.Join(err, ours.Close())
+		return nil, err
 	}
 	conn := &sshConn{Conn: ours, in: bufio.NewReader(ours), cmd: cmd}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
@@ -82,18 +77,31 @@ func DialSSH(ctx context.Context, addr string) (net.Conn, error) {
 	return nil, fmt.Errorf("ssh ended with %s: %s", cmd.ProcessState, strings.TrimSpace(string(said)))
 }
 
-// socketPair is used instead of pipes because gRPC needs a connection with deadlines.
-func socketPair() (ours net.Conn, theirs *os.File, _ error) {
-	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+// startPiped starts cmd and returns a connection to its stdin and stdout. gRPC needs deadlines, which
+// the pipes of Windows do not have, so the data passes through a net.Pipe.
+func startPiped(cmd *exec.Cmd) (net.Conn, error) {
+	stdin, err := cmd.StdinPipe()
 	if err != nil {
-		return nil, nil, os.NewSyscallError("socketpair", err)
+		return nil, err
 	}
-	file, theirs := os.NewFile(uintptr(fds[0]), "ssh"), os.NewFile(uintptr(fds[1]), "ssh")
-	defer file.Close()
-	if ours, err = net.FileConn(file); err != nil {
-		return nil, nil, errors.Join(err, theirs.Close())
+	stdout, err := cmd.StdoutPipe()
+	if err != nil {
+		return nil, errors.Join(err, stdin.Close())
 	}
-	return ours, theirs, nil
+	if err := cmd.Start(); err != nil {
+		return nil, err
+	}
+	ours, theirs := net.Pipe()
+	go func() {
+		defer stdin.Close()
+		_, _ = io.Copy(stdin, theirs)
+	}()
+	go func() {
+		defer stdout.Close()
+		defer theirs.Close()
+		_, _ = io.Copy(theirs, stdout)
+	}()
+	return ours, nil
 }
 
 // sshConn is the input and output of an ssh process.

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 )
 
@@ -88,8 +89,12 @@ func RemoveDrafts(dir string) error {
 	return err
 }
 
-// SyncDir makes the renames and removals in dir durable. A missing dir is not an error.
+// SyncDir makes the renames and removals in dir durable. A missing dir is not an error. It does
+// nothing on Windows, which cannot sync a directory.
 func SyncDir(dir string) error {
+	if runtime.GOOS == "windows" {
+		return nil
+	}
 	d, err := os.Open(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"runtime"
 	"slices"
 	"unicode/utf8"
 
@@ -84,8 +85,9 @@ func makeRepeatable(cmd *cobra.Command, env *command.Env) error {
 	return err
 }
 
-// addCompletion adds cobra's shell completion commands, except PowerShell, as a regular group that
-// rejects unknown subcommands. They write to root's output as set at the time of this call.
+// addCompletion adds cobra's shell completion commands as a regular group that rejects unknown
+// subcommands. PowerShell is offered only on Windows. The commands write to root's output as set at
+// the time of this call.
 func addCompletion(root *cobra.Command) {
 	root.InitDefaultCompletionCmd()
 	theirs, _, err := root.Find([]string{"completion", "bash"})
@@ -95,7 +97,7 @@ func addCompletion(root *cobra.Command) {
 	shells := theirs.Parent().Commands()
 	root.RemoveCommand(theirs.Parent())
 	theirs.Parent().RemoveCommand(shells...)
-	shells = slices.DeleteFunc(slices.Clone(shells), func(c *cobra.Command) bool { return c.Name() == "powershell" })
+	shells = slices.DeleteFunc(slices.Clone(shells), func(c *cobra.Command) bool { return c.Name() == "powershell" && runtime.GOOS != "windows" })
 	root.AddCommand(command.Group("completion", "Write the script that completes words in a shell", shells...))
 }
 

@@ -111,10 +111,11 @@ const usualWidth = 80
 func NewEnv(in io.Reader, out, err *os.File, version string) (env *Env, closeConn func() error) {
 	env = &Env{In: in, Out: out, Err: err, LookupEnv: os.LookupEnv, Environ: os.Environ(), Now: time.Now, Version: version}
 	if fd := int(out.Fd()); term.IsTerminal(fd) {
+		enableANSI(env, out)
 		columns, _, _ := term.GetSize(fd)
 		env.Width = cmp.Or(max(columns, 0), usualWidth)
 	}
-	if fd := int(err.Fd()); term.IsTerminal(fd) && redraws(env.Getenv("TERM")) {
+	if fd := int(err.Fd()); term.IsTerminal(fd) && enableANSI(env, err) {
 		env.Screen = func() (columns, rows int) {
 			columns, rows, _ = term.GetSize(fd) // 0 if the size is unknown
 			return columns, rows

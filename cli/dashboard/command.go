@@ -14,7 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
+	"runtime"
 
 	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
@@ -104,16 +104,26 @@ func present(ctx context.Context, env *command.Env, link *nodepb.CreateDashboard
 	if link.GetFingerprint() != "" {
 		fmt.Fprintf(env.Err, "The certificate is self-signed; its SHA-256 fingerprint is %s.\n", link.GetFingerprint())
 	}
-	program := env.Getenv("BROWSER")
-	if program == "" && env.Getenv("DISPLAY")+env.Getenv("WAYLAND_DISPLAY") != "" {
-		program = "xdg-open"
-	}
+	program := cmp.Or(env.Getenv("BROWSER"), desktopOpener(env))
 	if opts.noOpen || env.Width == 0 || program == "" {
 		return
 	}
 	if err := openBrowser(ctx, program, link.GetUrl()); err != nil {
 		env.Warn("cannot start a browser: " + err.Error())
 	}
+}
+
+// desktopOpener returns the program that opens a file in its default application, or "".
+func desktopOpener(env *command.Env) string {
+	switch {
+	case runtime.GOOS == "darwin":
+		return "open"
+	case runtime.GOOS == "windows":
+		return "explorer"
+	case env.Getenv("DISPLAY")+env.Getenv("WAYLAND_DISPLAY") != "":
+		return "xdg-open"
+	}
+	return ""
 }
 
 func openBrowser(ctx context.Context, program, link string) error {
@@ -123,7 +133,7 @@ func openBrowser(ctx context.Context, program, link string) error {
 	}
 	// The browser must outlive this command and not receive its Ctrl-C.
 	opener := exec.CommandContext(context.WithoutCancel(ctx), program, file)
-	opener.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	opener.SysProcAttr = detached()
 	if err := opener.Start(); err != nil {
 		return err
 	}

@@ -49,12 +49,13 @@ func newCopyCommand(env *command.Env) *cobra.Command {
 // location is an argument of cp. A local path has no target.
 type location struct{ target, path string }
 
-// parseLocation reads [TARGET[:CONTAINER]:]PATH. A colon after a slash is part of the path.
+// parseLocation reads [TARGET[:CONTAINER]:]PATH. A colon after a slash is part of the path, and so
+// is a Windows drive letter. A local path is returned with forward slashes.
 func parseLocation(arg string) location {
 	head, _, _ := strings.Cut(arg, "/")
 	at := strings.LastIndex(head, ":")
-	if at < 1 || strings.HasPrefix(arg, ".") {
-		return location{path: arg}
+	if at < 1 || strings.HasPrefix(arg, ".") || filepath.IsAbs(arg) {
+		return location{path: filepath.ToSlash(arg)}
 	}
 	return location{arg[:at], arg[at+1:]}
 }
@@ -136,8 +137,8 @@ func locate(ctx context.Context, from, to tree, src, dst string, follow bool) (p
 func intoItself(from, to tree, src, dst string) bool {
 	a, _ := from.(remoteTree)
 	b, _ := to.(remoteTree)
-	below, err := filepath.Rel("/"+src, "/"+dst)
-	return a.GetContainerId() == b.GetContainerId() && err == nil && filepath.IsLocal(below)
+	parent := strings.TrimSuffix(path.Join("/", src), "/") + "/"
+	return a.GetContainerId() == b.GetContainerId() && strings.HasPrefix(path.Join("/", dst)+"/", parent)
 }
 
 // nameOf returns the name of a source in the destination directory.

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -53,9 +55,9 @@ func (s *session) run(interruptible context.Context, start *insidepb.Start) erro
 	switch {
 	case s.env.Notify == nil:
 	case s.tty:
-		defer s.env.Notify(signals, syscall.SIGWINCH)()
+		defer notifyResize(s.env, signals)()
 	case s.proxySignals:
-		defer s.env.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2)()
+		defer s.env.Notify(signals, slices.Collect(maps.Keys(proxiedSignals))...)()
 		ignoreInterrupts()
 	}
 	go func() { cancel(s.relay(ctx, signals)) }()
@@ -135,6 +137,9 @@ func exitError(e *insidepb.Exit) error {
 // so that the process does not mistake partial input for complete input.
 func (s *session) sendInput(fail context.CancelCauseFunc) {
 	in := s.env.In
+	if s.raw {
+		in = rawInput(in)
+	}
 	if s.raw && len(s.detachKeys) > 0 {
 		in = mobyterm.NewEscapeProxy(in, s.detachKeys)
 	}
@@ -174,10 +179,10 @@ func (s *session) relay(ctx context.Context, signals <-chan os.Signal) error {
 func (s *session) signal(ctx context.Context, sig os.Signal) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
-	if number, _ := sig.(syscall.Signal); number == syscall.SIGWINCH {
+	if s.tty {
 		_, err = s.target.client.ResizeSession(ctx, &insidepb.ResizeSessionRequest{SessionId: s.id, Size: terminalSize(s.env)})
 	} else {
-		_, err = s.target.client.SignalSession(ctx, &insidepb.SignalSessionRequest{SessionId: s.id, Signal: strconv.Itoa(int(number))})
+		_, err = s.target.client.SignalSession(ctx, &insidepb.SignalSessionRequest{SessionId: s.id, Signal: strconv.Itoa(proxiedSignals[sig])})
 	}
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 
+	mobyterm "github.com/moby/term"
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
@@ -32,7 +33,8 @@ func terminalSize(env *command.Env) *insidepb.Size {
 	var columns, rows int
 	if fd, ok := keyboard(env); ok {
 		columns, rows, _ = term.GetSize(fd)
-	} else if env.Screen != nil {
+	}
+	if columns == 0 && env.Screen != nil { // on Windows, only output handles have a size
 		columns, rows = env.Screen()
 	}
 	if columns == 0 {
@@ -49,5 +51,12 @@ func makeRaw(env *command.Env) (restore func(), err error) {
 	if err != nil {
 		return nil, fmt.Errorf("set up the terminal: %w", err)
 	}
-	return func() { _ = term.Restore(fd, before) }, nil
+	// On Windows, this stops a line feed from also returning the cursor. Elsewhere it returns nil.
+	output, _ := mobyterm.SetRawTerminalOutput(os.Stdout.Fd())
+	return func() {
+		_ = term.Restore(fd, before)
+		if output != nil {
+			_ = mobyterm.RestoreTerminal(os.Stdout.Fd(), output)
+		}
+	}, nil
 }

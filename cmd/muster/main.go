@@ -1,5 +1,5 @@
 // Command muster runs containers on a cluster. It is the client and, as
-// "muster daemon", the node.
+// "muster daemon", the node. On macOS and Windows, it is only the client.
 package main
 
 import (
@@ -10,7 +10,6 @@ import (
 
 	"github.com/muster/muster/cli"
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/daemon"
 )
 
 // version is set by the build.
@@ -30,5 +29,5 @@ func run() int {
 		signal.Notify(c, signals...)
 		return func() { signal.Stop(c) }
 	}
-	return cli.Run(ctx, env, os.Args[1:], daemon.NewCommand(version), daemon.NewLoggerCommand(), daemon.NewResolverCommand(), daemon.NewWireguardCommand())
+	return cli.Run(ctx, env, os.Args[1:], daemonCommands()...)
 }

@@ -10,12 +10,17 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"golang.org/x/tools/go/packages"
 )
+
+// packageComment matches the package clause of the file that has the package comment. A build
+// constraint does not match, because an empty line follows it.
+var packageComment = regexp.MustCompile(`(?m)^(//.*\n)package main$`)
 
 // copyProgram adds a copy of the main package in newDir as dir.
 func copyProgram(files map[string][]byte, root, dir, newDir string) error {
@@ -24,7 +29,7 @@ func copyProgram(files map[string][]byte, root, dir, newDir string) error {
 		if err != nil {
 			return err
 		}
-		source = bytes.Replace(source, []byte("\npackage main\n"), []byte("\n//\n// Deprecated: build "+module+newDir+" instead.\npackage main\n"), 1)
+		source = packageComment.ReplaceAll(source, []byte("${1}//\n// Deprecated: build "+module+newDir+" instead.\npackage main"))
 		files[path.Join(dir, filepath.Base(name))] = append([]byte(header), source...)
 	}
 	return nil

@@ -1,0 +1,11 @@
+package main
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/muster/muster/daemon"
+)
+
+func daemonCommands() []*cobra.Command {
+	return []*cobra.Command{daemon.NewCommand(version), daemon.NewLoggerCommand(), daemon.NewResolverCommand(), daemon.NewWireguardCommand()}
+}

@@ -230,14 +230,22 @@ uninstall: ## Remove what install installed; /var/lib/muster stays.
 # --- Release ---------------------------------------------------------------------------------------------------------
 
 ARCHES := amd64 arm64
+CLIENTS := darwin-amd64 darwin-arm64 windows-amd64 windows-arm64
 NATIVE = $(shell go env GOHOSTARCH)
 CC_amd64 := x86_64-linux-gnu-gcc
 CC_arm64 := aarch64-linux-gnu-gcc
 
 .PHONY: release
-release: $(ARCHES:%=programs-%) $(PACKERS) $(TOOLS)/nfpm ## Build tarballs, .deb and .rpm packages, SBOMs and checksums for ARCHES (amd64 arm64) into dist/.
+release: $(ARCHES:%=programs-%) clients $(PACKERS) $(TOOLS)/nfpm ## Build tarballs, .deb and .rpm packages, SBOMs and checksums for ARCHES (amd64 arm64), and archives of CLIENTS, into dist/.
 	rm -rf dist
-	tools/release/pack $(VERSION) dist $(foreach arch,$(ARCHES),$(arch)=bin/$(arch))
+	tools/release/pack $(VERSION) dist $(foreach target,$(ARCHES) $(CLIENTS),$(target)=bin/$(target))
+
+.PHONY: clients $(CLIENTS:%=client-%)
+clients: $(CLIENTS:%=client-%) ## Build the client for CLIENTS (darwin and windows, on amd64 and arm64) into bin/OS-ARCH/.
+clients: export GOGC ?= 400
+$(CLIENTS:%=client-%): client-%:
+	GOOS=$(word 1,$(subst -, ,$*)) GOARCH=$(word 2,$(subst -, ,$*)) \
+		go build -ldflags '-s -w -X main.version=$(VERSION)' -o bin/$*/ ./cmd/muster
 
 .PHONY: $(ARCHES:%=programs-%)
 $(ARCHES:%=programs-%): programs-%:

@@ -117,6 +117,22 @@ func TestPackages(t *testing.T) {
 	}
 }
 
+// TestClientArchives packs a small Go binary in place of each client.
+func TestClientArchives(t *testing.T) {
+	needs.Programs(t, "zip", "unzip")
+	needs.Runtime(t, "tools/sbom")
+	mustAtTop(t, `for run in 1 2; do
+			cp bin/tools/sbom "$1/muster"; cp bin/tools/sbom "$1/muster.exe"
+			SOURCE_DATE_EPOCH=1700000000 tools/release/pack 1.2.0 "$1/$run" darwin-arm64="$1" windows-amd64="$1"
+		done
+		cd "$1/1"; cmp SHA256SUMS ../2/SHA256SUMS
+		mac=muster-1.2.0-darwin-arm64 windows=muster-1.2.0-windows-amd64
+		for file in $mac.{tar.gz,cdx.json} $windows.{zip,cdx.json}; do grep " $file$" SHA256SUMS | sha256sum --check; done
+		tar -xzf $mac.tar.gz; unzip $windows.zip; unzip -Z -T $windows.zip | grep 20231114.221320
+		test -x $mac/muster; cmp ../muster $mac/muster; cmp ../muster.exe $windows/muster.exe
+		ls {$mac,$windows}/{LICENSE,THIRD-PARTY-LICENSES,sbom.cdx.json}`, t.TempDir())
+}
+
 func TestVersionNumbers(t *testing.T) {
 	needs.Programs(t, "git")
 	got := mustAtTop(t, `version=$PWD/tools/release/version; cd "$1"; unset "${!GIT_@}"; export GIT_CONFIG_GLOBAL=/dev/null

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/wait"
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
@@ -49,10 +50,8 @@ func FollowEvents(
 			told = true
 			interrupted(err)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, delays.NextBackOff()) {
 			return ctx.Err()
-		case <-time.After(delays.NextBackOff()):
 		}
 	}
 }

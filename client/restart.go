@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/internal/wait"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/rollout"
@@ -36,10 +37,8 @@ func RestartTask(ctx context.Context, conn grpc.ClientConnInterface, taskID, nam
 		case !rollout.IsRebalancing(r.GetService()):
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, restartPoll) {
 			return ctx.Err()
-		case <-time.After(restartPoll):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 )
 
@@ -69,10 +70,8 @@ func AwaitLeader(ctx context.Context, w io.Writer, ask func() error) error {
 			told = true
 			fmt.Fprintf(w, "muster: waiting up to %s for a manager that leads (%s)\n", retryLimit, errtext.Line(err))
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, delays.NextBackOff()) {
 			return ctx.Err()
-		case <-time.After(delays.NextBackOff()):
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 // Retry limits for conflicting updates. The backoff spreads out concurrent writers and totals about
@@ -26,9 +28,7 @@ func Update[T any](ctx context.Context, read func() (T, error), write func(T) er
 		if !errdefs.IsConflict(err) || tries == maxConflicts {
 			return err
 		}
-		select {
-		case <-time.After(pauses.NextBackOff()):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pauses.NextBackOff()) {
 			return err
 		}
 	}

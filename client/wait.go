@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/client/converge"
+	"github.com/muster/muster/internal/wait"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -41,10 +42,7 @@ func Wait(
 		if time.Since(lost) > retryLimit {
 			return w.report, fmt.Errorf("no manager answered for %s; the service keeps converging in the background: %w", retryLimit, err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(delays.NextBackOff()):
-		}
+		wait.Sleep(ctx, delays.NextBackOff())
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"github.com/muster/muster/dispatcher/lease"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/event"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
@@ -20,16 +21,13 @@ func (t *term) leaseLoop(ctx context.Context) error {
 			warned = now
 			t.log.WarnContext(ctx, "the leader is overloaded or was suspended: no node is declared down until it recovers", "stall", stall.Round(time.Millisecond))
 		}
-		wait := lease.TickPeriod
+		delay := lease.TickPeriod
 		if next, err := t.expire(ctx, now); err != nil {
-			t.log.WarnContext(ctx, "declare nodes down: will retry", "in", wait, "err", err)
+			t.log.WarnContext(ctx, "declare nodes down: will retry", "in", delay, "err", err)
 		} else {
-			wait = min(wait, time.Until(next))
+			delay = min(delay, time.Until(next))
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(wait):
-		}
+		wait.Sleep(ctx, delay)
 	}
 	return nil
 }

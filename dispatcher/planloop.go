@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/raftstore"
 )
 
@@ -29,20 +30,8 @@ func (t *term) planLoop(ctx context.Context, sub *raftstore.Subscription) error 
 			t.nodes.spread(step, st)
 		}
 		t.nodes.raiseLowWaterMark(t.plan.Load().Index())
-		if !pause(ctx, min(time.Since(start), maxPause)) {
+		if !wait.Sleep(ctx, min(time.Since(start), maxPause)) {
 			return nil
 		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) (goOn bool) {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/format"
@@ -192,12 +193,12 @@ func (q *statusQueue) hold(nodeID string, now time.Time, t *taken) bool {
 	if a == nil {
 		return false
 	}
-	wait := a.wait(now)
-	if wait <= 0 {
+	delay := a.wait(now)
+	if delay <= 0 {
 		return false
 	}
-	if len(t.held) == 0 || wait < t.again {
-		t.again = wait
+	if len(t.held) == 0 || delay < t.again {
+		t.again = delay
 	}
 	t.held[nodeID] = struct{}{}
 	return true
@@ -306,10 +307,8 @@ func (t *term) record(ctx context.Context, batch []*raftpb.Change) (ok bool) {
 		}
 		d := retry.NextBackOff()
 		t.log.WarnContext(ctx, "write statuses down: will retry", "count", len(batch), "in", d, "err", err)
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, d) {
 			return false
-		case <-time.After(d):
 		}
 	}
 }

@@ -3,12 +3,12 @@ package ingress
 import (
 	"context"
 	"net/netip"
-	"time"
 
 	"github.com/muster/muster/ingress/census"
 	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/internal/flows"
 	"github.com/muster/muster/ingress/internal/kernel"
+	"github.com/muster/muster/internal/wait"
 )
 
 // Connections counts the open TCP connections to the addresses of a task on this node, regardless
@@ -27,18 +27,16 @@ func (p *Plane) Connections(ctx context.Context, addrs []netip.Addr) (total int,
 // a change may create such an entry afterward.
 func sweepFlows(ctx context.Context, p *Plane) {
 	latest := func() *Want { return desired.WithoutNetworks(p.want.Load(), p.tasks.ExcludedNetworks()) }
-	for wait := p.cfg.Resync; ; {
-		select {
-		case <-ctx.Done():
+	for delay := p.cfg.Resync; ; {
+		if !wait.Sleep(ctx, delay) {
 			return
-		case <-time.After(wait):
 		}
 		if p.Index() == 0 {
 			continue // nothing is programmed yet
 		}
 		err := p.in(func(k *kernel.Handle) error {
 			began := census.ThreadTime()
-			defer func() { wait = max(p.cfg.Resync, timerShare*(census.ThreadTime()-began)) }()
+			defer func() { delay = max(p.cfg.Resync, timerShare*(census.ThreadTime()-began)) }()
 			return flows.DeleteStale(k, nil, latest)
 		})
 		if err != nil && ctx.Err() == nil {

@@ -91,7 +91,7 @@ func (p *Plane) Run(ctx context.Context) error {
 
 // startLoops starts the background loops, which run until ctx is done. The returned function waits
 // for them.
-func startLoops(ctx context.Context, p *Plane) (wait func()) {
+func startLoops(ctx context.Context, p *Plane) (join func()) {
 	var wg sync.WaitGroup
 	wg.Go(func() { p.watcher.Run(ctx) })
 	wg.Go(func() { p.encryption.Run(ctx) })

@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -82,9 +83,7 @@ func (d *director) await(ctx context.Context, except *grpc.ClientConn) (*grpc.Cl
 		case conn != except && (conn != d.inside || d.election.VerifyLeader(ctx) == nil):
 			return conn, nil
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pause) {
 			return nil, errElecting
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 	"github.com/hashicorp/raft"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
@@ -57,10 +58,8 @@ func (c *compactor) run(ctx context.Context) {
 			}
 			d := retry.NextBackOff()
 			c.logger.WarnContext(ctx, "compact the raft log: will retry", "in", d, "err", err)
-			select {
-			case <-ctx.Done():
+			if !wait.Sleep(ctx, d) {
 				return
-			case <-time.After(d):
 			}
 		}
 	}

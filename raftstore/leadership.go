@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 // leadership tracks whether this member is the leader.
@@ -165,10 +167,8 @@ func (s *Store) catchUp(ctx context.Context) error {
 				return err
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, returnPoll) {
 			return context.Cause(ctx)
-		case <-time.After(returnPoll):
 		}
 	}
 	return raft.ErrRaftShutdown

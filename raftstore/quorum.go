@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -125,9 +126,7 @@ func (g *Group) probe(ctx context.Context, what string, check func(answered map[
 		if err := check(answered); err == nil || time.Since(began) >= reachableFor {
 			return err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pause) {
 			return s.raftError(what, context.Cause(ctx))
 		}
 	}

@@ -199,7 +199,7 @@ func (r *taskLogs) pass(ctx context.Context, send func(*logspb.PublishLogsReques
 		if done {
 			return nil
 		}
-		lines, wait := r.merge.Take(time.Now())
+		lines, delay := r.merge.Take(time.Now())
 		if len(lines) > 0 {
 			if err := send(&logspb.PublishLogsRequest{Messages: lines}); err != nil {
 				return err
@@ -212,7 +212,7 @@ func (r *taskLogs) pass(ctx context.Context, send func(*logspb.PublishLogsReques
 				return err
 			}
 		case <-r.merge.Changed():
-		case <-time.After(wait):
+		case <-time.After(delay):
 		case <-ctx.Done():
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/wait"
 )
 
 const (
@@ -55,12 +56,8 @@ func (m *mesh) run(ctx context.Context, want func() *ingress.Want) error {
 		if w := want(); w != nil {
 			m.plane.Set(w)
 		}
-		if d := min(time.Since(start), maxPause); d > 0 {
-			select {
-			case <-ctx.Done():
-				return nil
-			case <-time.After(d):
-			}
+		if d := min(time.Since(start), maxPause); d > 0 && !wait.Sleep(ctx, d) {
+			return nil
 		}
 	}
 }

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
-	"time"
 
 	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/worker/executor"
 )
@@ -34,9 +34,7 @@ func (s *sweeper) run(ctx context.Context) error {
 		if err := s.sweep(ctx); err != nil && ctx.Err() == nil {
 			d := b.NextBackOff()
 			s.log.WarnContext(ctx, "look for unknown tasks: will retry", "in", d, "err", err)
-			select {
-			case <-ctx.Done():
-			case <-time.After(d):
+			if wait.Sleep(ctx, d) {
 				wake(s.due)
 			}
 			continue

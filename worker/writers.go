@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -177,10 +178,8 @@ func (g *writerGate) watchStrays(ctx context.Context) error {
 		if reason == "" {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, strayPoll) {
 			return nil
-		case <-time.After(strayPoll):
 		}
 	}
 }

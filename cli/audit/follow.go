@@ -9,6 +9,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/wait"
 	auditpb "github.com/muster/muster/proto/audit/v1"
 )
 
@@ -122,9 +123,6 @@ func (s *source) follow(ctx context.Context, client auditpb.AuditServiceClient, 
 		case to <- n:
 		case <-ctx.Done():
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		wait.Sleep(ctx, pause)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/task"
 	"github.com/muster/muster/client"
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -46,10 +47,8 @@ func waitEmpty(
 			fmt.Fprintln(env.Err, command.Printable(text))
 			told = text
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, drainPoll) {
 			return drainEnded(context.Cause(ctx), limit, waits)
-		case <-time.After(drainPoll):
 		}
 	}
 }

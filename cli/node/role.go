@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -144,10 +145,7 @@ func (c roleChange) wait(ctx context.Context, id, name string) error {
 			told = pending
 			fmt.Fprintln(c.env.Err, command.Printable("muster: waiting for "+name+": "+pending))
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(rolePoll):
-		}
+		wait.Sleep(ctx, rolePoll)
 	}
 	return &command.StatusError{Status: command.ExitInterrupted, Err: errors.New("interrupted: the change of role goes on in the background")}
 }

@@ -79,7 +79,7 @@ func runCreate(ctx context.Context, env *command.Env, opts createOptions) error 
 	}
 	warn(env, response.GetWarnings())
 	fmt.Fprintln(env.Out, response.GetService().GetId())
-	return wait(ctx, env, opts.Wait, response.GetService(), converge.Goal{})
+	return awaitGoal(ctx, env, opts.Wait, response.GetService(), converge.Goal{})
 }
 
 // newSpec builds and validates the spec before any call is made.

@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/cli/task"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
@@ -120,10 +121,8 @@ func awaitRebalance(ctx context.Context, env *command.Env, services controlpb.Se
 		case opts.Timeout > 0 && time.Since(began) >= opts.Timeout:
 			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("service %s: %s in %s; the rebalance goes on in the background", name, moved, opts.Timeout)}
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, rebalancePoll) {
 			return ctx.Err()
-		case <-time.After(rebalancePoll):
 		}
 		if svc, err = getService(ctx, services, svc.GetId(), 0); err != nil {
 			return err

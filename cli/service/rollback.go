@@ -63,7 +63,7 @@ func runRollback(ctx context.Context, env *command.Env, opts rollbackOptions) er
 	if !opts.Quiet {
 		fmt.Fprintf(env.Err, "%s: back to %s: %s\n", opts.service, target(response.GetTo()), changed(before, response.GetService()))
 	}
-	return wait(ctx, env, opts.Wait, response.GetService(), converge.Goal{Before: before, Rollback: true})
+	return awaitGoal(ctx, env, opts.Wait, response.GetService(), converge.Goal{Before: before, Rollback: true})
 }
 
 func target(number uint64) string {

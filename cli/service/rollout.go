@@ -104,5 +104,5 @@ func runRollout(ctx context.Context, env *command.Env, opts rolloutOptions) erro
 		return err
 	}
 	fmt.Fprintln(env.Out, opts.service)
-	return wait(ctx, env, opts.Wait, response.GetService(), goal)
+	return awaitGoal(ctx, env, opts.Wait, response.GetService(), goal)
 }

@@ -45,8 +45,8 @@ func New(env *command.Env) *cobra.Command {
 	)
 }
 
-// wait follows svc unless the command is detached.
-func wait(ctx context.Context, env *command.Env, o progress.Wait, svc *clusterpb.Service, goal converge.Goal) error {
+// awaitGoal follows svc unless the command is detached.
+func awaitGoal(ctx context.Context, env *command.Env, o progress.Wait, svc *clusterpb.Service, goal converge.Goal) error {
 	if o.Detach {
 		return nil
 	}

@@ -124,7 +124,7 @@ func runUpdate(ctx context.Context, env *command.Env, opts updateOptions) error 
 		return showPlan(ctx, env, before, response)
 	}
 	fmt.Fprintln(env.Out, opts.service)
-	return wait(ctx, env, opts.Wait, response.GetService(), converge.Goal{Before: before})
+	return awaitGoal(ctx, env, opts.Wait, response.GetService(), converge.Goal{Before: before})
 }
 
 // nameNetworks replaces the network IDs that the user gave with names. An unknown network is an

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/stack"
@@ -111,10 +112,7 @@ func awaitRemoval(ctx context.Context, env *command.Env, name string, removed []
 			told = why
 			line(env.Err, "%s: waiting: %s", name, why)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(removePoll):
-		}
+		wait.Sleep(ctx, removePoll)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/client"
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -96,8 +97,8 @@ func (q *query) first(ctx context.Context) (answer, error) {
 	}
 	a := q.ask(ctx)
 	if slices.ContainsFunc(a.tasks, func(t *statspb.TaskStats) bool { return !t.GetEnded() && len(t.GetSamples()) < 2 }) {
-		if err := pause(ctx, time.Second); err != nil {
-			return a, err
+		if !wait.Sleep(ctx, time.Second) {
+			return a, ctx.Err()
 		}
 		a = q.ask(ctx)
 	}

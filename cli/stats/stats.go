@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/usage"
 )
 
@@ -121,8 +122,8 @@ func (o options) stream(ctx context.Context, env *command.Env, q *query, a answe
 			return err
 		}
 		shown = a.warn(env, shown)
-		if err := pause(ctx, refreshPeriod); err != nil {
-			return err
+		if !wait.Sleep(ctx, refreshPeriod) {
+			return ctx.Err()
 		}
 		q.refreshNodes(ctx)
 		a = q.ask(ctx)
@@ -140,13 +141,4 @@ func (a answer) warn(env *command.Env, shown []string) (all []string) {
 		all = append(all, text)
 	}
 	return all
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }

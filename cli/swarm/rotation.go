@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -62,10 +63,8 @@ func (r rotation) await(ctx context.Context, quiet bool) error {
 		if !p.rotating && len(p.behind) == 0 {
 			break
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, rotationPoll) {
 			return context.Cause(ctx)
-		case <-time.After(rotationPoll):
 		}
 	}
 	if !quiet {

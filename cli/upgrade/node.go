@@ -8,6 +8,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/client"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -153,10 +154,8 @@ func (u *upgrader) await(ctx context.Context, n *clusterpb.Node, check func(cont
 			u.say(n, "waiting: "+why)
 			told, spoke = why, time.Now()
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pollInterval) {
 			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("after %s, %s", u.timeout, why)}
-		case <-time.After(pollInterval):
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/muster/muster/internal/wait"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -17,10 +18,8 @@ func watch(ctx context.Context, volumes controlpb.VolumeServiceClient, name stri
 		if done, err := see(r.GetVolume()); done {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pause) {
 			return ctx.Err()
-		case <-time.After(pause):
 		}
 	}
 }

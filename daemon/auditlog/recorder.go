@@ -3,7 +3,6 @@ package auditlog
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
@@ -12,6 +11,7 @@ import (
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/dispatcher/rpcerror"
 	"github.com/muster/muster/internal/repeat"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/audit"
 	auditpb "github.com/muster/muster/proto/audit/v1"
 	"github.com/muster/muster/proto/call"
@@ -73,10 +73,7 @@ func (r *Recorder) Start(ctx context.Context) (stop func()) {
 // count writes gap records for rate-limited calls after each period and on shutdown.
 func (r *Recorder) count(ctx context.Context) {
 	for ctx.Err() == nil {
-		select {
-		case <-time.After(limitPeriod):
-		case <-ctx.Done():
-		}
+		wait.Sleep(ctx, limitPeriod)
 		for name, l := range r.limits {
 			for _, gap := range l.reset(r.Log) {
 				r.Log.add(name, gap)

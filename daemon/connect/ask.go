@@ -12,6 +12,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/agent"
 	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/forward"
 )
 
@@ -39,19 +40,9 @@ func (c Connector) AskAny(ctx context.Context, managers func() []string, call fu
 		case !errdefs.IsUnavailable(err):
 			return err
 		}
-		if why = err; !pause(ctx) {
+		if why = err; !wait.Sleep(ctx, askPause) {
 			return why
 		}
-	}
-}
-
-// pause waits before the next attempt. It returns false if ctx is done.
-func pause(ctx context.Context) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(askPause):
-		return true
 	}
 }
 

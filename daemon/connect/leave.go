@@ -9,6 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/internal/wait"
 	memberpb "github.com/muster/muster/proto/member/v1"
 )
 
@@ -76,7 +77,7 @@ func (c Connector) drain(ctx context.Context, managers func() []string) error {
 		case left == 0:
 			return nil
 		}
-		if drained = true; !pause(ctx) {
+		if drained = true; !wait.Sleep(ctx, askPause) {
 			return fmt.Errorf("%d tasks still run here after %s, since no other node may run them (\"muster service ps\" says why); %s: %w",
 				left, drainTimeout, staysDrained, errdefs.ErrUnavailable)
 		}

@@ -4,10 +4,10 @@ import (
 	"context"
 	"log/slog"
 	"sync"
-	"time"
 
 	"github.com/cenkalti/backoff/v5"
 
+	"github.com/muster/muster/internal/wait"
 	replicapb "github.com/muster/muster/proto/replica/v1"
 )
 
@@ -39,16 +39,16 @@ func (k *Keeper) Run(ctx context.Context, changed <-chan struct{}, policy func()
 		}
 		if err == nil {
 			retry.Reset()
-			wait(ctx, changed)
+			receive(ctx, changed)
 			continue
 		}
 		d := retry.NextBackOff()
 		k.Log.WarnContext(ctx, "seal the state on disk: will retry", "in", d, "err", err)
-		wait(ctx, time.After(d))
+		wait.Sleep(ctx, d)
 	}
 }
 
-func wait[T any](ctx context.Context, c <-chan T) {
+func receive(ctx context.Context, c <-chan struct{}) {
 	select {
 	case <-c:
 	case <-ctx.Done():
@@ -95,7 +95,7 @@ func (k *Keeper) AwaitLock(ctx context.Context, r *replicapb.AwaitLockRequest) (
 		if applied >= r.GetVersion() {
 			return &replicapb.AwaitLockResponse{}, nil
 		}
-		wait(ctx, news)
+		receive(ctx, news)
 	}
 	return nil, context.Cause(ctx)
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 // retryMin and retryMax limit the interval between rounds over all managers, before a jitter of
@@ -75,10 +77,7 @@ func farewell(ctx context.Context, f *finder) {
 		if _, err := f.round(ctx); err == nil || removed {
 			return
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(retryMin):
-		}
+		wait.Sleep(ctx, retryMin)
 	}
 	f.cfg.Log.Warn("no manager has recorded that this daemon stops: it may be taken for lost", "within", time.Since(began).Round(time.Second))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/internal/quota"
 	"github.com/muster/muster/internal/repeat"
+	"github.com/muster/muster/internal/wait"
 )
 
 // ALPN protocols of the control port.
@@ -126,10 +127,8 @@ func (l *Listener) Run(ctx context.Context) error {
 			}
 			// Too many open files, or a peer that disconnected. Both are transient.
 			l.log.WarnContext(ctx, "accept failed, will retry", "addr", l.inner.Addr(), "in", acceptRetry, "err", err)
-			select {
-			case <-ctx.Done():
+			if !wait.Sleep(ctx, acceptRetry) {
 				return nil
-			case <-time.After(acceptRetry):
 			}
 			continue
 		}

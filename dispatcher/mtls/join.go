@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/muster/muster/dispatcher/rpcerror"
+	"github.com/muster/muster/internal/wait"
 	capb "github.com/muster/muster/proto/ca/v1"
 	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/jointoken"
@@ -129,10 +130,8 @@ func fetchRoot(ctx context.Context, addr string, opts []grpc.DialOption) (*capb.
 		case electing == nil || ctx.Err() == nil:
 			return nil, explainUnreachable(addr, err)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, joinRetry) {
 			return nil, fmt.Errorf("join via %s: %w", addr, electing)
-		case <-time.After(joinRetry):
 		}
 	}
 }
@@ -175,10 +174,8 @@ func requestCertificate(ctx context.Context, addr string, rootPEM []byte, req *c
 		default:
 			return nil, fmt.Errorf("join via %s: %w", addr, err)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, joinRetry) {
 			return nil, fmt.Errorf("join via %s: %w", addr, last)
-		case <-time.After(joinRetry):
 		}
 	}
 }

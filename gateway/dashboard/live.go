@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/gateway/dashboard/session"
 	"github.com/muster/muster/gateway/dashboard/view"
+	"github.com/muster/muster/internal/wait"
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
@@ -65,7 +66,7 @@ func follow(ctx context.Context, out *eventWriter, conn grpc.ClientConnInterface
 			rest = min(rest, pingInterval) // the time was spent waiting for a leader
 		}
 		keepAlive(ctx, out, rest)
-		wait(ctx, p.Refresh-rest, changed)
+		awaitChange(ctx, p.Refresh-rest, changed)
 	}
 	if errors.Is(context.Cause(ctx), session.ErrEnded) {
 		_ = out.send("ended", "") // last event, so the error is irrelevant
@@ -75,13 +76,13 @@ func follow(ctx context.Context, out *eventWriter, conn grpc.ClientConnInterface
 // keepAlive waits for rest and sends pings so that the browser does not consider the stream dead.
 func keepAlive(ctx context.Context, out *eventWriter, rest time.Duration) {
 	for ; rest > pingInterval && ctx.Err() == nil; rest -= pingInterval {
-		wait(ctx, pingInterval, nil)
+		wait.Sleep(ctx, pingInterval)
 		_ = out.send("ping", "") // sendPage will fail too
 	}
-	wait(ctx, rest, nil)
+	wait.Sleep(ctx, rest)
 }
 
-func wait(ctx context.Context, d time.Duration, wake <-chan struct{}) {
+func awaitChange(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 	select {
 	case <-ctx.Done():
 	case <-wake:

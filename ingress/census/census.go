@@ -12,6 +12,8 @@ import (
 
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 // share limits counting to 1/share of a CPU.
@@ -88,9 +90,7 @@ func (c *Census[T]) wanted() []netip.Addr {
 // first.
 func (c *Census[T]) take(ctx context.Context) error {
 	if early := time.Until(c.next); early > 0 {
-		select {
-		case <-time.After(early):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, early) {
 			return fmt.Errorf("wait for a count of connections: %w", context.Cause(ctx))
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/ingress/dns/names"
+	"github.com/muster/muster/internal/wait"
 )
 
 // The initial and maximum delay between attempts to connect to the resolver. A killed resolver is
@@ -135,10 +136,7 @@ func (f *Feed) Run(ctx context.Context) error {
 			reason = err.Error()
 			f.cfg.Log.WarnContext(ctx, "the resolver is not told of changes: will retry", "err", err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		wait.Sleep(ctx, pause)
 		pause = min(2*pause, lastRetry)
 	}
 	return nil

@@ -14,6 +14,8 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/memberlist"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 // DefaultPort is the TCP and UDP port of gossip.
@@ -146,10 +148,8 @@ func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) {
 		if g.view.isOnlyMember() {
 			again = min(again, time.Second)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, again) {
 			return
-		case <-time.After(again):
 		}
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 const (
@@ -102,10 +104,8 @@ func (h *Holder) Run(ctx context.Context) {
 			return
 		}
 		h.cfg.Log.WarnContext(ctx, "connections through this node do not wake services", "retry_in", retry, "err", err)
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, retry) {
 			return
-		case <-time.After(retry):
 		}
 	}
 }

@@ -94,20 +94,20 @@ func (l *Link) Look() {
 func (l *Link) Run(ctx context.Context) {
 	var retry time.Duration
 	for ctx.Err() == nil {
-		wait := resync
+		delay := resync
 		if err := l.try(ctx); err != nil {
 			retry = min(max(2*retry, minRetry), maxRetry)
-			wait = retry
+			delay = retry
 		} else {
 			retry = 0
 			if l.isGreeting() {
-				wait = minGreeting
+				delay = minGreeting
 			}
 		}
 		select {
 		case <-ctx.Done():
 		case <-l.due:
-		case <-time.After(wait):
+		case <-time.After(delay):
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/dispatcher/rpcerror"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/role"
@@ -95,10 +96,8 @@ func (p patient) Invoke(ctx context.Context, method string, args, reply any, opt
 		if !errdefs.IsUnavailable(err) && !errdefs.IsDeadlineExceeded(err) && !call.IsOnWorker(err) || time.Since(start) > clientPatience {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, clientPause) {
 			return ctx.Err()
-		case <-time.After(clientPause):
 		}
 		if m, ok := reply.(proto.Message); ok {
 			proto.Reset(m)

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 // Config specifies the requests to send.
@@ -125,10 +127,7 @@ func (g *Generator) client(ctx context.Context, offset int) {
 			g.fail(fmt.Sprintf("at %s after %s: %v", began.Sub(g.start).Round(time.Millisecond), took.Round(time.Millisecond), err))
 		}
 		if g.cfg.Pause > 0 {
-			select {
-			case <-ctx.Done():
-			case <-time.After(g.cfg.Pause):
-			}
+			wait.Sleep(ctx, g.cfg.Pause)
 		}
 	}
 }

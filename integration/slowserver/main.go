@@ -17,6 +17,8 @@ import (
 	"os/signal"
 	"syscall"
 	"time"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 func main() {
@@ -29,7 +31,7 @@ func main() {
 func run() error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
-	wait(ctx, delay("START_DELAY", time.Second))
+	wait.Sleep(ctx, delay("START_DELAY", time.Second))
 	healthy := time.Now().Add(delay("HEALTH_DELAY", time.Second))
 	answer := delay("ANSWER_DELAY", 20*time.Millisecond)
 	mux := http.NewServeMux()
@@ -84,13 +86,6 @@ func answerUDP(ctx context.Context, addr string) error {
 		if _, err := conn.WriteTo([]byte(name), from); err != nil {
 			return err
 		}
-	}
-}
-
-func wait(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
 	}
 }
 

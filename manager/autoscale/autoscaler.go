@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/autoscale"
 	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -165,10 +166,8 @@ func (a *Autoscaler) run(ctx context.Context, l *loop) {
 				a.scale(ctx, svc, c.replicas, status.GetMessage())
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, autoscale.Interval(autoscale.Policy(l.started))) {
 			return
-		case <-time.After(autoscale.Interval(autoscale.Policy(l.started))):
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/backup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
@@ -103,17 +104,14 @@ func (s *Scheduler) follow(ctx context.Context, version uint64) {
 		if c.GetBackups() == nil || c.GetBackups().GetVersion() != version {
 			return
 		}
-		wait := time.Until(backup.NextAttemptIn(c))
-		if wait <= 0 {
+		delay := time.Until(backup.NextAttemptIn(c))
+		if delay <= 0 {
 			if err := s.attempt(ctx, version); err != nil && ctx.Err() == nil {
 				s.cfg.Log.Warn("could not take or record a scheduled backup", "err", err)
-				wait = storePause
+				delay = storePause
 			}
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(min(wait, longestSleep)):
-		}
+		wait.Sleep(ctx, min(delay, longestSleep))
 	}
 }
 

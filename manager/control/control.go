@@ -64,7 +64,7 @@ func Run(ctx context.Context, store Store, log *slog.Logger, controllers ...*Con
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(wait(loops)):
+		case <-time.After(untilDue(loops)):
 		case <-sub.C:
 			notice(loops, store, sub)
 		}
@@ -84,8 +84,8 @@ func notice(loops []*loop, store Store, sub *raftstore.Subscription) {
 	}
 }
 
-// wait returns how long until the earliest key is due.
-func wait(loops []*loop) time.Duration {
+// untilDue returns how long until the earliest key is due.
+func untilDue(loops []*loop) time.Duration {
 	next := time.Hour
 	now := time.Now()
 	for _, l := range loops {

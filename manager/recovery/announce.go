@@ -8,6 +8,7 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/lifecycle"
@@ -36,10 +37,8 @@ func (a Announcer) Lead(term context.Context) error {
 		if err := a.round(term, first); err != nil && term.Err() == nil {
 			a.Log.WarnContext(term, "cannot record which nodes know of the recovery: will retry", "err", err)
 		}
-		select {
-		case <-term.Done():
+		if !wait.Sleep(term, retry.NextBackOff()) {
 			return nil
-		case <-time.After(retry.NextBackOff()):
 		}
 	}
 	return nil

@@ -75,7 +75,7 @@ func Run(ctx context.Context, cfg Config) error {
 	defer going.Wait()
 	visits, back := make(map[string]*visit), make(chan found)
 	for {
-		due, wait := next(cfg.Store.State(), visits, time.Now())
+		due, delay := next(cfg.Store.State(), visits, time.Now())
 		for _, n := range due {
 			going.Go(func() {
 				select {
@@ -89,7 +89,7 @@ func Run(ctx context.Context, cfg Config) error {
 			return nil
 		case <-sub.C:
 			sub.Take()
-		case <-time.After(wait):
+		case <-time.After(delay):
 		case f := <-back:
 			cfg.note(ctx, visits[f.id], f)
 		}
@@ -98,7 +98,7 @@ func Run(ctx context.Context, cfg Config) error {
 
 // next returns the nodes to verify now and the delay until more may be due. It marks the returned
 // nodes as in progress.
-func next(st *state.State, visits map[string]*visit, now time.Time) (due []*clusterpb.Node, wait time.Duration) {
+func next(st *state.State, visits map[string]*visit, now time.Time) (due []*clusterpb.Node, delay time.Duration) {
 	busy := 0
 	for id, v := range visits {
 		if _, there := st.Node(id); !there && !v.going {
@@ -108,7 +108,7 @@ func next(st *state.State, visits map[string]*visit, now time.Time) (due []*clus
 			busy++
 		}
 	}
-	wait = period
+	delay = period
 	for n := range st.Nodes() {
 		if !lifecycle.Connected(n) || n.GetDescription().GetControlAddr() == "" {
 			continue
@@ -124,14 +124,14 @@ func next(st *state.State, visits map[string]*visit, now time.Time) (due []*clus
 		switch {
 		case v.going:
 		case v.next.After(now):
-			wait = min(wait, v.next.Sub(now))
+			delay = min(delay, v.next.Sub(now))
 		case busy < atOnce:
 			busy++
 			v.named, v.instance, v.going = named, n.GetStatus().GetInstance(), true
 			due = append(due, n)
 		}
 	}
-	return due, wait
+	return due, delay
 }
 
 // Named returns the addresses that a node reports, sorted.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/why/judge"
 	"github.com/muster/muster/proto/role"
@@ -122,10 +123,7 @@ func (m *Manager) catchUp(ctx context.Context) {
 		if index > 0 && m.Store.State().Index >= index {
 			return
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pollPeriod):
-		}
+		wait.Sleep(ctx, pollPeriod)
 	}
 }
 

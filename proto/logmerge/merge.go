@@ -183,7 +183,7 @@ func (m *Merge) Done() bool {
 
 // Take returns the next lines, about 64 KiB of them at most, and how long until
 // there may be more if nothing changes.
-func (m *Merge) Take(now time.Time) (lines []*logspb.LogMessage, wait time.Duration) {
+func (m *Merge) Take(now time.Time) (lines []*logspb.LogMessage, delay time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for taken := 0; taken < batch; {
@@ -191,8 +191,8 @@ func (m *Merge) Take(now time.Time) (lines []*logspb.LogMessage, wait time.Durat
 		if first == nil {
 			return lines, forever
 		}
-		if wait = m.hold(first.lines[0], now); wait > 0 {
-			return lines, wait
+		if delay = m.hold(first.lines[0], now); delay > 0 {
+			return lines, delay
 		}
 		lines = append(lines, first.pop(now))
 		taken += size(lines[len(lines)-1])
@@ -216,17 +216,17 @@ func (m *Merge) first() (first *Source) {
 
 // hold returns how long to hold back the earliest line, because an empty source may still deliver
 // an earlier one.
-func (m *Merge) hold(l line, now time.Time) (wait time.Duration) {
+func (m *Merge) hold(l line, now time.Time) (delay time.Duration) {
 	for _, s := range m.sources {
 		switch {
 		case len(s.lines) > 0:
 		case m.window == 0:
 			return forever
 		default:
-			wait = max(wait, s.empty.Add(m.window).Sub(now), l.from.Add(m.window).Sub(now))
+			delay = max(delay, s.empty.Add(m.window).Sub(now), l.from.Add(m.window).Sub(now))
 		}
 	}
-	return wait
+	return delay
 }
 
 func (s *Source) pop(now time.Time) *logspb.LogMessage {

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/wait"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	logspb "github.com/muster/muster/proto/logs/v1"
 	"github.com/muster/muster/proto/network"
@@ -79,12 +80,10 @@ func (s *Server) WaitContainer(ctx context.Context, r *containerspb.WaitContaine
 		return nil, err
 	}
 	for !c.ended() || r.GetRemoved() && s.Controllers()[c.task.GetId()] != nil {
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, waitPeriod) {
 			return nil, ctx.Err()
-		case <-time.After(waitPeriod):
-			c.observed = controller.Snapshot().Status
 		}
+		c.observed = controller.Snapshot().Status
 	}
 	return &containerspb.WaitContainerResponse{Status: c.status()}, nil
 }

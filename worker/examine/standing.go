@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 // settles is how long the data plane has to finish pending changes and repairs.
@@ -17,10 +19,8 @@ func standing(ctx context.Context, look func(context.Context) ([]string, error))
 	if err != nil || len(first) == 0 {
 		return nil, err
 	}
-	select {
-	case <-ctx.Done():
+	if !wait.Sleep(ctx, settles) {
 		return nil, context.Cause(ctx)
-	case <-time.After(settles):
 	}
 	again, err := look(ctx)
 	return slices.DeleteFunc(again, func(line string) bool { return !slices.Contains(first, line) }), err

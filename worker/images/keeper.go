@@ -79,21 +79,21 @@ func (k *keeper) ordered() *dispatchpb.ImageOrders {
 // run carries out orders until ctx is done, and then clears them.
 func (k *keeper) run(ctx context.Context) error {
 	defer k.order(nil)
-	wait := time.NewTimer(keeperPeriod)
-	defer wait.Stop()
+	timer := time.NewTimer(keeperPeriod)
+	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-k.due:
-		case <-wait.C:
+		case <-timer.C:
 		}
 		next := keeperPeriod
 		if o := k.ordered(); o != nil {
 			next = min(next, k.fetch(ctx, o.GetFetch()))
 			next = min(next, k.tidy(ctx, o.GetKeep()))
 		}
-		wait.Reset(next)
+		timer.Reset(next)
 	}
 }
 
@@ -105,9 +105,9 @@ func (k *keeper) fetch(ctx context.Context, orders []*dispatchpb.ImageSource) (n
 	for _, o := range orders {
 		source := Source{Digest: digest.Digest(o.GetDigest()), Addrs: o.GetAddrs(), Loaded: o.GetLoaded()}
 		r := k.retries[source.Digest]
-		if wait := time.Until(r.at); wait > 0 {
+		if left := time.Until(r.at); left > 0 {
 			wanted[source.Digest] = r
-			next = min(next, wait)
+			next = min(next, left)
 			continue
 		}
 		err := k.shelf.copy(ctx, o.GetImage(), source)

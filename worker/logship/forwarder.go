@@ -9,6 +9,7 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/logdriver"
 	"github.com/muster/muster/worker/logship/driver"
 	"github.com/muster/muster/worker/tasklog"
@@ -66,7 +67,7 @@ func (f *forwarder) run(ctx context.Context) (finished bool) {
 		select {
 		case <-f.removed:
 			gone()
-			pause(shipping, time.Until(f.deadline))
+			wait.Sleep(shipping, time.Until(f.deadline))
 			giveUp()
 		case <-shipping.Done():
 		}
@@ -149,7 +150,7 @@ func (f *forwarder) deliver(ctx context.Context, batch tasklog.Batch) error {
 	}
 	f.unsaved = err != nil
 	if len(batch.Messages) > 0 && !batch.More && !batch.Idle {
-		pause(ctx, gather)
+		wait.Sleep(ctx, gather)
 	}
 	return nil
 }
@@ -160,7 +161,7 @@ func (f *forwarder) send(ctx context.Context, lines []driver.Line) ([]driver.Lin
 	sending, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
-		pause(sending, stopGrace)
+		wait.Sleep(sending, stopGrace)
 		cancel()
 	})()
 	n := min(len(lines), f.portion)
@@ -185,7 +186,7 @@ func (f *forwarder) send(ctx context.Context, lines []driver.Line) ([]driver.Lin
 func (f *forwarder) retry(ctx context.Context, attempt func() error) error {
 	b := backoff.NewExponentialBackOff()
 	b.InitialInterval, b.MaxInterval = f.cfg.RetryWait, max(f.cfg.RetryWait, maxRetryWait)
-	for ; ctx.Err() == nil; pause(ctx, b.NextBackOff()) {
+	for ; ctx.Err() == nil; wait.Sleep(ctx, b.NextBackOff()) {
 		err := attempt()
 		if err == nil {
 			f.health.clear(f.source)
@@ -209,11 +210,4 @@ func (f *forwarder) abandon() {
 	}
 	f.health.clear(f.source)
 	f.health.drop(f.source, lines, abandoned, "")
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }

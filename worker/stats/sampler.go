@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	statspb "github.com/muster/muster/proto/stats/v1"
@@ -69,10 +70,8 @@ func (s *Sampler) Run(ctx context.Context) error {
 			s.refresh(&statspb.ListStatsRequest{})
 			s.unlock()
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, usage.Period-time.Since(s.epoch)%usage.Period) {
 			return nil
-		case <-time.After(usage.Period - time.Since(s.epoch)%usage.Period):
 		}
 	}
 }

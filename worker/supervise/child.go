@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 const (
@@ -117,10 +119,8 @@ func (c *Child) Run(ctx context.Context) error {
 		}
 		in := pause.NextBackOff()
 		c.cfg.Log.WarnContext(ctx, "child ended, will start it again", "in", in, "err", err)
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, in) {
 			return nil
-		case <-time.After(in):
 		}
 	}
 }

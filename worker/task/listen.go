@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/worker/executor"
@@ -65,9 +66,7 @@ func awaitPorts(ctx context.Context, mesh Mesh, taskID string, ports []uint16, b
 		if err == nil && len(silent) <= but {
 			return nil, nil
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pause) {
 			return silent, err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -55,10 +56,8 @@ func persist(ctx context.Context, timeout time.Duration, f func(ctx context.Cont
 		if err == nil || !errdefs.IsUnavailable(err) || time.Now().Add(d).After(deadline) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, d) {
 			return err
-		case <-time.After(d):
 		}
 	}
 }
@@ -226,10 +225,8 @@ func (c *Controller) untilDone(ctx context.Context, what string, f func(context.
 		}
 		d := b.NextBackOff()
 		c.log.Warn("will retry", "what", what, "in", d, "err", err)
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, d) {
 			return
-		case <-time.After(d):
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/worker/executor"
@@ -54,10 +55,8 @@ func (p *process) wait(ctx context.Context) {
 		case errdefs.IsNotFound(err):
 			p.cause = errGone
 		default:
-			select {
-			case <-ctx.Done():
+			if !wait.Sleep(ctx, b.NextBackOff()) {
 				return
-			case <-time.After(b.NextBackOff()):
 			}
 			continue
 		}

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
@@ -78,10 +79,7 @@ func (c *Controller) drain(ctx context.Context, t *clusterpb.Task, act action) {
 		}
 	}
 	if named(t) {
-		select {
-		case <-ctx.Done():
-		case <-time.After(min(toldPause, limit)):
-		}
+		wait.Sleep(ctx, min(toldPause, limit))
 	}
 	c.idle(ctx, t, limit)
 }
@@ -91,24 +89,21 @@ func (c *Controller) idle(ctx context.Context, t *clusterpb.Task, limit time.Dur
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	told := "" // the last failure logged
-	for wait := pollPeriod; ctx.Err() == nil; {
+	for delay := pollPeriod; ctx.Err() == nil; {
 		n, err := c.connections(ctx, t)
 		switch {
 		case err == nil && n == 0:
 			return
 		case err == nil:
-			wait, told = pollPeriod, ""
+			delay, told = pollPeriod, ""
 		case ctx.Err() == nil: // keep waiting if the count fails
-			wait = min(2*wait, maxPoll)
+			delay = min(2*delay, maxPoll)
 			if reason := err.Error(); reason != told {
 				told = reason
 				c.log.Warn("count connections", "err", err)
 			}
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(wait):
-		}
+		wait.Sleep(ctx, delay)
 	}
 }
 

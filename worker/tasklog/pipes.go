@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/internal/wait"
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
@@ -103,10 +104,8 @@ func (h *Hold) Await(ctx context.Context, timeout time.Duration) error {
 	defer cancel()
 	for _, fd := range h.fds {
 		for !taken(fd) {
-			select {
-			case <-ctx.Done():
+			if !wait.Sleep(ctx, time.Millisecond) {
 				return context.Cause(ctx)
-			case <-time.After(time.Millisecond):
 			}
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/internal/archive"
 	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -55,10 +56,8 @@ func (s Server) awaitRelease(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
 	for s.Store.isClaimed(name) {
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, releasePeriod) {
 			return
-		case <-time.After(releasePeriod):
 		}
 	}
 }

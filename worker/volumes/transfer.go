@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/internal/archive"
 	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/volume"
@@ -85,10 +86,8 @@ func (t *transfer) run(ctx context.Context) {
 		if err == nil {
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, delays.NextBackOff()) {
 			return
-		case <-time.After(delays.NextBackOff()):
 		}
 	}
 }

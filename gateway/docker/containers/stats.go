@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/wait"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 )
 
@@ -43,10 +44,7 @@ func (a api) stats(ctx context.Context, c *rest.Call, v view) error {
 // container that is not running has only its name and ID.
 func (a api) nextSample(ctx context.Context, v view, previous container.StatsResponse) (container.StatsResponse, error) {
 	if !previous.Read.IsZero() {
-		select {
-		case <-ctx.Done():
-		case <-time.After(statsPeriod):
-		}
+		wait.Sleep(ctx, statsPeriod)
 	}
 	r, err := a.containers.MeasureContainer(ctx, &containerspb.MeasureContainerRequest{ContainerId: v.id()})
 	if errdefs.IsFailedPrecondition(err) || errdefs.IsNotFound(err) {

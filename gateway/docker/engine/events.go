@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
@@ -77,10 +78,8 @@ func (h handlers) awaitCluster(ctx context.Context, until *timestamppb.Timestamp
 		if err != nil || status.GetNodeId() != "" || until != nil && !time.Now().Before(until.AsTime()) {
 			return status, err
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, joinPeriod) {
 			return nil, ctx.Err()
-		case <-time.After(joinPeriod):
 		}
 	}
 }

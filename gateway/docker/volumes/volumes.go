@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/docker/decode"
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
@@ -115,10 +116,8 @@ func (a api) awaitRemoval(ctx context.Context, name string) {
 		if r, _ := a.volumes.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name}); !r.GetVolume().GetVolume().GetRemoved() {
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, delay) {
 			return
-		case <-time.After(delay):
 		}
 	}
 }

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 const (
@@ -80,20 +82,11 @@ func (f *Forwarder) try(ctx context.Context, query *dns.Msg, t attempt) (*dns.Ms
 		m, err = f.exchange(ctx, plain, t.server)
 	}
 	if err != nil {
-		pause(ctx, minPause-time.Since(began))
+		wait.Sleep(ctx, minPause-time.Since(began))
 		return nil, err
 	}
 	m.Extra = withoutOPT(m.Extra)
 	return m, nil
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }
 
 // exchange queries over UDP, and over TCP if the response does not fit.

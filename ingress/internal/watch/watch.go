@@ -25,6 +25,7 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/wireguard"
+	"github.com/muster/muster/internal/wait"
 )
 
 // watchBuffer is the size of the socket buffer for notifications, in bytes. An overflow triggers a
@@ -127,21 +128,18 @@ func (w *Watcher) WatchTables(ctx context.Context) {
 
 // listen reads the notifications of the given groups, and resubscribes after an error.
 func (w *Watcher) listen(ctx context.Context, family int, groups []uint32, relevant func(netlink.Message) bool) {
-	for wait := minRetry; ctx.Err() == nil; wait = min(2*wait, maxRetry) {
+	for delay := minRetry; ctx.Err() == nil; delay = min(2*delay, maxRetry) {
 		err := w.receive(ctx, family, groups, relevant)
 		if ctx.Err() != nil {
 			return
 		}
 		w.Notice() // notifications may have been missed
 		if errors.Is(err, unix.ENOBUFS) {
-			wait = minRetry // a buffer overflow is not a fault
+			delay = minRetry // a buffer overflow is not a fault
 		} else {
-			w.log.WarnContext(ctx, "changes of the kernel go unnoticed for now", "in", wait, "err", err)
+			w.log.WarnContext(ctx, "changes of the kernel go unnoticed for now", "in", delay, "err", err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(wait):
-		}
+		wait.Sleep(ctx, delay)
 	}
 }
 

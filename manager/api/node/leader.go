@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/api/lookup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
@@ -87,9 +88,7 @@ func (s *LeaderServer) awaitLeader(ctx context.Context, wanted []string) (string
 		if id, _ := s.Store.Leader(); slices.Contains(wanted, id) {
 			return id, nil
 		}
-		select {
-		case <-time.After(electionPoll):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, electionPoll) {
 			return "", fmt.Errorf("the leader has stepped down, but its successor was not elected: %w", errdefs.ErrUnavailable)
 		}
 	}

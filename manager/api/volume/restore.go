@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/chunk"
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
@@ -109,10 +110,8 @@ func (s *Server) awaitReport(ctx context.Context, nodeID, name string) error {
 		if n, _ := s.Store.State().Node(nodeID); volume.HasData(volume.On(n, name)) {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, reportPeriod) {
 			return refuse(`volume %s was restored, but its node has not reported it: use it once "muster volume ls" shows the node`, name)
-		case <-time.After(reportPeriod):
 		}
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/connectivity"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 // Namespace is the containerd namespace that muster uses by default.
@@ -74,7 +76,7 @@ func await(ctx context.Context, cc *grpc.ClientConn) error {
 	if cc.GetState() == connectivity.Ready {
 		return nil
 	}
-	wait, cancel := context.WithTimeout(ctx, readyTimeout)
+	waiting, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	for {
 		state := cc.GetState()
@@ -82,7 +84,7 @@ func await(ctx context.Context, cc *grpc.ClientConn) error {
 			return nil
 		}
 		cc.Connect()
-		if !cc.WaitForStateChange(wait, state) {
+		if !cc.WaitForStateChange(waiting, state) {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
@@ -99,10 +101,8 @@ func retried(ctx context.Context, step func() error) error {
 		if err = native(step()); !errdefs.IsUnavailable(err) || ctx.Err() != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, time.Duration(i+1)*100*time.Millisecond) {
 			return context.Cause(ctx)
-		case <-time.After(time.Duration(i+1) * 100 * time.Millisecond):
 		}
 	}
 	return err

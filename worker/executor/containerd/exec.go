@@ -72,7 +72,7 @@ func runCheck(ctx context.Context, x *Executor, taskID string, argv []string) ou
 	if err != nil {
 		return failed(fmt.Errorf("make process: %w", reason(err)))
 	}
-	code, err := wait(ctx, p)
+	code, err := startAndWait(ctx, p)
 	if err == nil {
 		awaitOutput(ctx, p)
 	}
@@ -124,9 +124,9 @@ func (x *Executor) execSpec(ctx context.Context, taskID string, argv []string) (
 	return p, nil
 }
 
-// wait starts the process and waits for it to exit. It subscribes to the exit first, because the
-// process may exit before Start returns.
-func wait(ctx context.Context, p client.Process) (int32, error) {
+// startAndWait starts the process and waits for it to exit. It subscribes to the exit first, because
+// the process may exit before Start returns.
+func startAndWait(ctx context.Context, p client.Process) (int32, error) {
 	// Drop ctx's deadline. containerd would enforce it too and report it just before ctx does, so the
 	// timeout would be mistaken for a normal exit.
 	waiting, stop := context.WithCancel(context.WithoutCancel(ctx))

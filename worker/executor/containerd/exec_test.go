@@ -29,7 +29,7 @@ func TestWaitIsCutShortByItsCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := wait(ctx, punctual{}); !errors.Is(err, context.DeadlineExceeded) || ctx.Err() == nil {
+		if _, err := startAndWait(ctx, punctual{}); !errors.Is(err, context.DeadlineExceeded) || ctx.Err() == nil {
 			t.Errorf("the wait ends with %v before its time", err)
 		}
 	})

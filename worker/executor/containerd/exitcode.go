@@ -3,9 +3,10 @@ package containerd
 import (
 	"context"
 	"errors"
-	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 // witness holds a pidfd for a process. On startup, containerd discards tasks that exited while it
@@ -48,10 +49,8 @@ func (w witness) exitCode() (int32, bool) {
 // returns ctx's error if ctx is done first.
 func (w witness) await(ctx context.Context) error {
 	for w.lives() {
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, rewait) {
 			return context.Cause(ctx)
-		case <-time.After(rewait):
 		}
 	}
 	return nil

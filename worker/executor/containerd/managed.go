@@ -13,6 +13,7 @@ import (
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/defaults"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/worker/supervise"
 )
 
@@ -91,10 +92,8 @@ func Ready(ctx context.Context, c *client.Client, timeout time.Duration) error {
 		if ok, err := c.IsServing(ctx); ok && err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, 50*time.Millisecond) {
 			return context.Cause(ctx)
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

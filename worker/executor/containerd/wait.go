@@ -9,6 +9,7 @@ import (
 	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/executor/program"
 )
@@ -60,10 +61,8 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 			return executor.Exit{}, fmt.Errorf("process of task %s: %w", taskID, errdefs.ErrNotFound)
 		}
 		x.cfg.Log.DebugContext(ctx, "will wait for the process again", "task", taskID, "err", err)
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, rewait) {
 			return executor.Exit{}, context.Cause(ctx)
-		case <-time.After(rewait):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 
+	"github.com/muster/muster/internal/wait"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
@@ -59,10 +60,8 @@ func (r Ref) exitStatus(ctx context.Context) (int32, error) {
 		if !errdefs.IsUnavailable(err) && !errdefs.IsUnavailable(errgrpc.ToNative(err)) {
 			return -1, fmt.Errorf("wait for the process: %w", errgrpc.ToNative(err))
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, rewait) {
 			return -1, context.Cause(ctx)
-		case <-time.After(rewait):
 		}
 	}
 }

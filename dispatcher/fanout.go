@@ -24,7 +24,7 @@ func (t *term) sendAssignments(str stream, s *session, base *plan.Set) (*plan.Se
 	send := s.decide(a, next.Leaving(), changed, d.lowWater)
 	// The node is now either up to date with the plan or about to be updated, so the low-water mark
 	// may rise.
-	wake(t.nodes.lowWaterDue)
+	t.nodes.lowWaterDue.Notify()
 	if !send {
 		return next.At(base.Index()), nil
 	}

@@ -30,7 +30,7 @@ func (r *roster) raiseLowWaterMark(index uint64) {
 		s.due.lowWater = s.due.lowWater || owes
 		s.mu.Unlock()
 		if owes {
-			wake(s.wake)
+			s.wake.Notify()
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/lease"
 	"github.com/muster/muster/dispatcher/plan"
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -18,7 +19,7 @@ import (
 type roster struct {
 	statuses *statusQueue
 	// lowWaterDue signals the plan loop to recompute the low-water mark.
-	lowWaterDue chan struct{}
+	lowWaterDue wait.Signal
 
 	mu     sync.Mutex
 	byNode map[string]*session
@@ -34,7 +35,7 @@ type roster struct {
 
 func newRoster(leases *lease.Table, statuses *statusQueue) *roster {
 	return &roster{
-		statuses: statuses, lowWaterDue: make(chan struct{}, 1),
+		statuses: statuses, lowWaterDue: wait.NewSignal(),
 		byNode: make(map[string]*session), arrived: make(chan struct{}), leases: leases, risen: make(chan struct{}),
 	}
 }
@@ -81,7 +82,7 @@ func (r *roster) dismiss(s *session) {
 	if r.byNode[s.nodeID] == s {
 		delete(r.byNode, s.nodeID)
 		r.leases.Disconnect(s.nodeID)
-		wake(r.lowWaterDue)
+		r.lowWaterDue.Notify()
 	}
 }
 
@@ -157,7 +158,7 @@ func (r *roster) acknowledge(s *session, index uint64) {
 	r.mu.Lock()
 	r.leases.Acknowledge(s.nodeID, index)
 	r.mu.Unlock()
-	wake(r.lowWaterDue)
+	r.lowWaterDue.Notify()
 }
 
 // tick returns for how long the leader has stalled, or 0; see [lease.Table.Tick].
@@ -181,7 +182,7 @@ func (r *roster) spread(s plan.Step, st *state.State) {
 		sess.due.tasks = sess.due.tasks || own
 		sess.due.shared = sess.due.shared || s.All
 		sess.mu.Unlock()
-		wake(sess.wake)
+		sess.wake.Notify()
 	}
 	for id := range s.Nodes {
 		if n, _ := st.Node(id); lifecycle.Connected(n) {
@@ -208,7 +209,7 @@ func (r *roster) expired(now time.Time) (ids []string, silence time.Duration, ne
 		r.ownExpired = true
 		r.expel(ids[i])
 		r.statuses.putNode(leaderWithoutWorker(ids[i], now))
-		wake(r.lowWaterDue)
+		r.lowWaterDue.Notify()
 		ids = slices.Delete(ids, i, i+1)
 	}
 	silence = r.leases.Silence()
@@ -225,5 +226,5 @@ func (r *roster) lose(ids []string) {
 		r.expel(id)
 	}
 	r.mu.Unlock()
-	wake(r.lowWaterDue)
+	r.lowWaterDue.Notify()
 }

@@ -21,7 +21,7 @@ func (t *term) send(str stream, s *session, ended <-chan error) error {
 		return err
 	}
 	var base *plan.Set // the last set sent to the node
-	wake(s.wake)
+	s.wake.Notify()
 	for {
 		select {
 		case <-t.done:

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -27,9 +28,9 @@ type session struct {
 	by     daemon
 	kicked chan struct{}
 	kick   func()
-	wake   chan struct{}
+	wake   wait.Signal
 	// lives is signaled on every message from the node.
-	lives chan struct{}
+	lives wait.Signal
 	// format is the cluster's state format before the node registered.
 	format uint32
 
@@ -63,7 +64,7 @@ func newSession(nodeID string, by daemon) *session {
 	kicked := make(chan struct{})
 	return &session{
 		nodeID: nodeID, by: by, kicked: kicked, kick: sync.OnceFunc(func() { close(kicked) }),
-		wake: make(chan struct{}, 1), lives: make(chan struct{}, 1), due: due{tasks: true, shared: true},
+		wake: wait.NewSignal(), lives: wait.NewSignal(), due: due{tasks: true, shared: true},
 	}
 }
 
@@ -72,7 +73,7 @@ func (s *session) post(f func(*outbox)) {
 	s.mu.Lock()
 	f(&s.out)
 	s.mu.Unlock()
-	wake(s.wake)
+	s.wake.Notify()
 }
 
 // serve runs a node's session until it ends.
@@ -231,7 +232,7 @@ func (t *term) handle(s *session, msg *dispatchpb.SessionRequest) {
 	}
 	// Any message shows that the node is alive.
 	t.nodes.heard(s.nodeID)
-	wake(s.lives)
+	s.lives.Notify()
 	switch k := msg.GetKind().(type) {
 	case *dispatchpb.SessionRequest_Heartbeat:
 		s.post(func(o *outbox) { o.heartbeats++ })

@@ -34,7 +34,7 @@ const (
 // of each assigned task, so the number of tasks bounds its size, regardless of report volume and
 // commit latency. Updates that exceed a node's rate limit stay queued, and newer ones replace them.
 type statusQueue struct {
-	due chan struct{}
+	due wait.Signal
 
 	mu    sync.Mutex
 	tasks map[reportKey]*clusterpb.TaskStatus
@@ -69,7 +69,7 @@ type reportKey struct{ taskID, nodeID string }
 
 func newStatusQueue() *statusQueue {
 	return &statusQueue{
-		due: make(chan struct{}, 1), tasks: make(map[reportKey]*clusterpb.TaskStatus), nodes: make(map[string]*nodeNews),
+		due: wait.NewSignal(), tasks: make(map[reportKey]*clusterpb.TaskStatus), nodes: make(map[string]*nodeNews),
 		upTo: make(map[*session]uint64), spent: make(map[string]*allowance),
 	}
 }
@@ -96,7 +96,7 @@ func (q *statusQueue) put(st *state.State, s *session, sequence uint64, reports 
 	}
 	q.upTo[s] = max(q.upTo[s], sequence)
 	q.mu.Unlock()
-	wake(q.due)
+	q.due.Notify()
 }
 
 // putNode queues a node update; its set fields replace earlier ones. All node updates go through
@@ -104,7 +104,7 @@ func (q *statusQueue) put(st *state.State, s *session, sequence uint64, reports 
 func (q *statusQueue) putNode(o *raftpb.ObserveNode) (written <-chan struct{}) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	defer wake(q.due)
+	defer q.due.Notify()
 	n := q.nodes[o.GetId()]
 	if n == nil {
 		n = &nodeNews{seen: o, written: make(chan struct{})}

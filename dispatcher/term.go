@@ -63,11 +63,3 @@ func (t *term) close() {
 	t.mu.Unlock()
 	t.stop()
 }
-
-// wake signals c without blocking. One pending signal is enough.
-func wake(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

@@ -24,6 +24,7 @@ import (
 	"github.com/muster/muster/ingress/internal/watch"
 	"github.com/muster/muster/ingress/wireguard"
 	"github.com/muster/muster/internal/histogram"
+	"github.com/muster/muster/internal/wait"
 )
 
 // DefaultResync is how often the kernel is compared with the desired state in the absence of
@@ -60,7 +61,7 @@ type Config struct {
 type Plane struct {
 	cfg     Config
 	log     *slog.Logger
-	changed chan struct{} // holds one token if want changed
+	changed wait.Signal // holds one token if want changed
 	watcher *watch.Watcher
 	// encryption manages the device that carries encrypted frames.
 	encryption *wireguard.Link
@@ -107,7 +108,7 @@ func New(cfg Config) *Plane {
 		cfg.Log = slog.Default()
 	}
 	p := &Plane{
-		cfg: cfg, log: cfg.Log, changed: make(chan struct{}, 1), ready: make(chan struct{}),
+		cfg: cfg, log: cfg.Log, changed: wait.NewSignal(), ready: make(chan struct{}),
 		applying: semaphore.NewWeighted(1), told: make(chan struct{}),
 		tasks: tasknet.NewRegistry(),
 	}
@@ -138,10 +139,7 @@ func setWant(p *Plane, w *Want) {
 	p.want.Store(pathmtu.Apply(w, p.pathMTUs))
 	close(p.told)
 	p.told = make(chan struct{})
-	select {
-	case p.changed <- struct{}{}:
-	default:
-	}
+	p.changed.Notify()
 }
 
 // Index returns the index of the last completely applied Want, or 0.

@@ -9,13 +9,14 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/muster/muster/internal/histogram"
+	"github.com/muster/muster/internal/wait"
 )
 
 // measuredLog is a log store that tracks the size of its entries in bytes. Raft only counts
 // entries, and their sizes can differ by a factor of ten thousand.
 type measuredLog struct {
 	raft.LogStore
-	grown  chan struct{} // receives after something was stored
+	grown  wait.Signal // receives after something was stored
 	writes histogram.Histogram
 	latest latestWrites
 
@@ -31,7 +32,7 @@ type entrySize struct {
 
 // measure reads the entire log once. It rejects a log with a newer state format.
 func measure(log raft.LogStore) (*measuredLog, error) {
-	l := &measuredLog{LogStore: log, grown: make(chan struct{}, 1)}
+	l := &measuredLog{LogStore: log, grown: wait.NewSignal()}
 	first, err := log.FirstIndex()
 	if err != nil {
 		return nil, fmt.Errorf("read the raft log: %w", err)
@@ -51,7 +52,7 @@ func measure(log raft.LogStore) (*measuredLog, error) {
 			l.add(&entry)
 		}
 	}
-	l.wake()
+	l.grown.Notify()
 	return l, nil
 }
 
@@ -65,13 +66,6 @@ func (l *measuredLog) add(entry *raft.Log) {
 	}
 	l.entries = append(l.entries, entrySize{entry.Index, sizeOf(entry)})
 	l.total += sizeOf(entry)
-}
-
-func (l *measuredLog) wake() {
-	select {
-	case l.grown <- struct{}{}:
-	default:
-	}
 }
 
 // StoreLog implements raft.LogStore.
@@ -91,7 +85,7 @@ func (l *measuredLog) StoreLogs(entries []*raft.Log) error {
 		l.add(e)
 	}
 	l.mu.Unlock()
-	l.wake()
+	l.grown.Notify()
 	return nil
 }
 

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 // maxWrite is how long a leader may take to write its log. A hung disk blocks only raft's main
@@ -42,11 +44,11 @@ type stall struct {
 	mu      sync.Mutex
 	err     error         // nil, errStalled, or errOverdue for the only voter
 	began   chan struct{} // closed while err is set
-	changed chan struct{} // receives after errStalled begins and after it ends
+	changed wait.Signal   // receives after errStalled begins and after it ends
 }
 
 func newStall(onlyVoter func() bool) *stall {
-	return &stall{onlyVoter: onlyVoter, began: make(chan struct{}), changed: make(chan struct{}, 1)}
+	return &stall{onlyVoter: onlyVoter, began: make(chan struct{}), changed: wait.NewSignal()}
 }
 
 // watch is called before a write. Call the returned function after the write.
@@ -80,10 +82,7 @@ func (s *stall) set(err error) {
 		s.began = make(chan struct{})
 	}
 	if errors.Is(old, errStalled) != errors.Is(err, errStalled) {
-		select {
-		case s.changed <- struct{}{}:
-		default:
-		}
+		s.changed.Notify()
 	}
 }
 

@@ -3,6 +3,7 @@ package raftstore
 import (
 	"sync"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -13,7 +14,7 @@ type Subscription struct {
 	// C receives when there is something to Take.
 	C <-chan struct{}
 
-	c     chan struct{}
+	c     wait.Signal
 	fsm   *FSM
 	match func(state.Ref) bool
 
@@ -28,7 +29,7 @@ func (f *FSM) Subscribe() *Subscription {
 
 // SubscribeTo is Store.SubscribeTo.
 func (f *FSM) SubscribeTo(match func(state.Ref) bool) *Subscription {
-	c := make(chan struct{}, 1)
+	c := wait.NewSignal()
 	s := &Subscription{C: c, c: c, fsm: f, match: match, dirty: make(map[state.Ref]struct{})}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -74,8 +75,5 @@ func (s *Subscription) add(refs []state.Ref) {
 	if len(s.dirty) == 0 {
 		return
 	}
-	select {
-	case s.c <- struct{}{}:
-	default: // a wake-up is already pending
-	}
+	s.c.Notify()
 }

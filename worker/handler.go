@@ -124,11 +124,11 @@ func (h *handler) Assignments(a *dispatchpb.Assignments) error {
 	h.tasks.steer(a.GetTasks(), gone, next.ports, next.own(h.cfg.Own))
 	if a.GetFull() {
 		h.restate(a.GetTasks())
-		wake(h.sweeper.due)
+		h.sweeper.due.Notify()
 	}
 	(*Worker)(h).passOn(next)
 	h.images.order(a.GetImageOrders())
-	wake(h.mesh.due)
+	h.mesh.due.Notify()
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
@@ -21,7 +22,7 @@ type store struct {
 	away    bool
 	hang    atomic.Bool // calls block
 	names   []string
-	changed chan struct{}
+	changed wait.Signal
 	orders  []*dispatchpb.ImageOrders
 }
 
@@ -60,14 +61,14 @@ func (s *store) become(away, tell bool, names ...string) {
 	s.away, s.names = away, names
 	s.mu.Unlock()
 	if tell {
-		wake(s.changed)
+		s.changed.Notify()
 	}
 }
 
 // TestImageReporter checks the image reports that a node sends to the managers.
 func TestImageReporter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		images := &store{changed: make(chan struct{}, 1)}
+		images := &store{changed: wait.NewSignal()}
 		told := 0
 		r := &imageReporter{images: images, log: slog.New(slog.DiscardHandler), changed: func() { told++ }}
 		ctx, cancel := context.WithCancel(t.Context())

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/internal/wait"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/logmerge"
@@ -136,8 +137,8 @@ func (p *logPublisher) publish(ctx context.Context, conn grpc.ClientConnInterfac
 // taskLogs reads the logs of several tasks concurrently.
 type taskLogs struct {
 	merge     *logmerge.Merge
-	failed    chan string   // why a task's logs cannot be read
-	searching chan struct{} // a reader has made progress without finding a line
+	failed    chan string // why a task's logs cannot be read
+	searching wait.Signal // a reader has made progress without finding a line
 	readers   sync.WaitGroup
 }
 
@@ -170,7 +171,7 @@ func (p *logPublisher) readAll(ctx context.Context, sub *dispatchpb.LogSubscript
 			wanted = append(wanted, containerLog{id, name})
 		}
 	}
-	r := &taskLogs{merge: logmerge.New(0), failed: make(chan string, len(wanted)), searching: make(chan struct{}, 1)}
+	r := &taskLogs{merge: logmerge.New(0), failed: make(chan string, len(wanted)), searching: wait.NewSignal()}
 	if sub.GetOptions().GetFollow() {
 		r.merge = logmerge.New(logWindow)
 	}
@@ -228,14 +229,14 @@ func ended(stream logspb.LogsService_PublishLogsClient, err error) error {
 }
 
 // read forwards one container's logs. It blocks if the sender is slower.
-func (p *logPublisher) read(ctx context.Context, of containerLog, opts *logspb.LogOptions, source *logmerge.Source, searching chan struct{}) error {
+func (p *logPublisher) read(ctx context.Context, of containerLog, opts *logspb.LogOptions, source *logmerge.Source, searching wait.Signal) error {
 	if p.logs == nil {
 		return errNoLogs
 	}
 	return p.logs.Read(ctx, pod.ContainerID(of.taskID, of.name), opts, func(m *logspb.LogMessage) error {
 		if len(m.GetData()) == 0 {
 			source.Searching()
-			wake(searching)
+			searching.Notify()
 			return ctx.Err()
 		}
 		m.NodeId, m.TaskId, m.Container = p.nodeID, of.taskID, of.name

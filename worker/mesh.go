@@ -24,7 +24,7 @@ const (
 // network status to tasks. It implements task.Mesh.
 type mesh struct {
 	plane    Plane
-	due      chan struct{} // the kernel's desired state may have changed
+	due      wait.Signal   // the kernel's desired state may have changed
 	up       latch         // tasks can be attached
 	held     *lowWaterMark // the highest index of a Want that was fully applied
 	lowWater *lowWaterMark
@@ -36,7 +36,7 @@ type mesh struct {
 
 func newMesh(plane Plane, names *naming) *mesh {
 	return &mesh{
-		plane: plane, naming: names, due: make(chan struct{}, 1), up: newLatch(), held: newLowWaterMark(), lowWater: newLowWaterMark(),
+		plane: plane, naming: names, due: wait.NewSignal(), up: newLatch(), held: newLowWaterMark(), lowWater: newLowWaterMark(),
 		guardOf: func(string) (uint64, bool) { return 0, false },
 	}
 }
@@ -45,7 +45,7 @@ func newMesh(plane Plane, names *naming) *mesh {
 // sleeps for as long as the round took, at most 20 ms, so that a burst of changes uses no more than
 // half a core. want returns nil while the kernel is to stay unchanged.
 func (m *mesh) run(ctx context.Context, want func() *ingress.Want) error {
-	wake(m.due)
+	m.due.Notify()
 	for {
 		select {
 		case <-ctx.Done():

@@ -49,7 +49,7 @@ func TestMeshIsSetAsOftenAsThatCostsHalfTheTime(t *testing.T) {
 				background(t, func(ctx context.Context) error {
 					return m.run(ctx, func() *ingress.Want {
 						time.Sleep(tt.cost)
-						wake(m.due) // something changed meanwhile
+						m.due.Notify() // something changed meanwhile
 						return &ingress.Want{}
 					})
 				})
@@ -83,7 +83,7 @@ func TestManyChangesAtATimeAreGathered(t *testing.T) {
 		}
 		known.Store(true)
 		for range 100 {
-			wake(m.due)
+			m.due.Notify()
 		}
 		time.Sleep(time.Second)
 		if got := len(plane.Wants()); got < 1 || got > 2 {

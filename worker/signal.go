@@ -2,14 +2,6 @@ package worker
 
 import "sync"
 
-// wake signals c without blocking. One pending signal is enough.
-func wake(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // latch is a channel that is closed once and stays so.
 type latch struct {
 	closed chan struct{}

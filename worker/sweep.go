@@ -20,7 +20,7 @@ type sweeper struct {
 	tasks    *tasks
 	executor executor.Executor
 	log      *slog.Logger
-	due      chan struct{} // managers have sent the full assignments
+	due      wait.Signal // managers have sent the full assignments
 }
 
 func (s *sweeper) run(ctx context.Context) error {
@@ -35,7 +35,7 @@ func (s *sweeper) run(ctx context.Context) error {
 			d := b.NextBackOff()
 			s.log.WarnContext(ctx, "look for unknown tasks: will retry", "in", d, "err", err)
 			if wait.Sleep(ctx, d) {
-				wake(s.due)
+				s.due.Notify()
 			}
 			continue
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -58,7 +59,7 @@ func knowing(l *leftovers, ids ...string) *sweeper {
 	for _, id := range ids {
 		known.add(&dispatchpb.TaskAssignment{Task: &clusterpb.Task{Id: id}}, nil)
 	}
-	return &sweeper{tasks: known, executor: l, log: log, due: make(chan struct{}, 1)}
+	return &sweeper{tasks: known, executor: l, log: log, due: wait.NewSignal()}
 }
 
 func TestSweepRemovesWhatNobodyKnows(t *testing.T) {
@@ -120,7 +121,7 @@ func TestSweepIsTriedAgain(t *testing.T) {
 		if tries > 0 {
 			t.Errorf("looked %d times before managers spoke", tries)
 		}
-		wake(s.due)
+		s.due.Notify()
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if tries != 4 || !slices.Equal(l.removed, []string{"x"}) {

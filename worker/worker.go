@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/agent"
 	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/worker/report"
@@ -37,9 +38,9 @@ type Worker struct {
 	sweeper   *sweeper
 	reports   *report.Queue
 
-	due     chan struct{} // the session may have something to send
-	routing latch         // see Routing
-	session latch         // see AwaitSession
+	due     wait.Signal // the session may have something to send
+	routing latch       // see Routing
+	session latch       // see AwaitSession
 
 	mu   sync.Mutex
 	held *held
@@ -58,23 +59,23 @@ func New(cfg Config) (*Worker, error) {
 	}
 	w := &Worker{
 		cfg: cfg, instance: newInstance(),
-		due: make(chan struct{}, 1), routing: newLatch(), session: newLatch(), held: remembered(saved),
+		due: wait.NewSignal(), routing: newLatch(), session: newLatch(), held: remembered(saved),
 	}
-	w.naming = newNaming(cfg.Names, cfg.Log, w.wake)
+	w.naming = newNaming(cfg.Names, cfg.Log, w.due.Notify)
 	w.mesh = newMesh(cfg.Plane, w.naming)
 	w.mesh.guardOf = func(taskID string) (uint64, bool) {
 		h := w.told()
 		return h.index, len(guardsOf(h, h.tasks[taskID].GetTask())) > 0
 	}
-	w.reports = report.New(w.wake)
-	w.images = &imageReporter{images: cfg.Images, log: cfg.Log, changed: w.wake}
-	w.volumes = &volumeReporter{volumes: cfg.Volumes, log: cfg.Log, changed: w.wake}
+	w.reports = report.New(w.due.Notify)
+	w.images = &imageReporter{images: cfg.Images, log: cfg.Log, changed: w.due.Notify}
+	w.volumes = &volumeReporter{volumes: cfg.Volumes, log: cfg.Log, changed: w.due.Notify}
 	w.volumes.order(w.held.settings)
-	w.describer = &describer{describe: cfg.Describe, troubles: cfg.Troubles, renewed: cfg.Renewed, log: cfg.Log, changed: w.wake, stopping: newLatch()}
+	w.describer = &describer{describe: cfg.Describe, troubles: cfg.Troubles, renewed: cfg.Renewed, log: cfg.Log, changed: w.due.Notify, stopping: newLatch()}
 	w.writers = newWriterGate(cfg, func() map[string]task.Snapshot { return w.tasks.snapshots() })
 	w.tasks = w.newTasks(saved)
 	w.logs = newLogPublisher(cfg, w.tasks)
-	w.sweeper = &sweeper{tasks: w.tasks, executor: cfg.Executor, log: cfg.Log, due: make(chan struct{}, 1)}
+	w.sweeper = &sweeper{tasks: w.tasks, executor: cfg.Executor, log: cfg.Log, due: wait.NewSignal()}
 	for id := range saved.Statuses {
 		if saved.Tasks[id] == nil {
 			if err := cfg.State.Forget(id); err != nil {
@@ -93,7 +94,7 @@ func (w *Worker) newTasks(saved *state.Saved) *tasks {
 			Save: w.cfg.State.SaveStatus, Report: w.reports.Put,
 			Admit: w.writers.admit,
 			Changed: func() {
-				wake(w.mesh.due)
+				w.mesh.due.Notify()
 				w.writers.notify()
 			},
 		},
@@ -169,9 +170,9 @@ func (w *Worker) Applied(index uint64) {
 	w.applied = max(w.applied, index)
 	w.mu.Unlock()
 	if w.arriving.waits.Load() {
-		wake(w.mesh.due)
+		w.mesh.due.Notify()
 	}
-	w.wake()
+	w.due.Notify()
 }
 
 // kernelHolds returns the highest index programmed in the kernel.
@@ -209,9 +210,6 @@ func (w *Worker) Refusal() error {
 
 // Unrecorded returns the number of task statuses that managers have not recorded yet.
 func (w *Worker) Unrecorded() int { return w.reports.Len() }
-
-// wake makes the session check for outgoing messages.
-func (w *Worker) wake() { wake(w.due) }
 
 // told returns the desired state last received from managers.
 func (w *Worker) told() *held {
@@ -275,5 +273,5 @@ func (w *Worker) forget(id string) {
 	if err := w.cfg.State.Forget(id); err != nil {
 		w.cfg.Log.Warn("a task that is gone stays in the node's state", "task", id, "err", err)
 	}
-	wake(w.mesh.due)
+	w.mesh.due.Notify()
 }

@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/audit"
 	auditpb "github.com/muster/muster/proto/audit/v1"
 	"github.com/muster/muster/proto/id"
@@ -68,7 +69,7 @@ type Log struct {
 	node   string
 	log    *slog.Logger
 	series []*series
-	wake   chan struct{}
+	wake   wait.Signal
 	write  func(files, [][]byte) (int, error) // files.append, except in tests
 
 	mu             sync.Mutex
@@ -79,7 +80,7 @@ type Log struct {
 // New returns the log in dir for the node with the given host name. The log uses at most about size
 // bytes, or DefaultSize if size is 0. It touches no file until it is used.
 func New(dir, node string, size int64, log *slog.Logger) *Log {
-	l := &Log{node: node, log: log, wake: make(chan struct{}, 1), write: files.append, changed: make(chan struct{})}
+	l := &Log{node: node, log: log, wake: wait.NewSignal(), write: files.append, changed: make(chan struct{})}
 	for _, s := range []struct {
 		name       string
 		sixteenths int64
@@ -157,10 +158,7 @@ func (l *Log) add(name string, r *auditpb.Record) {
 	} else if s.lost++; s.lost == 1 {
 		s.lostAt = time.Now()
 	}
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	l.wake.Notify()
 }
 
 // enqueue requires l.mu to be held.

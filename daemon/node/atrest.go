@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/daemon/keystore"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/divergence"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	"github.com/muster/muster/proto/call"
@@ -35,11 +36,11 @@ type stateGuard struct {
 	member  *member
 	keeper  keystore.Keeper
 	watcher divergence.Watcher // idle on workers
-	news    chan struct{}      // signaled when managers have sent settings
+	news    wait.Signal        // signaled when managers have sent settings
 }
 
 func newStateGuard(m *member, workerState keystore.Resealer) *stateGuard {
-	g := &stateGuard{member: m, news: make(chan struct{}, 1)}
+	g := &stateGuard{member: m, news: wait.NewSignal()}
 	g.keeper = keystore.Keeper{
 		Store: m.node.cfg.keys, Files: []keystore.Resealer{workerState}, OnLock: g.replaceTLSKey,
 		Log: m.log.With("part", "keys"),
@@ -97,7 +98,7 @@ func managerPolicy(st *state.State) (p keystore.Policy, known bool) {
 // TLS key in cleartext. A node that is still joining has not saved a key yet.
 func (g *stateGuard) replaceTLSKey() {
 	if g.member.node.member.Load() == g.member {
-		signal(g.member.renew)
+		g.member.renew.Notify()
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/muster/muster/ingress/gossip"
+	"github.com/muster/muster/internal/wait"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/network"
 )
@@ -19,7 +20,7 @@ import (
 // unresponsive nodes to this node's manager.
 type gossiper struct {
 	member *member
-	news   chan struct{} // signaled when the gossip keys change
+	news   wait.Signal // signaled when the gossip keys change
 
 	mu       sync.Mutex
 	settings *dispatchpb.Settings
@@ -30,7 +31,7 @@ type gossiper struct {
 }
 
 func newGossiper(m *member) *gossiper {
-	return &gossiper{member: m, news: make(chan struct{}, 1)}
+	return &gossiper{member: m, news: wait.NewSignal()}
 }
 
 // heard stores the settings and peers sent by the managers. It does not block.
@@ -46,7 +47,7 @@ func (g *gossiper) heard(s *dispatchpb.Settings, peers []*dispatchpb.Peer) {
 	g.settings, g.seeds = s, seeds
 	g.mu.Unlock()
 	if changed {
-		signal(g.news)
+		g.news.Notify()
 	}
 }
 

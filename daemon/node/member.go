@@ -19,6 +19,7 @@ import (
 	"github.com/muster/muster/daemon/metrics"
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager"
 	"github.com/muster/muster/manager/ca"
 	"github.com/muster/muster/manager/forward"
@@ -45,7 +46,7 @@ type member struct {
 	log      *slog.Logger
 	settings address.Settings
 	holder   *mtls.Holder
-	renew    chan struct{} // signal to renew the certificate immediately
+	renew    wait.Signal // signal to renew the certificate immediately
 	wanted   *mtls.Wanted
 	connect  connect.Connector
 	fence    legacy.Fence
@@ -76,7 +77,7 @@ type member struct {
 // startMember starts this node as a member. If f is not nil, it bootstraps a new cluster and is the
 // leader on return. ctx applies only to startup: the member runs until stop is called.
 func (n *Node) startMember(ctx context.Context, s address.Settings, credentials *mtls.Credentials, f *founding.Founding) (*member, error) {
-	m := &member{node: n, log: n.log, settings: s, holder: &mtls.Holder{}, renew: make(chan struct{}, 1), ended: make(chan error, 1)}
+	m := &member{node: n, log: n.log, settings: s, holder: &mtls.Holder{}, renew: wait.NewSignal(), ended: make(chan error, 1)}
 	m.holder.Set(credentials)
 	m.wanted = mtls.NewWanted()
 	m.connect = connect.Connector{Dial: n.cfg.Network.Dial, Credentials: m.holder.Current, Renewed: m.holder.Renewed}

@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/daemon/connect"
 	"github.com/muster/muster/daemon/keystore"
 	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/divergence"
 	"github.com/muster/muster/manager/founding"
 	"github.com/muster/muster/manager/recovery"
@@ -43,9 +44,9 @@ type Node struct {
 	// failed receives the error of a member that exited unexpectedly.
 	failed chan error
 	// roleChanged is signaled when the member gets a certificate for a different role.
-	roleChanged chan struct{}
+	roleChanged wait.Signal
 	// superseded is signaled when a manager is notified of a recovery that excluded it.
-	superseded chan struct{}
+	superseded wait.Signal
 }
 
 // New returns a node that does nothing until it is run.
@@ -54,7 +55,7 @@ func New(cfg Config) *Node {
 	n := &Node{
 		cfg: cfg, log: cfg.Log, peers: &connect.Peers{Dial: cfg.Network.Dial},
 		changing: make(chan struct{}, 1), resumed: make(chan struct{}), failed: make(chan error, 1),
-		roleChanged: make(chan struct{}, 1), superseded: make(chan struct{}, 1),
+		roleChanged: wait.NewSignal(), superseded: wait.NewSignal(),
 	}
 	n.audit = newRecorder(n)
 	return n

@@ -21,7 +21,7 @@ func (m *member) renewer() *mtls.Renewer {
 		Holder:      m.holder,
 		Request:     m.certify,
 		Soon:        m.renew,
-		RoleChanged: func(clusterpb.NodeRole) { signal(m.node.roleChanged) },
+		RoleChanged: func(clusterpb.NodeRole) { m.node.roleChanged.Notify() },
 		Save:        m.node.cfg.keys.SaveCredentials,
 		Wanted:      m.wanted,
 	}

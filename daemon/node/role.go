@@ -9,6 +9,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -24,29 +25,21 @@ const roleRetryMin, roleRetryMax = time.Second, 30 * time.Second
 // determines the role. See manager/membership/DESIGN.md.
 type roleFollower struct {
 	member *member
-	news   chan struct{} // signaled when told changes
+	news   wait.Signal // signaled when told changes
 	told   atomic.Pointer[dispatchpb.Settings]
 	// refusal is the error from the last vote request.
 	refusal atomic.Pointer[string]
 }
 
 func newRoleFollower(m *member) *roleFollower {
-	return &roleFollower{member: m, news: make(chan struct{}, 1)}
+	return &roleFollower{member: m, news: wait.NewSignal()}
 }
 
 // heard stores the settings sent by the managers. It does not block.
 func (f *roleFollower) heard(s *dispatchpb.Settings) {
 	old := f.told.Swap(s)
 	if !slices.Equal(old.GetManagerIds(), s.GetManagerIds()) || !slices.Equal(old.GetVoterIds(), s.GetVoterIds()) {
-		signal(f.news)
-	}
-}
-
-// signal does a nonblocking send on a channel with a buffer of one.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		f.news.Notify()
 	}
 }
 
@@ -79,7 +72,7 @@ func (f *roleFollower) ask(ctx context.Context) bool {
 	self, known := m.identity().NodeID, len(told.GetManagerIds()) > 0
 	switch {
 	case known && slices.Contains(told.GetManagerIds(), self) != m.isManager():
-		signal(m.renew)
+		m.renew.Notify()
 	case m.store != nil && m.isManager() && (len(m.store.Members()) == 0 || known && !slices.Contains(told.GetVoterIds(), self)):
 		if err := m.askForVote(ctx, m.others); err != nil && ctx.Err() == nil {
 			m.log.WarnContext(ctx, "this manager has no vote yet: will retry", "err", err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/recovery"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
@@ -26,7 +27,7 @@ type survivor struct {
 
 	member    *member
 	notice    atomic.Pointer[recovery.Notice]
-	announced chan struct{} // signals the worker to look for other managers
+	announced wait.Signal // signals the worker to look for other managers
 
 	mu      sync.Mutex // held while a notice is saved
 	stopped bool
@@ -50,7 +51,7 @@ func newSurvivor(m *member) (*survivor, error) {
 			return nil, err
 		}
 	}
-	s := &survivor{member: m, announced: make(chan struct{}, 1)}
+	s := &survivor{member: m, announced: wait.NewSignal()}
 	s.notice.Store(&notice)
 	return s, nil
 }
@@ -154,10 +155,10 @@ func (s *survivor) Announce(ctx context.Context, req *recoverypb.AnnounceRequest
 	}
 	m.log.InfoContext(ctx, "the cluster was recovered", "at", notice.At, "epoch", notice.Epoch, "managers", notice.Managers)
 	if told, _ := m.gossip.last(); told.GetEpoch() < notice.Epoch {
-		signal(s.announced)
+		s.announced.Notify()
 	}
 	if notice.Outdated || notice.Removed {
-		signal(m.node.superseded)
+		m.node.superseded.Notify()
 	}
 	if notice.Outdated {
 		return nil, fmt.Errorf("this former manager is discarding its log: %w", errdefs.ErrUnavailable)

@@ -47,7 +47,7 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 			m.gossip.heard(s, peers)
 			m.wanted.Set(s)
 			m.roles.heard(s)
-			signal(m.guard.news)
+			m.guard.news.Notify()
 		},
 		Log: m.log.With("part", "worker"),
 	}

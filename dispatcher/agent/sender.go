@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/wait"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
@@ -16,7 +17,7 @@ import (
 type sender struct {
 	stream client
 	log    *slog.Logger
-	due    chan struct{}
+	due    wait.Signal
 	quit   chan struct{}
 	done   chan struct{}
 
@@ -26,7 +27,7 @@ type sender struct {
 }
 
 func newSender(stream client, log *slog.Logger) *sender {
-	s := &sender{stream: stream, log: log, due: make(chan struct{}, 1), quit: make(chan struct{}), done: make(chan struct{})}
+	s := &sender{stream: stream, log: log, due: wait.NewSignal(), quit: make(chan struct{}), done: make(chan struct{})}
 	go s.run()
 	return s
 }
@@ -36,7 +37,7 @@ func (s *sender) put(msgs ...*dispatchpb.SessionRequest) {
 	s.mu.Lock()
 	s.queue = append(s.queue, msgs...)
 	s.mu.Unlock()
-	s.wake()
+	s.due.Notify()
 }
 
 // closeSend closes the sending side of the stream once the queue is sent.
@@ -44,14 +45,7 @@ func (s *sender) closeSend() {
 	s.mu.Lock()
 	s.last = true
 	s.mu.Unlock()
-	s.wake()
-}
-
-func (s *sender) wake() {
-	select {
-	case s.due <- struct{}{}:
-	default:
-	}
+	s.due.Notify()
 }
 
 // stop stops the goroutine and waits for it. The caller has closed the stream, which unblocks a

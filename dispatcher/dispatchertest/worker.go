@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
@@ -17,7 +18,7 @@ import (
 // queues. It acknowledges every index immediately unless Hold is set.
 type Worker struct {
 	NodeID string
-	due    chan struct{}
+	due    wait.Signal
 
 	mu       sync.Mutex
 	say      []*dispatchpb.SessionRequest
@@ -34,7 +35,7 @@ type Worker struct {
 
 // NewWorker returns a handler for the node.
 func NewWorker(nodeID string) *Worker {
-	return &Worker{NodeID: nodeID, due: make(chan struct{}, 1), tasks: make(map[string]*clusterpb.Task)}
+	return &Worker{NodeID: nodeID, due: wait.NewSignal(), tasks: make(map[string]*clusterpb.Task)}
 }
 
 // Register implements agent.Handler.
@@ -76,10 +77,7 @@ func (w *Worker) Say(msg *dispatchpb.SessionRequest) {
 	w.mu.Lock()
 	w.say = append(w.say, msg)
 	w.mu.Unlock()
-	select {
-	case w.due <- struct{}{}:
-	default:
-	}
+	w.due.Notify()
 }
 
 // Report reports one task's state.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/muster/muster/internal/wait"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/rootca"
 )
@@ -13,11 +14,11 @@ import (
 // additional names.
 type Wanted struct {
 	settings atomic.Pointer[dispatchpb.Settings]
-	changed  chan struct{}
+	changed  wait.Signal
 }
 
 // NewWanted returns a Wanted that any credentials satisfy.
-func NewWanted() *Wanted { return &Wanted{changed: make(chan struct{}, 1)} }
+func NewWanted() *Wanted { return &Wanted{changed: wait.NewSignal()} }
 
 // Set stores the settings that the managers sent. It does not block.
 func (w *Wanted) Set(s *dispatchpb.Settings) {
@@ -25,10 +26,7 @@ func (w *Wanted) Set(s *dispatchpb.Settings) {
 	if bytes.Equal(old.GetRootsDigest(), s.GetRootsDigest()) && slices.Equal(old.GetTlsSans(), s.GetTlsSans()) {
 		return
 	}
-	select {
-	case w.changed <- struct{}{}:
-	default:
-	}
+	w.changed.Notify()
 }
 
 func (w *Wanted) metBy(c *Credentials) bool {

@@ -92,10 +92,10 @@ func awaitChange(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 
 // watch signals when the cluster has events that match the filters.
 func watch(ctx context.Context, conn grpc.ClientConnInterface, filters []string) <-chan struct{} {
-	changed := make(chan struct{}, 1)
+	changed := wait.NewSignal()
 	signal := func(r *eventspb.WatchEventsResponse) error { //nolint:unparam // the shape that Follow calls
-		if len(r.GetEvents()) > 0 && len(changed) == 0 { // this is the only sender
-			changed <- struct{}{}
+		if len(r.GetEvents()) > 0 {
+			changed.Notify()
 		}
 		return nil
 	}

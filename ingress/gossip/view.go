@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 // Liveness is a node's state according to gossip.
@@ -53,14 +55,14 @@ type Member struct {
 // view stores the membership events from memberlist. Its methods are called with memberlist's locks
 // held and never call back.
 type view struct {
-	changed chan struct{}
+	changed wait.Signal
 
 	mu    sync.Mutex
 	nodes map[string]Member
 }
 
 func newView() *view {
-	return &view{changed: make(chan struct{}, 1), nodes: make(map[string]Member)}
+	return &view{changed: wait.NewSignal(), nodes: make(map[string]Member)}
 }
 
 // set changes the state of a node if its current state is in from, or unconditionally if from is
@@ -93,10 +95,7 @@ func (v *view) learn(n *memberlist.Node) {
 }
 
 func (v *view) tellLocked() {
-	select {
-	case v.changed <- struct{}{}:
-	default:
-	}
+	v.changed.Notify()
 }
 
 // NotifyJoin is called by memberlist when a node becomes alive.

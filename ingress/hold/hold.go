@@ -39,7 +39,7 @@ type Config struct {
 type Holder struct {
 	cfg     Config
 	open    func(ctx context.Context, netns string, packets chan<- packet, failed func(error)) (queue, error)
-	changed chan struct{} // holds a token if services changed
+	changed wait.Signal // holds a token if services changed
 
 	mu       sync.Mutex
 	services map[Destination]string
@@ -48,7 +48,7 @@ type Holder struct {
 
 // New returns a holder that does nothing until it is run.
 func New(cfg Config) *Holder {
-	return &Holder{cfg: cfg, open: openQueue, changed: make(chan struct{}, 1), services: make(map[Destination]string)}
+	return &Holder{cfg: cfg, open: openQueue, changed: wait.NewSignal(), services: make(map[Destination]string)}
 }
 
 // Replace records that the kernel now queues packets for the destinations in is instead of those in
@@ -66,10 +66,7 @@ func (h *Holder) Replace(was, is map[Destination]string) {
 		delete(h.services, d)
 	}
 	maps.Copy(h.services, is)
-	select {
-	case h.changed <- struct{}{}:
-	default:
-	}
+	h.changed.Notify()
 }
 
 // Trouble returns the error that prevents packets from being held, or nil if there is none or no

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 const (
@@ -41,7 +43,7 @@ type Config struct {
 // Link keeps a node's WireGuard device in the desired state.
 type Link struct {
 	cfg  Config
-	due  chan struct{}   // holds one token when the device must be checked
+	due  wait.Signal     // holds one token when the device must be checked
 	told map[Key]Peer    // peers last configured; used only by apply
 	met  map[Key]meeting // handshake state of these peers; used only by apply
 
@@ -65,7 +67,7 @@ func New(cfg Config) *Link {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Link{cfg: cfg, due: make(chan struct{}, 1), turned: make(chan struct{})}
+	return &Link{cfg: cfg, due: wait.NewSignal(), turned: make(chan struct{})}
 }
 
 // Set sets the desired state of the device; nil means no device. It does not block.
@@ -83,10 +85,7 @@ func (l *Link) Set(w *Want) {
 
 // Look schedules a check of the device, which may have been changed externally.
 func (l *Link) Look() {
-	select {
-	case l.due <- struct{}{}:
-	default:
-	}
+	l.due.Notify()
 }
 
 // Run reconciles the device with the desired state until ctx is done. It leaves the device in

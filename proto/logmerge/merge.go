@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/muster/muster/internal/wait"
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
@@ -28,7 +29,7 @@ var ErrDropped = errors.New("its lines are not waited for any more")
 // goroutine, and one goroutine takes them out.
 type Merge struct {
 	window  time.Duration
-	changed chan struct{}
+	changed wait.Signal
 
 	mu      sync.Mutex
 	sources []*Source
@@ -38,13 +39,13 @@ type Merge struct {
 // New returns a merge without sources. With a window of 0 every source is
 // waited for until it has a line or is at its end.
 func New(window time.Duration) *Merge {
-	return &Merge{window: window, changed: make(chan struct{}, 1)}
+	return &Merge{window: window, changed: wait.NewSignal()}
 }
 
 // Source delivers lines in time order.
 type Source struct {
 	merge   *Merge
-	space   chan struct{} // receives when lines were taken
+	space   wait.Signal   // receives when lines were taken
 	dropped chan struct{} // closed when the source is dropped
 
 	// The remaining fields are guarded by merge.mu.
@@ -64,7 +65,7 @@ type line struct {
 
 // Join adds a source, which is waited for from now on.
 func (m *Merge) Join() *Source {
-	s := &Source{merge: m, space: make(chan struct{}, 1), dropped: make(chan struct{}), empty: time.Now()}
+	s := &Source{merge: m, space: wait.NewSignal(), dropped: make(chan struct{}), empty: time.Now()}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.stopped {
@@ -119,7 +120,7 @@ func (s *Source) add(messages []*logspb.LogMessage, now time.Time) bool {
 		s.lines = append(s.lines, line{m, at.UnixNano(), from})
 		s.size += size(m)
 	}
-	signal(s.merge.changed)
+	s.merge.changed.Notify()
 	return true
 }
 
@@ -137,7 +138,7 @@ func (s *Source) Close() {
 	defer s.merge.mu.Unlock()
 	s.ended = true
 	s.merge.leave()
-	signal(s.merge.changed)
+	s.merge.changed.Notify()
 }
 
 // Drop stops waiting for a source and discards its lines.
@@ -146,7 +147,7 @@ func (s *Source) Drop() {
 	defer s.merge.mu.Unlock()
 	s.drop()
 	s.merge.leave()
-	signal(s.merge.changed)
+	s.merge.changed.Notify()
 }
 
 func (s *Source) drop() {
@@ -237,7 +238,7 @@ func (s *Source) pop(now time.Time) *logspb.LogMessage {
 		s.empty = now
 	}
 	if s.size < room/2 { // waking the source for every line would cost more than the line
-		signal(s.space)
+		s.space.Notify()
 	}
 	return m
 }
@@ -253,11 +254,4 @@ func size(m *logspb.LogMessage) int {
 		n += len(name) + len(value)
 	}
 	return n
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

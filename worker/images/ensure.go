@@ -61,7 +61,7 @@ func (s *Store) Pull(ctx context.Context, name, auth string, progress func(Progr
 	if err != nil {
 		return nil, err
 	}
-	s.notify()
+	s.changed.Notify()
 	record, err := s.records().Get(ctx, r.Name())
 	if err != nil {
 		return nil, fmt.Errorf("image %q: %w", name, err)
@@ -96,7 +96,7 @@ func (s *Store) fetch(ctx context.Context, r image.Ref, source Source, auth stri
 			record, err = s.records().adopt(ctx, r, record.Target, source.Loaded)
 		}
 		if err == nil {
-			s.notify()
+			s.changed.Notify()
 			return record, nil
 		}
 		if ctx.Err() != nil {
@@ -110,7 +110,7 @@ func (s *Store) fetch(ctx context.Context, r image.Ref, source Source, auth stri
 		record, err = s.records().adopt(ctx, r, record.Target, false)
 	}
 	if err == nil {
-		s.notify()
+		s.changed.Notify()
 		return record, nil
 	}
 	if ctx.Err() != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
+	"github.com/muster/muster/internal/wait"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
@@ -27,7 +28,7 @@ const (
 type keeper struct {
 	shelf shelf
 	log   *slog.Logger
-	due   chan struct{}
+	due   wait.Signal
 
 	mu     sync.Mutex
 	orders *dispatchpb.ImageOrders // nil until the first orders arrive
@@ -54,7 +55,7 @@ type retry struct {
 
 func newKeeper(s shelf, log *slog.Logger) *keeper {
 	return &keeper{
-		shelf: s, log: log, due: make(chan struct{}, 1),
+		shelf: s, log: log, due: wait.NewSignal(),
 		retries: make(map[digest.Digest]retry), idle: make(map[digest.Digest]time.Time),
 	}
 }
@@ -64,10 +65,7 @@ func (k *keeper) order(o *dispatchpb.ImageOrders) {
 	k.mu.Lock()
 	k.orders = o
 	k.mu.Unlock()
-	select {
-	case k.due <- struct{}{}:
-	default:
-	}
+	k.due.Notify()
 }
 
 func (k *keeper) ordered() *dispatchpb.ImageOrders {

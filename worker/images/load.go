@@ -52,7 +52,7 @@ func (s *Store) Load(ctx context.Context, r io.Reader, progress func(Progress)) 
 	if err != nil {
 		return nil, err
 	}
-	s.notify()
+	s.changed.Notify()
 	for _, reason := range skipped {
 		progress(Progress{Stage: "done", Done: counted.n, Total: counted.n, Warning: "skipped " + reason})
 	}

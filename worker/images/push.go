@@ -47,7 +47,7 @@ func Push(ctx context.Context, s *Store, r *controlpb.PushImageRequest, progress
 		return nil, err
 	}
 	defer release()
-	defer s.notify()
+	defer s.changed.Notify()
 	for _, record := range found {
 		manifest, err := push(ctx, s.cfg, record, login, progress)
 		if err != nil {

@@ -52,7 +52,7 @@ func (s *Store) Remove(ctx context.Context, name string, force bool, users Users
 		errs = append(errs, err)
 	}
 	if len(went.GetUntagged()) > 0 {
-		s.notify()
+		s.changed.Notify()
 	}
 	return went, errors.Join(errs...)
 }

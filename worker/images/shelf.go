@@ -41,7 +41,7 @@ func (s stock) copy(ctx context.Context, name string, source Source) error {
 		return nil, err
 	})
 	if err == nil {
-		s.notify()
+		s.changed.Notify()
 	}
 	return err
 }
@@ -84,6 +84,6 @@ func (s stock) discard(ctx context.Context, content digest.Digest) error {
 			return err
 		}
 	}
-	s.notify()
+	s.changed.Notify()
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/containerd/v2/pkg/namespaces"
 	"github.com/opencontainers/go-digest"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/image"
 )
 
@@ -51,7 +52,7 @@ type Config struct {
 // Store manages the images of one node. It is safe for concurrent use.
 type Store struct {
 	cfg     Config
-	changed chan struct{}
+	changed wait.Signal
 	flights flights
 	// transfers limits the number of concurrent transfers.
 	transfers turns
@@ -80,7 +81,7 @@ func New(cfg Config) *Store {
 	}
 	s := &Store{
 		cfg:       cfg,
-		changed:   make(chan struct{}, 1),
+		changed:   wait.NewSignal(),
 		transfers: make(turns, maxTransfers),
 		ready:     make(map[digest.Digest]*Image),
 		sizes:     make(map[digest.Digest]int64),
@@ -93,14 +94,6 @@ func New(cfg Config) *Store {
 // Changed returns a channel that signals that the node's images may have changed. It supports a
 // single reader.
 func (s *Store) Changed() <-chan struct{} { return s.changed }
-
-// notify wakes the reader of Changed. Pending notifications are coalesced.
-func (s *Store) notify() {
-	select {
-	case s.changed <- struct{}{}:
-	default:
-	}
-}
 
 // inNamespace returns ctx with the namespace that containerd's client-side
 // helpers look for.

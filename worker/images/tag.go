@@ -21,7 +21,7 @@ func Tag(ctx context.Context, s *Store, source, name string) error {
 	if err != nil {
 		return err
 	}
-	defer s.notify()
+	defer s.changed.Notify()
 	_, err = s.bindAll(ctx, []archived{{r, found[0].Target}})
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/muster/muster/internal/wait"
 	logspb "github.com/muster/muster/proto/logs/v1"
 	"github.com/muster/muster/worker/logship/driver"
 	"github.com/muster/muster/worker/tasklog"
@@ -42,7 +43,7 @@ type Shipper struct {
 	cfg    Config
 	reader *tasklog.Reader
 	health *health
-	added  chan struct{} // wakes Run
+	added  wait.Signal // wakes Run
 
 	mu         sync.Mutex
 	forwarders map[string]*forwarder // by container
@@ -54,7 +55,7 @@ type Shipper struct {
 func New(cfg Config) *Shipper {
 	s := &Shipper{
 		cfg: cfg, reader: &tasklog.Reader{StateDir: cfg.StateDir}, health: newHealth(cfg.Log),
-		added: make(chan struct{}, 1), forwarders: make(map[string]*forwarder),
+		added: wait.NewSignal(), forwarders: make(map[string]*forwarder),
 	}
 	ids, err := tasklog.Tasks(cfg.StateDir)
 	if err != nil {
@@ -106,10 +107,7 @@ func (s *Shipper) forward(r route) error {
 	if s.forwarders[r.Source.ID] == nil {
 		s.forwarders[r.Source.ID], s.unstarted = f, append(s.unstarted, f)
 	}
-	select {
-	case s.added <- struct{}{}:
-	default:
-	}
+	s.added.Notify()
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -62,7 +63,7 @@ type Controller struct {
 	// task. ordered receives when the assignment changes.
 	unwanted, gone       chan struct{}
 	setUnwanted, setGone func()
-	ordered              chan struct{}
+	ordered              wait.Signal
 	// pauses is read while the task is watched.
 	pauses chan pauseRequest
 
@@ -90,7 +91,7 @@ func New(cfg Config, a *dispatchpb.TaskAssignment, status *clusterpb.TaskStatus)
 	c := &Controller{
 		cfg: cfg, id: t.GetId(), task: t, sources: a.GetSources(), status: withContainerState(t.GetSpec(), status),
 		log:     cfg.Log.With("task", t.GetId(), "service", t.GetServiceName()),
-		ordered: make(chan struct{}, 1), unwanted: make(chan struct{}), gone: make(chan struct{}),
+		ordered: wait.NewSignal(), unwanted: make(chan struct{}), gone: make(chan struct{}),
 		pauses: make(chan pauseRequest),
 	}
 	c.memory = newMemory(func(s *clusterpb.TaskStatus) error { return cfg.Save(c.id, s) },
@@ -111,10 +112,7 @@ func (c *Controller) Order(a *dispatchpb.TaskAssignment) {
 	if a.GetTask().GetDesired() >= lifecycle.Shutdown {
 		c.setUnwanted()
 	}
-	select {
-	case c.ordered <- struct{}{}:
-	default:
-	}
+	c.ordered.Notify()
 	c.cfg.Changed()
 }
 

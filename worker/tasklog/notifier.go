@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 // notifier notifies readers of changes in the directories that they follow. All readers share one
@@ -23,7 +25,7 @@ type notifier struct {
 type subscription struct {
 	notifier *notifier
 	wd       int
-	news     chan struct{}
+	news     wait.Signal
 }
 
 // followed is the set of events that wake readers: a file is created or modified, or the directory
@@ -47,7 +49,7 @@ func (n *notifier) subscribe(dir string) (*subscription, error) {
 	if err != nil {
 		return nil, errors.Join(err, n.rest())
 	}
-	s := &subscription{notifier: n, wd: wd, news: make(chan struct{}, 1)}
+	s := &subscription{notifier: n, wd: wd, news: wait.NewSignal()}
 	n.of[wd] = append(n.of[wd], s)
 	return s, nil
 }
@@ -78,10 +80,7 @@ func (n *notifier) tell(w *watch, c change) {
 		concerned = slices.Concat(slices.Collect(maps.Values(n.of))...)
 	}
 	for _, s := range concerned {
-		select {
-		case s.news <- struct{}{}:
-		default:
-		}
+		s.news.Notify()
 	}
 }
 

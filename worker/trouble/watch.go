@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/muster/muster/internal/wait"
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
@@ -41,7 +42,7 @@ type Check struct {
 type Watch struct {
 	log     *slog.Logger
 	checks  []Check
-	changed chan struct{}
+	changed wait.Signal
 
 	mu    sync.Mutex
 	found []finding // indexed like checks
@@ -55,7 +56,7 @@ type finding struct {
 
 // New returns a watch that does nothing until it is run.
 func New(log *slog.Logger, checks ...Check) *Watch {
-	return &Watch{log: log, checks: checks, changed: make(chan struct{}, 1), found: make([]finding, len(checks))}
+	return &Watch{log: log, checks: checks, changed: wait.NewSignal(), found: make([]finding, len(checks))}
 }
 
 // Run runs the checks until ctx is done.
@@ -168,8 +169,5 @@ func (w *Watch) note(ctx context.Context, i int, err error) {
 	case !says || before.err.Error() == err.Error():
 		return
 	}
-	select {
-	case w.changed <- struct{}{}:
-	default:
-	}
+	w.changed.Notify()
 }

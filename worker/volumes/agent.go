@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/volume"
 )
@@ -24,7 +25,7 @@ type Agent struct {
 	nodeID string
 	dial   func(nodeID, addr string) (*grpc.ClientConn, error)
 	log    *slog.Logger
-	wake   chan struct{}
+	wake   wait.Signal
 
 	mu        sync.Mutex
 	incoming  map[string]*clusterpb.Volume // volumes moving to this node, by name
@@ -33,7 +34,7 @@ type Agent struct {
 
 // NewAgent returns the agent of a node. dial connects to another node's control port.
 func NewAgent(s *Store, nodeID string, dial func(nodeID, addr string) (*grpc.ClientConn, error), log *slog.Logger) *Agent {
-	return &Agent{store: s, nodeID: nodeID, dial: dial, log: log, wake: make(chan struct{}, 1), transfers: make(map[string]*transfer)}
+	return &Agent{store: s, nodeID: nodeID, dial: dial, log: log, wake: wait.NewSignal(), transfers: make(map[string]*transfer)}
 }
 
 // Held returns the volumes that the node has and those that it is receiving, by name.
@@ -75,7 +76,7 @@ func (a *Agent) Order(list []*clusterpb.Volume) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.incoming == nil || len(a.incoming)+len(incoming) > 0 {
-		signal(a.wake)
+		a.wake.Notify()
 	}
 	a.incoming = incoming
 	return err
@@ -117,7 +118,7 @@ func (a *Agent) stopExcept(incoming map[string]*clusterpb.Volume) {
 		a.mu.Lock()
 		delete(a.transfers, name)
 		a.mu.Unlock()
-		signal(a.store.changed)
+		a.store.changed.Notify()
 	}
 }
 

@@ -72,7 +72,7 @@ func (s *Store) draft(want *clusterpb.VolumeSpec, policy *clusterpb.VolumePolicy
 
 // install renames a complete volume into place. how contains the renameat2(2) flags.
 func (s *Store) install(next directory, name string, how uint) error {
-	defer signal(s.changed)
+	defer s.changed.Notify()
 	next.touch()
 	return next.rename(s.named(name), how)
 }
@@ -90,6 +90,6 @@ func checkPresent(s *Store, name string, writable bool) error {
 		return nil
 	}
 	delete(s.listed, name)
-	signal(s.changed)
+	s.changed.Notify()
 	return fmt.Errorf(`volume %s has disappeared from %s: put it back, or give up its data with "muster volume choose"`, name, s.dir)
 }

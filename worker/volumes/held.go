@@ -61,14 +61,6 @@ func remember(s *Store, list []*clusterpb.NodeVolume) {
 // single reader.
 func (s *Store) Changed() <-chan struct{} { return s.changed }
 
-// signal wakes the reader of a channel with a buffer of one.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // Order sets the specs for volumes that services reference only by name, and deletes the volumes
 // marked as removed. A volume in use is kept until its tasks release it.
 func (s *Store) Order(list []*clusterpb.Volume) (err error) {
@@ -99,7 +91,7 @@ func (s *Store) discard(v directory) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	defer signal(s.changed)
+	defer s.changed.Notify()
 	delete(s.listed, filepath.Base(string(v)))
 	if err != nil || volume.IsExternal(made) {
 		if err := unmount(v.data()); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/containerd/containerd/v2/core/mount"
 	"golang.org/x/sync/singleflight"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/volume"
@@ -30,7 +31,7 @@ type Store struct {
 	drafts string // name prefix of this store's drafts; others are crash leftovers
 
 	devices, fills singleflight.Group // by volume; a server may take minutes to respond
-	changed        chan struct{}      // signals changes to the volumes or their users
+	changed        wait.Signal        // signals changes to the volumes or their users
 
 	mu     sync.Mutex // guards volume claims, and unmounting and removing unclaimed volumes
 	orders map[string]*clusterpb.Volume
@@ -39,7 +40,7 @@ type Store struct {
 
 // New returns a store in dir, which is created on demand.
 func New(dir string) *Store {
-	return &Store{Kernel: linux{}, dir: dir, drafts: draftDir + id.New(), changed: make(chan struct{}, 1), listed: make(map[string]*clusterpb.NodeVolume)}
+	return &Store{Kernel: linux{}, dir: dir, drafts: draftDir + id.New(), changed: wait.NewSignal(), listed: make(map[string]*clusterpb.NodeVolume)}
 }
 
 // The store's directory has a subdirectory for each named volume, and one for the tasks, whose name
@@ -87,7 +88,7 @@ func (s *Store) acquire(ctx context.Context, taskID string, n int, m *clusterpb.
 	}
 	path, err := s.open(ctx, v, m.GetVolume(), writable)
 	if name != "" {
-		signal(s.changed)
+		s.changed.Notify()
 	}
 	if err == nil && m.GetSubpath() != "" {
 		path, err = part(path, m.GetSubpath(), filepath.Join(at, partPath))

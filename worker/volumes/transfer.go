@@ -100,7 +100,7 @@ func (t *transfer) conclude(err error) {
 	} else {
 		t.status.Finished, t.status.Err = t.volume.GetMove().GetPhase(), ""
 	}
-	signal(t.agent.store.changed)
+	t.agent.store.changed.Notify()
 }
 
 // Write counts the received bytes.
@@ -110,7 +110,7 @@ func (t *transfer) Write(p []byte) (int, error) {
 	t.status.ReceivedBytes += int64(len(p))
 	if time.Since(t.reported) >= progressPeriod {
 		t.reported = time.Now()
-		signal(t.agent.store.changed)
+		t.agent.store.changed.Notify()
 	}
 	return len(p), nil
 }

@@ -53,7 +53,7 @@ func routeGroups() []uint32 {
 type Watcher struct {
 	netns   string // empty for that of the process
 	log     *slog.Logger
-	noticed chan struct{} // holds one token if others may have changed the kernel
+	noticed wait.Signal // holds one token if others may have changed the kernel
 	// overlays are the VXLAN devices, once there are any.
 	overlays atomic.Pointer[kernel.Links]
 	// encryption is called when the WireGuard device may have changed.
@@ -67,7 +67,7 @@ type Watcher struct {
 // New returns a watcher for a network namespace. It calls encryption when the WireGuard
 // device may have changed.
 func New(netns string, log *slog.Logger, encryption func()) *Watcher {
-	return &Watcher{netns: netns, log: log, noticed: make(chan struct{}, 1), encryption: encryption}
+	return &Watcher{netns: netns, log: log, noticed: wait.NewSignal(), encryption: encryption}
 }
 
 // Changed returns a channel that is signaled when there are changes to take.
@@ -93,7 +93,7 @@ func (w *Watcher) recordDeletion(l Deletion) {
 		w.deletions, w.others = nil, true
 	}
 	w.mu.Unlock()
-	w.wake()
+	w.noticed.Notify()
 }
 
 // Take returns the changes detected since the last call.
@@ -180,14 +180,7 @@ func (w *Watcher) Notice() {
 	w.mu.Lock()
 	w.others = true
 	w.mu.Unlock()
-	w.wake()
-}
-
-func (w *Watcher) wake() {
-	select {
-	case w.noticed <- struct{}{}:
-	default:
-	}
+	w.noticed.Notify()
 }
 
 // isRelevantRoute reports whether a notification may mean that one of our entries was deleted or

@@ -7,7 +7,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
@@ -31,8 +30,7 @@ func FollowEvents(
 	each func(*eventspb.WatchEventsResponse) error, interrupted func(error),
 ) error {
 	f := &eventReader{api: api, request: proto.CloneOf(request), each: each}
-	delays := backoff.NewExponentialBackOff()
-	delays.InitialInterval, delays.MaxInterval = 100*time.Millisecond, 2*time.Second
+	delays := wait.Jittered(100*time.Millisecond, 2*time.Second)
 	brokenAt, told, endless := time.Now(), false, false
 	for {
 		answered, broken, err := f.read(ctx)
@@ -50,7 +48,7 @@ func FollowEvents(
 			told = true
 			interrupted(err)
 		}
-		if !wait.Sleep(ctx, delays.NextBackOff()) {
+		if !wait.Sleep(ctx, delays.Next()) {
 			return ctx.Err()
 		}
 	}

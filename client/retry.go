@@ -6,7 +6,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
@@ -53,9 +52,8 @@ func retryUnavailable(w io.Writer) grpc.UnaryClientInterceptor {
 // AwaitLeader retries ask while it returns Unavailable, for up to 30 s, and writes a waiting notice
 // to w. Only streams need it: the connection retries other calls automatically.
 func AwaitLeader(ctx context.Context, w io.Writer, ask func() error) error {
-	delays := backoff.NewExponentialBackOff()
 	// The backoff is short because the receiving manager also waits for a leader.
-	delays.InitialInterval, delays.Multiplier, delays.MaxInterval = 100*time.Millisecond, 1.2, 500*time.Millisecond
+	delays := wait.Jittered(100*time.Millisecond, 500*time.Millisecond).WithFactor(1.2)
 	start, told := time.Now(), false
 	for {
 		err := ask()
@@ -70,7 +68,7 @@ func AwaitLeader(ctx context.Context, w io.Writer, ask func() error) error {
 			told = true
 			fmt.Fprintf(w, "muster: waiting up to %s for a manager that leads (%s)\n", retryLimit, errtext.Line(err))
 		}
-		if !wait.Sleep(ctx, delays.NextBackOff()) {
+		if !wait.Sleep(ctx, delays.Next()) {
 			return ctx.Err()
 		}
 	}

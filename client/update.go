@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/wait"
@@ -21,14 +20,13 @@ const (
 // Update reads an object and writes the modified version. If write reports a conflict with another
 // change, Update retries on the newer object, for which the user's flags have the same meaning.
 func Update[T any](ctx context.Context, read func() (T, error), write func(T) error) error {
-	pauses := backoff.NewExponentialBackOff()
-	pauses.InitialInterval, pauses.MaxInterval = firstConflict, maxPause
+	pauses := wait.Jittered(firstConflict, maxPause)
 	for tries := 1; ; tries++ {
 		err := UpdateOnce(read, write)
 		if !errdefs.IsConflict(err) || tries == maxConflicts {
 			return err
 		}
-		if !wait.Sleep(ctx, pauses.NextBackOff()) {
+		if !wait.Sleep(ctx, pauses.Next()) {
 			return err
 		}
 	}

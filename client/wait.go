@@ -8,7 +8,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/client/converge"
@@ -28,8 +27,7 @@ func Wait(
 	progress func(*controlpb.FollowServiceResponse, converge.Report) error,
 ) (converge.Report, error) {
 	w := &waiter{api: api, service: service, tracker: converge.NewTracker(goal), progress: progress}
-	delays := backoff.NewExponentialBackOff()
-	delays.InitialInterval, delays.MaxInterval = 100*time.Millisecond, 2*time.Second
+	delays := wait.Jittered(100*time.Millisecond, 2*time.Second)
 	for lost := time.Now(); ; {
 		seen, err := w.follow(ctx)
 		if !errdefs.IsUnavailable(err) || ctx.Err() != nil {
@@ -42,7 +40,7 @@ func Wait(
 		if time.Since(lost) > retryLimit {
 			return w.report, fmt.Errorf("no manager answered for %s; the service keeps converging in the background: %w", retryLimit, err)
 		}
-		wait.Sleep(ctx, delays.NextBackOff())
+		wait.Sleep(ctx, delays.Next())
 	}
 }
 

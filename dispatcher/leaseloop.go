@@ -4,8 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
-
 	"github.com/muster/muster/dispatcher/lease"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/event"
@@ -51,11 +49,4 @@ func (t *term) expire(ctx context.Context, now time.Time) (next time.Time, err e
 	}
 	t.nodes.lose(ids)
 	return next, nil
-}
-
-// newBackOff returns the backoff for retrying raft operations.
-func newBackOff() *backoff.ExponentialBackOff {
-	b := backoff.NewExponentialBackOff()
-	b.InitialInterval, b.Multiplier, b.MaxInterval = 50*time.Millisecond, 2, time.Second
-	return b
 }

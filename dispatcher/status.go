@@ -292,7 +292,7 @@ func (t *term) tellHeld(ctx context.Context, held map[string]struct{}, told map[
 
 // record commits one batch, and retries for as long as this manager is the leader.
 func (t *term) record(ctx context.Context, batch []*raftpb.Change) (ok bool) {
-	retry := newBackOff()
+	retry := wait.Jittered(50*time.Millisecond, time.Second).WithFactor(2)
 	for {
 		try, cancel := context.WithTimeout(ctx, registerTimeout)
 		err := t.cfg.Store.Propose(try, batch...)
@@ -305,7 +305,7 @@ func (t *term) record(ctx context.Context, batch []*raftpb.Change) (ok bool) {
 			t.log.ErrorContext(ctx, "write statuses down: refused, dropped", "count", len(batch), "err", err)
 			return true
 		}
-		d := retry.NextBackOff()
+		d := retry.Next()
 		t.log.WarnContext(ctx, "write statuses down: will retry", "count", len(batch), "in", d, "err", err)
 		if !wait.Sleep(ctx, d) {
 			return false

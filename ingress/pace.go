@@ -1,6 +1,10 @@
 package ingress
 
-import "time"
+import (
+	"time"
+
+	"github.com/muster/muster/internal/wait"
+)
 
 // looksShare is the ratio of the delay after a resync to the resync's duration. Resyncs therefore
 // use at most a tenth of one CPU.
@@ -26,7 +30,7 @@ type pace struct {
 func (p *pace) looked(begin, end time.Time, repaired bool) {
 	rest := minRetry
 	if repaired && begin.Sub(p.last) < 2*p.rest+settle {
-		rest = max(minRetry, 2*p.rest)
+		rest = wait.Double(p.rest, minRetry, maxRetry)
 	}
 	p.rest = min(max(rest, looksShare*end.Sub(begin)), maxRetry)
 	p.last = end

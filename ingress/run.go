@@ -20,6 +20,7 @@ import (
 	"github.com/muster/muster/ingress/internal/sysctl"
 	"github.com/muster/muster/ingress/internal/watch"
 	"github.com/muster/muster/ingress/ruleset"
+	"github.com/muster/muster/internal/wait"
 )
 
 // Backoff limits for retrying a failed apply.
@@ -76,7 +77,7 @@ func (p *Plane) Run(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return nil
 		case err != nil:
-			retry = min(max(2*retry, minRetry), maxRetry)
+			retry = wait.Double(retry, minRetry, maxRetry)
 			if reason := err.Error(); reason != told { // skip repeats
 				told = reason
 				p.log.WarnContext(ctx, "data plane will retry", "in", retry, "err", err)

@@ -75,7 +75,8 @@ func (d *director) successor(ctx context.Context, failed *grpc.ClientConn) *grpc
 func (d *director) await(ctx context.Context, except *grpc.ClientConn) (*grpc.ClientConn, error) {
 	ctx, cancel := context.WithTimeout(ctx, electionPatience)
 	defer cancel()
-	for pause := time.Millisecond; ; pause = min(pause*3/2, electionPeriod) {
+	delays := wait.Exact(time.Millisecond, electionPeriod).WithFactor(1.5)
+	for {
 		switch conn, err := d.route(ctx); {
 		case errors.Is(err, errElecting):
 		case err != nil:
@@ -83,7 +84,7 @@ func (d *director) await(ctx context.Context, except *grpc.ClientConn) (*grpc.Cl
 		case conn != except && (conn != d.inside || d.election.VerifyLeader(ctx) == nil):
 			return conn, nil
 		}
-		if !wait.Sleep(ctx, pause) {
+		if !wait.Sleep(ctx, delays.Next()) {
 			return nil, errElecting
 		}
 	}

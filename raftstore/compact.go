@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/hashicorp/raft"
 
 	"github.com/muster/muster/internal/wait"
@@ -37,8 +36,7 @@ type compactor struct {
 
 // run compacts the log whenever it has grown too large, until ctx is done.
 func (c *compactor) run(ctx context.Context) {
-	retry := backoff.NewExponentialBackOff()
-	retry.InitialInterval, retry.MaxInterval = time.Second, time.Minute
+	retry := wait.Jittered(time.Second, time.Minute)
 	c.due = 2 * c.keep
 	settings := c.fsm.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindCluster })
 	defer settings.Close()
@@ -56,7 +54,7 @@ func (c *compactor) run(ctx context.Context) {
 				retry.Reset()
 				break
 			}
-			d := retry.NextBackOff()
+			d := retry.Next()
 			c.logger.WarnContext(ctx, "compact the raft log: will retry", "in", d, "err", err)
 			if !wait.Sleep(ctx, d) {
 				return

@@ -117,7 +117,8 @@ func (g *Group) probe(ctx context.Context, what string, check func(answered map[
 	if err := s.call(ctx, what, func(context.Context) error { return s.raft.VerifyLeader().Error() }); err != nil {
 		return err
 	}
-	for pause := answerPoll; s.raft.State() == raft.Leader; pause = min(2*pause, catchUpPoll) {
+	delays := wait.Exact(answerPoll, catchUpPoll)
+	for s.raft.State() == raft.Leader {
 		answered := make(map[string]bool)
 		for _, m := range g.Members() {
 			c := s.link.contact(m.ID)
@@ -126,7 +127,7 @@ func (g *Group) probe(ctx context.Context, what string, check func(answered map[
 		if err := check(answered); err == nil || time.Since(began) >= reachableFor {
 			return err
 		}
-		if !wait.Sleep(ctx, pause) {
+		if !wait.Sleep(ctx, delays.Next()) {
 			return s.raftError(what, context.Cause(ctx))
 		}
 	}

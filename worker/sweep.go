@@ -5,8 +5,8 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/wait"
@@ -24,7 +24,7 @@ type sweeper struct {
 }
 
 func (s *sweeper) run(ctx context.Context) error {
-	b := backoff.NewExponentialBackOff()
+	b := wait.Jittered(500*time.Millisecond, time.Minute)
 	for {
 		select {
 		case <-ctx.Done():
@@ -32,7 +32,7 @@ func (s *sweeper) run(ctx context.Context) error {
 		case <-s.due:
 		}
 		if err := s.sweep(ctx); err != nil && ctx.Err() == nil {
-			d := b.NextBackOff()
+			d := b.Next()
 			s.log.WarnContext(ctx, "look for unknown tasks: will retry", "in", d, "err", err)
 			if wait.Sleep(ctx, d) {
 				s.due.Notify()

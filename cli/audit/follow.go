@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/wait"
@@ -99,8 +98,7 @@ func (m *merger) relist(ctx context.Context, stops map[string]context.CancelFunc
 
 // follow sends the node's new records until ctx is done. It warns once per problem.
 func (s *source) follow(ctx context.Context, client auditpb.AuditServiceClient, to chan<- news) {
-	delays := backoff.NewExponentialBackOff()
-	delays.MaxInterval = 5 * time.Second
+	delays := wait.Jittered(500*time.Millisecond, 5*time.Second)
 	for s.request.Wait = true; ; {
 		told, failed := s.warnings(), s.err != nil
 		if s.fetch(ctx, client); ctx.Err() != nil {
@@ -117,7 +115,7 @@ func (s *source) follow(ctx context.Context, client auditpb.AuditServiceClient, 
 		if s.err == nil {
 			delays.Reset()
 		} else {
-			pause = delays.NextBackOff()
+			pause = delays.Next()
 		}
 		select {
 		case to <- n:

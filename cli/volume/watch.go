@@ -10,7 +10,8 @@ import (
 
 // watch polls a volume until see returns done. The interval starts short and grows to one second.
 func watch(ctx context.Context, volumes controlpb.VolumeServiceClient, name string, see func(*controlpb.VolumeView) (done bool, err error)) error {
-	for pause := 50 * time.Millisecond; ; pause = min(pause*5/4, time.Second) {
+	delays := wait.Exact(50*time.Millisecond, time.Second).WithFactor(1.25)
+	for {
 		r, err := volumes.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name})
 		if err != nil {
 			return err
@@ -18,7 +19,7 @@ func watch(ctx context.Context, volumes controlpb.VolumeServiceClient, name stri
 		if done, err := see(r.GetVolume()); done {
 			return err
 		}
-		if !wait.Sleep(ctx, pause) {
+		if !wait.Sleep(ctx, delays.Next()) {
 			return ctx.Err()
 		}
 	}

@@ -4,8 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
-
-	"github.com/cenkalti/backoff/v5"
+	"time"
 
 	"github.com/muster/muster/internal/wait"
 	replicapb "github.com/muster/muster/proto/replica/v1"
@@ -31,7 +30,7 @@ type Keeper struct {
 // Run applies the policy, if it is known, immediately and on each receive from changed, until ctx
 // is done.
 func (k *Keeper) Run(ctx context.Context, changed <-chan struct{}, policy func() (p Policy, known bool)) {
-	retry := backoff.NewExponentialBackOff()
+	retry := wait.Jittered(500*time.Millisecond, time.Minute)
 	for ctx.Err() == nil {
 		var err error
 		if p, known := policy(); known {
@@ -42,7 +41,7 @@ func (k *Keeper) Run(ctx context.Context, changed <-chan struct{}, policy func()
 			receive(ctx, changed)
 			continue
 		}
-		d := retry.NextBackOff()
+		d := retry.Next()
 		k.Log.WarnContext(ctx, "seal the state on disk: will retry", "in", d, "err", err)
 		wait.Sleep(ctx, d)
 	}

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/muster/muster/ingress/gossip"
@@ -102,8 +101,7 @@ const gossipRetry = time.Minute
 // run waits for the first keys, then gossips until ctx is done. A gossip failure does not affect
 // the rest of the node, because gossip is only a hint.
 func (g *gossiper) run(ctx context.Context) error {
-	retry := backoff.NewExponentialBackOff()
-	retry.MaxInterval = gossipRetry
+	retry := wait.Jittered(500*time.Millisecond, gossipRetry)
 	var again <-chan time.Time
 	for {
 		select {
@@ -125,7 +123,7 @@ func (g *gossiper) run(ctx context.Context) error {
 		if time.Since(began) > gossipRetry {
 			retry.Reset()
 		}
-		pause := retry.NextBackOff()
+		pause := retry.Next()
 		g.note(nil, err)
 		g.member.log.WarnContext(ctx, "this node does not gossip: will retry", "in", pause, "err", err)
 		again = time.After(pause)

@@ -6,8 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
-
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
@@ -49,12 +47,11 @@ func (f *roleFollower) run(ctx context.Context) error {
 	if end, err := f.member.node.begin(ctx); err == nil {
 		end()
 	}
-	retry := backoff.NewExponentialBackOff()
-	retry.InitialInterval, retry.MaxInterval = roleRetryMin, roleRetryMax
+	retry := wait.Jittered(roleRetryMin, roleRetryMax)
 	for ctx.Err() == nil {
 		var again <-chan time.Time
 		if f.ask(ctx) {
-			again = time.After(retry.NextBackOff())
+			again = time.After(retry.Next())
 		}
 		select {
 		case <-ctx.Done():

@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
-
 	"github.com/muster/muster/internal/wait"
 )
 
@@ -24,8 +22,7 @@ func Run(ctx context.Context, cfg Config) error {
 	var taking sync.WaitGroup
 	taking.Go(func() { t.run(ctx) })
 	defer taking.Wait()
-	retry := backoff.NewExponentialBackOff()
-	retry.InitialInterval, retry.Multiplier, retry.MaxInterval = retryMin, 2, retryMax
+	retry := wait.Jittered(retryMin, retryMax).WithFactor(2)
 	f := &finder{cfg: cfg, taker: t, told: make(map[string]string)}
 	defer f.idle.clear()
 	known := cfg.Registered
@@ -44,7 +41,7 @@ func Run(ctx context.Context, cfg Config) error {
 		case <-ctx.Done():
 		case <-cfg.Superseded:
 			retry.Reset()
-		case <-time.After(max(retryMin, retry.NextBackOff()-time.Since(began))):
+		case <-time.After(max(retryMin, retry.Next()-time.Since(began))):
 		}
 	}
 	if known {

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/muster/muster/internal/wait"
 	capb "github.com/muster/muster/proto/ca/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
@@ -53,7 +54,7 @@ func (r *Renewer) Run(ctx context.Context, log *slog.Logger) error {
 			if ctx.Err() != nil {
 				return nil //nolint:nilerr // it was told to end
 			}
-			retry = max(min(2*retry, r.longestRetry()), minRenewRetry)
+			retry = wait.Double(retry, minRenewRetry, r.longestRetry())
 			at = time.Now().Add(retry)
 			r.report(ctx, log, err, retry)
 			continue

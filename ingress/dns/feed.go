@@ -123,21 +123,21 @@ func (f *Feed) Run(ctx context.Context) error {
 	if !f.awaitFirst(ctx) {
 		return nil
 	}
-	pause := firstRetry
+	delays := wait.Exact(firstRetry, lastRetry)
 	reason := ""
 	for ctx.Err() == nil {
 		began := time.Now()
 		err := f.stream(ctx)
 		f.end(err)
 		if time.Since(began) > lastRetry {
-			pause, reason = firstRetry, ""
+			delays.Reset()
+			reason = ""
 		}
 		if err.Error() != reason && ctx.Err() == nil && !f.isWaiting() {
 			reason = err.Error()
 			f.cfg.Log.WarnContext(ctx, "the resolver is not told of changes: will retry", "err", err)
 		}
-		wait.Sleep(ctx, pause)
-		pause = min(2*pause, lastRetry)
+		wait.Sleep(ctx, delays.Next())
 	}
 	return nil
 }

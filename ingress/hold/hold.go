@@ -95,7 +95,7 @@ func (h *Holder) Run(ctx context.Context) {
 		return
 	case <-h.changed:
 	}
-	for retry := tick; ; retry = min(2*retry, maxRetry) {
+	for retry := tick; ; retry = wait.Double(retry, tick, maxRetry) {
 		err := h.serve(ctx)
 		if ctx.Err() != nil {
 			return

@@ -95,7 +95,7 @@ func (l *Link) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		delay := resync
 		if err := l.try(ctx); err != nil {
-			retry = min(max(2*retry, minRetry), maxRetry)
+			retry = wait.Double(retry, minRetry, maxRetry)
 			delay = retry
 		} else {
 			retry = 0

@@ -9,6 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/event"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
@@ -125,7 +126,7 @@ func (l *loop) failed(ctx context.Context, keys []string, err error) {
 		if refused {
 			l.refused[key] = true
 		}
-		delay := min(max(2*l.retry[key], minRetry), maxRetry)
+		delay := wait.Double(l.retry[key], minRetry, maxRetry)
 		l.retry[key] = delay
 		l.agenda.add(key, time.Now().Add(delay))
 		l.log.WarnContext(ctx, "will retry", "key", key, "in", delay, "err", err)

@@ -7,9 +7,9 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -30,8 +30,7 @@ type Reconciler struct {
 func (r *Reconciler) Lead(term context.Context) error {
 	changed := r.Store.SubscribeTo(func(ref state.Ref) bool { return ref.Kind == state.KindNode || ref.Kind == state.KindCluster })
 	defer changed.Close()
-	retry := backoff.NewExponentialBackOff()
-	retry.InitialInterval, retry.MaxInterval = retryMin, retryMax
+	retry := wait.Jittered(retryMin, retryMax)
 	for {
 		var again time.Duration
 		err := r.Lock.do(term, func() (err error) {
@@ -41,7 +40,7 @@ func (r *Reconciler) Lead(term context.Context) error {
 		if err == nil {
 			retry.Reset()
 		} else if term.Err() == nil {
-			again = retry.NextBackOff()
+			again = retry.Next()
 			r.Log.WarnContext(term, "a change of role has to wait", "retry_in", again, "err", err)
 		}
 		var due <-chan time.Time

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
-
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
@@ -31,13 +29,12 @@ type Announcer struct {
 // Lead announces until every node has been notified or the term ends, and then returns nil.
 func (a Announcer) Lead(term context.Context) error {
 	term = event.ByComponent(term, "recovery")
-	retry := backoff.NewExponentialBackOff()
-	retry.InitialInterval, retry.MaxInterval = retryMin, retryMax
+	retry := wait.Jittered(retryMin, retryMax)
 	for first := true; len(a.Store.State().Cluster().GetRecovery().GetPending()) > 0; first = false {
 		if err := a.round(term, first); err != nil && term.Err() == nil {
 			a.Log.WarnContext(term, "cannot record which nodes know of the recovery: will retry", "err", err)
 		}
-		if !wait.Sleep(term, retry.NextBackOff()) {
+		if !wait.Sleep(term, retry.Next()) {
 			return nil
 		}
 	}

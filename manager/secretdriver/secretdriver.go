@@ -15,11 +15,11 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/quota"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/pod"
@@ -94,7 +94,7 @@ func ask(ctx context.Context, socket string, r request) ([]byte, error) {
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			dial := func() (net.Conn, error) { return new(net.Dialer).DialContext(ctx, "unix", socket) }
-			return backoff.Retry(ctx, dial, backoff.WithMaxElapsedTime(startPatience))
+			return wait.Retry(ctx, wait.Jittered(500*time.Millisecond, time.Minute), startPatience, dial)
 		},
 	}
 	resp, err := transport.RoundTrip(req)

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -190,7 +191,7 @@ func (c Config) answers(ctx context.Context, id, addr string) bool {
 // note stores a node's verified addresses and schedules the next verification.
 func (c Config) note(ctx context.Context, v *visit, f found) {
 	v.going = false
-	v.pause = min(max(2*v.pause, minRetry), period)
+	v.pause = wait.Double(v.pause, minRetry, period)
 	if slices.Equal(f.addrs, v.named) {
 		v.pause = period
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/schedule"
 )
@@ -33,7 +34,7 @@ func NextAttempt(b *clusterpb.BackupSchedule) time.Time {
 	switch {
 	case b.GetFailures() > 0:
 		failed := b.GetLastFailure().GetAt().AsTime()
-		retry := failed.Add(min(firstRetry<<min(b.GetFailures()-1, 10), longestRetry))
+		retry := failed.Add(wait.Delay(firstRetry, longestRetry, b.GetFailures()))
 		if due := DueAfter(b.GetSpec(), failed); due.Before(retry) {
 			return due
 		}

@@ -112,7 +112,7 @@ func (k *keeper) fetch(ctx context.Context, orders []*dispatchpb.ImageSource) (n
 		if err == nil || ctx.Err() != nil {
 			continue
 		}
-		r.delay = min(max(2*r.delay, firstRetry), lastRetry)
+		r.delay = wait.Double(r.delay, firstRetry, lastRetry)
 		r.at = time.Now().Add(r.delay)
 		wanted[source.Digest] = r
 		next = min(next, r.delay)

@@ -10,11 +10,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	insidepb "github.com/muster/muster/proto/inside/v1"
@@ -53,7 +53,8 @@ type Server struct {
 // Run cleans up after the sessions of an earlier daemon. When ctx is done, it hangs up all
 // sessions.
 func (s *Server) Run(ctx context.Context) error {
-	_, err := backoff.Retry(ctx, func() (struct{}, error) { return struct{}{}, s.Runtime.Sweep(ctx, s.sessions.has) })
+	sweep := func() (struct{}, error) { return struct{}{}, s.Runtime.Sweep(ctx, s.sessions.has) }
+	_, err := wait.Retry(ctx, wait.Jittered(500*time.Millisecond, time.Minute), 15*time.Minute, sweep)
 	if err != nil && ctx.Err() == nil {
 		s.Log.WarnContext(ctx, "cannot remove old debug containers", "err", err)
 	}

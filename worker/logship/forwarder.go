@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
-
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/logdriver"
 	"github.com/muster/muster/worker/logship/driver"
@@ -184,9 +182,8 @@ func (f *forwarder) send(ctx context.Context, lines []driver.Line) ([]driver.Lin
 
 // retry calls attempt until it succeeds or ctx is done, and reports its failures.
 func (f *forwarder) retry(ctx context.Context, attempt func() error) error {
-	b := backoff.NewExponentialBackOff()
-	b.InitialInterval, b.MaxInterval = f.cfg.RetryWait, max(f.cfg.RetryWait, maxRetryWait)
-	for ; ctx.Err() == nil; wait.Sleep(ctx, b.NextBackOff()) {
+	b := wait.Jittered(f.cfg.RetryWait, max(f.cfg.RetryWait, maxRetryWait))
+	for ; ctx.Err() == nil; wait.Sleep(ctx, b.Next()) {
 		err := attempt()
 		if err == nil {
 			f.health.clear(f.source)

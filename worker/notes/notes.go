@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
@@ -92,16 +92,15 @@ func (r *Recorder) Run(ctx context.Context) error {
 // one request ID, so the report is recorded once.
 func (r *Recorder) deliver(ctx context.Context, report *eventspb.ReportEventsRequest) {
 	ctx = call.WithRequestID(ctx, id.New())
-	delays := backoff.NewExponentialBackOff()
-	delays.MaxInterval = maxDelay
-	_, err := backoff.Retry(ctx, func() (none struct{}, err error) {
+	delays := wait.Jittered(500*time.Millisecond, maxDelay)
+	_, err := wait.Retry(ctx, delays, 0, func() (none struct{}, err error) {
 		attempt, cancel := context.WithTimeout(ctx, reportTimeout)
 		defer cancel()
 		if err = r.report(attempt, report); errdefs.IsInvalidArgument(err) {
-			err = backoff.Permanent(err)
+			err = wait.Permanent(err)
 		}
 		return none, err
-	}, backoff.WithBackOff(delays), backoff.WithMaxElapsedTime(0))
+	})
 	if err != nil {
 		r.log.WarnContext(ctx, "events were not recorded", "count", len(report.GetNotes()), "err", err)
 		r.dropped.Add(report.GetDropped() + uint32(len(report.GetNotes())))

@@ -15,8 +15,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
-
 	"github.com/muster/muster/internal/wait"
 )
 
@@ -104,10 +102,7 @@ func (c *Child) Run(ctx context.Context) error {
 	defer rotator.Wait()
 	defer stopRotating()
 
-	pause := &backoff.ExponentialBackOff{
-		InitialInterval: c.cfg.FirstRestart, MaxInterval: lastRestart, Multiplier: 2, RandomizationFactor: 0.2,
-	}
-	pause.Reset()
+	pause := wait.Exact(c.cfg.FirstRestart, lastRestart).WithJitter(0.2)
 	for {
 		began := time.Now()
 		err := c.once(ctx)
@@ -117,7 +112,7 @@ func (c *Child) Run(ctx context.Context) error {
 		if time.Since(began) > settled {
 			pause.Reset()
 		}
-		in := pause.NextBackOff()
+		in := pause.Next()
 		c.cfg.Log.WarnContext(ctx, "child ended, will start it again", "in", in, "err", err)
 		if !wait.Sleep(ctx, in) {
 			return nil

@@ -61,12 +61,13 @@ func awaitPorts(ctx context.Context, mesh Mesh, taskID string, ports []uint16, b
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	for pause := listenPoll; ; pause = min(2*pause, listenPause) {
+	delays := wait.Exact(listenPoll, listenPause)
+	for {
 		silent, err := mesh.Silent(ctx, taskID, ports)
 		if err == nil && len(silent) <= but {
 			return nil, nil
 		}
-		if !wait.Sleep(ctx, pause) {
+		if !wait.Sleep(ctx, delays.Next()) {
 			return silent, err
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -47,12 +46,11 @@ func while(ctx context.Context, c <-chan struct{}) (context.Context, context.Can
 
 // persist calls f again while the runtime is unavailable.
 func persist(ctx context.Context, timeout time.Duration, f func(ctx context.Context) error) error {
-	b := backoff.NewExponentialBackOff()
-	b.InitialInterval, b.MaxInterval, b.Multiplier = 100*time.Millisecond, 5*time.Second, 2
+	b := wait.Jittered(100*time.Millisecond, 5*time.Second).WithFactor(2)
 	deadline := time.Now().Add(timeout)
 	for {
 		err := f(ctx)
-		d := b.NextBackOff()
+		d := b.Next()
 		if err == nil || !errdefs.IsUnavailable(err) || time.Now().Add(d).After(deadline) {
 			return err
 		}
@@ -216,14 +214,13 @@ func (c *Controller) free(ctx context.Context, what string, f func(ctx context.C
 
 // untilDone retries a mandatory operation until it succeeds or ctx is done.
 func (c *Controller) untilDone(ctx context.Context, what string, f func(context.Context) error) {
-	b := backoff.NewExponentialBackOff()
-	b.InitialInterval, b.MaxInterval, b.Multiplier = 100*time.Millisecond, 10*time.Second, 2
+	b := wait.Jittered(100*time.Millisecond, 10*time.Second).WithFactor(2)
 	for {
 		err := f(ctx)
 		if err == nil || errdefs.IsNotFound(err) || ctx.Err() != nil {
 			return
 		}
-		d := b.NextBackOff()
+		d := b.Next()
 		c.log.Warn("will retry", "what", what, "in", d, "err", err)
 		if !wait.Sleep(ctx, d) {
 			return

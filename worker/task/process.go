@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/wait"
@@ -43,8 +42,7 @@ func (p *process) follow(ctx context.Context) {
 // wait waits for the process to exit and retries on runtime errors, because processes survive a
 // runtime restart.
 func (p *process) wait(ctx context.Context) {
-	b := backoff.NewExponentialBackOff()
-	b.InitialInterval, b.MaxInterval, b.Multiplier = 100*time.Millisecond, 5*time.Second, 2
+	b := wait.Jittered(100*time.Millisecond, 5*time.Second).WithFactor(2)
 	for {
 		exit, err := p.exec.Wait(ctx, p.id)
 		switch {
@@ -55,7 +53,7 @@ func (p *process) wait(ctx context.Context) {
 		case errdefs.IsNotFound(err):
 			p.cause = errGone
 		default:
-			if !wait.Sleep(ctx, b.NextBackOff()) {
+			if !wait.Sleep(ctx, b.Next()) {
 				return
 			}
 			continue

@@ -97,7 +97,7 @@ func (c *Controller) idle(ctx context.Context, t *clusterpb.Task, limit time.Dur
 		case err == nil:
 			delay, told = pollPeriod, ""
 		case ctx.Err() == nil: // keep waiting if the count fails
-			delay = min(2*delay, maxPoll)
+			delay = wait.Double(delay, pollPeriod, maxPoll)
 			if reason := err.Error(); reason != told {
 				told = reason
 				c.log.Warn("count connections", "err", err)

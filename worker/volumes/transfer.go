@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
@@ -73,8 +72,7 @@ func (t *transfer) report() *clusterpb.VolumeTransfer {
 
 // run retries until it succeeds or is stopped. Only the leader may abandon a move.
 func (t *transfer) run(ctx context.Context) {
-	delays := backoff.NewExponentialBackOff()
-	delays.InitialInterval, delays.MaxInterval = 100*time.Millisecond, 30*time.Second
+	delays := wait.Jittered(100*time.Millisecond, 30*time.Second)
 	for try := 1; ; try++ {
 		err := t.work(ctx)
 		if ctx.Err() != nil {
@@ -86,7 +84,7 @@ func (t *transfer) run(ctx context.Context) {
 		if err == nil {
 			return
 		}
-		if !wait.Sleep(ctx, delays.NextBackOff()) {
+		if !wait.Sleep(ctx, delays.Next()) {
 			return
 		}
 	}

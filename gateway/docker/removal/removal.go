@@ -27,7 +27,8 @@ type User interface{ GetServiceId() string }
 // Rejecting the removal of an object that is still in use is left to the managers.
 func Await[U User](ctx context.Context, services controlpb.ServiceServiceClient, users func() ([]U, error)) error {
 	deadline := time.Now().Add(patience)
-	for delay := 50 * time.Millisecond; time.Now().Before(deadline); delay = min(delay*3/2, time.Second) {
+	delays := wait.Exact(50*time.Millisecond, time.Second).WithFactor(1.5)
+	for time.Now().Before(deadline) {
 		left, err := users()
 		if err != nil || len(left) == 0 {
 			return err
@@ -37,7 +38,7 @@ func Await[U User](ctx context.Context, services controlpb.ServiceServiceClient,
 				return err
 			}
 		}
-		if !wait.Sleep(ctx, delay) {
+		if !wait.Sleep(ctx, delays.Next()) {
 			return ctx.Err()
 		}
 	}

@@ -110,13 +110,15 @@ func (a api) remove(ctx context.Context, c *rest.Call) error {
 // awaitRemoval gives the nodes a few seconds to remove their copies. The name is in use until then,
 // and clients re-create it immediately.
 func (a api) awaitRemoval(ctx context.Context, name string) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	const timeout = 10 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	for delay := 20 * time.Millisecond; ; delay *= 2 {
+	delays := wait.Exact(20*time.Millisecond, timeout)
+	for {
 		if r, _ := a.volumes.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name}); !r.GetVolume().GetVolume().GetRemoved() {
 			return
 		}
-		if !wait.Sleep(ctx, delay) {
+		if !wait.Sleep(ctx, delays.Next()) {
 			return
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 const (
@@ -69,6 +71,6 @@ func (h *health) record(s server, answered bool, now time.Time) {
 	}
 	st := h.of[s]
 	st.failed++
-	st.until = now.Add(min(lastBackOff, firstBackOff<<min(st.failed-1, 10)))
+	st.until = now.Add(wait.Delay(firstBackOff, lastBackOff, uint32(st.failed)))
 	h.of[s] = st
 }

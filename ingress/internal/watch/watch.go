@@ -128,7 +128,7 @@ func (w *Watcher) WatchTables(ctx context.Context) {
 
 // listen reads the notifications of the given groups, and resubscribes after an error.
 func (w *Watcher) listen(ctx context.Context, family int, groups []uint32, relevant func(netlink.Message) bool) {
-	for delay := minRetry; ctx.Err() == nil; delay = min(2*delay, maxRetry) {
+	for delay := minRetry; ctx.Err() == nil; delay = wait.Double(delay, minRetry, maxRetry) {
 		err := w.receive(ctx, family, groups, relevant)
 		if ctx.Err() != nil {
 			return

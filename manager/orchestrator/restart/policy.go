@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -83,11 +84,7 @@ func backoff(policy *clusterpb.RestartPolicy, attempt uint32) time.Duration {
 	case 1:
 		return delay
 	}
-	delay = max(delay, minBackoff)
-	for i := uint32(1); i < attempt && delay < limit; i++ {
-		delay *= 2
-	}
-	return min(delay, limit)
+	return wait.Delay(max(delay, minBackoff), limit, attempt)
 }
 
 // describe returns the cause of the task's exit, followed by the action, because listings truncate

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/logdriver"
 )
 
@@ -147,7 +148,8 @@ func (s *socket) Close() {
 // awaitAcknowledged waits until the receiver's kernel has acknowledged all written data, or the
 // connection is closed. A write alone succeeds even when the network is down.
 func awaitAcknowledged(c *net.TCPConn) error {
-	for pause := time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
+	delays := wait.Exact(time.Millisecond, 100*time.Millisecond)
+	for {
 		info, err := tcpInfo(c)
 		switch {
 		case err != nil:
@@ -157,7 +159,7 @@ func awaitAcknowledged(c *net.TCPConn) error {
 		case info.Unacked == 0 && info.Notsent_bytes == 0:
 			return nil
 		}
-		<-time.After(pause)
+		<-time.After(delays.Next())
 	}
 }
 

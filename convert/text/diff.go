@@ -2,7 +2,6 @@ package text
 
 import (
 	"fmt"
-	"maps"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/internal/diff"
 )
 
 // Change is one field that differs. An empty From means that it is added, an
@@ -28,18 +28,11 @@ type Change struct {
 // Diff lists the differences between two specs, sorted by path.
 func Diff(from, to docker.ServiceSpec) []Change {
 	a, b := flatten(from), flatten(to)
-	paths := slices.Sorted(maps.Keys(a))
-	for p := range b {
-		if _, ok := a[p]; !ok {
-			paths = append(paths, p)
-		}
-	}
+	paths := diff.Changed(diff.Sorted(a), diff.Sorted(b), func(x, y string) bool { return x == y })
 	slices.Sort(paths)
 	var changes []Change
 	for _, p := range paths {
-		if a[p] != b[p] {
-			changes = append(changes, Change{p, a[p], b[p]})
-		}
+		changes = append(changes, Change{p, a[p], b[p]})
 	}
 	return changes
 }

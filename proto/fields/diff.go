@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/diff"
 	"github.com/muster/muster/internal/text"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/credential"
@@ -91,23 +92,22 @@ func (d *differences) messages(parent string, from, to protoreflect.Message) {
 
 func (d *differences) entries(path string, f protoreflect.FieldDescriptor, from, to entries) {
 	before := len(d.changes)
-	for i, key := range union(from, to) {
-		a, b := from.values[key], to.values[key]
+	for _, key := range diff.Changed(from, to, protoreflect.Value.Equal) {
+		a, b := from.Values[key], to.Values[key]
 		if d.masked() && isStruct(f) && !a.IsValid() {
 			a = protoreflect.ValueOfMessage(b.Message().New())
 		}
 		switch {
-		case a.Equal(b):
 		case !isStruct(f) || !a.IsValid() || !b.IsValid():
 			d.add(path+"."+key, d.valueText(f, a), d.valueText(f, b))
-		case f.Name() == "containers" && i == 0:
+		case f.Name() == "containers" && key == diff.Union(from, to)[0]:
 			d.messages(strings.TrimSuffix(path, ".containers"), a.Message(), b.Message())
 		default:
 			d.messages(path+"."+key, a.Message(), b.Message())
 		}
 	}
-	if len(d.changes) == before && !slices.Equal(from.keys, to.keys) { // only the order differs
-		d.add(path, fmt.Sprintf("%q", from.keys), fmt.Sprintf("%q", to.keys))
+	if len(d.changes) == before && !slices.Equal(from.Keys, to.Keys) { // only the order differs
+		d.add(path, fmt.Sprintf("%q", from.Keys), fmt.Sprintf("%q", to.Keys))
 	}
 }
 

@@ -3,12 +3,11 @@
 package fields
 
 import (
-	"maps"
-	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/muster/muster/internal/diff"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
 )
@@ -20,10 +19,7 @@ func isStruct(f protoreflect.FieldDescriptor) bool {
 }
 
 // entries are the elements of a map, or of a list whose elements have names.
-type entries struct {
-	keys   []string // in order
-	values map[string]protoreflect.Value
-}
+type entries = diff.Entries[protoreflect.Value]
 
 // entriesOf returns the elements of field f in each of the messages; nil if the field
 // counts as one value.
@@ -32,19 +28,19 @@ func entriesOf(f protoreflect.FieldDescriptor, messages ...protoreflect.Message)
 		return nil
 	}
 	for _, m := range messages {
-		e := entries{values: make(map[string]protoreflect.Value)}
+		e := entries{Values: make(map[string]protoreflect.Value)}
 		if f.IsMap() {
 			for key, v := range m.Get(f).Map().Range {
-				e.values[key.String()] = v
+				e.Values[key.String()] = v
 			}
-			e.keys = slices.Sorted(maps.Keys(e.values))
+			e = diff.Sorted(e.Values)
 		} else {
 			for list, i := m.Get(f).List(), 0; i < list.Len(); i++ {
 				key, ok := keyOf(f, list.Get(i))
-				if !ok || e.values[key].IsValid() {
+				if !ok || e.Values[key].IsValid() {
 					return nil
 				}
-				e.keys, e.values[key] = append(e.keys, key), list.Get(i)
+				e.Keys, e.Values[key] = append(e.Keys, key), list.Get(i)
 			}
 		}
 		all = append(all, e)
@@ -69,17 +65,6 @@ func keyOf(f protoreflect.FieldDescriptor, v protoreflect.Value) (key string, ok
 		return file.Path(e), true
 	}
 	return "", false
-}
-
-// union returns the keys of a, then those that only b has.
-func union(a, b entries) []string {
-	keys := slices.Clone(a.keys)
-	for _, key := range b.keys {
-		if !a.values[key].IsValid() {
-			keys = append(keys, key)
-		}
-	}
-	return keys
 }
 
 // valueOf returns the value of a field, which is invalid if the field is not set.

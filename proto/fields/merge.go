@@ -3,6 +3,8 @@ package fields
 import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/muster/muster/internal/diff"
 )
 
 // Merge is a three-way merge. live and want are both derived from base. The result is a copy of
@@ -39,8 +41,8 @@ func merge(base, live, into protoreflect.Message) {
 
 func mergeEntries(f protoreflect.FieldDescriptor, base, live, want entries, into protoreflect.Message) {
 	into.Clear(f)
-	for _, key := range union(want, live) {
-		was, is, v := base.values[key], live.values[key], want.values[key]
+	for _, key := range diff.Union(want, live) {
+		was, is, v := base.Values[key], live.Values[key], want.Values[key]
 		switch {
 		case was.Equal(is):
 		case isStruct(f) && was.IsValid() && is.IsValid() && v.IsValid():

@@ -7,10 +7,10 @@ import (
 	"io"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/wait"
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
@@ -30,8 +30,7 @@ func FollowEvents(
 	each func(*eventspb.WatchEventsResponse) error, interrupted func(error),
 ) error {
 	f := &eventReader{api: api, request: proto.CloneOf(request), each: each}
-	delays := backoff.NewExponentialBackOff()
-	delays.InitialInterval, delays.MaxInterval = 100*time.Millisecond, 2*time.Second
+	delays := wait.Jittered(100*time.Millisecond, 2*time.Second)
 	brokenAt, told, endless := time.Now(), false, false
 	for {
 		answered, broken, err := f.read(ctx)
@@ -49,10 +48,8 @@ func FollowEvents(
 			told = true
 			interrupted(err)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, delays.Next()) {
 			return ctx.Err()
-		case <-time.After(delays.NextBackOff()):
 		}
 	}
 }

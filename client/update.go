@@ -4,8 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 // Retry limits for conflicting updates. The backoff spreads out concurrent writers and totals about
@@ -19,16 +20,13 @@ const (
 // Update reads an object and writes the modified version. If write reports a conflict with another
 // change, Update retries on the newer object, for which the user's flags have the same meaning.
 func Update[T any](ctx context.Context, read func() (T, error), write func(T) error) error {
-	pauses := backoff.NewExponentialBackOff()
-	pauses.InitialInterval, pauses.MaxInterval = firstConflict, maxPause
+	pauses := wait.Jittered(firstConflict, maxPause)
 	for tries := 1; ; tries++ {
 		err := UpdateOnce(read, write)
 		if !errdefs.IsConflict(err) || tries == maxConflicts {
 			return err
 		}
-		select {
-		case <-time.After(pauses.NextBackOff()):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pauses.Next()) {
 			return err
 		}
 	}

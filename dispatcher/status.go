@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/format"
@@ -33,7 +34,7 @@ const (
 // of each assigned task, so the number of tasks bounds its size, regardless of report volume and
 // commit latency. Updates that exceed a node's rate limit stay queued, and newer ones replace them.
 type statusQueue struct {
-	due chan struct{}
+	due wait.Signal
 
 	mu    sync.Mutex
 	tasks map[reportKey]*clusterpb.TaskStatus
@@ -68,7 +69,7 @@ type reportKey struct{ taskID, nodeID string }
 
 func newStatusQueue() *statusQueue {
 	return &statusQueue{
-		due: make(chan struct{}, 1), tasks: make(map[reportKey]*clusterpb.TaskStatus), nodes: make(map[string]*nodeUpdate),
+		due: wait.NewSignal(), tasks: make(map[reportKey]*clusterpb.TaskStatus), nodes: make(map[string]*nodeUpdate),
 		upTo: make(map[*session]uint64), spent: make(map[string]*writeLimiter),
 	}
 }
@@ -95,7 +96,7 @@ func (q *statusQueue) put(st *state.State, s *session, sequence uint64, reports 
 	}
 	q.upTo[s] = max(q.upTo[s], sequence)
 	q.mu.Unlock()
-	wake(q.due)
+	q.due.Notify()
 }
 
 // putNode queues a node update; its set fields replace earlier ones. All node updates go through
@@ -103,7 +104,7 @@ func (q *statusQueue) put(st *state.State, s *session, sequence uint64, reports 
 func (q *statusQueue) putNode(o *raftpb.ObserveNode) (written <-chan struct{}) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	defer wake(q.due)
+	defer q.due.Notify()
 	n := q.nodes[o.GetId()]
 	if n == nil {
 		n = &nodeUpdate{seen: o, written: make(chan struct{})}
@@ -192,12 +193,12 @@ func (q *statusQueue) hold(nodeID string, now time.Time, t *taken) bool {
 	if a == nil {
 		return false
 	}
-	wait := a.wait(now)
-	if wait <= 0 {
+	delay := a.wait(now)
+	if delay <= 0 {
 		return false
 	}
-	if len(t.held) == 0 || wait < t.again {
-		t.again = wait
+	if len(t.held) == 0 || delay < t.again {
+		t.again = delay
 	}
 	t.held[nodeID] = struct{}{}
 	return true
@@ -291,7 +292,7 @@ func (t *term) logThrottled(ctx context.Context, held map[string]struct{}, told 
 
 // record commits one batch, and retries for as long as this manager is the leader.
 func (t *term) record(ctx context.Context, batch []*raftpb.Change) (ok bool) {
-	retry := newBackOff()
+	retry := wait.Jittered(50*time.Millisecond, time.Second).WithFactor(2)
 	for {
 		try, cancel := context.WithTimeout(ctx, registerTimeout)
 		err := t.cfg.Store.Propose(try, batch...)
@@ -304,12 +305,10 @@ func (t *term) record(ctx context.Context, batch []*raftpb.Change) (ok bool) {
 			t.log.ErrorContext(ctx, "status updates were rejected and dropped", "count", len(batch), "err", err)
 			return true
 		}
-		d := retry.NextBackOff()
+		d := retry.Next()
 		t.log.WarnContext(ctx, "failed to record status updates, will retry", "count", len(batch), "in", d, "err", err)
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, d) {
 			return false
-		case <-time.After(d):
 		}
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/hashicorp/raft"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
@@ -36,8 +36,7 @@ type compactor struct {
 
 // run compacts the log whenever it has grown too large, until ctx is done.
 func (c *compactor) run(ctx context.Context) {
-	retry := backoff.NewExponentialBackOff()
-	retry.InitialInterval, retry.MaxInterval = time.Second, time.Minute
+	retry := wait.Jittered(time.Second, time.Minute)
 	c.due = 2 * c.keep
 	settings := c.fsm.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindCluster })
 	defer settings.Close()
@@ -55,12 +54,10 @@ func (c *compactor) run(ctx context.Context) {
 				retry.Reset()
 				break
 			}
-			d := retry.NextBackOff()
+			d := retry.Next()
 			c.logger.WarnContext(ctx, "failed to compact the raft log, will retry", "in", d, "err", err)
-			select {
-			case <-ctx.Done():
+			if !wait.Sleep(ctx, d) {
 				return
-			case <-time.After(d):
 			}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/ingress"
+	"github.com/muster/muster/internal/wait"
 )
 
 const (
@@ -23,7 +24,7 @@ const (
 // network status to tasks. It implements task.Mesh.
 type mesh struct {
 	plane        Plane
-	due          chan struct{} // the kernel's desired state may have changed
+	due          wait.Signal   // the kernel's desired state may have changed
 	up           latch         // tasks can be attached
 	appliedIndex *lowWaterMark // the highest index of a Want that was fully applied
 	lowWater     *lowWaterMark
@@ -35,7 +36,7 @@ type mesh struct {
 
 func newMesh(plane Plane, names *dnsSync) *mesh {
 	return &mesh{
-		plane: plane, dnsSync: names, due: make(chan struct{}, 1), up: newLatch(), appliedIndex: newLowWaterMark(), lowWater: newLowWaterMark(),
+		plane: plane, dnsSync: names, due: wait.NewSignal(), up: newLatch(), appliedIndex: newLowWaterMark(), lowWater: newLowWaterMark(),
 		guardOf: func(string) (uint64, bool) { return 0, false },
 	}
 }
@@ -44,7 +45,7 @@ func newMesh(plane Plane, names *dnsSync) *mesh {
 // sleeps for as long as the round took, at most 20 ms, so that a burst of changes uses no more than
 // half a core. want returns nil while the kernel is to stay unchanged.
 func (m *mesh) run(ctx context.Context, want func() *ingress.Want) error {
-	wake(m.due)
+	m.due.Notify()
 	for {
 		select {
 		case <-ctx.Done():
@@ -55,12 +56,8 @@ func (m *mesh) run(ctx context.Context, want func() *ingress.Want) error {
 		if w := want(); w != nil {
 			m.plane.Set(w)
 		}
-		if d := min(time.Since(start), maxPause); d > 0 {
-			select {
-			case <-ctx.Done():
-				return nil
-			case <-time.After(d):
-			}
+		if d := min(time.Since(start), maxPause); d > 0 && !wait.Sleep(ctx, d) {
+			return nil
 		}
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/worker/executor"
 )
@@ -20,11 +20,11 @@ type sweeper struct {
 	tasks    *tasks
 	executor executor.Executor
 	log      *slog.Logger
-	due      chan struct{} // managers have sent the full assignments
+	due      wait.Signal // managers have sent the full assignments
 }
 
 func (s *sweeper) run(ctx context.Context) error {
-	b := backoff.NewExponentialBackOff()
+	b := wait.Jittered(500*time.Millisecond, time.Minute)
 	for {
 		select {
 		case <-ctx.Done():
@@ -32,12 +32,10 @@ func (s *sweeper) run(ctx context.Context) error {
 		case <-s.due:
 		}
 		if err := s.sweep(ctx); err != nil && ctx.Err() == nil {
-			d := b.NextBackOff()
+			d := b.Next()
 			s.log.WarnContext(ctx, "cannot check for unknown tasks: will retry", "in", d, "err", err)
-			select {
-			case <-ctx.Done():
-			case <-time.After(d):
-				wake(s.due)
+			if wait.Sleep(ctx, d) {
+				s.due.Notify()
 			}
 			continue
 		}

@@ -6,8 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
-
+	"github.com/muster/muster/internal/wait"
 	replicapb "github.com/muster/muster/proto/replica/v1"
 )
 
@@ -31,7 +30,7 @@ type Keeper struct {
 // Run applies the policy, if it is known, immediately and on each receive from changed, until ctx
 // is done.
 func (k *Keeper) Run(ctx context.Context, changed <-chan struct{}, policy func() (p Policy, known bool)) {
-	retry := backoff.NewExponentialBackOff()
+	retry := wait.Jittered(500*time.Millisecond, time.Minute)
 	for ctx.Err() == nil {
 		var err error
 		if p, known := policy(); known {
@@ -39,16 +38,16 @@ func (k *Keeper) Run(ctx context.Context, changed <-chan struct{}, policy func()
 		}
 		if err == nil {
 			retry.Reset()
-			wait(ctx, changed)
+			receive(ctx, changed)
 			continue
 		}
-		d := retry.NextBackOff()
+		d := retry.Next()
 		k.Log.WarnContext(ctx, "cannot encrypt the state on disk: will retry", "in", d, "err", err)
-		wait(ctx, time.After(d))
+		wait.Sleep(ctx, d)
 	}
 }
 
-func wait[T any](ctx context.Context, c <-chan T) {
+func receive(ctx context.Context, c <-chan struct{}) {
 	select {
 	case <-c:
 	case <-ctx.Done():
@@ -95,7 +94,7 @@ func (k *Keeper) AwaitLock(ctx context.Context, r *replicapb.AwaitLockRequest) (
 		if applied >= r.GetVersion() {
 			return &replicapb.AwaitLockResponse{}, nil
 		}
-		wait(ctx, news)
+		receive(ctx, news)
 	}
 	return nil, context.Cause(ctx)
 }

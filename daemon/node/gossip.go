@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/muster/muster/ingress/gossip"
+	"github.com/muster/muster/internal/wait"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/network"
 )
@@ -19,7 +19,7 @@ import (
 // unresponsive nodes to this node's manager.
 type gossiper struct {
 	member *member
-	news   chan struct{} // signaled when the gossip keys change
+	news   wait.Signal // signaled when the gossip keys change
 
 	mu       sync.Mutex
 	settings *dispatchpb.Settings
@@ -30,7 +30,7 @@ type gossiper struct {
 }
 
 func newGossiper(m *member) *gossiper {
-	return &gossiper{member: m, news: make(chan struct{}, 1)}
+	return &gossiper{member: m, news: wait.NewSignal()}
 }
 
 // heard stores the settings and peers sent by the managers. It does not block.
@@ -46,7 +46,7 @@ func (g *gossiper) heard(s *dispatchpb.Settings, peers []*dispatchpb.Peer) {
 	g.settings, g.seeds = s, seeds
 	g.mu.Unlock()
 	if changed {
-		signal(g.news)
+		g.news.Notify()
 	}
 }
 
@@ -101,8 +101,7 @@ const gossipRetry = time.Minute
 // run waits for the first keys, then gossips until ctx is done. A gossip failure does not affect
 // the rest of the node, because gossip is only a hint.
 func (g *gossiper) run(ctx context.Context) error {
-	retry := backoff.NewExponentialBackOff()
-	retry.MaxInterval = gossipRetry
+	retry := wait.Jittered(500*time.Millisecond, gossipRetry)
 	var again <-chan time.Time
 	for {
 		select {
@@ -124,7 +123,7 @@ func (g *gossiper) run(ctx context.Context) error {
 		if time.Since(began) > gossipRetry {
 			retry.Reset()
 		}
-		pause := retry.NextBackOff()
+		pause := retry.Next()
 		g.note(nil, err)
 		g.member.log.WarnContext(ctx, "gossip failed: will retry", "in", pause, "err", err)
 		again = time.After(pause)

@@ -6,9 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
-
 	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -24,29 +23,21 @@ const roleRetryMin, roleRetryMax = time.Second, 30 * time.Second
 // determines the role. See manager/membership/DESIGN.md.
 type roleFollower struct {
 	member *member
-	news   chan struct{} // signaled when told changes
+	news   wait.Signal // signaled when told changes
 	told   atomic.Pointer[dispatchpb.Settings]
 	// refusal is the error from the last vote request.
 	refusal atomic.Pointer[string]
 }
 
 func newRoleFollower(m *member) *roleFollower {
-	return &roleFollower{member: m, news: make(chan struct{}, 1)}
+	return &roleFollower{member: m, news: wait.NewSignal()}
 }
 
 // heard stores the settings sent by the managers. It does not block.
 func (f *roleFollower) heard(s *dispatchpb.Settings) {
 	old := f.told.Swap(s)
 	if !slices.Equal(old.GetManagerIds(), s.GetManagerIds()) || !slices.Equal(old.GetVoterIds(), s.GetVoterIds()) {
-		signal(f.news)
-	}
-}
-
-// signal does a nonblocking send on a channel with a buffer of one.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		f.news.Notify()
 	}
 }
 
@@ -56,12 +47,11 @@ func (f *roleFollower) run(ctx context.Context) error {
 	if end, err := f.member.node.begin(ctx); err == nil {
 		end()
 	}
-	retry := backoff.NewExponentialBackOff()
-	retry.InitialInterval, retry.MaxInterval = roleRetryMin, roleRetryMax
+	retry := wait.Jittered(roleRetryMin, roleRetryMax)
 	for ctx.Err() == nil {
 		var again <-chan time.Time
 		if f.ask(ctx) {
-			again = time.After(retry.NextBackOff())
+			again = time.After(retry.Next())
 		}
 		select {
 		case <-ctx.Done():
@@ -79,7 +69,7 @@ func (f *roleFollower) ask(ctx context.Context) bool {
 	self, known := m.identity().NodeID, len(told.GetManagerIds()) > 0
 	switch {
 	case known && slices.Contains(told.GetManagerIds(), self) != m.isManager():
-		signal(m.renew)
+		m.renew.Notify()
 	case m.store != nil && m.isManager() && (len(m.store.Members()) == 0 || known && !slices.Contains(told.GetVoterIds(), self)):
 		if err := m.requestVoterRole(ctx, m.otherManagers); err != nil && ctx.Err() == nil {
 			m.log.WarnContext(ctx, "this manager is not a voter yet: will retry", "err", err)

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/muster/muster/internal/wait"
 )
 
 // retryMin and retryMax limit the interval between rounds over all managers, before a jitter of
@@ -22,8 +22,7 @@ func Run(ctx context.Context, cfg Config) error {
 	var taking sync.WaitGroup
 	taking.Go(func() { t.run(ctx) })
 	defer taking.Wait()
-	retry := backoff.NewExponentialBackOff()
-	retry.InitialInterval, retry.Multiplier, retry.MaxInterval = retryMin, 2, retryMax
+	retry := wait.Jittered(retryMin, retryMax).WithFactor(2)
 	f := &finder{cfg: cfg, applier: t, told: make(map[string]string)}
 	defer f.idle.clear()
 	known := cfg.Registered
@@ -42,7 +41,7 @@ func Run(ctx context.Context, cfg Config) error {
 		case <-ctx.Done():
 		case <-cfg.Superseded:
 			retry.Reset()
-		case <-time.After(max(retryMin, retry.NextBackOff()-time.Since(began))):
+		case <-time.After(max(retryMin, retry.Next()-time.Since(began))):
 		}
 	}
 	if known {
@@ -75,10 +74,7 @@ func disconnect(ctx context.Context, f *finder) {
 		if _, err := f.round(ctx); err == nil || removed {
 			return
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(retryMin):
-		}
+		wait.Sleep(ctx, retryMin)
 	}
 	f.cfg.Log.Warn("no manager recorded this daemon's shutdown: the node may be marked down", "within", time.Since(began).Round(time.Second))
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/ingress/dns/names"
+	"github.com/muster/muster/internal/wait"
 )
 
 // The initial and maximum delay between attempts to connect to the resolver. A killed resolver is
@@ -122,24 +123,21 @@ func (f *Feed) Run(ctx context.Context) error {
 	if !f.awaitFirst(ctx) {
 		return nil
 	}
-	pause := firstRetry
+	delays := wait.Exact(firstRetry, lastRetry)
 	reason := ""
 	for ctx.Err() == nil {
 		began := time.Now()
 		err := f.stream(ctx)
 		f.end(err)
 		if time.Since(began) > lastRetry {
-			pause, reason = firstRetry, ""
+			delays.Reset()
+			reason = ""
 		}
 		if err.Error() != reason && ctx.Err() == nil && !f.isWaiting() {
 			reason = err.Error()
 			f.cfg.Log.WarnContext(ctx, "cannot send updates to the resolver: will retry", "err", err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
-		pause = min(2*pause, lastRetry)
+		wait.Sleep(ctx, delays.Next())
 	}
 	return nil
 }

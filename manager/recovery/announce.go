@@ -6,8 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
-
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/lifecycle"
@@ -30,16 +29,13 @@ type Announcer struct {
 // Lead announces until every node has been notified or the term ends, and then returns nil.
 func (a Announcer) Lead(term context.Context) error {
 	term = event.ByComponent(term, "recovery")
-	retry := backoff.NewExponentialBackOff()
-	retry.InitialInterval, retry.MaxInterval = retryMin, retryMax
+	retry := wait.Jittered(retryMin, retryMax)
 	for first := true; len(a.Store.State().Cluster().GetRecovery().GetPending()) > 0; first = false {
 		if err := a.round(term, first); err != nil && term.Err() == nil {
 			a.Log.WarnContext(term, "cannot record which nodes were notified of the recovery: will retry", "err", err)
 		}
-		select {
-		case <-term.Done():
+		if !wait.Sleep(term, retry.Next()) {
 			return nil
-		case <-time.After(retry.NextBackOff()):
 		}
 	}
 	return nil

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -75,7 +76,7 @@ func Run(ctx context.Context, cfg Config) error {
 	defer going.Wait()
 	visits, back := make(map[string]*visit), make(chan found)
 	for {
-		due, wait := next(cfg.Store.State(), visits, time.Now())
+		due, delay := next(cfg.Store.State(), visits, time.Now())
 		for _, n := range due {
 			going.Go(func() {
 				select {
@@ -89,7 +90,7 @@ func Run(ctx context.Context, cfg Config) error {
 			return nil
 		case <-sub.C:
 			sub.Take()
-		case <-time.After(wait):
+		case <-time.After(delay):
 		case f := <-back:
 			cfg.note(ctx, visits[f.id], f)
 		}
@@ -98,7 +99,7 @@ func Run(ctx context.Context, cfg Config) error {
 
 // next returns the nodes to verify now and the delay until more may be due. It marks the returned
 // nodes as in progress.
-func next(st *state.State, visits map[string]*visit, now time.Time) (due []*clusterpb.Node, wait time.Duration) {
+func next(st *state.State, visits map[string]*visit, now time.Time) (due []*clusterpb.Node, delay time.Duration) {
 	busy := 0
 	for id, v := range visits {
 		if _, there := st.Node(id); !there && !v.going {
@@ -108,7 +109,7 @@ func next(st *state.State, visits map[string]*visit, now time.Time) (due []*clus
 			busy++
 		}
 	}
-	wait = period
+	delay = period
 	for n := range st.Nodes() {
 		if !lifecycle.Connected(n) || n.GetDescription().GetControlAddr() == "" {
 			continue
@@ -124,14 +125,14 @@ func next(st *state.State, visits map[string]*visit, now time.Time) (due []*clus
 		switch {
 		case v.going:
 		case v.next.After(now):
-			wait = min(wait, v.next.Sub(now))
+			delay = min(delay, v.next.Sub(now))
 		case busy < atOnce:
 			busy++
 			v.named, v.instance, v.going = named, n.GetStatus().GetInstance(), true
 			due = append(due, n)
 		}
 	}
-	return due, wait
+	return due, delay
 }
 
 // Named returns the addresses that a node reports, sorted.
@@ -190,7 +191,7 @@ func (c Config) answers(ctx context.Context, id, addr string) bool {
 // note stores a node's verified addresses and schedules the next verification.
 func (c Config) note(ctx context.Context, v *visit, f found) {
 	v.going = false
-	v.pause = min(max(2*v.pause, minRetry), period)
+	v.pause = wait.Double(v.pause, minRetry, period)
 	if slices.Equal(f.addrs, v.named) {
 		v.pause = period
 	}

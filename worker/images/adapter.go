@@ -41,7 +41,7 @@ func (s storeAdapter) copy(ctx context.Context, name string, source Source) erro
 		return nil, err
 	})
 	if err == nil {
-		s.notify()
+		s.changed.Notify()
 	}
 	return err
 }
@@ -84,6 +84,6 @@ func (s storeAdapter) discard(ctx context.Context, content digest.Digest) error 
 			return err
 		}
 	}
-	s.notify()
+	s.changed.Notify()
 	return nil
 }

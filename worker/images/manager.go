@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
+	"github.com/muster/muster/internal/wait"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
@@ -27,7 +28,7 @@ const (
 type imageManager struct {
 	imageStore imageStore
 	log        *slog.Logger
-	due        chan struct{}
+	due        wait.Signal
 
 	mu     sync.Mutex
 	orders *dispatchpb.ImageOrders // nil until the first orders arrive
@@ -54,7 +55,7 @@ type retry struct {
 
 func newImageManager(s imageStore, log *slog.Logger) *imageManager {
 	return &imageManager{
-		imageStore: s, log: log, due: make(chan struct{}, 1),
+		imageStore: s, log: log, due: wait.NewSignal(),
 		retries: make(map[digest.Digest]retry), idle: make(map[digest.Digest]time.Time),
 	}
 }
@@ -64,10 +65,7 @@ func (k *imageManager) order(o *dispatchpb.ImageOrders) {
 	k.mu.Lock()
 	k.orders = o
 	k.mu.Unlock()
-	select {
-	case k.due <- struct{}{}:
-	default:
-	}
+	k.due.Notify()
 }
 
 func (k *imageManager) ordered() *dispatchpb.ImageOrders {
@@ -79,21 +77,21 @@ func (k *imageManager) ordered() *dispatchpb.ImageOrders {
 // run carries out orders until ctx is done, and then clears them.
 func (k *imageManager) run(ctx context.Context) error {
 	defer k.order(nil)
-	wait := time.NewTimer(keeperPeriod)
-	defer wait.Stop()
+	timer := time.NewTimer(keeperPeriod)
+	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-k.due:
-		case <-wait.C:
+		case <-timer.C:
 		}
 		next := keeperPeriod
 		if o := k.ordered(); o != nil {
 			next = min(next, k.fetch(ctx, o.GetFetch()))
 			next = min(next, k.tidy(ctx, o.GetKeep()))
 		}
-		wait.Reset(next)
+		timer.Reset(next)
 	}
 }
 
@@ -105,16 +103,16 @@ func (k *imageManager) fetch(ctx context.Context, orders []*dispatchpb.ImageSour
 	for _, o := range orders {
 		source := Source{Digest: digest.Digest(o.GetDigest()), Addrs: o.GetAddrs(), Loaded: o.GetLoaded()}
 		r := k.retries[source.Digest]
-		if wait := time.Until(r.at); wait > 0 {
+		if left := time.Until(r.at); left > 0 {
 			wanted[source.Digest] = r
-			next = min(next, wait)
+			next = min(next, left)
 			continue
 		}
 		err := k.imageStore.copy(ctx, o.GetImage(), source)
 		if err == nil || ctx.Err() != nil {
 			continue
 		}
-		r.delay = min(max(2*r.delay, firstRetry), lastRetry)
+		r.delay = wait.Double(r.delay, firstRetry, lastRetry)
 		r.at = time.Now().Add(r.delay)
 		wanted[source.Digest] = r
 		next = min(next, r.delay)

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/muster/muster/internal/wait"
 )
 
 const (
@@ -102,10 +102,7 @@ func (c *Child) Run(ctx context.Context) error {
 	defer rotator.Wait()
 	defer stopRotating()
 
-	pause := &backoff.ExponentialBackOff{
-		InitialInterval: c.cfg.FirstRestart, MaxInterval: lastRestart, Multiplier: 2, RandomizationFactor: 0.2,
-	}
-	pause.Reset()
+	pause := wait.Exact(c.cfg.FirstRestart, lastRestart).WithJitter(0.2)
 	for {
 		began := time.Now()
 		err := c.once(ctx)
@@ -115,12 +112,10 @@ func (c *Child) Run(ctx context.Context) error {
 		if time.Since(began) > settled {
 			pause.Reset()
 		}
-		in := pause.NextBackOff()
+		in := pause.Next()
 		c.cfg.Log.WarnContext(ctx, "child exited, will restart it", "in", in, "err", err)
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, in) {
 			return nil
-		case <-time.After(in):
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/worker/executor"
@@ -60,14 +61,13 @@ func awaitPorts(ctx context.Context, mesh Mesh, taskID string, ports []uint16, b
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	for pause := listenPoll; ; pause = min(2*pause, listenPause) {
+	delays := wait.Exact(listenPoll, listenPause)
+	for {
 		silent, err := mesh.Silent(ctx, taskID, ports)
 		if err == nil && len(silent) <= but {
 			return nil, nil
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, delays.Next()) {
 			return silent, err
 		}
 	}

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -46,19 +46,16 @@ func while(ctx context.Context, c <-chan struct{}) (context.Context, context.Can
 
 // persist calls f again while the runtime is unavailable.
 func persist(ctx context.Context, timeout time.Duration, f func(ctx context.Context) error) error {
-	b := backoff.NewExponentialBackOff()
-	b.InitialInterval, b.MaxInterval, b.Multiplier = 100*time.Millisecond, 5*time.Second, 2
+	b := wait.Jittered(100*time.Millisecond, 5*time.Second).WithFactor(2)
 	deadline := time.Now().Add(timeout)
 	for {
 		err := f(ctx)
-		d := b.NextBackOff()
+		d := b.Next()
 		if err == nil || !errdefs.IsUnavailable(err) || time.Now().Add(d).After(deadline) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, d) {
 			return err
-		case <-time.After(d):
 		}
 	}
 }
@@ -217,19 +214,16 @@ func (c *Controller) free(ctx context.Context, what string, f func(ctx context.C
 
 // untilDone retries a mandatory operation until it succeeds or ctx is done.
 func (c *Controller) untilDone(ctx context.Context, what string, f func(context.Context) error) {
-	b := backoff.NewExponentialBackOff()
-	b.InitialInterval, b.MaxInterval, b.Multiplier = 100*time.Millisecond, 10*time.Second, 2
+	b := wait.Jittered(100*time.Millisecond, 10*time.Second).WithFactor(2)
 	for {
 		err := f(ctx)
 		if err == nil || errdefs.IsNotFound(err) || ctx.Err() != nil {
 			return
 		}
-		d := b.NextBackOff()
+		d := b.Next()
 		c.log.Warn("will retry", "what", what, "in", d, "err", err)
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, d) {
 			return
-		case <-time.After(d):
 		}
 	}
 }

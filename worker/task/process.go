@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/worker/executor"
@@ -42,8 +42,7 @@ func (p *process) follow(ctx context.Context) {
 // wait waits for the process to exit and retries on runtime errors, because processes survive a
 // runtime restart.
 func (p *process) wait(ctx context.Context) {
-	b := backoff.NewExponentialBackOff()
-	b.InitialInterval, b.MaxInterval, b.Multiplier = 100*time.Millisecond, 5*time.Second, 2
+	b := wait.Jittered(100*time.Millisecond, 5*time.Second).WithFactor(2)
 	for {
 		exit, err := p.exec.Wait(ctx, p.id)
 		switch {
@@ -54,10 +53,8 @@ func (p *process) wait(ctx context.Context) {
 		case errdefs.IsNotFound(err):
 			p.cause = errGone
 		default:
-			select {
-			case <-ctx.Done():
+			if !wait.Sleep(ctx, b.Next()) {
 				return
-			case <-time.After(b.NextBackOff()):
 			}
 			continue
 		}

@@ -10,13 +10,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/archive"
 	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/volume"
@@ -72,8 +72,7 @@ func (t *transfer) report() *clusterpb.VolumeTransfer {
 
 // run retries until it succeeds or is stopped. Only the leader may abandon a move.
 func (t *transfer) run(ctx context.Context) {
-	delays := backoff.NewExponentialBackOff()
-	delays.InitialInterval, delays.MaxInterval = 100*time.Millisecond, 30*time.Second
+	delays := wait.Jittered(100*time.Millisecond, 30*time.Second)
 	for try := 1; ; try++ {
 		err := t.work(ctx)
 		if ctx.Err() != nil {
@@ -85,10 +84,8 @@ func (t *transfer) run(ctx context.Context) {
 		if err == nil {
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, delays.Next()) {
 			return
-		case <-time.After(delays.NextBackOff()):
 		}
 	}
 }
@@ -101,7 +98,7 @@ func (t *transfer) conclude(err error) {
 	} else {
 		t.status.Finished, t.status.Err = t.volume.GetMove().GetPhase(), ""
 	}
-	signal(t.agent.store.changed)
+	t.agent.store.changed.Notify()
 }
 
 // Write counts the received bytes.
@@ -111,7 +108,7 @@ func (t *transfer) Write(p []byte) (int, error) {
 	t.status.ReceivedBytes += int64(len(p))
 	if time.Since(t.reported) >= progressPeriod {
 		t.reported = time.Now()
-		signal(t.agent.store.changed)
+		t.agent.store.changed.Notify()
 	}
 	return len(p), nil
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/docker/decode"
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
@@ -109,16 +110,16 @@ func (a api) remove(ctx context.Context, c *rest.Call) error {
 // awaitRemoval gives the nodes a few seconds to remove their copies. The name is in use until then,
 // and clients re-create it immediately.
 func (a api) awaitRemoval(ctx context.Context, name string) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	const timeout = 10 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	for delay := 20 * time.Millisecond; ; delay *= 2 {
+	delays := wait.Exact(20*time.Millisecond, timeout)
+	for {
 		if r, _ := a.volumes.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name}); !r.GetVolume().GetVolume().GetRemoved() {
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, delays.Next()) {
 			return
-		case <-time.After(delay):
 		}
 	}
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/wireguard"
+	"github.com/muster/muster/internal/wait"
 )
 
 // watchBuffer is the size of the socket buffer for notifications, in bytes. An overflow triggers a
@@ -52,7 +53,7 @@ func routeGroups() []uint32 {
 type Watcher struct {
 	netns   string // empty for that of the process
 	log     *slog.Logger
-	noticed chan struct{} // holds one token if others may have changed the kernel
+	noticed wait.Signal // holds one token if others may have changed the kernel
 	// overlays are the VXLAN devices, once there are any.
 	overlays atomic.Pointer[kernel.Links]
 	// encryption is called when the WireGuard device may have changed.
@@ -66,7 +67,7 @@ type Watcher struct {
 // New returns a watcher for a network namespace. It calls encryption when the WireGuard
 // device may have changed.
 func New(netns string, log *slog.Logger, encryption func()) *Watcher {
-	return &Watcher{netns: netns, log: log, noticed: make(chan struct{}, 1), encryption: encryption}
+	return &Watcher{netns: netns, log: log, noticed: wait.NewSignal(), encryption: encryption}
 }
 
 // Changed returns a channel that is signaled when there are changes to take.
@@ -92,7 +93,7 @@ func (w *Watcher) recordDeletion(l Deletion) {
 		w.deletions, w.others = nil, true
 	}
 	w.mu.Unlock()
-	w.wake()
+	w.noticed.Notify()
 }
 
 // Take returns the changes detected since the last call.
@@ -127,21 +128,18 @@ func (w *Watcher) WatchTables(ctx context.Context) {
 
 // listen reads the notifications of the given groups, and resubscribes after an error.
 func (w *Watcher) listen(ctx context.Context, family int, groups []uint32, relevant func(netlink.Message) bool) {
-	for wait := minRetry; ctx.Err() == nil; wait = min(2*wait, maxRetry) {
+	for delay := minRetry; ctx.Err() == nil; delay = wait.Double(delay, minRetry, maxRetry) {
 		err := w.receive(ctx, family, groups, relevant)
 		if ctx.Err() != nil {
 			return
 		}
 		w.Notice() // notifications may have been missed
 		if errors.Is(err, unix.ENOBUFS) {
-			wait = minRetry // a buffer overflow is not a fault
+			delay = minRetry // a buffer overflow is not a fault
 		} else {
-			w.log.WarnContext(ctx, "cannot watch for kernel changes: will retry", "in", wait, "err", err)
+			w.log.WarnContext(ctx, "cannot watch for kernel changes: will retry", "in", delay, "err", err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(wait):
-		}
+		wait.Sleep(ctx, delay)
 	}
 }
 
@@ -182,14 +180,7 @@ func (w *Watcher) Notice() {
 	w.mu.Lock()
 	w.others = true
 	w.mu.Unlock()
-	w.wake()
-}
-
-func (w *Watcher) wake() {
-	select {
-	case w.noticed <- struct{}{}:
-	default:
-	}
+	w.noticed.Notify()
 }
 
 // isRelevantRoute reports whether a notification may mean that one of our entries was deleted or

@@ -2,9 +2,10 @@ package containerd
 
 import (
 	"context"
-	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 // exitWatcher holds a pidfd for a process. On startup, containerd discards tasks that exited while it
@@ -47,10 +48,8 @@ func (w exitWatcher) exitCode() (int32, bool) {
 // returns ctx's error if ctx is done first.
 func (w exitWatcher) await(ctx context.Context) error {
 	for w.lives() {
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, rewait) {
 			return context.Cause(ctx)
-		case <-time.After(rewait):
 		}
 	}
 	return nil

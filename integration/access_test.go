@@ -235,14 +235,14 @@ func TestScopesHoldEverywhere(t *testing.T) {
 		alice.expect(onWorker, mine.Replace(`OpenSession start{container_id:TASK_ID exec{command{args:"sh" privileged:true}}}`), "role admin")
 		alice.expect(onWorker, mine.Replace(`OpenSession start{container_id:TASK_ID debug{}}`), "role admin")
 
-		t.Log("what a caller says about itself counts for nothing")
+		t.Log("the identity that a caller claims for itself is ignored")
 		bossToken := addUser(ctx, c, "boss", "admin")
 		forged, _ := call.Forward(call.NewContext(ctx, call.Principal{Kind: call.Person, User: "boss", CredentialID: bossToken.ID(), ClusterID: c.State().Cluster().GetId()}))
 		alice.expect(call.AsPerson(forged, bossToken.ID(), ""), "ListUsers", "role admin")
 		alice.expect(call.To(forged, c.Nodes["w1"].ID), theirs.Replace("ListProcesses container_id:TASK_ID"), outOfScope)
 		alice.expect(ctx, `RevokeCredential id:"`+bossToken.ID()+`"`, "no credential")
 
-		t.Log("the session and the request id of another user are of no use")
+		t.Log("another user's session and request ID cannot be reused")
 		boss := dialAs(c, c.Leader(), certificateOf(t, bossToken))
 		defer boss.Close()
 		session, _ := boss.open(onWorker, theirs.Replace(`OpenSession start{container_id:TASK_ID stdin:true exec{command{args:"sh"}}}`))()
@@ -262,14 +262,14 @@ func TestScopesHoldEverywhere(t *testing.T) {
 		v.expect("GET /services/theirs/logs", 403)
 		v.expect("POST /services/theirs/restart", 403)
 
-		t.Log("a service that leaves the scope takes its streams and remembered answers along")
+		t.Log("when a service leaves the scope, its streams are closed and its cached responses are no longer served")
 		follow := alice.open(ctx, `FollowService service:"mine"`)
 		if _, err := follow(); err != nil {
 			t.Fatal(err)
 		}
 		runOnM1(ctx, c, "service update -d --label-rm com.docker.stack.namespace --env-add HIDDEN=1 mine")
 		if got := readToEnd(follow); strings.Contains(got, "HIDDEN") || !strings.Contains(got, "covers it") {
-			t.Errorf("followed on: %s", got)
+			t.Errorf("the stream stayed open after the service left the scope, or leaked the update: %s", got)
 		}
 		alice.expect(call.WithRequestID(ctx, "once"), scale, outOfScope)
 	})
@@ -296,20 +296,20 @@ func TestCredentialsEndWithTheirStreams(t *testing.T) {
 			streams := []func() (string, error){p.open(ctx, "WatchEvents"), p.open(onWorker, shell)}
 			for _, next := range streams {
 				if _, err := next(); err != nil {
-					t.Fatalf("a new token at a follower: %v", err)
+					t.Fatalf("using a new token on a follower: %v", err)
 				}
 			}
 			runOnM1(ctx, c, strings.NewReplacer("TOKEN", token.Secret(), "USER", name).Replace(tt.command))
 			for _, next := range streams {
 				if got := readToEnd(next); !strings.Contains(got, tt.want) {
-					t.Errorf("after %q a stream ends with %s", tt.command, got)
+					t.Errorf("after %q, the stream ended with an unexpected result: %s", tt.command, got)
 				}
 			}
 			p.expect(onWorker, shell, tt.want)
 			p.Close()
 		}
 
-		t.Log("a key opens no worker, no raft, and nothing without its private half")
+		t.Log("a user key is rejected by workers, by raft, and without its private key")
 		cert := certificateOf(t, addUser(ctx, c, "boss", "admin"))
 		atWorker := dialAs(c, w1, cert)
 		defer atWorker.Close()
@@ -332,10 +332,10 @@ func TestCredentialsEndWithTheirStreams(t *testing.T) {
 			t.Errorf("raft: %v", err)
 		}
 
-		t.Log("unknown keys count as strangers, and do not crowd out a user at their address")
+		t.Log("unknown keys count as unauthenticated clients, and do not lock out a user at the same address")
 		for n := 0; greeted(unknown, listen.ProtocolGRPC) == nil; n++ {
 			if n == 64 {
-				t.Fatal("there is no end to the connections of an unknown key")
+				t.Fatal("connections with an unknown key are not limited")
 			}
 		}
 		if err := greeted(cert, listen.ProtocolGRPC); err != nil {
@@ -348,9 +348,9 @@ func TestCredentialsEndWithTheirStreams(t *testing.T) {
 		defer boss.Close()
 		boss.expect(ctx, `CreateFile spec{kind:FILE_KIND_CONFIG name:"large"} content:"`+strings.Repeat("x", 100<<10)+`"`, succeeds)
 
-		t.Log("a manager that is cut off opens no shell")
+		t.Log("a partitioned manager does not open a shell")
 		c.Isolate(via)
-		c.Eventually("it to miss its leader", func() bool { return strings.Contains(readToEnd(boss.open(ctx, shell)), "cannot reach a leader") })
+		c.Eventually("the manager to report that it cannot reach a leader", func() bool { return strings.Contains(readToEnd(boss.open(ctx, shell)), "cannot reach a leader") })
 		c.Heal(via)
 	})
 }

@@ -83,7 +83,7 @@ func (w *writers) create(ctx context.Context, prefix string, r *rand.Rand) {
 		name := fmt.Sprintf("%s-%d", prefix, i)
 		_, err := services(w.c.Control()).CreateService(ctx, &controlpb.CreateServiceRequest{Spec: cluster.Spec(name, 0)})
 		if err != nil {
-			w.t.Errorf("create %s, though repeated with one request id: %v", name, err)
+			w.t.Errorf("create %s failed despite retries with the same request ID: %v", name, err)
 			continue
 		}
 		w.mu.Lock()
@@ -149,14 +149,14 @@ func (w *writers) check(ctx context.Context) {
 	}
 	for _, name := range w.created {
 		if count[name] != 1 {
-			w.t.Errorf("service %s is there %d times", name, count[name])
+			w.t.Errorf("service %s exists %d times, want once", name, count[name])
 		}
 	}
 	if len(list.GetServices()) != len(w.created)+1 {
 		w.t.Errorf("%d services, want %d", len(list.GetServices()), len(w.created)+1)
 	}
 	if got := porcupine.CheckOperationsTimeout(registers, w.history, time.Minute); got != porcupine.Ok {
-		w.t.Errorf("no order of these reads and writes explains them all (%s):\n%v", got, w.history)
+		w.t.Errorf("the history of reads and writes is not linearizable (%s):\n%v", got, w.history)
 	}
 }
 

@@ -53,7 +53,7 @@ func TestLoopbackCluster(t *testing.T) {
 		checkCommand(t, second, join, true, "")
 		checkCommand(t, second, "swarm move --advertise-addr lo", false, "loopback")
 		if got := strings.Fields(checkCommand(t, first, "node ls --format {{.Status}}", true, "")); !slices.Equal(got, []string{"Ready", "Ready"}) {
-			t.Errorf("the nodes are %v", got)
+			t.Errorf("node statuses = %v, want two Ready", got)
 		}
 		checkCommand(t, second, "swarm leave", true, "")
 		checkCommand(t, first, "swarm leave --force", true, "")
@@ -77,7 +77,7 @@ func TestLoopbackClusterThroughTheEngineAPI(t *testing.T) {
 		dockerGet(ctx, t, i1, "/nodes")(&nodes)
 		// Docker's client prints the join command with the manager's address.
 		if len(nodes) != 1 || nodes[0].Status.State != swarm.NodeStateReady || nodes[0].ManagerStatus.Addr != "127.0.0.1:2377" {
-			t.Errorf("init returned %s, and the nodes are %+v", r.Status, nodes)
+			t.Errorf("init returned %s and the nodes are %+v, want one ready manager at 127.0.0.1:2377", r.Status, nodes)
 		}
 		checkCommand(t, i1, "swarm leave --force", true, "")
 	})
@@ -96,7 +96,7 @@ func TestInitAndJoinFailWithoutRegistration(t *testing.T) {
 			checkCommand(t, i1, "swarm join --token "+token+" "+m1.ControlAddr(), false, "(m1) has it")
 			checkCommand(t, i1, "info --format {{.Swarm.LocalNodeState}}", true, "inactive")
 			if got := checkCommand(t, m1, "node ls -q", true, ""); got != m1.ID {
-				t.Errorf("the cluster has the nodes %q", got)
+				t.Errorf("node ls -q = %q, want only m1", got)
 			}
 		}
 	})

@@ -76,9 +76,9 @@ func TestStackSurvivesLosingTheLeader(t *testing.T) {
 				return err
 			})
 			if p := resp.GetPlan(); p.GetUnchanged() || p.GetRevision() != uint64(release) || len(record(c.State()).GetRevisions()) != int(release) {
-				t.Fatalf("release %d is answered %v", release, p)
+				t.Fatalf("release %d returned an unexpected plan: %v", release, p)
 			}
-			c.Eventually("the release to serve, and the former network to go", func() bool {
+			c.Eventually("the release to serve and the old network to be removed", func() bool {
 				tasks := slices.Concat(c.Serving("shop_0"), c.Serving("shop_1"))
 				outdated := func(t *clusterpb.Task) bool { return t.GetFiles()[0].GetRevision() != uint64(release) }
 				return len(tasks) == 2 && !slices.ContainsFunc(tasks, outdated) && shopResources(c.State()) == 3

@@ -109,7 +109,7 @@ func TestDivergedLeaderHalts(t *testing.T) {
 		o, odd := operator{c}, c.Nodes["m3"]
 		o.corrupt(odd)
 		o.retry("swarm leader transfer m3")
-		c.Within(3*time.Minute, "m3 halting", func() bool { return c.StateOn(odd) == nil })
+		c.Within(3*time.Minute, "m3 to halt", func() bool { return c.StateOn(odd) == nil })
 		o.enter("m3", "", "service ls", 1, `^muster: .*this manager has halted because .* differs from that of m1, m2 at log index \d+: run .*\n$`)
 		o.restartsAs("m3", "error")
 		o.enter("m1", "", "events --since 1h --until 0s", 0, "node diverged "+odd.ID[:8])
@@ -134,7 +134,7 @@ func TestNobodyHaltsWithoutAMajority(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		idle := c.State().Index
 		if time.Sleep(95 * time.Second); c.State().Index != idle {
-			t.Error("comparing writes to the log")
+			t.Error("the state comparison wrote to the raft log of an idle cluster")
 		}
 		o.corrupt(c.Nodes["m2"])
 		time.Sleep(140 * time.Second) // four comparisons, and a description

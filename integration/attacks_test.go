@@ -52,7 +52,7 @@ func TestAttacks(t *testing.T) {
 			on.Log.Take()
 			for range 3 {
 				if !refused() {
-					t.Errorf("%s: %s did not refuse it", name, on.Name)
+					t.Errorf("%s: not rejected by %s", name, on.Name)
 				}
 			}
 			time.Sleep(time.Millisecond) // the log line may follow the rejection
@@ -134,7 +134,7 @@ func TestAttacks(t *testing.T) {
 		swarmOn(ctx, c, m1, "ca", "--rotate")
 		check(raft.SetReadDeadline(time.Now().Add(3 * time.Second)))
 		if _, err := raft.Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Error("a raft connection of the old root stays open")
+			t.Error("a raft connection authenticated by the old root is still open")
 		}
 		for n, conn := range open {
 			attack("old certificate, open connection", n, `call refused.*root that the cluster has replaced`, func() bool {

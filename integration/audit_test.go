@@ -72,7 +72,7 @@ func TestAuditOutlivesManagers(t *testing.T) {
 		c.Restart(m2)
 		time.Sleep(10 * time.Second)
 		if after := auditFiles(c, m2); strings.Count(after, `"web`) != strings.Count(before, `"web`) {
-			t.Errorf("the replay made of\n%s\nthis:\n%s", before, after)
+			t.Errorf("the replay changed the audit log from\n%s\nto:\n%s", before, after)
 		}
 
 		c.Destroy(m1)
@@ -175,7 +175,7 @@ func TestAuditInStateFormatOne(t *testing.T) {
 		c.Restart(m1)
 		runOnM1(ctx, c, "network create before")
 		if got := format.Of(c.State().Cluster()); got != format.First {
-			c.T().Fatalf("the cluster has format %d", got)
+			c.T().Fatalf("cluster format = %d, want the first format", got)
 		}
 		runOnM1(ctx, c, "swarm upgrade --finalize", "network create after")
 		expectAudit(ctx, c, m1, "-f object=before -f object=after", "ok CreateNetwork root", "ok CreateNetwork root after")
@@ -211,7 +211,7 @@ func TestAuditOfARecovery(t *testing.T) {
 		o.run(i1, "network create restored", 0, "")
 		expectAudit(ctx, c, i1, "-f user=root", "started Restore root", "ok Restore root", "ok CreateNetwork root restored")
 		if written := auditFiles(c, i1); strings.Contains(written, `"data"`) {
-			c.T().Errorf("the archive is in %s", written)
+			c.T().Errorf("the audit log contains the archive data: %s", written)
 		}
 	})
 }
@@ -291,12 +291,12 @@ func TestAuditHoldsNoSecret(t *testing.T) {
 		written := auditFiles(c, m1)
 		for _, name := range called {
 			if !strings.Contains(written, `"method":"`+name+`"`) {
-				t.Errorf("%s has left no record", name)
+				t.Errorf("no audit record for %s", name)
 			}
 		}
 		for line := range strings.Lines(written + pastEvents(ctx, t, m1, "json", "--filter", "type=audit")) {
 			if slices.ContainsFunc(secrets, func(s string) bool { return strings.Contains(line, s) }) {
-				t.Errorf("a secret is in %s", line)
+				t.Errorf("an audit record contains a secret: %s", line)
 			}
 		}
 	})

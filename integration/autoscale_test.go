@@ -81,7 +81,7 @@ func TestAutoscaleSurvivesLosingLeaders(t *testing.T) {
 		c.staysFor(5 * time.Second)
 
 		c.Crash(c.Leader())
-		c.Eventually("a manager to hear of the connection", func() bool {
+		c.Eventually("the connection to be reported to a manager", func() bool {
 			held, err := cluster.Knock(ctx, worker, 8080)
 			return held && err == nil || len(c.Serving("web")) > 0
 		})
@@ -106,7 +106,7 @@ func TestAutoscaleTargets(t *testing.T) {
 		index := c.State().Index
 		c.staysFor(5 * time.Second)
 		if n := c.State().Index - index; n > 0 {
-			t.Errorf("%d log entries without a decision", n)
+			t.Errorf("%d raft entries were written without a scaling decision, want 0", n)
 		}
 
 		c.connect(20)
@@ -142,7 +142,7 @@ func TestAutoscaleTargets(t *testing.T) {
 		jobs.Store(15)
 		c.staysFor(5 * time.Second)
 		if held, _ := cluster.Knock(ctx, c.Nodes["w1"], 8080); held {
-			t.Error("a connection to a paused service is held")
+			t.Error("a connection to a paused service was held open")
 		}
 		c.muster("service resume -d web")
 		c.reaches(2)

@@ -53,7 +53,7 @@ func TestBackupHoldsAcknowledgedWrites(t *testing.T) {
 			t.Helper()
 			st, m := open(file)
 			if _, ok := st.ServiceByName(service); !ok || m.Stale != stale || len(st.Secrets().GetRootCaKey()) == 0 {
-				c.T().Errorf("%s lacks service %s or the root's key, or stale is not %t: %+v", file, service, stale, m)
+				c.T().Errorf("%s is missing service %s or the root CA key, or Stale is not %t: %+v", file, service, stale, m)
 			}
 		}
 
@@ -104,7 +104,7 @@ func TestScheduledBackupsOutliveTheirLeader(t *testing.T) {
 			c.T().Fatalf("backups were taken in the periods %v, want one in each: %v", periods, err)
 		}
 		if b := c.State().Cluster().GetBackups(); b.GetLastSuccess().GetName() != files[3].Name() || b.GetLastFailure() != nil {
-			c.T().Errorf("the state says %v", b)
+			c.T().Errorf("backup status = %v, want the last file as the last success and no failure", b)
 		}
 	})
 }
@@ -135,7 +135,7 @@ func TestRootRotationTriggersABackup(t *testing.T) {
 		link("kept")
 		c.Eventually("the next leader to take the backup", lastHasRoot)
 		if out := swarmOn(ctx, c, c.Leader(), "backup", "schedule", "show"); strings.Contains(out.Out, "old root") {
-			c.T().Errorf("the warning stays: %+v", out)
+			c.T().Errorf("the warning about the old root is still shown: %+v", out)
 		}
 	})
 }

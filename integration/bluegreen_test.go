@@ -75,11 +75,11 @@ func (c *colours) expect(r *rollout, want ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.seen) != len(r.Nodes) {
-		r.t.Errorf("%d of %d nodes were looked at", len(c.seen), len(r.Nodes))
+		r.t.Errorf("only %d of %d nodes were checked", len(c.seen), len(r.Nodes))
 	}
 	for node, got := range c.seen {
 		if !slices.Equal(got, want) {
-			r.t.Errorf("the mesh of %s led to %q, want %q", node, got, want)
+			r.t.Errorf("the mesh on %s routed to %q, want %q", node, got, want)
 		}
 	}
 }
@@ -99,7 +99,7 @@ func (r *rollout) expectOneColour() {
 			}
 		}
 		if len(images) != 1 {
-			r.t.Errorf("state %d leads to %v", s.Index, images)
+			r.t.Errorf("state %d routes to images %v, want exactly one", s.Index, images)
 		}
 	}
 }
@@ -130,7 +130,7 @@ func TestBlueGreen(t *testing.T) {
 			r.reach(atCanary)
 			time.Sleep(time.Minute)
 			if got := fmt.Sprint(r.images()); got != "map[v1:4 v2:4]" {
-				t.Errorf("before the promotion %s run", got)
+				t.Errorf("tasks by image before the promotion = %s, want 4 each of v1 and v2", got)
 			}
 			c.expect(r, "v1")
 			r.control(controlpb.ControlRolloutRequest_ACTION_PROMOTE)
@@ -155,7 +155,7 @@ func TestBlueGreen(t *testing.T) {
 			r.update()
 			r.reach(atCanary)
 			scale(r.ctx, t, r.Cluster, "web", 6)
-			r.Eventually("canaries of all six", func() bool { return r.images()["v2"] == 6 && r.state() == atCanary })
+			r.Eventually("six canary tasks", func() bool { return r.images()["v2"] == 6 && r.state() == atCanary })
 			r.control(controlpb.ControlRolloutRequest_ACTION_PROMOTE)
 			r.reach(completed)
 			r.serve(map[string]int{"v2": 6})

@@ -42,7 +42,7 @@ func TestCertificatesAreRenewed(t *testing.T) {
 			t.Error("the task was restarted")
 		}
 		if string(c.Nodes["w1"].GossipKeys()[0]) == string(keys[0]) {
-			t.Error("gossip has had the same key for a day")
+			t.Error("the gossip key was not rotated within a day")
 		}
 	})
 }
@@ -62,7 +62,7 @@ func TestCertificatesAreRenewedByAnyManager(t *testing.T) {
 				t.Fatal(err)
 			}
 			if renewed := own.NotAfter().After(began.Add(time.Hour)); renewed != (n != gone) {
-				t.Errorf("%s has renewed its certificate: %t", n.Name, renewed)
+				t.Errorf("%s: certificate renewed = %t, want the opposite", n.Name, renewed)
 			}
 		}
 	})
@@ -80,7 +80,7 @@ func TestStrangersAreGivenLittle(t *testing.T) {
 		for size, enough := range map[int]bool{8 << 10: true, 64 << 10: false, 3 << 20: false} {
 			_, err := capb.NewCAServiceClient(conn).IssueNodeCertificate(ctx, &capb.IssueNodeCertificateRequest{CsrPem: make([]byte, size)})
 			if err == nil || errdefs.IsResourceExhausted(err) == enough {
-				t.Errorf("a request of %d bytes: %v", size, err)
+				t.Errorf("unexpected result for a request of %d bytes: %v", size, err)
 			}
 		}
 	})
@@ -105,12 +105,12 @@ func TestClusterSwitchedOffForMonths(t *testing.T) {
 				return err == nil
 			})
 			if took := time.Since(began); took > 15*time.Second {
-				t.Errorf("of %d managers, the first write after %s", managers, took)
+				t.Errorf("with %d managers, the first write took %s, want at most 15s", managers, took)
 			}
 			w1 := c.Nodes["w1"]
 			status, err := w1.Local().GetStatus(ctx, &nodepb.GetStatusRequest{})
 			if err != nil || !strings.Contains(status.GetErr(), "expired") {
-				t.Errorf("the worker says %v, %v", status, err)
+				t.Errorf("worker status = %v, %v; want an expired certificate error", status, err)
 			}
 			if err := w1.Leave(ctx, true); err != nil {
 				t.Fatal(err)

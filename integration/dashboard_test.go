@@ -80,7 +80,7 @@ func (v *visitor) expect(line string, status int, patterns ...string) *httptest.
 		}
 	}
 	if csrf := v.header.Get("X-Csrf-Token"); csrf != "" && strings.Contains(w.Body.String(), csrf) {
-		v.t.Errorf("%s gives the CSRF token away", line)
+		v.t.Errorf("%s leaks the CSRF token in the response body", line)
 	}
 	return w
 }

@@ -20,7 +20,7 @@ func TestFollowerWhoseDiskHangs(t *testing.T) {
 		for _, n := range c.Managers() {
 			began := time.Now()
 			if o.run(n, "network create through-"+n.Name, 0, ""); time.Since(began) > time.Second {
-				t.Errorf("a write through %s took %s", n.Name, time.Since(began))
+				t.Errorf("a write through %s took %s, want at most 1s", n.Name, time.Since(began))
 			}
 			time.Sleep(2 * time.Second)
 			o.enter(n.Name, "", "swarm health", 1, follower.Name+".*it cannot write its log: this manager's disk has not completed a write")
@@ -29,7 +29,7 @@ func TestFollowerWhoseDiskHangs(t *testing.T) {
 		o.run(follower, "network create late", 0, "")
 		o.enter(leader.Name, "", "swarm health --format {{.FailureTolerance}}", 1, `^0\n`)
 		if c.Leader() != leader {
-			t.Errorf("%s has lost the lead", leader.Name)
+			t.Errorf("%s lost leadership", leader.Name)
 		}
 
 		follower.Faults.Clear()

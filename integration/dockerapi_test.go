@@ -94,7 +94,7 @@ func TestEngineAPIOutlivesManagers(t *testing.T) {
 			}
 			var e events.Message
 			if nextEvent(&e); e.Actor.Attributes["com.docker.swarm.service.name"] != name {
-				t.Errorf("want the start of %s: %+v", name, e)
+				t.Errorf("want a start event for %s, got %+v", name, e)
 			}
 		}
 
@@ -106,7 +106,7 @@ func TestEngineAPIOutlivesManagers(t *testing.T) {
 		asked := time.Now()
 		dockerGet(ctx, t, last, "/info")(&info)
 		if time.Since(asked) > 6*time.Second || info.Swarm.Error == "" || !info.Swarm.ControlAvailable {
-			t.Errorf("without a quorum, after %s: %+v", time.Since(asked), info.Swarm)
+			t.Errorf("/info without a quorum returned after %s: %+v; want an error and ControlAvailable within 6s", time.Since(asked), info.Swarm)
 		}
 	})
 }
@@ -129,13 +129,13 @@ func TestLogsAndStatsAreFollowed(t *testing.T) {
 		nextSample(&first)
 		cluster.SetUsage(c, "web", cluster.Usage{MemoryBytes: 1 << 20})
 		if nextSample(&second); !second.PreRead.Equal(first.Read) || second.Read.Sub(first.Read) < time.Second || second.MemoryStats.Usage != 1<<20 {
-			t.Errorf("after %+v came %+v", first, second)
+			t.Errorf("sample %+v was followed by an unexpected sample %+v", first, second)
 		}
 
 		lines := bufio.NewReader(dockerBody(ctx, t, m1, "/services/web/logs?stdout=1&follow=1"))
 		expectLine := func(of string) {
 			if line, err := lines.ReadString('\n'); !strings.HasSuffix(line, "hello from m1\n") {
-				t.Fatalf("the line of %s: %q, %v", of, line, err)
+				t.Fatalf("log line of %s = %q, %v; want the greeting from m1", of, line, err)
 			}
 		}
 		expectLine("the first task")
@@ -147,7 +147,7 @@ func TestLogsAndStatsAreFollowed(t *testing.T) {
 		time.Sleep(5 * time.Second) // the output can only be read after the command exits
 		interrupt()
 		if out := <-stackLogs; strings.Count(out.Out, "hello from m1") != 4 {
-			t.Errorf("stack logs -f: want a line of each of four tasks: %+v", out)
+			t.Errorf("stack logs -f: want one line from each of the four tasks, got %+v", out)
 		}
 	})
 }
@@ -158,7 +158,7 @@ func TestReadAccessGivesNothingElse(t *testing.T) {
 		t, w1 := c.T(), c.Nodes["w1"]
 		login := credential.Login{Username: "me", Password: "secret"}.Header()
 		c.CreateService("web", 3, func(s *clusterpb.ServiceSpec) { s.Task.Containers[0].RegistryAuth = login })
-		c.Eventually("web serves", func() bool { return len(c.Serving("web")) == 3 })
+		c.Eventually("web to serve", func() bool { return len(c.Serving("web")) == 3 })
 		grantRead(ctx, c, w1)
 		conn, err := w1.Connect(c.Others(c.Leader())[0], issue(t, c, w1.ID, clusterpb.NodeRole_NODE_ROLE_WORKER))
 		if err != nil {
@@ -176,16 +176,16 @@ func TestReadAccessGivesNothingElse(t *testing.T) {
 		list, _ := client.ListServices(ctx, services(conn))
 		tasks, _ := client.ListTasks(ctx, controlpb.NewTaskServiceClient(conn), &controlpb.ListTasksRequest{})
 		if len(list) != 1 || len(tasks) != 3 || strings.Contains(list[0].String()+tasks[0].String(), login) {
-			t.Errorf("want the service and its tasks without the login: %v, %v", list, tasks)
+			t.Errorf("want the service and its tasks without registry credentials, got %v, %v", list, tasks)
 		}
 		// Values for one key are ORed, so this also requests the manager's events.
 		out := w1.Muster(ctx, "events", "--until", "0s", "--filter", "node="+w1.ID, "--filter", "node=m1", "--format", `{{.Type}} {{index .Actor.Attributes "node.name"}}`)
 		if out.Out == "" || strings.ReplaceAll(out.Out, "task w1\n", "") != "" {
-			t.Errorf("want the events of its own tasks only: %+v", out)
+			t.Errorf("want only the events of the worker's own tasks, got %+v", out)
 		}
 		c.Leader().Muster(ctx, "node", "update", "--label-rm", "muster.access", "w1")
 		if _, err := client.ListServices(ctx, services(conn)); !errdefs.IsPermissionDenied(err) {
-			t.Errorf("on a connection that outlasts the grant: %v", err)
+			t.Errorf("call on an open connection after access was revoked: %v, want permission denied", err)
 		}
 	})
 }
@@ -270,11 +270,11 @@ func TestEngineAPIOverTLSNamesItsCaller(t *testing.T) {
 
 		for who, shown := range map[string]tls.Certificate{"nobody": {}, "a stranger": stranger} {
 			if status := removeWorker(as(shown)); status != 0 {
-				t.Errorf("%s is answered %d", who, status)
+				t.Errorf("%s got status %d, want the connection rejected", who, status)
 			}
 		}
 		if status := removeWorker(as(issue(t, c, c.Nodes["w1"].ID, clusterpb.NodeRole_NODE_ROLE_WORKER).Certificate)); status != http.StatusForbidden {
-			t.Errorf("a worker, whose CA is trusted by mistake, is answered %d", status)
+			t.Errorf("a worker whose CA is trusted by mistake got status %d, want 403", status)
 		}
 		runOnM1(ctx, c, "service create -d --name mine nginx", "service create -d --name theirs nginx")
 		bob, eve := as(certificateOf(t, addUser(ctx, c, "bob", "deployer,name=mine"))), as(certificateOf(t, addUser(ctx, c, "eve", "viewer")))
@@ -301,7 +301,7 @@ func TestEngineAPIOverTLSNamesItsCaller(t *testing.T) {
 			}
 		}
 		if status := removeWorker(bob); status != http.StatusForbidden {
-			t.Errorf("a deployer is answered %d", status)
+			t.Errorf("a deployer got status %d, want 403", status)
 		}
 		alice := as(known)
 		if status := removeWorker(alice); status != http.StatusOK {
@@ -312,7 +312,7 @@ func TestEngineAPIOverTLSNamesItsCaller(t *testing.T) {
 		}
 		synctest.Wait() // for the connection to be idle
 		if status := removeWorker(alice); status != http.StatusForbidden {
-			t.Errorf("on a connection that outlasts the trust in its CA: status %d", status)
+			t.Errorf("request on an open connection after its CA was untrusted: status %d, want 403", status)
 		}
 		if out := m1.Muster(ctx, "events", "--until", "0s", "--filter", "event=remove"); !strings.Contains(out.Out, "by=cert:alice@m1") {
 			t.Errorf("events: %+v", out)
@@ -320,7 +320,7 @@ func TestEngineAPIOverTLSNamesItsCaller(t *testing.T) {
 		source := call.Host(m1.ControlAddr())
 		expectAudit(ctx, c, m1, "-f method=RemoveNode -f source="+source, "denied RemoveNode bob", "ok RemoveNode cert:alice w1")
 		if len(refused) != 3 || <-refused != source { // the unknown client, the worker, and finally alice
-			t.Errorf("%d further certificates were refused", len(refused))
+			t.Errorf("%d rejected certificates were recorded, want 3, the first from the client's address", len(refused))
 		}
 	})
 }

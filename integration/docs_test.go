@@ -30,7 +30,7 @@ func TestPackageDocs(t *testing.T) {
 			}
 			docs = append(docs, file.Path)
 			if pkg.Name != "main" && !strings.HasPrefix(file.Doc, "Package "+pkg.Name+" ") {
-				t.Errorf("the comment in %s does not begin with %q", file.Path, "Package "+pkg.Name)
+				t.Errorf("the package comment in %s does not start with %q", file.Path, "Package "+pkg.Name)
 			}
 		}
 		if len(docs) != 1 {
@@ -43,7 +43,7 @@ func TestPackageNames(t *testing.T) {
 	for _, pkg := range load(t) {
 		for _, name := range []string{pkg.Name, path.Base(pkg.Dir)} {
 			if slices.Contains(strings.Fields(vague), name) {
-				t.Errorf("%s: the name %q says nothing", pkg.Dir, name)
+				t.Errorf("%s: the name %q is too vague", pkg.Dir, name)
 			}
 		}
 	}
@@ -72,7 +72,7 @@ func TestPages(t *testing.T) {
 		for _, m := range link.FindAllStringSubmatch(text, -1) {
 			target := filepath.Join("..", filepath.Dir(name), m[1])
 			if _, err := os.Stat(target); err != nil {
-				t.Errorf("%s: the link to %s leads nowhere", name, m[1])
+				t.Errorf("%s: broken link to %s", name, m[1])
 			}
 		}
 	}
@@ -92,7 +92,7 @@ func TestRooms(t *testing.T) {
 			}
 			declared := regexp.MustCompile(`(?m)^(func (\([^)]*\) )?|type )` + m[1] + `\b`)
 			if !declared.Match(code) {
-				t.Errorf("%s: there is no %s in %s", name, m[1], m[2])
+				t.Errorf("%s: %s is not declared in %s", name, m[1], m[2])
 			}
 		}
 	}
@@ -125,7 +125,7 @@ func TestRecipe(t *testing.T) {
 		}
 		for _, m := range files {
 			if _, err := os.Stat(filepath.Join("..", m[1])); err != nil {
-				t.Errorf("step %d names %s, which is not there", i+1, m[1])
+				t.Errorf("step %d names %s, which does not exist", i+1, m[1])
 			}
 		}
 	}

@@ -154,7 +154,7 @@ func TestHungNodeIsNotWaitedForLong(t *testing.T) {
 		time.Sleep(time.Minute)
 		count, last = signals.seen()
 		if took := last.Sub(start); count != 2 || took > 200*time.Millisecond {
-			t.Errorf("%d signals, the last after %v; want a second one at once", count, took)
+			t.Errorf("%d signals, the last after %v; want a second one immediately", count, took)
 		}
 	})
 }
@@ -198,7 +198,7 @@ func TestConnectionsDrain(t *testing.T) {
 		scale(ctx, t, c, "web", 1)
 		time.Sleep(9 * time.Second)
 		if count, last := signals.seen(); count != 0 {
-			t.Errorf("signalled after %v with a connection open", last.Sub(start))
+			t.Errorf("the task was signalled after %v while a connection was still open", last.Sub(start))
 		}
 		time.Sleep(time.Minute)
 		count, last := signals.seen()
@@ -230,12 +230,12 @@ func TestUnhealthyTaskLeavesTheMesh(t *testing.T) {
 		c.Eventually("a task", func() bool { return len(c.Serving("web")) == 1 })
 		first := c.Serving("web")[0]
 		addr, home := netip.MustParseAddr(network.Answering(first.GetAttachments())[0]), c.Node(first.GetNodeId())
-		c.Within(time.Second, "its own node to lead to it", func() bool { return home.Kernel.LeadsTo(addr) })
-		c.Within(30*time.Second, "its own node to drop it", func() bool { return !home.Kernel.LeadsTo(addr) })
+		c.Within(time.Second, "the task's node to route to it", func() bool { return home.Kernel.LeadsTo(addr) })
+		c.Within(30*time.Second, "the task's node to stop routing to it", func() bool { return !home.Kernel.LeadsTo(addr) })
 		if len(home.Runtime.Running()) != 1 {
-			t.Error("it was stopped before it left the mesh")
+			t.Error("the task was stopped before it left the mesh")
 		}
-		c.Within(time.Second, "every node to drop it", func() bool {
+		c.Within(time.Second, "every node to stop routing to the task", func() bool {
 			for _, n := range c.Nodes {
 				if n.Kernel.LeadsTo(addr) {
 					return false

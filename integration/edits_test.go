@@ -34,7 +34,7 @@ func TestParallelEdits(t *testing.T) {
 		}
 		s := c.Service("web").GetSpec()
 		if env, labels := len(s.GetTask().GetContainers()[0].GetEnv()), len(s.GetLabels()); env != rounds || labels != rounds {
-			t.Errorf("%d variables and %d labels landed, want %d each", env, labels, rounds)
+			t.Errorf("%d variables and %d labels were applied, want %d each", env, labels, rounds)
 		}
 	})
 }

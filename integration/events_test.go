@@ -55,7 +55,7 @@ func TestEventsOutliveLeaders(t *testing.T) {
 					return nil
 				}, nil)
 				if following.Err() == nil {
-					t.Errorf("the follower on %s gave up: %v", m.Name, err)
+					t.Errorf("the event stream on %s ended early: %v", m.Name, err)
 				}
 			})
 		}
@@ -76,7 +76,7 @@ func TestEventsOutliveLeaders(t *testing.T) {
 		if strings.Count(want, " update "+c.Service("web").GetId()) != 3 {
 			t.Errorf("want three updates of the service:\n%s", want)
 		}
-		c.Eventually("every follower to have seen\n"+want, func() bool {
+		c.Eventually("every event stream to deliver\n"+want, func() bool {
 			mu.Lock()
 			defer mu.Unlock()
 			return strings.HasPrefix(seen["m1"], want) && strings.HasPrefix(seen["m2"], want) && strings.HasPrefix(seen["m3"], want)
@@ -125,7 +125,7 @@ func TestNodeReportsOnlyItsOwnTasks(t *testing.T) {
 			_, err = api.ReportEvents(call.WithRequestID(ctx, "again"), report)
 		}
 		if !errdefs.IsResourceExhausted(err) {
-			t.Errorf("a flood of reports: %v", err)
+			t.Errorf("flooding with reports: %v, want resource exhausted", err)
 		}
 		got := pastEvents(ctx, t, c.Leader(), "{{.Type}} {{.Action}}{{.Actor.Attributes.count}} {{.Actor.Attributes.by}}", "-f", "event=kill", "-f", "event=drop")
 		if want := fmt.Sprintf("task kill root@m1\ntask kill node/%s\nnode kill node/%[1]s\nnode drop13 node/%[1]s\n", w.Name); got != want {

@@ -37,11 +37,11 @@ func TestFaults(t *testing.T) {
 		cells := strings.Split(strings.Trim(strings.TrimSpace(line), "|"), "|")
 		names := testName.FindAllStringSubmatch(cells[len(cells)-1], -1)
 		if len(cells) != 3 || len(names) == 0 {
-			t.Errorf("the row %q is not: fault, guarantee, tests", line)
+			t.Errorf("row %q does not have the columns fault, guarantee, tests", line)
 		}
 		for _, name := range names {
 			if !tests[name[1]] {
-				t.Errorf("there is no test %s", name[1])
+				t.Errorf("test %s does not exist", name[1])
 			}
 		}
 	}

@@ -35,7 +35,7 @@ func TestSecretsAreForNodesWithTheirTasks(t *testing.T) {
 			t.Helper()
 			r, err := cluster.FetchFile(ctx, n, &dispatchpb.FetchFileRequest{FileId: made.GetFile().GetFile().GetId(), Revision: revision})
 			if string(r.GetContent()) != want || want == "" && !errdefs.IsPermissionDenied(err) {
-				t.Errorf("%s is told %q of revision %d, %v, want %q", n.Name, r.GetContent(), revision, err, want)
+				t.Errorf("%s fetched %q for revision %d, %v; want %q", n.Name, r.GetContent(), revision, err, want)
 			}
 		}
 		told(w1, 1, "")
@@ -70,7 +70,7 @@ func TestSecretsAreForNodesWithTheirTasks(t *testing.T) {
 		c.Crash(c.Leader())
 		running(3)
 		told(w1, 3, "three")
-		c.Eventually("the end of the task before", func() bool {
+		c.Eventually("the previous task to stop", func() bool {
 			for t := range c.State().TasksOf(first.GetServiceId()) {
 				if t.GetFiles()[0].GetRevision() == 2 && !lifecycle.Ended(t.GetStatus().GetState()) {
 					return false
@@ -94,7 +94,7 @@ func TestVolumeSecretIsForItsNodeAlone(t *testing.T) {
 		told := func(node, want string) {
 			r, err := cluster.FetchFile(ctx, c.Nodes[node], &dispatchpb.FetchFileRequest{FileId: key.GetId()})
 			if string(r.GetContent()) != want || want == "" && !errdefs.IsPermissionDenied(err) {
-				t.Errorf("%s is told %q, %v, want %q", node, r.GetContent(), err, want)
+				t.Errorf("%s fetched %q, %v; want %q", node, r.GetContent(), err, want)
 			}
 		}
 		told("w1", "s3cret")

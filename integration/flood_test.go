@@ -42,7 +42,7 @@ func TestFloodCostsNodesNothing(t *testing.T) {
 		time.Sleep(time.Second) // m1 learns its peers
 		flood(i1, 200, "no handshake")
 		if served(i1) || !served(i9) {
-			t.Error("the address that keeps failing is served, or another is not")
+			t.Error("want the repeatedly failing address blocked and the other address served")
 		}
 		time.Sleep(10 * time.Second)
 		for _, n := range c.Nodes {
@@ -51,7 +51,7 @@ func TestFloodCostsNodesNothing(t *testing.T) {
 			}
 		}
 		if served(i9) || !served(w1) {
-			t.Error("the handshakes of strangers are not bounded, or a node is not served")
+			t.Error("want unauthenticated handshakes limited and the cluster node served")
 		}
 	})
 }

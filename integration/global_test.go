@@ -46,7 +46,7 @@ func TestGlobalServiceFollowsTheNodes(t *testing.T) {
 		c.Heal(c.Nodes["w1"])
 		time.Sleep(30 * time.Second)
 		if now := on("w1"); now != first || !contains(c.Nodes["w1"].Runtime.Running(), first) {
-			t.Errorf("w1 was cut off with task %s and has %s", first, now)
+			t.Errorf("w1 had task %s before the partition and now has %s, want the same task still running", first, now)
 		}
 		for _, m := range c.Managers() {
 			c.Restart(m)
@@ -56,7 +56,7 @@ func TestGlobalServiceFollowsTheNodes(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		c.Restart(c.Nodes["w2"])
 		availability(ctx, t, c, "w3", clusterpb.NodeSpec_AVAILABILITY_DRAIN)
-		c.Eventually("w3 to be empty and w2 to work", func() bool { return len(c.Nodes["w3"].Runtime.Running()) == 0 && on("w2") != "" })
+		c.Eventually("w3 to be empty and w2 to run a task", func() bool { return len(c.Nodes["w3"].Runtime.Running()) == 0 && on("w2") != "" })
 		c.UpdateService("agent", func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "v2" })
 		c.Crash(c.Leader())
 		availability(ctx, t, c, "w3", clusterpb.NodeSpec_AVAILABILITY_ACTIVE)

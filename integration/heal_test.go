@@ -24,10 +24,10 @@ func TestHealedManagerDisturbsNobody(t *testing.T) {
 				began := time.Now()
 				_, err := services(c.On(leader)).CreateService(ctx, &controlpb.CreateServiceRequest{Spec: cluster.Spec(fmt.Sprint("s", began.UnixNano()), 0)})
 				if took := time.Since(began); err != nil || took > 200*time.Millisecond {
-					t.Fatalf("%v after the heal a write takes %v: %v", began.Sub(healed), took, err)
+					t.Fatalf("%v after the partition healed, a write took %v (want at most 200ms): %v", began.Sub(healed), took, err)
 				}
 				if now := c.Leader(); now != leader {
-					t.Fatalf("%v after the heal %s leads, want %s", time.Since(healed), now.Name, leader.Name)
+					t.Fatalf("%v after the partition healed, the leader is %s, want %s", time.Since(healed), now.Name, leader.Name)
 				}
 				time.Sleep(50 * time.Millisecond)
 			}

@@ -36,32 +36,32 @@ func TestImageUsers(t *testing.T) {
 		// The history of web3 also references the old image.
 		for _, n := range append(c.Managers(), w1) {
 			if r, err := ask(n, content(0), old); err != nil || !slices.Equal(r.GetServices(), []string{"web0", "web1", "web2", "web3", "web4"}) || r.GetMore() != 2 {
-				t.Errorf("%s is told %v, %v", n.Name, r, err)
+				t.Errorf("%s got %v, %v; want web0 to web4 and 2 more", n.Name, r, err)
 			}
 		}
 		if r, err := ask(w1, content(3), now); err != nil || !slices.Equal(r.GetServices(), []string{"web3"}) {
-			t.Errorf("w1 is told %v, %v", r, err)
+			t.Errorf("w1 got %v, %v; want web3", r, err)
 		}
 		c.Crash(w1)
 		c.Restart(w1)
 		if r, err := ask(w1, content(3), now); err != nil || len(r.GetServices()) != 1 {
-			t.Errorf("just started, w1 is told %v, %v", r, err)
+			t.Errorf("right after a restart, w1 got %v, %v; want one service", r, err)
 		}
 		for what, r := range map[string]*dispatchpb.FindImageUsersRequest{
 			"name": {Names: []string{""}}, "long name": {Names: []string{strings.Repeat("x", 513)}},
 			"names": {Names: slices.Repeat([]string{"x"}, 1001)}, "digest": {Digest: "sha256:x"},
 		} {
 			if _, err := cluster.ImageUsers(ctx, w1, r); !errdefs.IsInvalidArgument(err) {
-				t.Errorf("a bad %s: %v", what, err)
+				t.Errorf("invalid %s: %v, want invalid argument", what, err)
 			}
 		}
 		c.Isolate(w1)
 		if r, err := ask(w1, content(3), now); !errdefs.IsUnavailable(err) {
-			t.Errorf("cut off, w1 is told %v, %v", r, err)
+			t.Errorf("while partitioned, w1 got %v, %v; want unavailable", r, err)
 		}
 		c.Heal(w1)
 		if r, err := ask(c.Nodes["i1"], content(3), now); err != nil || len(r.GetServices()) != 0 {
-			t.Errorf("in no cluster: %v, %v", r, err)
+			t.Errorf("a node outside any cluster got %v, %v; want no services", r, err)
 		}
 	})
 }

@@ -35,11 +35,11 @@ func TestPausedTask(t *testing.T) {
 		c.Restart(worker)
 		time.Sleep(10 * time.Second)
 		if tasks := c.Tasks("web"); len(tasks) != 1 || !tasks[0].GetStatus().GetPaused() || lifecycle.Serving(tasks[0]) {
-			c.T().Fatalf("after the pause: %v", tasks)
+			c.T().Fatalf("tasks after pausing = %v, want one paused task that is not serving", tasks)
 		}
 		checks := worker.Runtime.Count("Exec", id)
 		run(0, "unpause web")
-		c.Eventually("traffic and checks", func() bool { return len(c.Serving("web")) == 1 && worker.Runtime.Count("Exec", id) > checks+2 })
+		c.Eventually("traffic and health checks to resume", func() bool { return len(c.Serving("web")) == 1 && worker.Runtime.Count("Exec", id) > checks+2 })
 
 		run(0, "pause web")
 		run(0, "service rm web")
@@ -59,20 +59,20 @@ func TestRestartOfATask(t *testing.T) {
 			commandsOn(ctx, c, via)(0, "service create --name "+service+" "+options+" nginx")
 			old, done := c.Serving(service)[0], make(chan cluster.Output)
 			go func() { done <- via.Muster(ctx, "restart", service) }()
-			c.Eventually("the restart to begin", func() bool { return c.Service(service).GetRebalance() != nil })
+			c.Eventually("the restart to start", func() bool { return c.Service(service).GetRebalance() != nil })
 			commandsOn(ctx, c, via)(1, "restart "+service)
 			replaceLeader(c)
 			if out := <-done; out.Status != 0 {
 				c.T().Fatal(out.Err)
 			}
-			c.Eventually("the old task to end", func() bool {
+			c.Eventually("the old task to exit", func() bool {
 				old, _ = c.State().Task(old.GetId())
 				return lifecycle.Ended(old.GetStatus().GetState())
 			})
 			main := func(t *clusterpb.Task) *clusterpb.ContainerStatus { return pod.MainStatus(t.GetStatus()) }
 			overlap := main(old).GetFinishedAt().AsTime().Sub(main(c.Serving(service)[0]).GetStartedAt().AsTime())
 			if n := len(c.Tasks(service)); n != 2 || (overlap > 0) != (service == "web") {
-				t.Errorf("%s has had %d tasks, which ran together for %s", service, n, overlap)
+				t.Errorf("%s has had %d tasks, which overlapped for %s; want 2, overlapping only for web", service, n, overlap)
 			}
 		}
 		last := c.Leader()

@@ -45,7 +45,7 @@ func TestJobSurvivesLosingLeaders(t *testing.T) {
 			c.Leader()
 			c.Restart(leader)
 		}
-		c.Eventually("all to complete", func() bool { return len(completedSlots(c.State(), svc)) == 12 })
+		c.Eventually("all slots to complete", func() bool { return len(completedSlots(c.State(), svc)) == 12 })
 		time.Sleep(time.Minute)
 		if n := started(c); n != 12 {
 			t.Errorf("%d tasks were started for 12 completions", n)
@@ -61,7 +61,7 @@ func TestJobSurvivesLosingLeaders(t *testing.T) {
 			most = max(most, running)
 		}
 		if most != 3 {
-			t.Errorf("%d were under way at a time, want 3", most)
+			t.Errorf("at most %d tasks ran concurrently, want 3", most)
 		}
 	})
 }

@@ -30,18 +30,18 @@ func TestServiceSurvivesLosingTheLeader(t *testing.T) {
 		scale(ctx, t, c, "web", 5)
 		c.Eventually("five tasks", func() bool { return len(c.Serving("web")) == 5 })
 		if svc, _ := c.StateOn(old).ServiceByName("web"); svc.GetSpec().GetReplicated().GetReplicas() != 3 {
-			t.Errorf("the isolated manager knows of %d replicas", svc.GetSpec().GetReplicated().GetReplicas())
+			t.Errorf("the isolated manager has %d replicas in its state, want 3", svc.GetSpec().GetReplicated().GetReplicas())
 		}
 
 		c.Heal()
 		c.Eventually("the old leader to catch up", func() bool { return c.StateOn(old).Index >= c.StateOn(leader).Index })
 		svc, _ := c.StateOn(old).ServiceByName("web")
 		if got := svc.GetSpec().GetReplicated().GetReplicas(); got != 5 {
-			t.Errorf("the old leader knows of %d replicas, want 5", got)
+			t.Errorf("the old leader has %d replicas in its state, want 5", got)
 		}
 		for _, id := range before {
 			if !contains(ids(c.Serving("web")), id) {
-				t.Errorf("task %s does not run any more", id)
+				t.Errorf("task %s is no longer running", id)
 			}
 		}
 	})
@@ -116,7 +116,7 @@ func TestCallHandedOnToALeaderThatFallsSilent(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		if took := time.Since(began); took > 4*time.Second {
-			t.Errorf("the write took %s", took)
+			t.Errorf("the write took %s, want at most 4s", took)
 		}
 	})
 }

@@ -33,7 +33,7 @@ func keepsItsTasks(t *testing.T, cfg cluster.Config, fault func(*cluster.Cluster
 		}
 		for n := range c.State().Nodes() {
 			if s := n.GetStatus(); s.GetState() != clusterpb.NodeStatus_STATE_READY {
-				t.Errorf("%s stays %v", c.Node(n.GetId()).Name, s)
+				t.Errorf("%s is still %v, want ready", c.Node(n.GetId()).Name, s)
 			}
 		}
 	})

@@ -80,7 +80,7 @@ func TestLoginThroughAProvider(t *testing.T) {
 		admin("audit -f method=Login", 0, `denied Login \(user=anonymous.*not in any group.*id_token=\(hidden\)\n\S+ ok Login \(user=`+name+`, credential=\w+, source=\d`)
 		for _, n := range c.Managers() {
 			if written := auditFiles(c, n); regexp.MustCompile(`eyJ[\w-]{10}`).MatchString(written) {
-				t.Errorf("an ID token is in %s", written)
+				t.Errorf("the audit log contains an ID token: %s", written)
 			}
 		}
 		admin("user inspect --pretty "+name, 0, "1 at "+provider.Issuer+".*Groups: +dev")
@@ -90,10 +90,10 @@ func TestLoginThroughAProvider(t *testing.T) {
 
 		// A second login replaces the first, and a logout revokes it.
 		if alice("auth login", 0, ""); logins() != 1 {
-			t.Errorf("%d logins after the second", logins())
+			t.Errorf("%d logins after the second login, want 1", logins())
 		}
 		if alice("auth logout", 0, "Logged out"); logins() != 0 {
-			t.Errorf("%d logins after the logout", logins())
+			t.Errorf("%d logins after the logout, want 0", logins())
 		}
 		alice("service ls", 1, "no credential")
 

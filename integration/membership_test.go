@@ -57,18 +57,18 @@ func TestJoinAsWorker(t *testing.T) {
 		c.CreateService("web", 1)
 		time.Sleep(time.Minute)
 		if got := len(c.Serving("web")); got != 0 {
-			t.Fatalf("%d tasks run, though no node may run any", got)
+			t.Fatalf("%d tasks are running although no node is eligible, want 0", got)
 		}
 		n := c.Nodes["i1"]
 		if err := n.Join(ctx, byWorker(c)); err != nil {
 			t.Fatal(err)
 		}
 		if known, _ := c.State().Node(n.ID); known.GetRole() != clusterpb.NodeRole_NODE_ROLE_WORKER || known.GetStatus().GetState() != ready {
-			t.Errorf("it joined as %v", known)
+			t.Errorf("the node joined as %v, want a ready worker", known)
 		}
-		c.Eventually("a task on it", func() bool { return len(running(c, "web", n)) == 1 })
+		c.Eventually("a task on the new node", func() bool { return len(running(c, "web", n)) == 1 })
 		if err := n.Join(ctx, byWorker(c)); !errdefs.IsFailedPrecondition(err) {
-			t.Errorf("it joins again: %v", err)
+			t.Errorf("second join: %v, want failed precondition", err)
 		}
 		// It is still a member after a restart.
 		before := ids(c.Serving("web"))
@@ -76,7 +76,7 @@ func TestJoinAsWorker(t *testing.T) {
 		c.Restart(n)
 		time.Sleep(time.Minute)
 		if !contains(ids(c.Serving("web")), before...) {
-			t.Error("its task was replaced when its daemon came back")
+			t.Error("the node's task was replaced after its daemon restarted")
 		}
 	})
 }
@@ -91,12 +91,12 @@ func TestJoinAsManager(t *testing.T) {
 			}
 		}
 		if got := voters(ctx, t, c); got != 3 {
-			t.Fatalf("%d managers vote, want 3", got)
+			t.Fatalf("got %d voters, want 3", got)
 		}
 		c.Isolate(c.Nodes["m1"])
 		leader := c.Leader()
 		if leader == c.Nodes["m1"] {
-			t.Fatal("the isolated manager leads")
+			t.Fatal("the isolated manager is still the leader")
 		}
 		if _, err := services(c.On(leader)).ScaleService(ctx, &controlpb.ScaleServiceRequest{Service: "web", Replicas: 2}); err != nil {
 			t.Errorf("write without the first manager: %v", err)
@@ -137,7 +137,7 @@ func TestJoinRefused(t *testing.T) {
 			}
 			status, err := n.Local().GetStatus(ctx, &nodepb.GetStatusRequest{})
 			if err != nil || status.GetState() != nodepb.GetStatusResponse_STATE_INACTIVE {
-				t.Errorf("%s: the node is %v, %v afterwards", name, status, err)
+				t.Errorf("%s: node status afterwards = %v, %v; want inactive", name, status, err)
 			}
 		}
 		if got := len(nodesOf(c)); got != nodes {
@@ -201,11 +201,11 @@ func TestEveryMethodKeepsItsCallers(t *testing.T) {
 					asked++
 					err := invoke(ctx, conn, name)
 					if !errdefs.IsPermissionDenied(err) {
-						t.Errorf("%s may call %s on %s: %v", kind, name, to.Name, err)
+						t.Errorf("%s calling %s on %s: %v, want permission denied", kind, name, to.Name, err)
 					}
 				})
 				if asked < 10 {
-					t.Errorf("only %d methods are kept from %s", asked, kind)
+					t.Errorf("only %d methods are denied to %s, want at least 10", asked, kind)
 				}
 				if err := conn.Close(); err != nil {
 					t.Error(err)
@@ -234,7 +234,7 @@ func TestRemovedNodeIsRefused(t *testing.T) {
 			}
 			open = append(open, conn)
 			if err := invoke(ctx, conn, "/ca.v1.CAService/GetRootCA"); err != nil {
-				t.Fatalf("before its removal: %v", err)
+				t.Fatalf("call before the node's removal: %v", err)
 			}
 		}
 		if _, err := controlpb.NewNodeServiceClient(c.Control()).RemoveNode(ctx, &controlpb.RemoveNodeRequest{Node: "w1", Force: true}); err != nil {
@@ -252,7 +252,7 @@ func TestRemovedNodeIsRefused(t *testing.T) {
 				t.Fatal(err)
 			}
 			if err := invoke(ctx, conn, "/ca.v1.CAService/GetRootCA"); err == nil {
-				t.Errorf("%s takes a new connection", m.Name)
+				t.Errorf("%s accepted a new connection from the removed node", m.Name)
 			}
 			if err := errors.Join(conn.Close(), open[i].Close()); err != nil {
 				t.Error(err)
@@ -264,10 +264,10 @@ func TestRemovedNodeIsRefused(t *testing.T) {
 			t.Errorf("leave: %v", err)
 		}
 		if left := w1.Runtime.Running(); len(left) != 0 {
-			t.Errorf("%v run on a node that has left", left)
+			t.Errorf("tasks %v are still running on a node that has left", left)
 		}
 		if err := w1.Join(ctx, byWorker(c)); err != nil || w1.ID == old {
-			t.Errorf("joined again as %s, which was %s: %v", w1.ID, old, err)
+			t.Errorf("rejoined with ID %s, want an ID other than %s: %v", w1.ID, old, err)
 		}
 	})
 }
@@ -292,16 +292,16 @@ func TestWorkerLeaves(t *testing.T) {
 			t.Errorf("only %d tasks served at a time while the node left", least)
 		}
 		if found := w1.Runtime.Running(); len(found) != 0 {
-			t.Errorf("%v run on a node that has left", found)
+			t.Errorf("tasks %v are still running on a node that has left", found)
 		}
 		if _, err := w1.Credentials(); !errdefs.IsNotFound(err) {
-			t.Errorf("the node keeps its certificate: %v", err)
+			t.Errorf("credentials after leaving: %v, want not found", err)
 		}
 		c.Crash(w1)
 		c.Restart(w1)
 		status, err := w1.Local().GetStatus(ctx, &nodepb.GetStatusRequest{})
 		if err != nil || status.GetState() != nodepb.GetStatusResponse_STATE_INACTIVE {
-			t.Errorf("after a restart it is %v, %v", status, err)
+			t.Errorf("node status after a restart = %v, %v; want inactive", status, err)
 		}
 		if err := w1.Join(ctx, byWorker(c)); err != nil {
 			t.Errorf("join again: %v", err)
@@ -321,12 +321,12 @@ func TestManagersLeave(t *testing.T) {
 				t.Fatalf("%s: %v", n.Name, err)
 			}
 			if got := voters(ctx, t, c); got != left {
-				t.Errorf("%d managers vote after %s left, want %d", got, n.Name, left)
+				t.Errorf("got %d voters after %s left, want %d", got, n.Name, left)
 			}
 		}
 		last := c.Leader()
 		if err := last.Leave(ctx, false); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "last manager") {
-			t.Errorf("the last manager leaves: %v", err)
+			t.Errorf("leave on the last manager: %v, want a last-manager error", err)
 		}
 		scale(ctx, t, c, "web", 2)
 		c.Eventually("two tasks", func() bool { return len(c.Serving("web")) == 2 })
@@ -352,14 +352,14 @@ func TestManagerThatHasToStay(t *testing.T) {
 			}
 			err := n.Leave(ctx, false)
 			if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "not a quorum") {
-				t.Errorf("%s leaves: %v", n.Name, err)
+				t.Errorf("leave on %s: %v, want a quorum error", n.Name, err)
 			}
 			known, _ := c.State().Node(n.ID)
 			if got := known.GetSpec().GetAvailability(); got == drain {
-				t.Errorf("%s was refused, and is %s", n.Name, got)
+				t.Errorf("the leave of %s was rejected, but its availability is %s", n.Name, got)
 			}
 			if c.Leader() != leader {
-				t.Errorf("%s was refused, and %s lost the lead", n.Name, leader.Name)
+				t.Errorf("the leave of %s was rejected, but %s lost leadership", n.Name, leader.Name)
 			}
 		}
 	})
@@ -376,7 +376,7 @@ func TestForcedNewCluster(t *testing.T) {
 		}
 		m1 := c.Nodes["m1"]
 		if _, err := services(c.On(m1)).ScaleService(ctx, &controlpb.ScaleServiceRequest{Service: "web", Replicas: 2}); !errdefs.IsUnavailable(err) {
-			t.Errorf("write without a majority: %v", err)
+			t.Errorf("write without a majority: %v, want unavailable", err)
 		}
 		if _, err := m1.Local().InitCluster(ctx, &nodepb.InitClusterRequest{ForceNewCluster: true}); err != nil {
 			t.Fatal(err)
@@ -407,16 +407,16 @@ func TestWipedManager(t *testing.T) {
 		began := time.Now()
 		err := m2.Join(ctx, join)
 		if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "muster node rm --force "+old) || time.Since(began) > 20*time.Second {
-			t.Errorf("after %s the wiped manager is told: %v", time.Since(began), err)
+			t.Errorf("the join of the wiped manager returned after %s: %v; want a hint to remove the old node within 20s", time.Since(began), err)
 		}
 		if _, err := controlpb.NewNodeServiceClient(c.Control()).RemoveNode(ctx, &controlpb.RemoveNodeRequest{Node: old, Force: true}); err != nil {
 			t.Fatal(err)
 		}
 		if err := m2.Join(ctx, join); err != nil {
-			t.Errorf("once the old one is removed: %v", err)
+			t.Errorf("join after the old node was removed: %v", err)
 		}
 		if got := voters(ctx, t, c); got != 3 {
-			t.Errorf("%d managers vote, want 3", got)
+			t.Errorf("got %d voters, want 3", got)
 		}
 	})
 }

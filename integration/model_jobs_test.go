@@ -42,7 +42,7 @@ func (m jobModel) run() string {
 		ok = errdefs.IsFailedPrecondition(err) || err == nil && !w.paused
 	}
 	if !ok {
-		m.t.Errorf("run %s, which is %+v: %v", name, m.services[name], err)
+		m.t.Errorf("run %s (model: %+v): unexpected result %v", name, m.services[name], err)
 	}
 	return "run " + name
 }
@@ -88,7 +88,7 @@ func (m jobModel) end() {
 	all := m.Service("tick").GetJob().GetRuns()
 	for i, r := range all[1:] {
 		if due := all[i].GetStartedAt().AsTime().Truncate(tickPeriod).Add(tickPeriod); !r.GetScheduledAt().AsTime().Equal(due) {
-			m.t.Errorf("run %v follows %v, want one for %v", r, all[i], due)
+			m.t.Errorf("run %v follows %v, want it scheduled for %v", r, all[i], due)
 		}
 	}
 }

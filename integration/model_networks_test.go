@@ -38,7 +38,7 @@ func (m *model) addNetwork() string {
 		Spec: &clusterpb.NetworkSpec{Name: name, Ipv6: m.r.IntN(2) == 0},
 	})
 	if m.networks[name] != errdefs.IsAlreadyExists(err) {
-		m.t.Errorf("network %s is there: %t; created: %v", name, m.networks[name], err)
+		m.t.Errorf("network %s: exists = %t, but create returned %v", name, m.networks[name], err)
 	}
 	m.accept("create network "+name, err, errdefs.IsAlreadyExists)
 	m.networks[name] = true
@@ -55,10 +55,10 @@ func (m *model) removeNetwork() string {
 	}
 	_, err := controlpb.NewNetworkServiceClient(m.Control()).RemoveNetwork(m.ctx, &controlpb.RemoveNetworkRequest{Network: name})
 	if m.accept("remove network "+name, err, errdefs.IsNotFound, errdefs.IsFailedPrecondition) && used {
-		m.t.Errorf("network %s was removed, and services name it", name)
+		m.t.Errorf("network %s was removed while services refer to it", name)
 	}
 	if m.networks[name] == errdefs.IsNotFound(err) {
-		m.t.Errorf("network %s is there: %t; removed: %v", name, m.networks[name], err)
+		m.t.Errorf("network %s: exists = %t, but remove returned %v", name, m.networks[name], err)
 	}
 	if err == nil {
 		delete(m.networks, name)
@@ -122,7 +122,7 @@ func (m *model) compareNames(s *state.State, n *cluster.Node) {
 			slices.SortFunc(serving, netip.Addr.Compare)
 			slices.SortFunc(behind, netip.Addr.Compare)
 			if !slices.Equal(serving, behind) {
-				m.t.Errorf("on %s %s leads to %v, want %v", n.Name, svc.GetSpec().GetName(), behind, serving)
+				m.t.Errorf("on %s, %s routes to %v, want %v", n.Name, svc.GetSpec().GetName(), behind, serving)
 			}
 		}
 		for t := range s.TasksOn(n.ID) {
@@ -139,7 +139,7 @@ func (m *model) compareNames(s *state.State, n *cluster.Node) {
 			slices.SortFunc(virtual, netip.Addr.Compare)
 			slices.SortFunc(found, netip.Addr.Compare)
 			if !slices.Equal(virtual, found) {
-				m.t.Errorf("on %s %s finds %s at %v, want %v", n.Name, cluster.Line(t), svc.GetSpec().GetName(), found, virtual)
+				m.t.Errorf("on %s, %s resolves %s to %v, want %v", n.Name, cluster.Line(t), svc.GetSpec().GetName(), found, virtual)
 			}
 		}
 	}

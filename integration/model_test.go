@@ -159,7 +159,7 @@ func (m *model) scale() string {
 	_, err := services(m.Control()).ScaleService(m.ctx, &controlpb.ScaleServiceRequest{Service: name, Replicas: n})
 	if m.services[name].global {
 		if !errdefs.IsInvalidArgument(err) {
-			m.t.Errorf("%s, which is global: %v", what, err)
+			m.t.Errorf("%s on a global service: %v, want invalid argument", what, err)
 		}
 		return what
 	}
@@ -206,7 +206,7 @@ func (m *model) changed(what, name string, err error, edit func(*want)) {
 	w, exists := m.services[name]
 	if !exists {
 		if !errdefs.IsNotFound(err) {
-			m.t.Errorf("%s, which is not there: %v", what, err)
+			m.t.Errorf("%s on a missing service: %v, want not found", what, err)
 		}
 		return
 	}
@@ -320,7 +320,7 @@ func (m *model) converge() {
 	}
 	jobModel{m}.end()
 	var diff string
-	m.Within(30*time.Minute, "the cluster to be what it should be", func() bool {
+	m.Within(30*time.Minute, "the cluster to match the model", func() bool {
 		diff = cmp.Diff(m.services, m.seen(), cmp.AllowUnexported(want{}))
 		if diff != "" {
 			time.Sleep(5 * time.Second)
@@ -329,7 +329,7 @@ func (m *model) converge() {
 	})
 	time.Sleep(time.Minute)
 	if diff := cmp.Diff(m.services, m.seen(), cmp.AllowUnexported(want{})); diff != "" {
-		m.t.Errorf("services after rest (-want +got):\n%s", diff)
+		m.t.Errorf("services after convergence (-want +got):\n%s", diff)
 	}
 	m.compareNodes()
 	stackModel{m}.checkSwept()
@@ -377,7 +377,7 @@ func (m *model) compareNodes() {
 		}
 		slices.Sort(serving)
 		if running := n.Runtime.Running(); !slices.Equal(serving, running) {
-			m.t.Errorf("%s should run %v and runs %v", n.Name, serving, running)
+			m.t.Errorf("%s: want tasks %v running, got %v", n.Name, serving, running)
 		}
 		m.compareNames(s, n)
 		for t := range s.Tasks() {
@@ -385,7 +385,7 @@ func (m *model) compareNodes() {
 				continue
 			}
 			if leads := n.Kernel.LeadsTo(netip.MustParseAddr(network.Answering(t.GetAttachments())[0])); lifecycle.Serving(t) && !leads {
-				m.t.Errorf("the mesh of %s does not lead to %s", n.Name, cluster.Line(t))
+				m.t.Errorf("the mesh on %s does not route to %s", n.Name, cluster.Line(t))
 			}
 		}
 	}

@@ -22,7 +22,7 @@ func moves(ctx context.Context, t *testing.T, n *cluster.Node, r *nodepb.MoveNod
 	n.Readdress(elsewhere)
 	resp, err := n.Local().MoveNode(ctx, r)
 	if err != nil || resp.GetAddr() != n.ControlAddr() {
-		t.Fatalf("%s moves to %s: %v", n.Name, resp.GetAddr(), err)
+		t.Fatalf("move %s: got address %s, error %v", n.Name, resp.GetAddr(), err)
 	}
 }
 
@@ -54,7 +54,7 @@ func TestNodeMoves(t *testing.T) {
 				if name == "one, in vain" {
 					_, err := n.Local().MoveNode(ctx, &nodepb.MoveNodeRequest{AdvertiseAddr: "192.0.2.78"})
 					if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "192.0.2.78 is not assigned to an interface") {
-						t.Errorf("to an address that it has not: %v", err)
+						t.Errorf("move to an address that the host does not have: %v, want invalid argument", err)
 					}
 				} else {
 					moves(ctx, t, n, &nodepb.MoveNodeRequest{})
@@ -68,7 +68,7 @@ func TestNodeMoves(t *testing.T) {
 				c.Crash(n)
 				c.Restart(n)
 				known(c, n)
-				c.Eventually("three managers to vote", func() bool { return voters(ctx, t, c) == 3 })
+				c.Eventually("three voters", func() bool { return voters(ctx, t, c) == 3 })
 			})
 		})
 	}
@@ -108,7 +108,7 @@ func TestOnlyManagerMoves(t *testing.T) {
 func TestMoveOfWhoIsInNoCluster(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		if _, err := c.Nodes["i1"].Local().MoveNode(ctx, &nodepb.MoveNodeRequest{}); !errdefs.IsFailedPrecondition(err) {
-			t.Errorf("of a node in no cluster: %v", err)
+			t.Errorf("move of a node outside any cluster: %v, want failed precondition", err)
 		}
 	})
 }
@@ -119,7 +119,7 @@ func TestNodeAnnouncesItsNewAddress(t *testing.T) {
 		m3 := c.Nodes["m3"]
 		m3.Readdress(elsewhere)
 		known(c, m3)
-		c.Eventually("three managers to vote", func() bool { return voters(ctx, t, c) == 3 })
+		c.Eventually("three voters", func() bool { return voters(ctx, t, c) == 3 })
 	})
 }
 

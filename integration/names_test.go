@@ -36,7 +36,7 @@ func TestCallsByNameDuringAnUpdate(t *testing.T) {
 				}
 				c.CreateService("db", 3, inBack)
 				c.CreateService("app", 6, inBack)
-				c.Eventually("both to serve", func() bool { return len(c.Serving("db")) == 3 && len(c.Serving("app")) == 6 })
+				c.Eventually("both services to serve", func() bool { return len(c.Serving("db")) == 3 && len(c.Serving("app")) == 6 })
 				time.Sleep(10 * time.Second)
 				delay := 20 * time.Millisecond
 				for _, n := range c.Nodes {
@@ -56,7 +56,7 @@ func TestCallsByNameDuringAnUpdate(t *testing.T) {
 				signals.mu.Lock()
 				defer signals.mu.Unlock()
 				if signals.count < 4 {
-					t.Errorf("%d tasks were stopped, want those of three slots and more", signals.count)
+					t.Errorf("%d tasks were stopped, want at least 4", signals.count)
 				}
 				for _, e := range signals.early {
 					t.Error(e)
@@ -93,17 +93,17 @@ func callOne(c *cluster.Cluster, from *clusterpb.Task, service string, owners ma
 	n := nodeOf(c, from)
 	found := n.Names.Ask(from.GetId(), service)
 	if len(found) == 0 {
-		return fmt.Errorf("%s is not found", service)
+		return fmt.Errorf("%s does not resolve", service)
 	}
 	for _, addr := range found {
 		behind := n.Kernel.Behind(addr)
 		if len(behind) == 0 {
-			return fmt.Errorf("nobody is behind %s", addr)
+			return fmt.Errorf("%s has no backends", addr)
 		}
 		for _, a := range behind {
 			to := owners[a]
 			if to == nil || !slices.Contains(nodeOf(c, to).Runtime.Running(), to.GetId()) {
-				return fmt.Errorf("%s leads to %s, where nobody is: %v", addr, a, to)
+				return fmt.Errorf("%s routes to %s, which has no running task: %v", addr, a, to)
 			}
 		}
 	}

@@ -73,7 +73,7 @@ func TestRulesHaveOneOwner(t *testing.T) {
 				}
 				used[o.name+" "+pkg.Dir] = true
 				if _, also := o.also[pkg.Dir]; pkg.Dir != o.owner && !also {
-					t.Errorf("%s uses %s: ask %s, or give it the question that is missing", f.Path, o.name, o.owner)
+					t.Errorf("%s uses %s directly: call %s instead, adding a function there if needed", f.Path, o.name, o.owner)
 				}
 			}
 		}
@@ -86,7 +86,7 @@ func TestRulesHaveOneOwner(t *testing.T) {
 		slices.Sort(places)
 		for _, dir := range places {
 			if !used[o.name+" "+dir] {
-				t.Errorf("%s does not use %s: take it out of 'owned'", dir, o.name)
+				t.Errorf("%s does not use %s: remove it from 'owned'", dir, o.name)
 			}
 		}
 	}

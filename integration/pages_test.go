@@ -33,12 +33,12 @@ func TestPagesAcrossManagers(t *testing.T) {
 		}
 		all, err := client.ListServices(ctx, services(c.Control()))
 		if len(seen) != 5 || len(all) != 5 || err != nil {
-			t.Errorf("%d services by pages, %d in all, %v", len(seen), len(all), err)
+			t.Errorf("listed %d services page by page and %d in one call, %v; want 5 each", len(seen), len(all), err)
 		}
 		for _, m := range c.Managers() {
 			_, err := services(c.On(m)).ListServices(ctx, &controlpb.ListServicesRequest{PageToken: "nonsense"})
 			if !errdefs.IsInvalidArgument(err) {
-				t.Errorf("%s takes any token: %v", m.Name, err)
+				t.Errorf("invalid page token on %s: %v, want invalid argument", m.Name, err)
 			}
 		}
 	})

@@ -70,9 +70,9 @@ func TestPreemptionWhileLeadersDie(t *testing.T) {
 		c.Eventually("full nodes", func() bool { return len(c.Serving("batch")) == 4 })
 		c.CreateService("api", 3, half, func(s *clusterpb.ServiceSpec) { s.Priority = 1 })
 		killLeaders(c, 4)
-		c.Eventually("two of each", func() bool { return len(c.Serving("api")) == 2 && len(c.Serving("batch")) == 2 })
+		c.Eventually("two tasks of each service", func() bool { return len(c.Serving("api")) == 2 && len(c.Serving("batch")) == 2 })
 		remove(ctx, t, c, "api")
-		c.Eventually("batch to be whole", func() bool { return len(c.Serving("batch")) == 4 })
+		c.Eventually("all four batch tasks to serve", func() bool { return len(c.Serving("batch")) == 4 })
 		if victims, starts := checkPreemptions(c), started(c); victims != 2 || starts != 8 {
 			t.Errorf("%d victims and %d starts, want 2 and 8", victims, starts)
 		}
@@ -91,14 +91,14 @@ func TestRebalanceWhileLeadersDie(t *testing.T) {
 			t.Fatal(err)
 		}
 		killLeaders(c, 4)
-		c.Eventually("the end", func() bool { return c.Service("web").GetRebalance().GetEndedAt() != nil })
+		c.Eventually("the rebalance to finish", func() bool { return c.Service("web").GetRebalance().GetEndedAt() != nil })
 		if moved, starts := len(c.Nodes["w2"].Runtime.Running()), started(c); moved != 3 || starts != 9 {
 			t.Errorf("%d tasks on w2 after %d starts, want 3 after 9: %v", moved, starts, c.Service("web").GetRebalance())
 		}
 		for s := range c.History() {
 			for _, sl := range slot.Group(s.TasksOf(web.GetId())) {
 				if s.Index >= whole && sl.Serving() == nil {
-					t.Fatalf("state %d: nothing serves in slot %d", s.Index, sl.Number)
+					t.Fatalf("state %d: slot %d has no serving task", s.Index, sl.Number)
 				}
 			}
 		}

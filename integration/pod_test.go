@@ -49,12 +49,12 @@ func TestPodJobSurvivesLosingLeaders(t *testing.T) {
 			c.Restart(worker)
 			replaceLeader(c)
 		}
-		c.Eventually("all to complete", func() bool { return len(completedSlots(c.State(), svc)) == 4 })
+		c.Eventually("all slots to complete", func() bool { return len(completedSlots(c.State(), svc)) == 4 })
 		if n, left := len(c.Tasks("import")), worker.Runtime.Running(); n != 4 || len(left) > 0 {
-			t.Errorf("%d tasks for 4 completions, and %v still run", n, left)
+			t.Errorf("got %d tasks with %v still running, want 4 tasks and none running", n, left)
 		}
 		if got := pod.Pinned(c.Tasks("import")[0].GetImages(), "proxy"); got != "proxy@pinned" {
-			t.Errorf("the sidecar runs %s, which was not resolved", got)
+			t.Errorf("sidecar image = %s, want the pinned image", got)
 		}
 		checkPodOrder(t, c)
 	})
@@ -71,7 +71,7 @@ func TestReadinessAndLiveness(t *testing.T) {
 		c.CreateService("web", 2, aPod(c), published(8080), inNetworks("back"), func(s *clusterpb.ServiceSpec) {
 			pod.Main(s.Task).Health = &clusterpb.HealthCheck{Test: []string{"CMD-SHELL", "alive"}, Interval: seconds(1)}
 		})
-		c.Eventually("both to serve", func() bool { return len(c.Serving("web")) == 2 })
+		c.Eventually("both tasks to serve", func() bool { return len(c.Serving("web")) == 2 })
 		worker, task, other := c.Nodes["w1"], c.Serving("web")[0], c.Serving("web")[1]
 		virtual := c.Service("web").GetVirtual()
 		back := virtual[0].GetNetworkId()
@@ -91,19 +91,19 @@ func TestReadinessAndLiveness(t *testing.T) {
 			worker.Runtime.Change(task.GetId(), executortest.Behaviour{Failing: check, Output: "busy"})
 			replaceLeader(c)
 		}
-		c.Eventually("it to be reached", reached(true))
+		c.Eventually("the task to be reachable", reached(true))
 		fail("ready")
-		c.Eventually("nothing to lead to it", reached(false))
+		c.Eventually("the task to be unreachable", reached(false))
 		if out := c.Leader().Muster(ctx, "service", "ps", "web").Out; !strings.Contains(out, "Running (not ready)") || !strings.Contains(out, "not ready: busy") {
-			t.Errorf("service ps does not tell:\n%s", out)
+			t.Errorf("service ps does not report the task as not ready:\n%s", out)
 		}
 		fail("none")
-		c.Eventually("it to be reached again", reached(true))
+		c.Eventually("the task to be reachable again", reached(true))
 		if n := len(c.Tasks("web")); n != 2 {
-			t.Errorf("%d tasks: readiness must replace none", n)
+			t.Errorf("got %d tasks, want 2: a failed readiness check must not replace a task", n)
 		}
 		fail("alive")
-		c.Eventually("it to be replaced", func() bool {
+		c.Eventually("the task to be replaced", func() bool {
 			now := ids(c.Serving("web"))
 			return len(now) == 2 && !contains(now, task.GetId())
 		})
@@ -117,14 +117,14 @@ func TestRolloutWaitsForReadiness(t *testing.T) {
 		c.CreateService("web", 2, aPod(c), func(s *clusterpb.ServiceSpec) {
 			s.Update = &clusterpb.UpdateConfig{Order: clusterpb.UpdateConfig_ORDER_START_FIRST, ProgressDeadline: seconds(10)}
 		})
-		c.Eventually("both to serve", func() bool { return len(c.Serving("web")) == 2 })
+		c.Eventually("both tasks to serve", func() bool { return len(c.Serving("web")) == 2 })
 		before := ids(c.Serving("web"))
 		c.UpdateService("web", func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "cold" })
-		c.Eventually("the rollout to say why it stops", func() bool {
+		c.Eventually("the rollout to report why it is stalled", func() bool {
 			return strings.Contains(c.Service("web").GetUpdate().GetMessage(), "not ready: no database")
 		})
 		if now := ids(c.Serving("web")); !slices.Equal(now, before) {
-			t.Errorf("%v serve, want %v", now, before)
+			t.Errorf("serving tasks = %v, want %v", now, before)
 		}
 	})
 }
@@ -134,10 +134,10 @@ func TestRolloutWaitsForReadiness(t *testing.T) {
 func TestReadinessIsRestated(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1, aPod(c), func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Readiness.Interval = seconds(0.2) })
-		c.Eventually("it to serve", func() bool { return len(c.Serving("web")) == 1 })
+		c.Eventually("the task to serve", func() bool { return len(c.Serving("web")) == 1 })
 		worker, id := c.Nodes["w1"], c.Serving("web")[0].GetId()
 		worker.Runtime.Change(id, executortest.Behaviour{Failing: "ready"})
-		c.Eventually("it not to serve", func() bool { return len(c.Serving("web")) == 0 })
+		c.Eventually("the task to stop serving", func() bool { return len(c.Serving("web")) == 0 })
 		manager := c.Leader()
 		c.Crash(manager)
 		worker.Runtime.Change(id, executortest.Behaviour{})
@@ -146,6 +146,6 @@ func TestReadinessIsRestated(t *testing.T) {
 		c.Restart(manager)
 		c.Leader()
 		c.Restart(worker)
-		c.Eventually("it to serve again", func() bool { return contains(ids(c.Serving("web")), id) })
+		c.Eventually("the task to serve again", func() bool { return contains(ids(c.Serving("web")), id) })
 	})
 }

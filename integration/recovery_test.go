@@ -64,7 +64,7 @@ func (o operator) serve(replicas uint32, workers ...string) (undisturbed func())
 			}
 		}
 		if slices.Sort(running); !slices.Equal(running, want) {
-			o.T().Fatalf("tasks %v run, want %v", running, want)
+			o.T().Fatalf("running tasks = %v, want %v", running, want)
 		}
 	}
 }
@@ -140,7 +140,7 @@ func TestFormerManagersAreNotHeard(t *testing.T) {
 		c.Crash(w1)
 		time.Sleep(5 * time.Second)
 		if w1.DialRaft(ctx, m1, former) {
-			c.T().Error("a manager without a leader hears a former one")
+			c.T().Error("a manager without a leader accepted a raft connection from a former manager")
 		}
 		c.Restart(w1)
 
@@ -152,7 +152,7 @@ func TestFormerManagersAreNotHeard(t *testing.T) {
 		defer conn.Close()
 		later := &recoverypb.AnnounceRequest{Epoch: 1 << 60, At: timestamppb.Now(), Managers: []string{m2.ControlAddr()}}
 		if _, err := recoverypb.NewSurvivorServiceClient(conn).Announce(ctx, later); !errdefs.IsPermissionDenied(err) {
-			c.T().Errorf("a demoted manager announces a recovery: %v", err)
+			c.T().Errorf("recovery announced by a demoted manager: %v, want permission denied", err)
 		}
 
 		// A manager that was removed in the meantime halts, even after a restart.
@@ -222,13 +222,13 @@ func TestRecoverWithAShorterLog(t *testing.T) {
 		preview := o.enter("m1", "", "swarm recover --dry-run", 1,
 			`(?s)w2 .*is removed: \w+ knows.*There were later writes.* service create .*name=late.*removed: 1 of late\..*manager m2 has a longer log`)
 		if strings.Contains(preview, " audit ") {
-			c.T().Errorf("audit records take the room of lost events:\n%s", preview)
+			c.T().Errorf("the preview lists audit records among the lost events:\n%s", preview)
 		}
 		o.run(m1, "swarm recover", 1, `run "muster swarm recover" there`)
 		o.run(m1, "swarm recover --force", 0, "")
 		o.awaitVoters("m1", "m2")
 		if _, back := c.State().Node(c.Nodes["w2"].ID); back || c.Service("late") != nil {
-			c.T().Errorf("w2 is back: %v; the lost service: %v", back, c.Service("late"))
+			c.T().Errorf("w2 exists = %v, lost service = %v; want both gone", back, c.Service("late"))
 		}
 		o.restartsAs("m1", "locked")
 		o.enter("m1", key, "swarm unlock", 0, "")
@@ -269,7 +269,7 @@ func TestRestore(t *testing.T) {
 		}
 		undisturbed()
 		if _, back := c.State().Node(w3.ID); back || len(c.Serving("web")) != 2 {
-			c.T().Errorf("w3 is back: %v; serving: %v", back, c.Serving("web"))
+			c.T().Errorf("w3 exists = %v, serving tasks = %v; want w3 gone and 2 tasks", back, c.Serving("web"))
 		}
 		o.restartsAs("i1", "locked")
 		o.enter("i1", key, "swarm unlock", 0, "")

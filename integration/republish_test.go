@@ -26,7 +26,7 @@ func TestPublishedPortsLeadElsewhere(t *testing.T) {
 		http := &clusterpb.Port{Target: 80, Published: 8080, Protocol: clusterpb.Port_PROTOCOL_TCP, Mode: clusterpb.Port_MODE_INGRESS}
 		c.CreateService("web", 3, publish(http))
 		c.CreateService("plain", 2)
-		c.Eventually("both to serve", func() bool { return len(c.Serving("web")) == 3 && len(c.Serving("plain")) == 2 })
+		c.Eventually("both services to serve", func() bool { return len(c.Serving("web")) == 3 && len(c.Serving("plain")) == 2 })
 		// answered reports whether every node routes the port to all tasks of web, in the given subnet.
 		answered := func(in netip.Prefix) bool {
 			for _, n := range c.Nodes {
@@ -38,10 +38,10 @@ func TestPublishedPortsLeadElsewhere(t *testing.T) {
 			}
 			return len(c.Serving("web")) == 3
 		}
-		c.Eventually("every node to answer", func() bool { return answered(old) })
+		c.Eventually("every node to respond", func() bool { return answered(old) })
 
 		c.UpdateService("web", publish())
-		c.Eventually("nobody to publish", func() bool { return c.Service("web").GetUpdate().GetState() == completed })
+		c.Eventually("the update that unpublishes the ports to complete", func() bool { return c.Service("web").GetUpdate().GetState() == completed })
 		networks := controlpb.NewNetworkServiceClient(c.Control())
 		if _, err := networks.RemoveNetwork(ctx, &controlpb.RemoveNetworkRequest{Network: "ingress"}); err != nil {
 			t.Fatal(err)
@@ -54,20 +54,20 @@ func TestPublishedPortsLeadElsewhere(t *testing.T) {
 		}
 		kept := c.Serving("plain")
 		c.UpdateService("web", publish(http))
-		c.Eventually("every node to answer by the new network", func() bool { return answered(next) })
+		c.Eventually("every node to respond through the new network", func() bool { return answered(next) })
 		for _, n := range c.Nodes {
 			if !n.Kernel.IsOfTasks(old.Addr()) {
-				t.Errorf("%s does not know the former subnet, in which tasks are", n.Name)
+				t.Errorf("%s dropped the old subnet while tasks still use it", n.Name)
 			}
 			c.Restart(n)
 		}
-		c.Eventually("every node to answer again", func() bool { return answered(next) })
+		c.Eventually("every node to respond again", func() bool { return answered(next) })
 		if !slices.EqualFunc(kept, c.Serving("plain"), func(a, b *clusterpb.Task) bool { return a.GetId() == b.GetId() }) {
-			t.Error("tasks were replaced that publish nothing")
+			t.Error("tasks without published ports were replaced")
 		}
 
 		c.UpdateService("plain", func(s *clusterpb.ServiceSpec) { pod.Main(s.GetTask()).Image = "v2" })
-		c.Eventually("no node to know the former subnet", func() bool {
+		c.Eventually("every node to drop the old subnet", func() bool {
 			return !slices.ContainsFunc(slices.Collect(maps.Values(c.Nodes)), func(n *cluster.Node) bool { return n.Kernel.IsOfTasks(old.Addr()) })
 		})
 	})

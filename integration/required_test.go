@@ -145,12 +145,12 @@ func TestEveryFieldOfARequestIsRequiredOrNot(t *testing.T) {
 			}
 			delete(unused, name)
 			if _, may := optional[name]; !may {
-				t.Errorf("%s: is it required, or what does it mean when it is not set? Either its proto file or 'optional' must say", fd.FullName())
+				t.Errorf("%s: mark it as required in its proto file, or document in 'optional' what an unset value means", fd.FullName())
 			}
 		}
 	})
 	for name := range unused {
-		t.Errorf("%s: no request has that; take it out of 'optional'", name)
+		t.Errorf("%s: no request has this field; remove it from 'optional'", name)
 	}
 }
 
@@ -294,20 +294,20 @@ func TestRequestsThatAreNotWhole(t *testing.T) {
 			for why, request := range faulty(empty) {
 				asked++
 				if err := ask(ctx, conn, method, request.Interface()); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), why) {
-					t.Errorf("%s: %v, want it refused for %q", method, err, why)
+					t.Errorf("%s: %v, want invalid argument with %q", method, err, why)
 				}
 			}
 		})
 		if asked < 100 {
-			t.Errorf("only %d requests were refused", asked)
+			t.Errorf("only %d requests were checked, want at least 100", asked)
 		}
 		after := c.State()
 		if !proto.Equal(before.Cluster(), after.Cluster()) {
-			t.Errorf("the cluster became %v", after.Cluster())
+			t.Errorf("the cluster changed to %v", after.Cluster())
 		}
 		for n := range before.Nodes() {
 			if is, _ := after.Node(n.GetId()); !proto.Equal(n.GetSpec(), is.GetSpec()) {
-				t.Errorf("node %s became %v", n.GetId(), is.GetSpec())
+				t.Errorf("node %s changed to %v", n.GetId(), is.GetSpec())
 			}
 		}
 	})

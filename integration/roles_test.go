@@ -84,7 +84,7 @@ func TestPromoteAndDemote(t *testing.T) {
 			o.awaitVoters("m1", "w2")
 		}
 		if n := started(c); n != 3 || len(c.Serving("web")) != 3 {
-			t.Errorf("%d containers were started and %d serve, want the first three", n, len(c.Serving("web")))
+			t.Errorf("%d containers were started and %d are serving, want only the original three", n, len(c.Serving("web")))
 		}
 	})
 }
@@ -201,7 +201,7 @@ func TestPromotionOfAnUnreachableNode(t *testing.T) {
 		o.run(m1, "node demote m2", 0, "demoted")
 		o.run(m1, "node promote --timeout 20s i1", 5, "the leader cannot reach the new manager at 192.0.2.77:2377")
 		if m2.DialRaft(ctx, i1, former) || !m1.DialRaft(ctx, i1, present) {
-			t.Error("a manager with an empty log must hear present managers, and no former one")
+			t.Error("a manager with an empty log must accept raft connections from current managers and reject former ones")
 		}
 		o.run(m1, "node demote i1", 0, "demoted")
 		o.awaitVoters("m1")

@@ -39,10 +39,10 @@ func TestFailedUpdatePauses(t *testing.T) {
 				r.Within(time.Minute, "the update to pause", func() bool { return r.state() == paused })
 				time.Sleep(10 * time.Minute)
 				if got := r.images(); got["v1"] != 3 || r.state() != paused || len(r.v2()) != 1 {
-					t.Errorf("paused with %v, in %v, new tasks by slot %v", got, r.state(), r.v2())
+					t.Errorf("tasks by image %v, state %v, new tasks by slot %v; want 3 of v1, paused, and one slot with new tasks", got, r.state(), r.v2())
 				}
 				if msg := r.Service("web").GetUpdate().GetMessage(); msg == "" {
-					t.Error("nothing says why it paused")
+					t.Error("the paused update has no message")
 				}
 				// An update to a working image continues from there.
 				r.Script("v3", slow())
@@ -77,14 +77,14 @@ func TestFailedUpdateRollsBack(t *testing.T) {
 					if order == clusterpb.UpdateConfig_ORDER_START_FIRST {
 						want = 5
 						if !contains(ids(r.Serving("web")), before...) {
-							t.Error("tasks were replaced although no new one lasted")
+							t.Error("old tasks were replaced although no new task stayed up")
 						}
 					}
 					if got := r.least(); got < want {
 						t.Errorf("only %d slots served at a time, want %d", got, want)
 					}
 					if got := pod.Main(r.Service("web").GetSpec().GetTask()).GetImage(); got != "v1" {
-						t.Errorf("the spec asks for %s", got)
+						t.Errorf("spec image = %s, want v1", got)
 					}
 				})
 			})
@@ -110,7 +110,7 @@ func TestFailedUpdateGoesOn(t *testing.T) {
 			}
 		}
 		if failed != 4 {
-			t.Errorf("%d slots count as failed: %v", failed, r.Service("web").GetUpdate())
+			t.Errorf("%d slots count as failed, want 4: %v", failed, r.Service("web").GetUpdate())
 		}
 	})
 }
@@ -182,7 +182,7 @@ func TestCanary(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		r.Restart(leader)
 		if got := r.images(); got["v1"] != 4 || got["v2"] != 2 || !contains(ids(r.Serving("web")), before...) {
-			t.Errorf("while canaries wait, %v serve", got)
+			t.Errorf("serving tasks while the canaries wait = %v, want the 4 original tasks and 2 of v2", got)
 		}
 		r.control(controlpb.ControlRolloutRequest_ACTION_PROMOTE)
 		r.reach(completed)

@@ -29,7 +29,7 @@ func (r *rollout) killLeaders(random *rand.Rand, end clusterpb.UpdateStatus_Stat
 			r.Crash(leader)
 		}
 		if r.state() == end && i < kills/2 {
-			r.t.Errorf("the rollout was over after %d kills: this test proves little", i)
+			r.t.Errorf("the rollout finished after only %d leader kills, too few to test failover", i)
 		}
 		time.Sleep(time.Duration(random.Int64N(int64(2 * time.Second))))
 		r.Restart(leader)
@@ -60,7 +60,7 @@ func TestUpdateSurvivesKillingTheLeader(t *testing.T) {
 					r.reach(completed)
 					r.serve(map[string]int{"v2": 12})
 					if diff := cmp.Diff(once(12), r.v2()); diff != "" {
-						t.Errorf("new tasks by slot, which without kills is one (-want +got):\n%s", diff)
+						t.Errorf("new tasks by slot, want one each as without leader kills (-want +got):\n%s", diff)
 					}
 					if got := r.least(); got < tt.least {
 						t.Errorf("only %d slots served at a time, want %d", got, tt.least)

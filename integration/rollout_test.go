@@ -204,7 +204,7 @@ func TestUnchangedSlotsStay(t *testing.T) {
 		scale(r.ctx, t, r.Cluster, "web", 6)
 		time.Sleep(time.Minute)
 		if now := ids(r.Serving("web")); len(now) != 6 || !contains(now, before...) {
-			t.Errorf("tasks %v became %v", before, now)
+			t.Errorf("tasks changed from %v to %v", before, now)
 		}
 	})
 }
@@ -293,6 +293,6 @@ func TestRollbackByTheUser(t *testing.T) {
 				return
 			}
 		}
-		t.Errorf("the history lost v2: %v", r.Service("web").GetHistory())
+		t.Errorf("v2 is missing from the history: %v", r.Service("web").GetHistory())
 	})
 }

@@ -72,7 +72,7 @@ func TestRootRotationOfTwentyNodes(t *testing.T) {
 		time.Sleep(4 * time.Second) // outlasts a lease and the old raft connections
 
 		if root == string(before.Cluster().GetRootCa()) || c.Leader() != leader {
-			t.Error("the root is the same, or the leader another")
+			t.Error("the root CA did not change, or the leader did")
 		}
 		if _, err := services(c.On(follower)).ScaleService(ctx, &controlpb.ScaleServiceRequest{Service: "web", Replicas: 2}); err != nil {
 			c.T().Fatal(err)
@@ -80,20 +80,20 @@ func TestRootRotationOfTwentyNodes(t *testing.T) {
 		for seen := uint64(0); seen < c.Service("web").GetVersion(); {
 			news, err := stream.Recv()
 			if err != nil {
-				c.T().Fatalf("a stream from before the rotation: %v", err)
+				c.T().Fatalf("a stream opened before the rotation failed: %v", err)
 			}
 			seen = news.GetService().GetVersion()
 		}
 		if out := follower.Muster(ctx, "service", "logs", "web"); !strings.Contains(out.Out, "hello from") {
-			t.Errorf("logs are sent beside a session from before the rotation: %+v", out)
+			t.Errorf("service logs failed with a session opened before the rotation: %+v", out)
 		}
 		for _, n := range c.Nodes {
 			if string(identityOf(c, n).RootPEM) != root {
-				t.Errorf("%s trusts other roots than the new one", n.Name)
+				t.Errorf("%s does not trust exactly the new root", n.Name)
 			}
 			was, _ := before.Node(n.ID)
 			if is, _ := c.State().Node(n.ID); !is.GetStatus().GetSince().AsTime().Equal(was.GetStatus().GetSince().AsTime()) {
-				t.Errorf("%s has changed its state: %v", n.Name, is.GetStatus())
+				t.Errorf("the status of %s changed: %v", n.Name, is.GetStatus())
 			}
 			for _, line := range n.Log.Take() {
 				if !strings.Contains(line, "level=INFO") || strings.Contains(line, "connected to the cluster") || strings.Contains(line, "failed") {
@@ -141,10 +141,10 @@ func TestRootRotationUnderFaults(t *testing.T) {
 			t.Error("the abandoned root is still accepted")
 		}
 		if err := i2.Join(ctx, byWorker(c)); !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "rotated") {
-			t.Errorf("a join by the old token: %v", err)
+			t.Errorf("join with the old token: %v, want permission denied", err)
 		}
 		if err := i2.Join(ctx, &nodepb.JoinClusterRequest{Token: strings.TrimSpace(swarmOn(ctx, c, m, "join-token", "-q", "worker").Out)}); err != nil {
-			t.Errorf("a join by the new token: %v", err)
+			t.Errorf("join with the new token: %v", err)
 		}
 	})
 }
@@ -155,17 +155,17 @@ func TestTLSSANs(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		m1, first := c.Nodes["m1"], c.State().Cluster().GetRootCa()
 		swarmOn(ctx, c, m1, "update", "--tls-san", "Cluster.example.com", "--tls-san", "2001:db8:0::1")
-		c.Eventually("the name", func() bool { return verifyByName(ctx, m1, "cluster.example.com", first) == nil })
+		c.Eventually("the manager's certificate to include the name", func() bool { return verifyByName(ctx, m1, "cluster.example.com", first) == nil })
 		swarmOn(ctx, c, m1, "ca", "--rotate")
 		swarmOn(ctx, c, m1, "ca", "--rotate")
 		if err := verifyByName(ctx, m1, "2001:db8::1", first); err != nil {
 			t.Error(err)
 		}
 		if verifyByName(ctx, c.Nodes["w1"], "cluster.example.com", first) == nil {
-			t.Error("a worker has the managers' name")
+			t.Error("a worker's certificate is valid for the managers' DNS name")
 		}
 		swarmOn(ctx, c, m1, "update", "--tls-san", "")
-		c.Eventually("the name to go", func() bool { return verifyByName(ctx, m1, "cluster.example.com", first) != nil })
+		c.Eventually("the name to be removed from the certificate", func() bool { return verifyByName(ctx, m1, "cluster.example.com", first) != nil })
 	})
 }
 
@@ -186,11 +186,11 @@ func TestRejoinAfterAYear(t *testing.T) {
 			c.T().Fatal(out)
 		}
 		if err := w2.Join(ctx, byWorker(c)); !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "no longer part") {
-			t.Errorf("the removed node: %v", err)
+			t.Errorf("join of the removed node: %v, want permission denied", err)
 		}
 		id := w1.ID
 		if err := w1.Join(ctx, byWorker(c)); err != nil || w1.ID != id {
-			c.T().Fatalf("%s is back as %s: %v", id, w1.ID, err)
+			c.T().Fatalf("%s rejoined as %s, want the same ID: %v", id, w1.ID, err)
 		}
 		c.Within(10*time.Second, "the rotation to finish", func() bool { return c.State().Cluster().GetRootRotation() == nil })
 	})

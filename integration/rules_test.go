@@ -41,7 +41,7 @@ func TestRulesSize(t *testing.T) {
 				used[s.What], allowed = true, e.max
 			}
 			if s.N > allowed {
-				t.Errorf("%s has %d %s, at most %d are allowed: split it by idea, or say in 'larger' why not", s.What, s.N, of, allowed)
+				t.Errorf("%s has %d %s, at most %d are allowed: split it by topic, or add an exception with a reason to 'larger'", s.What, s.N, of, allowed)
 			}
 		}
 	}
@@ -50,7 +50,7 @@ func TestRulesSize(t *testing.T) {
 	check(source.TypeMethods(pkgs), maxTypeMethods, "methods")
 	for what, e := range larger {
 		if !used[what] {
-			t.Errorf("%s keeps the rules now: take it (%q) out of 'larger'", what, e.reason)
+			t.Errorf("%s is now within the limits: remove its exception (%q) from 'larger'", what, e.reason)
 		}
 	}
 }

@@ -52,13 +52,13 @@ func TestScheduleSurvivesLosingLeaders(t *testing.T) {
 				return run.GetState() == job.Completed
 			})
 			late := run.GetStartedAt().AsTime().Sub(due)
-			t.Logf("leader died at %v: the run began %v late", death, late)
+			t.Logf("leader died at %v: the run started %v late", death, late)
 			if !run.GetScheduledAt().AsTime().Equal(due) || late < 0 || late > allowed {
-				t.Errorf("run %v, want one for %v, at most %v late", run, due, allowed)
+				t.Errorf("got run %v, want it scheduled for %v and at most %v late", run, due, allowed)
 			}
 		}
 		if n := started(c); n != len(deaths) {
-			t.Errorf("%d containers were started for %d times", n, len(deaths))
+			t.Errorf("%d containers were started for %d scheduled runs", n, len(deaths))
 		}
 	})
 }
@@ -81,9 +81,9 @@ func TestManualRun(t *testing.T) {
 			t.Fatalf("runs %d, %d and %d, want 1, 2 and 1: %v", first, second, again, err)
 		}
 		if _, err := run("c", strings.Repeat("x", 5000)); !errdefs.IsInvalidArgument(err) {
-			t.Errorf("5000 bytes of arguments: %v", err)
+			t.Errorf("run with 5000 bytes of arguments: %v, want invalid argument", err)
 		}
-		c.Eventually("both to complete", func() bool { return job.Find(c.Service("tick").GetJob(), 2).GetState() == job.Completed })
+		c.Eventually("both runs to complete", func() bool { return job.Find(c.Service("tick").GetJob(), 2).GetState() == job.Completed })
 		args := make(map[uint64][]string)
 		for _, task := range c.Tasks("tick") {
 			args[task.GetRun()] = pod.Main(task.GetSpec()).GetArgs()

@@ -44,7 +44,7 @@ func TestCollidingNamesAreRejected(t *testing.T) {
 		}
 		runOnM1(ctx, c, "volume create --label com.docker.stack.namespace=a a_b_data", "service create -d --name dump --mount source=a_b_data,target=/d nginx")
 
-		c.T().Log("the spec that a failed update returns to still refers to its network and its volume")
+		c.T().Log("the rollback spec of a failed update still refers to its network and its volume")
 		ci.expect(ctx, `CreateNetwork spec{name:"a_b_net" `+a+`}`, succeeds)
 		ci.expect(ctx, `CreateVolume spec{name:"a_b_old" `+a+`}`, succeeds)
 		ci.expect(ctx, `CreateService spec{name:"a_w" `+a+` replicated{} task{networks{network:"a_b_net"} containers{image:"nginx" mounts{target:"/x" volume{volume{name:"a_b_old"}}}}}}`, succeeds)

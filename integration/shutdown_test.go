@@ -28,22 +28,22 @@ func TestMachineShutsDown(t *testing.T) {
 			return status().GetState() == clusterpb.NodeStatus_STATE_DOWN
 		})
 		if took := time.Since(began); took > 30*time.Second {
-			t.Errorf("it is down after %s, want as soon as it says so", took)
+			t.Errorf("the node was marked down after %s, want as soon as it reports the shutdown", took)
 		}
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
 		if got := status().GetMessage(); got != "its host was shut down" {
-			t.Errorf("it is down since %q", got)
+			t.Errorf("node status message = %q, want the host shutdown message", got)
 		}
 		if least < 6 {
-			t.Errorf("only %d tasks served at a time while the machine shut down", least)
+			t.Errorf("only %d tasks served at a time while the host shut down", least)
 		}
 		c.Heal(w1)
 		c.Restart(w1)
 		c.Eventually("the node to be ready", func() bool { return status().GetState() == clusterpb.NodeStatus_STATE_READY })
 		c.CreateService("more", 3)
-		c.Eventually("a task on it", func() bool {
+		c.Eventually("a task on the node", func() bool {
 			for _, task := range c.Serving("more") {
 				if task.GetNodeId() == w1.ID {
 					return true
@@ -66,7 +66,7 @@ func TestOnlyMachineShutsDown(t *testing.T) {
 			t.Errorf("after %s: %v", time.Since(began), err)
 		}
 		if n := m1.Runtime.Count("Signal", ""); n != 2 {
-			t.Errorf("%d tasks were asked to stop, want 2", n)
+			t.Errorf("%d tasks were signalled to stop, want 2", n)
 		}
 		c.Heal(m1)
 		c.Restart(m1)

@@ -71,7 +71,7 @@ func TestSpecIsReadAsItWasWritten(t *testing.T) {
 			if err := restart(); err != nil {
 				t.Fatal(err)
 			}
-			c.Eventually("others to run after the "+how, func() bool {
+			c.Eventually("replacement tasks to run after the "+how, func() bool {
 				return len(c.Serving("web")) == 2 && !slices.ContainsFunc(c.Serving("web"), func(task *clusterpb.Task) bool {
 					return slices.ContainsFunc(old, func(o *clusterpb.Task) bool { return o.GetId() == task.GetId() })
 				})
@@ -132,7 +132,7 @@ func TestMovedTag(t *testing.T) {
 		}
 		run("v1@old", 3) // the third task uses the same image
 		if got := c.Service("web").GetSpecVersion(); got != made {
-			t.Errorf("spec version %d, want %d: nobody asked for the tag", got, made)
+			t.Errorf("spec version %d, want %d: resolving the tag was not requested", got, made)
 		}
 
 		written.Mode = &clusterpb.ServiceSpec_Replicated{Replicated: &clusterpb.ReplicatedMode{Replicas: 3}}

@@ -59,11 +59,11 @@ func TestCertificateOfNoNode(t *testing.T) {
 					t.Error(err)
 				}
 				if w1.DialRaft(ctx, m, as) {
-					t.Errorf("%s speaks raft with %s", who, m.Name)
+					t.Errorf("%s can open a raft connection to %s", who, m.Name)
 				}
 			}
 			if !w1.DialRaft(ctx, m, own) {
-				t.Errorf("m2 does not speak raft with %s", m.Name)
+				t.Errorf("m2 cannot open a raft connection to %s", m.Name)
 			}
 		}
 	})
@@ -111,7 +111,7 @@ func TestCallsUnderWayOfARemovedNode(t *testing.T) {
 			select {
 			case <-ended:
 			case <-late:
-				t.Fatal("it still follows a service")
+				t.Fatal("the stream that follows a service is still open")
 			}
 		}
 	})
@@ -127,13 +127,13 @@ func TestJoinFromTheNetworkOfTasks(t *testing.T) {
 		before := len(nodesOf(c))
 		err := in.Join(ctx, byWorker(c))
 		if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "10.128.4.0/22 (eth1) overlaps with the tasks' 10.128.0.0/16") {
-			t.Errorf("joined: %v", err)
+			t.Errorf("join with an overlapping subnet: %v, want failed precondition", err)
 		}
 		if got := len(nodesOf(c)); got != before {
 			t.Errorf("the cluster has %d nodes, want %d as before", got, before)
 		}
 		if err := beside.Join(ctx, byWorker(c)); err != nil {
-			t.Errorf("a wider route: %v", err)
+			t.Errorf("join with a wider route: %v", err)
 		}
 	})
 }
@@ -159,7 +159,7 @@ func TestRequestIDOfAnotherCall(t *testing.T) {
 		}
 		again, err := services(c.On(c.Nodes["m3"])).CreateService(ctx, create)
 		if err != nil || again.GetService().GetId() != first.GetService().GetId() {
-			t.Errorf("asked again of another manager: %v, %v", again, err)
+			t.Errorf("retry on another manager = %v, %v; want the same service", again, err)
 		}
 		_, scaled := services(c.Control()).ScaleService(ctx, &controlpb.ScaleServiceRequest{Service: "web", Replicas: 3})
 		_, removed := controlpb.NewNodeServiceClient(c.Control()).RemoveNode(ctx, &controlpb.RemoveNodeRequest{Node: "m3", Force: true})
@@ -199,16 +199,16 @@ func TestContentIsForNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := fetch(w2, gone); !errdefs.IsNotFound(err) {
-			t.Errorf("a node of the cluster: %v", err)
+			t.Errorf("fetch by a cluster member: %v, want not found", err)
 		}
 		if _, err := controlpb.NewNodeServiceClient(c.Control()).RemoveNode(ctx, &controlpb.RemoveNodeRequest{Node: w2.ID, Force: true}); err != nil {
 			t.Fatal(err)
 		}
-		c.Eventually("the removed node to be refused", func() bool { return errdefs.IsPermissionDenied(fetch(w2, gone)) })
+		c.Eventually("the removed node to be rejected", func() bool { return errdefs.IsPermissionDenied(fetch(w2, gone)) })
 		c.Crash(m1)
 		c.Crash(w1)
 		c.Restart(w1)
-		c.Eventually("w1 to answer", func() bool { return errdefs.IsNotFound(fetch(w3, member)) })
+		c.Eventually("w1 to respond", func() bool { return errdefs.IsNotFound(fetch(w3, member)) })
 		if err := fetch(w2, gone); !errdefs.IsPermissionDenied(err) {
 			t.Errorf("after a restart: %v", err)
 		}

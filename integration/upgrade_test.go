@@ -34,7 +34,7 @@ func runUpgrade(ctx context.Context, c *cluster.Cluster, stopped func(*cluster.N
 				continue
 			}
 			if c.Leader() == n {
-				c.T().Errorf("%s is restarted while it leads", n.Name)
+				c.T().Errorf("%s was restarted while it was the leader", n.Name)
 			}
 			order = append(order, n.Name)
 			if c.StopGracefully(n); stopped(n) {
@@ -78,7 +78,7 @@ func TestUpgradeStopsAndContinues(t *testing.T) {
 		for _, n := range c.Nodes {
 			n.Program.Install("2.0.0", format.Newest)
 		}
-		c.Eventually("m3 is back", func() bool { return m1.Muster(ctx, "swarm", "upgrade", "--dry-run").Status == 0 })
+		c.Eventually("m3 to be back", func() bool { return m1.Muster(ctx, "swarm", "upgrade", "--dry-run").Status == 0 })
 		upgrade(ctx, "--dry-run w2", 0, "restart without a drain: no other node can run pinned.1")
 		upgrade(ctx, "--dry-run m2", 0, "restart without a drain: db.1 has a volume on this node")
 		upgrade(ctx, "--dry-run --no-drain w1", 0, "  restart\n")
@@ -88,29 +88,29 @@ func TestUpgradeStopsAndContinues(t *testing.T) {
 		upgrade(ctx, "", command.ExitTimeout, "the upgrade stopped at w1", "w1")
 		for task := range c.State().TasksOn(w1.ID) {
 			if !lifecycle.Ended(task.GetStatus().GetState()) {
-				t.Errorf("w1 was restarted with %s", cluster.Line(task))
+				t.Errorf("w1 was restarted while it still ran %s", cluster.Line(task))
 			}
 		}
 		upgrade(ctx, "", 1, "node w1 is blocked")
 		c.Restart(w1)
 		allWell := func() bool { return strings.Count(m1.Muster(ctx, "node", "ls").Out, " Ready ") == len(c.Nodes) }
-		c.Eventually("w1 is back", allWell)
+		c.Eventually("w1 to be back", allWell)
 
 		interrupted, interrupt := context.WithCancel(ctx)
 		defer interrupt()
 		stopped = func(*cluster.Node) bool { interrupt(); return true }
 		upgrade(interrupted, "", command.ExitInterrupted, "the upgrade stopped at w2", "w2")
-		c.Eventually("w2 is back", allWell)
+		c.Eventually("w2 to be back", allWell)
 		upgrade(ctx, "", 0, "All nodes run version 2.0.0.", "m2", "m3", "m1")
 		upgrade(ctx, "", 0, "All nodes run version 2.0.0.")
 
 		for n := range c.State().Nodes() {
 			if lifecycle.Active(n) == (n.GetId() == m3.ID) || len(n.GetSpec().GetLabels()) > 0 {
-				t.Errorf("%s is left with %v", n.GetDescription().GetHostname(), n.GetSpec())
+				t.Errorf("%s was left with spec %v", n.GetDescription().GetHostname(), n.GetSpec())
 			}
 		}
 		if web, pinned, db := len(c.Serving("web")), len(c.Tasks("pinned")), len(c.Tasks("db")); web != 5 || pinned != 1 || db != 1 {
-			t.Errorf("%d tasks of web serve; pinned has had %d tasks and db %d", web, pinned, db)
+			t.Errorf("web has %d serving tasks, pinned has had %d tasks and db %d; want 5, 1 and 1", web, pinned, db)
 		}
 	})
 }
@@ -127,12 +127,12 @@ func TestNodesSealOnlyOnceTheFormatAllows(t *testing.T) {
 			t.Fatal(err)
 		}
 		if cluster.HasDataKey(i1) || cluster.HasDataKey(i2) {
-			t.Error("a node has sealed its disk")
+			t.Error("a node encrypted its disk too early")
 		}
 		o.restartsAs("i1", "active")
 		o.run(m1, "swarm update --autolock", 1, "finalize")
 		o.run(m1, "swarm upgrade --finalize", 0, fmt.Sprint("from state format 1 to ", format.Newest))
-		c.Eventually("both to seal their disks", func() bool { return cluster.HasDataKey(i1) && cluster.HasDataKey(i2) })
+		c.Eventually("both nodes to encrypt their disks", func() bool { return cluster.HasDataKey(i1) && cluster.HasDataKey(i2) })
 		o.run(m1, "swarm update --autolock", 0, "SWMKEY")
 		o.restartsAs("i1", "active")
 		key := o.enter("m1", "", "swarm unlock-key -q", 0, "")

@@ -79,7 +79,7 @@ func (d *database) move() *clusterpb.VolumeMove {
 // data and the task. It returns that node and the other worker.
 func (d *database) settled() (home, other *cluster.Node) {
 	d.T().Helper()
-	d.Within(5*time.Minute, "the end of the move", func() bool { return !volume.Moving(d.move()) })
+	d.Within(5*time.Minute, "the move to finish", func() bool { return !volume.Moving(d.move()) })
 	home, other = d.Node(d.move().GetTarget()), d.Node(d.move().GetSource())
 	if d.move().GetPhase() == volume.Failed {
 		home, other = other, home
@@ -93,7 +93,7 @@ func (d *database) settled() (home, other *cluster.Node) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if got := d.content(home); got != d.written {
-		d.T().Fatalf("%s has %q, written was %q", home.Name, got, d.written)
+		d.T().Fatalf("%s has %q, want the written data %q", home.Name, got, d.written)
 	}
 	return home, other
 }
@@ -125,19 +125,19 @@ func TestVolumeMoveSurvives(t *testing.T) {
 					})
 					time.Sleep(6 * time.Second) // until it is marked down
 					if victim == "target" && d.move().GetPhase() == volume.Failed {
-						d.Eventually("the service without the target", func() bool { return len(d.Serving("db")) == 1 })
+						d.Eventually("the service to serve without the target node", func() bool { return len(d.Serving("db")) == 1 })
 					}
 					d.Restart(dies)
 					home, other = d.settled()
 					t.Logf("died in %v: %v %s", phase, d.move().GetPhase(), d.move().GetErr())
 					if victim == "leader" && d.move().GetPhase() != volume.Done {
-						t.Errorf("a leader that died in %v ended the move: %v", phase, d.move())
+						t.Errorf("the leader's death in phase %v aborted the move: %v", phase, d.move())
 					}
 				}
 				for s := range d.History() {
 					for _, task := range state.VolumeTasks(s)["data"] {
 						if h := state.VolumeHolders(s, "data"); len(h) > 1 || len(h) == 1 && h[0].GetId() != task.GetNodeId() {
-							t.Fatalf("at index %d task %s is not where the one volume is", s.Index, cluster.Line(task))
+							t.Fatalf("at index %d, task %s is not on the node with the only copy of the volume", s.Index, cluster.Line(task))
 						}
 					}
 				}
@@ -165,11 +165,11 @@ func TestVolumeMoveIsGivenUp(t *testing.T) {
 			}
 		}
 		if err := d.fetchAs(d.Nodes["m1"]); !errdefs.IsFailedPrecondition(err) {
-			t.Errorf("a third node asks for the volume: %v", err)
+			t.Errorf("fetch of the volume by a third node: %v, want failed precondition", err)
 		}
 		d.muster(0, "", "volume move --cancel data")
 		if home, _ := d.settled(); home.Name != "w1" || !slices.Equal(ids(d.Serving("db")), before) {
-			t.Errorf("after the cancellation %q serve on %s, before %q", ids(d.Serving("db")), home.Name, before)
+			t.Errorf("after the cancellation, tasks %q serve on %s; want %q on w1", ids(d.Serving("db")), home.Name, before)
 		}
 	})
 }
@@ -216,15 +216,15 @@ func TestVolumeBackupAndRestore(t *testing.T) {
 			found, _ := filepath.Glob(filepath.Join(cluster.VolumeDir(w1, "data"), "../../.new-*"))
 			return len(found) > 0
 		}
-		d.Eventually("a restore under way", drafts)
+		d.Eventually("a restore to be in progress", drafts)
 		die()
-		d.Eventually("nothing left of it", func() bool { return !drafts() })
+		d.Eventually("the partial restore to be cleaned up", func() bool { return !drafts() })
 		if d.content(w1) != later {
-			t.Fatal("a torn restore has changed the volume")
+			t.Fatal("an interrupted restore changed the volume")
 		}
 
 		if d.muster(0, backup, "volume restore -f data"); d.content(w1) != saved {
-			t.Error("the volume is not as it was saved")
+			t.Error("the restored volume differs from the backup")
 		}
 	})
 }
@@ -241,7 +241,7 @@ func TestRestoreDropsNoData(t *testing.T) {
 			_, err = stream.CloseAndRecv()
 		}
 		if !errdefs.IsInvalidArgument(err) {
-			c.T().Errorf("data in the first message: %v", err)
+			c.T().Errorf("data in the first message: %v, want invalid argument", err)
 		}
 	})
 }

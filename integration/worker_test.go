@@ -67,7 +67,7 @@ func TestLostNodeIsReplaced(t *testing.T) {
 			t.Errorf("%d containers were started when the node came back", got-starts)
 		}
 		if list := w1.Runtime.Running(); len(list) != 0 {
-			t.Errorf("%v run on the node that came back", list)
+			t.Errorf("tasks %v are still running on the node that came back", list)
 		}
 	})
 }
@@ -95,7 +95,7 @@ func TestPartitionedNode(t *testing.T) {
 		c.Within(30*time.Second, "the stale tasks to stop", func() bool { return len(w1.Runtime.Running()) == 0 })
 		time.Sleep(time.Minute)
 		if diff := cmp.Diff(now, ids(c.Serving("web"))); diff != "" {
-			t.Errorf("tasks after the return (-want +got):\n%s", diff)
+			t.Errorf("tasks after the node came back (-want +got):\n%s", diff)
 		}
 	})
 }
@@ -238,7 +238,7 @@ func TestTaskEndsWhileItsDaemonIsDown(t *testing.T) {
 		})
 		old, ok := c.State().Task(first)
 		if !ok || old.GetStatus().GetState() != lifecycle.Failed || pod.MainStatus(old.GetStatus()).GetExitCode() != 3 {
-			t.Errorf("the first task is %v", cluster.Line(old))
+			t.Errorf("the first task is %v, want failed with exit code 3", cluster.Line(old))
 		}
 	})
 }
@@ -271,7 +271,7 @@ func TestCrashLoopBacksOff(t *testing.T) {
 		for i := 2; i < len(at); i++ {
 			before, now := at[i-1].Sub(at[i-2]), at[i].Sub(at[i-1])
 			if now < before*3/2 {
-				t.Errorf("start %d came %v after the one before, which came after %v", i, now, before)
+				t.Errorf("start %d was delayed by %v, want at least 1.5 times the previous delay of %v", i, now, before)
 			}
 		}
 	})
@@ -313,10 +313,10 @@ func TestGossipPortTaken(t *testing.T) {
 			n, _ := c.State().Node(w1.ID)
 			return n.GetStatus().GetMessage()
 		}
-		c.Eventually("the node to say so", func() bool { return strings.Contains(message(), "gossip: listen for gossip: address already in use") })
+		c.Eventually("the node to report the gossip error", func() bool { return strings.Contains(message(), "gossip: listen for gossip: address already in use") })
 		c.CreateService("web", 2)
 		c.Eventually("two tasks", func() bool { return len(c.Serving("web")) == 2 })
 		w1.GossipPortTaken.Store(false)
-		c.Within(2*time.Minute, "the node to say nothing", func() bool { return message() == "" })
+		c.Within(2*time.Minute, "the node to clear its status message", func() bool { return message() == "" })
 	})
 }

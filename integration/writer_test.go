@@ -123,7 +123,7 @@ func TestReplacementNeverOverlapsWriter(t *testing.T) {
 				old := c.watch(time.Second)
 				replace(c)
 				if now := c.watch(3 * slowStop); now == old || now == "" {
-					c.T().Errorf("task %q runs, want a successor of %s", now, old)
+					c.T().Errorf("task %q is running, want a replacement for %s", now, old)
 				}
 			})
 		})
@@ -158,11 +158,11 @@ func TestDrainStopsSingleWriterFirst(t *testing.T) {
 				old := c.watch(0)
 				c.run("node update --availability drain w1")
 				if now := c.watch(2 * slowStop); now != old {
-					c.T().Fatalf("task %q runs, want %s while no other node is available", now, old)
+					c.T().Fatalf("task %q is running, want %s while no other node is available", now, old)
 				}
 				c.run("node update --availability active w2")
 				if now := c.watch(2 * slowStop); now == "" || len(c.w1.Runtime.Running()) > 0 {
-					c.T().Errorf("task %q runs, want one on w2", now)
+					c.T().Errorf("task %q is running, want one on w2", now)
 				}
 			})
 		})
@@ -190,7 +190,7 @@ func TestReturningNodeKeepsTask(t *testing.T) {
 					}
 					c.Restart(c.w1)
 					if now := c.watch(2 * slowStop); now != old || len(c.Tasks("db")) != 1 || len(c.Serving("db")) != 1 {
-						c.T().Fatalf("task %q runs and the service has %d, want only %s", now, len(c.Tasks("db")), old)
+						c.T().Fatalf("task %q is running and the service has %d tasks, want only %s", now, len(c.Tasks("db")), old)
 					}
 				}
 			})
@@ -221,7 +221,7 @@ func TestRebootedNodeGetsReplacement(t *testing.T) {
 		c.w1.Runtime.Reboot()
 		c.Restart(c.w1)
 		if now := c.watch(2 * time.Second); now == old || now == "" {
-			c.T().Errorf("task %q runs, want a successor of %s", now, old)
+			c.T().Errorf("task %q is running, want a replacement for %s", now, old)
 		}
 	})
 }

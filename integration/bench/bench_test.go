@@ -222,7 +222,7 @@ func containerdAlone(b *testing.B, node *nodes.Node, n int, opts ...oci.SpecOpts
 			spec := client.WithNewSpec(append([]oci.SpecOpts{oci.WithImageConfig(image), oci.WithCgroup(node.Cgroup() + "/" + id)}, opts...)...)
 			container, err := cl.NewContainer(ctx, id, client.WithNewSnapshot(id, image), spec)
 			if err != nil {
-				b.Errorf("make %s: %v", id, err)
+				b.Errorf("create %s: %v", id, err)
 				return
 			}
 			made <- container
@@ -254,7 +254,7 @@ func removeAlone(ctx context.Context, b *testing.B, container client.Container) 
 		_, err = task.Delete(ctx, client.WithProcessKill)
 	}
 	if err != nil && !errdefs.IsNotFound(err) {
-		b.Errorf("end %s: %v", container.ID(), err)
+		b.Errorf("stop %s: %v", container.ID(), err)
 	}
 	if err := container.Delete(ctx, client.WithSnapshotCleanup); err != nil {
 		b.Errorf("remove %s: %v", container.ID(), err)
@@ -277,7 +277,7 @@ func BenchmarkMesh(b *testing.B) {
 			var ratios []float64
 			for range rounds + 2 {
 				through, to := wrk(b, first, header, mesh), wrk(b, first, header, direct)
-				b.Logf("%s, %s: %.0f/s through the port, %.0f/s to the address", where, kind, through, to)
+				b.Logf("%s, %s: %.0f/s through the published port, %.0f/s directly", where, kind, through, to)
 				ratios = append(ratios, 100*through/to)
 			}
 			slices.Sort(ratios)

@@ -60,6 +60,6 @@ func (s *busy) use(b *testing.B, node *nodes.Node, f func()) {
 // log logs the breakdown of CPU time per round.
 func (s *busy) log(b *testing.B, name string) {
 	b.Helper()
-	b.Logf("%s: of %.2f s of a core a round: daemon %.2f, logger %.2f, containerd %.2f, others %.2f", name,
+	b.Logf("%s: %.2f CPU seconds per round: daemon %.2f, logger %.2f, containerd %.2f, others %.2f", name,
 		s.all/rounds, s.daemon/rounds, s.logger/rounds, s.containerd/rounds, (s.all-s.daemon-s.logger-s.containerd)/rounds)
 }

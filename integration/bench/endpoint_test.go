@@ -128,7 +128,7 @@ func newLeader(b *testing.B, s *state.State) *leader {
 				break
 			}
 			if time.Now().After(until) {
-				b.Fatalf("the task on %s finds %v: %v", nodeID(i), found, err)
+				b.Fatalf("the lookup by the task on %s returned %v: %v", nodeID(i), found, err)
 			}
 		}
 	}
@@ -150,7 +150,7 @@ func (l *leader) change(c *raftpb.Change) {
 		l.sent[i] = l.plan.Refresh(before)
 		a, _ := l.sent[i].Since(before)
 		if len(a.GetServices()) != 1 || len(a.GetServices()[0].GetVirtual()) == 0 {
-			l.b.Fatalf("the change is not of one virtual address: %v", a.GetServices())
+			l.b.Fatalf("the delta contains %v, want one service with a VIP", a.GetServices())
 		}
 		l.Send(nodeID(i), a)
 	}
@@ -166,7 +166,7 @@ func (l *leader) await(nodes int) {
 				nodes--
 			}
 		case <-time.After(time.Minute):
-			l.b.Fatalf("%d nodes do not acknowledge index %d", nodes, l.state.Index)
+			l.b.Fatalf("not all %d nodes acknowledged index %d", nodes, l.state.Index)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func BenchmarkDrain(b *testing.B) {
 		before := used(b)
 		answers, longest := ask(b, plane, asking, run, addr)
 		share := 100 * (used(b) - before).Seconds() / run.Seconds()
-		b.Logf("%d tasks, %d connections: %.1f %% of a core, %d answers, at most %v for one", asking, flows, share, answers, longest)
+		b.Logf("%d tasks, %d connections: %.1f %% of a core, %d responses, max latency %v", asking, flows, share, answers, longest)
 		b.ReportMetric(share, fmt.Sprintf("%%-of-a-core-%d", asking))
 		b.ReportMetric(longest.Seconds(), fmt.Sprintf("s-longest-%d", asking))
 	}

@@ -55,10 +55,10 @@ func BenchmarkLeaderDisk(b *testing.B) {
 			b.Fatal(err)
 		}
 		// Wait until every member can write, or the next round would have no quorum.
-		c.Eventually("the three to follow a leader", fleet.Converge, func() error {
+		c.Eventually("all three managers to follow a leader", fleet.Converge, func() error {
 			r := others[0].Muster("node", "ls", "--format", "{{.Status}} {{.ManagerStatus}}")
 			if ready, reachable := strings.Count(r.Stdout, "Ready "), strings.Count(r.Stdout, " Reachable"); ready != 3 || reachable != 2 {
-				return fmt.Errorf("it says\n%s%s", r.Stdout, r.Stderr)
+				return fmt.Errorf("node ls printed\n%s%s", r.Stdout, r.Stderr)
 			}
 			return nil
 		})

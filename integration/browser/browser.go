@@ -92,7 +92,7 @@ func (b *Browser) listen() {
 				_, _ = b.client.Call(b.t.Context(), e.SessionID, "Page.handleJavaScriptDialog", params{"accept": true})
 			}()
 		case e.Method == "Runtime.exceptionThrown", message.Type == "error", message.Entry.Level == "error":
-			b.t.Errorf("the browser's console: %s", e.Params)
+			b.t.Errorf("error in the browser console: %s", e.Params)
 		}
 	}
 }
@@ -145,7 +145,7 @@ func (b *Browser) Await(condition string) {
 	nodes.Eventually(b.t, condition, patience, func() error {
 		page, err := b.eval(`document.readyState === "complete" && (` + condition + `) ? null : location + "\n" + document.body.innerText`)
 		if page != nil {
-			return fmt.Errorf("the page is %s", page)
+			return fmt.Errorf("current page: %s", page)
 		}
 		return err
 	})

@@ -39,7 +39,7 @@ func TestNoReaderWaitsOnceAWriteHasFailed(t *testing.T) {
 				began := time.Now()
 				_ = client.SetReadDeadline(began.Add(time.Second))
 				if got, _ := io.ReadAll(client); string(got) != c.want || time.Since(began) > 0 {
-					t.Errorf("read %q after %s, want %q at once", got, time.Since(began), c.want)
+					t.Errorf("read %q after %s, want %q immediately", got, time.Since(began), c.want)
 				}
 			})
 		})

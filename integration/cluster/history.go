@@ -80,7 +80,7 @@ func (c *Cluster) witness() (w witness) {
 		}
 	}
 	if w.disk == nil {
-		c.t.Fatal("no manager is up to tell what was")
+		c.t.Fatal("cannot read the history: no manager is up")
 	}
 	return w
 }

@@ -56,7 +56,7 @@ func (v *Invariants) sent(m *raft.AppendEntriesRequest) {
 	for _, e := range m.Entries {
 		at := position{e.Term, e.Index}
 		if data, known := v.entries[at]; known && !bytes.Equal(data, e.Data) {
-			v.failf("there are two entries %d of term %d", e.Index, e.Term)
+			v.failf("two different entries have index %d and term %d", e.Index, e.Term)
 		}
 		if _, known := v.entries[at]; !known && e.Term == m.Term && expires(e, string(m.ID)) {
 			v.failf("leader %s declares its own node down in entry %d", m.ID, e.Index)
@@ -96,7 +96,7 @@ func (v *Invariants) Check() error {
 			continue
 		}
 		if seen, ok := v.states[s.Index]; ok && !sameServices(seen, s) {
-			v.failf("at index %d, %s has other services than a manager had before", s.Index, n.Name)
+			v.failf("at index %d, the services on %s differ from those seen earlier on a manager", s.Index, n.Name)
 		}
 		v.states[s.Index] = s
 		if s.Index > v.rules.before.Index {

@@ -149,14 +149,14 @@ func (n *Node) start() error {
 		asked := l.asked
 		n.cluster.mu.Unlock()
 		if err != nil || !asked {
-			n.cluster.t.Errorf("the daemon of %s ended: %v", n.Name, err)
+			n.cluster.t.Errorf("the daemon of %s exited: %v", n.Name, err)
 		}
 	}()
 	select {
 	case <-l.node.Resumed():
 		return nil
 	case <-ended:
-		return fmt.Errorf("start %s: its daemon ended", n.Name)
+		return fmt.Errorf("start %s: the daemon exited", n.Name)
 	}
 }
 

@@ -24,7 +24,7 @@ func TestMakeDemo(t *testing.T) {
 		"muster swarm join-token worker",
 	} {
 		if !strings.Contains(out, want) {
-			t.Errorf("the demo did not say %q", want)
+			t.Errorf("the demo output does not contain %q", want)
 		}
 	}
 	tryAll(t, out)
@@ -43,13 +43,13 @@ func tryAll(t *testing.T, out string) {
 	_, told, _ := strings.Cut(out, "Explore it as root:\n")
 	lines, _, found := strings.Cut(told, "Stop it with:")
 	if !found {
-		t.Fatalf("the demo does not say what to do next:\n%s", out)
+		t.Fatalf("the demo did not print the next steps:\n%s", out)
 	}
 	cmd := exec.CommandContext(t.Context(), "bash", "-e", "-c", lines)
 	cmd.Dir = filepath.Join("..", "..")
 	got, err := cmd.CombinedOutput()
 	if err != nil || !strings.Contains(string(got), "swarm join --token MSTR-1-") || !strings.Contains(string(got), "web-server") {
-		t.Errorf("%s\n%v, and said:\n%s", lines, err, got)
+		t.Errorf("%s\nerror: %v, output:\n%s", lines, err, got)
 	}
 }
 

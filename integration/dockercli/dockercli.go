@@ -30,7 +30,7 @@ type Client struct {
 func New(t testing.TB, socket string) Client {
 	t.Helper()
 	if _, err := exec.LookPath("docker"); err != nil {
-		t.Skip("needs the docker command; no Docker engine has to run")
+		t.Skip("needs the docker CLI; a running Docker engine is not required")
 	}
 	dir := t.TempDir()
 	return Client{Dir: dir, Env: []string{

@@ -173,7 +173,7 @@ func (cs *clients) check(ctx context.Context, r *rand.Rand) (all error) {
 			return err
 		})
 		if err != nil {
-			return fmt.Errorf("the last read of the %s: %w", object, err)
+			return fmt.Errorf("final read of the %s: %w", object, err)
 		}
 		all = errors.Join(all, h.check(final))
 	}

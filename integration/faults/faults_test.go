@@ -123,7 +123,7 @@ func (s step) request(ask func(context.Context, *grpc.ClientConn) error) {
 	s.clients.calls.Go(func() {
 		err := s.clients.retry(s.ctx, s.rand, func(ctx context.Context, n *cluster.Node) error { return ask(ctx, s.clients.conns[n]) })
 		if err != nil && !errdefs.IsFailedPrecondition(err) {
-			s.T().Errorf("an operator's request: %v", err)
+			s.T().Errorf("operator request failed: %v", err)
 		}
 	})
 }

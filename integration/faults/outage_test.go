@@ -49,11 +49,11 @@ func deposedLeaderShowsNothing(tr *trial) {
 	tr.clients.calls.Go(func() {
 		_, err := controlpb.NewServiceServiceClient(tr.On(old)).RemoveService(tr.ctx, &controlpb.RemoveServiceRequest{Service: "new"})
 		if !call.IsNoLeader(err) {
-			tr.T().Errorf("it judges a write by its own state: %v", err)
+			tr.T().Errorf("write on the old leader: %v, want a no-leader error, not a result based on its stale state", err)
 		}
 	})
 	if _, err := tr.clients.read(tr.ctx, old, counter); !call.IsNoLeader(err) {
-		tr.T().Errorf("it answers a read: %v", err)
+		tr.T().Errorf("read on the old leader: %v, want a no-leader error", err)
 	}
 	tr.clients.calls.Wait()
 }
@@ -66,7 +66,7 @@ func callMovesToTheNewLeader(tr *trial) {
 	}
 	tr.Isolate(old)
 	if err := tr.restartCounter(asked); err != nil {
-		tr.T().Errorf("a call that was handed to the lost leader: %v", err)
+		tr.T().Errorf("a call forwarded to the lost leader failed: %v", err)
 	}
 }
 
@@ -95,7 +95,7 @@ func staleReadsNeedNoQuorum(tr *trial) {
 	}
 	token := &controlpb.GetJoinTokenRequest{Role: clusterpb.NodeRole_NODE_ROLE_WORKER}
 	if _, err := controlpb.NewClusterServiceClient(tr.On(alone)).GetJoinToken(call.AcceptStale(tr.ctx), token); !call.IsNoLeader(err) {
-		tr.T().Errorf("a stale read of a secret: %v", err)
+		tr.T().Errorf("stale read of a join token: %v, want a no-leader error", err)
 	}
 }
 

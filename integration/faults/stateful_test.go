@@ -103,7 +103,7 @@ func (s *stateful) restore() error {
 			for _, t := range s.Tasks(s.name()) {
 				lines = append(lines, cluster.Line(t))
 			}
-			return fmt.Errorf("the database does not recover:\n%s", strings.Join(lines, "\n"))
+			return fmt.Errorf("the database did not recover:\n%s", strings.Join(lines, "\n"))
 		}
 		return nil
 	}), s.db.check())

@@ -99,7 +99,7 @@ func TestSuiteCanFail(t *testing.T) {
 		caught := func(what string) {
 			tr.repair(tr.nodes...)
 			if err := tr.clients.check(tr.ctx, r); !errors.Is(err, errNotLinearizable) {
-				t.Errorf("%s went unnoticed: %v", what, err)
+				t.Errorf("%s was not detected: %v", what, err)
 			}
 		}
 

@@ -82,7 +82,7 @@ func TestShortTerms(t *testing.T) {
 			ended += shortTerms(step{trial: tr, rand: r})
 		}
 		if took := time.Since(began); ended < 16 || took > time.Duration(ended)*20*time.Millisecond {
-			t.Errorf("%d terms in %v, want many of a few milliseconds", ended, took)
+			t.Errorf("%d terms in %v, want at least 16, averaging at most 20ms", ended, took)
 		}
 		time.Sleep(10 * time.Second)
 		if err := errors.Join(tr.await(tr.converged), tr.Invariants.Check()); err != nil {

@@ -124,7 +124,7 @@ func (tr *trial) replicated() error {
 	newest := tr.State()
 	for _, n := range tr.nodes {
 		if s := tr.StateOn(n); s != nil && s.Index < newest.Index {
-			return fmt.Errorf("%s stays at index %d of %d", n.Name, s.Index, newest.Index)
+			return fmt.Errorf("%s is stuck at index %d of %d", n.Name, s.Index, newest.Index)
 		}
 	}
 	return nil
@@ -138,13 +138,13 @@ func (tr *trial) converged() error {
 		manages := tr.StateOn(machine) != nil
 		switch {
 		case n.GetStatus().GetState() != clusterpb.NodeStatus_STATE_READY:
-			return fmt.Errorf("%s stays %s", machine.Name, n.GetStatus().GetState())
+			return fmt.Errorf("%s is still %s", machine.Name, n.GetStatus().GetState())
 		case asked != clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED && manages != (asked == clusterpb.NodeRole_NODE_ROLE_MANAGER):
-			return fmt.Errorf("%s does not become a %s", machine.Name, asked)
+			return fmt.Errorf("%s did not become a %s", machine.Name, asked)
 		}
 	}
 	if got, want := len(tr.Serving(workload)), tr.Service(workload).GetSpec().GetReplicated().GetReplicas(); got != int(want) {
-		return fmt.Errorf("%d of %d replicas serve", got, want)
+		return fmt.Errorf("%d of %d replicas are serving", got, want)
 	}
 	return tr.replicated()
 }

@@ -39,7 +39,7 @@ func TestCountsEveryFailure(t *testing.T) {
 				t.Errorf("%s: want %d failures and %d closed", r, failures, closed)
 			}
 			if r.Slowest < time.Second {
-				t.Errorf("%s: the one that timed out took a second", r)
+				t.Errorf("%s: want the slowest request to take at least the 1s timeout", r)
 			}
 		})
 	}
@@ -53,6 +53,6 @@ func TestRefusedIsAFailure(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 	if r := g.Stop(); r.Failures != r.Requests {
-		t.Errorf("%s: all were refused", r)
+		t.Errorf("%s: want every request to fail", r)
 	}
 }

@@ -52,9 +52,9 @@ func refuseIPv6(t *testing.T) {
 	}
 	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_TSYNC, uintptr(unsafe.Pointer(&program)))
 	if errno != 0 {
-		t.Skipf("this kernel filters no system calls: %v", errno)
+		t.Skipf("this kernel does not support seccomp filters: %v", errno)
 	}
 	if _, err := unix.Socket(unix.AF_INET6, unix.SOCK_STREAM, 0); err != unix.EAFNOSUPPORT {
-		t.Fatalf("a socket of IPv6: %v", err)
+		t.Fatalf("creating an IPv6 socket: %v, want EAFNOSUPPORT", err)
 	}
 }

@@ -16,7 +16,7 @@ import (
 func Root(t testing.TB, purpose string) {
 	t.Helper()
 	if testing.Short() {
-		t.Skipf("left out by -short: needs root for %s", purpose)
+		t.Skipf("skipped with -short: needs root for %s", purpose)
 	}
 	if os.Geteuid() != 0 {
 		t.Skipf("needs root for %s", purpose)

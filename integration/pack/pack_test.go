@@ -121,7 +121,7 @@ func TestSameBytes(t *testing.T) {
 		return b
 	}
 	if !bytes.Equal(read(t.TempDir()), read(t.TempDir())) {
-		t.Error("the same definition gave other bytes")
+		t.Error("the same definition produced different bytes")
 	}
 }
 
@@ -141,11 +141,11 @@ func TestCache(t *testing.T) {
 	}
 	image.Config.StopSignal = "SIGINT"
 	if other, err := Debian(gone, cache, image); err == nil {
-		t.Errorf("another definition: %q from the cache", other)
+		t.Errorf("a different definition returned %q from the cache, want a cache miss", other)
 	}
 	left, err := filepath.Glob(filepath.Join(cache, ".packing-*"))
 	if err != nil || len(left) > 0 {
-		t.Errorf("left of packing: %q, %v", left, err)
+		t.Errorf("leftover temporary files: %q, %v", left, err)
 	}
 }
 
@@ -173,6 +173,6 @@ func TestProgram(t *testing.T) {
 	}
 	out, err := exec.CommandContext(t.Context(), "chroot", append([]string{root(t, img)}, file.Config.Entrypoint...)...).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "name an image") {
-		t.Errorf("the program printed %q (%v)", out, err)
+		t.Errorf("the binary printed %q (%v), want its usage error", out, err)
 	}
 }

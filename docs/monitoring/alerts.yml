@@ -1,5 +1,5 @@
-# Alert rules for muster; see ../guides/monitoring.md. Rules about what the leader exports drop
-# the label instance, so that an alert stays the same when another manager leads.
+# Alert rules for muster; see ../guides/monitoring.md. Rules on metrics that the leader exports drop
+# the instance label, so that an alert keeps its identity when the leader changes.
 groups:
   - name: muster
     rules:
@@ -8,16 +8,16 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Manager {{ $labels.instance }} knows no leader"
-          description: "Tasks keep running, but nothing can be changed or replaced. Bring back a majority of the managers."
+          summary: "Manager {{ $labels.instance }} has no leader"
+          description: "Tasks keep running, but nothing can be changed or replaced. Restore a majority of the managers."
 
       - alert: MusterManagerUnreachable
         expr: muster_raft_member_reachable == 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Manager {{ $labels.node }} does not answer the leader"
-          description: "The cluster has less margin until it loses its quorum. Run: muster node why {{ $labels.node }}"
+          summary: "Manager {{ $labels.node }} is unreachable from the leader"
+          description: "The cluster tolerates fewer manager failures before it loses quorum. Run: muster node why {{ $labels.node }}"
 
       - alert: MusterFrequentElections
         expr: changes(muster_raft_term[15m]) > 3
@@ -40,7 +40,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of manager {{ $labels.instance }} takes over 250 ms to sync"
-          description: "Every change waits for it, and a leader steps down at 1.25 s."
+          description: "Every write waits for the sync, and a leader steps down if a sync takes 1.25 s."
 
       - alert: MusterScrapeFailing
         expr: up{job="muster"} == 0
@@ -48,7 +48,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot be scraped"
-          description: "If it is the leader, the alerts about nodes and services are silent."
+          description: "If it is the leader, node and service alerts cannot fire."
 
       - alert: MusterNodeNotReady
         expr: max without (instance) (muster_node_ready) == 0
@@ -63,14 +63,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The certificate of {{ $labels.instance }} was not renewed in time"
-          description: "Check that the node reaches a manager and that its clock is right."
+          description: "Check that the node can reach a manager and that its clock is correct."
 
       - alert: MusterServiceDegraded
         expr: max without (instance) (muster_service_running_tasks < muster_service_desired_tasks unless muster_service_is_job == 1)
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Service {{ $labels.service }} has fewer tasks than it should"
+          summary: "Service {{ $labels.service }} has fewer running tasks than desired"
           description: "Run: muster service why {{ $labels.service }}"
 
       - alert: MusterRolloutPaused
@@ -92,7 +92,7 @@ groups:
         expr: sum without (instance) (increase(muster_service_oom_failures_total[15m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "A task of service {{ $labels.service }} was killed for lack of memory"
+          summary: "A task of service {{ $labels.service }} was OOM-killed"
           description: "Raise --limit-memory, or look for a leak. Run: muster service why {{ $labels.service }}"
 
       - alert: MusterMemoryNearLimit
@@ -115,8 +115,8 @@ groups:
         expr: changes(muster_mesh_repairs_total[15m]) > 3
         labels: {severity: warning}
         annotations:
-          summary: "Something on {{ $labels.instance }} keeps changing the rules or routes of muster"
-          description: "Look for a firewall that reloads. Run on the node: muster node doctor"
+          summary: "Something on {{ $labels.instance }} keeps changing muster's firewall rules or routes"
+          description: "Check for a firewall service that reloads its rules. Run on the node: muster node doctor"
 
       - alert: MusterDNSFailing
         expr: rate(muster_dns_queries_total{result="failed"}[5m]) / ignoring (result) rate(muster_dns_forward_duration_seconds_count[5m]) > 0.05

@@ -1,4 +1,4 @@
-# Scrapes a muster cluster; see ../guides/monitoring.md. Files are looked for beside this one.
+# Scrapes a muster cluster; see ../guides/monitoring.md. Paths are relative to this file.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -12,6 +12,6 @@ scrape_configs:
       credentials_file: metrics.token
     tls_config:
       ca_file: muster-ca.pem
-      server_name: muster-node # every node's certificate is good for this name
+      server_name: muster-node # every node's certificate is valid for this name
     static_configs:
       - targets: ["192.0.2.10:9323", "192.0.2.11:9323"] # every node

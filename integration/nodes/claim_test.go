@@ -62,11 +62,11 @@ func TestRackLeavesNothing(t *testing.T) {
 	r.Start()
 	number := r.claim.number
 	if len(remains(t, number)) < 4 {
-		t.Fatalf("a rack stands on %q alone", remains(t, number))
+		t.Fatalf("the rack has only the resources %q, want at least 4", remains(t, number))
 	}
 	p.cleanup[0]()
 	if found := remains(t, number); len(found) > 0 || p.Failed() {
-		t.Errorf("left of the rack: %q; errors: %q", found, p.errors)
+		t.Errorf("rack resources remain after cleanup: %q; errors: %q", found, p.errors)
 	}
 }
 
@@ -86,19 +86,19 @@ func TestKeptRack(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Attach(&program{name: t.Name()}, quiet(number, true)); err == nil {
-		t.Error("two programs have the rack at once")
+		t.Error("Attach succeeded while another process has the rack, want an error")
 	}
 	if _, err := again.Nodes[0].Process("busybox", "sleep"); err != nil {
-		t.Errorf("the node's process: %v", err)
+		t.Errorf("find the node's process after Attach: %v", err)
 	}
 	if err := again.Close(); err != nil {
 		t.Error(err)
 	}
 	if found := remains(t, number); len(found) > 0 {
-		t.Errorf("left of the rack: %q", found)
+		t.Errorf("rack resources remain after cleanup: %q", found)
 	}
 	if _, err := Attach(&program{name: t.Name()}, quiet(number, true)); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("attach to no rack: %v, want not exist", err)
+		t.Errorf("Attach to a missing rack: %v, want os.ErrNotExist", err)
 	}
 }
 
@@ -138,16 +138,16 @@ func TestSweep(t *testing.T) {
 	p := &program{name: t.Name()}
 	r := Build(p, quiet(number, false))
 	if dead.Nodes[0].Dir == r.Nodes[0].Dir {
-		t.Error("the new rack uses the directory of the dead one")
+		t.Error("the new rack reuses the directory of the dead rack")
 	}
 	if _, err := os.Stat(dead.Dir); !os.IsNotExist(err) {
-		t.Errorf("the directory of the dead rack: %v", err)
+		t.Errorf("stat the directory of the dead rack: %v, want it removed", err)
 	}
 	if left := r.Nodes[0].Leftovers(); strings.Contains(left.String(), "process") {
-		t.Errorf("of the dead rack: %s", left)
+		t.Errorf("processes of the dead rack remain: %s", left)
 	}
 	p.cleanup[0]()
 	if found := remains(t, number); len(found) > 0 || p.Failed() {
-		t.Errorf("left of the rack: %q; errors: %q", found, p.errors)
+		t.Errorf("rack resources remain after cleanup: %q; errors: %q", found, p.errors)
 	}
 }

@@ -81,7 +81,7 @@ func machineCode(program []byte, function string) ([]byte, error) {
 	}
 	f := table.LookupFunc(function)
 	if f == nil {
-		return nil, fmt.Errorf("the program has no function %s", function)
+		return nil, fmt.Errorf("the binary has no function %s", function)
 	}
 	return program[f.Entry:f.End], nil
 }

@@ -13,13 +13,13 @@ import (
 // TestDaemon runs the real daemon on a node, in no cluster.
 func TestDaemon(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(checkout.Dir(), "bin", "muster")); err != nil {
-		t.Skipf("no muster to run: %v; run 'make build'", err)
+		t.Skipf("no muster binary: %v; run 'make build'", err)
 	}
 	r := New(t, 1)
 	n := r.Nodes[0]
 	n.Start()
 	if out := n.MustMuster("version"); !strings.Contains(out, "Daemon:") {
-		t.Errorf("version: %q, want the daemon's", out)
+		t.Errorf("version printed %q, want a Daemon section", out)
 	}
 	r.Eventually("containerd to run", 10*time.Second, func() error {
 		_, err := n.Process("containerd")
@@ -39,7 +39,7 @@ func TestDaemon(t *testing.T) {
 	n.Start()
 	n.Kill()
 	if left := n.Leftovers(); len(left) > 0 {
-		t.Errorf("left of the node: %s", left)
+		t.Errorf("resources remain after the node was killed: %s", left)
 	}
 	n.Start()
 }

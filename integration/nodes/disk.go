@@ -100,7 +100,7 @@ func (d *Disk) released() error {
 		for _, file := range files {
 			// The file of a removed or unused loop device has no content.
 			if b, err := os.ReadFile(file); err == nil && strings.TrimSpace(string(b)) == d.image {
-				return fmt.Errorf("it is %s", file)
+				return fmt.Errorf("the image is still attached: %s", file)
 			}
 		}
 		return nil

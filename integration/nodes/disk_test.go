@@ -38,25 +38,25 @@ func TestDiskStandsStill(t *testing.T) {
 	}
 	written := make(chan error, 1)
 	go func() { written <- write(t.Context(), "during") }()
-	r.Eventually("the writer to wait", 5*time.Second, func() error { return waits(n) })
+	r.Eventually("the writer to block", 5*time.Second, func() error { return waits(n) })
 	if err := n.Disk.Thaw(); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-written; err != nil {
-		t.Errorf("a write that waited: %v", err)
+		t.Errorf("the blocked write failed after Thaw: %v", err)
 	}
 
 	if err := n.Disk.Freeze(); err != nil {
 		t.Fatal(err)
 	}
 	go func() { written <- write(t.Context(), "late") }()
-	r.Eventually("the writer to wait", 5*time.Second, func() error { return waits(n) })
+	r.Eventually("the writer to block", 5*time.Second, func() error { return waits(n) })
 	n.Kill()
 	if err := <-written; err == nil {
-		t.Error("a writer outlives the power")
+		t.Error("the blocked write succeeded after power-off, want an error")
 	}
 	if left := n.Leftovers(); len(left) > 0 {
-		t.Errorf("left of the node: %s", left)
+		t.Errorf("resources remain after the node was killed: %s", left)
 	}
 	n.Start()
 	for _, name := range []string{"before", "during"} {
@@ -70,7 +70,7 @@ func TestDiskStandsStill(t *testing.T) {
 	}
 	n.Start()
 	if _, err := os.Stat(filepath.Join(n.StateDir(), "before")); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("on a wiped disk: %v", err)
+		t.Errorf("stat an old file on a wiped disk: %v, want os.ErrNotExist", err)
 	}
 }
 
@@ -85,7 +85,7 @@ func waits(n *Node) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("none of %v does", all)
+	return fmt.Errorf("none of the processes %v is blocked", all)
 }
 
 // TestDiskIsFull checks that writes fail until space is freed, and that other nodes are unaffected.
@@ -96,12 +96,12 @@ func TestDiskIsFull(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(file, []byte("some"), 0o600); !errors.Is(err, unix.ENOSPC) {
-		t.Errorf("a write to a full disk: %v", err)
+		t.Errorf("write to a full disk: %v, want ENOSPC", err)
 	}
 	if err := os.WriteFile(filepath.Join(r.Spare[0].StateDir(), "file"), []byte("some"), 0o600); err != nil {
 		t.Error(err)
 	}
 	if err := errors.Join(n.Disk.Free(), os.WriteFile(file, []byte("some"), 0o600)); err != nil {
-		t.Errorf("once there is room: %v", err)
+		t.Errorf("write after freeing disk space: %v", err)
 	}
 }

@@ -198,7 +198,7 @@ func ruleset(text string) (Inventory, error) {
 		Nftables []map[string]map[string]any `json:"nftables"`
 	}
 	if err := json.Unmarshal([]byte(text), &listing); err != nil {
-		return nil, fmt.Errorf("read what nft lists: %w", err)
+		return nil, fmt.Errorf("parse nft output: %w", err)
 	}
 	var inv Inventory
 	for _, item := range listing.Nftables {

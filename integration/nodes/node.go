@@ -161,7 +161,7 @@ func (n *Node) start() error {
 		select {
 		case err := <-ended:
 			ended <- err
-			return fmt.Errorf("its process ended: %w; its log ends:\n%s", cmp.Or(err, errExit0), n.LogTail(30))
+			return fmt.Errorf("the daemon exited: %w; log tail:\n%s", cmp.Or(err, errExit0), n.LogTail(30))
 		default:
 			return n.rack.config.Ready(n)
 		}
@@ -176,7 +176,7 @@ func FailedStart(n *Node) string {
 	argv := n.rack.config.Command(n)
 	res, err := n.Run(n.Command(ctx, argv[0], argv[1:]...))
 	if err != nil || res.Exit <= 0 {
-		n.rack.t.Fatalf("the daemon of %s did not refuse to start: %v, %+v", n.Name, err, res)
+		n.rack.t.Fatalf("the daemon of %s did not fail at startup as expected: %v, %+v", n.Name, err, res)
 	}
 	return res.Stderr
 }
@@ -224,13 +224,13 @@ func signal(p Process, sig unix.Signal, timeout time.Duration) error {
 	if err := unix.Kill(p.PID, sig); err != nil {
 		return err
 	}
-	return poll(fmt.Sprintf("process %d to end: %s", p.PID, p), timeout, func() error {
+	return poll(fmt.Sprintf("process %d to exit: %s", p.PID, p), timeout, func() error {
 		if now, err := readProcess(p.PID); err == nil && now.Parent == p.Parent {
-			return errors.New("it runs")
+			return errors.New("the process is still running")
 		}
 		// The process's listening sockets accept connections until its last thread exits.
 		if threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", p.PID)); err == nil && len(threads) > 1 {
-			return fmt.Errorf("%d of its threads run", len(threads))
+			return fmt.Errorf("%d of its threads are still running", len(threads))
 		}
 		return nil
 	})

@@ -114,7 +114,7 @@ func inCgroup(pid int, cgroup string) bool {
 
 // killAll kills processes until list returns none.
 func killAll(what string, list func() ([]Process, error)) error {
-	return poll(what+" to end", 10*time.Second, func() error {
+	return poll(what+" to exit", 10*time.Second, func() error {
 		left, err := killOnce(list)
 		if err == nil && len(left) > 0 {
 			err = fmt.Errorf("%d processes are left, first %d: %s", len(left), left[0].PID, left[0])
@@ -145,7 +145,7 @@ func (p Process) RSS() (int64, error) {
 	}
 	fields := strings.Fields(string(b))
 	if len(fields) < 2 {
-		return 0, fmt.Errorf("memory of process %d: /proc says %q", p.PID, b)
+		return 0, fmt.Errorf("memory of process %d: unexpected /proc content %q", p.PID, b)
 	}
 	pages, err := strconv.ParseInt(fields[1], 10, 64)
 	return pages * int64(os.Getpagesize()), err

@@ -74,9 +74,9 @@ func Build(t T, config Config) *Rack {
 	t.Helper()
 	if why := unable(); why != "" {
 		if s, ok := t.(skipper); ok {
-			s.Skipf("no rack here: %s", why)
+			s.Skipf("cannot build a rack on this host: %s", why)
 		}
-		t.Fatalf("no rack here: %s", why)
+		t.Fatalf("cannot build a rack on this host: %s", why)
 	}
 	r, err := build(t, config)
 	if err != nil {
@@ -111,7 +111,7 @@ func build(t T, config Config) (*Rack, error) {
 		remains := newRack(t, Config{Dir: old}, claim)
 		remains.find()
 		if err := remains.clear(); err != nil {
-			return nil, fmt.Errorf("sweep the remains of an earlier rack: %w", err)
+			return nil, fmt.Errorf("clean up after an earlier rack: %w", err)
 		}
 	}
 	if config.Dir == "" {
@@ -246,11 +246,11 @@ func (r *Rack) Close() error { return errors.Join(r.clear(), r.claim.end()) }
 func (r *Rack) end() {
 	if r.t.Failed() {
 		for _, n := range r.Nodes {
-			r.t.Logf("--- log of %s, its end ---\n%s", n.Name, n.LogTail(200))
+			r.t.Logf("--- log tail of %s ---\n%s", n.Name, n.LogTail(200))
 		}
 	}
 	if err := r.Close(); err != nil {
-		r.t.Errorf("take the rack down: %v", err)
+		r.t.Errorf("tear down the rack: %v", err)
 	}
 }
 

@@ -41,7 +41,7 @@ func reaches(from *Namespace, n *Node) error {
 			return err
 		}
 		if got != n.Name {
-			return fmt.Errorf("%s answered %q", n.Name, got)
+			return fmt.Errorf("%s returned %q, want its own name", n.Name, got)
 		}
 	}
 	return nil
@@ -74,7 +74,7 @@ func TestNodesReachEachOther(t *testing.T) {
 	// Outside the rack the address may be in use, but must not reach the node.
 	here := Namespace{Name: "../../proc/self/ns/net"}
 	if err := reaches(&here, r.Nodes[0]); err == nil {
-		t.Error("a node is reached from outside of the rack")
+		t.Error("a node is reachable from outside the rack")
 	}
 }
 
@@ -84,22 +84,22 @@ func TestIsolateAndHeal(t *testing.T) {
 	n.Isolate()
 	silent(t, client, n)
 	if err := reaches(client, r.Nodes[1]); err != nil {
-		t.Errorf("the other node: %v", err)
+		t.Errorf("the other node is unreachable: %v", err)
 	}
 	n.Heal()
-	r.Eventually("the node to be back", 5*time.Second, func() error { return reaches(client, n) })
+	r.Eventually("the node to be reachable again", 5*time.Second, func() error { return reaches(client, n) })
 }
 
 func TestSplit(t *testing.T) {
 	r := httpd(t, 3)
 	a, b, c := r.Nodes[0], r.Nodes[1], r.Nodes[2]
 	r.Split(a, b)
-	r.Eventually("the island to hold together", 5*time.Second, func() error { return reaches(&a.Namespace, b) })
+	r.Eventually("the nodes within the partition to reach each other", 5*time.Second, func() error { return reaches(&a.Namespace, b) })
 	silent(t, &c.Namespace, a)
 	silent(t, &r.Clients[0].Namespace, b)
 	a.Heal()
 	b.Heal()
-	r.Eventually("the network to be whole", 5*time.Second, func() error {
+	r.Eventually("the partition to heal", 5*time.Second, func() error {
 		return errors.Join(reaches(&c.Namespace, a), reaches(&c.Namespace, b))
 	})
 }
@@ -110,7 +110,7 @@ func TestStopAndStart(t *testing.T) {
 	onlyDaemon(n)
 	n.KillDaemon()
 	if left := n.Leftovers(); len(left) > 0 {
-		t.Errorf("left of the daemon: %s", left)
+		t.Errorf("resources remain after the daemon was killed: %s", left)
 	}
 	n.Start()
 	n.Stop()
@@ -128,13 +128,13 @@ func TestKill(t *testing.T) {
 	n.Kill()
 	silent(t, client, n)
 	if left := n.Leftovers(); len(left) > 0 {
-		t.Errorf("left of the node: %s", left)
+		t.Errorf("resources remain after the node was killed: %s", left)
 	}
 	if err := reaches(client, r.Nodes[1]); err != nil {
-		t.Errorf("the other node: %v", err)
+		t.Errorf("the other node is unreachable: %v", err)
 	}
 	n.Start()
-	r.Eventually("the node to be back", 5*time.Second, func() error { return reaches(client, n) })
+	r.Eventually("the node to be reachable again", 5*time.Second, func() error { return reaches(client, n) })
 	onlyDaemon(n)
 }
 
@@ -142,9 +142,9 @@ func TestKill(t *testing.T) {
 // also has a short-lived process for each request.
 func onlyDaemon(n *Node) {
 	n.rack.t.Helper()
-	n.rack.Eventually("nothing but the daemon to be there", 5*time.Second, func() error {
+	n.rack.Eventually("only the daemon to remain", 5*time.Second, func() error {
 		if left := n.Leftovers().String(); left != "process busybox" {
-			return fmt.Errorf("the node holds:\n%s", left)
+			return fmt.Errorf("resources on the node:\n%s", left)
 		}
 		return nil
 	})
@@ -170,7 +170,7 @@ nft add set ip clutter ports '{ type inet_service; elements = { 80, 81 }; }'
 	if _, err := n.Output(t.Context(), "sh", "-c", script); err != nil {
 		t.Fatal(err)
 	}
-	n.rack.Eventually("the clutter to be listed", 5*time.Second, func() error {
+	n.rack.Eventually("the leftover resources to be listed", 5*time.Second, func() error {
 		left := n.Leftovers().String()
 		for _, want := range []string{
 			"process sleep", "mount " + n.RunDir() + "/tmpfs", n.Cgroup() + "/task", "link veth0",

@@ -124,7 +124,7 @@ func pick(ts *testscript.TestScript, _ bool, args []string) {
 		if i, err := strconv.Atoi(step); err == nil && i < len(list) {
 			v = list[i]
 		} else if v, ok = object[step]; !ok {
-			ts.Fatalf("%s: there is no %s", args[1], step)
+			ts.Fatalf("%s: the JSON has no element %s", args[1], step)
 		}
 	}
 	if _, plain := v.(string); !plain {

@@ -131,7 +131,7 @@ func readBlocks(t *testing.T, page, text string) (blocks []block) {
 			}
 		case !console:
 			if strings.HasPrefix(shown, "muster ") {
-				t.Errorf("%s: show commands in a block that begins with ```console", at)
+				t.Errorf("%s: show commands in a block that starts with ```console", at)
 			}
 		case isCommand:
 			b := &blocks[len(blocks)-1]
@@ -139,7 +139,7 @@ func readBlocks(t *testing.T, page, text string) (blocks []block) {
 		default:
 			b := &blocks[len(blocks)-1]
 			if len(b.commands) == 0 {
-				t.Fatalf("%s: the block does not begin with a command", at)
+				t.Fatalf("%s: the block does not start with a command", at)
 			}
 			e := &b.commands[len(b.commands)-1]
 			e.output = append(e.output, line)
@@ -195,7 +195,7 @@ func (b block) check(t *testing.T) {
 		case "make":
 			for _, target := range words[1:] {
 				if !strings.Contains(string(makefile), "\n"+target+":") {
-					t.Errorf("%s: there is no target %q", e.at, target)
+					t.Errorf("%s: the Makefile has no target %q", e.at, target)
 				}
 			}
 		}
@@ -241,7 +241,7 @@ func (r *reader) try(t *testing.T, b block) {
 	t.Helper()
 	on := r.cluster.Nodes[b.on]
 	if on == nil {
-		t.Fatalf("%s: no machine is called %s; a block that is not run says %q", b.commands[0].at, b.on, onRealMachines)
+		t.Fatalf("%s: unknown node %s; mark a block that must not run with %q", b.commands[0].at, b.on, onRealMachines)
 	}
 	if b.lost != "" {
 		r.cluster.PowerOff(r.cluster.Nodes[b.lost])
@@ -255,7 +255,7 @@ func (r *reader) try(t *testing.T, b block) {
 		}
 		words, err := shellwords.Parse(redirect[1])
 		if err != nil || len(words) == 0 || words[0] != "muster" {
-			t.Fatalf("%s: only muster is run; a block with other commands says %q", e.at, onRealMachines)
+			t.Fatalf("%s: only muster commands can run; mark a block that has other commands with %q", e.at, onRealMachines)
 		}
 		args := words[1:]
 		if strings.Contains(e.command, "swarm join ") {
@@ -270,7 +270,7 @@ func (r *reader) try(t *testing.T, b block) {
 			t.Fatalf("%s: exit status %d, want %d:\n%s", e.at, got.Status, e.status, text)
 		}
 		if len(e.output) > 0 && !shows(e.output).MatchString(text) {
-			t.Fatalf("%s: the page shows\n%s\nbut the command says\n%s", e.at, strings.Join(e.output, "\n"), text)
+			t.Fatalf("%s: the page shows\n%s\nbut the command printed\n%s", e.at, strings.Join(e.output, "\n"), text)
 		}
 		if m := joins.FindStringSubmatch(text); m != nil {
 			r.join = strings.Fields(m[1])
@@ -321,12 +321,12 @@ func TestDaemonOptions(t *testing.T) {
 	flags := daemon.NewCommand("test").Flags()
 	flags.VisitAll(func(f *pflag.Flag) {
 		if !told[f.Name] {
-			t.Errorf("docs/reference/daemon.md does not tell of --%s", f.Name)
+			t.Errorf("docs/reference/daemon.md does not document --%s", f.Name)
 		}
 	})
 	for name := range told {
 		if flags.Lookup(name) == nil {
-			t.Errorf("docs/reference/daemon.md tells of --%s, which there is not", name)
+			t.Errorf("docs/reference/daemon.md documents --%s, which does not exist", name)
 		}
 	}
 }

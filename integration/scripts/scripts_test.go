@@ -20,7 +20,7 @@ import (
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("*.txtar")
 	if err != nil || len(files) == 0 {
-		t.Fatal("no stories", err)
+		t.Fatal("no scripts found", err)
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(file, ".txtar"), func(t *testing.T) {
@@ -108,7 +108,7 @@ func (s story) commands() map[string]func(*testscript.TestScript, bool, []string
 func (s story) machine(ts *testscript.TestScript, name string) *cluster.Node {
 	n := s.cluster.Nodes[name]
 	if n == nil {
-		ts.Fatalf("no machine is called %s", name)
+		ts.Fatalf("unknown node %s", name)
 	}
 	return n
 }
@@ -169,7 +169,7 @@ func (s story) image(ts *testscript.TestScript, _ bool, args []string) {
 		case "stop": // stop delay
 			b.StopDelay, err = time.ParseDuration(value)
 		default:
-			ts.Fatalf("no behaviour is called %q", key)
+			ts.Fatalf("unknown image behavior %q", key)
 		}
 		ts.Check(err)
 	}

@@ -66,7 +66,7 @@ func (f *Fleet) AwaitReady(n int) {
 	f.Eventually(fmt.Sprintf("%d nodes to be ready", n), 30*time.Second, func() error {
 		out := f.Nodes[0].MustMuster("node", "ls", "--format", "{{.Hostname}} {{.Status}}")
 		if have := strings.Count(out, " Ready\n"); have != n {
-			return fmt.Errorf("%d are:\n%s", have, out)
+			return fmt.Errorf("%d nodes are ready:\n%s", have, out)
 		}
 		return nil
 	})
@@ -103,11 +103,11 @@ func (f *Fleet) AwaitRunning(service string, n int, notOn ...*nodes.Node) {
 		have := f.Running(from, service)
 		for _, bad := range notOn {
 			if slices.ContainsFunc(have, func(t Task) bool { return t.Node == bad.Name }) {
-				return fmt.Errorf("some run on %s: %v", bad.Name, have)
+				return fmt.Errorf("tasks are running on excluded node %s: %v", bad.Name, have)
 			}
 		}
 		if len(have) != n {
-			return fmt.Errorf("%d run:\n%s", len(have), from.MustMuster("service", "ps", service))
+			return fmt.Errorf("%d tasks are running:\n%s", len(have), from.MustMuster("service", "ps", service))
 		}
 		return nil
 	})

@@ -19,7 +19,7 @@ func (f *Fleet) Inside(node *nodes.Node, command string) Inside {
 	f.t.Helper()
 	pids := f.PIDs(command)[node.Name]
 	if len(pids) == 0 {
-		f.t.Fatalf("no process on %s has a command line that begins with %q", node.Name, command)
+		f.t.Fatalf("no process on %s has a command line that starts with %q", node.Name, command)
 	}
 	return Inside{nodes.NamespaceOf(pids[0]), pids[0]}
 }

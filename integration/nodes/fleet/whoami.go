@@ -19,7 +19,7 @@ func Ask(from *nodes.Namespace, url string, n int) (answers []Asked, err error) 
 		}
 		replica, client, ok := strings.Cut(strings.TrimSpace(body), " ")
 		if !ok {
-			return answers, fmt.Errorf("%s answered %q", url, body)
+			return answers, fmt.Errorf("%s returned %q, want a replica and a client address", url, body)
 		}
 		answers = append(answers, Asked{replica, client})
 	}

@@ -84,11 +84,11 @@ func network(s *soak, n *nodes.Node) {
 	by.MustMuster(slices.Concat([]string{"network", "create"}, flags, []string{name})...)
 	by.MustMuster("service", "create", "-q", "--name", "side", "--network", name, "--stop-grace-period", "1s", "busybox:latest", "httpd", "-f", "-p", "80")
 	by.MustMuster("service", "update", "-q", "--network-add", name, "ledger")
-	s.Eventually("side to answer by its name", whole, func() error {
+	s.Eventually("service side to respond by name", whole, func() error {
 		return s.fromLedger(func(from *nodes.Namespace) error {
 			addrs, rcode, err := fleet.LookUp(from, "side")
 			if err != nil || len(addrs) != 1 {
-				return fmt.Errorf("side is at %v: %s, %w", addrs, rcode, err)
+				return fmt.Errorf("side resolves to %v, want one address: %s, %w", addrs, rcode, err)
 			}
 			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 			defer cancel()
@@ -101,7 +101,7 @@ func network(s *soak, n *nodes.Node) {
 	})
 	by.MustMuster("service", "update", "-q", "--network-rm", name, "ledger")
 	by.MustMuster("service", "rm", "side")
-	s.Eventually("the network to be free", whole, func() error {
+	s.Eventually("the network to be removable", whole, func() error {
 		if r := by.Muster("network", "rm", name); r.Exit != 0 {
 			return errors.New(r.Stderr)
 		}
@@ -201,7 +201,7 @@ func clone(s *soak, n *nodes.Node) {
 	}
 	before := fleet.IDs(s.Running(s.manager(n), "web"))
 	s.spare.Start()
-	s.Eventually("the copy to be refused", 30*time.Second, func() error {
+	s.Eventually("the duplicate node to be rejected", 30*time.Second, func() error {
 		log, err := os.ReadFile(s.spare.LogFile())
 		if err == nil && !strings.Contains(string(log), "has a copy of its state directory") {
 			err = errors.New(s.spare.LogTail(10))
@@ -210,7 +210,7 @@ func clone(s *soak, n *nodes.Node) {
 	})
 	s.pause(time.Second, 5*time.Second)
 	if now := fleet.IDs(s.Running(s.manager(n), "web")); !slices.Equal(before, now) {
-		s.t.Errorf("the tasks were %v and are %v", before, now)
+		s.t.Errorf("tasks changed from %v to %v", before, now)
 	}
 	s.spare.Kill()
 	if err := os.Remove(s.spare.LogFile()); err != nil { // its next run is a different copy

@@ -22,7 +22,7 @@ func churn(s *soak, n *nodes.Node) {
 	for made := range churnChanges {
 		for tries := 1; !changeAnything(s, by, n); tries++ {
 			if tries == churnChanges {
-				s.t.Fatalf("%s refused %d changes in a row", by.Name, tries)
+				s.t.Fatalf("%s rejected %d changes in a row", by.Name, tries)
 			}
 		}
 		if made == churnChanges/2 {
@@ -34,10 +34,10 @@ func churn(s *soak, n *nodes.Node) {
 	by.MustMuster("node", "update", "--availability", "active", n.Name)
 	s.whole()
 	for service := range strings.FieldsSeq(by.MustMuster("service", "ls", "--filter", "label=churn", "--format", "{{.Name}}")) {
-		s.Eventually("the name of "+service+" to mean its tasks", whole, func() error { return namesItsTasks(s, by, service) })
+		s.Eventually("the name of "+service+" to resolve to its tasks", whole, func() error { return namesItsTasks(s, by, service) })
 		by.MustMuster("service", "rm", service)
 	}
-	s.Eventually("the networks to be free", whole, func() error {
+	s.Eventually("the networks to be removable", whole, func() error {
 		by.MustMuster("network", "prune", "--force", "--filter", "label=churn")
 		if left := by.MustMuster("network", "ls", "--quiet", "--filter", "label=churn"); left != "" {
 			return errors.New(left)
@@ -83,7 +83,7 @@ func namesItsTasks(s *soak, by *nodes.Node, service string) error {
 		slices.Sort(found)
 		slices.Sort(want)
 		if err == nil && !slices.Equal(found, want) {
-			err = fmt.Errorf("it means %v, want %v", found, want)
+			err = fmt.Errorf("the name resolves to %v, want %v", found, want)
 		}
 		return err
 	})

@@ -95,7 +95,7 @@ func (d *database) initialize() {
 	})
 	copies := d.copies()
 	if len(copies) != 1 {
-		d.s.t.Fatalf("the new database has %d data directories", len(copies))
+		d.s.t.Fatalf("the new database has %d data directories, want 1", len(copies))
 	}
 	d.node = copies[0]
 }

@@ -41,7 +41,7 @@ func fillDisk(s *soak, n *nodes.Node) {
 	stays()
 	s.must(n.Disk.Free())
 	if _, ended := n.Process("muster", "daemon"); ended != nil {
-		s.t.Logf("the daemon of %s has ended: %s", n.Name, n.LogTail(1))
+		s.t.Logf("the daemon of %s exited: %s", n.Name, n.LogTail(1))
 		n.Start()
 	}
 }
@@ -54,7 +54,7 @@ func (s *soak) unwell(n *nodes.Node, keep func() error) {
 		s.must(keep())
 		r := s.manager(n).Muster("node", "ls")
 		if !strings.Contains(r.Stdout, " Unwell ") || !strings.Contains(r.Stderr, n.Name+": state directory: ") {
-			return fmt.Errorf("it says\n%s%s", r.Stdout, r.Stderr)
+			return fmt.Errorf("node ls printed:\n%s%s", r.Stdout, r.Stderr)
 		}
 		return nil
 	})
@@ -70,7 +70,7 @@ func (s *soak) stay(fits func(fleet.Task) bool) (check func()) {
 		now := fleet.IDs(s.Running(s.manager(s.Nodes[0]), "web"))
 		for _, t := range tasks {
 			if !slices.Contains(now, t.ID) {
-				s.t.Errorf("%s on %s does not run any more", t.Name, t.Node)
+				s.t.Errorf("task %s on %s is no longer running", t.Name, t.Node)
 			}
 		}
 	}

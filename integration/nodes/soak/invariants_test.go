@@ -34,7 +34,7 @@ func (s *soak) ready() error {
 	for _, n := range s.Nodes[:managers] {
 		r := n.Muster("node", "ls", "--format", "{{.Hostname}} {{.Status}}")
 		if have := strings.Count(r.Stdout, " Ready\n"); r.Exit != 0 || have != members || strings.Count(r.Stdout, "\n") != members {
-			return fmt.Errorf("%s says: %s%s", n.Name, r.Stdout, r.Stderr)
+			return fmt.Errorf("node ls on %s printed: %s%s", n.Name, r.Stdout, r.Stderr)
 		}
 	}
 	return nil
@@ -48,7 +48,7 @@ func (s *soak) answers() error {
 			return fmt.Errorf("through %s: %w", n.Name, err)
 		}
 		if have := fleet.Replicas(answers); have != s.replicas {
-			return fmt.Errorf("%d replicas answer through %s, want %d", have, n.Name, s.replicas)
+			return fmt.Errorf("%d replicas respond through %s, want %d", have, n.Name, s.replicas)
 		}
 	}
 	return nil
@@ -60,15 +60,15 @@ func (s *soak) found() error {
 	return s.fromLedger(func(from *nodes.Namespace) error {
 		tasks, rcode, err := fleet.LookUp(from, "tasks.web")
 		if err != nil || len(tasks) != s.replicas {
-			return fmt.Errorf("tasks.web are %v, want %d: %s, %w", tasks, s.replicas, rcode, err)
+			return fmt.Errorf("tasks.web resolves to %v, want %d addresses: %s, %w", tasks, s.replicas, rcode, err)
 		}
 		virtual, rcode, err := fleet.LookUp(from, "web")
 		if err != nil || len(virtual) != 1 {
-			return fmt.Errorf("web is at %v: %s, %w", virtual, rcode, err)
+			return fmt.Errorf("web resolves to %v, want one address: %s, %w", virtual, rcode, err)
 		}
 		answers, err := fleet.Ask(from, fmt.Sprintf("http://%s/whoami", virtual[0]), 3*s.replicas)
 		if err == nil && fleet.Replicas(answers) != s.replicas {
-			err = fmt.Errorf("%d replicas answer at %s, want %d", fleet.Replicas(answers), virtual[0], s.replicas)
+			err = fmt.Errorf("%d replicas respond at %s, want %d", fleet.Replicas(answers), virtual[0], s.replicas)
 		}
 		return err
 	})
@@ -81,7 +81,7 @@ func (s *soak) fromLedger(f func(from *nodes.Namespace) error) error {
 			return f(nodes.NamespaceOf(pid))
 		}
 	}
-	return errors.New("the ledger does not run")
+	return errors.New("the ledger service is not running")
 }
 
 // once returns nil if the nodes run exactly the expected processes.
@@ -93,7 +93,7 @@ func (s *soak) once() error {
 			have += len(of)
 		}
 		if have != want {
-			return fmt.Errorf("%d processes %q run, want %d: %v", have, command, want, pids)
+			return fmt.Errorf("%d processes of %q are running, want %d: %v", have, command, want, pids)
 		}
 	}
 	return nil
@@ -116,7 +116,7 @@ func (s *soak) noPanic() {
 func (s *soak) well() error {
 	for _, n := range s.Nodes {
 		if r := n.Muster("node", "doctor"); r.Exit != 0 {
-			return fmt.Errorf("%s says: %s%s", n.Name, r.Stdout, r.Stderr)
+			return fmt.Errorf("node doctor on %s failed: %s%s", n.Name, r.Stdout, r.Stderr)
 		}
 	}
 	return nil

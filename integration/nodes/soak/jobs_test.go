@@ -26,7 +26,7 @@ func (s jobs) everywhere() error {
 	pids := s.PIDs("sleep 7000000")
 	for _, n := range s.Nodes {
 		if len(pids[n.Name]) != 1 {
-			return fmt.Errorf("%s does not run exactly one: %v", n.Name, pids)
+			return fmt.Errorf("%s does not run exactly one process of the global service: %v", n.Name, pids)
 		}
 	}
 	return nil
@@ -49,7 +49,7 @@ func (s jobs) ticks() error {
 		seen[when], lately = true, lately || outcome == "completed" && time.Since(at) < 2*tickPeriod
 	}
 	if !lately {
-		return fmt.Errorf("no run has completed lately:\n%s%s", r.Stdout, r.Stderr)
+		return fmt.Errorf("no run has completed recently:\n%s%s", r.Stdout, r.Stderr)
 	}
 	return nil
 }
@@ -66,7 +66,7 @@ func dependentJob(s *soak, n *nodes.Node) {
 	}
 	by.MustMuster("service", "create", "-d", "--name", "batch", "--mode", "replicated-job", "--replicas", "3", "--max-concurrent", "2",
 		"--depends-on", "agent", "--restart-condition", "none", "busybox:latest", "true")
-	s.Eventually("the job to say what it waits for", whole, func() error {
+	s.Eventually("the job to report its paused dependency", whole, func() error {
 		if out := by.MustMuster("service", "ps", "--no-trunc", "batch"); !strings.Contains(out, "waiting for agent to be started: it is paused") {
 			return errors.New(out)
 		}
@@ -75,7 +75,7 @@ func dependentJob(s *soak, n *nodes.Node) {
 	by.MustMuster("service", "resume", "-q", "agent")
 	by.MustMuster("service", "wait", "-q", "batch")
 	if r := by.Muster("service", "run", "-q", "batch", "--", "sh", "-c", "exit 7"); r.Exit != 7 {
-		s.t.Errorf("the run ended with status %d, want 7: %s", r.Exit, r.Stderr)
+		s.t.Errorf("the run exited with status %d, want 7: %s", r.Exit, r.Stderr)
 	}
 	by.MustMuster("service", "rm", "batch")
 }

@@ -51,7 +51,7 @@ func (s *soak) writeOne(w *writer, n *nodes.Node) {
 	if err := cmd.Run(); err == nil {
 		w.acknowledged = w.tried
 	} else if ctx.Err() != nil {
-		s.t.Errorf("a write through %s got no answer within a minute: %v: %s", n.Name, err, stderr.String())
+		s.t.Errorf("a write through %s got no response within a minute: %v: %s", n.Name, err, stderr.String())
 	}
 }
 
@@ -65,7 +65,7 @@ func (s *soak) kept() {
 				continue
 			}
 			if have, err := strconv.Atoi(out); err != nil || have < w.acknowledged || have > w.tried {
-				s.t.Errorf("%s has %q of %s: %d was acknowledged, %d tried", n.Name, out, w.key, w.acknowledged, w.tried)
+				s.t.Errorf("%s returned %q for %s, want a value from %d (last acknowledged) to %d (last attempted)", n.Name, out, w.key, w.acknowledged, w.tried)
 			}
 		}
 	}

@@ -45,11 +45,11 @@ func (m *memory) flat(t *testing.T, length time.Duration) {
 	}
 	quarter := len(m.samples) / 4
 	if quarter == 0 {
-		t.Logf("%d samples are too few to say that memory does not grow", len(m.samples))
+		t.Logf("%d samples are too few to check memory growth", len(m.samples))
 		return
 	}
 	was, is := median(m.samples[quarter:2*quarter]), median(m.samples[len(m.samples)-quarter:])
-	t.Logf("the daemons held %d MiB together, then %d MiB", was>>20, is>>20)
+	t.Logf("total memory of the daemons: %d MiB, then %d MiB", was>>20, is>>20)
 	if float64(is) > most*float64(was) {
 		t.Errorf("memory of the daemons grew from %d MiB to %d MiB: %v", was>>20, is>>20, m.samples)
 	}

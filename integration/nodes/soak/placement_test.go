@@ -22,7 +22,7 @@ func preempt(s *soak, n *nodes.Node) {
 	by.MustMuster("service", "rm", "urgent")
 	s.Eventually("the preempted service to run again", whole, func() error {
 		if running := len(s.Running(by, "modest")); running != 1 {
-			return fmt.Errorf("%d tasks run", running)
+			return fmt.Errorf("%d tasks are running, want 1", running)
 		}
 		return nil
 	})

@@ -25,9 +25,9 @@ func interruptPod(s *soak, n *nodes.Node) {
 		n.Start()
 	}
 	by.MustMuster("service", "wait", "-q", "--timeout", whole.String(), "pod")
-	s.Eventually("the sidecar to be gone", whole, func() error {
+	s.Eventually("the sidecar to exit", whole, func() error {
 		if left := s.PIDs("httpd -f -p 81")[n.Name]; len(left) > 0 {
-			return fmt.Errorf("processes %v run", left)
+			return fmt.Errorf("processes %v are still running", left)
 		}
 		return nil
 	})

@@ -59,7 +59,7 @@ func TestSoak(t *testing.T) {
 	if err != nil {
 		t.Fatalf("MUSTER_HARM: %v", err)
 	}
-	t.Logf("to repeat it: MUSTER_SEED=%d MUSTER_SOAK=%s", seed, length)
+	t.Logf("to reproduce: MUSTER_SEED=%d MUSTER_SOAK=%s", seed, length)
 	s := start(t, rand.New(rand.NewPCG(seed, 0)))
 	s.serve()
 	// Even a short run applies each database action once.
@@ -67,7 +67,7 @@ func TestSoak(t *testing.T) {
 	for end := time.Now().Add(length); time.Now().Before(end) && !t.Failed(); {
 		if len(left) == 0 { // each kind runs once before any repeats
 			if left = s.shuffled(actions(), harm); len(left) == 0 {
-				t.Fatalf("MUSTER_HARM: no action is called like %q", harm)
+				t.Fatalf("MUSTER_HARM: no action matches %q", harm)
 			}
 		}
 		s.try(left[0])
@@ -142,13 +142,13 @@ func (s *soak) try(a action) {
 	s.kept()
 	s.Eventually("the database to acknowledge a commit", whole, func() error {
 		if s.db.commits.count() == committed {
-			return errors.New("none since the action started")
+			return errors.New("no commit since the action started")
 		}
 		return nil
 	})
 	stopCommits()
 	s.db.verify()
-	s.t.Logf("%s %s: %s, whole after %s; %s; %d rows committed", a.name, n.Name, did.Round(10*time.Millisecond),
+	s.t.Logf("%s %s: %s, recovered after %s; %s; %d rows committed", a.name, n.Name, did.Round(10*time.Millisecond),
 		time.Since(began).Round(10*time.Millisecond), s.written(), s.db.commits.count())
 	s.memory.sample(s.t, s.Nodes)
 }
@@ -158,17 +158,17 @@ func (s *soak) leaveNothing() {
 	s.t.Helper()
 	s.Nodes[0].MustMuster("service", "rm", "web", "ledger", "agent", "tick")
 	s.Nodes[0].MustMuster("stack", "rm", "--volumes", databaseStack)
-	s.Eventually("the network to be free", whole, func() error {
+	s.Eventually("the network to be removable", whole, func() error {
 		if r := s.Nodes[0].Muster("network", "rm", "back"); r.Exit != 0 {
 			return errors.New(r.Stderr)
 		}
 		return nil
 	})
 	for _, n := range s.Nodes {
-		s.Eventually("nothing of the services on "+n.Name, whole, func() error {
+		s.Eventually("the services to be cleaned up on "+n.Name, whole, func() error {
 			now := n.Inventory()
 			if left := slices.Concat(now.Minus(s.bare[n]).OfTasks(), now.Beyond(s.bare[n])); len(left) > 0 {
-				return fmt.Errorf("still there:\n%s", left)
+				return fmt.Errorf("resources remain:\n%s", left)
 			}
 			return nil
 		})

@@ -70,7 +70,7 @@ func moveDatabase(s *soak, n *nodes.Node) {
 	s.manager(n).MustMuster("volume", "move", databaseVolume, "--to", to.Name)
 	s.Eventually("the old copy to be removed", whole, func() error {
 		if copies := s.db.copies(); len(copies) != 1 {
-			return fmt.Errorf("%d nodes have a copy", len(copies))
+			return fmt.Errorf("%d nodes have a copy, want 1", len(copies))
 		}
 		return nil
 	})

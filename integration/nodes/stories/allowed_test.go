@@ -39,35 +39,35 @@ func TestDBAllowsApp(t *testing.T) {
 		t.Helper()
 		c.Eventually(why, fleet.Converge, func() error {
 			if said := logs(name, "--tail", "1"); len(said) != 1 || !strings.HasPrefix(said[0], want) {
-				return fmt.Errorf("%s heard %q, want %q", name, said, want)
+				return fmt.Errorf("%s logged %q, want %q", name, said, want)
 			}
 			return nil
 		})
 	}
 	const refused = "db_says_Could_not_connect_to_Redis_at_db:6379:_No_route_to_host"
-	hears("web to be refused", "web", refused)
-	hears("who is on the node of db to be refused", "near", refused)
+	hears("web to be rejected", "web", refused)
+	hears("a client on the node of db to be rejected", "near", refused)
 	c.Eventually("app to have a connection", fleet.Converge, func() error {
 		if said := logs("app"); len(said) < 5 {
-			return fmt.Errorf("app heard %q", said)
+			return fmt.Errorf("app logged %q, want at least 5 lines", said)
 		}
 		return nil
 	})
 	before := c.Running(first, "db")[0].ID
 	first.MustMuster("service", "update", "-q", "--allow-from-add", "web", "db")
-	hears("web to be let in", "web", "db_says_PONG")
-	hears("all others to be refused", "near", refused)
+	hears("web to be allowed", "web", "db_says_PONG")
+	hears("all other clients to be rejected", "near", refused)
 	first.MustMuster("service", "update", "-q", "--allow-from-rm", "web", "db")
-	hears("web to be refused again", "web", refused)
+	hears("web to be rejected again", "web", refused)
 	if after := c.Running(first, "db")[0].ID; after != before {
 		t.Errorf("task %s of db was replaced by %s", before, after)
 	}
 	// Any further output is from after all the updates.
 	heard := len(logs("app"))
-	c.Eventually("app to go on", fleet.Converge, func() error {
+	c.Eventually("app to continue on its connection", fleet.Converge, func() error {
 		said := logs("app")
 		if ids := slices.Compact(slices.Clone(said)); len(said) <= heard || len(ids) != 1 {
-			return fmt.Errorf("app had the connections %q", ids)
+			return fmt.Errorf("app logged the connections %q, want new lines from a single connection", ids)
 		}
 		return nil
 	})

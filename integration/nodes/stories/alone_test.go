@@ -28,12 +28,12 @@ func TestOneTaskAlone(t *testing.T) {
 	}
 	hears := func(service string, pong bool) {
 		t.Helper()
-		c.Eventually(fmt.Sprintf("%s to be answered: %t", service, pong), fleet.Converge, func() error {
+		c.Eventually(fmt.Sprintf("%s to get a response: %t", service, pong), fleet.Converge, func() error {
 			out := first.MustMuster("service", "logs", "--raw", "--tail", "1", c.Running(first, service)[0].ID)
 			if strings.Contains(out, " says ") && strings.Contains(out, "PONG") == pong {
 				return nil
 			}
-			return fmt.Errorf("it hears %q", out)
+			return fmt.Errorf("the last log line is %q", out)
 		})
 	}
 	create("db", first.Name, "--network", "host", "redis:latest")
@@ -52,6 +52,6 @@ func TestOneTaskAlone(t *testing.T) {
 	first.MustMuster("network", "disconnect", "side", "web.1")
 	hears("web", false)
 	if now := c.Running(first, "web")[0].ID; now != before {
-		t.Errorf("task %s took the place of %s", now, before)
+		t.Errorf("task %s replaced %s, want no replacement", now, before)
 	}
 }

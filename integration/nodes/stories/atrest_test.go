@@ -145,7 +145,7 @@ func TestEncryptionAtRest(t *testing.T) {
 		feed(key, "swarm", "unlock")
 		c.AwaitRunning("app", 2)
 		if now := fmt.Sprint(c.PIDs("sleep")); now != pids {
-			t.Errorf("processes %s, were %s", now, pids)
+			t.Errorf("processes = %s, want %s (unchanged)", now, pids)
 		}
 	})
 	t.Run("docker swarm unlock", func(t *testing.T) {
@@ -160,7 +160,7 @@ func TestEncryptionAtRest(t *testing.T) {
 			t.Fatal(err)
 		}
 		if said := nodes.FailedStart(worker); !strings.Contains(said, path+" is missing") {
-			t.Errorf("the daemon said: %s", said)
+			t.Errorf("the daemon did not report the missing file: %s", said)
 		}
 		if err := os.Rename(path+".lost", path); err != nil {
 			t.Fatal(err)
@@ -171,7 +171,7 @@ func TestEncryptionAtRest(t *testing.T) {
 		restart()
 		manager.MustMuster("swarm", "leave", "--force")
 		if left := c.PIDs("sleep")[manager.Name]; len(left) > 0 {
-			t.Errorf("processes %v are left", left)
+			t.Errorf("processes %v remain after swarm leave", left)
 		}
 		manager.MustMuster("swarm", "init", "--autolock", "--advertise-addr", manager.Addr.String())
 		if found := grepDisk(t, manager, needles); found != nil {

@@ -84,7 +84,7 @@ func TestAutoscale(t *testing.T) {
 	context.AfterFunc(ctx, func() { conn.Close() })
 	_, _ = io.WriteString(conn, "GET /calm HTTP/1.0\r\n\r\n") // the read detects any failure
 	if got, err := io.ReadAll(conn); !strings.HasSuffix(string(got), "hello") {
-		t.Errorf("by the port: %q, %v", got, err)
+		t.Errorf("request through the published port: %q, %v; want hello", got, err)
 	}
 	conn.Close()
 
@@ -92,6 +92,6 @@ func TestAutoscale(t *testing.T) {
 	asleep()
 	c.AwaitRunning("client", 1)
 	if got, err := c.Inside(worker, "sleep 3600").Run(ctx, "wget", "-qO-", "http://web/calm"); err != nil || !strings.Contains(got, "hello") {
-		t.Errorf("by the name: %q, %v", got, err)
+		t.Errorf("request by service name: %q, %v; want hello", got, err)
 	}
 }

@@ -34,7 +34,7 @@ func TestBackup(t *testing.T) {
 		}
 		got := follower.MustMuster("swarm", "backup", "inspect", "--format", "{{.Objects.Nodes}} {{.Objects.Networks}} {{.Stale}}", at("archive"))
 		if strings.TrimSpace(got) != want {
-			t.Errorf("%s holds %q, want %q", file, got, want)
+			t.Errorf("%s contains %q, want %q", file, got, want)
 		}
 	}
 

@@ -61,11 +61,11 @@ func TestCertificates(t *testing.T) {
 			root := manager.MustMuster(append([]string{"swarm", "ca", "--rotate"}, flags...)...)
 			if len(flags) > 0 {
 				if given, err := os.ReadFile(flags[1]); string(given) != root {
-					t.Errorf("%q: the root is another (%v)", flags, err)
+					t.Errorf("%q: the root certificate differs from the supplied one (%v)", flags, err)
 				}
 			}
 			if string(nodeIdentity(t, worker).RootPEM) != root {
-				t.Errorf("%q: the worker trusts other roots than the new one", flags)
+				t.Errorf("%q: the worker's trusted roots are not exactly the new root", flags)
 			}
 			if _, err := manager.Output(t.Context(), "curl", "-sS", "--noproxy", "*", "--cacert", first.path("ca.pem"), "https://localhost:2377"); err != nil {
 				t.Errorf("%q: curl with the first root: %v", flags, err)
@@ -75,7 +75,7 @@ func TestCertificates(t *testing.T) {
 			t.Errorf("the worker has lost its session:\n%s", log)
 		}
 		if found := grepDisk(t, manager, map[string]string{"key": "PRIVATE KEY"}); !slices.Equal(found, []string{"key in node.pem"}) {
-			t.Errorf("the keys of roots are in clear: %q", found)
+			t.Errorf("plaintext private keys on disk: %q, want only the key in node.pem", found)
 		}
 	})
 
@@ -105,7 +105,7 @@ func TestCertificates(t *testing.T) {
 			t.Fatal(err)
 		}
 		worker.MustMuster("image", "load", "-i", archive)
-		nodes.Eventually(t, "the refusal", fleet.Converge, func() error {
+		nodes.Eventually(t, "service create to be rejected", fleet.Converge, func() error {
 			if r := manager.Muster("service", "create", "-d", image); !strings.Contains(r.Stderr, "only worker node2 holds") {
 				return fmt.Errorf("%+v", r)
 			}
@@ -135,10 +135,10 @@ func TestCertificates(t *testing.T) {
 		skew(t, manager, 366*24*time.Hour)
 		skew(t, worker, 366*24*time.Hour)
 		id := nodeIdentity(t, worker).Identity.NodeID
-		nodes.Eventually(t, "the manager to certify itself", fleet.Converge, func() error {
+		nodes.Eventually(t, "the manager to renew its own certificate", fleet.Converge, func() error {
 			return nodeIdentity(t, manager).Check(time.Now().AddDate(0, 0, 367))
 		})
-		nodes.Eventually(t, "the worker to get back in", fleet.Converge, func() error {
+		nodes.Eventually(t, "the worker to rejoin", fleet.Converge, func() error {
 			if r := join(); !strings.Contains(r.Stdout, id) {
 				return fmt.Errorf("%+v", r)
 			}

@@ -31,7 +31,7 @@ func TestGoClient(t *testing.T) {
 		"2 of 2 replicas are running\n", "rolled out: true\n", "service web\n", "start worker processes\n", "event service create\n",
 	} {
 		if !strings.Contains(string(out), want) {
-			t.Errorf("the output lacks %q:\n%s", want, out)
+			t.Errorf("the output does not contain %q:\n%s", want, out)
 		}
 	}
 	if got := c.Nodes[0].MustMuster("exec", "web.1", "env"); !strings.Contains(got, "LOG_LEVEL=debug\n") {

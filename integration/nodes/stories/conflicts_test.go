@@ -54,7 +54,7 @@ func TestNameAndPortConflicts(t *testing.T) {
 	}
 	node.MustMuster("network", "create", "proxy")
 	if r := node.Muster(deploy("prod", "8080:80")...); r.Exit != 0 || strings.Contains(r.Stderr, "a process") {
-		t.Fatalf("a free port: %+v", r)
+		t.Fatalf("deploy on a free port: %+v, want success without a conflict warning", r)
 	}
 	for port, args := range map[string][]string{
 		"5353/udp": deploy("stage", "5353:53/udp"),
@@ -73,13 +73,13 @@ func TestNameAndPortConflicts(t *testing.T) {
 		t.Errorf("node doctor does not report both ports:\n%s", out)
 	}
 	if r := node.Muster("service", "ps", "prod_db"); r.Stderr != "" {
-		t.Errorf("a service without a conflict: %s", r.Stderr)
+		t.Errorf("unexpected warning for a service without a conflict: %s", r.Stderr)
 	}
 
-	c.Eventually("the short name to resolve to the own stack only", 30*time.Second, func() error {
+	c.Eventually("the short name to resolve only within the client's stack", 30*time.Second, func() error {
 		clients := c.Running(node, "stage_app")
 		if len(clients) == 0 || len(c.Running(node, "prod_db")) == 0 || len(c.Running(node, "stage_db")) == 0 {
-			return errors.New("not all tasks run")
+			return errors.New("not all tasks are running")
 		}
 		for _, form := range []string{"%s", "tasks.%s", "%s.1"} {
 			want, _ := lookUp(node, clients[0].ID, fmt.Sprintf(form, "stage_db"))

@@ -19,7 +19,7 @@ func TestDashboardInABrowser(t *testing.T) {
 	manager, worker := c.Nodes[0], c.Nodes[1]
 	c.Load(pack.Busybox("busybox:latest"))
 	if r := manager.Muster("service", "create", "-d", "-p", "2378:80", "busybox:latest"); !strings.Contains(r.Stderr, "listens on it") {
-		t.Errorf("a service may publish the dashboard's port: %+v", r)
+		t.Errorf("publishing the dashboard's port was not rejected: %+v", r)
 	}
 	link := strings.TrimSpace(manager.MustMuster("dashboard"))
 	home, _, _ := strings.Cut(link, "/login")
@@ -28,7 +28,7 @@ func TestDashboardInABrowser(t *testing.T) {
 	b.Click("button")
 	b.AwaitText("main", "No services yet")
 
-	t.Log("a new service appears, and is reached by keys")
+	t.Log("a new service appears and is reachable by keyboard")
 	manager.MustMuster("service", "create", "-d", "--name", "web", "--replicas", "2", "--env", "V=1", "--stop-grace-period", "0s",
 		"--update-monitor", "100ms", "--restart-delay", "100ms", "busybox:latest", "sh", "-c", `echo "<b>version $V</b>"; exec sleep 1d`)
 	b.AwaitText("#service-web", "running 2/2")
@@ -84,7 +84,7 @@ func TestDashboardInABrowser(t *testing.T) {
 	b.Open(home + "/services/web/logs")
 	b.AwaitText("#log", "version 2")
 
-	t.Log("a shell ends with its session")
+	t.Log("a shell exits when its session ends")
 	c.AwaitRunning("web", 2, worker)
 	openShell(b, home, c.Running(manager, "web")[0])
 	b.Type("exec sleep 4242\r")
@@ -92,7 +92,7 @@ func TestDashboardInABrowser(t *testing.T) {
 	awaitSleepers := func(want int) {
 		c.Eventually(fmt.Sprint(want, " of the shell's processes"), fleet.Converge, func() error {
 			if have := c.PIDs("sleep 4242")[manager.Name]; len(have) != want {
-				return fmt.Errorf("there are %v", have)
+				return fmt.Errorf("running processes: %v", have)
 			}
 			return nil
 		})

@@ -42,11 +42,11 @@ func TestDatabasesKeepTheirData(t *testing.T) {
 			c.Eventually(db.process+" after "+step, 2*time.Minute, func() error {
 				pids := c.PIDs(db.process)[on.Name]
 				if len(pids) == 0 {
-					return fmt.Errorf("it does not run on %s", on.Name)
+					return fmt.Errorf("the database is not running on %s", on.Name)
 				}
 				out, err := c.Inside(on, db.process).Run(t.Context(), "sh", "-c", fmt.Sprintf(db.script, len(steps), step))
 				if err == nil && !slices.Equal(strings.Fields(out), steps) {
-					err = fmt.Errorf("it has %q, want %q", out, steps)
+					err = fmt.Errorf("the database contains %q, want %q", out, steps)
 				}
 				return err
 			})
@@ -60,7 +60,7 @@ func TestDatabasesKeepTheirData(t *testing.T) {
 	survived("update", worker)
 
 	worker.Kill()
-	c.Eventually("the node is found down", time.Minute, func() error {
+	c.Eventually("the node to be marked down", time.Minute, func() error {
 		if out := manager.MustMuster("volume", "ls"); !strings.Contains(out, "(down)") {
 			return errors.New(out)
 		}

@@ -62,10 +62,10 @@ func TestNamesOfDeadNodes(t *testing.T) {
 			time.Sleep(time.Second) // calls before it
 			died := time.Now()
 			dies.node.Kill()
-			c.Eventually("three others to answer", fleet.Converge, func() error {
+			c.Eventually("tasks.web to resolve to three live tasks", fleet.Converge, func() error {
 				now, _, err := fleet.LookUp(nodes.NamespaceOfTask(last, from.task), "tasks.web")
 				if err == nil && (len(now) != 3 || slices.ContainsFunc(now, func(a string) bool { return slices.Contains(gone, a) })) {
-					err = fmt.Errorf("web has %v, and %v are gone", now, gone)
+					err = fmt.Errorf("tasks.web resolves to %v, want three addresses and none of %v", now, gone)
 				}
 				return err
 			})
@@ -97,17 +97,17 @@ func judge(t *testing.T, calls []called, gone []string, died time.Time, within t
 		healed = max(healed, after)
 		switch {
 		case call.addr == "":
-			t.Errorf("%s after the death %s was not found: %v", after, call.name, call.err)
+			t.Errorf("%s after the node failure: %s did not resolve: %v", after, call.name, call.err)
 		case after < -patience || after > within:
-			t.Errorf("%s after the death %s does not answer at %s: %v", after, call.name, call.addr, call.err)
+			t.Errorf("%s after the node failure: %s did not respond at %s: %v", after, call.name, call.addr, call.err)
 		case call.name == "tasks.web" && !slices.Contains(gone, call.addr):
-			t.Errorf("%s after the death a task that lives does not answer at %s: %v", after, call.addr, call.err)
+			t.Errorf("%s after the node failure: a live task did not respond at %s: %v", after, call.addr, call.err)
 		case errors.Is(call.err, unix.ECONNREFUSED) || errors.Is(call.err, unix.EHOSTUNREACH):
-			t.Errorf("%s after the death %s refuses at %s: %v", after, call.name, call.addr, call.err)
+			t.Errorf("%s after the node failure: %s rejected the connection at %s: %v", after, call.name, call.addr, call.err)
 		}
 	}
 	if late == 0 {
-		t.Error("nobody called when all should be well again")
+		t.Error("no calls were made after the recovery deadline")
 	}
-	t.Logf("%d of %d calls failed, the last of them began %s after the death", failed, len(calls), healed.Round(10*time.Millisecond))
+	t.Logf("%d of %d calls failed; the last failed call started %s after the node failure", failed, len(calls), healed.Round(10*time.Millisecond))
 }

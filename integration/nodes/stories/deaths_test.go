@@ -61,7 +61,7 @@ func TestDeathsDuringARolloutDropNothing(t *testing.T) {
 func awaitRollout(c *fleet.Fleet, manager *nodes.Node, state string) {
 	c.Eventually("the rollout to be "+state, fleet.Converge, func() error {
 		if r := manager.Muster("service", "inspect", "--format", "{{.UpdateStatus.State}}", "web"); strings.TrimSpace(r.Stdout) != state {
-			return fmt.Errorf("it is %s%s", r.Stdout, r.Stderr)
+			return fmt.Errorf("the update state is %s%s", r.Stdout, r.Stderr)
 		}
 		return nil
 	})

@@ -42,7 +42,7 @@ func TestDevices(t *testing.T) {
 	} {
 		create := "service create -d --stop-signal KILL --name " + tt.name + " " + tt.flags + " busybox:latest sh -c"
 		n.MustMuster(append(strings.Fields(create), look)...)
-		f.Eventually("what "+tt.name+" sees", time.Minute, func() error {
+		f.Eventually("service "+tt.name+" to log the expected output", time.Minute, func() error {
 			lines := slices.Sorted(strings.Lines(n.Muster("service", "logs", "--raw", tt.name).Stdout))
 			if got := strings.Join(lines, ""); got != tt.want {
 				return fmt.Errorf("%q, want %q\n%s", got, tt.want, n.MustMuster("service", "ps", "--no-trunc", tt.name))

@@ -53,7 +53,7 @@ func TestDockerCLI(t *testing.T) {
 	for _, group := range dockerGroups {
 		for _, command := range commandsOf(t, rack.client, group) {
 			if results[command] == "" {
-				t.Errorf("docker %s has no row", command)
+				t.Errorf("docker %s has no row in the command table", command)
 			}
 		}
 	}

@@ -117,7 +117,7 @@ func (s clientsStory) deploy(t *testing.T, name, program string) {
 func (s clientsStory) awaitViews(t *testing.T, views map[string]view, versions ...string) {
 	t.Helper()
 	pending := maps.Clone(views)
-	nodes.Eventually(t, fmt.Sprint("all to see the versions ", versions), fleet.Converge, func() error {
+	nodes.Eventually(t, fmt.Sprint("all clients to see the versions ", versions), fleet.Converge, func() error {
 		want, have := s.replicas()
 		var wrong error
 		for name, sees := range pending {
@@ -127,7 +127,7 @@ func (s clientsStory) awaitViews(t *testing.T, views map[string]view, versions .
 				delete(pending, name)
 				continue
 			}
-			wrong = errors.Join(wrong, fmt.Errorf("%s: sees %q while %q run", name, got, want), err)
+			wrong = errors.Join(wrong, fmt.Errorf("%s: got %q, want the running replicas %q", name, got, want), err)
 		}
 		if wrong != nil {
 			time.Sleep(200 * time.Millisecond) // a round is many requests

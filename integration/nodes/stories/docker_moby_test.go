@@ -43,7 +43,7 @@ func (s clientsStory) goClient(t *testing.T) {
 	defer logs.Close()
 	const frame = "\x01\x00\x00\x00\x00\x00\x00\x06hello\n" // stdout, 6 bytes
 	if got := try(io.ReadAll(io.LimitReader(logs, int64(len(frame))))).must(t); string(got) != frame {
-		t.Errorf("the log begins with %q, want %q", got, frame)
+		t.Errorf("the log starts with %q, want %q", got, frame)
 	}
 
 	for _, c := range []struct {
@@ -57,7 +57,7 @@ func (s clientsStory) goClient(t *testing.T) {
 		{"asking a worker", errdefs.IsUnavailable, try(mobyClient(t, dockerSocket(s.Nodes[1])).NodeList(ctx, client.NodeListOptions{})).err},
 	} {
 		if !c.is(c.err) {
-			t.Errorf("%s gives the wrong kind of error: %v", c.what, c.err)
+			t.Errorf("%s returned the wrong kind of error: %v", c.what, c.err)
 		}
 	}
 

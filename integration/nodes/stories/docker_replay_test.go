@@ -35,7 +35,7 @@ func (s clientsStory) replayTraefik(t *testing.T) (seen []string, _ error) {
 	web := theOne(t, services, func(s swarm.Service) bool { return s.Spec.Labels["traefik.enable"] == "true" })
 	virtual := theOne(t, web.Endpoint.VirtualIPs, func(v swarm.EndpointVirtualIP) bool { return v.NetworkID == proxy.ID })
 	if e := web.Spec.EndpointSpec; e == nil || e.Mode != swarm.ResolutionModeVIP {
-		t.Fatalf("with the endpoint %+v Traefik ignores the virtual address", e)
+		t.Fatalf("endpoint spec = %+v, want mode vip; otherwise Traefik ignores the virtual IP", e)
 	}
 	filters := client.Filters{}.Add("service", web.ID).Add("desired-state", "running")
 	for _, task := range try(api.TaskList(ctx, client.TaskListOptions{Filters: filters})).must(t).Items {
@@ -44,7 +44,7 @@ func (s clientsStory) replayTraefik(t *testing.T) (seen []string, _ error) {
 		}
 		// Unless a network is configured, Traefik picks any of a task's networks.
 		if len(task.NetworksAttachments) != 1 || task.NetworksAttachments[0].Network.ID != proxy.ID || task.Slot == 0 {
-			t.Fatalf("slot %d is in %+v, want proxy alone", task.Slot, task.NetworksAttachments)
+			t.Fatalf("slot %d is attached to %+v, want only the proxy network", task.Slot, task.NetworksAttachments)
 		}
 		addr := try(api.NodeInspect(ctx, task.NodeID, client.NodeInspectOptions{})).must(t).Node.Status.Addr
 		inside := nodes.NamespaceOfTask(theOne(t, s.Nodes, func(n *nodes.Node) bool { return n.Addr.String() == addr }), task.ID)
@@ -77,10 +77,10 @@ func (s clientsStory) replayAgents(t *testing.T) {
 		task, api := s.agentOn(t, n)
 		info := try(api.Info(ctx, client.InfoOptions{})).must(t).Info
 		if info.Name != n.Name || info.Swarm.NodeID == "" || info.Swarm.ControlAvailable != (i == 0) {
-			t.Fatalf("%s calls itself %s, %+v", n.Name, info.Name, info.Swarm)
+			t.Fatalf("info on %s reports the name %s and the swarm state %+v", n.Name, info.Name, info.Swarm)
 		}
 		if i == 0 && !try(api.NodeInspect(ctx, info.Swarm.NodeID, client.NodeInspectOptions{})).must(t).Node.ManagerStatus.Leader {
-			t.Error("the only manager does not lead")
+			t.Error("the only manager is not the leader")
 		}
 		hostname := strings.TrimSpace(runScript(t, s.client, "muster exec "+task+" hostname"))
 		self := try(api.ContainerInspect(ctx, hostname, client.ContainerInspectOptions{})).must(t).Container
@@ -91,7 +91,7 @@ func (s clientsStory) replayAgents(t *testing.T) {
 			}
 		}
 		if len(advertised) != 1 {
-			t.Fatalf("the agent on %s would advertise one of %v", n.Name, advertised)
+			t.Fatalf("the agent on %s has the candidate advertise addresses %v, want exactly one", n.Name, advertised)
 		}
 		for _, name := range []string{self.Config.Labels[serviceNameLabel], "agent"} {
 			runScript(t, s.client, fmt.Sprintf("eventually prints '*Address: %s,*' muster exec portainer_portainer.1 nslookup -type=a tasks.%s.", advertised[0], name))
@@ -156,7 +156,7 @@ func (s clientsStory) replayVisualizer(t *testing.T) (seen []string, _ error) {
 		d := on.Description
 		shown := []string{d.Hostname, d.Platform.OS, d.Platform.Architecture, string(on.Spec.Role), string(on.Status.State), task.Status.ContainerStatus.ContainerID}
 		if slices.Contains(shown, "") || d.Resources.MemoryBytes == 0 || task.UpdatedAt.Before(service.CreatedAt) {
-			t.Fatalf("something is missing in %+v on %+v", task, on)
+			t.Fatalf("a required field is missing in task %+v or node %+v", task, on)
 		}
 		seen = append(seen, id.Short(task.ID)+" "+appVersion(task.Spec.ContainerSpec.Image))
 	}
@@ -193,7 +193,7 @@ func (s clientsStory) replayShepherd(t *testing.T) {
 	for _, step := range []struct{ pushed, want string }{{"1", "still 1"}, {"2", "updated to 2"}, {"2", "still 2"}} {
 		push(t, s.Clients[0], appImage(t, step.pushed), latest)
 		if got := runScript(t, s.client, round); got != step.want {
-			t.Fatalf("shepherd says %q, want %q", got, step.want)
+			t.Fatalf("shepherd printed %q, want %q", got, step.want)
 		}
 	}
 }

@@ -58,7 +58,7 @@ func TestEmptiedRunDirectory(t *testing.T) {
 	first.MustMuster("service", "create", "-q", "--replicas", "2", "--name", "web", "-p", "8111:80", "nginx:latest")
 	answers := func(n int) {
 		t.Helper()
-		c.Eventually(fmt.Sprintf("%d replicas to answer", n), 30*time.Second, func() error {
+		c.Eventually(fmt.Sprintf("%d replicas to respond", n), 30*time.Second, func() error {
 			return answersEverywhere(c, c.Nodes, 8111, n)
 		})
 	}
@@ -69,15 +69,15 @@ func TestEmptiedRunDirectory(t *testing.T) {
 	same := func(when string) {
 		t.Helper()
 		if now := fleet.IDs(c.Running(first, "web")); !slices.Equal(now, tasks) {
-			t.Errorf("%s the tasks are %v, were %v", when, now, tasks)
+			t.Errorf("%s: tasks = %v, want %v (unchanged)", when, now, tasks)
 		}
 		if now := c.PIDs("nginx: master"); !slices.Equal(now[other.Name], masters[other.Name]) {
-			t.Errorf("%s the node runs %v, ran %v", when, now[other.Name], masters[other.Name])
+			t.Errorf("%s: processes on the node = %v, want %v (unchanged)", when, now[other.Name], masters[other.Name])
 		}
 	}
 	for _, mountsToo := range []bool{false, true} {
 		emptyRunDir(t, other, mountsToo)
-		c.Eventually("the command line of the node to answer", 30*time.Second, func() error {
+		c.Eventually("the node to respond to CLI commands", 30*time.Second, func() error {
 			if r := other.Muster("image", "ls"); r.Exit != 0 {
 				return errors.New(r.Stderr)
 			}
@@ -103,16 +103,16 @@ func TestEmptiedRunDirectory(t *testing.T) {
 	}
 	answers(2)
 	first.MustMuster("service", "rm", "web")
-	c.Eventually("the node to hold nothing of it", 30*time.Second, func() error {
+	c.Eventually("the service to be cleaned up on the node", 30*time.Second, func() error {
 		if left := other.Inventory().Minus(bare).OfTasks(); len(left) > 0 {
-			return fmt.Errorf("it holds:\n%s", left)
+			return fmt.Errorf("resources remain:\n%s", left)
 		}
 		return nil
 	})
 	for _, dir := range []string{"netns", "pipes", "exec", "containerd/s", "runc/muster"} {
 		left, err := os.ReadDir(filepath.Join(other.RunDir(), dir))
 		if err != nil && !os.IsNotExist(err) || len(left) > 0 {
-			t.Errorf("left in %s: %v, %v", dir, left, err)
+			t.Errorf("files remain in %s: %v, %v", dir, left, err)
 		}
 	}
 }
@@ -133,7 +133,7 @@ while :; do sleep 0.1; done`
 	first.MustMuster("service", "create", "-q", "--init", "--name", "idle", "--stop-grace-period", "60s", "busybox:latest", "sh", "-c", script)
 	printed := func(line string) {
 		t.Helper()
-		c.Eventually("it to print "+line, 20*time.Second, func() error {
+		c.Eventually("the task to log "+line, 20*time.Second, func() error {
 			if out := first.MustMuster("service", "logs", "--raw", "idle"); !strings.Contains(out, line+"\n") {
 				return errors.New(out)
 			}
@@ -145,12 +145,12 @@ while :; do sleep 0.1; done`
 	first.MustMuster("service", "update", "-q", "--force", "idle")
 	printed("asked to stop")
 	if took := time.Since(began); took > 30*time.Second {
-		t.Errorf("the stop took %s: it was killed at the end of its grace period", took)
+		t.Errorf("the stop took %s: the task was killed at the end of its grace period", took)
 	}
 	first.MustMuster("service", "rm", "idle")
-	c.Eventually("nothing to be left of it", 30*time.Second, func() error {
+	c.Eventually("the service to be cleaned up", 30*time.Second, func() error {
 		if left := first.Inventory().Minus(bare).OfTasks(); len(left) > 0 {
-			return fmt.Errorf("left:\n%s", left)
+			return fmt.Errorf("resources remain:\n%s", left)
 		}
 		return nil
 	})

@@ -43,26 +43,26 @@ func TestEncrypted(t *testing.T) {
 				return nil
 			}
 		}
-		return errors.New("none does")
+		return errors.New("no task reaches the service")
 	})
 	// both checks that both tasks respond. One of them is on the other node.
 	both := func(from *nodes.Namespace, url string) error {
 		answers, err := fleet.Ask(from, url, 4)
 		if err == nil && fleet.Replicas(answers) != 2 {
-			err = fmt.Errorf("%v answer", answers)
+			err = fmt.Errorf("got responses %v, want both replicas", answers)
 		}
 		return err
 	}
 	wire := sniff(t, first)
-	c.Eventually("both tasks to answer", fleet.Converge, func() error { return both(task, url("safe")) })
+	c.Eventually("both tasks to respond", fleet.Converge, func() error { return both(task, url("safe")) })
 	if bytes.Contains(wire(), []byte("HTTP/1.1")) {
-		t.Error("requests in the encrypted network are seen between the nodes")
+		t.Error("requests on the encrypted network are visible in plaintext between the nodes")
 	}
 	for _, pid := range c.PIDs("nginx: master")[first.Name] {
 		_ = both(nodes.NamespaceOf(pid), url("open"))
 	}
 	if !bytes.Contains(wire(), []byte("HTTP/1.1")) {
-		t.Error("those in the other one are not")
+		t.Error("requests on the unencrypted network are not visible between the nodes, want plaintext")
 	}
 
 	second.KillDaemon()
@@ -73,16 +73,16 @@ func TestEncrypted(t *testing.T) {
 	c.AwaitReady(2)
 	p, err := second.Process("muster", "wireguard")
 	if err != nil {
-		t.Skipf("the kernel has WireGuard, or so it seems: %v", err)
+		t.Skipf("no userspace WireGuard process; the kernel probably has WireGuard: %v", err)
 	}
 	if err := unix.Kill(p.PID, unix.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	killed := time.Now()
-	c.Eventually("both tasks to answer again", 10*time.Second, func() error { return both(task, url("safe")) })
-	t.Logf("both answered %s after muster wireguard was killed", time.Since(killed).Round(time.Millisecond))
+	c.Eventually("both tasks to respond again", 10*time.Second, func() error { return both(task, url("safe")) })
+	t.Logf("both tasks responded %s after muster wireguard was killed", time.Since(killed).Round(time.Millisecond))
 	for _, n := range c.Nodes {
-		c.Eventually("nothing to be wrong", 10*time.Second, func() error {
+		c.Eventually("node doctor to report no problems", 10*time.Second, func() error {
 			if out := n.MustMuster("node", "doctor"); !strings.Contains(out, "No problems found.") {
 				return errors.New(out)
 			}
@@ -113,7 +113,7 @@ func sniff(t *testing.T, n *nodes.Node) func() []byte {
 			return errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 32<<20),
 				unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: all, Ifindex: dev.Index}))
 		}
-		return fmt.Errorf("no device has %s", n.Addr)
+		return fmt.Errorf("no interface has the address %s", n.Addr)
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -26,16 +26,16 @@ func TestPartitionsAndLeaders(t *testing.T) {
 		worker.Isolate()
 		c.AwaitRunning("idle", 4, worker)
 		if stale := c.PIDs("sleep 1000000")[worker.Name]; len(stale) != 1 {
-			t.Errorf("the worker alone runs %d tasks, want the one it had: it must not stop what it cannot know to be replaced", len(stale))
+			t.Errorf("the isolated worker runs %d tasks, want 1: it must keep its task until a manager confirms the replacement", len(stale))
 		}
 		for _, was := range before {
 			if was.Node != worker.Name && !slices.Contains(fleet.IDs(c.Running(first, "idle")), was.ID) {
-				t.Errorf("task %s on %s was touched", was.Name, was.Node)
+				t.Errorf("task %s on %s was stopped or replaced", was.Name, was.Node)
 			}
 		}
 		worker.Heal()
 		c.AwaitReady(4)
-		c.Eventually("the stale task to be gone", 30*time.Second, func() error {
+		c.Eventually("the stale task to be removed", 30*time.Second, func() error {
 			if left := worker.Inventory().Minus(bare).OfTasks(); len(left) > 0 {
 				return fmt.Errorf("the worker still has:\n%s", left)
 			}
@@ -49,10 +49,10 @@ func TestPartitionsAndLeaders(t *testing.T) {
 		leader.KillDaemon()
 		began := time.Now()
 		others[0].MustMuster("service", "scale", "-d", "idle=6")
-		t.Logf("the first write after the leader's death took %s", time.Since(began).Round(time.Millisecond))
+		t.Logf("the first write after the leader was killed took %s", time.Since(began).Round(time.Millisecond))
 		c.Eventually("six tasks", fleet.Converge, func() error {
 			if have := c.Running(others[0], "idle"); len(have) != 6 {
-				return fmt.Errorf("%d run", len(have))
+				return fmt.Errorf("%d tasks are running", len(have))
 			}
 			return nil
 		})
@@ -65,10 +65,10 @@ func TestPartitionsAndLeaders(t *testing.T) {
 		c.Split(c.Nodes[1], c.Nodes[2])
 		res := first.Muster("service", "scale", "-d", "idle=7")
 		if res.Exit == 0 {
-			t.Error("a manager without a majority took a write")
+			t.Error("a manager without quorum accepted a write")
 		}
 		if !strings.Contains(res.Stderr, "leader") {
-			t.Errorf("the error does not say why: %s", res.Stderr)
+			t.Errorf("the error does not mention the leader: %s", res.Stderr)
 		}
 		for _, n := range c.Nodes[1:3] {
 			n.Heal()
@@ -93,6 +93,6 @@ func leaderOf(t *testing.T, c *fleet.Fleet) *nodes.Node {
 			}
 		}
 	}
-	t.Fatalf("nobody leads:\n%s", out)
+	t.Fatalf("no manager is the leader:\n%s", out)
 	return nil
 }

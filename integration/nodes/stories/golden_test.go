@@ -110,7 +110,7 @@ func binAt(t *testing.T, now time.Time) string {
 	dir := t.TempDir()
 	err := nodes.WriteSkewed(filepath.Join(dir, "muster"), filepath.Join(needs.Runtime(t, "muster"), "muster"), time.Until(now))
 	if errors.Is(err, errors.ErrUnsupported) {
-		t.Skipf("the golden state directories hold an amd64 image: %v", err)
+		t.Skipf("the golden state directories contain an amd64 image: %v", err)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -162,7 +162,7 @@ func TestWriteGolden(t *testing.T) {
 	awaitServing(c, contents)
 	c.Eventually("the rollouts to complete", fleet.Converge, func() error {
 		if out := manager.MustMuster("service", "inspect", "-f", "{{.UpdateStatus.State}}", "web", "shop_app"); out != "completed\ncompleted\n" {
-			return fmt.Errorf("they are %q", out)
+			return fmt.Errorf("the update states are %q", out)
 		}
 		return nil
 	})

@@ -28,9 +28,9 @@ func TestLoadedImageOutlivesItsNode(t *testing.T) {
 	}
 	twoHold := func() {
 		t.Helper()
-		c.Eventually("two nodes to hold the image", time.Minute, func() error {
+		c.Eventually("two nodes to store the image", time.Minute, func() error {
 			if have := holders(); len(have) < 2 {
-				return fmt.Errorf("%d do", len(have))
+				return fmt.Errorf("%d nodes store the image", len(have))
 			}
 			return nil
 		})

@@ -70,7 +70,7 @@ func TestBadInput(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				refused(t, worker, []string{"swarm", "join", "--token", tt.token, tt.addr}, tt.want)
 				if out := worker.MustMuster("info", "--format", "{{.State}}"); strings.TrimSpace(out) != "inactive" {
-					t.Errorf("the node is %s", out)
+					t.Errorf("the node is %s, want inactive", out)
 				}
 			})
 		}
@@ -92,11 +92,11 @@ func refused(t *testing.T, on *nodes.Node, args []string, want ...string) {
 		t.Fatalf("muster %s was accepted:\n%s", strings.Join(args, " "), res.Stdout)
 	}
 	if lines := strings.Count(res.Stderr, "\n"); lines != 1 {
-		t.Errorf("the error has %d lines:\n%s", lines, res.Stderr)
+		t.Errorf("the error has %d lines, want 1:\n%s", lines, res.Stderr)
 	}
 	for _, w := range want {
 		if !strings.Contains(res.Stderr, w) {
-			t.Errorf("the error does not name %q: %s", w, res.Stderr)
+			t.Errorf("the error does not contain %q: %s", w, res.Stderr)
 		}
 	}
 }

@@ -99,7 +99,7 @@ func TestInside(t *testing.T) {
 			`^(muster: .*no such file.*\n){2}muster: .*are not copied\nf\n$`)
 		openConsole(t, s.user, "cp", "web:/etc/hosts", t.TempDir()).expect(`Copied \S+ to `)
 		if said := openConsole(t, s.user, "cp", "-q", "web:/etc/hosts", t.TempDir()).exits(0); said != "" {
-			t.Errorf("a quiet copy said %q", said)
+			t.Errorf("cp -q printed %q, want no output", said)
 		}
 	})
 	t.Run("port-forward", func(t *testing.T) {
@@ -113,7 +113,7 @@ func TestInside(t *testing.T) {
 		fmt.Fprint(conn, "GET /etc/passwd HTTP/1.0\r\n\r\n")
 		c.must(conn.(*net.TCPConn).CloseWrite())
 		if answer, err := io.ReadAll(conn); err != nil || !strings.Contains(string(answer), "root:") {
-			t.Errorf("the answer is %q: %v", answer, err)
+			t.Errorf("the response is %q, want it to contain root: (error: %v)", answer, err)
 		}
 		c.press("\x03")
 		c.exits(130)
@@ -183,9 +183,9 @@ func TestInside(t *testing.T) {
 		leader.Start()
 	})
 	s.user.MustMuster("service", "rm", "web", "mapped", "shell", "ticks", "each")
-	f.Eventually("nothing to be left", time.Minute, func() error {
+	f.Eventually("the tasks to be cleaned up", time.Minute, func() error {
 		if left := s.host.Inventory().Minus(bare).OfTasks(); len(left) > 0 {
-			return fmt.Errorf("still there:\n%s", left)
+			return fmt.Errorf("resources remain:\n%s", left)
 		}
 		return nil
 	})
@@ -207,10 +207,10 @@ func (s insideStory) run(t *testing.T, script, pattern string) {
 
 func (s insideStory) awaitGone(t *testing.T, command string) {
 	t.Helper()
-	nodes.Eventually(t, command+" to end", time.Minute, func() error {
+	nodes.Eventually(t, command+" to exit", time.Minute, func() error {
 		processes, err := s.host.Processes()
 		if slices.ContainsFunc(processes, func(p nodes.Process) bool { return strings.Contains(p.String(), command) }) {
-			return fmt.Errorf("it runs: %v", processes)
+			return fmt.Errorf("the command is still running: %v", processes)
 		}
 		return err
 	})

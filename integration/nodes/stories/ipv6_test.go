@@ -31,7 +31,7 @@ func TestIPv6Alone(t *testing.T) {
 		url := fmt.Sprintf("http://%s/whoami", netip.AddrPortFrom(node.Addr, 8111))
 		answers, err := fleet.Ask(&client.Namespace, url, 4)
 		if err != nil || fleet.Replicas(answers) != 2 || answers[0].Client != client.Addr6.String() {
-			t.Errorf("%s is answered %v, %v; want both replicas, which see %s", url, answers, err, client.Addr6)
+			t.Errorf("%s returned %v, %v; want responses from both replicas with the client address %s", url, answers, err, client.Addr6)
 		}
 	}
 	for _, task := range c.Running(first, "app") {
@@ -42,24 +42,24 @@ func TestIPv6Alone(t *testing.T) {
 		for name, want := range map[string]int{"web": 1, "tasks.web": 2} {
 			found, rcode, err := fleet.LookUp(nodes.NamespaceOfTask(from.node, task.ID), name)
 			if err != nil || len(found) != want || !netip.MustParseAddr(found[0]).Is6() {
-				t.Fatalf("on %s %s is at %v, %s, %v; want %d addresses of IPv6", task.Node, name, found, rcode, err, want)
+				t.Fatalf("on %s, %s resolves to %v, %s, %v; want %d IPv6 addresses", task.Node, name, found, rcode, err, want)
 			}
 			replicas := make(map[string]bool)
 			for i := range 4 {
 				answer, err := from.get(found[i%want])
 				if err != nil {
-					t.Errorf("from %s by %s: %v", task.Node, name, err)
+					t.Errorf("request from %s to %s: %v", task.Node, name, err)
 				}
 				replicas[answer] = true
 			}
 			if len(replicas) != 2 {
-				t.Errorf("from %s by %s answer %v, want both replicas", task.Node, name, replicas)
+				t.Errorf("requests from %s to %s reached %v, want both replicas", task.Node, name, replicas)
 			}
 		}
 	}
 	for _, node := range c.Nodes {
 		if r := node.Muster("node", "doctor"); r.Exit != 0 {
-			t.Errorf("%s says: %s%s", node.Name, r.Stdout, r.Stderr)
+			t.Errorf("node doctor on %s failed: %s%s", node.Name, r.Stdout, r.Stderr)
 		}
 	}
 }

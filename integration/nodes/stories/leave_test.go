@@ -20,18 +20,18 @@ func TestLeavingDropsNothing(t *testing.T) {
 	for _, leaving := range c.Nodes[2:] {
 		before := tr.Requests()
 		leaving.MustMuster("swarm", "leave")
-		t.Logf("%s left during %d requests", leaving.Name, tr.Requests()-before)
+		t.Logf("%s left while %d requests were sent", leaving.Name, tr.Requests()-before)
 		leaving.Stop()
-		c.Eventually("nothing to be left of "+leaving.Name, fleet.Converge, func() error {
+		c.Eventually("all resources to be cleaned up on "+leaving.Name, fleet.Converge, func() error {
 			if left := leaving.Leftovers(); len(left) > 0 {
-				return fmt.Errorf("there is\n%s", left)
+				return fmt.Errorf("resources remain:\n%s", left)
 			}
 			return nil
 		})
 	}
 	c.AwaitReady(2)
 	c.AwaitRunning("slow", 4)
-	c.Eventually("all replicas to answer", fleet.Converge, func() error {
+	c.Eventually("all replicas to respond", fleet.Converge, func() error {
 		seen := make(map[string]bool)
 		for range 12 {
 			body, err := c.Clients[0].Get(fmt.Sprintf("http://%s:8112/", c.Nodes[1].Addr))
@@ -41,7 +41,7 @@ func TestLeavingDropsNothing(t *testing.T) {
 			seen[body] = true
 		}
 		if len(seen) != 4 {
-			return fmt.Errorf("%d answer", len(seen))
+			return fmt.Errorf("%d replicas respond, want 4", len(seen))
 		}
 		return nil
 	})

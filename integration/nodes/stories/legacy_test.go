@@ -168,10 +168,10 @@ func TestUpgradeFromTheFirstRelease(t *testing.T) {
 	})
 	c.awaitServing("two")
 	if now := c.processes("httpd -f"); !slices.Equal(now, containers) {
-		t.Errorf("the containers were %v and are %v", containers, now)
+		t.Errorf("container processes changed from %v to %v", containers, now)
 	}
 	if now := c.processes(" logger "); len(now) != 4 || slices.ContainsFunc(now, func(pid int) bool { return slices.Contains(loggers, pid) }) {
-		t.Errorf("the loggers were %v and are %v", loggers, now)
+		t.Errorf("logger processes were %v and are now %v, want 4 new ones", loggers, now)
 	}
 	if got := first.MustMuster("exec", "web.1", "cat", "/tmp/index.html"); got != "two\n" {
 		t.Errorf("exec in an adopted container printed %q", got)
@@ -209,13 +209,13 @@ func useLegacyClient(c *legacyCluster) {
 		c.old(first, strings.Fields(line)...)
 	}
 	if out := first.MustMuster("service", "inspect", "api"); !strings.Contains(out, "/hidden") || !strings.Contains(out, "V=b") {
-		t.Errorf("after updates by the old client:\n%s", out)
+		t.Errorf("a setting is missing after updates by the old client:\n%s", out)
 	}
 	if out := c.old(first, "service", "logs", "--tail", "1", "api"); !strings.Contains(out, "serving b") {
 		t.Errorf("service logs printed %q", out)
 	}
 	if token := c.old(first, "swarm", "join-token", "-q", "worker"); token == c.old(first, "swarm", "join-token", "-q", "--rotate", "worker") {
-		t.Error("--rotate kept the token")
+		t.Error("--rotate did not change the token")
 	}
 	if out := c.old(c.Nodes[3], "image", "load", "-i", c.image); !strings.Contains(out, "busybox") {
 		t.Errorf("image load printed %q", out)

@@ -55,13 +55,13 @@ func TestLogDrivers(t *testing.T) {
 		return string(content)
 	})
 
-	t.Log("without a receiver the task runs on, and the node warns")
+	t.Log("without a receiver the task keeps running, and the node reports a warning")
 	await("line 20\n", func() string { return first.MustMuster("logs", "count") })
 	await("log drivers: service count: syslog at tcp://"+syslogAddr+": connect: connection refused", func() string {
 		return first.MustMuster("node", "inspect", "--pretty", worker.Name)
 	})
 
-	t.Log("no line is lost over the outage and a crash of the daemon")
+	t.Log("no line is lost across the outage and a daemon crash")
 	log := &counted{t: t, lines: receiveSyslog(t, worker, " "+worker.Name+" count - count - ")}
 	log.await(20)
 	worker.KillDaemon()
@@ -69,7 +69,7 @@ func TestLogDrivers(t *testing.T) {
 	c.AwaitReady(2)
 	log.await(strings.Count(first.MustMuster("logs", "count"), "\n"))
 
-	t.Log("the last line of a removed service arrives, and then its files go")
+	t.Log("the last line of a removed service is delivered, and then its files are deleted")
 	first.MustMuster("service", "rm", "count", "job")
 	var last string
 	await("bye", func() string {

@@ -55,10 +55,10 @@ func TestLogsGoOn(t *testing.T) {
 		want[i] = fmt.Sprint("line ", i+1)
 	}
 	if len(lines) < 200 || !slices.Equal(lines, want) {
-		t.Errorf("the log has %d lines that are not the first so many:\n%s", len(lines), out)
+		t.Errorf("the log has %d lines, want at least 200 consecutive lines from the start:\n%s", len(lines), out)
 	}
 	if tail := first.MustMuster("service", "logs", "--raw", "--tail", "3", "count"); strings.Count(tail, "\n") != 3 {
-		t.Errorf("the last three lines are %q", tail)
+		t.Errorf("--tail 3 printed %q, want 3 lines", tail)
 	}
 }
 
@@ -85,7 +85,7 @@ func follow(ctx context.Context, t *testing.T, from *nodes.Node, service string)
 			lines <- s.Text()
 		}
 		if err := cmd.Wait(); err != nil && ctx.Err() == nil {
-			t.Errorf("service logs -f ended: %v: %s", err, stderr.String())
+			t.Errorf("service logs -f exited: %v: %s", err, stderr.String())
 		}
 	}()
 	t.Cleanup(func() { <-done })
@@ -107,14 +107,14 @@ func (c *counted) await(n int) {
 		select {
 		case line, ok := <-c.lines:
 			if !ok {
-				c.t.Fatal("the log ended")
+				c.t.Fatal("the log stream ended early")
 			}
 			if line != fmt.Sprint("line ", c.last+1) {
-				c.t.Fatalf("%q came after line %d", line, c.last)
+				c.t.Fatalf("got %q after line %d, want the next line", line, c.last)
 			}
 			c.last++
 		case <-timeout:
-			c.t.Fatalf("no line came after line %d within %s", c.last, fleet.Converge)
+			c.t.Fatalf("no line received after line %d within %s", c.last, fleet.Converge)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func TestClusterOnLoopback(t *testing.T) {
 			responds(&first.Namespace, "127.0.0.1")
 			responds(&c.Clients[0].Namespace, first.Addr.String())
 			if out := first.MustMuster("exec", "web.1", "timeout", "10", "wget", "-qO-", "http://host.docker.internal:8111/"); out != "hello\n" {
-				t.Errorf("the task gets %q from its node", out)
+				t.Errorf("the task got %q from its node, want hello", out)
 			}
 			first.MustMuster("node", "doctor")
 
@@ -49,7 +49,7 @@ func TestClusterOnLoopback(t *testing.T) {
 			c.Join(second, "worker")
 			responds(&c.Clients[0].Namespace, second.Addr.String())
 			if after := fleet.IDs(c.Running(first, "web")); !slices.Equal(before, after) {
-				t.Errorf("tasks %v run, want %v still", after, before)
+				t.Errorf("running tasks = %v, want %v (unchanged)", after, before)
 			}
 		})
 	}

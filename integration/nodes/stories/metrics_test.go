@@ -49,7 +49,7 @@ func TestStatsAndMetrics(t *testing.T) {
 		nodes.Eventually(t, want.String(), fleet.Converge, func() error {
 			if out := manager.MustMuster("stats", "--no-stream", "busy", "--format",
 				"{{.Name}} {{.Node}} {{.CPUPerc}} {{.MemUsage}} {{.NetIO}} pids {{.PIDs}} throttled {{.Throttled}} oom {{.OOMKills}}"); !want.MatchString(out) {
-				return fmt.Errorf("it prints %q", out)
+				return fmt.Errorf("stats printed %q", out)
 			}
 			return nil
 		})
@@ -84,7 +84,7 @@ func TestStatsAndMetrics(t *testing.T) {
 		}
 		for _, family := range name.FindAllString(families, -1) {
 			if !strings.Contains(page, family) {
-				t.Errorf("docs/guides/monitoring.md lacks %s", family)
+				t.Errorf("docs/guides/monitoring.md does not document %s", family)
 			}
 		}
 	})
@@ -108,7 +108,7 @@ func TestStatsAndMetrics(t *testing.T) {
 			t.Errorf("%+v", r)
 		}
 		worker.Start()
-		nodes.Eventually(t, "the counters of before", fleet.Converge, func() error {
+		nodes.Eventually(t, "the network counters from before the daemon restart", fleet.Converge, func() error {
 			if r := worker.Muster("stats", "--no-stream", "--format", "{{.NetIO}}", "self"); !strings.HasSuffix(r.Stdout, "MB\n") {
 				return fmt.Errorf("%+v", r)
 			}
@@ -188,7 +188,7 @@ func (p *prometheus) await(t *testing.T, queries ...string) {
 		nodes.Eventually(t, query, fleet.Converge, func() error {
 			body, err := p.in.Get(prometheusAPI + "query?query=" + url.QueryEscape(query))
 			if err == nil && !strings.Contains(body, `"value"`) {
-				return fmt.Errorf("the answer is %s", body)
+				return fmt.Errorf("the response has no value: %s", body)
 			}
 			return err
 		})

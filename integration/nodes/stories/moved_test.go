@@ -43,19 +43,19 @@ func TestMachineGetsAnotherAddress(t *testing.T) {
 	c.Eventually("the node to be unwell", 30*time.Second, func() error {
 		r := first.Muster("node", "ls")
 		if !strings.Contains(r.Stderr, "muster swarm move") {
-			return fmt.Errorf("it says\n%s%s", r.Stdout, r.Stderr)
+			return fmt.Errorf("node ls printed:\n%s%s", r.Stdout, r.Stderr)
 		}
 		return nil
 	})
 	if out := moved.MustMuster("swarm", "move"); out != fmt.Sprintf("This node is now at %s:2377.\n", moved.Addr) {
-		t.Errorf("it says %q", out)
+		t.Errorf("swarm move printed %q, want the new address", out)
 	}
 	c.AwaitReady(3)
-	c.Eventually("all replicas to answer through every node", fleet.Converge, func() error {
+	c.Eventually("all replicas to respond through every node", fleet.Converge, func() error {
 		return answersEverywhere(c, c.Nodes, 8111, 3)
 	})
 	if after := fleet.IDs(c.Running(first, "web")); strings.Join(after, " ") != strings.Join(before, " ") {
-		t.Errorf("tasks %v run, want %v still", after, before)
+		t.Errorf("running tasks = %v, want %v (unchanged)", after, before)
 	}
 	// Its vote counts, so the quorum survives losing another manager.
 	c.Nodes[1].Kill()

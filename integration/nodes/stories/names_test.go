@@ -45,7 +45,7 @@ func nameServer(t *testing.T, n *nodes.Node, addr string) {
 	t.Helper()
 	conf, err := dns.ClientConfigFromFile("/etc/resolv.conf")
 	if err != nil || len(conf.Servers) == 0 {
-		t.Skip("this machine names no server in /etc/resolv.conf")
+		t.Skip("this host has no nameserver in /etc/resolv.conf")
 	}
 	at := conf.Servers[0]
 	_, _ = n.Output(t.Context(), "ip", "addr", "add", at, "dev", "lo") // it may already exist
@@ -94,7 +94,7 @@ func TestLookUps(t *testing.T) {
 	bare := node.Inventory()
 	node.MustMuster("service", "create", "-q", "--name", "web", "busybox:latest", "sh", "-c",
 		"nslookup example.com; nslookup host.docker.internal; exec sleep 1000000")
-	c.Eventually("the program to find both", 20*time.Second, func() error {
+	c.Eventually("the task to resolve both names", 20*time.Second, func() error {
 		out := node.MustMuster("service", "logs", "--raw", "web")
 		if !strings.Contains(out, "192.0.2.80") || !strings.Contains(out, node.Addr.String()) {
 			return errors.New(out)
@@ -114,7 +114,7 @@ func TestLookUps(t *testing.T) {
 			default:
 			}
 			if got, err := lookUp(node, task, "host.muster.internal"); err != nil || got != node.Addr.String() {
-				t.Errorf("look-up %d: %s, %v", asked, got, err)
+				t.Errorf("lookup %d: %s, %v", asked, got, err)
 			}
 			asked++
 		}
@@ -122,9 +122,9 @@ func TestLookUps(t *testing.T) {
 	// another waits until a single new resolver has replaced the previous ones.
 	another := func(before []int) {
 		t.Helper()
-		c.Eventually("another resolver", 20*time.Second, func() error {
+		c.Eventually("a new resolver process", 20*time.Second, func() error {
 			if now := resolvers(t, node); len(now) != 1 || slices.Equal(now, before) {
-				return fmt.Errorf("there are %v, were %v", now, before)
+				return fmt.Errorf("resolver processes = %v, want one that replaces %v", now, before)
 			}
 			return nil
 		})
@@ -132,12 +132,12 @@ func TestLookUps(t *testing.T) {
 	first := resolvers(t, node)
 	node.KillDaemon()
 	if got, err := lookUp(node, task, "example.com"); err != nil || got != "192.0.2.80" {
-		t.Errorf("without a daemon: %s, %v", got, err)
+		t.Errorf("lookup without a daemon: %s, %v", got, err)
 	}
 	node.Start()
 	c.AwaitReady(1)
 	if now := resolvers(t, node); len(first) != 1 || !slices.Equal(now, first) {
-		t.Errorf("with the next daemon there are resolvers %v, were %v", now, first)
+		t.Errorf("resolver processes after the daemon restart = %v, want %v (unchanged)", now, first)
 	}
 	if err := unix.Kill(first[0], unix.SIGKILL); err != nil {
 		t.Fatal(err)
@@ -151,15 +151,15 @@ func TestLookUps(t *testing.T) {
 	node.Start()
 	another(second)
 	if out := node.MustMuster("node", "doctor"); !strings.Contains(out, "No problems found.") {
-		t.Errorf("the doctor says:\n%s", out)
+		t.Errorf("node doctor reported problems:\n%s", out)
 	}
 	close(stop)
 	asking.Wait()
-	t.Logf("%d look-ups", asked)
+	t.Logf("%d lookups", asked)
 	node.MustMuster("service", "rm", "web")
-	c.Eventually("nothing to be left of it", 30*time.Second, func() error {
+	c.Eventually("the service to be cleaned up", 30*time.Second, func() error {
 		if left := node.Inventory().Minus(bare).OfTasks(); len(left) > 0 {
-			return fmt.Errorf("left:\n%s", left)
+			return fmt.Errorf("resources remain:\n%s", left)
 		}
 		return nil
 	})
@@ -192,18 +192,18 @@ func TestServicesFindEachOther(t *testing.T) {
 		t.Helper()
 		got, err := lookUp(node, web, name)
 		if err != nil {
-			t.Errorf("web looks up %s: %v", name, err)
+			t.Errorf("look up %s from web: %v", name, err)
 		}
 		return strings.Fields(got)
 	}
 	virtual := found("db")
 	if len(virtual) != 1 || !strings.HasPrefix(virtual[0], "10.99.0.") || !slices.Equal(found("store"), virtual) {
-		t.Fatalf("db is at %v, store at %v", virtual, found("store"))
+		t.Fatalf("db resolves to %v and store to %v, want the same single virtual IP", virtual, found("store"))
 	}
 	for _, addr := range []string{net.JoinHostPort(virtual[0], "80"), net.JoinHostPort(found("host.docker.internal")[0], "8111")} {
 		conn, err := dialFrom(node, web, "tcp", addr)
 		if err != nil {
-			t.Errorf("web calls db: %v", err)
+			t.Errorf("connect from web to db: %v", err)
 			continue
 		}
 		_ = conn.Close()
@@ -211,17 +211,17 @@ func TestServicesFindEachOther(t *testing.T) {
 	for _, n := range []string{"2", "3", "1"} {
 		first.MustMuster("service", "scale", "-q", "db="+n)
 		if tasks := found("tasks.db"); fmt.Sprint(len(tasks)) != n || slices.Contains(tasks, virtual[0]) {
-			t.Errorf("of %s tasks of db are found %v", n, tasks)
+			t.Errorf("with %s replicas, tasks.db resolves to %v, want one address per task", n, tasks)
 		}
 	}
 	elsewhere, stranger := at("stranger")
 	if got, err := lookUp(elsewhere, stranger, "db"); err != nil || got != "192.0.2.80" {
-		t.Errorf("who is not in the network finds db at %s, %v, and not where others say", got, err)
+		t.Errorf("outside the network, db resolves to %s, %v; want the upstream server's address", got, err)
 	}
 	one := found("db.1")
 	node.KillDaemon()
 	if got := found("db.1"); len(one) != 1 || !slices.Equal(got, one) {
-		t.Errorf("without a daemon db.1 is at %v, was at %v", got, one)
+		t.Errorf("without a daemon, db.1 resolves to %v, want %v (unchanged)", got, one)
 	}
 	node.Start()
 	for _, pid := range resolvers(t, node) {
@@ -230,6 +230,6 @@ func TestServicesFindEachOther(t *testing.T) {
 		}
 	}
 	if got := found("db"); !slices.Equal(got, virtual) {
-		t.Errorf("after the resolver was killed db is at %v, was at %v", got, virtual)
+		t.Errorf("after the resolver was killed, db resolves to %v, want %v (unchanged)", got, virtual)
 	}
 }

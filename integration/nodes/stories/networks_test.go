@@ -46,30 +46,30 @@ func TestNetworks(t *testing.T) {
 		called = append(called, net.JoinHostPort(netip.MustParsePrefix(s).Addr().String(), "80"))
 	}
 	if len(called) != 2 {
-		t.Fatalf("web has the addresses %v, want one of IPv4 and one of IPv6", called)
+		t.Fatalf("web has the addresses %v, want one IPv4 and one IPv6 address", called)
 	}
 	for _, at := range called {
 		url := fmt.Sprintf("http://%s/whoami", at)
 		for _, from := range slices.Concat(web, app) {
-			c.Eventually(url+" to be answered by both tasks", fleet.Converge, func() error {
+			c.Eventually(url+" to return responses from both tasks", fleet.Converge, func() error {
 				answers, err := fleet.Ask(from, url, 4)
 				if err == nil && fleet.Replicas(answers) != 2 {
-					err = fmt.Errorf("%v answer", answers)
+					err = fmt.Errorf("got responses %v, want both replicas", answers)
 				}
 				return err
 			})
 		}
 		for _, from := range db {
 			if answers, err := fleet.Ask(from, url, 1); err == nil {
-				t.Errorf("%s from another network: %v", url, answers)
+				t.Errorf("%s is reachable from another network: %v", url, answers)
 			}
 		}
 	}
 	outside := net.JoinHostPort(c.Clients[0].Addr.String(), "80")
 	if _, err := db[0].Get("http://" + outside); err == nil || !strings.Contains(err.Error(), "no route to host") {
-		t.Errorf("a task of an internal network calls the outside: %v", err)
+		t.Errorf("external request from an internal network: %v, want no route to host", err)
 	}
 	if _, err := app[0].Get("http://" + outside); err == nil || !strings.Contains(err.Error(), "refused") {
-		t.Errorf("another does, where nobody listens: %v", err)
+		t.Errorf("external request to a closed port from a non-internal network: %v, want connection refused", err)
 	}
 }

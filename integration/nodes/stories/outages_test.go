@@ -38,13 +38,13 @@ func gossipBlocked(t *testing.T, c *fleet.Fleet) {
 		}
 	}
 	await := func(liveness string) {
-		c.Eventually("gossip to call the node "+liveness, 2*fleet.Converge, func() error {
+		c.Eventually("gossip to report the node as "+liveness, 2*fleet.Converge, func() error {
 			got := strings.TrimSpace(first.MustMuster("node", "ls", "-f", "name="+blocked.Name, "--format", "{{.Status}} {{.Gossip}}"))
 			if strings.HasPrefix(got, "Down") {
-				t.Errorf("the node is %s", got)
+				t.Errorf("the node is %s, want it not to be marked down", got)
 			}
 			if !strings.HasSuffix(got, liveness) {
-				return fmt.Errorf("it is %s", got)
+				return fmt.Errorf("the node is %s", got)
 			}
 			return nil
 		})
@@ -60,7 +60,7 @@ func gossipBlocked(t *testing.T, c *fleet.Fleet) {
 	nft("delete table inet blocked")
 	await("alive")
 	if after := fleet.IDs(c.Running(first, "web")); !slices.Equal(before, after) {
-		t.Errorf("the tasks were %v and are %v", before, after)
+		t.Errorf("tasks changed from %v to %v", before, after)
 	}
 }
 
@@ -83,9 +83,9 @@ func addressesSwapped(t *testing.T, c *fleet.Fleet) {
 		n.MustMuster("swarm", "move")
 	}
 	c.AwaitReady(len(c.Nodes))
-	c.Eventually("all tasks to answer through every node", fleet.Converge, func() error { return answersEverywhere(c, c.Nodes, 8111, len(c.Nodes)) })
+	c.Eventually("all tasks to respond through every node", fleet.Converge, func() error { return answersEverywhere(c, c.Nodes, 8111, len(c.Nodes)) })
 	if after := fleet.IDs(c.Running(first, "web")); !slices.Equal(before, after) {
-		t.Errorf("the tasks were %v and are %v", before, after)
+		t.Errorf("tasks changed from %v to %v", before, after)
 	}
 }
 
@@ -111,10 +111,10 @@ func leaderSuspended(t *testing.T, c *fleet.Fleet) {
 	go func() { fresh <- old.Muster("network", "ls") }()
 	signal(unix.SIGCONT)
 	if r := old.Muster("network", "ls", "--stale"); !strings.Contains(r.Stdout, "ingress") || strings.Contains(r.Stdout, "later") {
-		t.Errorf("with --stale it says\n%s%s", r.Stdout, r.Stderr)
+		t.Errorf("network ls --stale printed the following, want ingress but not the network named later:\n%s%s", r.Stdout, r.Stderr)
 	}
 	old.Heal()
 	if r := <-fresh; !strings.Contains(r.Stdout, "later") {
-		t.Errorf("it says\n%s%s", r.Stdout, r.Stderr)
+		t.Errorf("the output is missing the network named later:\n%s%s", r.Stdout, r.Stderr)
 	}
 }

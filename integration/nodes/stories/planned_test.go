@@ -66,14 +66,14 @@ func during(t *testing.T, tr *fleet.Traffic, steps []step) {
 			}
 			one, more := tr.Single.SoFar(), tr.Kept.SoFar()
 			failed := one.Failures - single.Failures + more.Failures - kept.Failures
-			t.Logf("%d times in %s: %d requests with a connection each, %d kept alive, %d failed",
+			t.Logf("%d times in %s: %d requests on new connections, %d on keep-alive connections, %d failed",
 				times, (one.Elapsed - single.Elapsed).Round(10*time.Millisecond), one.Requests-single.Requests, more.Requests-kept.Requests, failed)
 			if failed > 0 {
 				t.Errorf("%d requests failed: %q, %q", failed, one.Examples, more.Examples)
 			}
 			// Only a stopping server may close keep-alive connections.
 			if n := more.Closed - kept.Closed; n > times*s.stops*tr.Connections {
-				t.Errorf("%d kept-alive connections were closed, %d tasks stopped", n, times*s.stops)
+				t.Errorf("%d keep-alive connections were closed, too many for %d stopped tasks", n, times*s.stops)
 			}
 		})
 	}
@@ -90,7 +90,7 @@ func contend(t *testing.T) {
 		}
 		t.Cleanup(func() {
 			if err := spin.Wait(); err == nil {
-				t.Error("what kept the cores busy ended")
+				t.Error("the CPU load generator exited early")
 			}
 		})
 	}

@@ -43,7 +43,7 @@ func TestPod(t *testing.T) {
 	logs := func(of, want string) { t.Helper(); shows(want, "service", "logs", "--raw", "--container", of, "web") }
 	answers := func(want bool) {
 		t.Helper()
-		c.Eventually(fmt.Sprintf("the port to answer: %t", want), fleet.Converge, func() error {
+		c.Eventually(fmt.Sprintf("the port to respond: %t", want), fleet.Converge, func() error {
 			if page, err := c.Clients[0].Get(fmt.Sprintf("http://%s:8080/", n.Addr)); (err == nil) != want {
 				return errors.Join(fmt.Errorf("got %q", page), err)
 			}
@@ -71,7 +71,7 @@ trap 'echo stopping; until [ -e /control/quit ]; do sleep 0.1; done; exit 0' TER
 	containers("setup: running, server: waiting, main: waiting")
 	crash()
 	containers("setup: running, server: waiting, main: waiting")
-	c.Eventually("containerd to be back", fleet.Converge, func() error {
+	c.Eventually("containerd to restart", fleet.Converge, func() error {
 		if r := n.Muster("image", "ls"); r.Exit != 0 {
 			return errors.New(r.Stderr)
 		}
@@ -99,9 +99,9 @@ trap 'echo stopping; until [ -e /control/quit ]; do sleep 0.1; done; exit 0' TER
 	logs("setup", "1000 "+id)
 
 	n.MustMuster("service", "rm", "web")
-	c.Eventually("nothing of the pod to be left", fleet.Converge, func() error {
+	c.Eventually("the pod to be cleaned up", fleet.Converge, func() error {
 		if left := n.Inventory().Minus(bare).OfTasks(); len(left) > 0 {
-			return fmt.Errorf("still there:\n%s", left)
+			return fmt.Errorf("resources remain:\n%s", left)
 		}
 		return nil
 	})

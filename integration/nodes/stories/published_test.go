@@ -31,7 +31,7 @@ func TestPublishedPorts(t *testing.T) {
 		for _, task := range c.Running(first, service) {
 			nodeOf[task.ID[:12]] = task.Node
 		}
-		c.Eventually(fmt.Sprintf("%v to answer through %s", want, through.Name), 20*time.Second, func() error {
+		c.Eventually(fmt.Sprintf("%v to respond through %s", want, through.Name), 20*time.Second, func() error {
 			seen := make(map[string]bool)
 			for range 6 {
 				answer, err := get(through)
@@ -42,7 +42,7 @@ func TestPublishedPorts(t *testing.T) {
 			}
 			for _, name := range want {
 				if !seen[name] || len(seen) != len(want) {
-					return fmt.Errorf("%v answer", seen)
+					return fmt.Errorf("got responses from %v", seen)
 				}
 			}
 			return nil
@@ -71,7 +71,7 @@ func TestPublishedPorts(t *testing.T) {
 		}
 		port, err := strconv.Atoi(m[1])
 		if err != nil || port < 30000 || port > 32767 {
-			t.Errorf("port %s, want one of 30000 to 32767", m[1])
+			t.Errorf("port %s, want a port from 30000 to 32767", m[1])
 		}
 		for _, n := range c.Nodes {
 			answers(t, "auto", web(port), n, "node1", "node2")
@@ -83,7 +83,7 @@ func TestPublishedPorts(t *testing.T) {
 			answers(t, "host", web(8200), n, n.Name)
 		}
 		first.MustMuster("service", "scale", "-d", "host=3")
-		c.Eventually("the third task to say what it waits for", fleet.Converge, func() error {
+		c.Eventually("the third task to report that it is waiting for a port", fleet.Converge, func() error {
 			out := first.MustMuster("service", "ps", "--no-trunc", "--format", "{{.CurrentState}} {{.Error}}", "host")
 			if !regexp.MustCompile(`Pending .*port`).MatchString(out) {
 				return fmt.Errorf("tasks are\n%s", out)
@@ -91,7 +91,7 @@ func TestPublishedPorts(t *testing.T) {
 			return nil
 		})
 		first.MustMuster("service", "scale", "-d", "host=1")
-		c.Eventually("one node to answer no more", fleet.Converge, func() error {
+		c.Eventually("one node to stop responding", fleet.Converge, func() error {
 			refused := 0
 			for _, n := range c.Nodes {
 				if _, err := web(8200)(n); err != nil && strings.Contains(err.Error(), "refused") {
@@ -99,7 +99,7 @@ func TestPublishedPorts(t *testing.T) {
 				}
 			}
 			if refused != 1 {
-				return fmt.Errorf("%d of two refuse", refused)
+				return fmt.Errorf("%d of 2 nodes refuse connections, want 1", refused)
 			}
 			return nil
 		})
@@ -114,7 +114,7 @@ func TestPublishedPorts(t *testing.T) {
 		first.MustMuster("network", "create", "--ingress", "--subnet", "10.250.0.0/16", "--opt", "encrypted", "--opt", "mtu=1350", "mesh")
 		create("anew", "8300:8080")
 		if out := first.MustMuster("network", "inspect", "--pretty", "mesh"); strings.Count(out, " 10.250.") < 3 {
-			t.Errorf("no task of anew is in the new subnet:\n%s", out)
+			t.Errorf("no task of service \"anew\" is in the new subnet:\n%s", out)
 		}
 		for _, n := range c.Nodes {
 			answers(t, "anew", web(8300), n, "node1", "node2")

@@ -45,15 +45,15 @@ func TestWebReachesDB(t *testing.T) {
 		published = "host.docker.internal says PONG"
 		node      = "host.docker.internal says Could not connect to Redis at host.docker.internal:2377: No route to host"
 	)
-	hears("web to find no db, a published port, and nothing else of its node", noDB, published, node)
+	hears("web to reach a published port, but neither db nor anything else on its node", noDB, published, node)
 	first.MustMuster("network", "create", "--internal", "back")
 	first.MustMuster("service", "update", "-q", "--network-add", "back", "db")
 	first.MustMuster("service", "update", "-q", "--network-add", "back", "web")
-	hears("web to reach db by name, and a published port without a way out", "db says PONG", published, node)
+	hears("web to reach db by name, and a published port without external access", "db says PONG", published, node)
 	first.MustMuster("service", "scale", "-q", "db=0")
-	hears("web to be refused where db has no task", noDB+"Connection refused")
+	hears("web to get connection refused while db has no task", noDB+"Connection refused")
 	first.MustMuster("service", "scale", "-q", "db=1")
 	hears("web to reach db again", "db says PONG")
 	first.MustMuster("service", "update", "-q", "--network-rm", "back", "db")
-	hears("web to know no db outside of its network", noDB)
+	hears("web to fail to resolve db outside its network", noDB)
 }

@@ -35,9 +35,9 @@ func TestRestoreAndRecoverUnderLoad(t *testing.T) {
 	fresh.MustMuster("node", "promote", second.Name)
 	fresh.Kill()
 
-	c.Eventually("the loss of the quorum", fleet.Converge, func() error {
+	c.Eventually("quorum to be lost", fleet.Converge, func() error {
 		if r := second.Muster("swarm", "recover", "--dry-run"); !strings.Contains(r.Stdout, "Nothing was changed") {
-			return fmt.Errorf("it says %s%s", r.Stdout, r.Stderr)
+			return fmt.Errorf("swarm recover --dry-run printed: %s%s", r.Stdout, r.Stderr)
 		}
 		return nil
 	})
@@ -47,6 +47,6 @@ func TestRestoreAndRecoverUnderLoad(t *testing.T) {
 	tr.None()
 	after := fleet.IDs(c.Running(second, "slow"))
 	if len(after) != 4 || slices.ContainsFunc(before, func(id string) bool { return !slices.Contains(after, id) }) {
-		t.Errorf("tasks %v run, want four with %v", after, before)
+		t.Errorf("running tasks = %v, want four including %v", after, before)
 	}
 }

@@ -61,7 +61,7 @@ func TestRegistry(t *testing.T) {
 				}
 			}
 			if out := first.MustMuster("service", "inspect", "web"); strings.Contains(out, "ss word") || strings.Contains(out, auth()) {
-				t.Errorf("the login is shown to whoever asks:\n%s", out)
+				t.Errorf("service inspect exposes the registry credentials:\n%s", out)
 			}
 			first.MustMuster("service", "rm", "web")
 			for _, n := range c.Nodes {

@@ -188,7 +188,7 @@ func (m *bootedMachine) await(script, want string) {
 	m.rack.Eventually(script+" to print "+want, fleet.Converge, func() error {
 		got, err := m.run(script)
 		if err == nil && got != want {
-			err = fmt.Errorf("it prints %q", got)
+			err = fmt.Errorf("the script printed %q", got)
 		}
 		return err
 	})

@@ -30,7 +30,7 @@ func TestRolesChangeUnderLoad(t *testing.T) {
 	c.Eventually("a healthy cluster", fleet.Converge, func() error {
 		r := first.Muster("swarm", "health", "--format", "{{.Healthy}} {{.FailureTolerance}} {{.Problems}}")
 		if !strings.HasPrefix(r.Stdout, "true 1 ") {
-			return fmt.Errorf("it says %s%s", r.Stdout, r.Stderr)
+			return fmt.Errorf("swarm health printed: %s%s", r.Stdout, r.Stderr)
 		}
 		return nil
 	})
@@ -39,11 +39,11 @@ func TestRolesChangeUnderLoad(t *testing.T) {
 
 	tr.None()
 	if after := fleet.IDs(c.Running(second, "slow")); !slices.Equal(after, before) {
-		t.Errorf("tasks %v run, want %v still", after, before)
+		t.Errorf("running tasks = %v, want %v (unchanged)", after, before)
 	}
 	for _, n := range []*nodes.Node{first, third} {
 		if _, err := os.Stat(filepath.Join(n.StateDir(), "raft")); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("the raft data of %s: %v, want it gone", n.Name, err)
+			t.Errorf("stat the raft data of %s: %v, want it removed", n.Name, err)
 		}
 	}
 }

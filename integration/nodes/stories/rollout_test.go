@@ -54,7 +54,7 @@ func TestSlowServersDropNothing(t *testing.T) {
 	expect := func(want ...string) {
 		t.Helper()
 		if got := versions(); !slices.Equal(got, want) {
-			t.Errorf("versions %v answer, want %v", got, want)
+			t.Errorf("responding versions = %v, want %v", got, want)
 		}
 	}
 	during(t, startTraffic(c, c.Nodes, ":8112/"), []step{
@@ -67,7 +67,7 @@ func TestSlowServersDropNothing(t *testing.T) {
 			res := update(3, "--update-failure-action", "rollback", "--update-order", "start-first", "--update-parallelism", "1",
 				"--health-start-period", "2s", "--env-add", "VERSION=4", "--env-add", "FAIL=1")
 			if !strings.Contains(res.Stderr, "unhealthy") {
-				t.Errorf("the failing task's reason is not told: %s", res.Stderr)
+				t.Errorf("the error does not report that the task is unhealthy: %s", res.Stderr)
 			}
 			expect("3")
 		}},
@@ -83,9 +83,9 @@ func TestSlowServersDropNothing(t *testing.T) {
 			if res.Exit != 5 {
 				t.Errorf("exit %d, want 5: %s", res.Exit, res.Stderr)
 			}
-			c.Eventually("the update to end by itself", fleet.Converge, func() error {
+			c.Eventually("the update to complete in the background", fleet.Converge, func() error {
 				if got := versions(); !slices.Equal(got, []string{"6"}) {
-					return fmt.Errorf("versions %v answer", got)
+					return fmt.Errorf("responding versions = %v, want only 6", got)
 				}
 				return nil
 			})

@@ -27,7 +27,7 @@ func TestSecretDriver(t *testing.T) {
 	n.MustMuster("secret", "create", "--driver", "vault", "--label", "path=db", "token")
 	n.MustMuster("service", "create", "-d", "--name", "app", "--replicas", "2", "--secret", "token", "--restart-delay", "100ms",
 		"--stop-signal", "KILL", "busybox:latest", "sh", "-c", "cat /run/secrets/token; exec sleep 1000")
-	c.Eventually("the reason", fleet.Converge, func() error {
+	c.Eventually("service ps to report the driver error", fleet.Converge, func() error {
 		if out := n.MustMuster("service", "ps", "--no-trunc", "app"); !strings.Contains(out, "driver vault on the leader: dial unix "+plugins) {
 			return errors.New(out)
 		}
@@ -57,7 +57,7 @@ func TestSecretDriver(t *testing.T) {
 	c.AwaitRunning("app", 2)
 	ids := slices.Sorted(slices.Values(fleet.IDs(c.Running(n, "app"))))
 	want := []string{"token db app " + ids[0] + "\n", "token db app " + ids[1] + "\n"}
-	c.Eventually("what the tasks read", fleet.Converge, func() error {
+	c.Eventually("the tasks to log the expected secret values", fleet.Converge, func() error {
 		if got := slices.Sorted(strings.Lines(n.MustMuster("service", "logs", "--raw", "app"))); !slices.Equal(got, want) {
 			return fmt.Errorf("%q, want %q", got, want)
 		}

@@ -20,7 +20,7 @@ func TestShutdownsDropNothing(t *testing.T) {
 	for _, node := range c.Nodes[1:] {
 		before := tr.Requests()
 		node.Shutdown()
-		t.Logf("%s was shut down during %d requests", node.Name, tr.Requests()-before)
+		t.Logf("%s was shut down while %d requests were sent", node.Name, tr.Requests()-before)
 		c.AwaitReady(2)
 		c.AwaitRunning("web", 3)
 		node.Start()

@@ -103,7 +103,7 @@ func TestStack(t *testing.T) {
 			for at, want := range map[string]string{"80/": "web", "80/api/": "api", "80/edition": edition, "8080/": "web", "5000/": "api"} {
 				c.Eventually("the page at "+at, fleet.Converge, func() error {
 					if got, err := c.Clients[0].Get(fmt.Sprintf("http://%s:%s", n.Addr, at)); got != want {
-						return errors.Join(err, fmt.Errorf("%s answers %q, want %q", n.Name, got, want))
+						return errors.Join(err, fmt.Errorf("%s returned %q, want %q", n.Name, got, want))
 					}
 					return nil
 				})
@@ -140,17 +140,17 @@ func TestStack(t *testing.T) {
 	manager.MustMuster("stack", "rollback", "--detach", "app")
 	serves("first")
 	if now := c.PIDs("httpd"); !maps.EqualFunc(now, backends, slices.Equal) {
-		t.Errorf("the services that did not change had processes %v and have %v", backends, now)
+		t.Errorf("the processes of the unchanged services changed from %v to %v", backends, now)
 	}
 
 	manager.MustMuster("stack", "rm", "--timeout", "2m", "app", "confined")
 	for _, kind := range []string{"stack", "service", "network", "config"} {
 		if left := manager.MustMuster(kind, "ls", "--format", "{{.Name}}"); strings.Contains(left, "app") || strings.Contains(left, "confined") {
-			t.Errorf("%s ls still has %s", kind, left)
+			t.Errorf("%s ls still lists %s", kind, left)
 		}
 	}
 	for i, n := range c.Nodes {
-		c.Eventually("nothing to be left", fleet.Converge, func() error {
+		c.Eventually("the tasks to be cleaned up", fleet.Converge, func() error {
 			if left := n.Inventory().Minus(bare[i]).OfTasks(); len(left) > 0 {
 				return fmt.Errorf("%s still has:\n%s", n.Name, left)
 			}

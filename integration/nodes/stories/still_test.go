@@ -29,20 +29,20 @@ func TestNodeThatStandsStill(t *testing.T) {
 	lives := func(t *testing.T, by *nodes.Node, before []fleet.Task) {
 		t.Helper()
 		began := time.Now()
-		c.Eventually("the node to be up for a while", time.Minute, func() error {
+		c.Eventually("the node to stay up for 20s", time.Minute, func() error {
 			r := by.Muster("node", "ls", "--format", "{{.Hostname}} {{.Status}}")
 			switch {
 			case strings.Contains(r.Stdout, worker.Name+" Down"):
 				t.Fatalf("after %s:\n%s", time.Since(began), r.Stdout)
 			case time.Since(began) < 20*time.Second:
-				return errors.New("it is up so far")
+				return errors.New("the node has been up for less than 20s")
 			}
 			return nil
 		})
 		now := fleet.IDs(c.Running(by, "idle"))
 		for _, task := range before {
 			if task.Node == worker.Name && !slices.Contains(now, task.ID) {
-				t.Errorf("%s does not run on it any more", task.Name)
+				t.Errorf("task %s is no longer running on the worker", task.Name)
 			}
 		}
 	}
@@ -78,9 +78,9 @@ func TestNodeThatStandsStill(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.AwaitRunning("idle", 8)
-		c.Eventually("all to run once", fleet.Converge, func() error {
+		c.Eventually("exactly one process per task", fleet.Converge, func() error {
 			if n := len(slices.Concat(slices.Collect(maps.Values(c.PIDs("sleep 1000000")))...)); n != 8 {
-				return fmt.Errorf("%d run", n)
+				return fmt.Errorf("%d processes are running, want 8", n)
 			}
 			return nil
 		})

@@ -29,7 +29,7 @@ func TestEventsAndDisks(t *testing.T) {
 			out := m.MustMuster(strings.Fields(command)...)
 			for _, p := range patterns {
 				if !regexp.MustCompile("(?m)" + p).MatchString(out) {
-					return fmt.Errorf("nothing fits %q:\n%s", p, out)
+					return fmt.Errorf("no match for %q:\n%s", p, out)
 				}
 			}
 			return nil
@@ -59,14 +59,14 @@ func TestEventsAndDisks(t *testing.T) {
 	// From here on only the service's history references busybox.
 	m.MustMuster("service", "update", "-d", "--replicas", "0", "--no-resolve-image", "--image", "other:1", "app")
 	if out := m.MustMuster("system", "prune", "--force"); strings.Contains(out, "Deleted") {
-		t.Errorf("an image with a tag was pruned:\n%s", out)
+		t.Errorf("a tagged image was pruned:\n%s", out)
 	}
 	if out := m.MustMuster("system", "prune", "--force", "--all"); !strings.HasPrefix(out, "Deleted Images:\nspare:1\nTotal") {
 		t.Errorf("want only spare:1 to be pruned:\n%s", out)
 	}
 	for _, n := range c.Nodes {
 		if left := n.MustMuster("image", "ls", "--format", "{{.Repository}}"); left != "busybox\n" {
-			t.Errorf("%s has the images %q", n.Name, left)
+			t.Errorf("%s has the images %q, want only busybox", n.Name, left)
 		}
 	}
 

@@ -91,7 +91,7 @@ func TestThreeTiers(t *testing.T) {
 		}
 	}
 	if out, err := web.Run(t.Context(), "busybox", "nslookup", "app", "127.0.0.11"); err != nil {
-		t.Errorf("the web server does not know the application: %v: %s", err, out)
+		t.Errorf("the web server cannot resolve app: %v: %s", err, out)
 	}
 }
 

@@ -33,7 +33,7 @@ func TestTrace(t *testing.T) {
 		r := first.Muster(append([]string{"network", "trace"}, args...)...)
 		lines := strings.Split(strings.TrimSpace(r.Stdout+r.Stderr), "\n")
 		if r.Exit != status || !strings.Contains(lines[len(lines)-1], last) {
-			t.Errorf("%v: exit status %d, want %d and %q last:\n%s%s", args, r.Exit, status, last, r.Stdout, r.Stderr)
+			t.Errorf("%v: exit status %d, want %d and %q in the last line:\n%s%s", args, r.Exit, status, last, r.Stdout, r.Stderr)
 		}
 	}
 	says(0, ":6379/tcp: connected", "web", "db:6379")

@@ -66,14 +66,14 @@ func TestUnwellNode(t *testing.T) {
 			c.Eventually("the node to be unwell", 30*time.Second, func() error {
 				r := first.Muster("node", "ls")
 				if !strings.Contains(r.Stdout, "Unwell") || !strings.Contains(r.Stderr, other.Name+": "+tt.says) {
-					return fmt.Errorf("it says\n%s%s", r.Stdout, r.Stderr)
+					return fmt.Errorf("node ls printed:\n%s%s", r.Stdout, r.Stderr)
 				}
 				return nil
 			})
 			first.MustMuster("service", "scale", "idle=4")
 			for _, task := range c.Running(first, "idle") {
 				if task.Node == other.Name && !strings.Contains(strings.Join(before, " "), task.ID) {
-					t.Errorf("task %s was placed on it", task.Name)
+					t.Errorf("task %s was placed on the unwell node", task.Name)
 				}
 			}
 			if err := tt.heal(); err != nil {

@@ -58,10 +58,10 @@ func TestUpgradeFromFormat1(t *testing.T) {
 	}
 	upgrade()
 	first.MustMuster("swarm", "upgrade", "--finalize")
-	c.Eventually("what the previous version wrote to be encrypted", fleet.Converge, func() error {
+	c.Eventually("the data written by the previous version to be encrypted", fleet.Converge, func() error {
 		for _, n := range c.Nodes {
 			if found := grepDisk(t, n, map[string]string{"a config": "package stories"}); len(found) > 0 {
-				return fmt.Errorf("%s has %v", n.Name, found)
+				return fmt.Errorf("%s has plaintext data: %v", n.Name, found)
 			}
 		}
 		return nil

@@ -87,12 +87,12 @@ func TestUpgradeDropsNothing(t *testing.T) {
 	defer cancel()
 	if conn, err := c.Clients[0].Dial(ctx, "tcp", first.Addr.String()+":2377"); err == nil {
 		conn.Close()
-		t.Error("the firewall lets a stranger reach the control port")
+		t.Error("the control port is reachable from outside the cluster despite the firewall")
 	}
 
 	c.Install(next, c.Nodes...)
 	c.Install("/dev/null", c.Nodes[2])
-	c.Eventually("a broken program to block the upgrade", fleet.Converge, func() error {
+	c.Eventually("a broken binary to block the upgrade", fleet.Converge, func() error {
 		if r := first.Muster("swarm", "upgrade"); !strings.Contains(r.Stderr, "node node3 is blocked: the installed") {
 			return fmt.Errorf("%+v", r)
 		}

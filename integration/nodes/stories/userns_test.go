@@ -38,7 +38,7 @@ exec httpd -f -p 80`
 		"--mount", "type=image,source=busybox:latest,target=/image", "--sidecar", "name=side,image=busybox:latest,args=httpd -f -p 81,stop-signal=KILL",
 		"--health-cmd", "wget -qO- 127.0.0.1:81/etc/hostname", "--health-interval", "200ms", "--health-start-period", "1m", "--health-start-interval", "200ms",
 		"--restart-condition", "none", "--update-monitor", "0s", "busybox:latest", "sh", "-c", look)
-	f.Eventually("what the tasks see", time.Minute, func() error {
+	f.Eventually("the tasks to log the expected ID mappings and owners", time.Minute, func() error {
 		const want = "0 1879048192 65536 owners 0 0 0 0 0 sesame\n0 1879113728 65536 owners 0 0 0 0 0 sesame\n"
 		if got := strings.Join(slices.Sorted(strings.Lines(n.MustMuster("service", "logs", "--raw", "web"))), ""); got != want {
 			return fmt.Errorf("%q, want %q", got, want)
@@ -48,12 +48,12 @@ exec httpd -f -p 80`
 	})
 	var written unix.Stat_t
 	if err := unix.Stat(filepath.Join(dir, "new"), &written); err != nil || written.Uid != 0 {
-		t.Errorf("what root wrote to a mount belongs to %d, want 0: %v", written.Uid, err)
+		t.Errorf("a file written to a mount by the container's root has UID %d, want 0: %v", written.Uid, err)
 	}
 	n.MustMuster("service", "rm", "web")
-	f.Eventually("nothing to be left", time.Minute, func() error {
+	f.Eventually("the tasks to be cleaned up", time.Minute, func() error {
 		if left := n.Inventory().Minus(bare).OfTasks(); len(left) > 0 {
-			return fmt.Errorf("still there:\n%s", left)
+			return fmt.Errorf("resources remain:\n%s", left)
 		}
 		return nil
 	})

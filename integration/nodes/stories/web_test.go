@@ -33,11 +33,11 @@ func answersEverywhere(c *fleet.Fleet, through []*nodes.Node, port, n int) error
 				return fmt.Errorf("%s from %s: %w", url, via.from.Name, err)
 			}
 			if got := fleet.Replicas(answers); got != n {
-				return fmt.Errorf("%s from %s: %d replicas answered, want %d: %v", url, via.from.Name, got, n, answers)
+				return fmt.Errorf("%s from %s: %d replicas responded, want %d: %v", url, via.from.Name, got, n, answers)
 			}
 			for _, a := range answers {
 				if via.seen != "" && a.Client != via.seen {
-					return fmt.Errorf("%s from %s: a replica saw %s, want %s", url, via.from.Name, a.Client, via.seen)
+					return fmt.Errorf("%s from %s: a replica saw the client address %s, want %s", url, via.from.Name, a.Client, via.seen)
 				}
 			}
 		}
@@ -61,7 +61,7 @@ func TestThreeReplicasOnThreeNodes(t *testing.T) {
 	everywhere := func(t *testing.T) {
 		t.Helper()
 		c.AwaitRunning("web-server", 3)
-		c.Eventually("three replicas to answer through every node", 10*time.Second, func() error {
+		c.Eventually("three replicas to respond through every node", 10*time.Second, func() error {
 			return answersEverywhere(c, c.Nodes, 8111, 3)
 		})
 	}
@@ -80,11 +80,11 @@ func TestThreeReplicasOnThreeNodes(t *testing.T) {
 	t.Run("a killed container is replaced", func(t *testing.T) {
 		before := c.Running(first, "web-server")
 		kill(t, c.PIDs("nginx: master")[first.Name][0])
-		c.Eventually("another task", fleet.Converge, func() error {
+		c.Eventually("a replacement task", fleet.Converge, func() error {
 			if now := c.Running(first, "web-server"); len(now) == 3 && !slices.Equal(fleet.IDs(before), fleet.IDs(now)) {
 				return nil
 			}
-			return fmt.Errorf("still %v", before)
+			return fmt.Errorf("the tasks are still %v", before)
 		})
 		everywhere(t)
 	})
@@ -107,7 +107,7 @@ func TestThreeReplicasOnThreeNodes(t *testing.T) {
 		for _, node := range c.Nodes {
 			node.KillDaemon()
 			if _, err := fleet.Ask(&c.Clients[0].Namespace, fmt.Sprintf("http://%s:8111/whoami", node.Addr), 6); err != nil {
-				t.Errorf("while the daemon of %s is dead: %v", node.Name, err)
+				t.Errorf("request while the daemon of %s is down: %v", node.Name, err)
 			}
 			node.Start()
 			c.AwaitReady(3)
@@ -129,10 +129,10 @@ func TestThreeReplicasOnThreeNodes(t *testing.T) {
 		last.Kill()
 		began := time.Now()
 		c.AwaitRunning("web-server", 3, last)
-		t.Logf("three replicas %s after the node died", time.Since(began).Round(10*time.Millisecond))
+		t.Logf("three replicas were running %s after the node was killed", time.Since(began).Round(10*time.Millisecond))
 		for _, was := range before {
 			if was.Node != last.Name && !slices.ContainsFunc(c.Running(first, "web-server"), func(n fleet.Task) bool { return n.ID == was.ID }) {
-				t.Errorf("task %s on %s was touched", was.Name, was.Node)
+				t.Errorf("task %s on %s was stopped or replaced", was.Name, was.Node)
 			}
 		}
 		if err := answersEverywhere(c, c.Nodes[:2], 8111, 3); err != nil {
@@ -140,16 +140,16 @@ func TestThreeReplicasOnThreeNodes(t *testing.T) {
 		}
 		last.Start()
 		c.AwaitReady(3)
-		c.Eventually("three replicas to answer through every node", 10*time.Second, func() error {
+		c.Eventually("three replicas to respond through every node", 10*time.Second, func() error {
 			return answersEverywhere(c, c.Nodes, 8111, 3)
 		})
 	})
 	t.Run("nothing is left of a removed service", func(t *testing.T) {
 		first.MustMuster("service", "rm", "web-server")
 		for _, node := range c.Nodes {
-			c.Eventually("nothing of the service on "+node.Name, 60*time.Second, func() error {
+			c.Eventually("the service to be cleaned up on "+node.Name, 60*time.Second, func() error {
 				if left := node.Inventory().Minus(bare[node]); len(left) > 0 {
-					return fmt.Errorf("still there:\n%s", left)
+					return fmt.Errorf("resources remain:\n%s", left)
 				}
 				return nil
 			})
@@ -164,7 +164,7 @@ func TestThreeReplicasOnThreeNodes(t *testing.T) {
 			node.MustMuster(args...)
 			node.Stop()
 			if left := node.Leftovers(); len(left) > 0 {
-				t.Errorf("left of %s:\n%s", node.Name, left)
+				t.Errorf("resources remain on %s:\n%s", node.Name, left)
 			}
 		}
 	})
@@ -177,10 +177,10 @@ func untouched(t *testing.T, c *fleet.Fleet, before []fleet.Task, pids map[strin
 		t.Errorf("tasks were replaced: %v became %v", before, now)
 	}
 	// Tasks removed by a scale-down may still be stopping.
-	c.Eventually("the processes of before", fleet.Converge, func() error {
+	c.Eventually("the processes to be the same as before", fleet.Converge, func() error {
 		for node, is := range c.PIDs("nginx: master") {
 			if were := pids[node]; !slices.Equal(were, is) {
-				return fmt.Errorf("processes on %s were %v and are %v", node, were, is)
+				return fmt.Errorf("processes on %s changed from %v to %v", node, were, is)
 			}
 		}
 		return nil

@@ -161,7 +161,7 @@ func TestWhy(t *testing.T) {
 				continue
 			}
 			if err := b.mend(); err != nil {
-				t.Errorf("mend %s: %v", b.name, err)
+				t.Errorf("repair %s: %v", b.name, err)
 			}
 		}
 	}

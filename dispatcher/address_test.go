@@ -52,16 +52,16 @@ func TestNodeThatIsNowhere(t *testing.T) {
 					select {
 					case err := <-ended:
 						if tt.says == "" || when == "at first" && !strings.Contains(err.Error(), tt.says) || when == "later" && !errdefs.IsUnavailable(err) {
-							t.Errorf("refused: %v", err)
+							t.Errorf("unexpected error: %v", err)
 						}
 					case <-time.After(2 * time.Second):
 						if tt.says != "" {
-							t.Error("it was not refused")
+							t.Error("the node was accepted, want it rejected")
 						}
 					}
 					n, _ := c.store.State().Node("n1")
 					if got := n.GetDescription().GetDataAddr(); tt.says == "" && got != tt.addr || tt.says != "" && got != "" {
-						t.Errorf("others send to %q", got)
+						t.Errorf("unexpected data path address %q", got)
 					}
 				})
 			})
@@ -100,11 +100,11 @@ func TestNodeWithAnothersKey(t *testing.T) {
 				select {
 				case err := <-w.live(context.Background()):
 					if tt.says == "" || !strings.Contains(err.Error(), tt.says) {
-						t.Errorf("refused: %v", err)
+						t.Errorf("unexpected error: %v", err)
 					}
 				case <-time.After(2 * time.Second):
 					if tt.says != "" {
-						t.Error("it was not refused")
+						t.Error("the node was accepted, want it rejected")
 					}
 				}
 			})

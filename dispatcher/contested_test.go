@@ -24,7 +24,7 @@ func TestContestedPortIsTold(t *testing.T) {
 		told.Reset()
 		tm.warnContested(t.Context(), &clusterpb.Node{Id: "n1"}, &clusterpb.NodeDescription{Hostname: "alpha", ControlAddr: addr})
 		if got := strings.TrimSpace(told.String()); (got == "") != (want == "") || !strings.HasSuffix(got, want) {
-			t.Errorf("at %s it is told %q, want %q", addr, got, want)
+			t.Errorf("at %s: got %q, want %q", addr, got, want)
 		}
 	}
 }

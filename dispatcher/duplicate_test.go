@@ -93,13 +93,13 @@ func TestOneNodeTwoMachines(t *testing.T) {
 				w.as(tt.instance)
 				_, err := w.until(isRegistered)
 				if tt.admitted && err != nil || !tt.admitted && !errdefs.IsFailedPrecondition(err) {
-					t.Errorf("after %v: %v; admitted is right: %t", time.Since(start), err, tt.admitted)
+					t.Errorf("after %v: error = %v, want admitted = %t", time.Since(start), err, tt.admitted)
 				}
 				if !tt.admitted && !strings.Contains(err.Error(), "has a copy of its state directory") {
-					t.Errorf("it says %v", err)
+					t.Errorf("unexpected error message: %v", err)
 				}
 				if d := time.Since(start); d > 4*time.Second {
-					t.Errorf("after %v, later than a node waits for an answer", d)
+					t.Errorf("the response took %v, longer than the node's timeout", d)
 				}
 			})
 		})

@@ -25,7 +25,7 @@ func TestNewFieldsOfANodeWaitForTheFormat(t *testing.T) {
 		c.propose(known("n1"))
 		w, d := register()
 		if d.GetHostname() != "one" || d.GetRunsManager() {
-			c.t.Errorf("in format 1 it is described as %v", d)
+			c.t.Errorf("description in format 1 = %v, want the hostname without RunsManager", d)
 		}
 		c.propose(state.RaiseFormat(format.Second, nil))
 		w.beat()
@@ -33,7 +33,7 @@ func TestNewFieldsOfANodeWaitForTheFormat(t *testing.T) {
 			c.t.Errorf("the session lasted until the node was down: %v", err)
 		}
 		if _, d := register(); !d.GetRunsManager() {
-			c.t.Errorf("in format 2 it is described as %v", d)
+			c.t.Errorf("description in format 2 = %v, want RunsManager set", d)
 		}
 	})
 }

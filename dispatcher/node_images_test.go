@@ -20,7 +20,7 @@ func TestNodeWithVeryManyImages(t *testing.T) {
 	}
 	few := images("n1", list[:10])
 	if n := len(few.GetImages().GetImages()); n != 10 {
-		t.Errorf("%d of 10 images are told of", n)
+		t.Errorf("%d images reported, want 10", n)
 	}
 	many := images("n1", list)
 	if n := proto.Size(state.ObserveNode(many)); n > state.MaxCommand/2 || len(many.GetImages().GetImages()) < 1000 {

@@ -70,7 +70,7 @@ func TestBatchThatIsRefusedHoldsNobodyUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &fakeStore{propose: func([]*raftpb.Change) error { return fmt.Errorf("no such task: %w", errdefs.ErrNotFound) }}
 		if ok := termOf(t, s).record(t.Context(), []*raftpb.Change{taskIs("a", lifecycle.Running)}); !ok || s.tries != 1 {
-			t.Errorf("go on: %t after %d tries, want to go on after one", ok, s.tries)
+			t.Errorf("record = %t after %d tries, want true after 1", ok, s.tries)
 		}
 	})
 }
@@ -86,7 +86,7 @@ func TestBatchIsTriedUntilThereIsAQuorum(t *testing.T) {
 		}}
 		ok := termOf(t, s).record(t.Context(), []*raftpb.Change{taskIs("b", lifecycle.Running)})
 		if d := time.Since(start); !ok || len(s.written) != 1 || d > 12*time.Second {
-			t.Errorf("go on: %t, %d written after %s", ok, len(s.written), d)
+			t.Errorf("record = %t with %d written after %s, want true with 1 within 12s", ok, len(s.written), d)
 		}
 	})
 }
@@ -98,7 +98,7 @@ func TestTrialsEndWithTheTerm(t *testing.T) {
 		defer cancel()
 		start := time.Now()
 		if ok := termOf(t, s).record(ctx, []*raftpb.Change{taskIs("a", lifecycle.Failed)}); ok || time.Since(start) > 3*time.Second {
-			t.Errorf("goes on: %t after %s", ok, time.Since(start))
+			t.Errorf("record = %t after %s, want false within 3s", ok, time.Since(start))
 		}
 	})
 }
@@ -125,11 +125,11 @@ func TestReportIsRecordedOnceItIsWritten(t *testing.T) {
 		synctest.Wait()
 		select {
 		case <-written:
-			t.Error("the node counts as written down before it is")
+			t.Error("the node update was signaled as written before the write")
 		default:
 		}
 		if got := recorded(); got != 0 {
-			t.Errorf("recorded up to %d before it is written", got)
+			t.Errorf("recorded up to %d before the write, want 0", got)
 		}
 		close(hold)
 		synctest.Wait()
@@ -157,11 +157,11 @@ func TestNewsOfANodeAreGathered(t *testing.T) {
 		return slices.ContainsFunc(taken.written, func(w chan struct{}) bool { return w == c })
 	}
 	if len(taken.changes) != 2 || len(taken.written) != 2 || !waits(first) || !waits(second) || !waits(last) || waits(q.putNode(images("n1", nil))) {
-		t.Fatalf("%d changes, want 2, and a channel of each node for all who wait for them alone", len(taken.changes))
+		t.Fatalf("%d changes, want 2, and one channel per node shared by all its waiters", len(taken.changes))
 	}
 	n1 := got["n1"]
 	if n1.GetStatus().GetState() != clusterpb.NodeStatus_STATE_DISCONNECTED || len(n1.GetImages().GetImages()) != 1 || n1.GetDescription().GetHostname() != "one" {
-		t.Errorf("n1 is written down as %v", n1)
+		t.Errorf("n1 was stored as %v", n1)
 	}
 }
 
@@ -226,11 +226,11 @@ func TestRegistrationThatIsNotWrittenIsUnavailable(t *testing.T) {
 func TestNoSessionBeginsInATermThatIsOver(t *testing.T) {
 	tm := termOf(t, &fakeStore{})
 	if !tm.enter() {
-		t.Fatal("a session cannot begin")
+		t.Fatal("enter() = false in an open term, want true")
 	}
 	tm.sessions.Done()
 	if tm.close(); tm.enter() {
-		t.Error("one began after the end")
+		t.Error("enter() = true after close, want false")
 	}
 }
 
@@ -253,7 +253,7 @@ func TestLeaderForgivesWhatItMissed(t *testing.T) {
 				r.leases.SetLeader("", time.Now().Add(-lease.TickPeriod-tt.late)) // its previous tick
 				r.tick(time.Now())
 				if ids, silence, _ := r.expired(time.Now()); (len(ids) > 0) != tt.down || silence != 3*time.Second {
-					t.Errorf("down are %v after %s, want any: %t", ids, silence, tt.down)
+					t.Errorf("expired nodes = %v after %s, want any: %t", ids, silence, tt.down)
 				}
 			})
 		})
@@ -264,12 +264,12 @@ func TestLeasesAreLookedAtWithinALease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newSessionTable(lease.New(stateOf(t).Nodes(), time.Second, time.Now()), newStatusQueue())
 		if _, _, next := r.expired(time.Now()); !next.Equal(time.Now().Add(3 * time.Second)) {
-			t.Errorf("without a lease it looks again in %s", time.Until(next))
+			t.Errorf("without a lease the next check is in %s, want 3s", time.Until(next))
 		}
 		r.admit(newSession("n1", daemon{}), connected(nil, daemon{}, time.Now()))
 		time.Sleep(time.Second)
 		if _, _, next := r.expired(time.Now()); !next.Equal(time.Now().Add(2 * time.Second)) {
-			t.Errorf("with one it looks again in %s", time.Until(next))
+			t.Errorf("with a lease the next check is in %s, want 2s", time.Until(next))
 		}
 	})
 }

@@ -165,13 +165,13 @@ func TestLostNodeIsDownInThreeSeconds(t *testing.T) {
 		}
 		c.network.Stall("n1")
 		if d := c.until("n1 to be down", c.down("n1")); d > 3*time.Second || d < 2*time.Second {
-			t.Errorf("down after %v, want within the last heartbeat's 3 s", d)
+			t.Errorf("down after %v, want within 3s of the last heartbeat", d)
 		}
 		c.network.Heal("n1")
 		c.until("n1 to be back", func() bool { return c.state("n1") == clusterpb.NodeStatus_STATE_READY })
 		time.Sleep(time.Minute)
 		if c.state("n1") != clusterpb.NodeStatus_STATE_READY {
-			t.Error("it did not stay ready")
+			t.Error("the node did not stay ready")
 		}
 	})
 }
@@ -183,7 +183,7 @@ func TestBrokenStreamAloneIsNoVerdict(t *testing.T) {
 			c.network.Break("n1")
 			time.Sleep(2 * time.Second)
 			if c.state("n1") != clusterpb.NodeStatus_STATE_READY {
-				t.Fatal("a reconnect made the node down")
+				t.Fatal("the node was marked down after a reconnect")
 			}
 		}
 		if n := w.View().Sessions; n < 20 {
@@ -213,7 +213,7 @@ func TestSuspicionOfALivingNodeAsksIt(t *testing.T) {
 			time.Sleep(300 * time.Millisecond)
 		}
 		if c.state("n1") != clusterpb.NodeStatus_STATE_READY {
-			t.Error("gossip alone made a node down")
+			t.Error("gossip alone marked a node down")
 		}
 	})
 }
@@ -224,7 +224,7 @@ func TestPlannedRestartKeepsTheNode(t *testing.T) {
 		stop()
 		time.Sleep(20 * time.Second)
 		if s := c.state("n1"); s != clusterpb.NodeStatus_STATE_DISCONNECTED {
-			t.Fatalf("after a good-bye the node is %v", s)
+			t.Fatalf("after a graceful disconnect the node is %v, want disconnected", s)
 		}
 		_, stop = c.start("n1")
 		time.Sleep(time.Minute)
@@ -232,7 +232,7 @@ func TestPlannedRestartKeepsTheNode(t *testing.T) {
 			t.Fatalf("after it came back the node is %v", s)
 		}
 		stop()
-		if d := c.until("n1 to be down for good", c.down("n1")); d < 29*time.Second || d > 31*time.Second {
+		if d := c.until("n1 to be down after the grace period", c.down("n1")); d < 29*time.Second || d > 31*time.Second {
 			t.Errorf("down after %v, want 30 s", d)
 		}
 	})
@@ -398,16 +398,16 @@ func TestSlowNodeDelaysOnlyItself(t *testing.T) {
 				}}),
 				state.AssignTask(fmt.Sprint("x", i), []string{"n1", "n2"}[i%2], storetest.Attached(fmt.Sprintf("10.1.0.%d", i+1))),
 			)
-			d := c.until("n1 to hear", func() bool { return w1.View().Index >= c.store.State().Index })
+			d := c.until("n1 to receive the update", func() bool { return w1.View().Index >= c.store.State().Index })
 			if d > 20*time.Millisecond {
-				t.Fatalf("n1 heard after %v", d)
+				t.Fatalf("n1 received the update after %v", d)
 			}
 		}
 		resume()
 		c.until("n2 to catch up", func() bool { return len(w2.View().Tasks) == 25 })
 		fast, slow := len(w1.View().Messages)-before, len(w2.View().Messages)-slowBefore
 		if fast != 50 || slow > 40 {
-			t.Errorf("n1 was sent %d messages, want 50, and n2 %d, want fewer: what it missed in one", fast, slow)
+			t.Errorf("n1 was sent %d messages, want 50, and n2 %d, want fewer because missed updates are coalesced", fast, slow)
 		}
 	})
 }

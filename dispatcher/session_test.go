@@ -111,10 +111,10 @@ func TestHowSessionsAreRefused(t *testing.T) {
 					t.Errorf("error %v", err)
 				}
 				if d := time.Since(start); d < tt.after || d > tt.after+time.Second {
-					t.Errorf("refused after %v, want %v", d, tt.after)
+					t.Errorf("rejected after %v, want %v", d, tt.after)
 				}
 				if c.servers["m1"].Connected(tt.node) {
-					t.Error("it counts as connected")
+					t.Error("the rejected node is reported as connected")
 				}
 			})
 		})
@@ -164,7 +164,7 @@ func TestRegisteredNodeIsToldThePeriodOfTheCluster(t *testing.T) {
 		for range 3 {
 			w.beat()
 			if _, err := w.until(func(m *dispatchpb.SessionResponse) bool { return m.GetHeartbeat() != nil }); err != nil {
-				t.Fatalf("a heartbeat is not answered: %v", err)
+				t.Fatalf("no response to a heartbeat: %v", err)
 			}
 		}
 	})
@@ -221,7 +221,7 @@ func TestRegistrationIsWrittenDownWhenItIsNews(t *testing.T) {
 				t.Fatal(err)
 			}
 			if news := c.store.State().Index > before; news != step.news {
-				t.Errorf("registration %d was written down: %t, want %t", i, news, step.news)
+				t.Errorf("registration %d was stored: %t, want %t", i, news, step.news)
 			}
 			n, _ := c.store.State().Node("n1")
 			if n.GetDescription().GetHostname() != step.hostname || len(n.GetImages()) != len(step.images) {
@@ -282,7 +282,7 @@ func TestTroublesOfANode(t *testing.T) {
 		}
 		n, _ := c.store.State().Node("n1")
 		if s := n.GetStatus(); s.GetState() != clusterpb.NodeStatus_STATE_UNWELL || s.GetMessage() != "containerd: refused" || s.GetAddr() == "" {
-			t.Errorf("registered with a trouble it is %v", s)
+			t.Errorf("status after registering with a node condition = %v, want unwell", s)
 		}
 		for _, step := range []struct {
 			troubles, warnings []string
@@ -306,10 +306,10 @@ func TestTroublesOfANode(t *testing.T) {
 				return n.GetStatus().GetMessage() == step.message
 			})
 			if s := n.GetStatus(); s.GetState() != step.state || s.GetAddr() != before.GetStatus().GetAddr() {
-				t.Errorf("with %v it is %v", d, s)
+				t.Errorf("with description %v: unexpected status %v", d, s)
 			}
 			if same := n.GetStatus().GetSince().AsTime().Equal(before.GetStatus().GetSince().AsTime()); same != step.since {
-				t.Errorf("with %v it is so since %v, before %v", d, n.GetStatus().GetSince().AsTime(), before.GetStatus().GetSince().AsTime())
+				t.Errorf("with description %v: status since %v, previously %v", d, n.GetStatus().GetSince().AsTime(), before.GetStatus().GetSince().AsTime())
 			}
 		}
 		// Its lease expires like any other.
@@ -341,7 +341,7 @@ func TestNodeThatDoesNotRead(t *testing.T) {
 		}
 		c.lead("m1")
 		if _, stop := c.join("n2"); stop == nil {
-			t.Error("nobody is served in the next term")
+			t.Error("no session was accepted in the next term")
 		}
 	})
 }

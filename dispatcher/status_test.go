@@ -48,7 +48,7 @@ func TestTake(t *testing.T) {
 				q.put(st, newSession(nodeID, daemon{}), uint64(i), []*dispatchpb.TaskReport{{TaskId: id, Status: &clusterpb.TaskStatus{State: observed}}})
 			}
 			if n := len(q.tasks); n > 2 {
-				t.Errorf("%d reports wait, of 2 tasks", n)
+				t.Errorf("%d reports are queued for 2 tasks, want at most 2", n)
 			}
 			var got []string
 			for _, c := range q.take(st, time.Now()).changes {
@@ -76,7 +76,7 @@ func TestReportsOfNoTask(t *testing.T) {
 		q.putNode(images("n1", nil))
 	}
 	if len(q.tasks) != 0 || len(q.nodes) != 1 || len(q.upTo) != 1 {
-		t.Errorf("%d reports, news of %d nodes and of %d sessions wait", len(q.tasks), len(q.nodes), len(q.upTo))
+		t.Errorf("queued: %d reports, %d node updates, %d sessions; want 0, 1, 1", len(q.tasks), len(q.nodes), len(q.upTo))
 	}
 }
 

@@ -46,7 +46,7 @@ func TestAllowance(t *testing.T) {
 				now = now.Add(tt.every)
 			}
 			if first != tt.atMost || writes > tt.inAMinute || writes < tt.inAMinute*9/10 {
-				t.Errorf("%d at once and %d in a minute, want %d and about %d", first, writes, tt.atMost, tt.inAMinute)
+				t.Errorf("a burst of %d and %d in a minute, want %d and about %d", first, writes, tt.atMost, tt.inAMinute)
 			}
 		})
 	}
@@ -128,12 +128,12 @@ func TestNodeThatSaysSomethingNewAllTheTime(t *testing.T) {
 				}
 				st.mu.Unlock()
 				if !hello || !running {
-					t.Errorf("written down at once: another's news %t, the state of a task %t", hello, running)
+					t.Errorf("written immediately: another node's update %t, a task state %t; want both", hello, running)
 				}
 				time.Sleep(2 * time.Second)
 				synctest.Wait()
 				if n := len(tm.statuses.nodes) + len(tm.statuses.tasks) + len(tm.statuses.upTo); n != 0 {
-					t.Errorf("%d news are held for ever", n)
+					t.Errorf("%d updates are still queued, want 0", n)
 				}
 				if n1.out.recorded != 0 && n1.out.recorded != uint64(i+1) {
 					t.Errorf("recorded up to %d of %d", n1.out.recorded, i+1)
@@ -141,7 +141,7 @@ func TestNodeThatSaysSomethingNewAllTheTime(t *testing.T) {
 				cancel()
 				wg.Wait()
 				if n := strings.Count(log.String(), "node=n1"); n == 0 || n > 2 || strings.Contains(log.String(), "node=n2") {
-					t.Errorf("%d warnings of n1, want one a minute, and none of n2:\n%s", n, log.String())
+					t.Errorf("%d warnings about n1, want one a minute, and none about n2:\n%s", n, log.String())
 				}
 			})
 		})
@@ -158,11 +158,11 @@ func TestHeldNewsOfANodeThatGoesDown(t *testing.T) {
 	}
 	q.putNode(isConnected("n2", "192.0.2.2:5", now)) // not rate-limited
 	if len(q.nodes) != 2 {
-		t.Fatalf("news of %d nodes wait, want 2", len(q.nodes))
+		t.Fatalf("updates of %d nodes are queued, want 2", len(q.nodes))
 	}
 	q.drop([]string{"n1", "n2"})
 	if q.nodes["n1"] != nil || q.nodes["n2"] == nil {
-		t.Errorf("news of n1 are still there: %t, of n2: %t", q.nodes["n1"] != nil, q.nodes["n2"] != nil)
+		t.Errorf("update queued for n1: %t, for n2: %t; want false, true", q.nodes["n1"] != nil, q.nodes["n2"] != nil)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestSessionsOfANodeWhoseNewsAreHeld(t *testing.T) {
 		q.leave(s)
 	}
 	if len(q.upTo) != 0 || len(q.tasks) != 1 {
-		t.Errorf("%d sessions and %d reports wait", len(q.upTo), len(q.tasks))
+		t.Errorf("%d sessions and %d reports are queued, want 0 and 1", len(q.upTo), len(q.tasks))
 	}
 }
 

@@ -46,13 +46,13 @@ func TestNodesThatNeverConnect(t *testing.T) {
 			got = append(got, n.GetId())
 		}
 		if !slices.Equal(got, tt.want) {
-			t.Errorf("%v after the term began: %v, want %v", w.Now.Sub(began), got, tt.want)
+			t.Errorf("%v after the term started: %v, want %v", w.Now.Sub(began), got, tt.want)
 		}
 		if due, ok := w.Due(); !ok || due.Sub(w.Now) > time.Hour {
-			t.Errorf("the next look is in %v", due.Sub(w.Now))
+			t.Errorf("the next check is in %v, want within an hour", due.Sub(w.Now))
 		}
 	}
 	if removed := w.State.Cluster().GetRemovedNodes(); len(removed) != 2 || removed[0].GetExpiresAt().AsTime().Before(w.Now.Add(24*time.Hour)) {
-		t.Errorf("revoked are %v, want both for as long as a certificate lives", removed)
+		t.Errorf("revoked nodes = %v, want both revoked for the certificate lifetime", removed)
 	}
 }

@@ -89,12 +89,12 @@ func TestRestartAfterAClockThatWasAhead(t *testing.T) {
 	w.Observe(w.serving()["v1"], lifecycle.Failed)
 	w.work()
 	if len(w.serving()) > 0 {
-		t.Fatal("it does not wait")
+		t.Fatal("the task restarted without a delay")
 	}
 	w.comeRight()
 	w.work()
 	if len(w.serving()) > 0 {
-		t.Error("it was restarted at once, want after the delay")
+		t.Error("the task restarted immediately, want it restarted after the delay")
 	}
 	w.within(5*time.Second, "not restarted", func() bool { return len(w.serving()) > 0 })
 }

@@ -117,7 +117,7 @@ func TestDirect(t *testing.T) {
 				if err == nil {
 					got = conn.Target()
 				} else if got = err.Error(); !errdefs.IsUnavailable(err) {
-					t.Errorf("the caller is not told to ask again: %v", err)
+					t.Errorf("got %v, want an unavailable error", err)
 				}
 				if took := time.Since(began); !strings.Contains(got, tt.want) || took != tt.after {
 					t.Errorf("after %v: %q, want %q after %v", took, got, tt.want, tt.after)
@@ -140,7 +140,7 @@ func TestDirectWaitsForTheElection(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), electionPeriod)
 		defer cancel()
 		if _, err := d.direct(ctx); err == nil || ctx.Err() == nil {
-			t.Errorf("a caller that went away: %v", err)
+			t.Errorf("direct after the caller canceled: %v", err)
 		}
 	})
 }
@@ -167,19 +167,19 @@ func TestCallsAreCutOff(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !kept(conn) {
-				t.Error("the leader is left")
+				t.Error("the connection to the current leader was closed")
 			}
 			v.turns("", false)
 			if !kept(conn) {
-				t.Error("left while nobody leads: the old leader may answer still")
+				t.Error("the connection was closed while there is no leader; the old leader may still respond")
 			}
 			v.turns("m1", false)
 			if !kept(conn) {
-				t.Error("left before this manager acts as the leader")
+				t.Error("the connection was closed before this manager started acting as the leader")
 			}
 			v.turns(next, next == "m1")
 			if kept(conn) {
-				t.Errorf("%s leads, and calls wait for m2", next)
+				t.Errorf("%s is the leader, but the connection to m2 is still open", next)
 			}
 			cancel()
 			if err := <-ended; err != nil {

@@ -67,7 +67,7 @@ func TestFollowerCatchesUpAtOnceAfterALongAbsence(t *testing.T) {
 		heal(b.members)
 		time.Sleep(time.Second)
 		if !has(away, "missed") {
-			b.Error("it is still behind")
+			b.Error("the follower has not caught up")
 		}
 	})
 }

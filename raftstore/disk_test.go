@@ -187,7 +187,7 @@ func TestTornLogIsRefused(t *testing.T) {
 		write(whole)
 		m.start()
 		if err := m.AwaitLeadership(t.Context()); err != nil || !has(m, "n299") {
-			t.Errorf("the whole file: %v", err)
+			t.Errorf("with the intact log file: %v", err)
 		}
 	})
 }
@@ -249,7 +249,7 @@ func TestDamagedSnapshotOnDiskIsRefused(t *testing.T) {
 		damage(file, whole)
 		m.start()
 		if err := m.AwaitLeadership(t.Context()); err != nil || !has(m, "n49") {
-			t.Fatalf("the whole snapshot: %v", err)
+			t.Fatalf("with the intact snapshot: %v", err)
 		}
 		m.stop()
 		damage(meta, []byte("{"))

@@ -32,7 +32,7 @@ func TestEventsSurviveASnapshot(t *testing.T) {
 	got := persist(t, restored)
 	_, events, err := state.ReadSnapshotWithEvents(bytes.NewReader(got))
 	if err != nil || len(events.GetBlocks()) != 2 || !bytes.Equal(got, persist(t, whole)) {
-		t.Errorf("the snapshots differ, or hold %d blocks of events and not 2 (%v)", len(events.GetBlocks()), err)
+		t.Errorf("the snapshots differ, or contain %d event blocks instead of 2 (%v)", len(events.GetBlocks()), err)
 	}
 }
 

@@ -39,10 +39,10 @@ func TestBatchWakesOnce(t *testing.T) {
 		entry(t, 6, state.AssignTask("t1", "n1", nil)),
 	})
 	if len(answers) != 4 || answers[1] != nil {
-		t.Fatalf("answers %v", answers)
+		t.Fatalf("unexpected results %v", answers)
 	}
 	if err := answers[2].(state.Outcome).Err; err == nil || answers[3].(state.Outcome).Err != nil {
-		t.Errorf("answers %v", answers)
+		t.Errorf("unexpected results %v", answers)
 	}
 	if got := f.State().Index; got != 6 {
 		t.Errorf("index %d, want 6", got)
@@ -83,7 +83,7 @@ func TestSubscriptionIsBoundedAndLosesNothing(t *testing.T) {
 	f.Apply(entry(t, 1000, state.DeleteTask("t1")))
 	select {
 	case <-nodes.C:
-		t.Error("woken for what does not match")
+		t.Error("the subscription was woken by a change that does not match")
 	default:
 	}
 	want := map[state.Ref]struct{}{{Kind: state.KindTask, ID: "t1", Owner: "s1", Node: "n1"}: {}}
@@ -106,7 +106,7 @@ func TestUnknownEntriesStopTheReplica(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			defer func() {
 				if recover() == nil {
-					t.Error("the replica went on without the entry")
+					t.Error("the replica skipped the unknown entry, want a panic")
 				}
 			}()
 			raftstore.NewFSM().Apply(l)

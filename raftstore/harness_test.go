@@ -121,7 +121,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	for start := time.Now(); !ok(); time.Sleep(10 * time.Millisecond) {
 		if time.Since(start) > time.Minute {
-			t.Fatalf("no %s after a minute", what)
+			t.Fatalf("timed out after a minute waiting for: %s", what)
 		}
 	}
 }

@@ -123,10 +123,10 @@ func TestNoHandOverToWhoCannotWrite(t *testing.T) {
 		propose(b, m1, node("before"))
 		full.Store(true)
 		if err := m1.Propose(b.Context(), node("a")); !errdefs.IsUnavailable(err) {
-			b.Fatalf("a write without a quorum: %v", err)
+			b.Fatalf("a write without a quorum: %v, want unavailable", err)
 		}
 		if err := m1.TransferLeadership(b.Context()); !errdefs.IsFailedPrecondition(err) {
-			b.Errorf("the hand-over was tried: %v", err)
+			b.Errorf("TransferLeadership = %v, want a failed precondition", err)
 		}
 	})
 }
@@ -173,7 +173,7 @@ func TestStopDoesNotWaitForWhoDoesNotRead(t *testing.T) {
 		l := leader(b, b.members)
 		links[l].stuck.Store(true)
 		if err := l.Propose(b.Context(), node("a")); !errdefs.IsUnavailable(err) {
-			b.Fatalf("a write without a quorum: %v", err)
+			b.Fatalf("a write without a quorum: %v, want unavailable", err)
 		}
 		began := time.Now()
 		l.stop()

@@ -88,7 +88,7 @@ func TestRecentLog(t *testing.T) {
 	}
 	store(t, l, entriesOf(1101, recentBytes+1))
 	if n := kept(); n != 0 {
-		t.Errorf("%d entries are kept beside one that is too large", n)
+		t.Errorf("%d entries are kept after an oversized entry, want 0", n)
 	}
 	store(t, l, entriesOf(1102, 1, 1))
 	store(t, l, entriesOf(1500, 1))
@@ -99,7 +99,7 @@ func TestRecentLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := kept(); n != 0 {
-		t.Errorf("%d entries are kept that may be gone", n)
+		t.Errorf("%d possibly deleted entries are kept, want 0", n)
 	}
 	var got raft.Log
 	if err := l.GetLog(1102, &got); err != nil || got.Index != 1102 {
@@ -120,6 +120,6 @@ func TestLatestWrites(t *testing.T) {
 		w.record(time.Second, nil)
 	}
 	if median, err := w.summary(); median != time.Second || err != nil {
-		t.Errorf("once most are slow: %s, %v", median, err)
+		t.Errorf("after mostly slow writes: %s, %v; want 1s and nil", median, err)
 	}
 }

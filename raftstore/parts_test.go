@@ -62,7 +62,7 @@ func TestGate(t *testing.T) {
 		var g gate
 		for range 2 {
 			if !g.enter() {
-				t.Fatal("an open gate lets nobody in")
+				t.Fatal("enter() = false on an open gate")
 			}
 		}
 		go func() {
@@ -78,7 +78,7 @@ func TestGate(t *testing.T) {
 		var stuck gate
 		stuck.enter()
 		if stuck.close(time.Second) {
-			t.Error("a call under way was not noticed")
+			t.Error("close ignored an in-flight call")
 		}
 		stuck.leave()
 	})

@@ -53,7 +53,7 @@ func TestEarlierHeartbeatsConfirmNoRead(t *testing.T) {
 		time.Sleep(110 * time.Millisecond) // both followers' responses are in flight
 		isolate(l, b.members)
 		if l.VerifyLeader(b.Context()) == nil {
-			b.Error("a leader that was cut off before the read began may answer it")
+			b.Error("VerifyLeader succeeded on a leader that was partitioned before the read started")
 		}
 		tap.delay.Store(0)
 	})

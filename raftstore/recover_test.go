@@ -76,12 +76,12 @@ func TestRecover(t *testing.T) {
 			}
 		}
 		if _, err := raftstore.Recover(t.Context(), raftstore.Config{ID: "m9", Dir: t.TempDir()}, recoveryAt(m, epoch, "x")); !errdefs.IsFailedPrecondition(err) {
-			t.Errorf("a recovery from nothing: %v", err)
+			t.Errorf("recovery from an empty directory: %v, want a failed precondition", err)
 		}
 		crashing := m.config
 		crashing.WrapLog = func(l raft.LogStore) raft.LogStore { return undeletable{l} }
 		if _, err := raftstore.Recover(t.Context(), crashing, recoveryAt(m, epoch, "b")); err == nil {
-			t.Fatal("the old log was not to be deleted")
+			t.Fatal("Recover succeeded although the old log could not be deleted")
 		}
 		goesOn(t, m, ms[0], "a", "b")
 	})

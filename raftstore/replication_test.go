@@ -38,7 +38,7 @@ func TestFollowersFollow(t *testing.T) {
 				t.Errorf("%s leads", m.config.ID)
 			}
 			if m.Reachable() != nil {
-				t.Errorf("%s claims to know who can be reached", m.config.ID)
+				t.Errorf("follower %s reports reachability, want nil", m.config.ID)
 			}
 		}
 	})
@@ -68,7 +68,7 @@ func TestLosingTheLeaderLosesNothing(t *testing.T) {
 			t.Errorf("write to the isolated member: %v", err)
 		}
 		if old.IsLeader() {
-			t.Error("the isolated member leads")
+			t.Error("the isolated member is still the leader")
 		}
 		propose(t, next, node("after"))
 		heal(ms)
@@ -176,7 +176,7 @@ func TestPlannedHandOverIsQuick(t *testing.T) {
 		next := leader(t, ms[1:])
 		propose(t, next, node("a"))
 		if took := time.Since(start); took > 200*time.Millisecond {
-			t.Errorf("a planned stop took %v without a leader", took)
+			t.Errorf("a planned stop left the cluster without a leader for %v, want at most 200ms", took)
 		}
 	})
 }
@@ -213,10 +213,10 @@ func TestTermsAreNotMixedUp(t *testing.T) {
 		}
 		l := leader(t, ms)
 		if term := <-l.Leadership(); term.Err() != nil {
-			t.Error("the term received is over though its member leads")
+			t.Error("the received term has ended although its member is the leader")
 		}
 		if !l.IsLeader() {
-			t.Error("a term was received before its member leads")
+			t.Error("a term was received before its member became the leader")
 		}
 	})
 }
@@ -256,7 +256,7 @@ func TestMembers(t *testing.T) {
 			t.Errorf("members (-want +got):\n%s", d)
 		}
 		if err := ms[0].RemoveMember(t.Context(), "m1"); !errdefs.IsFailedPrecondition(err) {
-			t.Errorf("remove the last: %v", err)
+			t.Errorf("removing the last member: %v, want a failed precondition", err)
 		}
 		propose(t, ms[0], node("alone"))
 	})
@@ -270,7 +270,7 @@ func TestMemberThatCannotBeReachedIsNotAdded(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 		if got := len(ms[0].Members()); got != 1 {
-			t.Errorf("%d members are left of it", got)
+			t.Errorf("%d members after adding an unreachable one, want 1", got)
 		}
 		propose(t, ms[0], node("a"))
 
@@ -280,7 +280,7 @@ func TestMemberThatCannotBeReachedIsNotAdded(t *testing.T) {
 			t.Error("added")
 		}
 		if got := len(ms[0].Members()); got != 1 {
-			t.Errorf("%d members are left of a call that was given up", got)
+			t.Errorf("%d members after a canceled call, want 1", got)
 		}
 	})
 }
@@ -295,7 +295,7 @@ func TestLeaderRemovesItself(t *testing.T) {
 		propose(t, next, node("a"))
 		time.Sleep(10 * time.Second)
 		if ms[0].IsLeader() || has(ms[0], "a") {
-			t.Error("the removed member still takes part")
+			t.Error("the removed member is still the leader or still receives writes")
 		}
 		if got := len(next.Members()); got != 2 {
 			t.Errorf("%d members", got)
@@ -317,7 +317,7 @@ func TestAddressOfAMemberChanges(t *testing.T) {
 			t.Errorf("got %+v", got)
 		}
 		if err := ms[0].AddVoter(t.Context(), "m2", "m2"); err != nil {
-			t.Errorf("added as it is: %v", err)
+			t.Errorf("AddVoter with an unchanged address: %v", err)
 		}
 	})
 }
@@ -351,7 +351,7 @@ func TestNewMemberGetsASnapshot(t *testing.T) {
 		}
 		<-sub.C
 		if got := len(sub.Take()); got != 201 {
-			t.Errorf("%d objects were told of, want 201", got)
+			t.Errorf("the subscription reported %d objects, want 201", got)
 		}
 	})
 }

@@ -111,7 +111,7 @@ func TestMemberThatFellBehindIsSentLittleAtATime(t *testing.T) {
 		want := storetest.Snapshot(t, l.State())
 		eventually(t, "the member that fell behind", func() bool { return bytes.Equal(storetest.Snapshot(t, behind.State()), want) })
 		if got.most > 4<<20 || got.most < 1<<20 {
-			t.Errorf("it wrote %.1f MiB at once, want some, and 4 at most", float64(got.most)/(1<<20))
+			t.Errorf("the largest write was %.1f MiB, want 1 to 4", float64(got.most)/(1<<20))
 		}
 	})
 }
@@ -141,7 +141,7 @@ func TestLargeProposalsTakeTurns(t *testing.T) {
 		d.thaw()
 		writers.Wait()
 		if got.most > 8<<20 || got.most < 2<<20 {
-			t.Errorf("%.1f MiB were written at once, want several proposals, and 8 at most", float64(got.most)/(1<<20))
+			t.Errorf("the largest write was %.1f MiB, want 2 to 8", float64(got.most)/(1<<20))
 		}
 	})
 }
@@ -174,7 +174,7 @@ func TestProposalWaitsNoLongerThanItsCaller(t *testing.T) {
 		}
 		propose(t, m, node("n2"))
 		if n := m.State().Index - before; n > 20 { // 16 were in flight, plus raft's own entries
-			t.Errorf("%d entries came after callers had gone", n)
+			t.Errorf("%d entries were applied after their callers gave up, want at most 20", n)
 		}
 	})
 }

@@ -21,10 +21,10 @@ func TestRefusedSnapshotLeavesTheState(t *testing.T) {
 			f := raftstore.NewFSM()
 			f.Apply(entry(t, 1, node("n9")))
 			if err := f.Restore(io.NopCloser(bytes.NewReader(snapshot))); err == nil {
-				t.Error("it was taken")
+				t.Error("Restore succeeded, want an error")
 			}
 			if _, ok := f.State().Node("n9"); !ok {
-				t.Error("the state was lost to a snapshot that was refused")
+				t.Error("a rejected snapshot destroyed the state")
 			}
 		})
 	}

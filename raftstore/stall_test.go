@@ -98,10 +98,10 @@ func TestLeaderWhoseDiskHangs(t *testing.T) {
 		began := time.Now()
 		err := ms[0].Propose(t.Context(), node("during"))
 		if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "has not completed a write") || time.Since(began) > 2*time.Second {
-			t.Errorf("after %s a write is told: %v", time.Since(began), err)
+			t.Errorf("after %s a write returned %v", time.Since(began), err)
 		}
 		if ms[0].IsLeader() {
-			t.Error("it takes itself for the leader")
+			t.Error("the member with the hung disk still acts as the leader")
 		}
 		next := leader(t, ms[1:])
 		propose(t, next, node("after"))
@@ -130,10 +130,10 @@ func TestLoneMemberWhoseDiskHangs(t *testing.T) {
 		}
 		disk.hang()
 		if err := ms[0].Propose(t.Context(), node("during")); !errdefs.IsUnavailable(err) {
-			t.Errorf("a write is told: %v", err)
+			t.Errorf("Propose = %v, want unavailable", err)
 		}
 		disk.thaw()
-		eventually(t, "it to lead again", ms[0].IsLeader)
+		eventually(t, "m1 to become the leader again", ms[0].IsLeader)
 		propose(t, ms[0], node("after"))
 	})
 }
@@ -177,7 +177,7 @@ func TestOutcomeUnknown(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		if err := ms[0].Propose(ctx, node("during")); !errdefs.IsUnavailable(err) {
-			t.Errorf("who waits 100 ms is told: %v", err)
+			t.Errorf("Propose with a 100ms timeout = %v, want unavailable", err)
 		}
 		disk.thaw()
 		eventually(t, "the write", func() bool { return has(ms[0], "during") })

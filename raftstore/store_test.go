@@ -24,17 +24,17 @@ func TestProposeShowsAtOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, ok := s.State().Node(id); !ok {
-				t.Fatalf("%s is acknowledged and not there", id)
+				t.Fatalf("%s was acknowledged but is missing from the state", id)
 			}
 		}
 		if err := s.Propose(t.Context(), node("a")); !errdefs.IsAlreadyExists(err) || err.Error() != "node a exists already" {
-			t.Errorf("refusal: %v", err)
+			t.Errorf("rejected proposal: unexpected error %v", err)
 		}
 		if now := s.State().Time; now.IsZero() || now.After(time.Now()) {
-			t.Errorf("state is of %v", now)
+			t.Errorf("state time = %v, want a non-zero time that is not in the future", now)
 		}
 		if err := s.Propose(t.Context(), node("d"), &raftpb.Change{}); !errdefs.IsInvalidArgument(err) {
-			t.Errorf("a change of no kind: %v", err)
+			t.Errorf("an empty change: %v, want an invalid argument", err)
 		}
 		before := s.State().Index
 		if err := s.Propose(t.Context()); err != nil || s.State().Index != before {
@@ -53,7 +53,7 @@ func TestProposalTooLarge(t *testing.T) {
 		}
 		svc.Spec.Labels["x"] = strings.Repeat("x", 3<<19-200)
 		if err := s.Propose(t.Context(), storetest.PutService(svc)); err != nil {
-			t.Errorf("one that fits: %v", err)
+			t.Errorf("a proposal within the size limit: %v", err)
 		}
 	})
 }
@@ -77,7 +77,7 @@ func TestClosedStoreAnswers(t *testing.T) {
 		term := <-terms
 		ms[0].stop()
 		if term.Err() == nil {
-			t.Error("the term goes on")
+			t.Error("the term is still active after Close")
 		}
 		if _, open := <-terms; open {
 			t.Error("a second term")
@@ -89,7 +89,7 @@ func TestClosedStoreAnswers(t *testing.T) {
 			t.Error("it leads")
 		}
 		if !has(ms[0], "a") {
-			t.Error("what was applied cannot be read any more")
+			t.Error("the applied state is not readable after Close")
 		}
 	})
 }
@@ -118,6 +118,6 @@ func TestMemberWithoutClusterWaits(t *testing.T) {
 
 func TestConfigIsChecked(t *testing.T) {
 	if _, err := raftstore.Open(t.Context(), raftstore.Config{}); err == nil {
-		t.Error("a member without an id")
+		t.Error("Open accepted a config without an ID")
 	}
 }

@@ -79,7 +79,7 @@ func TestSuffix(t *testing.T) {
 			}
 			disk.full = true
 			if err := l.StoreLogs(logs(2, 4, 4)); err == nil {
-				t.Fatal("a full disk takes something")
+				t.Fatal("StoreLogs succeeded on a full disk")
 			}
 			disk.full = false
 			if err := tt.next(l); err != nil {
@@ -89,7 +89,7 @@ func TestSuffix(t *testing.T) {
 				t.Errorf("the log is%s, want%s", got, tt.log)
 			}
 			if got := has(t, disk); got != tt.written {
-				t.Errorf("on the disk is%s, want%s", got, tt.written)
+				t.Errorf("the log on disk is%s, want%s", got, tt.written)
 			}
 		})
 	}

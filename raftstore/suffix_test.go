@@ -28,12 +28,12 @@ func TestDiskIsFullWhileTheLogIsReplaced(t *testing.T) {
 		propose(t, m1, node("before"))
 		isolate(m1, ms[1:])
 		if err := m1.Propose(t.Context(), node("alone")); err == nil {
-			t.Error("it writes without the others")
+			t.Error("a write succeeded without a quorum")
 		}
 		propose(t, leader(t, ms[1:]), node("during"))
 		full.Store(true)
 		heal(ms)
-		eventually(t, "m1 to be refused", refused.Load)
+		eventually(t, "a failed write on m1", refused.Load)
 		full.Store(false)
 		propose(t, leader(t, ms), node("after"))
 		eventually(t, "m1 to follow", func() bool { return has(m1, "after") && has(m1, "during") && !has(m1, "alone") })

@@ -81,7 +81,7 @@ func TestSentRoundInCircles(t *testing.T) {
 			t.Errorf("dialed %q, want %q", got, want)
 		}
 		if got, want := []int{m1.connected(), m2.connected(), m3.connected()}, []int{2, 1, 1}; !slices.Equal(got, want) {
-			t.Errorf("the managers were asked %v times, want %v", got, want)
+			t.Errorf("sessions per manager = %v, want %v", got, want)
 		}
 		if s.node.View().Sessions != 1 {
 			t.Error("m3 has no session")
@@ -102,7 +102,7 @@ func TestManagersShareNewcomers(t *testing.T) {
 		})
 	}
 	if len(first) != 3 {
-		t.Errorf("of 100 nodes all began with one of %v, want three managers", first)
+		t.Errorf("100 nodes dialed only %v first, want all three managers", first)
 	}
 }
 
@@ -124,7 +124,7 @@ func TestBacksOff(t *testing.T) {
 			}
 		}
 		if early := at[2] - at[0]; early > time.Second {
-			t.Errorf("the third round began after %v: a short outage should cost little", early)
+			t.Errorf("the third round started after %v, want at most 1s", early)
 		}
 		// The node finds the recovered manager, and the backoff is reset for the next outage.
 		m1 := &manager{}
@@ -163,7 +163,7 @@ func TestManagersThatAreGone(t *testing.T) {
 					continue
 				}
 				if wait := s.at[i] - last; wait > 5*time.Second {
-					t.Errorf("the manager that is left was not asked for %v", wait)
+					t.Errorf("the remaining manager was not dialed for %v, want at most 5s", wait)
 				}
 				last = s.at[i]
 			}
@@ -173,7 +173,7 @@ func TestManagersThatAreGone(t *testing.T) {
 			defer s.manager("m1", m1)()
 			time.Sleep(5 * time.Second)
 			if m1.connected() != 1 {
-				t.Error("the manager that is left has no session")
+				t.Error("the remaining manager has no session")
 			}
 		})
 	}
@@ -191,7 +191,7 @@ func TestRedirectLoopsCostLittle(t *testing.T) {
 			t.Errorf("%d connections in a minute", n)
 		}
 		if s.node.View().Sessions != 0 {
-			t.Error("a manager that redirects took the session")
+			t.Error("the node established a session with a manager that only redirects")
 		}
 	})
 }

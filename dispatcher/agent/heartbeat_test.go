@@ -18,7 +18,7 @@ func TestSuspendedWorkerKeepsItsSession(t *testing.T) {
 			}
 		}
 		if p.send() == nil {
-			t.Error("it keeps a manager that has not responded to three heartbeats")
+			t.Error("the session stayed open after three missed heartbeat responses")
 		}
 	})
 }

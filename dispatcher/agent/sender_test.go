@@ -26,9 +26,9 @@ func TestMessageThatCannotBeSent(t *testing.T) {
 		ClientStream: encodesNothing{},
 	}}
 	if err := s.send(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Heartbeat{}}); err != nil {
-		t.Errorf("the session ends: %v", err)
+		t.Errorf("send = %v, want nil", err)
 	}
 	if !strings.Contains(log.String(), "dropped a message") {
-		t.Errorf("it is not told: %s", log.String())
+		t.Errorf("the dropped message was not logged: %s", log.String())
 	}
 }

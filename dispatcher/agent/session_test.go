@@ -29,11 +29,11 @@ func TestMessagesReachTheHandler(t *testing.T) {
 		synctest.Wait()
 		v := s.node.View()
 		if v.Index != 7 || v.Recorded != 3 || len(v.Logs) != 1 || v.Logs[0].GetId() != "l" {
-			t.Errorf("the handler was told index %d, recorded %d and logs %v", v.Index, v.Recorded, v.Logs)
+			t.Errorf("the handler received index %d, recorded %d and logs %v; want 7, 3 and one subscription", v.Index, v.Recorded, v.Logs)
 		}
 		_, _, heard := m1.view()
 		if len(heard) != 1 || heard[0].GetAcknowledge().GetIndex() != 7 {
-			t.Errorf("the manager heard %v, want index 7 acknowledged", heard)
+			t.Errorf("the manager received %v, want an acknowledgement of index 7", heard)
 		}
 	})
 }
@@ -57,12 +57,12 @@ func TestHeartbeats(t *testing.T) {
 		// An unsolicited heartbeat from the manager is a probe that the node must respond to.
 		m1.say(heartbeat())
 		if n := count(10 * time.Millisecond); n != 1 {
-			t.Errorf("%d heartbeats at once when asked, want 1", n)
+			t.Errorf("%d heartbeats immediately after a request for one, want 1", n)
 		}
 		settings := &dispatchpb.Settings{HeartbeatPeriod: durationpb.New(5 * time.Second)}
 		m1.say(assignments(&dispatchpb.Assignments{Index: 7, Full: true, Settings: settings}))
 		if n := count(61 * time.Second); n != 12 {
-			t.Errorf("%d heartbeats in a minute, want one in 5 s once the cluster says so", n)
+			t.Errorf("%d heartbeats in a minute, want one every 5s after the period changed", n)
 		}
 		if n := m1.connected(); n != 1 {
 			t.Errorf("%d sessions, want 1", n)
@@ -138,7 +138,7 @@ func TestSilentManagerIsLeft(t *testing.T) {
 				// m1 is not retried before the others. That would use up the time that the node has to
 				// report to them that it is alive.
 				if took := time.Since(start); took > tt.within+time.Second {
-					t.Errorf("another has a session after %v, want %v and one pause at most", took, tt.within)
+					t.Errorf("failover to another manager took %v, want at most %v plus one backoff", took, tt.within)
 				}
 			})
 		})
@@ -300,7 +300,7 @@ func TestNewLeaderIsFollowed(t *testing.T) {
 		m1.say(redirect("m2"))
 		synctest.Wait()
 		if m2.connected() != 1 || s.node.View().Sessions != 2 {
-			t.Error("the new leader has no session at once")
+			t.Error("the node did not connect to the new leader immediately")
 		}
 	})
 }
@@ -332,7 +332,7 @@ func TestReadsWhileItCannotSend(t *testing.T) {
 		}
 		time.Sleep(11 * time.Second)
 		if v := s.node.View(); v.Index != 9 || v.Sessions != 1 {
-			t.Errorf("heard index %d in %d sessions, want 9 in 1", v.Index, v.Sessions)
+			t.Errorf("received index %d in %d sessions, want 9 in 1", v.Index, v.Sessions)
 		}
 	})
 }
@@ -363,7 +363,7 @@ func TestBeatsWhileItsDiskHangs(t *testing.T) {
 		thaw()
 		synctest.Wait()
 		if got := s.node.View().Messages; len(got) != 2 || got[1].GetIndex() != 99 {
-			t.Errorf("took %v once the disk answered", got)
+			t.Errorf("received %v after the disk recovered, want two messages ending at index 99", got)
 		}
 	})
 }
@@ -383,7 +383,7 @@ func TestNodeThatFellBehindBeginsAnew(t *testing.T) {
 		thaw()
 		time.Sleep(time.Second)
 		if n := m1.connected(); n != 2 || len(s.node.View().Messages) != 1 {
-			t.Errorf("%d sessions, %d messages taken", n, len(s.node.View().Messages))
+			t.Errorf("%d sessions and %d messages handled, want 2 and 1", n, len(s.node.View().Messages))
 		}
 	})
 }
@@ -413,7 +413,7 @@ func TestGoodbye(t *testing.T) {
 				}
 				took := stop()
 				if tt.m1.saidGoodbye() != tt.said || took < tt.min || took > tt.max {
-					t.Errorf("said good-bye: %v, after %v, want %v after %v to %v", tt.m1.saidGoodbye(), took, tt.said, tt.min, tt.max)
+					t.Errorf("graceful disconnect = %v after %v, want %v after %v to %v", tt.m1.saidGoodbye(), took, tt.said, tt.min, tt.max)
 				}
 				s.network.Heal("n1")
 			})

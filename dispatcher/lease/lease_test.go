@@ -58,10 +58,10 @@ func TestLeases(t *testing.T) {
 				t.Errorf("lost after %v s, want %v", got, tt.want)
 			}
 			if ids, _ := l.Expired(next.Add(-1)); len(ids) != 0 {
-				t.Error("lost before its time")
+				t.Error("the lease expired before its deadline")
 			}
 			if ids, _ := l.Expired(next); !slices.Equal(ids, []string{"n"}) {
-				t.Error("not lost at its time")
+				t.Error("the lease did not expire at its deadline")
 			}
 		})
 	}
@@ -98,7 +98,7 @@ func TestAwayByAClockThatWasAhead(t *testing.T) {
 		State: clusterpb.NodeStatus_STATE_DISCONNECTED, Since: timestamppb.New(now.Add(24 * time.Hour)),
 	}}}), time.Second, now)
 	if ids, next := l.Expired(now); len(ids) > 0 || next.Sub(now) != GoodbyeGrace {
-		t.Errorf("%v are lost, the next is due in %v, want none and %v", ids, next.Sub(now), GoodbyeGrace)
+		t.Errorf("expired %v with the next deadline in %v, want none and %v", ids, next.Sub(now), GoodbyeGrace)
 	}
 	now = now.Add(goodbyeCounts + 1)
 	if mark := l.LowWaterMark(7, now, func(string) (uint64, bool) { return 0, false }); mark != 7 {
@@ -137,13 +137,13 @@ func TestExpired(t *testing.T) {
 				wait = next.Sub(start).Seconds()
 			}
 			if got := fmt.Sprint(ids, wait); got != tt.want {
-				t.Errorf("lost and next look %q, want %q", got, tt.want)
+				t.Errorf("expired leases and next check = %q, want %q", got, tt.want)
 			}
 		})
 	}
 	l := New(slices.Values([]*clusterpb.Node(nil)), time.Second, start)
 	if l.Period() != time.Second || l.Silence() != 3*time.Second {
-		t.Errorf("a node may be silent for %v at a period of %v", l.Silence(), l.Period())
+		t.Errorf("silence timeout = %v and period = %v, want 3s and 1s", l.Silence(), l.Period())
 	}
 }
 

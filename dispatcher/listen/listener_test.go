@@ -158,11 +158,11 @@ func TestRefusedPeerLearnsWhy(t *testing.T) {
 	}
 	defer conn.Close()
 	if _, err := conn.Read(make([]byte, 1)); err == nil || !strings.Contains(err.Error(), "bad certificate") {
-		t.Fatalf("read: %v, want a refusal", err)
+		t.Fatalf("read: %v, want a rejection", err)
 	}
 	for range 100 {
 		if _, err := conn.NetConn().Write([]byte("x")); err != nil {
-			t.Fatalf("a client that had not read yet would see only this: %v", err)
+			t.Fatalf("write failed before the client read the rejection: %v", err)
 		}
 	}
 }
@@ -186,9 +186,9 @@ func TestRaftIsForManagers(t *testing.T) {
 			said, err := readAll(listen.DialRaft(ctx, "", p.addr, dialTCP, mtlstest.Holding(tt.client).Current))
 			switch {
 			case tt.want == "" && (err != nil || said != "raft"):
-				t.Errorf("raft said %q, %v", said, err)
+				t.Errorf("raft returned %q, %v", said, err)
 			case tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)):
-				t.Errorf("raft said %q, %v; want error %q", said, err, tt.want)
+				t.Errorf("raft returned %q, %v; want error %q", said, err, tt.want)
 			}
 		})
 	}
@@ -201,10 +201,10 @@ func TestRaftFindsWhomItLooksFor(t *testing.T) {
 	for id, found := range map[string]bool{"m1": true, "m7": false} {
 		said, err := readAll(listen.DialRaft(t.Context(), id, p.addr, dialTCP, mtlstest.Holding(ca.Issue("m2", mtlstest.Manager)).Current))
 		if (err == nil && said == "raft") != found {
-			t.Errorf("who looks for %s at m1 hears %q, %v", id, said, err)
+			t.Errorf("dialing %s at m1: got %q, %v", id, said, err)
 		}
 		if !found && !strings.Contains(err.Error(), "m1") {
-			t.Errorf("the error does not say who is there: %v", err)
+			t.Errorf("the error does not name the actual peer m1: %v", err)
 		}
 	}
 }
@@ -220,7 +220,7 @@ func TestRenewalIsPickedUp(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := conn.(*tls.Conn).ConnectionState().PeerCertificates[0]; !got.Equal(p.manager.Current().Certificate.Leaf) {
-			t.Error("the port shows an old certificate")
+			t.Error("the listener presents the old certificate")
 		}
 		if _, err := readAll(conn, nil); err != nil {
 			t.Error(err)
@@ -277,7 +277,7 @@ func TestStalledClientsHoldNobodyUp(t *testing.T) {
 			}
 			said, err := readAll(tls.Client(raw, mtls.ClientTLS(client.Current, mtls.AnyManager(), listen.ProtocolRaft)), nil)
 			if err != nil || said != "raft" {
-				t.Errorf("beside stalled clients: %q, %v", said, err)
+				t.Errorf("dial while other clients are stalled: %q, %v", said, err)
 			}
 		}
 		if waited := time.Since(start); waited != 0 {
@@ -290,7 +290,7 @@ func TestStalledClientsHoldNobodyUp(t *testing.T) {
 			}
 		}
 		if waited := time.Since(start); waited != 5*time.Second {
-			t.Errorf("stalled clients were cut after %v, want 5s", waited)
+			t.Errorf("stalled clients were disconnected after %v, want 5s", waited)
 		}
 		cancel()
 		for range cap(ended) {

@@ -88,18 +88,18 @@ func TestStrangersAreFew(t *testing.T) {
 	for i := range 16 {
 		conn, served := visit(t, "127.0.0.2", addr, unknown)
 		if served != "stranger" {
-			t.Fatalf("stranger %d is served as %q", i, served)
+			t.Fatalf("unauthenticated client %d was served as %q", i, served)
 		}
 		open = append(open, conn)
 	}
 	if _, served := visit(t, "127.0.0.2", addr, unknown); served != "" {
-		t.Errorf("one more stranger of that address is served as %q", served)
+		t.Errorf("an unauthenticated client over the per-address limit was served as %q, want it rejected", served)
 	}
 	if _, served := visit(t, "127.0.0.3", addr, unknown); served != "stranger" {
-		t.Errorf("a stranger elsewhere is served as %q", served)
+		t.Errorf("an unauthenticated client from another address was served as %q", served)
 	}
 	if _, served := visit(t, "127.0.0.2", addr, known); served != "node" {
-		t.Errorf("a node of that address is served as %q", served)
+		t.Errorf("a node from the limited address was served as %q", served)
 	}
 	_ = open[0].Close()
 	for deadline := time.Now().Add(5 * time.Second); ; { // the server must first read the EOF
@@ -107,7 +107,7 @@ func TestStrangersAreFew(t *testing.T) {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatal("no stranger is served in the place of one that left")
+			t.Fatal("no unauthenticated client was admitted after another one disconnected")
 		}
 	}
 }
@@ -154,7 +154,7 @@ func TestRefusalsAreToldSeldom(t *testing.T) {
 	}
 	for _, from := range []string{"addr=127.0.0.2:", "addr=127.0.0.3:"} {
 		if n := strings.Count(log.String(), from); n < 1 || n > 3 { // a slow run may log a few
-			t.Errorf("%d lines of %s, want one:\n%s", n, from, log.String())
+			t.Errorf("%d log lines for %s, want one:\n%s", n, from, log.String())
 		}
 	}
 }
@@ -169,6 +169,6 @@ func TestHalfOpenHandshakes(t *testing.T) {
 	}
 	known := mtls.ClientTLS(mtlstest.Holding(ca.Issue("w1", mtlstest.Worker)).Current, mtls.AnyManager(), listen.ProtocolGRPC)
 	if _, served := visit(t, "127.0.0.3", addr, known); served != "node" {
-		t.Errorf("a node elsewhere is served as %q", served)
+		t.Errorf("a node from another address was served as %q", served)
 	}
 }

@@ -19,6 +19,6 @@ func TestSkewIsNamed(t *testing.T) {
 		}
 	}
 	if err := checkSkew(time.Now(), nil); err != nil {
-		t.Errorf("a manager that does not tell the time: %v", err)
+		t.Errorf("checkSkew without a manager timestamp = %v, want nil", err)
 	}
 }

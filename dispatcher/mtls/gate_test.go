@@ -96,9 +96,9 @@ func refused(t *testing.T, err error, want string) {
 	t.Helper()
 	switch {
 	case want == "" && err != nil:
-		t.Errorf("refused: %v", err)
+		t.Errorf("unexpected error: %v", err)
 	case want != "" && (!errdefs.IsPermissionDenied(err) && !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), want)):
-		t.Errorf("got %v, want it refused with %q", err, want)
+		t.Errorf("got %v, want a rejection containing %q", err, want)
 	}
 }
 
@@ -122,7 +122,7 @@ func TestHandlersLearnWhoCalls(t *testing.T) {
 			}
 			s := enteredStream{ctx: ctx}
 			if call.From(grpc.ServerStream(s).Context()) != tt.want {
-				t.Error("streams do not tell")
+				t.Error("the stream context has the wrong caller")
 			}
 		})
 	}
@@ -192,7 +192,7 @@ func TestHandedOn(t *testing.T) {
 			}
 			believed, _ := call.Forwarded(ctx)
 			if call.IsForwarded(ctx) && believed != tt.want {
-				t.Errorf("the claim of %+v is left for others to believe", believed)
+				t.Errorf("the forwarded identity %+v was left in the metadata", believed)
 			}
 			if md, _ := metadata.FromIncomingContext(ctx); len(md.Get("other")) != 1 {
 				t.Error("other metadata is lost")
@@ -211,7 +211,7 @@ func TestHandedOnByADemotedManager(t *testing.T) {
 	}
 	md, _ := metadata.FromOutgoingContext(out)
 	if _, err := gate().enter(metadata.NewIncomingContext(node(t, "demoted", manager, now), md), drain, now); !errdefs.IsUnavailable(err) {
-		t.Errorf("got %v, want the caller to ask again", err)
+		t.Errorf("got %v, want an unavailable error", err)
 	}
 }
 

@@ -160,15 +160,15 @@ func TestJoinExplains(t *testing.T) {
 			defer cancel()
 			_, _, err := mtls.Join(ctx, tt.addr, tt.token)
 			if err == nil || !tt.is(err) {
-				t.Fatalf("Join = %v, of another kind than wanted", err)
+				t.Fatalf("Join = %v, want a different error kind", err)
 			}
 			if msg := err.Error(); !strings.Contains(msg, tt.want) || strings.ContainsAny(msg, "\n") || strings.Contains(msg, "rpc error") {
-				t.Errorf("Join says %q, want one plain line with %q", msg, tt.want)
+				t.Errorf("Join error = %q, want one plain line containing %q", msg, tt.want)
 			}
 		})
 	}
 	if n := trap.shown.Load() + worker.shown.Load(); n != 0 {
-		t.Errorf("the secret was shown %d times to those who must not see it", n)
+		t.Errorf("the secret was sent to untrusted peers %d times, want 0", n)
 	}
 }
 

@@ -111,7 +111,7 @@ func TestRenewsInTime(t *testing.T) {
 			time.Sleep(lifetime)
 			synctest.Wait()
 			if left < lifetime/10 {
-				g.t.Errorf("only %v were left", left)
+				g.t.Errorf("only %v of validity remained, want at least a tenth of the lifetime", left)
 			}
 		}
 		if err := g.holder.Current().Check(time.Now()); err != nil {
@@ -119,7 +119,7 @@ func TestRenewsInTime(t *testing.T) {
 		}
 		// Renewal happens at 50 to 80 % of a lifetime, so 10.5 lifetimes take 13 to 21 renewals.
 		if n := len(g.issuer.times()); n < 12 || n > 21 {
-			g.t.Errorf("renewed %d times in 10.5 lives", n)
+			g.t.Errorf("renewed %d times in 10.5 lifetimes, want 12 to 21", n)
 		}
 	})
 }
@@ -148,7 +148,7 @@ func TestRetriesWithBackOff(t *testing.T) {
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		if g.holder.Current() == old {
-			g.t.Error("not renewed once a manager answered")
+			g.t.Error("the certificate was not renewed after a manager responded")
 		}
 	})
 }
@@ -163,7 +163,7 @@ func TestRenewsAtTheLastMoment(t *testing.T) {
 		g.issuer.set(func() { g.issuer.err = nil })
 		time.Sleep(14 * time.Second)
 		if g.holder.Current() == old {
-			g.t.Error("the certificate expires although a manager would answer")
+			g.t.Error("the certificate was not renewed although a manager was reachable before expiry")
 		}
 	})
 }
@@ -195,7 +195,7 @@ func TestRenewsWhenTheRoleChanges(t *testing.T) {
 			}
 		}
 		if len(told) != 2 || told[0] != mtlstest.Manager || told[1] != mtlstest.Worker {
-			g.t.Errorf("told of %v, want manager, then worker", told)
+			g.t.Errorf("role notifications = %v, want manager, then worker", told)
 		}
 	})
 }
@@ -207,7 +207,7 @@ func TestRefusesAnothersCertificate(t *testing.T) {
 		g.soon <- struct{}{}
 		synctest.Wait()
 		if asked := g.issuer.times(); len(asked) != 1 || g.holder.Current() != old {
-			g.t.Errorf("after %d requests node n1 is %+v", len(asked), g.holder.Current().Identity)
+			g.t.Errorf("after %d requests node n1 has identity %+v, want one request and unchanged credentials", len(asked), g.holder.Current().Identity)
 		}
 	})
 }
@@ -221,7 +221,7 @@ func TestUsesOnlyWhatIsSaved(t *testing.T) {
 		g.soon <- struct{}{}
 		synctest.Wait()
 		if g.holder.Current() != old {
-			g.t.Error("uses credentials that were not saved")
+			g.t.Error("credentials that were not saved are in use")
 		}
 	})
 }
@@ -234,7 +234,7 @@ func TestExpiryIsExplained(t *testing.T) {
 		synctest.Wait()
 		for _, want := range []string{"level=WARN", "level=ERROR", "certificate of node n1 expired on", "muster swarm join"} {
 			if !strings.Contains(g.issuer.log.String(), want) {
-				g.t.Errorf("the log lacks %q", want)
+				g.t.Errorf("the log does not contain %q", want)
 			}
 		}
 	})

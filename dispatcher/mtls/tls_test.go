@@ -200,6 +200,6 @@ func says(t *testing.T, who string, err error, want string) {
 	case want == "" && err != nil:
 		t.Errorf("%s: %v", who, err)
 	case want != "" && (err == nil || !strings.Contains(err.Error(), want)):
-		t.Errorf("%s says %v, want %q", who, err, want)
+		t.Errorf("%s error = %v, want %q", who, err, want)
 	}
 }

@@ -64,7 +64,7 @@ func TestCanaries(t *testing.T) {
 				got = append(got, e.GetTaskId())
 			}
 			if got := strings.Join(got, " "); got != tt.want {
-				t.Errorf("the mesh leads to %q, want %q", got, tt.want)
+				t.Errorf("the mesh routes to %q, want %q", got, tt.want)
 			}
 		})
 	}

@@ -78,12 +78,12 @@ func TestLimitsOfPorts(t *testing.T) {
 	before := w.plan.Set("n1")
 	p := before.Full().GetPorts()[0]
 	if p.GetHostIp() != "10.0.0.5" || !slices.Equal(p.GetAllow(), []string{"10.0.0.0/8"}) {
-		t.Errorf("told %v", p)
+		t.Errorf("unexpected port %v", p)
 	}
 	svc, _ := w.st.Service("web")
 	w.apply(put(svc.GetVersion(), "192.0.2.0/24"))
 	if a, _ := w.plan.Set("n1").Since(before); len(a.GetPorts()) != 1 || !slices.Equal(a.GetPorts()[0].GetAllow(), []string{"192.0.2.0/24"}) {
-		t.Errorf("then told %v", a.GetPorts())
+		t.Errorf("unexpected ports after the update: %v", a.GetPorts())
 	}
 
 	// An older task keeps the port until it stops, for the same clients.
@@ -95,6 +95,6 @@ func TestLimitsOfPorts(t *testing.T) {
 	w.apply(put(svc.GetVersion(), "198.51.100.0/24"))
 	w.apply(state.DeleteService("web"))
 	if ports := w.plan.Set("n1").Full().GetPorts(); len(ports) != 1 || !slices.Equal(ports[0].GetAllow(), []string{"198.51.100.0/24"}) {
-		t.Errorf("told of a service that is gone: %v", ports)
+		t.Errorf("unexpected ports after the service was removed: %v", ports)
 	}
 }

@@ -91,7 +91,7 @@ func TestUpkeep(t *testing.T) {
 				for _, f := range u.of(id).GetFetch() {
 					got = append(got, id+"+")
 					if f.GetDigest() != digest1 || !strings.HasSuffix(f.GetImage(), "@"+digest1) || len(f.GetAddrs()) == 0 || !f.GetLoaded() {
-						t.Errorf("%s is told to fetch %v", id, f)
+						t.Errorf("%s has an unexpected fetch order %v", id, f)
 					}
 				}
 				if len(u.of(id).GetKeep()) > 0 {
@@ -102,7 +102,7 @@ func TestUpkeep(t *testing.T) {
 				t.Errorf("%q, want %q", g, tt.want)
 			}
 			if again := u.next(w.st, n); again != u {
-				t.Error("the same state gives another upkeep")
+				t.Error("the upkeep was recomputed for an unchanged state")
 			}
 		})
 	}
@@ -149,12 +149,12 @@ func TestNamed(t *testing.T) {
 		t.Errorf("named %v", n.count)
 	}
 	if n.next(v, changed("a", "b")) != n {
-		t.Error("nothing changed, and what is named is another")
+		t.Error("the image references were recomputed although nothing changed")
 	}
 	v.byID["a"] = service("a", digest2) // drop the history
 	n = n.next(v, changed("a"))
 	if !n.has("", digest1) || !n.has("", digest2) {
-		t.Errorf("named %v, want what b still names", n.count)
+		t.Errorf("references = %v, want the images that b still uses", n.count)
 	}
 	delete(v.byID, "b")
 	if n = n.next(v, changed("b")); n.has("", digest1) || len(n.byService) != 1 {
@@ -172,16 +172,16 @@ func TestImageOrdersAreSent(t *testing.T) {
 	}
 	w.apply(has("n1", "docker.io/library/web:1="+digest1+" loaded"))
 	if !w.step.All {
-		t.Error("the nodes need not look")
+		t.Error("step.All = false, want true")
 	}
 	if a := w.send("n2"); len(a.GetImageOrders().GetFetch()) != 1 {
-		t.Errorf("n2 is sent %v, want it told to fetch the image", a)
+		t.Errorf("n2 was sent %v, want an order to fetch the image", a)
 	}
 	if a := w.send("n1"); a != nil {
 		t.Errorf("n1 is sent %v", a)
 	}
 	w.apply(has("n2", "docker.io/library/web:1="+digest1+" copy"))
 	if a := w.send("n2"); a.GetImageOrders() == nil || len(a.GetImageOrders().GetFetch()) != 0 || len(a.GetImageOrders().GetKeep()) != 1 {
-		t.Errorf("n2 is sent %v, want it told to keep what it fetched", a)
+		t.Errorf("n2 was sent %v, want an order to keep the fetched image", a)
 	}
 }

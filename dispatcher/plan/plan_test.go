@@ -75,7 +75,7 @@ func (w *world) try(changes ...*raftpb.Change) bool {
 func (w *world) apply(changes ...*raftpb.Change) {
 	w.t.Helper()
 	if !w.try(changes...) {
-		w.t.Fatalf("refused: %v", changes)
+		w.t.Fatalf("changes were rejected: %v", changes)
 	}
 }
 
@@ -256,7 +256,7 @@ func TestTwoNetworks(t *testing.T) {
 		{NetworkId: "x1", Addresses: []string{"10.1.0.2", "10.1.0.3"}},
 	}
 	if a := got.GetPeers()[0].GetAddresses(); !slices.Equal(a, []string{"198.51.100.1"}) {
-		t.Errorf("the peer's further addresses are %q", a)
+		t.Errorf("the peer's additional addresses = %q, want 198.51.100.1", a)
 	}
 	if d := cmp.Diff(want, got.GetPeers()[0].GetAttachments(), protocmp.Transform()); d != "" {
 		t.Errorf("attachments on n2 (-want +got):\n%s", d)
@@ -281,7 +281,7 @@ func TestPortChangesHands(t *testing.T) {
 	}
 	w.apply(state.DeleteService("b-new"))
 	if got := text(w.send("n1")); got != " |  | 80=a" {
-		t.Errorf("sent %q, want the old tasks to answer again", got)
+		t.Errorf("sent %q, want the port routed to the old tasks again", got)
 	}
 }
 
@@ -310,18 +310,18 @@ func TestSettingsAndSources(t *testing.T) {
 	}
 	w.apply(holds("n3", "sha256:1"))
 	if got := sources(w.send("n1")); len(got) != 1 || len(got[0].GetAddrs()) != 2 {
-		t.Errorf("sources %v, want another node to be told of", got)
+		t.Errorf("sources = %v, want one source with two addresses", got)
 	}
 	w.apply(holds("n2", "sha256:2"), holds("n3", "sha256:2"), addTask("b", "web", 80), state.AssignTask("b", "n2", nil))
 	if got := sources(w.send("n1")); len(got) != 1 || got[0].GetDigest() != "sha256:2" {
-		t.Errorf("sources %v, want what nodes hold now", got)
+		t.Errorf("sources = %v, want only the current digest sha256:2", got)
 	}
 	w.apply(holds("n2", "sha256:3"), taskIs("a", lifecycle.Ready))
 	if got := text(w.send("n1")); got != "nothing" {
 		t.Errorf("sent %q, want nothing: the task has its image", got)
 	}
 	if got := sources(w.plan.Set("n1").Full()); len(got) != 0 {
-		t.Errorf("sources %v of a task that has its image", got)
+		t.Errorf("sources = %v, want none for a task that has its image", got)
 	}
 
 	w.apply(state.RotateGossipKeys(w.st.Secrets().GetVersion(), [][]byte{{1}}))

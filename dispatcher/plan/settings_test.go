@@ -26,7 +26,7 @@ func TestRemovedNodesAreTold(t *testing.T) {
 	for removed, first := range map[int]int{1: 0, maxRemovedNodes: 0, maxRemovedNodes + 7: 7} {
 		told := settingsOf(afterRemovals{state.NewState(), removed}).GetRemovedNodes()
 		if len(told) != removed-first || told[0] != fmt.Sprint(first) {
-			t.Errorf("of %d removed nodes %d are told, from %s on; want them from %d on", removed, len(told), told[0], first)
+			t.Errorf("of %d removed nodes %d were sent, starting at %s; want them to start at %d", removed, len(told), told[0], first)
 		}
 	}
 }

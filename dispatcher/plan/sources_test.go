@@ -64,7 +64,7 @@ func TestLookup(t *testing.T) {
 				slices.Sort(on)
 				got = strings.TrimPrefix(src.GetDigest(), "sha256:")[:1] + " " + strings.Join(on, " ")
 				if src.GetImage() != tt.ref {
-					t.Errorf("source of %q, want it called as the spec does, %q", src.GetImage(), tt.ref)
+					t.Errorf("source image = %q, want the reference from the spec, %q", src.GetImage(), tt.ref)
 				}
 			}
 			if got != tt.want {
@@ -95,11 +95,11 @@ func TestLookupSpreads(t *testing.T) {
 	}
 	for addr, n := range first {
 		if n > 40 {
-			t.Errorf("%d of 200 nodes ask %s first", n, addr)
+			t.Errorf("%d of 200 nodes try %s first, want at most 40", n, addr)
 		}
 	}
 	if len(first) < 15 {
-		t.Errorf("only %d of 20 nodes are asked first by any of 200", len(first))
+		t.Errorf("only %d of 20 sources are the first choice of any of 200 nodes, want at least 15", len(first))
 	}
 }
 

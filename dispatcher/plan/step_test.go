@@ -98,7 +98,7 @@ func TestRefresh(t *testing.T) {
 	refreshed, _ := w.plan.Refresh(base).Since(base)
 	fresh, _ := w.plan.Set("n3").Since(base)
 	if !proto.Equal(refreshed, fresh) || len(fresh.GetPorts()) != 2 {
-		t.Errorf("refreshed:\n%v\nmade anew:\n%v\nwant the same, with two ports", refreshed, fresh)
+		t.Errorf("refreshed:\n%v\nrebuilt:\n%v\nwant them equal, with two ports", refreshed, fresh)
 	}
 }
 
@@ -109,7 +109,7 @@ func TestAt(t *testing.T) {
 	w.apply(addTask("c", "web", 80))
 	quiet := w.plan.Set("n1")
 	if _, changed := quiet.Since(base); changed {
-		t.Fatal("a task nobody has is news to n1")
+		t.Fatal("an unassigned task changed the assignments of n1")
 	}
 	held := quiet.At(base.Index())
 	if held.Index() != base.Index() || quiet.Index() == base.Index() || held.At(base.Index()) != held {
@@ -117,7 +117,7 @@ func TestAt(t *testing.T) {
 	}
 	w.apply(state.SetDesired("a", lifecycle.Shutdown, ""))
 	if a, _ := w.plan.Set("n1").Since(held); a.GetBase() != base.Index() || a.GetIndex() != w.st.Index {
-		t.Errorf("a difference from %d to %d, want from %d to %d", a.GetBase(), a.GetIndex(), base.Index(), w.st.Index)
+		t.Errorf("delta from %d to %d, want from %d to %d", a.GetBase(), a.GetIndex(), base.Index(), w.st.Index)
 	}
 }
 
@@ -129,11 +129,11 @@ func TestLeaving(t *testing.T) {
 	}
 	w.apply(state.SetDesired("a", lifecycle.Shutdown, ""))
 	if got := w.plan.Set("n1").Leaving(); !slices.Equal(got, []uint64{w.st.Index}) {
-		t.Errorf("%v leave, want the index %d at which a was told to", got, w.st.Index)
+		t.Errorf("Leaving() = %v, want index %d, at which task a was ordered to stop", got, w.st.Index)
 	}
 	w.apply(taskIs("a", lifecycle.Shutdown))
 	if got := w.plan.Set("n1").Leaving(); got != nil {
-		t.Errorf("%v leave after the task ended", got)
+		t.Errorf("Leaving() = %v after the task exited, want nil", got)
 	}
 }
 
@@ -151,6 +151,6 @@ func TestOwnSettings(t *testing.T) {
 		seen[s.GetSelfIndex()] = true
 	}
 	if s := w.plan.Set("nobody").Full().GetSettings(); s.GetSelfIndex() != 0 || s.GetClusterId() != "c" {
-		t.Errorf("a node that is not known has settings %v", s)
+		t.Errorf("unexpected settings for an unknown node: %v", s)
 	}
 }

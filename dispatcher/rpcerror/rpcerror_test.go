@@ -48,7 +48,7 @@ func TestThereAndBack(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got := rpcerror.FromWire(rpcerror.ToWire(tt.err))
 			if !tt.is(got) {
-				t.Errorf("%v lost its kind", got)
+				t.Errorf("%v lost its error kind", got)
 			}
 			if got.Error() != tt.want {
 				t.Errorf("got %q, want %q", got, tt.want)
@@ -142,7 +142,7 @@ func TestOverAConnection(t *testing.T) {
 	}
 	_, err = client.IssueNodeCertificate(ctx, &capb.IssueNodeCertificateRequest{})
 	if !errdefs.IsNotImplemented(err) || !strings.Contains(err.Error(), "a different version") {
-		t.Errorf("method nobody implements: %v", err)
+		t.Errorf("unimplemented method: %v", err)
 	}
 	stream, err := cc.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, "/ca.v1.CAService/GetRootCA")
 	if err != nil {

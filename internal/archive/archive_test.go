@@ -152,7 +152,7 @@ func TestHostileArchivesStayInside(t *testing.T) {
 				t.Errorf("%v, want %q", err, tt.want)
 			}
 			if after := listing(t, outside); after != before {
-				t.Errorf("outside there was\n%s\nand is\n%s", before, after)
+				t.Errorf("files outside the target changed from\n%s\nto\n%s", before, after)
 			}
 		})
 	}
@@ -178,7 +178,7 @@ func TestTornArchivesAreRefused(t *testing.T) {
 	whole := written(t, Write, from, time.Time{}).Bytes()
 	for n := 0; n < len(whole); n += 256 {
 		if Extract(t.Context(), bytes.NewReader(whole[:n]), t.TempDir(), "") == nil {
-			t.Errorf("%d of %d bytes pass for an archive", n, len(whole))
+			t.Errorf("an archive truncated to %d of %d bytes was accepted", n, len(whole))
 		}
 	}
 }
@@ -214,7 +214,7 @@ func TestTwoPasses(t *testing.T) {
 	}
 	delta := written(t, Write, from, since)
 	if strings.Contains(delta.String(), "unchanged") {
-		t.Error("the second pass has content that the first one had")
+		t.Error("the second pass contains a file that is unchanged since the first")
 	}
 	must(t, Extract(t.Context(), delta, to, base), os.RemoveAll(base))
 	same(t, to, from)

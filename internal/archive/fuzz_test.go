@@ -31,7 +31,7 @@ func FuzzExtract(f *testing.F) {
 		}
 		_ = Extract(t.Context(), &b, dir, "")
 		if found, err := os.ReadDir(outer); err != nil || len(found) != 1 {
-			t.Errorf("beside the directory: %v, %v", found, err)
+			t.Errorf("entries in the parent directory: %v, %v; want only the target", found, err)
 		}
 	})
 }

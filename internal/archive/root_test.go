@@ -27,7 +27,7 @@ func rootAt(t *testing.T, dir string) Root {
 func unchanged(t *testing.T, dir, before string) {
 	t.Helper()
 	if now := listing(t, dir); now != before {
-		t.Errorf("it was\n%s\nand is\n%s", before, now)
+		t.Errorf("the directory changed from\n%s\nto\n%s", before, now)
 	}
 }
 
@@ -60,7 +60,7 @@ func TestConfinedArchivesTouchNothingElse(t *testing.T) {
 			must(t, put(dir, "other/file", "mine"))
 			before := listing(t, dir+"/other")
 			if err := rootAt(t, dir).Unpack(t.Context(), archiveOf(t, entries...), "/", UnpackOptions{Confine: "copy"}); err == nil {
-				t.Error("it was not refused")
+				t.Error("Unpack succeeded, want an error")
 			}
 			unchanged(t, dir+"/other", before)
 		})
@@ -74,7 +74,7 @@ func TestConfinedArchivesGrantNothing(t *testing.T) {
 	info, err := os.Stat(dir + "/sh")
 	must(t, err)
 	if _, err := os.Lstat(dir + "/disk"); info.Mode() != 0o777 || !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("the program has the mode %v; the device: %v", info.Mode(), err)
+		t.Errorf("executable mode = %v, device Lstat = %v; want 0777 and no device", info.Mode(), err)
 	}
 }
 
@@ -86,7 +86,7 @@ func TestBrokenCopyLeavesTheOldFile(t *testing.T) {
 	err := rootAt(t, to).Unpack(t.Context(), io.LimitReader(&b, 2e5), "/", UnpackOptions{})
 	content, _ := os.ReadFile(to + "/file")
 	if left, _ := os.ReadDir(to); !errors.Is(err, errTruncated) || string(content) != "old" || len(left) != 1 {
-		t.Errorf("%v; the file has %d bytes, the directory %v", err, len(content), left)
+		t.Errorf("error = %v, file size = %d, directory = %v; want a truncation error and only the old file", err, len(content), left)
 	}
 }
 
@@ -120,7 +120,7 @@ func TestRootHoldsAgainstRenames(t *testing.T) {
 		done.Store(true)
 		wg.Wait()
 		if got := read.String(); strings.Contains(got, "secret") || !strings.Contains(got, "harmless") {
-			t.Errorf("by %s the wrong file was read", way)
+			t.Errorf("the wrong file was read via %s", way)
 		}
 		unchanged(t, outside, before)
 	}
@@ -131,7 +131,7 @@ func TestUnpackFollowsNoPlantedLink(t *testing.T) {
 	must(t, put(dir, "etc/passwd", "root"), os.Mkdir(dir+"/tmp", 0o777), os.Symlink("/etc", dir+"/tmp/conf"))
 	before := listing(t, dir+"/etc")
 	if err := rootAt(t, dir).Unpack(t.Context(), archiveOf(t, tar.Header{Name: "conf/passwd"}), "/tmp", UnpackOptions{}); err == nil {
-		t.Error("it was not refused")
+		t.Error("Unpack succeeded, want an error")
 	}
 	unchanged(t, dir+"/etc", before)
 }

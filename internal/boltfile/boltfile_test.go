@@ -71,10 +71,10 @@ func TestOpenTellsDamage(t *testing.T) {
 				_ = db.Close()
 			}
 			if errdefs.IsDataLoss(err) != tt.damaged || (err != nil) != tt.damaged {
-				t.Errorf("Open = %v, want damage told: %v", err, tt.damaged)
+				t.Errorf("Open = %v, want data loss: %v", err, tt.damaged)
 			}
 			if err != nil && !strings.HasPrefix(err.Error(), path+" is damaged") {
-				t.Errorf("Open = %v, want the file named", err)
+				t.Errorf("Open = %v, want an error that names the file", err)
 			}
 		})
 	}
@@ -93,9 +93,9 @@ func TestOpenTellsOtherTrouble(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Open(filepath.Join(path, "below a file")); err == nil || errdefs.IsDataLoss(err) {
-		t.Errorf("a path that cannot be: %v", err)
+		t.Errorf("Open of a path below a file: %v", err)
 	}
 	if _, err := Open(filepath.Join(t.TempDir(), "none", "x.db")); !errors.Is(err, fs.ErrNotExist) || errdefs.IsDataLoss(err) {
-		t.Errorf("a directory that is not there: %v", err)
+		t.Errorf("Open in a missing directory: %v", err)
 	}
 }

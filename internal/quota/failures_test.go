@@ -9,7 +9,7 @@ func TestFailures(t *testing.T) {
 	f, now := NewFailures(10, time.Minute), time.Now()
 	for range 10 {
 		if !f.Allow("10.0.0.1", now) {
-			t.Fatal("refused too early")
+			t.Fatal("rejected before the failure limit")
 		}
 		f.Count("10.0.0.1", now)
 	}
@@ -17,9 +17,9 @@ func TestFailures(t *testing.T) {
 		t.Error("allowed after too many failures")
 	}
 	if !f.Allow("10.0.0.2", now) {
-		t.Error("another address pays for it")
+		t.Error("an unrelated address was rejected")
 	}
 	if !f.Allow("10.0.0.1", now.Add(time.Minute)) {
-		t.Error("refused in the next period")
+		t.Error("still rejected in the next period")
 	}
 }

@@ -19,7 +19,7 @@ func TestPass(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		if _, ok := f.Pass("b"); passed != 3 || skipped != 198 || !ok {
-			t.Errorf("said %d times in 30 s, and that it was not %d times; another thing: %t", passed, skipped, ok)
+			t.Errorf("%d passed in 30s and %d were skipped, another key passed: %t; want 3, 198, true", passed, skipped, ok)
 		}
 	})
 }
@@ -37,7 +37,7 @@ func TestPassOfMadeUpThings(t *testing.T) {
 				}
 			}
 			if passed != maxDistinct || len(f.seen) != maxDistinct {
-				t.Errorf("%d of %d things are said, %d are remembered; want %d", passed, 10*maxDistinct, len(f.seen), maxDistinct)
+				t.Errorf("%d of %d distinct keys passed and %d are stored, want %d", passed, 10*maxDistinct, len(f.seen), maxDistinct)
 			}
 			time.Sleep(Every)
 		}

@@ -90,7 +90,7 @@ func TestBadAnswers(t *testing.T) {
 		}
 	}
 	if err := answering(404, "<Error><Code>NoSuchKey</Code></Error>").Delete(t.Context(), "a"); err != nil {
-		t.Errorf("deleting what is gone: %v", err)
+		t.Errorf("deleting a missing object: %v", err)
 	}
 }
 

@@ -57,10 +57,10 @@ func TestOpensOnlyUnchangedAndInItsPlace(t *testing.T) {
 				t.Fatalf("%d bytes, %v", len(got), err)
 			}
 			if bytes.Contains(tt.sealed, secret) {
-				t.Error("it is in clear text")
+				t.Error("the sealed data contains the plaintext")
 			}
 			if _, _, err := tt.open(keys, "there", tt.sealed); !errors.Is(err, seal.ErrDamaged) {
-				t.Errorf("in another place: %v", err)
+				t.Errorf("opening at another location: %v, want ErrDamaged", err)
 			}
 			if _, _, err := tt.open(nil, "here", tt.sealed); !errors.Is(err, seal.ErrUnknownKey) {
 				t.Errorf("without the key: %v", err)

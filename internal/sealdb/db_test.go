@@ -61,7 +61,7 @@ func TestResealLeavesNoClearTextAndLosesNoWrite(t *testing.T) {
 	db := filled(t, keys)
 	must(t, db.Update(func(tx *Tx) error { return tx.DeleteRange("b", "1", "7") }))
 	if raw, _ := os.ReadFile(db.path); bytes.Count(raw, []byte("secret")) <= 100 {
-		t.Fatal("the free pages hold nothing to begin with")
+		t.Fatal("precondition failed: the free pages contain no plaintext")
 	}
 	var writers sync.WaitGroup
 	for w, write := range []func(func(*Tx) error) error{db.Update, db.Batch} {
@@ -80,7 +80,7 @@ func TestResealLeavesNoClearTextAndLosesNoWrite(t *testing.T) {
 	writers.Wait()
 	must(t, db.Close())
 	if raw, _ := os.ReadFile(db.path); bytes.Contains(raw, []byte("secret")) {
-		t.Error("clear text is left")
+		t.Error("the file still contains plaintext")
 	}
 	if all, err := content(db.path, seal.NewKeyring(key)); err != nil || len(all) != 22 {
 		t.Errorf("%d records, %v", len(all), err)

@@ -37,13 +37,13 @@ func TestAgainstAPlainMap(t *testing.T) {
 			m = m.With(put, remove...)
 
 			if got := maps.Collect(m.All()); !maps.Equal(got, model) || m.Len() != len(model) {
-				t.Fatalf("it holds %d: %v, want %v", m.Len(), got, model)
+				t.Fatalf("the map has %d entries: %v, want %v", m.Len(), got, model)
 			}
 			if got := maps.Collect(old.All()); !maps.Equal(got, oldModel) {
-				t.Fatalf("the map before it changed from %v to %v", oldModel, got)
+				t.Fatalf("the previous map changed from %v to %v", oldModel, got)
 			}
 			if got, want := keys(m), keys(Map[int]{}.With(model)); !slices.Equal(got, want) {
-				t.Fatalf("its order is %v, and %v if it is made at once", got, want)
+				t.Fatalf("key order = %v, want %v as in a map built in one step", got, want)
 			}
 			changed := slices.DeleteFunc(slices.Sorted(slices.Values(pool)), func(key string) bool { return m.Get(key) == oldModel[key] })
 			if got := slices.Sorted(slices.Values(m.Since(old))); !slices.Equal(got, changed) {

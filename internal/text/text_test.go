@@ -53,7 +53,7 @@ func TestClean(t *testing.T) {
 				t.Errorf("%q, want %q", got, tt.want)
 			}
 			if again := Clean(got, tt.limit); again != got {
-				t.Errorf("cleaned twice it is %q", again)
+				t.Errorf("Clean is not idempotent: second result %q", again)
 			}
 		})
 	}
@@ -81,7 +81,7 @@ func messages(t *testing.T) (all []protoreflect.MessageDescriptor) {
 		return true
 	})
 	if len(all) < 50 {
-		t.Fatalf("only %d messages are known", len(all))
+		t.Fatalf("found only %d message types, want at least 50", len(all))
 	}
 	return all
 }
@@ -123,17 +123,17 @@ func TestEveryTextOfEveryMessage(t *testing.T) {
 			continue
 		}
 		if _, err := proto.Marshal(m); err == nil {
-			t.Errorf("%s can be sent as it is: the test shows nothing", md.FullName())
+			t.Errorf("precondition failed: %s marshals without cleaning", md.FullName())
 		}
 		if Check(m) == nil {
-			t.Errorf("%s is not refused", md.FullName())
+			t.Errorf("Check accepted %s, want an error", md.FullName())
 		}
 		CleanMessage(m)
 		if _, err := proto.Marshal(m); err != nil {
 			t.Errorf("%s cannot be sent: %v", md.FullName(), err)
 		}
 		if err := Check(m); err != nil {
-			t.Errorf("cleaned, %s is refused: %v", md.FullName(), err)
+			t.Errorf("Check rejects %s after cleaning: %v", md.FullName(), err)
 		}
 	}
 }
@@ -154,7 +154,7 @@ func TestCleanMessageKeepsTheRest(t *testing.T) {
 	long := &dispatchpb.Peer{Id: strings.Repeat("é", MaxObserved)}
 	CleanMessage(long)
 	if len(long.GetId()) > MaxObserved || !utf8.ValidString(long.GetId()) {
-		t.Errorf("%d bytes are left", len(long.GetId()))
+		t.Errorf("the ID has %d bytes after cleaning, want valid UTF-8 within MaxObserved", len(long.GetId()))
 	}
 }
 
@@ -182,7 +182,7 @@ func TestCheck(t *testing.T) {
 			err := Check(tt.m)
 			switch {
 			case tt.want == "" && err != nil:
-				t.Errorf("refused: %v", err)
+				t.Errorf("unexpected error: %v", err)
 			case tt.want != "" && (err == nil || !strings.HasPrefix(err.Error(), tt.want) || !errors.Is(err, errdefs.ErrInvalidArgument)):
 				t.Errorf("%v, want %q", err, tt.want)
 			}
@@ -233,7 +233,7 @@ func TestCleanMessageDropsWhatCannotBeShown(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", d)
 	}
 	if err := Check(m); err != nil {
-		t.Errorf("cleaned, it is refused: %v", err)
+		t.Errorf("Check after cleaning = %v, want nil", err)
 	}
 }
 

@@ -109,7 +109,7 @@ func TestNothingIsTakenInVain(t *testing.T) {
 		t.Errorf("took %s, want %s", got, want)
 	}
 	if got := text(New().On(state.NewState()).Attach(in())); got != "" {
-		t.Errorf("attached to %s where there is no network", got)
+		t.Errorf("attached to %s although no network exists", got)
 	}
 }
 

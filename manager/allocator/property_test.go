@@ -117,11 +117,11 @@ func (w *world) schedule(t *rapid.T) {
 		changes = append(changes, state.AssignTask(waiting.GetId(), "n1", attachments))
 	}
 	if err := w.try(changes...); err != nil {
-		t.Fatalf("refused what the allocator gave: %v", err)
+		t.Fatalf("the allocator's result was rejected: %v", err)
 	}
 	for i, task := range failed {
 		if !w.lacks(task) {
-			t.Fatalf("%v, and there are addresses in each network", errs[i])
+			t.Fatalf("got %v although every network has free addresses", errs[i])
 		}
 	}
 }

@@ -150,10 +150,10 @@ func TestNoEscalation(t *testing.T) {
 	// A task may have an older spec than its service.
 	store.Commit(parse(t, new(raftpb.Change), `create_task{task{id:"old" service_id:"web" spec{containers{} containers{name:"side" privileged:true}}}}`))
 	if err := NewScope(store.State(), s.user).Request(access.ExecService, &insidepb.StatPathRequest{ContainerId: "old"}); !errdefs.IsPermissionDenied(err) {
-		t.Errorf("entering a task with a privileged sidecar: %v", err)
+		t.Errorf("container access to a task with a privileged sidecar: %v, want permission denied", err)
 	}
 	if err := s.Request(access.UpdateService, &emptypb.Empty{}); !errdefs.IsPermissionDenied(err) {
-		t.Errorf("a request that nobody has thought about: %v", err)
+		t.Errorf("an unknown request type: %v, want permission denied", err)
 	}
 }
 

@@ -34,7 +34,7 @@ func TestQuery(t *testing.T) {
 	} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path != "/prefix/api/v1/query" || r.FormValue("query") != promQL {
-				t.Errorf("asked for %s", r.URL)
+				t.Errorf("unexpected request for %s", r.URL)
 			}
 			w.WriteHeader(tt.status)
 			_, _ = w.Write([]byte(tt.body))

@@ -129,7 +129,7 @@ func TestDecide(t *testing.T) {
 			var c choice
 			c, h = decide(svc, choice{replicas: n}, h, time.Unix(int64(i), 0))
 			if (c.replicas != n) != (c.reason != "") || len(h) > 3 {
-				t.Errorf("%s: %v for %d, with %d remembered", tt.name, c, n, len(h))
+				t.Errorf("%s: decision %v for %d replicas, with %d history entries", tt.name, c, n, len(h))
 			}
 			spec.SetReplicas(svc.GetSpec(), c.replicas)
 			got = append(got, c.replicas)
@@ -146,7 +146,7 @@ func TestAConnectionBetweenTwoRoundsCounts(t *testing.T) {
 		l := load{samples: make(map[string][]float64)}
 		told := map[string]*autoscalepb.Traffic{"fd00::2": {Idle: durationpb.New(began)}}
 		if l.addTraffic(task, &autoscalepb.MeasureTrafficResponse{Traffic: told}, 15*time.Second); l.idle != want {
-			t.Errorf("the last connection began %v ago: %d idle, want %d", began, l.idle, want)
+			t.Errorf("the last connection started %v ago: %d idle, want %d", began, l.idle, want)
 		}
 	}
 }

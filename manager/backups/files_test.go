@@ -68,11 +68,11 @@ func TestHangingDirectoryCostsOneThread(t *testing.T) {
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
 		if disks.run(ended, "/other", 0, hang) == nil {
-			t.Error("a former leader went on")
+			t.Error("run succeeded after leadership was lost, want an error")
 		}
 		time.AfterFunc(time.Second, func() { close(thawed) })
 		if err := disks.run(t.Context(), "/nfs", 0, hang); err != nil || calls.Load() != 2 {
-			t.Errorf("after the thaw: %v, %d calls", err, calls.Load())
+			t.Errorf("after the directory recovered: %v, %d calls; want nil and 2", err, calls.Load())
 		}
 	})
 }
@@ -90,11 +90,11 @@ func TestFirstBackupAfterARecovery(t *testing.T) {
 		t.Fatal(out.Err)
 	}
 	if _, found := current([]file{givenUp}, st, now); found || keepOf(st.Cluster()) != 0 {
-		t.Errorf("a backup of writes that were given up counts: %v; %d files stay, want all", found, keepOf(st.Cluster()))
+		t.Errorf("a backup of discarded writes is current: %v; %d files are kept, want all", found, keepOf(st.Cluster()))
 	}
 	first := file{name: nameOf("c1", now, epoch)}
 	st = storetest.Apply(t, st, state.RecordBackup(st.Cluster().GetBackups().GetVersion(), &clusterpb.BackupAttempt{At: timestamppb.New(now), Name: first.name}))
 	if _, found := current([]file{first}, st, now); !found || keepOf(st.Cluster()) != 1 {
-		t.Errorf("the first backup counts: %v; after it %d files stay, want 1", found, keepOf(st.Cluster()))
+		t.Errorf("the first backup is current: %v; %d files are kept after it, want 1", found, keepOf(st.Cluster()))
 	}
 }

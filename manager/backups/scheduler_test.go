@@ -151,7 +151,7 @@ func (s *scene) expect(puts, files int, failures uint32, why string) {
 	defer s.mu.Unlock()
 	b := s.outcome()
 	if s.puts != puts || len(s.objects) != files || b.GetFailures() != failures || !strings.Contains(b.GetLastFailure().GetErr(), why) {
-		s.Fatalf("%d stored, %q there, %v\nwant %d stored, %d there, %d failures by %q", s.puts, slices.Sorted(maps.Keys(s.objects)), b, puts, files, failures, why)
+		s.Fatalf("got %d uploads, files %q, status %v\nwant %d uploads, %d files, %d failures with %q", s.puts, slices.Sorted(maps.Keys(s.objects)), b, puts, files, failures, why)
 	}
 	if last := b.GetLastSuccess(); last != nil && failures == 0 {
 		data := s.objects["prod/"+last.GetName()]

@@ -123,7 +123,7 @@ func TestRequestsGetNothingButTheirKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	if c.Identity.NodeID != "n1" || c.Identity.Role != worker || c.Certificate.Leaf.VerifyHostname("muster-manager") == nil {
-		t.Errorf("the request chose %+v, names %v", c.Identity, c.Certificate.Leaf.DNSNames)
+		t.Errorf("the certificate has identity %+v and names %v, want the values in the request ignored", c.Identity, c.Certificate.Leaf.DNSNames)
 	}
 }
 

@@ -71,7 +71,7 @@ func TestExternalCAsAreTriedFirst(t *testing.T) {
 			t.Errorf("Configure = %v, want %q", err, want)
 		}
 		if _, err := a.Configure(t.Context(), signedBy(bad, good)); err != nil {
-			t.Errorf("%s, and then a good one: %v", want, err)
+			t.Errorf("%s, followed by a working CA: %v", want, err)
 		}
 	}
 }
@@ -85,18 +85,18 @@ func TestRootWithoutItsKey(t *testing.T) {
 		t.Error("the managers still have a key")
 	}
 	if _, err := a.Configure(t.Context(), signedBy()); !errdefs.IsInvalidArgument(err) {
-		t.Errorf("the only signer is removed: %v", err)
+		t.Errorf("removing the only signer: %v, want an invalid argument", err)
 	}
 	other, _ := newRoot(t)
 	if _, err := a.Rotate(t.Context(), signedBy(&clusterpb.ExternalCA{Url: "https://other"}), other, nil); !errdefs.IsInvalidArgument(err) {
-		t.Errorf("straight to another external CA: %v", err)
+		t.Errorf("rotating directly to another external CA: %v, want an invalid argument", err)
 	}
 	s = rotated(t, s, nil, cert, key)
 	if !bytes.Equal(s.Secrets().GetRootCaKey(), key) || len(s.Cluster().GetSpec().GetExternalCas()) > 0 {
-		t.Error("the managers have not taken over with the key")
+		t.Error("the managers did not switch from the external CA to the root key")
 	}
 	if revoked := spec.LongestCertExpiry(s.Cluster()); revoked < life {
-		t.Errorf("a node is revoked for %s, and its certificate lives for %s", revoked, life)
+		t.Errorf("a node is revoked for %s, less than its certificate lifetime of %s", revoked, life)
 	}
 }
 

@@ -48,7 +48,7 @@ func FuzzJoinRequest(f *testing.F) {
 		s := &state{cluster: cluster, secrets: secrets, nodes: map[string]clusterpb.NodeRole{"m1": manager, "m2": manager}}
 		switch resp, err := ca.NewService(s, ca.Client{}, slog.New(slog.DiscardHandler)).IssueNodeCertificate(t.Context(), req); {
 		case err != nil && len(s.nodes) != 2:
-			t.Errorf("a node was recorded, and refused: %v", err)
+			t.Errorf("a node was recorded although the join was rejected: %v", err)
 		case err == nil && (mtls.RoleName(resp.GetRole()) != req.GetToken() || resp.GetNodeId() == "m2"):
 			t.Errorf("token %q makes %s a %s", req.GetToken(), resp.GetNodeId(), resp.GetRole())
 		}

@@ -107,7 +107,7 @@ func TestRotationToGivenRoots(t *testing.T) {
 		}
 	}
 	if _, err := authorityIn(s).Rotate(t.Context(), nil, first, firstKey); err == nil || !strings.Contains(err.Error(), "would stay valid") {
-		t.Errorf("back to the first root: %v", err)
+		t.Errorf("rotating back to the first root: %v", err)
 	}
 	for range 4 {
 		s = rotated(t, s, nil, nil, nil)
@@ -122,7 +122,7 @@ func TestRotationToGivenRoots(t *testing.T) {
 func TestRotationWaitsForEveryNode(t *testing.T) {
 	s := rotated(t, storetest.Apply(t, founded(t), state.PutNode(&raftpb.PutNode{Id: "n1"})), nil, nil, nil)
 	if changes, _ := Controller().Plan(s, "", time.Now()); len(changes) > 0 || s.Cluster().GetRootRotation() == nil {
-		t.Fatal("it does not wait")
+		t.Fatal("the rotation did not wait for every node")
 	}
 	key := s.Secrets().GetNextRootCaKey()
 	s = storetest.Apply(t, s, state.ObserveNode(&raftpb.ObserveNode{Id: "n1", Description: &clusterpb.NodeDescription{TrustedRoots: rootca.Trusted(s.Cluster())}}))
@@ -140,7 +140,7 @@ func FuzzRoot(f *testing.F) {
 	a := newAuthority(f)
 	f.Fuzz(func(t *testing.T, cert, key []byte) {
 		if _, err := a.Rotate(t.Context(), nil, cert, key); err != nil && len(key) > 100 && strings.Contains(err.Error(), string(key[40:80])) {
-			t.Errorf("the error shows the key: %v", err)
+			t.Errorf("the error contains the key: %v", err)
 		}
 	})
 }

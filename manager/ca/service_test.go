@@ -255,11 +255,11 @@ func TestRenew(t *testing.T) {
 
 	s.set(func() { s.removed[node] = true })
 	if _, err := renewal(t, addr, c); !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "was removed from the cluster") {
-		t.Errorf("removed node renews: %v", err)
+		t.Errorf("renewal by a removed node: %v", err)
 	}
 	s.set(func() { delete(s.removed, node); delete(s.nodes, node) })
 	if _, err := renewal(t, addr, c); !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "not known to the cluster") {
-		t.Errorf("unknown node renews: %v", err)
+		t.Errorf("renewal by an unknown node: %v", err)
 	}
 }
 
@@ -276,7 +276,7 @@ func TestForeignCannotRenew(t *testing.T) {
 	}
 	_, err = renewal(t, addr, foreign)
 	if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "node m1 belongs to another cluster") {
-		t.Errorf("foreign node renews: %v", err)
+		t.Errorf("renewal by a node of another cluster: %v", err)
 	}
 	if len(s.nodes) != 1 {
 		t.Errorf("nodes %v", s.nodes)

@@ -90,7 +90,7 @@ func TestManyKeysCostFewCommands(t *testing.T) {
 			t.Errorf("%d tasks, want 300", got)
 		}
 		if got := store.Commands()[before:]; len(got) > 3 {
-			t.Errorf("took commands of %v changes, want at most 3 commands", got)
+			t.Errorf("command sizes = %v, want at most 3 commands", got)
 		}
 	})
 }

@@ -113,7 +113,7 @@ func TestForwardsAnswersErrorsAndCaller(t *testing.T) {
 	name := strings.Repeat("x", 100<<10) // larger than any buffer on the path
 	resp, err := client.GetService(t.Context(), &controlpb.GetServiceRequest{Service: name})
 	if err != nil || resp.GetService().GetId() != name {
-		t.Fatalf("answer of %d bytes, %v", len(resp.GetService().GetId()), err)
+		t.Fatalf("response of %d bytes, %v", len(resp.GetService().GetId()), err)
 	}
 	if _, err := client.GetService(t.Context(), &controlpb.GetServiceRequest{Service: "none"}); status.Code(err) != codes.NotFound || status.Convert(err).Message() != "no service none" {
 		t.Errorf("error %v", err)
@@ -197,10 +197,10 @@ func TestCutOffIsUnavailable(t *testing.T) {
 		_, err = stream.Recv()
 	}
 	if status.Code(err) != codes.Unavailable {
-		t.Errorf("a call under way ended with %v, want unavailable", err)
+		t.Errorf("an in-flight call failed with %v, want unavailable", err)
 	}
 	if _, err := controlpb.NewNodeServiceClient(conn).ListNodes(t.Context(), &controlpb.ListNodesRequest{}); status.Code(err) != codes.Unavailable {
-		t.Errorf("a new call ended with %v, want unavailable", err)
+		t.Errorf("a new call failed with %v, want unavailable", err)
 	}
 }
 

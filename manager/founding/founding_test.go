@@ -23,23 +23,23 @@ func TestFoundingIsWhole(t *testing.T) {
 		t.Fatal(err)
 	}
 	if id := f.Credentials.Identity; id.NodeID != f.Node.GetId() || id.ClusterID != f.Cluster.GetId() || id.Role != clusterpb.NodeRole_NODE_ROLE_MANAGER {
-		t.Errorf("the first manager's certificate says %+v", id)
+		t.Errorf("the first manager's certificate has identity %+v", id)
 	}
 	if got := f.Node; got.GetRaftAddr() != "192.0.2.1:2377" || got.GetSpec().GetAvailability() != clusterpb.NodeSpec_AVAILABILITY_DRAIN {
 		t.Errorf("the first manager is %v", got)
 	}
 	if got := f.Network.GetSubnets(); len(got) != 2 || got[0] != "10.129.0.0/16" || !strings.HasPrefix(got[1], "fd") {
-		t.Errorf("tasks have addresses of %v", got)
+		t.Errorf("task subnets = %v, want 10.129.0.0/16 and an IPv6 ULA subnet", got)
 	}
 	if got := f.Cluster.GetDataPathPort(); got != 4789 {
 		t.Errorf("data path port %d", got)
 	}
 	s := storetest.State(t, f.Changes()...)
 	if n, ok := s.Network(network.Ingress); !ok || n.GetSpec().GetName() != "ingress" {
-		t.Errorf("published ports lead into %v", n)
+		t.Errorf("ingress network = %v, want one named ingress", n)
 	}
 	if now := storetest.Start(); !s.Cluster().GetCreatedAt().AsTime().Equal(now) || !s.Secrets().GetGossipKeysAt().AsTime().Equal(now) {
-		t.Errorf("founded at %v, keys made at %v", s.Cluster().GetCreatedAt(), s.Secrets().GetGossipKeysAt())
+		t.Errorf("cluster created at %v and keys at %v, want the start time for both", s.Cluster().GetCreatedAt(), s.Secrets().GetGossipKeysAt())
 	}
 	if s := s.Secrets(); s.GetWorkerSecret() == s.GetManagerSecret() || len(s.GetRootCaKey()) == 0 || len(s.GetGossipKeys()) == 0 {
 		t.Error("a secret is missing, or used twice")
@@ -100,11 +100,11 @@ func TestFoundingOfPools(t *testing.T) {
 			s := storetest.State(t, f.Changes()...)
 			subnets := f.Network.GetSubnets()
 			if got := strings.Join(subnets, " "); !strings.HasPrefix(got, tt.want) {
-				t.Errorf("published ports lead into %s, want %s", got, tt.want)
+				t.Errorf("ingress subnets = %s, want %s", got, tt.want)
 			}
 			v4, v6 := spec.AddrPools(s.Cluster())
 			if len(v4)+len(v6) != len(s.Cluster().GetAddrPools()) {
-				t.Errorf("the cluster has the pools %v: not both families", s.Cluster().GetAddrPools())
+				t.Errorf("address pools = %v, want both IP families", s.Cluster().GetAddrPools())
 			}
 			taken := []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24"), netip.MustParsePrefix(subnets[0])}
 			next, err := ipam.FreeSubnet(v4, taken, nil)

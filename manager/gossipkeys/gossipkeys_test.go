@@ -96,7 +96,7 @@ func TestOneKeyGetsASecond(t *testing.T) {
 	w.Now = w.Now.Add(period)
 	w.Turn(controller(counter()))
 	if got := join(w); got != "a 1" {
-		t.Errorf("keys %q, want the second only announced", got)
+		t.Errorf("keys %q, want the second key added but not yet primary", got)
 	}
 }
 

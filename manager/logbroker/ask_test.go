@@ -89,16 +89,16 @@ func (k *talk) isFinished() bool { return k.finished(k.now, k.now) }
 func TestEachNodeIsAskedOnceForItsTasks(t *testing.T) {
 	k := begin(t, true)
 	if w, asked := k.later(0), k.took(); w != "" || asked != "n1:a+b tail 5, n2:c tail 5" {
-		t.Errorf("warned %q, asked %q", w, asked)
+		t.Errorf("warnings %q, requests %q", w, asked)
 	}
 	if w, asked := k.later(time.Second), k.took(); w != "" || asked != "" {
-		t.Errorf("a second time warned %q, asked %q", w, asked)
+		t.Errorf("second poll: warnings %q, requests %q; want none", w, asked)
 	}
 	// d has been assigned to a node since. All logs of a new task are requested.
 	k.st = storetest.Apply(t, k.st, state.AssignTask("d", "n2", nil))
 	k.add(k.st, true)
 	if w, asked := k.later(time.Second), k.took(); w != "" || asked != "n2:d tail -1" {
-		t.Errorf("for a new task warned %q, asked %q", w, asked)
+		t.Errorf("new task: warnings %q, requests %q", w, asked)
 	}
 }
 
@@ -111,7 +111,7 @@ func TestPodIsAskedForOnceItsNodeKnowsIt(t *testing.T) {
 		k.st = storetest.Apply(t, k.st, change)
 		k.add(k.st, true)
 		if w, asked := k.later(time.Second), k.took(); w != "" || asked != want {
-			t.Errorf("warned %q; asked %q, want %q", w, asked, want)
+			t.Errorf("warnings %q; requests %q, want %q", w, asked, want)
 		}
 	}
 	two := &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{}, {Name: "proxy"}}}
@@ -132,7 +132,7 @@ func TestNothingIsKept(t *testing.T) {
 		k.add(k.st, true)
 		want := map[string]string{"e": "no logs are kept for tasks of web: their log driver is none"}[id]
 		if w, asked := k.later(time.Second), k.took(); w != want || asked != "" {
-			t.Errorf("for task %s warned %q, want %q; asked %q", id, w, want, asked)
+			t.Errorf("task %s: warnings %q, want %q; requests %q", id, w, want, asked)
 		}
 	}
 }
@@ -153,7 +153,7 @@ func TestNodeThatIsAwayIsWarnedOfOnce(t *testing.T) {
 			want := map[bool]string{true: "n2:c tail 5", false: ""}[follow]
 			k.later(time.Second)
 			if asked := k.took(); asked != want {
-				t.Errorf("once it is back it is asked %q, want %q", asked, want)
+				t.Errorf("requests after the node reconnected = %q, want %q", asked, want)
 			}
 		})
 	}
@@ -174,12 +174,12 @@ func TestWarningsNameNodes(t *testing.T) {
 	k.st = storetest.Apply(t, k.st, state.DeleteNode("n2", nil))
 	k.away = map[string]bool{"n2": true}
 	if w := k.later(0); w != "node two is not connected: logs of task c are missing" {
-		t.Errorf("of a node that was removed meanwhile it warned %q", w)
+		t.Errorf("unexpected warning for a node removed during the subscription: %q", w)
 	}
 	again := newSubscription("again", k.req, k.nodes)
 	again.add(k.st, false)
 	if w := strings.Join(again.ask(k.now), "; "); w != "a node that was removed is not connected: logs of task c are missing" {
-		t.Errorf("of a node that had been removed it warned %q", w)
+		t.Errorf("unexpected warning for a node removed earlier: %q", w)
 	}
 }
 
@@ -189,21 +189,21 @@ func TestNodeThatDoesNotAnswer(t *testing.T) {
 	k.later(0)
 	k.took()
 	if w := k.later(answerTimeout - time.Millisecond); w != "" {
-		t.Errorf("warned before the time: %q", w)
+		t.Errorf("warning before the timeout: %q", w)
 	}
 	if w := k.later(time.Millisecond); w != warning {
 		t.Errorf("warned %q, want %q", w, warning)
 	}
 	if asked := k.took(); asked != "n1:a+b tail -1, n2:c tail -1" {
-		t.Errorf("asked again %q, want all that is missing", asked)
+		t.Errorf("repeated requests = %q, want all missing logs", asked)
 	}
 	k = begin(t, false)
 	k.later(0)
 	if k.isFinished() {
-		t.Error("it is finished with nodes that were just asked")
+		t.Error("the subscription finished right after sending requests to nodes")
 	}
 	if k.later(answerTimeout); !k.isFinished() {
-		t.Error("whoever does not follow waits for nodes that do not answer")
+		t.Error("a non-following subscription still waits for unresponsive nodes after the timeout")
 	}
 }
 
@@ -224,7 +224,7 @@ func TestBrokenStreamIsResumed(t *testing.T) {
 			k.later(0)
 			stream, ok := k.open("n1")
 			if !ok {
-				t.Fatal("the node was not asked")
+				t.Fatal("no request was sent to the node")
 			}
 			if err := k.put(t.Context(), "n1", stream, &logspb.PublishLogsRequest{Messages: tt.lines}); err != nil {
 				t.Fatal(err)
@@ -232,7 +232,7 @@ func TestBrokenStreamIsResumed(t *testing.T) {
 			k.closed("n1", stream, false)
 			k.took()
 			if w, asked := k.later(time.Second), k.took(); w != "" || asked != tt.want {
-				t.Errorf("warned %q, asked %q, want %q", w, asked, tt.want)
+				t.Errorf("warnings %q, requests %q, want %q", w, asked, tt.want)
 			}
 		})
 	}
@@ -253,7 +253,7 @@ func TestResumeDoesNotGoBehindTheClientsSince(t *testing.T) {
 	k.took()
 	k.later(time.Second)
 	if asked := k.took(); asked != "n1:a+b tail -1 since 50" {
-		t.Errorf("asked %q", asked)
+		t.Errorf("unexpected requests %q", asked)
 	}
 }
 
@@ -263,14 +263,14 @@ func TestLinesThatComeTwiceAreLeftOut(t *testing.T) {
 	k.later(0)
 	stream, _ := k.open("n1")
 	if got := put(line("a", 1), line("c", 1), line("b", 1), line("a", 2)); got != "a1 b1 a2" {
-		t.Errorf("passed on %q, want no line of a task elsewhere", got)
+		t.Errorf("forwarded %q, want no lines from a task on another node", got)
 	}
 	k.closed("n1", stream, false)
 	if got := put(line("a", 1), line("a", 2), line("b", 2), line("a", 3)); got != "b2 a3" {
-		t.Errorf("passed on %q, want what the client does not have", got)
+		t.Errorf("forwarded %q, want only lines that the client has not received", got)
 	}
 	if got := put(line("a", 2)); got != "" {
-		t.Errorf("passed on %q, want nothing", got)
+		t.Errorf("forwarded %q, want nothing", got)
 	}
 }
 
@@ -285,25 +285,25 @@ func TestBrokenStreamOfOneThatDoesNotFollow(t *testing.T) {
 		t.Errorf("warned %q", warning)
 	}
 	if k.isFinished() {
-		t.Error("it is finished before n2 has sent all")
+		t.Error("the subscription finished before n2 sent all its lines")
 	}
 	if k.closed("n2", two, true); !k.isFinished() {
-		t.Error("it is not finished")
+		t.Error("the subscription did not finish")
 	}
 }
 
 func TestOnlyWhoWasAskedMayPublish(t *testing.T) {
 	k := begin(t, true)
 	if _, ok := k.open("n1"); ok {
-		t.Error("a node may publish before it was asked")
+		t.Error("a node can publish before receiving a request")
 	}
 	k.later(0)
 	if _, ok := k.open("n1"); !ok {
-		t.Error("one that was asked may not")
+		t.Error("a node cannot publish after receiving a request")
 	}
 	for _, id := range []string{"n1", "n9"} {
 		if _, ok := k.open(id); ok {
-			t.Errorf("%s may publish more streams than it was asked for", id)
+			t.Errorf("%s can publish more streams than were requested", id)
 		}
 	}
 }
@@ -315,12 +315,12 @@ func TestEveryNodeThatWasAskedIsToldOfTheEnd(t *testing.T) {
 	k.away = nil
 	k.close()
 	if told := k.took(); told != "n1:close, n2:close" {
-		t.Errorf("told %q", told)
+		t.Errorf("unexpected notifications %q", told)
 	}
 	select {
 	case <-k.done:
 	default:
-		t.Error("those that publish are not told")
+		t.Error("publishers were not notified that the subscription closed")
 	}
 }
 
@@ -336,7 +336,7 @@ func TestNodeThatSearchesIsWaitedFor(t *testing.T) {
 		}
 		finish(s.t, stream)
 		if lines, warnings, ended, err := r.view(); lines != "a1" || warnings != "" || !ended || err != nil {
-			t.Errorf("read %q, warned %q, ended %v with %v", lines, warnings, ended, err)
+			t.Errorf("lines %q, warnings %q, finished %v, error %v", lines, warnings, ended, err)
 		}
 	})
 }

@@ -224,24 +224,24 @@ func TestReadsAllAndEnds(t *testing.T) {
 	play(t, func(s *scene) {
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{ServiceIds: []string{"web"}, Options: &logspb.LogOptions{Tail: 9}})
 		if got := s.heard(); got != "n1:a n2:b" {
-			t.Fatalf("asked %q", got)
+			t.Fatalf("unexpected requests %q", got)
 		}
 		if sub := s.sub("n1"); sub.GetOptions().GetTail() != 9 || sub.GetOptions().GetFollow() {
-			t.Errorf("asked for %v", sub)
+			t.Errorf("unexpected subscription %v", sub)
 		}
 		one := s.publish("n1", line("a", 1), line("a", 3), line("b", 2)) // b is not on n1
 		two := s.publish("n2", line("b", 2), line("b", 4))
 		finish(t, one)
 		if _, _, ended, _ := r.view(); ended {
-			t.Fatal("ended before n2 had sent all")
+			t.Fatal("the stream finished before n2 sent all its lines")
 		}
 		finish(t, two)
 		lines, warnings, ended, err := r.view()
 		if lines != "a1 b2 a3 b4" || warnings != "" || !ended || err != nil {
-			t.Errorf("read %q, warned %q, ended %v with %v", lines, warnings, ended, err)
+			t.Errorf("lines %q, warnings %q, finished %v, error %v", lines, warnings, ended, err)
 		}
 		if got := s.heard(); got != "n1:a n2:b n1:close n2:close" {
-			t.Errorf("asked %q", got)
+			t.Errorf("unexpected requests %q", got)
 		}
 	})
 }
@@ -255,7 +255,7 @@ func TestWarnsOfNodesThatCannotBeAsked(t *testing.T) {
 		_, warnings, ended, err := r.view()
 		want := "node n2 is not connected: logs of task b are missing; node n1 does not respond: logs of task a are missing"
 		if warnings != want || !ended || err != nil {
-			t.Errorf("warned %q, ended %v with %v", warnings, ended, err)
+			t.Errorf("warnings %q, finished %v, error %v", warnings, ended, err)
 		}
 	})
 }
@@ -267,18 +267,18 @@ func TestFollowsNewTasks(t *testing.T) {
 		s.task("c", "n1")
 		time.Sleep(10 * time.Millisecond)
 		if sub := s.sub("n1"); sub.GetOptions().GetTail() != -1 || strings.Join(sub.GetTaskIds(), " ") != "c" {
-			t.Errorf("n1 was asked for %v, want all of c", sub)
+			t.Errorf("subscription on n1 = %v, want all lines of task c", sub)
 		}
 		s.publish("n1", line("c", 2))
 		time.Sleep(time.Second)
 		lines, warnings, ended, _ := r.view()
 		if lines != "a1 c2" || warnings != "" || ended {
-			t.Errorf("read %q, warned %q, ended %v", lines, warnings, ended)
+			t.Errorf("lines %q, warnings %q, finished %v", lines, warnings, ended)
 		}
 		r.stop()
 		time.Sleep(time.Second)
 		if got := s.heard(); !strings.HasSuffix(got, "n1:close n2:close") {
-			t.Errorf("asked %q, want it closed", got)
+			t.Errorf("requests = %q, want a close for n1 and n2", got)
 		}
 	})
 }
@@ -298,7 +298,7 @@ func TestFollowSurvivesALostNode(t *testing.T) {
 		s.setAway("n2", false)
 		time.Sleep(2 * time.Second)
 		if since := s.sub("n2").GetOptions().GetSince().AsTime(); !since.Equal(time.Unix(2, 1)) {
-			t.Errorf("asked again since %v, want right after the last line", since)
+			t.Errorf("resubscribed from %v, want right after the last line", since)
 		}
 		s.publish("n2", line("b", 2), line("b", 3))
 		time.Sleep(time.Second)
@@ -321,11 +321,11 @@ func TestSlowClientHoldsNodesBack(t *testing.T) {
 			sent++
 		}
 		if sent == 0 || sent > 2048 {
-			t.Errorf("%d messages were taken with nobody reading", sent)
+			t.Errorf("%d messages were accepted while the client was not reading, want 1 to 2048", sent)
 		}
 		time.AfterFunc(time.Second, s.end)
 		if err := s.put(t.Context(), "n1", a, &logspb.PublishLogsRequest{Messages: []*logspb.LogMessage{line("a", sent)}}); !errdefs.IsNotFound(err) {
-			t.Errorf("put after the end: %v", err)
+			t.Errorf("put after the subscription closed: %v, want not found", err)
 		}
 	})
 }
@@ -365,7 +365,7 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("read %q", lines)
 		}
 		if s.heard() != "n1:a" {
-			t.Errorf("asked %q", s.heard())
+			t.Errorf("unexpected requests %q", s.heard())
 		}
 	})
 }
@@ -384,7 +384,7 @@ func TestLinesOfNodesAreMerged(t *testing.T) {
 		one := s.publish("n1", a[:1000]...)
 		time.Sleep(3 * time.Second)
 		if lines, _, _, _ := r.view(); lines != "" {
-			t.Errorf("without n2 were sent %d lines", len(strings.Fields(lines)))
+			t.Errorf("%d lines were sent before n2 published, want 0", len(strings.Fields(lines)))
 		}
 		two := s.publish("n2", b...)
 		if err := one.Send(&logspb.PublishLogsRequest{Messages: a[1000:]}); err != nil {
@@ -394,7 +394,7 @@ func TestLinesOfNodesAreMerged(t *testing.T) {
 		finish(t, two)
 		time.Sleep(time.Second)
 		if lines, warnings, ended, err := r.view(); lines != strings.Join(want, " ") || warnings != "" || !ended || err != nil {
-			t.Errorf("%d lines out of order or not all, warned %q, ended %v with %v", len(strings.Fields(lines)), warnings, ended, err)
+			t.Errorf("got %d lines, warnings %q, finished %v, error %v; want all lines in order", len(strings.Fields(lines)), warnings, ended, err)
 		}
 	})
 }
@@ -408,7 +408,7 @@ func TestNodeThatFallsSilent(t *testing.T) {
 		time.Sleep(7 * time.Second)
 		lines, warnings, ended, err := r.view()
 		if lines != "a1 b2 b3" || warnings != "node n1 has sent nothing for 5s: logs of task a may be incomplete" || !ended || err != nil {
-			t.Errorf("read %q, warned %q, ended %v with %v", lines, warnings, ended, err)
+			t.Errorf("lines %q, warnings %q, finished %v, error %v", lines, warnings, ended, err)
 		}
 	})
 }
@@ -474,7 +474,7 @@ func TestClientKnowsWhoPrints(t *testing.T) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if got := strings.Join(r.printing, " "); got != "a+b b b+c c" {
-			t.Errorf("it was told %q", got)
+			t.Errorf("the client received the task lists %q, want a+b b b+c c", got)
 		}
 	})
 }

@@ -90,10 +90,10 @@ func (l *leader) refuses(idToken, reason string) {
 	_, err := l.loginFrom("192.0.2.9", idToken)
 	logged := l.log.String()
 	if err == nil || !strings.Contains(err.Error(), reason) || strings.Contains(err.Error(), "\n") || l.store.State() != before {
-		l.t.Errorf("got %v, want a refusal with %q", err, reason)
+		l.t.Errorf("got %v, want a rejection with %q", err, reason)
 	}
 	if !strings.Contains(logged, `msg="login refused" addr=192.0.2.9:1`) || !strings.Contains(logged, reason) || strings.Contains(logged, idToken) {
-		l.t.Errorf("the log of a refusal with %q: %s", reason, logged)
+		l.t.Errorf("unexpected log for a login rejected with %q: %s", reason, logged)
 	}
 }
 

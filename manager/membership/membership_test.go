@@ -168,14 +168,14 @@ func TestReachableManagerGetsItsVoteAndIsKnownByItsAddress(t *testing.T) {
 			t.Errorf("voters are %v, want %v", m.store.voters, want)
 		}
 		if got := m.store.node().GetRaftAddr(); got != "192.0.2.9:2377" {
-			t.Errorf("its address is %s", got)
+			t.Errorf("raft address = %s, want 192.0.2.9:2377", got)
 		}
 	}
 	if m.open != 0 || len(m.dialed) == 0 || m.dialed[0] != "192.0.2.9:2377" {
 		t.Errorf("dialed %v, %d connections are left open", m.dialed, m.open)
 	}
 	if got := m.store.node().GetSpec().GetLabels()["zone"]; got != "x" {
-		t.Errorf("its label is %q now", got)
+		t.Errorf("zone label = %q, want x", got)
 	}
 }
 
@@ -242,7 +242,7 @@ func TestManagerThatGotNoVoteKeepsItsAddress(t *testing.T) {
 			t.Errorf("after %s: %v", time.Since(start), err)
 		}
 		if got := m.store.node().GetRaftAddr(); got != "192.0.2.1:2377" {
-			t.Errorf("its address is %s", got)
+			t.Errorf("raft address = %s, want 192.0.2.1:2377", got)
 		}
 	})
 }
@@ -262,11 +262,11 @@ func TestAvailabilityIsAllThatANodeSetsOfItself(t *testing.T) {
 				}
 				n := m.store.node()
 				if n.GetSpec().GetAvailability() != to || n.GetSpec().GetLabels()["zone"] != "x" || n.GetRole() != role || n.GetRaftAddr() != "192.0.2.1:2377" {
-					t.Errorf("introduced as %s, it is %v", to, n)
+					t.Errorf("after Introduce with availability %s: unexpected node %v", to, n)
 				}
 				before := m.store.proposals
 				if _, err := m.Introduce(by(t, "n1"), &memberpb.IntroduceRequest{Availability: to}); err != nil || m.store.proposals != before {
-					t.Errorf("introduced as the same again: %d commands, %v", m.store.proposals-before, err)
+					t.Errorf("repeated Introduce: %d commands, %v; want 0 and nil", m.store.proposals-before, err)
 				}
 			}
 		})
@@ -280,7 +280,7 @@ func TestNodeThatWasOnlyRegisteredIsIntroduced(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n, _ := m.store.state.Node("n2"); n.GetSpec().GetAvailability() != clusterpb.NodeSpec_AVAILABILITY_DRAIN {
-		t.Errorf("introduced as drained, it is %v", n)
+		t.Errorf("after Introduce the node is %v, want availability drain", n)
 	}
 }
 
@@ -321,10 +321,10 @@ func TestLeaveForgetsTheCallerOnce(t *testing.T) {
 		}
 	}
 	if len(m.forgot) != 1 || m.forgot[0] != "n1" || m.asked[0] == "" {
-		t.Errorf("forgot %v by requests %v", m.forgot, m.asked)
+		t.Errorf("removed nodes %v with request IDs %v, want only n1, with an ID", m.forgot, m.asked)
 	}
 	if _, known := m.store.state.Node("n2"); !known {
-		t.Error("another node is gone too")
+		t.Error("another node was removed too")
 	}
 }
 
@@ -358,7 +358,7 @@ func TestDrainRefusesWhatLeaveWill(t *testing.T) {
 			}
 			drained := m.store.node().GetSpec().GetAvailability() == clusterpb.NodeSpec_AVAILABILITY_DRAIN
 			if drained == tt.refused {
-				t.Errorf("drained %v, refused %v", drained, tt.refused)
+				t.Errorf("drained = %v, want rejected = %v", drained, tt.refused)
 			}
 		})
 	}
@@ -387,7 +387,7 @@ func TestEveryCallIsTheCallersOwn(t *testing.T) {
 					t.Errorf("error %v", err)
 				}
 				if m.store.proposals > 0 || len(m.store.voters) > 0 || len(m.forgot) > 0 || len(m.dialed) > 0 {
-					t.Errorf("%d commands, voters %v, forgot %v, dialed %v", m.store.proposals, m.store.voters, m.forgot, m.dialed)
+					t.Errorf("%d commands, voters %v, removed %v, dialed %v; want none", m.store.proposals, m.store.voters, m.forgot, m.dialed)
 				}
 			})
 		}
@@ -427,9 +427,9 @@ func testIntroductionIsOver(t *testing.T, later time.Duration) {
 	}))
 	_, err := m.Introduce(by(t, "n1"), &memberpb.IntroduceRequest{Availability: clusterpb.NodeSpec_AVAILABILITY_ACTIVE})
 	if !errdefs.IsPermissionDenied(err) || m.store.node().GetSpec().GetAvailability() != drained {
-		t.Errorf("%v, and it is %v", err, m.store.node().GetSpec())
+		t.Errorf("got %v with node spec %v, want permission denied and the node still drained", err, m.store.node().GetSpec())
 	}
 	if _, err := m.Introduce(by(t, "n1"), &memberpb.IntroduceRequest{Availability: drained}); err != nil {
-		t.Errorf("saying what it is already: %v", err)
+		t.Errorf("Introduce with the current availability: %v, want nil", err)
 	}
 }

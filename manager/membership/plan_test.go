@@ -112,7 +112,7 @@ func TestPlan(t *testing.T) {
 		}
 	}
 	if _, again := viewOf(t, &raftpb.CreateCluster{Id: "c", Format: format.Newest}, three+"d:voter,down").plan(); again != 9*time.Minute {
-		t.Errorf("a manager that has been down for a minute is looked at again in %s", again)
+		t.Errorf("a manager that has been down for a minute is rechecked in %s, want 9m", again)
 	}
 	if steps, _ := viewOf(t, &raftpb.CreateCluster{Id: "c"}, three+"d:voter,dead e:removed").plan(); len(steps) > 0 {
 		t.Errorf("before the upgrade is finalized: %s", describe(steps))
@@ -133,6 +133,6 @@ func TestNoVoteForWhoIsDemotedWhileItAsks(t *testing.T) {
 		return conn{closed: func() {}}, m.store.Propose(ctx, state.PutNode(put(m.store.node(), manager, worker)))
 	}
 	if err := m.calls()["add manager"](by(t, "n1")); !errdefs.IsPermissionDenied(err) || len(m.store.voters) > 0 {
-		t.Errorf("%v, with the voters %v", err, m.store.voters)
+		t.Errorf("got %v with voters %v, want permission denied and no voters", err, m.store.voters)
 	}
 }

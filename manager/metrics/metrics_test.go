@@ -78,7 +78,7 @@ func TestTheLeaderCountsTheStepsOfATask(t *testing.T) {
 
 		step(state.DeleteService("s"))
 		if text := scrape(t, e, "services 0"); strings.Contains(text, "web") || e.progress.failuresOf("s") != (failures{}) {
-			t.Errorf("something is left of the service:\n%s", text)
+			t.Errorf("metrics of the removed service remain:\n%s", text)
 		}
 	})
 }

@@ -126,7 +126,7 @@ func TestEpoch(t *testing.T) {
 		math.MaxUint64: clock,             // a false report
 	} {
 		if p, err := recovery.Decide(cluster(t), restore(found("w1", &answer{Index: told}))); err != nil || p.Epoch != want {
-			t.Errorf("a node tells %d: %+v, %v, want epoch %d", told, p, err, want)
+			t.Errorf("a node reports index %d: %+v, %v, want epoch %d", told, p, err, want)
 		}
 	}
 }
@@ -147,7 +147,7 @@ func TestRecoveredState(t *testing.T) {
 		got = append(got, strings.TrimLeft(n.GetId(), "0")+":"+n.GetRole().String()[10:11]+role.Desired(n).String()[10:11])
 		// Otherwise it would be promoted again before it has discarded its log.
 		if role.Desired(n) != n.GetRole() && !n.GetDescription().GetRunsManager() {
-			t.Errorf("%s is said to run no manager", n.GetId())
+			t.Errorf("%s is not described as running a manager", n.GetId())
 		}
 	}
 	for _, r := range st.Cluster().GetRemovedNodes() {

@@ -27,7 +27,7 @@ func TestLiarHidesNoNewerNode(t *testing.T) {
 		"made-up nodes":   {names(junk...), names(late), names(late)},
 	} {
 		if got := newerNodes(state.NewState(), found); len(got) > maxNamed || got[0].GetId() != late.GetId() || got[0].GetAddr() != late.GetAddr() {
-			t.Errorf("%s: %d nodes, the first of them %v", name, len(got), got[0])
+			t.Errorf("%s: got %d nodes, starting with %v", name, len(got), got[0])
 		}
 	}
 }

@@ -154,7 +154,7 @@ func TestResolve(t *testing.T) {
 				return
 			}
 			if !tt.kind(err) || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), tt.image) {
-				t.Errorf("%v, want %q of another kind", err, tt.want)
+				t.Errorf("got %v, want %q, the image name and the expected error kind", err, tt.want)
 			}
 		})
 	}
@@ -192,7 +192,7 @@ func TestRegistryThatSaysNothing(t *testing.T) {
 	r := &Resolver{HostsDir: t.TempDir(), Timeout: 50 * time.Millisecond}
 	_, err := r.Resolve(t.Context(), storetest.State(t), strings.TrimPrefix(s.URL, "http://")+"/web", "")
 	if err == nil || !strings.Contains(err.Error(), "no response within 50ms") {
-		t.Errorf("%v, want to be told that there was no answer", err)
+		t.Errorf("got %v, want a no-response timeout error", err)
 	}
 }
 

@@ -119,7 +119,7 @@ func TestRoomGoesToThePreemptor(t *testing.T) {
 				orchestrate(w)
 				got, low := placement(w, "high"), placement(w, "low")
 				if !strings.HasPrefix(got, high) || !strings.HasPrefix(low, "1@no suitable node") || preempted(w) != "low@a" {
-					t.Fatalf("high is %q, want %q; low is %q after the victims %q, want it to wait after one", got, high, low, preempted(w))
+					t.Fatalf("high is %q, want %q; low is %q with victims %q, want it pending after one preemption", got, high, low, preempted(w))
 				}
 			}
 			w.Put("low", needs)
@@ -199,6 +199,6 @@ func TestBudgetCountsWhatClientsReach(t *testing.T) {
 	hidden.Id, hidden.Canary, hidden.SpecVersion, hidden.Attachments = w.ID(), true, victim.GetSpecVersion()+1, nil
 	w.Apply(state.CreateTask(hidden), state.PreemptTask(victim.GetId(), "high", ""))
 	if left := budgetLeft(w.State, "low"); left != 1 {
-		t.Errorf("%d left with a canary that gets no connections beside a victim, want 1", left)
+		t.Errorf("budget left = %d with one victim and a canary that receives no connections, want 1", left)
 	}
 }

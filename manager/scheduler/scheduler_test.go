@@ -274,7 +274,7 @@ func TestFailingNodeComesLast(t *testing.T) {
 	addTasks(t, w, "web", "1", nil)
 	w.Turn(Controller())
 	if got := placement(w, "web"); got != "1@a 1@b" {
-		t.Errorf("placed %s, want the failures forgotten", got)
+		t.Errorf("placed %s, want the failures to have expired", got)
 	}
 }
 
@@ -306,7 +306,7 @@ func TestReasonIsNotWrittenAllTheTime(t *testing.T) {
 	w.Turn(Controller())
 	addNodes(t, w, "b,mem=1")
 	if w.Turn(Controller()) {
-		t.Errorf("the reason was written again at once: %s", placement(w, "web"))
+		t.Errorf("the reason was rewritten immediately: %s", placement(w, "web"))
 	}
 	due, ok := w.Due()
 	if !ok || due.Sub(w.Now) > settle {
@@ -315,7 +315,7 @@ func TestReasonIsNotWrittenAllTheTime(t *testing.T) {
 	w.Now = due
 	w.Turn(Controller())
 	if got, want := placement(w, "web"), "1@no suitable node (insufficient memory on 2 nodes)"; got != want {
-		t.Errorf("says %s, want %s", got, want)
+		t.Errorf("got %s, want %s", got, want)
 	}
 	addNodes(t, w, "c,mem=10")
 	w.Turn(Controller())
@@ -340,7 +340,7 @@ func TestHeldTaskMayHaveWhatItsPredecessorHolds(t *testing.T) {
 		t.Errorf("placed %s, want it on its predecessor's node", got)
 	}
 	if got := placement(w, "greedy"); !strings.Contains(got, "insufficient memory") {
-		t.Errorf("another service got the room: %s", got)
+		t.Errorf("another service took the reserved resources: %s", got)
 	}
 }
 
@@ -450,7 +450,7 @@ func TestAddresses(t *testing.T) {
 	addTasks(t, w, "more", "2", nil)
 	w.Turn(Controller())
 	if got := addresses(w); !slices.Contains(got, "10.0.0.5 fd00::5") || !slices.Contains(got, "10.0.0.6 fd00::6") {
-		t.Errorf("addresses %q, want the walk to go on", got)
+		t.Errorf("addresses %q, want allocation to continue with the next addresses", got)
 	}
 	addTasks(t, w, "most", "2", nil)
 	w.Turn(Controller())

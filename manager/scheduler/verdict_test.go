@@ -114,14 +114,14 @@ func TestWhatIsExplainedHappens(t *testing.T) {
 		placed := slices.Collect(w.State.TasksOf("web"))
 		i := slices.IndexFunc(placed, func(t *clusterpb.Task) bool { return t.GetId() == task.GetId() })
 		if got := placed[i].GetNodeId(); got != next {
-			t.Fatalf("task %d went to %q, and %q was said to take it", n+1, got, next)
+			t.Fatalf("task %d was placed on %q, but the explanation predicted %q", n+1, got, next)
 		}
 		if next == "" {
 			if n != 9 {
-				t.Errorf("there was room for %d tasks, want 9", n)
+				t.Errorf("%d tasks fit, want 9", n)
 			}
 			return
 		}
 	}
-	t.Error("ten tasks found room, want 9")
+	t.Error("ten tasks fit, want 9")
 }

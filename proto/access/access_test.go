@@ -66,7 +66,7 @@ func FuzzParseGrant(f *testing.F) {
 	f.Fuzz(func(t *testing.T, s string) {
 		if g, err := ParseGrant(s); err == nil {
 			if again, _ := ParseGrant(FormatGrant(g)); !proto.Equal(g, again) || len(FormatGrant(g)) != len(s) {
-				t.Errorf("%q comes back as %q", s, FormatGrant(g))
+				t.Errorf("%q round-trips to %q", s, FormatGrant(g))
 			}
 		}
 	})
@@ -81,7 +81,7 @@ func TestCredentialsAreBoundedAndExpiredOnesDropped(t *testing.T) {
 		u, _ = add(n, now)
 	}
 	if _, err := add(maxCredentials, now); !errdefs.IsResourceExhausted(err) {
-		t.Errorf("one too many: %v", err)
+		t.Errorf("adding a credential over the limit: %v, want resource exhausted", err)
 	}
 	if later, err := add(maxCredentials, now.Add(time.Hour)); len(later.GetCredentials()) != 1 {
 		t.Errorf("an hour later: %v, %v", later, err)

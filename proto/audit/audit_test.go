@@ -143,7 +143,7 @@ func TestBackupScheduleShowsWhereAndForWhom(t *testing.T) {
 	}
 	for field, value := range Request(spec) {
 		if !strings.Contains(value, "(hidden)") {
-			t.Errorf("asked for: %s=%s", field, value)
+			t.Errorf("unexpected request field %s=%s", field, value)
 		}
 	}
 }

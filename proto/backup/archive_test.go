@@ -104,7 +104,7 @@ func FuzzVerify(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		_, err := read(bytes.NewReader(data), 1<<20, func(Manifest, io.Reader) error { return nil })
 		if err != nil && !errdefs.IsInvalidArgument(err) && !errdefs.IsFailedPrecondition(err) {
-			t.Errorf("an error of no kind: %v", err)
+			t.Errorf("error has an unexpected kind: %v", err)
 		}
 	})
 }

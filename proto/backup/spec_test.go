@@ -74,6 +74,6 @@ func TestNextAttemptAndOverdue(t *testing.T) {
 		}
 	}
 	if !NextAttempt(&schedule{}).IsZero() || Overdue(nil, midnight) {
-		t.Error("the first backup must be due at once, and none overdue without a schedule")
+		t.Error("the first backup must be due immediately, and none overdue without a schedule")
 	}
 }

@@ -82,13 +82,13 @@ func TestForwardReplacesClaims(t *testing.T) {
 		t.Error("the request id is lost")
 	}
 	if !IsForwarded(in) || IsForwarded(Strip(in)) || RequestID(Strip(in)) != "r1" {
-		t.Error("strip takes the claims and nothing else")
+		t.Error("Strip must remove the forwarded identity and nothing else")
 	}
 	if _, err := Forwarded(in); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("two principals: %v", err)
 	}
 	if ctx := t.Context(); Strip(ctx) != ctx || IsForwarded(ctx) {
-		t.Error("a call without metadata was handed on")
+		t.Error("a call without metadata was treated as forwarded")
 	}
 }
 
@@ -114,12 +114,12 @@ func TestCheckExpiry(t *testing.T) {
 	end := time.Date(2027, 1, 2, 3, 4, 5, 0, time.UTC)
 	p := Principal{Kind: Worker, NodeID: "w1", Expires: end}
 	if err := p.Check(end); err != nil {
-		t.Errorf("at the end: %v", err)
+		t.Errorf("Check at the expiry time: %v, want nil", err)
 	}
 	err := p.Check(end.Add(1))
 	if !errdefs.IsPermissionDenied(err) || err.Error() != "certificate of node w1 expired on 2027-01-02T03:04:05Z and the current time is 2027-01-02T03:04:05Z; "+
 		`if the clock is correct, run "muster swarm join" with a token on that node` {
-		t.Errorf("after the end: %v", err)
+		t.Errorf("Check after expiry: %v", err)
 	}
 	if err := (Principal{Kind: Local}).Check(end); err != nil {
 		t.Errorf("without a certificate: %v", err)

@@ -40,6 +40,6 @@ func TestParseAffinity(t *testing.T) {
 		}
 	}
 	if Condition("node.id==a,weight=5") != "node.id==a" || Condition("node.id==a") != "node.id==a" {
-		t.Error("a condition has its weight")
+		t.Error("Condition did not strip only the weight")
 	}
 }

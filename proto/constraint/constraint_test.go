@@ -99,7 +99,7 @@ func TestParseRefuses(t *testing.T) {
 			continue
 		}
 		if !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {
-			t.Errorf("Parse(%q) says %q, want one line with %q", s, err, want)
+			t.Errorf("Parse(%q) error = %q, want one line containing %q", s, err, want)
 		}
 	}
 }
@@ -111,14 +111,14 @@ func TestParseAll(t *testing.T) {
 	}
 	n := node()
 	if !MatchAll(list, n) {
-		t.Error("the node meets both and does not match")
+		t.Error("MatchAll = false for a node that satisfies both constraints")
 	}
 	n.Spec.Labels["zone"] = "B"
 	if MatchAll(list, n) {
-		t.Error("the node breaks one and matches")
+		t.Error("MatchAll = true for a node that violates one constraint")
 	}
 	if _, err := ParseAll([]string{"node.role==manager", "x==y"}); err == nil {
-		t.Error("a bad one in the list was taken")
+		t.Error("ParseAll accepted a list with an invalid constraint")
 	}
 }
 
@@ -157,7 +157,7 @@ func FuzzParse(f *testing.F) {
 		opposite := c
 		opposite.Not = !c.Not
 		if c.Match(node()) == opposite.Match(node()) {
-			t.Fatalf("%q and its opposite agree", s)
+			t.Fatalf("%q and its negation give the same result", s)
 		}
 	})
 }

@@ -14,7 +14,7 @@ func FuzzTaint(f *testing.F) {
 			return
 		}
 		if again, err := ParseTaint(v.String()); err != nil || again != v {
-			t.Errorf("%q is %v, and then %v: %v", s, v, again, err)
+			t.Errorf("%q parses to %v but round-trips to %v: %v", s, v, again, err)
 		}
 	})
 }
@@ -29,7 +29,7 @@ func FuzzToleration(f *testing.F) {
 			return
 		}
 		if again, err := ParseToleration(v.String()); err != nil || again != v {
-			t.Errorf("%q is %v, and then %v: %v", s, v, again, err)
+			t.Errorf("%q parses to %v but round-trips to %v: %v", s, v, again, err)
 		}
 	})
 }

@@ -36,7 +36,7 @@ func TestParseTaint(t *testing.T) {
 		case want && (err != nil || taint.String() != s):
 			t.Errorf("ParseTaint(%q) = %s, %v", s, taint, err)
 		case !want && (!errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "use KEY[=VALUE]:no-schedule")):
-			t.Errorf("ParseTaint(%q) = %v, want it refused", s, err)
+			t.Errorf("ParseTaint(%q) = %v, want an invalid argument", s, err)
 		}
 	}
 }
@@ -62,7 +62,7 @@ func TestParseToleration(t *testing.T) {
 		case want && (err != nil || toleration.String() != s):
 			t.Errorf("ParseToleration(%q) = %s, %v", s, toleration, err)
 		case !want && !errdefs.IsInvalidArgument(err):
-			t.Errorf("ParseToleration(%q) = %v, want it refused", s, err)
+			t.Errorf("ParseToleration(%q) = %v, want an invalid argument", s, err)
 		}
 	}
 }
@@ -96,10 +96,10 @@ func TestTaints(t *testing.T) {
 				return strings.Join(texts, " ")
 			}
 			if got := told(Repelling(taints, tolerated)); got != tt.repels {
-				t.Errorf("new tasks are kept off by %q, want %q", got, tt.repels)
+				t.Errorf("taints that block new tasks = %q, want %q", got, tt.repels)
 			}
 			if got := told(Expelling(taints, tolerated)); got != tt.expels {
-				t.Errorf("tasks are sent away by %q, want %q", got, tt.expels)
+				t.Errorf("taints that evict tasks = %q, want %q", got, tt.expels)
 			}
 		})
 	}

@@ -38,10 +38,10 @@ func TestParseRefusesWithoutTellingWhat(t *testing.T) {
 	for _, text := range []string{"?", "s3cret", base64.URLEncoding.EncodeToString([]byte("user:s3cret")), base64.URLEncoding.EncodeToString([]byte(`{"password":["s3cret"]}`))} {
 		l, err := credential.Parse(text)
 		if !errdefs.IsInvalidArgument(err) || l != (credential.Login{}) {
-			t.Errorf("%q: %+v, %v, want it refused", text, l, err)
+			t.Errorf("%q: %+v, %v, want it rejected", text, l, err)
 		}
 		if err != nil && (strings.Contains(err.Error(), "s3cret") || strings.Contains(err.Error(), text) && text != "?") {
-			t.Errorf("the error gives the secret away: %v", err)
+			t.Errorf("the error leaks the secret: %v", err)
 		}
 	}
 }
@@ -116,10 +116,10 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, header string) {
 		l, err := credential.Parse(header)
 		if err != nil && !errdefs.IsInvalidArgument(err) {
-			t.Errorf("%q: an error of another kind: %v", header, err)
+			t.Errorf("%q: error %v, want an invalid argument", header, err)
 		}
 		if again, err := credential.Parse(l.Header()); err != nil || again != l {
-			t.Errorf("%q is %+v, and written again %+v, %v", header, l, again, err)
+			t.Errorf("%q parses to %+v but round-trips to %+v, %v", header, l, again, err)
 		}
 	})
 }

@@ -39,11 +39,11 @@ func TestEverySecretIsMarked(t *testing.T) {
 		}
 		checked++
 		if !f.Options().(*descriptorpb.FieldOptions).GetDebugRedact() {
-			t.Errorf("%s is shown to every reader: mark it debug_redact, or say in this test why it may be", name)
+			t.Errorf("%s is visible to every reader: mark it debug_redact, or document the exception in this test", name)
 		}
 	})
 	if checked == 0 {
-		t.Error("no field was looked at")
+		t.Error("no field was checked")
 	}
 }
 
@@ -85,12 +85,12 @@ func TestRedact(t *testing.T) {
 				t.Errorf("still there: %s", text)
 			}
 			if proto.Equal(got, m) {
-				t.Error("the message it was made from was changed")
+				t.Error("Redact modified its input")
 			}
 		})
 	}
 	if got := credential.Redact(svc); got.GetId() != "s" || len(got.GetHistory()) != 2 || pod.Main(got.GetSpec().GetTask()).GetImage() != "nginx" {
-		t.Errorf("more than the credential is gone: %v", got)
+		t.Errorf("Redact removed more than the credential: %v", got)
 	}
 }
 
@@ -101,7 +101,7 @@ func TestRedactNothing(t *testing.T) {
 		"there is no value": (*clusterpb.Service)(nil),
 	} {
 		if got := credential.Redact(m); got != m {
-			t.Errorf("%s: it was copied", name)
+			t.Errorf("%s: Redact returned a copy, want the same message", name)
 		}
 	}
 }
@@ -141,7 +141,7 @@ func eachMessage(t *testing.T, do func(protoreflect.MessageType)) {
 		return true
 	})
 	if n == 0 {
-		t.Fatal("no message is known")
+		t.Fatal("no message types were found")
 	}
 }
 

@@ -56,7 +56,7 @@ func TestFilter(t *testing.T) {
 	}
 	for _, bad := range [][]string{{"type"}, {"node="}, {"colour=red"}, {"type=plugin"}, {"scope=local"}, slices.Repeat([]string{"node=a"}, 101)} {
 		if _, err := event.ParseFilter(bad); !errdefs.IsInvalidArgument(err) {
-			t.Errorf("%q: %v, want a refusal", bad, err)
+			t.Errorf("%q: %v, want it rejected", bad, err)
 		}
 	}
 }
@@ -72,7 +72,7 @@ func TestPositions(t *testing.T) {
 	}
 	for _, bad := range []string{"", "-1", "1.", "1.0", "1.2.3", "1.4294967296"} {
 		if _, err := event.ParsePosition(bad); !errdefs.IsInvalidArgument(err) {
-			t.Errorf("%q: %v, want a refusal", bad, err)
+			t.Errorf("%q: %v, want it rejected", bad, err)
 		}
 	}
 }

@@ -19,7 +19,7 @@ func FuzzPosition(f *testing.F) {
 			return
 		}
 		if again, err := ParsePosition(FormatPosition(v)); err != nil || !proto.Equal(again, v) {
-			t.Errorf("%q is %v, and then %v: %v", s, v, again, err)
+			t.Errorf("%q parses to %v but round-trips to %v: %v", s, v, again, err)
 		}
 	})
 }

@@ -34,9 +34,9 @@ func TestSame(t *testing.T) {
 	}
 	both := of(1, 2)
 	if !file.Same(both, []*clusterpb.ResolvedFile{both[1], both[0]}) || !file.Same(nil, nil) {
-		t.Error("the order counts")
+		t.Error("Same depends on the order")
 	}
 	if file.Same(both, of(1, 3)) || file.Same(both, of(1)) || file.Same(of(1), both) {
-		t.Error("another revision, or one more or less, is the same")
+		t.Error("Same = true for a different revision or a different number of files")
 	}
 }

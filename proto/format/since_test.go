@@ -70,7 +70,7 @@ func TestFormatsDoNotChange(t *testing.T) {
 			t.Fatal(err)
 		}
 		if d := cmp.Diff(string(want), got); d != "" {
-			t.Errorf("format %d changed. Mark what is new with (call.v1.since) or (call.v1.value_since), naming a format "+
+			t.Errorf("format %d changed. Mark new fields and values with (call.v1.since) or (call.v1.value_since), naming a format "+
 				"that is not released yet, and run this test with -update (-want +got):\n%s", n, d)
 		}
 		older = all

@@ -96,7 +96,7 @@ func TestParseRefuses(t *testing.T) {
 	} {
 		_, err := image.Parse(s)
 		if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), s) {
-			t.Errorf("%q: %v, want to be told that it is no image", s, err)
+			t.Errorf("%q: %v, want an invalid argument that names the reference", s, err)
 		}
 		if image.Familiar(s) != s || image.Brief(s) != s {
 			t.Errorf("%q was changed to %q and %q", s, image.Familiar(s), image.Brief(s))
@@ -122,7 +122,7 @@ func TestPin(t *testing.T) {
 				t.Errorf("%q, want %q", got, tt.want)
 			}
 			if !pinned.IsPinned() {
-				t.Error("it is not pinned")
+				t.Error("IsPinned = false, want true")
 			}
 		})
 	}
@@ -141,14 +141,14 @@ func FuzzParse(f *testing.F) {
 		for _, form := range []string{r.String(), r.Familiar()} {
 			again, err := image.Parse(form)
 			if err != nil || again != r {
-				t.Errorf("%q is %+v, but written as %q it is %+v (%v)", s, r, form, again, err)
+				t.Errorf("%q parses to %+v, but its form %q parses to %+v (%v)", s, r, form, again, err)
 			}
 		}
 		if r.Registry() == "" {
 			t.Errorf("%q has no registry", s)
 		}
 		if named, err := image.Parse(r.Name()); err != nil || named.Name() != r.Name() {
-			t.Errorf("%q is kept as %q, which is read as %q (%v)", s, r.Name(), named.Name(), err)
+			t.Errorf("%q has the name %q, which parses to %q (%v)", s, r.Name(), named.Name(), err)
 		}
 	})
 }

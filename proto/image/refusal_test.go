@@ -70,7 +70,7 @@ func TestRefusal(t *testing.T) {
 				t.Errorf("%q, want %q", got, want)
 			}
 			if err := error(&tt.refusal); !tt.kind(err) {
-				t.Errorf("%v is of another kind", errors.Unwrap(err))
+				t.Errorf("%v has the wrong error kind", errors.Unwrap(err))
 			}
 		})
 	}

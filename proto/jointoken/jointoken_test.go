@@ -51,7 +51,7 @@ func TestMakeThenParse(t *testing.T) {
 		t.Errorf("Pins: own root %v, other root %v, no root %v", got.Pins(ours), got.Pins(others), got.Pins(nil))
 	}
 	if crlf := bytes.ReplaceAll(ours, []byte("\n"), []byte("\r\n")); !got.Pins(crlf) {
-		t.Error("the line ends of the PEM text change the digest")
+		t.Error("the line endings of the PEM text change the digest")
 	}
 }
 
@@ -78,7 +78,7 @@ func TestParseSaysWhatIsWrong(t *testing.T) {
 				t.Fatalf("Parse(%q) = %v, want an invalid argument", tt.token, err)
 			}
 			if msg := err.Error(); !strings.Contains(msg, tt.want) || strings.Contains(msg, secret[:24]) || strings.Contains(msg, "\n") {
-				t.Errorf("Parse(%q) says %q, want one line with %q and no secret", tt.token, msg, tt.want)
+				t.Errorf("Parse(%q) error = %q, want one line with %q and no secret", tt.token, msg, tt.want)
 			}
 		})
 	}
@@ -105,10 +105,10 @@ func TestEqual(t *testing.T) {
 
 func TestMakeRefuses(t *testing.T) {
 	if _, err := jointoken.Make([]byte("not a certificate"), jointoken.NewSecret()); err == nil {
-		t.Error("made a token without a root certificate")
+		t.Error("created a token without a root certificate")
 	}
 	if _, err := jointoken.Make(root(t), "short"); err == nil {
-		t.Error("made a token with a short secret")
+		t.Error("created a token with a short secret")
 	}
 }
 
@@ -122,7 +122,7 @@ func FuzzParse(f *testing.F) {
 		got, err := jointoken.Parse(s)
 		if err != nil {
 			if !errdefs.IsInvalidArgument(err) {
-				t.Errorf("Parse(%q): %v is no invalid argument", s, err)
+				t.Errorf("Parse(%q) = %v, want an invalid argument", s, err)
 			}
 			return
 		}

@@ -43,7 +43,7 @@ func TestNamesParse(t *testing.T) {
 		}
 	}
 	if _, ok := Parse("walking"); ok {
-		t.Error("a state that there is not parsed")
+		t.Error("Parse accepted an unknown state")
 	}
 }
 
@@ -81,7 +81,7 @@ func TestReportable(t *testing.T) {
 	}
 	for _, unknown := range []clusterpb.TaskState{-1, 85, 135, 999} {
 		if Reportable(unknown) {
-			t.Errorf("%d, which is no state", unknown)
+			t.Errorf("Reportable(%d) = true for an unknown state", unknown)
 		}
 	}
 }
@@ -93,7 +93,7 @@ func TestEndedByItself(t *testing.T) {
 		s := clusterpb.TaskState(number)
 		failure := slices.Contains([]clusterpb.TaskState{Failed, Rejected}, s)
 		if byItself := failure || s == Complete; IsFailure(s) != failure || EndedByItself(s) != byItself {
-			t.Errorf("%s: a failure %t, ended by itself %t", Name(s), IsFailure(s), EndedByItself(s))
+			t.Errorf("%s: IsFailure = %t, EndedByItself = %t", Name(s), IsFailure(s), EndedByItself(s))
 		}
 	}
 }

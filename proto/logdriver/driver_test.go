@@ -72,7 +72,7 @@ func TestRefusals(t *testing.T) {
 		}
 	}
 	if _, err := Parse(&clusterpb.LogDriver{Name: OTLP, Options: map[string]string{headersOption: "a=b"}}); err == nil {
-		t.Error("headers are accepted among the options that are shown")
+		t.Error("headers were accepted in the unredacted options")
 	}
 }
 

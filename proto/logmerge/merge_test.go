@@ -51,7 +51,7 @@ func (s *scene) want(lines string, wait time.Duration) {
 		got = append(got, string(m.GetData()))
 	}
 	if text := strings.Join(got, " "); text != lines || w != wait {
-		s.t.Errorf("took %q and is to wait %v, want %q and %v", text, w, lines, wait)
+		s.t.Errorf("got lines %q and wait %v, want %q and %v", text, w, lines, wait)
 	}
 }
 
@@ -67,11 +67,11 @@ func TestAllIsWaitedFor(t *testing.T) {
 		s.b.Close()
 		s.want("9ns", forever)
 		if s.Done() {
-			t.Error("done before a is at its end")
+			t.Error("Done = true before source a finished")
 		}
 		s.a.Close()
 		if !s.Done() {
-			t.Error("not done at the end")
+			t.Error("Done = false after all sources finished")
 		}
 	})
 }
@@ -122,7 +122,7 @@ func TestSourceWaitsForRoom(t *testing.T) {
 		}
 		time.AfterFunc(time.Second, cancel)
 		if err := s.a.Put(ctx, long); !errors.Is(err, context.Canceled) {
-			t.Errorf("there was room for more: %v", err)
+			t.Errorf("Put into a full buffer = %v, want it to block until canceled", err)
 		}
 		s.b.Drop()
 		time.AfterFunc(time.Second, func() { s.Take(time.Now()) })
@@ -131,10 +131,10 @@ func TestSourceWaitsForRoom(t *testing.T) {
 		}
 		time.AfterFunc(time.Second, s.Stop)
 		if err := s.a.Put(s.t.Context(), long); !errors.Is(err, ErrDropped) {
-			t.Errorf("put after the end: %v", err)
+			t.Errorf("Put after close = %v, want ErrDropped", err)
 		}
 		if err := s.Join().Put(s.t.Context(), long); !errors.Is(err, ErrDropped) {
-			t.Errorf("joined after the end: %v", err)
+			t.Errorf("Put on a source joined after close = %v, want ErrDropped", err)
 		}
 	})
 }
@@ -145,12 +145,12 @@ func TestSilence(t *testing.T) {
 		time.Sleep(time.Second)
 		now := time.Now()
 		if s.a.Silent(now, time.Second) || !s.b.Silent(now, time.Second) || s.b.Silent(now, 2*time.Second) || s.Quiet(now, time.Second) {
-			t.Error("a has a line, b has had none for a second")
+			t.Error("want only b silent, for one second, and the merge not quiet while a has a line")
 		}
 		s.b.Drop()
 		s.want("1ns", forever)
 		if s.b.Silent(now, 0) || s.Quiet(time.Now(), time.Second) {
-			t.Error("a line was taken right now, b is not heard any more")
+			t.Error("want b no longer reported as silent, and the merge not quiet right after a line was taken")
 		}
 	})
 }
@@ -165,10 +165,10 @@ func TestBatch(t *testing.T) {
 			}
 		}
 		if lines, wait := s.Take(time.Now()); len(lines) != 2 || wait != 0 {
-			t.Errorf("took %d lines and is to wait %v", len(lines), wait)
+			t.Errorf("got %d lines and wait %v, want 2 and 0", len(lines), wait)
 		}
 		if lines, wait := s.Take(time.Now()); len(lines) != 1 || wait != forever {
-			t.Errorf("took %d more lines and is to wait %v", len(lines), wait)
+			t.Errorf("got %d more lines and wait %v, want 1 and forever", len(lines), wait)
 		}
 	})
 }

@@ -25,10 +25,10 @@ func TestAddresses(t *testing.T) {
 				t.Errorf("has %q, want %q", got, tt.all)
 			}
 			if got := strings.Join(Answering(tt.attachments), " "); got != tt.answering {
-				t.Errorf("answers published ports on %q, want %q", got, tt.answering)
+				t.Errorf("addresses that serve published ports = %q, want %q", got, tt.answering)
 			}
 			if got := strings.Join(Known(tt.attachments), " "); got != tt.known {
-				t.Errorf("is known by %q, want %q", got, tt.known)
+				t.Errorf("Known = %q, want %q", got, tt.known)
 			}
 		})
 	}

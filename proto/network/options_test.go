@@ -8,16 +8,16 @@ func TestOptions(t *testing.T) {
 	for _, o := range options {
 		for _, name := range []string{o.Name, o.Short} {
 			if found, known := OptionNamed(name); names[name] || known != (name != "") || known && found.Name != o.Name {
-				t.Errorf("%q stands for %q, want %q alone", name, found.Name, o.Name)
+				t.Errorf("%q resolves to %q, want only %q", name, found.Name, o.Name)
 			}
 			names[name] = name != ""
 		}
 		if o.Does == "" || o.Values == "" || o.Valid == nil || o.Valid("no such value") {
-			t.Errorf("option %s does not tell what it does, or takes anything", o.Name)
+			t.Errorf("option %s is undocumented or accepts any value", o.Name)
 		}
 	}
 	if o, known := OptionNamed(""); known {
-		t.Errorf("no name stands for %q", o.Name)
+		t.Errorf("the empty name resolves to option %q", o.Name)
 	}
 }
 

@@ -60,7 +60,7 @@ func TestPages(t *testing.T) {
 				t.Errorf("%d pages, %v; want %d", pages, err, tt.pages)
 			}
 			if !slices.Equal(got, all) {
-				t.Errorf("%d objects of %d, or in another order", len(got), len(all))
+				t.Errorf("got %d objects, want all %d in order", len(got), len(all))
 			}
 		})
 	}

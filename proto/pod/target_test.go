@@ -23,7 +23,7 @@ func TestNamed(t *testing.T) {
 			got += task.GetId()[4:]
 		}
 		if got != want {
-			t.Errorf("%q names the tasks %q, want %q", name, got, want)
+			t.Errorf("%q selects the tasks %q, want %q", name, got, want)
 		}
 	}
 }

@@ -35,7 +35,7 @@ func TestParseDestination(t *testing.T) {
 		if err == nil {
 			again, err := port.ParseDestination(d.String())
 			if d.String() != want || err != nil || again != d {
-				t.Errorf("%q is %s, and read again %v, %v; want %s", text, d, again, err, want)
+				t.Errorf("%q parses to %s and round-trips to %v, %v; want %s", text, d, again, err, want)
 			}
 			continue
 		}

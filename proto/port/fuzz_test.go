@@ -14,7 +14,7 @@ func FuzzDestination(f *testing.F) {
 			return
 		}
 		if again, err := ParseDestination(v.String()); err != nil || again != v {
-			t.Errorf("%q is %v, and then %v: %v", s, v, again, err)
+			t.Errorf("%q parses to %v but round-trips to %v: %v", s, v, again, err)
 		}
 	})
 }

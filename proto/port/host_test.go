@@ -38,7 +38,7 @@ func TestParseHostIP(t *testing.T) {
 		}
 	}
 	if got := port.HostText(""); got != "*" {
-		t.Errorf("no host IP is shown as %s", got)
+		t.Errorf("HostText of an empty host IP = %s, want *", got)
 	}
 }
 

@@ -70,7 +70,7 @@ func TestProtocolNames(t *testing.T) {
 	}
 	for _, name := range []string{"TCP", "Udp", "SCTP"} {
 		if _, ok := port.ParseProtocol(name); !ok {
-			t.Errorf("%q is not read", name)
+			t.Errorf("ParseProtocol rejected %q", name)
 		}
 	}
 	for _, name := range []string{"", "dccp", " tcp", "unspecified"} {
@@ -151,9 +151,9 @@ func TestWhoAnswers(t *testing.T) {
 
 func TestRanges(t *testing.T) {
 	if got := port.IngressRange().String(); got != "30000-32767" {
-		t.Errorf("ports of every node are chosen from %s", got)
+		t.Errorf("IngressRange = %s, want 30000-32767", got)
 	}
 	if r := port.HostRange(); r.First <= port.IngressRange().Last || r.Last != port.Max {
-		t.Errorf("ports of one node are chosen from %s", r)
+		t.Errorf("HostRange = %s, want a range above the ingress range that ends at the highest port", r)
 	}
 }

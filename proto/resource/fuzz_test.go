@@ -16,7 +16,7 @@ func FuzzParse(f *testing.F) {
 			return
 		}
 		if again, err := Parse(Format(v)); err != nil || !proto.Equal(again, v) {
-			t.Errorf("%q is %v, and then %v: %v", s, v, again, err)
+			t.Errorf("%q parses to %v but round-trips to %v: %v", s, v, again, err)
 		}
 	})
 }

@@ -122,7 +122,7 @@ func TestBounds(t *testing.T) {
 		"too many names":       CheckOffer([]*clusterpb.GenericResource{{Kind: "gpu", Names: make([]string, maxNames+1)}}),
 	} {
 		if !errdefs.IsInvalidArgument(err) {
-			t.Errorf("%s: %v, want it refused", name, err)
+			t.Errorf("%s: %v, want it rejected", name, err)
 		}
 	}
 }
@@ -179,7 +179,7 @@ func TestStock(t *testing.T) {
 			}
 			now.Take(held)
 			if got := format(now.Lacks(want(t, tt.then))); got != tt.lacks {
-				t.Errorf("another lacks %q, want %q", got, tt.lacks)
+				t.Errorf("missing for another task: %q, want %q", got, tt.lacks)
 			}
 			now.Return(held)
 			for _, r := range offer(t, tt.now) {

@@ -85,7 +85,7 @@ func TestOutcomes(t *testing.T) {
 				}
 			}
 			if svc.GetHistory()[1].GetOutcome() != 0 {
-				t.Error("the history before was changed")
+				t.Error("the previous history was modified")
 			}
 		})
 	}
@@ -136,7 +136,7 @@ func TestRecordKeepsAWayBack(t *testing.T) {
 	svc.SpecVersion = 3
 	svc.History = rollout.Record(svc, 4, false)
 	if got := labelOf(svc.GetHistory()[0].GetSpec()); got != "new" {
-		t.Errorf("the oldest record is %q, want it gone once another leads back", got)
+		t.Errorf("the oldest record is %q, want it dropped once a newer rollback target exists", got)
 	}
 }
 
@@ -152,7 +152,7 @@ func TestRecordKeepsWhatWasWhole(t *testing.T) {
 		t.Errorf("%d records, want %d", n, rollout.MaxHistory)
 	}
 	if got := labelOf(rollout.Retreat(svc).GetSpec()); got != "whole" {
-		t.Errorf("it goes back to the %s one", got)
+		t.Errorf("the rollback target is the %s spec, want the fully rolled out one", got)
 	}
 }
 
@@ -208,7 +208,7 @@ func TestEarlier(t *testing.T) {
 				return
 			}
 			if !tt.kind(err) || !strings.Contains(err.Error(), tt.wantErr) || !strings.Contains(err.Error(), "web") {
-				t.Errorf("%v, want %q of another kind", err, tt.wantErr)
+				t.Errorf("got %v, want %q, the service name and the expected error kind", err, tt.wantErr)
 			}
 		})
 	}

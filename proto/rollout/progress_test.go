@@ -36,11 +36,11 @@ func TestChangesOfProgress(t *testing.T) {
 		for at, whole := old, false; !whole; steps++ {
 			at, whole = rollout.Portion(at, next, 10)
 			if whole != proto.Equal(at, next) || at.GetSlots() != next.GetSlots() || !whole && at.GetState() != old.GetState() {
-				t.Fatalf("portion %d: %v of %v, whole: %t", steps, at, next, whole)
+				t.Fatalf("batch %d: %v of %v, complete: %t", steps, at, next, whole)
 			}
 		}
 		if want := max(1, (len(changed)+1)/2); steps > want+1 {
-			t.Fatalf("%d portions for %d changes", steps, len(changed))
+			t.Fatalf("%d batches for %d changes", steps, len(changed))
 		}
 	}
 }

@@ -56,7 +56,7 @@ func TestEveryStateIsOneOfThree(t *testing.T) {
 			}
 		}
 		if is != 1 {
-			t.Errorf("%s is %d of under way, paused and over", s, is)
+			t.Errorf("%s matches %d of in progress, paused and finished, want exactly 1", s, is)
 		}
 		if (rollout.Name(s) == "") != rollout.IsOver(s) {
 			t.Errorf("%s is called %q", s, rollout.Name(s))
@@ -74,7 +74,7 @@ func TestConfig(t *testing.T) {
 			want = rollback
 		}
 		if got := rollout.Config(svc); got != want {
-			t.Errorf("%s is done as %v says", s, got)
+			t.Errorf("state %s uses the wrong config %v", s, got)
 		}
 	}
 }
@@ -104,20 +104,20 @@ func TestCanaries(t *testing.T) {
 	for n := range clusterpb.UpdateStatus_State_name {
 		s := rollout.State(n)
 		if got, want := rollout.IsAtCanaries(service(s, withCanaries(1))), slices.Contains(atCanaries, s); got != want {
-			t.Errorf("%s with canaries is at them: %v", s, got)
+			t.Errorf("IsAtCanaries in state %s with canaries = %v", s, got)
 		}
 		if rollout.IsAtCanaries(service(s)) || rollout.IsAtCanaries(service(s, withCanaries(1), promoted)) {
-			t.Errorf("%s is at canaries that it does not have", s)
+			t.Errorf("IsAtCanaries in state %s = true without pending canaries", s)
 		}
 		if got, want := rollout.IsHeld(service(s, withCanaries(1))), slices.Contains(held, s); got != want {
-			t.Errorf("%s with canaries is held: %v", s, got)
+			t.Errorf("IsHeld in state %s with canaries = %v", s, got)
 		}
 		if got, want := rollout.IsHeld(service(s)), rollout.IsPaused(s) || s == canaries; got != want {
 			t.Errorf("%s is held: %v", s, got)
 		}
 	}
 	if rollout.IsAtCanaries(nil) || rollout.IsHeld(nil) {
-		t.Error("a service that is gone has a rollout")
+		t.Error("IsAtCanaries or IsHeld = true for a nil service")
 	}
 }
 
@@ -155,6 +155,6 @@ func TestProgress(t *testing.T) {
 		t.Errorf("progress of slot 1: %v", got)
 	}
 	if !rollout.HasBegun(svc, 3) || rollout.HasBegun(svc, 4) || rollout.HasBegun(nil, 1) {
-		t.Error("other slots were begun than those with progress")
+		t.Error("HasBegun does not match the slots with progress")
 	}
 }

@@ -103,7 +103,7 @@ func TestSteps(t *testing.T) {
 				t.Errorf("next status (-want +got):\n%s", diff)
 			}
 			if !proto.Equal(untouched, tt.from) {
-				t.Errorf("what it was made from became %v", tt.from)
+				t.Errorf("the input was modified: %v", tt.from)
 			}
 		})
 	}
@@ -143,7 +143,7 @@ func TestRespecified(t *testing.T) {
 				t.Errorf("the rollout (-want +got):\n%s", diff)
 			}
 			if !proto.Equal(untouched, tt.from) {
-				t.Errorf("what it was made from became %v", tt.from)
+				t.Errorf("the input was modified: %v", tt.from)
 			}
 		})
 	}
@@ -159,10 +159,10 @@ func TestPause(t *testing.T) {
 		case rollout.IsUnderWay(s):
 			if err != nil || !rollout.IsPaused(got.GetState()) || rollout.IsRollback(got.GetState()) != rollout.IsRollback(s) ||
 				got.GetPausedFrom() != s || got.GetVersion() != 7 || got.GetMessage() != "paused by the user" {
-				t.Errorf("%s is paused as %v, %v", s, got, err)
+				t.Errorf("Pause in state %s = %v, %v", s, got, err)
 			}
 		case !errdefs.IsFailedPrecondition(err):
-			t.Errorf("%s is paused as %v, %v", s, got, err)
+			t.Errorf("Pause in state %s = %v, %v; want a failed precondition", s, got, err)
 		}
 	}
 	if _, err := rollout.Pause(service(paused)); !strings.Contains(err.Error(), "already paused") {
@@ -179,7 +179,7 @@ func TestResume(t *testing.T) {
 		s := rollout.State(n)
 		if !rollout.IsPaused(s) {
 			if got, err := rollout.Resume(service(s), now); !errdefs.IsFailedPrecondition(err) {
-				t.Errorf("%s is resumed as %v, %v", s, got, err)
+				t.Errorf("Resume in state %s = %v, %v; want a failed precondition", s, got, err)
 			}
 		}
 		if !rollout.IsUnderWay(s) {
@@ -196,7 +196,7 @@ func TestResume(t *testing.T) {
 	}
 	for from, want := range map[rollout.State]rollout.State{paused: updating, rollbackPaused: rollbackStarted} {
 		if got, err := rollout.Resume(service(from), now); err != nil || got.GetState() != want {
-			t.Errorf("%s from nobody knows where is resumed as %v, %v, want %s", from, got, err, want)
+			t.Errorf("Resume in state %s with no recorded previous state = %v, %v, want %s", from, got, err, want)
 		}
 	}
 }
@@ -233,10 +233,10 @@ func TestPromote(t *testing.T) {
 		switch {
 		case s == canaries:
 			if err != nil || !got.GetPromoted() || got.GetState() != canaries || got.GetMessage() != "promoted by the user" {
-				t.Errorf("%s is promoted to %v, %v", s, got, err)
+				t.Errorf("Promote in state %s = %v, %v", s, got, err)
 			}
 		case !errdefs.IsFailedPrecondition(err):
-			t.Errorf("%s is promoted to %v, %v", s, got, err)
+			t.Errorf("Promote in state %s = %v, %v; want a failed precondition", s, got, err)
 		}
 	}
 	if _, err := rollout.Promote(service(updating, withCanaries(1))); !strings.Contains(err.Error(), "long enough") {

@@ -92,7 +92,7 @@ func TestConfinement(t *testing.T) {
 			tt.change(s)
 			err := ValidateService(s)
 			if tt.want == "" && err != nil {
-				t.Errorf("refused: %v", err)
+				t.Errorf("unexpected error: %v", err)
 			}
 			if tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want) || !errdefs.IsInvalidArgument(err)) {
 				t.Errorf("error %v, want one about %s", err, tt.want)
@@ -122,11 +122,11 @@ func TestSameConfinement(t *testing.T) {
 	pod.Main(written).Devices = []*clusterpb.Device{{Path: "/dev/kvm", Permissions: "rwm"}, {Path: "/dev/fuse", Target: "/dev/fuse"}}
 	pod.Main(written).DeviceRules = []string{"c 1:2 r", "c 1:1 r"}
 	if !SameTask(plain(), written, nil, nil) {
-		t.Error("the same, written down, replaces all tasks")
+		t.Error("spelling out the default confinement replaces all tasks")
 	}
 	other := plain()
 	other.Pid = onHost
 	if SameTask(plain(), other, nil, nil) {
-		t.Error("tasks that see their node's processes are as the others")
+		t.Error("SameTask = true although one task uses the host PID namespace")
 	}
 }

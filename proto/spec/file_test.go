@@ -79,7 +79,7 @@ func TestTemplatesInFiles(t *testing.T) {
 				return []byte(contents[ref.GetName()]), ref.GetName() == "filled"
 			}
 			if err := ValidateFile(&clusterpb.FileSpec{Kind: file.Config, Name: "filled", Template: true}, []byte(tt.in)); err != nil {
-				t.Errorf("what may be right for another service is refused: %v", err)
+				t.Errorf("a template that may be valid for another service was rejected: %v", err)
 			}
 			err := ValidateFileTemplates(s, read)
 			if (err == nil) != (tt.wrong == "") || err != nil && !strings.Contains(err.Error(), "service web: config filled: ") || tells(err) {
@@ -93,11 +93,11 @@ func TestTemplatesInFiles(t *testing.T) {
 				got, err := FillFile(of, node, n, func(n int) ([]byte, error) { c, _ := read(pod.Main(of.GetSpec()).GetFiles()[n]); return c, nil })
 				switch {
 				case tells(err):
-					t.Errorf("%s: the error tells a secret: %v", kind, err)
+					t.Errorf("%s: the error leaks a secret: %v", kind, err)
 				case tt.wrong == "" && (err != nil || string(got) != tt.want):
 					t.Errorf("%s: %q, %v, want %q", kind, got, err, tt.want)
 				case tt.wrong != "" && (err == nil || strings.Contains(err.Error(), tt.wrong) != (kind == file.Config)):
-					t.Errorf("%s: %v, want %q of a config alone", kind, err, tt.wrong)
+					t.Errorf("%s: %v, want %q in the error only for a config", kind, err, tt.wrong)
 				}
 			}
 		})
@@ -117,7 +117,7 @@ func TestBadTemplates(t *testing.T) {
 	}
 	big := template.New(template.Values{}).With(map[string]template.Call{"secret": func(string) (string, error) { return strings.Repeat("x", 500<<10), nil }})
 	if _, err := big.Expand(strings.Repeat(`{{if eq (secret "x") "y"}}{{end}}`, 3)); err == nil || !strings.Contains(err.Error(), "more than") {
-		t.Errorf("what costs very much is done: %v", err)
+		t.Errorf("expanding an overly expensive template: %v, want a limit error", err)
 	}
 }
 

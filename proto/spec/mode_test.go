@@ -27,7 +27,7 @@ func TestServicesKeepTheirMode(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			err := ValidateChange(tt.was, tt.next)
 			if tt.want == "" && err != nil || tt.want != "" && (err == nil || !strings.HasPrefix(err.Error(), tt.want)) {
-				t.Errorf("refused by %v, want %q", err, tt.want)
+				t.Errorf("error = %v, want %q", err, tt.want)
 			}
 		})
 	}

@@ -110,7 +110,7 @@ func TestMountsOfATask(t *testing.T) {
 		t.Errorf("%v, %v", v, err)
 	}
 	if name := m.GetVolume().GetVolume().GetName(); name != "data-{{.Node.Hostname}}" {
-		t.Errorf("the task that others hold has changed: %s", name)
+		t.Errorf("the shared task was modified: %s", name)
 	}
 	if _, err := Expand(task, template.Node{Hostname: "../../etc"}); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), `volume name "data-../../etc"`) {
 		t.Errorf("a volume outside: %v", err)

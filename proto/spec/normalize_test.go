@@ -124,15 +124,15 @@ func TestSameTask(t *testing.T) {
 				t.Errorf("the same: %t, want %t", got, tt.same)
 			}
 			if !SameTask(one, one, resolved, resolved) || !SameTask(other, other, resolved, resolved) {
-				t.Error("one is not the same as itself")
+				t.Error("SameTask = false for a spec and itself")
 			}
 			if name == "another placement" && !SameButPlacement(one, other, resolved, resolved) {
-				t.Error("more than the placement differs")
+				t.Error("SameButPlacement = false although only the placement differs")
 			}
 		})
 	}
 	if !SameTask(nil, nil, nil, nil) {
-		t.Error("nothing is not the same as nothing")
+		t.Error("SameTask = false for two nil specs")
 	}
 }
 

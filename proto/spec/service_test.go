@@ -57,14 +57,14 @@ func TestSameRefusal(t *testing.T) {
 				s := valid()
 				tt.change(s)
 				if err := ValidateService(s); err == nil || !strings.HasPrefix(err.Error(), tt.want) {
-					t.Fatalf("refused by %v, want %s", err, tt.want)
+					t.Fatalf("error = %v, want %s", err, tt.want)
 				}
 			}
 		})
 	}
 	for range 50 {
 		if err := ValidateNodeLabels(labels); err == nil || !strings.HasPrefix(err.Error(), `label "="`) {
-			t.Fatalf("node labels: refused by %v", err)
+			t.Fatalf("invalid node labels: unexpected error %v", err)
 		}
 	}
 }
@@ -302,7 +302,7 @@ func TestValidateService(t *testing.T) {
 			err := ValidateService(s)
 			switch {
 			case tt.want == "" && err != nil:
-				t.Errorf("refused: %v", err)
+				t.Errorf("unexpected error: %v", err)
 			case tt.want != "" && err == nil:
 				t.Errorf("accepted, want an error about %s", tt.want)
 			case tt.want != "" && (!strings.Contains(err.Error(), tt.want) || !errdefs.IsInvalidArgument(err)):
@@ -338,13 +338,13 @@ func TestDefaults(t *testing.T) {
 		t.Errorf("unset parallelism became %d", got)
 	}
 	if got := RestartMaxDelay(&clusterpb.RestartPolicy{Delay: durationpb.New(time.Hour)}); got != time.Hour {
-		t.Errorf("the longest delay %s is below the first of 1h", got)
+		t.Errorf("maximum delay %s, want the initial delay of 1h", got)
 	}
 }
 
 func TestValidateCluster(t *testing.T) {
 	if err := ValidateCluster(&clusterpb.ClusterSpec{}); err != nil {
-		t.Errorf("defaults refused: %v", err)
+		t.Errorf("the defaults were rejected: %v", err)
 	}
 	if err := ValidateCluster(&clusterpb.ClusterSpec{CertExpiry: durationpb.New(time.Minute)}); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("a certificate for a minute: %v", err)

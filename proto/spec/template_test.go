@@ -33,7 +33,7 @@ func TestExpand(t *testing.T) {
 		t.Error(diff)
 	}
 	if !proto.Equal(before, task) {
-		t.Error("the task that others hold has changed")
+		t.Error("the shared task was modified")
 	}
 	for name, tt := range map[string]struct {
 		task *clusterpb.Task

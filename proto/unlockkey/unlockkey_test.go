@@ -19,7 +19,7 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, s string) {
 		secret, err := Parse(s)
 		if !errdefs.IsInvalidArgument(err) && strings.Join(strings.Fields(s), "") != prefix+base64.RawStdEncoding.EncodeToString(secret[:]) {
-			t.Errorf("%q is read as %x, %v", s, secret, err)
+			t.Errorf("%q parses to %x, %v", s, secret, err)
 		}
 	})
 }

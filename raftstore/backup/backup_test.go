@@ -114,7 +114,7 @@ func TestUnusableStates(t *testing.T) {
 		}
 	}
 	if err := backup.Write(io.Discard, state.NewState(), origin); !errdefs.IsFailedPrecondition(err) {
-		t.Errorf("a backup of no cluster: %v", err)
+		t.Errorf("backup of an empty state: %v, want a failed precondition", err)
 	}
 }
 
@@ -129,7 +129,7 @@ func FuzzRead(f *testing.F) {
 			return
 		}
 		if _, _, err := backup.Read(bytes.NewReader(archiveOf(t, got))); err != nil {
-			t.Errorf("what was read cannot be saved and read again: %v", err)
+			t.Errorf("the parsed state cannot be saved and read again: %v", err)
 		}
 	})
 }
@@ -147,6 +147,6 @@ func TestReadHead(t *testing.T) {
 		t.Errorf("has the node: %v, the network: %v, the service: %v", node, network, service)
 	}
 	if _, _, err := backup.ReadHead(bytes.NewReader(data[:len(data)-1])); !errdefs.IsInvalidArgument(err) {
-		t.Errorf("an archive that is cut short: %v", err)
+		t.Errorf("truncated archive: %v, want an invalid argument", err)
 	}
 }

@@ -31,7 +31,7 @@ func TestBackupSchedule(t *testing.T) {
 		t.Errorf("removing the schedule's secret: %v", err)
 	}
 	if b := storetest.Apply(t, s, state.PutBackupSpec(spec)).Cluster().GetBackups(); b.GetFailures() > 0 || b.GetLastSuccess() != nil {
-		t.Errorf("a new schedule has a past: %v", b)
+		t.Errorf("a new schedule kept the previous results: %v", b)
 	}
 	s = storetest.Apply(t, s, state.PutBackupSpec(nil), state.RecordBackup(0, stored), state.DeleteFile("f1"))
 	if _, err := storetest.TryAt(s, s.Time, state.PutBackupSpec(spec)); !errdefs.IsNotFound(err) || s.Cluster().GetBackups() != nil {

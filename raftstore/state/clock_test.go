@@ -92,19 +92,19 @@ func TestClockIsSetBack(t *testing.T) {
 			times(object(proto.CloneOf(got)), string(field.Name()), func(path string, at *timestamppb.Timestamp) {
 				seen = append(seen, path)
 				if want := start.Add(ahead); slices.Contains(shown, path) && !at.AsTime().Equal(want) {
-					t.Errorf("%s is only shown, and was moved to %v", path, at.AsTime())
+					t.Errorf("%s is display-only but was moved to %v", path, at.AsTime())
 				} else if !slices.Contains(shown, path) && !at.AsTime().Equal(start) {
-					t.Errorf("%s is %v, want %v: move it, or have it in the list of what nothing waits by", path, at.AsTime(), start)
+					t.Errorf("%s is %v, want %v: move it, or add it to the list of display-only timestamps", path, at.AsTime(), start)
 				}
 			})
 		}
 		if watched := field.Name() != "request"; watched && len(out.Touched) > 0 != changesWithClock(field) {
-			t.Errorf("%s: watchers are told of %v", field.Name(), out.Touched)
+			t.Errorf("%s: watchers were notified of %v", field.Name(), out.Touched)
 		}
 	}
 	for _, path := range shown {
 		if !slices.Contains(seen, path) {
-			t.Errorf("there is no time %s", path)
+			t.Errorf("timestamp field %s does not exist", path)
 		}
 	}
 }
@@ -128,7 +128,7 @@ func TestUnassignedTaskIsSetBack(t *testing.T) {
 			t.Errorf("on node %q: moved is %v, want %v", node, moved, want)
 		}
 		if old.GetStatus().GetAt() != at {
-			t.Error("the older state was written to")
+			t.Error("the older state was modified")
 		}
 	}
 }
@@ -167,15 +167,15 @@ func TestClockIsNoChange(t *testing.T) {
 	put := func(id string) *raftpb.Change { return PutNode(&raftpb.PutNode{Id: id}) }
 	apply(start.Add(time.Hour), "", put("a"))
 	if out := apply(start, "r1", put("b")); out.ObjectID != "b" || len(out.Touched) != 2 {
-		t.Errorf("answered with %q, and %v are touched, want b, and both", out.ObjectID, out.Touched)
+		t.Errorf("got object ID %q and touched %v, want b and two objects", out.ObjectID, out.Touched)
 	}
 	apply(start.Add(time.Hour), "", put("c"))
 	if out := apply(start, "r2", DeleteTask("gone")); out.Err == nil || len(out.Touched) == 0 {
-		t.Errorf("a change of nothing: %v, %v are touched", out.Err, out.Touched)
+		t.Errorf("a change to a missing object: %v, touched %v", out.Err, out.Touched)
 	}
 	apply(start.Add(time.Hour), "", put("d"))
 	if out := apply(start, "r1", put("b")); out.ObjectID != "b" || len(out.Touched) == 0 {
-		t.Errorf("asked again: %q, %v are touched", out.ObjectID, out.Touched)
+		t.Errorf("repeated request: object ID %q, touched %v", out.ObjectID, out.Touched)
 	}
 }
 
@@ -195,6 +195,6 @@ func TestRequestsAreForgottenAfterAClockThatWasAhead(t *testing.T) {
 		})
 	}
 	if got := s.requests.len(); got != keepRequests+1 {
-		t.Errorf("%d requests are remembered, want the oldest forgotten after %v", got, keepRequestsFor)
+		t.Errorf("%d requests are stored, want the oldest to expire after %v", got, keepRequestsFor)
 	}
 }

@@ -27,10 +27,10 @@ func TestConnectGolden(t *testing.T) {
 	one, _ := s.Task("t1")
 	two, _ := s.Task("t2")
 	if got := strings.Join(networks.In(one.GetAttachments(), "x2").GetAddresses(), " "); got != "10.1.0.254 fd00::fe" {
-		t.Errorf("the task has %q", got)
+		t.Errorf("task addresses = %q, want 10.1.0.254 fd00::fe", got)
 	}
 	if networks.In(two.GetAttachments(), "x2") != nil || s.AddressUsed("10.1.0.9") {
-		t.Error("the task that left is still there")
+		t.Error("the disconnected task still has its attachment or address")
 	}
 	s = storetest.Apply(t, s, observe("t1", lifecycle.Failed))
 	s = storetest.Apply(t, s, state.DisconnectTask("t2", "x1"), task("t3", "s1"), in("t3", "x1", "10.0.0.3"))

@@ -59,17 +59,17 @@ func TestFiles(t *testing.T) {
 		t.Errorf("the secret (-want +got):\n%s", d)
 	}
 	if got := contents(s, "f2"); !slices.Equal(got, []string{"two"}) {
-		t.Errorf("the secret holds %q", got)
+		t.Errorf("secret contents = %q, want two", got)
 	}
 	if _, ok := s.FileContent("f2", 1); ok {
-		t.Error("what nobody needs is kept")
+		t.Error("an unused revision was kept")
 	}
 	if n := len(slices.Collect(s.Files(file.Config))); n != 1 {
 		t.Errorf("%d configs, want 1", n)
 	}
 	s = storetest.Apply(t, s, state.DeleteFile("f2"))
 	if _, ok := s.FileContent("f2", 2); ok {
-		t.Error("a secret is gone, but not what was in it")
+		t.Error("the content of a removed secret was kept")
 	}
 }
 
@@ -129,7 +129,7 @@ func TestNewContentIsAnUpdate(t *testing.T) {
 	// Storing the same content again moves the service to the current revision.
 	s = revise(t, s, "two", false)
 	if got := revisions(s); !slices.Equal(got, []uint64{2}) || !slices.Equal(contents(s, "f1"), []string{"one", "two"}) {
-		t.Errorf("web has revisions %v, there are %q", got, contents(s, "f1"))
+		t.Errorf("web has revisions %v, stored contents are %q", got, contents(s, "f1"))
 	}
 }
 
@@ -140,7 +140,7 @@ func TestSecretStaysForTheWayBack(t *testing.T) {
 	s = storetest.Apply(t, s, having("s1", "web", 1, "new"))
 	_, err := storetest.TryAt(s, s.Time, state.DeleteFile("f1"))
 	if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "secret old is needed until the rollout of service web is over") {
-		t.Errorf("removed while the update runs: %v", err)
+		t.Errorf("removing the secret during the update: %v", err)
 	}
 	web, _ := s.Service("s1")
 	s = storetest.Apply(t, s, state.SetUpdateStatus(web, &clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_COMPLETED}))
@@ -158,11 +158,11 @@ func TestNewContentForNewTasks(t *testing.T) {
 		t.Errorf("web has revisions %v, and a rollout: %v", got, after.GetUpdate())
 	}
 	if got := contents(s, "f1"); !slices.Equal(got, []string{"one", "three"}) {
-		t.Errorf("%q are kept, want what the task has and what is new", got)
+		t.Errorf("kept %q, want the task's revision and the newest one", got)
 	}
 	s = revise(t, storetest.Apply(t, s, observe("t1", lifecycle.Failed)), "four", true)
 	if got := contents(s, "f1"); !slices.Equal(got, []string{"four"}) {
-		t.Errorf("%q are kept, want the new one alone", got)
+		t.Errorf("kept %q, want only the newest revision", got)
 	}
 }
 
@@ -176,7 +176,7 @@ func TestFileGolden(t *testing.T) {
 		{secretAt("f1", "key", 2, "example 3")},
 	}))
 	if got := contents(s, "f1"); !slices.Equal(got, []string{"example 2", "example 3"}) || !slices.Equal(revisions(s), []uint64{3}) {
-		t.Errorf("the secret holds %q, the service has %v", got, revisions(s))
+		t.Errorf("secret contents = %q, service revisions = %v", got, revisions(s))
 	}
 }
 
@@ -189,6 +189,6 @@ func TestOneCopyForAllTasks(t *testing.T) {
 		s = storetest.Apply(t, s, state.CreateTask(&clusterpb.Task{Id: fmt.Sprint("t", i), ServiceId: "s1", Spec: web.GetSpec().GetTask(), Files: web.GetFiles()}))
 	}
 	if got := len(storetest.Snapshot(t, s)); got > size+100<<10 {
-		t.Errorf("a secret of %d bytes and 100 tasks take %d", size, got)
+		t.Errorf("a secret of %d bytes and 100 tasks take %d bytes in a snapshot", size, got)
 	}
 }

@@ -82,7 +82,7 @@ func restoreGolden(t *testing.T, name string, story []*raftpb.Command) *state.St
 		t.Fatalf("a released snapshot cannot be read any more: %v", err)
 	}
 	if d := cmp.Diff(storetest.Content(t, restored), storetest.Content(t, replay(t, log))); d != "" {
-		t.Errorf("a released log means something else now (-snapshot +replayed):\n%s", d)
+		t.Errorf("a released log now replays to a different state (-snapshot +replayed):\n%s", d)
 	}
 	return restored
 }
@@ -141,7 +141,7 @@ func TestGoldenFilesAreWhole(t *testing.T) {
 		kinds := m.ProtoReflect().Descriptor().Oneofs().ByName("kind").Fields()
 		for i := range kinds.Len() {
 			if name := string(kinds.Get(i).FullName()); !said[name] {
-				t.Errorf("no %s in testdata: its object's own test brings a golden log, see restoreGolden", name)
+				t.Errorf("no %s in testdata: add a golden log in the object's own test, see restoreGolden", name)
 			}
 		}
 	}

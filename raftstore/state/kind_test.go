@@ -46,10 +46,10 @@ func TestEveryItemIsOfAKind(t *testing.T) {
 			item := itemOf(field)
 			tx := NewState().begin(1, time.Time{})
 			if err := tx.restore(proto.CloneOf(item)); err != nil {
-				t.Fatalf("no kind in objects.go takes it: %v", err)
+				t.Fatalf("no kind in objects.go restores the item: %v", err)
 			}
 			if err := tx.restore(proto.CloneOf(item)); err == nil {
-				t.Error("it was taken twice")
+				t.Error("restoring the item twice succeeded, want an error")
 			}
 			var snapshot bytes.Buffer
 			if err := WriteSnapshot(&snapshot, tx.commit()); err != nil {
@@ -69,10 +69,10 @@ func TestEveryItemIsOfAKind(t *testing.T) {
 			refs := s.Refs()
 			if field.Name() == "request" {
 				if len(refs) != 0 {
-					t.Errorf("watchers are told of a request: %v", refs)
+					t.Errorf("watchers were notified of a request: %v", refs)
 				}
 			} else if len(refs) != 1 || refs[0].Kind != Kind(field.Name()) {
-				t.Errorf("watchers are told of %v, want a %s", refs, field.Name())
+				t.Errorf("watchers were notified of %v, want a %s", refs, field.Name())
 			}
 		})
 	}
@@ -92,7 +92,7 @@ func TestEveryTableIsListed(t *testing.T) {
 			t.Errorf("tables() does not list %s", name)
 		}
 		if v.Field(i).FieldByName("kind").IsNil() {
-			t.Errorf("newObjects() does not make %s", name)
+			t.Errorf("newObjects() does not create %s", name)
 		}
 	}
 	if len(listed) != v.NumField() {

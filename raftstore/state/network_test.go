@@ -97,7 +97,7 @@ func TestEncryptedNetworks(t *testing.T) {
 		s := storetest.State(t, create(ournetwork.Ingress, all), create("x1", false), create("x2", true))
 		for id, want := range map[string]bool{ournetwork.Ingress: all, "x1": all, "x2": true} {
 			if n, _ := s.Network(id); n.GetEncrypted() != want {
-				t.Errorf("published ports encrypted %t: network %s is %t", all, id, n.GetEncrypted())
+				t.Errorf("ingress encryption %t: network %s has encrypted = %t", all, id, n.GetEncrypted())
 			}
 		}
 	}
@@ -137,16 +137,16 @@ func TestIngressGolden(t *testing.T) {
 	s := restoreGolden(t, "network-ingress", commands(story))
 	n, _ := s.NetworkByName("mesh")
 	if got := ournetwork.Subnets(n); !slices.Equal(got, []string{"10.0.0.0/17", "10.0.0.0/16"}) || n.GetRemoved() {
-		t.Errorf("published ports lead into %v, want the new subnet, and the old one for a task there", n)
+		t.Errorf("ingress network = %v, want the new subnet, and the old one while a task uses it", n)
 	}
 	if back, _ := s.Network("x1"); !back.GetEncrypted() {
-		t.Error("published ports are encrypted, and network back is not")
+		t.Error("ingress is encrypted, but network back is not")
 	}
 	if _, found := s.NetworkByName("ingress"); found {
-		t.Error("the network that was removed is found")
+		t.Error("the removed network is still found by name")
 	}
 	after := storetest.Apply(t, s, observe("t2", lifecycle.Shutdown))
 	if n, _ := after.Network(ournetwork.Ingress); len(n.GetFormer()) != 0 {
-		t.Errorf("subnets %q are kept though nobody has an address there", n.GetFormer())
+		t.Errorf("former subnets %q are kept although no address in them is in use", n.GetFormer())
 	}
 }

@@ -48,7 +48,7 @@ func TestNodeIndexWraps(t *testing.T) {
 	s = storetest.Apply(t, s, all...)
 	_, err := storetest.TryAt(s, s.Time, node("more"))
 	if !errdefs.IsResourceExhausted(err) {
-		t.Errorf("one too many: %v", err)
+		t.Errorf("adding a node over the limit: %v, want resource exhausted", err)
 	}
 	s = storetest.Apply(t, s, state.DeleteNode("n7", nil), state.DeleteNode("n5", nil))
 	s = storetest.Apply(t, s, node("more"))
@@ -132,7 +132,7 @@ func TestRemovedNodesAreForgottenOnceExpired(t *testing.T) {
 	}
 	s = storetest.ApplyAt(t, s, s.Time, node("a"))
 	if got := index(t, s, "a"); got != 3 {
-		t.Errorf("came back with index %d, want 3", got)
+		t.Errorf("the node rejoined with index %d, want 3", got)
 	}
 }
 
@@ -152,7 +152,7 @@ func TestRemovedNodesAreBounded(t *testing.T) {
 	}
 	got := s.Cluster().GetRemovedNodes()
 	if len(got) != most || got[0].GetId() != "10" || got[most-1].GetId() != strconv.Itoa(most+9) {
-		t.Errorf("%d are remembered, want the last %d", len(got), most)
+		t.Errorf("%d removed nodes are stored, want the last %d", len(got), most)
 	}
 }
 

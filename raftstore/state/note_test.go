@@ -13,6 +13,6 @@ func TestNoteChangesNoObject(t *testing.T) {
 	log := commands([][]*raftpb.Change{{note}, {note}})
 	s := restoreGolden(t, "note", log)
 	if done, ok := s.Applied(log[1].GetRequestId()); !ok || done.GetError() != "" || len(s.Refs()) > 0 {
-		t.Errorf("the request was answered with %v, and the state holds %v", done, s.Refs())
+		t.Errorf("the request's result is %v, and the state contains %v; want success and no objects", done, s.Refs())
 	}
 }

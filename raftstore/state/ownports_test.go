@@ -53,7 +53,7 @@ func TestOwnPorts(t *testing.T) {
 				}
 				for _, p := range get(t, next).GetPorts() {
 					if p.GetProtocol() == clusterpb.Port_PROTOCOL_UDP && p.GetPublished() == 30000 {
-						t.Error("the port of the tunnel was chosen")
+						t.Error("the tunnel's port was allocated as a published port")
 					}
 				}
 				return

@@ -21,12 +21,12 @@ func TestRebalanceAndPreemptionGolden(t *testing.T) {
 	}))
 	svc, _ := s.Service("s")
 	if r := svc.GetRebalance(); r.GetPlanned() != 2 || r.GetVersion() <= svc.GetVersion() {
-		t.Errorf("rebalance %v at version %d of the service, which it must not move", r, svc.GetVersion())
+		t.Errorf("rebalance %v at service version %d, want 2 planned and the service version unchanged", r, svc.GetVersion())
 	}
 	if task, _ := s.Task("t"); task.GetDesired() != lifecycle.Shutdown || task.GetPreemptedBy() != "urgent" {
 		t.Errorf("the victim is %v", task)
 	}
 	if _, err := storetest.TryAt(s, s.Time, begin); !errdefs.IsConflict(err) {
-		t.Errorf("a status made from an older one: %v, want a conflict", err)
+		t.Errorf("a status based on an older version: %v, want a conflict", err)
 	}
 }

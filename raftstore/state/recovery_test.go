@@ -52,6 +52,6 @@ func TestCancelVolumeOrders(t *testing.T) {
 		t.Errorf("the volume is on %v, want the node that reports it", holders)
 	}
 	if left, ok := state.Stack(s, "shop"); ok {
-		t.Errorf("the stack stays: %v", left)
+		t.Errorf("the stack still exists: %v", left)
 	}
 }

@@ -48,12 +48,12 @@ func TestSkippedRequestIsTold(t *testing.T) {
 	s := storetest.State(t, service("s1", "web"))
 	late := state.SetUpdateStatus(&clusterpb.Service{Id: "s1", SpecVersion: 99}, &clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_PAUSED})
 	if _, out := request(s, "", storetest.Start(), late); out.Err != nil || len(out.Touched) != 0 {
-		t.Errorf("of the cluster: %+v", out)
+		t.Errorf("internal batch: %+v, want no error and nothing touched", out)
 	}
 	s, first := request(s, "r1", storetest.Start(), late)
 	_, again := request(s, "r1", storetest.Start(), late)
 	if !errdefs.IsConflict(first.Err) || !errdefs.IsConflict(again.Err) {
-		t.Errorf("of a user: %v, then %v; want a conflict", first.Err, again.Err)
+		t.Errorf("request from a user: %v, then %v; want a conflict", first.Err, again.Err)
 	}
 }
 
@@ -77,7 +77,7 @@ func TestRefusedRequestStaysRefused(t *testing.T) {
 		t.Error("the request was not kept")
 	}
 	if _, ok := s.Node("n1"); ok {
-		t.Error("a part of the refused request was applied")
+		t.Error("part of the rejected request was applied")
 	}
 }
 
@@ -102,17 +102,17 @@ func TestRequestsAreForgottenByNumberAndTime(t *testing.T) {
 		do(n, now)
 	}
 	if !known(0) {
-		t.Error("r0 was forgotten within 10 minutes")
+		t.Error("r0 expired within 10 minutes")
 	}
 	do(5000, now.Add(10*time.Minute-time.Second))
 	if !known(0) {
-		t.Error("r0 was forgotten a second early")
+		t.Error("r0 expired a second early")
 	}
 	for n := range 1000 {
 		do(5001+n, now.Add(10*time.Minute))
 	}
 	if known(0) {
-		t.Error("r0 is still known")
+		t.Error("r0 did not expire")
 	}
 	for n := range 6001 {
 		if want := n >= 6001-4096; known(n) != want {
@@ -122,6 +122,6 @@ func TestRequestsAreForgottenByNumberAndTime(t *testing.T) {
 	// The most recent requests are kept regardless of age.
 	do(6001, now.Add(24*time.Hour))
 	if !known(6001) || !known(6000) || !known(6001-4095) {
-		t.Error("fewer than 4096 are known")
+		t.Error("fewer than 4096 requests are stored")
 	}
 }

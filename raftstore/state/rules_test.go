@@ -352,10 +352,10 @@ func TestRefusals(t *testing.T) {
 				t.Errorf("got %q (%v)\nwant %q", err, errdefs.Resolve(err), tt.text)
 			}
 			if _, ok := next.Node("before"); ok {
-				t.Error("a part of the refused command was applied")
+				t.Error("part of the rejected command was applied")
 			}
 			if next.Index != s.Index+1 {
-				t.Errorf("index %d after a refusal at %d", next.Index, s.Index+1)
+				t.Errorf("index %d after a rejected command at %d", next.Index, s.Index+1)
 			}
 		})
 	}

@@ -166,10 +166,10 @@ func TestPauseIsNotOverwrittenByOlderProgress(t *testing.T) {
 		state.SetUpdateStatus(&clusterpb.Service{Id: "s1", SpecVersion: 2}, status(clusterpb.UpdateStatus_STATE_UPDATING, 2)),
 		state.DeleteTask("t1"))
 	if err == nil {
-		t.Error("older progress was taken")
+		t.Error("stale progress was accepted")
 	}
 	if _, ok := next.Task("t1"); !ok {
-		t.Error("the step that went with older progress was taken")
+		t.Error("the change that accompanied stale progress was applied")
 	}
 	// Version 0 makes the write unconditional.
 	s = storetest.Apply(t, s, state.SetUpdateStatus(&clusterpb.Service{Id: "s1", SpecVersion: 2}, status(clusterpb.UpdateStatus_STATE_UPDATING, 0)))
@@ -194,7 +194,7 @@ func TestRollBack(t *testing.T) {
 		t.Errorf("published on %d, want 30000 as before", got)
 	}
 	if last := svc.GetHistory()[1]; last.GetNumber() != 2 || last.GetOutcome() != clusterpb.SpecRecord_OUTCOME_ROLLED_BACK {
-		t.Errorf("history says of the failed spec: %v", last)
+		t.Errorf("history record of the failed spec = %v, want number 2, rolled back", last)
 	}
 }
 
@@ -203,7 +203,7 @@ func TestRollBackRestoresWhatImagesWere(t *testing.T) {
 	s = edit(t, s, resolve("nginx:latest@sha256:2"))
 	history := get(t, s).GetHistory()
 	if len(history) != 1 || history[0].GetImages()[0].GetPinned() != "nginx:latest@sha256:1" {
-		t.Fatalf("the tag moved and history says %v", history)
+		t.Fatalf("history after the tag moved = %v, want the previous digest", history)
 	}
 	s = storetest.Apply(t, s, state.RollBack("s1", 2, status(clusterpb.UpdateStatus_STATE_ROLLBACK_STARTED, 2), history[0]))
 	svc := get(t, s)
@@ -217,7 +217,7 @@ func TestRollBackTakesARestartBack(t *testing.T) {
 	s = edit(t, s, func(svc *clusterpb.Service) { svc.Restarts = 1 })
 	history := get(t, s).GetHistory()
 	if len(history) != 1 || history[0].GetRestarts() != 0 {
-		t.Fatalf("restarted, and history says %v", history)
+		t.Fatalf("history after a restart = %v, want one record with 0 restarts", history)
 	}
 	s = storetest.Apply(t, s, state.RollBack("s1", 2, status(clusterpb.UpdateStatus_STATE_ROLLBACK_STARTED, 2), history[0]))
 	svc := get(t, s)
@@ -291,7 +291,7 @@ func TestPromotion(t *testing.T) {
 					t.Errorf("task %s is still a canary", task.GetId())
 				}
 				if asked := task.GetDesired() == lifecycle.Shutdown; asked && task.GetDesiredIndex() != s.Index {
-					t.Errorf("task %s was asked to stop at index %d, not with the promotion at %d", task.GetId(), task.GetDesiredIndex(), s.Index)
+					t.Errorf("task %s has its shutdown at index %d, want the promotion's index %d", task.GetId(), task.GetDesiredIndex(), s.Index)
 				}
 			}
 			if got := strings.Join(got, " "); got != tt.want {

@@ -135,7 +135,7 @@ func TestDamagedSnapshotIsRefused(t *testing.T) {
 	}
 	if _, err := state.ReadSnapshot(bytes.NewReader(append(slices.Clip(whole), 0))); err == nil ||
 		err.Error() != "snapshot has trailing data" {
-		t.Errorf("one byte more: %v", err)
+		t.Errorf("one trailing byte: %v", err)
 	}
 }
 
@@ -223,10 +223,10 @@ func FuzzRestore(f *testing.F) {
 		}
 		again, err := state.ReadSnapshot(bytes.NewReader(storetest.Snapshot(t, s)))
 		if err != nil {
-			t.Fatalf("written back, it is refused: %v", err)
+			t.Fatalf("the rewritten snapshot was rejected: %v", err)
 		}
 		if a, b := storetest.Content(t, s), storetest.Content(t, again); a != b {
-			t.Errorf("written back, it is another:\n%s\n%s", a, b)
+			t.Errorf("the rewritten snapshot differs:\n%s\n%s", a, b)
 		}
 	})
 }

@@ -84,7 +84,7 @@ func TestPlacementGolden(t *testing.T) {
 	}
 	p := svc.GetSpec().GetTask().GetPlacement()
 	if got := slices.Concat(n.GetSpec().GetTaints(), p.GetTolerations(), p.GetAffinities()); !slices.Equal(got, []string{"gpu=a100:no-schedule", "gpu", "service==db,weight=2"}) {
-		t.Errorf("node and service say %q", got)
+		t.Errorf("taints, tolerations and affinities = %q", got)
 	}
 }
 
@@ -101,7 +101,7 @@ func TestStopThatNobodyAskedFor(t *testing.T) {
 		s = storetest.Apply(t, s, state.ObserveTask("t1", &clusterpb.TaskStatus{State: lifecycle.Shutdown}))
 		stopped, _ := s.Task("t1")
 		if got := stopped.GetStatus(); got.GetState() != want || (got.GetErr() != "") != (want == lifecycle.Failed) {
-			t.Errorf("wanted %v, it stopped: %v, want %v", desired, got, want)
+			t.Errorf("stopped with desired state %v: status %v, want %v", desired, got, want)
 		}
 	}
 }

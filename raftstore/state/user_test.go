@@ -29,7 +29,7 @@ func TestUsersOwnTheirCredentials(t *testing.T) {
 		}
 	}
 	if _, err := storetest.TryAt(s, s.Time, user("eve", 0, "second")); !errdefs.IsAlreadyExists(err) {
-		t.Errorf("taking another's credential: %v", err)
+		t.Errorf("taking another user's credential: %v, want already exists", err)
 	}
 	if _, err := storetest.TryAt(s, s.Time, user("alice", 1, "third")); !errdefs.IsConflict(err) {
 		t.Errorf("changing an old version: %v", err)

@@ -66,7 +66,7 @@ func TestVirtualAddresses(t *testing.T) {
 	s = storetest.Apply(t, s, state.DeleteTask("t2"))
 	check("after the last task there,", "x2 10.1.0.254")
 	if got := get(t, s).GetVersion(); got != version+1 {
-		t.Errorf("version %d, want %d: only the edit moves it", got, version+1)
+		t.Errorf("version %d, want %d: only the edit increments it", got, version+1)
 	}
 	s = edit(t, s, setNetworks("front", "back"))
 	check("back in a network,", "x1 10.0.0.252 fd00::fc, x2 10.1.0.254")
@@ -76,7 +76,7 @@ func TestVirtualAddresses(t *testing.T) {
 	check("known by its own again,", "x1 10.0.0.252 fd00::fc, x2 10.1.0.254")
 	s = storetest.Apply(t, s, state.DeleteService("s1"), inNetworks("s2", "db", "back"))
 	if got := virtual(s, "s2"); got != "x2 10.1.0.253" {
-		t.Errorf("the next service has %q, want what nobody called just now", got)
+		t.Errorf("the next service has %q, want an address that was not just released", got)
 	}
 }
 
@@ -115,7 +115,7 @@ func TestAskedAddresses(t *testing.T) {
 	} {
 		s = edit(t, s, ask(step.asked...))
 		if got := virtual(s, "s1"); got != step.want {
-			t.Errorf("asked for %q it has %s, want %s", step.asked, got, step.want)
+			t.Errorf("requested %q: got %s, want %s", step.asked, got, step.want)
 		}
 	}
 	for addr, want := range map[string]string{
@@ -211,12 +211,12 @@ func checkAddresses(t *rapid.T, s *state.State) {
 		for _, a := range list {
 			for _, addr := range a.GetAddresses() {
 				if other := owners[addr]; other != "" {
-					t.Fatalf("%s is of %s and of %s", addr, other, who)
+					t.Fatalf("%s is assigned to both %s and %s", addr, other, who)
 				}
 				owners[addr] = who
 				n, _ := s.Network(a.GetNetworkId())
 				if !slices.ContainsFunc(n.GetSubnets(), func(p string) bool { return netip.MustParsePrefix(p).Contains(netip.MustParseAddr(addr)) }) {
-					t.Fatalf("%s has %s in network %s of %s", who, addr, n.GetId(), n.GetSubnets())
+					t.Fatalf("%s has %s in network %s, outside its subnets %s", who, addr, n.GetId(), n.GetSubnets())
 				}
 			}
 		}

@@ -76,7 +76,7 @@ func TestVolumes(t *testing.T) {
 	next := &clusterpb.Task{Id: "t2", ServiceId: "s3", Slot: 1, Desired: lifecycle.Running, Spec: withVolume("old")}
 	s = storetest.Apply(t, s, state.CreateTask(next), state.AssignTask("t2", "n1", nil))
 	if got, _ := s.Task("t2"); got.GetNodeId() != "" {
-		t.Error("a task got a volume that its node removes")
+		t.Error("a task was assigned to a node that is removing its volume")
 	}
 	s = storetest.Apply(t, s, keeps("n1", "data"))
 	if got := remembered(s); !slices.Equal(got, []string{"old goes"}) {
@@ -117,7 +117,7 @@ func TestMoveGuardsAssignments(t *testing.T) {
 		}
 		next := state.AdvanceVolumeMove(v.GetMove(), v.GetMove().GetPhase()+1, "")
 		if s = storetest.Apply(t, s, next); !errdefs.IsConflict(refusal(s, next)) {
-			t.Errorf("%v can be left twice", v.GetMove().GetPhase())
+			t.Errorf("the transition out of phase %v was accepted twice, want a conflict", v.GetMove().GetPhase())
 		}
 	}
 }

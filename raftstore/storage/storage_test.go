@@ -82,7 +82,7 @@ func check(t *testing.T, log logStore, snapshots raft.SnapshotStore) {
 		data, err := io.ReadAll(r)
 		must(t, err, r.Close())
 		if string(data) != strings.Repeat(secret, 1000) || meta.Size != int64(len(data)) {
-			t.Errorf("snapshot %s has %d bytes and the size %d", m.ID, len(data), meta.Size)
+			t.Errorf("snapshot %s has %d bytes, and its metadata specifies %d", m.ID, len(data), meta.Size)
 		}
 	}
 }
@@ -122,7 +122,7 @@ func TestMigrationLeavesNoClearText(t *testing.T) {
 	must(t, sink.Cancel(), d.Reseal(), d.Log.Close())
 	must(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		if data, _ := os.ReadFile(path); bytes.Contains(data, []byte(secret)) {
-			t.Errorf("%s holds clear text", path)
+			t.Errorf("%s contains plaintext", path)
 		}
 		return err
 	}))

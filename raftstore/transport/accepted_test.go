@@ -50,7 +50,7 @@ func TestSenderFallsSilentWithinASnapshot(t *testing.T) {
 		synctest.Wait()
 		began := time.Now()
 		if err := ask(); err != nil || time.Since(began) > 6*time.Second {
-			t.Errorf("a vote was answered after %s: %v", time.Since(began), err)
+			t.Errorf("the vote request returned after %s: %v", time.Since(began), err)
 		}
 	})
 }

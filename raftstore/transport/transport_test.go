@@ -101,7 +101,7 @@ func TestMembersOverConnections(t *testing.T) {
 			}
 		}
 		if got := ms[0].Members()[0].Addr; got != "m1:2377" {
-			t.Errorf("m1 is known at %q", got)
+			t.Errorf("address of m1 = %q, want m1:2377", got)
 		}
 		for i := range 100 {
 			if err := ms[0].Propose(t.Context(), node(fmt.Sprintf("n%d", i))); err != nil {
@@ -186,7 +186,7 @@ func TestWhoLeadsIsKnownWithoutADisk(t *testing.T) {
 				disk.lock()
 				if led {
 					if err := m1.Propose(t.Context(), node("during")); err == nil {
-						t.Error("it writes on a disk that stands still")
+						t.Error("a write succeeded on a hung disk")
 					}
 				} else {
 					for _, m := range others {
@@ -202,17 +202,17 @@ func TestWhoLeadsIsKnownWithoutADisk(t *testing.T) {
 				time.Sleep(3 * time.Second)
 				for _, m := range others {
 					if id, addr := m1.Leader(); m.IsLeader() && (id != m.ID() || addr != m.ID()+":2377") {
-						t.Errorf("%s leads, but m1 takes %q at %q for the leader", m.ID(), id, addr)
+						t.Errorf("%s is the leader, but m1 reports %q at %q", m.ID(), id, addr)
 					}
 				}
 				if m1.IsLeader() {
-					t.Error("m1 takes itself for the leader")
+					t.Error("m1 still acts as the leader")
 				}
 				disk.unlock()
 				time.Sleep(15 * time.Second)
 				id, _ := m1.Leader()
 				if other, _ := others[0].Leader(); id != other || id == "" {
-					t.Errorf("once the disk works, m1 takes %q for the leader, and another one %q", id, other)
+					t.Errorf("after the disk recovered, m1 reports leader %q and another member reports %q", id, other)
 				}
 			})
 		})
@@ -240,10 +240,10 @@ func TestCloseClosesConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := in.Read(make([]byte, 1)); err == nil {
-		t.Error("the other side reads on")
+		t.Error("Read on the remote side succeeded after Close")
 	}
 	if _, err := out.Write([]byte("x")); err == nil {
-		t.Error("this side writes on")
+		t.Error("Write on the local side succeeded after Close")
 	}
 	if _, err := a.Dial("b", time.Second); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("dial after close: %v", err)

@@ -32,7 +32,7 @@ func TestTrimSnapshot(t *testing.T) {
 			t.Fatalf("%+v: got %t", tt, got)
 		}
 		if !tt.forRaft && (!(<-answers).Response.(*raft.InstallSnapshotResponse).Success || data.Len() > 0) {
-			t.Errorf("%+v: it was not read and accepted", tt)
+			t.Errorf("%+v: the snapshot was not read and accepted", tt)
 		}
 	}
 }

@@ -30,7 +30,7 @@ func TestVouch(t *testing.T) {
 		} {
 			got, _ := transport.Vouch(raft.RPC{Command: request}, c.members, last).Command.(raft.WithRPCHeader)
 			if h := got.GetRPCHeader(); string(h.ID) != c.passesAs || string(h.Addr) != "addr" || string(request.GetRPCHeader().ID) != c.id {
-				t.Errorf("%s: %T passes as %s at %s, want %s", name, request, h.ID, h.Addr, c.passesAs)
+				t.Errorf("%s: %T was passed on as %s at %s, want %s", name, request, h.ID, h.Addr, c.passesAs)
 			}
 		}
 	}

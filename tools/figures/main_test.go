@@ -17,7 +17,7 @@ func TestReport(t *testing.T) {
 	got := out.String()
 	for _, want := range []string{"tests/code", "lines of a function", "methods of a type", "Longest files", "integration/cluster.Cluster", "fewest first"} {
 		if !strings.Contains(got, want) {
-			t.Errorf("the report does not tell %q:\n%s", want, got)
+			t.Errorf("the report does not contain %q:\n%s", want, got)
 		}
 	}
 	if lines := strings.Count(got, "\n"); lines > 40 {

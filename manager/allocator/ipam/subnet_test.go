@@ -96,7 +96,7 @@ func TestFreeSubnetProperty(t *testing.T) {
 				return
 			}
 			if within(subnet, taken) != nil || subnet != subnet.Masked() || !pool.Contains(subnet.Addr()) {
-				t.Fatalf("%s is not free beside %v", subnet, taken)
+				t.Fatalf("subnet %s overlaps %v or is not a valid subnet of the pool", subnet, taken)
 			}
 			taken = append(taken, subnet)
 		}

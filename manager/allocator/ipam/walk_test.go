@@ -34,12 +34,12 @@ func TestWalk(t *testing.T) {
 			for w.Next() != nil {
 				next := w.Next()
 				if addrs := w.Take(); !slices.Equal(addrs, next) {
-					t.Errorf("took %v where %v was next", addrs, next)
+					t.Errorf("Take() = %v, want %v", addrs, next)
 				}
 				got = append(got, strings.Trim(fmt.Sprint(next), "[]"))
 			}
 			if w.Take() != nil {
-				t.Error("took an address where none was next")
+				t.Error("Take() returned an address, want nil")
 			}
 			if got := strings.Join(append(got, "none"), ", "); got != tt.want {
 				t.Errorf("gave %s, want %s", got, tt.want)

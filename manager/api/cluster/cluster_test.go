@@ -117,7 +117,7 @@ func TestGetClusterShowsNoSecret(t *testing.T) {
 		t.Fatalf("got %v, %v", resp, err)
 	}
 	if text := resp.String(); strings.Contains(text, workerSecret) || strings.Contains(text, managerSecret) || strings.Contains(text, "PRIVATE KEY") {
-		t.Errorf("the answer shows a secret: %s", text)
+		t.Errorf("the response contains a secret: %s", text)
 	}
 }
 
@@ -165,6 +165,6 @@ func TestTokenOfNoRole(t *testing.T) {
 		}
 	}
 	if store.Proposals != 0 {
-		t.Error("something was written")
+		t.Error("a change was proposed, want none")
 	}
 }

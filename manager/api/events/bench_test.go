@@ -90,7 +90,7 @@ func readAll(ctx context.Context, addr string, after *eventspb.Position, n int) 
 		r, err = stream.Recv()
 		for _, e := range r.GetEvents() {
 			if r.GetGap() != nil || !event.Before(after, e.GetPosition()) {
-				return fmt.Errorf("after %v came %v, gap %v", after, e.GetPosition(), r.GetGap())
+				return fmt.Errorf("event after %v is %v, gap %v", after, e.GetPosition(), r.GetGap())
 			}
 			after, n = e.GetPosition(), n-1
 		}

@@ -48,7 +48,7 @@ func TestContentIsOfConfigsAlone(t *testing.T) {
 	}
 	for _, answer := range []interface{ String() string }{made, changed, list} {
 		if strings.Contains(answer.String(), "s3cret") {
-			t.Errorf("%T tells a secret", answer)
+			t.Errorf("%T contains a secret", answer)
 		}
 	}
 }
@@ -68,7 +68,7 @@ func TestWrites(t *testing.T) {
 		}
 	}
 	if c, _ := store.State().FileContent("f1", 3); string(c) != "ours" {
-		t.Errorf("the secret holds %q", c)
+		t.Errorf("secret content = %q, want ours", c)
 	}
 	if _, err := server.RemoveFile(apitest.Request(t, "r2"), &controlpb.RemoveFileRequest{Kind: config, File: "key"}); err != nil {
 		t.Error(err)
@@ -98,11 +98,11 @@ func TestRefused(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, err := server.CreateFile(apitest.Request(t, name), &controlpb.CreateFileRequest{Spec: tt.spec, Content: tt.content})
 			if !tt.kind(err) || !strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), "s3cret") {
-				t.Errorf("%v, want it refused: %s", err, tt.want)
+				t.Errorf("got %v, want an error containing %s", err, tt.want)
 			}
 		})
 	}
 	if _, err := server.UpdateFile(apitest.Request(t, "r1"), &controlpb.UpdateFileRequest{Kind: secret, File: "nope", Content: []byte("x")}); !errdefs.IsNotFound(err) {
-		t.Errorf("a secret that is not there was updated: %v", err)
+		t.Errorf("updating a missing secret: %v, want not found", err)
 	}
 }

@@ -93,7 +93,7 @@ func TestFind(t *testing.T) {
 				t.Errorf("found %q, %v; want %q", got, err, tt.want)
 			}
 			if tt.kind != nil && (err == nil || !tt.kind(err) || !strings.Contains(err.Error(), tt.want)) {
-				t.Errorf("found %q, %v; want it refused: %s", got, err, tt.want)
+				t.Errorf("found %q, %v; want an error containing %s", got, err, tt.want)
 			}
 		})
 	}

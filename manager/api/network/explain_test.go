@@ -134,10 +134,10 @@ func TestExplain(t *testing.T) {
 				tt.change(tr)
 			}
 			if steps := tr.steps(); !slices.Contains(steps, tt.step) {
-				t.Errorf("the steps are\n%s\nwithout %q", strings.Join(steps, "\n"), tt.step)
+				t.Errorf("steps:\n%s\nwant them to include %q", strings.Join(steps, "\n"), tt.step)
 			}
 			if fault := tr.fault(); !strings.Contains(fault, tt.fault) || fault != "" && tt.fault == "" {
-				t.Errorf("to blame is %q, want %q", fault, tt.fault)
+				t.Errorf("fault = %q, want %q", fault, tt.fault)
 			}
 		})
 	}

@@ -109,7 +109,7 @@ func TestCreateNetwork(t *testing.T) {
 			resp, err := server.CreateNetwork(ctx, r)
 			if tt.kind != nil {
 				if err == nil || !tt.kind(err) || !strings.Contains(err.Error(), tt.want) {
-					t.Errorf("got %v, want it refused: %s", err, tt.want)
+					t.Errorf("got %v, want an error containing %s", err, tt.want)
 				}
 				return
 			}
@@ -153,7 +153,7 @@ func TestNetworksWithTheirUsers(t *testing.T) {
 		t.Errorf("users of front (-want +got):\n%s", d)
 	}
 	if _, err := server.GetNetwork(t.Context(), &controlpb.GetNetworkRequest{Network: "back"}); !errdefs.IsNotFound(err) {
-		t.Errorf("a network that is not there: %v", err)
+		t.Errorf("GetNetwork of a missing network: %v, want not found", err)
 	}
 }
 
@@ -164,7 +164,7 @@ func TestRemoveNetwork(t *testing.T) {
 		"front": "network front is in use by service web", "nope": `no network "nope"`,
 	} {
 		if _, err := server.RemoveNetwork(apitest.Request(t, ref), &controlpb.RemoveNetworkRequest{Network: ref}); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("remove %s: %v, want it refused: %s", ref, err, want)
+			t.Errorf("remove %s: %v, want an error containing %s", ref, err, want)
 		}
 	}
 	resp, err := server.RemoveNetwork(apitest.Request(t, "r1"), &controlpb.RemoveNetworkRequest{Network: "back"})

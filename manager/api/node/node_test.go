@@ -97,7 +97,7 @@ func TestViews(t *testing.T) {
 		t.Errorf("by host: %v, %v", got, err)
 	}
 	if _, err := server.GetNode(t.Context(), &controlpb.GetNodeRequest{Node: "nope"}); !errdefs.IsNotFound(err) {
-		t.Errorf("an unknown one: %v", err)
+		t.Errorf("GetNode of an unknown node: %v, want not found", err)
 	}
 }
 
@@ -206,7 +206,7 @@ func TestRemoveNode(t *testing.T) {
 			resp, err := server.RemoveNode(ctx, r)
 			if tt.refused != "" {
 				if err == nil || !strings.Contains(err.Error(), tt.refused) || store.Proposals != 0 || len(m.removed) != 0 {
-					t.Errorf("got %v after %d writes, want it refused: %s", err, store.Proposals, tt.refused)
+					t.Errorf("got %v after %d writes, want no writes and an error containing %s", err, store.Proposals, tt.refused)
 				}
 				return
 			}
@@ -214,7 +214,7 @@ func TestRemoveNode(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, there := store.State().Node(resp.GetId()); there || tt.vote != slices.Contains(m.removed, resp.GetId()) {
-				t.Errorf("node %s: there %v, votes taken %v", resp.GetId(), there, m.removed)
+				t.Errorf("node %s: still exists %v, removed voters %v", resp.GetId(), there, m.removed)
 			}
 			revoked(t, store.State(), resp.GetId())
 			again, err := server.RemoveNode(ctx, r)
@@ -248,7 +248,7 @@ func TestRemovedWithItsVoteGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, there := store.State().Node("m2"); there {
-		t.Error("it is still there")
+		t.Error("the removed node still exists")
 	}
 }
 
@@ -275,10 +275,10 @@ func TestRevokedForAsLongAsACertificateMayLive(t *testing.T) {
 	)
 	st = storetest.Apply(t, st, state.PutClusterSpec(st.Cluster().GetVersion(), &clusterpb.ClusterSpec{CertExpiry: durationpb.New(2 * time.Hour)}))
 	if got := spec.LongestCertExpiry(st.Cluster()); got != 90*24*time.Hour {
-		t.Errorf("the longest certificate lives for %s", got)
+		t.Errorf("LongestCertExpiry = %s, want 90 days", got)
 	}
 	if got := spec.LongestCertExpiry(&clusterpb.Cluster{}); got != spec.DefaultCertExpiry {
-		t.Errorf("by default it lives for %s", got)
+		t.Errorf("default LongestCertExpiry = %s, want DefaultCertExpiry", got)
 	}
 }
 
@@ -297,9 +297,9 @@ func TestUpdateRole(t *testing.T) {
 	}
 	// Docker's clients always send the role, even to a cluster whose state format cannot store it.
 	if n, err := update("w1", worker); err != nil || n.GetSpec().GetRole() != clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED {
-		t.Errorf("the role that it has: %v, %v", n, err)
+		t.Errorf("update to the current role: %v, %v", n, err)
 	}
 	if _, err := update("m1", worker); !errdefs.IsFailedPrecondition(err) || !slices.Equal(voters.checked, []string{"m1", "m2"}) {
-		t.Errorf("a second demotion: %v, after asking about %v", err, voters.checked)
+		t.Errorf("a second demotion: %v, after checking voters %v", err, voters.checked)
 	}
 }

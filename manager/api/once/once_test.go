@@ -99,10 +99,10 @@ func TestRepeatedSuccess(t *testing.T) {
 			version, tries := s.State().Index, decided
 			again, err := w.Do(apitest.Request(t, "r1"), s)
 			if err != nil || again != first || decided != tries || s.State().Index != version {
-				t.Errorf("answered %d, %v and then %d; decided %d times more", first, err, again, decided-tries)
+				t.Errorf("first result %d, retry error %v, retry result %d, %d extra decisions; want the same result and none", first, err, again, decided-tries)
 			}
 			if _, err := w.Do(apitest.Request(t, "r2"), s); err != nil || decided != tries+1 {
-				t.Errorf("another request: %v, decided %d times more", err, decided-tries)
+				t.Errorf("a different request: %v, %d extra decisions; want nil and 1", err, decided-tries)
 			}
 		})
 	}
@@ -116,11 +116,11 @@ func TestLostAnswer(t *testing.T) {
 		s.Lost = append(make([]error, 0), lost(races)...)
 		w := write(false, &decided)
 		if _, err := w.Do(apitest.Request(t, "r1"), s); !errdefs.IsUnavailable(err) {
-			t.Fatalf("after %d races: %v, want the answer lost", races, err)
+			t.Fatalf("after %d races: %v, want an unavailable error for the lost response", races, err)
 		}
 		tries := decided
 		if got, err := w.Do(apitest.Request(t, "r1"), s); err != nil || got != races+1 || decided != tries {
-			t.Errorf("after %d races: repeated %d, %v; decided %d times more", races, got, err, decided-tries)
+			t.Errorf("after %d races: retry returned %d, %v with %d extra decisions", races, got, err, decided-tries)
 		}
 	}
 }
@@ -162,7 +162,7 @@ func TestRepeatedRefusal(t *testing.T) {
 				t.Fatalf("first %v, then %v", first, again)
 			}
 			if errdefs.IsNotFound(first) != errdefs.IsNotFound(again) || errdefs.IsConflict(first) != errdefs.IsConflict(again) {
-				t.Errorf("the kind of %v was lost", again)
+				t.Errorf("%v lost its error kind", again)
 			}
 		})
 	}
@@ -215,14 +215,14 @@ func TestBefore(t *testing.T) {
 	w := write(false, &decided)
 	w.Before = func(_ context.Context, st *state.State, c *raftpb.Change) error {
 		if n, ok := st.Node(c.GetPutNode().GetId()); !ok || n.GetVersion() != c.GetPutNode().GetVersion() {
-			t.Error("it is shown another state than the change was decided on")
+			t.Error("the hook received a different state from the one the change was based on")
 		}
 		done++
 		return fails
 	}
 	fails = errdefs.ErrFailedPrecondition
 	if _, err := w.Do(apitest.Request(t, "r1"), s); !errdefs.IsFailedPrecondition(err) || s.Proposals != 0 {
-		t.Errorf("it failed: %v, %d proposals", err, s.Proposals)
+		t.Errorf("with a failing hook: %v, %d proposals; want a failed precondition and 0", err, s.Proposals)
 	}
 	fails = nil
 	for range 2 { // the second is a retry
@@ -231,10 +231,10 @@ func TestBefore(t *testing.T) {
 		}
 	}
 	if done != 3 {
-		t.Errorf("done %d times, want once for the failure and for each of two attempts", done)
+		t.Errorf("the hook ran %d times, want once for the failure and once for each of two attempts", done)
 	}
 	w.Decide = func(*state.State) (*raftpb.Change, error) { return nil, errdefs.ErrNotFound }
 	if _, err := w.Do(apitest.Request(t, "r2"), s); !errdefs.IsNotFound(err) || done != 3 {
-		t.Errorf("refused: %v, done %d times", err, done)
+		t.Errorf("rejected request: %v, the hook ran %d times; want not found and 3", err, done)
 	}
 }

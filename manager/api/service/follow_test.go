@@ -175,7 +175,7 @@ func TestFollowManyTasks(t *testing.T) {
 	}
 	commit(state.ObserveTask("t00007", &clusterpb.TaskStatus{State: lifecycle.Failed}), state.DeleteTask("t00009"))
 	if r := <-f.sent; len(r.GetTasks()) != 1 || !slices.Equal(r.GetRemoved(), []string{"t00009"}) {
-		t.Errorf("of two changes it tells %d tasks and %q", len(r.GetTasks()), r.GetRemoved())
+		t.Errorf("after two changes: got %d tasks and removed %q, want 1 and t00009", len(r.GetTasks()), r.GetRemoved())
 	}
 	commit(state.DeleteService("s1"))
 	if r := <-f.sent; r.GetService() != nil || r.GetMore() {
@@ -232,15 +232,15 @@ func TestFollowRolloutOfManySlots(t *testing.T) {
 	step(&clusterpb.SlotUpdate{Slot: 7})
 	r := <-f.sent
 	if n := proto.Size(r); n > 4<<10 || len(r.GetProgress()) != 1 || r.GetProgress()[0].GetSlot() != 7 || r.GetService().GetUpdate() == nil {
-		t.Fatalf("of a step of one slot it tells %d bytes and %d slots", n, len(r.GetProgress()))
+		t.Fatalf("after a change to one slot: got %d bytes and %d slots, want at most 4 KiB and 1", n, len(r.GetProgress()))
 	}
 	svc, _ := store.State().Service("s1")
 	if len(svc.GetHistory()) == 0 || len(svc.GetUpdate().GetProgress()) != most {
-		t.Error("what is not told is lost to the state")
+		t.Error("fields omitted from the response were also removed from the state")
 	}
 	commit(state.PutService(&raftpb.PutService{Id: "s1", Version: svc.GetVersion(), Spec: long})) // starts a new rollout
 	if r := <-f.sent; len(r.GetDropped()) != most || len(r.GetProgress()) != 0 {
-		t.Fatalf("of the next rollout it tells %d slots, and that %d are no more", len(r.GetProgress()), len(r.GetDropped()))
+		t.Fatalf("for the next rollout: got %d slots and %d dropped, want none and all dropped", len(r.GetProgress()), len(r.GetDropped()))
 	}
 	commit(state.DeleteService("s1"))
 	if r := <-f.sent; r.GetService() != nil {
@@ -255,7 +255,7 @@ func TestFollowEnds(t *testing.T) {
 	store := storetest.New(t)
 	f := &follower{ctx: t.Context(), sent: make(chan *controlpb.FollowServiceResponse, 1)}
 	if err := serve(store).FollowService(&controlpb.FollowServiceRequest{Service: "nope"}, f); !errdefs.IsNotFound(err) {
-		t.Errorf("an unknown one: %v", err)
+		t.Errorf("FollowService of an unknown service: %v, want not found", err)
 	}
 	if err := store.Propose(t.Context(), state.PutService(&raftpb.PutService{Id: "s1", Spec: web()})); err != nil {
 		t.Fatal(err)
@@ -264,6 +264,6 @@ func TestFollowEnds(t *testing.T) {
 	f.ctx = ctx
 	cancel()
 	if err := serve(store).FollowService(&controlpb.FollowServiceRequest{Service: "web"}, f); err != nil {
-		t.Errorf("a client that went away: %v", err)
+		t.Errorf("FollowService after the client disconnected: %v, want nil", err)
 	}
 }

@@ -73,7 +73,7 @@ func TestResolveImages(t *testing.T) {
 					t.Errorf("%s: nodes fetch %s, want %s", what, got, tt.want)
 				}
 				if got := pod.Main(svc.GetSpec().GetTask()).GetImage(); got != tt.image {
-					t.Errorf("%s: the spec says %s, want %s as it was written", what, got, tt.image)
+					t.Errorf("%s: spec image = %s, want %s as written", what, got, tt.image)
 				}
 			}
 		})

@@ -140,7 +140,7 @@ func TestControlRollout(t *testing.T) {
 				r, err := server.ControlRollout(t.Context(), &controlpb.ControlRolloutRequest{Service: "web", Action: tt.action})
 				if tt.refused != "" {
 					if err == nil || !strings.Contains(err.Error(), tt.refused) || errdefs.IsConflict(err) {
-						t.Errorf("got %v, want it refused: %s", err, tt.refused)
+						t.Errorf("got %v, want an error containing %s", err, tt.refused)
 					}
 					return
 				}
@@ -148,7 +148,7 @@ func TestControlRollout(t *testing.T) {
 					t.Fatal(err)
 				}
 				if got := s.service().GetUpdate(); got.GetState() != tt.want || r.GetService().GetUpdate().GetState() != tt.want {
-					t.Errorf("the rollout is %s, answered %s, want %s", got.GetState(), r.GetService().GetUpdate().GetState(), tt.want)
+					t.Errorf("rollout state = %s, in the response %s, want %s", got.GetState(), r.GetService().GetUpdate().GetState(), tt.want)
 				}
 				if got, want := s.service().GetUpdate().GetPromoted(), tt.action == promoteRollout; got != want {
 					t.Errorf("promoted is %v", got)
@@ -173,7 +173,7 @@ func TestOvertakenByAnUpdate(t *testing.T) {
 	for range 2 { // the retry gets the same response
 		r, err := serve(s).ControlRollout(ctx, &controlpb.ControlRolloutRequest{Service: "web", Action: pauseRollout})
 		if err != nil || r.GetService().GetUpdate().GetState() != paused || s.service().GetUpdate().GetState() != paused {
-			t.Errorf("the rollout is %s, answered %v, %v", s.service().GetUpdate().GetState(), r.GetService().GetUpdate(), err)
+			t.Errorf("rollout state = %s, response = %v, %v; want paused", s.service().GetUpdate().GetState(), r.GetService().GetUpdate(), err)
 		}
 	}
 }
@@ -246,7 +246,7 @@ func TestRollbackTarget(t *testing.T) {
 			switch {
 			case tt.refused != "":
 				if err == nil || !strings.Contains(err.Error(), tt.refused) {
-					t.Errorf("got %v, want it refused: %s", err, tt.refused)
+					t.Errorf("got %v, want an error containing %s", err, tt.refused)
 				}
 			case err != nil:
 				t.Error(err)
@@ -272,13 +272,13 @@ func TestResumeGivesTimeAnew(t *testing.T) {
 	}
 	progress := s.service().GetUpdate().GetProgress()
 	if len(progress) != 2 {
-		t.Fatalf("%d slots are begun, want 2: %v", len(progress), progress)
+		t.Fatalf("%d slots are started, want 2: %v", len(progress), progress)
 	}
 	if done := progress[0]; done.GetDoneAt() == nil {
-		t.Errorf("slot 1, which was done, is %v", done)
+		t.Errorf("slot 1 = %v, want it still done", done)
 	}
 	if at := s.service().GetUpdate().GetResumedAt(); at.AsTime().Before(before) {
-		t.Errorf("it counts as resumed %s ago", time.Since(at.AsTime()))
+		t.Errorf("the resume time is %s ago, want it reset", time.Since(at.AsTime()))
 	}
 }
 

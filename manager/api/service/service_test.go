@@ -39,7 +39,7 @@ func called(name string) *clusterpb.ServiceSpec {
 func refused(t *testing.T, err, again error, kind func(error) bool, want string) {
 	t.Helper()
 	if err == nil || !kind(err) || !strings.Contains(err.Error(), want) {
-		t.Errorf("got %v, want it refused: %s", err, want)
+		t.Errorf("got %v, want an error containing %s", err, want)
 	}
 	if err != nil && (again == nil || again.Error() != err.Error() || !kind(again)) {
 		t.Errorf("repeated: %v, first %v", again, err)
@@ -172,7 +172,7 @@ func TestForcedUpdate(t *testing.T) {
 			t.Errorf("got %v, want restart %d of the same spec", forced, n+1)
 		}
 		if again := update(false, false); again.GetRestarts() != n+1 || again.GetSpecVersion() != forced.GetSpecVersion() {
-			t.Errorf("declared again: %v, want no other restart", again)
+			t.Errorf("reapplying the spec gave %v, want no additional restart", again)
 		}
 	}
 }
@@ -198,7 +198,7 @@ func TestPlanChangesNothing(t *testing.T) {
 	}
 	r.Version = 99
 	if _, err := server.UpdateService(t.Context(), r); !errdefs.IsConflict(err) {
-		t.Errorf("a plan for a version not seen: %v", err)
+		t.Errorf("a plan with a mismatched version: %v, want a conflict", err)
 	}
 }
 
@@ -261,7 +261,7 @@ func TestReaders(t *testing.T) {
 			state.ObserveTask(id, &clusterpb.TaskStatus{State: st}))
 	}
 	if len(s.service().GetHistory()) == 0 {
-		t.Fatal("there is no history to hide anything in")
+		t.Fatal("precondition failed: the service has no history to redact")
 	}
 	get, err := serve(s).GetService(t.Context(), &controlpb.GetServiceRequest{Service: "web"})
 	if err != nil || get.GetService().GetId() != "s1" {
@@ -273,7 +273,7 @@ func TestReaders(t *testing.T) {
 	}
 	hides(t, get, list)
 	if _, err := serve(s).GetService(t.Context(), &controlpb.GetServiceRequest{Service: "nope"}); !errdefs.IsNotFound(err) {
-		t.Errorf("an unknown one: %v", err)
+		t.Errorf("GetService of an unknown service: %v, want not found", err)
 	}
 }
 
@@ -290,7 +290,7 @@ func TestPagesOfServices(t *testing.T) {
 		t.Errorf("then %v, %v", last, err)
 	}
 	if _, err := serve(s).ListServices(t.Context(), &controlpb.ListServicesRequest{PageToken: "!"}); !errdefs.IsInvalidArgument(err) {
-		t.Errorf("a token that is none: %v", err)
+		t.Errorf("invalid page token: %v, want an invalid argument", err)
 	}
 }
 

@@ -257,7 +257,7 @@ func TestCredentials(t *testing.T) {
 	got, _ := f.GetStack(t.Context(), &controlpb.GetStackRequest{Stack: "shop", Objects: true})
 	list, _ := f.ListStacks(t.Context(), &controlpb.ListStacksRequest{})
 	if shown := fmt.Sprint(done, got, list); strings.Contains(shown, "hunter") || strings.Contains(shown, login) {
-		t.Errorf("a secret is shown: %s", shown)
+		t.Errorf("a response contains a secret: %s", shown)
 	}
 	equal(t, "the config's content", string(got.GetObjects().GetFiles()[1].GetContent()), "one")
 	equal(t, "objects", stack.Len(got.GetObjects()), stack.Len(f.set))
@@ -286,7 +286,7 @@ func TestRepeatedRequestAppliesOnce(t *testing.T) {
 
 	resp, err := f.Apply(ctx, r)
 	if p := resp.GetPlan(); summary(p) != "change web" || p.GetRevision() != 2 || p.GetObjects()[0].GetSpecVersion() != begun {
-		t.Errorf("the repetition is answered %v, %v", p, err)
+		t.Errorf("the repeated request returned %v, %v", p, err)
 	}
 	equal(t, "image", mainOf(f.service("web").GetSpec()).GetImage(), "v3")
 }

@@ -149,13 +149,13 @@ func (f *fixture) apply(want string, options ...func(*request)) *controlpb.Stack
 		f.t.Fatal(err)
 	}
 	if summary(planned) != want || summary(done) != want {
-		f.t.Fatalf("planned %q and did %q, want %q", summary(planned), summary(done), want)
+		f.t.Fatalf("planned %q and applied %q, want %q", summary(planned), summary(done), want)
 	}
 	if !done.GetUnchanged() {
 		index++
 	}
 	if !again.GetUnchanged() || f.store.State().Index != index {
-		f.t.Fatalf("the log is at %d, want %d; equal input did %q", f.store.State().Index, index, summary(again))
+		f.t.Fatalf("log index = %d, want %d; reapplying the same input gave %q", f.store.State().Index, index, summary(again))
 	}
 	return done
 }

@@ -53,12 +53,12 @@ func TestPruneJudgesAgain(t *testing.T) {
 		"former": systempb.Kind_KIND_NETWORK, network.Ingress: systempb.Kind_KIND_NETWORK,
 	} {
 		if _, err := s.PruneItem(t.Context(), &systempb.PruneItemRequest{Kind: kind, Id: name, Tagged: true}); !errdefs.IsFailedPrecondition(err) {
-			t.Errorf("prune %s: %v, want a refusal", name, err)
+			t.Errorf("prune %s: %v, want it rejected", name, err)
 		}
 	}
 	_, err := s.PruneItem(t.Context(), &systempb.PruneItemRequest{Kind: systempb.Kind_KIND_IMAGE, Id: "spare"})
 	if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "tagged app:1 on node b") {
-		t.Errorf("prune an image that one node has a tag of: %v", err)
+		t.Errorf("pruning an image that is tagged on one node: %v", err)
 	}
 	if nodes := holders(store.State(), "spare"); len(nodes) != 2 || nodes[0].GetId() != "b" {
 		t.Errorf("the image is removed from %v, want b and then a", nodes)

@@ -74,7 +74,7 @@ func TestListTasks(t *testing.T) {
 				t.Errorf("tasks %q, want %q", got, tt.want)
 			}
 			if strings.Contains(r.String(), secret) {
-				t.Error("a credential is shown")
+				t.Error("the response contains a credential")
 			}
 		})
 	}
@@ -138,7 +138,7 @@ func TestListManyTasks(t *testing.T) {
 		})
 	}
 	if _, err := server.ListTasks(t.Context(), &controlpb.ListTasksRequest{PageToken: "nonsense"}); !errdefs.IsInvalidArgument(err) {
-		t.Errorf("a token that is none: %v", err)
+		t.Errorf("invalid page token: %v, want an invalid argument", err)
 	}
 }
 
@@ -149,7 +149,7 @@ func TestGetTask(t *testing.T) {
 		t.Errorf("%v, %v", r, err)
 	}
 	if r.GetTask().GetSpec().GetContainers()[0].GetRegistryAuth() != "" {
-		t.Error("a credential is shown")
+		t.Error("the response contains a credential")
 	}
 	if kept, _ := store.State().Task("db1"); kept.GetSpec().GetContainers()[0].GetRegistryAuth() != secret {
 		t.Error("the state lost the credential")

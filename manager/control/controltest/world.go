@@ -83,7 +83,7 @@ func (w *World) Settle(controllers ...*control.Controller) {
 			return
 		}
 	}
-	w.t.Fatalf("the controllers do not agree after %d rounds", rounds)
+	w.t.Fatalf("the controllers did not converge after %d rounds", rounds)
 }
 
 // Turn lets each controller plan every key once, and reports whether any of them made a change.

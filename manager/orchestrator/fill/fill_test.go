@@ -232,7 +232,7 @@ func TestReplacementKeepsItsSpecUntilTheRolloutTakesIt(t *testing.T) {
 					continue
 				}
 				if kept := task.GetSpecVersion() == first; kept != tt.old {
-					t.Errorf("the replacement has image %s, spec %d", pod.Main(task.GetSpec()).GetImage(), task.GetSpecVersion())
+					t.Errorf("the replacement has image %s, spec version %d", pod.Main(task.GetSpec()).GetImage(), task.GetSpecVersion())
 				}
 			}
 		})

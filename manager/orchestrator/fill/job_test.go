@@ -92,7 +92,7 @@ func TestJobRunsToItsEnd(t *testing.T) {
 	r.run(30)
 	r.expect(0, 5, "map[1:1 2:1 3:1 4:1 5:1]")
 	if r.most != 2 {
-		t.Errorf("%d ran at a time, want 2", r.most)
+		t.Errorf("%d tasks ran concurrently, want 2", r.most)
 	}
 	r.Put("job", func(s *clusterpb.ServiceSpec) { s.Labels = map[string]string{"a": "1"} })
 	r.run(10)
@@ -152,11 +152,11 @@ func TestJobRunsAnew(t *testing.T) {
 	r.run(30)
 	r.expect(0, 3, "map[1:1 2:1 3:1]")
 	if r.most > 2 {
-		t.Errorf("%d ran at a time, want 2", r.most)
+		t.Errorf("%d tasks ran concurrently, want at most 2", r.most)
 	}
 	for task := range r.State.Tasks() {
 		if !lifecycle.Ended(task.GetStatus().GetState()) {
-			t.Errorf("task %v runs on", task)
+			t.Errorf("task %v is still running", task)
 		}
 	}
 }
@@ -173,12 +173,12 @@ func TestJobMovesOffItsNode(t *testing.T) {
 	}
 	r.run(5)
 	if r.most != 1 {
-		t.Errorf("%d ran at a time, want 1", r.most)
+		t.Errorf("%d tasks ran concurrently, want 1", r.most)
 	}
 	r.end = nil
 	r.run(5)
 	if _, completed := slot.Tally(r.Service("job"), r.State.TasksOf("job"), r.State); completed != 1 {
-		t.Error("it has not completed elsewhere")
+		t.Error("the job did not complete on another node")
 	}
 }
 

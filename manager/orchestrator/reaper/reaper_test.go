@@ -98,7 +98,7 @@ func TestReap(t *testing.T) {
 				t.Errorf("left %q, want %q", got, tt.want)
 			}
 			if w.Turn(Controller()) {
-				t.Errorf("a second look changed something: %q", left(w))
+				t.Errorf("a second pass made changes: %q", left(w))
 			}
 		})
 	}

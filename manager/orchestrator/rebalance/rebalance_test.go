@@ -89,7 +89,7 @@ func TestOneAtATimeAfterTheMonitorPeriod(t *testing.T) {
 	s.pass(spec.DefaultMonitor)
 	s.expect("b b a a")
 	if r := s.Service("web").GetRebalance(); r.GetMoved() != 2 || r.GetEndedAt() == nil || r.GetErr() != "" {
-		t.Errorf("it ended as %v", r)
+		t.Errorf("rebalance status = %v, want finished without error after 2 moves", r)
 	}
 }
 
@@ -100,7 +100,7 @@ func TestStopFirst(t *testing.T) {
 	s.begin()
 	s.expect("b a a a")
 	if got := s.mover().GetDesired(); got != lifecycle.Ready {
-		t.Errorf("the new task should be %s while the old one runs", got)
+		t.Errorf("the new task's desired state is %s while the old one runs, want ready", got)
 	}
 	s.pass(20 * time.Second)
 	s.expect("b b a a")
@@ -122,7 +122,7 @@ func TestFailedMoveLeavesTheOldTask(t *testing.T) {
 			harm(s)
 			s.expect("a a a a")
 			if r := s.Service("web").GetRebalance(); r.GetEndedAt() == nil || !strings.Contains(r.GetErr(), want) {
-				t.Errorf("it ended as %v", r)
+				t.Errorf("rebalance status = %v, want finished with an error", r)
 			}
 		})
 	}

@@ -56,7 +56,7 @@ func TestStart(t *testing.T) {
 				t.Errorf("started: %v, want %v", started, tt.want)
 			}
 			if w.Turn(Controller()) {
-				t.Error("a second look changed something")
+				t.Error("a second pass made changes")
 			}
 			if !tt.wait {
 				return
@@ -87,7 +87,7 @@ func TestPreparedTaskSaysWhatItWaitsFor(t *testing.T) {
 	w.Observe(task, lifecycle.Ready)
 	w.Turn(Controller())
 	if task, _ = w.State.Task("t"); task.GetStatus().GetErr() != "exit status 1 (restarts after 30s)" {
-		t.Errorf("says %q", task.GetStatus().GetErr())
+		t.Errorf("unexpected status error %q", task.GetStatus().GetErr())
 	}
 	if w.Turn(Controller()) {
 		t.Error("the reason was written again")

@@ -37,7 +37,7 @@ func TestTTLRemovesOnlyAJobWithoutSchedule(t *testing.T) {
 	w.pass(29)
 	w.expect("1 completed 00:00", 1)
 	if due, _ := w.Due(); due.Sub(w.Now) != time.Second {
-		t.Errorf("looks again in %v, want 1s", due.Sub(w.Now))
+		t.Errorf("next check in %v, want 1s", due.Sub(w.Now))
 	}
 	w.pass(1)
 	if _, ok := w.State.Service("job"); ok {

@@ -57,7 +57,7 @@ func TestNewSlots(t *testing.T) {
 				return
 			}
 			if got.SpecVersion != 1 || got.Restarts != 2 || got.Images[0].GetPinned() != "old" || got.Ports[0].GetTarget() != 81 || got.ServiceLabels["tier"] != "old" {
-				t.Errorf("%+v is not whole", got)
+				t.Errorf("template %+v is incomplete", got)
 			}
 		})
 	}

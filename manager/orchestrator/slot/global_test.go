@@ -113,10 +113,10 @@ func TestWithin(t *testing.T) {
 		slots = append(slots, Slot{Number: uint32(i + 1), Node: n})
 	}
 	if got := numbers(Within(svc, slots, nodes)); got != "1 3" {
-		t.Errorf("slots %s can change, want 1 and 3", got)
+		t.Errorf("changeable slots = %s, want 1 and 3", got)
 	}
 	if numbers(slots) != "1 2 3 4 5 6 7" {
-		t.Errorf("the caller's slots are %s now", numbers(slots))
+		t.Errorf("the caller's slots were modified: %s", numbers(slots))
 	}
 }
 

@@ -146,13 +146,13 @@ func TestFits(t *testing.T) {
 		})
 	}
 	if RunsOn(append(exists(on("linux", "amd64")), exists(on("linux", "arm64"))...), n) {
-		t.Error("a node is taken for one that two images exist for, though one does not")
+		t.Error("RunsOn = true although one of two images does not support the node's platform")
 	}
 	if !Fits(nil, nil, n) {
 		t.Error("without a placement the node does not fit")
 	}
 	if RunsOn(exists(on("linux", "amd64")), &clusterpb.Node{}) {
-		t.Error("a node that has not said its platform is taken for one of linux/amd64")
+		t.Error("RunsOn(linux/amd64) = true for a node that has not reported its platform")
 	}
 }
 
@@ -161,6 +161,6 @@ func TestFits(t *testing.T) {
 func TestLostIsAboutTheNodeAlone(t *testing.T) {
 	task := &clusterpb.Task{NodeId: "down", Status: &clusterpb.TaskStatus{State: lifecycle.Failed}}
 	if Lost(task, nodes) == "" {
-		t.Error("an ended task of a node that is down has lost nothing")
+		t.Error("Lost is empty for an exited task on a down node, want a reason")
 	}
 }

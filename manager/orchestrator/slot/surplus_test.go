@@ -36,7 +36,7 @@ func TestSurplus(t *testing.T) {
 				t.Errorf("%q go, want %q", got, tt.want)
 			}
 			if numbers(slots) != numbers(before) {
-				t.Errorf("the caller's slots are %s now", numbers(slots))
+				t.Errorf("the caller's slots were modified: %s", numbers(slots))
 			}
 		})
 	}

@@ -84,10 +84,10 @@ func TestReplacementDuringARollout(t *testing.T) {
 			want := ofVersion(tt.want)
 			if got.SpecVersion != tt.want || pod.Main(got.Spec).GetImage() != pod.Main(want.GetSpec()).GetImage() ||
 				!spec.SameTask(got.Spec, want.GetSpec(), got.Images, want.GetImages()) || !spec.SamePorts(got.Ports, want.GetPorts()) || got.Restarts != want.GetRestarts() {
-				t.Errorf("version %d, %s, ports %v; want version %d, %v, whole", got.SpecVersion, pod.Main(got.Spec).GetImage(), got.Ports, tt.want, want)
+				t.Errorf("version %d, %s, ports %v; want version %d with all fields of %v", got.SpecVersion, pod.Main(got.Spec).GetImage(), got.Ports, tt.want, want)
 			}
 			if got.ServiceID != "s1" || got.ServiceName != "web" {
-				t.Errorf("it is of service %s (%s)", got.ServiceID, got.ServiceName)
+				t.Errorf("service = %s (%s), want s1 (web)", got.ServiceID, got.ServiceName)
 			}
 		})
 	}
@@ -100,13 +100,13 @@ func TestNewTask(t *testing.T) {
 	case got.GetId() != "new" || got.GetSlot() != 4 || got.GetServiceId() != "s1" || got.GetServiceName() != "web":
 		t.Errorf("it is %v", got)
 	case got.GetDesired() != lifecycle.Running || got.GetStatus().GetState() != lifecycle.New || got.GetNodeId() != "":
-		t.Errorf("it is wanted %s, seen %s, on %q", got.GetDesired(), got.GetStatus().GetState(), got.GetNodeId())
+		t.Errorf("desired state %s, observed state %s, node %q; want running, new and no node", got.GetDesired(), got.GetStatus().GetState(), got.GetNodeId())
 	case got.GetSpecVersion() != 2 || pod.Main(got.GetSpec()).GetImage() != "v2" || len(got.GetPorts()) != 1:
-		t.Errorf("it does not follow the service: %v", got)
+		t.Errorf("the task does not match the service: %v", got)
 	case !got.GetCreatedAt().AsTime().Equal(now) || !got.GetStatus().GetAt().AsTime().Equal(now):
-		t.Errorf("it is of %s", got.GetCreatedAt().AsTime())
+		t.Errorf("created at %s, want the current time for the task and its status", got.GetCreatedAt().AsTime())
 	case got.GetPredecessor() != "" || got.GetHold() || got.GetCanary():
-		t.Errorf("it waits for another: %v", got)
+		t.Errorf("the task has a predecessor, is held or is a canary: %v", got)
 	}
 }
 
@@ -120,12 +120,12 @@ func TestLabelsForTemplates(t *testing.T) {
 	}
 	pod.Main(svc.GetSpec().GetTask()).Env = []string{"TIER={{.Service.Labels.tier}}"}
 	if got := Current(svc).Task("a", Slot{Number: 1}, epoch).GetServiceLabels(); got["tier"] != "new" {
-		t.Errorf("of a new task: %v", got)
+		t.Errorf("service labels of a new task = %v, want tier=new", got)
 	}
 	old := ofVersion(1)
 	old.ServiceLabels = map[string]string{"tier": "old"}
 	if got := TemplateFor(svc, Slot{Number: 1, Tasks: []*clusterpb.Task{old}}).ServiceLabels; got["tier"] != "old" {
-		t.Errorf("beside a spec from before: %v", got)
+		t.Errorf("service labels for a slot on an earlier spec = %v, want tier=old", got)
 	}
 }
 
@@ -143,13 +143,13 @@ func TestNewTaskIsTheNewestEvenIfTheClockIsBehind(t *testing.T) {
 			now := s.Newest().GetCreatedAt().AsTime().Add(clock)
 			next := Current(web(nil, 0)).Successor("next", s, s.Newest(), now)
 			if next.GetPredecessor() != "t3" || next.GetSlot() != 1 {
-				t.Errorf("it succeeds %s in slot %d", next.GetPredecessor(), next.GetSlot())
+				t.Errorf("predecessor = %s in slot %d, want t3 in slot 1", next.GetPredecessor(), next.GetSlot())
 			}
 			if lifecycle.NewestFirst(next, s.Newest()) >= 0 {
-				t.Errorf("created at %s, it is not newer than one of %s", next.GetCreatedAt().AsTime(), s.Newest().GetCreatedAt().AsTime())
+				t.Errorf("the new task, created at %s, does not sort as newer than the task created at %s", next.GetCreatedAt().AsTime(), s.Newest().GetCreatedAt().AsTime())
 			}
 			if !next.GetStatus().GetAt().AsTime().Equal(now) {
-				t.Errorf("its state is of %s, want the clock's %s", next.GetStatus().GetAt().AsTime(), now)
+				t.Errorf("status timestamp = %s, want the clock time %s", next.GetStatus().GetAt().AsTime(), now)
 			}
 		})
 	}
@@ -161,7 +161,7 @@ func TestHoldBackPreparesWithoutStarting(t *testing.T) {
 		t.Errorf("wanted %s, held %t", task.GetDesired(), task.GetHold())
 	}
 	if !lifecycle.Wanted(task) {
-		t.Error("a task that is held back is not wanted")
+		t.Error("Wanted = false for a held task, want true")
 	}
 }
 

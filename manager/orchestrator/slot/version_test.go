@@ -80,7 +80,7 @@ func TestOutOfDateLooksAtEachTasksNode(t *testing.T) {
 		}
 	}
 	if svc.GetSpec().GetTask().GetPlacement() == nil {
-		t.Error("comparing took the service's placement away")
+		t.Error("the comparison cleared the service's placement")
 	}
 }
 

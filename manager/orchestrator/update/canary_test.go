@@ -95,7 +95,7 @@ func TestBlueGreen(t *testing.T) {
 	moved := s.Now
 	s.until(s.Now.Add(time.Hour), func() bool { return s.serving("v1") == 0 })
 	if s.Now != moved || s.minServing < 4 {
-		t.Errorf("moved after %s with at least %d serving, want at once with 4", s.Now.Sub(moved), s.minServing)
+		t.Errorf("switched after %s with at least %d serving, want immediately with 4", s.Now.Sub(moved), s.minServing)
 	}
 	s.run()
 	s.expect(completed, "4 v2", "")

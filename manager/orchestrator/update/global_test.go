@@ -78,11 +78,11 @@ func TestRolloutToOtherNodes(t *testing.T) {
 	s.run()
 	s.expect(completed, "2 v1", "")
 	if s.minServing < 1 {
-		t.Error("nothing served for a while")
+		t.Error("no task was serving at some point in the rollout")
 	}
 	for task := range s.State.TasksOf("web") {
 		if lifecycle.Serving(task) && task.GetNodeId() == "c" {
-			t.Error("one is left on c")
+			t.Error("a serving task is left on node c")
 		}
 	}
 }

@@ -60,13 +60,13 @@ func TestRolloutOfTheMostSlots(t *testing.T) {
 				return
 			}
 			if step > 100 {
-				t.Fatal("the progress is never written down")
+				t.Fatal("the progress was never stored")
 			}
 		}
 	}
 	plan()
 	if n := len(w.Service("web").GetUpdate().GetProgress()); n != most {
-		t.Fatalf("%d slots were begun", n)
+		t.Fatalf("%d slots were started, want all", n)
 	}
 
 	var ends []*raftpb.Change
@@ -76,7 +76,7 @@ func TestRolloutOfTheMostSlots(t *testing.T) {
 		}
 	}
 	if len(ends) != most {
-		t.Fatalf("%d tasks were made", len(ends))
+		t.Fatalf("%d tasks were created, want one per slot", len(ends))
 	}
 	w.Apply(ends...)
 	plan()
@@ -101,7 +101,7 @@ func TestRolloutOfTheMostSlots(t *testing.T) {
 	}
 	w.Apply(change)
 	if n := len(w.Service("web").GetUpdate().GetProgress()); n != 0 {
-		t.Errorf("%d slots are still begun", n)
+		t.Errorf("%d slots are still marked as started, want 0", n)
 	}
 }
 

@@ -150,7 +150,7 @@ func TestPlan(t *testing.T) {
 				}
 				w.Apply(changes...)
 			}
-			t.Errorf("planning again and again gave changes")
+			t.Errorf("repeated planning did not converge")
 		})
 	}
 }

@@ -55,7 +55,7 @@ func TestPreview(t *testing.T) {
 			for _, p := range update.Preview(svc, next, slices.Collect(s.State.TasksOf("web")), s.State) {
 				foretold = append(foretold, fmt.Sprint(p.GetSlot(), " ", p.GetAction()))
 				if p.GetAction() != update.Create && before[p.GetSlot()] != p.GetTaskId() {
-					t.Errorf("slot %d is said to have task %q, has %q", p.GetSlot(), p.GetTaskId(), before[p.GetSlot()])
+					t.Errorf("slot %d: the preview lists task %q, want %q", p.GetSlot(), p.GetTaskId(), before[p.GetSlot()])
 				}
 			}
 			if got := strings.Join(foretold, ", "); got != tt.want {
@@ -65,7 +65,7 @@ func TestPreview(t *testing.T) {
 			s.Apply(storetest.PutService(next))
 			s.run()
 			if got := s.compare(before); got != tt.want {
-				t.Errorf("what happened is %s, want %s", got, tt.want)
+				t.Errorf("actual outcome = %s, want %s", got, tt.want)
 			}
 		})
 	}

@@ -69,7 +69,7 @@ func (s *story) bounded(t *rapid.T) {
 			}
 		}
 		if own > 3 { // an old one, its move off a drained node, and a new one
-			t.Fatalf("slot %d has %d tasks that are to run", sl.Number, own)
+			t.Fatalf("slot %d has %d tasks that should run, want at most 3", sl.Number, own)
 		}
 	}
 	svc := s.Service("web")
@@ -87,7 +87,7 @@ func (s *story) bounded(t *rapid.T) {
 	}
 	// A slot that finished and then failed is monitored again, however many others are changing.
 	if s.seen = svc.GetUpdate(); more && busy > limit {
-		t.Fatalf("another slot is taken and %d change at a time, %d may: %v", busy, limit, svc.GetUpdate())
+		t.Fatalf("another slot was started with %d changing concurrently, limit %d: %v", busy, limit, svc.GetUpdate())
 	}
 }
 
@@ -208,7 +208,7 @@ func (s *story) calm(t *rapid.T) {
 		}
 	}
 	if s.Turn(s.controllers()...) {
-		t.Fatalf("there was something left to do")
+		t.Fatalf("the controllers still had changes to make")
 	}
 }
 

@@ -156,7 +156,7 @@ func TestReports(t *testing.T) {
 				}
 				for _, sl := range slot.Group(s.State.TasksOf("web")) {
 					if n := len(sl.Wanted()); n > 3 {
-						t.Fatalf("slot %d has %d tasks that are to run", sl.Number, n)
+						t.Fatalf("slot %d has %d tasks that should run, want at most 3", sl.Number, n)
 					}
 				}
 			}

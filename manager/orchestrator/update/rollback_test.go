@@ -60,7 +60,7 @@ func TestRollback(t *testing.T) {
 			}
 		}
 		if got := s.Service("web").GetRestarts(); got != 2 {
-			t.Errorf("that is restart %d, want 2", got)
+			t.Errorf("restart count = %d, want 2", got)
 		}
 	})
 	t.Run("a rollback that fails pauses", func(t *testing.T) {

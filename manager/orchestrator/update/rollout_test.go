@@ -201,7 +201,7 @@ func TestProgressDeadline(t *testing.T) {
 		t.Errorf("decided after %s, want about a minute", took)
 	}
 	if !strings.Contains(s.status().GetMessage(), "preparing") {
-		t.Errorf("message %q does not say where it is stuck", s.status().GetMessage())
+		t.Errorf("message %q does not name the state the task is stuck in", s.status().GetMessage())
 	}
 }
 
@@ -325,7 +325,7 @@ func TestDrainWhileARollbackIsPaused(t *testing.T) {
 	}
 	s.until(s.Now.Add(time.Hour), func() bool { return len(created) > 30 })
 	if len(created) > 30 {
-		t.Errorf("%d tasks were made", len(created))
+		t.Errorf("%d tasks were created, want at most 30", len(created))
 	}
 }
 

@@ -111,7 +111,7 @@ func (s *story) until(end time.Time, done func() bool) {
 		}
 		s.Now = at
 	}
-	s.t.Fatalf("it does not come to rest")
+	s.t.Fatalf("the rollout did not converge")
 }
 
 // work lets every worker do one step of each of its tasks.

@@ -214,7 +214,7 @@ func TestFewNodesAreProbed(t *testing.T) {
 	s.publish()
 	s.run(0)
 	if q := Service(s.State, s.Service("web"), s.Now).Questions(s.Evidence); len(q) > maxProbed+len(s.Voters) || !q["b"].GetProbe() {
-		t.Errorf("%d nodes are asked, and that of the task %v", len(q), q["b"])
+		t.Errorf("%d nodes are queried, and the query for the task's node is %v; want a limited number and a probe", len(q), q["b"])
 	}
 }
 

@@ -83,7 +83,7 @@ func TestEvents(t *testing.T) {
 	back := &raftpb.Command{ProposedAt: timestamppb.New(st.Time.Add(-time.Hour)), Changes: []*raftpb.Change{state.SetClock()}}
 	next, out := st.Apply(st.Index+1, back)
 	if events := derive.Events(st, next, back, out); len(out.Touched) == 0 || len(events) > 0 {
-		t.Errorf("the clock touched %v and caused %v", out.Touched, events)
+		t.Errorf("the clock change touched %v and caused events %v", out.Touched, events)
 	}
 }
 

@@ -48,7 +48,7 @@ func TestEveryCommandAndFlagIsDescribed(t *testing.T) {
 		})
 	})
 	if n < 30 {
-		t.Errorf("%d commands, want all of them", n)
+		t.Errorf("found %d commands, want at least 30", n)
 	}
 }
 
@@ -60,7 +60,7 @@ func TestExitStatusesAreDocumented(t *testing.T) {
 		}
 		for _, number := range []int{command.ExitRolledBack, command.ExitPaused, command.ExitTimeout, command.ExitInterrupted} {
 			if !strings.Contains(out.String(), fmt.Sprintf("  %d  ", number)) {
-				t.Errorf("%s --help does not tell about exit status %d", verb, number)
+				t.Errorf("%s --help does not document exit status %d", verb, number)
 			}
 		}
 	}

@@ -76,7 +76,7 @@ func TestHelpOfWhoWaits(t *testing.T) {
 		waits++
 		out := helpAt(t, 80, append(strings.Fields(cmd.CommandPath())[1:], "--help")...)
 		if !strings.Contains(out, fmt.Sprintf("\n    %d  ", command.ExitTimeout)) {
-			t.Errorf("%s does not say what its exit statuses are:\n%s", cmd.CommandPath(), out)
+			t.Errorf("%s does not document its exit statuses:\n%s", cmd.CommandPath(), out)
 		}
 	})
 	if waits == 0 {

@@ -120,7 +120,7 @@ func (p *parity) flag(command, flag string) {
 	case have == nil && n.verdict == "":
 		n.verdict = statusMissing
 	case have != nil && (n.verdict == statusMissing || n.verdict == statusInapplicable):
-		p.t.Errorf("notes.tsv: muster %s has --%s by now", command, name)
+		p.t.Errorf("notes.tsv is out of date: muster %s now has --%s", command, name)
 	case have != nil && have.Shorthand != short:
 		n = note{statusDiffers, strings.TrimSpace(n.why + " The flag has no short form.")}
 	}

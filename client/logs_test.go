@@ -15,11 +15,11 @@ func TestResumeEndsAtUntil(t *testing.T) {
 	for until, want := range map[time.Duration]bool{0: false, 1: true, time.Second: true} {
 		o := &logspb.LogOptions{Until: timestamppb.New(at.Add(until))}
 		if got := resumeAfter(o, at); got != want {
-			t.Errorf("until %v after the last line: goes on %v, want %v", until, got, want)
+			t.Errorf("until %v after the last line: resumes = %v, want %v", until, got, want)
 		}
 	}
 	o := &logspb.LogOptions{Tail: 3}
 	if !resumeAfter(o, at) || o.GetTail() != -1 || !o.GetSince().AsTime().Equal(at.Add(1)) {
-		t.Errorf("goes on with %v", o)
+		t.Errorf("resumed with options %v", o)
 	}
 }

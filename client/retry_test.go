@@ -41,15 +41,15 @@ func TestWriteIsRepeatedWithTheSameID(t *testing.T) {
 		var told strings.Builder
 		ids, took, err := attempts(t.Context(), createMethod, 3, errdefs.ErrUnavailable, &told)
 		if err != nil || len(ids) != 4 {
-			t.Fatalf("%d calls: %v, want success with the fourth", len(ids), err)
+			t.Fatalf("%d calls: %v, want success on the fourth", len(ids), err)
 		}
 		for _, got := range ids {
 			if !id.Valid(got) || got != ids[0] {
-				t.Errorf("request ids %q, want the same valid one", ids)
+				t.Errorf("request ids %q, want the same valid id on every attempt", ids)
 			}
 		}
 		if took > 2*time.Second || told.Len() > 0 {
-			t.Errorf("took %s and told %q, want it quick and quiet", took, told.String())
+			t.Errorf("took %s and printed %q, want at most 2s and no output", took, told.String())
 		}
 	})
 }
@@ -69,7 +69,7 @@ func TestRetryIsBoundedAndTold(t *testing.T) {
 			t.Errorf("after %s: %v, want unavailable after %s", took, err, retryLimit)
 		}
 		if told.String() != "muster: waiting up to 30s for a leader (no leader)\n" {
-			t.Errorf("told %q, want one line", told.String())
+			t.Errorf("printed %q, want one line", told.String())
 		}
 	})
 }

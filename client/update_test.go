@@ -28,7 +28,7 @@ func TestUpdate(t *testing.T) {
 				version, writes := 0, 0
 				err := Update(t.Context(), func() (int, error) { version++; return version, nil }, func(v int) error {
 					if v != version {
-						t.Errorf("written from %d, read %d last", v, version)
+						t.Errorf("write is based on version %d, want the last read version %d", v, version)
 					}
 					writes++
 					return tt.outcomes[min(writes, len(tt.outcomes))-1]
@@ -40,6 +40,6 @@ func TestUpdate(t *testing.T) {
 		})
 	}
 	if err := Update(t.Context(), func() (int, error) { return 0, lasting }, func(int) error { t.Error("written"); return nil }); !errors.Is(err, lasting) {
-		t.Errorf("what cannot be read: %v", err)
+		t.Errorf("Update with a failing read = %v, want the read error", err)
 	}
 }

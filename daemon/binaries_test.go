@@ -19,7 +19,7 @@ func TestPrograms(t *testing.T) {
 		}
 	}
 	if _, err := binDir(Config{}); !errdefs.IsNotFound(err) {
-		t.Errorf("containerd is nowhere: %v", err)
+		t.Errorf("binDir without containerd = %v, want not found", err)
 	}
 	for _, path := range []string{filepath.Join(inPath, "muster-init"), filepath.Join(inPath, "containerd"), filepath.Join(dir, "muster-init")} {
 		if err := os.WriteFile(path, nil, 0o755); err != nil {

@@ -127,11 +127,11 @@ func TestFileIsNamedByFlagThenByEnvironment(t *testing.T) {
 	other := write(t, "name: other\n")
 	c, err := parse(t, nil, map[string]string{"MUSTER_CONFIG": other}, "")
 	if err != nil || c.Name != "other" {
-		t.Errorf("by the environment: name %q, %v", c.Name, err)
+		t.Errorf("config file from the environment: name %q, %v", c.Name, err)
 	}
 	c, err = parse(t, nil, map[string]string{"MUSTER_CONFIG": other}, "name: one\n")
 	if err != nil || c.Name != "one" {
-		t.Errorf("by both: name %q, %v, want the flag's file", c.Name, err)
+		t.Errorf("config file from both flag and environment: name %q, %v, want the flag's file", c.Name, err)
 	}
 }
 
@@ -192,7 +192,7 @@ func TestEveryFlagIsAlsoAVariableAndASetting(t *testing.T) {
 	fs.VisitAll(func(f *pflag.Flag) {
 		v, ok := value[f.Name]
 		if !ok {
-			t.Fatalf("--%s is not tried here", f.Name)
+			t.Fatalf("--%s is not covered by this test", f.Name)
 		}
 		flag, err := parse(t, []string{"--" + f.Name, v}, nil, "")
 		if err != nil {
@@ -233,7 +233,7 @@ func TestHold(t *testing.T) {
 	time.AfterFunc(100*time.Millisecond, func() { _ = f.Close() })
 	again, err := lockDir("state", dir, 0o700)
 	if err != nil {
-		t.Fatalf("after the first let go: %v", err)
+		t.Fatalf("lock after the first was released: %v", err)
 	}
 	_ = again.Close()
 }

@@ -73,18 +73,18 @@ func TestResumeSocket(t *testing.T) {
 	defer held.Close()
 	succeed(t, first.Close())
 	if !hasNoListener(t.Context(), first.path) || hasNoListener(t.Context(), mounted) {
-		t.Error("without a daemon, clients of the machine must fail and those of containers wait")
+		t.Error("without a daemon, host clients must fail and container clients must wait")
 	}
 	if next.resume(t.Context(), os.Stdin) == nil {
-		t.Fatal("any file is taken for the socket")
+		t.Fatal("resume accepted a file that is not the socket")
 	}
 	succeed(t, next.resume(t.Context(), held))
 	if !isSameFile(mounted, next.made) {
-		t.Error("the container has another socket than the daemon")
+		t.Error("the container and the daemon have different sockets")
 	}
 	succeed(t, os.Remove(next.path))
 	succeed(t, next.Close())
 	if parkingSocket(dir).resume(t.Context(), held) == nil {
-		t.Error("a socket that has lost its path is resumed")
+		t.Error("resume accepted a socket whose path is gone")
 	}
 }

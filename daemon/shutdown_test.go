@@ -28,7 +28,7 @@ func TestMachineStops(t *testing.T) {
 				}
 			}
 			if got := hostIsShuttingDown(t.Context()); got != tt.want {
-				t.Errorf("the machine shuts down: %t, want %t", got, tt.want)
+				t.Errorf("hostIsShuttingDown = %t, want %t", got, tt.want)
 			}
 		})
 	}

@@ -46,7 +46,7 @@ func listening(t *testing.T) (*socket, string) {
 		}
 		<-served
 		if _, err := os.Stat(path); !os.IsNotExist(err) {
-			t.Errorf("the socket is left: %v", err)
+			t.Errorf("the socket was not removed: %v", err)
 		}
 		_ = s.release()
 	})
@@ -99,13 +99,13 @@ func TestSocketIsThereAgain(t *testing.T) {
 			}
 			ask(t, path)
 			if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
-				t.Errorf("the socket is %v, %v, want it for root alone", info.Mode(), err)
+				t.Errorf("socket mode = %v, %v, want 0600", info.Mode(), err)
 			}
 			if _, err := old.Write([]byte("x")); err != nil {
-				t.Errorf("who was connected is cut off: %v", err)
+				t.Errorf("an existing connection was closed: %v", err)
 			}
 			if dir, err := os.Open(filepath.Dir(path)); err != nil || unix.Flock(int(dir.Fd()), unix.LOCK_EX|unix.LOCK_NB) == nil {
-				t.Errorf("another daemon gets the run directory: %v", err)
+				t.Errorf("the run directory is not locked against another daemon: %v", err)
 			}
 		})
 	}
@@ -126,7 +126,7 @@ func TestRunDirectoryOfAnother(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	if err := s.keep(ctx); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "in use by another daemon") {
-		t.Errorf("keep = %v, want that another daemon uses it", err)
+		t.Errorf("keep = %v, want an in-use error", err)
 	}
 }
 

@@ -39,18 +39,18 @@ func TestWireguardEnds(t *testing.T) {
 		e.serve(true)
 		for until := time.Now().Add(10 * time.Second); !runs(); time.Sleep(time.Millisecond) {
 			if time.Now().After(until) {
-				t.Fatal("it does not run")
+				t.Fatal("WireGuard did not start")
 			}
 		}
 		for range 3 { // the last is received after the first is handled
 			select {
 			case e.needed <- false:
 			case <-time.After(10 * time.Second):
-				t.Fatal("it cannot be ended")
+				t.Fatal("timed out requesting WireGuard to stop")
 			}
 		}
 		if runs() {
-			t.Fatal("it runs on")
+			t.Fatal("WireGuard is still running")
 		}
 	}
 }

@@ -127,7 +127,7 @@ func TestChurn(t *testing.T) {
 			t.Fatalf("step %d: %v", step, err)
 		}
 		if lines := l.diff(0); len(lines) > 0 {
-			t.Fatalf("step %d: the kernel differs: %q", step, lines)
+			t.Fatalf("step %d: kernel state drifted: %q", step, lines)
 		}
 	}
 }
@@ -240,7 +240,7 @@ func BenchmarkEndpoint(b *testing.B) {
 		spent := n.plane.spent.Load()
 		for b.Loop() {
 			if !verify(b.Context(), n.plane) {
-				b.Fatal("the kernel differs")
+				b.Fatal("kernel state drifted")
 			}
 		}
 		b.ReportMetric(float64(n.plane.spent.Load()-spent)/float64(b.N)/1e6, "core-ms/op")

@@ -23,7 +23,7 @@ func TestOvertakenByAChange(t *testing.T) {
 	l.patience = 500 * time.Millisecond
 	for _, addr := range []string{"10.77.0.101:8001", "[fd77::101]:8001"} {
 		if got := l.get(l.client, "tcp", addr); got != "timeout" {
-			t.Errorf("%s gave %q while it was not translated, want no answer", addr, got)
+			t.Errorf("%s returned %q before it was translated, want no response", addr, got)
 		}
 	}
 	l.patience = 5 * time.Second
@@ -35,6 +35,6 @@ func TestOvertakenByAChange(t *testing.T) {
 		}
 	})
 	if got := <-answer; !strings.HasPrefix(got, "a saw") {
-		t.Errorf("sent again, it gave %q", got)
+		t.Errorf("the retransmission got %q", got)
 	}
 }

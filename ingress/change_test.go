@@ -43,7 +43,7 @@ func TestHostMode(t *testing.T) {
 	l.ports[0].Endpoints = nil // the other node gets no endpoints
 	l.applyNode(1, false)
 	if got, want := l.get(l.client, "tcp", "10.77.0.101:8001"), "a saw 10.77.0.1"; got != want {
-		t.Errorf("the task's node gave %q, want %q", got, want)
+		t.Errorf("the task's node returned %q, want %q", got, want)
 	}
 	// The other node's port belongs to the node itself.
 	var ln net.Listener
@@ -80,7 +80,7 @@ func TestEmptyHidesHost(t *testing.T) {
 	l.apply()
 	for _, network := range []string{"tcp", "udp"} {
 		if got := l.get(l.client, network, "10.77.0.101:80"); !strings.HasPrefix(got, "host saw") {
-			t.Errorf("unpublished, %s gave %q, want the host's own service", network, got)
+			t.Errorf("after unpublishing, %s returned %q, want the host's own service", network, got)
 		}
 	}
 }
@@ -99,7 +99,7 @@ func TestOutside(t *testing.T) {
 	} {
 		for _, network := range []string{"tcp", "udp"} {
 			if got := l.get(l.of(a), network, tt.addr); got != tt.want {
-				t.Errorf("task to %s by %s: %q, want %q", tt.addr, network, got, tt.want)
+				t.Errorf("task to %s over %s: %q, want %q", tt.addr, network, got, tt.want)
 			}
 		}
 	}
@@ -112,7 +112,7 @@ func TestOutside(t *testing.T) {
 	}
 	out, err := inNode(l, 0, "ip", "route", "get", "10.88.9.9")
 	if err == nil || !strings.Contains(out, "No route to host") {
-		t.Errorf("an address without a task leads to %q, want an error", out)
+		t.Errorf("an address without a task routes to %q, want an error", out)
 	}
 }
 
@@ -132,7 +132,7 @@ func TestLoopbackGuard(t *testing.T) {
 		t.Errorf("a task reached the node's loopback address: %q", got)
 	}
 	if out := l.in(l.nodes[0].netns, "nft", "list", "chain", "ip", "muster", "guard"); !strings.Contains(out, "packets 1") {
-		t.Errorf("the guard did not count the packet:\n%s", out)
+		t.Errorf("the guard chain did not count the packet:\n%s", out)
 	}
 }
 
@@ -150,7 +150,7 @@ func TestForeignFrames(t *testing.T) {
 	l.ip(l.client, "route add 10.88.0.0/16 via %s dev mu0 onlink", reserved.Tunnel4(1))
 	l.patience = time.Second / 2
 	if got := l.get(l.client, "udp", "10.88.0.10:80"); got != "timeout" {
-		t.Errorf("a stranger's frame was answered: %q", got)
+		t.Errorf("a frame from outside the cluster got a response: %q", got)
 	}
 	if n := l.dropped(0, "frames come from the node"); n == 0 {
 		t.Error("no frame was counted")
@@ -176,7 +176,7 @@ func TestFramesInAnothersName(t *testing.T) {
 		l.forge(l.nodes[i].netns, DefaultVNI, from, to)
 		_ = c.SetReadDeadline(time.Now().Add(time.Second / 2))
 		if _, err := c.Read(make([]byte, 64)); (err == nil) != want {
-			t.Errorf("a frame of node 1 that node %d sent is answered: %v, want %t", i+1, err, want)
+			t.Errorf("frame with node 1's source sent by node %d: error %v, want a response: %t", i+1, err, want)
 		}
 	}
 }
@@ -238,7 +238,7 @@ func TestLeave(t *testing.T) {
 		return n
 	}
 	if got := count(a); got != 1 {
-		t.Errorf("%d connections lead to a, want 1", got)
+		t.Errorf("%d connections to a, want 1", got)
 	}
 
 	// a drains: it gets no new connections, and established ones continue.
@@ -247,12 +247,12 @@ func TestLeave(t *testing.T) {
 	l.apply()
 	for _, c := range tcp {
 		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, c.server) {
-			t.Errorf("the connection to %s gave %q, %v after a drained", c.server, got, err)
+			t.Errorf("the connection to %s returned %q, %v after a drained", c.server, got, err)
 		}
 	}
 	for _, c := range udp {
 		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "b") {
-			t.Errorf("the flow to %s gave %q, %v after a drained, want b", c.server, got, err)
+			t.Errorf("the flow to %s returned %q, %v after a drained, want b", c.server, got, err)
 		}
 	}
 	for range 4 {
@@ -261,7 +261,7 @@ func TestLeave(t *testing.T) {
 		}
 	}
 	if got := count(a); got != 1 {
-		t.Errorf("%d connections lead to a, want 1", got)
+		t.Errorf("%d connections to a, want 1", got)
 	}
 
 	// a is gone: its connections fail immediately.
@@ -275,16 +275,16 @@ func TestLeave(t *testing.T) {
 	node.tasks = node.tasks[1:]
 	l.apply()
 	if got := count(a); got != 0 {
-		t.Errorf("%d connections lead to a, which is gone", got)
+		t.Errorf("%d connections to a after its removal, want 0", got)
 	}
 	for _, c := range tcp {
 		start := time.Now()
 		got, err := l.ask(c)
 		switch {
 		case c.server == "b" && (err != nil || !strings.HasPrefix(got, "b")):
-			t.Errorf("the connection to b gave %q, %v after a was gone", got, err)
+			t.Errorf("the connection to b returned %q, %v after a was removed", got, err)
 		case c.server == "a" && (err == nil || time.Since(start) > time.Second):
-			t.Errorf("the connection to a gave %q, %v after %s, want an error at once", got, err, time.Since(start))
+			t.Errorf("the connection to a returned %q, %v after %s, want an immediate error", got, err, time.Since(start))
 		}
 	}
 	for i := range l.nodes {
@@ -336,13 +336,13 @@ func TestMarksOfOthers(t *testing.T) {
 		for name, mark := range others {
 			for _, to := range []netip.Addr{l.addr4(1), l.addr6(1)} {
 				if got := l.ip(l.nodes[0].netns, "route get %s mark %s", to, mark); !strings.Contains(got, "dev e0") {
-					t.Errorf("node index %#x: a packet with %s mark %s goes by %s", index, name, mark, got)
+					t.Errorf("node index %#x: a packet with %s mark %s is routed via %s", index, name, mark, got)
 				}
 			}
 		}
 		own := fmt.Sprintf("%#x", reserved.NodeMark(index))
 		if got := l.ip(l.nodes[0].netns, "route get %s mark %s", l.addr4(1), own); !strings.Contains(got, "dev mu0") {
-			t.Errorf("node index %#x: a packet with its mark goes by %s", index, got)
+			t.Errorf("node index %#x: a packet with the node's mark is routed via %s", index, got)
 		}
 	}
 }

@@ -14,15 +14,15 @@ func TestConfinedBeforeNamed(t *testing.T) {
 	before := p.Repairs()
 	vault := l.task(0, "vault", "vault")
 	if lines, err := p.Diff(t.Context()); err != nil || len(lines) > 0 {
-		t.Errorf("it is reported as %q (%v)", lines, err)
+		t.Errorf("Diff = %q (%v), want no drift", lines, err)
 	}
 	if err := p.apply(t.Context(), true); err != nil {
 		t.Fatal(err)
 	}
 	if out := l.in(l.nodes[0].netns, "nft", "list", "set", "ip", "muster", "confined"); !strings.Contains(out, in(vault, "vault")[0].String()) {
-		t.Errorf("the task has a way out: %s", out)
+		t.Errorf("the task is not in the confined set: %s", out)
 	}
 	if n := p.Repairs() - before; n > 0 {
-		t.Errorf("%d repairs of what was right", n)
+		t.Errorf("%d repairs without drift, want 0", n)
 	}
 }

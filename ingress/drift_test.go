@@ -74,7 +74,7 @@ func TestDrift(t *testing.T) {
 			before := l.nodes[0].plane.Repairs()
 			l.in(l.nodes[0].netns, "sh", "-c", tt.harm)
 			if verify(t.Context(), l.nodes[0].plane) {
-				t.Error("at a glance nothing is seen of it")
+				t.Error("the quick check did not detect the drift")
 			}
 			lines := l.diff(0)
 			if !strings.Contains(strings.Join(lines, "\n"), tt.want) {
@@ -85,7 +85,7 @@ func TestDrift(t *testing.T) {
 				t.Errorf("still drifted after the repair: %q", lines)
 			}
 			if !verify(t.Context(), l.nodes[0].plane) {
-				t.Error("at a glance it differs after the repair")
+				t.Error("the quick check still reports drift after the repair")
 			}
 			if l.nodes[0].plane.Repairs() == before {
 				t.Error("the repair was not counted")
@@ -110,7 +110,7 @@ func TestTaskOnItsWayOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	if lines := l.diff(0); len(lines) > 0 {
-		t.Errorf("of a task that was detached it says %q", lines)
+		t.Errorf("drift reported for a detached task: %q", lines)
 	}
 }
 
@@ -131,7 +131,7 @@ func TestIdempotent(t *testing.T) {
 		t.Errorf("applying again changed the kernel:\n%s", diff)
 	}
 	if n := l.nodes[0].plane.Repairs(); n != 0 {
-		t.Errorf("%d repairs of what was right", n)
+		t.Errorf("%d repairs without drift, want 0", n)
 	}
 	// A new process finds no drift.
 	again := New(Config{Netns: l.nodes[0].netns, TaskDir: l.dir})

@@ -88,7 +88,7 @@ func (t tap) seen() (all []byte) {
 			return all
 		}
 		if err != nil {
-			t.t.Fatalf("read what goes by: %v", err)
+			t.t.Fatalf("capture packets: %v", err)
 		}
 		all = append(all, buf[:n]...)
 	}
@@ -114,7 +114,7 @@ func TestEncryptedNetwork(t *testing.T) {
 				t.Errorf("by %s: %q, %v", to, got, err)
 			}
 			if plain := bytes.Contains(wire.seen(), []byte("telltale")); plain != (network == "front") {
-				t.Errorf("what was said by %s is seen on the way: %t", to, plain)
+				t.Errorf("payload sent to %s is visible on the wire: %t", to, plain)
 			}
 		}
 	}
@@ -127,12 +127,12 @@ func TestEncryptedNetwork(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := l.ask(c); err != nil {
-			t.Errorf("by %s after 8,000 bytes: %q, %v", to, got, err)
+			t.Errorf("via %s after 8,000 bytes: %q, %v", to, got, err)
 		}
 	}
 	for i := range l.nodes {
 		if lines := l.diff(i); len(lines) > 0 {
-			t.Errorf("the kernel of node %d differs: %q", i+1, lines)
+			t.Errorf("kernel state of node %d drifted: %q", i+1, lines)
 		}
 	}
 
@@ -157,7 +157,7 @@ func TestEncryptedNetwork(t *testing.T) {
 		l.forge(tt.netns, tt.vni, from, to)
 		_ = c.SetReadDeadline(time.Now().Add(time.Second / 2))
 		if _, err := c.Read(make([]byte, 64)); (err == nil) != tt.heard {
-			t.Errorf("a plain frame of network %s with VNI %d is answered: %v, want %t", tt.network, tt.vni, err, tt.heard)
+			t.Errorf("plaintext frame of network %s with VNI %d: error %v, want a response: %t", tt.network, tt.vni, err, tt.heard)
 		}
 		c.Close()
 	}
@@ -226,7 +226,7 @@ func TestEncryptedMesh(t *testing.T) {
 				}
 			}
 			if bytes.Contains(between.seen(), []byte("telltale")) {
-				t.Error("the answers are seen between the nodes")
+				t.Error("the responses are visible on the wire between the nodes")
 			}
 		})
 	}

@@ -76,11 +76,11 @@ func TestHeldUntilThereIsAnEndpoint(t *testing.T) {
 	l.limit(netip.Prefix{}, netip.MustParsePrefix("192.0.2.0/24"))
 	for from, to := range map[string]string{l.client: "10.77.0.101:8001", l.of(stranger): four} {
 		if got := l.get(from, "tcp", to); !strings.Contains(got, forbidden[0]) {
-			t.Errorf("who may not call %s: %s", to, got)
+			t.Errorf("disallowed client to %s: %s, want prohibited", to, got)
 		}
 	}
 	if lines := l.diff(0); len(lines) > 0 {
-		t.Errorf("the kernel differs: %q", lines)
+		t.Errorf("kernel state drifted: %q", lines)
 	}
 	l.in(n.netns, "nft", "list", "table", "ip", "muster")
 	lead("")

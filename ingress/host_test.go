@@ -58,28 +58,28 @@ func TestNetworkLeftOut(t *testing.T) {
 		t.Errorf("it says %v", err)
 	}
 	if err := p.Overlapping(t.Context()); err != nil {
-		t.Errorf("it calls itself unwell: %v", err)
+		t.Errorf("Overlapping = %v, want nil", err)
 	}
 	if got, want := l.get(l.of(b), "tcp", "10.2.0.10:80"), "a saw 10.2.0.11"; got != want {
 		t.Errorf("in another network: %q, want %q", got, want)
 	}
 	l.serve(l.client, "client")
 	if got, want := l.get(ns, "tcp", "10.1.0.11:80"), "client saw 10.1.0.99"; got != want {
-		t.Errorf("the node calls another machine: %q, want %q", got, want)
+		t.Errorf("node to another host: %q, want %q", got, want)
 	}
 	if lines := l.diff(0); len(lines) > 0 {
-		t.Errorf("the kernel differs: %q", lines)
+		t.Errorf("kernel state drifted: %q", lines)
 	}
 
 	l.taskNetns(l.nodes[0], "c")
 	c := Task{ID: "c", Attachments: []Attachment{{Network: "ingress", Addrs: desiredtest.Addrs("ingress", 20)}, {Network: "front", Addrs: desiredtest.Addrs("front", 20)}}}
 	if err := l.nodes[0].plane.Attach(t.Context(), c); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "tasks on that network cannot run here") {
-		t.Errorf("a task in the network is attached: %v", err)
+		t.Errorf("attach a task in the network: %v", err)
 	}
 	l.ip(ns, "addr del 10.1.0.99/24 dev e0")
 	l.applyNode(0, true)
 	if err := l.nodes[0].plane.Attach(t.Context(), c); err != nil {
-		t.Errorf("once the machine is elsewhere: %v", err)
+		t.Errorf("after the host left the subnet: %v", err)
 	}
 	l.ip(ns, "addr add 10.1.0.99/24 dev e0")
 	l.applyNode(0, true)
@@ -87,6 +87,6 @@ func TestNetworkLeftOut(t *testing.T) {
 		t.Errorf("with a task in the network: %v", err)
 	}
 	if err := p.Overlapping(t.Context()); err == nil {
-		t.Error("with a task in the network it calls itself well")
+		t.Error("Overlapping = nil with a task in the network, want an error")
 	}
 }

@@ -59,12 +59,12 @@ func TestOtherMachines(t *testing.T) {
 		} {
 			for _, network := range []string{"tcp", "udp"} {
 				if got := l.get(l.of(tt.from), network, netip.AddrPortFrom(machine, tt.port).String()); !strings.Contains(got, tt.want) {
-					t.Errorf("%s, %s to %s port %d by %s: %q, want %q", name, tt.from.ID, machine, tt.port, network, got, tt.want)
+					t.Errorf("%s, %s to %s port %d over %s: %q, want %q", name, tt.from.ID, machine, tt.port, network, got, tt.want)
 				}
 			}
 		}
 		if got, want := l.get(l.of(a), "tcp", netip.AddrPortFrom(machine, 9100).String()), "b saw "+in(a, "ingress")[i].String(); got != want {
-			t.Errorf("a port of that node alone: %q, want %q", got, want)
+			t.Errorf("a port published only on that node: %q, want %q", got, want)
 		}
 		if got := l.get(l.nodes[0].netns, "tcp", netip.AddrPortFrom(machine, 80).String()); !strings.HasPrefix(got, "n2 saw ") {
 			t.Errorf("the other node itself: %q", got)
@@ -72,10 +72,10 @@ func TestOtherMachines(t *testing.T) {
 	}
 	// An address that every host has refers to the local node.
 	if got, want := l.get(l.of(a), "tcp", "172.17.0.1:8002"), "b saw "+in(a, "ingress")[0].String(); got != want {
-		t.Errorf("a published port by an address of all nodes: %q, want %q", got, want)
+		t.Errorf("a published port via an address that all nodes have: %q, want %q", got, want)
 	}
 	if lines := l.diff(0); len(lines) > 0 {
-		t.Errorf("the kernel differs: %q", lines)
+		t.Errorf("kernel state drifted: %q", lines)
 	}
 }
 
@@ -98,7 +98,7 @@ func TestMachineTakesAddress(t *testing.T) {
 			t.Errorf("a published port where %s has the address: %q", n.ID, got)
 		}
 		if got := l.get(l.of(a), "tcp", "10.77.0.200:80"); !strings.Contains(got, forbidden[0]) {
-			t.Errorf("what listens on %s that has the address: %q", n.ID, got)
+			t.Errorf("a host service on %s, which has the address: %q", n.ID, got)
 		}
 		l.ip(n.netns, "addr del %s/32 dev e0", moving)
 		n.Addrs, n.Found = before, found
@@ -117,9 +117,9 @@ func TestMachineClaimsAddress(t *testing.T) {
 	l.nodes[1].Addrs = append(l.nodes[1].Addrs, outside)
 	l.apply()
 	if got := l.get(l.of(a), "tcp", netip.AddrPortFrom(outside, 80).String()); !strings.HasPrefix(got, "client saw ") {
-		t.Errorf("a machine outside whose address a node claims: %q", got)
+		t.Errorf("an external host whose address a node claims: %q", got)
 	}
 	if got := l.get(l.of(a), "tcp", netip.AddrPortFrom(outside, 8001).String()); strings.HasPrefix(got, "b saw ") {
-		t.Errorf("a published port by that address: %q", got)
+		t.Errorf("a published port via that address: %q", got)
 	}
 }

@@ -100,7 +100,7 @@ func TestInvalidOfTheHost(t *testing.T) {
 	l.in(l.nodes[0].netns, "sysctl", "-qw", "net.netfilter.nf_conntrack_tcp_loose=0")
 	l.applyNode(0, true)
 	if rules := l.in(l.nodes[0].netns, "nft", "list chain ip muster input"); strings.Contains(rules, "window, to a published port") {
-		t.Errorf("what is amid an unknown connection is not reset:\n%s", rules)
+		t.Errorf("mid-stream packets of an unknown connection are dropped, want a reset:\n%s", rules)
 	}
 }
 

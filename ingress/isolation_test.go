@@ -70,11 +70,11 @@ func TestIsolation(t *testing.T) {
 			}
 		}
 		if got, want := l.get(l.client, "tcp", netip.AddrPortFrom(node, 8002).String()), "vault saw "+outside.String(); got != want {
-			t.Errorf("a client calls who has no way out by a published port: %q, want %q", got, want)
+			t.Errorf("client to a task without egress, via a published port: %q, want %q", got, want)
 		}
 		from := &net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(in(mixed, "vault")[i], 0))}
 		if _, err := l.dialBy(from, l.of(mixed), "tcp", netip.AddrPortFrom(outside, 80).String()); err == nil || !strings.Contains(err.Error(), forbidden[i]) {
-			t.Errorf("to the outside by an internal network: %v, want %s", err, forbidden[i])
+			t.Errorf("egress via an internal network: %v, want %s", err, forbidden[i])
 		}
 	}
 }
@@ -120,7 +120,7 @@ func TestConfinedFromTheFirst(t *testing.T) {
 	}
 	l.apply()
 	if lines := l.diff(0); len(lines) > 0 {
-		t.Errorf("once it is told, the kernel differs: %q", lines)
+		t.Errorf("kernel state drifted after the update: %q", lines)
 	}
 }
 
@@ -148,7 +148,7 @@ func TestNodePretends(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := l.get(pretender, "udp", netip.AddrPortFrom(in(b, "ingress")[i], 80).String()); !strings.HasPrefix(got, "b saw ") {
-			t.Errorf("a node asks for a published task: %q", got)
+			t.Errorf("node to a published task: %q", got)
 		}
 
 		l.patience = time.Second / 2
@@ -186,7 +186,7 @@ func TestNodePretends(t *testing.T) {
 			}
 		}
 		if flows := l.nodes[1].flowsTo(t, b); len(flows) != before {
-			t.Errorf("the node of the task let in %d more than before: %v", len(flows)-before, flows)
+			t.Errorf("the task's node admitted %d new flows: %v", len(flows)-before, flows)
 		}
 
 		l.ip(pretender, "addr del %s dev lo", cidr.Host(in(a, "front")[i]))
@@ -203,7 +203,7 @@ func TestNodePretends(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "b saw ") {
-			t.Errorf("the task asks again and gets %q, %v", got, err)
+			t.Errorf("the task's second request got %q, %v", got, err)
 		}
 	}
 }
@@ -244,7 +244,7 @@ func TestOthersHearLater(t *testing.T) {
 	l.applyNode(1, false)
 	for _, node := range []netip.Addr{l.addr4(101), l.addr6(101)} {
 		if got := l.get(l.client, "tcp", netip.AddrPortFrom(node, 8001).String()); !strings.HasPrefix(got, "a saw ") {
-			t.Errorf("through a node that has not heard: %q", got)
+			t.Errorf("through a node that has not received the update: %q", got)
 		}
 	}
 }
@@ -267,10 +267,10 @@ func TestSmallWayBetweenTasks(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := c.Read(make([]byte, 64)); err != nil {
-			t.Errorf("%s got nothing of what is larger than its way: %v", to, err)
+			t.Errorf("%s got no response to a packet larger than the path MTU: %v", to, err)
 		}
 	}
 	if got := fmt.Sprint(l.diff(1)); got != "[]" {
-		t.Errorf("the kernel differs: %s", got)
+		t.Errorf("kernel state drifted: %s", got)
 	}
 }

@@ -57,22 +57,22 @@ func TestLimitedPorts(t *testing.T) {
 		}
 	}
 	if got := l.get(l.nodes[0].netns, "tcp", "[fd77::101]:8001"); !strings.Contains(got, forbidden[1]) {
-		t.Errorf("the node itself calls: %q", got)
+		t.Errorf("from the node itself: %q, want prohibited", got)
 	}
 	if lines := l.diff(0); len(lines) > 0 {
-		t.Errorf("the kernel differs: %q", lines)
+		t.Errorf("kernel state drifted: %q", lines)
 	}
 
 	l.limit(netip.MustParsePrefix("127.0.0.1/32"))
 	if got := l.get(l.nodes[0].netns, "tcp", "127.0.0.1:8001"); !strings.HasPrefix(got, "a saw ") {
-		t.Errorf("a port of 127.0.0.1, there: %q", got)
+		t.Errorf("port published on 127.0.0.1, from the node: %q", got)
 	}
 	if got := l.get(l.client, "tcp", "10.77.0.101:8001"); !strings.HasPrefix(got, "n1 saw ") {
-		t.Errorf("a port of 127.0.0.1, from outside: %q", got)
+		t.Errorf("port published on 127.0.0.1, from outside: %q", got)
 	}
 	l.limit(netip.MustParsePrefix("0.0.0.0/0"))
 	if four, six := l.get(l.client, "tcp", "10.77.0.102:8001"), l.get(l.client, "tcp", "[fd77::102]:8001"); !strings.HasPrefix(four, "a saw ") || !strings.HasPrefix(six, "n2 saw ") {
-		t.Errorf("a port of IPv4: %q, and over IPv6 %q", four, six)
+		t.Errorf("port published on IPv4: %q, and over IPv6 %q", four, six)
 	}
 }
 
@@ -99,14 +99,14 @@ func TestRevoked(t *testing.T) {
 	l.limit(netip.Prefix{}, netip.MustParsePrefix("10.77.0.0/24"), netip.MustParsePrefix("10.77.0.0/28"))
 	for _, c := range conns {
 		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "a saw ") {
-			t.Errorf("who still may, by %s: %q, %v", c.LocalAddr().Network(), got, err)
+			t.Errorf("client that is still allowed, over %s: %q, %v", c.LocalAddr().Network(), got, err)
 		}
 	}
 	l.limit(netip.Prefix{}, netip.MustParsePrefix("192.0.2.0/24"))
 	l.patience = time.Second
 	for _, c := range conns {
 		if got, err := l.ask(c); err == nil {
-			t.Errorf("who may no more, by %s: %q", c.LocalAddr().Network(), got)
+			t.Errorf("client that is no longer allowed, over %s: %q, want an error", c.LocalAddr().Network(), got)
 		}
 	}
 }

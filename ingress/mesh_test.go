@@ -36,7 +36,7 @@ func TestMesh(t *testing.T) {
 						want[fmt.Sprintf("%s saw %s", task, client)] = true
 					}
 					if diff := cmp.Diff(want, got); diff != "" {
-						t.Errorf("%s by node %s: answers (-want +got):\n%s", network, n.ID, diff)
+						t.Errorf("%s via node %s: responses (-want +got):\n%s", network, n.ID, diff)
 					}
 				}
 			}

@@ -36,7 +36,7 @@ func TestNodeAddrs(t *testing.T) {
 		t.Fatal(err)
 	}
 	if mtu != 1450 {
-		t.Errorf("tasks send packets of %d bytes, want 1450", mtu)
+		t.Errorf("task MTU = %d, want 1450", mtu)
 	}
 	var want []netip.Addr
 	for _, s := range []string{"192.0.2.9", "198.51.100.7", "2001:db8::9", "fd77::101"} {
@@ -47,6 +47,6 @@ func TestNodeAddrs(t *testing.T) {
 	}
 	// The data-path address's network is included, and each network appears once.
 	if text, want := fmt.Sprint(networks), "[10.77.0.0/24 192.0.2.0/24 2001:db8::/64 fd77::/64]"; text != want {
-		t.Errorf("it is in the networks %s, want %s", text, want)
+		t.Errorf("host networks = %s, want %s", text, want)
 	}
 }

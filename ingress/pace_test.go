@@ -49,11 +49,11 @@ func TestNoticesWithoutEnd(t *testing.T) {
 	for range 2 {
 		wait := p.wait(now)
 		if got := p.wait(now.Add(wait / 2)); got != wait/2 {
-			t.Errorf("another notice after half of %s: it waits %s more", wait, got)
+			t.Errorf("another notification after half of %s: remaining delay %s", wait, got)
 		}
 		now = now.Add(wait)
 		if got := p.wait(now); got != 0 {
-			t.Errorf("another notice after %s: it waits %s more", wait, got)
+			t.Errorf("another notification after %s: remaining delay %s, want 0", wait, got)
 		}
 		p.looked(now, now.Add(time.Millisecond), false)
 	}
@@ -66,7 +66,7 @@ func TestRest(t *testing.T) {
 		0: leastRest, time.Microsecond: leastRest, 50 * time.Millisecond: 50 * time.Millisecond, time.Minute: mostRest,
 	} {
 		if got := rest(took); got != want {
-			t.Errorf("after %s it rests %s, want %s", took, got, want)
+			t.Errorf("rest(%s) = %s, want %s", took, got, want)
 		}
 	}
 }
@@ -78,6 +78,6 @@ func TestSpent(t *testing.T) {
 	began := time.Now()
 	l.apply()
 	if spent, took := time.Duration(p.spent.Load()), time.Since(began); spent <= 0 || spent > took {
-		t.Errorf("%s of a core in %s", spent, took)
+		t.Errorf("used %s of CPU time in %s", spent, took)
 	}
 }

@@ -26,7 +26,7 @@ func TestFamiliesFailApart(t *testing.T) {
 	plane.Set(want)
 	for range 2 {
 		if err := plane.apply(t.Context(), true); err == nil || plane.Index() == 9 {
-			t.Errorf("apply with the table of IPv6 in another's hands: %v, and acknowledged", err)
+			t.Errorf("apply while another process owns the IPv6 table = %v, want an error and no acknowledgement", err)
 		}
 	}
 	if got := l.get(l.client, "tcp", "10.77.0.101:8002"); !strings.HasPrefix(got, "b saw") {
@@ -37,7 +37,7 @@ func TestFamiliesFailApart(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := l.get(l.client, "tcp", "[fd77::101]:8002"); !strings.HasPrefix(got, "b saw") {
-		t.Errorf("over IPv6, once it may: %q", got)
+		t.Errorf("over IPv6, after the table was released: %q", got)
 	}
 }
 
@@ -105,7 +105,7 @@ func TestFamilyOfATask(t *testing.T) {
 	l.ip(l.nodes[0].netns, "link del %s", reserved.TaskLink("a"))
 	l.nodes[0].plane.Set(l.want(0))
 	if err := l.nodes[0].plane.apply(t.Context(), true); err == nil {
-		t.Error("no word of the address that the task refuses")
+		t.Error("apply succeeded although the task's address cannot be assigned")
 	}
 	if got := l.get(l.client, "tcp", "10.77.0.101:8001"); !strings.HasPrefix(got, "a saw") {
 		t.Errorf("over IPv4: %q", got)

@@ -41,7 +41,7 @@ func TestNarrowPath(t *testing.T) {
 				select {
 				case <-n.applied:
 				case <-time.After(time.Minute):
-					t.Fatalf("no route has %s, or the kernel differs: %q\n%s", lowered, l.diff(0), l.ip(n.netns, "route"))
+					t.Fatalf("no route has %s, or kernel state drifted: %q\n%s", lowered, l.diff(0), l.ip(n.netns, "route"))
 				}
 			}
 			for _, to := range slices.Concat(in(far, "front"), in(near, "front")) {

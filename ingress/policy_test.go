@@ -62,11 +62,11 @@ func TestGuarded(t *testing.T) {
 		}
 		node := []netip.Addr{l.addr4(101), l.addr6(101)}[i]
 		if got := l.get(l.of(web), "tcp", netip.AddrPortFrom(node, 8001).String()); !strings.HasPrefix(got, "db saw ") {
-			t.Errorf("who may not, by the published port: %q", got)
+			t.Errorf("disallowed client via the published port: %q, want a response from db", got)
 		}
 	}
 	if lines := l.diff(1); len(lines) > 0 {
-		t.Errorf("the kernel differs: %q", lines)
+		t.Errorf("kernel state drifted: %q", lines)
 	}
 
 	dial := func(from Task, network string) net.Conn {
@@ -85,13 +85,13 @@ func TestGuarded(t *testing.T) {
 	guard(callers(Listener{}, web))
 	for _, c := range stay {
 		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "db saw ") {
-			t.Errorf("who still may, by %s: %q, %v", c.LocalAddr().Network(), got, err)
+			t.Errorf("client that is still allowed, over %s: %q, %v", c.LocalAddr().Network(), got, err)
 		}
 	}
 	for _, c := range leave {
 		began := time.Now()
 		if got, err := l.ask(c); err == nil || time.Since(began) > l.patience/2 {
-			t.Errorf("who may no more, by %s: %q, %v after %s, want an error at once", c.LocalAddr().Network(), got, err, time.Since(began))
+			t.Errorf("client that is no longer allowed, over %s: %q, %v after %s, want an immediate error", c.LocalAddr().Network(), got, err, time.Since(began))
 		}
 	}
 }
@@ -134,10 +134,10 @@ func TestRevokedCallerHearsNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := server.Read(buf); !errors.Is(err, unix.ECONNRESET) {
-			t.Errorf("the task at %s is told %v, want a reset", a, err)
+			t.Errorf("the task at %s got %v, want a reset", a, err)
 		}
 		if n, err := client.Read(buf); err == nil {
-			t.Errorf("who may call %s no more hears %q", a, buf[:n])
+			t.Errorf("a client no longer allowed to reach %s received %q", a, buf[:n])
 		}
 	}
 }

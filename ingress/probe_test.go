@@ -25,7 +25,7 @@ func TestProbe(t *testing.T) {
 	l.apply()
 	n1, n2 := l.nodes[0], l.nodes[1]
 	if got := n1.plane.Probe(t.Context()); len(got) > 0 {
-		t.Fatalf("all is well, and it finds %v", got)
+		t.Fatalf("Probe of a healthy node = %v, want no findings", got)
 	}
 	const dropForwarded = "nft add table ip filter; nft add chain ip filter FORWARD '{ type filter hook forward priority 0; policy drop; }'"
 	tests := map[string]struct {
@@ -93,19 +93,19 @@ func TestProbe(t *testing.T) {
 			l.in(tt.ns, "sh", "-ec", tt.heal)
 			for i, want := range tt.want {
 				if i >= len(got) || !strings.Contains(got[i], want) {
-					t.Fatalf("it finds\n%s\nwant %q as number %d", strings.Join(got, "\n"), want, i+1)
+					t.Fatalf("findings:\n%s\nwant %q as finding %d", strings.Join(got, "\n"), want, i+1)
 				}
 			}
 			if len(got) != len(tt.want) {
-				t.Errorf("it finds\n%s\nwant %d lines", strings.Join(got, "\n"), len(tt.want))
+				t.Errorf("findings:\n%s\nwant %d lines", strings.Join(got, "\n"), len(tt.want))
 			}
 			if left := l.diff(0); len(left) > 0 {
-				t.Errorf("it left behind %q", left)
+				t.Errorf("Probe left behind %q", left)
 			}
 		})
 	}
 	if left := l.ip(n1.netns, "-o link"); strings.Contains(left, reserved.TaskLink("probe-1")) {
-		t.Errorf("an end to try with is left:\n%s", left)
+		t.Errorf("a probe link was not removed:\n%s", left)
 	}
 }
 
@@ -135,7 +135,7 @@ func TestOwnPorts(t *testing.T) {
 			t.Errorf("own %t: the other protocol: %q", own, got)
 		}
 		if err := l.nodes[0].plane.Shadowed(t.Context()); err == nil || strings.HasPrefix(err.Error(), "2377/tcp: this node uses the port for the cluster") != own {
-			t.Errorf("own %t: the node says %v", own, err)
+			t.Errorf("own %t: Shadowed = %v", own, err)
 		}
 	}
 }
@@ -162,10 +162,10 @@ func TestSilent(t *testing.T) {
 	}
 	got, err := plane.Silent(t.Context(), "a", []uint16{80, 81, 82, 83})
 	if err != nil || !slices.Equal(got, []uint16{81, 83}) {
-		t.Errorf("silent are %v, %v, want 81, on which only the task itself reaches somebody, and 83", got, err)
+		t.Errorf("Silent = %v, %v, want 81, which is reachable only from inside the task, and 83", got, err)
 	}
 	if _, err := plane.Silent(t.Context(), "gone", nil); err == nil {
-		t.Error("a task that is not there listens")
+		t.Error("Silent succeeded for a missing task")
 	}
 	trace := Trace{plane}
 	for _, tt := range []struct {
@@ -183,11 +183,11 @@ func TestSilent(t *testing.T) {
 		at, err := trace.Listening(t.Context(), "a", tt.protocol, tt.port)
 		why := trace.Connect(t.Context(), "a", tt.protocol, netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), tt.port))
 		if err != nil || len(at) != tt.listeners || !errors.Is(why, tt.why) {
-			t.Errorf("protocol %d, port %d: listens at %v, %v; calls itself: %v", tt.protocol, tt.port, at, err, why)
+			t.Errorf("protocol %d, port %d: listeners %v, %v; loopback connect: %v", tt.protocol, tt.port, at, err, why)
 		}
 	}
 	if err := trace.Connect(t.Context(), "../a", unix.IPPROTO_TCP, netip.MustParseAddrPort("127.0.0.1:80")); !errdefs.IsNotFound(err) {
-		t.Errorf("a path is no task: %v", err)
+		t.Errorf("Connect with a path as the task id = %v, want not found", err)
 	}
 }
 
@@ -209,7 +209,7 @@ func TestHostListeners(t *testing.T) {
 	}
 	l.limit(cidr.Host(l.addr4(101)))
 	if err := plane.Shadowed(t.Context()); err != nil {
-		t.Errorf("the port is published at one address: %v", err)
+		t.Errorf("Shadowed with the port published on one address = %v, want nil", err)
 	}
 }
 
@@ -276,16 +276,16 @@ func TestTrouble(t *testing.T) {
 	}
 	l.apply()
 	if err := plane.Trouble(); err != nil {
-		t.Errorf("all is well: %v", err)
+		t.Errorf("Trouble = %v, want nil", err)
 	}
 	// Simulate a new address lease, or a node moved to another network.
 	l.ip(l.nodes[0].netns, "addr del %s/24 dev e0", l.nodes[0].Underlay)
 	plane.Set(l.want(0))
 	if err := plane.apply(t.Context(), true); err == nil || plane.Trouble() == nil {
-		t.Errorf("without its address: %v, trouble %v", err, plane.Trouble())
+		t.Errorf("without the node's address: apply = %v, Trouble = %v", err, plane.Trouble())
 	}
 	l.ip(l.nodes[0].netns, "addr add %s/24 dev e0", l.nodes[0].Underlay)
 	if err := plane.apply(t.Context(), true); err != nil || plane.Trouble() != nil {
-		t.Errorf("with it again: %v, trouble %v", err, plane.Trouble())
+		t.Errorf("with the address restored: apply = %v, Trouble = %v", err, plane.Trouble())
 	}
 }

@@ -50,7 +50,7 @@ func repaired(b *testing.B, l *lab, n *labNode, harm string) time.Duration {
 				return took
 			}
 		case <-timeout:
-			b.Fatalf("after %q the kernel still differs: %q", harm, l.diff(0))
+			b.Fatalf("kernel state is still drifted after %q: %q", harm, l.diff(0))
 		}
 	}
 }

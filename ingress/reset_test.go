@@ -50,7 +50,7 @@ func TestResetPort(t *testing.T) {
 			t.Fatal(err)
 		}
 		if answer, err := l.ask(first); err == nil || !strings.Contains(err.Error(), "reset") {
-			t.Fatalf("the task answered %q, %v; it was to reset the connection", answer, err)
+			t.Fatalf("the task returned %q, %v; want a connection reset", answer, err)
 		}
 		first.Close()
 
@@ -62,7 +62,7 @@ func TestResetPort(t *testing.T) {
 			t.Fatalf("from the same port, through %s: %v", called, err)
 		}
 		if answer, err := l.ask(again); !strings.HasPrefix(answer, "b saw ") {
-			t.Errorf("from the same port, through %s: answer %q, %v, want one of b", called, answer, err)
+			t.Errorf("from the same port, through %s: got %q, %v, want a response from b", called, answer, err)
 		}
 	}
 }

@@ -48,7 +48,7 @@ func TestSources(t *testing.T) {
 			}
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("answers by the called address (-want +got):\n%s", diff)
+			t.Errorf("responses by destination address (-want +got):\n%s", diff)
 		}
 	}
 	ask()
@@ -141,14 +141,14 @@ func TestTaskEntersAndLeaves(t *testing.T) {
 		in := len(now.Attachments) == 3
 		for to, want := range map[string]string{"10.2.0.11:80": "b saw 10.2.0.10", "[fd02::11]:80": "b saw fd02::10"} {
 			if got := l.get(l.of(both), "tcp", to); (got == want) != in {
-				t.Errorf("%d: %s answers %q; the task is in the network: %t", i, to, got, in)
+				t.Errorf("%d: %s returned %q; the task is in the network: %t", i, to, got, in)
 			}
 		}
 		if has := strings.Contains(l.in(l.of(both), "ip", "addr"), "10.2.0.10"); has != in {
-			t.Errorf("%d: the task has its address there: %t, want %t", i, has, in)
+			t.Errorf("%d: the task has an address in the network: %t, want %t", i, has, in)
 		}
 		if leads := strings.Contains(l.ip(l.nodes[0].netns, "route"), "10.2.0.10 dev mt"); leads != in {
-			t.Errorf("%d: its node leads to it there: %t, want %t", i, leads, in)
+			t.Errorf("%d: the node has a route to that address: %t, want %t", i, leads, in)
 		}
 	}
 }

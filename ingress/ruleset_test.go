@@ -16,7 +16,7 @@ func TestRuleset(t *testing.T) {
 	l := newLab(t, 1, false)
 	version := l.run("nft", "--version")
 	if !strings.Contains(version, "v1.0.6") {
-		t.Skipf("the golden files are as nft 1.0.6 writes them, here is %s", version)
+		t.Skipf("the golden files need nft 1.0.6, found %s", version)
 	}
 	want := plan.Build(desiredtest.Example(), plan.Facts{Underlay: "eth0", MTU: 1500, IPv6: true, Zones: true, VNI: DefaultVNI, Port: DefaultPort})
 	err := namespace.In(l.nodes[0].netns, func() error {

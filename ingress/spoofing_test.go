@@ -65,7 +65,7 @@ func TestSpoofedAnswers(t *testing.T) {
 		l.spoof(l.client, server, client, []byte("from outside"))
 		l.roundTrip(l.client, on(101))
 		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "b saw ") {
-			t.Errorf("%s asks %s and gets %q, %v", client, server, got, err)
+			t.Errorf("request from %s to %s got %q, %v", client, server, got, err)
 		}
 	}
 }
@@ -81,7 +81,7 @@ func TestNestedFrames(t *testing.T) {
 	l.spoof(l.nodes[2].netns, netip.AddrPortFrom(l.addr4(101), 4000), netip.AddrPortFrom(reserved.Tunnel4(2), DefaultPort), frame)
 	l.roundTrip(l.nodes[2].netns, reserved.Tunnel4(2))
 	if flows := l.nodes[1].flowsTo(t, b); len(flows) > 0 {
-		t.Errorf("a node without a task in the network got in: %v", flows)
+		t.Errorf("a node without a task in the network reached it: %v", flows)
 	}
 }
 
@@ -99,7 +99,7 @@ func TestFramesOfARemovedNode(t *testing.T) {
 	}
 	l.roundTrip(removed, l.addr4(101))
 	if n := l.dropped(0, "frames come from the node"); n < 2 {
-		t.Errorf("%d of its 2 frames were dropped", n)
+		t.Errorf("%d of the 2 spoofed frames were dropped", n)
 	}
 }
 

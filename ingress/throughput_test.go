@@ -97,5 +97,5 @@ func reportMedian(b *testing.B, unit string, values []float64) {
 	b.Helper()
 	slices.Sort(values)
 	b.ReportMetric(values[len(values)/2], unit)
-	b.Logf("%s: the middle half of %d is from %.4g to %.4g", unit, len(values), values[len(values)/4], values[len(values)*3/4])
+	b.Logf("%s: the interquartile range of %d samples is %.4g to %.4g", unit, len(values), values[len(values)/4], values[len(values)*3/4])
 }

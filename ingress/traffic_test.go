@@ -35,7 +35,7 @@ func TestTraffic(t *testing.T) {
 	}
 	published, private := in(a, "ingress"), in(a, "front")
 	if got := measure(published[0]); got.Idle > time.Hour {
-		t.Errorf("idle for %v, though nobody has looked before", got.Idle)
+		t.Errorf("idle for %v on the first measurement", got.Idle)
 	}
 
 	for _, tt := range []struct {
@@ -68,7 +68,7 @@ func TestTraffic(t *testing.T) {
 	}
 	l.get(l.of(peer), "udp", netip.AddrPortFrom(private[1], 80).String())
 	if got := measure(private[1]); got != (traffic.Traffic{}) {
-		t.Errorf("with a flow of UDP: %+v", got)
+		t.Errorf("with a UDP flow: %+v", got)
 	}
 
 	if err := n.plane.Remove(t.Context()); err != nil {

@@ -44,7 +44,7 @@ func TestServiceLeaves(t *testing.T) {
 		udp = append(udp, open(client, "udp", v))
 	}
 	if n := count(); n != len(tcp) {
-		t.Errorf("%d connections lead to the task, want %d", n, len(tcp))
+		t.Errorf("%d connections to the task, want %d", n, len(tcp))
 	}
 
 	b := l.task(0, "b", "front")
@@ -53,12 +53,12 @@ func TestServiceLeaves(t *testing.T) {
 	l.apply()
 	for _, c := range tcp {
 		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "a ") {
-			t.Errorf("the connection to %s gave %q, %v after a drained", c.RemoteAddr(), got, err)
+			t.Errorf("the connection to %s returned %q, %v after a drained", c.RemoteAddr(), got, err)
 		}
 	}
 	for _, c := range udp {
 		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "b ") {
-			t.Errorf("the flow to %s gave %q, %v after a drained, want b", c.RemoteAddr(), got, err)
+			t.Errorf("the flow to %s returned %q, %v after a drained, want b", c.RemoteAddr(), got, err)
 		}
 	}
 	for _, c := range tcp {
@@ -66,7 +66,7 @@ func TestServiceLeaves(t *testing.T) {
 	}
 	for closed := time.Now(); count() != 0; {
 		if time.Since(closed) > l.patience {
-			t.Fatalf("%d connections lead to the task %s after all have ended", count(), l.patience)
+			t.Fatalf("%d connections to the task remain %s after all were closed", count(), l.patience)
 		}
 	}
 }

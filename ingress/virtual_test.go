@@ -62,21 +62,21 @@ func TestVirtualAddresses(t *testing.T) {
 			}
 			for _, name := range []string{"a", "b"} {
 				if want := fmt.Sprintf("%s saw %s", name, in(client, "front")[i]); got[want] != 2 {
-					t.Errorf("4 calls of %s by %s: %v, want 2 times %q", at, network, got, want)
+					t.Errorf("4 requests to %s over %s: %v, want %q twice", at, network, got, want)
 				}
 			}
 			for range 2 { // one of them is a hairpin connection
 				if got := l.get(l.of(a), network, at); !strings.Contains(got, " saw ") {
-					t.Errorf("an endpoint calls %s by %s: %q", at, network, got)
+					t.Errorf("endpoint to %s over %s: %q", at, network, got)
 				}
 			}
 			if got := l.get(l.of(client), network, netip.AddrPortFrom(none[i], 80).String()); got != "refused" {
-				t.Errorf("a service without endpoints, by %s: %q, want refused", network, got)
+				t.Errorf("a service without endpoints, over %s: %q, want refused", network, got)
 			}
 			began := time.Now()
 			for _, elsewhere := range []string{l.of(stranger), l.nodes[0].netns} {
 				if got := l.get(elsewhere, network, at); strings.Contains(got, " saw ") || time.Since(began) >= l.patience {
-					t.Errorf("who is not in the network calls %s by %s: %q after %s, want an error at once", at, network, got, time.Since(began))
+					t.Errorf("client outside the network to %s over %s: %q after %s, want an immediate error", at, network, got, time.Since(began))
 				}
 			}
 		}
@@ -100,9 +100,9 @@ func TestVirtualAddresses(t *testing.T) {
 	l.service(250, a)
 	l.apply()
 	if got := l.get(l.of(client), "tcp", netip.AddrPortFrom(both[0], 6379).String()); !strings.HasPrefix(got, "a saw") {
-		t.Errorf("another port, by the endpoint that is left: %q", got)
+		t.Errorf("another port, via the remaining endpoint: %q", got)
 	}
 	if lines := l.diff(0); len(lines) > 0 {
-		t.Errorf("the kernel differs: %q", lines)
+		t.Errorf("kernel state drifted: %q", lines)
 	}
 }

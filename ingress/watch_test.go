@@ -85,7 +85,7 @@ func TestWatchKnowsItsOwn(t *testing.T) {
 		case <-p.watcher.Changed():
 			p.watcher.Take()
 		case <-time.After(20 * time.Second):
-			t.Fatal("the watcher does not begin")
+			t.Fatal("the watcher did not start")
 		}
 	}
 	// noticed waits until all earlier events have been read.
@@ -104,7 +104,7 @@ func TestWatchKnowsItsOwn(t *testing.T) {
 			select {
 			case <-p.watcher.Changed():
 			case <-timeout:
-				t.Fatalf("noticed %v, and not that %s is gone", lost, end)
+				t.Fatalf("the watcher reported %v, but not the deletion of %s", lost, end)
 			}
 		}
 	}
@@ -120,12 +120,12 @@ func TestWatchKnowsItsOwn(t *testing.T) {
 	l.apply()
 	lost, others := noticed()
 	if len(lost) == 0 || others || slices.ContainsFunc(lost, func(l watch.Deletion) bool { return isDesired(p, l) }) {
-		t.Errorf("after changes of our own: others' %t, lost %v", others, lost)
+		t.Errorf("after our own changes: external changes %t, deletions %v", others, lost)
 	}
 	for _, harm := range []string{"ip link del " + reserved.TaskLink("a"), "ip route del 10.1.0.11", "ip -6 route del fd88::11"} {
 		l.in(l.nodes[0].netns, "sh", "-c", harm)
 		if lost, _ := noticed(); !slices.ContainsFunc(lost, func(l watch.Deletion) bool { return isDesired(p, l) }) {
-			t.Errorf("after %q: lost %v, and nothing of it is missed", harm, lost)
+			t.Errorf("after %q: deletions %v include no desired object", harm, lost)
 		}
 	}
 }

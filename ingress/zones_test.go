@@ -41,7 +41,7 @@ func (l *lab) dialFrom(source uint16, network string, i int) net.Conn {
 	}
 	c, err := l.dialBy(d, l.client, network, netip.AddrPortFrom(to, 8001).String())
 	if err != nil {
-		l.t.Fatalf("connect by node %d from port %d: %v", i+1, source, err)
+		l.t.Fatalf("connect via node %d from port %d: %v", i+1, source, err)
 	}
 	return c
 }
@@ -112,7 +112,7 @@ func TestOneSourcePort(t *testing.T) {
 				}
 			}
 			if n, err := l.nodes[1].plane.Connections(t.Context(), desired.TaskAddrs(a)[:1]); err != nil || n != 9 {
-				t.Errorf("%d connections lead to the task, %v, want 9", n, err)
+				t.Errorf("%d connections to the task, %v, want 9", n, err)
 			}
 
 			l.applyNode(1, true)
@@ -134,7 +134,7 @@ func TestOneSourcePort(t *testing.T) {
 			l.applyNode(1, false)
 			l.askAll("left a node out for a while", conns)
 			if lines := l.diff(1); len(lines) > 0 {
-				t.Errorf("the kernel differs: %q", lines)
+				t.Errorf("kernel state drifted: %q", lines)
 			}
 		})
 	}
@@ -151,7 +151,7 @@ func (l *lab) askAgain(conns []net.Conn) {
 		}
 		client := netip.MustParseAddrPort(c.LocalAddr().String()).Addr()
 		if err != nil || got != fmt.Sprintf("a saw %s", client) {
-			l.t.Errorf("meanwhile: by %s from %s: %q, %v", c.RemoteAddr(), c.LocalAddr(), got, err)
+			l.t.Errorf("during the change: to %s from %s: %q, %v", c.RemoteAddr(), c.LocalAddr(), got, err)
 		}
 	}
 }
@@ -185,10 +185,10 @@ func TestZoneKept(t *testing.T) {
 	cancel()
 	asking.Wait()
 	if rounds == 0 {
-		t.Error("nothing was asked meanwhile")
+		t.Error("no request was sent during the change")
 	}
 	if flows := l.nodes[1].flowsTo(t, a); len(flows) != len(conns) {
-		t.Errorf("%d flows lead to the task, want the %d that were opened: %v", len(flows), len(conns), flows)
+		t.Errorf("%d flows to the task, want the %d that were opened: %v", len(flows), len(conns), flows)
 	}
 }
 
@@ -217,7 +217,7 @@ func TestStaleInZone(t *testing.T) {
 	l.ports = nil
 	l.applyNode(1, false)
 	if flows := l.nodes[1].flowsTo(t, a); len(flows) > 0 {
-		t.Errorf("flows to a task that is gone are left: %v", flows)
+		t.Errorf("flows to a removed task remain: %v", flows)
 	}
 }
 
@@ -234,9 +234,9 @@ func TestNoZones(t *testing.T) {
 		t.Errorf("without zones: %q, want %q", got, want)
 	}
 	if tables := l.in(l.nodes[1].netns, "nft", "list", "tables"); strings.Contains(tables, "zones") {
-		t.Errorf("the tables are %s, want none of zones", tables)
+		t.Errorf("the tables are %s, want no zones table", tables)
 	}
 	if lines := l.diff(1); len(lines) > 0 {
-		t.Errorf("the kernel differs: %q", lines)
+		t.Errorf("kernel state drifted: %q", lines)
 	}
 }

@@ -40,7 +40,7 @@ func BenchmarkOneServiceOfMany(b *testing.B) {
 		}
 		d := directoryOf(next, tasks, "n1", "192.0.2.1", netns)
 		if u := d.since(told); len(u.Services) != 1 || wantOf(next, tasks, "n1", "192.0.2.1").Services.Len() != 10_000 {
-			b.Fatalf("the resolver is told %v", u)
+			b.Fatalf("resolver update = %v", u)
 		}
 		h, told = next, d
 	}

@@ -39,25 +39,25 @@ func TestDescriberTellsWhatChanged(t *testing.T) {
 			return d.take()
 		}
 		if got := after(); got != nil || woken.Load() > 0 {
-			t.Errorf("before the registration it tells %v", got)
+			t.Errorf("reported %v before registration", got)
 		}
 		now.Store(&clusterpb.NodeDescription{Addresses: []string{"192.0.2.9"}})
 		if got, err := d.atRegistration(ctx); err != nil || len(got.GetAddresses()) != 1 {
 			t.Errorf("at the registration: %v, %v", got, err)
 		}
 		if got := after(); got != nil || woken.Load() > 0 {
-			t.Errorf("nothing changed, and it tells %v", got)
+			t.Errorf("reported %v although nothing changed", got)
 		}
 		now.Store(&clusterpb.NodeDescription{Addresses: []string{"192.0.2.9", "192.0.2.10"}})
 		if got := after(); len(got.GetAddresses()) != 2 || woken.Load() != 1 {
-			t.Errorf("told %v after %d calls", got, woken.Load())
+			t.Errorf("reported %v after %d wakeups", got, woken.Load())
 		}
 		if got := after(); got != nil {
 			t.Errorf("told twice: %v", got)
 		}
 		trouble.Store(true)
 		if got := after(); got != nil {
-			t.Errorf("told %v of what it could not find out", got)
+			t.Errorf("reported %v although describing the node failed", got)
 		}
 	})
 }

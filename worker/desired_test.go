@@ -69,7 +69,7 @@ func TestApply(t *testing.T) {
 				t.Errorf("peers %q, want %q", got, tt.peers)
 			}
 			if keys(h.tasks) != "a b" || len(h.peers) != 1 {
-				t.Error("the one before was changed")
+				t.Error("the previous state was modified")
 			}
 		})
 	}
@@ -115,7 +115,7 @@ func TestDiskTakesAssignmentsInAsMemoryDoes(t *testing.T) {
 		if diff := cmp.Diff(h, restoreDesired(saved), cmp.AllowUnexported(desiredState{}, service{}, peer{}), cmpopts.IgnoreFields(desiredState{}, "index"),
 			cmp.Transformer("services", sharded.Map[*service].Values), cmp.Transformer("virtual", sharded.Map[ingress.Service].Values),
 			cmpopts.EquateComparable(netip.Addr{}), protocmp.Transform()); diff != "" {
-			t.Errorf("after message %d, held (-) and remembered (+):\n%s", i, diff)
+			t.Errorf("after message %d (-in memory +restored):\n%s", i, diff)
 		}
 	}
 }
@@ -161,10 +161,10 @@ func TestWantPorts(t *testing.T) {
 		})
 	}
 	if w := wantOf(&desiredState{}, nil, "n1", "192.0.2.1"); w != nil {
-		t.Errorf("a node nobody has talked to wants %v", w)
+		t.Errorf("desired state before any assignment = %v, want nil", w)
 	}
 	if w := wantOf(&desiredState{settings: &dispatchpb.Settings{}}, nil, "n1", "192.0.2.1"); w != nil {
-		t.Errorf("a node that was removed wants %v", w)
+		t.Errorf("desired state of a removed node = %v, want nil", w)
 	}
 }
 
@@ -252,7 +252,7 @@ func TestWantServices(t *testing.T) {
 				t.Errorf("%s, want %s", got, tt.want)
 			}
 			if n := len(h.services.Get("web/x1").GetEndpoints()); n != 2 {
-				t.Errorf("what is held has %d endpoints now", n)
+				t.Errorf("the stored service now has %d endpoints, want 2", n)
 			}
 		})
 	}
@@ -299,13 +299,13 @@ func TestWantNetworks(t *testing.T) {
 	}
 	further := []netip.Addr{netip.MustParseAddr("198.51.100.2"), netip.MustParseAddr("2001:db8::2")}
 	if d := cmp.Diff(further, w.Nodes[0].Addrs, opts); d != "" {
-		t.Errorf("the other node's further addresses (-want +got):\n%s", d)
+		t.Errorf("the other node's additional addresses (-want +got):\n%s", d)
 	}
 	if w.Nodes[0].Key != [32]byte{31: 2} || w.EncryptedPort != port.Wireguard {
 		t.Errorf("the other node's key is %x, its port %d", w.Nodes[0].Key, w.EncryptedPort)
 	}
 	if got := format(w.Ports); got != "host tcp/80:10.0.0.1:8080,[fd00::1]:8080" {
-		t.Errorf("a port of the node leads to %q", got)
+		t.Errorf("a host port routes to %q", got)
 	}
 }
 

@@ -51,7 +51,7 @@ func TestClients(t *testing.T) {
 			got, ok := d.clients["t"]
 			if tt.want == nil {
 				if ok {
-					t.Errorf("it is a client: %+v", got)
+					t.Errorf("the task is a DNS client: %+v, want none", got)
 				}
 				return
 			}
@@ -103,7 +103,7 @@ func TestSince(t *testing.T) {
 			u := to.since(from)
 			if i == j {
 				if u != nil {
-					t.Errorf("%d: nothing changed, and %+v is told", i, u)
+					t.Errorf("%d: got update %+v although nothing changed", i, u)
 				}
 				continue
 			}
@@ -114,7 +114,7 @@ func TestSince(t *testing.T) {
 			want, _ := names.Empty().Apply(to.since(nil))
 			same := cmp.Comparer(func(a, b netip.Addr) bool { return a == b })
 			if d := cmp.Diff(want.Whole(), got.Whole(), same, cmp.Comparer(func(a, b netip.Prefix) bool { return a == b })); d != "" || u.Whole {
-				t.Errorf("from %d to %d (-want +got), as a whole: %t\n%s", i, j, u.Whole, d)
+				t.Errorf("from %d to %d (-want +got), full snapshot: %t\n%s", i, j, u.Whole, d)
 			}
 		}
 	}
@@ -155,7 +155,7 @@ func TestNamesOfServices(t *testing.T) {
 			t.Errorf("%s is at %q, want %q", name, got, want)
 		}
 		if got := r.ask("t9", name); got != "-" {
-			t.Errorf("a task outside of the network finds %s at %q", name, got)
+			t.Errorf("a task outside the network resolves %s to %q", name, got)
 		}
 	}
 }

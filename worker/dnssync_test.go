@@ -67,16 +67,16 @@ func TestTasksAreClientsOfTheResolver(t *testing.T) {
 		m.assign(web("t1", lifecycle.Running), web("t2", lifecycle.Ready))
 		for _, task := range []string{"t1", "t2"} {
 			if c := r.table.Client(task); c == nil || c.Netns != "/run/netns/"+task {
-				t.Errorf("the resolver knows task %s as %+v", task, c)
+				t.Errorf("the resolver's entry for task %s is %+v", task, c)
 			}
 			if got := r.ask(task, "host.docker.internal"); got != "192.0.2.1 " {
-				t.Errorf("%s finds its node at %q", task, got)
+				t.Errorf("%s resolves host.docker.internal to %q", task, got)
 			}
 		}
 		m.assign(web("t2", lifecycle.Ready))
 		time.Sleep(time.Minute)
 		if r.table.Client("t1") != nil || r.table.Client("t2") == nil {
-			t.Error("the resolver does not know whose task ended")
+			t.Error("want only the exited task removed from the resolver")
 		}
 	})
 }
@@ -127,7 +127,7 @@ func TestStartWaitsForTheResolver(t *testing.T) {
 		m.assign(web("t1", lifecycle.Running))
 		time.Sleep(time.Second)
 		if n := m.fake.Count("Start", ""); n != 0 {
-			t.Errorf("%d tasks started that cannot look up names", n)
+			t.Errorf("%d tasks started without name resolution", n)
 		}
 		r.hangs.Store(false)
 		r.proceed()
@@ -150,7 +150,7 @@ func TestRestartForgetsNoClient(t *testing.T) {
 		r.table = names.Empty()
 		m.start()
 		if c := r.table.Client("t1"); c == nil || c.Hosts[0].Addrs[0] != netip.MustParseAddr("192.0.2.1") {
-			t.Errorf("the resolver knows the task as %+v", c)
+			t.Errorf("the resolver's entry for the task is %+v", c)
 		}
 		m.lead()
 	})

@@ -102,7 +102,7 @@ func TestImageReporter(t *testing.T) {
 
 		images.become(true, false)
 		if got := r.atRegistration(ctx); len(got) != 1 || got[0].GetName() != "web" {
-			t.Errorf("registers with %v while the runtime is away, want what was held last", got)
+			t.Errorf("registers with %v while the runtime is unavailable, want the last known images", got)
 		}
 		images.hang.Store(true)
 		start := time.Now()

@@ -34,14 +34,14 @@ func TestLocalNetworksEndAtTheNode(t *testing.T) {
 		}
 		w := wantOf(h, tasks, "n1", "192.0.2.1")
 		if got := len(w.Services.Values()[0].Endpoints); got != want {
-			t.Errorf("local=%t: the address leads to %d tasks, want %d", local, got, want)
+			t.Errorf("local=%t: the VIP routes to %d tasks, want %d", local, got, want)
 		}
 		if got := len(w.Nodes[0].Attachments); got != want-1 {
-			t.Errorf("local=%t: the kernel knows %d addresses of the other node, want %d", local, got, want-1)
+			t.Errorf("local=%t: the data plane has %d addresses of the other node, want %d", local, got, want-1)
 		}
 		d := directoryOf(h, tasks, "n1", "192.0.2.1", func(string) string { return "/ns" })
 		if got := len(d.service(state.ServiceKey(db)).GetEndpoints()); got != want {
-			t.Errorf("local=%t: the name stands for %d tasks, want %d", local, got, want)
+			t.Errorf("local=%t: the name resolves to %d tasks, want %d", local, got, want)
 		}
 	}
 }

@@ -188,7 +188,7 @@ func TestLinesOfTasksAreMerged(t *testing.T) {
 		}
 		for _, m := range req.GetMessages() {
 			if m.GetAt().GetSeconds() != next {
-				t.Fatalf("the line of second %d came where %d was due", m.GetAt().GetSeconds(), next)
+				t.Fatalf("got the line of second %d, want %d", m.GetAt().GetSeconds(), next)
 			}
 			next++
 		}
@@ -213,7 +213,7 @@ func TestReaderIsToldThatItsLinesAreNotWanted(t *testing.T) {
 	}
 	_ = p.read(ctx, containerLog{taskID: "t1"}, nil, source, nil)
 	if !errors.Is(got, context.Canceled) {
-		t.Errorf("the reader was told %v", got)
+		t.Errorf("the reader got %v, want context.Canceled", got)
 	}
 }
 

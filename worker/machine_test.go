@@ -168,6 +168,6 @@ func (m *machine) wantState(id string, want clusterpb.TaskState) {
 func (m *machine) wantMesh(want string) {
 	m.t.Helper()
 	if got := m.mesh(); got != want {
-		m.t.Errorf("the mesh leads to %q, want %q", got, want)
+		m.t.Errorf("the mesh routes to %q, want %q", got, want)
 	}
 }

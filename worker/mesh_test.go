@@ -79,7 +79,7 @@ func TestManyChangesAtATimeAreGathered(t *testing.T) {
 		})
 		time.Sleep(time.Second)
 		if got := len(plane.Wants()); got != 0 {
-			t.Errorf("set %d times before the node knows who it is", got)
+			t.Errorf("set %d times before the node has an identity", got)
 		}
 		known.Store(true)
 		for range 100 {
@@ -87,7 +87,7 @@ func TestManyChangesAtATimeAreGathered(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		if got := len(plane.Wants()); got < 1 || got > 2 {
-			t.Errorf("set %d times for changes at one time", got)
+			t.Errorf("set %d times for simultaneous changes, want 1 or 2", got)
 		}
 		before := len(plane.Wants())
 		time.Sleep(time.Hour)
@@ -156,12 +156,12 @@ func TestLowWaterMarkOnlyRises(t *testing.T) {
 			m.lowWater.raise(step.mark)
 			synctest.Wait()
 			if got := reached.Load(); got != step.want {
-				t.Errorf("told %d, %d waits are over, want %d", step.mark, got, step.want)
+				t.Errorf("after mark %d, %d waits returned, want %d", step.mark, got, step.want)
 			}
 		}
 		wg.Wait()
 		if err := m.Left(t.Context(), 9); err != nil {
-			t.Errorf("what is reached already: %v", err)
+			t.Errorf("Left for an index already reached = %v", err)
 		}
 	})
 }
@@ -198,7 +198,7 @@ func TestGuardedTaskWaits(t *testing.T) {
 		m.worker.Applied(index - 1) // the previous update
 		m.settle()
 		if n := m.fake.Count("Prepare", "t1"); n != 0 {
-			t.Error("the task got a network before the kernel knew who may call it")
+			t.Error("the task got a network before its network policy was applied")
 		}
 		m.wantState("t2", lifecycle.Running)
 		applied(index)

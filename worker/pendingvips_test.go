@@ -54,16 +54,16 @@ func TestNameWaitsForTheKernel(t *testing.T) {
 			return r.ask("t1", "db")
 		}
 		if got := answer(); got != "10.1.0.3 " {
-			t.Errorf("without an address of its own it is found at %q", got)
+			t.Errorf("without a VIP the service resolves to %q", got)
 		}
 		if got := answer("10.1.0.254"); got != "10.1.0.254 " {
-			t.Errorf("with one it is found at %q", got)
+			t.Errorf("with a VIP the service resolves to %q", got)
 		}
 		if len(r.told) > 0 {
-			t.Errorf("names led to %v before the kernel held it", r.told)
+			t.Errorf("DNS returned %v before it was programmed in the kernel", r.told)
 		}
 		if got := answer(); got != "10.1.0.3 " {
-			t.Errorf("without it again it is found at %q", got)
+			t.Errorf("after the VIP was removed the service resolves to %q", got)
 		}
 	})
 }

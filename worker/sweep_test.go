@@ -118,7 +118,7 @@ func TestSweepIsTriedAgain(t *testing.T) {
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		if tries > 0 {
-			t.Errorf("looked %d times before managers spoke", tries)
+			t.Errorf("swept %d times before the first message from a manager", tries)
 		}
 		wake(s.due)
 		time.Sleep(time.Minute)
@@ -172,7 +172,7 @@ func TestOrphanIsOrderedToStop(t *testing.T) {
 				t.Errorf("ordered %s, want %s", got, tt.want)
 			}
 			if a.GetTask().GetDesired() != tt.desired {
-				t.Error("what managers said was changed")
+				t.Error("the manager's assignment was modified")
 			}
 		})
 	}

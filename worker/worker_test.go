@@ -55,7 +55,7 @@ func TestRestartAdopts(t *testing.T) {
 		m.start()
 		for i, w := range m.plane.Wants()[before:] {
 			if got := endpoints(w); got != "10.0.9.1 10.0.0.1 10.0.0.2 " && (i != 0 || got != "10.0.9.1 10.0.0.1 10.0.0.2 10.0.0.3 ") {
-				t.Errorf("want %d after the restart leads to %q", i, got)
+				t.Errorf("desired state %d after the restart routes to %q", i, got)
 			}
 		}
 		time.Sleep(10 * time.Minute)
@@ -103,7 +103,7 @@ func TestManagersAway(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		m.wantState("t2", lifecycle.Failed)
 		if n := m.fake.Count("Start", ""); n != 2 {
-			t.Errorf("%d starts: the worker restarts nothing by itself", n)
+			t.Errorf("%d starts, want 2: the worker must not restart tasks on its own", n)
 		}
 	})
 }
@@ -125,12 +125,12 @@ func TestRoutingIsTold(t *testing.T) {
 		m.network.Stall("n1")
 		m.start()
 		if routing() {
-			t.Error("it routes while no manager answers")
+			t.Error("the node is routing while no manager responds")
 		}
 		m.network.Heal("n1")
 		time.Sleep(time.Minute)
 		if !routing() {
-			t.Error("it does not route as a manager says")
+			t.Error("the node is not routing although a manager enabled it")
 		}
 	})
 }
@@ -173,19 +173,19 @@ func TestSettingsAndPeersArePassedOn(t *testing.T) {
 		m.path += "2" // a node that has never reached a manager
 		restart()
 		if len(heard) > 0 {
-			t.Errorf("before any manager spoke: heard %q", heard)
+			t.Errorf("before the first message from a manager: received %q", heard)
 		}
 		m.lead()
 		m.assign()
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
 		if len(heard) == 0 || heard[len(heard)-1] != "1 n2" {
-			t.Errorf("when one spoke: heard %q, want 1 n2", heard)
+			t.Errorf("after a message from a manager: received %q, want 1 n2", heard)
 		}
 		m.stopped()
 		restart()
 		if !slices.Equal(heard, []string{"1 n2"}) {
-			t.Errorf("after a restart without a manager: heard %q, want 1 n2", heard)
+			t.Errorf("after a restart without a manager: received %q, want 1 n2", heard)
 		}
 		m.lead()
 	})
@@ -243,7 +243,7 @@ func TestManagersToTry(t *testing.T) {
 	}
 	w.desired = &desiredState{settings: &dispatchpb.Settings{Managers: []string{"c:1", "b:1"}}}
 	if got := w.managers(); !slices.Equal(got, []string{"c:1", "b:1", "a:1"}) {
-		t.Errorf("once told %v, want those of the cluster first and none twice", got)
+		t.Errorf("managers = %v, want the cluster's managers first and no duplicates", got)
 	}
 }
 
@@ -339,7 +339,7 @@ func TestDrain(t *testing.T) {
 		m.plane.SetConnections(addr, 0)
 		time.Sleep(time.Second)
 		if m.fake.Count("Signal", "t1") != 0 {
-			t.Fatal("signalled before every node's mesh let go")
+			t.Fatal("signalled before every node removed the task from its mesh")
 		}
 		m.plane.SetConnections(addr, 1)
 		m.manager.RaiseLowWaterMark(500)
@@ -387,7 +387,7 @@ func TestSilentManagerIsLeft(t *testing.T) {
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
-		t.Error("the worker stays with a manager that does not answer")
+		t.Error("the worker stayed connected to an unresponsive manager")
 	})
 }
 

@@ -36,7 +36,7 @@ func TestNumberOfArguments(t *testing.T) {
 				}
 				err := tt.args(cmd, args[:n])
 				if want == "" && err != nil || want != "" && (err == nil || err.Error() != want || ExitStatus(err) != ExitMisuse) {
-					t.Errorf("%d arguments: %v, want %q as a misuse", n, err, want)
+					t.Errorf("%d arguments: %v, want the usage error %q", n, err, want)
 				}
 			}
 		})
@@ -114,7 +114,7 @@ func TestCompletionIsGivenUpSoon(t *testing.T) {
 		cmd.SetContext(t.Context())
 		hangs := func(ctx context.Context, env *Env) ([]string, error) {
 			if env.Patience != completeTimeout {
-				t.Errorf("the daemon is waited for up to %s", env.Patience)
+				t.Errorf("timeout for the daemon is %s", env.Patience)
 			}
 			<-ctx.Done()
 			return nil, ctx.Err()
@@ -131,6 +131,6 @@ func TestWordsAreCopied(t *testing.T) {
 	first, _ := list(t.Context(), nil)
 	slices.Sort(first)
 	if second, _ := list(t.Context(), nil); !slices.Equal(second, []string{"b", "a"}) {
-		t.Errorf("the second time %q", second)
+		t.Errorf("second call returned %q", second)
 	}
 }

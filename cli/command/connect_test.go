@@ -209,7 +209,7 @@ func TestTCPHost(t *testing.T) {
 				t.Errorf("error = %v, want an answer", err)
 			}
 			if _, err := env.Local(); ExitStatus(err) != ExitMisuse {
-				t.Errorf("the local API of another machine: %v, want a misuse", err)
+				t.Errorf("Local for a remote host: %v, want a usage error", err)
 			}
 		})
 	}

@@ -49,7 +49,7 @@ func TestCommandServesUntilInterrupted(t *testing.T) {
 	}
 	interrupt()
 	if _, err := io.ReadAll(printed); err != nil {
-		t.Errorf("the command ends with %v", err)
+		t.Errorf("reading the command's output: %v", err)
 	}
 }
 

@@ -83,6 +83,6 @@ Global options:
 	out.Reset()
 	root.SetArgs([]string{"--help"})
 	if err := root.Execute(); err != nil || !strings.Contains(out.String(), "\nCommands:\n") || !strings.Contains(out.String(), "  sub          Do one thing\n") {
-		t.Errorf("help of the root, %v:\n%s", err, out.String())
+		t.Errorf("root help (error %v):\n%s", err, out.String())
 	}
 }

@@ -140,7 +140,7 @@ func TestCopyEndsWhenNobodyReads(t *testing.T) {
 		t.Errorf("ended with %v", err)
 	}
 	if len(in.responses) != 1 {
-		t.Error("went on reading")
+		t.Error("reading continued, want it to stop")
 	}
 }
 

@@ -70,7 +70,7 @@ func TestManagersThatFallSilent(t *testing.T) {
 				began := time.Now()
 				err := Copy(t.Context(), &silentLogs{after: tt.after}, p, &controlpb.SubscribeLogsRequest{Options: &logspb.LogOptions{Follow: tt.follow}})
 				if !errdefs.IsUnavailable(err) || !strings.Contains(err.Error(), "no data received from the managers for 10s") || time.Since(began) > tt.took {
-					t.Errorf("ended after %v with %v", time.Since(began), err)
+					t.Errorf("Copy returned after %v with %v", time.Since(began), err)
 				}
 				if tt.follow && !strings.Contains(warned.String(), "warning: no data received from the managers for 10s, retrying\n") {
 					t.Errorf("warned %q", warned.String())

@@ -144,7 +144,7 @@ func TestCreate(t *testing.T) {
 func TestRemove(t *testing.T) {
 	m, d := serve(t)
 	if r := d.Run(t, "network", "rm", "gone", "idle"); r.Status != command.ExitFailure || r.Out != "idle\n" || r.Err != "muster: no network\n" {
-		t.Errorf("%+v, want the one that is there removed, and an error", r)
+		t.Errorf("%+v, want the existing network removed, and an error", r)
 	}
 	if r := d.Run(t, "network", "rm", "-f", "gone", "back"); r.Status != command.ExitOK || r.Out != "back\n" || r.Err != "" {
 		t.Errorf("%+v, want no error", r)

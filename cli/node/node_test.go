@@ -157,7 +157,7 @@ func TestDoctorTellsDifferences(t *testing.T) {
 	}
 	fake.findings = nil
 	if r := d.Run(t, "node", "doctor"); r.Status != command.ExitOK {
-		t.Errorf("%+v, though all is well", r)
+		t.Errorf("%+v, want success without findings", r)
 	}
 }
 
@@ -165,7 +165,7 @@ func TestDoctorTellsDifferences(t *testing.T) {
 func TestListSaysWhy(t *testing.T) {
 	_, d := serve(t)
 	if r := d.Run(t, "node", "ls"); r.Err != "alpha: well\nbeta: well\n" {
-		t.Errorf("below the list it says %q", r.Err)
+		t.Errorf("stderr after the list = %q", r.Err)
 	}
 	for _, line := range []string{"node ls -q", "node ls --format json", "node ls -f name=nobody"} {
 		if r := d.Run(t, strings.Fields(line)...); r.Err != "" {

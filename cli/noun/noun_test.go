@@ -109,7 +109,7 @@ func TestListRefusesBeforeItAsks(t *testing.T) {
 func TestFilterHelp(t *testing.T) {
 	const want = "keys are name, colour; a prefix is enough for name (repeatable)"
 	if usage := listFruit(new(command.Env), nil).Flags().Lookup("filter").Usage; !strings.HasSuffix(usage, want) {
-		t.Errorf("help %q, want %q at its end", usage, want)
+		t.Errorf("help = %q, want suffix %q", usage, want)
 	}
 }
 
@@ -168,7 +168,7 @@ func TestRemove(t *testing.T) {
 		},
 	}.Command(env, &cobra.Command{Use: "rm"})
 	if out, err := run(t, cmd, env, "pear", "fig", "apple"); out != "pear\napple\n" || !errdefs.IsNotFound(err) {
-		t.Errorf("output = %q, %v, want those that are there, and an error", out, err)
+		t.Errorf("output = %q, %v, want the existing objects and an error", out, err)
 	}
 }
 

@@ -75,7 +75,7 @@ func TestLargeServicesShowWhatDoesNotRun(t *testing.T) {
 	r := converge.NewTracker(converge.Goal{}).Look(servicetest.Routed(servicetest.Service(30, 1, none), servicetest.ParseTasks(t, strings.Join(words, " "))), servicetest.Start)
 	got := view{"web", func(string) string { return "n" }}.lines(r, maxLines)
 	if len(got) != 3 || !strings.Contains(got[1], "web.29") || !strings.Contains(got[2], "web.30") {
-		t.Errorf("lines = %q, want the headline and the two that do not run", got)
+		t.Errorf("lines = %q, want the headline and the two tasks that are not running", got)
 	}
 	r = converge.NewTracker(converge.Goal{}).Look(servicetest.Routed(servicetest.Service(30, 1, none), nil), servicetest.Start)
 	if got := (view{"web", nil}).lines(r, maxLines); len(got) != maxLines+2 || got[maxLines+1] != "  and 10 more" {

@@ -140,7 +140,7 @@ func TestFollowUntilNodesRoute(t *testing.T) {
 		}
 		err = s.follow(t.Context(), Options{Quiet: true}, []step{{svc: svc, tasks: tasks, unrouted: true}})
 		if err != nil || s.took != converge.RouteLimit || !strings.Contains(s.err.String(), "not all nodes confirmed within 5s") {
-			t.Errorf("without them, ended after %s: %v, %q", s.took, err, s.err.String())
+			t.Errorf("without route confirmations, returned after %s: %v, %q", s.took, err, s.err.String())
 		}
 	})
 }
@@ -198,7 +198,7 @@ func TestFollowEndsWithTheRollout(t *testing.T) {
 					t.Errorf("explanation:\n%s\nwant:\n%s", s.err.String(), want)
 				}
 				if s.control.logs.GetOptions().GetTail() != tailLines || s.control.logs.GetOptions().GetFollow() {
-					t.Errorf("asked for logs by %v", s.control.logs)
+					t.Errorf("unexpected logs request %v", s.control.logs)
 				}
 				if s.out.Len() > 0 {
 					t.Errorf("quiet, but wrote %q", s.out.String())
@@ -273,7 +273,7 @@ func TestFollowSurvivesAChangeOfLeader(t *testing.T) {
 			[]step{{svc: svc, tasks: servicetest.ParseTasks(t, "1:running@1")}},
 		)
 		if err != nil || s.control.calls != 4 {
-			t.Errorf("after %d streams: %v, want success with the fourth", s.control.calls, err)
+			t.Errorf("after %d streams: %v, want success on the fourth", s.control.calls, err)
 		}
 	})
 }
@@ -297,7 +297,7 @@ func TestFollowAServiceThatIsRemoved(t *testing.T) {
 		}
 		err = s.follow(t.Context(), Options{Quiet: true}, []step{{err: errdefs.ErrPermissionDenied}})
 		if !errors.Is(err, errdefs.ErrPermissionDenied) {
-			t.Errorf("error = %v, want it passed on", err)
+			t.Errorf("error = %v, want the stream's error", err)
 		}
 	})
 }
@@ -327,7 +327,7 @@ func TestScreenHasRows(t *testing.T) {
 			got += ", " + last
 		}
 		if got != want {
-			t.Errorf("of %d rows it takes %s, want %s", rows, got, want)
+			t.Errorf("with %d rows: got %s, want %s", rows, got, want)
 		}
 	}
 }

@@ -146,7 +146,7 @@ func TestInspect(t *testing.T) {
 	} {
 		err := Inspect(&strings.Builder{}, format, deep)
 		if command.ExitStatus(err) != command.ExitMisuse || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "object") {
-			t.Errorf("%s: %v, want a misuse with %q, without Go's types", format, err, want)
+			t.Errorf("%s: %v, want a usage error with %q and no Go type names", format, err, want)
 		}
 	}
 	var none strings.Builder
@@ -168,13 +168,13 @@ func TestFilters(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !f.MatchPrefix("name", "apple") || !f.MatchPrefix("name", "banana") || f.MatchPrefix("name", "cherry") {
-		t.Error("values of a key are not joined by or")
+		t.Error("values of one key are not ORed")
 	}
 	if f.Match("name", "apple") || !f.Match("name", "a") {
 		t.Error("Match took a prefix")
 	}
 	if !f.Match("other", "x") {
-		t.Error("a key that is not used filters")
+		t.Error("an unused filter key excluded a value")
 	}
 	labels := map[string]string{"x": "", "y": "1"}
 	if !f.MatchLabels("label", labels) {

@@ -38,10 +38,10 @@ func TestLeavingANetwork(t *testing.T) {
 		r := d.Run(t, "service", "update", "-d", "--network-rm", name, "web")
 		left := m.updates[len(m.updates)-1].GetSpec().GetTask().GetNetworks()
 		if r.Status != command.ExitOK || len(left) != 1 || left[0].GetNetwork() != "front" {
-			t.Errorf("%s: %+v, and the service is in %v", name, r, left)
+			t.Errorf("%s: %+v, remaining networks %v", name, r, left)
 		}
 	}
 	if r := d.Run(t, "service", "update", "-d", "--network-rm", "bank", "web"); r.Status != command.ExitFailure || len(m.updates) != 2 {
-		t.Errorf("%+v after %d updates, want a failure and no third", r, len(m.updates))
+		t.Errorf("%+v after %d updates, want a failure and no third update", r, len(m.updates))
 	}
 }

@@ -96,7 +96,7 @@ func TestRandomNameThatIsTakenIsReplaced(t *testing.T) {
 	}
 	m.refuse = []error{errdefs.ErrAlreadyExists}
 	if r := d.Run(t, "service", "create", "-d", "--name", "web", "nginx"); r.Status != command.ExitFailure {
-		t.Errorf("a name that was asked for: %+v", r)
+		t.Errorf("explicit name already in use: %+v, want a failure", r)
 	}
 }
 
@@ -129,7 +129,7 @@ func TestForcedUpdateLeavesTheSpec(t *testing.T) {
 		t.Fatalf("requests %v, want the first forced and the second not", m.updates)
 	}
 	if !proto.Equal(m.updates[0].GetSpec(), m.service.GetSpec()) {
-		t.Errorf("wrote %v, want the spec as it was", m.updates[0].GetSpec())
+		t.Errorf("wrote %v, want the spec unchanged", m.updates[0].GetSpec())
 	}
 }
 
@@ -137,12 +137,12 @@ func TestUpdateThatAnotherChangeComesBetween(t *testing.T) {
 	m := &manager{refuse: []error{errdefs.ErrConflict}}
 	d := serve(t, m)
 	if r := d.Run(t, "service", "update", "-d", "--env-add", "A=1", "web"); r.Status != command.ExitOK || len(m.updates) != 2 || m.updates[1].GetVersion() != m.service.GetVersion() {
-		t.Errorf("%+v after %v, want it made again on the newer spec", r, m.updates)
+		t.Errorf("%+v after %v, want the update retried on the newer spec", r, m.updates)
 	}
 	m.refuse = []error{errdefs.ErrConflict}
 	version := fmt.Sprint(m.service.GetVersion())
 	if r := d.Run(t, "service", "update", "-d", "--if-version", version, "--env-add", "A=1", "web"); r.Status != command.ExitFailure || len(m.updates) != 3 {
-		t.Errorf("who names a version: %+v after %d writes", r, len(m.updates))
+		t.Errorf("with --if-version: %+v after %d writes", r, len(m.updates))
 	}
 }
 

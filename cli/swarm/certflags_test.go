@@ -9,7 +9,7 @@ func FuzzExternalCA(f *testing.F) {
 	kind := externalCA(func(path string) ([]byte, error) { return []byte(path), nil })
 	f.Fuzz(func(t *testing.T, s string) {
 		if got, err := kind.Parse(s); err == nil && s != "" && (len(got) != 1 || got[0].GetUrl() == "") {
-			t.Errorf("%q is read as %v", s, got)
+			t.Errorf("%q was parsed as %v", s, got)
 		}
 	})
 }

@@ -60,7 +60,7 @@ func TestRecoveryAsksAtATerminal(t *testing.T) {
 			return &recoverypb.Preview{ClusterId: "c1", Refusal: c.refusal}, nil
 		})
 		if !slices.Equal(dryRuns, c.dryRuns) || done != slices.Contains(dryRuns, false) || (err != nil) != c.fails || (questions.Len() > 0) != c.asks {
-			t.Errorf("%s: dry runs %v, done %v, %v, asked %q", name, dryRuns, done, err, &questions)
+			t.Errorf("%s: dry runs %v, done %v, %v, prompt %q", name, dryRuns, done, err, &questions)
 		}
 		if strings.Count(out.String(), "Cluster c1") != 1 {
 			t.Errorf("%s: want one preview:\n%s", name, &out)
@@ -74,7 +74,7 @@ func TestInterruptEndsTheQuestion(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	interrupt()
 	if env := (&command.Env{In: silent, Err: io.Discard}); env.Confirmed(ctx, "Go on?") {
-		t.Error("an interrupt counts as yes")
+		t.Error("an interrupt was treated as confirmation")
 	}
 }
 

@@ -76,7 +76,7 @@ func TestInitPassesEverythingOn(t *testing.T) {
 		"--availability drain --cert-expiry 48h --dispatcher-heartbeat 2s --task-history-limit -1 --encrypt-data-path --force-new-cluster"
 	out := serve(t, d).Run(t, strings.Fields(line)...)
 	if !strings.HasPrefix(out.Out, "The cluster continues with node ") || !strings.Contains(out.Out, "    muster swarm join --token "+token+" 192.0.2.1:2377\n") {
-		t.Errorf("%+v, want to be told that no new cluster was made, and the command to join", out)
+		t.Errorf("%+v, want a message that no new cluster was created, and the join command", out)
 	}
 	r := d.init
 	if r.GetAdvertiseAddr() != "eth0:2400" || r.GetListenAddr() != "0.0.0.0:2400" || r.GetDataPathAddr() != "192.0.2.1" ||
@@ -89,7 +89,7 @@ func TestInitPassesEverythingOn(t *testing.T) {
 		t.Errorf("settings = %v", s)
 	}
 	if kept := d.cluster.GetSpec(); !proto.Equal(kept, s) {
-		t.Errorf("the cluster that continues has the settings %v, want %v", kept, s)
+		t.Errorf("the recovered cluster has settings %v, want %v", kept, s)
 	}
 }
 

@@ -94,7 +94,7 @@ func TestCredentialsArePrivate(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := s.Get("prod"); !strings.Contains(fmt.Sprint(err), "chmod 600") {
-			t.Errorf("a file that the group can read: %v", err)
+			t.Errorf("group-readable file: %v, want a chmod hint", err)
 		}
 	}
 }

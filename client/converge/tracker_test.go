@@ -175,16 +175,16 @@ func TestTasksMustRunForTheMonitorPeriod(t *testing.T) {
 		return tracker.Look(servicetest.Routed(svc, servicetest.ParseTasks(t, tasks)), servicetest.Start.Add(after))
 	}
 	if r := look("1:running@1", 0); r.Verdict != Waiting || r.Again != 5*time.Second {
-		t.Errorf("at first: verdict %d, again in %s, want to wait 5s", r.Verdict, r.Again)
+		t.Errorf("initially: verdict %d, recheck in %s, want to wait 5s", r.Verdict, r.Again)
 	}
 	if r := look("1:running@1", 4*time.Second); r.Verdict != Waiting || r.Again != time.Second {
-		t.Errorf("after 4s: verdict %d, again in %s, want to wait 1s", r.Verdict, r.Again)
+		t.Errorf("after 4s: verdict %d, recheck in %s, want to wait 1s", r.Verdict, r.Again)
 	}
 	if r := look("1:failed@1! 1:running@1", 5*time.Second); r.Verdict != Waiting || r.Again != 5*time.Second {
-		t.Errorf("with another task: verdict %d, again in %s, want to wait anew", r.Verdict, r.Again)
+		t.Errorf("with a replacement task: verdict %d, recheck in %s, want the wait to restart", r.Verdict, r.Again)
 	}
 	if r := look("1:failed@1! 1:running@1", 10*time.Second); r.Verdict != Converged {
-		t.Errorf("after 5s with that: verdict %d, want converged", r.Verdict)
+		t.Errorf("5s after the replacement: verdict %d, want converged", r.Verdict)
 	}
 }
 
@@ -214,7 +214,7 @@ func TestNodesMustRoute(t *testing.T) {
 	} {
 		r := look(tt.view, tt.after)
 		if r.Verdict != tt.verdict || r.Again != tt.again || r.Unrouted != tt.gaveUp {
-			t.Errorf("%d: verdict %d, again in %s, unrouted %t; want %+v", i, r.Verdict, r.Again, r.Unrouted, tt)
+			t.Errorf("%d: verdict %d, recheck in %s, unrouted %t; want %+v", i, r.Verdict, r.Again, r.Unrouted, tt)
 		}
 	}
 }
@@ -240,13 +240,13 @@ func TestFailure(t *testing.T) {
 	}}
 	want := Failure{TaskID: "task0", NodeID: "node", Slot: "1", Err: "exit 7"}
 	if got := NewTracker(Goal{}).Look(servicetest.Routed(svc, tasks), servicetest.Start).Failure; got != want {
-		t.Errorf("failure = %+v, want the one that the update counted: %+v", got, want)
+		t.Errorf("failure = %+v, want the failure that the update counted: %+v", got, want)
 	}
 }
 
 func TestUnreadyCanaryIsNotDone(t *testing.T) {
 	canary := &clusterpb.Task{Slot: 1, Canary: true, Desired: lifecycle.Running, Status: &clusterpb.TaskStatus{State: lifecycle.Running, Unready: true}}
 	if got := slots(nil, []*clusterpb.Task{canary}, nil, time.Time{}); len(got) != 1 || got[0].Done {
-		t.Errorf("got %+v, want one that is not done", got)
+		t.Errorf("got %+v, want one unfinished slot", got)
 	}
 }

@@ -55,7 +55,7 @@ func TestSecondSignalEnds(t *testing.T) {
 			}
 			var status *exec.ExitError
 			if !errors.As(err, &status) || status.Sys().(syscall.WaitStatus).Signal() != signal {
-				t.Errorf("the client ended with %v, want it ended by %v", err, signal)
+				t.Errorf("the client exited with %v, want termination by %v", err, signal)
 			}
 		})
 	}

@@ -25,7 +25,7 @@ func FuzzLoad(f *testing.F) {
 	dir, endless := f.TempDir(), regexp.MustCompile(`/(dev|proc|sys)`)
 	f.Fuzz(func(t *testing.T, text string) {
 		if endless.MatchString(text) {
-			t.Skip("it may name a file whose reading blocks")
+			t.Skip("the input may name a file that blocks on read")
 		}
 		s, err := compose.Load(t.Context(), fromText(dir, text))
 		if err != nil {

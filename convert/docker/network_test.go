@@ -25,11 +25,11 @@ func TestNetworkAsJSON(t *testing.T) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(n.Network, list[0].Network, sameAddresses()); diff != "" {
-		t.Errorf("what Docker reads (-want +got):\n%s", diff)
+		t.Errorf("network as decoded by Docker (-want +got):\n%s", diff)
 	}
 	db := list[0].Services["db"]
 	if db.VIP.String() != "10.2.0.254" || len(db.Tasks) != 1 || db.Tasks[0].EndpointIP.String() != "10.2.0.129" || db.Tasks[0].Info["Host IP"] != "192.0.2.1" {
-		t.Errorf("what Docker reads of the service is %+v", db)
+		t.Errorf("service as decoded by Docker = %+v", db)
 	}
 }
 

@@ -109,6 +109,6 @@ func TestNodeAsJSON(t *testing.T) {
 	n := list[0]
 	if n.Description.Hostname != "alpha" || n.Description.Engine.EngineVersion != "1.0" || n.Status.State != swarm.NodeStateReady ||
 		!n.ManagerStatus.Leader || n.Spec.Role != swarm.NodeRoleManager {
-		t.Errorf("what Docker reads is %+v", n)
+		t.Errorf("node as decoded by Docker = %+v", n)
 	}
 }

@@ -388,6 +388,6 @@ func TestWordsWithSpaces(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := flagsOf(t, false, "--security-opt", "seccomp="+profile); err == nil || !strings.Contains(err.Error(), "is not a JSON profile") {
-		t.Errorf("a profile that is none: %v", err)
+		t.Errorf("invalid seccomp profile: %v", err)
 	}
 }

@@ -218,7 +218,7 @@ func TestKindsThatQuoteTheirCause(t *testing.T) {
 				t.Errorf("got %q, want an error with %q", tt.got, tt.want)
 			}
 			if strings.Contains(tt.got, "invalid argument") {
-				t.Errorf("%q repeats its kind", tt.got)
+				t.Errorf("error %q repeats its error kind", tt.got)
 			}
 		})
 	}
@@ -270,7 +270,7 @@ func TestEnvFile(t *testing.T) {
 		}
 	}
 	if _, err := EnvFile(lookup(nil)).Parse(path + ".missing"); err == nil {
-		t.Error("a file that is not there was read")
+		t.Error("parsing a missing file succeeded")
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 func try[T any](t *testing.T, kind Kind[T], s string) {
 	t.Helper()
 	if _, err := kind.Parse(s); err != nil && err.Error() == "" {
-		t.Errorf("%s %q is refused without a reason", kind.Name, s)
+		t.Errorf("%s %q was rejected without a reason", kind.Name, s)
 	}
 }
 

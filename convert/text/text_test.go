@@ -31,7 +31,7 @@ func TestPrettyPorts(t *testing.T) {
 	var b strings.Builder
 	Pretty(&b, svc, dockertest.Now())
 	if want := "Ports:\n *:8000-10000->80-2080/tcp\n"; !strings.HasSuffix(b.String(), want) {
-		t.Errorf("%s\nwant %s at its end", b.String(), want)
+		t.Errorf("%s\nwant suffix %s", b.String(), want)
 	}
 }
 
@@ -46,7 +46,7 @@ func TestRegistryAuthIsNotShown(t *testing.T) {
 func TestDiff(t *testing.T) {
 	before := docker.ServiceOf(dockertest.Everything()).Spec
 	if got := Diff(before, before); len(got) > 0 {
-		t.Errorf("Diff of the same = %+v", got)
+		t.Errorf("Diff of identical specs = %+v", got)
 	}
 	svc := dockertest.Everything()
 	svc.Images[0].Pinned = "nginx:1.29@sha256:" + strings.Repeat("d", 64)

@@ -45,6 +45,6 @@ func TestHostWithoutIPv6(t *testing.T) {
 	s.Listen = netip.MustParseAddrPort("[fd00::1]:2377")
 	_, err = net.Listen("tcp", s.Listen.String())
 	if err == nil || !strings.Contains(s.ExplainListen(err).Error(), "[fd00::1]:2377: this host has no IPv6") {
-		t.Errorf("an address of IPv6: %v", err)
+		t.Errorf("IPv6 address: %v", err)
 	}
 }

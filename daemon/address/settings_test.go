@@ -18,6 +18,6 @@ func TestDamagedSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Load(dir); !errdefs.IsDataLoss(err) || !strings.Contains(err.Error(), "is damaged") {
-		t.Errorf("with half of the file: %v", err)
+		t.Errorf("with a truncated file: %v", err)
 	}
 }

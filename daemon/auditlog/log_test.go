@@ -145,7 +145,7 @@ func TestDiskThatTakesNothing(t *testing.T) {
 				t.Errorf("%s: raft waited", fault)
 			}
 			if _, got := readAll(t, l, new(auditpb.ReadAuditRequest)); !strings.Contains(got, "50 of the newest") || !strings.Contains(got, warning) {
-				t.Errorf("%s: the reader is told %q", fault, got)
+				t.Errorf("%s: warnings = %q", fault, got)
 			}
 			close(mended)
 			time.Sleep(2 * retryPeriod)
@@ -188,7 +188,7 @@ func TestFloodOfStrangersPushesOutOnlyItself(t *testing.T) {
 		}
 		all, _ := readAll(t, r.Log, new(auditpb.ReadAuditRequest))
 		if all[0].GetCall().GetUser() != "alice" || leader.Load() != 1 {
-			t.Errorf("the first record is %v, and %d went to the leader", all[0], leader.Load())
+			t.Errorf("the first record is %v, and %d were sent to the leader", all[0], leader.Load())
 		}
 		last, _ := readAll(t, r.Log, &auditpb.ReadAuditRequest{Since: timestamppb.New(time.Now().Add(-limitPeriod - time.Second))})
 		counted := 0
@@ -196,7 +196,7 @@ func TestFloodOfStrangersPushesOutOnlyItself(t *testing.T) {
 			counted += max(1, int(rec.GetLost()))
 		}
 		if counted != each || len(last) > 1200 {
-			t.Errorf("%d records count %d refusals of the last minute", len(last), counted)
+			t.Errorf("%d records account for %d rejections in the last minute", len(last), counted)
 		}
 		f, total := r.Log.named(strangers).files, int64(0)
 		numbers, _ := f.list()
@@ -207,7 +207,7 @@ func TestFloodOfStrangersPushesOutOnlyItself(t *testing.T) {
 			t.Errorf("the files %v take %d bytes", numbers, total)
 		}
 		if _, got := readAll(t, r.Log, &auditpb.ReadAuditRequest{Cursor: map[string]*auditpb.Position{strangers: {File: 1}}}); !strings.Contains(got, "was removed") {
-			t.Errorf("a reader that fell behind is told %q", got)
+			t.Errorf("warnings for a reader that fell behind = %q", got)
 		}
 	})
 }
@@ -243,7 +243,7 @@ func FuzzRead(f *testing.F) {
 		}
 		all, _ := readAll(t, l, new(auditpb.ReadAuditRequest))
 		if last, _ := readAll(t, l, &auditpb.ReadAuditRequest{Tail: 1}); ids(last) != "1" || ids(all[len(all)-1:]) != "1" {
-			t.Errorf("read %s, and as the last %s", ids(all), ids(last))
+			t.Errorf("all records = %s, last records = %s", ids(all), ids(last))
 		}
 		if filter, err := audit.ParseFilter([]string{term}); err == nil {
 			got, _ := readAll(t, l, &auditpb.ReadAuditRequest{Filters: []string{term}})

@@ -80,7 +80,7 @@ func TestAskTellsWhichManagerWasSilent(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		err := c.AskAny(ctx, func() []string { return []string{first, second} }, func(context.Context, *grpc.ClientConn) error {
-			t.Error("a manager that does not answer is called")
+			t.Error("an unresponsive manager was called")
 			return nil
 		})
 		const want = "manager at 192.0.2.1:2377: no response within 2s: unavailable"
@@ -89,7 +89,7 @@ func TestAskTellsWhichManagerWasSilent(t *testing.T) {
 		}
 		for _, addr := range []string{first, second} {
 			if _, ok := n.dialed.Load(addr); !ok {
-				t.Errorf("%s was not asked, want each manager in its turn", addr)
+				t.Errorf("%s was not dialed, want each manager tried in turn", addr)
 			}
 		}
 	})
@@ -112,7 +112,7 @@ func TestAskPassesBySilentManagers(t *testing.T) {
 			return nil
 		})
 		if took := time.Since(began); err != nil || !slices.Equal(asked, []string{third}) || took > time.Second {
-			t.Errorf("after %v %q was asked: %v; want %q within a second", took, asked, err, third)
+			t.Errorf("after %v, called %q: %v; want %q within a second", took, asked, err, third)
 		}
 	})
 }
@@ -133,7 +133,7 @@ func TestAskGoesOnToTheNextManager(t *testing.T) {
 			return nil
 		})
 		if err != nil || !slices.Equal(asked, []string{first, second}) {
-			t.Errorf("%q were asked: %v; want %q and then %q", asked, err, first, second)
+			t.Errorf("called %q: %v; want %q and then %q", asked, err, first, second)
 		}
 	})
 }

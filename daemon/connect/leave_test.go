@@ -70,7 +70,7 @@ func TestLeavingByWhatManagersAnswer(t *testing.T) {
 					t.Errorf("error %v", err)
 				}
 				if err != nil && strings.Contains(err.Error(), staysDrained) != tt.drained {
-					t.Errorf("%v; says that the node stays drained, want %v", err, tt.drained)
+					t.Errorf("error = %v; want a mention that the node stays drained: %v", err, tt.drained)
 				}
 				if !slices.Equal(manager.asked, tt.asked) {
 					t.Errorf("asked %q, want %q", manager.asked, tt.asked)

@@ -81,7 +81,7 @@ func TestKeyRotationSurvivesACrash(t *testing.T) {
 				before, err := os.ReadFile(identity)
 				must(t, err)
 				if s.Apply(tt.to, resealer(func() error { return syscall.EIO })) == nil {
-					t.Fatal("a file that was not resealed went unnoticed")
+					t.Fatal("Apply succeeded although resealing a file failed")
 				}
 				if !identityDone {
 					must(t, os.WriteFile(identity, before, 0o600))
@@ -93,10 +93,10 @@ func TestKeyRotationSurvivesACrash(t *testing.T) {
 				must(t, s.Apply(tt.to))
 				locked := tt.to.UnlockKey != ""
 				if s = restarted(t, s, tt.to.UnlockKey); opens(s, old) || !opens(s, next) || s.Locked() != locked {
-					t.Errorf("in the end: old key %t, new key %t, locked %t", opens(s, old), opens(s, next), s.Locked())
+					t.Errorf("after completion: old key %t, new key %t, locked %t", opens(s, old), opens(s, next), s.Locked())
 				}
 				if after, _ := os.ReadFile(identity); bytes.Contains(after, []byte("PRIVATE KEY")) == locked {
-					t.Errorf("the TLS key is in clear: %t", locked)
+					t.Errorf("the TLS key is stored in plaintext: %t", locked)
 				}
 			})
 		}
@@ -164,7 +164,7 @@ func TestKeeperWaitsOutAFullDisk(t *testing.T) {
 		}
 		room.Store(true)
 		if _, err := k.AwaitLock(t.Context(), &replicapb.AwaitLockRequest{Version: 1}); err != nil || k.Warnings() != nil || opens(k.Store, nil) {
-			t.Errorf("with room: %v, warnings %q", err, k.Warnings())
+			t.Errorf("with free disk space: %v, warnings %q", err, k.Warnings())
 		}
 	})
 }

@@ -20,7 +20,7 @@ func TestLostIdentity(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := n.resume(t.Context()); !errdefs.IsDataLoss(err) {
-		t.Errorf("a manager without its identity resumes: %v", err)
+		t.Errorf("resume of a manager without its identity = %v, want data loss", err)
 	}
 	if _, err := os.Stat(raft); err != nil {
 		t.Errorf("its state: %v", err)
@@ -30,7 +30,7 @@ func TestLostIdentity(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := os.Stat(raft); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("what was left of a founding stays: %v", err)
+		t.Errorf("the raft state of an incomplete bootstrap was not removed: %v", err)
 	}
 }
 
@@ -42,7 +42,7 @@ func TestCrashBeforeCredentials(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := errors.Join(n.resume(t.Context()), n.checkNotMember()); err != nil {
-		t.Errorf("it cannot try again: %v", err)
+		t.Errorf("the node cannot retry: %v", err)
 	}
 	for _, path := range []string{n.cfg.raftDir(), n.cfg.unfinishedFile()} {
 		if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {

@@ -66,7 +66,7 @@ func TestEveryRouteNeedsItsRole(t *testing.T) {
 		} {
 			method, path, _ := strings.Cut(request, " ")
 			if code := send(s, role, request).Code; (code == admitted) != may || s.allows(role, method, path) != may {
-				t.Errorf("%s as %s: status %d; it should be allowed: %t", request, role, code, may)
+				t.Errorf("%s as %s: status %d; want allowed = %t", request, role, code, may)
 			}
 		}
 		if code := send(s, session.Admin, request, "Cookie: muster-2378=guess").Code; code != http.StatusUnauthorized {

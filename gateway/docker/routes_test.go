@@ -78,7 +78,7 @@ func TestEveryOperationHasARoute(t *testing.T) {
 	routes := make(map[string]rest.Route)
 	for _, r := range Routes(nil) {
 		if _, twice := routes[r.Pattern]; twice || (r.Handle == nil) == (r.Refusal == "") {
-			t.Errorf("%s must have one route, with either a handler or a refusal", r.Pattern)
+			t.Errorf("%s must have one route, with either a handler or a rejection message", r.Pattern)
 		}
 		routes[r.Pattern] = r
 	}
@@ -122,7 +122,7 @@ func TestEveryServedOperationHasAGoldenExchange(t *testing.T) {
 	}
 	for _, r := range routes {
 		if r.Handle != nil && !succeeded[r.Pattern] {
-			t.Errorf("%s: record a call that succeeds in a story of integration/scripts", r.Pattern)
+			t.Errorf("%s: record a successful call in a scenario test in integration/scripts", r.Pattern)
 		}
 	}
 }

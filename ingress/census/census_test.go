@@ -39,7 +39,7 @@ func TestCensus(t *testing.T) {
 					asked := time.Now()
 					counts, err := c.Count(ctx, []netip.Addr{a, netip.MustParseAddr("fd00::1")})
 					if n := counts[a]; err == nil && (n != 0 && n != 3 || n != 0 && asked.After(ended)) {
-						t.Errorf("%d connections, asked %v after they ended", n, asked.Sub(ended))
+						t.Errorf("counted %d connections in a request made %v after they closed", n, asked.Sub(ended))
 					}
 					select {
 					case <-ctx.Done():
@@ -95,7 +95,7 @@ func TestCensusGoesByItsCost(t *testing.T) {
 			t.Errorf("addresses counted (-want +got):\n%s", diff)
 		}
 		if left := c.wanted(); len(left) > 0 {
-			t.Errorf("nobody waits, and %v is to be counted", left)
+			t.Errorf("%v is still queued for counting with no waiters", left)
 		}
 	})
 }

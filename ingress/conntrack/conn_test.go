@@ -213,7 +213,7 @@ func TestDelete(t *testing.T) {
 		other := f.Keep()
 		other.key.id[len(other.key.id)-1]++
 		if err := c.Delete(other); !errors.Is(err, unix.ENOENT) {
-			t.Errorf("delete another than %s: %v", text(&f), err)
+			t.Errorf("Delete with a different id than %s = %v, want ENOENT", text(&f), err)
 		}
 	}
 	if left := list(); len(left) != 2 {

@@ -115,7 +115,7 @@ func (n *node) until(what string, cond func(index uint64, trouble map[string]str
 		select {
 		case <-told:
 		case <-timeout:
-			n.Fatalf("waited a minute for %s; at index %d, trouble %v", what, n.index, n.trouble)
+			n.Fatalf("waited a minute for %s; at index %d, conditions %v", what, n.index, n.trouble)
 		}
 	}
 }
@@ -250,7 +250,7 @@ func (n *node) ask(conn *dns.Conn, name string) string {
 		n.Fatalf("ask for %s: %v", name, err)
 	}
 	if m.Id != q.Id || !m.Response {
-		n.Fatalf("the answer does not fit: %v", m)
+		n.Fatalf("the response does not match the query: %v", m)
 	}
 	said := dns.RcodeToString[m.Rcode]
 	for _, rr := range m.Answer {

@@ -61,17 +61,17 @@ func TestFlood(t *testing.T) {
 	}
 	reading.Wait()
 	if kept.Load() != maxConns {
-		t.Errorf("a task has %d connections, of %d", kept.Load(), maxConns)
+		t.Errorf("a task has %d connections, the limit is %d", kept.Load(), maxConns)
 	}
 	for _, network := range []string{"udp", "tcp"} {
 		conn := n.connect(quiet, network)
 		for range 20 {
 			if got, want := n.ask(conn, "web."), "NOERROR 10.1.0.2"; got != want {
-				t.Fatalf("another task is told %s over %s, want %s", got, network, want)
+				t.Fatalf("another task got %s over %s, want %s", got, network, want)
 			}
 		}
 		if got, want := n.ask(conn, "example.org."), "NOERROR 192.0.2.9"; got != want {
-			t.Errorf("another task is told %s over %s, want %s", got, network, want)
+			t.Errorf("another task got %s over %s, want %s", got, network, want)
 		}
 	}
 }

@@ -53,7 +53,7 @@ func (r *resolver) say(t testing.TB, packet []byte, stream bool) *dns.Msg {
 	}
 	m := new(dns.Msg)
 	if err := m.Unpack(raw); err != nil {
-		t.Fatalf("the answer to %x is no message: %v", packet, err)
+		t.Fatalf("the response to %x is not a DNS message: %v", packet, err)
 	}
 	return m
 }
@@ -100,7 +100,7 @@ func TestBadPackets(t *testing.T) {
 			got := -1
 			if m != nil {
 				if got = m.Rcode; m.Id != 4711 || !m.Response {
-					t.Errorf("%s: the answer does not fit: %v", name, m)
+					t.Errorf("%s: the response does not match the query: %v", name, m)
 				}
 			}
 			if got != tt.want {
@@ -159,7 +159,7 @@ func TestShuffled(t *testing.T) {
 		}
 	}
 	if len(firsts) != 4 {
-		t.Errorf("%d of 4 addresses come first at times", len(firsts))
+		t.Errorf("%d of 4 addresses were ever listed first", len(firsts))
 	}
 }
 

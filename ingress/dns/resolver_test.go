@@ -57,7 +57,7 @@ func TestNames(t *testing.T) {
 		t.Errorf("after the change: %s, want %s", got, want)
 	}
 	if got, want := n.ask(db, "db."), "REFUSED"; got != want {
-		t.Errorf("after the end of db: %s, want %s", got, want)
+		t.Errorf("after db was removed: %s, want %s", got, want)
 	}
 }
 
@@ -109,7 +109,7 @@ func TestNamespaceEnds(t *testing.T) {
 			if err := namespace.Delete(back); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "the end of the namespace", func() bool { return !n.linked(front) })
+			eventually(t, "the namespace to be released", func() bool { return !n.linked(front) })
 			if !daemon {
 				return
 			}
@@ -131,9 +131,9 @@ func TestNamespaceIsReplaced(t *testing.T) {
 	if err := namespace.Delete(front); err != nil {
 		t.Fatal(err)
 	}
-	n.until("trouble", func(_ uint64, trouble map[string]string) bool { return trouble["front"] != "" })
+	n.until("an error condition", func(_ uint64, trouble map[string]string) bool { return trouble["front"] != "" })
 	n.netns("front")
-	n.until("the end of trouble", func(_ uint64, trouble map[string]string) bool { return len(trouble) == 0 })
+	n.until("the condition to clear", func(_ uint64, trouble map[string]string) bool { return len(trouble) == 0 })
 	if got, want := n.ask(n.connect(front, "udp"), "web."), "NOERROR 10.1.0.2"; got != want {
 		t.Errorf("in the new namespace: %s, want %s", got, want)
 	}
@@ -202,7 +202,7 @@ func TestNothingToSayYet(t *testing.T) {
 	}()
 	_ = l.SetDeadline(time.Now().Add(50 * time.Millisecond))
 	if _, err := l.Accept(); err == nil {
-		t.Fatal("it connects before it knows any names")
+		t.Fatal("the feed connected before it had any names")
 	}
 	if err := f.Change(&names.Update{Whole: true, Index: 7}); err != nil {
 		t.Fatal(err)
@@ -240,17 +240,17 @@ func TestLook(t *testing.T) {
 	cmd := n.resolver()
 	says("all well", "")
 	if err := n.feed.Trouble(t.Context()); err != nil {
-		t.Errorf("trouble, though all is well: %v", err)
+		t.Errorf("Trouble = %v, want nil", err)
 	}
 	if got := n.ask(n.connect(task, "udp"), "example.com."); got != "SERVFAIL" {
 		t.Errorf("without a server: %s", got)
 	}
 	says("a dead server", "name server 127.0.0.1:53 of this node did not respond")
 	if err := n.feed.Trouble(t.Context()); err != nil {
-		t.Errorf("others' server is taken for trouble of the node's: %v", err)
+		t.Errorf("a dead upstream server was reported as a node condition: %v", err)
 	}
 	_ = cmd.Process.Signal(syscall.SIGSTOP)
-	eventually(t, "a resolver that hangs to be told", func() bool { // it may still be running
+	eventually(t, "a hung resolver to be reported", func() bool { // it may still be running
 		err := n.feed.Trouble(t.Context())
 		return err != nil && strings.Contains(err.Error(), "does not respond in task task")
 	})
@@ -282,7 +282,7 @@ func TestAskedEarly(t *testing.T) {
 		t.Fatal(err)
 	}
 	var tcp net.Conn
-	eventually(t, "the task's door", func() bool {
+	eventually(t, "the task's listener", func() bool {
 		tcp, _ = dial(t.Context(), task, "tcp", "127.0.0.11:53")
 		return tcp != nil
 	})
@@ -295,7 +295,7 @@ func TestAskedEarly(t *testing.T) {
 	}
 	_ = udp.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
 	if m, err := udp.ReadMsg(); err == nil {
-		t.Fatalf("answered by half a table: %v", m)
+		t.Fatalf("got a response from an incomplete table: %v", m)
 	}
 	if err := write(daemon, all[2]); err != nil {
 		t.Fatal(err)
@@ -306,6 +306,6 @@ func TestAskedEarly(t *testing.T) {
 	}
 	var a status
 	if err := read(daemon, &a); err != nil || a.Updates != 1 || a.Index != 1 {
-		t.Errorf("the daemon hears %+v, %v", a, err)
+		t.Errorf("the daemon received %+v, %v", a, err)
 	}
 }

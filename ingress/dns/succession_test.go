@@ -157,7 +157,7 @@ func TestReplaced(t *testing.T) {
 		before := c.Pid()
 		stop()
 		c, stop = n.supervised(fmt.Sprintf("-test.timeout=%dm", 90+i))
-		eventually(t, "the end of the resolver before", func() bool {
+		eventually(t, "the previous resolver to exit", func() bool {
 			return errors.Is(syscall.Kill(before, 0), syscall.ESRCH) || zombie(before)
 		})
 	}
@@ -166,7 +166,7 @@ func TestReplaced(t *testing.T) {
 	tcp.after(t, 20)
 	for _, a := range []*asking{udp, slow, tcp} {
 		a.stop()
-		t.Logf("%d answers, the last to come after %s", a.answered.Load(), time.Duration(a.longest.Load()))
+		t.Logf("%d responses, the slowest took %s", a.answered.Load(), time.Duration(a.longest.Load()))
 	}
 }
 
@@ -195,7 +195,7 @@ func TestKilled(t *testing.T) {
 	}
 	udp.after(t, 200)
 	udp.stop()
-	t.Logf("%d answers, the last to come after %s", udp.answered.Load(), time.Duration(udp.longest.Load()))
+	t.Logf("%d responses, the slowest took %s", udp.answered.Load(), time.Duration(udp.longest.Load()))
 }
 
 // TestLastWords checks that an exiting resolver answers its queued queries, and that its successor
@@ -232,10 +232,10 @@ func TestLastWords(t *testing.T) {
 	}
 	for range 20 {
 		if got, want := n.ask(n.connect(front, "udp"), "web."), "NOERROR 10.1.0.2"; got != want {
-			t.Errorf("the next one says %s, want %s", got, want)
+			t.Errorf("the new resolver returned %s, want %s", got, want)
 		}
 		if got, want := n.ask(n.connect(front, "tcp"), "web."), "NOERROR 10.1.0.2"; got != want {
-			t.Errorf("the next one says %s, want %s", got, want)
+			t.Errorf("the new resolver returned %s, want %s", got, want)
 		}
 	}
 	if err := errors.Join(old.Process.Signal(syscall.SIGTERM), old.Process.Signal(syscall.SIGCONT)); err != nil {
@@ -251,7 +251,7 @@ func TestLastWords(t *testing.T) {
 		answered[m.Id] = true
 	}
 	if err := old.Wait(); err != nil {
-		t.Errorf("the resolver ended with %v", err)
+		t.Errorf("the resolver exited with %v", err)
 	}
 }
 
@@ -282,6 +282,6 @@ func TestEndsInTime(t *testing.T) {
 			t.Error(err)
 		}
 	case <-time.After(4 * time.Second):
-		t.Error("the resolver does not end")
+		t.Error("the resolver did not exit")
 	}
 }

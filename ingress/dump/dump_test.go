@@ -35,7 +35,7 @@ func TestEach(t *testing.T) {
 		}
 	}
 	if _, err := c.Each(9999, nil, func(uint16, []byte) {}); err == nil {
-		t.Error("a request that is none was answered")
+		t.Error("an invalid request succeeded")
 	}
 }
 
@@ -51,7 +51,7 @@ func TestNext(t *testing.T) {
 			t.Errorf("%v: %+v, %v, %t", b, a, rest, ok)
 		}
 		if _, _, ok := Next(b[:len(b)-4]); ok {
-			t.Errorf("%v is taken for an attribute", b[:len(b)-4])
+			t.Errorf("truncated input %v was parsed as an attribute", b[:len(b)-4])
 		}
 	}
 }

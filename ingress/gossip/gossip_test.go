@@ -182,7 +182,7 @@ func TestRotation(t *testing.T) {
 		defer old.stop()
 		time.Sleep(10 * time.Second)
 		if got := sees(a); got != "a alive, b alive" {
-			t.Errorf("with the old key c came in: a sees %q", got)
+			t.Errorf("c joined with the old key: a sees %q", got)
 		}
 		young := n.start("c", "x", key(2))
 		defer young.stop()
@@ -199,7 +199,7 @@ func TestInvalid(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if _, err := New(cfg); !errdefs.IsInvalidArgument(err) {
-				t.Errorf("New gave %v, want an invalid argument", err)
+				t.Errorf("New = %v, want an invalid argument", err)
 			}
 		})
 	}
@@ -208,6 +208,6 @@ func TestInvalid(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := g.SetKeys(nil); !errdefs.IsInvalidArgument(err) {
-		t.Errorf("SetKeys(nil) gave %v, want an invalid argument", err)
+		t.Errorf("SetKeys(nil) = %v, want an invalid argument", err)
 	}
 }

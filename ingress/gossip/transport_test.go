@@ -113,26 +113,26 @@ func TestStreamsAreFew(t *testing.T) {
 		var open []net.Conn
 		for i := range maxStreamsEach {
 			if open = append(open, come(1)); open[i] == nil {
-				t.Fatalf("connection %d is not taken", i)
+				t.Fatalf("connection %d was not accepted", i)
 			}
 		}
 		if come(1) != nil {
-			t.Error("one more of that address is taken")
+			t.Error("a connection over the per-address limit was accepted")
 		}
 		for i := len(open); i < maxStreams; i++ {
 			if open = append(open, come(byte(2+i/maxStreamsEach))); open[i] == nil {
-				t.Fatalf("connection %d, from elsewhere, is not taken", i)
+				t.Fatalf("connection %d, from another address, was not accepted", i)
 			}
 		}
 		if come(200) != nil {
-			t.Error("one more than there may be is taken")
+			t.Error("a connection over the total limit was accepted")
 		}
 		if err := open[0].Close(); err != nil {
 			t.Error(err)
 		}
 		last := come(200)
 		if last == nil {
-			t.Error("none is taken in the place of one that was closed")
+			t.Error("no connection was accepted after one was closed")
 		}
 		for _, c := range append(append(open[1:], far...), last) {
 			_ = c.Close()

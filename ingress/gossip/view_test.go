@@ -96,7 +96,7 @@ func TestSinceIsWhenItBecameSo(t *testing.T) {
 		} {
 			play(v, step.story)
 			if got := since(); got != step.want {
-				t.Errorf("after it %s at %s it is so since %s, want %s", step.story, time.Since(start), got, step.want)
+				t.Errorf("after step %s at %s: Since = %s, want %s", step.story, time.Since(start), got, step.want)
 			}
 			time.Sleep(time.Second)
 		}
@@ -191,12 +191,12 @@ func TestNodeSaysInItsMetadataThatItLeaves(t *testing.T) {
 		node.Meta = d.NodeMeta(memberlist.MetaMaxSize)
 		v.NotifyJoin(node)
 		if m := v.members()["b"]; m.leaving != leaves || string(m.Meta) != "user's" {
-			t.Errorf("one that leaves (%t) is read as %+v", leaves, m)
+			t.Errorf("member with leaving=%t was decoded as %+v", leaves, m)
 		}
 	}
 	full := &delegate{meta: make([]byte, MaxMeta)}
 	if got := len(full.NodeMeta(memberlist.MetaMaxSize)); got > memberlist.MetaMaxSize {
-		t.Errorf("the most metadata takes %d bytes, the limit is %d", got, memberlist.MetaMaxSize)
+		t.Errorf("the largest metadata takes %d bytes, the limit is %d", got, memberlist.MetaMaxSize)
 	}
 }
 
@@ -240,21 +240,21 @@ func TestKeysThatCannotBeUsed(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			if _, err := New(Config{ID: "a", Keys: tt.keys}); (err == nil) != tt.ok || !tt.ok && !errdefs.IsInvalidArgument(err) {
-				t.Errorf("begin with them: %v", err)
+				t.Errorf("New with these keys: %v", err)
 			}
 			g, err := New(Config{ID: "a", Keys: [][]byte{key(9)}})
 			if err != nil {
 				t.Fatal(err)
 			}
 			if err := g.SetKeys(tt.keys); (err == nil) != tt.ok || !tt.ok && !errdefs.IsInvalidArgument(err) {
-				t.Errorf("go on with them: %v", err)
+				t.Errorf("SetKeys with these keys: %v", err)
 			}
 			want := [][]byte{key(9)}
 			if tt.ok {
 				want = tt.keys
 			}
 			if got := g.keys.GetKeys(); len(got) != len(want) || !bytes.Equal(g.keys.GetPrimaryKey(), want[0]) {
-				t.Errorf("it has %d keys, of which %x encrypts; want %d and %x", len(got), g.keys.GetPrimaryKey(), len(want), want[0])
+				t.Errorf("got %d keys with primary %x; want %d and %x", len(got), g.keys.GetPrimaryKey(), len(want), want[0])
 			}
 		})
 	}

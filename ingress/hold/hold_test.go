@@ -74,7 +74,7 @@ func TestHolder(t *testing.T) {
 		expect("nothing to hold", time.Hour, nil)
 		h.Replace(nil, map[Destination]string{web: "web", db: "db"})
 		if expect("a queue that is taken", 0, map[string]int{"opened": 1}); h.Trouble() == nil {
-			t.Error("no trouble without a queue")
+			t.Error("Trouble = nil without a queue, want an error")
 		}
 		if expect("a queue that is free", time.Second, map[string]int{"opened": 1}); h.Trouble() != nil {
 			t.Error(h.Trouble())

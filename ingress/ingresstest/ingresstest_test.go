@@ -38,7 +38,7 @@ func TestRecords(t *testing.T) {
 	p.Applied = func(index uint64) { applied = index }
 	p.Set(&ingress.Want{Index: 7})
 	if applied != 7 || p.Index() != 7 || p.Want().Index != 7 {
-		t.Errorf("applied %d and holds %d, want 7", applied, p.Want().Index)
+		t.Errorf("applied index %d, stored index %d, want 7", applied, p.Want().Index)
 	}
 	task := ingress.Task{ID: "a"}
 	if err := p.Attach(t.Context(), task); !errdefs.IsNotFound(err) {

@@ -34,9 +34,9 @@ func TestNoTimeWait(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := strings.TrimSpace(string(inside)); got != "0" {
-		t.Errorf("a task remembers %s closed connections", got)
+		t.Errorf("a task's TIME_WAIT limit is %s", got)
 	}
 	if after, err := os.ReadFile(timeWait); err != nil || string(after) != string(before) {
-		t.Errorf("the node remembers %q, %v, and did %q", after, err, before)
+		t.Errorf("the node's TIME_WAIT limit is %q, %v, was %q", after, err, before)
 	}
 }

@@ -90,14 +90,14 @@ func describe(t *testing.T, m netlink.Message) string {
 func TestChangesComeInTheOrderOfTheirReferences(t *testing.T) {
 	got := sent(t, mesh(map[uint16]int{80: 1}), mesh(map[uint16]int{80: 2}))
 	if got[0] != "begin" || got[len(got)-1] != "end" {
-		t.Errorf("it is no transaction: %v", got)
+		t.Errorf("the messages are not a transaction: %v", got)
 	}
 	order := []string{"newchain d2_16", "newrule d2_16", "delsetelem ports 1", "newsetelem ports 1", "delrule d1_16", "delchain d1_16"}
 	last := -1
 	for _, m := range order {
 		i := slices.Index(got, m)
 		if i <= last {
-			t.Errorf("%q is message %d, want it behind number %d:\n%s", m, i, last, strings.Join(got, "\n"))
+			t.Errorf("%q is message %d, want it after message %d:\n%s", m, i, last, strings.Join(got, "\n"))
 		}
 		last = max(i, last)
 	}
@@ -130,12 +130,12 @@ func TestTableThatIsMissingIsOnlyMade(t *testing.T) {
 			}
 			for name, c := range want.Chains {
 				if n := count(got, "newrule "+name); n != len(c.Rules) {
-					t.Errorf("chain %s is made with %d rules, want %d", name, n, len(c.Rules))
+					t.Errorf("chain %s was created with %d rules, want %d", name, n, len(c.Rules))
 				}
 			}
 			for name := range want.Sets {
 				if count(got, "newset "+name) != 1 {
-					t.Errorf("set %s is not made once", name)
+					t.Errorf("set %s was not created exactly once", name)
 				}
 			}
 		})
@@ -187,7 +187,7 @@ func TestIntervalsAreWrittenWholeAndInOrder(t *testing.T) {
 		t.Errorf("order (-want +got):\n%s", diff)
 	}
 	if got := len(have.Sets[Ports].order(map[Element]string{{Key: "a"}: "", {Key: "b"}: ""})); got != 2 {
-		t.Errorf("%d of two elements without an order are left", got)
+		t.Errorf("order returned %d of 2 unordered elements", got)
 	}
 }
 
@@ -200,17 +200,17 @@ func TestOwnTransactionIsInTheKernelsForm(t *testing.T) {
 	}
 	m := tx.messages[0]
 	if got := describe(t, m); got != "newtable" || m.Header.Type>>8 != unix.NFNL_SUBSYS_NFTABLES {
-		t.Errorf("it is %s of subsystem %d", got, m.Header.Type>>8)
+		t.Errorf("message is %s of subsystem %d, want newtable of nftables", got, m.Header.Type>>8)
 	}
 	if want := netlink.Request | netlink.Create; m.Header.Flags != want {
-		t.Errorf("its flags are %s, want %s", m.Header.Flags, want)
+		t.Errorf("flags = %s, want %s", m.Header.Flags, want)
 	}
 	if want := []byte{unix.NFPROTO_IPV6, unix.NFNETLINK_V0, 0, 0}; !slices.Equal(m.Data[:headerLen], want) {
-		t.Errorf("its header is %v, want %v", m.Data[:headerLen], want)
+		t.Errorf("header = %v, want %v", m.Data[:headerLen], want)
 	}
 	for kind, want := range map[netlink.HeaderType]string{unix.NFNL_MSG_BATCH_BEGIN: "begin", unix.NFNL_MSG_BATCH_END: "end"} {
 		if got := batchMarker(kind); describe(t, got) != want || got.Data[3] != unix.NFNL_SUBSYS_NFTABLES {
-			t.Errorf("the edge %s is %v", want, got)
+			t.Errorf("batch marker %s = %v", want, got)
 		}
 	}
 }

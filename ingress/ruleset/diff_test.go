@@ -115,7 +115,7 @@ func TestChangesAreListedInOrder(t *testing.T) {
 		}
 		for range 20 {
 			if diff := cmp.Diff(first, Diff(all[0], all[1])); diff != "" {
-				t.Fatalf("another time it differs (-first +then):\n%s", diff)
+				t.Fatalf("Diff is not deterministic (-first +later):\n%s", diff)
 			}
 		}
 	}

@@ -107,7 +107,7 @@ func TestElementsAreAsLongAsTheirTypes(t *testing.T) {
 	for fam, table := range node() {
 		for name, s := range table.Sets {
 			if len(s.Elements) == 0 {
-				t.Errorf("family %d: nothing of set %s was tried", fam, name)
+				t.Errorf("family %d: no element of set %s was tested", fam, name)
 			}
 			for e, v := range s.Elements {
 				// The kernel pads what stands alone, as it does registers.
@@ -118,7 +118,7 @@ func TestElementsAreAsLongAsTheirTypes(t *testing.T) {
 					t.Errorf("map %s: a value of %d bytes, want %d", name, len(v), s.Spec.DataType.Bytes)
 				}
 				if s.verdicts() && table.Chains[v] == nil {
-					t.Errorf("map %s leads to %s, which is no chain", name, v)
+					t.Errorf("map %s refers to %s, which is not a chain", name, v)
 				}
 			}
 		}
@@ -156,12 +156,12 @@ func TestPublishing(t *testing.T) {
 	table.PutPort(tcp, 1000+shards, two)
 	table.PutPort(udp, 1000, two)
 	if got := len(table.Chains) - base; got != 1 {
-		t.Errorf("ports of one shard with as many endpoints have %d balancers, want to share one", got)
+		t.Errorf("ports with the same shard and endpoint count have %d balancers, want 1", got)
 	}
 	table.PutPort(tcp, 1001, two)
 	table.PutPort(tcp, 1000+2*shards, two[:1])
 	if got := len(table.Chains) - base; got != 3 {
-		t.Errorf("there are %d balancers, want one more for another shard and one for another number", got)
+		t.Errorf("got %d balancers, want one more for another shard and one for another endpoint count", got)
 	}
 	if got := len(table.Sets[Endpoints].Elements); got != 9 {
 		t.Errorf("%d endpoints are listed, want 9", got)
@@ -225,6 +225,6 @@ func TestPuttingAgainReplaces(t *testing.T) {
 	table.PutPeer(mac, netip.MustParseAddr("192.0.2.2"))
 	table.PutPeer(mac, netip.MustParseAddr("192.0.2.2"))
 	if got, want := table.String(), "homes 02:00:00:00:00:07 . 192.0.2.2\norigin 02:00:00:00:00:07 : 0x80000\npeers 192.0.2.2\n"; got != want {
-		t.Errorf("the table holds\n%swant\n%s", got, want)
+		t.Errorf("the table contains\n%swant\n%s", got, want)
 	}
 }

@@ -49,7 +49,7 @@ func bring(want *Table) (Changes, error) {
 		return changes, err
 	}
 	if left := Diff(have, want); left.Len() != 0 || !holds(want) {
-		return changes, fmt.Errorf("after %v there are left: %v", changes.Describe(want), left.Describe(want))
+		return changes, fmt.Errorf("after applying %v, changes remain: %v", changes.Describe(want), left.Describe(want))
 	}
 	return changes, nil
 }
@@ -86,7 +86,7 @@ func TestKernelHoldsWhatItIsTold(t *testing.T) {
 					}
 				}
 				if rebuilt != 1 {
-					return fmt.Errorf("the table was replaced %d times, want it only made", rebuilt)
+					return fmt.Errorf("the table was rebuilt %d times, want only the initial creation", rebuilt)
 				}
 				return nil
 			})
@@ -216,10 +216,10 @@ func TestStrangersChangesAreUndone(t *testing.T) {
 					return err
 				}
 				if changes.Len() == 0 || !seen || !holds(want) {
-					return fmt.Errorf("nothing was seen of it: by a look %d changes, at a glance %t", changes.Len(), seen)
+					return fmt.Errorf("drift was not detected: full diff found %d changes, quick check %t", changes.Len(), seen)
 				}
 				if theirs, err := Read(ID{nftables.TableFamilyIPv4, "theirs"}); err != nil || theirs == nil {
-					return fmt.Errorf("the table that is not ours: %v, %w", theirs, err)
+					return fmt.Errorf("read the foreign table: %v, %w", theirs, err)
 				}
 				return nil
 			})
@@ -247,7 +247,7 @@ func TestAllOrNothing(t *testing.T) {
 			return err
 		}
 		if left := Diff(have, before); left.Len() != 0 {
-			return fmt.Errorf("half of it was made: %v", left.Describe(before))
+			return fmt.Errorf("the transaction was partially applied: %v", left.Describe(before))
 		}
 		return nil
 	})
@@ -258,10 +258,10 @@ func TestRemoveLeavesNothingOfOursAndAllElse(t *testing.T) {
 		for _, fam := range families {
 			id := ID{fam, Mesh}
 			if have, err := Read(id); err != nil || have != nil {
-				return fmt.Errorf("before there was one: %v, %w", have, err)
+				return fmt.Errorf("read before the table exists: %v, %w", have, err)
 			}
 			if err := Remove(id); err != nil {
-				return fmt.Errorf("remove what is not there: %w", err)
+				return fmt.Errorf("remove a missing table: %w", err)
 			}
 			if _, err := bring(node()[fam]); err != nil {
 				return err
@@ -271,15 +271,15 @@ func TestRemoveLeavesNothingOfOursAndAllElse(t *testing.T) {
 			return err
 		}
 		if have, err := Read(ID{nftables.TableFamilyIPv4, Mesh}); err != nil || have != nil {
-			return fmt.Errorf("it is still there: %v, %w", have, err)
+			return fmt.Errorf("the table still exists after removal: %v, %w", have, err)
 		}
 		have, err := Read(ID{nftables.TableFamilyIPv6, Mesh})
 		if err != nil || have == nil {
-			return fmt.Errorf("that of the other family: %v, %w", have, err)
+			return fmt.Errorf("read the IPv6 table: %v, %w", have, err)
 		}
 		want := node()[nftables.TableFamilyIPv6]
 		if got := slices.Sorted(maps.Keys(have.Chains)); !slices.Equal(got, slices.Sorted(maps.Keys(want.Chains))) {
-			return fmt.Errorf("that of the other family has the chains %v", got)
+			return fmt.Errorf("the IPv6 table has the chains %v", got)
 		}
 		return nil
 	})

@@ -343,7 +343,7 @@ func TestNeighbouringPortsDoNotTakeEachOthersTurns(t *testing.T) {
 			seen[where] = true
 		}
 		if len(seen) != 1 {
-			t.Errorf("in one round the ports went to %v, want each its own turn", seen)
+			t.Errorf("in one round the ports went to %v, want a separate round-robin counter per port", seen)
 		}
 	}
 }
@@ -368,15 +368,15 @@ func TestReplyGoesByTheNodeThatTheConnectionCameInBy(t *testing.T) {
 		in := packet{in: "mu0", mac: "02:00:00:00:00:07", from: client, to: task, proto: tcp, state: ctNew}
 		_, noted := m.send("remember", in)
 		if noted.ctMark != mark7 || noted.mark != 0 {
-			t.Errorf("a connection by node 7 is marked %#x, its packet %#x", noted.ctMark, noted.mark)
+			t.Errorf("a connection via node 7 is marked %#x, its packet %#x", noted.ctMark, noted.mark)
 		}
 		out := packet{in: "mt12", from: task, to: client, proto: tcp, state: ctEstablished, reply: true, ctMark: noted.ctMark}
 		if _, reply := m.send("remember", out); reply.mark != mark7 {
-			t.Errorf("its reply is marked %#x", reply.mark)
+			t.Errorf("the reply is marked %#x", reply.mark)
 		}
 		routed := packet{out: "mu0", from: task, to: client, mark: mark7}
 		if _, outer := m.send("forget", routed); outer.mark != 0 {
-			t.Errorf("once it is routed its mark is %#x", outer.mark)
+			t.Errorf("the mark after routing is %#x, want 0", outer.mark)
 		}
 	}
 }
@@ -387,11 +387,11 @@ func TestTaskCallsAnotherNodeByItsTunnel(t *testing.T) {
 		call := packet{in: "mt12", from: inFamily(fam, "10.88.0.1"), to: inFamily(fam, "192.0.2.7:22"), proto: tcp, state: ctNew}
 		_, first := m.send("remember", call)
 		if first.mark != mark7 || first.ctMark != mark7 {
-			t.Errorf("its first packet to node 7 is marked %#x, the connection %#x", first.mark, first.ctMark)
+			t.Errorf("the first packet to node 7 is marked %#x, the connection %#x", first.mark, first.ctMark)
 		}
 		call.state, call.ctMark = ctEstablished, first.ctMark
 		if _, next := m.send("remember", call); next.mark != mark7 {
-			t.Errorf("the next is marked %#x", next.mark)
+			t.Errorf("the next packet is marked %#x", next.mark)
 		}
 	}
 }
@@ -416,7 +416,7 @@ func TestUnmarked(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			if _, p := newMachine(t, node()[nftables.TableFamilyIPv4]).send(tt.chain, tt.p); p.mark != tt.p.mark || p.ctMark != tt.p.ctMark {
-				t.Errorf("marks are %#x and %#x, want those from before, %#x and %#x", p.mark, p.ctMark, tt.p.mark, tt.p.ctMark)
+				t.Errorf("marks are %#x and %#x, want the original %#x and %#x", p.mark, p.ctMark, tt.p.mark, tt.p.ctMark)
 			}
 		})
 	}

@@ -131,7 +131,7 @@ func (m *machine) do(e expr.Any) bool {
 	case *expr.Lookup:
 		return m.lookup(e)
 	default:
-		m.t.Fatalf("the machine does not know %T", e)
+		m.t.Fatalf("the simulator does not support %T", e)
 	}
 	return true
 }
@@ -153,7 +153,7 @@ func (m *machine) meta(e *expr.Meta) {
 	case e.Key == expr.MetaKeyL4PROTO:
 		m.store(e.Register, []byte{m.p.proto})
 	default:
-		m.t.Fatalf("the machine does not know meta %v", e.Key)
+		m.t.Fatalf("the simulator does not support meta %v", e.Key)
 	}
 }
 
@@ -179,7 +179,7 @@ func (m *machine) conntrack(e *expr.Ct) {
 	case e.Key == expr.CtKeyDIRECTION:
 		m.store(e.Register, []byte{direction})
 	default:
-		m.t.Fatalf("the machine does not know ct %v", e.Key)
+		m.t.Fatalf("the simulator does not support ct %v", e.Key)
 	}
 }
 

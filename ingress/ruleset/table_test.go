@@ -49,10 +49,10 @@ func TestTagTellsRulesApart(t *testing.T) {
 func TestBalancersOfOtherNumbersDiffer(t *testing.T) {
 	f := familyOf(nftables.TableFamilyIPv4)
 	if chainDiffers("d", balancer(f, 2), balancer(f, 3)) == "" {
-		t.Error("a balancer of two passes for one of three")
+		t.Error("balancers with two and three endpoints compare equal")
 	}
 	if why := chainDiffers("d", balancer(f, 2), balancer(f, 2)); why != "" {
-		t.Errorf("two balancers of two differ: %s", why)
+		t.Errorf("two balancers with two endpoints differ: %s", why)
 	}
 }
 
@@ -64,7 +64,7 @@ func TestEveryRuleSaysWhyItIsThere(t *testing.T) {
 				for i, r := range c.Rules {
 					why, digest, ok := strings.Cut(r.Tag, " [")
 					if !ok || why == "" || len(digest) != 9 || len(r.Tag) > 120 {
-						t.Errorf("rule %d of chain %s is called %q", i, name, r.Tag)
+						t.Errorf("rule %d of chain %s has the tag %q", i, name, r.Tag)
 					}
 				}
 			}
@@ -80,14 +80,14 @@ func TestZonesAreTheOverlaysAlone(t *testing.T) {
 		}
 		other.VNI, other.VXLANPort, other.MarkTag, other.Tasks, other.Overlay = 9, 9, 9, "x*", "mu1"
 		if c := Diff(a, NewZones(fam, other)); c.Len() != 0 {
-			t.Errorf("it changes with what it does not depend on: %v", c.Rebuild)
+			t.Errorf("unrelated settings changed the table: %v", c.Rebuild)
 		}
 		other.OverlayGroup++
 		if c := Diff(a, NewZones(fam, other)); c.Rebuild == "" {
-			t.Error("another overlay is no change")
+			t.Error("a different overlay group did not cause a rebuild")
 		}
 	}
 	if c := Diff(NewZones(nftables.TableFamilyIPv4, names), NewZones(nftables.TableFamilyIPv4, names)); c.Len() != 0 {
-		t.Errorf("two of one kind differ: %v", c)
+		t.Errorf("two identical tables differ: %v", c)
 	}
 }

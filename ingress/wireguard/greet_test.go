@@ -48,7 +48,7 @@ func TestGreet(t *testing.T) {
 				}
 			}
 			if !slices.Equal(greeted, tt.greeted) || asked != tt.asked {
-				t.Errorf("greeted again after %d ms, and waited for %d; want %d and %d", greeted, asked, tt.greeted, tt.asked)
+				t.Errorf("retried the handshake after %d ms and polled until %d; want %d and %d", greeted, asked, tt.greeted, tt.asked)
 			}
 		})
 	}

@@ -188,14 +188,14 @@ func TestLink(t *testing.T) {
 	if err := b.call(a.addr, 10*time.Second); err != nil {
 		t.Errorf("after the process was killed: %v", err)
 	}
-	t.Logf("dark for %s after the process was killed", time.Since(began).Round(time.Millisecond))
+	t.Logf("unreachable for %s after the process was killed", time.Since(began).Round(time.Millisecond))
 
 	alone := b.want
 	alone.Peers = nil
 	b.Set(&alone)
 	b.ready()
 	if err := a.call(b.addr, 200*time.Millisecond); err == nil {
-		t.Error("a node that was removed is answered")
+		t.Error("a removed node got a response")
 	}
 	b.Set(nil)
 	gone := func() error {
@@ -206,7 +206,7 @@ func TestLink(t *testing.T) {
 	}
 	for until := time.Now().Add(5 * time.Second); gone() == nil; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(until) {
-			t.Fatal("the device stays where nothing is encrypted")
+			t.Fatal("the device still exists although no network is encrypted")
 		}
 	}
 }
@@ -225,7 +225,7 @@ func TestEndsBetweenChanges(t *testing.T) {
 	cancel()
 	select {
 	case <-ended:
-		t.Error("it ended in the middle of a change")
+		t.Error("Run returned in the middle of a change")
 	case <-time.After(50 * time.Millisecond):
 	}
 	close(goOn)
@@ -247,7 +247,7 @@ func TestServerThatHangs(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
 	defer cancel()
 	if err := a.Ready(ctx); err == nil || !strings.Contains(err.Error(), "is not responding") {
-		t.Errorf("a device that hangs is ready: %v", err)
+		t.Errorf("Ready of a hung device = %v, want a not-responding error", err)
 	}
 	if err := syscall.Kill(pid, syscall.SIGCONT); err != nil {
 		t.Fatal(err)

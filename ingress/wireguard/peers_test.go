@@ -87,7 +87,7 @@ func TestLoadKey(t *testing.T) {
 	}
 	again, err := LoadKey(path)
 	if err != nil || again != first || first == (Key{}) {
-		t.Errorf("the key is another one the next time, %v", err)
+		t.Errorf("the second LoadKey returned a different or empty key, %v", err)
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the key's file: %v, %v", info, err)
@@ -96,7 +96,7 @@ func TestLoadKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	if next, err := LoadKey(path); err != nil || next == first || next == (Key{}) {
-		t.Errorf("in place of a damaged key: %v", err)
+		t.Errorf("a damaged key was not replaced: %v", err)
 	}
 }
 
@@ -120,7 +120,7 @@ func TestSilent(t *testing.T) {
 		}
 		got := silent([]wgtypes.Peer{{PublicKey: Key{1}, LastHandshakeTime: now.Add(-tt.shook)}}, met, now)
 		if (len(got) > 0) != tt.silent {
-			t.Errorf("a peer that %s is among the silent: %v", name, got)
+			t.Errorf("peer that %s: silent = %v", name, got)
 		}
 	}
 }

@@ -31,10 +31,10 @@ func TestOneHandshakeWorker(t *testing.T) {
 		select {
 		case <-announced:
 		case <-time.After(time.Minute):
-			t.Fatal("the library does not announce a handshake worker for each processor")
+			t.Fatal("the library does not log a handshake worker for each processor")
 		}
 	}
 	if n := working.Load(); n != 1 {
-		t.Errorf("%d workers take handshakes, want 1", n)
+		t.Errorf("%d workers handle handshakes, want 1", n)
 	}
 }

@@ -37,7 +37,7 @@ func TestCatalog(t *testing.T) {
 	}
 	given := []*clusterpb.GenericResource{{Kind: "nvidia.com/gpu", Names: []string{"1"}}}
 	if _, offer := c.Describe(given); !slices.Equal(offer, given) {
-		t.Errorf("offers %v, want what the daemon was told", offer)
+		t.Errorf("offers %v, want the configured resources", offer)
 	}
 	if err := c.Check(t.Context()); err == nil || !strings.Contains(err.Error(), "broken.json") || strings.Contains(err.Error(), "missing") {
 		t.Errorf("Check = %v, want the broken spec named", err)
@@ -45,7 +45,7 @@ func TestCatalog(t *testing.T) {
 	for _, gone := range []string{"7", "/dev/gone"} {
 		given[0].Names = []string{gone}
 		if err := c.Inject(t.Context(), new(specs.Spec), &clusterpb.Task{Generic: given}); !errdefs.IsInvalidArgument(err) {
-			t.Errorf("Inject of %s = %v, want it refused", gone, err)
+			t.Errorf("Inject of %s = %v, want an invalid argument", gone, err)
 		}
 	}
 }

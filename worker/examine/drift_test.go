@@ -36,7 +36,7 @@ func TestDoctorTellsWhatStays(t *testing.T) {
 					return tt.looks[n-1], nil
 				})
 				if !slices.Equal(got, tt.want) || !errors.Is(err, tt.err) || n != len(tt.looks) {
-					t.Errorf("%q, %v after %d looks, want %q, %v after %d", got, err, n, tt.want, tt.err, len(tt.looks))
+					t.Errorf("%q, %v after %d checks, want %q, %v after %d", got, err, n, tt.want, tt.err, len(tt.looks))
 				}
 			})
 		})
@@ -47,6 +47,6 @@ func TestDoctorEndsWithItsCaller(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	_, err := persistentDifferences(ctx, func(context.Context) ([]string, error) { cancel(); return []string{"route"}, nil })
 	if !errors.Is(err, context.Canceled) {
-		t.Errorf("it ends with %v", err)
+		t.Errorf("error = %v, want context.Canceled", err)
 	}
 }

@@ -46,7 +46,7 @@ func open(t *testing.T) (*files.Store, *managers, string) {
 	m, dir := new(managers), filepath.Join(t.TempDir(), "secrets")
 	t.Cleanup(func() {
 		if unix.Unmount(dir, 0) == nil {
-			t.Error("the tmpfs is still there")
+			t.Error("the tmpfs is still mounted")
 		}
 	})
 	return files.New(dir, m.fetch), m, dir
@@ -142,7 +142,7 @@ func TestOnceForANode(t *testing.T) {
 	give(t, s, having("t0", 1, key()))
 	give(t, s, having("next", 2, key()))
 	if n := m.asked.Load(); n != 2 {
-		t.Errorf("managers were asked %d times for two revisions", n)
+		t.Errorf("%d requests to managers for two revisions, want 2", n)
 	}
 	held := func() int {
 		left, err := os.ReadDir(filepath.Join(dir, "contents"))
@@ -155,7 +155,7 @@ func TestOnceForANode(t *testing.T) {
 		t.Errorf("%d tasks have files, %v", len(ids), err)
 	}
 	if err := s.Release("next"); err != nil || held() != 1 {
-		t.Errorf("%d contents are left, %v, want that of the 50 tasks", held(), err)
+		t.Errorf("%d payloads remain, %v, want only the payload of the 50 tasks", held(), err)
 	}
 	for i := range 50 {
 		if err := s.Release(fmt.Sprint("t", i)); err != nil {
@@ -163,7 +163,7 @@ func TestOnceForANode(t *testing.T) {
 		}
 	}
 	if held() != 0 {
-		t.Error("a content that no task has is still there")
+		t.Error("a payload that no task uses was not removed")
 	}
 	if err := s.Release("t0"); err != nil { // idempotent, even with nothing stored
 		t.Error(err)
@@ -204,7 +204,7 @@ func TestRefusals(t *testing.T) {
 	s, _, _ := open(t)
 	one := having("t1", 1, key(), &clusterpb.FileReference{Kind: file.Config, Name: "foreign"})
 	if err := s.Fetch(t.Context(), one); !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "config foreign") {
-		t.Errorf("a config of others: %v", err)
+		t.Errorf("Fetch of a foreign config = %v, want permission denied", err)
 	}
 	if err := s.Release("t1"); err != nil {
 		t.Error(err)

@@ -159,7 +159,7 @@ func TestCheckerStopsWithoutBlame(t *testing.T) {
 				return 0, "", ctx.Err()
 			},
 		}
-		c.Run(ctx, NewTracker(c.Check, time.Now()), func(*Tracker) { t.Error("a check cut off by the stop counted") })
+		c.Run(ctx, NewTracker(c.Check, time.Now()), func(*Tracker) { t.Error("a check interrupted by the stop was counted") })
 	})
 }
 

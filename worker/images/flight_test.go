@@ -77,18 +77,18 @@ func TestCallersForOneImageShareTheWork(t *testing.T) {
 				other.end <- nil
 				synctest.Wait()
 				if r.begun != 1 || other.begun != 1 {
-					t.Errorf("the work was begun %d times, another's %d times", r.begun, other.begun)
+					t.Errorf("the operation started %d times, the other operation %d times, want once each", r.begun, other.begun)
 				}
 				for i, c := range callers {
 					if !c.done || !errors.Is(c.err, failure) || len(c.heard) != 1 {
-						t.Errorf("caller %d: done %t with %v, heard %v", i, c.done, c.err, c.heard)
+						t.Errorf("caller %d: done %t with %v, progress %v", i, c.done, c.err, c.heard)
 					}
 				}
 				next := newRun() // earlier results are not cached
 				call("web", next)
 				next.end <- nil
 				if next.begun != 1 {
-					t.Error("a later caller got what an earlier one did")
+					t.Error("a later caller got an earlier caller's result")
 				}
 			})
 		})
@@ -102,7 +102,7 @@ func TestWorkGoesOnWhileSomebodyWaits(t *testing.T) {
 		first.cancel()
 		synctest.Wait()
 		if !first.done || !errors.Is(first.err, context.Canceled) || r.ctx.Err() != nil {
-			t.Errorf("who gave up: done %t with %v; the work: %v", first.done, first.err, r.ctx.Err())
+			t.Errorf("canceled caller: done %t with %v; operation context: %v", first.done, first.err, r.ctx.Err())
 		}
 		r.end <- nil
 		synctest.Wait()
@@ -143,7 +143,7 @@ func TestWhoGaveUpHearsNoMore(t *testing.T) {
 		r.end <- nil
 		synctest.Wait()
 		if len(first.heard) != 1 || len(second.heard) != 2 {
-			t.Errorf("who gave up heard %v, who waits %v", first.heard, second.heard)
+			t.Errorf("the canceled caller received %v, the waiting caller %v", first.heard, second.heard)
 		}
 	})
 }
@@ -156,7 +156,7 @@ func TestWorkThatNobodyWaitsForEnds(t *testing.T) {
 		second.cancel()
 		synctest.Wait()
 		if !first.done || !second.done || r.ctx.Err() == nil {
-			t.Errorf("done: %t and %t; the work: %v", first.done, second.done, r.ctx.Err())
+			t.Errorf("done: %t and %t; operation context: %v", first.done, second.done, r.ctx.Err())
 		}
 		next := newRun() // must not join the canceled work
 		c := call("web", next)
@@ -192,7 +192,7 @@ func TestFlightsOfDifferentLogins(t *testing.T) {
 		}
 		wg.Wait()
 		if errs["ann"] != nil || !errors.Is(errs["bob"], failed) {
-			t.Errorf("%v, want bob alone refused", errs)
+			t.Errorf("%v, want only bob rejected", errs)
 		}
 	})
 }
@@ -209,14 +209,14 @@ func TestTurn(t *testing.T) {
 			}
 		}
 		if len(stages) > 0 {
-			t.Errorf("%v while there was room", stages)
+			t.Errorf("reported %v although a slot was free", stages)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		waits := make(chan error, 1)
 		go func() { waits <- s.take(ctx, told) }()
 		synctest.Wait()
 		if len(waits) > 0 || len(stages) != 1 || stages[0] != "waiting" {
-			t.Errorf("%v: one more does not wait", stages)
+			t.Errorf("stages = %v, want a caller over the limit to wait", stages)
 		}
 		cancel()
 		if err := <-waits; !errors.Is(err, context.Canceled) {
@@ -224,7 +224,7 @@ func TestTurn(t *testing.T) {
 		}
 		<-s
 		if err := s.take(t.Context(), told); err != nil {
-			t.Errorf("take = %v when there is room again", err)
+			t.Errorf("take = %v after a slot was freed", err)
 		}
 	})
 }

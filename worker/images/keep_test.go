@@ -107,7 +107,7 @@ func TestRemoveWhatTheClusterNeeds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			asked := func(_ context.Context, r *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error) {
 				if !slices.Equal(r.GetNames(), []string{"docker.io/library/web:1"}) || r.GetDigest() != dgst {
-					t.Errorf("the cluster is asked about %v", r)
+					t.Errorf("unexpected image users request %v", r)
 				}
 				return tt.answer, tt.err
 			}
@@ -134,7 +134,7 @@ func TestRemoveOneOfTwoTags(t *testing.T) {
 	load(t, s, "web:2", img)
 	named := func(_ context.Context, r *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error) {
 		if r.GetDigest() != "" {
-			t.Errorf("the cluster is asked about the content, which stays: %v", r)
+			t.Errorf("the image users request names a digest that is not being deleted: %v", r)
 		}
 		if slices.Contains(r.GetNames(), "docker.io/library/web:1") {
 			return &dispatchpb.FindImageUsersResponse{Services: []string{"a"}}, nil
@@ -145,11 +145,11 @@ func TestRemoveOneOfTwoTags(t *testing.T) {
 		t.Errorf("Remove of the tag that a spec names = %v", err)
 	}
 	if went, err := s.Remove(t.Context(), "web:2", false, named); err != nil || len(went.GetUntagged()) != 1 || len(went.GetDeleted()) != 0 {
-		t.Errorf("Remove of the other = %v, %v", went, err)
+		t.Errorf("Remove of the other tag = %v, %v", went, err)
 	}
 	wantHeld(t, s, "web:1")
 	if went, err := s.Remove(t.Context(), "web:1", false, nobody); err != nil || !slices.Equal(went.GetDeleted(), []string{dgst}) {
-		t.Errorf("Remove of the last = %v, %v", went, err)
+		t.Errorf("Remove of the last tag = %v, %v", went, err)
 	}
 }
 
@@ -166,7 +166,7 @@ func wantHeld(t *testing.T, s *images.Store, want ...string) {
 	}
 	slices.Sort(got)
 	if !slices.Equal(got, want) {
-		t.Errorf("the node holds %q, want %q", got, want)
+		t.Errorf("the node has %q, want %q", got, want)
 	}
 }
 
@@ -189,7 +189,7 @@ func TestCopyOfALoadedImage(t *testing.T) {
 	}
 	for _, i := range held {
 		if !i.GetLoaded() || i.GetTaggedAt() != 0 {
-			t.Errorf("%v, want a copy of what was loaded", i)
+			t.Errorf("%v, want a copy of the loaded image", i)
 		}
 	}
 }
@@ -213,13 +213,13 @@ func TestCopiesAndWhatMayGo(t *testing.T) {
 		t.Errorf("spare %v, %v, want the copy", spare, err)
 	}
 	if err := imageStore.Discard(t.Context(), digestOf(ours)); !errdefs.IsFailedPrecondition(err) {
-		t.Errorf("Discard of what was loaded here = %v", err)
+		t.Errorf("Discard of a locally loaded image = %v", err)
 	}
 	if err := imageStore.Discard(t.Context(), digestOf(dgst)); err != nil {
 		t.Error(err)
 	}
 	wantHeld(t, s, "ours:1")
 	if err := imageStore.Copy(t.Context(), "web:1", source); !errdefs.IsInvalidArgument(err) {
-		t.Errorf("Copy of what has no digest = %v", err)
+		t.Errorf("Copy without a digest = %v", err)
 	}
 }

@@ -78,6 +78,6 @@ func TestListReadsWhatIsShown(t *testing.T) {
 		t.Errorf("the page has %v", views)
 	}
 	if len(read.of) != 10 {
-		t.Errorf("the content of %d images was looked at for a page of 10", len(read.of))
+		t.Errorf("the content of %d images was read for a page of 10", len(read.of))
 	}
 }

@@ -84,7 +84,7 @@ func TestKeeperDropsWhatNobodyNeeds(t *testing.T) {
 		time.Sleep(3 * time.Hour)
 		synctest.Wait()
 		if left := r.left(t); len(left) != 3 {
-			t.Errorf("%v is left before managers said anything", left)
+			t.Errorf("%v remain before the first message from a manager, want all 3", left)
 		}
 		k.order(&dispatchpb.ImageOrders{Keep: []string{"kept"}})
 		time.Sleep(keepUnneeded / 2)
@@ -94,7 +94,7 @@ func TestKeeperDropsWhatNobodyNeeds(t *testing.T) {
 		time.Sleep(keepUnneeded/2 + time.Second)
 		synctest.Wait()
 		if left, want := r.left(t), []digest.Digest{"kept", "back"}; !slices.Equal(left, want) {
-			t.Errorf("%v is left, want %v: what was wanted again begins anew", left, want)
+			t.Errorf("%v remain, want %v: the grace period restarts when an image is needed again", left, want)
 		}
 		time.Sleep(keepUnneeded)
 		synctest.Wait()
@@ -121,7 +121,7 @@ func TestKeeperFetches(t *testing.T) {
 		time.Sleep(lastRetry)
 		synctest.Wait()
 		if left := r.left(t); len(left) != 1 {
-			t.Errorf("the node holds %v", left)
+			t.Errorf("the node has %v", left)
 		}
 	})
 }

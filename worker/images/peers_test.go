@@ -169,7 +169,7 @@ func TestBlobIsTakenUpAgain(t *testing.T) {
 		t.Errorf("asked %q", asked)
 	}
 	if _, err := body.Seek(0, io.SeekEnd); !errors.Is(err, errors.ErrUnsupported) {
-		t.Errorf("from its end: %v", err)
+		t.Errorf("Seek from the end = %v, want unsupported", err)
 	}
 }
 
@@ -181,7 +181,7 @@ func TestReadingEndsWithItsCaller(t *testing.T) {
 		t.Errorf("error %v, want the reason", err)
 	}
 	if len(c.asked) != 1 {
-		t.Errorf("asked %v after the caller was gone", c.asked)
+		t.Errorf("requested %v after the caller canceled", c.asked)
 	}
 }
 

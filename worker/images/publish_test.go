@@ -111,7 +111,7 @@ func TestTagSavePush(t *testing.T) {
 	t.Run("save", func(t *testing.T) {
 		var saved bytes.Buffer
 		if err := images.Save(ctx, s, []string{id, "nothing"}, &saved); !errdefs.IsNotFound(err) || saved.Len() > 0 {
-			t.Errorf("one is missing: %v, %d bytes", err, saved.Len())
+			t.Errorf("Save with a missing image: %v, %d bytes", err, saved.Len())
 		}
 		if err := images.Save(ctx, s, []string{target + "/copy", target + "/copy:a"}, &saved); err != nil {
 			t.Fatal(err)

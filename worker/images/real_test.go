@@ -145,7 +145,7 @@ func TestLoadListRemove(t *testing.T) {
 	select {
 	case <-s.Changed():
 	default:
-		t.Error("a load is not told as a change")
+		t.Error("a load did not signal a change")
 	}
 	// Compressed, and under another name, it is the same content.
 	again, err := s.Load(t.Context(), bytes.NewReader(zipped(t, archive(t, "example.org/team/web:2", img))), quiet)
@@ -272,10 +272,10 @@ func TestFetchFromOtherNodes(t *testing.T) {
 	// Manifest once to resolve it and once for the store, config, three layers:
 	// more would mean that the callers did not share the transfer.
 	if n := fetcher.weak.Load(); n < 5 || n > 6 {
-		t.Errorf("%d blobs were asked for, want 5 or 6", n)
+		t.Errorf("%d blobs were requested, want 5 or 6", n)
 	}
 	if most.Load() < 3<<20 {
-		t.Errorf("progress had at most %d bytes in all", most.Load())
+		t.Errorf("progress reported a total of at most %d bytes", most.Load())
 	}
 	held, err := s.Held(t.Context())
 	if err != nil || len(held) != 1 || held[0].GetName() != "docker.io/library/web:1" || held[0].GetTaggedAt() != 0 {
@@ -300,7 +300,7 @@ func TestPeerServer(t *testing.T) {
 				_, err = stream.Recv()
 			}
 			if err == nil {
-				t.Error("FetchBlob gave content")
+				t.Error("FetchBlob returned content")
 			}
 		})
 	}

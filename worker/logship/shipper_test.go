@@ -139,7 +139,7 @@ func TestEachLineArrivesOnceOverOutageAndRestart(t *testing.T) {
 		n.answerWith(nil)
 		n.after(2*maxRetryWait, false, "")
 		if len(n.got) != 702 || n.got[701].Piece != nil {
-			t.Fatalf("%d lines arrived, want 701 pieces and a whole line", len(n.got))
+			t.Fatalf("%d lines arrived, want 701 pieces and a complete line", len(n.got))
 		}
 		for i, l := range n.got[:701] {
 			want := driver.Piece{ID: n.got[0].Piece.ID, Ordinal: i + 1, Last: i == 700}

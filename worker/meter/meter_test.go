@@ -60,6 +60,6 @@ func TestNetwork(t *testing.T) {
 		t.Errorf("%v, %v; want %v", got, err, want)
 	}
 	if _, err := m.Network(nil, 43); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("of a process that is gone: %v", err)
+		t.Errorf("Network of an exited process = %v, want not exist", err)
 	}
 }

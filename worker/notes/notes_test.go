@@ -42,7 +42,7 @@ func TestWithoutALeader(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
 		defer cancel()
 		if err := r.Run(ctx); err != nil || len(got) != maxQueued || dropped != 7 || len(requests) != reports {
-			t.Fatalf("%d notes and %d dropped in %d reports with %d request ids: %v", len(got), dropped, reports, len(requests), err)
+			t.Fatalf("%d events and %d dropped in %d reports with %d request ids: %v", len(got), dropped, reports, len(requests), err)
 		}
 		for i, n := range got {
 			if n.GetId() != strconv.Itoa(i) || n.GetOrigin().GetNodeId() != "m2" || n.GetAttributes()["at"] != "2000-01-01T00:00:00Z" {

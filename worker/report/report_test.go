@@ -75,7 +75,7 @@ func TestQueueLosesNoEnd(t *testing.T) {
 				for _, r := range b.GetReports() {
 					s := r.GetStatus().GetState()
 					if s < recorded[r.GetTaskId()] {
-						t.Fatalf("task %s was reported backwards", r.GetTaskId())
+						t.Fatalf("the reported state of task %s moved backwards", r.GetTaskId())
 					}
 					recorded[r.GetTaskId()] = s
 				}

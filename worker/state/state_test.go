@@ -159,7 +159,7 @@ func TestDamagedFile(t *testing.T) {
 				_ = db.Close()
 			}
 			if !errdefs.IsDataLoss(err) || !strings.Contains(err.Error(), "remove it") {
-				t.Errorf("Open = %v, want data loss and what to do", err)
+				t.Errorf("Open = %v, want data loss and a remedy", err)
 			}
 		})
 	}

@@ -83,7 +83,7 @@ func TestChildOutlivesItsDaemonAndIsAdopted(t *testing.T) {
 	if second.Pid() != pid {
 		t.Errorf("second daemon has child %d, want %d", second.Pid(), pid)
 	}
-	eventually(t, "what it printed", func() bool {
+	eventually(t, "the child's output", func() bool {
 		raw, _ := os.ReadFile(cfg.LogFile)
 		return strings.Count(string(raw), "hello") == 1
 	})
@@ -108,7 +108,7 @@ func TestChildOfAnotherVersionIsReplaced(t *testing.T) {
 	running(t, second)
 	eventually(t, "the new child", func() bool { return second.Pid() != 0 })
 	if second.Pid() == pid {
-		t.Error("the child with the old options runs on")
+		t.Error("the child with the old options is still running")
 	}
 	if _, err := startTime(pid); err == nil {
 		t.Error("both run")
@@ -137,7 +137,7 @@ func TestRunDirectoryIsEmptied(t *testing.T) {
 			}
 			eventually(t, "another child", func() bool { return c.Pid() != 0 && c.Pid() != first })
 			if _, err := startTime(first); err == nil {
-				t.Errorf("the first child runs beside the second")
+				t.Errorf("the first child is still running after the second started")
 			}
 		})
 	}
@@ -157,7 +157,7 @@ func TestSocketIsRemoved(t *testing.T) {
 			eventually(t, "the child", func() bool { return c.Pid() != 0 })
 			first := c.Pid()
 			if !c.reachable() {
-				t.Error("a child that starts counts as lost")
+				t.Error("a starting child was reported as unreachable")
 			}
 			if err := os.WriteFile(filepath.Join(cfg.StateDir, "go"), nil, 0o644); err != nil {
 				t.Fatal(err)
@@ -178,7 +178,7 @@ func TestSocketIsRemoved(t *testing.T) {
 			}
 			eventually(t, "another child", func() bool { return c.Pid() != 0 && c.Pid() != first })
 			if _, err := startTime(first); err == nil {
-				t.Errorf("the first child runs beside the second")
+				t.Errorf("the first child is still running after the second started")
 			}
 		})
 	}
@@ -237,10 +237,10 @@ func TestRotate(t *testing.T) {
 		t.Fatal(err)
 	}
 	if old, _ := os.ReadFile(path + ".1"); string(old) != "0123456789" {
-		t.Errorf("old log holds %q", old)
+		t.Errorf("old log contains %q", old)
 	}
 	if now, _ := os.ReadFile(path); len(now) != 0 {
-		t.Errorf("log holds %q after the rotation", now)
+		t.Errorf("log contains %q after the rotation", now)
 	}
 	if err := os.WriteFile(path, []byte("0123456789"), 0o640); err != nil {
 		t.Fatal(err)
@@ -249,7 +249,7 @@ func TestRotate(t *testing.T) {
 		t.Fatal(err)
 	}
 	if old, _ := os.ReadFile(path + ".1"); string(old) != "6789" {
-		t.Errorf("old log holds %q of a child that printed much at once, want its end", old)
+		t.Errorf("old log contains %q after a burst of output, want the tail of the burst", old)
 	}
 }
 
@@ -263,10 +263,10 @@ func TestRotateWhereNothingCanBeCopied(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := rotateFile(path, 2); err == nil || !strings.Contains(err.Error(), "no space left on device") {
-		t.Errorf("rotateFile = %v, want what is wrong", err)
+		t.Errorf("rotateFile = %v, want a no-space error", err)
 	}
 	if now, _ := os.ReadFile(path); len(now) != 0 {
-		t.Errorf("log holds %q after the rotation", now)
+		t.Errorf("log contains %q after the rotation", now)
 	}
 }
 

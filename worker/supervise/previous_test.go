@@ -48,23 +48,23 @@ func TestSuccession(t *testing.T) {
 	if err := syscall.Kill(second, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the next one again", func() bool { return c.Pid() != 0 && c.Pid() != second })
+	eventually(t, "the next child to restart", func() bool { return c.Pid() != 0 && c.Pid() != second })
 	second = c.Pid()
 	stop()
 	if !runs(first) || !runs(second) {
-		t.Fatal("the daemon's end is that of a child")
+		t.Fatal("stopping the daemon stopped a child")
 	}
 	// A third version arrives before the second is ready. The first keeps running.
 	c, _ = next("two")
-	eventually(t, "the end of the second", func() bool { return !runs(second) })
+	eventually(t, "the second child to exit", func() bool { return !runs(second) })
 	if !runs(first) || !runs(c.Pid()) {
-		t.Fatal("the child that works was ended, or there is no next one")
+		t.Fatal("the working child was stopped, or its successor is not running")
 	}
 	third := c.Pid()
 	ready <- nil
-	eventually(t, "the end of the first", func() bool { return !runs(first) })
+	eventually(t, "the first child to exit", func() bool { return !runs(first) })
 	if c.Pid() != third || !runs(third) {
-		t.Error("the third did not outlive the first")
+		t.Error("the third child did not outlive the first")
 	}
 }
 
@@ -89,6 +89,6 @@ func TestStopEndsBoth(t *testing.T) {
 		t.Fatal(err)
 	}
 	if runs(first) || runs(second) {
-		t.Error("a child runs on")
+		t.Error("a child is still running")
 	}
 }

@@ -170,12 +170,12 @@ func TestLife(t *testing.T) {
 			t.Error("a failed task still serves or is attached")
 		}
 		if n.fake.Count("Release", "t1") != 1 || n.fake.Count("Remove", "t1") != 0 {
-			t.Error("want it released, and its logs kept")
+			t.Error("want the task released and its logs kept")
 		}
 		n.ctl.Discard()
 		synctest.Wait()
 		if n.fake.Count("Remove", "t1") != 1 {
-			t.Error("a forgotten task was not removed")
+			t.Error("a deleted task was not removed")
 		}
 	})
 }
@@ -232,7 +232,7 @@ func TestDiscardStopsAtOnceAndSaysNothing(t *testing.T) {
 		n.ctl.Discard()
 		n.want("accepted preparing ready starting running")
 		if n.fake.Count("Signal", "t1") != 1 || n.fake.Count("Remove", "t1") != 1 {
-			t.Errorf("want it signalled and removed, got %v", n.fake.Calls())
+			t.Errorf("want the task signalled and removed, got %v", n.fake.Calls())
 		}
 	})
 }
@@ -271,7 +271,7 @@ func TestHealth(t *testing.T) {
 			t.Errorf("err %q, want unhealthy", n.last().GetErr())
 		}
 		if len(n.fake.Running()) != 0 {
-			t.Error("the process goes on")
+			t.Error("the process is still running")
 		}
 	})
 }
@@ -335,7 +335,7 @@ func TestAdoption(t *testing.T) {
 				n.run(n.fake, web(lifecycle.Running), n.saved)
 				defer func() { n.stop() }()
 				if s := n.ctl.Snapshot(); !s.Serving && tt.want == "" {
-					t.Error("a gap: the adopted task is not in the mesh at once")
+					t.Error("the adopted task is not in the mesh immediately")
 				}
 				n.want(tt.want)
 				if got := n.last().GetErr(); got != tt.err {

@@ -59,11 +59,11 @@ func TestRunsOnceItListens(t *testing.T) {
 					time.Sleep(10 * time.Millisecond)
 					synctest.Wait()
 					if n.last().GetState() != lifecycle.Running && n.ctl.Snapshot().Serving {
-						t.Fatal("it serves before it runs")
+						t.Fatal("the task is serving before it is running")
 					}
 				}
 				if took := time.Since(began); took < min(tt.after, tt.running) || took > tt.running+500*time.Millisecond {
-					t.Errorf("it runs after %s, want %s", took, tt.running)
+					t.Errorf("the task is running after %s, want %s", took, tt.running)
 				}
 				if got := n.last().GetMessage(); got != tt.message {
 					t.Errorf("it says %q, want %q", got, tt.message)

@@ -73,7 +73,7 @@ func TestRuntimeRestarts(t *testing.T) {
 			time.Sleep(time.Minute)
 			n.want("accepted preparing ready starting running")
 			if got := n.fake.Sources("t1"); len(got) != 1 || got[0].GetDigest() != "sha256:1" {
-				t.Errorf("prepared with sources %v, want those told while the runtime was away", got)
+				t.Errorf("prepared with sources %v, want the sources received while the runtime was unavailable", got)
 			}
 		})
 	})

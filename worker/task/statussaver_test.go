@@ -41,7 +41,7 @@ func TestDiskThatHangs(t *testing.T) {
 		close(thaw)
 		synctest.Wait()
 		if n := len(onDisk); n != 2 || onDisk[1] != lifecycle.Failed {
-			t.Errorf("on disk are %v", onDisk)
+			t.Errorf("saved states = %v", onDisk)
 		}
 		if err := m.remember(); err != nil {
 			t.Error(err)

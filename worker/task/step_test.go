@@ -82,7 +82,7 @@ func TestStepEnds(t *testing.T) {
 				desired, observed := clusterpb.TaskState(d), clusterpb.TaskState(o)
 				act, next := step(desired, observed, cause)
 				if next < observed {
-					t.Errorf("step(%v, %v, %v) leads back to %v", desired, observed, cause, next)
+					t.Errorf("step(%v, %v, %v) moves back to %v", desired, observed, cause, next)
 				}
 				if moves := act != rest && act != clean && act != watch; moves && next == observed {
 					t.Errorf("step(%v, %v, %v) = %v stays at %v", desired, observed, cause, act, next)

@@ -83,7 +83,7 @@ func testStopDrains(t *testing.T, task func(clusterpb.TaskState) *clusterpb.Task
 		n.setConnections(0)
 		time.Sleep(time.Second)
 		if n.fake.Count("Signal", "t1") != 0 {
-			t.Fatal("signalled before every node's mesh let go")
+			t.Fatal("signalled before every node removed the task from its mesh")
 		}
 		n.setConnections(1)
 		n.raise(20)
@@ -99,7 +99,7 @@ func testStopDrains(t *testing.T, task func(clusterpb.TaskState) *clusterpb.Task
 		time.Sleep(time.Second)
 		n.want("accepted preparing ready starting running shutdown")
 		if n.fake.Count("Kill", "t1") != 0 {
-			t.Error("killed although it ended in time")
+			t.Error("killed although the task exited in time")
 		}
 	})
 }
@@ -124,7 +124,7 @@ func TestStopWithoutCounts(t *testing.T) {
 		n.uncountable = nil
 		n.mu.Unlock()
 		if n.fake.Count("Signal", "t1") != 0 {
-			t.Error("signalled though nobody knows that it is idle")
+			t.Error("signalled although the task is not known to be idle")
 		}
 		time.Sleep(maxPoll + pollPeriod)
 		if n.fake.Count("Signal", "t1") != 1 {

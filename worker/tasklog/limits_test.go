@@ -61,7 +61,7 @@ func TestLimits(t *testing.T) {
 		}
 	}
 	if left, err := os.ReadDir(PipeDir(p.RunDir)); err != nil || len(left) > 0 {
-		t.Errorf("left beside the pipes: %v, %v", left, err)
+		t.Errorf("leftover files in the pipe directory: %v, %v", left, err)
 	}
 }
 

@@ -157,7 +157,7 @@ func TestUnfinished(t *testing.T) {
 	now := time.Unix(1000, 0)
 	a, b := &pipe{}, &pipe{}
 	if u.wait(now) != -1 || u.due(now) != nil {
-		t.Error("there is nothing to wait for")
+		t.Error("got a deadline although no line is unfinished")
 	}
 	a.rest, b.rest = []byte("a"), []byte("b")
 	u.note(a, now)
@@ -167,14 +167,14 @@ func TestUnfinished(t *testing.T) {
 		t.Errorf("waits for %d ms", got)
 	}
 	if got := u.due(now.Add(time.Second)); len(got) != 1 || got[0] != a {
-		t.Errorf("due are %v, want the first", got)
+		t.Errorf("due = %v, want the first pipe", got)
 	}
 	if got := u.wait(now.Add(time.Second)); got != 301 {
 		t.Errorf("waits for %d ms more", got)
 	}
 	b.rest = nil
 	if u.note(b, now); u.wait(now) != -1 || u.due(now.Add(time.Hour)) != nil {
-		t.Error("a line that has ended is waited for")
+		t.Error("a completed line still has a deadline")
 	}
 }
 
@@ -448,7 +448,7 @@ func TestMemory(t *testing.T) {
 		deadline := time.Now().Add(20 * time.Second)
 		for !strings.HasSuffix(p.read(t, id, &logspb.LogOptions{Tail: 1}), "beginning of another line\n") {
 			if time.Now().After(deadline) {
-				t.Fatalf("logs of %s are not there", id)
+				t.Fatalf("logs of %s did not appear", id)
 			}
 			time.Sleep(time.Millisecond)
 		}

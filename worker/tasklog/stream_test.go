@@ -98,7 +98,7 @@ func TestEachLineWaitsForItsOwnEnd(t *testing.T) {
 		l.write(p, p.split(nil, now, []byte("end\nbeginning")))
 		l.unfinished.note(p, now)
 		if len(l.unfinished.due(now)) > 0 {
-			t.Fatalf("line %d is cut as soon as it began", i)
+			t.Fatalf("line %d was flushed as soon as it started", i)
 		}
 	}
 }

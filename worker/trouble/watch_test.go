@@ -39,7 +39,7 @@ func TestTroubleIsToldOnceItLasts(t *testing.T) {
 			select {
 			case <-w.Changed():
 				if !changed {
-					t.Errorf("%s: told that something changed", when)
+					t.Errorf("%s: unexpected change notification", when)
 				}
 			default:
 				if changed {
@@ -83,12 +83,12 @@ func TestHangingCheck(t *testing.T) {
 			t.Errorf("trouble %q", got)
 		}
 		if asked.Load() != 1 || others.Load() < 10 {
-			t.Errorf("the one that hangs was asked %d times, the other %d", asked.Load(), others.Load())
+			t.Errorf("the hung check ran %d times, the other %d", asked.Load(), others.Load())
 		}
 		close(release)
 		after(Period)
 		if got, _ := w.Now(); len(got) != 0 {
-			t.Errorf("trouble %q, though it answers", got)
+			t.Errorf("conditions = %q although the check responds", got)
 		}
 	})
 }
@@ -123,7 +123,7 @@ func TestOneSlowLookIsNoTrouble(t *testing.T) {
 		go w.Run(ctx) //nolint:errcheck // it returns nil
 		after(Period + time.Second)
 		if got, _ := w.Now(); len(got) != 0 {
-			t.Errorf("trouble %q, though it answers", got)
+			t.Errorf("conditions = %q although the check responds", got)
 		}
 	})
 }

@@ -61,7 +61,7 @@ func TestDiskThatCannotHaveAVolume(t *testing.T) {
 		}
 	}
 	if left, err := os.ReadDir(s.dir); err != nil || len(left) != 1 {
-		t.Errorf("beside the tasks there is %v, %v", left, err)
+		t.Errorf("the store directory contains %v, %v, want only the tasks directory", left, err)
 	}
 }
 

@@ -39,7 +39,7 @@ func TestOnlyDraftsOfACrashAreSwept(t *testing.T) {
 	own, errOwn := s.draft(nil, nil)
 	must(t, errLeft, errOwn)
 	if s.sweep(); exists(string(left)) || !exists(string(own)) {
-		t.Errorf("the old draft is there: %t, the new one: %t", exists(string(left)), exists(string(own)))
+		t.Errorf("the old draft exists: %t, the new draft: %t", exists(string(left)), exists(string(own)))
 	}
 }
 
@@ -52,7 +52,7 @@ func TestNodeGuardsWhatTasksHave(t *testing.T) {
 	next, err := s.draft(nil, nil)
 	must(t, err)
 	if err := server.commit(next, "data", true); !errdefs.IsFailedPrecondition(err) {
-		t.Errorf("restore under a task: %v", err)
+		t.Errorf("restore while a task uses the volume: %v", err)
 	}
 	release(t, s, "a")
 	err = server.read("data", false, func(string) error {
@@ -61,6 +61,6 @@ func TestNodeGuardsWhatTasksHave(t *testing.T) {
 		return nil
 	})
 	if !errdefs.IsFailedPrecondition(err) {
-		t.Errorf("a task came and went during a copy: %v", err)
+		t.Errorf("a task started and exited during a copy: %v", err)
 	}
 }

@@ -29,7 +29,7 @@ func TestBackupWaitsForRelease(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := backup(); !errdefs.IsFailedPrecondition(err) {
-			t.Errorf("with a task that keeps the volume: %v", err)
+			t.Errorf("with a task that still uses the volume: %v", err)
 		}
 		released := make(chan error, 1)
 		time.AfterFunc(time.Second, func() { released <- s.Store.Release("task", nil) })

@@ -86,7 +86,7 @@ func TestVolumesOutliveTasks(t *testing.T) {
 	release(t, s, "t1")
 	s = New(s.dir)
 	if got := read(t, give(t, s, "t2", 0, named("data")), "x"); got != "kept" {
-		t.Errorf("the next task finds %q", got)
+		t.Errorf("the next task reads %q", got)
 	}
 	if _, err := os.Stat(own); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the first task's own volume: %v", err)
@@ -109,24 +109,24 @@ func TestDevices(t *testing.T) {
 	a, b := give(t, s, "a", 0, memory), give(t, s, "b", 0, memory)
 	write(t, a, "x", "shared")
 	if got := read(t, b, "x"); got != "shared" {
-		t.Errorf("the other task finds %q", got)
+		t.Errorf("the other task reads %q", got)
 	}
 	release(t, s, "a")
 	if got := read(t, b, "x"); got != "shared" {
-		t.Errorf("with one task gone the other finds %q", got)
+		t.Errorf("after one task was released the other reads %q", got)
 	}
 	release(t, s, "b")
 	if got := read(t, a, "x"); got != "" {
-		t.Errorf("without a task there is %q", got)
+		t.Errorf("after all tasks were released the file contains %q", got)
 	}
 	for _, name := range []string{"", "host"} {
 		at := give(t, s, "c", 0, named(name, "none", device, "bind"))
 		if got := read(t, at, "x"); got != "theirs" {
-			t.Errorf("of the device there is %q", got)
+			t.Errorf("the file from the device contains %q", got)
 		}
 		release(t, s, "c")
 		if got := read(t, device, "x"); got != "theirs" {
-			t.Fatalf("the device has %q after its volume %q", got, name)
+			t.Fatalf("the device contains %q after release of volume %q", got, name)
 		}
 	}
 	_, err := s.Volume(t.Context(), "d", 0, named("none", "none", "/nope", "bind,password=hush"))
@@ -200,7 +200,7 @@ func TestImages(t *testing.T) {
 	}
 	err := s.Release("t1", func(n int) error { freed = append(freed, n); return nil })
 	if err != nil || asked != 1 || len(freed) != 1 || freed[0] != 3 {
-		t.Errorf("asked %d times, freed %v, %v", asked, freed, err)
+		t.Errorf("called %d times, freed %v, %v", asked, freed, err)
 	}
 }
 
@@ -223,7 +223,7 @@ func TestFill(t *testing.T) {
 		t.Errorf("owner %d:%d, mode %o, %v", own.Uid, own.Gid, own.Mode&0o7777, err)
 	}
 	if link, err := os.Readlink(filepath.Join(at, "link")); err != nil || link != "/etc/x" {
-		t.Errorf("a link leads to %s, %v", link, err)
+		t.Errorf("the symlink points to %s, %v", link, err)
 	}
 	entries, err := os.ReadDir(at)
 	if err != nil || len(entries) != 2 {
@@ -231,7 +231,7 @@ func TestFill(t *testing.T) {
 	}
 	write(t, filepath.Join(at, "sub"), "x", "mine")
 	if err := s.Fill(at, image); err != nil || read(t, filepath.Join(at, "sub"), "x") != "mine" {
-		t.Errorf("it was filled again: %v", err)
+		t.Errorf("the volume was populated again: %v", err)
 	}
 	release(t, s, "t1")
 }
@@ -270,7 +270,7 @@ func TestFillIsConfined(t *testing.T) {
 		t.Errorf("a file outside: %v", err)
 	}
 	if left, err := os.ReadDir(outside); err != nil || len(left) != 0 {
-		t.Errorf("outside there are %v, %v", left, err)
+		t.Errorf("files outside the volume: %v, %v", left, err)
 	}
 	release(t, s, "t1")
 }
@@ -336,7 +336,7 @@ func TestOrders(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := read(t, give(t, s, "a", 0, named("host")), "x"); got != "theirs" {
-		t.Errorf("of the device there is %q", got)
+		t.Errorf("the file from the device contains %q", got)
 	}
 	write(t, give(t, s, "a", 1, named("data")), "x", "kept")
 	names := func() (all string) {
@@ -352,15 +352,15 @@ func TestOrders(t *testing.T) {
 	select {
 	case <-s.Changed():
 	default:
-		t.Error("nobody is told of new volumes")
+		t.Error("new volumes did not signal a change")
 	}
 	goes := []*clusterpb.Volume{{Spec: asked, Removed: true}, {Spec: named("data").GetVolume(), Removed: true}, {Spec: named("nope").GetVolume(), Removed: true}}
 	if err := s.Order(goes); err != nil || names() != "data host " {
-		t.Errorf("while a task has them there are %q, %v", names(), err)
+		t.Errorf("volumes while a task uses them = %q, %v", names(), err)
 	}
 	release(t, s, "a")
 	if err := s.Order(goes); err != nil || names() != "" {
-		t.Errorf("then there are %q, %v", names(), err)
+		t.Errorf("volumes after release = %q, %v, want none", names(), err)
 	}
 	if got := read(t, device, "x"); got != "theirs" {
 		t.Errorf("the device has %q", got)

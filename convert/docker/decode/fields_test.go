@@ -47,7 +47,7 @@ func TestEveryFieldCounts(t *testing.T) {
 func TestConfigHasOnlyFieldsOfSecret(t *testing.T) {
 	for field := range reflect.TypeFor[swarm.ConfigSpec]().Fields() {
 		if same, _ := reflect.TypeFor[swarm.SecretSpec]().FieldByName(field.Name); same.Type != field.Type {
-			t.Errorf("a secret has no field like a config's %s", field.Name)
+			t.Errorf("secrets have no counterpart of the config field %s", field.Name)
 		}
 	}
 }

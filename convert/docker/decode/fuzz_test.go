@@ -66,7 +66,7 @@ func FuzzFile(f *testing.F) {
 		t.Helper()
 		r, err := CreateFile(file.Secret, s)
 		if _, again := UpdateFile(&clusterpb.File{Spec: r.GetSpec()}, s); err == nil && again != nil {
-			t.Errorf("the same spec is refused as an update: %v", again)
+			t.Errorf("the same spec was rejected as an update: %v", again)
 		}
 		return err
 	}, `{"Name":"a","Data":"YQ==","Templating":{"Name":"golang"},"Driver":{"Name":"vault"}}`)
@@ -95,7 +95,7 @@ func FuzzVolume(f *testing.F) {
 		r, err := CreateVolume(v)
 		view := &controlpb.VolumeView{Volume: &clusterpb.Volume{Spec: r.GetSpec(), Policy: r.GetPolicy()}}
 		if _, again := UpdateVolume(view, ShowVolume(view).ClusterVolume.Spec); again != nil {
-			t.Errorf("what was read is refused as an update: %v", again)
+			t.Errorf("the inspected spec was rejected as an update: %v", again)
 		}
 		return err
 	}, `{"Name":"a","ClusterVolumeSpec":{"AccessMode":{"Scope":"single","Sharing":"onewriter"},"CapacityRange":{"LimitBytes":1048576}}}`)

@@ -115,7 +115,7 @@ func TestOldRoutesUseTheCurrentAPI(t *testing.T) {
 		}
 		defer asWorker.Close()
 		if _, err := invoke(ctx, asWorker, "RemoveService", `service: "web"`); !errdefs.IsPermissionDenied(err) {
-			t.Errorf("a worker removes a service: %v", err)
+			t.Errorf("service removal by a worker: %v", err)
 		}
 
 		mustInvoke(ctx, c, "ScaleService", fmt.Sprint(`service: "web" replicas: `, page.Most+1))

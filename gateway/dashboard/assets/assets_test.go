@@ -18,7 +18,7 @@ func TestLibrariesAreUnchangedAndLicensed(t *testing.T) {
 	for _, name := range names {
 		content, _ := files.ReadFile(name)
 		if !strings.Contains(string(sums), fmt.Sprintf("%x  %s\n", sha256.Sum256(content), strings.TrimPrefix(name, "third_party/"))) {
-			t.Errorf("%s is not as it was published: run third_party/update", name)
+			t.Errorf("%s does not match its published checksum: run third_party/update", name)
 		}
 		if _, ok := Get(path.Dir(name) + "/LICENSE"); !ok {
 			t.Errorf("%s has no licence", name)

@@ -73,7 +73,7 @@ func TestRequestsEndWithTheirSession(t *testing.T) {
 				cause = context.Cause(ctx)
 			})
 			if !errors.Is(cause, ErrEnded) || valid(t.Context(), &st, s) {
-				t.Errorf("%s: the session goes on (%v)", name, cause)
+				t.Errorf("%s: the session is still active (%v)", name, cause)
 			}
 		})
 	}
@@ -86,6 +86,6 @@ func TestAUserEndsOnlyTheirOwnSessions(t *testing.T) {
 		st.StartUser("eve", "e", Viewer)
 	}
 	if st.index(other.ID) < 0 || st.index(first.ID) >= 0 {
-		t.Error("want bob's session to last, and eve's first one to end")
+		t.Error("want bob's session kept and eve's first session evicted")
 	}
 }

@@ -53,7 +53,7 @@ func TestChartsAddTasksUp(t *testing.T) {
 	all := charts(totals(tasks, time.Minute, time.Unix(60, 0)))
 	cpu, memory := all[0], all[1]
 	if memory.Lines[0].Now != "1MiB" {
-		t.Errorf("a task with one sample does not count: %+v", memory)
+		t.Errorf("a task with one sample was not counted: %+v", memory)
 	}
 	if l := cpu.Lines[0]; cpu.Top != "100.0%" || l.Now != "100.0%" || l.Path != "M10 50.0h0M59 50.0h0L60 0.0" {
 		t.Errorf("the chart is %+v", cpu)

@@ -65,7 +65,7 @@ func FuzzNodeSpec(f *testing.F) {
 		taints := []string{"gpu:no-schedule"}
 		next, err := nodeSpec(in, &clusterpb.Node{Spec: &clusterpb.NodeSpec{Taints: taints}})
 		if err == nil && in.Taints == nil && !slices.Equal(next.GetTaints(), taints) {
-			t.Errorf("the taints have become %v", next.GetTaints())
+			t.Errorf("taints changed to %v", next.GetTaints())
 		}
 	})
 }

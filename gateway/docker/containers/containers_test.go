@@ -161,7 +161,7 @@ func TestRegistryForgetsOnlyWhatDoesNotRun(t *testing.T) {
 	_, _ = run("first")
 	second, _ := run("second")
 	if _, err := run("third"); err == nil {
-		t.Fatal("there is room beside two that run")
+		t.Fatal("a third exec was accepted while two are running")
 	}
 	second.finish(0, nil)
 	_, _ = run("third")
@@ -185,13 +185,13 @@ func TestUsersDoNotShareExecs(t *testing.T) {
 		add("his", "bob", registryBytes/4-execOverhead-10)
 	}
 	if _, err := r.claim(bob, "hers"); err == nil {
-		t.Error("bob starts alice's exec")
+		t.Error("bob was able to start alice's exec")
 	}
 	if _, err := r.claim(alice, "hers"); err != nil {
 		t.Errorf("after bob has filled the registry: %v", err)
 	}
 	if ids := r.runningIn(bob, ""); len(ids) > 0 {
-		t.Errorf("bob is shown %v", ids)
+		t.Errorf("bob can see %v", ids)
 	}
 	if _, err := r.get(root, "hers"); err != nil {
 		t.Errorf("root: %v", err)

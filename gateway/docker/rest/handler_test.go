@@ -130,7 +130,7 @@ func TestHalfAStreamIsNotTakenForAWholeOne(t *testing.T) {
 		return errors.New("broken")
 	}), "\r\n")
 	if !errors.Is(err, io.ErrUnexpectedEOF) {
-		t.Errorf("the stream ends with %v", err)
+		t.Errorf("stream error = %v, want unexpected EOF", err)
 	}
 }
 

@@ -8,7 +8,7 @@ func TestCacheHoldsOneStateWithinItsBound(t *testing.T) {
 		t.Helper()
 		c.advance(etag)
 		if _, ok := c.get(etag, key); ok != held || c.bytes > cacheBytes {
-			t.Errorf("%s at %q: held %v, want %v; %d bytes", key, etag, ok, held, c.bytes)
+			t.Errorf("%s at %q: cached = %v, want %v; %d bytes", key, etag, ok, held, c.bytes)
 		}
 	}
 	half := make([]byte, cacheBytes/2)
@@ -33,6 +33,6 @@ func TestRecordingGivesUpALongAnswer(t *testing.T) {
 		}
 	}
 	if !r.tooLong || r.data != nil {
-		t.Errorf("it keeps %d bytes", len(r.data))
+		t.Errorf("%d bytes are retained, want none", len(r.data))
 	}
 }

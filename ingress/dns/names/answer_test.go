@@ -154,7 +154,7 @@ func TestAnswer(t *testing.T) {
 		}
 		for _, rr := range a.Records {
 			if rr.Header().Name != name {
-				t.Errorf("%s is answered for %s", name, rr.Header().Name)
+				t.Errorf("the response for %s has a record named %s", name, rr.Header().Name)
 			}
 		}
 	}
@@ -167,12 +167,12 @@ func TestServiceLeads(t *testing.T) {
 	c := tab.Client("f")
 	a := tab.Answer(c, dns.Question{Name: "_redis._tcp.cache.", Qtype: dns.TypeSRV, Qclass: dns.ClassINET})
 	if len(a.Records) != 2 || len(a.Extra) != 2 {
-		t.Fatalf("%d records and %d more, want 2 each", len(a.Records), len(a.Extra))
+		t.Fatalf("%d answer and %d additional records, want 2 each", len(a.Records), len(a.Extra))
 	}
 	for i, rr := range a.Records {
 		q := dns.Question{Name: rr.(*dns.SRV).Target, Qtype: dns.TypeA, Qclass: dns.ClassINET}
 		if got, want := say(tab.Answer(c, q)), say(Answer{Ours: true, Records: a.Extra[i : i+1]}); got != want {
-			t.Errorf("%s is %s, and %s was told along", q.Name, got, want)
+			t.Errorf("%s resolves to %s, but the additional section has %s", q.Name, got, want)
 		}
 	}
 }
@@ -196,7 +196,7 @@ func TestPointersLeadBack(t *testing.T) {
 			}
 			forward := tab.Answer(c, dns.Question{Name: a.Records[0].(*dns.PTR).Ptr, Qtype: dns.TypeANY, Qclass: dns.ClassINET})
 			if !strings.Contains(say(forward), " "+addr.String()+"/") {
-				t.Errorf("%s is called %s, which is %s", addr, a.Records[0].(*dns.PTR).Ptr, say(forward))
+				t.Errorf("%s has the PTR name %s, which resolves to %s", addr, a.Records[0].(*dns.PTR).Ptr, say(forward))
 			}
 		}
 	}

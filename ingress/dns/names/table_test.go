@@ -50,7 +50,7 @@ func TestUpdate(t *testing.T) {
 				t.Errorf("%s is %s, want %s", tt.asks, got, tt.want)
 			}
 			if got := ask(before, tt.client, tt.asks); got != was {
-				t.Errorf("the table before changed: %s is %s, was %s", tt.asks, got, was)
+				t.Errorf("the previous table was modified: %s is %s, was %s", tt.asks, got, was)
 			}
 		})
 	}
@@ -78,7 +78,7 @@ func TestTwoOfOne(t *testing.T) {
 func TestUpdateOfNothing(t *testing.T) {
 	tab, err := Empty().Apply(&Update{Index: 7, Services: []Service{{Key: Key{"lost", "web"}}}, Clients: []Client{{ID: "c"}}})
 	if err == nil {
-		t.Error("a service of no network is taken")
+		t.Error("a service in an unknown network was accepted")
 	}
 	if tab.Index() != 7 || tab.Client("c") == nil {
 		t.Error("the rest of the update did not apply")
@@ -108,7 +108,7 @@ func TestDifferencesMakeTheWhole(t *testing.T) {
 		tab, _ = tab.Apply(u) // services of removed networks are skipped
 		again := table(t, tab.Whole())
 		if !reflect.DeepEqual(again.Whole(), tab.Whole()) {
-			t.Fatalf("the whole makes another table after %+v", u)
+			t.Fatalf("a table rebuilt from a full snapshot differs after %+v", u)
 		}
 		for i := range 5 {
 			id := fmt.Sprint("c", i)
@@ -116,7 +116,7 @@ func TestDifferencesMakeTheWhole(t *testing.T) {
 				for _, kind := range []uint16{dns.TypeA, dns.TypePTR} {
 					q := dns.Question{Name: name, Qtype: kind, Qclass: dns.ClassINET}
 					if a, b := say(tab.Answer(tab.Client(id), q)), say(again.Answer(again.Client(id), q)); a != b {
-						t.Fatalf("%s asks for %s: %s by differences, %s by the whole", id, name, a, b)
+						t.Fatalf("%s queries %s: %s from incremental updates, %s from a full snapshot", id, name, a, b)
 					}
 				}
 			}

@@ -35,18 +35,18 @@ func TestKept(t *testing.T) {
 					time.Sleep(tt.keep - time.Second)
 					m, took := ask(t, fw, two, query("EXAMPLE.com.", dns.TypeA))
 					if asked := s.took(); len(asked) > 0 || took > 0 {
-						t.Errorf("asked %q again after %s", asked, tt.keep-time.Second)
+						t.Errorf("queried %q again after %s, want a cache hit", asked, tt.keep-time.Second)
 					}
 					for _, rr := range append(m.Answer, m.Ns...) {
 						if tt.keep != maxMissing && tt.keep != maxKept && rr.Header().Ttl > 60-uint32((tt.keep-time.Second)/time.Second) {
-							t.Errorf("%v has all its time left", rr)
+							t.Errorf("the TTL of %v was not decremented", rr)
 						}
 					}
 					time.Sleep(time.Second)
 				}
 				ask(t, fw, two, query("example.com.", dns.TypeA))
 				if asked := s.took(); len(asked) == 0 {
-					t.Errorf("not asked again after %s", tt.keep)
+					t.Errorf("no new upstream query after %s", tt.keep)
 				}
 			})
 		})
@@ -78,7 +78,7 @@ func TestKeptApart(t *testing.T) {
 			"other servers":     {others, query("example.com.", dns.TypeA)},
 		} {
 			if ask(t, fw, a.from, a.query); len(s.took()) == 0 {
-				t.Errorf("%s is answered with another's answer", name)
+				t.Errorf("%s was served from another query's cache entry", name)
 			}
 		}
 	})
@@ -100,28 +100,28 @@ func TestCacheIsBounded(t *testing.T) {
 			ask(t, fw, two, query(fmt.Sprintf("random%d.example.com.", i), dns.TypeA))
 		}
 		if got := fw.cache.fresh.bytes + fw.cache.wanted.bytes; got > size || got < size/2 {
-			t.Errorf("the cache has %d bytes, of %d", got, size)
+			t.Errorf("the cache has %d bytes, the limit is %d", got, size)
 		}
 		if n := fw.cache.fresh.Len() + fw.cache.wanted.Len(); n != len(fw.cache.entries) {
-			t.Errorf("%d entries, %d of them found", n, len(fw.cache.entries))
+			t.Errorf("%d entries in the lists, %d in the map", n, len(fw.cache.entries))
 		}
 		s.took()
 		for i := range 50 {
 			ask(t, fw, two, query(fmt.Sprintf("wanted%d.example.com.", i), dns.TypeA))
 		}
 		if asked := s.took(); len(asked) > 0 {
-			t.Errorf("%d answers that were wanted are forgotten", len(asked))
+			t.Errorf("%d reused entries were evicted", len(asked))
 		}
 		for i := range 2000 {
 			ask(t, fw, two, query(fmt.Sprintf("often%d.example.com.", i/2), dns.TypeA))
 		}
 		if got := fw.cache.fresh.bytes + fw.cache.wanted.bytes; got > size {
-			t.Errorf("the cache has %d bytes, of %d", got, size)
+			t.Errorf("the cache has %d bytes, the limit is %d", got, size)
 		}
 		ask(t, fw, two, query("new.example.com.", dns.TypeA))
 		s.took()
 		if ask(t, fw, two, query("new.example.com.", dns.TypeA)); len(s.took()) > 0 {
-			t.Error("what was wanted leaves no room for what is new")
+			t.Error("reused entries keep a new entry out of the cache")
 		}
 	})
 }

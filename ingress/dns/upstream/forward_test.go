@@ -23,16 +23,16 @@ func TestAsked(t *testing.T) {
 			t.Errorf("answer %v", m)
 		}
 		if m.IsEdns0() != nil {
-			t.Error("the server's EDNS0 options are handed to the client")
+			t.Error("the server's EDNS0 options were passed to the client")
 		}
 		if got := s.seen().Question[0].Name; got != "example.com." {
-			t.Errorf("the server is asked for %s", got)
+			t.Errorf("the upstream query is for %s", got)
 		}
 		if opt := s.seen().IsEdns0(); opt == nil || opt.UDPSize() != udpSize || !opt.Do() {
-			t.Errorf("the server is asked with %v", opt)
+			t.Errorf("the upstream query has EDNS0 options %v", opt)
 		}
 		if s.seen().Id == q.Id {
-			t.Error("the client chose the id")
+			t.Error("the upstream query reuses the client's id")
 		}
 		if got, want := s.took(), []string{"ns " + first + " udp"}; !slices.Equal(got, want) {
 			t.Errorf("asked %q, want %q", got, want)
@@ -67,7 +67,7 @@ func TestFailOver(t *testing.T) {
 					t.Errorf("answered %s after %s, want %s after %s", dns.RcodeToString[m.Rcode], took, dns.RcodeToString[tt.rcode], tt.took)
 				}
 				if _, took := ask(t, fw, two, query("example.com.", dns.TypeA)); took != tt.then {
-					t.Errorf("the next one took %s, want %s", took, tt.then)
+					t.Errorf("the next query took %s, want %s", took, tt.then)
 				}
 			})
 		})
@@ -96,7 +96,7 @@ func TestBackOff(t *testing.T) {
 		}
 		// The backoffs are 0, 1, 2, 4, 8, 16 and 30 seconds.
 		if len(slow) != 6 || slow[0] != tryFor || slow[5] != retryFor {
-			t.Errorf("a silent server costs %v within a minute", slow)
+			t.Errorf("an unresponsive server caused delays of %v within a minute", slow)
 		}
 		s.now(first, always(dns.RcodeSuccess, "example.com. 0 A 192.0.2.8"))
 		time.Sleep(lastBackOff)
@@ -260,7 +260,7 @@ func TestLimits(t *testing.T) {
 		}
 		synctest.Wait()
 		if asked := s.took(); len(asked) != 5 {
-			t.Errorf("%d questions are asked, of 5", len(asked))
+			t.Errorf("%d upstream queries, want 5", len(asked))
 		}
 		time.Sleep(2 * queryTimeout)
 		s.now(first, always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9"))

@@ -61,7 +61,7 @@ func TestNodesServers(t *testing.T) {
 			}
 		}
 		if asked := s.took(); len(asked) != 1 || asked[0] != " "+second+" udp" {
-			t.Errorf("asked %q, want the second, once, from the node's namespace", asked)
+			t.Errorf("queried %q, want one query to the second server from the node's namespace", asked)
 		}
 	})
 }

@@ -142,7 +142,7 @@ func ask(t *testing.T, fw *Forwarder, from Source, q *dns.Msg) (*dns.Msg, time.D
 	fw.Answer(from, q, func(m *dns.Msg) { got <- m })
 	m := <-got
 	if m.Id != q.Id || !m.Response || len(m.Question) != 1 || m.Question[0] != q.Question[0] {
-		t.Errorf("the answer does not fit the query: %v", m)
+		t.Errorf("the response does not match the query: %v", m)
 	}
 	return m, time.Since(began)
 }

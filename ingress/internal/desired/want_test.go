@@ -24,12 +24,12 @@ func TestValidate(t *testing.T) {
 			w := desiredtest.Example()
 			spoil(w)
 			if err := desired.Validate(w); !errdefs.IsInvalidArgument(err) {
-				t.Errorf("validate gave %v, want an invalid argument", err)
+				t.Errorf("Validate = %v, want an invalid argument", err)
 			}
 		})
 	}
 	if err := desired.Validate(desiredtest.Example()); err != nil {
-		t.Errorf("validate of the example gave %v", err)
+		t.Errorf("Validate of the example = %v", err)
 	}
 }
 
@@ -53,13 +53,13 @@ func TestBadNodeIsLeftOut(t *testing.T) {
 				t.Errorf("%d of %d nodes are left, errors %v", len(got.Nodes), whole, bad)
 			}
 			if err := desired.Validate(got); err != nil {
-				t.Errorf("the rest is refused: %v", err)
+				t.Errorf("the remaining state was rejected: %v", err)
 			}
 		})
 	}
 	if w := desiredtest.Example(); true {
 		if got, bad := desired.DropInvalidNodes(w); got != w || bad != nil {
-			t.Errorf("of the example %v is left out", bad)
+			t.Errorf("nodes were dropped from the valid example: %v", bad)
 		}
 	}
 }
@@ -93,12 +93,12 @@ func TestChangeOfRequiresFullPlan(t *testing.T) {
 		w := desiredtest.Example()
 		alter(w)
 		if _, ok := desired.ChangeOf(desiredtest.Example(), w); ok {
-			t.Errorf("%s: only a part is made anew", name)
+			t.Errorf("%s: got an incremental change, want a full rebuild", name)
 		}
 	}
 	c, ok := desired.ChangeOf(desiredtest.Example(), desiredtest.Example())
 	if !ok || len(c.New.Ports)+c.New.Services.Len()+len(c.New.Nodes) > 0 {
-		t.Errorf("nothing differs, and %+v, %t is looked at", c.New, ok)
+		t.Errorf("ChangeOf identical states = %+v, %t, want an empty change", c.New, ok)
 	}
 }
 

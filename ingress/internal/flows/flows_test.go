@@ -70,7 +70,7 @@ func TestStaleOfGuard(t *testing.T) {
 			f := flow(6, "10.88.0.10:80", "10.88.0.10:80", 3)
 			f.Client = addr(client)
 			if got := s.isStale(f); got != want {
-				t.Errorf("%s, of %v: stale is %t, want %t", client, callers, got, want)
+				t.Errorf("%s, with callers %v: stale = %t, want %t", client, callers, got, want)
 			}
 		}
 	}
@@ -95,7 +95,7 @@ func TestStaleOfChange(t *testing.T) {
 	old.Nodes[1].Attachments = desiredtest.Attachments(addr("10.88.0.13"))
 	c, ok := desired.ChangeOf(old, w)
 	if !ok {
-		t.Fatal("everything is another")
+		t.Fatal("got a full rebuild, want an incremental change")
 	}
 	local := map[netip.Addr]bool{addr("10.77.0.101"): true}
 	s := newClassifier(c.New, local)

@@ -33,7 +33,7 @@ func TestOverlaps(t *testing.T) {
 			t.Errorf("%s: %v, %v", name, conflicts, wider)
 		}
 		if conflicts != nil && !strings.Contains(conflicts.Error(), tt.prefix+" (eth0)") {
-			t.Errorf("%s: %v does not name it", name, conflicts)
+			t.Errorf("%s: %v does not name the conflicting prefix", name, conflicts)
 		}
 	}
 }

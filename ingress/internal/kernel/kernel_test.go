@@ -22,6 +22,6 @@ func TestRetryDump(t *testing.T) {
 	}
 	asked = -100
 	if _, err := RetryDump(list); !errors.Is(err, netlink.ErrDumpInterrupted) {
-		t.Errorf("a list that never stands still: %v", err)
+		t.Errorf("RetryDump of a dump that is always interrupted = %v", err)
 	}
 }

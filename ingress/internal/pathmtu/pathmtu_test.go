@@ -40,11 +40,11 @@ func TestSurveyUpdatesMTUs(t *testing.T) {
 func TestUnusedAddr(t *testing.T) {
 	for subnet, want := range map[string]string{"10.88.0.0/16": "10.88.255.255", "10.0.0.128/30": "10.0.0.131", "10.1.2.3/32": "10.1.2.3"} {
 		if got, ok := unusedAddr(&desired.Want{Networks: desiredtest.Networks(subnet, "fd88::/64")}); !ok || got.String() != want {
-			t.Errorf("of %s it is %s, want %s", subnet, got, want)
+			t.Errorf("unusedAddr(%s) = %s, want %s", subnet, got, want)
 		}
 	}
 	if got, ok := unusedAddr(&desired.Want{}); ok {
-		t.Errorf("without a network it is %s", got)
+		t.Errorf("unusedAddr without a network = %s, want none", got)
 	}
 }
 

@@ -30,7 +30,7 @@ func TestChange(t *testing.T) {
 		next := altered(rng, w)
 		c, ok := desired.ChangeOf(w, next)
 		if !ok {
-			t.Fatalf("step %d: everything is made anew", step)
+			t.Fatalf("step %d: got a full rebuild, want an incremental change", step)
 		}
 		parts += len(c.Old.Ports) + c.Old.Services.Len()
 		whole := Build(next, exampleFacts())
@@ -38,15 +38,15 @@ func TestChange(t *testing.T) {
 		maps.DeleteFunc(want, func(id ruleset.ID, c ruleset.Changes) bool { return id.Name == ruleset.Zones && c.Len() == 0 })
 		got := known.Patch(Elements(c.Old, exampleFacts()), Elements(c.New, exampleFacts()))
 		if lines := netstate.Drift(known, whole); len(lines) > 0 {
-			t.Fatalf("step %d: it differs from the whole: %q", step, lines)
+			t.Fatalf("step %d: the patched plan differs from the full plan: %q", step, lines)
 		}
 		if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
-			t.Fatalf("step %d: changes of the tables (-of the whole +of the differences):\n%s", step, diff)
+			t.Fatalf("step %d: table changes (-full +incremental):\n%s", step, diff)
 		}
 		w = next
 	}
 	if most := steps * (len(w.Ports) + w.Services.Len()) / 2; parts > most {
-		t.Errorf("%d ports and services were looked at, want %d at most", parts, most)
+		t.Errorf("%d ports and services were processed, want at most %d", parts, most)
 	}
 }
 

@@ -81,7 +81,7 @@ func TestPlan(t *testing.T) {
 			got := Build(tt.want, tt.facts)
 			goldentest.Compare(t, "plan-"+name+".golden", render(got))
 			if lines := netstate.Drift(Build(tt.want, tt.facts), got); len(lines) > 0 {
-				t.Errorf("planned twice, it differs: %q", lines)
+				t.Errorf("two plans of the same input differ: %q", lines)
 			}
 		})
 	}
@@ -93,7 +93,7 @@ func TestNodeClaimsTask(t *testing.T) {
 	w := desiredtest.Example()
 	w.Nodes[1].Addrs = append(w.Nodes[1].Addrs, addr("10.88.0.0"), addr("10.88.0.11"), addr("10.88.255.255"), addr("fd88::11"))
 	if lines := netstate.Drift(Build(w, exampleFacts()), Build(desiredtest.Example(), exampleFacts())); len(lines) > 0 {
-		t.Errorf("it changes what other nodes hold: %q", lines)
+		t.Errorf("node addresses inside the overlay changed the plan: %q", lines)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestPlanOfTwoNetworks(t *testing.T) {
 	w.Networks = []desired.Network{{ID: "x0", Subnets: v4, Ingress: true}, {ID: "x1", Subnets: v6, Ingress: true}}
 	w.Nodes[0].Attachments, w.Tasks[0].Attachments = split(w.Nodes[0].Attachments), split(w.Tasks[0].Attachments)
 	if lines := netstate.Drift(Build(w, exampleFacts()), Build(desiredtest.Example(), exampleFacts())); len(lines) > 0 {
-		t.Errorf("split, it differs: %q", lines)
+		t.Errorf("splitting the attachments changed the plan: %q", lines)
 	}
 
 	w.Networks = append(w.Networks, desired.Network{ID: "x2", Subnets: []netip.Prefix{netip.MustParsePrefix("10.99.0.0/24")}})
@@ -138,7 +138,7 @@ func TestPlanOfAServiceThatMoves(t *testing.T) {
 	first := Elements(w, exampleFacts())
 	for range 100 {
 		if lines := netstate.Drift(first, Elements(w, exampleFacts())); len(lines) > 0 {
-			t.Fatalf("two plans of one Want differ: %q", lines)
+			t.Fatalf("two plans of the same desired state differ: %q", lines)
 		}
 	}
 }

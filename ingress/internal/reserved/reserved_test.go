@@ -20,13 +20,13 @@ func TestNumbers(t *testing.T) {
 		}
 		m := NodeMark(i)
 		if other, ok := marks[m]; ok || m&MarkTagMask != MarkTag {
-			t.Fatalf("index %d has mark %#x, as index %d", i, m, other)
+			t.Fatalf("index %d has the same mark %#x as index %d", i, m, other)
 		}
 		marks[m] = i
 	}
 	for _, id := range []string{"a", strings.Repeat("x", 25), strings.Repeat("x", 26)} {
 		if n := len(TaskLink(id)); n > 15 {
-			t.Errorf("the link of %s has %d bytes", id, n)
+			t.Errorf("the link name for %s is %d bytes long", id, n)
 		}
 	}
 }

@@ -55,7 +55,7 @@ func TestRoutesOfPublishedPorts(t *testing.T) {
 	networks[0].ID, networks[0].MTU = "ingress", 1300
 	list, err := Routes(desired.Task{Attachments: []desired.Attachment{{Network: "ingress", Addrs: []netip.Addr{addr("10.88.0.9")}}, {Network: "front", Addrs: []netip.Addr{addr("10.1.0.9")}}}}, networks)
 	if err != nil || len(list) != 2 || list[0].mtu != 1300 || list[1].mtu != 0 {
-		t.Errorf("ways %+v, %v; want packets of 1300 bytes to clients, and others as large as they can be", list, err)
+		t.Errorf("Routes = %+v, %v; want MTU 1300 to clients and the default MTU otherwise", list, err)
 	}
 }
 

@@ -95,7 +95,7 @@ func (p *Process) Kill() {
 func (p *Process) end(s syscall.Signal) {
 	var exit *exec.ExitError
 	if err := errors.Join(p.cmd.Process.Signal(s), p.cmd.Wait()); err != nil && !errors.As(err, &exit) {
-		p.t.Errorf("end WireGuard of %s: %v", p.netns, err)
+		p.t.Errorf("stop WireGuard in %s: %v", p.netns, err)
 	}
 	p.cmd = nil
 }

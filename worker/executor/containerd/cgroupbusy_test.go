@@ -35,7 +35,7 @@ func TestCgroupThatIsBusy(t *testing.T) {
 		t.Error(err)
 	}
 	if err := cmd.Wait(); err == nil {
-		t.Error("what was in it ended by itself")
+		t.Error("the process in the cgroup exited normally, want it killed")
 	}
 	if _, err := os.Stat(dir); !os.IsNotExist(err) {
 		t.Errorf("%s is left: %v", dir, err)

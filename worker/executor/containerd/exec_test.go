@@ -30,7 +30,7 @@ func TestWaitIsCutShortByItsCaller(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := wait(ctx, punctual{}); !errors.Is(err, context.DeadlineExceeded) || ctx.Err() == nil {
-			t.Errorf("the wait ends with %v before its time", err)
+			t.Errorf("wait = %v, want deadline exceeded after the context expires", err)
 		}
 	})
 }

@@ -36,7 +36,7 @@ func TestNodesOwnNames(t *testing.T) {
 	}
 	task.Spec.Dns = &clusterpb.DNSConfig{Servers: []string{"192.0.2.53"}, Search: []string{"example.org"}}
 	if got := namesOf(task, "127.0.0.11"); got != "nameserver 192.0.2.53\nsearch example.org\noptions ndots:0\n" {
-		t.Errorf("%q, want what the service asks for", got)
+		t.Errorf("got %q, want the service's DNS config", got)
 	}
 	if got := hosts(task); !strings.HasPrefix(got, strings.TrimRight(readFile(hostsFile), "\n")) {
 		t.Errorf("%q, want the node's %s", got, hostsFile)

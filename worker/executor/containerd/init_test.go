@@ -85,7 +85,7 @@ func TestInit(t *testing.T) {
 		one := task(box, "exec tail /dev/zero", withInit(), func(s *clusterpb.TaskSpec) { s.Limits = &clusterpb.Resources{MemoryBytes: 16 << 20} })
 		n.run(t, one)
 		if exit := n.wait(t, one.GetId()); exit != (executor.Exit{Code: 137, OOMKilled: true}) {
-			t.Errorf("exit = %+v, want 137, for want of memory", exit)
+			t.Errorf("exit = %+v, want 137 from an OOM kill", exit)
 		}
 	})
 }
@@ -109,6 +109,6 @@ func TestZombiesOfChecks(t *testing.T) {
 	code, output, err := n.Exec(t.Context(), one.GetId(), []string{"/bin/sh", "-c", `
 		for i in $(seq 100); do left=$(ps | grep -v -e muster-init -e 'sleep 1000' -e grep -e 'ps$' -e ' sh ' -e PID); test -z "$left" && exit 0; sleep 0.05; done; echo "$left"; exit 1`})
 	if err != nil || code != 0 {
-		t.Errorf("left by the checks: %q, %d, %v", strings.TrimSpace(output), code, err)
+		t.Errorf("processes left by the checks: %q, %d, %v", strings.TrimSpace(output), code, err)
 	}
 }

@@ -24,7 +24,7 @@ func unifiedRoot(t *testing.T) string {
 			return path
 		}
 	}
-	t.Skip("needs cgroups of version 2")
+	t.Skip("needs cgroup v2")
 	return ""
 }
 
@@ -80,13 +80,13 @@ func TestOrphansOfUnifiedCgroups(t *testing.T) {
 	}
 	for _, cmd := range started {
 		if err := cmd.Wait(); err == nil {
-			t.Error("it ended by itself")
+			t.Error("the process exited normally, want it killed")
 		}
 	}
 	if exists(outer) {
 		t.Errorf("%s is left", outer)
 	}
 	if err := x.RemoveCgroups(); err != nil || exists(filepath.Join(root, parent)) {
-		t.Errorf("the parent is left: %v", err)
+		t.Errorf("the parent cgroup was not removed: %v", err)
 	}
 }

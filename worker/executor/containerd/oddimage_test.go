@@ -82,7 +82,7 @@ func TestOddImages(t *testing.T) {
 			}
 			n.run(t, one)
 			if exit := n.wait(t, one.GetId()); exit.Code != 7 {
-				t.Errorf("it ended with %+v", exit)
+				t.Errorf("exit = %+v, want code 7", exit)
 			}
 		})
 	}

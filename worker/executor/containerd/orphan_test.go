@@ -50,7 +50,7 @@ func (n *node) awaitAnother(t *testing.T, first int) {
 	deadline := time.Now().Add(20 * time.Second)
 	for n.managed.Pid() == first || n.managed.Pid() == 0 {
 		if time.Now().After(deadline) {
-			t.Fatal("waited for another containerd")
+			t.Fatal("timed out waiting for containerd to restart")
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
@@ -87,15 +87,15 @@ func TestTasksThatContainerdLost(t *testing.T) {
 		ended <- fmt.Sprint(exit.Code, err)
 	}()
 	if err := containerd.Lost(t.Context(), n.Executor, 0); err != nil {
-		t.Errorf("nothing is lost, and it says: %v", err)
+		t.Errorf("Lost = %v, want nil", err)
 	}
 	n.empty(t)
 	if err := containerd.Lost(t.Context(), n.Executor, 0); err == nil || !strings.Contains(err.Error(), "containerd lost track of 3 running containers") {
-		t.Errorf("three are lost, and it says: %v", err)
+		t.Errorf("Lost = %v, want 3 lost containers", err)
 	}
 	select {
 	case how := <-ended:
-		t.Fatalf("the task was given up: %s", how)
+		t.Fatalf("the task was abandoned: %s", how)
 	default:
 	}
 	n.open(t) // simulate a daemon restart
@@ -110,7 +110,7 @@ func TestTasksThatContainerdLost(t *testing.T) {
 	time.AfterFunc(300*time.Millisecond, func() { n.stop(t, polite) })
 	for _, c := range []chan string{ended, later} {
 		if how := <-c; how != "5 <nil>" && !strings.Contains(how, "not found") { // "not found" on kernels before 6.15
-			t.Errorf("it ended with %s, want 5", how)
+			t.Errorf("the task exited with %s, want 5", how)
 		}
 	}
 	if got := n.logs(t, polite.GetId()); got != "up\nbye\n" {
@@ -122,13 +122,13 @@ func TestTasksThatContainerdLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	if alive(pids[again]) || !alive(int(status.GetPid())) {
-		t.Errorf("process %d runs beside %d of the same task", pids[again], status.GetPid())
+		t.Errorf("old process %d and new process %d of the same task, want only the new one running", pids[again], status.GetPid())
 	}
 	if err := n.Release(t.Context(), released.GetId()); err != nil {
 		t.Fatal(err)
 	}
 	if alive(pids[released]) {
-		t.Error("the released task serves on")
+		t.Error("the released task is still serving")
 	}
 }
 
@@ -203,6 +203,6 @@ func TestKilledShim(t *testing.T) {
 		t.Fatal(err)
 	}
 	if left, err := os.ReadDir(filepath.Join(n.dir, "run", "s")); err != nil || len(left) > 0 {
-		t.Errorf("left of the shim: %v, %v", left, err)
+		t.Errorf("leftover shim files: %v, %v", left, err)
 	}
 }

@@ -38,7 +38,7 @@ func TestASpecCannotGiveATagOtherContent(t *testing.T) {
 		}
 		x := &Executor{cfg: Config{Images: asked}}
 		if _, err := x.ensureImage(t.Context(), r, written, nil); err != nil || asked.name != want || len(asked.source.Addrs) != 1 {
-			t.Errorf("%s is fetched as %s from %v (%v), want %s from its holder", written, asked.name, asked.source.Addrs, err, want)
+			t.Errorf("%s is fetched as %s from %v (%v), want %s from the node that has it", written, asked.name, asked.source.Addrs, err, want)
 		}
 	}
 }

@@ -155,7 +155,7 @@ func (n *node) clean(t testing.TB) {
 	}
 	for _, dir := range []string{"s", "runc/muster"} {
 		if left, err := os.ReadDir(filepath.Join(n.dir, "run", dir)); err != nil || len(left) > 0 {
-			t.Errorf("sockets or notes of containers left in %s: %v, %v", dir, left, err)
+			t.Errorf("container sockets or records left in %s: %v, %v", dir, left, err)
 		}
 	}
 	if shims := processes(n.dir); len(shims) != 0 {

@@ -159,7 +159,7 @@ hostname > /var/lib/db/log/name && cat /var/lib/db/log/name`
 		t.Error(err)
 	}
 	if left, err := filepath.Glob(filepath.Join(n.dir, "state", "volumes", ".tasks", first.GetId())); err != nil || len(left) > 0 {
-		t.Errorf("left of the volumes: %q, %v", left, err)
+		t.Errorf("leftover volumes: %q, %v", left, err)
 	}
 	n.busybox(t, box, func(c *v1.Config) { c.Volumes = map[string]struct{}{"/bin/busybox": {}} })
 	if err := n.Prepare(t.Context(), executor.Request{Task: task(box, "true")}, func(string) {}); err == nil || !strings.Contains(err.Error(), "/bin/busybox") {
@@ -355,7 +355,7 @@ func TestHealth(t *testing.T) {
 		}
 		_, output, err := n.Exec(t.Context(), one.GetId(), []string{"ps"})
 		if err != nil || strings.Contains(output, "sleep 997") {
-			t.Errorf("what the check waited for still runs: %q, %v", output, err)
+			t.Errorf("the check's child process is still running: %q, %v", output, err)
 		}
 	})
 	t.Run("unknown program", func(t *testing.T) {
@@ -415,7 +415,7 @@ func TestContainerdKilled(t *testing.T) {
 		}
 	}
 	if len(found) != 2 || running != 1 {
-		t.Errorf("found %+v, want both and one running", found)
+		t.Errorf("found %+v, want two tasks, one of them running", found)
 	}
 	status, err := n.Start(t.Context(), long)
 	if err != nil || status.GetPid() == 0 {

@@ -63,6 +63,6 @@ alone
 		t.Error(err)
 	}
 	if left, err := os.ReadDir(filepath.Join(n.dir, "run", "secrets")); err != nil || len(left) > 0 {
-		t.Errorf("left of the task: %v, %v", left, err)
+		t.Errorf("leftover secrets of the task: %v, %v", left, err)
 	}
 }

@@ -21,7 +21,7 @@ func TestFirstBadWord(t *testing.T) {
 	for range 50 {
 		err := checkWords(&specs.Process{Args: []string{"sh", bad}, Env: []string{bad}, Cwd: bad})
 		if err == nil || !strings.HasPrefix(err.Error(), "argument 2 of the process") {
-			t.Fatalf("refused by %v, want argument 2", err)
+			t.Fatalf("error = %v, want it to name argument 2", err)
 		}
 	}
 }

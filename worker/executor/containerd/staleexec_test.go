@@ -48,7 +48,7 @@ func TestChecksOfACrashedDaemon(t *testing.T) {
 		}
 		return len(resp.GetProcesses())
 	}
-	eventually(t, "one check to run and one to end", func() bool { return left() == 4 }) // the task, sh, sleep and cat
+	eventually(t, "one check to run and one to exit", func() bool { return left() == 4 }) // the task, sh, sleep and cat
 
 	n.open(t)
 	following, stop := context.WithCancel(t.Context())
@@ -58,20 +58,20 @@ func TestChecksOfACrashedDaemon(t *testing.T) {
 		_, _ = n.Wait(following, one.GetId())
 	}()
 	defer func() { stop(); <-done }()
-	eventually(t, "the checks to end", func() bool { return left() == 1 })
-	eventually(t, "their pipes to go", func() bool {
+	eventually(t, "the checks to exit", func() bool { return left() == 1 })
+	eventually(t, "the checks' pipes to be removed", func() bool {
 		entries, err := os.ReadDir(pipes)
 		return err == nil && len(entries) == 0
 	})
 	for what, p := range map[string]client.Process{"running": running, "ended": ended, "made": made} {
 		_, err := n.client.TaskService().Get(ctx, &tasks.GetRequest{ContainerID: one.GetId(), ExecID: p.ID()})
 		if !errdefs.IsNotFound(errgrpc.ToNative(err)) {
-			t.Errorf("containerd knows the check that was %s: %v", what, err)
+			t.Errorf("containerd still has the %s exec: %v", what, err)
 		}
 	}
 	code, output, err := n.Exec(t.Context(), one.GetId(), []string{"echo", "well"})
 	if err != nil || code != 0 || output != "well\n" {
-		t.Errorf("a check of the next daemon = %d, %q, %v", code, output, err)
+		t.Errorf("Exec after the daemon restart = %d, %q, %v", code, output, err)
 	}
 }
 
@@ -91,7 +91,7 @@ func TestCheckCutShort(t *testing.T) {
 		cancel()
 	}
 	ctx := namespaces.WithNamespace(t.Context(), containerd.Namespace)
-	eventually(t, "the task to be alone", func() bool {
+	eventually(t, "the task's exec processes to exit", func() bool {
 		resp, err := n.client.TaskService().ListPids(ctx, &tasks.ListPidsRequest{ContainerID: one.GetId()})
 		return err == nil && len(resp.GetProcesses()) == 1
 	})
@@ -134,9 +134,9 @@ func TestCheckCutShortOnABusyMachine(t *testing.T) {
 	eventually(t, "the check to run", func() bool { return pids() == 4 }) // the task, sh, sleep and cat
 	cancel()
 	if err := <-given; !errors.Is(err, context.Canceled) {
-		t.Errorf("Exec = %v, want what its context says", err)
+		t.Errorf("Exec = %v, want context.Canceled", err)
 	}
-	eventually(t, "the task to be alone", func() bool { return pids() == 1 })
+	eventually(t, "the task's exec processes to exit", func() bool { return pids() == 1 })
 }
 
 // crashedCheck creates a health check process that no daemon will clean up.

@@ -23,7 +23,7 @@ import (
 // exits with 255, and that the error gives the cause.
 func TestUnexecutable(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
-		t.Skip("the programs are made for amd64")
+		t.Skip("the binaries are built for amd64")
 	}
 	n := startNode(t)
 	native, foreign := header(elf.EM_X86_64, "/lib/ld-nosuch.so"), header(elf.EM_AARCH64, "")

@@ -43,16 +43,16 @@ func TestCheckAccounts(t *testing.T) {
 			}
 			if err := tt.put(filepath.Join(root, "etc", "group")); err != nil {
 				if unix.Geteuid() != 0 {
-					t.Skipf("only root makes it: %v", err)
+					t.Skipf("creating the file requires root: %v", err)
 				}
 				t.Fatal(err)
 			}
 			err := checkAccounts(root)
 			if (err == nil) != tt.ok {
-				t.Errorf("looked up: %v, want it to work: %t", err, tt.ok)
+				t.Errorf("checkAccounts = %v, want success: %t", err, tt.ok)
 			}
 			if err != nil && name != "a link in a circle" && !errdefs.IsInvalidArgument(err) {
-				t.Errorf("%v is not the image's fault", err)
+				t.Errorf("%v is not attributed to the image", err)
 			}
 		})
 	}

@@ -51,8 +51,10 @@ func readEnvFile(p *project, v value, earlier types.Mapping) (map[string]string,
 	path := v.Get("path").Text()
 	if get(v.Get("format"), oneOf("raw")) != "" {
 		entries, err := flags.EnvFile(p.LookupEnv).Parse(p.Abs(path))
-		if err != nil && strings.HasPrefix(err.Error(), "line ") && strings.Contains(err.Error(), `"`) { // the error quotes the line
-			err = model.EnvFileError(path, err)
+		if bad, ok := errors.AsType[flags.EnvLineError](err); bad.Binary {
+			err = fmt.Errorf("%s:%d: must be text in UTF-8", path, bad.Line)
+		} else if ok {
+			err = fmt.Errorf("%s:%d: must be lines of NAME=VALUE; check its quotes and variables", path, bad.Line)
 		}
 		return types.NewMapping(entries), err
 	}

@@ -37,6 +37,16 @@ func Env(lookup Lookup) Kind[string] {
 // maxEnvLine limits a line of an env file, in bytes. Linux does not accept longer variables.
 const maxEnvLine = text.MaxAsked
 
+// EnvLineError reports an invalid line of an [EnvFile]. Its message quotes the line, which may
+// contain a password.
+type EnvLineError struct {
+	error
+	// Line is the line number, starting at 1.
+	Line int
+	// Binary is set if the line is not text in UTF-8.
+	Binary bool
+}
+
 // EnvFile is the path of a file with one Env per line. Empty lines and lines that start with # are
 // skipped. A byte order mark selects UTF-8 or UTF-16.
 func EnvFile(lookup Lookup) Kind[[]string] {
@@ -54,7 +64,7 @@ func EnvFile(lookup Lookup) Kind[[]string] {
 		for ; lines.Scan(); n++ {
 			read := lines.Text()
 			if !utf8.ValidString(read) || strings.Contains(read, "\x00") {
-				return nil, errorf("line %d: %s: must be text in UTF-8", n, text.Quote(read))
+				return nil, EnvLineError{errorf("line %d: %s: must be text in UTF-8", n, text.Quote(read)), n, true}
 			}
 			line := strings.TrimLeft(read, " \t")
 			if line == "" || strings.HasPrefix(line, "#") {
@@ -62,7 +72,7 @@ func EnvFile(lookup Lookup) Kind[[]string] {
 			}
 			entry, err := env.Parse(line)
 			if err != nil {
-				return nil, errorf("line %d: %s: %w", n, text.Quote(line), err)
+				return nil, EnvLineError{errorf("line %d: %s: %w", n, text.Quote(line), err), n, false}
 			}
 			if entry != "" {
 				list = append(list, entry)

@@ -62,9 +62,6 @@ func EnvFileError(path string, err error) error {
 	if found := regexp.MustCompile(`^line (\d+):`).FindStringSubmatch(err.Error()); found != nil {
 		path += ":" + found[1]
 	}
-	if strings.HasSuffix(err.Error(), "must be text in UTF-8") {
-		return fmt.Errorf("%s: must be text in UTF-8", path)
-	}
 	return fmt.Errorf("%s: must be lines of NAME=VALUE; check its quotes and variables", path)
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"sync/atomic"
 
 	"github.com/containerd/errdefs"
@@ -68,7 +67,7 @@ func (o *outcome) note(err error) error {
 func (o *outcome) explain(ctx context.Context, err error) error {
 	s, repeatable := ctx.Value(seriesKey{}).(*series)
 	switch {
-	case repeatable && errdefs.IsInvalidArgument(err) && strings.Contains(err.Error(), s.id):
+	case repeatable && call.ReasonOf(err) == call.ReasonRequestIDReused:
 		// An update is built from the object's current state, so the request differs after it has been
 		// applied.
 		return fmt.Errorf("nothing was repeated: the cluster has already handled the command that %s=%s names: %w", retryVariable, s.id, errdefs.ErrAlreadyExists)

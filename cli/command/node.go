@@ -6,6 +6,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
@@ -41,7 +42,7 @@ func selfID(ctx context.Context, env *Env) (string, error) {
 		return "", fmt.Errorf("ask this node who it is: %w", err)
 	}
 	if status.GetNodeId() == "" {
-		return "", fmt.Errorf("this node is in no cluster: run \"muster swarm init\" or \"muster swarm join\": %w", errdefs.ErrFailedPrecondition)
+		return "", call.WithReason(fmt.Errorf("this node is in no cluster: run \"muster swarm init\" or \"muster swarm join\": %w", errdefs.ErrFailedPrecondition), call.ReasonNoCluster)
 	}
 	return status.GetNodeId(), nil
 }

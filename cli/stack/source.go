@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/client/login"
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/configtree"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -131,10 +132,8 @@ func escapingLinks(f *clusterpb.DeclaredFile) (links []string) {
 // explainBuild adds that muster does not build images, if err concerns the image of a service with
 // a build section. built maps services to those images.
 func explainBuild(err error, built map[string]string) error {
-	for _, image := range slices.Sorted(maps.Values(built)) {
-		if strings.Contains(err.Error(), fmt.Sprintf("image %q", image)) {
-			return fmt.Errorf(`muster does not build images: %w`, err)
-		}
+	if call.ReasonOf(err) == call.ReasonImageUnresolved && slices.Contains(slices.Collect(maps.Values(built)), call.SubjectOf(err)) {
+		return fmt.Errorf(`muster does not build images: %w`, err)
 	}
 	return err
 }

@@ -6,11 +6,14 @@ import (
 	"testing"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/proto/call"
 )
 
 func TestExplainBuild(t *testing.T) {
 	for image, explained := range map[string]bool{"shop-web": true, "shop-web2": false} {
-		err := explainBuild(fmt.Errorf("image %q: no node holds it: %w", image, errdefs.ErrNotFound), map[string]string{"shop_web": "shop-web"})
+		err := fmt.Errorf(`image "shop-web": no node holds it: %w`, errdefs.ErrNotFound) // only the subject counts
+		err = explainBuild(call.WithSubject(err, call.ReasonImageUnresolved, image), map[string]string{"shop_web": "shop-web"})
 		if strings.Contains(err.Error(), "does not build") != explained || !errdefs.IsNotFound(err) {
 			t.Errorf("%s: %v", image, err)
 		}

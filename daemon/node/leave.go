@@ -10,6 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -38,7 +39,7 @@ func (n *Node) leave(ctx context.Context, force bool) error {
 	}
 	m := n.member.Load()
 	if m == nil {
-		return fmt.Errorf("this node is in no cluster: %w", errdefs.ErrFailedPrecondition)
+		return call.WithReason(fmt.Errorf("this node is in no cluster: %w", errdefs.ErrFailedPrecondition), call.ReasonNoCluster)
 	}
 	warnings, _ := volumeWarnings(n) // for callers without a preview, such as Docker's CLI
 	if err := n.farewell(ctx, m, force); err != nil {

@@ -182,7 +182,7 @@ func (l *Local) ResolveImage(ctx context.Context, r *nodepb.ResolveImageRequest)
 func (l *Local) Diagnose(ctx context.Context, _ *nodepb.DiagnoseRequest) (*nodepb.DiagnoseResponse, error) {
 	m := l.Node.member.Load()
 	if m == nil {
-		return nil, fmt.Errorf("this node is in no cluster: there is nothing to compare: %w", errdefs.ErrFailedPrecondition)
+		return nil, call.WithReason(fmt.Errorf("this node is in no cluster: there is nothing to compare: %w", errdefs.ErrFailedPrecondition), call.ReasonNoCluster)
 	}
 	plane := m.machine.Plane
 	differences, findings, err := examiner(m).Diagnose(ctx)

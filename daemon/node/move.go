@@ -13,6 +13,7 @@ import (
 
 	"github.com/muster/muster/daemon/address"
 	"github.com/muster/muster/dispatcher/mtls"
+	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
@@ -27,7 +28,7 @@ func move(ctx context.Context, n *Node, r *nodepb.MoveNodeRequest) (*nodepb.Move
 	defer end()
 	m := n.member.Load()
 	if m == nil {
-		return nil, fmt.Errorf("this node is in no cluster: it has no address there: %w", errdefs.ErrFailedPrecondition)
+		return nil, call.WithReason(fmt.Errorf("this node is in no cluster: it has no address there: %w", errdefs.ErrFailedPrecondition), call.ReasonNoCluster)
 	}
 	old := m.settings
 	next, err := moved(m, r)

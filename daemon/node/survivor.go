@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/manager/recovery"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
@@ -126,7 +127,7 @@ func (s *survivor) Probe(_ context.Context, req *recoverypb.ProbeRequest) (*reco
 // ListLoggedEvents implements SurvivorService.
 func (s *survivor) ListLoggedEvents(_ context.Context, req *recoverypb.ListLoggedEventsRequest) (*recoverypb.ListLoggedEventsResponse, error) {
 	if s.member.store == nil {
-		return nil, fmt.Errorf("this node is a worker, which has no log: %w", errdefs.ErrFailedPrecondition)
+		return nil, call.WithReason(fmt.Errorf("this node is a worker, which has no log: %w", errdefs.ErrFailedPrecondition), call.ReasonOnWorker)
 	}
 	events, err := raftstore.RecordedEvents(s.member.store, req.GetAfter())
 	events = slices.DeleteFunc(events, func(e *eventspb.Event) bool { return e.GetType() == event.Task || e.GetType() == event.Audit })

@@ -185,7 +185,11 @@ func permit(rule call.Rule, method string, p call.Principal, may call.Callers) e
 		return nil // Gate.Users checks the user's permission
 	}
 	if rule.Callers&may == 0 {
-		return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("%s is for %s, not for %s", method, rule.Callers, p))
+		err := errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("%s is for %s, not for %s", method, rule.Callers, p))
+		if rule.Callers == 0 {
+			return call.WithReason(err, call.ReasonUnknownMethod)
+		}
+		return err
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/proto/call"
 )
 
 // conflict is the gRPC code for ErrConflict: the change must be retried on the current state.
@@ -20,12 +21,12 @@ import (
 // ends with the word.
 const conflict = codes.Aborted
 
-// maxMessage limits an error message, in bytes. The message travels in a header, and HTTP/2 peers
-// limit header sizes.
-const maxMessage = 4 << 10
+// maxMessage limits an error message, in bytes. The message travels in two headers, once in base64
+// with the details, and gRPC implementations may limit all headers to 8 KiB.
+const maxMessage = 3 << 10
 
 // ToWire turns a handler's error into a status of the matching code whose
-// message is the error's text, on one line.
+// message is the error's text, on one line. Every status has an ErrorInfo, even without a reason.
 func ToWire(err error) error {
 	if err == nil {
 		return nil
@@ -35,12 +36,19 @@ func ToWire(err error) error {
 	if errdefs.IsConflict(err) {
 		code = conflict
 	}
-	// Drop the details, which the other side would append to the message.
-	return status.Error(code, text.Clean(oneLine(plain(s.Message())), maxMessage))
+	message := text.Clean(oneLine(plain(s.Message())), maxMessage)
+	if code == codes.Unavailable && message == refused { // the next hop rejected this node
+		code = codes.PermissionDenied
+	}
+	s = status.New(code, message) // without errgrpc's details
+	if marked, failed := s.WithDetails(errorInfo(err)); failed == nil {
+		s = marked
+	}
+	return s.Err()
 }
 
-// FromWire converts a status into an error of the matching errdefs kind. Stream errors (io.EOF) are
-// returned unchanged.
+// FromWire converts a status into an error of the matching errdefs kind and reason. Stream errors
+// (io.EOF) are returned unchanged.
 func FromWire(err error) error {
 	if err == nil || errors.Is(err, io.EOF) {
 		return err
@@ -53,14 +61,23 @@ func FromWire(err error) error {
 	if s.Code() == codes.Unimplemented && unknownMethod.MatchString(message) {
 		message = "the daemon on the other side is of another version: " + message
 	}
-	code := s.Code()
-	if code == conflict {
-		return errdefs.ErrConflict.WithMessage(message)
-	}
-	if code == codes.Unavailable && strings.HasSuffix(message, refused) {
+	reason, subject, marked := reasonOf(s)
+	return call.WithSubject(native(s.Code(), message, marked), reason, subject)
+}
+
+// native returns the error of the kind for a code. The message of a marked status never affects the kind.
+func native(code codes.Code, message string, marked bool) error {
+	if !marked && code == codes.Unavailable && strings.HasSuffix(message, refused) {
 		code = codes.PermissionDenied // a retry would not help
 	}
-	return errgrpc.ToNative(status.Error(code, message))
+	err := errgrpc.ToNative(status.Error(code, message))
+	switch {
+	case code == conflict:
+		return errdefs.ErrConflict.WithMessage(message)
+	case marked && code == codes.FailedPrecondition && !errdefs.IsFailedPrecondition(err): // errgrpc reads the last words
+		return errdefs.ErrFailedPrecondition.WithMessage(message)
+	}
+	return err
 }
 
 // unknownMethod matches gRPC's message for a missing service or method.

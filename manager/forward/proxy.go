@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/muster/muster/dispatcher/rpcerror"
 	"github.com/muster/muster/proto/call"
 )
 
@@ -68,7 +69,8 @@ func proxy(ctx context.Context, in grpc.ServerStream, conn *grpc.ClientConn, met
 // cutOff converts a cancellation that the caller did not request to Unavailable.
 func cutOff(in grpc.ServerStream, err error, usually string) error {
 	if status.Code(err) == codes.Canceled && in.Context().Err() == nil {
-		return status.Errorf(codes.Unavailable, "the call was cut off, as when %s: %s", usually, status.Convert(err).Message())
+		message := fmt.Sprintf("the call was cut off, as when %s: %s", usually, status.Convert(err).Message())
+		return rpcerror.ToWire(errdefs.ErrUnavailable.WithMessage(message))
 	}
 	return err
 }

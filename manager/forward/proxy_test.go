@@ -51,6 +51,12 @@ func (l *leader) FollowService(r *controlpb.FollowServiceRequest, s grpc.ServerS
 // serve runs a server in this process and returns a connection to it.
 func serve(t *testing.T, register func(*grpc.Server), opts ...grpc.ServerOption) *grpc.ClientConn {
 	t.Helper()
+	return serveWith(t, register, nil, opts)
+}
+
+// serveWith is serve with additional dial options.
+func serveWith(t *testing.T, register func(*grpc.Server), dial []grpc.DialOption, opts []grpc.ServerOption) *grpc.ClientConn {
+	t.Helper()
 	l := bufconn.Listen(1 << 16)
 	s := grpc.NewServer(opts...)
 	register(s)
@@ -62,9 +68,9 @@ func serve(t *testing.T, register func(*grpc.Server), opts ...grpc.ServerOption)
 			t.Error(err)
 		}
 	})
-	conn, err := grpc.NewClient("passthrough:server",
+	conn, err := grpc.NewClient("passthrough:server", append(dial,
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return l.DialContext(ctx) }),
-		grpc.WithTransportCredentials(insecure.NewCredentials()))
+		grpc.WithTransportCredentials(insecure.NewCredentials()))...)
 	if err != nil {
 		t.Fatal(err)
 	}

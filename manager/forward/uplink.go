@@ -53,7 +53,7 @@ func (u *Uplink) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 			if conn.GetState() != connectivity.Ready || u.age() >= minUse {
 				u.drop(conn) // another manager may do better
 			}
-			return errdefs.ErrUnavailable.WithMessage(err.Error())
+			return call.WithReason(errdefs.ErrUnavailable.WithMessage(err.Error()), call.ReasonOf(err))
 		default:
 			return err
 		}

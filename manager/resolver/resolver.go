@@ -24,6 +24,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/muster/muster/internal/repeat"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/credential"
 	"github.com/muster/muster/proto/image"
@@ -67,6 +68,7 @@ func (r *Resolver) LookUp(ctx context.Context, s *state.State, name, auth string
 	}
 	var found image.Resolution
 	c, err := r.resolve(ctx, s, name, ref, auth)
+	err = call.WithSubject(err, call.ReasonImageUnresolved, name)
 	if err == nil {
 		found.Image, err = pin(name, ref, c)
 		found.RegistryErr = c.registryErr

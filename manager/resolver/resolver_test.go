@@ -23,6 +23,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/random"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -155,6 +156,11 @@ func TestResolve(t *testing.T) {
 			}
 			if !tt.kind(err) || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), tt.image) {
 				t.Errorf("%v, want %q of another kind", err, tt.want)
+			}
+			// Older clients look for the quoted image in the message.
+			if tt.image != "UPPER" && (call.ReasonOf(err) != call.ReasonImageUnresolved || call.SubjectOf(err) != tt.image ||
+				!strings.Contains(err.Error(), `image "`+tt.image+`"`)) {
+				t.Errorf("%v has the reason %q and the subject %q", err, call.ReasonOf(err), call.SubjectOf(err))
 			}
 		})
 	}

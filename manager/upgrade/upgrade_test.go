@@ -7,7 +7,10 @@ import (
 	"testing/synctest"
 
 	"github.com/containerd/errdefs"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
+	"github.com/muster/muster/dispatcher/rpcerror"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -27,7 +30,7 @@ func TestFinalizeNeedsEveryManager(t *testing.T) {
 		"all are new":    {running: current, installed: current},
 		"dry run":        {running: current, installed: current, dryRun: true},
 		"one is old":     {running: old, installed: current, refusal: "runs an older version"},
-		"too old to ask": {err: errdefs.ErrPermissionDenied.WithMessage("it is for nobody"), refusal: "runs an older version"},
+		"too old to ask": {err: rpcerror.FromWire(status.Error(codes.PermissionDenied, "it is for nobody")), refusal: "runs an older version"},
 		"old on disk":    {running: current, installed: old, refusal: "has version 1 installed"},
 		"broken on disk": {running: current, refusal: "could not restart"},
 		"one is down":    {err: errdefs.ErrUnavailable, refusal: "does not answer"},

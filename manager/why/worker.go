@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/manager/why/judge"
+	"github.com/muster/muster/proto/call"
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
@@ -31,8 +32,8 @@ type Worker struct {
 func (w *Worker) Why(ctx context.Context, r *whypb.WhyRequest) (*whypb.WhyResponse, error) {
 	addrs := w.Managers()
 	if r.GetKind() != whypb.Kind_KIND_NODE || !slices.Contains([]string{self, w.Name, w.Nodes.Self}, r.GetName()) {
-		return nil, fmt.Errorf("this node is a worker, which answers only \"muster node why self\": run the command on a manager (%s): %w",
-			strings.Join(addrs, ", "), errdefs.ErrFailedPrecondition)
+		return nil, call.WithReason(fmt.Errorf("this node is a worker, which answers only \"muster node why self\": run the command on a manager (%s): %w",
+			strings.Join(addrs, ", "), errdefs.ErrFailedPrecondition), call.ReasonOnWorker)
 	}
 	var (
 		mu     sync.Mutex

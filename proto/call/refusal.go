@@ -2,12 +2,11 @@ package call
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/containerd/errdefs"
 )
 
-// An error keeps only its kind and text on the wire, so these errors are recognized by their text.
+// Clients and daemons up to release 08fe4ff7 recognize errors by these texts. Do not change them.
 const (
 	noCluster = "this node is in no cluster"
 	onWorker  = "this node is a worker"
@@ -18,43 +17,47 @@ const (
 
 // ErrNoCluster returns the error for a call that needs a cluster, on a node that is not in one.
 func ErrNoCluster() error {
-	return fmt.Errorf(`%s: create one with "muster swarm init" or join one with "muster swarm join": %w`, noCluster, errdefs.ErrFailedPrecondition)
+	err := fmt.Errorf(`%s: create one with "muster swarm init" or join one with "muster swarm join": %w`, noCluster, errdefs.ErrFailedPrecondition)
+	return WithReason(err, ReasonNoCluster)
 }
 
 // ErrOnWorker returns the error for a manager-only call on a worker.
 func ErrOnWorker(managers string, kind error) error {
-	return fmt.Errorf("%s, which knows only its own tasks: run the command on a manager (%s): %w", onWorker, managers, kind)
+	err := fmt.Errorf("%s, which knows only its own tasks: run the command on a manager (%s): %w", onWorker, managers, kind)
+	return WithReason(err, ReasonOnWorker)
 }
 
 // IsNoCluster reports whether a node's socket returned [ErrNoCluster].
 func IsNoCluster(err error) bool {
-	return errdefs.IsFailedPrecondition(err) && strings.Contains(err.Error(), noCluster)
+	return errdefs.IsFailedPrecondition(err) && ReasonOf(err) == ReasonNoCluster
 }
 
 // IsOnWorker reports whether a node's socket returned [ErrOnWorker].
 func IsOnWorker(err error) bool {
-	return errdefs.IsFailedPrecondition(err) && strings.Contains(err.Error(), onWorker)
+	return errdefs.IsFailedPrecondition(err) && ReasonOf(err) == ReasonOnWorker
 }
 
 // ErrNoLeader returns the error for a call that a manager could not forward to a leader. Unlike
 // other errors of kind Unavailable, it guarantees that the call had no effect.
 func ErrNoLeader() error {
-	return fmt.Errorf(`%s; see "muster swarm health", or give --stale to muster's ls, ps and inspect: %w`, noLeader, errdefs.ErrUnavailable)
+	err := fmt.Errorf(`%s; see "muster swarm health", or give --stale to muster's ls, ps and inspect: %w`, noLeader, errdefs.ErrUnavailable)
+	return WithReason(err, ReasonNoLeader)
 }
 
 // IsNoLeader reports whether a manager returned [ErrNoLeader].
 func IsNoLeader(err error) bool {
-	return errdefs.IsUnavailable(err) && strings.Contains(err.Error(), noLeader)
+	return errdefs.IsUnavailable(err) && ReasonOf(err) == ReasonNoLeader
 }
 
 // ErrLocked returns the error for calls to a manager that has not received the unlock key yet.
 func ErrLocked() error {
-	return errdefs.ErrFailedPrecondition.WithMessage(locked + `: run "muster swarm unlock", or discard its state with "muster swarm leave --force"`)
+	err := errdefs.ErrFailedPrecondition.WithMessage(locked + `: run "muster swarm unlock", or discard its state with "muster swarm leave --force"`)
+	return WithReason(err, ReasonLocked)
 }
 
 // IsLocked reports whether a node's socket returned [ErrLocked].
 func IsLocked(err error) bool {
-	return errdefs.IsFailedPrecondition(err) && strings.Contains(err.Error(), locked)
+	return errdefs.IsFailedPrecondition(err) && ReasonOf(err) == ReasonLocked
 }
 
 // ErrNotLocked returns the error for an unlock key sent to a node that is not locked.
@@ -64,17 +67,16 @@ func ErrNotLocked() error {
 
 // ErrHalted returns the error for calls to a manager that must not continue with its current state.
 func ErrHalted(because string) error {
-	return errdefs.ErrFailedPrecondition.WithMessage(halted + " because " + because)
+	return WithReason(errdefs.ErrFailedPrecondition.WithMessage(halted+" because "+because), ReasonHalted)
 }
 
 // IsHalted reports whether a node's socket returned [ErrHalted].
 func IsHalted(err error) bool {
-	return errdefs.IsFailedPrecondition(err) && strings.Contains(err.Error(), halted)
+	return errdefs.IsFailedPrecondition(err) && ReasonOf(err) == ReasonHalted
 }
 
 // IsUnknownMethod reports whether a call was rejected by a daemon that predates the method. Such a
 // daemon returns [ErrUnknownMethod] or, up to release 08fe4ff7, denies the method to all callers.
 func IsUnknownMethod(err error) bool {
-	return errdefs.IsNotImplemented(err) && strings.Contains(err.Error(), noSuchMethod) ||
-		errdefs.IsPermissionDenied(err) && strings.Contains(err.Error(), " is for "+Callers(0).String())
+	return (errdefs.IsNotImplemented(err) || errdefs.IsPermissionDenied(err)) && ReasonOf(err) == ReasonUnknownMethod
 }

@@ -27,6 +27,7 @@ func ErrUnknownMethod(ctx context.Context, method, daemonVersion string) error {
 			client = fmt.Sprintf("version %.64s", version)
 		}
 	}
-	return errdefs.ErrNotImplemented.WithMessage(fmt.Sprintf("method %.200s%s, which is version %s; the client is %s: upgrade the older of the two",
+	err := errdefs.ErrNotImplemented.WithMessage(fmt.Sprintf("method %.200s%s, which is version %s; the client is %s: upgrade the older of the two",
 		method, noSuchMethod, daemonVersion, client))
+	return WithReason(err, ReasonUnknownMethod)
 }

@@ -79,7 +79,7 @@ func (w Write[T]) attempt(ctx context.Context, store Store, r state.Request) (ob
 		if err == nil {
 			audit.Committed(ctx, s.Cluster())
 		}
-		return done.GetObjectId(), errdefs.IsConflict(err), err
+		return done.GetObjectId(), errdefs.IsConflict(err), markReused(s, r, err)
 	}
 	change, err := decideChecked(ctx, s, w.Decide)
 	if err != nil || change == nil {
@@ -91,7 +91,16 @@ func (w Write[T]) attempt(ctx context.Context, store Store, r state.Request) (ob
 		}
 	}
 	objectID, err = store.ProposeRequest(ctx, r, change)
-	return objectID, errdefs.IsConflict(err), err
+	return objectID, errdefs.IsConflict(err), markReused(store.State(), r, err)
+}
+
+// markReused attaches a reason to err if s has the result of another request under the ID of r. The
+// state machine's own errors have no reasons, so a stored result needs none.
+func markReused(s *state.State, r state.Request, err error) error {
+	if done, ok := s.Applied(r.ID); ok && done.GetOf() != r.Of && errdefs.IsInvalidArgument(err) {
+		return call.WithReason(err, call.ReasonRequestIDReused)
+	}
+	return err
 }
 
 // DryRun runs every check of a [Write] with the same Decide function, and writes nothing. It

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/containerd/errdefs"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/muster/muster/manager/api/apitest"
 	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -236,5 +238,27 @@ func TestBefore(t *testing.T) {
 	w.Decide = func(*state.State) (*raftpb.Change, error) { return nil, errdefs.ErrNotFound }
 	if _, err := w.Do(apitest.Request(t, "r2"), s); !errdefs.IsNotFound(err) || done != 3 {
 		t.Errorf("refused: %v, done %d times", err, done)
+	}
+}
+
+// TestReusedID covers both a stored request and a request that is applied concurrently.
+func TestReusedID(t *testing.T) {
+	for _, concurrent := range []bool{false, true} {
+		s, decided := newStore(t, 0), 0
+		other := func(ctx context.Context, st *state.State, _ *raftpb.Change) error {
+			_, err := s.ProposeRequest(ctx, state.Request{ID: "r1", Of: "another method"}, labelled(st, "other"))
+			return err
+		}
+		w := write(false, &decided)
+		if concurrent {
+			w.Before = other
+		} else if err := other(t.Context(), s.State(), nil); err != nil {
+			t.Fatal(err)
+		}
+		// Older clients look for the ID in the message.
+		_, err := w.Do(apitest.Request(t, "r1"), s)
+		if !errdefs.IsInvalidArgument(err) || call.ReasonOf(err) != call.ReasonRequestIDReused || !strings.Contains(err.Error(), "r1") {
+			t.Errorf("concurrent=%t: got %v with reason %q", concurrent, err, call.ReasonOf(err))
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/pod"
@@ -82,7 +83,8 @@ func (p *FallbackPolicy) fallBack(name string, cached *clusterpb.ResolvedImage, 
 	case p.allowUnresolved:
 		result, p.restore[name] = known, written
 	case current != digestOf(cached.GetPinned()):
-		return nil, fmt.Errorf("%s; the service runs %s, and the cluster's copy differs: %w", cause.Error(), current, errdefs.ErrFailedPrecondition)
+		err := fmt.Errorf("%s; the service runs %s, and the cluster's copy differs: %w", cause.Error(), current, errdefs.ErrFailedPrecondition)
+		return nil, call.WithSubject(err, call.ReasonImageUnresolved, name)
 	}
 	if warning := cause.Error() + "; " + outcome; !slices.Contains(p.Warnings, warning) {
 		p.Warnings = append(p.Warnings, warning)

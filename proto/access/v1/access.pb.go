@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: access/v1/access.proto
 
-// Package access.v1 manages who may use a cluster.
+// Package access.v1 manages access to a cluster.
 
 package accessv1
 
@@ -310,9 +310,9 @@ func (*CreateUserResponse) Descriptor() ([]byte, []int) {
 type UpdateUserRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// add_grants are added unless the user has them.
+	// add_grants are the grants to add. Grants that the user already has are ignored.
 	AddGrants []*v1.Grant `protobuf:"bytes,2,rep,name=add_grants,json=addGrants,proto3" json:"add_grants,omitempty"`
-	// remove_grants must each equal one that the user has.
+	// remove_grants are the grants to remove. Each must equal one of the user's grants.
 	RemoveGrants  []*v1.Grant `protobuf:"bytes,3,rep,name=remove_grants,json=removeGrants,proto3" json:"remove_grants,omitempty"`
 	Disabled      *bool       `protobuf:"varint,4,opt,name=disabled,proto3,oneof" json:"disabled,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -500,7 +500,7 @@ type AddCredentialRequest struct {
 	Id          string             `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	Kind        v1.Credential_Kind `protobuf:"varint,3,opt,name=kind,proto3,enum=cluster.v1.Credential_Kind" json:"kind,omitempty"`
 	Description string             `protobuf:"bytes,4,opt,name=description,proto3" json:"description,omitempty"`
-	// ttl is how long the credential is valid: 30 days when unset, from 1 s to 10 years.
+	// ttl is the lifetime of the credential, from 1 s to 10 years. The default is 30 days.
 	Ttl           *durationpb.Duration `protobuf:"bytes,5,opt,name=ttl,proto3" json:"ttl,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -617,7 +617,7 @@ func (x *AddCredentialResponse) GetCredential() *v1.Credential {
 
 type RevokeCredentialRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// id is the credential's, or a prefix of it that no other has.
+	// id is the credential's ID or a unique prefix of it.
 	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -734,9 +734,9 @@ func (*WhoAmIRequest) Descriptor() ([]byte, []int) {
 
 type WhoAmIResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// user is unset for root on a manager, who may do everything.
+	// user is unset for root on a manager, which has all permissions.
 	User *v1.User `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
-	// credential is the one with which the call was made.
+	// credential is the credential that authenticated the call.
 	Credential    *v1.Credential `protobuf:"bytes,2,opt,name=credential,proto3" json:"credential,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -791,9 +791,9 @@ type CheckAccessRequest struct {
 	Verb  string                 `protobuf:"bytes,1,opt,name=verb,proto3" json:"verb,omitempty"`
 	// kind is a kind of object, such as "service".
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
-	// name is of one object. Without it the question is about any object of the kind.
+	// name selects one object. If it is empty, the check applies to any object of the kind.
 	Name string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	// user is who is asked about, if not the caller. Only admins may name one.
+	// user is the user to check. The default is the caller. Only admins may set it.
 	User          string `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -860,7 +860,7 @@ func (x *CheckAccessRequest) GetUser() string {
 type CheckAccessResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Allowed bool                   `protobuf:"varint,1,opt,name=allowed,proto3" json:"allowed,omitempty"`
-	// reason says why not.
+	// reason explains a denial.
 	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,7 +4,7 @@
 // - protoc             (unknown)
 // source: access/v1/access.proto
 
-// Package access.v1 manages who may use a cluster.
+// Package access.v1 manages access to a cluster.
 
 package accessv1
 
@@ -39,23 +39,23 @@ const (
 //
 // UserService manages users, their roles and their credentials.
 type UserServiceClient interface {
-	// ListUsers lists the users by name.
+	// ListUsers lists the users, ordered by name.
 	ListUsers(ctx context.Context, in *ListUsersRequest, opts ...grpc.CallOption) (*ListUsersResponse, error)
 	// GetUser returns one user.
 	GetUser(ctx context.Context, in *GetUserRequest, opts ...grpc.CallOption) (*GetUserResponse, error)
 	// CreateUser creates a user without credentials.
 	CreateUser(ctx context.Context, in *CreateUserRequest, opts ...grpc.CallOption) (*CreateUserResponse, error)
-	// UpdateUser changes the grants of a user, or disables or enables it.
+	// UpdateUser changes a user's grants, or disables or enables the user.
 	UpdateUser(ctx context.Context, in *UpdateUserRequest, opts ...grpc.CallOption) (*UpdateUserResponse, error)
 	// RemoveUser removes a user and revokes its credentials.
 	RemoveUser(ctx context.Context, in *RemoveUserRequest, opts ...grpc.CallOption) (*RemoveUserResponse, error)
-	// AddCredential lets a key that the client made authenticate as a user.
+	// AddCredential registers a client-generated key as a credential of a user.
 	AddCredential(ctx context.Context, in *AddCredentialRequest, opts ...grpc.CallOption) (*AddCredentialResponse, error)
-	// RevokeCredential removes a credential. Only admins may revoke those of others.
+	// RevokeCredential removes a credential. Only admins may revoke the credentials of other users.
 	RevokeCredential(ctx context.Context, in *RevokeCredentialRequest, opts ...grpc.CallOption) (*RevokeCredentialResponse, error)
 	// WhoAmI describes the caller.
 	WhoAmI(ctx context.Context, in *WhoAmIRequest, opts ...grpc.CallOption) (*WhoAmIResponse, error)
-	// CheckAccess tells whether a user has a permission.
+	// CheckAccess reports whether a user has a permission.
 	CheckAccess(ctx context.Context, in *CheckAccessRequest, opts ...grpc.CallOption) (*CheckAccessResponse, error)
 }
 
@@ -163,23 +163,23 @@ func (c *userServiceClient) CheckAccess(ctx context.Context, in *CheckAccessRequ
 //
 // UserService manages users, their roles and their credentials.
 type UserServiceServer interface {
-	// ListUsers lists the users by name.
+	// ListUsers lists the users, ordered by name.
 	ListUsers(context.Context, *ListUsersRequest) (*ListUsersResponse, error)
 	// GetUser returns one user.
 	GetUser(context.Context, *GetUserRequest) (*GetUserResponse, error)
 	// CreateUser creates a user without credentials.
 	CreateUser(context.Context, *CreateUserRequest) (*CreateUserResponse, error)
-	// UpdateUser changes the grants of a user, or disables or enables it.
+	// UpdateUser changes a user's grants, or disables or enables the user.
 	UpdateUser(context.Context, *UpdateUserRequest) (*UpdateUserResponse, error)
 	// RemoveUser removes a user and revokes its credentials.
 	RemoveUser(context.Context, *RemoveUserRequest) (*RemoveUserResponse, error)
-	// AddCredential lets a key that the client made authenticate as a user.
+	// AddCredential registers a client-generated key as a credential of a user.
 	AddCredential(context.Context, *AddCredentialRequest) (*AddCredentialResponse, error)
-	// RevokeCredential removes a credential. Only admins may revoke those of others.
+	// RevokeCredential removes a credential. Only admins may revoke the credentials of other users.
 	RevokeCredential(context.Context, *RevokeCredentialRequest) (*RevokeCredentialResponse, error)
 	// WhoAmI describes the caller.
 	WhoAmI(context.Context, *WhoAmIRequest) (*WhoAmIResponse, error)
-	// CheckAccess tells whether a user has a permission.
+	// CheckAccess reports whether a user has a permission.
 	CheckAccess(context.Context, *CheckAccessRequest) (*CheckAccessResponse, error)
 	mustEmbedUnimplementedUserServiceServer()
 }

@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: audit/v1/audit.proto
 
-// Package audit.v1 is the record of who did what. See cli/daemon/auditlog/DESIGN.md.
+// Package audit.v1 defines the audit log. See daemon/auditlog/DESIGN.md.
 
 package auditv1
 
@@ -26,35 +26,35 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Record is one line of the audit log. It holds no secret.
+// Record is one line of the audit log. It contains no secrets.
 type Record struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// time is by the leader's clock for a committed change, and else by that of node.
+	// time uses the leader's clock for a committed change, and otherwise the clock of the node in node.
 	Time *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
 	// id is the same on all nodes that have the record.
 	Id   string          `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	Call *v1.Attribution `protobuf:"bytes,3,opt,name=call,proto3" json:"call,omitempty"`
-	// node is the host name of the node that took the call. A committed change has it
-	// only if the call came from a node or its socket.
+	// node is the hostname of the node that received the call. For a committed change, it is set only if the
+	// call came from a node or a node's socket.
 	Node string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
 	// result is one of audit.Results.
 	Result string `protobuf:"bytes,5,opt,name=result,proto3" json:"result,omitempty"`
-	// error says why a call was denied, what kind of error it failed with, or why there
-	// is a gap.
+	// error is the reason for a denial, the error kind of a failed call, or the reason for a gap.
 	Error string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
-	// request holds the fields of the request by their paths. A committed change has none.
+	// request contains the request's fields, keyed by field path. It is empty for a committed change.
 	Request map[string]string `protobuf:"bytes,7,rep,name=request,proto3" json:"request,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// objects are what a committed change changed, or the task that a call went into.
+	// objects are the objects that a committed change modified, or the task that a call accessed.
 	Objects []*Object `protobuf:"bytes,8,rep,name=objects,proto3" json:"objects,omitempty"`
 	// omitted counts the fields and objects that did not fit into the record.
 	Omitted uint32 `protobuf:"varint,9,opt,name=omitted,proto3" json:"omitted,omitempty"`
-	// exit_code is that of a session's process, if the caller stayed until its end.
+	// exit_code is the exit code of a session's process. It is set only if the caller stayed connected until
+	// the process exited.
 	ExitCode *int32 `protobuf:"varint,10,opt,name=exit_code,json=exitCode,proto3,oneof" json:"exit_code,omitempty"`
-	// lost counts the records that a gap stands for.
+	// lost is the number of records missing in a gap.
 	Lost uint64 `protobuf:"varint,11,opt,name=lost,proto3" json:"lost,omitempty"`
-	// index is the raft log entry that the record was made of, or 0.
+	// index is the index of the raft log entry that the record was derived from, or 0.
 	Index uint64 `protobuf:"varint,12,opt,name=index,proto3" json:"index,omitempty"`
-	// copied_at is set in a manager's copy of another node's record: the time of that entry.
+	// copied_at is set in a manager's copy of another node's record. It is the time of the raft log entry.
 	CopiedAt      *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=copied_at,json=copiedAt,proto3" json:"copied_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -181,14 +181,14 @@ func (x *Record) GetCopiedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// Object is an object of the cluster that a call concerned.
+// Object is a cluster object that a call affected.
 type Object struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// type is as in events.
+	// type is the object type, as in events.
 	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
 	Id   string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	Name string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	// action is create, update or remove; empty if the object was not changed.
+	// action is create, update or remove. It is empty if the object was not changed.
 	Action        string    `protobuf:"bytes,4,opt,name=action,proto3" json:"action,omitempty"`
 	Changes       []*Change `protobuf:"bytes,5,rep,name=changes,proto3" json:"changes,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -260,7 +260,7 @@ func (x *Object) GetChanges() []*Change {
 	return nil
 }
 
-// Change is a field with its old and new value. An unset one is empty.
+// Change is a field with its old and new values. An unset value is empty.
 type Change struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Field         string                 `protobuf:"bytes,1,opt,name=field,proto3" json:"field,omitempty"`
@@ -321,7 +321,7 @@ func (x *Change) GetTo() string {
 	return ""
 }
 
-// Position is a place in one series of a node's files.
+// Position is a position in one series of a node's audit log files.
 type Position struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	File  uint64                 `protobuf:"varint,1,opt,name=file,proto3" json:"file,omitempty"`
@@ -377,17 +377,17 @@ func (x *Position) GetOffset() uint64 {
 
 type ReadAuditRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// cursor is that of the previous page; empty for the first.
+	// cursor is the cursor of the previous page. It is empty for the first page.
 	Cursor map[string]*Position `protobuf:"bytes,1,rep,name=cursor,proto3" json:"cursor,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// since and until leave out earlier and later records.
+	// since and until exclude earlier and later records.
 	Since *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
 	Until *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`
-	// filters are KEY=VALUE, at most 100; see audit.ParseFilter.
+	// filters are at most 100 KEY=VALUE entries; see audit.ParseFilter.
 	Filters []string `protobuf:"bytes,4,rep,name=filters,proto3" json:"filters,omitempty"`
-	// tail lets the first page start late, but before the last so many records that match.
-	// 0 starts with the oldest.
+	// tail skips older records: the first page starts at or before the last tail matching records. 0 starts at
+	// the oldest record.
 	Tail uint32 `protobuf:"varint,5,opt,name=tail,proto3" json:"tail,omitempty"`
-	// wait holds back an answer for up to 10 s while nothing follows the cursor.
+	// wait delays the response for up to 10 s while there are no records after the cursor.
 	Wait          bool `protobuf:"varint,6,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -468,11 +468,11 @@ func (x *ReadAuditRequest) GetWait() bool {
 type ReadAuditResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Records []*Record              `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
-	// cursor is how far each series has been read.
+	// cursor is the read position in each series.
 	Cursor map[string]*Position `protobuf:"bytes,2,rep,name=cursor,proto3" json:"cursor,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// more says that the end has not been reached, even if records is empty.
+	// more is true if the end of the log has not been reached, even if records is empty.
 	More bool `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
-	// warnings say why records are missing from the page.
+	// warnings explain why records are missing from the page.
 	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -574,9 +574,9 @@ func (*ListAuditNodesRequest) Descriptor() ([]byte, []int) {
 
 type ListAuditNodesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// names are host names by node id.
+	// names maps node IDs to hostnames.
 	Names map[string]string `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// alone says that the node is no manager, and names only itself.
+	// alone is true if the node is not a manager and therefore lists only itself.
 	Alone         bool `protobuf:"varint,2,opt,name=alone,proto3" json:"alone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,7 +4,7 @@
 // - protoc             (unknown)
 // source: audit/v1/audit.proto
 
-// Package audit.v1 is the record of who did what. See cli/daemon/auditlog/DESIGN.md.
+// Package audit.v1 defines the audit log. See daemon/auditlog/DESIGN.md.
 
 package auditv1
 
@@ -34,8 +34,8 @@ const (
 type AuditServiceClient interface {
 	// ReadAudit returns the next page of records, oldest first.
 	ReadAudit(ctx context.Context, in *ReadAuditRequest, opts ...grpc.CallOption) (*ReadAuditResponse, error)
-	// ListAuditNodes returns the nodes whose logs can be read through this one: the
-	// managers that it knows, or itself if it is no manager.
+	// ListAuditNodes returns the nodes whose audit logs can be read through this node. A manager returns all
+	// known managers. Any other node returns only itself.
 	ListAuditNodes(ctx context.Context, in *ListAuditNodesRequest, opts ...grpc.CallOption) (*ListAuditNodesResponse, error)
 }
 
@@ -75,8 +75,8 @@ func (c *auditServiceClient) ListAuditNodes(ctx context.Context, in *ListAuditNo
 type AuditServiceServer interface {
 	// ReadAudit returns the next page of records, oldest first.
 	ReadAudit(context.Context, *ReadAuditRequest) (*ReadAuditResponse, error)
-	// ListAuditNodes returns the nodes whose logs can be read through this one: the
-	// managers that it knows, or itself if it is no manager.
+	// ListAuditNodes returns the nodes whose audit logs can be read through this node. A manager returns all
+	// known managers. Any other node returns only itself.
 	ListAuditNodes(context.Context, *ListAuditNodesRequest) (*ListAuditNodesResponse, error)
 	mustEmbedUnimplementedAuditServiceServer()
 }

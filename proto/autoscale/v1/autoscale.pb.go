@@ -28,11 +28,11 @@ const (
 
 type SetAutoscaleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// service is an id, a unique id prefix, or a name.
+	// service is an ID, a unique ID prefix or a name.
 	Service string `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
-	// version of the service that policy was made from; 0 is any.
+	// version is the service version that policy is based on. 0 matches any version.
 	Version uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	// policy is unset to switch autoscaling off.
+	// policy is the new policy. Leave it unset to disable autoscaling.
 	Policy        *v1.AutoscalePolicy `protobuf:"bytes,3,opt,name=policy,proto3" json:"policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -143,7 +143,7 @@ func (x *SetAutoscaleResponse) GetWarnings() []string {
 
 type GetAutoscaleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// service is an id, a unique id prefix, or a name.
+	// service is an ID, a unique ID prefix or a name.
 	Service       string `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -189,7 +189,7 @@ func (x *GetAutoscaleRequest) GetService() string {
 type GetAutoscaleResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Service *v1.Service            `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
-	// status is unset until this leader has measured by the present policy.
+	// status is unset until the current leader has taken a measurement under the current policy.
 	Status        *Status `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -239,12 +239,12 @@ func (x *GetAutoscaleResponse) GetStatus() *Status {
 	return nil
 }
 
-// Status is the autoscaler's last look at a service. Only the leader's memory has it.
+// Status is the autoscaler's latest evaluation of a service. It is stored only in the leader's memory.
 type Status struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	MeasuredAt   *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=measured_at,json=measuredAt,proto3" json:"measured_at,omitempty"`
 	Measurements []*Measurement         `protobuf:"bytes,2,rep,name=measurements,proto3" json:"measurements,omitempty"`
-	// message says what follows from them, and why.
+	// message describes the decision that follows from the measurements, and its reason.
 	Message       string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -306,16 +306,16 @@ type Measurement struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// name is cpu, memory, connections or metric.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// value is the average of the replicas, in the unit of target; of an external
-	// metric the total.
+	// value is the average over the replicas, in the unit of target. For an external metric it is the total.
 	Value  float64 `protobuf:"fixed64,2,opt,name=value,proto3" json:"value,omitempty"`
 	Target float64 `protobuf:"fixed64,3,opt,name=target,proto3" json:"target,omitempty"`
-	// replicas is how many this metric alone calls for.
+	// replicas is the replica count that this metric alone requires.
 	Replicas uint32 `protobuf:"varint,4,opt,name=replicas,proto3" json:"replicas,omitempty"`
-	// missing replicas are ready but gave no sample; unready ones take no connections.
+	// missing counts ready replicas that provided no sample. unready counts replicas that do not
+	// accept connections.
 	Missing uint32 `protobuf:"varint,5,opt,name=missing,proto3" json:"missing,omitempty"`
 	Unready uint32 `protobuf:"varint,6,opt,name=unready,proto3" json:"unready,omitempty"`
-	// err says why there is no value.
+	// err explains why there is no value.
 	Err           string `protobuf:"bytes,7,opt,name=err,proto3" json:"err,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -402,7 +402,7 @@ func (x *Measurement) GetErr() string {
 
 type WakeServicesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// service_ids are at most 4,096.
+	// service_ids has at most 4,096 entries.
 	ServiceIds    []string `protobuf:"bytes,1,rep,name=service_ids,json=serviceIds,proto3" json:"service_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -528,7 +528,7 @@ func (x *MeasureTrafficRequest) GetAddresses() []string {
 
 type MeasureTrafficResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// traffic is by address. One that nobody has called lately may be left out.
+	// traffic is keyed by address. An address without recent traffic may be omitted.
 	Traffic       map[string]*Traffic `protobuf:"bytes,1,rep,name=traffic,proto3" json:"traffic,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -571,12 +571,12 @@ func (x *MeasureTrafficResponse) GetTraffic() map[string]*Traffic {
 	return nil
 }
 
-// Traffic is what leads to one address, without the node's own health checks.
+// Traffic describes the traffic to one address, excluding the node's own health checks.
 type Traffic struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// connections are the open ones of TCP.
+	// connections is the number of open TCP connections.
 	Connections uint32 `protobuf:"varint,1,opt,name=connections,proto3" json:"connections,omitempty"`
-	// idle is for how long no flow of any protocol has begun; 0 while one is open.
+	// idle is the time since the last flow of any protocol started. It is 0 while a flow is open.
 	Idle          *durationpb.Duration `protobuf:"bytes,2,opt,name=idle,proto3" json:"idle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -29,15 +29,15 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// AutoscaleService is what users and nodes ask of the autoscaler.
+// AutoscaleService is the autoscaler's API for users and nodes.
 type AutoscaleServiceClient interface {
-	// SetAutoscale replaces the policy of a replicated service and brings its replicas
-	// within the bounds, or switches autoscaling off and leaves them as they are.
+	// SetAutoscale replaces the policy of a replicated service and clamps its replica count to the policy's
+	// range. It can also disable autoscaling, which leaves the replica count unchanged.
 	SetAutoscale(ctx context.Context, in *SetAutoscaleRequest, opts ...grpc.CallOption) (*SetAutoscaleResponse, error)
-	// GetAutoscale returns a service with what the autoscaler measured last.
+	// GetAutoscale returns a service and the autoscaler's latest measurements.
 	GetAutoscale(ctx context.Context, in *GetAutoscaleRequest, opts ...grpc.CallOption) (*GetAutoscaleResponse, error)
-	// WakeServices says that the calling node holds connections to services. Those
-	// that were scaled to zero get one replica; all others stay as they are.
+	// WakeServices reports that the calling node has pending connections to services. Services that were scaled
+	// to zero get one replica. Other services are unchanged.
 	WakeServices(ctx context.Context, in *WakeServicesRequest, opts ...grpc.CallOption) (*WakeServicesResponse, error)
 }
 
@@ -83,15 +83,15 @@ func (c *autoscaleServiceClient) WakeServices(ctx context.Context, in *WakeServi
 // All implementations must embed UnimplementedAutoscaleServiceServer
 // for forward compatibility.
 //
-// AutoscaleService is what users and nodes ask of the autoscaler.
+// AutoscaleService is the autoscaler's API for users and nodes.
 type AutoscaleServiceServer interface {
-	// SetAutoscale replaces the policy of a replicated service and brings its replicas
-	// within the bounds, or switches autoscaling off and leaves them as they are.
+	// SetAutoscale replaces the policy of a replicated service and clamps its replica count to the policy's
+	// range. It can also disable autoscaling, which leaves the replica count unchanged.
 	SetAutoscale(context.Context, *SetAutoscaleRequest) (*SetAutoscaleResponse, error)
-	// GetAutoscale returns a service with what the autoscaler measured last.
+	// GetAutoscale returns a service and the autoscaler's latest measurements.
 	GetAutoscale(context.Context, *GetAutoscaleRequest) (*GetAutoscaleResponse, error)
-	// WakeServices says that the calling node holds connections to services. Those
-	// that were scaled to zero get one replica; all others stay as they are.
+	// WakeServices reports that the calling node has pending connections to services. Services that were scaled
+	// to zero get one replica. Other services are unchanged.
 	WakeServices(context.Context, *WakeServicesRequest) (*WakeServicesResponse, error)
 	mustEmbedUnimplementedAutoscaleServiceServer()
 }
@@ -221,7 +221,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// TrafficService is how the leader learns of the connections to a node's tasks.
+// TrafficService reports the connections to a node's tasks to the leader.
 type TrafficServiceClient interface {
 	MeasureTraffic(ctx context.Context, in *MeasureTrafficRequest, opts ...grpc.CallOption) (*MeasureTrafficResponse, error)
 }
@@ -248,7 +248,7 @@ func (c *trafficServiceClient) MeasureTraffic(ctx context.Context, in *MeasureTr
 // All implementations must embed UnimplementedTrafficServiceServer
 // for forward compatibility.
 //
-// TrafficService is how the leader learns of the connections to a node's tasks.
+// TrafficService reports the connections to a node's tasks to the leader.
 type TrafficServiceServer interface {
 	MeasureTraffic(context.Context, *MeasureTrafficRequest) (*MeasureTrafficResponse, error)
 	mustEmbedUnimplementedTrafficServiceServer()

@@ -4,9 +4,9 @@
 // 	protoc        (unknown)
 // source: backup/v1/backup.proto
 
-// Package backup.v1 is how a cluster's state is saved; recovery.v1 restores it. Archives are
-// those of proto/backup, and travel without age's encryption: passphrases and private keys
-// stay with the client.
+// Package backup.v1 backs up a cluster's state; recovery.v1 restores it. Archives have the
+// format of proto/backup. They are transferred without age encryption, so passphrases and
+// private keys stay on the client.
 
 package backupv1
 
@@ -147,7 +147,7 @@ func (*CreateStaleBackupRequest) Descriptor() ([]byte, []int) {
 
 type SetBackupScheduleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// spec is unset to remove the schedule.
+	// spec is the new schedule. Leave it unset to remove the schedule.
 	Spec          *v1.BackupSpec `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,9 +4,9 @@
 // - protoc             (unknown)
 // source: backup/v1/backup.proto
 
-// Package backup.v1 is how a cluster's state is saved; recovery.v1 restores it. Archives are
-// those of proto/backup, and travel without age's encryption: passphrases and private keys
-// stay with the client.
+// Package backup.v1 backs up a cluster's state; recovery.v1 restores it. Archives have the
+// format of proto/backup. They are transferred without age encryption, so passphrases and
+// private keys stay on the client.
 
 package backupv1
 
@@ -32,12 +32,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// BackupService saves the state of a cluster that has a leader.
+// BackupService backs up the state of a cluster that has a leader.
 type BackupServiceClient interface {
-	// CreateBackup streams an archive that holds every acknowledged write.
+	// CreateBackup streams an archive that contains every acknowledged write.
 	CreateBackup(ctx context.Context, in *CreateBackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[Chunk], error)
-	// SetBackupSchedule replaces or removes the schedule. The first backup of a new
-	// one is taken at once. Cluster.backups shows the outcome.
+	// SetBackupSchedule replaces or removes the schedule. The first backup of a new schedule is taken
+	// immediately. Cluster.backups shows the outcome.
 	SetBackupSchedule(ctx context.Context, in *SetBackupScheduleRequest, opts ...grpc.CallOption) (*SetBackupScheduleResponse, error)
 }
 
@@ -82,12 +82,12 @@ func (c *backupServiceClient) SetBackupSchedule(ctx context.Context, in *SetBack
 // All implementations must embed UnimplementedBackupServiceServer
 // for forward compatibility.
 //
-// BackupService saves the state of a cluster that has a leader.
+// BackupService backs up the state of a cluster that has a leader.
 type BackupServiceServer interface {
-	// CreateBackup streams an archive that holds every acknowledged write.
+	// CreateBackup streams an archive that contains every acknowledged write.
 	CreateBackup(*CreateBackupRequest, grpc.ServerStreamingServer[Chunk]) error
-	// SetBackupSchedule replaces or removes the schedule. The first backup of a new
-	// one is taken at once. Cluster.backups shows the outcome.
+	// SetBackupSchedule replaces or removes the schedule. The first backup of a new schedule is taken
+	// immediately. Cluster.backups shows the outcome.
 	SetBackupSchedule(context.Context, *SetBackupScheduleRequest) (*SetBackupScheduleResponse, error)
 	mustEmbedUnimplementedBackupServiceServer()
 }
@@ -186,10 +186,10 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// StaleBackupService saves the state of one manager, over its own socket only: without a
-// quorum it cannot know whether a user still has a role.
+// StaleBackupService backs up the state of one manager. It is served only on that manager's local socket,
+// because without a quorum the manager cannot verify that a user still has a role.
 type StaleBackupServiceClient interface {
-	// CreateStaleBackup streams an archive of what this manager's disk holds.
+	// CreateStaleBackup streams an archive of the state on this manager's disk.
 	CreateStaleBackup(ctx context.Context, in *CreateStaleBackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[Chunk], error)
 }
 
@@ -224,10 +224,10 @@ type StaleBackupService_CreateStaleBackupClient = grpc.ServerStreamingClient[Chu
 // All implementations must embed UnimplementedStaleBackupServiceServer
 // for forward compatibility.
 //
-// StaleBackupService saves the state of one manager, over its own socket only: without a
-// quorum it cannot know whether a user still has a role.
+// StaleBackupService backs up the state of one manager. It is served only on that manager's local socket,
+// because without a quorum the manager cannot verify that a user still has a role.
 type StaleBackupServiceServer interface {
-	// CreateStaleBackup streams an archive of what this manager's disk holds.
+	// CreateStaleBackup streams an archive of the state on this manager's disk.
 	CreateStaleBackup(*CreateStaleBackupRequest, grpc.ServerStreamingServer[Chunk]) error
 	mustEmbedUnimplementedStaleBackupServiceServer()
 }

@@ -63,9 +63,9 @@ func (*GetRootCARequest) Descriptor() ([]byte, []int) {
 
 type GetRootCAResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// root_pem is the root, followed by the new one during a rotation.
+	// root_pem is the root certificate, followed by the new root during a rotation.
 	RootPem []byte `protobuf:"bytes,1,opt,name=root_pem,json=rootPem,proto3" json:"root_pem,omitempty"`
-	// now is the leader's clock.
+	// now is the current time on the leader.
 	Now           *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=now,proto3" json:"now,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -118,12 +118,11 @@ func (x *GetRootCAResponse) GetNow() *timestamppb.Timestamp {
 type IssueNodeCertificateRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	CsrPem []byte                 `protobuf:"bytes,1,opt,name=csr_pem,json=csrPem,proto3" json:"csr_pem,omitempty"`
-	// max_format is the newest state format that the caller reads; 0 means 1.
+	// max_format is the newest state format that the caller can read. 0 means 1.
 	MaxFormat uint32 `protobuf:"varint,100,opt,name=max_format,json=maxFormat,proto3" json:"max_format,omitempty"`
-	// token is the secret part of the join token; empty to renew.
+	// token is the secret part of the join token. It is empty for a renewal.
 	Token string `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
-	// former comes with the token of a node whose certificate has expired, and that
-	// wants to keep its id.
+	// former accompanies the token when a node with an expired certificate rejoins under its existing ID.
 	Former        *FormerIdentity `protobuf:"bytes,3,opt,name=former,proto3" json:"former,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -187,12 +186,12 @@ func (x *IssueNodeCertificateRequest) GetFormer() *FormerIdentity {
 	return nil
 }
 
-// FormerIdentity proves that the caller holds the key of an expired certificate.
+// FormerIdentity proves that the caller has the private key of an expired certificate.
 type FormerIdentity struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// certificate_pem is the leaf, then intermediates if there are any.
+	// certificate_pem is the leaf certificate, followed by any intermediates.
 	CertificatePem []byte `protobuf:"bytes,1,opt,name=certificate_pem,json=certificatePem,proto3" json:"certificate_pem,omitempty"`
-	// signature is of the request's csr_pem, by the key of the leaf.
+	// signature is the signature of the request's csr_pem, created with the leaf's private key.
 	Signature     []byte `protobuf:"bytes,2,opt,name=signature,proto3" json:"signature,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -244,16 +243,15 @@ func (x *FormerIdentity) GetSignature() []byte {
 
 type IssueNodeCertificateResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// certificate_pem is the leaf, then intermediates if there are any.
+	// certificate_pem is the leaf certificate, followed by any intermediates.
 	CertificatePem []byte      `protobuf:"bytes,1,opt,name=certificate_pem,json=certificatePem,proto3" json:"certificate_pem,omitempty"`
 	RootPem        []byte      `protobuf:"bytes,2,opt,name=root_pem,json=rootPem,proto3" json:"root_pem,omitempty"`
 	NodeId         string      `protobuf:"bytes,3,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	ClusterId      string      `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Role           v1.NodeRole `protobuf:"varint,5,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
-	// subnets are those of all networks of tasks. A machine that reaches one by
-	// itself must not join.
+	// subnets are the subnets of all task networks. A host that has its own route to one of them must not join.
 	Subnets []string `protobuf:"bytes,6,rep,name=subnets,proto3" json:"subnets,omitempty"`
-	// now is the issuer's clock.
+	// now is the current time on the issuer.
 	Now *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=now,proto3" json:"now,omitempty"`
 	// format is the cluster's state format; 0 means 1.
 	Format        uint32 `protobuf:"varint,8,opt,name=format,proto3" json:"format,omitempty"`

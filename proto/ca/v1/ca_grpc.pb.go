@@ -28,13 +28,13 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// CAService hands out node certificates.
+// CAService issues node certificates.
 type CAServiceClient interface {
-	// GetRootCA needs no certificate: the caller checks the answer against the
+	// GetRootCA requires no client certificate. The caller verifies the response against the
 	// digest in its join token.
 	GetRootCA(ctx context.Context, in *GetRootCARequest, opts ...grpc.CallOption) (*GetRootCAResponse, error)
-	// IssueNodeCertificate signs a request: a new node shows a join token, a
-	// node that renews shows its certificate.
+	// IssueNodeCertificate signs a certificate signing request. A new node authenticates with a join token, and
+	// a renewing node with its current certificate.
 	IssueNodeCertificate(ctx context.Context, in *IssueNodeCertificateRequest, opts ...grpc.CallOption) (*IssueNodeCertificateResponse, error)
 }
 
@@ -70,13 +70,13 @@ func (c *cAServiceClient) IssueNodeCertificate(ctx context.Context, in *IssueNod
 // All implementations must embed UnimplementedCAServiceServer
 // for forward compatibility.
 //
-// CAService hands out node certificates.
+// CAService issues node certificates.
 type CAServiceServer interface {
-	// GetRootCA needs no certificate: the caller checks the answer against the
+	// GetRootCA requires no client certificate. The caller verifies the response against the
 	// digest in its join token.
 	GetRootCA(context.Context, *GetRootCARequest) (*GetRootCAResponse, error)
-	// IssueNodeCertificate signs a request: a new node shows a join token, a
-	// node that renews shows its certificate.
+	// IssueNodeCertificate signs a certificate signing request. A new node authenticates with a join token, and
+	// a renewing node with its current certificate.
 	IssueNodeCertificate(context.Context, *IssueNodeCertificateRequest) (*IssueNodeCertificateResponse, error)
 	mustEmbedUnimplementedCAServiceServer()
 }

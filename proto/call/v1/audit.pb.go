@@ -23,14 +23,14 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Attribution says who made an audited call, and from where.
+// Attribution identifies the caller and the source of an audited call.
 type Attribution struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// method is the name without its service, such as "CreateService".
+	// method is the method name without its service, such as "CreateService".
 	Method string `protobuf:"bytes,1,opt,name=method,proto3" json:"method,omitempty"`
-	// user is a person's name, "root", "node/ID" or "anonymous".
+	// user is a user name, "root", "node/ID" or "anonymous".
 	User string `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
-	// credential is the id of the person's token or certificate.
+	// credential is the ID of the user's token or certificate.
 	Credential string `protobuf:"bytes,3,opt,name=credential,proto3" json:"credential,omitempty"`
 	// source is the caller's IP address, or "socket".
 	Source string `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`
@@ -118,8 +118,8 @@ var file_call_v1_audit_proto_extTypes = []protoimpl.ExtensionInfo{
 
 // Extension fields to descriptorpb.MethodOptions.
 var (
-	// audited overrides whether calls go into the audit log. Without it, writes do,
-	// and reads that need a privilege; see Rule.Audited. Refusals always do.
+	// audited overrides whether calls are recorded in the audit log. By default, writes and privileged reads
+	// are recorded; see Rule.Audited. Denied calls are always recorded.
 	//
 	// optional bool audited = 51040;
 	E_Audited = &file_call_v1_audit_proto_extTypes[0]

@@ -4,9 +4,9 @@
 // 	protoc        (unknown)
 // source: call/v1/call.proto
 
-// Package call.v1 is what every method of the contract says of itself: what
-// it does, who may call it and who answers. Authorisation, forwarding and
-// retries follow from it and from nothing else (proto/call reads it).
+// Package call.v1 defines the options that every API method declares: its effect, its allowed callers and the
+// node that handles it. These options alone determine authorization, forwarding and retries. Package
+// proto/call reads them.
 
 package callv1
 
@@ -27,12 +27,12 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Effect is what a call does.
+// Effect classifies a call as a read or a write.
 type Effect int32
 
 const (
 	Effect_EFFECT_UNSPECIFIED Effect = 0
-	// READ changes nothing that is kept.
+	// READ: the call changes no stored state.
 	Effect_EFFECT_READ  Effect = 1
 	Effect_EFFECT_WRITE Effect = 2
 )
@@ -78,17 +78,17 @@ func (Effect) EnumDescriptor() ([]byte, []int) {
 	return file_call_v1_call_proto_rawDescGZIP(), []int{0}
 }
 
-// Answer is who does what is asked.
+// Answer specifies which node handles a call.
 type Answer int32
 
 const (
 	Answer_ANSWER_UNSPECIFIED Answer = 0
-	// LEADER: any manager may be asked, and hands the call to the one that leads.
+	// LEADER: the leader. Any manager accepts the call and forwards it to the leader.
 	Answer_ANSWER_LEADER Answer = 1
-	// NODE: the node that is asked.
+	// NODE: the node that receives the call.
 	Answer_ANSWER_NODE Answer = 2
-	// TARGET: the node that the call names, or else the one that is asked. Any
-	// manager relays the call to it.
+	// TARGET: the node that the call names, or by default the node that receives it. Any manager relays the
+	// call to the named node.
 	Answer_ANSWER_TARGET Answer = 3
 )
 
@@ -140,17 +140,18 @@ type Caller int32
 
 const (
 	Caller_CALLER_UNSPECIFIED Caller = 0
-	// ANONYMOUS showed no certificate.
+	// ANONYMOUS: the caller presented no certificate.
 	Caller_CALLER_ANONYMOUS Caller = 1
-	// WORKER and MANAGER are such a node of the cluster.
+	// WORKER and MANAGER: a cluster node with that role.
 	Caller_CALLER_WORKER  Caller = 2
 	Caller_CALLER_MANAGER Caller = 3
-	// LOCAL came through the unix socket of a node, which only root can open.
+	// LOCAL: the caller connected to a node's Unix socket, which only root can open.
 	Caller_CALLER_LOCAL Caller = 4
-	// READER is a worker that the managers have granted read access. It appears in
-	// rules only: its principal is a WORKER.
+	// READER: a worker that the managers have granted read access. It appears only in rules; the
+	// principal's kind is WORKER.
 	Caller_CALLER_READER Caller = 5
-	// PERSON showed a user's credential. Methods do not list it: they name a permission.
+	// PERSON: a user, authenticated by a credential. Methods do not list this kind; they declare
+	// a permission instead.
 	Caller_CALLER_PERSON Caller = 6
 )
 
@@ -264,14 +265,14 @@ var (
 	E_Answer = &file_call_v1_call_proto_extTypes[1]
 	// repeated call.v1.Caller callers = 51003;
 	E_Callers = &file_call_v1_call_proto_extTypes[2]
-	// permission is what a PERSON needs to call the method: a verb and a kind of object,
-	// from the table in proto/access. No person may call a method without one.
+	// permission is the permission that a user (CALLER_PERSON) needs to call the method: a verb and a kind of
+	// object from the table in proto/access. Users cannot call a method that declares no permission.
 	//
 	// optional string permission = 51020;
 	E_Permission = &file_call_v1_call_proto_extTypes[3]
-	// stale marks a read of the leader that any manager answers from its own copy of
-	// the state if the caller asks for that. Never set it on a method that yields
-	// secrets: the copy may not know yet that the caller has lost its rights.
+	// stale marks a leader read that any manager may serve from its own copy of the state if the caller
+	// requests a stale read. Never set it on a method that returns secrets: the copy may not yet reflect that
+	// the caller has lost its permissions.
 	//
 	// optional bool stale = 51030;
 	E_Stale = &file_call_v1_call_proto_extTypes[4]
@@ -279,9 +280,9 @@ var (
 
 // Extension fields to descriptorpb.FieldOptions.
 var (
-	// required is of fields of a request: without one the request is refused. A
-	// message is there when it is set, if only empty; a text, word or number when
-	// it is not empty or 0; a list may be empty, its elements may not.
+	// required marks a request field as mandatory: a request without it is rejected. A message field must be
+	// set, but may be empty. A string, enum or number must not be empty or 0. A list may be empty, but its
+	// elements may not.
 	//
 	// optional bool required = 51004;
 	E_Required = &file_call_v1_call_proto_extTypes[5]

@@ -23,22 +23,22 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Principal is who makes a call. The server that the call came in on finds it
-// out; it travels whole with a call that is handed on.
+// Principal is the identity of a caller. The server that first receives the call determines it. A forwarded
+// call carries the complete principal.
 type Principal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  Caller                 `protobuf:"varint,1,opt,name=kind,proto3,enum=call.v1.Caller" json:"kind,omitempty"`
-	// node_id is the node of a WORKER or MANAGER, and the one whose socket a
-	// LOCAL caller used; empty for others.
+	// node_id is the node of a WORKER or MANAGER, or the node whose socket a LOCAL caller used.
+	// It is empty for other callers.
 	NodeId    string `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	ClusterId string `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// addr is the address that the call came from.
+	// addr is the source address of the call.
 	Addr string `protobuf:"bytes,4,opt,name=addr,proto3" json:"addr,omitempty"`
-	// expires is when the certificate of a node ceases to be valid.
+	// expires is the expiry time of a node's certificate.
 	Expires *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=expires,proto3" json:"expires,omitempty"`
-	// user is the name of a PERSON, or who a LOCAL caller acts for; empty for root itself.
+	// user is the user name of a PERSON, or the user on whose behalf a LOCAL caller acts. It is empty for root.
 	User string `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
-	// credential_id is the credential that a PERSON showed.
+	// credential_id is the ID of the credential that a PERSON presented.
 	CredentialId  string `protobuf:"bytes,7,opt,name=credential_id,json=credentialId,proto3" json:"credential_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -43,9 +43,9 @@ var file_call_v1_since_proto_extTypes = []protoimpl.ExtensionInfo{
 
 // Extension fields to descriptorpb.FieldOptions.
 var (
-	// since is the state format that introduced a field of a command or a snapshot.
-	// It covers everything inside the field. A command that populates the field is
-	// refused while the cluster has an older format. See proto/format.
+	// since is the state format that introduced a field of a command or a snapshot. It also
+	// covers all nested fields. A command that populates the field is rejected while the cluster
+	// has an older format. See proto/format.
 	//
 	// optional uint32 since = 51100;
 	E_Since = &file_call_v1_since_proto_extTypes[0]
@@ -53,7 +53,7 @@ var (
 
 // Extension fields to descriptorpb.EnumValueOptions.
 var (
-	// value_since is the same for a value that is added to an existing enum.
+	// value_since is the state format that added a value to an existing enum. It works like since.
 	//
 	// optional uint32 value_since = 51101;
 	E_ValueSince = &file_call_v1_since_proto_extTypes[1]

@@ -24,12 +24,12 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Autoscale hands a service's number of replicas to the cluster. It stands beside
-// the spec, so neither an update nor a rollback changes it.
+// Autoscale lets the cluster manage a service's replica count. It is stored outside the spec, so neither an
+// update nor a rollback changes it.
 type Autoscale struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Policy *AutoscalePolicy       `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
-	// decisions are the last 10, oldest first.
+	// decisions are the last 10 scaling decisions, oldest first.
 	Decisions     []*ScaleDecision `protobuf:"bytes,2,rep,name=decisions,proto3" json:"decisions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -79,33 +79,33 @@ func (x *Autoscale) GetDecisions() []*ScaleDecision {
 	return nil
 }
 
-// AutoscalePolicy is written by users. A target of 0 is not set; of several
-// targets, the one that needs the most replicas counts.
+// AutoscalePolicy is the user-defined autoscaling configuration. A target of 0 is unset. If several targets
+// are set, the target that requires the most replicas applies.
 type AutoscalePolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// min and max bound the replicas. With min 0 an idle service has none, and a
-	// connection starts one.
+	// min and max limit the replica count. If min is 0, an idle service scales to zero, and an incoming
+	// connection starts one replica.
 	Min uint32 `protobuf:"varint,1,opt,name=min,proto3" json:"min,omitempty"`
 	Max uint32 `protobuf:"varint,2,opt,name=max,proto3" json:"max,omitempty"`
-	// cpu_percent is the target use of a replica, relative to its limit, else to its
-	// reservation, else to one core.
+	// cpu_percent is the target CPU usage of a replica. It is relative to the replica's limit, or to its
+	// reservation if there is no limit, or to one core if there is neither.
 	CpuPercent uint32 `protobuf:"varint,3,opt,name=cpu_percent,json=cpuPercent,proto3" json:"cpu_percent,omitempty"`
-	// memory_percent is the target working set of a replica, relative to its limit,
-	// else to its reservation.
+	// memory_percent is the target working set of a replica. It is relative to the replica's limit, or to its
+	// reservation if there is no limit.
 	MemoryPercent uint32 `protobuf:"varint,4,opt,name=memory_percent,json=memoryPercent,proto3" json:"memory_percent,omitempty"`
 	// connections is the target number of open TCP connections to a replica.
 	Connections uint32          `protobuf:"varint,5,opt,name=connections,proto3" json:"connections,omitempty"`
 	Metric      *ExternalMetric `protobuf:"bytes,6,opt,name=metric,proto3" json:"metric,omitempty"`
-	// interval is the time between measurements, 1 s to 1 h; 15 s when unset.
+	// interval is the time between measurements, from 1 s to 1 h. The default is 15 s.
 	Interval *durationpb.Duration `protobuf:"bytes,7,opt,name=interval,proto3" json:"interval,omitempty"`
-	// up_window and down_window are for how long all measurements must have called
-	// for more, or fewer, replicas; at most 1 h. 0 and 5 min when unset.
+	// up_window and down_window are the stabilization windows: all measurements in the window must require more
+	// (or fewer) replicas before the service is scaled. The maximum is 1 h. The defaults are 0 and 5 min.
 	UpWindow   *durationpb.Duration `protobuf:"bytes,8,opt,name=up_window,json=upWindow,proto3" json:"up_window,omitempty"`
 	DownWindow *durationpb.Duration `protobuf:"bytes,9,opt,name=down_window,json=downWindow,proto3" json:"down_window,omitempty"`
-	// up_step is the most replicas to add per interval; when 0, as many as there
-	// are, or 4 if that is more.
+	// up_step is the maximum number of replicas added per interval. 0 means the current replica count or 4,
+	// whichever is greater.
 	UpStep uint32 `protobuf:"varint,10,opt,name=up_step,json=upStep,proto3" json:"up_step,omitempty"`
-	// down_step is the most replicas to remove per interval; 0 is no limit.
+	// down_step is the maximum number of replicas removed per interval. 0 means no limit.
 	DownStep      uint32 `protobuf:"varint,11,opt,name=down_step,json=downStep,proto3" json:"down_step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -218,14 +218,14 @@ func (x *AutoscalePolicy) GetDownStep() uint32 {
 	return 0
 }
 
-// ExternalMetric is the load of the whole service as a Prometheus server knows it.
+// ExternalMetric is the total load of a service, queried from a Prometheus server.
 type ExternalMetric struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// server is the base URL of its HTTP API.
+	// server is the base URL of the Prometheus HTTP API.
 	Server string `protobuf:"bytes,1,opt,name=server,proto3" json:"server,omitempty"`
-	// query is PromQL. The series of its result are added up.
+	// query is a PromQL expression. The series in its result are summed.
 	Query string `protobuf:"bytes,2,opt,name=query,proto3" json:"query,omitempty"`
-	// target is how much of the result one replica handles.
+	// target is the amount of the result that one replica handles.
 	Target        float64 `protobuf:"fixed64,3,opt,name=target,proto3" json:"target,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -282,7 +282,7 @@ func (x *ExternalMetric) GetTarget() float64 {
 	return 0
 }
 
-// ScaleDecision is one change of an autoscaled service's number of replicas.
+// ScaleDecision is one change of an autoscaled service's replica count.
 type ScaleDecision struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	At            *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`

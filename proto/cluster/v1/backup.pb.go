@@ -23,13 +23,13 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// BackupSchedule is how the leader takes backups by itself, and what came of them.
+// BackupSchedule contains the configuration and the results of the leader's automatic backups.
 type BackupSchedule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// version is the log index at which spec was set.
 	Version uint64      `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	Spec    *BackupSpec `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
-	// last_success and last_failure are of attempts since then.
+	// last_success and last_failure cover only attempts since spec was set.
 	LastSuccess *BackupAttempt `protobuf:"bytes,3,opt,name=last_success,json=lastSuccess,proto3" json:"last_success,omitempty"`
 	LastFailure *BackupAttempt `protobuf:"bytes,4,opt,name=last_failure,json=lastFailure,proto3" json:"last_failure,omitempty"`
 	// failures counts the attempts that have failed since the last success.
@@ -103,24 +103,23 @@ func (x *BackupSchedule) GetFailures() uint32 {
 	return 0
 }
 
-// BackupSpec is written by users. It holds nothing secret.
+// BackupSpec is the user-defined backup configuration. It contains no secrets.
 type BackupSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// schedule and time_zone are as proto/schedule parses them.
+	// schedule and time_zone use the syntax of proto/schedule.
 	Schedule string `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	TimeZone string `protobuf:"bytes,2,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
-	// destination is an absolute directory on the leader's machine, or
-	// s3://BUCKET[/PREFIX].
+	// destination is an absolute directory path on the leader's host, or s3://BUCKET[/PREFIX].
 	Destination string `protobuf:"bytes,3,opt,name=destination,proto3" json:"destination,omitempty"`
 	// recipients are the age public keys that backups are encrypted to.
 	Recipients []string `protobuf:"bytes,4,rep,name=recipients,proto3" json:"recipients,omitempty"`
-	// keep is how many backups stay at the destination; 0 keeps all.
+	// keep is the number of backups retained at the destination. 0 retains all.
 	Keep uint32 `protobuf:"varint,5,opt,name=keep,proto3" json:"keep,omitempty"`
-	// s3_endpoint is the URL of the server; Amazon's for the region when empty.
+	// s3_endpoint is the URL of the S3 server. The default is Amazon's endpoint for the region.
 	S3Endpoint string `protobuf:"bytes,6,opt,name=s3_endpoint,json=s3Endpoint,proto3" json:"s3_endpoint,omitempty"`
-	// s3_region is us-east-1 when empty.
+	// s3_region defaults to us-east-1.
 	S3Region string `protobuf:"bytes,7,opt,name=s3_region,json=s3Region,proto3" json:"s3_region,omitempty"`
-	// s3_secret names the secret that holds the access key.
+	// s3_secret is the name of the secret that contains the access key.
 	S3Secret      string `protobuf:"bytes,8,opt,name=s3_secret,json=s3Secret,proto3" json:"s3_secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -215,14 +214,14 @@ func (x *BackupSpec) GetS3Secret() string {
 // BackupAttempt is the outcome of one scheduled backup.
 type BackupAttempt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// at is when it ended, by the leader's clock.
+	// at is the time at which the attempt finished, by the leader's clock.
 	At *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
-	// hostname is that of the leader.
+	// hostname is the leader's hostname.
 	Hostname string `protobuf:"bytes,2,opt,name=hostname,proto3" json:"hostname,omitempty"`
-	// name and size_bytes are those of the file, if it was stored.
+	// name and size_bytes describe the backup file, if it was stored.
 	Name      string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	SizeBytes int64  `protobuf:"varint,4,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
-	// err says why it failed; empty on success.
+	// err is the reason for a failure. It is empty on success.
 	Err           string `protobuf:"bytes,5,opt,name=err,proto3" json:"err,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -293,14 +292,14 @@ func (x *BackupAttempt) GetErr() string {
 	return ""
 }
 
-// Recovery is the last time that a cluster went on from a backup, or from one manager
-// after the loss of its quorum. See manager/recovery/DESIGN.md.
+// Recovery describes the cluster's most recent recovery, either from a backup or from one manager after a
+// loss of quorum. See manager/recovery/DESIGN.md.
 type Recovery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// epoch is the log index of the recovery, which is above all indexes in use before.
+	// epoch is the log index of the recovery. It is greater than every index used before the recovery.
 	Epoch uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	At    *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
-	// pending are the nodes that have not been told of it yet.
+	// pending are the nodes that have not been notified of the recovery yet.
 	Pending       []*FormerNode `protobuf:"bytes,3,rep,name=pending,proto3" json:"pending,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -362,7 +361,7 @@ type FormerNode struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Id       string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Hostname string                 `protobuf:"bytes,2,opt,name=hostname,proto3" json:"hostname,omitempty"`
-	// addr is HOST:PORT of its control port.
+	// addr is the node's control address, HOST:PORT.
 	Addr          string `protobuf:"bytes,3,opt,name=addr,proto3" json:"addr,omitempty"`
 	Manager       bool   `protobuf:"varint,4,opt,name=manager,proto3" json:"manager,omitempty"`
 	unknownFields protoimpl.UnknownFields

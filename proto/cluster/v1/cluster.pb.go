@@ -25,43 +25,43 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Cluster is the cluster itself; there is exactly one.
+// Cluster is the singleton object that represents the cluster.
 type Cluster struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Version uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	// format is the state format, which says what commands may contain. 0 means 1:
-	// read it with format.Of.
+	// format is the state format, which determines the fields that commands may contain. 0 means
+	// 1; read it with format.Of.
 	Format    uint32                 `protobuf:"varint,100,opt,name=format,proto3" json:"format,omitempty"`
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	UpdatedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
 	Spec      *ClusterSpec           `protobuf:"bytes,5,opt,name=spec,proto3" json:"spec,omitempty"`
-	// root_ca is the PEM certificate every node's certificate is signed by.
+	// root_ca is the PEM root certificate that signs all node certificates.
 	RootCa []byte `protobuf:"bytes,6,opt,name=root_ca,json=rootCa,proto3" json:"root_ca,omitempty"`
 	// root_rotation is set while root_ca is being replaced.
 	RootRotation *RootRotation `protobuf:"bytes,20,opt,name=root_rotation,json=rootRotation,proto3" json:"root_rotation,omitempty"`
-	// cross_signed are PEM certificates, newest first: root_ca signed by the root
-	// before it, that one by its predecessor, and so on. Clients that still have an
-	// earlier root verify nodes by them.
+	// cross_signed is a chain of PEM certificates, newest first: root_ca signed by the previous
+	// root, that root signed by its predecessor, and so on. Clients that still trust an earlier
+	// root use the chain to verify nodes.
 	CrossSigned [][]byte `protobuf:"bytes,21,rep,name=cross_signed,json=crossSigned,proto3" json:"cross_signed,omitempty"`
 	// data_path_port is the VXLAN port, fixed at init.
 	DataPathPort uint32 `protobuf:"varint,7,opt,name=data_path_port,json=dataPathPort,proto3" json:"data_path_port,omitempty"`
-	// backups is unset without a schedule.
+	// backups is unset if there is no backup schedule.
 	Backups *BackupSchedule `protobuf:"bytes,70,opt,name=backups,proto3" json:"backups,omitempty"`
-	// recovery is unset if there was none.
+	// recovery is unset if the cluster has never been recovered.
 	Recovery *Recovery `protobuf:"bytes,71,opt,name=recovery,proto3" json:"recovery,omitempty"`
-	// spent_id_tokens is the newest Identity.issued_at of the users that were removed while
-	// their ID token was still fresh. Set by the state machine.
+	// spent_id_tokens is the newest Identity.issued_at among users that were removed while their ID token could
+	// still be replayed. Only ID tokens issued later are accepted. Set by the state machine.
 	SpentIdTokens *timestamppb.Timestamp `protobuf:"bytes,40,opt,name=spent_id_tokens,json=spentIdTokens,proto3" json:"spent_id_tokens,omitempty"`
-	// last_node_index is the highest node index given out.
+	// last_node_index is the highest node index allocated so far.
 	LastNodeIndex uint32 `protobuf:"varint,8,opt,name=last_node_index,json=lastNodeIndex,proto3" json:"last_node_index,omitempty"`
-	// removed_nodes are those whose certificates are revoked.
+	// removed_nodes are the nodes whose certificates are revoked.
 	RemovedNodes []*RemovedNode `protobuf:"bytes,9,rep,name=removed_nodes,json=removedNodes,proto3" json:"removed_nodes,omitempty"`
-	// longest_cert_expiry is the longest cert_expiry that was set before it was
-	// lowered: some certificates may live as long. Set by the state machine.
+	// longest_cert_expiry is the longest cert_expiry in effect before the setting was lowered. Some
+	// certificates may still have that lifetime. Set by the state machine.
 	LongestCertExpiry *durationpb.Duration `protobuf:"bytes,10,opt,name=longest_cert_expiry,json=longestCertExpiry,proto3" json:"longest_cert_expiry,omitempty"`
-	// addr_pools are where subnets of networks are cut from that name none, in
-	// this order; fixed at init. Where it is empty: see spec.AddrPools.
+	// addr_pools are the address pools for networks that specify no subnet. They are used in order and are
+	// fixed at init. For the defaults that apply if the list is empty, see spec.AddrPools.
 	AddrPools     []*AddrPool `protobuf:"bytes,11,rep,name=addr_pools,json=addrPools,proto3" json:"addr_pools,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -216,13 +216,13 @@ func (x *Cluster) GetAddrPools() []*AddrPool {
 	return nil
 }
 
-// RootRotation is a replacement of the root certificate that is in progress.
+// RootRotation is a root certificate rotation in progress.
 type RootRotation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// root_ca is the new root, PEM.
+	// root_ca is the new root certificate, in PEM format.
 	RootCa []byte `protobuf:"bytes,1,opt,name=root_ca,json=rootCa,proto3" json:"root_ca,omitempty"`
-	// cross_signed is the new root signed by the present one, PEM. Empty if both have
-	// the same subject and key.
+	// cross_signed is the new root signed by the current root, in PEM format. It is empty if both have the same
+	// subject and key.
 	CrossSigned   []byte `protobuf:"bytes,2,opt,name=cross_signed,json=crossSigned,proto3" json:"cross_signed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -272,12 +272,13 @@ func (x *RootRotation) GetCrossSigned() []byte {
 	return nil
 }
 
-// ExternalCA is a server that signs node certificates by the cfssl protocol.
+// ExternalCA is a server that signs node certificates using the cfssl protocol.
 type ExternalCA struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// url is the https address of its sign endpoint.
+	// url is the HTTPS URL of the server's sign endpoint.
 	Url string `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
-	// ca_cert is the PEM root that it signs with. Managers fill in the cluster's.
+	// ca_cert is the PEM root certificate that the server signs with. Managers default it to the
+	// cluster's root.
 	CaCert []byte `protobuf:"bytes,2,opt,name=ca_cert,json=caCert,proto3" json:"ca_cert,omitempty"`
 	// options are "profile" and "label", which are sent with each request.
 	Options       map[string]string `protobuf:"bytes,3,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -336,10 +337,10 @@ func (x *ExternalCA) GetOptions() map[string]string {
 	return nil
 }
 
-// AddrPool is a prefix from which subnets are cut.
+// AddrPool is a prefix from which subnets are allocated.
 type AddrPool struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// prefix in its one form, "10.0.0.0/8".
+	// prefix is in canonical CIDR form, such as "10.0.0.0/8".
 	Prefix string `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	// subnet_bits is the prefix length of each subnet.
 	SubnetBits    uint32 `protobuf:"varint,2,opt,name=subnet_bits,json=subnetBits,proto3" json:"subnet_bits,omitempty"`
@@ -391,38 +392,37 @@ func (x *AddrPool) GetSubnetBits() uint32 {
 	return 0
 }
 
-// ClusterSpec is written by users.
+// ClusterSpec is the user-defined cluster configuration.
 type ClusterSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// task_history_limit is how many tasks a slot keeps, the live one included;
-	// 5 when unset, negative keeps all.
+	// task_history_limit is the number of tasks retained per slot, including the live task. The default is 5. A
+	// negative value retains all tasks.
 	TaskHistoryLimit *int32 `protobuf:"varint,1,opt,name=task_history_limit,json=taskHistoryLimit,proto3,oneof" json:"task_history_limit,omitempty"`
-	// heartbeat_period of nodes; 1 s when unset. A node is down after three.
+	// heartbeat_period is the interval between node heartbeats. The default is 1 s. A node is marked down after
+	// three periods without a heartbeat.
 	HeartbeatPeriod *durationpb.Duration `protobuf:"bytes,2,opt,name=heartbeat_period,json=heartbeatPeriod,proto3" json:"heartbeat_period,omitempty"`
-	// autolock has managers encrypt their keys with the unlock key, which they then
-	// need at each start.
+	// autolock makes managers encrypt their keys with the unlock key, which is then required at every start.
 	Autolock bool `protobuf:"varint,30,opt,name=autolock,proto3" json:"autolock,omitempty"`
-	// max_snapshots is how many older raft snapshots a manager keeps beside the
-	// newest; 1 when unset, at most 100.
+	// max_snapshots is the number of raft snapshots that a manager retains in addition to the newest. The
+	// default is 1 and the maximum is 100.
 	MaxSnapshots *uint64 `protobuf:"varint,31,opt,name=max_snapshots,json=maxSnapshots,proto3,oneof" json:"max_snapshots,omitempty"`
-	// snapshot_interval is the number of log entries between snapshots; 10,000 when
-	// unset, at least 1.
+	// snapshot_interval is the number of log entries between snapshots. The default is 10,000 and
+	// the minimum is 1.
 	SnapshotInterval *uint64 `protobuf:"varint,32,opt,name=snapshot_interval,json=snapshotInterval,proto3,oneof" json:"snapshot_interval,omitempty"`
-	// cert_expiry of node certificates; 2160 h when unset, at least 1 h.
+	// cert_expiry is the lifetime of node certificates. The default is 2160 h and the minimum is 1 h.
 	CertExpiry *durationpb.Duration `protobuf:"bytes,3,opt,name=cert_expiry,json=certExpiry,proto3" json:"cert_expiry,omitempty"`
-	// external_cas sign node certificates in place of the managers; they are asked
-	// in this order.
+	// external_cas sign node certificates instead of the managers. They are tried in order.
 	ExternalCas []*ExternalCA `protobuf:"bytes,20,rep,name=external_cas,json=externalCas,proto3" json:"external_cas,omitempty"`
-	// tls_sans are further DNS names and IP addresses in the certificates of managers.
+	// tls_sans are additional DNS names and IP addresses for the certificates of managers.
 	TlsSans []string `protobuf:"bytes,21,rep,name=tls_sans,json=tlsSans,proto3" json:"tls_sans,omitempty"`
-	// force_rotate is the counter that Docker's clients change to ask for a new root.
+	// force_rotate is the counter that Docker clients change to request a root rotation.
 	ForceRotate uint64 `protobuf:"varint,22,opt,name=force_rotate,json=forceRotate,proto3" json:"force_rotate,omitempty"`
-	// oidc is unset unless people may log in through a provider.
+	// oidc is set if users can log in through an OpenID Connect provider.
 	Oidc *OIDC `protobuf:"bytes,40,opt,name=oidc,proto3" json:"oidc,omitempty"`
-	// dead_manager_timeout is how long a manager may be down before it counts as dead;
-	// 10 min when unset, 0 for never, otherwise at least 10 s.
+	// dead_manager_timeout is how long a manager may be down before it is considered dead. The default is
+	// 10 min. 0 disables the timeout; any other value must be at least 10 s.
 	DeadManagerTimeout *durationpb.Duration `protobuf:"bytes,80,opt,name=dead_manager_timeout,json=deadManagerTimeout,proto3" json:"dead_manager_timeout,omitempty"`
-	// auto_promote replaces a dead manager by a worker that is labelled as a spare.
+	// auto_promote replaces a dead manager with a worker that is labeled as a spare.
 	AutoPromote   bool `protobuf:"varint,81,opt,name=auto_promote,json=autoPromote,proto3" json:"auto_promote,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -542,7 +542,7 @@ func (x *ClusterSpec) GetAutoPromote() bool {
 	return false
 }
 
-// RemovedNode revokes a node's certificate; it is kept until that has expired.
+// RemovedNode revokes a node's certificate. The entry is retained until the certificate expires.
 type RemovedNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -599,22 +599,22 @@ func (x *RemovedNode) GetExpiresAt() *timestamppb.Timestamp {
 type ClusterSecrets struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Version uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	// root_ca_key is the PEM private key; empty if only external CAs have it.
+	// root_ca_key is the root's private key, in PEM format. It is empty if only external CAs have the key.
 	RootCaKey []byte `protobuf:"bytes,2,opt,name=root_ca_key,json=rootCaKey,proto3" json:"root_ca_key,omitempty"`
-	// next_root_ca_key is the same for the new root of a rotation.
+	// next_root_ca_key is the equivalent of root_ca_key for the new root during a rotation.
 	NextRootCaKey []byte `protobuf:"bytes,20,opt,name=next_root_ca_key,json=nextRootCaKey,proto3" json:"next_root_ca_key,omitempty"`
 	WorkerSecret  string `protobuf:"bytes,3,opt,name=worker_secret,json=workerSecret,proto3" json:"worker_secret,omitempty"`
 	ManagerSecret string `protobuf:"bytes,4,opt,name=manager_secret,json=managerSecret,proto3" json:"manager_secret,omitempty"`
-	// unlock_key is set exactly while ClusterSpec.autolock is; see proto/unlockkey.
+	// unlock_key is set if and only if ClusterSpec.autolock is set; see proto/unlockkey.
 	UnlockKey string `protobuf:"bytes,30,opt,name=unlock_key,json=unlockKey,proto3" json:"unlock_key,omitempty"`
-	// gossip_keys decrypt gossip, and the first encrypts it: the current key, the
-	// next period's, the previous period's.
+	// gossip_keys are the keys of the current, the next and the previous period, in that order. All of them
+	// decrypt gossip; the first encrypts it.
 	GossipKeys [][]byte `protobuf:"bytes,5,rep,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`
-	// gossip_keys_at is the leader's clock when they last changed. Set by the
-	// state machine.
+	// gossip_keys_at is the time of the last change of gossip_keys, by the leader's clock. Set by
+	// the state machine.
 	GossipKeysAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=gossip_keys_at,json=gossipKeysAt,proto3" json:"gossip_keys_at,omitempty"`
-	// gossip_rotations_due is how many rotations it takes until no node that was
-	// removed knows a key. Set by the state machine.
+	// gossip_rotations_due is the number of rotations still needed until no removed node has a valid key. Set
+	// by the state machine.
 	GossipRotationsDue uint32 `protobuf:"varint,7,opt,name=gossip_rotations_due,json=gossipRotationsDue,proto3" json:"gossip_rotations_due,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache

@@ -23,14 +23,14 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// FileKind says who may see what is in a file.
+// FileKind distinguishes secrets from configs. It determines read access to the content.
 type FileKind int32
 
 const (
 	FileKind_FILE_KIND_UNSPECIFIED FileKind = 0
-	// SECRET: nobody but the tasks that have it.
+	// SECRET: only the tasks that use the secret can read it.
 	FileKind_FILE_KIND_SECRET FileKind = 1
-	// CONFIG: whoever may see services.
+	// CONFIG: any caller that may read services can read it.
 	FileKind_FILE_KIND_CONFIG FileKind = 2
 )
 
@@ -75,9 +75,8 @@ func (FileKind) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_file_proto_rawDescGZIP(), []int{0}
 }
 
-// File is what the cluster keeps for services to have as a file in their
-// containers: a secret or a config. What is in it stands apart, in FileContent,
-// so that a File can be shown.
+// File is a secret or a config, which services mount as a file in their containers. The content is stored
+// separately, in FileContent, so that a File is safe to display.
 type File struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -86,8 +85,8 @@ type File struct {
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	UpdatedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
 	Spec      *FileSpec              `protobuf:"bytes,5,opt,name=spec,proto3" json:"spec,omitempty"`
-	// revisions are the contents that are kept, oldest first. The last is the
-	// present one; a service, its history or a task has the others.
+	// revisions are the retained revisions, oldest first. The last is the current revision. The others are
+	// still used by a service, its history or a task.
 	Revisions     []*FileRevision `protobuf:"bytes,6,rep,name=revisions,proto3" json:"revisions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -165,20 +164,21 @@ func (x *File) GetRevisions() []*FileRevision {
 	return nil
 }
 
-// FileSpec is written by users.
+// FileSpec is the user-defined part of a secret or config.
 type FileSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  FileKind               `protobuf:"varint,1,opt,name=kind,proto3,enum=cluster.v1.FileKind" json:"kind,omitempty"`
-	// name is unique among the files of the kind. Specs of services name one by it.
+	// name is unique among the objects of the same kind. Service specs refer to the secret or
+	// config by this name.
 	Name   string            `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Labels map[string]string `protobuf:"bytes,3,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// template: templates in its content are filled in for each task.
+	// template enables the expansion of templates in the content for each task.
 	Template bool `protobuf:"varint,4,opt,name=template,proto3" json:"template,omitempty"`
-	// driver names the plugin that has a secret's content, and is asked for each
-	// task. Empty when the cluster keeps the content.
+	// driver is the name of the plugin that provides a secret's content. The plugin is queried for each task.
+	// It is empty if the cluster stores the content.
 	Driver string `protobuf:"bytes,5,opt,name=driver,proto3" json:"driver,omitempty"`
-	// tree: the content of a config is an archive of a directory or of one file,
-	// which containers see unpacked. Package proto/configtree defines it.
+	// tree marks a config whose content is an archive of a directory or of one file. Containers see it
+	// unpacked. Package proto/configtree defines the format.
 	Tree          bool `protobuf:"varint,6,opt,name=tree,proto3" json:"tree,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -256,19 +256,19 @@ func (x *FileSpec) GetTree() bool {
 	return false
 }
 
-// FileReference asks for a file in a container.
+// FileReference mounts a secret or config in a container.
 type FileReference struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  FileKind               `protobuf:"varint,1,opt,name=kind,proto3,enum=cluster.v1.FileKind" json:"kind,omitempty"`
-	// name is its name among those of the kind.
+	// name is the name of the secret or config.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// target is its path in the container, of a secret from /run/secrets on, of a
-	// config from / on; its name when empty.
+	// target is the path in the container, relative to /run/secrets for a secret and to / for a config. It
+	// defaults to name.
 	Target string `protobuf:"bytes,3,opt,name=target,proto3" json:"target,omitempty"`
 	Uid    uint32 `protobuf:"varint,4,opt,name=uid,proto3" json:"uid,omitempty"`
 	Gid    uint32 `protobuf:"varint,5,opt,name=gid,proto3" json:"gid,omitempty"`
-	// mode has the rights of owner, group and others; 0444 when unset. In a tree,
-	// whoever may read a directory or a program may also execute it.
+	// mode contains the permission bits for owner, group and others. The default is 0444. In a tree, read
+	// permission on a directory or an executable implies execute permission.
 	Mode          *uint32 `protobuf:"varint,6,opt,name=mode,proto3,oneof" json:"mode,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -346,7 +346,7 @@ func (x *FileReference) GetMode() uint32 {
 	return 0
 }
 
-// ResolvedFile is which revision tasks have of a file that their spec names.
+// ResolvedFile identifies the revision of a secret or config that tasks use.
 type ResolvedFile struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Kind     FileKind               `protobuf:"varint,1,opt,name=kind,proto3,enum=cluster.v1.FileKind" json:"kind,omitempty"`
@@ -440,10 +440,10 @@ func (x *ResolvedFile) GetTree() bool {
 	return false
 }
 
-// FileRevision is one of the contents that a file has had.
+// FileRevision is one version of the content of a secret or config.
 type FileRevision struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// number counts them from 1.
+	// number is the revision number, starting at 1.
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	CreatedAt     *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -494,7 +494,7 @@ func (x *FileRevision) GetCreatedAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// FileContent is what is in a revision. It never changes.
+// FileContent is the content of a revision. It is immutable.
 type FileContent struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// id is FILE.NUMBER.

@@ -24,15 +24,15 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Overlap is what becomes of a run that is due while another is under way.
+// Overlap is the concurrency policy for a run that is due while another run is in progress.
 type JobPolicy_Overlap int32
 
 const (
-	JobPolicy_OVERLAP_UNSPECIFIED JobPolicy_Overlap = 0 // skip
+	JobPolicy_OVERLAP_UNSPECIFIED JobPolicy_Overlap = 0 // defaults to SKIP
 	JobPolicy_OVERLAP_SKIP        JobPolicy_Overlap = 1
-	// QUEUE: it begins when those before it have ended.
+	// QUEUE: the run starts after all earlier runs have finished.
 	JobPolicy_OVERLAP_QUEUE JobPolicy_Overlap = 2
-	// REPLACE: the one under way is stopped.
+	// REPLACE: the run in progress is stopped.
 	JobPolicy_OVERLAP_REPLACE JobPolicy_Overlap = 3
 )
 
@@ -79,13 +79,12 @@ func (JobPolicy_Overlap) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_job_proto_rawDescGZIP(), []int{0, 0}
 }
 
-// Missed is what becomes of runs that are more than a minute late, because the
-// cluster had no leader.
+// Missed is the policy for runs that are more than a minute late because the cluster had no leader.
 type JobPolicy_Missed int32
 
 const (
-	JobPolicy_MISSED_UNSPECIFIED JobPolicy_Missed = 0 // once
-	// ONCE: one run makes up for all of them.
+	JobPolicy_MISSED_UNSPECIFIED JobPolicy_Missed = 0 // defaults to ONCE
+	// ONCE: a single run replaces all missed runs.
 	JobPolicy_MISSED_ONCE JobPolicy_Missed = 1
 	JobPolicy_MISSED_SKIP JobPolicy_Missed = 2
 )
@@ -194,9 +193,9 @@ const (
 	JobRun_STATE_QUEUED      JobRun_State = 1
 	JobRun_STATE_RUNNING     JobRun_State = 2
 	JobRun_STATE_COMPLETED   JobRun_State = 3
-	// FAILED: a slot failed and is not tried again; the others have ended too.
+	// FAILED: a slot failed and will not be retried, and all other slots have finished.
 	JobRun_STATE_FAILED JobRun_State = 4
-	// REPLACED: another run began before it had ended.
+	// REPLACED: another run started before this run finished.
 	JobRun_STATE_REPLACED JobRun_State = 5
 )
 
@@ -247,20 +246,20 @@ func (JobRun_State) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_job_proto_rawDescGZIP(), []int{2, 1}
 }
 
-// JobPolicy says when a job runs, and how long its runs are kept.
+// JobPolicy specifies when a job runs and how long its runs are retained.
 type JobPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// schedule is a cron expression (proto/schedule). A job without one runs when it
-	// is created, and when what its tasks run is changed.
+	// schedule is a cron expression (proto/schedule). A job without a schedule runs when it is created and
+	// whenever its task template changes.
 	Schedule string `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
-	// time_zone is the IANA name of the schedule's zone; UTC when empty.
+	// time_zone is the IANA name of the schedule's time zone. The default is UTC.
 	TimeZone string            `protobuf:"bytes,2,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
 	Overlap  JobPolicy_Overlap `protobuf:"varint,3,opt,name=overlap,proto3,enum=cluster.v1.JobPolicy_Overlap" json:"overlap,omitempty"`
 	Missed   JobPolicy_Missed  `protobuf:"varint,4,opt,name=missed,proto3,enum=cluster.v1.JobPolicy_Missed" json:"missed,omitempty"`
-	// history is how many ended runs are kept with their tasks, 1..100; 5 when 0.
+	// history is the number of finished runs retained with their tasks, from 1 to 100. 0 means 5.
 	History uint32 `protobuf:"varint,5,opt,name=history,proto3" json:"history,omitempty"`
-	// ttl is how long an ended run is kept; 0 is no limit. A job without a schedule
-	// is removed with its last run.
+	// ttl is how long a finished run is retained. 0 means no limit. A job without a schedule is removed
+	// together with its last run.
 	Ttl           *durationpb.Duration `protobuf:"bytes,6,opt,name=ttl,proto3" json:"ttl,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -338,25 +337,24 @@ func (x *JobPolicy) GetTtl() *durationpb.Duration {
 	return nil
 }
 
-// JobStatus is the replicated record of a job's runs and of how far its schedule
-// has been followed: a new leader goes on from it.
+// JobStatus is the replicated record of a job's runs and of the progress of its schedule. A new leader
+// resumes from it.
 type JobStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// version is the log index of the last change of the status or of the service's
 	// spec. Set by the state machine.
 	Version uint64 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	// runs have begun, oldest first. Only the last can be under way.
+	// runs are the runs that have started, oldest first. Only the last can be in progress.
 	Runs []*JobRun `protobuf:"bytes,2,rep,name=runs,proto3" json:"runs,omitempty"`
-	// queue holds the runs that wait for their turn, the next first.
+	// queue contains the waiting runs, in the order in which they will start.
 	Queue []*JobRun `protobuf:"bytes,3,rep,name=queue,proto3" json:"queue,omitempty"`
-	// last_number is the highest number that a run was given.
+	// last_number is the highest run number assigned so far.
 	LastNumber uint64 `protobuf:"varint,4,opt,name=last_number,json=lastNumber,proto3" json:"last_number,omitempty"`
-	// checked_at is the time up to which the schedule has been followed.
+	// checked_at is the time up to which the schedule has been processed.
 	CheckedAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=checked_at,json=checkedAt,proto3" json:"checked_at,omitempty"`
-	// next_at is its first time after that; unset until the leader has worked it out.
+	// next_at is the first scheduled time after checked_at. It is unset until the leader has computed it.
 	NextAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=next_at,json=nextAt,proto3" json:"next_at,omitempty"`
-	// skipped_at is the last time of the schedule that got no run, and skipped_reason
-	// says why.
+	// skipped_at is the last scheduled time that was skipped, and skipped_reason is the reason.
 	SkippedAt     *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=skipped_at,json=skippedAt,proto3" json:"skipped_at,omitempty"`
 	SkippedReason string                 `protobuf:"bytes,8,opt,name=skipped_reason,json=skippedReason,proto3" json:"skipped_reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -449,19 +447,19 @@ func (x *JobStatus) GetSkippedReason() string {
 	return ""
 }
 
-// JobRun is one execution of a job: each of its slots has to complete once.
+// JobRun is one execution of a job. Each of its slots must complete once.
 type JobRun struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// number counts the runs of a job from 1.
+	// number is the run number within the job, starting at 1.
 	Number  uint64         `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	Trigger JobRun_Trigger `protobuf:"varint,2,opt,name=trigger,proto3,enum=cluster.v1.JobRun_Trigger" json:"trigger,omitempty"`
 	State   JobRun_State   `protobuf:"varint,3,opt,name=state,proto3,enum=cluster.v1.JobRun_State" json:"state,omitempty"`
-	// args, if there are any, replace those of the main container in this run.
+	// args, if not empty, replace the main container's arguments for this run.
 	Args []string `protobuf:"bytes,4,rep,name=args,proto3" json:"args,omitempty"`
-	// request_id is that of the request for a manual run, so that a repetition is
-	// answered with the same run.
+	// request_id is the ID of the request that started a manual run. A retry of that request
+	// returns the same run.
 	RequestId string `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// scheduled_at is the time of the schedule that it is for.
+	// scheduled_at is the scheduled time of the run.
 	ScheduledAt   *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=scheduled_at,json=scheduledAt,proto3" json:"scheduled_at,omitempty"`
 	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	EndedAt       *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`

@@ -25,7 +25,7 @@ const (
 type BindMount_Propagation int32
 
 const (
-	BindMount_PROPAGATION_UNSPECIFIED BindMount_Propagation = 0 // rprivate
+	BindMount_PROPAGATION_UNSPECIFIED BindMount_Propagation = 0 // defaults to RPRIVATE
 	BindMount_PROPAGATION_RPRIVATE    BindMount_Propagation = 1
 	BindMount_PROPAGATION_PRIVATE     BindMount_Propagation = 2
 	BindMount_PROPAGATION_RSHARED     BindMount_Propagation = 3
@@ -83,18 +83,18 @@ func (BindMount_Propagation) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_mount_proto_rawDescGZIP(), []int{2, 0}
 }
 
-// Recursion says what becomes of what is mounted below the source.
+// Recursion specifies how submounts of the source are handled.
 type BindMount_Recursion int32
 
 const (
-	BindMount_RECURSION_UNSPECIFIED BindMount_Recursion = 0 // enabled
-	// ENABLED: it is there too, and read-only with the mount if the kernel can.
+	BindMount_RECURSION_UNSPECIFIED BindMount_Recursion = 0 // defaults to ENABLED
+	// ENABLED: submounts are included. In a read-only mount they are read-only if the kernel supports it.
 	BindMount_RECURSION_ENABLED BindMount_Recursion = 1
-	// DISABLED: it is not there.
+	// DISABLED: submounts are not included.
 	BindMount_RECURSION_DISABLED BindMount_Recursion = 2
-	// WRITABLE: it stays writable below a mount that is read-only.
+	// WRITABLE: submounts stay writable in a read-only mount.
 	BindMount_RECURSION_WRITABLE BindMount_Recursion = 3
-	// READONLY: it is read-only with the mount, or the task is rejected.
+	// READONLY: submounts are read-only in a read-only mount. If that is not possible, the task is rejected.
 	BindMount_RECURSION_READONLY BindMount_Recursion = 4
 )
 
@@ -143,8 +143,8 @@ func (BindMount_Recursion) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_mount_proto_rawDescGZIP(), []int{2, 1}
 }
 
-// Mount is what a container has at a path that its image does not give it. Texts but
-// the names of images may have templates (proto/template).
+// Mount is a file system mounted into a container in addition to its image. All strings except image names
+// may contain templates (proto/template).
 type Mount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// target is the absolute path in the container.
@@ -292,14 +292,14 @@ func (*Mount_Image) isMount_Source() {}
 
 func (*Mount_Pod) isMount_Source() {}
 
-// VolumeMount is a volume of the node that the task runs on.
+// VolumeMount mounts a volume on the node that runs the task.
 type VolumeMount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// volume is made like this when a task of the node first needs it.
+	// volume specifies how the volume is created when a task on the node first needs it.
 	Volume *VolumeSpec `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
-	// subpath is what of the volume is mounted; empty is all of it.
+	// subpath is the path within the volume to mount. Empty mounts the entire volume.
 	Subpath string `protobuf:"bytes,2,opt,name=subpath,proto3" json:"subpath,omitempty"`
-	// no_copy: an empty volume is not filled with what the image has at the target.
+	// no_copy disables populating an empty volume with the image's content at the target.
 	NoCopy        bool `protobuf:"varint,3,opt,name=no_copy,json=noCopy,proto3" json:"no_copy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -356,14 +356,14 @@ func (x *VolumeMount) GetNoCopy() bool {
 	return false
 }
 
-// BindMount is a file or directory of the node.
+// BindMount mounts a file or directory of the host.
 type BindMount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// source is an absolute path of the node.
+	// source is an absolute path on the host.
 	Source      string                `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
 	Propagation BindMount_Propagation `protobuf:"varint,2,opt,name=propagation,proto3,enum=cluster.v1.BindMount_Propagation" json:"propagation,omitempty"`
 	Recursion   BindMount_Recursion   `protobuf:"varint,3,opt,name=recursion,proto3,enum=cluster.v1.BindMount_Recursion" json:"recursion,omitempty"`
-	// create_source makes a directory where nothing is.
+	// create_source creates source as a directory if it does not exist.
 	CreateSource  bool `protobuf:"varint,4,opt,name=create_source,json=createSource,proto3" json:"create_source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -427,12 +427,12 @@ func (x *BindMount) GetCreateSource() bool {
 	return false
 }
 
-// TmpfsMount is a file system in memory that is the container's own.
+// TmpfsMount is an in-memory file system that is private to the container.
 type TmpfsMount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// size_bytes is how much fits in; 0 is half of the node's memory.
+	// size_bytes is the size limit. 0 means half of the node's memory.
 	SizeBytes int64 `protobuf:"varint,1,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
-	// mode of its root; 0 is 01777.
+	// mode is the mode of the root directory. 0 means 01777.
 	Mode          uint32 `protobuf:"varint,2,opt,name=mode,proto3" json:"mode,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -482,12 +482,12 @@ func (x *TmpfsMount) GetMode() uint32 {
 	return 0
 }
 
-// ImageMount is what is in an image, read-only.
+// ImageMount mounts the content of an image read-only.
 type ImageMount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// image is NAME[:TAG][@DIGEST].
 	Image string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
-	// subpath is what of the image is mounted; empty is all of it.
+	// subpath is the path within the image to mount. Empty mounts the entire image.
 	Subpath       string `protobuf:"bytes,2,opt,name=subpath,proto3" json:"subpath,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -537,11 +537,11 @@ func (x *ImageMount) GetSubpath() string {
 	return ""
 }
 
-// PodMount is a directory that the containers of one task share. It is empty when
-// the task starts, writable by any user, and removed when the task ends.
+// PodMount is a directory shared by the containers of one task. It is empty when the task starts, writable by
+// any user, and removed when the task stops.
 type PodMount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// name tells the directories of a pod apart. It has no templates.
+	// name identifies the directory within the pod. It cannot contain templates.
 	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

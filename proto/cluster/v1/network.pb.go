@@ -23,7 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Network is what tasks attach to, to reach each other.
+// Network is a virtual network over which tasks communicate.
 type Network struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -31,21 +31,20 @@ type Network struct {
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	UpdatedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
 	Spec      *NetworkSpec           `protobuf:"bytes,5,opt,name=spec,proto3" json:"spec,omitempty"`
-	// subnets are the prefixes that the cluster gave the network, IPv4 then IPv6.
-	// Networks do not overlap.
+	// subnets are the prefixes allocated to the network, IPv4 first. The subnets of different
+	// networks do not overlap.
 	Subnets []string `protobuf:"bytes,6,rep,name=subnets,proto3" json:"subnets,omitempty"`
-	// last_virtual is the address that a service was given last: the next is below.
-	// It moves neither version nor updated_at.
+	// last_virtual is the most recently allocated virtual IP (VIP). Allocation continues downward from it. A
+	// change updates neither version nor updated_at.
 	LastVirtual string `protobuf:"bytes,7,opt,name=last_virtual,json=lastVirtual,proto3" json:"last_virtual,omitempty"`
-	// encrypted: nodes send each other nothing of it in plain text. It is so where the
-	// spec says it, or where published ports are encrypted, and with them all else.
+	// encrypted is true if the network's traffic between nodes is encrypted. That is the case if the spec
+	// requests it, or if the ingress network is encrypted, which encrypts all other networks too.
 	Encrypted bool `protobuf:"varint,9,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
-	// removed: no port is published, as users removed the network that published ports
-	// lead into. It is their way out for tasks, also new ones, until another takes its
-	// place under its id.
+	// removed marks an ingress network that a user has removed. No ports can be published. Existing and new
+	// tasks still use it for outbound traffic until a new ingress network replaces it under the same ID.
 	Removed bool `protobuf:"varint,10,opt,name=removed,proto3" json:"removed,omitempty"`
-	// former are the subnets that the network had before it was made anew, for as long
-	// as tasks have addresses there.
+	// former are the subnets that the network had before it was recreated. They are retained while tasks have
+	// addresses in them.
 	Former        []string `protobuf:"bytes,11,rep,name=former,proto3" json:"former,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -151,14 +150,14 @@ func (x *Network) GetFormer() []string {
 	return nil
 }
 
-// Attachment is what a task, or the tasks of a node, have in one network.
+// Attachment contains the addresses of a task, or of all tasks on a node, in one network.
 type Attachment struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	NetworkId string                 `protobuf:"bytes,1,opt,name=network_id,json=networkId,proto3" json:"network_id,omitempty"`
-	// addresses are without prefix length; those of one task are at most one IPv4
-	// and one IPv6 address, in this order.
+	// addresses have no prefix length. One task has at most one IPv4 and one IPv6 address, in that order.
 	Addresses []string `protobuf:"bytes,2,rep,name=addresses,proto3" json:"addresses,omitempty"`
-	// aliases are further names there of the service of a task that was let in by itself.
+	// aliases are additional names of the task's service in the network. They are set for a task that was
+	// connected individually.
 	Aliases       []string `protobuf:"bytes,3,rep,name=aliases,proto3" json:"aliases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -215,31 +214,31 @@ func (x *Attachment) GetAliases() []string {
 	return nil
 }
 
-// NetworkSpec is written by users. It does not change.
+// NetworkSpec is the user-defined part of a network. It is immutable.
 type NetworkSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// name is unique among the networks. Specs of services name a network by it.
+	// name is unique among networks. Service specs refer to the network by this name.
 	Name   string            `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Labels map[string]string `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// subnets asked for, at most one of each family; the cluster chooses where
-	// there is none of a family that the network has.
+	// subnets are the requested subnets, at most one per address family. The cluster allocates a subnet for
+	// each enabled family that has none.
 	Subnets []*SubnetSpec `protobuf:"bytes,3,rep,name=subnets,proto3" json:"subnets,omitempty"`
-	// ipv4 says whether tasks get IPv4 addresses; unset is true.
+	// ipv4 specifies whether tasks get IPv4 addresses. The default is true.
 	Ipv4 *bool `protobuf:"varint,4,opt,name=ipv4,proto3,oneof" json:"ipv4,omitempty"`
-	// ipv6 says whether tasks get IPv6 addresses. A subnet of IPv6 implies it.
+	// ipv6 specifies whether tasks get IPv6 addresses. An IPv6 subnet implies it.
 	Ipv6 bool `protobuf:"varint,5,opt,name=ipv6,proto3" json:"ipv6,omitempty"`
-	// internal: its tasks reach each other there, and nothing else by it. A task
-	// that is in internal networks alone has no way out of the cluster.
+	// internal restricts the network to traffic between its own tasks. A task that is attached only to internal
+	// networks has no external connectivity.
 	Internal bool `protobuf:"varint,6,opt,name=internal,proto3" json:"internal,omitempty"`
-	// options by their names; proto/network has the table of them.
+	// options are keyed by name. proto/network lists the supported options.
 	Options map[string]string `protobuf:"bytes,7,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// local: each node has a part of its own, in which its tasks reach each other and
-	// those of no other node. Docker's driver for that is bridge.
+	// local makes the network node-local, like Docker's bridge driver: a task reaches only the
+	// tasks on the same node.
 	Local bool `protobuf:"varint,8,opt,name=local,proto3" json:"local,omitempty"`
-	// attachable: running tasks can be let in one by one.
+	// attachable allows running tasks to be connected individually.
 	Attachable bool `protobuf:"varint,9,opt,name=attachable,proto3" json:"attachable,omitempty"`
-	// ingress: published ports lead into it. There is one such network at most, and
-	// every task is in it.
+	// ingress marks the network that carries the traffic of published ports. There is at most one ingress
+	// network, and every task is attached to it.
 	Ingress       bool `protobuf:"varint,10,opt,name=ingress,proto3" json:"ingress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -345,15 +344,15 @@ func (x *NetworkSpec) GetIngress() bool {
 	return false
 }
 
-// SubnetSpec is a prefix of a network, and which of its addresses tasks get.
+// SubnetSpec is a subnet of a network and its allocatable addresses.
 type SubnetSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// subnet is a prefix in its one form, "10.1.0.0/24".
+	// subnet is a prefix in canonical CIDR form, such as "10.1.0.0/24".
 	Subnet string `protobuf:"bytes,1,opt,name=subnet,proto3" json:"subnet,omitempty"`
-	// range is the part of subnet that addresses of tasks and services are taken
-	// from; all of it when empty.
+	// range is the part of subnet from which task and service addresses are allocated. Empty
+	// means the entire subnet.
 	Range string `protobuf:"bytes,2,opt,name=range,proto3" json:"range,omitempty"`
-	// reserved are addresses of subnet that nobody is given, and what each is for.
+	// reserved lists the addresses in subnet that are never allocated, each with its purpose.
 	Reserved      map[string]string `protobuf:"bytes,3,rep,name=reserved,proto3" json:"reserved,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -410,16 +409,15 @@ func (x *SubnetSpec) GetReserved() map[string]string {
 	return nil
 }
 
-// AttachmentSpec asks for a network for the tasks of a service.
+// AttachmentSpec attaches the tasks of a service to a network.
 type AttachmentSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// network is its name.
+	// network is the name of the network.
 	Network string `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
-	// aliases are further names of the service in that network.
+	// aliases are additional DNS names of the service in that network.
 	Aliases []string `protobuf:"bytes,2,rep,name=aliases,proto3" json:"aliases,omitempty"`
-	// addresses are what the service wants to be reached at there, at most one of
-	// each family; the cluster chooses where there is none. They are the service's own,
-	// not those of its tasks.
+	// addresses are the requested virtual IPs of the service in that network, at most one per address family.
+	// The cluster allocates any that are omitted. They belong to the service, not to its tasks.
 	Addresses     []string `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

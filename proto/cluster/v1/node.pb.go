@@ -24,7 +24,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// NodeRole is what a node's certificate allows it to do.
+// NodeRole is the role that a node's certificate authorizes.
 type NodeRole int32
 
 const (
@@ -77,7 +77,7 @@ func (NodeRole) EnumDescriptor() ([]byte, []int) {
 type NodeSpec_Availability int32
 
 const (
-	NodeSpec_AVAILABILITY_UNSPECIFIED NodeSpec_Availability = 0 // active
+	NodeSpec_AVAILABILITY_UNSPECIFIED NodeSpec_Availability = 0 // defaults to ACTIVE
 	NodeSpec_AVAILABILITY_ACTIVE      NodeSpec_Availability = 1
 	NodeSpec_AVAILABILITY_PAUSE       NodeSpec_Availability = 2
 	NodeSpec_AVAILABILITY_DRAIN       NodeSpec_Availability = 3
@@ -130,14 +130,14 @@ type NodeStatus_State int32
 
 const (
 	NodeStatus_STATE_UNSPECIFIED NodeStatus_State = 0
-	// UNKNOWN: this leader has not heard from it yet.
+	// UNKNOWN: the node has not contacted the current leader yet.
 	NodeStatus_STATE_UNKNOWN NodeStatus_State = 1
 	NodeStatus_STATE_DOWN    NodeStatus_State = 2
 	NodeStatus_STATE_READY   NodeStatus_State = 3
-	// DISCONNECTED: its daemon announced a planned stop; its tasks keep running.
+	// DISCONNECTED: the daemon announced a graceful stop. Its tasks keep running.
 	NodeStatus_STATE_DISCONNECTED NodeStatus_State = 4
-	// UNWELL: it is connected and says that it cannot do its work. It gets no
-	// new tasks and keeps those it has.
+	// UNWELL: the node is connected but reports that it is unhealthy. It keeps its tasks and
+	// gets no new ones.
 	NodeStatus_STATE_UNWELL NodeStatus_State = 5
 )
 
@@ -188,32 +188,31 @@ func (NodeStatus_State) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_node_proto_rawDescGZIP(), []int{3, 0}
 }
 
-// Node is a machine of the cluster.
+// Node is a host in the cluster.
 type Node struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// version is the log index of the last change of spec, role or raft_addr by
-	// PutNode; observations do not move it.
+	// version is the log index of the last change of spec, role or raft_addr by PutNode. Status
+	// observations do not change it.
 	Version   uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	UpdatedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
 	Spec      *NodeSpec              `protobuf:"bytes,5,opt,name=spec,proto3" json:"spec,omitempty"`
-	// role is what the node is.
+	// role is the node's current role.
 	Role        NodeRole         `protobuf:"varint,6,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
 	Description *NodeDescription `protobuf:"bytes,7,opt,name=description,proto3" json:"description,omitempty"`
 	Status      *NodeStatus      `protobuf:"bytes,8,opt,name=status,proto3" json:"status,omitempty"`
-	// index is unique among the nodes, 1..32254; the overlay derives link
-	// addresses from it. Set by the state machine.
+	// index is unique among nodes, from 1 to 32254. The overlay derives link addresses from it.
+	// Set by the state machine.
 	Index uint32 `protobuf:"varint,9,opt,name=index,proto3" json:"index,omitempty"`
-	// images the node holds and serves to other nodes.
+	// images are the images that the node stores and serves to other nodes.
 	Images []*NodeImage `protobuf:"bytes,10,rep,name=images,proto3" json:"images,omitempty"`
-	// raft_addr is where the node's raft listens, HOST:PORT. It is set once a manager has
-	// its vote.
+	// raft_addr is the node's raft address, HOST:PORT. It is set once a manager is a voter.
 	RaftAddr string `protobuf:"bytes,11,opt,name=raft_addr,json=raftAddr,proto3" json:"raft_addr,omitempty"`
-	// found are those of its addresses at which the leader found the node itself. What
-	// tasks send there goes to it by the tunnel.
+	// found are the node's verified addresses: the leader has confirmed that they reach this node. Traffic from
+	// tasks to these addresses is routed through the tunnel.
 	Found []string `protobuf:"bytes,12,rep,name=found,proto3" json:"found,omitempty"`
-	// volumes the node has, ordered by name.
+	// volumes are the volumes on the node, ordered by name.
 	Volumes       []*NodeVolume `protobuf:"bytes,13,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -340,16 +339,15 @@ func (x *Node) GetVolumes() []*NodeVolume {
 	return nil
 }
 
-// NodeSpec is written by users.
+// NodeSpec is the user-defined part of a node.
 type NodeSpec struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Labels       map[string]string      `protobuf:"bytes,1,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Availability NodeSpec_Availability  `protobuf:"varint,2,opt,name=availability,proto3,enum=cluster.v1.NodeSpec_Availability" json:"availability,omitempty"`
-	// taints are KEY[=VALUE]:EFFECT, each key once. Tasks that do not tolerate one are
-	// not placed there (no-schedule), nor stay there (no-execute).
+	// taints are KEY[=VALUE]:EFFECT entries with unique keys. Tasks that do not tolerate a taint are not
+	// scheduled on the node (no-schedule), or are also evicted from it (no-execute).
 	Taints []string `protobuf:"bytes,3,rep,name=taints,proto3" json:"taints,omitempty"`
-	// role is what the node should be; the leader brings Node.role there. Unspecified
-	// means what it is.
+	// role is the desired role. The leader reconciles Node.role with it. Unspecified keeps the current role.
 	Role          NodeRole `protobuf:"varint,4,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -413,57 +411,55 @@ func (x *NodeSpec) GetRole() NodeRole {
 	return NodeRole_NODE_ROLE_UNSPECIFIED
 }
 
-// NodeDescription is what a node tells about itself when it connects.
+// NodeDescription is the information that a node reports about itself when it connects.
 type NodeDescription struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Hostname  string                 `protobuf:"bytes,1,opt,name=hostname,proto3" json:"hostname,omitempty"`
 	Platform  *Platform              `protobuf:"bytes,2,opt,name=platform,proto3" json:"platform,omitempty"`
 	Resources *Resources             `protobuf:"bytes,3,opt,name=resources,proto3" json:"resources,omitempty"`
-	// version of muster on the node.
+	// version is the muster version on the node.
 	Version string `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
-	// labels given to the daemon (engine.labels.X in constraints).
+	// labels are the daemon's labels (engine.labels.X in constraints).
 	Labels map[string]string `protobuf:"bytes,5,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// control_addr is HOST:PORT of the node's control port.
+	// control_addr is the node's control address, HOST:PORT.
 	ControlAddr string `protobuf:"bytes,6,opt,name=control_addr,json=controlAddr,proto3" json:"control_addr,omitempty"`
 	// data_addr is the IP address of the node's tunnel endpoint.
 	DataAddr string `protobuf:"bytes,7,opt,name=data_addr,json=dataAddr,proto3" json:"data_addr,omitempty"`
-	// gossip_addr is HOST:PORT of the node's gossip port.
+	// gossip_addr is the node's gossip address, HOST:PORT.
 	GossipAddr        string `protobuf:"bytes,8,opt,name=gossip_addr,json=gossipAddr,proto3" json:"gossip_addr,omitempty"`
 	Kernel            string `protobuf:"bytes,9,opt,name=kernel,proto3" json:"kernel,omitempty"`
 	ContainerdVersion string `protobuf:"bytes,10,opt,name=containerd_version,json=containerdVersion,proto3" json:"containerd_version,omitempty"`
-	// trusted_roots are the PEM root certificates that the node trusts. The last one
-	// has signed its own certificate.
+	// trusted_roots are the PEM root certificates that the node trusts. The last one signed the
+	// node's certificate.
 	TrustedRoots []byte `protobuf:"bytes,25,opt,name=trusted_roots,json=trustedRoots,proto3" json:"trusted_roots,omitempty"`
-	// addresses are further IP addresses that the node's processes call from, at
-	// most 16, without data_addr, loopback and link-local ones.
+	// addresses are at most 16 additional source IP addresses of the node's processes. They exclude data_addr,
+	// loopback addresses and link-local addresses.
 	Addresses []string `protobuf:"bytes,11,rep,name=addresses,proto3" json:"addresses,omitempty"`
-	// troubles keep the node from doing its work: it is given no new tasks.
+	// troubles are node conditions that prevent the node from working. A node with any gets no new tasks.
 	Troubles []string `protobuf:"bytes,12,rep,name=troubles,proto3" json:"troubles,omitempty"`
-	// warnings are troubles that leave it its work, or most of it.
+	// warnings are node conditions under which the node still works, fully or mostly.
 	Warnings []string `protobuf:"bytes,13,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// stopping: the node's machine shuts down. Its tasks move to other nodes, and
-	// those that no other may run are stopped.
+	// stopping is true while the host shuts down. Its tasks move to other nodes, and tasks that cannot run
+	// elsewhere are stopped.
 	Stopping bool `protobuf:"varint,14,opt,name=stopping,proto3" json:"stopping,omitempty"`
-	// networks are the prefixes that the node's machine has addresses in, at most
-	// 64: none of them is for tasks.
+	// networks are the host networks: at most 64 prefixes in which the host has addresses. They are never
+	// allocated to tasks.
 	Networks []string `protobuf:"bytes,15,rep,name=networks,proto3" json:"networks,omitempty"`
-	// mtu is the size of the largest packet that the node carries between its tasks
-	// and those of other nodes, in bytes; 0 if that is not known.
+	// mtu is the MTU, in bytes, between the node's tasks and tasks on other nodes. It is 0 if unknown.
 	Mtu uint32 `protobuf:"varint,16,opt,name=mtu,proto3" json:"mtu,omitempty"`
-	// encrypted_mtu is the same where it encrypts them.
+	// encrypted_mtu is the equivalent of mtu for encrypted traffic.
 	EncryptedMtu uint32 `protobuf:"varint,18,opt,name=encrypted_mtu,json=encryptedMtu,proto3" json:"encrypted_mtu,omitempty"`
-	// wireguard_key is the public key, of 32 bytes, by which others encrypt what they
-	// send the node. Without one it is not reached in encrypted networks.
+	// wireguard_key is the 32-byte public key with which other nodes encrypt traffic to this node. A node
+	// without a key is unreachable in encrypted networks.
 	WireguardKey []byte `protobuf:"bytes,17,opt,name=wireguard_key,json=wireguardKey,proto3" json:"wireguard_key,omitempty"`
-	// devices are the paths in /dev and the CDI names of the node's devices, sorted.
-	// A path that ends in a slash is a directory whose content is not listed. Empty
-	// if the node does not say.
+	// devices are the /dev paths and CDI names of the node's devices, sorted. A path that ends in a slash is a
+	// directory whose content is not listed. It is empty if the node does not report devices.
 	Devices []string `protobuf:"bytes,60,rep,name=devices,proto3" json:"devices,omitempty"`
 	// http_ports are the TCP ports on which the daemon serves HTTP, such as the
 	// dashboard's.
 	HttpPorts []uint32 `protobuf:"varint,70,rep,packed,name=http_ports,json=httpPorts,proto3" json:"http_ports,omitempty"`
-	// runs_manager: the daemon runs as a manager and holds raft data. After a change of
-	// role it lags behind Node.role.
+	// runs_manager is true if the daemon runs as a manager and stores raft data. It lags behind
+	// Node.role after a role change.
 	RunsManager   bool `protobuf:"varint,80,opt,name=runs_manager,json=runsManager,proto3" json:"runs_manager,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -653,16 +649,16 @@ func (x *NodeDescription) GetRunsManager() bool {
 	return false
 }
 
-// NodeStatus is what managers observe about a node.
+// NodeStatus is the state of a node as observed by the managers.
 type NodeStatus struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	State   NodeStatus_State       `protobuf:"varint,1,opt,name=state,proto3,enum=cluster.v1.NodeStatus_State" json:"state,omitempty"`
 	Message string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
 	Since   *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
-	// addr is the address the node connects from, or did last.
+	// addr is the source address of the node's current or last connection.
 	Addr string `protobuf:"bytes,4,opt,name=addr,proto3" json:"addr,omitempty"`
-	// instance is the run of the daemon that has the node's session, see
-	// dispatch.v1.Register; empty once the node is down or said good-bye.
+	// instance identifies the daemon process that owns the node's session; see dispatch.v1.Register. It is
+	// empty once the node is down or has disconnected gracefully.
 	Instance      string `protobuf:"bytes,5,opt,name=instance,proto3" json:"instance,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -733,19 +729,19 @@ func (x *NodeStatus) GetInstance() string {
 	return ""
 }
 
-// NodeImage is an image held in a node's content store.
+// NodeImage is an image in a node's content store.
 type NodeImage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// name is the full reference, such as docker.io/library/nginx:latest.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// digest of the manifest or index the name stands for.
+	// digest is the digest of the manifest or index that name resolves to.
 	Digest    string `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
 	SizeBytes int64  `protobuf:"varint,3,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
-	// loaded: put there with "image load"; such an image takes precedence over a registry's.
+	// loaded is true if the image was imported with "image load". A loaded image takes precedence
+	// over the registry's.
 	Loaded bool `protobuf:"varint,4,opt,name=loaded,proto3" json:"loaded,omitempty"`
-	// tagged_at is when a user bound name to digest on the node, by a load or a
-	// pull, in Unix nanoseconds; 0 for a copy fetched for a task. Where nodes
-	// disagree about a name, the latest counts.
+	// tagged_at is when a user bound name to digest on the node by a load or a pull, in Unix nanoseconds. It is
+	// 0 for a copy fetched for a task. If nodes disagree about a name, the latest binding wins.
 	TaggedAt int64 `protobuf:"varint,5,opt,name=tagged_at,json=taggedAt,proto3" json:"tagged_at,omitempty"`
 	// volumes are the paths that the image declares as volumes, in order.
 	Volumes       []string `protobuf:"bytes,6,rep,name=volumes,proto3" json:"volumes,omitempty"`

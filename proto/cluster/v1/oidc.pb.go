@@ -23,25 +23,25 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// OIDC lets people log in through an OpenID Connect provider. The client is a public
-// one, so nothing here is a secret.
+// OIDC configures user login through an OpenID Connect provider. muster is a public client, so the
+// configuration contains no secrets.
 type OIDC struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// issuer is the provider's https URL.
+	// issuer is the provider's HTTPS URL.
 	Issuer string `protobuf:"bytes,1,opt,name=issuer,proto3" json:"issuer,omitempty"`
 	// client_id is the audience that ID tokens must have.
 	ClientId string `protobuf:"bytes,2,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
-	// ca holds the PEM certificates that verify the provider; the system's when empty.
+	// ca contains the PEM certificates that verify the provider. The default is the system's trust store.
 	Ca []byte `protobuf:"bytes,3,opt,name=ca,proto3" json:"ca,omitempty"`
-	// scopes are asked for beside "openid"; "email" and "profile" when empty.
+	// scopes are requested in addition to "openid". The default is "email" and "profile".
 	Scopes []string `protobuf:"bytes,4,rep,name=scopes,proto3" json:"scopes,omitempty"`
-	// username_claim names the user; "email" when empty.
+	// username_claim is the claim that contains the user name. The default is "email".
 	UsernameClaim string `protobuf:"bytes,5,opt,name=username_claim,json=usernameClaim,proto3" json:"username_claim,omitempty"`
-	// groups_claim lists the user's groups; "groups" when empty.
+	// groups_claim is the claim that lists the user's groups. The default is "groups".
 	GroupsClaim string `protobuf:"bytes,6,opt,name=groups_claim,json=groupsClaim,proto3" json:"groups_claim,omitempty"`
-	// groups decide what their members may do. A member of none cannot log in.
+	// groups assign grants to the members of the provider's groups. A user in none of them cannot log in.
 	Groups []*GroupGrant `protobuf:"bytes,7,rep,name=groups,proto3" json:"groups,omitempty"`
-	// token_ttl is how long a login lasts: 8 h when unset, from 1 min to 720 h.
+	// token_ttl is the lifetime of a login, from 1 min to 720 h. The default is 8 h.
 	TokenTtl      *durationpb.Duration `protobuf:"bytes,8,opt,name=token_ttl,json=tokenTtl,proto3" json:"token_ttl,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -133,7 +133,7 @@ func (x *OIDC) GetTokenTtl() *durationpb.Duration {
 	return nil
 }
 
-// GroupGrant gives a role to the members of a provider's group.
+// GroupGrant grants a role to the members of a provider's group.
 type GroupGrant struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`

@@ -24,15 +24,15 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// NamespaceMode is whose namespace a task is in.
+// NamespaceMode specifies whether a task has a private namespace or shares the host's.
 type NamespaceMode int32
 
 const (
-	NamespaceMode_NAMESPACE_MODE_UNSPECIFIED NamespaceMode = 0 // private
+	NamespaceMode_NAMESPACE_MODE_UNSPECIFIED NamespaceMode = 0 // defaults to PRIVATE
 	NamespaceMode_NAMESPACE_MODE_PRIVATE     NamespaceMode = 1
-	// HOST: the node's, and all that is in it.
+	// HOST: the task shares the host's namespace and sees everything in it.
 	NamespaceMode_NAMESPACE_MODE_HOST NamespaceMode = 2
-	// NONE: ipc's alone: a private one without /dev/shm.
+	// NONE: a private namespace without /dev/shm. Valid only for ipc.
 	NamespaceMode_NAMESPACE_MODE_NONE NamespaceMode = 3
 )
 
@@ -82,15 +82,15 @@ func (NamespaceMode) EnumDescriptor() ([]byte, []int) {
 type SpecRecord_Outcome int32
 
 const (
-	// UNSPECIFIED: no rollout brought its tasks, or that is still the service's.
+	// UNSPECIFIED: no rollout created the spec's tasks, or that rollout is still the service's current one.
 	SpecRecord_OUTCOME_UNSPECIFIED        SpecRecord_Outcome = 0
 	SpecRecord_OUTCOME_COMPLETED          SpecRecord_Outcome = 1
 	SpecRecord_OUTCOME_ROLLBACK_COMPLETED SpecRecord_Outcome = 2
-	// INTERRUPTED: another spec took its place before it was over.
+	// INTERRUPTED: another spec replaced this one before the rollout finished.
 	SpecRecord_OUTCOME_INTERRUPTED SpecRecord_Outcome = 3
-	// ROLLED_BACK: the service went back from it to an earlier spec.
+	// ROLLED_BACK: the service was rolled back from this spec to an earlier one.
 	SpecRecord_OUTCOME_ROLLED_BACK SpecRecord_Outcome = 4
-	// FAILED: it went on to its end though more slots failed than are allowed.
+	// FAILED: the rollout ran to completion although more slots failed than allowed.
 	SpecRecord_OUTCOME_FAILED SpecRecord_Outcome = 5
 )
 
@@ -144,10 +144,10 @@ func (SpecRecord_Outcome) EnumDescriptor() ([]byte, []int) {
 type ServiceSpec_EndpointMode int32
 
 const (
-	ServiceSpec_ENDPOINT_MODE_UNSPECIFIED ServiceSpec_EndpointMode = 0 // vip
-	// VIP: the service's name stands for its virtual address in the network.
+	ServiceSpec_ENDPOINT_MODE_UNSPECIFIED ServiceSpec_EndpointMode = 0 // defaults to VIP
+	// VIP: the service name resolves to the service's virtual IP in the network.
 	ServiceSpec_ENDPOINT_MODE_VIP ServiceSpec_EndpointMode = 1
-	// DNSRR: the name stands for the addresses of all tasks that serve.
+	// DNSRR: the service name resolves to the addresses of all serving tasks.
 	ServiceSpec_ENDPOINT_MODE_DNSRR ServiceSpec_EndpointMode = 2
 )
 
@@ -195,12 +195,12 @@ func (ServiceSpec_EndpointMode) EnumDescriptor() ([]byte, []int) {
 type Dependency_Condition int32
 
 const (
-	Dependency_CONDITION_UNSPECIFIED Dependency_Condition = 0 // started
-	// STARTED: the process of one of its tasks runs.
+	Dependency_CONDITION_UNSPECIFIED Dependency_Condition = 0 // defaults to STARTED
+	// STARTED: the process of at least one task is running.
 	Dependency_CONDITION_STARTED Dependency_Condition = 1
-	// HEALTHY: one of its tasks takes connections.
+	// HEALTHY: at least one task accepts connections.
 	Dependency_CONDITION_HEALTHY Dependency_Condition = 2
-	// COMPLETED: it is a job whose current run has completed, which also meets the
+	// COMPLETED: the service is a job whose current run has completed. This also satisfies the
 	// other conditions.
 	Dependency_CONDITION_COMPLETED Dependency_Condition = 3
 )
@@ -252,9 +252,9 @@ type ContainerSpec_Role int32
 
 const (
 	ContainerSpec_ROLE_UNSPECIFIED ContainerSpec_Role = 0 // the main container
-	// INIT: it has to exit with status 0 before the next container starts.
+	// INIT: an init container. It must exit with status 0 before the next container starts.
 	ContainerSpec_ROLE_INIT ContainerSpec_Role = 1
-	// SIDECAR: it runs for as long as the main container does.
+	// SIDECAR: a sidecar. It runs as long as the main container runs.
 	ContainerSpec_ROLE_SIDECAR ContainerSpec_Role = 2
 )
 
@@ -302,7 +302,7 @@ func (ContainerSpec_Role) EnumDescriptor() ([]byte, []int) {
 type RestartPolicy_Condition int32
 
 const (
-	RestartPolicy_CONDITION_UNSPECIFIED RestartPolicy_Condition = 0 // any
+	RestartPolicy_CONDITION_UNSPECIFIED RestartPolicy_Condition = 0 // defaults to ANY
 	RestartPolicy_CONDITION_NONE        RestartPolicy_Condition = 1
 	RestartPolicy_CONDITION_ON_FAILURE  RestartPolicy_Condition = 2
 	RestartPolicy_CONDITION_ANY         RestartPolicy_Condition = 3
@@ -407,9 +407,9 @@ type Port_Mode int32
 
 const (
 	Port_MODE_UNSPECIFIED Port_Mode = 0
-	// INGRESS: every node answers.
+	// INGRESS: every node serves the port, through the routing mesh.
 	Port_MODE_INGRESS Port_Mode = 1
-	// HOST: only the nodes that run a task answer.
+	// HOST: only nodes that run a task serve the port.
 	Port_MODE_HOST Port_Mode = 2
 )
 
@@ -457,7 +457,7 @@ func (Port_Mode) EnumDescriptor() ([]byte, []int) {
 type UpdateConfig_FailureAction int32
 
 const (
-	UpdateConfig_FAILURE_ACTION_UNSPECIFIED UpdateConfig_FailureAction = 0 // pause
+	UpdateConfig_FAILURE_ACTION_UNSPECIFIED UpdateConfig_FailureAction = 0 // defaults to PAUSE
 	UpdateConfig_FAILURE_ACTION_PAUSE       UpdateConfig_FailureAction = 1
 	UpdateConfig_FAILURE_ACTION_CONTINUE    UpdateConfig_FailureAction = 2
 	UpdateConfig_FAILURE_ACTION_ROLLBACK    UpdateConfig_FailureAction = 3
@@ -509,7 +509,7 @@ func (UpdateConfig_FailureAction) EnumDescriptor() ([]byte, []int) {
 type UpdateConfig_Order int32
 
 const (
-	UpdateConfig_ORDER_UNSPECIFIED UpdateConfig_Order = 0 // stop first
+	UpdateConfig_ORDER_UNSPECIFIED UpdateConfig_Order = 0 // defaults to STOP_FIRST
 	UpdateConfig_ORDER_STOP_FIRST  UpdateConfig_Order = 1
 	UpdateConfig_ORDER_START_FIRST UpdateConfig_Order = 2
 )
@@ -558,7 +558,7 @@ func (UpdateConfig_Order) EnumDescriptor() ([]byte, []int) {
 type UpdateConfig_Promote int32
 
 const (
-	UpdateConfig_PROMOTE_UNSPECIFIED UpdateConfig_Promote = 0 // manual
+	UpdateConfig_PROMOTE_UNSPECIFIED UpdateConfig_Promote = 0 // defaults to MANUAL
 	UpdateConfig_PROMOTE_MANUAL      UpdateConfig_Promote = 1
 	UpdateConfig_PROMOTE_AUTO        UpdateConfig_Promote = 2
 )
@@ -614,7 +614,7 @@ const (
 	UpdateStatus_STATE_ROLLBACK_STARTED   UpdateStatus_State = 4
 	UpdateStatus_STATE_ROLLBACK_PAUSED    UpdateStatus_State = 5
 	UpdateStatus_STATE_ROLLBACK_COMPLETED UpdateStatus_State = 6
-	// CANARY: canaries run and wait to be promoted.
+	// CANARY: the canaries are running and awaiting promotion.
 	UpdateStatus_STATE_CANARY UpdateStatus_State = 7
 )
 
@@ -669,54 +669,53 @@ func (UpdateStatus_State) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_service_proto_rawDescGZIP(), []int{25, 0}
 }
 
-// Service is a workload the user asked for: a template and how many copies.
+// Service is a user-defined workload: a task template and a number of replicas.
 type Service struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// version is the log index of the last change of spec; writers of spec must
-	// echo it. The progress of a rollout does not move it.
+	// version is the log index of the last change of spec. A request that writes spec must include it. The
+	// progress of a rollout does not change it.
 	Version   uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	UpdatedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
 	Spec      *ServiceSpec           `protobuf:"bytes,5,opt,name=spec,proto3" json:"spec,omitempty"`
-	// spec_version is the log index at which what tasks are made from last
-	// changed: task or ports of spec, the content that images stand for, secrets
-	// and configs, or restarts. Tasks must match it to be up to date. Set by the state machine.
+	// spec_version is the log index of the last change that affects tasks: spec.task, spec.ports, the resolved
+	// images, the secrets and configs, or restarts. A task is up to date only if it has this version. Set by
+	// the state machine.
 	SpecVersion uint64 `protobuf:"varint,6,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
 	// ports are spec.ports with the published ports filled in.
 	Ports []*Port `protobuf:"bytes,7,rep,name=ports,proto3" json:"ports,omitempty"`
-	// update is the progress of the last change of spec_version.
+	// update is the progress of the rollout for the last change of spec_version.
 	Update *UpdateStatus `protobuf:"bytes,8,opt,name=update,proto3" json:"update,omitempty"`
-	// rebalance is the progress of the last rebalance; unset if there was none.
+	// rebalance is the progress of the last rebalance. It is unset if there was none.
 	Rebalance *RebalanceStatus `protobuf:"bytes,60,opt,name=rebalance,proto3" json:"rebalance,omitempty"`
-	// history holds earlier specs, oldest first, at most 10.
+	// history contains at most 10 earlier specs, oldest first.
 	History []*SpecRecord `protobuf:"bytes,9,rep,name=history,proto3" json:"history,omitempty"`
-	// images are what the images of spec were resolved to, in the order of the
-	// containers. One that is not listed is used as spec names it.
+	// images are the resolved images of spec, in container order. An image that is not listed is used as
+	// written in spec.
 	Images []*ResolvedImage `protobuf:"bytes,10,rep,name=images,proto3" json:"images,omitempty"`
-	// restarts numbers the last restart, which replaces all tasks though nothing
-	// else changed; 0 when there was none. A rollback takes restarts back too, so
-	// that it leaves alone the tasks that were not replaced yet; a number that was
-	// taken back is not given again.
+	// restarts is the number of the last restart, or 0 if there was none. A restart replaces all tasks although
+	// nothing else changed. A rollback also reverts restarts, so that tasks that have not been replaced yet
+	// keep running. A reverted number is never reused.
 	Restarts uint64 `protobuf:"varint,11,opt,name=restarts,proto3" json:"restarts,omitempty"`
-	// virtual are the service's own addresses in its networks: a connection to one
-	// goes to one of its tasks there. Set by the state machine. The first in a network
-	// is the one that its name stands for, unless that is for its tasks; what it was
-	// before is behind it, and in a network that the spec names no more stays as long
-	// as tasks are in it.
+	// virtual are the service's virtual IPs (VIPs) in its networks. A connection to a VIP is routed to one of
+	// the service's tasks in that network. Set by the state machine.
+	//
+	// The service name resolves to the first entry of a network, unless the name resolves to task addresses
+	// (DNSRR). Previous VIPs follow that entry. A VIP in a network that was removed from the spec is retained
+	// while tasks are attached to that network.
 	Virtual []*Attachment `protobuf:"bytes,12,rep,name=virtual,proto3" json:"virtual,omitempty"`
-	// files are the revisions that new tasks get of the secrets and configs that spec
-	// names. Set by the state machine.
+	// files are the revisions of the spec's secrets and configs that new tasks get. Set by the state machine.
 	Files []*ResolvedFile `protobuf:"bytes,13,rep,name=files,proto3" json:"files,omitempty"`
-	// job holds the runs of a job; unset in other services.
+	// job contains the runs of a job. It is unset for other services.
 	Job *JobStatus `protobuf:"bytes,24,opt,name=job,proto3" json:"job,omitempty"`
-	// paused_to_zero: no task of the service runs, and its rollout and schedule stand
-	// still. It keeps its spec and its slots for when it is resumed.
+	// paused_to_zero is true while the service is paused: no tasks run, and its rollout and schedule are
+	// suspended. The service keeps its spec and its slots until it is resumed.
 	PausedToZero bool `protobuf:"varint,25,opt,name=paused_to_zero,json=pausedToZero,proto3" json:"paused_to_zero,omitempty"`
-	// autoscale is unset unless the cluster chooses the number of replicas.
+	// autoscale is set if the cluster manages the replica count.
 	Autoscale *Autoscale `protobuf:"bytes,26,opt,name=autoscale,proto3" json:"autoscale,omitempty"`
-	// repeated_spec: the last update changed nothing, and so added nothing to history.
-	// To Docker's clients the previous spec is then the present one.
+	// repeated_spec is true if the last update changed nothing and therefore added nothing to history. Docker
+	// clients then see the current spec as the previous spec.
 	RepeatedSpec  bool `protobuf:"varint,40,opt,name=repeated_spec,json=repeatedSpec,proto3" json:"repeated_spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -878,14 +877,14 @@ func (x *Service) GetRepeatedSpec() bool {
 	return false
 }
 
-// ResolvedImage is what an image of a spec stood for when the cluster asked.
+// ResolvedImage is the result of resolving an image reference in a spec, as of the time of resolution.
 type ResolvedImage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// image as the spec names it.
+	// image is the reference as written in the spec.
 	Image string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
 	// pinned is image with the digest of its content.
 	Pinned string `protobuf:"bytes,2,opt,name=pinned,proto3" json:"pinned,omitempty"`
-	// platforms the image exists for; empty means any.
+	// platforms are the platforms that the image supports. Empty means any.
 	Platforms []*Platform `protobuf:"bytes,3,rep,name=platforms,proto3" json:"platforms,omitempty"`
 	// volumes are the paths that the image declares as volumes, in order.
 	Volumes       []string `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"`
@@ -951,26 +950,26 @@ func (x *ResolvedImage) GetVolumes() []string {
 	return nil
 }
 
-// SpecRecord is a spec the service had.
+// SpecRecord is an entry in a service's spec history.
 type SpecRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// number counts the specs of a service from 1.
+	// number is the spec's number within the service, starting at 1.
 	Number      uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	Spec        *ServiceSpec           `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
 	SpecVersion uint64                 `protobuf:"varint,3,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
 	CreatedAt   *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	// outcome is how the rollout ended that its tasks come from.
+	// outcome is the result of the rollout that created the spec's tasks.
 	Outcome SpecRecord_Outcome `protobuf:"varint,5,opt,name=outcome,proto3,enum=cluster.v1.SpecRecord_Outcome" json:"outcome,omitempty"`
-	// images are what its images were resolved to.
+	// images are the resolved images of spec.
 	Images   []*ResolvedImage `protobuf:"bytes,6,rep,name=images,proto3" json:"images,omitempty"`
 	Restarts uint64           `protobuf:"varint,7,opt,name=restarts,proto3" json:"restarts,omitempty"`
-	// rolled: a rollout began with this spec. The first spec and those that change
-	// scale or labels only begin none.
+	// rolled is true if this spec started a rollout. The first spec does not, nor does a spec that changes only
+	// the scale or the labels.
 	Rolled bool `protobuf:"varint,8,opt,name=rolled,proto3" json:"rolled,omitempty"`
-	// ports are its published ports, where some were chosen; empty when they are
-	// as the spec has them.
+	// ports are the published ports, if any were allocated automatically. It is empty if they
+	// equal the spec's ports.
 	Ports []*Port `protobuf:"bytes,9,rep,name=ports,proto3" json:"ports,omitempty"`
-	// files are the revisions that its tasks had of its secrets and configs.
+	// files are the revisions of the secrets and configs that the spec's tasks used.
 	Files         []*ResolvedFile `protobuf:"bytes,10,rep,name=files,proto3" json:"files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1076,9 +1075,8 @@ func (x *SpecRecord) GetFiles() []*ResolvedFile {
 	return nil
 }
 
-// ServiceSpec is written by users only, but for the number of replicas while they
-// leave that to the autoscaler. What the cluster finds out or chooses for it
-// stands beside it in Service.
+// ServiceSpec is the user-defined part of a service. The cluster never changes it, except for the replica
+// count while autoscaling is enabled. Values that the cluster resolves or allocates are stored in Service.
 type ServiceSpec struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1094,22 +1092,21 @@ type ServiceSpec struct {
 	Update   *UpdateConfig      `protobuf:"bytes,5,opt,name=update,proto3" json:"update,omitempty"`
 	Rollback *UpdateConfig      `protobuf:"bytes,6,opt,name=rollback,proto3" json:"rollback,omitempty"`
 	Ports    []*Port            `protobuf:"bytes,7,rep,name=ports,proto3" json:"ports,omitempty"`
-	// priority orders services that compete for room, -1000..1000. Tasks of a higher
-	// one are placed first, and preempt tasks of a lower one if no node has room.
-	// Changing it replaces no task.
+	// priority ranks services that compete for capacity, from -1000 to 1000. Tasks with a higher
+	// priority are scheduled first, and preempt tasks with a lower priority if no node has
+	// capacity. Changing it replaces no tasks.
 	Priority int32 `protobuf:"varint,60,opt,name=priority,proto3" json:"priority,omitempty"`
-	// preemption_budget protects the service: a task that serves is preempted only
-	// while fewer replicas than this are unavailable. 0 forbids preemption; unset
-	// is no limit.
+	// preemption_budget limits disruption: a serving task is preempted only while fewer than this many replicas
+	// are unavailable. 0 forbids preemption. Unset means no limit.
 	PreemptionBudget *uint32                  `protobuf:"varint,61,opt,name=preemption_budget,json=preemptionBudget,proto3,oneof" json:"preemption_budget,omitempty"`
 	EndpointMode     ServiceSpec_EndpointMode `protobuf:"varint,8,opt,name=endpoint_mode,json=endpointMode,proto3,enum=cluster.v1.ServiceSpec_EndpointMode" json:"endpoint_mode,omitempty"`
-	// allow_from are who may call the tasks in the service's networks. Without any
-	// that is whoever shares the network, unless the network's policy is deny.
+	// allow_from is the network policy: the clients that may connect to the tasks in the service's networks. If
+	// it is empty, every client on the same network may connect, unless the network's policy is deny.
 	AllowFrom []*Caller `protobuf:"bytes,9,rep,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
-	// job is for the two job modes only; unset means its defaults.
+	// job applies only to the two job modes. If it is unset, the defaults apply.
 	Job *JobPolicy `protobuf:"bytes,24,opt,name=job,proto3" json:"job,omitempty"`
-	// depends_on are the services that its tasks wait for before they get a node.
-	// Changing them replaces no task.
+	// depends_on are the services that this service's tasks wait for before they are scheduled. Changing them
+	// replaces no tasks.
 	DependsOn     []*Dependency `protobuf:"bytes,25,rep,name=depends_on,json=dependsOn,proto3" json:"depends_on,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1300,10 +1297,10 @@ func (*ServiceSpec_ReplicatedJob) isServiceSpec_Mode() {}
 
 func (*ServiceSpec_GlobalJob) isServiceSpec_Mode() {}
 
-// Dependency is another service, and what it must have reached.
+// Dependency is another service and the condition that it must meet.
 type Dependency struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// service is a name. The service need not exist yet.
+	// service is a service name. The service need not exist yet.
 	Service       string               `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
 	Condition     Dependency_Condition `protobuf:"varint,2,opt,name=condition,proto3,enum=cluster.v1.Dependency_Condition" json:"condition,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1354,13 +1351,13 @@ func (x *Dependency) GetCondition() Dependency_Condition {
 	return Dependency_CONDITION_UNSPECIFIED
 }
 
-// Caller is who may call a service.
+// Caller is an entry in a service's allow list (network policy).
 type Caller struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// from is the name of one of the service's networks, else of a service, which may
-	// come later; or a prefix in its one form.
+	// from is a name or a prefix in canonical CIDR form. A name refers to one of the service's networks if one
+	// matches, and otherwise to a service, which need not exist yet.
 	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
-	// port of the tasks that it may call, and its protocol; neither is all.
+	// port and protocol restrict the entry to one port of the tasks. If both are unset, all ports are allowed.
 	Port          uint32        `protobuf:"varint,2,opt,name=port,proto3" json:"port,omitempty"`
 	Protocol      Port_Protocol `protobuf:"varint,3,opt,name=protocol,proto3,enum=cluster.v1.Port_Protocol" json:"protocol,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1418,7 +1415,7 @@ func (x *Caller) GetProtocol() Port_Protocol {
 	return Port_PROTOCOL_UNSPECIFIED
 }
 
-// ReplicatedMode runs a number of copies.
+// ReplicatedMode runs a given number of replicas.
 type ReplicatedMode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Replicas      uint32                 `protobuf:"varint,1,opt,name=replicas,proto3" json:"replicas,omitempty"`
@@ -1463,7 +1460,7 @@ func (x *ReplicatedMode) GetReplicas() uint32 {
 	return 0
 }
 
-// GlobalMode runs one copy on each node that fits.
+// GlobalMode runs one task on each eligible node.
 type GlobalMode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1500,11 +1497,11 @@ func (*GlobalMode) Descriptor() ([]byte, []int) {
 	return file_cluster_v1_service_proto_rawDescGZIP(), []int{7}
 }
 
-// ReplicatedJobMode runs tasks until a number of them has completed.
+// ReplicatedJobMode runs tasks until a given number of them have completed.
 type ReplicatedJobMode struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Completions uint32                 `protobuf:"varint,1,opt,name=completions,proto3" json:"completions,omitempty"`
-	// max_concurrent is how many run at a time; 0 is as many as are left.
+	// max_concurrent is the maximum number of tasks that run concurrently. 0 runs all remaining tasks.
 	MaxConcurrent uint32 `protobuf:"varint,2,opt,name=max_concurrent,json=maxConcurrent,proto3" json:"max_concurrent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1554,8 +1551,7 @@ func (x *ReplicatedJobMode) GetMaxConcurrent() uint32 {
 	return 0
 }
 
-// GlobalJobMode runs one task to its end on each node that fits, on those that
-// join later too.
+// GlobalJobMode runs one task to completion on each eligible node, including nodes that join later.
 type GlobalJobMode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1592,43 +1588,41 @@ func (*GlobalJobMode) Descriptor() ([]byte, []int) {
 	return file_cluster_v1_service_proto_rawDescGZIP(), []int{9}
 }
 
-// TaskSpec is the template of a task. Any change to it makes tasks out of date.
+// TaskSpec is the task template. Any change to it makes existing tasks out of date.
 //
-// A task is a pod: containers that are placed, started and stopped together and
-// share one network namespace, one hostname and one /etc/hosts and resolv.conf.
+// A task is a pod: a group of containers that are scheduled, started and stopped together. They share one
+// network namespace, hostname, /etc/hosts and resolv.conf.
 type TaskSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// containers of the pod. The first is the main one, with which the task ends.
-	// The others are init containers and sidecars: they start in this order, before
-	// the main one, and stop in the opposite order, after it. At most 16 in all.
+	// containers are the pod's containers, at most 16. The first is the main container; the task finishes when
+	// it exits. The others are init containers and sidecars. They start in order before the main container, and
+	// stop in reverse order after it.
 	Containers []*ContainerSpec `protobuf:"bytes,1,rep,name=containers,proto3" json:"containers,omitempty"`
-	// limits and reservations are those of the main container.
+	// limits and reservations apply to the main container.
 	Limits       *Resources     `protobuf:"bytes,2,opt,name=limits,proto3" json:"limits,omitempty"`
 	Reservations *Resources     `protobuf:"bytes,3,opt,name=reservations,proto3" json:"reservations,omitempty"`
 	Restart      *RestartPolicy `protobuf:"bytes,4,opt,name=restart,proto3" json:"restart,omitempty"`
 	Placement    *Placement     `protobuf:"bytes,5,opt,name=placement,proto3" json:"placement,omitempty"`
-	// hostname of the pod; the short id of the task when empty.
+	// hostname is the pod's hostname. The default is the short task ID.
 	Hostname string `protobuf:"bytes,6,opt,name=hostname,proto3" json:"hostname,omitempty"`
 	// hosts are "IP NAME" lines for /etc/hosts.
 	Hosts []string   `protobuf:"bytes,7,rep,name=hosts,proto3" json:"hosts,omitempty"`
 	Dns   *DNSConfig `protobuf:"bytes,8,opt,name=dns,proto3" json:"dns,omitempty"`
 	// sysctls are set in the pod's namespaces.
 	Sysctls map[string]string `protobuf:"bytes,9,rep,name=sysctls,proto3" json:"sysctls,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// networks that the tasks are in, beside the one of published ports.
+	// networks are the networks that the tasks attach to, in addition to the ingress network.
 	Networks []*AttachmentSpec `protobuf:"bytes,10,rep,name=networks,proto3" json:"networks,omitempty"`
-	// log says what is kept of what the tasks print; unset is what each node keeps
-	// of all.
+	// log configures the log driver. If it is unset, each node's default applies.
 	Log *LogDriver `protobuf:"bytes,20,opt,name=log,proto3" json:"log,omitempty"`
-	// pid, ipc, uts and cgroupns say whose processes, shared memory, names of the
-	// machine and cgroups a task sees.
+	// pid, ipc, uts and cgroupns select the task's PID, IPC, UTS and cgroup namespaces.
 	Pid      NamespaceMode `protobuf:"varint,21,opt,name=pid,proto3,enum=cluster.v1.NamespaceMode" json:"pid,omitempty"`
 	Ipc      NamespaceMode `protobuf:"varint,22,opt,name=ipc,proto3,enum=cluster.v1.NamespaceMode" json:"ipc,omitempty"`
 	Uts      NamespaceMode `protobuf:"varint,23,opt,name=uts,proto3,enum=cluster.v1.NamespaceMode" json:"uts,omitempty"`
 	Cgroupns NamespaceMode `protobuf:"varint,24,opt,name=cgroupns,proto3,enum=cluster.v1.NamespaceMode" json:"cgroupns,omitempty"`
-	// userns gives each task a user namespace, in which users and groups 0..65535
-	// are unprivileged ids of the node that no other task has.
+	// userns gives each task a user namespace. Its UIDs and GIDs 0 to 65535 map to unprivileged host IDs that
+	// no other task uses.
 	Userns bool `protobuf:"varint,60,opt,name=userns,proto3" json:"userns,omitempty"`
-	// shm_bytes is the size of /dev/shm; 64 MiB when 0.
+	// shm_bytes is the size of /dev/shm. 0 means 64 MiB.
 	ShmBytes      int64 `protobuf:"varint,25,opt,name=shm_bytes,json=shmBytes,proto3" json:"shm_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1783,15 +1777,15 @@ func (x *TaskSpec) GetShmBytes() int64 {
 	return 0
 }
 
-// LogDriver says where the output of containers goes. proto/logdriver has the rules.
+// LogDriver specifies the destination of container logs. proto/logdriver defines the rules.
 type LogDriver struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// name is local, json-file, journald, syslog, fluentd, otlp or none; empty is local.
+	// name is local, json-file, journald, syslog, fluentd, otlp or none. The default is local.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// options are Docker's --log-opt, except for those in credentials.
+	// options are Docker's --log-opt options, except those in credentials.
 	Options map[string]string `protobuf:"bytes,2,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// credentials are the options that the API never shows: otlp-headers. An update
-	// without any keeps the old ones, unless it names another receiver.
+	// credentials are the options that the API never returns: otlp-headers. An update without credentials keeps
+	// the existing ones, unless it specifies a different receiver.
 	Credentials   map[string]string `protobuf:"bytes,3,rep,name=credentials,proto3" json:"credentials,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1848,14 +1842,13 @@ func (x *LogDriver) GetCredentials() map[string]string {
 	return nil
 }
 
-// ContainerSpec says what to run in one container of a pod.
+// ContainerSpec describes one container of a pod.
 type ContainerSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Role  ContainerSpec_Role     `protobuf:"varint,60,opt,name=role,proto3,enum=cluster.v1.ContainerSpec_Role" json:"role,omitempty"`
-	// name is unique in the pod. The main container has none, and is shown as "main".
+	// name is unique within the pod. The main container has no name and is displayed as "main".
 	Name string `protobuf:"bytes,61,opt,name=name,proto3" json:"name,omitempty"`
-	// limits and reservations of an init container or sidecar. Those of the main
-	// container are in TaskSpec.
+	// limits and reservations apply to an init container or sidecar. The main container's are in TaskSpec.
 	Limits       *Resources `protobuf:"bytes,62,opt,name=limits,proto3" json:"limits,omitempty"`
 	Reservations *Resources `protobuf:"bytes,63,opt,name=reservations,proto3" json:"reservations,omitempty"`
 	// image is NAME[:TAG][@DIGEST].
@@ -1863,7 +1856,7 @@ type ContainerSpec struct {
 	// command replaces the image's entrypoint; args replace its command.
 	Command []string `protobuf:"bytes,2,rep,name=command,proto3" json:"command,omitempty"`
 	Args    []string `protobuf:"bytes,3,rep,name=args,proto3" json:"args,omitempty"`
-	// env entries are KEY=VALUE; VALUE may have templates (proto/template).
+	// env entries are KEY=VALUE. VALUE may contain templates (proto/template).
 	Env []string `protobuf:"bytes,4,rep,name=env,proto3" json:"env,omitempty"`
 	Dir string   `protobuf:"bytes,5,opt,name=dir,proto3" json:"dir,omitempty"`
 	// user is NAME|UID[:GROUP|GID].
@@ -1872,52 +1865,50 @@ type ContainerSpec struct {
 	Labels   map[string]string `protobuf:"bytes,8,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Tty      bool              `protobuf:"varint,9,opt,name=tty,proto3" json:"tty,omitempty"`
 	ReadOnly bool              `protobuf:"varint,10,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
-	// stop_signal overrides the image's, by name or number.
+	// stop_signal is a signal name or number that overrides the image's stop signal.
 	StopSignal string `protobuf:"bytes,11,opt,name=stop_signal,json=stopSignal,proto3" json:"stop_signal,omitempty"`
-	// stop_grace_period is the wait between stop signal and kill; 10 s when unset.
+	// stop_grace_period is the time between the stop signal and SIGKILL. The default is 10 s.
 	StopGracePeriod *durationpb.Duration `protobuf:"bytes,12,opt,name=stop_grace_period,json=stopGracePeriod,proto3" json:"stop_grace_period,omitempty"`
-	// drain_timeout bounds how long established connections may go on before the
-	// stop signal; 10 s when unset, 0 stops at once.
+	// drain_timeout limits how long established connections may continue before the stop signal is sent. The
+	// default is 10 s. 0 stops the container immediately.
 	DrainTimeout *durationpb.Duration `protobuf:"bytes,13,opt,name=drain_timeout,json=drainTimeout,proto3" json:"drain_timeout,omitempty"`
 	// health is the liveness check: a task that fails it is replaced.
 	Health *HealthCheck `protobuf:"bytes,14,opt,name=health,proto3" json:"health,omitempty"`
-	// readiness decides whether the task gets new connections, and never stops it.
-	// Nothing of it comes from the image. Unset values mean: interval 5 s, timeout
-	// 5 s, start period 30 s, start interval 1 s, retries 3.
+	// readiness is the readiness check. It determines whether the task gets new connections and never stops the
+	// task. It inherits nothing from the image. The defaults are: interval 5 s, timeout 5 s, start period 30 s,
+	// start interval 1 s, retries 3.
 	Readiness   *HealthCheck `protobuf:"bytes,64,opt,name=readiness,proto3" json:"readiness,omitempty"`
 	CapAdd      []string     `protobuf:"bytes,15,rep,name=cap_add,json=capAdd,proto3" json:"cap_add,omitempty"`
 	CapDrop     []string     `protobuf:"bytes,16,rep,name=cap_drop,json=capDrop,proto3" json:"cap_drop,omitempty"`
 	Ulimits     []*Ulimit    `protobuf:"bytes,17,rep,name=ulimits,proto3" json:"ulimits,omitempty"`
 	OomScoreAdj int32        `protobuf:"varint,18,opt,name=oom_score_adj,json=oomScoreAdj,proto3" json:"oom_score_adj,omitempty"`
-	// registry_auth is a base64 JSON credential as in Docker's X-Registry-Auth,
-	// for pulling on the node; never shown by the API.
+	// registry_auth is the credential with which the node pulls the image: base64-encoded JSON, as in Docker's
+	// X-Registry-Auth header. The API never returns it.
 	RegistryAuth string `protobuf:"bytes,19,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
-	// init runs the container's program under a first process that passes on
-	// signals and frees processes whose parent has ended. Unset is false.
+	// init runs the container's command under an init process that forwards signals and reaps orphaned
+	// processes. The default is false.
 	Init *bool `protobuf:"varint,20,opt,name=init,proto3,oneof" json:"init,omitempty"`
-	// files are the secrets and configs that the container has.
+	// files are the secrets and configs mounted in the container.
 	Files []*FileReference `protobuf:"bytes,21,rep,name=files,proto3" json:"files,omitempty"`
-	// mounts are what the container has beside what is in its image.
+	// mounts are the file systems mounted in addition to the image.
 	Mounts []*Mount `protobuf:"bytes,22,rep,name=mounts,proto3" json:"mounts,omitempty"`
-	// stdin keeps the program's input open for whoever attaches to it.
-	// Otherwise the input ends at once.
+	// stdin keeps standard input open for clients that attach. Otherwise the process reads EOF immediately.
 	Stdin bool `protobuf:"varint,30,opt,name=stdin,proto3" json:"stdin,omitempty"`
-	// privileged has all capabilities and devices, and may change the kernel's
-	// settings: its root is the node's.
+	// privileged grants all capabilities, access to all devices and write access to kernel settings. Root in
+	// the container is equivalent to root on the host.
 	Privileged bool `protobuf:"varint,31,opt,name=privileged,proto3" json:"privileged,omitempty"`
-	// no_new_privileges: no program that it starts gets more rights than it has.
+	// no_new_privileges prevents the container's processes from gaining privileges by executing a binary.
 	NoNewPrivileges bool `protobuf:"varint,32,opt,name=no_new_privileges,json=noNewPrivileges,proto3" json:"no_new_privileges,omitempty"`
-	// seccomp is a profile of system calls as Docker writes them in JSON, or
-	// unconfined; empty is Docker's own.
+	// seccomp is a seccomp profile in Docker's JSON format, or "unconfined". Empty selects
+	// Docker's default profile.
 	Seccomp string `protobuf:"bytes,33,opt,name=seccomp,proto3" json:"seccomp,omitempty"`
-	// apparmor is the name of a profile that the node has loaded, or unconfined, which
-	// is also what empty means.
+	// apparmor is the name of a profile loaded on the node, or "unconfined". Empty also means unconfined.
 	Apparmor string `protobuf:"bytes,34,opt,name=apparmor,proto3" json:"apparmor,omitempty"`
-	// open_paths: nothing in /proc and /sys is hidden or read-only for it.
+	// open_paths disables the masked and read-only paths in /proc and /sys.
 	OpenPaths bool      `protobuf:"varint,35,opt,name=open_paths,json=openPaths,proto3" json:"open_paths,omitempty"`
 	Devices   []*Device `protobuf:"bytes,36,rep,name=devices,proto3" json:"devices,omitempty"`
-	// device_rules allow devices that may not be there yet, as "TYPE MAJOR:MINOR
-	// PERMISSIONS" of the kernel's cgroup of devices: "c 13:* r".
+	// device_rules are device cgroup rules, which can allow devices that do not exist yet. The format is "TYPE
+	// MAJOR:MINOR PERMISSIONS", such as "c 13:* r".
 	DeviceRules   []string `protobuf:"bytes,37,rep,name=device_rules,json=deviceRules,proto3" json:"device_rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2198,15 +2189,15 @@ func (x *ContainerSpec) GetDeviceRules() []string {
 	return nil
 }
 
-// Device of the node that a container has.
+// Device is a host device exposed to a container.
 type Device struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// path on the node, of a device or of a directory of some; or the name of a CDI
-	// device, VENDOR/CLASS=NAME, which has neither target nor permissions.
+	// path is the host path of a device or of a directory of devices. It can also be a CDI device name,
+	// VENDOR/CLASS=NAME, which takes neither target nor permissions.
 	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
-	// target is its path in the container; path when empty.
+	// target is the path in the container. It defaults to path.
 	Target string `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
-	// permissions are some of r, w and m (to make the node of it); all when empty.
+	// permissions is a combination of r (read), w (write) and m (mknod). The default is all three.
 	Permissions   string `protobuf:"bytes,3,opt,name=permissions,proto3" json:"permissions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2385,14 +2376,14 @@ func (x *Ulimit) GetHard() int64 {
 	return 0
 }
 
-// HealthCheck says how to find out whether a task can serve. Unset durations
-// mean: interval 30 s, timeout 30 s, start period 0 s, start interval 5 s;
-// retries 3 (Docker's defaults). Unset test, http and tcp: the image's check.
+// HealthCheck specifies how to check that a task can serve. The defaults are Docker's: interval
+// 30 s, timeout 30 s, start period 0 s, start interval 5 s, retries 3. If test, http and tcp
+// are all unset, the image's check is used.
 type HealthCheck struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// test is Docker's form: ["NONE"], ["CMD", arg…] or ["CMD-SHELL", line].
+	// test uses Docker's format: ["NONE"], ["CMD", arg…] or ["CMD-SHELL", line].
 	Test []string `protobuf:"bytes,1,rep,name=test,proto3" json:"test,omitempty"`
-	// http is checked from the node: PORT[/PATH], any status below 400 is healthy.
+	// http is PORT[/PATH]. The node sends the request, and any status below 400 is healthy.
 	Http string `protobuf:"bytes,2,opt,name=http,proto3" json:"http,omitempty"`
 	// tcp is a port that must accept a connection.
 	Tcp           uint32               `protobuf:"varint,3,opt,name=tcp,proto3" json:"tcp,omitempty"`
@@ -2491,31 +2482,30 @@ func (x *HealthCheck) GetRetries() uint32 {
 	return 0
 }
 
-// Resources are amounts; zero means unlimited (limits) or none (reservations).
+// Resources are resource quantities. Zero means unlimited in limits, and none in reservations.
 type Resources struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// nano_cpus are billionths of a core.
+	// nano_cpus is in billionths of a core.
 	NanoCpus    int64 `protobuf:"varint,1,opt,name=nano_cpus,json=nanoCpus,proto3" json:"nano_cpus,omitempty"`
 	MemoryBytes int64 `protobuf:"varint,2,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
 	// pids applies to limits only.
 	Pids int64 `protobuf:"varint,3,opt,name=pids,proto3" json:"pids,omitempty"`
-	// swap_bytes is what may be swapped out beside memory_bytes; -1 is unlimited.
+	// swap_bytes is the amount of swap allowed in addition to memory_bytes. -1 means unlimited.
 	SwapBytes int64 `protobuf:"varint,10,opt,name=swap_bytes,json=swapBytes,proto3" json:"swap_bytes,omitempty"`
-	// swappiness is how readily that is done, 0..100; the node's own rule when unset.
+	// swappiness is the kernel's tendency to swap, from 0 to 100. The default is the host's setting.
 	Swappiness *uint32 `protobuf:"varint,11,opt,name=swappiness,proto3,oneof" json:"swappiness,omitempty"`
-	// cpu_shares weigh tasks that want more time than there is; 1024 when 0.
+	// cpu_shares is the relative CPU weight under contention. 0 means 1024.
 	CpuShares uint32 `protobuf:"varint,12,opt,name=cpu_shares,json=cpuShares,proto3" json:"cpu_shares,omitempty"`
-	// cpuset_cpus and cpuset_mems are the cores and memory nodes to keep to, as "0-2,7".
+	// cpuset_cpus and cpuset_mems are the allowed cores and memory nodes, such as "0-2,7".
 	CpusetCpus string `protobuf:"bytes,13,opt,name=cpuset_cpus,json=cpusetCpus,proto3" json:"cpuset_cpus,omitempty"`
 	CpusetMems string `protobuf:"bytes,14,opt,name=cpuset_mems,json=cpusetMems,proto3" json:"cpuset_mems,omitempty"`
-	// blkio_weight weighs tasks that want more of a disk than it gives, 10..1000.
+	// blkio_weight is the relative block I/O weight under contention, from 10 to 1000.
 	BlkioWeight uint32        `protobuf:"varint,15,opt,name=blkio_weight,json=blkioWeight,proto3" json:"blkio_weight,omitempty"`
 	Blocks      []*BlockLimit `protobuf:"bytes,16,rep,name=blocks,proto3" json:"blocks,omitempty"`
-	// oom_kill_disable has the kernel hold what wants more memory than memory_bytes,
-	// where it would kill it.
+	// oom_kill_disable makes the kernel suspend a process that exceeds memory_bytes instead of killing it.
 	OomKillDisable bool `protobuf:"varint,17,opt,name=oom_kill_disable,json=oomKillDisable,proto3" json:"oom_kill_disable,omitempty"`
-	// generic are what only users know, such as GPUs: what a node has of them, or what
-	// a task reserves. Each kind is listed once; limits have none.
+	// generic are user-defined resources, such as GPUs, that a node provides or a task reserves. Each kind is
+	// listed once. Limits cannot have generic resources.
 	Generic       []*GenericResource `protobuf:"bytes,20,rep,name=generic,proto3" json:"generic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2635,11 +2625,11 @@ func (x *Resources) GetGeneric() []*GenericResource {
 	return nil
 }
 
-// BlockLimit bounds what a task reads from a block device and writes to it, in
-// bytes and in operations a second; 0 is unlimited.
+// BlockLimit limits a task's reads and writes on a block device, in bytes and operations per
+// second. 0 means unlimited.
 type BlockLimit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// path of the device on the node.
+	// path is the device's path on the host.
 	Path          string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	ReadBps       uint64 `protobuf:"varint,2,opt,name=read_bps,json=readBps,proto3" json:"read_bps,omitempty"`
 	WriteBps      uint64 `protobuf:"varint,3,opt,name=write_bps,json=writeBps,proto3" json:"write_bps,omitempty"`
@@ -2714,15 +2704,15 @@ func (x *BlockLimit) GetWriteIops() uint64 {
 	return 0
 }
 
-// GenericResource is an amount of something that nodes have and tasks reserve.
+// GenericResource is a quantity of a user-defined resource that nodes provide and tasks reserve.
 type GenericResource struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// kind is what it is called, such as gpu.
+	// kind is the name of the resource, such as gpu.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	// amount is how many there are where they have no names.
+	// amount is the number of units of a resource whose units have no names.
 	Amount int64 `protobuf:"varint,2,opt,name=amount,proto3" json:"amount,omitempty"`
-	// names tell them apart on a node, and tell a task which of them are its own. Who
-	// reserves some names none.
+	// names identify the individual units on a node, or the units assigned to a task. A
+	// reservation specifies no names.
 	Names         []string `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2779,19 +2769,19 @@ func (x *GenericResource) GetNames() []string {
 	return nil
 }
 
-// RestartPolicy says what happens when a task ends by itself.
+// RestartPolicy specifies whether and when a task that exits on its own is restarted.
 type RestartPolicy struct {
 	state     protoimpl.MessageState  `protogen:"open.v1"`
 	Condition RestartPolicy_Condition `protobuf:"varint,1,opt,name=condition,proto3,enum=cluster.v1.RestartPolicy_Condition" json:"condition,omitempty"`
-	// delay before the first restart in a row; 5 s when unset. It doubles with
-	// every further one up to max_delay, and starts anew once a task stayed up
-	// for longer than the delay it had waited (at least 10 s).
+	// delay is the delay before the first of consecutive restarts. The default is 5 s. It doubles with each
+	// restart, up to max_delay. It is reset once a task has run for longer than the delay that preceded it, and
+	// for at least 10 s.
 	Delay *durationpb.Duration `protobuf:"bytes,2,opt,name=delay,proto3" json:"delay,omitempty"`
-	// max_delay caps the doubling; 5 min when unset.
+	// max_delay is the maximum backoff delay. The default is 5 min.
 	MaxDelay *durationpb.Duration `protobuf:"bytes,3,opt,name=max_delay,json=maxDelay,proto3" json:"max_delay,omitempty"`
-	// max_attempts per slot and spec version; 0 is unlimited.
+	// max_attempts limits the restarts per slot and spec version. 0 means unlimited.
 	MaxAttempts uint32 `protobuf:"varint,4,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
-	// window over which max_attempts counts; 0 is unbounded.
+	// window is the period in which restarts count toward max_attempts. 0 means unlimited.
 	Window        *durationpb.Duration `protobuf:"bytes,5,opt,name=window,proto3" json:"window,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2862,20 +2852,19 @@ func (x *RestartPolicy) GetWindow() *durationpb.Duration {
 	return nil
 }
 
-// Placement restricts and spreads tasks over nodes.
+// Placement constrains the nodes that tasks run on, and spreads tasks over them.
 type Placement struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// constraints are KEY==VALUE or KEY!=VALUE, all must hold.
+	// constraints are KEY==VALUE or KEY!=VALUE expressions. A node must satisfy all of them.
 	Constraints []string `protobuf:"bytes,1,rep,name=constraints,proto3" json:"constraints,omitempty"`
-	// spread names node.labels.X or engine.labels.X to spread over, in order.
+	// spread lists the labels to spread tasks over, in order: node.labels.X or engine.labels.X.
 	Spread []string `protobuf:"bytes,2,rep,name=spread,proto3" json:"spread,omitempty"`
-	// max_per_node caps replicas of the service on one node; 0 is no cap.
+	// max_per_node limits the service's replicas on one node. 0 means no limit.
 	MaxPerNode uint32 `protobuf:"varint,3,opt,name=max_per_node,json=maxPerNode,proto3" json:"max_per_node,omitempty"`
-	// tolerations are KEY[=VALUE][:EFFECT] or *: taints of nodes that tasks may go to
-	// all the same.
+	// tolerations are KEY[=VALUE][:EFFECT] or *. They allow tasks on nodes with matching taints.
 	Tolerations []string `protobuf:"bytes,4,rep,name=tolerations,proto3" json:"tolerations,omitempty"`
-	// affinities are CONDITION[,weight=N]: what nodes should meet, but need not. A
-	// condition is a constraint, service==NAME or service!=NAME.
+	// affinities are soft placement preferences, CONDITION[,weight=N]. A condition is a constraint,
+	// service==NAME or service!=NAME.
 	Affinities    []string `protobuf:"bytes,5,rep,name=affinities,proto3" json:"affinities,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2946,7 +2935,7 @@ func (x *Placement) GetAffinities() []string {
 	return nil
 }
 
-// Platform is an operating system and architecture as Go names them.
+// Platform is an operating system and an architecture, named as in Go's GOOS and GOARCH.
 type Platform struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Os            string                 `protobuf:"bytes,1,opt,name=os,proto3" json:"os,omitempty"`
@@ -3003,17 +2992,17 @@ func (x *Platform) GetArchitecture() string {
 type Port struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Protocol Port_Protocol          `protobuf:"varint,1,opt,name=protocol,proto3,enum=cluster.v1.Port_Protocol" json:"protocol,omitempty"`
-	// target is the port in the container, 1..65535.
+	// target is the port in the container, from 1 to 65535.
 	Target uint32 `protobuf:"varint,2,opt,name=target,proto3" json:"target,omitempty"`
-	// published is the port on the nodes, 1..65535. 0 in a spec asks for one:
-	// ingress from 30000..32767 at create, host from the node at start.
+	// published is the port on the nodes, from 1 to 65535. 0 in a spec requests automatic
+	// allocation. An ingress port is allocated from 30000 to 32767 at creation. A host port is
+	// allocated by the node when the task starts.
 	Published uint32    `protobuf:"varint,3,opt,name=published,proto3" json:"published,omitempty"`
 	Mode      Port_Mode `protobuf:"varint,4,opt,name=mode,proto3,enum=cluster.v1.Port_Mode" json:"mode,omitempty"`
-	// host_ip is the address of a node that the port answers on; 0.0.0.0 and :: are
-	// all of a family, empty is all.
+	// host_ip is the node address on which the port is published. 0.0.0.0 and :: mean all addresses of that
+	// family. Empty means all addresses.
 	HostIp string `protobuf:"bytes,5,opt,name=host_ip,json=hostIp,proto3" json:"host_ip,omitempty"`
-	// allow are the prefixes of the clients that may call it, in their one form;
-	// empty is everybody.
+	// allow lists the client prefixes that may connect, in canonical CIDR form. Empty allows all clients.
 	Allow         []string `protobuf:"bytes,6,rep,name=allow,proto3" json:"allow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3091,22 +3080,25 @@ func (x *Port) GetAllow() []string {
 	return nil
 }
 
-// UpdateConfig says how a change is rolled out.
+// UpdateConfig specifies how a change is rolled out.
 type UpdateConfig struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// parallelism is how many slots change at a time; 1 when unset, 0 is all.
+	// parallelism is the number of slots updated concurrently. The default is 1. 0 updates all
+	// slots concurrently.
 	Parallelism *uint32 `protobuf:"varint,1,opt,name=parallelism,proto3,oneof" json:"parallelism,omitempty"`
-	// delay after a slot is done before its place is given to the next.
+	// delay is the time between the completion of one slot and the start of the next.
 	Delay         *durationpb.Duration       `protobuf:"bytes,2,opt,name=delay,proto3" json:"delay,omitempty"`
 	FailureAction UpdateConfig_FailureAction `protobuf:"varint,3,opt,name=failure_action,json=failureAction,proto3,enum=cluster.v1.UpdateConfig_FailureAction" json:"failure_action,omitempty"`
-	// monitor is how long after RUNNING a failure still counts; 5 s when unset.
+	// monitor is how long after a task reaches RUNNING its failure still counts against the
+	// update. The default is 5 s.
 	Monitor *durationpb.Duration `protobuf:"bytes,4,opt,name=monitor,proto3" json:"monitor,omitempty"`
-	// max_failure_ratio of the changed slots, 0..1; more is a failed update.
+	// max_failure_ratio is the fraction of the updated slots that may fail, from 0 to 1. The
+	// update fails if it is exceeded.
 	MaxFailureRatio float64            `protobuf:"fixed64,5,opt,name=max_failure_ratio,json=maxFailureRatio,proto3" json:"max_failure_ratio,omitempty"`
 	Order           UpdateConfig_Order `protobuf:"varint,6,opt,name=order,proto3,enum=cluster.v1.UpdateConfig_Order" json:"order,omitempty"`
-	// progress_deadline is how long a slot may take to run; 10 min when unset.
+	// progress_deadline is how long a slot may take to reach RUNNING. The default is 10 min.
 	ProgressDeadline *durationpb.Duration `protobuf:"bytes,7,opt,name=progress_deadline,json=progressDeadline,proto3" json:"progress_deadline,omitempty"`
-	// canary is how many new replicas run beside the old ones first.
+	// canary is the number of new replicas that first run alongside the old ones.
 	Canary        uint32               `protobuf:"varint,8,opt,name=canary,proto3" json:"canary,omitempty"`
 	Promote       UpdateConfig_Promote `protobuf:"varint,9,opt,name=promote,proto3,enum=cluster.v1.UpdateConfig_Promote" json:"promote,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3206,31 +3198,29 @@ func (x *UpdateConfig) GetPromote() UpdateConfig_Promote {
 	return UpdateConfig_PROMOTE_UNSPECIFIED
 }
 
-// UpdateStatus is the replicated progress of a rollout: a new leader goes on
-// from it.
+// UpdateStatus is the replicated progress of a rollout. A new leader resumes from it.
 type UpdateStatus struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	State       UpdateStatus_State     `protobuf:"varint,1,opt,name=state,proto3,enum=cluster.v1.UpdateStatus_State" json:"state,omitempty"`
 	StartedAt   *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	CompletedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=completed_at,json=completedAt,proto3" json:"completed_at,omitempty"`
 	Message     string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
-	// slots is how many slots the update has to change; max_failure_ratio is
-	// relative to it.
+	// slots is the number of slots to update. max_failure_ratio is relative to it.
 	Slots uint32 `protobuf:"varint,5,opt,name=slots,proto3" json:"slots,omitempty"`
 	// progress is ordered by slot.
 	Progress []*SlotUpdate `protobuf:"bytes,6,rep,name=progress,proto3" json:"progress,omitempty"`
-	// promoted: the user or the policy let the canaries take over.
+	// promoted is true once a user or the policy has promoted the canaries.
 	Promoted bool `protobuf:"varint,7,opt,name=promoted,proto3" json:"promoted,omitempty"`
-	// paused_from is the state that resume goes back to.
+	// paused_from is the state that a resume restores.
 	PausedFrom UpdateStatus_State `protobuf:"varint,8,opt,name=paused_from,json=pausedFrom,proto3,enum=cluster.v1.UpdateStatus_State" json:"paused_from,omitempty"`
-	// version is the log index of the last change, set by the state machine. A
-	// status made from an older one is refused with a conflict, so that a rollout
-	// paused meanwhile does not go on; 0 overwrites whatever is there.
+	// version is the log index of the last change. Set by the state machine. A status based on an older version
+	// is rejected with a conflict, so that a rollout that was paused concurrently does not continue. 0
+	// overwrites unconditionally.
 	Version uint64 `protobuf:"varint,9,opt,name=version,proto3" json:"version,omitempty"`
-	// resumed_at is when the user last let the rollout go on: slots that were begun
-	// before count as begun then.
+	// resumed_at is when a user last resumed the rollout. Slots that started earlier are treated
+	// as started at that time.
 	ResumedAt *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=resumed_at,json=resumedAt,proto3" json:"resumed_at,omitempty"`
-	// blocked says which dependency keeps the update from taking further slots.
+	// blocked describes the dependency that prevents the update from starting more slots.
 	Blocked       string `protobuf:"bytes,15,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3347,19 +3337,19 @@ func (x *UpdateStatus) GetBlocked() string {
 // of a service to less loaded nodes, one at a time.
 type RebalanceStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// version is the log index of the last change, set by the state machine.
+	// version is the log index of the last change. Set by the state machine.
 	Version uint64 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	// planned is the most tasks to move; moved is how many have.
+	// planned is the maximum number of tasks to move. moved is the number moved so far.
 	Planned uint32 `protobuf:"varint,2,opt,name=planned,proto3" json:"planned,omitempty"`
 	Moved   uint32 `protobuf:"varint,3,opt,name=moved,proto3" json:"moved,omitempty"`
-	// task_id is the new task of the move that is under way.
+	// task_id is the new task of the move in progress.
 	TaskId string `protobuf:"bytes,4,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
-	// ended_at is unset while the rebalance goes on.
+	// ended_at is unset while the rebalance is in progress.
 	EndedAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
-	// err says why it ended early.
+	// err is the reason why the rebalance stopped early.
 	Err string `protobuf:"bytes,6,opt,name=err,proto3" json:"err,omitempty"`
-	// restart is the id of a task that a user has asked to restart. Replacing it, on
-	// any node, is then the only move.
+	// restart is the ID of a task whose restart a user requested. If it is set, the only move is the
+	// replacement of that task, on any node.
 	Restart       string `protobuf:"bytes,7,opt,name=restart,proto3" json:"restart,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3444,21 +3434,20 @@ func (x *RebalanceStatus) GetRestart() string {
 	return ""
 }
 
-// SlotUpdate is how far one slot is in a rollout. A slot without one has not
-// been started.
+// SlotUpdate is the progress of one slot in a rollout. A slot without a SlotUpdate has not started.
 type SlotUpdate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Slot  uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
-	// node_id is that of the node which the slot is, in a global service.
+	// node_id identifies the slot in a global service.
 	NodeId    string                 `protobuf:"bytes,8,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	StartedAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	// running_at is when the new task was first seen running.
 	RunningAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=running_at,json=runningAt,proto3" json:"running_at,omitempty"`
-	// done_at is when the slot's monitor period passed or its failure was counted.
+	// done_at is when the slot's monitor period elapsed or its failure was counted.
 	DoneAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=done_at,json=doneAt,proto3" json:"done_at,omitempty"`
 	Failed bool                   `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
-	// task_id is the task whose failure counted, with its reason in err; when very
-	// many slots fail, err is left out from some on.
+	// task_id is the task whose failure was counted, and err is the reason. If very many slots fail, err is
+	// omitted for the later ones.
 	TaskId        string `protobuf:"bytes,6,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
 	Err           string `protobuf:"bytes,7,opt,name=err,proto3" json:"err,omitempty"`
 	unknownFields protoimpl.UnknownFields

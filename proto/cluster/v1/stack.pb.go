@@ -29,7 +29,7 @@ const (
 	StackRevision_CAUSE_UNSPECIFIED StackRevision_Cause = 0
 	StackRevision_CAUSE_DEPLOY      StackRevision_Cause = 1
 	StackRevision_CAUSE_ROLLBACK    StackRevision_Cause = 2
-	// TAKEOVER: the objects as they were found, made by another tool.
+	// TAKEOVER: the revision records existing objects that another tool created.
 	StackRevision_CAUSE_TAKEOVER StackRevision_Cause = 3
 )
 
@@ -138,12 +138,12 @@ type ObjectChange_Action int32
 
 const (
 	ObjectChange_ACTION_UNSPECIFIED ObjectChange_Action = 0
-	// KEEP: it stays as it is.
+	// KEEP: the object is unchanged.
 	ObjectChange_ACTION_KEEP   ObjectChange_Action = 1
 	ObjectChange_ACTION_CREATE ObjectChange_Action = 2
 	ObjectChange_ACTION_CHANGE ObjectChange_Action = 3
 	ObjectChange_ACTION_REMOVE ObjectChange_Action = 4
-	// ORPHAN: it is no longer declared, and stays.
+	// ORPHAN: the object is no longer declared, but is not removed.
 	ObjectChange_ACTION_ORPHAN ObjectChange_Action = 5
 )
 
@@ -194,23 +194,22 @@ func (ObjectChange_Action) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_stack_proto_rawDescGZIP(), []int{9, 0}
 }
 
-// Stack is the record of a set of objects that are declared and changed together.
-// Its members are the objects whose label com.docker.stack.namespace is its name.
-// See manager/api/stack/DESIGN.md.
+// Stack is the record of a set of objects that are declared and changed together. Its members are the objects
+// whose com.docker.stack.namespace label equals the stack's name. See manager/api/stack/DESIGN.md.
 type Stack struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// id is its name.
+	// id is the stack's name.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// version is the log index of the last change.
 	Version   uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	UpdatedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
-	// revisions are oldest first, at most 10. The last is the present one.
+	// revisions contains at most 10 revisions, oldest first. The last is the current revision.
 	Revisions []*StackRevision `protobuf:"bytes,5,rep,name=revisions,proto3" json:"revisions,omitempty"`
 	// retired are objects that were removed from the stack and are still in use by
 	// tasks or by a rollout.
 	Retired []*ObjectRef `protobuf:"bytes,6,rep,name=retired,proto3" json:"retired,omitempty"`
-	// removing: the stack was removed, and goes with the last retired object.
+	// removing is true if the stack was removed. The record is deleted with the last retired object.
 	Removing      bool `protobuf:"varint,7,opt,name=removing,proto3" json:"removing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -295,25 +294,24 @@ func (x *Stack) GetRemoving() bool {
 	return false
 }
 
-// StackRevision is what a stack consisted of after one change.
+// StackRevision is the content of a stack after one change.
 type StackRevision struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// number counts the revisions of a stack from 1.
+	// number is the revision number within the stack, starting at 1.
 	Number    uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	Cause     StackRevision_Cause    `protobuf:"varint,3,opt,name=cause,proto3,enum=cluster.v1.StackRevision_Cause" json:"cause,omitempty"`
 	// rollback_to is the number of the revision that a rollback restored.
 	RollbackTo uint64 `protobuf:"varint,4,opt,name=rollback_to,json=rollbackTo,proto3" json:"rollback_to,omitempty"`
-	// changes are the objects that it created, changed or removed.
+	// changes are the objects that the revision created, changed or removed.
 	Changes []*ObjectChange `protobuf:"bytes,5,rep,name=changes,proto3" json:"changes,omitempty"`
-	// objects are ordered by name. Files are without their content.
+	// objects are ordered by name. The content of secrets and configs is omitted.
 	Objects *ObjectSet `protobuf:"bytes,6,opt,name=objects,proto3" json:"objects,omitempty"`
-	// images are what the images of its services were resolved to, by service name.
+	// images are the resolved images of the services, keyed by service name.
 	Images map[string]*ResolvedImages `protobuf:"bytes,7,rep,name=images,proto3" json:"images,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// files are the revisions of its secrets and configs, whose contents it keeps.
+	// files are the revisions of the secrets and configs. Their content is retained for this stack revision.
 	Files []*ResolvedFile `protobuf:"bytes,8,rep,name=files,proto3" json:"files,omitempty"`
-	// rollouts are the last ones that the stack began, by service name. Set by the
-	// state machine.
+	// rollouts are the latest rollouts that the stack started, keyed by service name. Set by the state machine.
 	Rollouts      map[string]*StackRollout `protobuf:"bytes,9,rep,name=rollouts,proto3" json:"rollouts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -412,7 +410,7 @@ func (x *StackRevision) GetRollouts() map[string]*StackRollout {
 	return nil
 }
 
-// ResolvedImages are those of one service.
+// ResolvedImages are the resolved images of one service.
 type ResolvedImages struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Images        []*ResolvedImage       `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
@@ -457,12 +455,12 @@ func (x *ResolvedImages) GetImages() []*ResolvedImage {
 	return nil
 }
 
-// StackRollout is a rollout of a service that its stack began.
+// StackRollout is a service rollout that a stack started.
 type StackRollout struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	SpecVersion uint64                 `protobuf:"varint,1,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
-	// fallback is set if it failed and the cluster rolled the service back: the number
-	// in the service's history of the spec that resulted.
+	// fallback is set if the rollout failed and the cluster rolled the service back. It is the number of the
+	// resulting spec in the service's history.
 	Fallback      uint64 `protobuf:"varint,2,opt,name=fallback,proto3" json:"fallback,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -512,8 +510,8 @@ func (x *StackRollout) GetFallback() uint64 {
 	return 0
 }
 
-// ObjectSet is objects as a user declares them. They have their full names
-// (STACK_web), by which they refer to each other and to objects outside the set.
+// ObjectSet is a set of objects as declared by a user. Objects have their full names (STACK_web), and use
+// full names to refer to each other and to objects outside the set.
 type ObjectSet struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Services      []*DeclaredService     `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"`
@@ -586,8 +584,8 @@ func (x *ObjectSet) GetVolumes() []*DeclaredVolume {
 type DeclaredService struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Spec  *ServiceSpec           `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
-	// autoscale leaves the number of replicas to the cluster; that of spec is then only
-	// the one to start with. A policy that was set by hand stays while none is declared.
+	// autoscale lets the cluster manage the replica count. The count in spec is then only the initial value. If
+	// no policy is declared, a manually set policy is preserved.
 	Autoscale     *AutoscalePolicy `protobuf:"bytes,2,opt,name=autoscale,proto3" json:"autoscale,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -690,8 +688,8 @@ func (x *DeclaredFile) GetContent() []byte {
 	return nil
 }
 
-// DeclaredVolume is a volume of an ObjectSet. One whose name has a template is not
-// declared: the mounts that name it say how it is made.
+// DeclaredVolume is a volume of an ObjectSet. A volume with a templated name is not declared; the mounts that
+// refer to it specify how it is created.
 type DeclaredVolume struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Spec          *VolumeSpec            `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -744,12 +742,12 @@ func (x *DeclaredVolume) GetPolicy() *VolumePolicy {
 	return nil
 }
 
-// ObjectRef names an object of a stack.
+// ObjectRef identifies an object of a stack.
 type ObjectRef struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  ObjectRef_Kind         `protobuf:"varint,1,opt,name=kind,proto3,enum=cluster.v1.ObjectRef_Kind" json:"kind,omitempty"`
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// id is empty where a creation is only planned.
+	// id is empty if the object's creation is only planned.
 	Id            string `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -806,7 +804,7 @@ func (x *ObjectRef) GetId() string {
 	return ""
 }
 
-// ObjectChange is what happens to one object.
+// ObjectChange is the action applied to one object.
 type ObjectChange struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Object        *ObjectRef             `protobuf:"bytes,1,opt,name=object,proto3" json:"object,omitempty"`

@@ -23,40 +23,39 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// TaskState is where a task is, or should be. Observed state only grows: what
-// a worker reports about a task is dropped when it is behind what is known.
-// The rules about the order live in proto/lifecycle.
+// TaskState is the observed or desired state of a task. The observed state only advances: a worker's report
+// is dropped if it is behind the recorded state. proto/lifecycle defines the ordering rules.
 type TaskState int32
 
 const (
 	TaskState_TASK_STATE_UNSPECIFIED TaskState = 0
 	// NEW: created by an orchestrator.
 	TaskState_TASK_STATE_NEW TaskState = 10
-	// PENDING: looked at by the scheduler and waiting; status.err says for what.
+	// PENDING: the scheduler has evaluated the task, which is waiting. status.err contains the reason.
 	TaskState_TASK_STATE_PENDING TaskState = 20
-	// ASSIGNED: a node was chosen. It is never reconsidered.
+	// ASSIGNED: a node was chosen. The assignment never changes.
 	TaskState_TASK_STATE_ASSIGNED TaskState = 30
-	// ACCEPTED: the worker knows the task.
+	// ACCEPTED: the worker has received the task.
 	TaskState_TASK_STATE_ACCEPTED TaskState = 40
-	// PREPARING: image, network and container are being made.
+	// PREPARING: the image, network and container are being set up.
 	TaskState_TASK_STATE_PREPARING TaskState = 50
-	// READY: prepared, waiting for desired RUNNING.
+	// READY: the task is prepared and waits for the desired state RUNNING.
 	TaskState_TASK_STATE_READY TaskState = 60
-	// STARTING: a container was started, and not all are known to be healthy and ready.
+	// STARTING: a container has started, but not all containers are confirmed healthy and ready.
 	TaskState_TASK_STATE_STARTING TaskState = 70
 	// RUNNING: all containers were started and have passed their checks.
 	TaskState_TASK_STATE_RUNNING TaskState = 80
-	// COMPLETE: the process ended by itself with status 0.
+	// COMPLETE: the process exited on its own with status 0.
 	TaskState_TASK_STATE_COMPLETE TaskState = 90
-	// SHUTDOWN: stopped because it was asked to.
+	// SHUTDOWN: the task was stopped on request.
 	TaskState_TASK_STATE_SHUTDOWN TaskState = 100
-	// FAILED: ended with another status, or became unhealthy, or could not start.
+	// FAILED: the task exited with a non-zero status, became unhealthy or could not start.
 	TaskState_TASK_STATE_FAILED TaskState = 110
-	// REJECTED: could not be prepared, or its node no longer fits.
+	// REJECTED: the task could not be prepared, or its node is no longer eligible.
 	TaskState_TASK_STATE_REJECTED TaskState = 120
-	// REMOVE: desired only. Delete the task once it has stopped.
+	// REMOVE: a desired state only. The task is deleted once it has stopped.
 	TaskState_TASK_STATE_REMOVE TaskState = 130
-	// ORPHANED: its node was removed or stayed away too long.
+	// ORPHANED: the task's node was removed or was down for too long.
 	TaskState_TASK_STATE_ORPHANED TaskState = 140
 )
 
@@ -125,16 +124,16 @@ func (TaskState) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_task_proto_rawDescGZIP(), []int{0}
 }
 
-// Failure is a kind of error that no other field shows.
+// Failure classifies errors that no other field identifies.
 type TaskStatus_Failure int32
 
 const (
 	TaskStatus_FAILURE_UNSPECIFIED     TaskStatus_Failure = 0
 	TaskStatus_FAILURE_IMAGE_NOT_FOUND TaskStatus_Failure = 1
-	// REGISTRY_DENIED: the registry wants a login, or another one.
+	// REGISTRY_DENIED: the registry requires credentials, or rejected the supplied credentials.
 	TaskStatus_FAILURE_REGISTRY_DENIED      TaskStatus_Failure = 2
 	TaskStatus_FAILURE_REGISTRY_UNAVAILABLE TaskStatus_Failure = 3
-	// COMMAND: the program is not in the image, or cannot be executed.
+	// COMMAND: the binary is not in the image or cannot be executed.
 	TaskStatus_FAILURE_COMMAND TaskStatus_Failure = 4
 	// NO_SPACE: the node's disk is full.
 	TaskStatus_FAILURE_NO_SPACE TaskStatus_Failure = 5
@@ -191,12 +190,12 @@ type ContainerStatus_State int32
 
 const (
 	ContainerStatus_STATE_UNSPECIFIED ContainerStatus_State = 0 // not started
-	// STARTING: its process runs and is not yet known to be healthy.
+	// STARTING: the process is running but is not yet confirmed healthy.
 	ContainerStatus_STATE_STARTING ContainerStatus_State = 1
 	ContainerStatus_STATE_RUNNING  ContainerStatus_State = 2
-	// EXITED: its process ended by itself.
+	// EXITED: the process exited on its own.
 	ContainerStatus_STATE_EXITED ContainerStatus_State = 3
-	// STOPPED: the node ended its process.
+	// STOPPED: the node stopped the process.
 	ContainerStatus_STATE_STOPPED ContainerStatus_State = 4
 )
 
@@ -297,8 +296,8 @@ func (HealthStatus_State) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_task_proto_rawDescGZIP(), []int{3, 0}
 }
 
-// Task is one attempt to run one slot of a service on one node. A task that
-// ended never runs again; a replacement takes its slot.
+// Task is one attempt to run one slot of a service on one node. A task in a terminal state never runs again;
+// a replacement takes its slot.
 type Task struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -306,72 +305,71 @@ type Task struct {
 	Version   uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	ServiceId string                 `protobuf:"bytes,4,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
-	// service_name is copied so that the task can be named after the service is gone.
+	// service_name is a copy of the service's name, so that the task still has a name after the
+	// service is removed.
 	ServiceName string `protobuf:"bytes,5,opt,name=service_name,json=serviceName,proto3" json:"service_name,omitempty"`
-	// service_labels are the service's labels at creation, where a template of
-	// spec, or one in a file, may ask for one.
+	// service_labels are the service's labels at task creation. They are set if a template in spec, or in a
+	// secret or config, may refer to a label.
 	ServiceLabels map[string]string `protobuf:"bytes,26,rep,name=service_labels,json=serviceLabels,proto3" json:"service_labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// slot counts from 1 within a replicated service. In a global one each node is
-	// a slot: it has the node's index, and slot_node_id is the node's id.
+	// slot starts at 1 in a replicated service. In a global service each node is a slot: slot is the node's
+	// index, and slot_node_id is the node's ID.
 	Slot       uint32 `protobuf:"varint,6,opt,name=slot,proto3" json:"slot,omitempty"`
 	SlotNodeId string `protobuf:"bytes,30,opt,name=slot_node_id,json=slotNodeId,proto3" json:"slot_node_id,omitempty"`
-	// node_id is set once, by assignment.
+	// node_id is set once, on assignment.
 	NodeId string `protobuf:"bytes,7,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// spec is the service's task spec at creation. It never changes.
+	// spec is the service's task spec at task creation. It is immutable.
 	Spec *TaskSpec `protobuf:"bytes,8,opt,name=spec,proto3" json:"spec,omitempty"`
-	// spec_version is Service.spec_version at creation: tasks with another one are out of date.
+	// spec_version is Service.spec_version at task creation. The task is out of date if the two differ.
 	SpecVersion uint64 `protobuf:"varint,9,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
-	// images are what the images of spec were resolved to at creation.
+	// images are the resolved images of spec at task creation.
 	Images []*ResolvedImage `protobuf:"bytes,23,rep,name=images,proto3" json:"images,omitempty"`
-	// files are the revisions of the secrets and configs of spec that it has.
+	// files are the revisions of the spec's secrets and configs that the task uses.
 	Files []*ResolvedFile `protobuf:"bytes,27,rep,name=files,proto3" json:"files,omitempty"`
 	// restarts is Service.restarts at creation.
 	Restarts uint64 `protobuf:"varint,24,opt,name=restarts,proto3" json:"restarts,omitempty"`
-	// run is the number of the job's run that it belongs to; 0 in other services.
+	// run is the number of the job run that the task belongs to. It is 0 for other services.
 	Run uint64 `protobuf:"varint,35,opt,name=run,proto3" json:"run,omitempty"`
 	// ports are the service's published ports at creation.
 	Ports []*Port `protobuf:"bytes,10,rep,name=ports,proto3" json:"ports,omitempty"`
-	// attachments are the task's networks, with its addresses there; set by
-	// assignment. The addresses are free again once the task has stopped.
+	// attachments are the task's networks and its addresses in them. They are set on assignment. The addresses
+	// are released once the task has stopped.
 	Attachments []*Attachment `protobuf:"bytes,11,rep,name=attachments,proto3" json:"attachments,omitempty"`
-	// generic are the generic resources of its node that it reserves, by name where
-	// they have names; set by assignment. They are free again once it has stopped.
+	// generic are the generic resources that the task reserves on its node, by name if they have names. They
+	// are set on assignment and released once the task has stopped.
 	Generic []*GenericResource `protobuf:"bytes,40,rep,name=generic,proto3" json:"generic,omitempty"`
-	// desired is written by managers only and only grows.
+	// desired is the desired state. Only managers write it, and it only advances.
 	Desired TaskState `protobuf:"varint,12,opt,name=desired,proto3,enum=cluster.v1.TaskState" json:"desired,omitempty"`
 	// desired_index is the log index at which desired last changed. Once every
 	// node has applied that index, no node sends new connections to a task that
 	// should stop.
 	DesiredIndex uint64                 `protobuf:"varint,13,opt,name=desired_index,json=desiredIndex,proto3" json:"desired_index,omitempty"`
 	DesiredAt    *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=desired_at,json=desiredAt,proto3" json:"desired_at,omitempty"`
-	// start_after holds a replacement at READY until then: the restart delay.
+	// start_after implements the restart delay: a replacement stays in READY until this time.
 	StartAfter *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=start_after,json=startAfter,proto3" json:"start_after,omitempty"`
-	// predecessor is the task this one replaces. With hold it must have stopped,
-	// or its node be down, before this one is started.
+	// predecessor is the task that this task replaces. If hold is set, this task starts only after the
+	// predecessor has stopped or its node is down.
 	Predecessor string `protobuf:"bytes,16,opt,name=predecessor,proto3" json:"predecessor,omitempty"`
 	Hold        bool   `protobuf:"varint,17,opt,name=hold,proto3" json:"hold,omitempty"`
-	// move_to is the id of the node that a rebalance chose for this task.
+	// move_to is the ID of the node that a rebalance chose for this task.
 	MoveTo string `protobuf:"bytes,60,opt,name=move_to,json=moveTo,proto3" json:"move_to,omitempty"`
-	// preempted_by is the id of the task that this one was stopped to make room for.
+	// preempted_by is the ID of the task that preempted this task.
 	PreemptedBy string `protobuf:"bytes,61,opt,name=preempted_by,json=preemptedBy,proto3" json:"preempted_by,omitempty"`
-	// attempt is how many times in a row this slot was restarted with this
-	// spec_version without staying up; it sets the back-off delay.
+	// attempt counts the consecutive restarts of this slot with this spec_version in which no task stayed up.
+	// It determines the backoff delay.
 	Attempt uint32 `protobuf:"varint,18,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// restarted is how many restarts with this spec_version count towards the
-	// policy's max_attempts, this task's own among them. It goes on from task to
-	// task, so that no history is needed to count them.
+	// restarted is the number of restarts with this spec_version that count toward the policy's max_attempts,
+	// including this task's. It is carried from task to task, so that counting needs no task history.
 	Restarted uint32 `protobuf:"varint,25,opt,name=restarted,proto3" json:"restarted,omitempty"`
-	// status is what was last observed.
+	// status is the last observed status.
 	Status *TaskStatus `protobuf:"bytes,19,opt,name=status,proto3" json:"status,omitempty"`
-	// canary marks a task that runs beside the slots it may later replace.
+	// canary marks a task that runs alongside the slots that it may later replace.
 	Canary bool `protobuf:"varint,20,opt,name=canary,proto3" json:"canary,omitempty"`
-	// running_at is the leader's clock when the task was first observed RUNNING;
-	// unset if it never was. Set by the state machine, never moved. How long a
-	// task stayed up, and with it back-off and update monitoring, counts from it.
+	// running_at is when the task was first observed RUNNING, by the leader's clock. It is unset if the task
+	// never ran. The state machine sets it once. The task's uptime, which drives backoff and update monitoring,
+	// is measured from it.
 	RunningAt *timestamppb.Timestamp `protobuf:"bytes,21,opt,name=running_at,json=runningAt,proto3" json:"running_at,omitempty"`
-	// desired_reason says why desired is what it is: why the task was asked to
-	// stop, or what a replacement held at READY waits for. From
-	// SetDesired.reason, or given at creation.
+	// desired_reason explains the desired state: why the task is being stopped, or why a replacement is waiting
+	// in READY. It comes from SetDesired.reason or is set at creation.
 	DesiredReason string `protobuf:"bytes,22,opt,name=desired_reason,json=desiredReason,proto3" json:"desired_reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -631,33 +629,33 @@ func (x *Task) GetDesiredReason() string {
 	return ""
 }
 
-// TaskStatus is written by the task's worker and, before a worker has the
-// task or when the worker is gone, by managers.
+// TaskStatus is the observed status of a task. The task's worker writes it. Managers write it before a worker
+// has the task and after the worker is gone.
 type TaskStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	State TaskState              `protobuf:"varint,1,opt,name=state,proto3,enum=cluster.v1.TaskState" json:"state,omitempty"`
-	// at is when the writer saw it, by the writer's clock.
+	// at is the time of the observation, by the writer's clock.
 	At *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
-	// applied_at is the leader's clock when the state changed; decisions use
-	// this one, since clocks of nodes differ. Set by the state machine.
+	// applied_at is when the state changed, by the leader's clock. Decisions use this time, because node clocks
+	// differ. Set by the state machine.
 	AppliedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=applied_at,json=appliedAt,proto3" json:"applied_at,omitempty"`
-	// message says what is going on ("pulling image 42 %").
+	// message describes the current activity, such as "pulling image 42 %".
 	Message string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
 	// err is the reason why the task does not run.
 	Err string `protobuf:"bytes,5,opt,name=err,proto3" json:"err,omitempty"`
-	// containers tells about each container of spec, in the same order; empty
-	// before they were started.
+	// containers has the status of each container in spec, in the same order. It is empty until
+	// the containers have started.
 	Containers []*ContainerStatus `protobuf:"bytes,6,rep,name=containers,proto3" json:"containers,omitempty"`
 	// host_ports are the ports bound on the node for mode=host.
 	HostPorts []*Port `protobuf:"bytes,7,rep,name=host_ports,json=hostPorts,proto3" json:"host_ports,omitempty"`
 	// health is the outcome of the main container's liveness check.
 	Health *HealthStatus `protobuf:"bytes,8,opt,name=health,proto3" json:"health,omitempty"`
-	// unready: the task is RUNNING but must get no new connections, because a
-	// readiness check fails, it is paused or its pod is shutting down. message says which.
+	// unready is true if the task is RUNNING but must not get new connections: a readiness check fails, the
+	// task is paused, or its pod is shutting down. message contains the reason.
 	Unready bool `protobuf:"varint,20,opt,name=unready,proto3" json:"unready,omitempty"`
-	// paused: a user has frozen its processes. Its checks do not run meanwhile.
+	// paused is true if a user has frozen the task's processes. Its checks do not run while it is paused.
 	Paused bool `protobuf:"varint,31,opt,name=paused,proto3" json:"paused,omitempty"`
-	// failure is the kind of err, for programs.
+	// failure is the machine-readable classification of err.
 	Failure       TaskStatus_Failure `protobuf:"varint,30,opt,name=failure,proto3,enum=cluster.v1.TaskStatus_Failure" json:"failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -770,23 +768,23 @@ func (x *TaskStatus) GetFailure() TaskStatus_Failure {
 	return TaskStatus_FAILURE_UNSPECIFIED
 }
 
-// ContainerStatus tells about one container of a task and its process.
+// ContainerStatus describes one container of a task and its process.
 type ContainerStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// id of the container on its node.
+	// id is the container's ID on its node.
 	Id  string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Pid uint32 `protobuf:"varint,2,opt,name=pid,proto3" json:"pid,omitempty"`
-	// exit_code is valid once the process ended; -1 if it left none.
+	// exit_code is valid once the process has exited. It is -1 if no exit code is available.
 	ExitCode  int32                 `protobuf:"varint,3,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
 	OomKilled bool                  `protobuf:"varint,4,opt,name=oom_killed,json=oomKilled,proto3" json:"oom_killed,omitempty"`
 	State     ContainerStatus_State `protobuf:"varint,5,opt,name=state,proto3,enum=cluster.v1.ContainerStatus_State" json:"state,omitempty"`
-	// started_at and finished_at are by the node's clock.
+	// started_at and finished_at use the node's clock.
 	StartedAt  *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	FinishedAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
-	// err is set on the container that made the task fail, and says how.
+	// err is set on the container that caused the task to fail, and describes the failure.
 	Err string `protobuf:"bytes,8,opt,name=err,proto3" json:"err,omitempty"`
-	// health is the outcome of a sidecar's liveness check, readiness that of any
-	// container's readiness check. Both keep only the last result.
+	// health is the outcome of a sidecar's liveness check. readiness is the outcome of any container's
+	// readiness check. Both retain only the last result.
 	Health        *HealthStatus `protobuf:"bytes,9,opt,name=health,proto3" json:"health,omitempty"`
 	Readiness     *HealthStatus `protobuf:"bytes,10,opt,name=readiness,proto3" json:"readiness,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -897,9 +895,9 @@ func (x *ContainerStatus) GetReadiness() *HealthStatus {
 type HealthStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	State HealthStatus_State     `protobuf:"varint,1,opt,name=state,proto3,enum=cluster.v1.HealthStatus_State" json:"state,omitempty"`
-	// failing_streak counts failed checks in a row.
+	// failing_streak counts consecutive failed checks.
 	FailingStreak uint32 `protobuf:"varint,2,opt,name=failing_streak,json=failingStreak,proto3" json:"failing_streak,omitempty"`
-	// log holds the last five results, oldest first.
+	// log contains the last five results, oldest first.
 	Log           []*HealthResult `protobuf:"bytes,3,rep,name=log,proto3" json:"log,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -956,7 +954,7 @@ func (x *HealthStatus) GetLog() []*HealthResult {
 	return nil
 }
 
-// HealthResult is one check.
+// HealthResult is the result of one check.
 type HealthResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Start *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=start,proto3" json:"start,omitempty"`

@@ -23,7 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Role is a set of permissions. Each role includes those with a lower number.
+// Role is a set of permissions. Each role includes the roles with lower numbers.
 type Role int32
 
 const (
@@ -79,7 +79,7 @@ func (Role) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_user_proto_rawDescGZIP(), []int{0}
 }
 
-// Kind is the form in which the user keeps the key.
+// Kind is the form in which the user stores the key.
 type Credential_Kind int32
 
 const (
@@ -129,7 +129,7 @@ func (Credential_Kind) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_user_proto_rawDescGZIP(), []int{3, 0}
 }
 
-// User is a person or a program that calls the managers with credentials of its own.
+// User is a human or an automated client that calls the managers with its own credentials.
 type User struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// name identifies the user and never changes.
@@ -137,14 +137,14 @@ type User struct {
 	Version   uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	UpdatedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
-	// grants add up: the user may do what any one of them allows.
+	// grants are additive: an action is allowed if any grant allows it.
 	Grants []*Grant `protobuf:"bytes,5,rep,name=grants,proto3" json:"grants,omitempty"`
-	// credentials are those that were not revoked, oldest first.
+	// credentials are the credentials that have not been revoked, oldest first.
 	Credentials []*Credential `protobuf:"bytes,6,rep,name=credentials,proto3" json:"credentials,omitempty"`
-	// disabled refuses all credentials without revoking them.
+	// disabled rejects all of the user's credentials without revoking them.
 	Disabled bool `protobuf:"varint,7,opt,name=disabled,proto3" json:"disabled,omitempty"`
-	// identity is set exactly for the users of an OpenID Connect provider. Their credentials
-	// are their logins, and the state machine derives their grants: see oidc.Conform.
+	// identity is set if and only if the user comes from an OpenID Connect provider. Such a user has one
+	// credential per login, and the state machine derives the user's grants; see oidc.Conform.
 	Identity      *Identity `protobuf:"bytes,8,opt,name=identity,proto3" json:"identity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -236,15 +236,16 @@ func (x *User) GetIdentity() *Identity {
 	return nil
 }
 
-// Identity is what a provider said of a user at the last login.
+// Identity contains the provider's claims about a user at the last login.
 type Identity struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Issuer  string                 `protobuf:"bytes,1,opt,name=issuer,proto3" json:"issuer,omitempty"`
 	Subject string                 `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
 	Groups  []string               `protobuf:"bytes,3,rep,name=groups,proto3" json:"groups,omitempty"`
-	// issued_at is that of the ID token. Only a later one is accepted next, so none twice.
+	// issued_at is the issue time of the ID token. The next login requires a later token, which
+	// prevents replay.
 	IssuedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=issued_at,json=issuedAt,proto3" json:"issued_at,omitempty"`
-	// settings is the digest of the settings by which the token was read.
+	// settings is the digest of the OIDC settings that were used to interpret the token.
 	Settings      string `protobuf:"bytes,5,opt,name=settings,proto3" json:"settings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -315,14 +316,14 @@ func (x *Identity) GetSettings() string {
 	return ""
 }
 
-// Grant is a role and its scope: the objects that match all of stack, labels and
-// name_pattern. Without any of them the scope is the whole cluster.
+// Grant is a role and its scope. The scope is the objects that match all of stack, labels and name_pattern.
+// If none of them is set, the scope is the entire cluster.
 type Grant struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Role   Role                   `protobuf:"varint,1,opt,name=role,proto3,enum=cluster.v1.Role" json:"role,omitempty"`
 	Stack  string                 `protobuf:"bytes,2,opt,name=stack,proto3" json:"stack,omitempty"`
 	Labels map[string]string      `protobuf:"bytes,3,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// name_pattern is a name in which * stands for any characters.
+	// name_pattern is a name in which * matches any sequence of characters.
 	NamePattern   string `protobuf:"bytes,4,opt,name=name_pattern,json=namePattern,proto3" json:"name_pattern,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -386,7 +387,7 @@ func (x *Grant) GetNamePattern() string {
 	return ""
 }
 
-// Credential is a key with which a user authenticates. It holds no secret.
+// Credential is a key with which a user authenticates. It contains no secret.
 type Credential struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// id is the SHA-256 of the public key (SubjectPublicKeyInfo), in lower-case hex.

@@ -28,11 +28,11 @@ const (
 type VolumePolicy_Availability int32
 
 const (
-	VolumePolicy_AVAILABILITY_UNSPECIFIED VolumePolicy_Availability = 0 // active
+	VolumePolicy_AVAILABILITY_UNSPECIFIED VolumePolicy_Availability = 0 // defaults to ACTIVE
 	VolumePolicy_AVAILABILITY_ACTIVE      VolumePolicy_Availability = 1
-	// PAUSE: no new task gets the volume.
+	// PAUSE: new tasks cannot use the volume.
 	VolumePolicy_AVAILABILITY_PAUSE VolumePolicy_Availability = 2
-	// DRAIN: as PAUSE, and the tasks that have it are stopped.
+	// DRAIN: as PAUSE, and tasks that use the volume are stopped.
 	VolumePolicy_AVAILABILITY_DRAIN VolumePolicy_Availability = 3
 )
 
@@ -82,11 +82,11 @@ func (VolumePolicy_Availability) EnumDescriptor() ([]byte, []int) {
 type VolumePolicy_Scope int32
 
 const (
-	// UNSPECIFIED: replicas that share the name get a volume on each of their nodes.
+	// UNSPECIFIED: replicas that share the volume name get a separate volume on each node.
 	VolumePolicy_SCOPE_UNSPECIFIED VolumePolicy_Scope = 0
-	// SINGLE: all tasks that use it run on one node.
+	// SINGLE: all tasks that use the volume run on one node.
 	VolumePolicy_SCOPE_SINGLE VolumePolicy_Scope = 1
-	// MULTI: tasks on any node see the same files, which takes a file server.
+	// MULTI: tasks on all nodes see the same files. This requires a file server.
 	VolumePolicy_SCOPE_MULTI VolumePolicy_Scope = 2
 )
 
@@ -134,7 +134,7 @@ func (VolumePolicy_Scope) EnumDescriptor() ([]byte, []int) {
 type VolumePolicy_Sharing int32
 
 const (
-	VolumePolicy_SHARING_UNSPECIFIED VolumePolicy_Sharing = 0 // all
+	VolumePolicy_SHARING_UNSPECIFIED VolumePolicy_Sharing = 0 // defaults to ALL
 	// NONE: one task at a time.
 	VolumePolicy_SHARING_NONE VolumePolicy_Sharing = 1
 	// READONLY: any number of tasks, none of which writes.
@@ -189,18 +189,18 @@ func (VolumePolicy_Sharing) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{2, 2}
 }
 
-// Phase only grows.
+// Phase only advances.
 type VolumeMove_Phase int32
 
 const (
 	VolumeMove_PHASE_UNSPECIFIED VolumeMove_Phase = 0
-	// COPYING: the target fetches files while tasks go on.
+	// COPYING: the target fetches files while the tasks keep running.
 	VolumeMove_PHASE_COPYING VolumeMove_Phase = 1
-	// STOPPING: the tasks that have the volume are stopped.
+	// STOPPING: the tasks that use the volume are stopped.
 	VolumeMove_PHASE_STOPPING VolumeMove_Phase = 2
-	// SYNCING: the target fetches what has changed.
+	// SYNCING: the target fetches the files that have changed.
 	VolumeMove_PHASE_SYNCING VolumeMove_Phase = 3
-	// SWITCHING: the target makes its complete copy the volume.
+	// SWITCHING: the target activates its complete copy as the volume.
 	VolumeMove_PHASE_SWITCHING VolumeMove_Phase = 4
 	// CLEANING: tasks start on the target, and the source removes its copy.
 	VolumeMove_PHASE_CLEANING VolumeMove_Phase = 5
@@ -260,23 +260,23 @@ func (VolumeMove_Phase) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_volume_proto_rawDescGZIP(), []int{4, 0}
 }
 
-// Volume is what users said of a volume, which is known by its name. Which nodes have
-// one, they say themselves (Node.volumes): most volumes are made by a service alone.
+// Volume is the user-defined configuration of a named volume. Nodes report the volumes that they store in
+// Node.volumes. Most volumes are created implicitly by a service.
 type Volume struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// id is its name.
+	// id is the volume's name.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// version is the log index of the last change.
 	Version   uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	UpdatedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=updated_at,json=updatedAt,proto3" json:"updated_at,omitempty"`
 	Spec      *VolumeSpec            `protobuf:"bytes,5,opt,name=spec,proto3" json:"spec,omitempty"`
-	// removed: nodes are to remove what they have of it. It is gone with the last.
+	// removed instructs nodes to delete their copies. The record is deleted with the last copy.
 	Removed bool          `protobuf:"varint,6,opt,name=removed,proto3" json:"removed,omitempty"`
 	Policy  *VolumePolicy `protobuf:"bytes,7,opt,name=policy,proto3" json:"policy,omitempty"`
-	// secret_ids are the ids of the secrets that the policy names, by the same keys.
+	// secret_ids are the IDs of the secrets that the policy refers to, under the same keys.
 	SecretIds map[string]string `protobuf:"bytes,8,rep,name=secret_ids,json=secretIds,proto3" json:"secret_ids,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// move is the move that is under way, or else the last one.
+	// move is the move in progress, or else the last move.
 	Move *VolumeMove `protobuf:"bytes,9,opt,name=move,proto3" json:"move,omitempty"`
 	// copies are the copies that are missing or superseded, oldest entry first.
 	Copies        []*VolumeCopy `protobuf:"bytes,10,rep,name=copies,proto3" json:"copies,omitempty"`
@@ -388,16 +388,16 @@ func (x *Volume) GetCopies() []*VolumeCopy {
 // manager/volumes/DESIGN.md.
 type VolumeCopy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// node_id and hostname are those of the node that reported it last.
+	// node_id and hostname identify the node that last reported the copy.
 	NodeId   string `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Hostname string `protobuf:"bytes,2,opt,name=hostname,proto3" json:"hostname,omitempty"`
 	// created_at and used_at are as in NodeVolume. They identify the copy when its disk
 	// returns under another node ID.
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	UsedAt    *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=used_at,json=usedAt,proto3" json:"used_at,omitempty"`
-	// missing: its node was removed, or no longer reports it.
+	// missing is true if the copy's node was removed or no longer reports it.
 	Missing bool `protobuf:"varint,5,opt,name=missing,proto3" json:"missing,omitempty"`
-	// superseded: a user chose another copy, or an empty volume.
+	// superseded is true if a user chose another copy or an empty volume.
 	Superseded    bool `protobuf:"varint,6,opt,name=superseded,proto3" json:"superseded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -475,8 +475,8 @@ func (x *VolumeCopy) GetSuperseded() bool {
 	return false
 }
 
-// VolumePolicy says which tasks may use a volume, and where: the settings of Docker's
-// cluster volumes. An empty one restricts nothing.
+// VolumePolicy specifies which tasks may use a volume, and on which nodes. It corresponds to the settings of
+// Docker's cluster volumes. An empty policy imposes no restrictions.
 type VolumePolicy struct {
 	state        protoimpl.MessageState    `protogen:"open.v1"`
 	Availability VolumePolicy_Availability `protobuf:"varint,1,opt,name=availability,proto3,enum=cluster.v1.VolumePolicy_Availability" json:"availability,omitempty"`
@@ -484,13 +484,13 @@ type VolumePolicy struct {
 	Sharing      VolumePolicy_Sharing      `protobuf:"varint,3,opt,name=sharing,proto3,enum=cluster.v1.VolumePolicy_Sharing" json:"sharing,omitempty"`
 	// group is a name by which volumes are listed together.
 	Group string `protobuf:"bytes,4,opt,name=group,proto3" json:"group,omitempty"`
-	// required: the volume is used only on nodes in one of these. Empty is anywhere.
+	// required restricts the volume to nodes in one of these topologies. Empty allows any node.
 	Required []*Topology `protobuf:"bytes,5,rep,name=required,proto3" json:"required,omitempty"`
-	// preferred: nodes in one of these are chosen first, those in earlier ones before others.
+	// preferred lists the topologies whose nodes are chosen first, in order of preference.
 	Preferred []*Topology `protobuf:"bytes,6,rep,name=preferred,proto3" json:"preferred,omitempty"`
-	// required_bytes must be free on a node's disk for the volume to be made there.
+	// required_bytes is the free disk space that a node needs for the volume to be created there.
 	RequiredBytes int64 `protobuf:"varint,7,opt,name=required_bytes,json=requiredBytes,proto3" json:"required_bytes,omitempty"`
-	// secrets maps mount options to the names of the secrets that hold their values.
+	// secrets maps mount options to the names of the secrets that contain their values.
 	Secrets       map[string]string `protobuf:"bytes,8,rep,name=secrets,proto3" json:"secrets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -627,23 +627,23 @@ func (x *Topology) GetLabels() map[string]string {
 	return nil
 }
 
-// VolumeMove is the move of volumes from one node's disk to another's. Volumes that
-// move together have equal ones. See manager/volumes/DESIGN.md.
+// VolumeMove is a migration of volumes from one node's disk to another's. Volumes that move together have
+// equal VolumeMove values. See manager/volumes/DESIGN.md.
 type VolumeMove struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// source and target are node ids.
+	// source and target are node IDs.
 	Source string `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
 	Target string `protobuf:"bytes,3,opt,name=target,proto3" json:"target,omitempty"`
-	// source_addr is HOST:PORT of the source's control port.
+	// source_addr is the source's control address, HOST:PORT.
 	SourceAddr string                 `protobuf:"bytes,4,opt,name=source_addr,json=sourceAddr,proto3" json:"source_addr,omitempty"`
 	Phase      VolumeMove_Phase       `protobuf:"varint,5,opt,name=phase,proto3,enum=cluster.v1.VolumeMove_Phase" json:"phase,omitempty"`
 	StartedAt  *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	// stopped_at is when STOPPING began.
+	// stopped_at is when STOPPING started.
 	StoppedAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=stopped_at,json=stoppedAt,proto3" json:"stopped_at,omitempty"`
-	// max_downtime bounds STOPPING and SYNCING together.
+	// max_downtime limits the combined duration of STOPPING and SYNCING.
 	MaxDowntime *durationpb.Duration `protobuf:"bytes,8,opt,name=max_downtime,json=maxDowntime,proto3" json:"max_downtime,omitempty"`
-	// err says why it FAILED.
+	// err is the reason for FAILED.
 	Err           string `protobuf:"bytes,9,opt,name=err,proto3" json:"err,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -742,14 +742,14 @@ func (x *VolumeMove) GetErr() string {
 	return ""
 }
 
-// VolumeTransfer is how far the target of a move has come with one volume.
+// VolumeTransfer is the progress of one volume on the target of a move.
 type VolumeTransfer struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	MoveId string                 `protobuf:"bytes,1,opt,name=move_id,json=moveId,proto3" json:"move_id,omitempty"`
-	// finished is the last phase whose work the node has done.
+	// finished is the last phase that the node has completed.
 	Finished      VolumeMove_Phase `protobuf:"varint,2,opt,name=finished,proto3,enum=cluster.v1.VolumeMove_Phase" json:"finished,omitempty"`
 	ReceivedBytes int64            `protobuf:"varint,3,opt,name=received_bytes,json=receivedBytes,proto3" json:"received_bytes,omitempty"`
-	// err says why the node cannot do the work of the present phase.
+	// err is the reason why the node cannot complete the current phase.
 	Err           string `protobuf:"bytes,4,opt,name=err,proto3" json:"err,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -813,7 +813,7 @@ func (x *VolumeTransfer) GetErr() string {
 	return ""
 }
 
-// NodeVolume is a volume that a node has.
+// NodeVolume is a volume on a node.
 type NodeVolume struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Spec      *VolumeSpec            `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -821,7 +821,7 @@ type NodeVolume struct {
 	// used_at is when a task last mounted it writable. It is the Unix epoch for a copy
 	// that has only been mounted read-only.
 	UsedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=used_at,json=usedAt,proto3" json:"used_at,omitempty"`
-	// transfer is set on an entry that is no volume yet, but a copy being received.
+	// transfer is set if the entry is an incoming copy that is not yet a volume.
 	Transfer      *VolumeTransfer `protobuf:"bytes,4,opt,name=transfer,proto3" json:"transfer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -885,14 +885,15 @@ func (x *NodeVolume) GetTransfer() *VolumeTransfer {
 	return nil
 }
 
-// VolumeSpec is how a volume is made.
+// VolumeSpec specifies how a volume is created.
 type VolumeSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// name of the volume. Without one it is its task's own and goes with it.
+	// name is the volume's name. A volume without a name is anonymous: it belongs to its task and
+	// is removed with it.
 	Name   string            `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Labels map[string]string `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// options are type, device and o, as mount(8) has them. Without them the volume is
-	// a directory on the node's disk, which the option size limits.
+	// options are type, device and o, as in mount(8). Without them, the volume is a directory on the node's
+	// disk, and the size option limits its size.
 	Options       map[string]string `protobuf:"bytes,3,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

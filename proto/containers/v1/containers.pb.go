@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: containers/v1/containers.proto
 
-// Package containers.v1 shows the containers of tasks one by one, as their node sees them.
+// Package containers.v1 exposes the individual containers of tasks, as their node sees them.
 
 package containersv1
 
@@ -31,17 +31,17 @@ const (
 // Container is one container of a task.
 type Container struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// task is narrowed to this container in spec and status, and has its id (pod.Narrow).
-	// Templates are filled in, and so are the hostname and what the spec leaves to the
-	// image: command, args, env, dir, user, labels and stop_signal. It has no credentials.
+	// task is the task with its spec and status narrowed to this container, and with the container's ID
+	// (pod.Narrow). Templates are expanded. The hostname is filled in, as are the values inherited from the
+	// image: command, args, env, dir, user, labels and stop_signal. Credentials are omitted.
 	Task *v1.Task `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
-	// image_digest is empty if the image was never resolved and the node does not hold it.
+	// image_digest is empty if the image was never resolved and is not on the node.
 	ImageDigest string `protobuf:"bytes,2,opt,name=image_digest,json=imageDigest,proto3" json:"image_digest,omitempty"`
-	// exposed_ports are those that the image declares, such as 80/tcp.
+	// exposed_ports are the ports that the image declares, such as 80/tcp.
 	ExposedPorts []string `protobuf:"bytes,3,rep,name=exposed_ports,json=exposedPorts,proto3" json:"exposed_ports,omitempty"`
-	// networks are those of the task's attachments, with id, name and subnets only.
+	// networks are the networks of the task's attachments. Only id, name and subnets are set.
 	Networks []*v1.Network `protobuf:"bytes,4,rep,name=networks,proto3" json:"networks,omitempty"`
-	// size is set if it was asked for.
+	// size is set if it was requested.
 	Size          *Size `protobuf:"bytes,5,opt,name=size,proto3" json:"size,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -112,12 +112,12 @@ func (x *Container) GetSize() *Size {
 	return nil
 }
 
-// Size is what a container takes of the disk.
+// Size is a container's disk usage.
 type Size struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// written_bytes is what it has written on top of its image.
+	// written_bytes is the size of the container's writable layer.
 	WrittenBytes int64 `protobuf:"varint,1,opt,name=written_bytes,json=writtenBytes,proto3" json:"written_bytes,omitempty"`
-	// image_bytes is the size of the image's content, not unpacked.
+	// image_bytes is the size of the image's content before unpacking.
 	ImageBytes    int64 `protobuf:"varint,2,opt,name=image_bytes,json=imageBytes,proto3" json:"image_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -169,7 +169,7 @@ func (x *Size) GetImageBytes() int64 {
 
 type LocateContainerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// name is an id, a full name, a hostname, or the beginning of an id.
+	// name is an ID, a full name, a hostname or an ID prefix.
 	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -266,12 +266,12 @@ func (x *LocateContainerResponse) GetContainerId() string {
 
 type ListContainersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// size asks for Container.size, which takes a walk through what containers wrote.
+	// size requests Container.size, which requires walking each container's writable layer.
 	Size bool `protobuf:"varint,1,opt,name=size,proto3" json:"size,omitempty"`
-	// page_size is how many containers to answer with at most; 0 is as many as a page
-	// may have, which is 1,000, and fewer where they are large.
+	// page_size is the maximum number of containers to return. 0 selects the upper limit, 1,000. A page has
+	// fewer entries if they are large.
 	PageSize int32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// page_token is next_page_token of the page before; empty for the first.
+	// page_token is the next_page_token of the previous page. It is empty for the first page.
 	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -330,9 +330,9 @@ func (x *ListContainersRequest) GetPageToken() string {
 
 type ListContainersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// containers are ordered by id.
+	// containers are ordered by ID.
 	Containers []*Container `protobuf:"bytes,1,rep,name=containers,proto3" json:"containers,omitempty"`
-	// next_page_token asks for the next page; empty on the last one.
+	// next_page_token is the token for the next page. It is empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -385,7 +385,7 @@ func (x *ListContainersResponse) GetNextPageToken() string {
 type GetContainerRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ContainerId string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
-	// size asks for Container.size.
+	// size requests Container.size.
 	Size          bool `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -482,7 +482,7 @@ func (x *GetContainerResponse) GetContainer() *Container {
 type ReadLogRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ContainerId string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
-	// options must not name a container.
+	// options must not specify a container.
 	Options       *v11.LogOptions `protobuf:"bytes,2,opt,name=options,proto3" json:"options,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -622,9 +622,9 @@ func (x *MeasureContainerRequest) GetContainerId() string {
 
 type MeasureContainerResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// sample is of this container alone, but for the network, which its task shares.
+	// sample covers only this container, except for the network counters, which cover its entire task.
 	Sample *v12.Sample `protobuf:"bytes,1,opt,name=sample,proto3" json:"sample,omitempty"`
-	// node_cpus and node_memory_bytes are all that the node has.
+	// node_cpus and node_memory_bytes are the node's total capacity.
 	NodeCpus        uint32 `protobuf:"varint,2,opt,name=node_cpus,json=nodeCpus,proto3" json:"node_cpus,omitempty"`
 	NodeMemoryBytes int64  `protobuf:"varint,3,opt,name=node_memory_bytes,json=nodeMemoryBytes,proto3" json:"node_memory_bytes,omitempty"`
 	unknownFields   protoimpl.UnknownFields
@@ -685,7 +685,7 @@ func (x *MeasureContainerResponse) GetNodeMemoryBytes() int64 {
 type WaitContainerRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ContainerId string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
-	// removed waits further, until the node has forgotten the task.
+	// removed extends the wait until the node has deleted the task.
 	Removed       bool `protobuf:"varint,2,opt,name=removed,proto3" json:"removed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -737,7 +737,7 @@ func (x *WaitContainerRequest) GetRemoved() bool {
 
 type WaitContainerResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// status is the last that was known; its state is unset if it never started.
+	// status is the last known status. Its state is unset if the container never started.
 	Status        *v1.ContainerStatus `protobuf:"bytes,1,opt,name=status,proto3" json:"status,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,7 +4,7 @@
 // - protoc             (unknown)
 // source: containers/v1/containers.proto
 
-// Package containers.v1 shows the containers of tasks one by one, as their node sees them.
+// Package containers.v1 exposes the individual containers of tasks, as their node sees them.
 
 package containersv1
 
@@ -34,22 +34,23 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ContainerService is answered by the container's node (call.To), and needs no leader.
-// A container exists from when its task is prepared until the task leaves its service's
-// history; otherwise it is NotFound.
+// ContainerService is served by the container's node (call.To) and needs no leader. A container
+// exists from the preparation of its task until the task leaves its service's history. Outside
+// that period, calls return NotFound.
 type ContainerServiceClient interface {
-	// LocateContainer resolves a name among the containers of the node that is asked and
-	// then, on a manager, of all nodes. An ambiguous name is InvalidArgument.
+	// LocateContainer resolves a container name. It searches the receiving node first and then, on a manager,
+	// all nodes. An ambiguous name returns InvalidArgument.
 	LocateContainer(ctx context.Context, in *LocateContainerRequest, opts ...grpc.CallOption) (*LocateContainerResponse, error)
-	// ListContainers lists the node's containers, also those that have ended.
+	// ListContainers lists the node's containers, including exited ones.
 	ListContainers(ctx context.Context, in *ListContainersRequest, opts ...grpc.CallOption) (*ListContainersResponse, error)
 	// GetContainer describes one container.
 	GetContainer(ctx context.Context, in *GetContainerRequest, opts ...grpc.CallOption) (*GetContainerResponse, error)
-	// ReadLog streams what a container has printed.
+	// ReadLog streams a container's logs.
 	ReadLog(ctx context.Context, in *ReadLogRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadLogResponse], error)
-	// MeasureContainer takes one sample. FailedPrecondition if the container does not run.
+	// MeasureContainer takes one resource usage sample. It returns FailedPrecondition if the
+	// container is not running.
 	MeasureContainer(ctx context.Context, in *MeasureContainerRequest, opts ...grpc.CallOption) (*MeasureContainerResponse, error)
-	// WaitContainer returns once a container has ended.
+	// WaitContainer returns once a container has exited.
 	WaitContainer(ctx context.Context, in *WaitContainerRequest, opts ...grpc.CallOption) (*WaitContainerResponse, error)
 }
 
@@ -134,22 +135,23 @@ func (c *containerServiceClient) WaitContainer(ctx context.Context, in *WaitCont
 // All implementations must embed UnimplementedContainerServiceServer
 // for forward compatibility.
 //
-// ContainerService is answered by the container's node (call.To), and needs no leader.
-// A container exists from when its task is prepared until the task leaves its service's
-// history; otherwise it is NotFound.
+// ContainerService is served by the container's node (call.To) and needs no leader. A container
+// exists from the preparation of its task until the task leaves its service's history. Outside
+// that period, calls return NotFound.
 type ContainerServiceServer interface {
-	// LocateContainer resolves a name among the containers of the node that is asked and
-	// then, on a manager, of all nodes. An ambiguous name is InvalidArgument.
+	// LocateContainer resolves a container name. It searches the receiving node first and then, on a manager,
+	// all nodes. An ambiguous name returns InvalidArgument.
 	LocateContainer(context.Context, *LocateContainerRequest) (*LocateContainerResponse, error)
-	// ListContainers lists the node's containers, also those that have ended.
+	// ListContainers lists the node's containers, including exited ones.
 	ListContainers(context.Context, *ListContainersRequest) (*ListContainersResponse, error)
 	// GetContainer describes one container.
 	GetContainer(context.Context, *GetContainerRequest) (*GetContainerResponse, error)
-	// ReadLog streams what a container has printed.
+	// ReadLog streams a container's logs.
 	ReadLog(*ReadLogRequest, grpc.ServerStreamingServer[ReadLogResponse]) error
-	// MeasureContainer takes one sample. FailedPrecondition if the container does not run.
+	// MeasureContainer takes one resource usage sample. It returns FailedPrecondition if the
+	// container is not running.
 	MeasureContainer(context.Context, *MeasureContainerRequest) (*MeasureContainerResponse, error)
-	// WaitContainer returns once a container has ended.
+	// WaitContainer returns once a container has exited.
 	WaitContainer(context.Context, *WaitContainerRequest) (*WaitContainerResponse, error)
 	mustEmbedUnimplementedContainerServiceServer()
 }

@@ -106,7 +106,7 @@ func (x *GetClusterResponse) GetCluster() *v1.Cluster {
 
 type UpdateClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// version that spec was made from.
+	// version is the object version that spec is based on.
 	Version       uint64          `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	Spec          *v1.ClusterSpec `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -203,14 +203,14 @@ func (x *UpdateClusterResponse) GetCluster() *v1.Cluster {
 
 type RotateRootCARequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// version that spec was made from; 0 is any.
+	// version is the object version that spec is based on. 0 matches any version.
 	Version uint64 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	// spec replaces the settings in the same step; unset keeps them. External CAs of
-	// the present root stay until the rotation is over.
+	// spec replaces the cluster's settings in the same write. If it is unset, they are unchanged. The external
+	// CAs of the current root are retained until the rotation is complete.
 	Spec *v1.ClusterSpec `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
-	// ca_cert is the new root, PEM; empty to have one generated.
+	// ca_cert is the new root certificate, in PEM format. If it is empty, one is generated.
 	CaCert []byte `protobuf:"bytes,3,opt,name=ca_cert,json=caCert,proto3" json:"ca_cert,omitempty"`
-	// ca_key is its private key, PEM; empty if an external CA signs with it.
+	// ca_key is the private key of ca_cert, in PEM format. It is empty if an external CA signs with that key.
 	CaKey         []byte `protobuf:"bytes,4,opt,name=ca_key,json=caKey,proto3" json:"ca_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -320,7 +320,7 @@ func (x *RotateRootCAResponse) GetCluster() *v1.Cluster {
 
 type GetUnlockKeyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// confirm waits a few seconds for all managers to have taken the key.
+	// confirm waits a few seconds for all managers to adopt the key.
 	Confirm       bool `protobuf:"varint,1,opt,name=confirm,proto3" json:"confirm,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -365,12 +365,12 @@ func (x *GetUnlockKeyRequest) GetConfirm() bool {
 
 type GetUnlockKeyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// key is empty without autolock.
+	// key is empty if autolock is disabled.
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	// version is that of the cluster's secrets.
+	// version is the version of the cluster's secrets.
 	Version uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	// unconfirmed names the managers that were asked to confirm and did not. Their
-	// disks may still need an earlier key.
+	// unconfirmed lists the managers that did not provide the requested confirmation. Their disks may still
+	// require an earlier key.
 	Unconfirmed   []string `protobuf:"bytes,3,rep,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -546,7 +546,7 @@ func (x *GetJoinTokenRequest) GetRole() v1.NodeRole {
 type GetJoinTokenResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Token string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
-	// addr is HOST:PORT of a manager to join.
+	// addr is the address of a manager to join, HOST:PORT.
 	Addr          string `protobuf:"bytes,2,opt,name=addr,proto3" json:"addr,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -642,9 +642,9 @@ func (x *RotateJoinTokenRequest) GetRole() v1.NodeRole {
 
 type RotateJoinTokenResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// token is the new one.
+	// token is the new token.
 	Token string `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
-	// addr is HOST:PORT of a manager to join.
+	// addr is the address of a manager to join, HOST:PORT.
 	Addr          string `protobuf:"bytes,2,opt,name=addr,proto3" json:"addr,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -33,22 +33,21 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ClusterService is what can be asked of the cluster as a whole.
+// ClusterService manages cluster-wide settings and keys.
 type ClusterServiceClient interface {
 	// GetCluster returns the settings, without secrets.
 	GetCluster(ctx context.Context, in *GetClusterRequest, opts ...grpc.CallOption) (*GetClusterResponse, error)
 	UpdateCluster(ctx context.Context, in *UpdateClusterRequest, opts ...grpc.CallOption) (*UpdateClusterResponse, error)
-	// RotateRootCA begins to replace the root certificate. The rotation is over when
-	// the cluster has no root_rotation any more.
+	// RotateRootCA starts a rotation of the root certificate. The rotation is complete when
+	// Cluster.root_rotation is unset.
 	RotateRootCA(ctx context.Context, in *RotateRootCARequest, opts ...grpc.CallOption) (*RotateRootCAResponse, error)
 	// GetUnlockKey returns the key that unlocks managers.
 	GetUnlockKey(ctx context.Context, in *GetUnlockKeyRequest, opts ...grpc.CallOption) (*GetUnlockKeyResponse, error)
-	// RotateUnlockKey replaces the unlock key. FailedPrecondition without autolock.
+	// RotateUnlockKey replaces the unlock key. It returns FailedPrecondition if autolock is disabled.
 	RotateUnlockKey(ctx context.Context, in *RotateUnlockKeyRequest, opts ...grpc.CallOption) (*RotateUnlockKeyResponse, error)
-	// GetJoinToken returns the token with which nodes of a role join.
+	// GetJoinToken returns the join token for a role.
 	GetJoinToken(ctx context.Context, in *GetJoinTokenRequest, opts ...grpc.CallOption) (*GetJoinTokenResponse, error)
-	// RotateJoinToken makes a new token for a role. Those given out before are
-	// worthless for new nodes.
+	// RotateJoinToken creates a new join token for a role. New nodes can no longer join with earlier tokens.
 	RotateJoinToken(ctx context.Context, in *RotateJoinTokenRequest, opts ...grpc.CallOption) (*RotateJoinTokenResponse, error)
 }
 
@@ -134,22 +133,21 @@ func (c *clusterServiceClient) RotateJoinToken(ctx context.Context, in *RotateJo
 // All implementations must embed UnimplementedClusterServiceServer
 // for forward compatibility.
 //
-// ClusterService is what can be asked of the cluster as a whole.
+// ClusterService manages cluster-wide settings and keys.
 type ClusterServiceServer interface {
 	// GetCluster returns the settings, without secrets.
 	GetCluster(context.Context, *GetClusterRequest) (*GetClusterResponse, error)
 	UpdateCluster(context.Context, *UpdateClusterRequest) (*UpdateClusterResponse, error)
-	// RotateRootCA begins to replace the root certificate. The rotation is over when
-	// the cluster has no root_rotation any more.
+	// RotateRootCA starts a rotation of the root certificate. The rotation is complete when
+	// Cluster.root_rotation is unset.
 	RotateRootCA(context.Context, *RotateRootCARequest) (*RotateRootCAResponse, error)
 	// GetUnlockKey returns the key that unlocks managers.
 	GetUnlockKey(context.Context, *GetUnlockKeyRequest) (*GetUnlockKeyResponse, error)
-	// RotateUnlockKey replaces the unlock key. FailedPrecondition without autolock.
+	// RotateUnlockKey replaces the unlock key. It returns FailedPrecondition if autolock is disabled.
 	RotateUnlockKey(context.Context, *RotateUnlockKeyRequest) (*RotateUnlockKeyResponse, error)
-	// GetJoinToken returns the token with which nodes of a role join.
+	// GetJoinToken returns the join token for a role.
 	GetJoinToken(context.Context, *GetJoinTokenRequest) (*GetJoinTokenResponse, error)
-	// RotateJoinToken makes a new token for a role. Those given out before are
-	// worthless for new nodes.
+	// RotateJoinToken creates a new join token for a role. New nodes can no longer join with earlier tokens.
 	RotateJoinToken(context.Context, *RotateJoinTokenRequest) (*RotateJoinTokenResponse, error)
 	mustEmbedUnimplementedClusterServiceServer()
 }

@@ -27,10 +27,10 @@ const (
 type ListFilesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  v1.FileKind            `protobuf:"varint,1,opt,name=kind,proto3,enum=cluster.v1.FileKind" json:"kind,omitempty"`
-	// page_size is how many files to answer with at most; 0 is as many as a page
-	// may have, which is 1,000, and fewer where they are large.
+	// page_size is the maximum number of secrets or configs to return. 0 selects the upper limit, 1,000. A page
+	// has fewer entries if they are large.
 	PageSize int32 `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// page_token is next_page_token of the page before; empty for the first.
+	// page_token is the next_page_token of the previous page. It is empty for the first page.
 	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -89,9 +89,9 @@ func (x *ListFilesRequest) GetPageToken() string {
 
 type ListFilesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// files are ordered by id.
+	// files are ordered by ID.
 	Files []*FileView `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
-	// next_page_token asks for the next page; empty on the last one.
+	// next_page_token is the token for the next page. It is empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -141,7 +141,7 @@ func (x *ListFilesResponse) GetNextPageToken() string {
 	return ""
 }
 
-// FileView is a file as it is shown.
+// FileView is a secret or config with the services that use it.
 type FileView struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	File  *v1.File               `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
@@ -195,14 +195,14 @@ func (x *FileView) GetUsers() []*FileUser {
 	return nil
 }
 
-// FileUser is a service with a revision of a file: the one that its new tasks
-// get, or one that tasks still have.
+// FileUser is a service that uses a revision of a secret or config: either the revision that its new tasks
+// get, or a revision that existing tasks still use.
 type FileUser struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ServiceId string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
 	Name      string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Revision  uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
-	// tasks counts those that have not ended.
+	// tasks counts the tasks that are not in a terminal state.
 	Tasks         uint32 `protobuf:"varint,4,opt,name=tasks,proto3" json:"tasks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -269,7 +269,7 @@ func (x *FileUser) GetTasks() uint32 {
 type GetFileRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  v1.FileKind            `protobuf:"varint,1,opt,name=kind,proto3,enum=cluster.v1.FileKind" json:"kind,omitempty"`
-	// file is an id, a unique id prefix, or a name.
+	// file is an ID, a unique ID prefix or a name.
 	File          string `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -322,7 +322,7 @@ func (x *GetFileRequest) GetFile() string {
 type GetFileResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	File  *FileView              `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
-	// content is the present one of a config. That of a secret is not told.
+	// content is the current content of a config. The content of a secret is never returned.
 	Content       []byte `protobuf:"bytes,2,opt,name=content,proto3" json:"content,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -375,7 +375,7 @@ func (x *GetFileResponse) GetContent() []byte {
 type CreateFileRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Spec  *v1.FileSpec           `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
-	// content is needed, unless the spec names a driver.
+	// content is required unless the spec specifies a driver.
 	Content       []byte `protobuf:"bytes,2,opt,name=content,proto3" json:"content,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -473,14 +473,14 @@ type UpdateFileRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  v1.FileKind            `protobuf:"varint,1,opt,name=kind,proto3,enum=cluster.v1.FileKind" json:"kind,omitempty"`
 	File  string                 `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
-	// content is needed unless set_labels is true; without it the present one stays.
+	// content is required unless set_labels is true. If it is omitted, the current content is kept.
 	Content []byte `protobuf:"bytes,3,opt,name=content,proto3" json:"content,omitempty"`
-	// no_roll leaves the tasks that there are with the revision they have.
+	// no_roll leaves existing tasks on their current revision.
 	NoRoll bool `protobuf:"varint,4,opt,name=no_roll,json=noRoll,proto3" json:"no_roll,omitempty"`
-	// set_labels replaces the file's labels by labels.
+	// set_labels replaces the labels of the secret or config with labels.
 	SetLabels bool              `protobuf:"varint,5,opt,name=set_labels,json=setLabels,proto3" json:"set_labels,omitempty"`
 	Labels    map[string]string `protobuf:"bytes,6,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// version that the change was made from; 0 is any.
+	// version is the object version that the change is based on. 0 matches any version.
 	Version       uint64 `protobuf:"varint,7,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -31,15 +31,15 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// FileService is what can be asked of secrets and configs.
+// FileService manages secrets and configs.
 type FileServiceClient interface {
 	ListFiles(ctx context.Context, in *ListFilesRequest, opts ...grpc.CallOption) (*ListFilesResponse, error)
 	GetFile(ctx context.Context, in *GetFileRequest, opts ...grpc.CallOption) (*GetFileResponse, error)
 	CreateFile(ctx context.Context, in *CreateFileRequest, opts ...grpc.CallOption) (*CreateFileResponse, error)
-	// UpdateFile gives a file another content, which is a revision of its own. The
-	// services that have the file are updated to it.
+	// UpdateFile stores new content for a secret or config as a new revision. The services that use it are
+	// updated to that revision.
 	UpdateFile(ctx context.Context, in *UpdateFileRequest, opts ...grpc.CallOption) (*UpdateFileResponse, error)
-	// RemoveFile refuses one that is in use, and names who uses it.
+	// RemoveFile removes a secret or config. If it is in use, the call fails and the error lists its users.
 	RemoveFile(ctx context.Context, in *RemoveFileRequest, opts ...grpc.CallOption) (*RemoveFileResponse, error)
 }
 
@@ -105,15 +105,15 @@ func (c *fileServiceClient) RemoveFile(ctx context.Context, in *RemoveFileReques
 // All implementations must embed UnimplementedFileServiceServer
 // for forward compatibility.
 //
-// FileService is what can be asked of secrets and configs.
+// FileService manages secrets and configs.
 type FileServiceServer interface {
 	ListFiles(context.Context, *ListFilesRequest) (*ListFilesResponse, error)
 	GetFile(context.Context, *GetFileRequest) (*GetFileResponse, error)
 	CreateFile(context.Context, *CreateFileRequest) (*CreateFileResponse, error)
-	// UpdateFile gives a file another content, which is a revision of its own. The
-	// services that have the file are updated to it.
+	// UpdateFile stores new content for a secret or config as a new revision. The services that use it are
+	// updated to that revision.
 	UpdateFile(context.Context, *UpdateFileRequest) (*UpdateFileResponse, error)
-	// RemoveFile refuses one that is in use, and names who uses it.
+	// RemoveFile removes a secret or config. If it is in use, the call fails and the error lists its users.
 	RemoveFile(context.Context, *RemoveFileRequest) (*RemoveFileResponse, error)
 	mustEmbedUnimplementedFileServiceServer()
 }

@@ -116,7 +116,7 @@ func (x *LoadImageResponse) GetProgress() *ImageProgress {
 type PullImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Image string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
-	// registry_auth is a base64 JSON credential as in Docker's X-Registry-Auth.
+	// registry_auth is a base64-encoded JSON credential, as in Docker's X-Registry-Auth header.
 	RegistryAuth  string `protobuf:"bytes,2,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -210,16 +210,16 @@ func (x *PullImageResponse) GetProgress() *ImageProgress {
 	return nil
 }
 
-// ImageProgress is how far a load, pull or push is.
+// ImageProgress is the progress of a load, pull or push.
 type ImageProgress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// stage is one short word: resolving, fetching, unpacking, pushing, done.
+	// stage is one short word: resolving, fetching, unpacking, pushing or done.
 	Stage      string `protobuf:"bytes,1,opt,name=stage,proto3" json:"stage,omitempty"`
 	DoneBytes  int64  `protobuf:"varint,2,opt,name=done_bytes,json=doneBytes,proto3" json:"done_bytes,omitempty"`
 	TotalBytes int64  `protobuf:"varint,3,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
-	// images is set at the end.
+	// images is set on completion.
 	Images []*v1.NodeImage `protobuf:"bytes,4,rep,name=images,proto3" json:"images,omitempty"`
-	// warnings is set at the end of a load, and names the images that were skipped.
+	// warnings is set on completion of a load, and lists the images that were skipped.
 	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -292,10 +292,10 @@ func (x *ImageProgress) GetWarnings() []string {
 
 type ListImagesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// page_size is how many images to answer with at most; 0 is as many as a page
-	// may have, which is 1,000, and fewer where they are large.
+	// page_size is the maximum number of images to return. 0 selects the upper limit, 1,000. A page has fewer
+	// entries if they are large.
 	PageSize int32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// page_token is next_page_token of the page before; empty for the first.
+	// page_token is the next_page_token of the previous page. It is empty for the first page.
 	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -349,7 +349,7 @@ type ListImagesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// images are ordered by name.
 	Images []*LocalImage `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
-	// next_page_token asks for the next page; empty on the last one.
+	// next_page_token is the token for the next page. It is empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -404,12 +404,12 @@ type LocalImage struct {
 	Name      string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Digest    string                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
 	SizeBytes int64                  `protobuf:"varint,3,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
-	// created_at is from the image's config; unset when that does not say.
+	// created_at comes from the image's config. It is unset if the config has no creation time.
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	Platforms []string               `protobuf:"bytes,5,rep,name=platforms,proto3" json:"platforms,omitempty"`
-	// used_by counts containers made from it.
+	// used_by counts the containers created from the image.
 	UsedBy uint32 `protobuf:"varint,6,opt,name=used_by,json=usedBy,proto3" json:"used_by,omitempty"`
-	// labels are the image's own; none when they have more than 64 KiB.
+	// labels are the image's labels. They are omitted if they exceed 64 KiB.
 	Labels        map[string]string `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -497,7 +497,7 @@ func (x *LocalImage) GetLabels() map[string]string {
 type RemoveImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Image string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
-	// force removes what containers of the node, or services of the cluster, use.
+	// force removes the image even if containers on the node or services in the cluster use it.
 	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -549,9 +549,9 @@ func (x *RemoveImageRequest) GetForce() bool {
 
 type RemoveImageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// untagged are the full names that mean nothing on the node any more.
+	// untagged are the full names that were removed from the node.
 	Untagged []string `protobuf:"bytes,1,rep,name=untagged,proto3" json:"untagged,omitempty"`
-	// deleted are the digests of content that went with its last name.
+	// deleted are the digests of the content that was deleted with its last name.
 	Deleted       []string `protobuf:"bytes,2,rep,name=deleted,proto3" json:"deleted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -603,7 +603,7 @@ func (x *RemoveImageResponse) GetDeleted() []string {
 
 type GetImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// image is a reference, a digest or the beginning of one.
+	// image is a reference, a digest or a digest prefix.
 	Image         string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -652,7 +652,7 @@ type GetImageResponse struct {
 	Images []*LocalImage `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
 	// config is the OCI image configuration for the node's platform, as JSON.
 	Config []byte `protobuf:"bytes,2,opt,name=config,proto3" json:"config,omitempty"`
-	// layer_bytes are the sizes of its layers, not unpacked, from the lowest up.
+	// layer_bytes are the sizes of the layers before unpacking, base layer first.
 	LayerBytes    []int64 `protobuf:"varint,3,rep,packed,name=layer_bytes,json=layerBytes,proto3" json:"layer_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -713,7 +713,7 @@ type TagImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// image is as in GetImageRequest.
 	Image string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
-	// name is NAME[:TAG]. If it stands for another image, it is moved.
+	// name is NAME[:TAG]. If it refers to another image, it is moved to this one.
 	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -801,8 +801,8 @@ func (*TagImageResponse) Descriptor() ([]byte, []int) {
 
 type SaveImagesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// images are 1 to 1,000, each as in GetImageRequest. A name without a tag stands for
-	// all tags of the repository.
+	// images has 1 to 1,000 entries, each as in GetImageRequest. A name without a tag selects all
+	// tags of the repository.
 	Images        []string `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -893,7 +893,7 @@ type PushImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// image is NAME[:TAG].
 	Image string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
-	// all_tags pushes every tag of the repository; image must have none then.
+	// all_tags pushes every tag of the repository. image must then have no tag.
 	AllTags bool `protobuf:"varint,2,opt,name=all_tags,json=allTags,proto3" json:"all_tags,omitempty"`
 	// registry_auth is as in PullImageRequest.
 	RegistryAuth  string `protobuf:"bytes,3,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
@@ -954,8 +954,8 @@ func (x *PushImageRequest) GetRegistryAuth() string {
 
 type PushImageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At the end, the images of progress have the digest and the size of the manifest or
-	// index that the registry now holds under each name.
+	// On completion, progress.images has the digest and size of the manifest or index that the registry stores
+	// under each name.
 	Progress      *ImageProgress `protobuf:"bytes,1,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -34,24 +34,23 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ImageService is what can be asked of the images that a node holds. The node
-// that is asked answers.
+// ImageService manages the images on the node that receives the call.
 type ImageServiceClient interface {
-	// LoadImage takes a docker-archive or OCI layout tar.
+	// LoadImage imports a tar archive in docker-archive or OCI layout format.
 	LoadImage(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[LoadImageRequest, LoadImageResponse], error)
 	// PullImage fetches an image from its registry or from another node.
 	PullImage(ctx context.Context, in *PullImageRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[PullImageResponse], error)
-	// ListImages lists what the node holds.
+	// ListImages lists the images on the node.
 	ListImages(ctx context.Context, in *ListImagesRequest, opts ...grpc.CallOption) (*ListImagesResponse, error)
 	// RemoveImage removes an image from the node.
 	RemoveImage(ctx context.Context, in *RemoveImageRequest, opts ...grpc.CallOption) (*RemoveImageResponse, error)
 	// GetImage describes one image in full.
 	GetImage(ctx context.Context, in *GetImageRequest, opts ...grpc.CallOption) (*GetImageResponse, error)
-	// TagImage gives an image a further name.
+	// TagImage adds a name to an image.
 	TagImage(ctx context.Context, in *TagImageRequest, opts ...grpc.CallOption) (*TagImageResponse, error)
-	// SaveImages streams a tar that is both a docker-archive and an OCI layout.
+	// SaveImages streams a tar archive that is both a docker-archive and an OCI layout.
 	SaveImages(ctx context.Context, in *SaveImagesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SaveImagesResponse], error)
-	// PushImage sends an image to the registry in its name.
+	// PushImage pushes an image to the registry in its name.
 	PushImage(ctx context.Context, in *PushImageRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[PushImageResponse], error)
 }
 
@@ -177,24 +176,23 @@ type ImageService_PushImageClient = grpc.ServerStreamingClient[PushImageResponse
 // All implementations must embed UnimplementedImageServiceServer
 // for forward compatibility.
 //
-// ImageService is what can be asked of the images that a node holds. The node
-// that is asked answers.
+// ImageService manages the images on the node that receives the call.
 type ImageServiceServer interface {
-	// LoadImage takes a docker-archive or OCI layout tar.
+	// LoadImage imports a tar archive in docker-archive or OCI layout format.
 	LoadImage(grpc.BidiStreamingServer[LoadImageRequest, LoadImageResponse]) error
 	// PullImage fetches an image from its registry or from another node.
 	PullImage(*PullImageRequest, grpc.ServerStreamingServer[PullImageResponse]) error
-	// ListImages lists what the node holds.
+	// ListImages lists the images on the node.
 	ListImages(context.Context, *ListImagesRequest) (*ListImagesResponse, error)
 	// RemoveImage removes an image from the node.
 	RemoveImage(context.Context, *RemoveImageRequest) (*RemoveImageResponse, error)
 	// GetImage describes one image in full.
 	GetImage(context.Context, *GetImageRequest) (*GetImageResponse, error)
-	// TagImage gives an image a further name.
+	// TagImage adds a name to an image.
 	TagImage(context.Context, *TagImageRequest) (*TagImageResponse, error)
-	// SaveImages streams a tar that is both a docker-archive and an OCI layout.
+	// SaveImages streams a tar archive that is both a docker-archive and an OCI layout.
 	SaveImages(*SaveImagesRequest, grpc.ServerStreamingServer[SaveImagesResponse]) error
-	// PushImage sends an image to the registry in its name.
+	// PushImage pushes an image to the registry in its name.
 	PushImage(*PushImageRequest, grpc.ServerStreamingServer[PushImageResponse]) error
 	mustEmbedUnimplementedImageServiceServer()
 }

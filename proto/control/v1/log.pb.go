@@ -26,7 +26,7 @@ const (
 
 type SubscribeLogsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// service_ids and task_ids select tasks: the union. Each has 1,000 at most.
+	// service_ids and task_ids select the tasks that match either list. Each has at most 1,000 entries.
 	ServiceIds    []string       `protobuf:"bytes,1,rep,name=service_ids,json=serviceIds,proto3" json:"service_ids,omitempty"`
 	TaskIds       []string       `protobuf:"bytes,2,rep,name=task_ids,json=taskIds,proto3" json:"task_ids,omitempty"`
 	Options       *v1.LogOptions `protobuf:"bytes,3,opt,name=options,proto3" json:"options,omitempty"`
@@ -88,10 +88,10 @@ func (x *SubscribeLogsRequest) GetOptions() *v1.LogOptions {
 type SubscribeLogsResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Messages []*v1.LogMessage       `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
-	// warning tells of tasks whose node could not be asked.
+	// warning reports tasks whose node could not be reached.
 	Warning string `protobuf:"bytes,2,opt,name=warning,proto3" json:"warning,omitempty"`
-	// printing, when set, are the tasks that may still print. Whoever goes on at
-	// another manager knows by them of which tasks lines may be missing.
+	// printing, if set, lists the tasks that may still produce output. A client that resumes the stream on
+	// another manager uses it to determine which tasks may have missing lines.
 	Printing      *Printing `protobuf:"bytes,3,opt,name=printing,proto3" json:"printing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -27,7 +27,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// LogService is what can be asked of the logs of tasks.
+// LogService reads the logs of tasks.
 type LogServiceClient interface {
 	// SubscribeLogs streams the logs of services or tasks.
 	SubscribeLogs(ctx context.Context, in *SubscribeLogsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SubscribeLogsResponse], error)
@@ -64,7 +64,7 @@ type LogService_SubscribeLogsClient = grpc.ServerStreamingClient[SubscribeLogsRe
 // All implementations must embed UnimplementedLogServiceServer
 // for forward compatibility.
 //
-// LogService is what can be asked of the logs of tasks.
+// LogService reads the logs of tasks.
 type LogServiceServer interface {
 	// SubscribeLogs streams the logs of services or tasks.
 	SubscribeLogs(*SubscribeLogsRequest, grpc.ServerStreamingServer[SubscribeLogsResponse]) error

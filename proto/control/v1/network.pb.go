@@ -26,13 +26,12 @@ const (
 
 type ListNetworksRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// page_size is how many networks to answer with at most; 0 is as many as a page
-	// may have, which is 1,000, and fewer where they are large.
+	// page_size is the maximum number of networks to return. 0 selects the upper limit, 1,000. A page has fewer
+	// entries if they are large.
 	PageSize int32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// page_token is next_page_token of the page before; empty for the first.
+	// page_token is the next_page_token of the previous page. It is empty for the first page.
 	PageToken string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// skip_usage leaves the counts of services and tasks at 0, which saves a pass over
-	// all tasks.
+	// skip_usage leaves the service and task counts at 0, which avoids a scan of all tasks.
 	SkipUsage     bool `protobuf:"varint,3,opt,name=skip_usage,json=skipUsage,proto3" json:"skip_usage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -91,9 +90,9 @@ func (x *ListNetworksRequest) GetSkipUsage() bool {
 
 type ListNetworksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// networks are ordered by id.
+	// networks are ordered by ID.
 	Networks []*NetworkView `protobuf:"bytes,1,rep,name=networks,proto3" json:"networks,omitempty"`
-	// next_page_token asks for the next page; empty on the last one.
+	// next_page_token is the token for the next page. It is empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -143,11 +142,12 @@ func (x *ListNetworksResponse) GetNextPageToken() string {
 	return ""
 }
 
-// NetworkView is a network with how much it is used.
+// NetworkView is a network with its usage counts.
 type NetworkView struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Network *v1.Network            `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
-	// services counts those that name it; tasks those in it that have not ended.
+	// services counts the services that refer to the network. tasks counts the attached tasks
+	// that are not in a terminal state.
 	Services      uint32 `protobuf:"varint,2,opt,name=services,proto3" json:"services,omitempty"`
 	Tasks         uint32 `protobuf:"varint,3,opt,name=tasks,proto3" json:"tasks,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -207,7 +207,7 @@ func (x *NetworkView) GetTasks() uint32 {
 
 type GetNetworkRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// network is an id, a unique id prefix, or a name.
+	// network is an ID, a unique ID prefix or a name.
 	Network       string `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -303,14 +303,14 @@ func (x *GetNetworkResponse) GetUsers() []*NetworkUser {
 	return nil
 }
 
-// NetworkUser is a service that names a network, or that still has tasks in it.
+// NetworkUser is a service that refers to a network or still has tasks attached to it.
 type NetworkUser struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ServiceId string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
 	Name      string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// virtual are the service's own addresses there.
+	// virtual are the service's virtual IPs in the network.
 	Virtual []string `protobuf:"bytes,3,rep,name=virtual,proto3" json:"virtual,omitempty"`
-	// tasks are those in the network that have not ended.
+	// tasks are the attached tasks that are not in a terminal state.
 	Tasks         []*NetworkTask `protobuf:"bytes,4,rep,name=tasks,proto3" json:"tasks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -378,7 +378,7 @@ func (x *NetworkUser) GetTasks() []*NetworkTask {
 type NetworkTask struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// name is SERVICE.SLOT; slot alone orders the tasks.
+	// name is SERVICE.SLOT. Tasks are ordered by slot, not by name.
 	Name          string   `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
 	Slot          uint32   `protobuf:"varint,2,opt,name=slot,proto3" json:"slot,omitempty"`
 	NodeId        string   `protobuf:"bytes,3,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -630,11 +630,10 @@ func (x *RemoveNetworkResponse) GetId() string {
 
 type TraceConnectionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// from is the service or task that connects, by id, name or a unique prefix of
-	// the id. Of a service it is the first task that runs.
+	// from is the source service or task: an ID, a unique ID prefix or a name. For a service, the
+	// first running task is used.
 	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
-	// to is ADDRESS:PORT or NAME:PORT, with /udp behind it or /tcp, which is the
-	// default.
+	// to is ADDRESS:PORT or NAME:PORT, optionally followed by /udp or /tcp. The default is /tcp.
 	To            string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -686,10 +685,10 @@ func (x *TraceConnectionRequest) GetTo() string {
 
 type TraceConnectionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// steps are what was found out, one line each, in the order of the way.
+	// steps are the findings, one line each, in order along the route.
 	Steps []string `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
-	// fault says what keeps the connection from being made, or some of several;
-	// empty for nothing.
+	// fault describes why the connection fails, or why some of several connections fail. It is
+	// empty if there is no fault.
 	Fault         string `protobuf:"bytes,2,opt,name=fault,proto3" json:"fault,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -742,11 +741,11 @@ func (x *TraceConnectionResponse) GetFault() string {
 type ConnectTaskRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Network string                 `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
-	// task is an id, a unique id prefix, a whole name, or SERVICE.SLOT.
+	// task is an ID, a unique ID prefix, a full name or SERVICE.SLOT.
 	Task string `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"`
-	// aliases are further names of the task's service in the network.
+	// aliases are additional DNS names of the task's service in the network.
 	Aliases []string `protobuf:"bytes,3,rep,name=aliases,proto3" json:"aliases,omitempty"`
-	// addresses are those that the task is to have there, at most one of each family.
+	// addresses are the requested addresses of the task in the network, at most one per address family.
 	Addresses     []string `protobuf:"bytes,4,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -850,7 +849,7 @@ type DisconnectTaskRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Network string                 `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
 	Task    string                 `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"`
-	// force: also out of a network that the task's service names.
+	// force allows disconnecting from a network that the task's service specifies.
 	Force         bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

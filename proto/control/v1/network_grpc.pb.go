@@ -33,20 +33,20 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// NetworkService is what can be asked of networks.
+// NetworkService manages networks.
 type NetworkServiceClient interface {
 	ListNetworks(ctx context.Context, in *ListNetworksRequest, opts ...grpc.CallOption) (*ListNetworksResponse, error)
-	// GetNetwork returns a network and who uses it.
+	// GetNetwork returns a network and the services that use it.
 	GetNetwork(ctx context.Context, in *GetNetworkRequest, opts ...grpc.CallOption) (*GetNetworkResponse, error)
 	CreateNetwork(ctx context.Context, in *CreateNetworkRequest, opts ...grpc.CallOption) (*CreateNetworkResponse, error)
-	// RemoveNetwork refuses one that is in use, and names who uses it.
+	// RemoveNetwork removes a network. If it is in use, the call fails and the error lists its users.
 	RemoveNetwork(ctx context.Context, in *RemoveNetworkRequest, opts ...grpc.CallOption) (*RemoveNetworkResponse, error)
-	// TraceConnection finds out what becomes of a connection that a task makes.
+	// TraceConnection traces a connection from a task to a destination.
 	TraceConnection(ctx context.Context, in *TraceConnectionRequest, opts ...grpc.CallOption) (*TraceConnectionResponse, error)
-	// ConnectTask lets a running task into a network, beside those of its service. Who
-	// takes the task's place is not in it.
+	// ConnectTask connects a running task to a network, in addition to the networks of its service. The task's
+	// replacement is not connected.
 	ConnectTask(ctx context.Context, in *ConnectTaskRequest, opts ...grpc.CallOption) (*ConnectTaskResponse, error)
-	// DisconnectTask takes a running task out of a network.
+	// DisconnectTask disconnects a running task from a network.
 	DisconnectTask(ctx context.Context, in *DisconnectTaskRequest, opts ...grpc.CallOption) (*DisconnectTaskResponse, error)
 }
 
@@ -132,20 +132,20 @@ func (c *networkServiceClient) DisconnectTask(ctx context.Context, in *Disconnec
 // All implementations must embed UnimplementedNetworkServiceServer
 // for forward compatibility.
 //
-// NetworkService is what can be asked of networks.
+// NetworkService manages networks.
 type NetworkServiceServer interface {
 	ListNetworks(context.Context, *ListNetworksRequest) (*ListNetworksResponse, error)
-	// GetNetwork returns a network and who uses it.
+	// GetNetwork returns a network and the services that use it.
 	GetNetwork(context.Context, *GetNetworkRequest) (*GetNetworkResponse, error)
 	CreateNetwork(context.Context, *CreateNetworkRequest) (*CreateNetworkResponse, error)
-	// RemoveNetwork refuses one that is in use, and names who uses it.
+	// RemoveNetwork removes a network. If it is in use, the call fails and the error lists its users.
 	RemoveNetwork(context.Context, *RemoveNetworkRequest) (*RemoveNetworkResponse, error)
-	// TraceConnection finds out what becomes of a connection that a task makes.
+	// TraceConnection traces a connection from a task to a destination.
 	TraceConnection(context.Context, *TraceConnectionRequest) (*TraceConnectionResponse, error)
-	// ConnectTask lets a running task into a network, beside those of its service. Who
-	// takes the task's place is not in it.
+	// ConnectTask connects a running task to a network, in addition to the networks of its service. The task's
+	// replacement is not connected.
 	ConnectTask(context.Context, *ConnectTaskRequest) (*ConnectTaskResponse, error)
-	// DisconnectTask takes a running task out of a network.
+	// DisconnectTask disconnects a running task from a network.
 	DisconnectTask(context.Context, *DisconnectTaskRequest) (*DisconnectTaskResponse, error)
 	mustEmbedUnimplementedNetworkServiceServer()
 }

@@ -75,10 +75,10 @@ func (NodeView_Reachability) EnumDescriptor() ([]byte, []int) {
 
 type ListNodesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// page_size is how many nodes to answer with at most; 0 is as many as a page
-	// may have, which is 1,000, and fewer where they are large.
+	// page_size is the maximum number of nodes to return. 0 selects the upper limit, 1,000. A page has fewer
+	// entries if they are large.
 	PageSize int32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// page_token is next_page_token of the page before; empty for the first.
+	// page_token is the next_page_token of the previous page. It is empty for the first page.
 	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -130,9 +130,9 @@ func (x *ListNodesRequest) GetPageToken() string {
 
 type ListNodesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// nodes are ordered by id.
+	// nodes are ordered by ID.
 	Nodes []*NodeView `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// next_page_token asks for the next page; empty on the last one.
+	// next_page_token is the token for the next page. It is empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -186,11 +186,11 @@ func (x *ListNodesResponse) GetNextPageToken() string {
 type NodeView struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  *v1.Node               `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// leader: this manager leads.
+	// leader is true if the node is the leader.
 	Leader bool `protobuf:"varint,2,opt,name=leader,proto3" json:"leader,omitempty"`
-	// manager tells whether managers reach it; set for managers.
+	// manager reports whether the managers can reach the node. It is set only for managers.
 	Manager NodeView_Reachability `protobuf:"varint,3,opt,name=manager,proto3,enum=control.v1.NodeView_Reachability" json:"manager,omitempty"`
-	// gossip tells what the membership gossip says of it.
+	// gossip is the node's state according to the membership gossip.
 	Gossip        string `protobuf:"bytes,4,opt,name=gossip,proto3" json:"gossip,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -256,7 +256,7 @@ func (x *NodeView) GetGossip() string {
 
 type GetNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// node is an id, a unique id prefix, or a hostname.
+	// node is an ID, a unique ID prefix or a hostname.
 	Node          string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -346,7 +346,7 @@ func (x *GetNodeResponse) GetNode() *NodeView {
 type UpdateNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// version that spec was made from.
+	// version is the object version that spec is based on.
 	Version       uint64       `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	Spec          *v1.NodeSpec `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -503,7 +503,7 @@ func (x *RemoveNodeRequest) GetForce() bool {
 type RemoveNodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// warnings name the volumes that stay behind on the node, and their services.
+	// warnings list the volumes that remain on the removed node, and their services.
 	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -24,18 +24,18 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// ResolveImages says which images of a spec the cluster asks nodes and
-// registries about: what content they stand for now, and which platforms they
-// exist for. Of the others it keeps what it knows.
+// ResolveImages selects the images of a spec that the cluster resolves. Resolving queries nodes
+// and registries for an image's current digest and supported platforms. Other images keep their
+// previous resolution.
 type ResolveImages int32
 
 const (
-	ResolveImages_RESOLVE_IMAGES_UNSPECIFIED ResolveImages = 0 // changed
-	// CHANGED: those that the spec before did not name.
+	ResolveImages_RESOLVE_IMAGES_UNSPECIFIED ResolveImages = 0 // defaults to CHANGED
+	// CHANGED: the images that were not in the previous spec.
 	ResolveImages_RESOLVE_IMAGES_CHANGED ResolveImages = 1
-	// ALWAYS: all, so that tasks are replaced when a tag has moved.
+	// ALWAYS: all images, so that tasks are replaced if a tag has moved.
 	ResolveImages_RESOLVE_IMAGES_ALWAYS ResolveImages = 2
-	// NEVER: none.
+	// NEVER: no images.
 	ResolveImages_RESOLVE_IMAGES_NEVER ResolveImages = 3
 )
 
@@ -82,15 +82,15 @@ func (ResolveImages) EnumDescriptor() ([]byte, []int) {
 	return file_control_v1_service_proto_rawDescGZIP(), []int{0}
 }
 
-// LoginFrom says which registry login a container gets if it has none in spec.
+// LoginFrom selects the registry credentials of a container that has none in spec.
 type UpdateServiceRequest_LoginFrom int32
 
 const (
-	// UNSPECIFIED: the present one, if the image stays the same.
+	// UNSPECIFIED: the current credentials, if the image is unchanged.
 	UpdateServiceRequest_LOGIN_FROM_UNSPECIFIED UpdateServiceRequest_LoginFrom = 0
-	// SPEC: the present one, if the registry stays the same.
+	// SPEC: the current credentials, if the registry is unchanged.
 	UpdateServiceRequest_LOGIN_FROM_SPEC UpdateServiceRequest_LoginFrom = 1
-	// PREVIOUS_SPEC: the login of the spec before the last update, if it is for the same registry.
+	// PREVIOUS_SPEC: the credentials of the spec before the last update, if they are for the same registry.
 	UpdateServiceRequest_LOGIN_FROM_PREVIOUS_SPEC UpdateServiceRequest_LoginFrom = 2
 )
 
@@ -196,18 +196,18 @@ func (ControlRolloutRequest_Action) EnumDescriptor() ([]byte, []int) {
 
 type ListServicesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// page_size is how many services to answer with at most; 0 is as many as a page
-	// may have, which is 1,000, and fewer where they are large.
+	// page_size is the maximum number of services to return. 0 selects the upper limit, 1,000. A page has fewer
+	// entries if they are large.
 	PageSize int32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// page_token is next_page_token of the page before; empty for the first.
+	// page_token is the next_page_token of the previous page. It is empty for the first page.
 	PageToken string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// A service is listed if its id starts with one of id_prefixes, its name with one
-	// of name_prefixes, and it has all labels (KEY or KEY=VALUE). An empty filter
-	// matches all. Each has 1,000 values at most.
+	// A service is listed if its ID starts with one of id_prefixes, its name starts with one of
+	// name_prefixes, and it has all labels (KEY or KEY=VALUE). An empty filter matches all
+	// services. Each filter has at most 1,000 values.
 	IdPrefixes   []string `protobuf:"bytes,3,rep,name=id_prefixes,json=idPrefixes,proto3" json:"id_prefixes,omitempty"`
 	NamePrefixes []string `protobuf:"bytes,4,rep,name=name_prefixes,json=namePrefixes,proto3" json:"name_prefixes,omitempty"`
 	Labels       []string `protobuf:"bytes,5,rep,name=labels,proto3" json:"labels,omitempty"`
-	// short_history leaves only the newest record in the history of each service.
+	// short_history returns only the newest record of each service's history.
 	ShortHistory  bool `protobuf:"varint,6,opt,name=short_history,json=shortHistory,proto3" json:"short_history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -287,9 +287,9 @@ func (x *ListServicesRequest) GetShortHistory() bool {
 
 type ListServicesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// services are ordered by id.
+	// services are ordered by ID.
 	Services []*ServiceView `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"`
-	// next_page_token asks for the next page; empty on the last one.
+	// next_page_token is the token for the next page. It is empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// state_etag identifies the state of the cluster that the page was read from. While
 	// it stays the same, no object of any kind has changed.
@@ -349,15 +349,15 @@ func (x *ListServicesResponse) GetStateEtag() string {
 	return ""
 }
 
-// ServiceView is a service with what its tasks do.
+// ServiceView is a service with its task counts.
 type ServiceView struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Service *v1.Service            `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
-	// running counts tasks that run and should; desired is how many should: of a
-	// global service those on the nodes that it is to be on now.
+	// running counts the tasks that are running and are desired to run. desired is the number of tasks that
+	// should run. For a global service, that is the number of nodes on which it should currently run.
 	Running uint32 `protobuf:"varint,2,opt,name=running,proto3" json:"running,omitempty"`
 	Desired uint32 `protobuf:"varint,3,opt,name=desired,proto3" json:"desired,omitempty"`
-	// completed counts the tasks of a job that have, in its present run.
+	// completed counts the completed tasks in a job's current run.
 	Completed     uint32 `protobuf:"varint,4,opt,name=completed,proto3" json:"completed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -423,7 +423,7 @@ func (x *ServiceView) GetCompleted() uint32 {
 
 type GetServiceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// service is an id, a unique id prefix, or a name.
+	// service is an ID, a unique ID prefix or a name.
 	Service       string `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -512,12 +512,11 @@ func (x *GetServiceResponse) GetService() *v1.Service {
 
 type ExplainServiceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// service is an id, a unique id prefix, or a name.
+	// service is an ID, a unique ID prefix or a name.
 	Service string `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
-	// node is an id, a unique id prefix, or a name; every node when empty.
+	// node is an ID, a unique ID prefix or a name. Empty selects all nodes.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// most is how many nodes to answer with at most; 0 is as many as there may be,
-	// which is 10,000.
+	// most is the maximum number of nodes to return. 0 selects the upper limit, 10,000.
 	Most          uint32 `protobuf:"varint,3,opt,name=most,proto3" json:"most,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -576,13 +575,12 @@ func (x *ExplainServiceRequest) GetMost() uint32 {
 
 type ExplainServiceResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// waiting are the tasks that have no node yet, with what they say of that; those
-	// that say the same are told of once.
+	// waiting are the unscheduled tasks and their reasons. Tasks with the same reason share one entry.
 	Waiting []*WaitingTask `protobuf:"bytes,1,rep,name=waiting,proto3" json:"waiting,omitempty"`
-	// nodes with tasks of the service come first, then those that could take one, in
-	// the order in which they would, then the others.
+	// nodes lists the nodes that run tasks of the service first, then the eligible nodes in scheduling order,
+	// then all others.
 	Nodes []*NodeVerdict `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// left_out is how many nodes there are beside these.
+	// left_out is the number of nodes omitted from nodes.
 	LeftOut       uint32 `protobuf:"varint,3,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -639,13 +637,13 @@ func (x *ExplainServiceResponse) GetLeftOut() uint32 {
 	return 0
 }
 
-// WaitingTask is a task that waits for a node.
+// WaitingTask is a task that is waiting to be scheduled.
 type WaitingTask struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// task is its name, SERVICE.SLOT.
+	// task is the task's name, SERVICE.SLOT.
 	Task string `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
 	Why  string `protobuf:"bytes,2,opt,name=why,proto3" json:"why,omitempty"`
-	// others is how many more wait for the same; their slots have higher numbers.
+	// others counts the additional tasks that wait for the same reason. They have higher slot numbers.
 	Others        uint32 `protobuf:"varint,3,opt,name=others,proto3" json:"others,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -702,17 +700,17 @@ func (x *WaitingTask) GetOthers() uint32 {
 	return 0
 }
 
-// NodeVerdict is what the scheduler thinks of a node for a service.
+// NodeVerdict is the result of the scheduler's evaluation of a node for a service.
 type NodeVerdict struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	NodeId   string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Hostname string                 `protobuf:"bytes,2,opt,name=hostname,proto3" json:"hostname,omitempty"`
-	// tasks are the names of the service's tasks there, SERVICE.SLOT.
+	// tasks are the names of the service's tasks on the node, SERVICE.SLOT.
 	Tasks []string `protobuf:"bytes,3,rep,name=tasks,proto3" json:"tasks,omitempty"`
-	// place counts the nodes that could take one more task from 1, which would get it;
-	// 0 when it could not.
+	// place is the node's rank among the nodes eligible for one more task. The node with rank 1 would get the
+	// task. It is 0 if the node is not eligible.
 	Place uint32 `protobuf:"varint,4,opt,name=place,proto3" json:"place,omitempty"`
-	// why says what the place is due to, or all that is against it.
+	// why explains the rank, or lists all reasons why the node is not eligible.
 	Why           []string `protobuf:"bytes,5,rep,name=why,proto3" json:"why,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -785,9 +783,9 @@ func (x *NodeVerdict) GetWhy() []string {
 
 type RebalanceServiceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// service is an id, a unique id prefix, or a name.
+	// service is an ID, a unique ID prefix or a name.
 	Service string `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
-	// plan answers with the moves and changes nothing.
+	// plan requests a dry run, which returns the moves and changes nothing.
 	Plan          bool `protobuf:"varint,2,opt,name=plan,proto3" json:"plan,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -840,7 +838,7 @@ func (x *RebalanceServiceRequest) GetPlan() bool {
 type RebalanceServiceResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Service *v1.Service            `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
-	// plan is set when asked for: at most 1,000 moves, in their order.
+	// plan is set if it was requested. It contains at most 1,000 moves, in order.
 	Plan          []*PlannedMove `protobuf:"bytes,2,rep,name=plan,proto3" json:"plan,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -890,7 +888,7 @@ func (x *RebalanceServiceResponse) GetPlan() []*PlannedMove {
 	return nil
 }
 
-// PlannedMove is a task that a rebalance would replace by one on another node.
+// PlannedMove is a task that a rebalance would replace with a task on another node.
 type PlannedMove struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Slot          uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
@@ -963,13 +961,13 @@ type CreateServiceRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Spec    *v1.ServiceSpec        `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	Resolve ResolveImages          `protobuf:"varint,2,opt,name=resolve,proto3,enum=control.v1.ResolveImages" json:"resolve,omitempty"`
-	// keep_image_volumes adds to the spec a mount of a named volume for each volume
-	// that an image declares and no mount covers.
+	// keep_image_volumes adds a named volume mount to the spec for each volume that an image
+	// declares and no mount covers.
 	KeepImageVolumes bool `protobuf:"varint,3,opt,name=keep_image_volumes,json=keepImageVolumes,proto3" json:"keep_image_volumes,omitempty"`
-	// platforms, if any, replace those that the main image is known to exist for: for
-	// callers that have asked the registry themselves. At most 256.
+	// platforms, if not empty, override the supported platforms of the main image. They are for callers that
+	// have queried the registry themselves. The maximum is 256 entries.
 	Platforms []*v1.Platform `protobuf:"bytes,4,rep,name=platforms,proto3" json:"platforms,omitempty"`
-	// allow_unresolved makes an image that cannot be resolved a warning, not an error.
+	// allow_unresolved reports an image that cannot be resolved as a warning instead of an error.
 	AllowUnresolved bool `protobuf:"varint,5,opt,name=allow_unresolved,json=allowUnresolved,proto3" json:"allow_unresolved,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -1095,16 +1093,16 @@ func (x *CreateServiceResponse) GetWarnings() []string {
 type UpdateServiceRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Service string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
-	// version that spec was made from.
+	// version is the object version that spec is based on.
 	Version uint64          `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	Spec    *v1.ServiceSpec `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	Resolve ResolveImages   `protobuf:"varint,4,opt,name=resolve,proto3,enum=control.v1.ResolveImages" json:"resolve,omitempty"`
-	// plan answers with what would change and changes nothing.
+	// plan requests a dry run, which returns the planned changes and changes nothing.
 	Plan bool `protobuf:"varint,5,opt,name=plan,proto3" json:"plan,omitempty"`
 	// force replaces all tasks even if nothing changes.
 	Force bool `protobuf:"varint,6,opt,name=force,proto3" json:"force,omitempty"`
-	// keep_image_volumes adds to the spec a mount of a named volume for each volume
-	// that an image declares and no mount covers.
+	// keep_image_volumes adds a named volume mount to the spec for each volume that an image
+	// declares and no mount covers.
 	KeepImageVolumes bool `protobuf:"varint,7,opt,name=keep_image_volumes,json=keepImageVolumes,proto3" json:"keep_image_volumes,omitempty"`
 	// platforms and allow_unresolved are as in CreateServiceRequest.
 	Platforms       []*v1.Platform                 `protobuf:"bytes,8,rep,name=platforms,proto3" json:"platforms,omitempty"`
@@ -1218,7 +1216,7 @@ type UpdateServiceResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Service  *v1.Service            `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
 	Warnings []string               `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// plan is set when asked for.
+	// plan is set if it was requested.
 	Plan          []*PlannedSlot `protobuf:"bytes,3,rep,name=plan,proto3" json:"plan,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1275,10 +1273,10 @@ func (x *UpdateServiceResponse) GetPlan() []*PlannedSlot {
 	return nil
 }
 
-// PlannedSlot is what an update would do to one slot.
+// PlannedSlot is the effect that an update would have on one slot.
 type PlannedSlot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// slot is as in a task: of a global service node_id tells which one it is.
+	// slot is as in Task. In a global service, node_id identifies the slot.
 	Slot uint32 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
 	// action is keep, replace, create or remove.
 	Action        string `protobuf:"bytes,2,opt,name=action,proto3" json:"action,omitempty"`
@@ -1445,8 +1443,8 @@ func (x *ScaleServiceResponse) GetService() *v1.Service {
 type RollbackServiceRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Service string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
-	// to is a number of the service's history; 0 is the last spec of other tasks
-	// that was rolled out whole.
+	// to is a spec number in the service's history. 0 selects the last completely rolled out spec whose tasks
+	// differ from the current ones.
 	To            uint64 `protobuf:"varint,2,opt,name=to,proto3" json:"to,omitempty"`
 	Version       uint64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1507,8 +1505,8 @@ func (x *RollbackServiceRequest) GetVersion() uint64 {
 type RollbackServiceResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Service *v1.Service            `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
-	// to is the number in the service's history of the spec that was put back; 0
-	// when a request is repeated whose first answer was lost.
+	// to is the history number of the restored spec. It is 0 in the response to a retry of a request whose
+	// first response was lost.
 	To            uint64 `protobuf:"varint,2,opt,name=to,proto3" json:"to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1657,8 +1655,7 @@ func (x *ControlRolloutResponse) GetService() *v1.Service {
 type RunServiceRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Service string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
-	// args, if there are any, replace those of the main container in this run; at
-	// most 4 KiB.
+	// args, if not empty, replace the main container's arguments for this run. The maximum size is 4 KiB.
 	Args          []string `protobuf:"bytes,2,rep,name=args,proto3" json:"args,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1903,29 +1900,26 @@ func (x *FollowServiceRequest) GetService() string {
 
 type FollowServiceResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// service is unset once it was removed. It is without its history, and update
-	// without its progress.
+	// service is unset once the service has been removed. Its history and update.progress are omitted.
 	Service *v1.Service `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
-	// tasks are those that are new or have changed since the message before; with
-	// the first messages all.
+	// tasks are the tasks that are new or changed since the previous message. The initial
+	// messages contain all tasks.
 	Tasks []*v1.Task `protobuf:"bytes,2,rep,name=tasks,proto3" json:"tasks,omitempty"`
-	// routed tells that the kernels of all live nodes send new requests to these
-	// tasks as they are here, and to no earlier ones.
+	// routed is true if the kernels of all live nodes route new requests to the tasks as reported here, and not
+	// to any earlier tasks.
 	Routed bool `protobuf:"varint,3,opt,name=routed,proto3" json:"routed,omitempty"`
-	// removed are the ids of tasks that are gone.
+	// removed are the IDs of deleted tasks.
 	Removed []string `protobuf:"bytes,4,rep,name=removed,proto3" json:"removed,omitempty"`
-	// more tells that this is not all that has changed: the next message has more
-	// of it at once.
+	// more is true if additional changes follow immediately in the next message.
 	More bool `protobuf:"varint,5,opt,name=more,proto3" json:"more,omitempty"`
-	// progress are the slots of service.update that are new or have changed since
-	// the message before; with the first messages all.
+	// progress are the slots of service.update that are new or changed since the previous message. The initial
+	// messages contain all slots.
 	Progress []*v1.SlotUpdate `protobuf:"bytes,6,rep,name=progress,proto3" json:"progress,omitempty"`
-	// dropped are the slots that have no progress any more.
+	// dropped are the slots whose progress entry was removed.
 	Dropped []uint32 `protobuf:"varint,7,rep,packed,name=dropped,proto3" json:"dropped,omitempty"`
-	// desired is how many tasks should run, as in ServiceView.
+	// desired is the number of tasks that should run, as in ServiceView.
 	Desired uint32 `protobuf:"varint,8,opt,name=desired,proto3" json:"desired,omitempty"`
-	// stopping is how many tasks of a service that is paused to zero have yet to end
-	// on nodes that are up.
+	// stopping counts the tasks of a service paused to zero that have not stopped yet on nodes that are up.
 	Stopping      uint32 `protobuf:"varint,12,opt,name=stopping,proto3" json:"stopping,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

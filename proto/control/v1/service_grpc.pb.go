@@ -38,30 +38,28 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ServiceService is what can be asked of services.
+// ServiceService manages services.
 type ServiceServiceClient interface {
 	ListServices(ctx context.Context, in *ListServicesRequest, opts ...grpc.CallOption) (*ListServicesResponse, error)
 	GetService(ctx context.Context, in *GetServiceRequest, opts ...grpc.CallOption) (*GetServiceResponse, error)
-	// ExplainService judges nodes for one more task of the service, as the scheduler
-	// would now: which of them could take it, in which order, and why others could not.
+	// ExplainService evaluates the nodes for one more task of the service, as the scheduler would now. It ranks
+	// the eligible nodes and explains why the others are not eligible.
 	ExplainService(ctx context.Context, in *ExplainServiceRequest, opts ...grpc.CallOption) (*ExplainServiceResponse, error)
-	// RebalanceService begins to move tasks of a replicated service to less loaded
-	// nodes; Service.rebalance tells how far that is. It is refused during a rollout
-	// or another rebalance.
+	// RebalanceService starts moving tasks of a replicated service to less loaded nodes. Service.rebalance
+	// reports the progress. The call is rejected during a rollout or another rebalance.
 	RebalanceService(ctx context.Context, in *RebalanceServiceRequest, opts ...grpc.CallOption) (*RebalanceServiceResponse, error)
 	CreateService(ctx context.Context, in *CreateServiceRequest, opts ...grpc.CallOption) (*CreateServiceResponse, error)
 	UpdateService(ctx context.Context, in *UpdateServiceRequest, opts ...grpc.CallOption) (*UpdateServiceResponse, error)
 	ScaleService(ctx context.Context, in *ScaleServiceRequest, opts ...grpc.CallOption) (*ScaleServiceResponse, error)
 	RollbackService(ctx context.Context, in *RollbackServiceRequest, opts ...grpc.CallOption) (*RollbackServiceResponse, error)
-	// ControlRollout pauses, resumes or promotes a rollout, or restarts, pauses or
-	// resumes the service as a whole.
+	// ControlRollout pauses, resumes or promotes a rollout, or restarts, pauses or resumes the entire service.
 	ControlRollout(ctx context.Context, in *ControlRolloutRequest, opts ...grpc.CallOption) (*ControlRolloutResponse, error)
-	// RunService runs a job now. While a run is under way the job's overlap policy
-	// applies, and a run that it would skip is refused as FailedPrecondition.
+	// RunService runs a job immediately. If a run is in progress, the job's overlap policy applies. If the
+	// policy would skip the new run, the call returns FailedPrecondition.
 	RunService(ctx context.Context, in *RunServiceRequest, opts ...grpc.CallOption) (*RunServiceResponse, error)
 	RemoveService(ctx context.Context, in *RemoveServiceRequest, opts ...grpc.CallOption) (*RemoveServiceResponse, error)
-	// FollowService sends the service, its tasks and the slots of its rollout now,
-	// then what changes of them, and once every node routes to the tasks.
+	// FollowService streams the current service, its tasks and the slots of its rollout, followed by their
+	// changes. It also reports when every node routes to the tasks.
 	FollowService(ctx context.Context, in *FollowServiceRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FollowServiceResponse], error)
 }
 
@@ -206,30 +204,28 @@ type ServiceService_FollowServiceClient = grpc.ServerStreamingClient[FollowServi
 // All implementations must embed UnimplementedServiceServiceServer
 // for forward compatibility.
 //
-// ServiceService is what can be asked of services.
+// ServiceService manages services.
 type ServiceServiceServer interface {
 	ListServices(context.Context, *ListServicesRequest) (*ListServicesResponse, error)
 	GetService(context.Context, *GetServiceRequest) (*GetServiceResponse, error)
-	// ExplainService judges nodes for one more task of the service, as the scheduler
-	// would now: which of them could take it, in which order, and why others could not.
+	// ExplainService evaluates the nodes for one more task of the service, as the scheduler would now. It ranks
+	// the eligible nodes and explains why the others are not eligible.
 	ExplainService(context.Context, *ExplainServiceRequest) (*ExplainServiceResponse, error)
-	// RebalanceService begins to move tasks of a replicated service to less loaded
-	// nodes; Service.rebalance tells how far that is. It is refused during a rollout
-	// or another rebalance.
+	// RebalanceService starts moving tasks of a replicated service to less loaded nodes. Service.rebalance
+	// reports the progress. The call is rejected during a rollout or another rebalance.
 	RebalanceService(context.Context, *RebalanceServiceRequest) (*RebalanceServiceResponse, error)
 	CreateService(context.Context, *CreateServiceRequest) (*CreateServiceResponse, error)
 	UpdateService(context.Context, *UpdateServiceRequest) (*UpdateServiceResponse, error)
 	ScaleService(context.Context, *ScaleServiceRequest) (*ScaleServiceResponse, error)
 	RollbackService(context.Context, *RollbackServiceRequest) (*RollbackServiceResponse, error)
-	// ControlRollout pauses, resumes or promotes a rollout, or restarts, pauses or
-	// resumes the service as a whole.
+	// ControlRollout pauses, resumes or promotes a rollout, or restarts, pauses or resumes the entire service.
 	ControlRollout(context.Context, *ControlRolloutRequest) (*ControlRolloutResponse, error)
-	// RunService runs a job now. While a run is under way the job's overlap policy
-	// applies, and a run that it would skip is refused as FailedPrecondition.
+	// RunService runs a job immediately. If a run is in progress, the job's overlap policy applies. If the
+	// policy would skip the new run, the call returns FailedPrecondition.
 	RunService(context.Context, *RunServiceRequest) (*RunServiceResponse, error)
 	RemoveService(context.Context, *RemoveServiceRequest) (*RemoveServiceResponse, error)
-	// FollowService sends the service, its tasks and the slots of its rollout now,
-	// then what changes of them, and once every node routes to the tasks.
+	// FollowService streams the current service, its tasks and the slots of its rollout, followed by their
+	// changes. It also reports when every node routes to the tasks.
 	FollowService(*FollowServiceRequest, grpc.ServerStreamingServer[FollowServiceResponse]) error
 	mustEmbedUnimplementedServiceServiceServer()
 }

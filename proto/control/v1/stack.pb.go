@@ -24,16 +24,16 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// OnDrift says what to do about changes that were made by hand since the last
-// revision, and that the declaration would undo.
+// OnDrift specifies how to handle drift: manual changes since the last revision that the
+// declaration would revert.
 type OnDrift int32
 
 const (
-	OnDrift_ON_DRIFT_UNSPECIFIED OnDrift = 0 // refuse
-	// REFUSE: FailedPrecondition, which names them; of a plan too.
+	OnDrift_ON_DRIFT_UNSPECIFIED OnDrift = 0 // defaults to REFUSE
+	// REFUSE: the call fails with FailedPrecondition and lists the changes. This also applies to a plan.
 	OnDrift_ON_DRIFT_REFUSE    OnDrift = 1
 	OnDrift_ON_DRIFT_OVERWRITE OnDrift = 2
-	// KEEP leaves these fields as they are, and applies the others.
+	// KEEP: the drifted fields are preserved, and the other fields are applied.
 	OnDrift_ON_DRIFT_KEEP OnDrift = 3
 )
 
@@ -82,24 +82,24 @@ func (OnDrift) EnumDescriptor() ([]byte, []int) {
 
 type ApplyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// stack is the owner. Its label is added to each object.
+	// stack is the name of the owning stack. Its label is added to each object.
 	Stack string `protobuf:"bytes,1,opt,name=stack,proto3" json:"stack,omitempty"`
-	// objects are at most 1,000. A service without a registry login keeps the one it has.
+	// objects contains at most 1,000 objects. A service without registry credentials keeps its existing ones.
 	Objects *v1.ObjectSet `protobuf:"bytes,2,opt,name=objects,proto3" json:"objects,omitempty"`
-	// plan answers as the write would, refusals included, and changes nothing.
+	// plan requests a dry run, which returns the same response or error as the write and changes nothing.
 	Plan bool `protobuf:"varint,3,opt,name=plan,proto3" json:"plan,omitempty"`
-	// prune removes the services that are not declared, and such networks, secrets and
-	// configs if nothing uses them. It never removes volumes.
+	// prune removes undeclared services, and undeclared networks, secrets and configs that are unused. It never
+	// removes volumes.
 	Prune bool `protobuf:"varint,4,opt,name=prune,proto3" json:"prune,omitempty"`
-	// prune_files is prune for secrets and configs only.
+	// prune_files is like prune, but removes only secrets and configs.
 	PruneFiles bool          `protobuf:"varint,5,opt,name=prune_files,json=pruneFiles,proto3" json:"prune_files,omitempty"`
 	Resolve    ResolveImages `protobuf:"varint,6,opt,name=resolve,proto3,enum=control.v1.ResolveImages" json:"resolve,omitempty"`
 	OnDrift    OnDrift       `protobuf:"varint,7,opt,name=on_drift,json=onDrift,proto3,enum=control.v1.OnDrift" json:"on_drift,omitempty"`
-	// based_on are versions that objects must still have, such as those of a plan that
-	// somebody has approved. Otherwise the answer is a conflict.
+	// based_on are the versions that objects must still have, such as the versions in an approved plan. A
+	// mismatch returns a conflict.
 	BasedOn []*ObjectVersion `protobuf:"bytes,8,rep,name=based_on,json=basedOn,proto3" json:"based_on,omitempty"`
-	// external_volumes are the names of the volumes that the stack does not own. One that it
-	// has owned so far loses the stack's label.
+	// external_volumes are the names of the volumes that the stack does not own. A volume that it previously
+	// owned loses the stack's label.
 	ExternalVolumes []string `protobuf:"bytes,20,rep,name=external_volumes,json=externalVolumes,proto3" json:"external_volumes,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -198,7 +198,7 @@ func (x *ApplyRequest) GetExternalVolumes() []string {
 	return nil
 }
 
-// ObjectVersion is the version of an object, which is found by kind and name.
+// ObjectVersion is the version of an object that is identified by kind and name.
 type ObjectVersion struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Object *v1.ObjectRef          `protobuf:"bytes,1,opt,name=object,proto3" json:"object,omitempty"`
@@ -296,17 +296,17 @@ func (x *ApplyResponse) GetPlan() *StackPlan {
 	return nil
 }
 
-// StackPlan is what a write to a stack does, or would do.
+// StackPlan describes the actual or planned effect of a write to a stack.
 type StackPlan struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// objects are ordered by kind, then name. They include other services that get a
-	// new content of one of the stack's files. When a request is repeated whose answer
-	// was lost, they have only object, action and spec_version.
+	// objects are ordered by kind, then name. They include services outside the stack that get new content of
+	// one of its secrets or configs. In the response to a retry of a request whose first response was lost,
+	// only object, action and spec_version are set.
 	Objects  []*PlannedObject `protobuf:"bytes,1,rep,name=objects,proto3" json:"objects,omitempty"`
 	Warnings []string         `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// revision is the number of the stack's revision afterwards.
+	// revision is the stack's revision number after the write.
 	Revision uint64 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
-	// unchanged: there is nothing to write.
+	// unchanged is true if there is nothing to write.
 	Unchanged     bool `protobuf:"varint,4,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -370,22 +370,21 @@ func (x *StackPlan) GetUnchanged() bool {
 	return false
 }
 
-// PlannedObject is what happens to one object.
+// PlannedObject describes the effect on one object.
 type PlannedObject struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Object *v1.ObjectRef          `protobuf:"bytes,1,opt,name=object,proto3" json:"object,omitempty"`
 	Action v1.ObjectChange_Action `protobuf:"varint,2,opt,name=action,proto3,enum=cluster.v1.ObjectChange_Action" json:"action,omitempty"`
-	// version is the object's before the write.
+	// version is the object's version before the write.
 	Version uint64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
-	// fields are what a CHANGE changes.
+	// fields are the fields that a CHANGE modifies.
 	Fields []*FieldChange `protobuf:"bytes,4,rep,name=fields,proto3" json:"fields,omitempty"`
-	// drift are the fields that were changed by hand: from is the value that they have,
-	// to the one that is declared.
+	// drift are the manually changed fields. In each, from is the current value and to is the declared value.
 	Drift []*FieldChange `protobuf:"bytes,5,rep,name=drift,proto3" json:"drift,omitempty"`
-	// slots are what a CHANGE of a service does to its tasks. Only a plan has them.
+	// slots describe the effect of a service's CHANGE on its tasks. They are set only in a plan.
 	Slots []*PlannedSlot `protobuf:"bytes,6,rep,name=slots,proto3" json:"slots,omitempty"`
-	// spec_version is that of the rollout which the write began in a service; 0 if it
-	// began none, and in a plan.
+	// spec_version identifies the service rollout that the write started. It is 0 if the write
+	// started none, and in a plan.
 	SpecVersion   uint64 `protobuf:"varint,7,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -470,8 +469,8 @@ func (x *PlannedObject) GetSpecVersion() uint64 {
 	return 0
 }
 
-// FieldChange is one field that differs. Values are single lines of bounded length,
-// empty where the field is not set.
+// FieldChange is one field that differs. Values are single lines of limited length, and are
+// empty if the field is unset.
 type FieldChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// field is a path such as "task.image" or "labels.tier".
@@ -535,10 +534,10 @@ func (x *FieldChange) GetTo() string {
 
 type ListStacksRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// page_size is how many stacks to answer with at most; 0 is as many as a page
-	// may have, which is 1,000, and fewer where they are large.
+	// page_size is the maximum number of stacks to return. 0 selects the upper limit, 1,000. A page has fewer
+	// entries if they are large.
 	PageSize int32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// page_token is next_page_token of the page before; empty for the first.
+	// page_token is the next_page_token of the previous page. It is empty for the first page.
 	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -590,9 +589,9 @@ func (x *ListStacksRequest) GetPageToken() string {
 
 type ListStacksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// stacks are ordered by name, each with its present revision only.
+	// stacks are ordered by name. Each includes only its current revision.
 	Stacks []*StackView `protobuf:"bytes,1,rep,name=stacks,proto3" json:"stacks,omitempty"`
-	// next_page_token asks for the next page; empty on the last one.
+	// next_page_token is the token for the next page. It is empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -642,10 +641,10 @@ func (x *ListStacksResponse) GetNextPageToken() string {
 	return ""
 }
 
-// StackView is a stack as it is shown.
+// StackView is a stack with its service and task counts.
 type StackView struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// stack has its revisions without their objects, images and files.
+	// stack omits the objects, images and files of its revisions.
 	Stack    *v1.Stack `protobuf:"bytes,1,opt,name=stack,proto3" json:"stack,omitempty"`
 	Services uint32    `protobuf:"varint,2,opt,name=services,proto3" json:"services,omitempty"`
 	// running and desired are the sums over the services that are not jobs.
@@ -716,7 +715,7 @@ func (x *StackView) GetDesired() uint32 {
 type GetStackRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Stack string                 `protobuf:"bytes,1,opt,name=stack,proto3" json:"stack,omitempty"`
-	// objects asks for the members as a declaration.
+	// objects requests the stack's members in the form of a declaration.
 	Objects       bool `protobuf:"varint,2,opt,name=objects,proto3" json:"objects,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -769,11 +768,11 @@ func (x *GetStackRequest) GetObjects() bool {
 type GetStackResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Stack *StackView             `protobuf:"bytes,1,opt,name=stack,proto3" json:"stack,omitempty"`
-	// services are ordered by name, and without their history.
+	// services are ordered by name. Their history is omitted.
 	Services []*ServiceView `protobuf:"bytes,2,rep,name=services,proto3" json:"services,omitempty"`
-	// objects are the members as they are now, with the contents of configs.
+	// objects are the members in their current state, including the content of configs.
 	Objects *v1.ObjectSet `protobuf:"bytes,3,opt,name=objects,proto3" json:"objects,omitempty"`
-	// waiting says of each retired object why it is still there.
+	// waiting explains why each retired object still exists.
 	Waiting       []string `protobuf:"bytes,4,rep,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -840,7 +839,7 @@ func (x *GetStackResponse) GetWaiting() []string {
 type RollbackStackRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Stack string                 `protobuf:"bytes,1,opt,name=stack,proto3" json:"stack,omitempty"`
-	// to is the number of a revision; 0 is the last earlier one in which no rollout failed.
+	// to is a revision number. 0 selects the last earlier revision in which no rollout failed.
 	To            uint64  `protobuf:"varint,2,opt,name=to,proto3" json:"to,omitempty"`
 	Plan          bool    `protobuf:"varint,3,opt,name=plan,proto3" json:"plan,omitempty"`
 	OnDrift       OnDrift `protobuf:"varint,4,opt,name=on_drift,json=onDrift,proto3,enum=control.v1.OnDrift" json:"on_drift,omitempty"`
@@ -962,7 +961,7 @@ func (x *RollbackStackResponse) GetTo() uint64 {
 type RestartStackRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Stack string                 `protobuf:"bytes,1,opt,name=stack,proto3" json:"stack,omitempty"`
-	// services are full names of members; empty is all that are not jobs.
+	// services are full names of the stack's services. Empty selects all services that are not jobs.
 	Services      []string `protobuf:"bytes,2,rep,name=services,proto3" json:"services,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1014,7 +1013,7 @@ func (x *RestartStackRequest) GetServices() []string {
 
 type RestartStackResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// services are those that are restarted, as in GetStackResponse.
+	// services are the restarted services, as in GetStackResponse.
 	Services      []*ServiceView `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1060,7 +1059,7 @@ func (x *RestartStackResponse) GetServices() []*ServiceView {
 type RemoveStackRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Stack string                 `protobuf:"bytes,1,opt,name=stack,proto3" json:"stack,omitempty"`
-	// volumes removes its volumes too, with their data.
+	// volumes also removes the stack's volumes and their data.
 	Volumes       bool `protobuf:"varint,2,opt,name=volumes,proto3" json:"volumes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1112,7 +1111,7 @@ func (x *RemoveStackRequest) GetVolumes() bool {
 
 type RemoveStackResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// removed are the objects that go; empty when a request is repeated.
+	// removed are the objects being removed. It is empty in the response to a retry.
 	Removed       []*v1.ObjectRef `protobuf:"bytes,1,rep,name=removed,proto3" json:"removed,omitempty"`
 	Warnings      []string        `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -32,23 +32,22 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// StackService is what can be asked of stacks: sets of objects with one owner. Each
-// write is one log entry. No answer holds a secret's content or a credential.
+// StackService manages stacks: sets of objects with one owner. Each write is one log entry. Responses never
+// contain a secret's content or a credential.
 type StackServiceClient interface {
-	// Apply makes the stack what is declared, wholly or not at all. If it is so
-	// already, nothing is written.
+	// Apply atomically updates the stack to match the declaration. If it already matches, nothing is written.
 	Apply(ctx context.Context, in *ApplyRequest, opts ...grpc.CallOption) (*ApplyResponse, error)
-	// ListStacks includes those that Docker's tools made, which have no revisions.
+	// ListStacks includes stacks created by Docker's tools, which have no revisions.
 	ListStacks(ctx context.Context, in *ListStacksRequest, opts ...grpc.CallOption) (*ListStacksResponse, error)
-	// GetStack is NotFound once the removal of a stack is complete.
+	// GetStack returns NotFound once the removal of a stack is complete.
 	GetStack(ctx context.Context, in *GetStackRequest, opts ...grpc.CallOption) (*GetStackResponse, error)
-	// RollbackStack applies an earlier revision, with the images and the contents of
-	// files that it had, and prunes what came later.
+	// RollbackStack applies an earlier revision, with its images and the content of its secrets and configs. It
+	// prunes objects that were added later.
 	RollbackStack(ctx context.Context, in *RollbackStackRequest, opts ...grpc.CallOption) (*RollbackStackResponse, error)
-	// RestartStack replaces the tasks of its services, each by its update policy.
+	// RestartStack replaces the tasks of the stack's services, following each service's update policy.
 	RestartStack(ctx context.Context, in *RestartStackRequest, opts ...grpc.CallOption) (*RestartStackResponse, error)
-	// RemoveStack removes the services. The cluster removes networks and files when
-	// the tasks have stopped, except those that other services use.
+	// RemoveStack removes the stack's services. After their tasks have stopped, the cluster removes the
+	// networks, secrets and configs that no other service uses.
 	RemoveStack(ctx context.Context, in *RemoveStackRequest, opts ...grpc.CallOption) (*RemoveStackResponse, error)
 }
 
@@ -124,23 +123,22 @@ func (c *stackServiceClient) RemoveStack(ctx context.Context, in *RemoveStackReq
 // All implementations must embed UnimplementedStackServiceServer
 // for forward compatibility.
 //
-// StackService is what can be asked of stacks: sets of objects with one owner. Each
-// write is one log entry. No answer holds a secret's content or a credential.
+// StackService manages stacks: sets of objects with one owner. Each write is one log entry. Responses never
+// contain a secret's content or a credential.
 type StackServiceServer interface {
-	// Apply makes the stack what is declared, wholly or not at all. If it is so
-	// already, nothing is written.
+	// Apply atomically updates the stack to match the declaration. If it already matches, nothing is written.
 	Apply(context.Context, *ApplyRequest) (*ApplyResponse, error)
-	// ListStacks includes those that Docker's tools made, which have no revisions.
+	// ListStacks includes stacks created by Docker's tools, which have no revisions.
 	ListStacks(context.Context, *ListStacksRequest) (*ListStacksResponse, error)
-	// GetStack is NotFound once the removal of a stack is complete.
+	// GetStack returns NotFound once the removal of a stack is complete.
 	GetStack(context.Context, *GetStackRequest) (*GetStackResponse, error)
-	// RollbackStack applies an earlier revision, with the images and the contents of
-	// files that it had, and prunes what came later.
+	// RollbackStack applies an earlier revision, with its images and the content of its secrets and configs. It
+	// prunes objects that were added later.
 	RollbackStack(context.Context, *RollbackStackRequest) (*RollbackStackResponse, error)
-	// RestartStack replaces the tasks of its services, each by its update policy.
+	// RestartStack replaces the tasks of the stack's services, following each service's update policy.
 	RestartStack(context.Context, *RestartStackRequest) (*RestartStackResponse, error)
-	// RemoveStack removes the services. The cluster removes networks and files when
-	// the tasks have stopped, except those that other services use.
+	// RemoveStack removes the stack's services. After their tasks have stopped, the cluster removes the
+	// networks, secrets and configs that no other service uses.
 	RemoveStack(context.Context, *RemoveStackRequest) (*RemoveStackResponse, error)
 	mustEmbedUnimplementedStackServiceServer()
 }

@@ -26,14 +26,14 @@ const (
 
 type ListTasksRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Filters are joined by and; those left empty match all. Names are resolved
-	// by the caller. Each has 1,000 ids at most.
+	// A task must match all filters. An empty filter matches all tasks. The caller must resolve names to IDs.
+	// Each list has at most 1,000 IDs.
 	ServiceIds []string `protobuf:"bytes,1,rep,name=service_ids,json=serviceIds,proto3" json:"service_ids,omitempty"`
 	NodeIds    []string `protobuf:"bytes,2,rep,name=node_ids,json=nodeIds,proto3" json:"node_ids,omitempty"`
-	// page_size is how many tasks to answer with at most; 0 is as many as a page
-	// may have, which is 1,000, and fewer where they are large.
+	// page_size is the maximum number of tasks to return. 0 selects the upper limit, 1,000. A page has fewer
+	// entries if they are large.
 	PageSize int32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// page_token is next_page_token of the page before; empty for the first.
+	// page_token is the next_page_token of the previous page. It is empty for the first page.
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// desired selects the tasks whose desired state is one of these.
 	Desired []v1.TaskState `protobuf:"varint,5,rep,packed,name=desired,proto3,enum=cluster.v1.TaskState" json:"desired,omitempty"`
@@ -127,9 +127,9 @@ func (x *ListTasksRequest) GetUpToDate() bool {
 
 type ListTasksResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// tasks are ordered by id.
+	// tasks are ordered by ID.
 	Tasks []*v1.Task `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
-	// next_page_token asks for the next page; empty on the last one.
+	// next_page_token is the token for the next page. It is empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -181,7 +181,7 @@ func (x *ListTasksResponse) GetNextPageToken() string {
 
 type GetTaskRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// task is an id, a unique id prefix, or SERVICE.SLOT for the newest task of a slot.
+	// task is an ID, a unique ID prefix, or SERVICE.SLOT for the newest task of a slot.
 	Task          string `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -270,7 +270,7 @@ func (x *GetTaskResponse) GetTask() *v1.Task {
 
 type RestartTaskRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// task is an id or a unique id prefix.
+	// task is an ID or a unique ID prefix.
 	Task          string `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

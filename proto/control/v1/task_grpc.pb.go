@@ -29,11 +29,11 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// TaskService is what can be asked of tasks.
+// TaskService lists, inspects and restarts tasks.
 type TaskServiceClient interface {
 	ListTasks(ctx context.Context, in *ListTasksRequest, opts ...grpc.CallOption) (*ListTasksResponse, error)
-	// RestartTask begins to replace a task by a new one in its slot; Service.rebalance
-	// tells how far that is. It is refused during a rollout, a rebalance or another restart.
+	// RestartTask starts replacing a task with a new task in the same slot. Service.rebalance reports the
+	// progress. The call is rejected during a rollout, a rebalance or another restart.
 	RestartTask(ctx context.Context, in *RestartTaskRequest, opts ...grpc.CallOption) (*RestartTaskResponse, error)
 	GetTask(ctx context.Context, in *GetTaskRequest, opts ...grpc.CallOption) (*GetTaskResponse, error)
 }
@@ -80,11 +80,11 @@ func (c *taskServiceClient) GetTask(ctx context.Context, in *GetTaskRequest, opt
 // All implementations must embed UnimplementedTaskServiceServer
 // for forward compatibility.
 //
-// TaskService is what can be asked of tasks.
+// TaskService lists, inspects and restarts tasks.
 type TaskServiceServer interface {
 	ListTasks(context.Context, *ListTasksRequest) (*ListTasksResponse, error)
-	// RestartTask begins to replace a task by a new one in its slot; Service.rebalance
-	// tells how far that is. It is refused during a rollout, a rebalance or another restart.
+	// RestartTask starts replacing a task with a new task in the same slot. Service.rebalance reports the
+	// progress. The call is rejected during a rollout, a rebalance or another restart.
 	RestartTask(context.Context, *RestartTaskRequest) (*RestartTaskResponse, error)
 	GetTask(context.Context, *GetTaskRequest) (*GetTaskResponse, error)
 	mustEmbedUnimplementedTaskServiceServer()

@@ -27,10 +27,10 @@ const (
 
 type ListVolumesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// page_size is how many volumes to answer with at most; 0 is as many as a page
-	// may have, which is 1,000, and fewer where they are large.
+	// page_size is the maximum number of volumes to return. 0 selects the upper limit, 1,000. A page has fewer
+	// entries if they are large.
 	PageSize int32 `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// page_token is next_page_token of the page before; empty for the first.
+	// page_token is the next_page_token of the previous page. It is empty for the first page.
 	PageToken     string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -84,7 +84,7 @@ type ListVolumesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// volumes are ordered by name.
 	Volumes []*VolumeView `protobuf:"bytes,1,rep,name=volumes,proto3" json:"volumes,omitempty"`
-	// next_page_token asks for the next page; empty on the last one.
+	// next_page_token is the token for the next page. It is empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -134,24 +134,25 @@ func (x *ListVolumesResponse) GetNextPageToken() string {
 	return ""
 }
 
-// VolumeView is a volume as it is shown.
+// VolumeView is a volume with its nodes and usage.
 type VolumeView struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// volume is as users said, or as the node made it that has used it last.
+	// volume is the user-defined configuration, or else the configuration on the node that used
+	// the volume last.
 	Volume *v1.Volume `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
-	// holders are the nodes that have it, the one that has used it last first.
+	// holders are the nodes that store the volume. The node that used it last comes first.
 	Holders []*VolumeHolder `protobuf:"bytes,2,rep,name=holders,proto3" json:"holders,omitempty"`
-	// services are the names of those that mount it, in order.
+	// services are the sorted names of the services that mount the volume.
 	Services []string `protobuf:"bytes,3,rep,name=services,proto3" json:"services,omitempty"`
 	// move_source and move_target are the hostnames of the nodes of volume.move.
 	MoveSource string `protobuf:"bytes,4,opt,name=move_source,json=moveSource,proto3" json:"move_source,omitempty"`
 	MoveTarget string `protobuf:"bytes,5,opt,name=move_target,json=moveTarget,proto3" json:"move_target,omitempty"`
-	// transfer is what the target of that move last reported.
+	// transfer is the progress last reported by the target of volume.move.
 	Transfer *v1.VolumeTransfer `protobuf:"bytes,6,opt,name=transfer,proto3" json:"transfer,omitempty"`
-	// move_stalled: that move cannot be given up any more, and the node that it waits for
-	// is down or reports an error.
+	// move_stalled is true if volume.move can no longer be aborted, and the node that it waits for is down or
+	// reports an error.
 	MoveStalled bool `protobuf:"varint,7,opt,name=move_stalled,json=moveStalled,proto3" json:"move_stalled,omitempty"`
-	// tasks is how many have it on nodes that are not down.
+	// tasks counts the tasks that use the volume on nodes that are not down.
 	Tasks         uint32 `protobuf:"varint,8,opt,name=tasks,proto3" json:"tasks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -243,12 +244,12 @@ func (x *VolumeView) GetTasks() uint32 {
 	return 0
 }
 
-// VolumeHolder is a node that has a volume.
+// VolumeHolder is a node that stores a volume.
 type VolumeHolder struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	NodeId   string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Hostname string                 `protobuf:"bytes,2,opt,name=hostname,proto3" json:"hostname,omitempty"`
-	// down: the node is.
+	// down is true if the node is down.
 	Down          bool           `protobuf:"varint,3,opt,name=down,proto3" json:"down,omitempty"`
 	Volume        *v1.NodeVolume `protobuf:"bytes,4,opt,name=volume,proto3" json:"volume,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -543,7 +544,7 @@ func (x *RemoveVolumeRequest) GetName() string {
 
 type RemoveVolumeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// down are the hostnames of nodes that are, and remove it when they are back.
+	// down are the hostnames of nodes that are down. They remove the volume when they reconnect.
 	Down          []string `protobuf:"bytes,1,rep,name=down,proto3" json:"down,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -589,9 +590,9 @@ func (x *RemoveVolumeResponse) GetDown() []string {
 type UpdateVolumeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// availability stays as it is when unspecified.
+	// availability is left unchanged if it is unspecified.
 	Availability v1.VolumePolicy_Availability `protobuf:"varint,2,opt,name=availability,proto3,enum=cluster.v1.VolumePolicy_Availability" json:"availability,omitempty"`
-	// add_labels are set after remove_labels were removed.
+	// add_labels are applied after remove_labels.
 	AddLabels     map[string]string `protobuf:"bytes,3,rep,name=add_labels,json=addLabels,proto3" json:"add_labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	RemoveLabels  []string          `protobuf:"bytes,4,rep,name=remove_labels,json=removeLabels,proto3" json:"remove_labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -702,12 +703,12 @@ func (x *UpdateVolumeResponse) GetVolume() *VolumeView {
 
 type MoveVolumesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// names are 1 to 128 volumes of one node. All of them move, or none.
+	// names are 1 to 128 volumes on one node. Either all of them move or none does.
 	Names []string `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
-	// node is the target, by hostname or id.
+	// node is the hostname or ID of the target node.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// max_downtime is how long tasks may be stopped before the move is given up: at
-	// least a second, 10 minutes when not set.
+	// max_downtime is how long tasks may be stopped before the move is aborted. The minimum is 1 s and the
+	// default is 10 min.
 	MaxDowntime   *durationpb.Duration `protobuf:"bytes,3,opt,name=max_downtime,json=maxDowntime,proto3" json:"max_downtime,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -889,11 +890,11 @@ func (*CancelVolumeMoveResponse) Descriptor() ([]byte, []int) {
 	return file_control_v1_volume_proto_rawDescGZIP(), []int{15}
 }
 
-// ChooseVolumeCopyRequest has either node or empty.
+// ChooseVolumeCopyRequest must set either node or empty.
 type ChooseVolumeCopyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// node has the copy to use, by hostname or id.
+	// node is the hostname or ID of the node with the copy to use.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	// empty supersedes every copy, so that the next task creates a new one.
 	Empty         bool `protobuf:"varint,3,opt,name=empty,proto3" json:"empty,omitempty"`
@@ -999,9 +1000,9 @@ func (x *ChooseVolumeCopyResponse) GetVolume() *VolumeView {
 type BackupVolumeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// node is needed where several nodes have a volume of that name.
+	// node is required if several nodes have a volume with that name.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// live allows tasks to use the volume meanwhile.
+	// live allows tasks to use the volume during the backup.
 	Live          bool `protobuf:"varint,3,opt,name=live,proto3" json:"live,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1102,13 +1103,14 @@ func (x *BackupVolumeResponse) GetData() []byte {
 	return nil
 }
 
-// RestoreVolumeRequest: the first message has all fields but data, the others only data.
+// RestoreVolumeRequest is streamed. The first message sets all fields except data, and later
+// messages set only data.
 type RestoreVolumeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// node is needed unless exactly one node has the volume.
+	// node is required unless exactly one node has the volume.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// replace allows a volume that exists to lose its content.
+	// replace allows overwriting the content of an existing volume.
 	Replace       bool   `protobuf:"varint,3,opt,name=replace,proto3" json:"replace,omitempty"`
 	Data          []byte `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -36,26 +36,26 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// VolumeService is what can be asked of volumes with a name.
+// VolumeService manages named volumes.
 type VolumeServiceClient interface {
 	ListVolumes(ctx context.Context, in *ListVolumesRequest, opts ...grpc.CallOption) (*ListVolumesResponse, error)
 	GetVolume(ctx context.Context, in *GetVolumeRequest, opts ...grpc.CallOption) (*GetVolumeResponse, error)
-	// CreateVolume says how a volume is made. A node makes it when a task needs it.
+	// CreateVolume defines a volume. A node creates it when a task needs it.
 	CreateVolume(ctx context.Context, in *CreateVolumeRequest, opts ...grpc.CallOption) (*CreateVolumeResponse, error)
-	// RemoveVolume refuses one that is in use, and names who uses it.
+	// RemoveVolume removes a volume. If it is in use, the call fails and the error lists its users.
 	RemoveVolume(ctx context.Context, in *RemoveVolumeRequest, opts ...grpc.CallOption) (*RemoveVolumeResponse, error)
 	// UpdateVolume changes labels and availability.
 	UpdateVolume(ctx context.Context, in *UpdateVolumeRequest, opts ...grpc.CallOption) (*UpdateVolumeResponse, error)
-	// MoveVolumes begins a move, which goes on without the caller. GetVolume shows it.
+	// MoveVolumes starts a move, which continues in the background. GetVolume shows its progress.
 	MoveVolumes(ctx context.Context, in *MoveVolumesRequest, opts ...grpc.CallOption) (*MoveVolumesResponse, error)
-	// CancelVolumeMove ends a move that has not switched to its target yet.
+	// CancelVolumeMove cancels a move that has not switched to its target yet.
 	CancelVolumeMove(ctx context.Context, in *CancelVolumeMoveRequest, opts ...grpc.CallOption) (*CancelVolumeMoveResponse, error)
 	// ChooseVolumeCopy selects the copy of a volume that tasks use, or lets them start with
 	// an empty volume. It deletes no data.
 	ChooseVolumeCopy(ctx context.Context, in *ChooseVolumeCopyRequest, opts ...grpc.CallOption) (*ChooseVolumeCopyResponse, error)
 	// BackupVolume streams the content of a volume as a tar archive.
 	BackupVolume(ctx context.Context, in *BackupVolumeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupVolumeResponse], error)
-	// RestoreVolume makes a tar archive the content of a volume, wholly or not at all.
+	// RestoreVolume atomically replaces the content of a volume with a tar archive.
 	RestoreVolume(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreVolumeRequest, RestoreVolumeResponse], error)
 }
 
@@ -183,26 +183,26 @@ type VolumeService_RestoreVolumeClient = grpc.ClientStreamingClient[RestoreVolum
 // All implementations must embed UnimplementedVolumeServiceServer
 // for forward compatibility.
 //
-// VolumeService is what can be asked of volumes with a name.
+// VolumeService manages named volumes.
 type VolumeServiceServer interface {
 	ListVolumes(context.Context, *ListVolumesRequest) (*ListVolumesResponse, error)
 	GetVolume(context.Context, *GetVolumeRequest) (*GetVolumeResponse, error)
-	// CreateVolume says how a volume is made. A node makes it when a task needs it.
+	// CreateVolume defines a volume. A node creates it when a task needs it.
 	CreateVolume(context.Context, *CreateVolumeRequest) (*CreateVolumeResponse, error)
-	// RemoveVolume refuses one that is in use, and names who uses it.
+	// RemoveVolume removes a volume. If it is in use, the call fails and the error lists its users.
 	RemoveVolume(context.Context, *RemoveVolumeRequest) (*RemoveVolumeResponse, error)
 	// UpdateVolume changes labels and availability.
 	UpdateVolume(context.Context, *UpdateVolumeRequest) (*UpdateVolumeResponse, error)
-	// MoveVolumes begins a move, which goes on without the caller. GetVolume shows it.
+	// MoveVolumes starts a move, which continues in the background. GetVolume shows its progress.
 	MoveVolumes(context.Context, *MoveVolumesRequest) (*MoveVolumesResponse, error)
-	// CancelVolumeMove ends a move that has not switched to its target yet.
+	// CancelVolumeMove cancels a move that has not switched to its target yet.
 	CancelVolumeMove(context.Context, *CancelVolumeMoveRequest) (*CancelVolumeMoveResponse, error)
 	// ChooseVolumeCopy selects the copy of a volume that tasks use, or lets them start with
 	// an empty volume. It deletes no data.
 	ChooseVolumeCopy(context.Context, *ChooseVolumeCopyRequest) (*ChooseVolumeCopyResponse, error)
 	// BackupVolume streams the content of a volume as a tar archive.
 	BackupVolume(*BackupVolumeRequest, grpc.ServerStreamingServer[BackupVolumeResponse]) error
-	// RestoreVolume makes a tar archive the content of a volume, wholly or not at all.
+	// RestoreVolume atomically replaces the content of a volume with a tar archive.
 	RestoreVolume(grpc.ClientStreamingServer[RestoreVolumeRequest, RestoreVolumeResponse]) error
 	mustEmbedUnimplementedVolumeServiceServer()
 }

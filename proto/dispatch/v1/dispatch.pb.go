@@ -29,9 +29,9 @@ const (
 type FetchFileRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	FileId string                 `protobuf:"bytes,1,opt,name=file_id,json=fileId,proto3" json:"file_id,omitempty"`
-	// revision is 0 for the secret of a volume, which gets the present one.
+	// revision is 0 for the secret of a volume, which always uses the current revision.
 	Revision uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
-	// task_id is the task that a driver's secret is for.
+	// task_id is the task for which a secret driver provides the secret.
 	TaskId        string `protobuf:"bytes,3,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -134,10 +134,10 @@ func (x *FetchFileResponse) GetContent() []byte {
 
 type FindImageUsersRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// names are the full names that would mean nothing on the node any more, at
-	// most 1,000 of 512 bytes at most.
+	// names are the full image names that would be removed from the node: at most 1,000 names of
+	// at most 512 bytes each.
 	Names []string `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
-	// digest is the content that would be gone from the node; empty when it stays
+	// digest identifies the content that would be deleted from the node. It is empty if the content remains
 	// under another name.
 	Digest        string `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -190,12 +190,12 @@ func (x *FindImageUsersRequest) GetDigest() string {
 
 type FindImageUsersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// services are the names of the first five, in order, that name the image
-	// themselves, in their history or by a task that has not ended.
+	// services are the first five names, in sorted order, of the services that refer to the image in their
+	// spec, their history or a task that is not in a terminal state.
 	Services []string `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"`
-	// more is how many further services do.
+	// more counts the additional services that refer to the image.
 	More uint32 `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
-	// elsewhere: the node has a copy of what a user gave to another node.
+	// elsewhere is true if the node's copy is a replica of an image that a user supplied to another node.
 	Elsewhere     bool `protobuf:"varint,3,opt,name=elsewhere,proto3" json:"elsewhere,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -252,7 +252,7 @@ func (x *FindImageUsersResponse) GetElsewhere() bool {
 	return false
 }
 
-// SessionRequest is what a worker says.
+// SessionRequest is a message from a worker.
 type SessionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Kind:
@@ -404,12 +404,12 @@ type SessionRequest_Images struct {
 }
 
 type SessionRequest_Goodbye struct {
-	// goodbye announces a planned stop of the daemon: tasks keep running.
+	// goodbye announces a graceful stop of the daemon. Tasks keep running.
 	Goodbye *Goodbye `protobuf:"bytes,6,opt,name=goodbye,proto3,oneof"`
 }
 
 type SessionRequest_Description struct {
-	// description replaces the one that the node registered with.
+	// description replaces the description that the node registered with.
 	Description *v1.NodeDescription `protobuf:"bytes,7,opt,name=description,proto3,oneof"`
 }
 
@@ -433,7 +433,7 @@ func (*SessionRequest_Description) isSessionRequest_Kind() {}
 
 func (*SessionRequest_Volumes) isSessionRequest_Kind() {}
 
-// SessionResponse is what a manager says.
+// SessionResponse is a message from a manager.
 type SessionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Kind:
@@ -561,7 +561,7 @@ type SessionResponse_Recorded struct {
 }
 
 type SessionResponse_Heartbeat struct {
-	// heartbeat echoes a heartbeat, so that the worker knows the manager lives.
+	// heartbeat echoes a heartbeat, so that the worker can detect that the manager is alive.
 	Heartbeat *Heartbeat `protobuf:"bytes,5,opt,name=heartbeat,proto3,oneof"`
 }
 
@@ -581,17 +581,17 @@ func (*SessionResponse_Heartbeat) isSessionResponse_Kind() {}
 
 func (*SessionResponse_Logs) isSessionResponse_Kind() {}
 
-// Register opens the session. Who the node is comes from its certificate.
+// Register opens the session. The node's identity comes from its certificate.
 type Register struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Description *v1.NodeDescription    `protobuf:"bytes,1,opt,name=description,proto3" json:"description,omitempty"`
 	Images      []*v1.NodeImage        `protobuf:"bytes,2,rep,name=images,proto3" json:"images,omitempty"`
-	// instance is a random id of this run of the daemon: it tells a node that
-	// comes back from another machine that has a copy of its identity.
+	// instance is a random ID of this daemon process. It distinguishes a reconnecting node from another host
+	// with a copy of the node's identity.
 	Instance string           `protobuf:"bytes,3,opt,name=instance,proto3" json:"instance,omitempty"`
 	Volumes  []*v1.NodeVolume `protobuf:"bytes,4,rep,name=volumes,proto3" json:"volumes,omitempty"`
-	// epoch is that of the last recovery that the node knows of. A manager of an earlier one
-	// refuses the session.
+	// epoch is the epoch of the last recovery that the node has recorded. A manager with an earlier epoch
+	// rejects the session.
 	Epoch         uint64 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -666,7 +666,8 @@ func (x *Register) GetEpoch() uint64 {
 type Registered struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	SessionId string                 `protobuf:"bytes,1,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
-	// heartbeat_period; the node is down after three without a heartbeat.
+	// heartbeat_period is the interval between heartbeats. The node is marked down after three
+	// periods without one.
 	HeartbeatPeriod *durationpb.Duration `protobuf:"bytes,2,opt,name=heartbeat_period,json=heartbeatPeriod,proto3" json:"heartbeat_period,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -716,10 +717,10 @@ func (x *Registered) GetHeartbeatPeriod() *durationpb.Duration {
 	return nil
 }
 
-// Redirect says that another manager leads.
+// Redirect reports that another manager is the leader.
 type Redirect struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// leader_addr is HOST:PORT, empty when there is no leader now.
+	// leader_addr is HOST:PORT. It is empty if there is currently no leader.
 	LeaderAddr    string `protobuf:"bytes,1,opt,name=leader_addr,json=leaderAddr,proto3" json:"leader_addr,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -834,7 +835,7 @@ func (*Goodbye) Descriptor() ([]byte, []int) {
 	return file_dispatch_v1_dispatch_proto_rawDescGZIP(), []int{10}
 }
 
-// Acknowledge says that the node's kernel holds the assignments of index.
+// Acknowledge confirms that the assignments at index are programmed in the node's kernel.
 type Acknowledge struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
@@ -879,8 +880,8 @@ func (x *Acknowledge) GetIndex() uint64 {
 	return 0
 }
 
-// ReportStatuses carries what was observed since the last report. The worker
-// keeps them until they are recorded.
+// ReportStatuses carries the task statuses observed since the last report. The worker retains
+// them until they are recorded.
 type ReportStatuses struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sequence      uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
@@ -985,7 +986,7 @@ func (x *TaskReport) GetStatus() *v1.TaskStatus {
 	return nil
 }
 
-// StatusesRecorded says that all reports up to sequence are replicated.
+// StatusesRecorded confirms that all reports up to sequence are replicated.
 type StatusesRecorded struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sequence      uint64                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
@@ -1030,7 +1031,7 @@ func (x *StatusesRecorded) GetSequence() uint64 {
 	return 0
 }
 
-// ReportImages replaces the list of images that the node holds.
+// ReportImages replaces the list of images on the node.
 type ReportImages struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Images        []*v1.NodeImage        `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
@@ -1075,7 +1076,7 @@ func (x *ReportImages) GetImages() []*v1.NodeImage {
 	return nil
 }
 
-// ReportVolumes replaces the list of volumes that the node has.
+// ReportVolumes replaces the list of volumes on the node.
 type ReportVolumes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volumes       []*v1.NodeVolume       `protobuf:"bytes,1,rep,name=volumes,proto3" json:"volumes,omitempty"`
@@ -1120,37 +1121,38 @@ func (x *ReportVolumes) GetVolumes() []*v1.NodeVolume {
 	return nil
 }
 
-// Assignments is what a node should be, whole or as a difference.
+// Assignments is the desired state of a node, as a full set or an incremental update.
 type Assignments struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// index is the log index of the state it was made from.
+	// index is the log index of the state from which the assignments were computed.
 	Index uint64 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	// full replaces everything; otherwise this changes what base gave.
+	// full marks a full set, which replaces all earlier assignments. Otherwise the message is an incremental
+	// update to the assignments at index base.
 	Full bool   `protobuf:"varint,2,opt,name=full,proto3" json:"full,omitempty"`
 	Base uint64 `protobuf:"varint,3,opt,name=base,proto3" json:"base,omitempty"`
-	// tasks to run, hold or stop on this node; in a full set, tasks not listed
-	// do not exist and are removed without a report.
+	// tasks are the tasks to run, keep ready or stop on this node. Tasks missing from a full set no longer
+	// exist, and the node removes them without a status report.
 	Tasks     []*TaskAssignment `protobuf:"bytes,4,rep,name=tasks,proto3" json:"tasks,omitempty"`
 	GoneTasks []string          `protobuf:"bytes,5,rep,name=gone_tasks,json=goneTasks,proto3" json:"gone_tasks,omitempty"`
 	// peers are the other nodes that take part in the overlay.
 	Peers     []*Peer  `protobuf:"bytes,6,rep,name=peers,proto3" json:"peers,omitempty"`
 	GonePeers []string `protobuf:"bytes,7,rep,name=gone_peers,json=gonePeers,proto3" json:"gone_peers,omitempty"`
-	// ports is the mesh: every published port of the cluster.
+	// ports is the routing mesh: every published port of the cluster.
 	Ports []*MeshPort `protobuf:"bytes,8,rep,name=ports,proto3" json:"ports,omitempty"`
-	// gone_ports name only protocol and published.
+	// gone_ports are the removed ports. Only protocol and published are set.
 	GonePorts []*MeshPort `protobuf:"bytes,9,rep,name=gone_ports,json=gonePorts,proto3" json:"gone_ports,omitempty"`
 	// settings are always set.
 	Settings *Settings `protobuf:"bytes,10,opt,name=settings,proto3" json:"settings,omitempty"`
-	// low_water_mark is the lowest index that every live node has acknowledged. A task
-	// that should stop takes no new connections once low_water_mark >= desired_index.
+	// low_water_mark is the highest index that all live nodes have acknowledged. A task that should stop gets
+	// no new connections once low_water_mark >= desired_index.
 	LowWaterMark uint64 `protobuf:"varint,11,opt,name=low_water_mark,json=lowWaterMark,proto3" json:"low_water_mark,omitempty"`
-	// image_orders replace the earlier ones. They are always set in a full set,
-	// and otherwise where they changed.
+	// image_orders replace the earlier orders. They are always set in a full set, and otherwise
+	// only if they changed.
 	ImageOrders *ImageOrders `protobuf:"bytes,12,opt,name=image_orders,json=imageOrders,proto3" json:"image_orders,omitempty"`
-	// services are what names and virtual addresses mean: every service of the
-	// cluster, once for each network that it is in.
+	// services define the DNS names and virtual IPs. Every service in the cluster has one entry
+	// for each of its networks.
 	Services []*MeshService `protobuf:"bytes,13,rep,name=services,proto3" json:"services,omitempty"`
-	// gone_services name only service_id and network_id.
+	// gone_services are the removed entries. Only service_id and network_id are set.
 	GoneServices  []*MeshService `protobuf:"bytes,14,rep,name=gone_services,json=goneServices,proto3" json:"gone_services,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1284,13 +1286,13 @@ func (x *Assignments) GetGoneServices() []*MeshService {
 	return nil
 }
 
-// ImageOrders say which images a node should hold, beside those of its tasks.
+// ImageOrders specify the images that a node should store in addition to the images of its tasks.
 type ImageOrders struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// fetch are images that other nodes hold and of which it should have a copy.
+	// fetch are the images that the node should replicate from other nodes.
 	Fetch []*ImageSource `protobuf:"bytes,1,rep,name=fetch,proto3" json:"fetch,omitempty"`
-	// keep are the digests, among those that the node told it holds, that a
-	// service, its history or a task names, or that were loaded on another node.
+	// keep are the digests to retain among the images that the node reported. Each is referenced by a service,
+	// its history or a task, or was loaded on another node.
 	Keep          []string `protobuf:"bytes,2,rep,name=keep,proto3" json:"keep,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1340,13 +1342,12 @@ func (x *ImageOrders) GetKeep() []string {
 	return nil
 }
 
-// TaskAssignment is a task with what the node needs to prepare it.
+// TaskAssignment is a task with the information that the node needs to prepare it.
 type TaskAssignment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Task  *v1.Task               `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
-	// sources say where the task's images may be fetched from beside their
-	// registries, one for each image that other nodes hold. They are sent only
-	// while the task still needs its image.
+	// sources are the alternatives to the registry for fetching the task's images, one for each image that
+	// other nodes store. They are sent only while the task still needs its image.
 	Sources       []*ImageSource `protobuf:"bytes,2,rep,name=sources,proto3" json:"sources,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1401,18 +1402,19 @@ type Peer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Index uint32                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
-	// data_addr is the IP address of its tunnel endpoint.
+	// data_addr is the IP address of the peer's tunnel endpoint.
 	DataAddr    string `protobuf:"bytes,3,opt,name=data_addr,json=dataAddr,proto3" json:"data_addr,omitempty"`
 	ControlAddr string `protobuf:"bytes,4,opt,name=control_addr,json=controlAddr,proto3" json:"control_addr,omitempty"`
 	GossipAddr  string `protobuf:"bytes,5,opt,name=gossip_addr,json=gossipAddr,proto3" json:"gossip_addr,omitempty"`
 	Hostname    string `protobuf:"bytes,6,opt,name=hostname,proto3" json:"hostname,omitempty"`
-	// attachments of the tasks on it, one for each network that they are in.
+	// attachments contain the addresses of the peer's tasks, with one entry per network.
 	Attachments []*v1.Attachment `protobuf:"bytes,7,rep,name=attachments,proto3" json:"attachments,omitempty"`
-	// addresses are its further IP addresses, at most 16.
+	// addresses are the peer's additional IP addresses, at most 16.
 	Addresses []string `protobuf:"bytes,8,rep,name=addresses,proto3" json:"addresses,omitempty"`
-	// wireguard_key is as in its description.
+	// wireguard_key is as in the peer's NodeDescription.
 	WireguardKey []byte `protobuf:"bytes,9,opt,name=wireguard_key,json=wireguardKey,proto3" json:"wireguard_key,omitempty"`
-	// found are those of data_addr and addresses at which managers found it.
+	// found are the verified addresses: the subset of data_addr and addresses at which managers
+	// reached the peer.
 	Found         []string `protobuf:"bytes,10,rep,name=found,proto3" json:"found,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1518,17 +1520,18 @@ func (x *Peer) GetFound() []string {
 	return nil
 }
 
-// MeshPort is one published port with the tasks that answer it.
+// MeshPort is one published port with the tasks that serve it.
 type MeshPort struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Protocol  v1.Port_Protocol       `protobuf:"varint,1,opt,name=protocol,proto3,enum=cluster.v1.Port_Protocol" json:"protocol,omitempty"`
 	Published uint32                 `protobuf:"varint,2,opt,name=published,proto3" json:"published,omitempty"`
 	Endpoints []*MeshEndpoint        `protobuf:"bytes,3,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
 	ServiceId string                 `protobuf:"bytes,4,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
-	// host_ip and allow are those of the service's port.
+	// host_ip and allow are copied from the service's port.
 	HostIp string   `protobuf:"bytes,5,opt,name=host_ip,json=hostIp,proto3" json:"host_ip,omitempty"`
 	Allow  []string `protobuf:"bytes,6,rep,name=allow,proto3" json:"allow,omitempty"`
-	// on_demand: without endpoints a node holds connections and wakes the service.
+	// on_demand enables scaling from zero: if there are no endpoints, the node queues connections
+	// and wakes the service.
 	OnDemand      bool `protobuf:"varint,7,opt,name=on_demand,json=onDemand,proto3" json:"on_demand,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1613,11 +1616,11 @@ func (x *MeshPort) GetOnDemand() bool {
 	return false
 }
 
-// MeshEndpoint is a task that takes connections.
+// MeshEndpoint is a task that accepts connections.
 type MeshEndpoint struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	TaskId string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
-	// addresses are those on which it answers published ports, IPv4 then IPv6.
+	// addresses are the addresses on which the task serves published ports, IPv4 first.
 	Addresses     []string `protobuf:"bytes,2,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	Target        uint32   `protobuf:"varint,3,opt,name=target,proto3" json:"target,omitempty"`
 	NodeId        string   `protobuf:"bytes,4,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -1683,33 +1686,33 @@ func (x *MeshEndpoint) GetNodeId() string {
 	return ""
 }
 
-// MeshService is a service in one of its networks, with the tasks there that
-// take connections.
+// MeshService is a service in one of its networks, with the tasks that accept connections in that network.
 type MeshService struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ServiceId string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
 	NetworkId string                 `protobuf:"bytes,2,opt,name=network_id,json=networkId,proto3" json:"network_id,omitempty"`
 	Name      string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	// aliases are its further names in this network.
+	// aliases are the service's additional DNS names in this network.
 	Aliases []string `protobuf:"bytes,4,rep,name=aliases,proto3" json:"aliases,omitempty"`
-	// virtual are its own addresses there, IPv4 then IPv6. A service without is
-	// known by the addresses of its endpoints.
+	// virtual are the service's virtual IPs in this network, IPv4 first. If there are none, its name resolves
+	// to the addresses of its endpoints.
 	Virtual []string `protobuf:"bytes,5,rep,name=virtual,proto3" json:"virtual,omitempty"`
 	// endpoints are ordered by task_id.
 	Endpoints []*ServiceEndpoint `protobuf:"bytes,6,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
-	// ports are those of the service's tasks that SRV records tell of.
+	// ports are the task ports that are advertised in SRV records.
 	Ports []*ServicePort `protobuf:"bytes,7,rep,name=ports,proto3" json:"ports,omitempty"`
-	// former are further addresses of its own. Nobody is told them any more, but they
-	// lead to it as before.
+	// former are the service's previous virtual IPs. DNS no longer returns them, but they still
+	// route to the service.
 	Former []string `protobuf:"bytes,8,rep,name=former,proto3" json:"former,omitempty"`
-	// local: its network is, so of the endpoints only those of the own node count.
+	// local is true if the network is node-local. Each node then uses only its own endpoints.
 	Local bool `protobuf:"varint,9,opt,name=local,proto3" json:"local,omitempty"`
-	// guarded: nobody calls its tasks there but callers.
+	// guarded is true if a network policy applies: only the clients in callers may connect to the service's
+	// tasks in this network.
 	Guarded bool          `protobuf:"varint,10,opt,name=guarded,proto3" json:"guarded,omitempty"`
 	Callers []*MeshCaller `protobuf:"bytes,11,rep,name=callers,proto3" json:"callers,omitempty"`
 	// on_demand is as in MeshPort.
 	OnDemand bool `protobuf:"varint,12,opt,name=on_demand,json=onDemand,proto3" json:"on_demand,omitempty"`
-	// stack is the name of the stack that owns the service; empty if none does.
+	// stack is the name of the stack that owns the service, if any.
 	Stack         string `protobuf:"bytes,13,opt,name=stack,proto3" json:"stack,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1836,12 +1839,12 @@ func (x *MeshService) GetStack() string {
 	return ""
 }
 
-// MeshCaller is who may call the tasks of a service in one network.
+// MeshCaller is a network policy rule that allows clients to connect to a service's tasks in one network.
 type MeshCaller struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// prefixes that they call from, ordered.
+	// prefixes are the allowed source prefixes, sorted.
 	Prefixes []string `protobuf:"bytes,1,rep,name=prefixes,proto3" json:"prefixes,omitempty"`
-	// port of the tasks that they may call, and its protocol; neither is all.
+	// port and protocol restrict the rule to one port of the tasks. If both are unset, all ports are allowed.
 	Port          uint32           `protobuf:"varint,2,opt,name=port,proto3" json:"port,omitempty"`
 	Protocol      v1.Port_Protocol `protobuf:"varint,3,opt,name=protocol,proto3,enum=cluster.v1.Port_Protocol" json:"protocol,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1904,9 +1907,9 @@ type ServiceEndpoint struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	TaskId string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
 	NodeId string                 `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// slot is 0 in a global service, where node_id is the slot.
+	// slot is 0 in a global service, where node_id identifies the slot.
 	Slot uint32 `protobuf:"varint,3,opt,name=slot,proto3" json:"slot,omitempty"`
-	// addresses are those in that network, IPv4 then IPv6.
+	// addresses are the task's addresses in that network, IPv4 first.
 	Addresses     []string `protobuf:"bytes,4,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2023,20 +2026,20 @@ func (x *ServicePort) GetTarget() uint32 {
 	return 0
 }
 
-// Network is one that tasks attach to.
+// Network is a network that tasks attach to.
 type Network struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// subnets are the prefixes that its addresses come from, IPv4 then IPv6.
+	// subnets are the prefixes from which the network's addresses are allocated, IPv4 first.
 	Subnets []string `protobuf:"bytes,2,rep,name=subnets,proto3" json:"subnets,omitempty"`
 	Name    string   `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	// internal networks lead nowhere but to their own tasks.
+	// internal networks route only to their own tasks.
 	Internal bool `protobuf:"varint,4,opt,name=internal,proto3" json:"internal,omitempty"`
-	// options are those of its spec.
+	// options are copied from the network's spec.
 	Options map[string]string `protobuf:"bytes,5,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// local: what other nodes have in it does not concern this one.
+	// local networks are node-local: a node ignores the attachments of other nodes.
 	Local bool `protobuf:"varint,6,opt,name=local,proto3" json:"local,omitempty"`
-	// encrypted networks send nothing from node to node in plain text.
+	// encrypted networks encrypt all traffic between nodes.
 	Encrypted     bool `protobuf:"varint,7,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2121,34 +2124,34 @@ func (x *Network) GetEncrypted() bool {
 	return false
 }
 
-// Settings of the cluster that a node needs.
+// Settings are the cluster settings that a node needs.
 type Settings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// self_index is this node's index.
 	SelfIndex    uint32     `protobuf:"varint,1,opt,name=self_index,json=selfIndex,proto3" json:"self_index,omitempty"`
 	Networks     []*Network `protobuf:"bytes,2,rep,name=networks,proto3" json:"networks,omitempty"`
 	DataPathPort uint32     `protobuf:"varint,3,opt,name=data_path_port,json=dataPathPort,proto3" json:"data_path_port,omitempty"`
-	// managers are HOST:PORT of all managers.
+	// managers are the addresses of all managers, HOST:PORT.
 	Managers   []string `protobuf:"bytes,4,rep,name=managers,proto3" json:"managers,omitempty"`
 	GossipKeys [][]byte `protobuf:"bytes,5,rep,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`
 	ClusterId  string   `protobuf:"bytes,6,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// roots_digest is the SHA-256 of the roots that nodes should trust, and tls_sans
-	// are the further names of managers. A node whose certificate differs renews it.
+	// roots_digest is the SHA-256 of the root certificates that nodes should trust. tls_sans are the additional
+	// names of managers. A node whose certificate does not match renews it.
 	RootsDigest     []byte               `protobuf:"bytes,25,opt,name=roots_digest,json=rootsDigest,proto3" json:"roots_digest,omitempty"`
 	TlsSans         []string             `protobuf:"bytes,26,rep,name=tls_sans,json=tlsSans,proto3" json:"tls_sans,omitempty"`
 	HeartbeatPeriod *durationpb.Duration `protobuf:"bytes,7,opt,name=heartbeat_period,json=heartbeatPeriod,proto3" json:"heartbeat_period,omitempty"`
 	// format is the cluster's state format; 0 means 1.
 	Format uint32 `protobuf:"varint,30,opt,name=format,proto3" json:"format,omitempty"`
-	// removed_nodes are the ids of nodes that were removed while their certificates
-	// may still be valid: the 1,000 that were removed last. No node answers them.
+	// removed_nodes are the IDs of removed nodes whose certificates may still be valid, limited to the 1,000
+	// most recently removed. All nodes reject their calls.
 	RemovedNodes []string `protobuf:"bytes,8,rep,name=removed_nodes,json=removedNodes,proto3" json:"removed_nodes,omitempty"`
-	// volumes are those of which users said how they are made, or that they go.
+	// volumes are the volumes that users have defined or marked for removal.
 	Volumes []*v1.Volume `protobuf:"bytes,9,rep,name=volumes,proto3" json:"volumes,omitempty"`
-	// manager_ids are the nodes whose role is manager, and voter_ids those of them that
-	// have their vote. Both are sorted, and empty if the leader is too old to tell.
+	// manager_ids are the nodes with the manager role, and voter_ids are the subset that are voters. Both are
+	// sorted. Both are empty if the leader's version is too old to report them.
 	ManagerIds []string `protobuf:"bytes,80,rep,name=manager_ids,json=managerIds,proto3" json:"manager_ids,omitempty"`
 	VoterIds   []string `protobuf:"bytes,81,rep,name=voter_ids,json=voterIds,proto3" json:"voter_ids,omitempty"`
-	// epoch is that of the cluster's last recovery; 0 if there was none.
+	// epoch is the epoch of the cluster's last recovery, or 0 if there was none.
 	Epoch         uint64 `protobuf:"varint,82,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2289,17 +2292,17 @@ func (x *Settings) GetEpoch() uint64 {
 	return 0
 }
 
-// ImageSource says which other nodes hold an image.
+// ImageSource lists the other nodes that store an image.
 type ImageSource struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// image is the reference that the task's node asks for: the pinned one of the
-	// task's images, or what its spec names when it was not resolved.
+	// image is the reference that the task's node requests: the pinned reference from the task's images, or the
+	// reference in its spec if the image was not resolved.
 	Image string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
-	// digest of the manifest or index that they hold under it.
+	// digest is the digest of the manifest or index that those nodes store under the reference.
 	Digest string `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
 	// addrs are control addresses, HOST:PORT.
 	Addrs []string `protobuf:"bytes,3,rep,name=addrs,proto3" json:"addrs,omitempty"`
-	// loaded: it came from an archive, not from a registry.
+	// loaded is true if the image came from an archive instead of a registry.
 	Loaded        bool `protobuf:"varint,4,opt,name=loaded,proto3" json:"loaded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2363,11 +2366,11 @@ func (x *ImageSource) GetLoaded() bool {
 	return false
 }
 
-// LogSubscription asks the worker to publish logs of its tasks.
+// LogSubscription requests that the worker publish the logs of its tasks.
 type LogSubscription struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// close ends the subscription of that id.
+	// close cancels the subscription with that ID.
 	Close         bool            `protobuf:"varint,2,opt,name=close,proto3" json:"close,omitempty"`
 	TaskIds       []string        `protobuf:"bytes,3,rep,name=task_ids,json=taskIds,proto3" json:"task_ids,omitempty"`
 	Options       *v11.LogOptions `protobuf:"bytes,4,opt,name=options,proto3" json:"options,omitempty"`

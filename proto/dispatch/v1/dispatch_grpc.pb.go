@@ -27,12 +27,11 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// DispatcherService is the wire between managers and workers.
+// DispatcherService is the protocol between managers and workers.
 type DispatcherServiceClient interface {
-	// Session lasts as long as the node is connected. The worker registers
-	// first; the manager answers with registered or redirect, then with the
-	// full assignments, then with differences. Losing the stream means the
-	// node has until its lease ends to come back.
+	// Session lasts as long as the node is connected. The worker registers first. The manager responds with
+	// registered or redirect, then sends the full assignments, then incremental updates. If the stream breaks,
+	// the node must reconnect before its lease expires.
 	Session(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SessionRequest, SessionResponse], error)
 }
 
@@ -61,12 +60,11 @@ type DispatcherService_SessionClient = grpc.BidiStreamingClient[SessionRequest, 
 // All implementations must embed UnimplementedDispatcherServiceServer
 // for forward compatibility.
 //
-// DispatcherService is the wire between managers and workers.
+// DispatcherService is the protocol between managers and workers.
 type DispatcherServiceServer interface {
-	// Session lasts as long as the node is connected. The worker registers
-	// first; the manager answers with registered or redirect, then with the
-	// full assignments, then with differences. Losing the stream means the
-	// node has until its lease ends to come back.
+	// Session lasts as long as the node is connected. The worker registers first. The manager responds with
+	// registered or redirect, then sends the full assignments, then incremental updates. If the stream breaks,
+	// the node must reconnect before its lease expires.
 	Session(grpc.BidiStreamingServer[SessionRequest, SessionResponse]) error
 	mustEmbedUnimplementedDispatcherServiceServer()
 }
@@ -136,13 +134,13 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// InventoryService is what a node asks of what the cluster needs, beside its
-// session: answers are as of now, whatever the session has brought so far.
+// InventoryService lets a node query the cluster outside its session. Responses reflect the current state,
+// regardless of the updates that the session has delivered so far.
 type InventoryServiceClient interface {
-	// FindImageUsers says why an image that the calling node holds has to stay.
+	// FindImageUsers reports why an image on the calling node must be retained.
 	FindImageUsers(ctx context.Context, in *FindImageUsersRequest, opts ...grpc.CallOption) (*FindImageUsersResponse, error)
-	// FetchFile returns what is in a revision of a secret or config. Only a node
-	// with a task that has it, and has not ended, is told.
+	// FetchFile returns the content of a revision of a secret or config. The calling node must have a task that
+	// uses the revision and is not in a terminal state.
 	FetchFile(ctx context.Context, in *FetchFileRequest, opts ...grpc.CallOption) (*FetchFileResponse, error)
 }
 
@@ -178,13 +176,13 @@ func (c *inventoryServiceClient) FetchFile(ctx context.Context, in *FetchFileReq
 // All implementations must embed UnimplementedInventoryServiceServer
 // for forward compatibility.
 //
-// InventoryService is what a node asks of what the cluster needs, beside its
-// session: answers are as of now, whatever the session has brought so far.
+// InventoryService lets a node query the cluster outside its session. Responses reflect the current state,
+// regardless of the updates that the session has delivered so far.
 type InventoryServiceServer interface {
-	// FindImageUsers says why an image that the calling node holds has to stay.
+	// FindImageUsers reports why an image on the calling node must be retained.
 	FindImageUsers(context.Context, *FindImageUsersRequest) (*FindImageUsersResponse, error)
-	// FetchFile returns what is in a revision of a secret or config. Only a node
-	// with a task that has it, and has not ended, is told.
+	// FetchFile returns the content of a revision of a secret or config. The calling node must have a task that
+	// uses the revision and is not in a terminal state.
 	FetchFile(context.Context, *FetchFileRequest) (*FetchFileResponse, error)
 	mustEmbedUnimplementedInventoryServiceServer()
 }

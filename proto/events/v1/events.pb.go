@@ -4,8 +4,7 @@
 // 	protoc        (unknown)
 // source: events/v1/events.proto
 
-// Package events.v1 is the record of what happened in a cluster. See
-// raftstore/journal/DESIGN.md.
+// Package events.v1 defines the cluster's event log. See raftstore/journal/DESIGN.md.
 
 package eventsv1
 
@@ -27,25 +26,24 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Event is one thing that happened to one object. Its texts are single lines of
-// bounded length.
+// Event is one occurrence that concerns one object. Its strings are single lines of limited length.
 type Event struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Position *Position              `protobuf:"bytes,1,opt,name=position,proto3" json:"position,omitempty"`
 	// time is when the leader proposed the change, by the leader's clock.
 	Time *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
-	// type is the kind of the object; proto/event lists them.
+	// type is the kind of the object. proto/event lists the kinds.
 	Type string `protobuf:"bytes,3,opt,name=type,proto3" json:"type,omitempty"`
-	// action is Docker's word where Docker has one: create, update, die. A detail may
-	// follow a colon, as in "health_status: healthy".
+	// action uses Docker's name if there is one, such as create, update or die. A detail may follow a colon, as
+	// in "health_status: healthy".
 	Action string `protobuf:"bytes,4,opt,name=action,proto3" json:"action,omitempty"`
-	// id and name are the object's.
+	// id and name identify the object.
 	Id   string `protobuf:"bytes,5,opt,name=id,proto3" json:"id,omitempty"`
 	Name string `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`
-	// by is who did it: a user ("root@HOSTNAME"), a node ("node/HOSTNAME") or a part of
-	// the leader ("manager/scheduler").
+	// by is the actor: a user ("root@HOSTNAME"), a node ("node/HOSTNAME") or a component of the leader
+	// ("manager/scheduler").
 	By string `protobuf:"bytes,7,opt,name=by,proto3" json:"by,omitempty"`
-	// reason says why, where the cluster knows.
+	// reason is the cause of the event, if it is known.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The service, node and image that the object belongs to or runs, if any.
 	ServiceId   string `protobuf:"bytes,9,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
@@ -55,7 +53,7 @@ type Event struct {
 	Image       string `protobuf:"bytes,13,opt,name=image,proto3" json:"image,omitempty"`
 	// attributes are the details of the action, such as replicas.old and replicas.new.
 	Attributes map[string]string `protobuf:"bytes,14,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// labels are the object's; a task has those of its service and its main container.
+	// labels are the object's labels. A task has the labels of its service and its main container.
 	Labels        map[string]string `protobuf:"bytes,15,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -196,12 +194,13 @@ func (x *Event) GetLabels() map[string]string {
 	return nil
 }
 
-// Position is a place in the order of all events. It is the same on every manager.
+// Position is a position in the total order of events. It is the same on every manager.
 type Position struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// index is the log entry that caused the event.
+	// index is the index of the log entry that caused the event.
 	Index uint64 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	// number counts the events of that entry from 1. 0 is the place after all of them.
+	// number is the event's number within that entry, starting at 1. 0 is the position after all
+	// of the entry's events.
 	Number        uint32 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -251,7 +250,7 @@ func (x *Position) GetNumber() uint32 {
 	return 0
 }
 
-// Origin is who caused a change: a user at a node, a node, or a part of the leader.
+// Origin is the actor that caused a change: a user on a node, a node, or a component of the leader.
 type Origin struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
@@ -312,16 +311,16 @@ func (x *Origin) GetComponent() string {
 	return ""
 }
 
-// Note asks for an event that does not follow from a change of the state.
+// Note is a request to record an event that is not derived from a state change, such as a node event.
 type Note struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// type and id name a service, a task or a node. No event is made if it is gone.
+	// type and id identify a service, a task or a node. No event is recorded if the object no longer exists.
 	Type       string            `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
 	Id         string            `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	Action     string            `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`
 	Reason     string            `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	Attributes map[string]string `protobuf:"bytes,5,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// origin is who did it, if not the proposer.
+	// origin is the actor, if it is not the proposer.
 	Origin        *Origin `protobuf:"bytes,6,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -399,10 +398,10 @@ func (x *Note) GetOrigin() *Origin {
 	return nil
 }
 
-// Gap says that events are no longer kept.
+// Gap indicates that events are no longer retained.
 type Gap struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// through and time are those of the newest such event.
+	// through and time are the position and time of the newest discarded event.
 	Through       *Position              `protobuf:"bytes,1,opt,name=through,proto3" json:"through,omitempty"`
 	Time          *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -453,21 +452,21 @@ func (x *Gap) GetTime() *timestamppb.Timestamp {
 	return nil
 }
 
-// WatchEventsRequest: with none of after, since, until, tail and no_follow the stream
-// starts with the next event that happens.
+// WatchEventsRequest selects events. If none of after, since, until, tail and no_follow is set, the stream
+// starts with the next new event.
 type WatchEventsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// after leaves out the events up to this position.
+	// after excludes the events up to this position.
 	After *Position `protobuf:"bytes,1,opt,name=after,proto3" json:"after,omitempty"`
-	// since leaves out earlier events.
+	// since excludes earlier events.
 	Since *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
-	// until leaves out later events, and ends the stream when that time has come.
+	// until excludes later events and closes the stream when that time is reached.
 	Until *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`
-	// filters are KEY=VALUE, at most 100; see event.ParseFilter.
+	// filters are at most 100 KEY=VALUE entries; see event.ParseFilter.
 	Filters []string `protobuf:"bytes,4,rep,name=filters,proto3" json:"filters,omitempty"`
-	// tail leaves out all but this many of the past events that match; 0 is no limit.
+	// tail limits the past events to this many of the most recent matches. 0 means no limit.
 	Tail uint32 `protobuf:"varint,5,opt,name=tail,proto3" json:"tail,omitempty"`
-	// no_follow ends the stream after the past events.
+	// no_follow closes the stream after the past events.
 	NoFollow      bool `protobuf:"varint,6,opt,name=no_follow,json=noFollow,proto3" json:"no_follow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -547,10 +546,10 @@ func (x *WatchEventsRequest) GetNoFollow() bool {
 
 type WatchEventsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// gap is set when events before these were asked for and are no longer kept.
+	// gap is set if requested events that precede these events are no longer retained.
 	Gap    *Gap     `protobuf:"bytes,1,opt,name=gap,proto3" json:"gap,omitempty"`
 	Events []*Event `protobuf:"bytes,2,rep,name=events,proto3" json:"events,omitempty"`
-	// cursor is how far the stream has come, counting events that did not match.
+	// cursor is the stream's current position, including events that did not match.
 	Cursor        *Position `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -609,9 +608,9 @@ func (x *WatchEventsResponse) GetCursor() *Position {
 
 type ReportEventsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// notes are at most 100.
+	// notes has at most 100 entries.
 	Notes []*Note `protobuf:"bytes,1,rep,name=notes,proto3" json:"notes,omitempty"`
-	// dropped counts the notes that the node had no room for since its last report.
+	// dropped counts the notes that the node discarded since its last report because its buffer was full.
 	Dropped       uint32 `protobuf:"varint,2,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -697,11 +696,11 @@ func (*ReportEventsResponse) Descriptor() ([]byte, []int) {
 	return file_events_v1_events_proto_rawDescGZIP(), []int{8}
 }
 
-// Journal is the events that a manager keeps, as a snapshot holds them.
+// Journal contains the events that a manager retains, in the form stored in a snapshot.
 type Journal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Gap   *Gap                   `protobuf:"bytes,1,opt,name=gap,proto3" json:"gap,omitempty"`
-	// blocks hold the older events, recent the newer ones, both oldest first.
+	// blocks contain the older events, and recent contains the newer events. Both are ordered oldest first.
 	Blocks        []*Block `protobuf:"bytes,2,rep,name=blocks,proto3" json:"blocks,omitempty"`
 	Recent        []*Event `protobuf:"bytes,3,rep,name=recent,proto3" json:"recent,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -759,10 +758,10 @@ func (x *Journal) GetRecent() []*Event {
 	return nil
 }
 
-// Block is a run of events, compressed.
+// Block is a compressed sequence of events.
 type Block struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// last is the position of its last event, and time the latest time of any.
+	// last is the position of the block's last event. time is the latest time of any of its events.
 	Last *Position              `protobuf:"bytes,1,opt,name=last,proto3" json:"last,omitempty"`
 	Time *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
 	// data is an EventList in Snappy's block format.

@@ -4,8 +4,7 @@
 // - protoc             (unknown)
 // source: events/v1/events.proto
 
-// Package events.v1 is the record of what happened in a cluster. See
-// raftstore/journal/DESIGN.md.
+// Package events.v1 defines the cluster's event log. See raftstore/journal/DESIGN.md.
 
 package eventsv1
 
@@ -31,15 +30,14 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// EventService reads the cluster's events, and takes those that only a node sees.
+// EventService streams the cluster's events and accepts events that only a node can observe.
 type EventServiceClient interface {
-	// WatchEvents streams events in the order in which they happened. The first
-	// response comes at once, even without events. The stream ends with Unavailable
-	// when its manager stops leading: ask again with the last cursor as after. A worker
-	// is sent only the events of its own tasks and images.
+	// WatchEvents streams events in the order in which they occurred. The first response is sent immediately,
+	// even if it has no events. The stream fails with Unavailable when its manager loses leadership; retry with
+	// after set to the last cursor. A worker receives only the events of its own tasks and images.
 	WatchEvents(ctx context.Context, in *WatchEventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchEventsResponse], error)
-	// ReportEvents records what was done to tasks of the calling node. Notes about
-	// anything else count as dropped. ResourceExhausted means: too many, try later.
+	// ReportEvents records actions on the tasks of the calling node. Notes about other objects are counted as
+	// dropped. ResourceExhausted means that the node is rate limited and should retry later.
 	ReportEvents(ctx context.Context, in *ReportEventsRequest, opts ...grpc.CallOption) (*ReportEventsResponse, error)
 }
 
@@ -84,15 +82,14 @@ func (c *eventServiceClient) ReportEvents(ctx context.Context, in *ReportEventsR
 // All implementations must embed UnimplementedEventServiceServer
 // for forward compatibility.
 //
-// EventService reads the cluster's events, and takes those that only a node sees.
+// EventService streams the cluster's events and accepts events that only a node can observe.
 type EventServiceServer interface {
-	// WatchEvents streams events in the order in which they happened. The first
-	// response comes at once, even without events. The stream ends with Unavailable
-	// when its manager stops leading: ask again with the last cursor as after. A worker
-	// is sent only the events of its own tasks and images.
+	// WatchEvents streams events in the order in which they occurred. The first response is sent immediately,
+	// even if it has no events. The stream fails with Unavailable when its manager loses leadership; retry with
+	// after set to the last cursor. A worker receives only the events of its own tasks and images.
 	WatchEvents(*WatchEventsRequest, grpc.ServerStreamingServer[WatchEventsResponse]) error
-	// ReportEvents records what was done to tasks of the calling node. Notes about
-	// anything else count as dropped. ResourceExhausted means: too many, try later.
+	// ReportEvents records actions on the tasks of the calling node. Notes about other objects are counted as
+	// dropped. ResourceExhausted means that the node is rate limited and should retry later.
 	ReportEvents(context.Context, *ReportEventsRequest) (*ReportEventsResponse, error)
 	mustEmbedUnimplementedEventServiceServer()
 }

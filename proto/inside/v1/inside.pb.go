@@ -4,8 +4,8 @@
 // 	protoc        (unknown)
 // source: inside/v1/inside.proto
 
-// Package inside.v1 reaches into the containers of running tasks. See
-// worker/inside/DESIGN.md.
+// Package inside.v1 provides access to the containers of running tasks: exec, attach, file copy and port
+// forwarding. See worker/inside/DESIGN.md.
 
 package insidev1
 
@@ -30,9 +30,9 @@ const (
 
 type FindContainerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// target is TASK or SERVICE[.SLOT], and :CONTAINER for another than the main one.
+	// target is TASK or SERVICE[.SLOT]. Append :CONTAINER to select a container other than the main container.
 	Target string `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`
-	// exact refuses a service of several tasks; otherwise one of them is chosen.
+	// exact rejects a service that has several tasks. Otherwise one of the tasks is chosen.
 	Exact         bool `protobuf:"varint,2,opt,name=exact,proto3" json:"exact,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -89,7 +89,7 @@ type FindContainerResponse struct {
 	ContainerId string                 `protobuf:"bytes,3,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
 	// name is SERVICE.SLOT.
 	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	// tty and stdin say that the container has a terminal, and an open input.
+	// tty and stdin report whether the container has a terminal and an open standard input.
 	Tty           bool `protobuf:"varint,5,opt,name=tty,proto3" json:"tty,omitempty"`
 	Stdin         bool `protobuf:"varint,6,opt,name=stdin,proto3" json:"stdin,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -171,9 +171,9 @@ func (x *FindContainerResponse) GetStdin() bool {
 type FindImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Image string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
-	// node_id is the node that needs it.
+	// node_id is the node that needs the image.
 	NodeId string `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// registry_auth is a login, as in Docker's X-Registry-Auth header.
+	// registry_auth is a registry credential, as in Docker's X-Registry-Auth header.
 	RegistryAuth  string `protobuf:"bytes,3,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -274,14 +274,14 @@ func (x *FindImageResponse) GetImage() *Image {
 	return nil
 }
 
-// Image is a reference, and the other nodes that hold its content, if any are known.
+// Image is an image reference and the other nodes that are known to store its content.
 type Image struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Reference string                 `protobuf:"bytes,1,opt,name=reference,proto3" json:"reference,omitempty"`
 	Digest    string                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
 	// addrs are control addresses, HOST:PORT.
 	Addrs []string `protobuf:"bytes,3,rep,name=addrs,proto3" json:"addrs,omitempty"`
-	// loaded: it came from an archive, not from a registry.
+	// loaded is true if the image came from an archive instead of a registry.
 	Loaded        bool `protobuf:"varint,4,opt,name=loaded,proto3" json:"loaded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -426,7 +426,7 @@ type isOpenSessionRequest_Kind interface {
 }
 
 type OpenSessionRequest_Start struct {
-	// start is the first message, and no other.
+	// start must be the first message and must not be sent again.
 	Start *Start `protobuf:"bytes,1,opt,name=start,proto3,oneof"`
 }
 
@@ -435,7 +435,7 @@ type OpenSessionRequest_Stdin struct {
 }
 
 type OpenSessionRequest_Detach struct {
-	// detach ends the call and leaves the process running. Not for a debug container.
+	// detach closes the call and leaves the process running. It is not allowed for a debug container.
 	Detach bool `protobuf:"varint,3,opt,name=detach,proto3,oneof"`
 }
 
@@ -445,7 +445,7 @@ func (*OpenSessionRequest_Stdin) isOpenSessionRequest_Kind() {}
 
 func (*OpenSessionRequest_Detach) isOpenSessionRequest_Kind() {}
 
-// Start says which process a session is with.
+// Start selects the process of a session.
 type Start struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ContainerId string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
@@ -455,9 +455,9 @@ type Start struct {
 	//	*Start_Attach
 	//	*Start_Debug
 	Kind isStart_Kind `protobuf_oneof:"kind"`
-	// stdin says that input will follow.
+	// stdin indicates that the caller will send input.
 	Stdin bool `protobuf:"varint,5,opt,name=stdin,proto3" json:"stdin,omitempty"`
-	// size is the first size of the terminal, if there is one.
+	// size is the initial size of the terminal, if there is one.
 	Size          *Size `protobuf:"bytes,6,opt,name=size,proto3" json:"size,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -574,7 +574,7 @@ func (*Start_Debug) isStart_Kind() {}
 type Exec struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Command *Command               `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"`
-	// detached runs it without input and output; the call ends once it has started.
+	// detached runs the command without input and output. The call returns once the command has started.
 	Detached      bool `protobuf:"varint,2,opt,name=detached,proto3" json:"detached,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -624,7 +624,7 @@ func (x *Exec) GetDetached() bool {
 	return false
 }
 
-// Attach connects to the container's first process.
+// Attach connects to the container's main process.
 type Attach struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -661,10 +661,10 @@ func (*Attach) Descriptor() ([]byte, []int) {
 	return file_inside_v1_inside_proto_rawDescGZIP(), []int{8}
 }
 
-// Debug runs a container of another image in the container's namespaces.
+// Debug runs a container from another image in the target container's namespaces.
 type Debug struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// command may be without args, for the image's own.
+	// command may omit args to run the image's default command.
 	Command       *Command `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"`
 	Image         *Image   `protobuf:"bytes,2,opt,name=image,proto3" json:"image,omitempty"`
 	RegistryAuth  string   `protobuf:"bytes,3,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
@@ -723,18 +723,18 @@ func (x *Debug) GetRegistryAuth() string {
 	return ""
 }
 
-// Command is a process to start. What it leaves empty is the container's.
+// Command is a process to start. Empty fields are inherited from the container.
 type Command struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Args  []string               `protobuf:"bytes,1,rep,name=args,proto3" json:"args,omitempty"`
-	// env is KEY=VALUE.
+	// env entries are KEY=VALUE.
 	Env []string `protobuf:"bytes,2,rep,name=env,proto3" json:"env,omitempty"`
 	// user is NAME|UID[:GROUP|GID].
 	User string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
 	// dir is an absolute path.
 	Dir string `protobuf:"bytes,4,opt,name=dir,proto3" json:"dir,omitempty"`
 	Tty bool   `protobuf:"varint,5,opt,name=tty,proto3" json:"tty,omitempty"`
-	// privileged gives it all capabilities.
+	// privileged grants the process all capabilities.
 	Privileged    bool `protobuf:"varint,6,opt,name=privileged,proto3" json:"privileged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -812,7 +812,7 @@ func (x *Command) GetPrivileged() bool {
 	return false
 }
 
-// Size is that of a terminal, in characters: at most 65535 each way.
+// Size is the size of a terminal in characters, at most 65535 in each dimension.
 type Size struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Columns       uint32                 `protobuf:"varint,1,opt,name=columns,proto3" json:"columns,omitempty"`
@@ -966,12 +966,12 @@ type isOpenSessionResponse_Kind interface {
 }
 
 type OpenSessionResponse_SessionId struct {
-	// session_id comes before any output, once the process runs.
+	// session_id is sent once the process is running, before any output.
 	SessionId string `protobuf:"bytes,1,opt,name=session_id,json=sessionId,proto3,oneof"`
 }
 
 type OpenSessionResponse_Stdout struct {
-	// stdout is also all output of a terminal.
+	// stdout carries standard output, or all output if there is a terminal.
 	Stdout []byte `protobuf:"bytes,2,opt,name=stdout,proto3,oneof"`
 }
 
@@ -980,7 +980,8 @@ type OpenSessionResponse_Stderr struct {
 }
 
 type OpenSessionResponse_Notice struct {
-	// notice is a line for people: an image is being pulled, or output was dropped.
+	// notice is a human-readable line, which reports that an image is being pulled or that
+	// output was dropped.
 	Notice string `protobuf:"bytes,4,opt,name=notice,proto3,oneof"`
 }
 
@@ -999,12 +1000,12 @@ func (*OpenSessionResponse_Notice) isOpenSessionResponse_Kind() {}
 
 func (*OpenSessionResponse_Exit) isOpenSessionResponse_Kind() {}
 
-// Exit is how a process ended.
+// Exit describes how a process exited.
 type Exit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// code is its exit status, or 128 and the signal that ended it.
+	// code is the exit status, or 128 plus the number of the signal that terminated the process.
 	Code int32 `protobuf:"varint,1,opt,name=code,proto3" json:"code,omitempty"`
-	// err is set if the program was not found (127) or could not be executed (126).
+	// err is set if the binary was not found (127) or could not be executed (126).
 	Err           string `protobuf:"bytes,2,opt,name=err,proto3" json:"err,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1322,9 +1323,9 @@ func (*ResizeContainerResponse) Descriptor() ([]byte, []int) {
 type StatPathRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ContainerId string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
-	// path counts from the container's root.
+	// path is relative to the container's root.
 	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	// follow takes a symbolic link at path for what it leads to.
+	// follow dereferences a symbolic link at path.
 	Follow        bool `protobuf:"varint,3,opt,name=follow,proto3" json:"follow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1387,7 +1388,7 @@ type StatPathResponse struct {
 	Mode       uint32                 `protobuf:"varint,1,opt,name=mode,proto3" json:"mode,omitempty"`
 	SizeBytes  int64                  `protobuf:"varint,2,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	ModifiedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=modified_at,json=modifiedAt,proto3" json:"modified_at,omitempty"`
-	// link_target is the absolute path that a symbolic link leads to in the end.
+	// link_target is the fully resolved absolute target of a symbolic link.
 	LinkTarget    string `protobuf:"bytes,4,opt,name=link_target,json=linkTarget,proto3" json:"link_target,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1457,7 +1458,7 @@ type ReadArchiveRequest struct {
 	ContainerId string `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
 	Path        string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	Follow      bool   `protobuf:"varint,3,opt,name=follow,proto3" json:"follow,omitempty"`
-	// name is what the archive calls the file at path: one path element, or ".".
+	// name is the name that the file at path gets in the archive: one path element, or ".".
 	Name          string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1565,16 +1566,17 @@ func (x *ReadArchiveResponse) GetData() []byte {
 	return nil
 }
 
-// WriteArchiveRequest: the first message has no data, the others nothing else.
+// WriteArchiveRequest is streamed. The first message sets all fields except data, and later
+// messages set only data.
 type WriteArchiveRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ContainerId string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
 	Path        string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	// keep_owners gives files the owners that the archive names, instead of root.
+	// keep_owners preserves the file owners in the archive. Otherwise files are owned by root.
 	KeepOwners bool   `protobuf:"varint,3,opt,name=keep_owners,json=keepOwners,proto3" json:"keep_owners,omitempty"`
 	Data       []byte `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
-	// confine is set for an archive that may be hostile: the one name in path that it may
-	// write to or below, or "." for any. Set-id bits are dropped then.
+	// confine is set for an untrusted archive. It is the only entry in path that the archive may write to or
+	// below, or "." for any entry. If it is set, setuid and setgid bits are dropped.
 	Confine       string `protobuf:"bytes,5,opt,name=confine,proto3" json:"confine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1681,7 +1683,8 @@ func (*WriteArchiveResponse) Descriptor() ([]byte, []int) {
 	return file_inside_v1_inside_proto_rawDescGZIP(), []int{25}
 }
 
-// ForwardPortRequest: the first message has no data, the others nothing else.
+// ForwardPortRequest is streamed. The first message sets all fields except data, and later
+// messages set only data.
 type ForwardPortRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ContainerId   string                 `protobuf:"bytes,1,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
@@ -1745,7 +1748,7 @@ func (x *ForwardPortRequest) GetData() []byte {
 type ForwardPortResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Data  []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
-	// eof says that the task sends no more. It may still receive.
+	// eof indicates that the task has closed its sending side. It may still receive data.
 	Eof           bool `protobuf:"varint,2,opt,name=eof,proto3" json:"eof,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1841,7 +1844,7 @@ func (x *ListProcessesRequest) GetContainerId() string {
 
 type ListProcessesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// processes are ordered by pid, and at most 2,000; omitted counts the rest.
+	// processes contains at most 2,000 processes, ordered by PID. omitted counts the rest.
 	Processes     []*Process `protobuf:"bytes,1,rep,name=processes,proto3" json:"processes,omitempty"`
 	Omitted       uint32     `protobuf:"varint,2,opt,name=omitted,proto3" json:"omitted,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1896,9 +1899,9 @@ func (x *ListProcessesResponse) GetOmitted() uint32 {
 type Process struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Pid   uint32                 `protobuf:"varint,1,opt,name=pid,proto3" json:"pid,omitempty"`
-	// parent_pid is 0 if the parent is outside of the container.
+	// parent_pid is 0 if the parent is outside the container.
 	ParentPid uint32 `protobuf:"varint,2,opt,name=parent_pid,json=parentPid,proto3" json:"parent_pid,omitempty"`
-	// node_pid is its pid on the node.
+	// node_pid is the PID on the host.
 	NodePid uint32 `protobuf:"varint,3,opt,name=node_pid,json=nodePid,proto3" json:"node_pid,omitempty"`
 	// user is a name from the container's /etc/passwd, or a number.
 	User string `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
@@ -1907,7 +1910,7 @@ type Process struct {
 	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	CpuTime       *durationpb.Duration   `protobuf:"bytes,7,opt,name=cpu_time,json=cpuTime,proto3" json:"cpu_time,omitempty"`
 	ResidentBytes int64                  `protobuf:"varint,8,opt,name=resident_bytes,json=residentBytes,proto3" json:"resident_bytes,omitempty"`
-	// command is at most 1 KiB of its command line.
+	// command is the command line, truncated to 1 KiB.
 	Command       string `protobuf:"bytes,9,opt,name=command,proto3" json:"command,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2098,7 +2101,7 @@ func (*KillContainerResponse) Descriptor() ([]byte, []int) {
 type PauseTaskRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	TaskId string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
-	// paused is what the task is to be.
+	// paused is the desired state: true pauses the task and false resumes it.
 	Paused        bool `protobuf:"varint,2,opt,name=paused,proto3" json:"paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

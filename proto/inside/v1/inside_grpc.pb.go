@@ -4,8 +4,8 @@
 // - protoc             (unknown)
 // source: inside/v1/inside.proto
 
-// Package inside.v1 reaches into the containers of running tasks. See
-// worker/inside/DESIGN.md.
+// Package inside.v1 provides access to the containers of running tasks: exec, attach, file copy and port
+// forwarding. See worker/inside/DESIGN.md.
 
 package insidev1
 
@@ -31,12 +31,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// FinderService resolves names for InsideService. Name no node: a manager answers from
-// its copy of the state, also without a quorum, and a worker from its own tasks.
+// FinderService resolves names for InsideService. Call it without a target node. A manager responds from its
+// copy of the state, even without a quorum. A worker responds from its own tasks.
 type FinderServiceClient interface {
-	// FindContainer finds a container of a task that has not ended.
+	// FindContainer finds a container of a task that is not in a terminal state.
 	FindContainer(ctx context.Context, in *FindContainerRequest, opts ...grpc.CallOption) (*FindContainerResponse, error)
-	// FindImage tells which content an image stands for and where a node can fetch it.
+	// FindImage resolves an image to its digest and returns the sources from which a node can fetch it.
 	FindImage(ctx context.Context, in *FindImageRequest, opts ...grpc.CallOption) (*FindImageResponse, error)
 }
 
@@ -72,12 +72,12 @@ func (c *finderServiceClient) FindImage(ctx context.Context, in *FindImageReques
 // All implementations must embed UnimplementedFinderServiceServer
 // for forward compatibility.
 //
-// FinderService resolves names for InsideService. Name no node: a manager answers from
-// its copy of the state, also without a quorum, and a worker from its own tasks.
+// FinderService resolves names for InsideService. Call it without a target node. A manager responds from its
+// copy of the state, even without a quorum. A worker responds from its own tasks.
 type FinderServiceServer interface {
-	// FindContainer finds a container of a task that has not ended.
+	// FindContainer finds a container of a task that is not in a terminal state.
 	FindContainer(context.Context, *FindContainerRequest) (*FindContainerResponse, error)
-	// FindImage tells which content an image stands for and where a node can fetch it.
+	// FindImage resolves an image to its digest and returns the sources from which a node can fetch it.
 	FindImage(context.Context, *FindImageRequest) (*FindImageResponse, error)
 	mustEmbedUnimplementedFinderServiceServer()
 }
@@ -191,34 +191,34 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// InsideService is answered by the node that runs the container (call.To). A container
-// that does not run is FailedPrecondition.
+// InsideService provides exec and other container access. It is served by the node that runs the container
+// (call.To). Calls return FailedPrecondition if the container is not running.
 type InsideServiceClient interface {
-	// OpenSession connects the caller to a process. Closing the sending side ends the input
-	// of a command without a terminal. If the call is cancelled or cut off, a command is
-	// hung up and then killed; an attached container runs on.
+	// OpenSession connects the caller to a process. Closing the sending side closes the standard input of a
+	// command without a terminal. If the call is canceled or the connection is lost, a command receives SIGHUP
+	// and is then killed, while an attached container keeps running.
 	OpenSession(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[OpenSessionRequest, OpenSessionResponse], error)
-	// ResizeSession and SignalSession are calls of their own, so that they do not wait
-	// behind input that the process does not read.
+	// ResizeSession and SignalSession are separate calls, so that they are not blocked behind input that the
+	// process does not read.
 	ResizeSession(ctx context.Context, in *ResizeSessionRequest, opts ...grpc.CallOption) (*ResizeSessionResponse, error)
 	// SignalSession signals a command's process group, or an attached process.
 	SignalSession(ctx context.Context, in *SignalSessionRequest, opts ...grpc.CallOption) (*SignalSessionResponse, error)
-	// ResizeContainer sets the size of the terminal of a container's first process.
+	// ResizeContainer sets the terminal size of a container's main process.
 	ResizeContainer(ctx context.Context, in *ResizeContainerRequest, opts ...grpc.CallOption) (*ResizeContainerResponse, error)
-	// StatPath describes a file of a container. NotFound if there is none.
+	// StatPath describes a file in a container. It returns NotFound if the file does not exist.
 	StatPath(ctx context.Context, in *StatPathRequest, opts ...grpc.CallOption) (*StatPathResponse, error)
 	// ReadArchive streams a file or a directory as a tar archive.
 	ReadArchive(ctx context.Context, in *ReadArchiveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadArchiveResponse], error)
-	// WriteArchive unpacks a tar archive into a directory that exists.
+	// WriteArchive unpacks a tar archive into an existing directory.
 	WriteArchive(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[WriteArchiveRequest, WriteArchiveResponse], error)
-	// ForwardPort carries one TCP connection to a port in the task's network namespace.
-	// Closing the sending side half-closes it.
+	// ForwardPort forwards one TCP connection to a port in the task's network namespace. Closing the sending
+	// side half-closes the connection.
 	ForwardPort(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ForwardPortRequest, ForwardPortResponse], error)
 	// ListProcesses lists a container's processes.
 	ListProcesses(ctx context.Context, in *ListProcessesRequest, opts ...grpc.CallOption) (*ListProcessesResponse, error)
-	// KillContainer sends a signal to a container's first process.
+	// KillContainer sends a signal to a container's main process.
 	KillContainer(ctx context.Context, in *KillContainerRequest, opts ...grpc.CallOption) (*KillContainerResponse, error)
-	// PauseTask freezes or thaws all containers of a task. A repetition changes nothing.
+	// PauseTask freezes or thaws all containers of a task. It is idempotent.
 	PauseTask(ctx context.Context, in *PauseTaskRequest, opts ...grpc.CallOption) (*PauseTaskResponse, error)
 }
 
@@ -362,34 +362,34 @@ func (c *insideServiceClient) PauseTask(ctx context.Context, in *PauseTaskReques
 // All implementations must embed UnimplementedInsideServiceServer
 // for forward compatibility.
 //
-// InsideService is answered by the node that runs the container (call.To). A container
-// that does not run is FailedPrecondition.
+// InsideService provides exec and other container access. It is served by the node that runs the container
+// (call.To). Calls return FailedPrecondition if the container is not running.
 type InsideServiceServer interface {
-	// OpenSession connects the caller to a process. Closing the sending side ends the input
-	// of a command without a terminal. If the call is cancelled or cut off, a command is
-	// hung up and then killed; an attached container runs on.
+	// OpenSession connects the caller to a process. Closing the sending side closes the standard input of a
+	// command without a terminal. If the call is canceled or the connection is lost, a command receives SIGHUP
+	// and is then killed, while an attached container keeps running.
 	OpenSession(grpc.BidiStreamingServer[OpenSessionRequest, OpenSessionResponse]) error
-	// ResizeSession and SignalSession are calls of their own, so that they do not wait
-	// behind input that the process does not read.
+	// ResizeSession and SignalSession are separate calls, so that they are not blocked behind input that the
+	// process does not read.
 	ResizeSession(context.Context, *ResizeSessionRequest) (*ResizeSessionResponse, error)
 	// SignalSession signals a command's process group, or an attached process.
 	SignalSession(context.Context, *SignalSessionRequest) (*SignalSessionResponse, error)
-	// ResizeContainer sets the size of the terminal of a container's first process.
+	// ResizeContainer sets the terminal size of a container's main process.
 	ResizeContainer(context.Context, *ResizeContainerRequest) (*ResizeContainerResponse, error)
-	// StatPath describes a file of a container. NotFound if there is none.
+	// StatPath describes a file in a container. It returns NotFound if the file does not exist.
 	StatPath(context.Context, *StatPathRequest) (*StatPathResponse, error)
 	// ReadArchive streams a file or a directory as a tar archive.
 	ReadArchive(*ReadArchiveRequest, grpc.ServerStreamingServer[ReadArchiveResponse]) error
-	// WriteArchive unpacks a tar archive into a directory that exists.
+	// WriteArchive unpacks a tar archive into an existing directory.
 	WriteArchive(grpc.ClientStreamingServer[WriteArchiveRequest, WriteArchiveResponse]) error
-	// ForwardPort carries one TCP connection to a port in the task's network namespace.
-	// Closing the sending side half-closes it.
+	// ForwardPort forwards one TCP connection to a port in the task's network namespace. Closing the sending
+	// side half-closes the connection.
 	ForwardPort(grpc.BidiStreamingServer[ForwardPortRequest, ForwardPortResponse]) error
 	// ListProcesses lists a container's processes.
 	ListProcesses(context.Context, *ListProcessesRequest) (*ListProcessesResponse, error)
-	// KillContainer sends a signal to a container's first process.
+	// KillContainer sends a signal to a container's main process.
 	KillContainer(context.Context, *KillContainerRequest) (*KillContainerResponse, error)
-	// PauseTask freezes or thaws all containers of a task. A repetition changes nothing.
+	// PauseTask freezes or thaws all containers of a task. It is idempotent.
 	PauseTask(context.Context, *PauseTaskRequest) (*PauseTaskResponse, error)
 	mustEmbedUnimplementedInsideServiceServer()
 }

@@ -73,25 +73,24 @@ func (LogMessage_Stream) EnumDescriptor() ([]byte, []int) {
 	return file_logs_v1_logs_proto_rawDescGZIP(), []int{1, 0}
 }
 
-// LogOptions say which part of each task's log is wanted. They go from the
-// client's command to the node that reads the log as they are.
+// LogOptions select a part of each task's log. They are passed unchanged from the client to the
+// node that reads the log.
 type LogOptions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// follow goes on until the task has ended and all it printed is read.
+	// follow keeps streaming until the task has stopped and all of its logs have been read.
 	Follow bool `protobuf:"varint,1,opt,name=follow,proto3" json:"follow,omitempty"`
-	// tail is how many of the last lines come first; negative is all.
+	// tail is the number of most recent lines to start with. A negative value selects all lines.
 	Tail int64 `protobuf:"varint,2,opt,name=tail,proto3" json:"tail,omitempty"`
-	// since and until bound the time of the lines, both included; unset is
-	// unbounded.
+	// since and until are inclusive limits on the timestamps of the lines. Unset means no limit.
 	Since *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=since,proto3" json:"since,omitempty"`
 	Until *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=until,proto3" json:"until,omitempty"`
-	// container is the name of the one container to read, "main" for the main one;
-	// empty is all of them. A task without such a container has no lines.
+	// container is the name of the container to read, or "main" for the main container. Empty selects all
+	// containers. A task without that container yields no lines.
 	Container string `protobuf:"bytes,5,opt,name=container,proto3" json:"container,omitempty"`
-	// grep selects the lines that match this regular expression (RE2, at most 1,024
-	// bytes); tail counts only those. Empty selects all.
+	// grep selects the lines that match this regular expression (RE2, at most 1,024 bytes). tail counts only
+	// matching lines. Empty selects all lines.
 	Grep string `protobuf:"bytes,6,opt,name=grep,proto3" json:"grep,omitempty"`
-	// details asks for the attrs of each message.
+	// details requests the attrs of each message.
 	Details       bool `protobuf:"varint,7,opt,name=details,proto3" json:"details,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -176,18 +175,17 @@ func (x *LogOptions) GetDetails() bool {
 	return false
 }
 
-// LogMessage is one line, or a piece of at most 16 KiB of a longer one.
+// LogMessage is one line, or a fragment of at most 16 KiB of a longer line.
 type LogMessage struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	TaskId string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
-	// service_id and node_id are the managers' word: a node's own counts for nothing.
+	// service_id and node_id are set by the managers. Values that a node sends are ignored.
 	ServiceId string                 `protobuf:"bytes,2,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
 	NodeId    string                 `protobuf:"bytes,3,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	At        *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=at,proto3" json:"at,omitempty"`
 	Stream    LogMessage_Stream      `protobuf:"varint,5,opt,name=stream,proto3,enum=logs.v1.LogMessage_Stream" json:"stream,omitempty"`
 	Data      []byte                 `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`
-	// container is the init container or sidecar that printed it; empty for the
-	// main container.
+	// container is the init container or sidecar that wrote the line. It is empty for the main container.
 	Container string `protobuf:"bytes,7,opt,name=container,proto3" json:"container,omitempty"`
 	// attrs are the tag, labels and environment variables that the options of the
 	// log driver select.
@@ -286,9 +284,9 @@ type PublishLogsRequest struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	SubscriptionId string                 `protobuf:"bytes,1,opt,name=subscription_id,json=subscriptionId,proto3" json:"subscription_id,omitempty"`
 	Messages       []*LogMessage          `protobuf:"bytes,2,rep,name=messages,proto3" json:"messages,omitempty"`
-	// err says why a task's logs cannot be read.
+	// err is the reason why a task's logs cannot be read.
 	Err string `protobuf:"bytes,3,opt,name=err,proto3" json:"err,omitempty"`
-	// searching says that the node is still reading through lines that do not match.
+	// searching indicates that the node is still scanning lines that do not match.
 	Searching     bool `protobuf:"varint,4,opt,name=searching,proto3" json:"searching,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -27,9 +27,9 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// LogsService carries what tasks print from workers to the manager that leads.
+// LogsService carries task logs from workers to the leader.
 type LogsServiceClient interface {
-	// PublishLogs is how a worker answers a subscription.
+	// PublishLogs streams a worker's logs for a subscription.
 	PublishLogs(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PublishLogsRequest, PublishLogsResponse], error)
 }
 
@@ -58,9 +58,9 @@ type LogsService_PublishLogsClient = grpc.ClientStreamingClient[PublishLogsReque
 // All implementations must embed UnimplementedLogsServiceServer
 // for forward compatibility.
 //
-// LogsService carries what tasks print from workers to the manager that leads.
+// LogsService carries task logs from workers to the leader.
 type LogsServiceServer interface {
-	// PublishLogs is how a worker answers a subscription.
+	// PublishLogs streams a worker's logs for a subscription.
 	PublishLogs(grpc.ClientStreamingServer[PublishLogsRequest, PublishLogsResponse]) error
 	mustEmbedUnimplementedLogsServiceServer()
 }

@@ -26,9 +26,9 @@ const (
 
 type AddManagerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// addr is HOST:PORT of the caller's control port.
+	// addr is the caller's control address, HOST:PORT.
 	Addr string `protobuf:"bytes,1,opt,name=addr,proto3" json:"addr,omitempty"`
-	// max_format is the newest state format that the caller reads; 0 means 1.
+	// max_format is the newest state format that the caller can read. 0 means 1.
 	MaxFormat     uint32 `protobuf:"varint,100,opt,name=max_format,json=maxFormat,proto3" json:"max_format,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -232,7 +232,7 @@ func (*DrainRequest) Descriptor() ([]byte, []int) {
 
 type DrainResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// tasks is how many tasks of the node still run.
+	// tasks is the number of tasks still running on the node.
 	Tasks         uint32 `protobuf:"varint,1,opt,name=tasks,proto3" json:"tasks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

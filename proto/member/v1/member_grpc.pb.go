@@ -30,17 +30,17 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// MemberService is how a node with a certificate takes part in the cluster
-// and takes its leave. Who calls is read from the certificate.
+// MemberService lets a node with a certificate join and leave the cluster. The caller's identity comes from
+// the certificate.
 type MemberServiceClient interface {
-	// AddManager makes the calling manager a voter of the replicated log.
+	// AddManager adds the calling manager as a raft voter.
 	AddManager(ctx context.Context, in *AddManagerRequest, opts ...grpc.CallOption) (*AddManagerResponse, error)
-	// Introduce sets the availability that the calling node begins with.
+	// Introduce sets the initial availability of the calling node.
 	Introduce(ctx context.Context, in *IntroduceRequest, opts ...grpc.CallOption) (*IntroduceResponse, error)
-	// Drain asks for the calling node's tasks to be moved elsewhere. It is refused
-	// while Leave would be.
+	// Drain requests that the calling node's tasks move to other nodes. It is rejected whenever Leave would be.
 	Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (*DrainResponse, error)
-	// Leave forgets the calling node: its entry, its vote, its certificate.
+	// Leave removes the calling node: it deletes the node's record and raft membership and
+	// revokes its certificate.
 	Leave(ctx context.Context, in *LeaveRequest, opts ...grpc.CallOption) (*LeaveResponse, error)
 }
 
@@ -96,17 +96,17 @@ func (c *memberServiceClient) Leave(ctx context.Context, in *LeaveRequest, opts 
 // All implementations must embed UnimplementedMemberServiceServer
 // for forward compatibility.
 //
-// MemberService is how a node with a certificate takes part in the cluster
-// and takes its leave. Who calls is read from the certificate.
+// MemberService lets a node with a certificate join and leave the cluster. The caller's identity comes from
+// the certificate.
 type MemberServiceServer interface {
-	// AddManager makes the calling manager a voter of the replicated log.
+	// AddManager adds the calling manager as a raft voter.
 	AddManager(context.Context, *AddManagerRequest) (*AddManagerResponse, error)
-	// Introduce sets the availability that the calling node begins with.
+	// Introduce sets the initial availability of the calling node.
 	Introduce(context.Context, *IntroduceRequest) (*IntroduceResponse, error)
-	// Drain asks for the calling node's tasks to be moved elsewhere. It is refused
-	// while Leave would be.
+	// Drain requests that the calling node's tasks move to other nodes. It is rejected whenever Leave would be.
 	Drain(context.Context, *DrainRequest) (*DrainResponse, error)
-	// Leave forgets the calling node: its entry, its vote, its certificate.
+	// Leave removes the calling node: it deletes the node's record and raft membership and
+	// revokes its certificate.
 	Leave(context.Context, *LeaveRequest) (*LeaveResponse, error)
 	mustEmbedUnimplementedMemberServiceServer()
 }

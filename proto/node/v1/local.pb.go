@@ -28,13 +28,13 @@ type GetStatusResponse_State int32
 
 const (
 	GetStatusResponse_STATE_UNSPECIFIED GetStatusResponse_State = 0
-	// INACTIVE: in no cluster.
+	// INACTIVE: the node is not in a cluster.
 	GetStatusResponse_STATE_INACTIVE GetStatusResponse_State = 1
 	GetStatusResponse_STATE_PENDING  GetStatusResponse_State = 2
 	GetStatusResponse_STATE_ACTIVE   GetStatusResponse_State = 3
-	// ERROR: in a cluster, but err keeps it from working.
+	// ERROR: the node is in a cluster but does not work. err contains the reason.
 	GetStatusResponse_STATE_ERROR GetStatusResponse_State = 4
-	// LOCKED: a manager that waits for the unlock key.
+	// LOCKED: the node is a manager that is waiting for the unlock key.
 	GetStatusResponse_STATE_LOCKED GetStatusResponse_State = 5
 )
 
@@ -132,9 +132,9 @@ type GetStatusResponse struct {
 	NodeAddr          string                  `protobuf:"bytes,7,opt,name=node_addr,json=nodeAddr,proto3" json:"node_addr,omitempty"`
 	Managers          []string                `protobuf:"bytes,8,rep,name=managers,proto3" json:"managers,omitempty"`
 	ContainerdVersion string                  `protobuf:"bytes,9,opt,name=containerd_version,json=containerdVersion,proto3" json:"containerd_version,omitempty"`
-	// containerd_pid is 0 when containerd is not ours.
+	// containerd_pid is 0 if the daemon does not manage containerd.
 	ContainerdPid int32 `protobuf:"varint,10,opt,name=containerd_pid,json=containerdPid,proto3" json:"containerd_pid,omitempty"`
-	// data_path_encrypted: all that nodes of the cluster send each other is.
+	// data_path_encrypted is true if all traffic between the cluster's nodes is encrypted.
 	DataPathEncrypted bool `protobuf:"varint,11,opt,name=data_path_encrypted,json=dataPathEncrypted,proto3" json:"data_path_encrypted,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -256,15 +256,15 @@ type InitClusterRequest struct {
 	DataPathPort  uint32                   `protobuf:"varint,4,opt,name=data_path_port,json=dataPathPort,proto3" json:"data_path_port,omitempty"`
 	Availability  v1.NodeSpec_Availability `protobuf:"varint,5,opt,name=availability,proto3,enum=cluster.v1.NodeSpec_Availability" json:"availability,omitempty"`
 	Spec          *v1.ClusterSpec          `protobuf:"bytes,6,opt,name=spec,proto3" json:"spec,omitempty"`
-	// default_addr_pools are CIDRs that the cluster's networks are cut from, in this
-	// order; where there is none of a family, see spec.AddrPools.
+	// default_addr_pools are the CIDRs from which the cluster's subnets are allocated, in order. For the
+	// default of an address family without a pool, see spec.AddrPools.
 	DefaultAddrPools []string `protobuf:"bytes,7,rep,name=default_addr_pools,json=defaultAddrPools,proto3" json:"default_addr_pools,omitempty"`
 	// force_new_cluster keeps the state on disk and drops the other managers.
 	ForceNewCluster bool `protobuf:"varint,8,opt,name=force_new_cluster,json=forceNewCluster,proto3" json:"force_new_cluster,omitempty"`
-	// default_addr_pool_mask_length is the prefix length of each subnet of IPv4 that
-	// is cut, up to 29; 0 is 24. Those of IPv6 have 64.
+	// default_addr_pool_mask_length is the prefix length of each allocated IPv4 subnet, at most 29. 0 means 24.
+	// IPv6 subnets are always /64.
 	DefaultAddrPoolMaskLength uint32 `protobuf:"varint,9,opt,name=default_addr_pool_mask_length,json=defaultAddrPoolMaskLength,proto3" json:"default_addr_pool_mask_length,omitempty"`
-	// encrypt_data_path has nodes encrypt all that they send each other.
+	// encrypt_data_path encrypts all traffic between nodes.
 	EncryptDataPath bool `protobuf:"varint,10,opt,name=encrypt_data_path,json=encryptDataPath,proto3" json:"encrypt_data_path,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -375,7 +375,7 @@ type InitClusterResponse struct {
 	NodeId       string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	WorkerToken  string                 `protobuf:"bytes,2,opt,name=worker_token,json=workerToken,proto3" json:"worker_token,omitempty"`
 	ManagerToken string                 `protobuf:"bytes,3,opt,name=manager_token,json=managerToken,proto3" json:"manager_token,omitempty"`
-	// control_addr is HOST:PORT that others join.
+	// control_addr is the address that other nodes join, HOST:PORT.
 	ControlAddr   string `protobuf:"bytes,4,opt,name=control_addr,json=controlAddr,proto3" json:"control_addr,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -441,7 +441,7 @@ func (x *InitClusterResponse) GetControlAddr() string {
 
 type JoinClusterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// remote_addr is HOST[:PORT] of a manager.
+	// remote_addr is the address of a manager, HOST[:PORT].
 	RemoteAddr    string                   `protobuf:"bytes,1,opt,name=remote_addr,json=remoteAddr,proto3" json:"remote_addr,omitempty"`
 	Token         string                   `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
 	AdvertiseAddr string                   `protobuf:"bytes,3,opt,name=advertise_addr,json=advertiseAddr,proto3" json:"advertise_addr,omitempty"`
@@ -658,13 +658,13 @@ func (*UnlockResponse) Descriptor() ([]byte, []int) {
 
 type MoveNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// advertise_addr and data_path_addr are as in JoinClusterRequest. An empty
-	// listen_addr keeps what the node listens on.
+	// advertise_addr and data_path_addr are as in JoinClusterRequest. An empty listen_addr keeps
+	// the current listen address.
 	AdvertiseAddr string `protobuf:"bytes,1,opt,name=advertise_addr,json=advertiseAddr,proto3" json:"advertise_addr,omitempty"`
 	ListenAddr    string `protobuf:"bytes,2,opt,name=listen_addr,json=listenAddr,proto3" json:"listen_addr,omitempty"`
 	DataPathAddr  string `protobuf:"bytes,3,opt,name=data_path_addr,json=dataPathAddr,proto3" json:"data_path_addr,omitempty"`
-	// remote_addr is HOST[:PORT] of a manager, for a node that knows none that is
-	// where it was.
+	// remote_addr is the address of a manager, HOST[:PORT]. It is needed if all managers known to the node have
+	// changed their addresses.
 	RemoteAddr    string `protobuf:"bytes,4,opt,name=remote_addr,json=remoteAddr,proto3" json:"remote_addr,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -730,7 +730,7 @@ func (x *MoveNodeRequest) GetRemoteAddr() string {
 
 type MoveNodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// addr is HOST:PORT of the node's control port now.
+	// addr is the node's new control address, HOST:PORT.
 	Addr          string `protobuf:"bytes,1,opt,name=addr,proto3" json:"addr,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -891,7 +891,7 @@ func (*PreviewLeaveRequest) Descriptor() ([]byte, []int) {
 
 type PreviewLeaveResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// warnings name the volumes on this node, and their services.
+	// warnings list the volumes on this node, and their services.
 	Warnings      []string `protobuf:"bytes,1,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -936,7 +936,7 @@ func (x *PreviewLeaveResponse) GetWarnings() []string {
 
 type CreateDashboardLinkRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// role is what the session may do: viewer, operator or admin.
+	// role is the session's role: viewer, operator or admin.
 	Role          string `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -982,8 +982,7 @@ func (x *CreateDashboardLinkRequest) GetRole() string {
 type CreateDashboardLinkResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Url   string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
-	// fingerprint is the SHA-256 of the dashboard's certificate in hex, if that is
-	// self-signed.
+	// fingerprint is the hex SHA-256 of the dashboard's certificate, if the certificate is self-signed.
 	Fingerprint   string `protobuf:"bytes,2,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1071,11 +1070,12 @@ func (*DescribeMachineRequest) Descriptor() ([]byte, []int) {
 
 type DescribeMachineResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// description has what does not depend on a cluster: no addresses and no troubles.
+	// description contains only the fields that do not depend on a cluster. It has no addresses and no node
+	// conditions (troubles).
 	Description *v1.NodeDescription `protobuf:"bytes,1,opt,name=description,proto3" json:"description,omitempty"`
-	// operating_system is the distribution's name for people; empty if it is not known.
+	// operating_system is the human-readable name of the distribution. It is empty if unknown.
 	OperatingSystem string `protobuf:"bytes,2,opt,name=operating_system,json=operatingSystem,proto3" json:"operating_system,omitempty"`
-	// state_dir is where the daemon keeps its data.
+	// state_dir is the daemon's data directory.
 	StateDir string `protobuf:"bytes,3,opt,name=state_dir,json=stateDir,proto3" json:"state_dir,omitempty"`
 	// cgroup_version is 1 or 2.
 	CgroupVersion uint32 `protobuf:"varint,4,opt,name=cgroup_version,json=cgroupVersion,proto3" json:"cgroup_version,omitempty"`
@@ -1144,7 +1144,7 @@ func (x *DescribeMachineResponse) GetCgroupVersion() uint32 {
 type ResolveImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Image string                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
-	// registry_auth is a login, as in Docker's X-Registry-Auth header.
+	// registry_auth is a registry credential, as in Docker's X-Registry-Auth header.
 	RegistryAuth  string `protobuf:"bytes,2,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1240,7 +1240,7 @@ func (x *ResolveImageResponse) GetImage() *v1.ResolvedImage {
 
 type CheckLoginRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// registry_auth is the login, as in Docker's X-Registry-Auth header.
+	// registry_auth is a registry credential, as in Docker's X-Registry-Auth header.
 	RegistryAuth  string `protobuf:"bytes,1,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1357,12 +1357,12 @@ func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
 
 type DiagnoseResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// differences are one line each; none means that all is as it should be.
+	// differences lists the deviations from the desired state, one line each. It is empty if there are none.
 	Differences  []string `protobuf:"bytes,1,rep,name=differences,proto3" json:"differences,omitempty"`
 	AppliedIndex uint64   `protobuf:"varint,2,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
 	Repairs      uint64   `protobuf:"varint,3,opt,name=repairs,proto3" json:"repairs,omitempty"`
-	// findings are one line each: ways that lead nowhere, what may be in their
-	// way, and the node's troubles and warnings.
+	// findings lists broken routes, their possible causes, and the node's conditions (troubles
+	// and warnings), one line each.
 	Findings      []string `protobuf:"bytes,4,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1482,7 +1482,7 @@ type FetchBlobResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// data is at most 256 KiB.
 	Data []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
-	// size_bytes of the whole blob, in the first message.
+	// size_bytes is the size of the entire blob. It is set in the first message.
 	SizeBytes     int64 `protobuf:"varint,2,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

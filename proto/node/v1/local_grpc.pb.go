@@ -38,37 +38,37 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// LocalService is what a daemon answers over its own socket only.
+// LocalService is served only on the daemon's local socket.
 type LocalServiceClient interface {
-	// GetStatus tells about the daemon and its place in a cluster.
+	// GetStatus returns the status of the daemon and its cluster membership.
 	GetStatus(ctx context.Context, in *GetStatusRequest, opts ...grpc.CallOption) (*GetStatusResponse, error)
 	// InitCluster makes this node the first manager of a new cluster.
 	InitCluster(ctx context.Context, in *InitClusterRequest, opts ...grpc.CallOption) (*InitClusterResponse, error)
-	// JoinCluster makes this node a member.
+	// JoinCluster joins this node to a cluster.
 	JoinCluster(ctx context.Context, in *JoinClusterRequest, opts ...grpc.CallOption) (*JoinClusterResponse, error)
-	// Unlock starts a manager that is locked. InvalidArgument when the key is wrong,
-	// FailedPrecondition when the node is not locked.
+	// Unlock starts a locked manager. It returns InvalidArgument if the key is wrong, and FailedPrecondition if
+	// the node is not locked.
 	Unlock(ctx context.Context, in *UnlockRequest, opts ...grpc.CallOption) (*UnlockResponse, error)
-	// MoveNode makes this member known at another address of its machine.
+	// MoveNode changes this node's advertised address to another address of its host.
 	MoveNode(ctx context.Context, in *MoveNodeRequest, opts ...grpc.CallOption) (*MoveNodeResponse, error)
-	// LeaveCluster stops this node's tasks and forgets the cluster.
+	// LeaveCluster stops this node's tasks and deletes its cluster state.
 	LeaveCluster(ctx context.Context, in *LeaveClusterRequest, opts ...grpc.CallOption) (*LeaveClusterResponse, error)
 	// PreviewLeave lists the volumes that LeaveCluster would take out of the cluster. It
 	// needs no manager.
 	PreviewLeave(ctx context.Context, in *PreviewLeaveRequest, opts ...grpc.CallOption) (*PreviewLeaveResponse, error)
-	// Diagnose compares the kernel with what it should hold, and asks other
-	// nodes and tasks for an answer along the ways that requests take.
+	// Diagnose compares the kernel's state with the desired state, and probes other nodes and tasks along the
+	// routes that requests take.
 	Diagnose(ctx context.Context, in *DiagnoseRequest, opts ...grpc.CallOption) (*DiagnoseResponse, error)
-	// CreateDashboardLink returns a link that starts one session of the dashboard
-	// that this daemon serves. It fails as FailedPrecondition if it serves none.
+	// CreateDashboardLink returns a link that starts one session of this daemon's dashboard. It returns
+	// FailedPrecondition if the daemon does not serve a dashboard.
 	CreateDashboardLink(ctx context.Context, in *CreateDashboardLinkRequest, opts ...grpc.CallOption) (*CreateDashboardLinkResponse, error)
-	// DescribeMachine tells about the machine, also while it is in no cluster.
+	// DescribeMachine describes the host, even if it is not in a cluster.
 	DescribeMachine(ctx context.Context, in *DescribeMachineRequest, opts ...grpc.CallOption) (*DescribeMachineResponse, error)
-	// ResolveImage tells which content an image stands for. A manager answers as it would
-	// for a new service; other nodes ask the registry.
+	// ResolveImage resolves an image to its digest. A manager resolves it as it would for a new service. Other
+	// nodes query the registry.
 	ResolveImage(ctx context.Context, in *ResolveImageRequest, opts ...grpc.CallOption) (*ResolveImageResponse, error)
-	// CheckLogin tries a login at its registry and stores nothing. Unauthenticated means
-	// that the registry refused it.
+	// CheckLogin verifies credentials with their registry and stores nothing. Unauthenticated means that the
+	// registry rejected them.
 	CheckLogin(ctx context.Context, in *CheckLoginRequest, opts ...grpc.CallOption) (*CheckLoginResponse, error)
 }
 
@@ -204,37 +204,37 @@ func (c *localServiceClient) CheckLogin(ctx context.Context, in *CheckLoginReque
 // All implementations must embed UnimplementedLocalServiceServer
 // for forward compatibility.
 //
-// LocalService is what a daemon answers over its own socket only.
+// LocalService is served only on the daemon's local socket.
 type LocalServiceServer interface {
-	// GetStatus tells about the daemon and its place in a cluster.
+	// GetStatus returns the status of the daemon and its cluster membership.
 	GetStatus(context.Context, *GetStatusRequest) (*GetStatusResponse, error)
 	// InitCluster makes this node the first manager of a new cluster.
 	InitCluster(context.Context, *InitClusterRequest) (*InitClusterResponse, error)
-	// JoinCluster makes this node a member.
+	// JoinCluster joins this node to a cluster.
 	JoinCluster(context.Context, *JoinClusterRequest) (*JoinClusterResponse, error)
-	// Unlock starts a manager that is locked. InvalidArgument when the key is wrong,
-	// FailedPrecondition when the node is not locked.
+	// Unlock starts a locked manager. It returns InvalidArgument if the key is wrong, and FailedPrecondition if
+	// the node is not locked.
 	Unlock(context.Context, *UnlockRequest) (*UnlockResponse, error)
-	// MoveNode makes this member known at another address of its machine.
+	// MoveNode changes this node's advertised address to another address of its host.
 	MoveNode(context.Context, *MoveNodeRequest) (*MoveNodeResponse, error)
-	// LeaveCluster stops this node's tasks and forgets the cluster.
+	// LeaveCluster stops this node's tasks and deletes its cluster state.
 	LeaveCluster(context.Context, *LeaveClusterRequest) (*LeaveClusterResponse, error)
 	// PreviewLeave lists the volumes that LeaveCluster would take out of the cluster. It
 	// needs no manager.
 	PreviewLeave(context.Context, *PreviewLeaveRequest) (*PreviewLeaveResponse, error)
-	// Diagnose compares the kernel with what it should hold, and asks other
-	// nodes and tasks for an answer along the ways that requests take.
+	// Diagnose compares the kernel's state with the desired state, and probes other nodes and tasks along the
+	// routes that requests take.
 	Diagnose(context.Context, *DiagnoseRequest) (*DiagnoseResponse, error)
-	// CreateDashboardLink returns a link that starts one session of the dashboard
-	// that this daemon serves. It fails as FailedPrecondition if it serves none.
+	// CreateDashboardLink returns a link that starts one session of this daemon's dashboard. It returns
+	// FailedPrecondition if the daemon does not serve a dashboard.
 	CreateDashboardLink(context.Context, *CreateDashboardLinkRequest) (*CreateDashboardLinkResponse, error)
-	// DescribeMachine tells about the machine, also while it is in no cluster.
+	// DescribeMachine describes the host, even if it is not in a cluster.
 	DescribeMachine(context.Context, *DescribeMachineRequest) (*DescribeMachineResponse, error)
-	// ResolveImage tells which content an image stands for. A manager answers as it would
-	// for a new service; other nodes ask the registry.
+	// ResolveImage resolves an image to its digest. A manager resolves it as it would for a new service. Other
+	// nodes query the registry.
 	ResolveImage(context.Context, *ResolveImageRequest) (*ResolveImageResponse, error)
-	// CheckLogin tries a login at its registry and stores nothing. Unauthenticated means
-	// that the registry refused it.
+	// CheckLogin verifies credentials with their registry and stores nothing. Unauthenticated means that the
+	// registry rejected them.
 	CheckLogin(context.Context, *CheckLoginRequest) (*CheckLoginResponse, error)
 	mustEmbedUnimplementedLocalServiceServer()
 }
@@ -598,9 +598,9 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// PeerService is what a node answers to other nodes.
+// PeerService is the API that a node serves to other nodes.
 type PeerServiceClient interface {
-	// FetchBlob streams content by its digest; NotFound when it is not held.
+	// FetchBlob streams a blob by its digest. It returns NotFound if the node does not have the blob.
 	FetchBlob(ctx context.Context, in *FetchBlobRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FetchBlobResponse], error)
 }
 
@@ -635,9 +635,9 @@ type PeerService_FetchBlobClient = grpc.ServerStreamingClient[FetchBlobResponse]
 // All implementations must embed UnimplementedPeerServiceServer
 // for forward compatibility.
 //
-// PeerService is what a node answers to other nodes.
+// PeerService is the API that a node serves to other nodes.
 type PeerServiceServer interface {
-	// FetchBlob streams content by its digest; NotFound when it is not held.
+	// FetchBlob streams a blob by its digest. It returns NotFound if the node does not have the blob.
 	FetchBlob(*FetchBlobRequest, grpc.ServerStreamingServer[FetchBlobResponse]) error
 	mustEmbedUnimplementedPeerServiceServer()
 }

@@ -78,10 +78,10 @@ func (x *LookUpNameRequest) GetName() string {
 
 type LookUpNameResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// addresses are those that the task is told, in that order; none where nobody
-	// knows the name.
+	// addresses are the addresses that the task would receive, in the same order. It is empty if
+	// the name does not exist.
 	Addresses []string `protobuf:"bytes,1,rep,name=addresses,proto3" json:"addresses,omitempty"`
-	// failure says why nobody could tell; empty otherwise.
+	// failure is the reason why the lookup failed. It is empty otherwise.
 	Failure       string `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -194,8 +194,8 @@ func (x *TryConnectionRequest) GetProtocol() v1.Port_Protocol {
 
 type TryConnectionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// failure says why there was no connection; empty where there was one, or, of
-	// UDP, where nobody refused the packet.
+	// failure is the reason why the connection failed. It is empty on success, which for UDP means that the
+	// packet was not rejected.
 	Failure       string `protobuf:"bytes,1,opt,name=failure,proto3" json:"failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -301,7 +301,7 @@ func (x *FindListenersRequest) GetProtocol() v1.Port_Protocol {
 
 type FindListenersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// addresses are IP addresses; the unspecified one stands for all of the task's.
+	// addresses are IP addresses. The unspecified address means all of the task's addresses.
 	Addresses     []string `protobuf:"bytes,1,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -346,7 +346,7 @@ func (x *FindListenersResponse) GetAddresses() []string {
 
 type CheckWaysRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// node_ids are the other nodes.
+	// node_ids are the nodes to probe.
 	NodeIds       []string `protobuf:"bytes,1,rep,name=node_ids,json=nodeIds,proto3" json:"node_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -391,7 +391,7 @@ func (x *CheckWaysRequest) GetNodeIds() []string {
 
 type CheckWaysResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// findings are one line each, as those of Diagnose.
+	// findings are one line each, as in DiagnoseResponse.
 	Findings      []string `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -30,17 +30,16 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// TraceService is how the leader finds out what becomes of a connection of a
-// task: it asks the nodes at both of its ends.
+// TraceService lets the leader trace a task's connection by querying the nodes at both ends.
 type TraceServiceClient interface {
-	// LookUpName asks for a name as a task of the node does.
+	// LookUpName resolves a DNS name as a task on the node would.
 	LookUpName(ctx context.Context, in *LookUpNameRequest, opts ...grpc.CallOption) (*LookUpNameResponse, error)
-	// TryConnection connects from within a task of the node, and closes at once.
+	// TryConnection opens a connection from within a task on the node, and closes it immediately.
 	TryConnection(ctx context.Context, in *TryConnectionRequest, opts ...grpc.CallOption) (*TryConnectionResponse, error)
-	// FindListeners tells on which addresses a task of the node listens on a port.
+	// FindListeners returns the addresses on which a task on the node listens on a port.
 	FindListeners(ctx context.Context, in *FindListenersRequest, opts ...grpc.CallOption) (*FindListenersResponse, error)
-	// CheckWays asks other nodes for an answer through the tunnel, and looks for
-	// what drops packets on the node itself.
+	// CheckWays checks the routes to other nodes by probing them through the tunnel. It also checks for causes
+	// of packet drops on this node.
 	CheckWays(ctx context.Context, in *CheckWaysRequest, opts ...grpc.CallOption) (*CheckWaysResponse, error)
 }
 
@@ -96,17 +95,16 @@ func (c *traceServiceClient) CheckWays(ctx context.Context, in *CheckWaysRequest
 // All implementations must embed UnimplementedTraceServiceServer
 // for forward compatibility.
 //
-// TraceService is how the leader finds out what becomes of a connection of a
-// task: it asks the nodes at both of its ends.
+// TraceService lets the leader trace a task's connection by querying the nodes at both ends.
 type TraceServiceServer interface {
-	// LookUpName asks for a name as a task of the node does.
+	// LookUpName resolves a DNS name as a task on the node would.
 	LookUpName(context.Context, *LookUpNameRequest) (*LookUpNameResponse, error)
-	// TryConnection connects from within a task of the node, and closes at once.
+	// TryConnection opens a connection from within a task on the node, and closes it immediately.
 	TryConnection(context.Context, *TryConnectionRequest) (*TryConnectionResponse, error)
-	// FindListeners tells on which addresses a task of the node listens on a port.
+	// FindListeners returns the addresses on which a task on the node listens on a port.
 	FindListeners(context.Context, *FindListenersRequest) (*FindListenersResponse, error)
-	// CheckWays asks other nodes for an answer through the tunnel, and looks for
-	// what drops packets on the node itself.
+	// CheckWays checks the routes to other nodes by probing them through the tunnel. It also checks for causes
+	// of packet drops on this node.
 	CheckWays(context.Context, *CheckWaysRequest) (*CheckWaysResponse, error)
 	mustEmbedUnimplementedTraceServiceServer()
 }

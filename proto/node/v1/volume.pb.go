@@ -30,9 +30,9 @@ const (
 	FetchVolumeRequest_PASS_UNSPECIFIED FetchVolumeRequest_Pass = 0
 	// BASE: the files that have not changed since the move began.
 	FetchVolumeRequest_PASS_BASE FetchVolumeRequest_Pass = 1
-	// DELTA: everything, with references in the place of those files.
+	// DELTA: all files, with references in place of the files sent by BASE.
 	FetchVolumeRequest_PASS_DELTA FetchVolumeRequest_Pass = 2
-	// FULL: everything.
+	// FULL: all files.
 	FetchVolumeRequest_PASS_FULL FetchVolumeRequest_Pass = 3
 )
 
@@ -82,7 +82,7 @@ func (FetchVolumeRequest_Pass) EnumDescriptor() ([]byte, []int) {
 type ExportVolumeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// live allows tasks to use the volume meanwhile.
+	// live allows tasks to use the volume during the backup.
 	Live          bool `protobuf:"varint,2,opt,name=live,proto3" json:"live,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -176,12 +176,13 @@ func (x *ExportVolumeResponse) GetData() []byte {
 	return nil
 }
 
-// ImportVolumeRequest: the first message has all fields but data, the others only data.
+// ImportVolumeRequest is streamed. The first message sets all fields except data, and later
+// messages set only data.
 type ImportVolumeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// volume says how it is made where the node does not have it.
+	// volume specifies how the volume is created if it does not exist on the node.
 	Volume *v1.Volume `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
-	// replace allows a volume that exists to lose its content.
+	// replace allows overwriting the content of an existing volume.
 	Replace       bool   `protobuf:"varint,2,opt,name=replace,proto3" json:"replace,omitempty"`
 	Data          []byte `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
 	unknownFields protoimpl.UnknownFields

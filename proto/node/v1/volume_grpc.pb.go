@@ -31,11 +31,11 @@ const (
 //
 // VolumeDataService reads and writes the volumes on a node's disk as tar archives.
 type VolumeDataServiceClient interface {
-	// ExportVolume is the node's part of a backup.
+	// ExportVolume streams a volume from the node for a backup.
 	ExportVolume(ctx context.Context, in *ExportVolumeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ExportVolumeResponse], error)
-	// ImportVolume is the node's part of a restore.
+	// ImportVolume writes a volume on the node for a restore.
 	ImportVolume(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[ImportVolumeRequest, ImportVolumeResponse], error)
-	// FetchVolume is one pass of a move. Only the target of that move is answered.
+	// FetchVolume streams one pass of a move. Only the target of that move may call it.
 	FetchVolume(ctx context.Context, in *FetchVolumeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FetchVolumeResponse], error)
 }
 
@@ -104,11 +104,11 @@ type VolumeDataService_FetchVolumeClient = grpc.ServerStreamingClient[FetchVolum
 //
 // VolumeDataService reads and writes the volumes on a node's disk as tar archives.
 type VolumeDataServiceServer interface {
-	// ExportVolume is the node's part of a backup.
+	// ExportVolume streams a volume from the node for a backup.
 	ExportVolume(*ExportVolumeRequest, grpc.ServerStreamingServer[ExportVolumeResponse]) error
-	// ImportVolume is the node's part of a restore.
+	// ImportVolume writes a volume on the node for a restore.
 	ImportVolume(grpc.ClientStreamingServer[ImportVolumeRequest, ImportVolumeResponse]) error
-	// FetchVolume is one pass of a move. Only the target of that move is answered.
+	// FetchVolume streams one pass of a move. Only the target of that move may call it.
 	FetchVolume(*FetchVolumeRequest, grpc.ServerStreamingServer[FetchVolumeResponse]) error
 	mustEmbedUnimplementedVolumeDataServiceServer()
 }

@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: oidc/v1/oidc.proto
 
-// Package oidc.v1 logs people in through an OpenID Connect provider.
+// Package oidc.v1 logs users in through an OpenID Connect provider.
 
 package oidcv1
 
@@ -62,7 +62,7 @@ func (*GetProviderRequest) Descriptor() ([]byte, []int) {
 	return file_oidc_v1_oidc_proto_rawDescGZIP(), []int{0}
 }
 
-// GetProviderResponse is the part of cluster.v1.OIDC that anybody may know.
+// GetProviderResponse is the public part of cluster.v1.OIDC.
 type GetProviderResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Issuer        string                 `protobuf:"bytes,1,opt,name=issuer,proto3" json:"issuer,omitempty"`
@@ -134,7 +134,7 @@ func (x *GetProviderResponse) GetScopes() []string {
 type LoginRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	IdToken []byte                 `protobuf:"bytes,1,opt,name=id_token,json=idToken,proto3" json:"id_token,omitempty"`
-	// credential_id is the id of the client's token; see cluster.v1.Credential.
+	// credential_id is the ID of the client's token; see cluster.v1.Credential.
 	CredentialId  string `protobuf:"bytes,2,opt,name=credential_id,json=credentialId,proto3" json:"credential_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

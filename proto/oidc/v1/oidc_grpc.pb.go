@@ -4,7 +4,7 @@
 // - protoc             (unknown)
 // source: oidc/v1/oidc.proto
 
-// Package oidc.v1 logs people in through an OpenID Connect provider.
+// Package oidc.v1 logs users in through an OpenID Connect provider.
 
 package oidcv1
 
@@ -33,10 +33,9 @@ const (
 // LoginService exchanges ID tokens for credentials. Its methods fail with
 // FailedPrecondition if the cluster has no provider.
 type LoginServiceClient interface {
-	// GetProvider tells a client where to get an ID token.
+	// GetProvider returns the provider settings that a client needs to obtain an ID token.
 	GetProvider(ctx context.Context, in *GetProviderRequest, opts ...grpc.CallOption) (*GetProviderResponse, error)
-	// Login verifies an ID token and lets a token that the client made authenticate as
-	// its user.
+	// Login verifies an ID token and registers a client-generated token as a credential of the ID token's user.
 	Login(ctx context.Context, in *LoginRequest, opts ...grpc.CallOption) (*LoginResponse, error)
 }
 
@@ -75,10 +74,9 @@ func (c *loginServiceClient) Login(ctx context.Context, in *LoginRequest, opts .
 // LoginService exchanges ID tokens for credentials. Its methods fail with
 // FailedPrecondition if the cluster has no provider.
 type LoginServiceServer interface {
-	// GetProvider tells a client where to get an ID token.
+	// GetProvider returns the provider settings that a client needs to obtain an ID token.
 	GetProvider(context.Context, *GetProviderRequest) (*GetProviderResponse, error)
-	// Login verifies an ID token and lets a token that the client made authenticate as
-	// its user.
+	// Login verifies an ID token and registers a client-generated token as a credential of the ID token's user.
 	Login(context.Context, *LoginRequest) (*LoginResponse, error)
 	mustEmbedUnimplementedLoginServiceServer()
 }

@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: quorum/v1/quorum.proto
 
-// Package quorum.v1 is about the managers as a group: who leads, and whether they are well.
+// Package quorum.v1 covers the leadership and the health of the managers.
 
 package quorumv1
 
@@ -27,7 +27,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Check is what the problem is about.
+// Check identifies the check that found the problem.
 type Problem_Check int32
 
 const (
@@ -104,13 +104,13 @@ func (Problem_Check) EnumDescriptor() ([]byte, []int) {
 	return file_quorum_v1_quorum_proto_rawDescGZIP(), []int{6, 0}
 }
 
-// TransferLeadershipRequest names a goal, so that repeating it changes nothing more.
-// Exactly one field is set, to an id, a unique id prefix or a hostname.
+// TransferLeadershipRequest specifies the desired outcome, so the call is idempotent. Exactly one field must
+// be set, to an ID, a unique ID prefix or a hostname.
 type TransferLeadershipRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// to is the manager that should lead.
+	// to is the manager that should be the leader.
 	To string `protobuf:"bytes,1,opt,name=to,proto3" json:"to,omitempty"`
-	// from is a node that should not lead.
+	// from is a node that should not be the leader.
 	From          string `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -162,7 +162,7 @@ func (x *TransferLeadershipRequest) GetFrom() string {
 
 type TransferLeadershipResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// leader_id and hostname are of the manager that leads now.
+	// leader_id and hostname identify the current leader.
 	LeaderId      string `protobuf:"bytes,1,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`
 	Hostname      string `protobuf:"bytes,2,opt,name=hostname,proto3" json:"hostname,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -251,16 +251,16 @@ func (*GetHealthRequest) Descriptor() ([]byte, []int) {
 
 type GetHealthResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// healthy: there are no problems other than warnings.
+	// healthy is true if there are no problems other than warnings.
 	Healthy bool `protobuf:"varint,1,opt,name=healthy,proto3" json:"healthy,omitempty"`
-	// voters is how many managers have a vote, and quorum how many of them must work.
+	// voters is the number of voting managers. quorum is the number of voters that must be available.
 	Voters uint32 `protobuf:"varint,2,opt,name=voters,proto3" json:"voters,omitempty"`
 	Quorum uint32 `protobuf:"varint,3,opt,name=quorum,proto3" json:"quorum,omitempty"`
-	// failure_tolerance is how many more of them may fail.
+	// failure_tolerance is the number of additional voters that can fail without a loss of quorum.
 	FailureTolerance uint32 `protobuf:"varint,4,opt,name=failure_tolerance,json=failureTolerance,proto3" json:"failure_tolerance,omitempty"`
 	// managers are ordered by hostname.
 	Managers []*Manager `protobuf:"bytes,5,rep,name=managers,proto3" json:"managers,omitempty"`
-	// problems has the warnings last.
+	// problems are ordered with warnings last.
 	Problems      []*Problem `protobuf:"bytes,6,rep,name=problems,proto3" json:"problems,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -338,7 +338,7 @@ func (x *GetHealthResponse) GetProblems() []*Problem {
 	return nil
 }
 
-// Manager is a node that is a manager, or should be one.
+// Manager is a node whose current or desired role is manager.
 type Manager struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Id       string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -347,14 +347,15 @@ type Manager struct {
 	Version  string                 `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
 	Leader   bool                   `protobuf:"varint,5,opt,name=leader,proto3" json:"leader,omitempty"`
 	Voter    bool                   `protobuf:"varint,6,opt,name=voter,proto3" json:"voter,omitempty"`
-	// reachable: it answered. Otherwise the fields below are unset.
+	// reachable is true if the node responded. Otherwise the fields below are unset.
 	Reachable bool `protobuf:"varint,7,opt,name=reachable,proto3" json:"reachable,omitempty"`
-	// replica is unset if it runs no manager, or a version that does not tell.
+	// replica is unset if the node is not running as a manager, or if its version does not report it.
 	Replica *Replica `protobuf:"bytes,8,opt,name=replica,proto3" json:"replica,omitempty"`
-	// lag is how many of the entries that the leader has applied it has not.
+	// lag is the number of log entries that the leader has applied and this manager has not.
 	Lag                  uint64                 `protobuf:"varint,9,opt,name=lag,proto3" json:"lag,omitempty"`
 	CertificateExpiresAt *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=certificate_expires_at,json=certificateExpiresAt,proto3" json:"certificate_expires_at,omitempty"`
-	// clock_skew is how far its clock is provably ahead of the median; negative if behind.
+	// clock_skew is the amount by which the node's clock is provably ahead of the median. It is negative if the
+	// clock is behind.
 	ClockSkew     *durationpb.Duration `protobuf:"bytes,11,opt,name=clock_skew,json=clockSkew,proto3" json:"clock_skew,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -467,17 +468,18 @@ func (x *Manager) GetClockSkew() *durationpb.Duration {
 	return nil
 }
 
-// Replica is what a manager says about its copy of the log.
+// Replica is a manager's report on its copy of the raft log.
 type Replica struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Term  uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
-	// leader_id is the manager that it follows; empty if it hears none.
+	// leader_id is the leader that the manager follows. It is empty if the manager has no contact
+	// with a leader.
 	LeaderId     string `protobuf:"bytes,2,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`
 	AppliedIndex uint64 `protobuf:"varint,3,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
 	LogBytes     uint64 `protobuf:"varint,4,opt,name=log_bytes,json=logBytes,proto3" json:"log_bytes,omitempty"`
-	// disk_latency is the median time of its last writes to the log.
+	// disk_latency is the median duration of the manager's recent log writes.
 	DiskLatency *durationpb.Duration `protobuf:"bytes,5,opt,name=disk_latency,json=diskLatency,proto3" json:"disk_latency,omitempty"`
-	// disk_error says that a write hangs, or why the last one failed.
+	// disk_error reports a hanging write, or the error of the last write.
 	DiskError     string `protobuf:"bytes,6,opt,name=disk_error,json=diskError,proto3" json:"disk_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -555,15 +557,15 @@ func (x *Replica) GetDiskError() string {
 	return ""
 }
 
-// Problem is one thing that is wrong.
+// Problem is one finding of the health check.
 type Problem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Check Problem_Check          `protobuf:"varint,1,opt,name=check,proto3,enum=quorum.v1.Problem_Check" json:"check,omitempty"`
-	// warning: the cluster is healthy all the same.
+	// warning is true if the problem does not make the cluster unhealthy.
 	Warning bool `protobuf:"varint,2,opt,name=warning,proto3" json:"warning,omitempty"`
-	// node_id is empty if it is about no single node.
+	// node_id is empty if the problem does not concern a single node.
 	NodeId string `protobuf:"bytes,3,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// message is one line: what is wrong, and what helps.
+	// message is one line that describes the problem and its remedy.
 	Message       string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

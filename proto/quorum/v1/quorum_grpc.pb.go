@@ -4,7 +4,7 @@
 // - protoc             (unknown)
 // source: quorum/v1/quorum.proto
 
-// Package quorum.v1 is about the managers as a group: who leads, and whether they are well.
+// Package quorum.v1 covers the leadership and the health of the managers.
 
 package quorumv1
 
@@ -29,7 +29,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// LeaderService changes which manager leads.
+// LeaderService transfers leadership between managers.
 type LeaderServiceClient interface {
 	// TransferLeadership returns once another manager has been elected.
 	TransferLeadership(ctx context.Context, in *TransferLeadershipRequest, opts ...grpc.CallOption) (*TransferLeadershipResponse, error)
@@ -57,7 +57,7 @@ func (c *leaderServiceClient) TransferLeadership(ctx context.Context, in *Transf
 // All implementations must embed UnimplementedLeaderServiceServer
 // for forward compatibility.
 //
-// LeaderService changes which manager leads.
+// LeaderService transfers leadership between managers.
 type LeaderServiceServer interface {
 	// TransferLeadership returns once another manager has been elected.
 	TransferLeadership(context.Context, *TransferLeadershipRequest) (*TransferLeadershipResponse, error)
@@ -137,10 +137,10 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// HealthService is answered by the manager that is asked, so it needs no quorum.
+// HealthService is served by the manager that receives the call, so it needs no quorum.
 type HealthServiceClient interface {
-	// GetHealth asks every manager and judges the answers. It takes some seconds where
-	// one is silent or none leads.
+	// GetHealth queries every manager and evaluates the responses. It takes several seconds if a manager does
+	// not respond or there is no leader.
 	GetHealth(ctx context.Context, in *GetHealthRequest, opts ...grpc.CallOption) (*GetHealthResponse, error)
 }
 
@@ -166,10 +166,10 @@ func (c *healthServiceClient) GetHealth(ctx context.Context, in *GetHealthReques
 // All implementations must embed UnimplementedHealthServiceServer
 // for forward compatibility.
 //
-// HealthService is answered by the manager that is asked, so it needs no quorum.
+// HealthService is served by the manager that receives the call, so it needs no quorum.
 type HealthServiceServer interface {
-	// GetHealth asks every manager and judges the answers. It takes some seconds where
-	// one is silent or none leads.
+	// GetHealth queries every manager and evaluates the responses. It takes several seconds if a manager does
+	// not respond or there is no leader.
 	GetHealth(context.Context, *GetHealthRequest) (*GetHealthResponse, error)
 	mustEmbedUnimplementedHealthServiceServer()
 }

@@ -26,21 +26,22 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Command is one log entry: either every change in it applies or none does.
+// Command is one log entry. Its changes are applied atomically.
 type Command struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// proposed_at is the only clock the state machine may read.
 	ProposedAt *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=proposed_at,json=proposedAt,proto3" json:"proposed_at,omitempty"`
 	Changes    []*Change              `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
-	// request_id of the user's request; a second command with the same one is
-	// not applied again but answered like the first. Empty for the cluster's own.
+	// request_id is the ID of the user's request. A second command with the same ID is not applied and gets the
+	// result of the first. It is empty for commands that the cluster itself proposes.
 	RequestId string `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// request_of says what was asked for with that id, and by whom. A request of
-	// something else with the same id is refused.
+	// request_of identifies the operation and the caller of the request. A different request with
+	// the same ID is rejected.
 	RequestOf string `protobuf:"bytes,4,opt,name=request_of,json=requestOf,proto3" json:"request_of,omitempty"`
-	// origin is who proposed it. It shows in events and changes nothing in the state.
+	// origin is the proposer. It appears in events and does not affect the state.
 	Origin *v1.Origin `protobuf:"bytes,5,opt,name=origin,proto3" json:"origin,omitempty"`
-	// call is the audited call that proposed it. Every manager records such a command.
+	// call is the audited call that proposed the command. Every manager records such a command in
+	// its audit log.
 	Call          *v11.Attribution `protobuf:"bytes,10,opt,name=call,proto3" json:"call,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -120,9 +121,9 @@ func (x *Command) GetCall() *v11.Attribution {
 
 // Change is a single typed mutation.
 //
-// Changes to specs carry the version they were made against and are refused
-// with a conflict when it moved. The others state facts; one that newer facts
-// have overtaken is skipped, so batches need no retry.
+// A change to a spec carries the version that it is based on, and is rejected with a conflict
+// if the version has changed. Other changes record facts. A change that newer facts have
+// superseded is skipped, so batches need no retry.
 type Change struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Kind:
@@ -786,7 +787,7 @@ type Change_SweepStack struct {
 }
 
 type Change_Note struct {
-	// note changes no object and only makes an event.
+	// note records an event and changes no object.
 	Note *v1.Note `protobuf:"bytes,40,opt,name=note,proto3,oneof"`
 }
 
@@ -878,8 +879,7 @@ func (*Change_SweepStack) isChange_Kind() {}
 
 func (*Change_Note) isChange_Kind() {}
 
-// CreateCluster is what founding writes: the cluster and its secrets. Refused
-// when there is one.
+// CreateCluster bootstraps the cluster and its secrets. It is rejected if the cluster already exists.
 type CreateCluster struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -889,7 +889,7 @@ type CreateCluster struct {
 	DataPathPort  uint32                 `protobuf:"varint,5,opt,name=data_path_port,json=dataPathPort,proto3" json:"data_path_port,omitempty"`
 	WorkerSecret  string                 `protobuf:"bytes,6,opt,name=worker_secret,json=workerSecret,proto3" json:"worker_secret,omitempty"`
 	ManagerSecret string                 `protobuf:"bytes,7,opt,name=manager_secret,json=managerSecret,proto3" json:"manager_secret,omitempty"`
-	// unlock_key is needed if spec has autolock.
+	// unlock_key is required if spec enables autolock.
 	UnlockKey  string          `protobuf:"bytes,30,opt,name=unlock_key,json=unlockKey,proto3" json:"unlock_key,omitempty"`
 	GossipKeys [][]byte        `protobuf:"bytes,8,rep,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`
 	AddrPools  []*v12.AddrPool `protobuf:"bytes,9,rep,name=addr_pools,json=addrPools,proto3" json:"addr_pools,omitempty"`
@@ -1006,13 +1006,13 @@ func (x *CreateCluster) GetFormat() uint32 {
 	return 0
 }
 
-// RaiseFormat moves the cluster to a newer state format. Skipped when the cluster
-// has it already.
+// RaiseFormat moves the cluster to a newer state format. It is skipped if the cluster already
+// has that format.
 type RaiseFormat struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Format uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
-	// readers are the ids of the nodes that are known to read it. A conflict when a
-	// manager is not among them.
+	// readers are the IDs of the nodes that are known to support the format. The change fails with a conflict
+	// if a manager is not among them.
 	Readers       []string `protobuf:"bytes,2,rep,name=readers,proto3" json:"readers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1062,12 +1062,12 @@ func (x *RaiseFormat) GetReaders() []string {
 	return nil
 }
 
-// PutClusterSpec replaces the cluster's spec at the version named.
+// PutClusterSpec replaces the cluster's spec at the given version.
 type PutClusterSpec struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Version uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	Spec    *v12.ClusterSpec       `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
-	// unlock_key replaces the unlock key. It is needed when spec turns autolock on.
+	// unlock_key replaces the unlock key. It is required when spec enables autolock.
 	UnlockKey     string `protobuf:"bytes,30,opt,name=unlock_key,json=unlockKey,proto3" json:"unlock_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1124,7 +1124,7 @@ func (x *PutClusterSpec) GetUnlockKey() string {
 	return ""
 }
 
-// RotateJoinSecret replaces the secret with which nodes join in a role.
+// RotateJoinSecret replaces the join secret of a role.
 type RotateJoinSecret struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Role          v12.NodeRole           `protobuf:"varint,1,opt,name=role,proto3,enum=cluster.v1.NodeRole" json:"role,omitempty"`
@@ -1177,8 +1177,8 @@ func (x *RotateJoinSecret) GetSecret() string {
 	return ""
 }
 
-// RotateGossipKeys replaces the gossip keys. version is that of the secrets
-// whose keys were moved on.
+// RotateGossipKeys replaces the gossip keys. version is the version of the cluster secrets that
+// the new keys are based on.
 type RotateGossipKeys struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
@@ -1231,14 +1231,14 @@ func (x *RotateGossipKeys) GetKeys() [][]byte {
 	return nil
 }
 
-// StartRootRotation begins to replace the root certificate, in place of a rotation
-// that is in progress, and replaces the cluster's spec at the version named.
+// StartRootRotation starts a rotation of the root certificate, superseding any rotation in progress. It also
+// replaces the cluster's spec at the given version.
 type StartRootRotation struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Version  uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	Spec     *v12.ClusterSpec       `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
 	Rotation *v12.RootRotation      `protobuf:"bytes,3,opt,name=rotation,proto3" json:"rotation,omitempty"`
-	// root_ca_key is empty if only external CAs have it.
+	// root_ca_key is empty if only external CAs have the key.
 	RootCaKey     []byte `protobuf:"bytes,4,opt,name=root_ca_key,json=rootCaKey,proto3" json:"root_ca_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1302,8 +1302,8 @@ func (x *StartRootRotation) GetRootCaKey() []byte {
 	return nil
 }
 
-// FinishRootRotation makes the new root the only one, and replaces the join secrets.
-// Skipped unless a rotation is in progress and every node has a certificate of its root.
+// FinishRootRotation makes the new root the only root and replaces the join secrets. It is skipped unless a
+// rotation is in progress and every node has a certificate signed by the new root.
 type FinishRootRotation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	WorkerSecret  string                 `protobuf:"bytes,1,opt,name=worker_secret,json=workerSecret,proto3" json:"worker_secret,omitempty"`
@@ -1356,14 +1356,14 @@ func (x *FinishRootRotation) GetManagerSecret() string {
 	return ""
 }
 
-// CreateNetwork creates a network. Refused when its id, its name or a part of
-// its subnets belongs to another. That of published ports takes the place of the one
-// that was removed: tasks keep the addresses that they had there.
+// CreateNetwork creates a network. It is rejected if the ID, the name or a part of the subnets
+// belongs to another network. A new ingress network replaces the removed one, and tasks keep
+// their existing addresses in it.
 type CreateNetwork struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Spec  *v12.NetworkSpec       `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
-	// subnets are prefixes in their one form, "10.0.0.0/16": the creator's choice.
+	// subnets are the prefixes chosen by the proposer, in canonical CIDR form, such as "10.0.0.0/16".
 	Subnets       []string `protobuf:"bytes,3,rep,name=subnets,proto3" json:"subnets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1420,8 +1420,9 @@ func (x *CreateNetwork) GetSubnets() []string {
 	return nil
 }
 
-// DeleteNetwork removes a network. Refused while a service names it or a task
-// that has not ended is in it; that of published ports only while any are published.
+// DeleteNetwork removes a network. It is rejected while a service refers to the network or a
+// task that is not in a terminal state is attached to it. For the ingress network, it is
+// rejected only while ports are published.
 type DeleteNetwork struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1466,17 +1467,16 @@ func (x *DeleteNetwork) GetId() string {
 	return ""
 }
 
-// PutFile creates the file at version 0, or gives the one of the version named
-// another spec and content. A content that is not the present one is a new
-// revision, and the services that have the file get the present one. Refused when
-// the name belongs to another file of the kind.
+// PutFile creates a secret or config if version is 0. Otherwise it replaces the spec and content at the given
+// version. Changed content creates a new revision, and the services that use the object get the current
+// revision. It is rejected if the name belongs to another object of the same kind.
 type PutFile struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Version uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	Spec    *v12.FileSpec          `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
 	Content []byte                 `protobuf:"bytes,4,opt,name=content,proto3" json:"content,omitempty"`
-	// no_roll: new tasks alone get the revision; those that there are stay.
+	// no_roll gives the revision only to new tasks. Existing tasks are not replaced.
 	NoRoll        bool `protobuf:"varint,5,opt,name=no_roll,json=noRoll,proto3" json:"no_roll,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1547,8 +1547,8 @@ func (x *PutFile) GetNoRoll() bool {
 	return false
 }
 
-// DeleteFile removes a file with all of its revisions. Refused while a service
-// names it, a task that has not ended has it, or a rollout may go back to it.
+// DeleteFile removes a secret or config with all of its revisions. It is rejected while a service refers to
+// it, a task that is not in a terminal state uses it, or a rollout may roll back to it.
 type DeleteFile struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1593,11 +1593,11 @@ func (x *DeleteFile) GetId() string {
 	return ""
 }
 
-// PutUser creates the user at version 0, or replaces the one of user.version. Refused
-// when one of its credentials belongs to another user.
+// PutUser creates the user if user.version is 0. Otherwise it replaces the user at that version. It is
+// rejected if one of the credentials belongs to another user.
 type PutUser struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// user gets its next version and its times from the state machine.
+	// user gets its next version and its timestamps from the state machine.
 	User          *v12.User `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1685,8 +1685,8 @@ func (x *DeleteUser) GetName() string {
 	return ""
 }
 
-// PutBackupSpec replaces the backup schedule, or removes it if spec is unset. Refused
-// when the secret that it names is missing.
+// PutBackupSpec replaces the backup schedule, or removes it if spec is unset. It is rejected if the
+// referenced secret does not exist.
 type PutBackupSpec struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Spec          *v12.BackupSpec        `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -1731,7 +1731,7 @@ func (x *PutBackupSpec) GetSpec() *v12.BackupSpec {
 	return nil
 }
 
-// RecordBackup records an attempt. Skipped unless the schedule has that version.
+// RecordBackup records a backup attempt. It is skipped unless the schedule has the given version.
 type RecordBackup struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
@@ -1829,8 +1829,8 @@ func (x *SetRecovery) GetRecovery() *v12.Recovery {
 	return nil
 }
 
-// CancelVolumeOrders forgets all moves and removals of volumes. Those in a backup would
-// delete data that was written since.
+// CancelVolumeOrders cancels all pending moves and removals of volumes. If restored from a backup, they would
+// delete data that was written after the backup.
 type CancelVolumeOrders struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1867,7 +1867,7 @@ func (*CancelVolumeOrders) Descriptor() ([]byte, []int) {
 	return file_raft_v1_command_proto_rawDescGZIP(), []int{18}
 }
 
-// CreateVolume says how nodes make a volume. Refused when the name is taken.
+// CreateVolume defines how nodes create a volume. It is rejected if the name is in use.
 type CreateVolume struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Spec          *v12.VolumeSpec        `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -1924,7 +1924,7 @@ func (x *CreateVolume) GetPolicy() *v12.VolumePolicy {
 type UpdateVolume struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// version is the one that is changed; 0 for a volume that only nodes know of.
+	// version is the version to update. It is 0 for a volume that only nodes have reported.
 	Version       uint64                        `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	Labels        map[string]string             `protobuf:"bytes,3,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Availability  v12.VolumePolicy_Availability `protobuf:"varint,4,opt,name=availability,proto3,enum=cluster.v1.VolumePolicy_Availability" json:"availability,omitempty"`
@@ -1990,11 +1990,11 @@ func (x *UpdateVolume) GetAvailability() v12.VolumePolicy_Availability {
 	return v12.VolumePolicy_Availability(0)
 }
 
-// StartVolumeMove begins a move. Refused unless the source alone has the volumes.
+// StartVolumeMove starts a move. It is rejected unless the source is the only node with the volumes.
 type StartVolumeMove struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Names []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
-	// move gets its phase and times from the state machine.
+	// move gets its phase and timestamps from the state machine.
 	Move          *v12.VolumeMove `protobuf:"bytes,2,opt,name=move,proto3" json:"move,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2044,7 +2044,8 @@ func (x *StartVolumeMove) GetMove() *v12.VolumeMove {
 	return nil
 }
 
-// AdvanceVolumeMove takes a move to a later phase. A conflict unless it is in from.
+// AdvanceVolumeMove advances a move to a later phase. It fails with a conflict unless the
+// current phase equals from.
 type AdvanceVolumeMove struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2113,7 +2114,7 @@ func (x *AdvanceVolumeMove) GetErr() string {
 	return ""
 }
 
-// ChooseVolumeCopy supersedes all copies of a volume but one.
+// ChooseVolumeCopy supersedes all copies of a volume except one.
 type ChooseVolumeCopy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -2167,8 +2168,8 @@ func (x *ChooseVolumeCopy) GetNodeId() string {
 	return ""
 }
 
-// RemoveVolume has nodes remove a volume. Refused while a service names it or a task
-// that has not ended has it.
+// RemoveVolume instructs nodes to remove a volume. It is rejected while a service refers to the volume or a
+// task that is not in a terminal state uses it.
 type RemoveVolume struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -2213,8 +2214,8 @@ func (x *RemoveVolume) GetName() string {
 	return ""
 }
 
-// PutNode creates the node at version 0, or replaces spec, role and raft_addr
-// at the version named. The index of a new node is chosen by the state machine.
+// PutNode creates the node if version is 0. Otherwise it replaces spec, role and raft_addr at the given
+// version. The state machine allocates the index of a new node.
 type PutNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2291,8 +2292,8 @@ func (x *PutNode) GetRaftAddr() string {
 	return ""
 }
 
-// ObserveNode records what was seen of a node; unset fields stay. Skipped
-// when the node is gone.
+// ObserveNode records the observed state of a node. Unset fields are left unchanged. It is skipped if the
+// node no longer exists.
 type ObserveNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2385,7 +2386,7 @@ func (x *ObserveNode) GetVolumes() *NodeVolumes {
 	return nil
 }
 
-// NodeAddresses wraps a list so that an empty one can be told from none.
+// NodeAddresses wraps a list to distinguish an empty list from an unset one.
 type NodeAddresses struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Addresses     []string               `protobuf:"bytes,1,rep,name=addresses,proto3" json:"addresses,omitempty"`
@@ -2430,7 +2431,7 @@ func (x *NodeAddresses) GetAddresses() []string {
 	return nil
 }
 
-// NodeImages wraps a list so that an empty one can be told from none.
+// NodeImages wraps a list to distinguish an empty list from an unset one.
 type NodeImages struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Images        []*v12.NodeImage       `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
@@ -2475,7 +2476,7 @@ func (x *NodeImages) GetImages() []*v12.NodeImage {
 	return nil
 }
 
-// NodeVolumes is to volumes what NodeImages is to images.
+// NodeVolumes wraps a list to distinguish an empty list from an unset one.
 type NodeVolumes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volumes       []*v12.NodeVolume      `protobuf:"bytes,1,rep,name=volumes,proto3" json:"volumes,omitempty"`
@@ -2520,8 +2521,8 @@ func (x *NodeVolumes) GetVolumes() []*v12.NodeVolume {
 	return nil
 }
 
-// DeleteNode removes a node, revokes its certificate, and orphans its tasks that
-// have not ended. The certificate is remembered until expires_at.
+// DeleteNode removes a node, revokes its certificate and orphans its tasks that are not in a terminal state.
+// The revocation is retained until expires_at.
 type DeleteNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2574,27 +2575,26 @@ func (x *DeleteNode) GetExpiresAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// PutService creates the service at version 0, or replaces the spec of the
-// version named. Refused when the name or a published port belongs to another
-// service.
+// PutService creates the service if version is 0. Otherwise it replaces the spec at the given version. It is
+// rejected if the name or a published port belongs to another service.
 type PutService struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Version uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	Spec    *v12.ServiceSpec       `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
-	// ports are the writer's choice of published ports that spec leaves open;
-	// what it does not choose either, the state machine does.
+	// ports are the proposer's choices for the published ports that spec leaves unspecified. The state machine
+	// allocates any that remain.
 	Ports []*v12.Port `protobuf:"bytes,4,rep,name=ports,proto3" json:"ports,omitempty"`
-	// rollback: the rollout to spec, if there is one, begins as a rollback, and
-	// message is what it says of itself.
+	// rollback starts the rollout to spec, if there is one, as a rollback. message is then the
+	// rollout's status message.
 	Rollback bool   `protobuf:"varint,5,opt,name=rollback,proto3" json:"rollback,omitempty"`
 	Message  string `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"`
-	// images are what the images of spec were resolved to.
+	// images are the resolved images of spec.
 	Images []*v12.ResolvedImage `protobuf:"bytes,7,rep,name=images,proto3" json:"images,omitempty"`
-	// restarts is the service's, another one to replace all tasks.
+	// restarts is the service's restart number. A different value replaces all tasks.
 	Restarts uint64 `protobuf:"varint,8,opt,name=restarts,proto3" json:"restarts,omitempty"`
-	// files are revisions of the secrets and configs of spec. Of others the service
-	// keeps the one that it has, or gets the present one.
+	// files are revisions of the spec's secrets and configs. For any that are not listed, the service keeps its
+	// existing revision, or gets the current revision if it has none.
 	Files         []*v12.ResolvedFile `protobuf:"bytes,9,rep,name=files,proto3" json:"files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2693,12 +2693,12 @@ func (x *PutService) GetFiles() []*v12.ResolvedFile {
 	return nil
 }
 
-// DeleteService removes the service; its tasks stay until they have stopped.
+// DeleteService removes the service. Its tasks remain until they have stopped.
 type DeleteService struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// job_version is set when a job has expired: the change is skipped unless the
-	// service is there and its job status has this version.
+	// job_version is set when a job has expired. The change is then skipped unless the service exists and its
+	// job status has this version.
 	JobVersion    uint64 `protobuf:"varint,2,opt,name=job_version,json=jobVersion,proto3" json:"job_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2748,7 +2748,7 @@ func (x *DeleteService) GetJobVersion() uint64 {
 	return 0
 }
 
-// PauseService pauses a service to zero tasks, or resumes it, at the version named.
+// PauseService pauses a service to zero tasks, or resumes it, at the given version.
 type PauseService struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2809,13 +2809,13 @@ func (x *PauseService) GetPaused() bool {
 	return false
 }
 
-// AutoscaleService sets the policy and the number of replicas of a replicated service
-// at the version named. Another number is recorded as a decision, not in the history.
+// AutoscaleService sets the policy and the replica count of a replicated service at the given version. A
+// changed count is recorded as a scaling decision, not in the spec history.
 type AutoscaleService struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Version uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	// policy is unset to switch autoscaling off; the replicas then stay as they are.
+	// policy is unset to disable autoscaling. The replica count is then unchanged.
 	Policy        *v12.AutoscalePolicy `protobuf:"bytes,3,opt,name=policy,proto3" json:"policy,omitempty"`
 	Replicas      uint32               `protobuf:"varint,4,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	Reason        string               `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -2888,8 +2888,8 @@ func (x *AutoscaleService) GetReason() string {
 	return ""
 }
 
-// SetJobStatus replaces the status of a job. Skipped when the service is gone or
-// status.version is not the present one, so no run begins twice.
+// SetJobStatus replaces the status of a job. It is skipped if the service no longer exists or status.version
+// is not the current version, so no run starts twice.
 type SetJobStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ServiceId     string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
@@ -2942,26 +2942,25 @@ func (x *SetJobStatus) GetStatus() *v12.JobStatus {
 	return nil
 }
 
-// SetUpdateStatus records a rollout's progress. Skipped when spec_version is
-// no longer the service's; a conflict when status.version is set and not the
-// present one.
+// SetUpdateStatus records a rollout's progress. It is skipped if spec_version no longer matches the
+// service's. It fails with a conflict if status.version is set and is not the current version.
 type SetUpdateStatus struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ServiceId   string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
 	SpecVersion uint64                 `protobuf:"varint,2,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
-	// status has the progress of those slots only that differ from the version it
-	// was made from; the others stay, but for those that are dropped. Without a
-	// version or with a spec its progress is whole.
+	// status contains the progress of only the slots that differ from the version that it is based on. Other
+	// slots are unchanged, except those in dropped. If status has no version, or if spec is set, status
+	// contains the complete progress.
 	Status *v12.UpdateStatus `protobuf:"bytes,3,opt,name=status,proto3" json:"status,omitempty"`
-	// spec, when set, replaces the service's: the step of an automatic rollback.
+	// spec, if set, replaces the service's spec. This starts an automatic rollback.
 	Spec *v12.ServiceSpec `protobuf:"bytes,4,opt,name=spec,proto3" json:"spec,omitempty"`
-	// images are what the images of spec were resolved to.
+	// images are the resolved images of spec.
 	Images []*v12.ResolvedImage `protobuf:"bytes,5,rep,name=images,proto3" json:"images,omitempty"`
-	// restarts is what it was with spec.
+	// restarts is the restart number that the service had with spec.
 	Restarts uint64 `protobuf:"varint,6,opt,name=restarts,proto3" json:"restarts,omitempty"`
-	// dropped are the slots without progress that have some in that version.
+	// dropped are the slots whose progress is removed, relative to the version that status is based on.
 	Dropped []uint32 `protobuf:"varint,7,rep,packed,name=dropped,proto3" json:"dropped,omitempty"`
-	// files are what they were with spec.
+	// files are the revisions of the secrets and configs that the service had with spec.
 	Files         []*v12.ResolvedFile `protobuf:"bytes,8,rep,name=files,proto3" json:"files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3053,8 +3052,8 @@ func (x *SetUpdateStatus) GetFiles() []*v12.ResolvedFile {
 	return nil
 }
 
-// SetRebalanceStatus begins a rebalance or records its progress. Skipped when the
-// service is gone; a conflict when status.version is not the present one.
+// SetRebalanceStatus starts a rebalance or records its progress. It is skipped if the service no longer
+// exists. It fails with a conflict if status.version is not the current version.
 type SetRebalanceStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ServiceId     string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
@@ -3107,25 +3106,25 @@ func (x *SetRebalanceStatus) GetStatus() *v12.RebalanceStatus {
 	return nil
 }
 
-// ChangeStack changes a stack and its objects together, at the version named; 0 creates
-// the stack. Ports, aliases and dependencies are checked as they are afterwards, so
-// services may swap them, and a service gets a new spec and new files by one rollout.
+// ChangeStack atomically changes a stack and its objects at the given version. Version 0 creates the stack.
+// Ports, aliases and dependencies are validated against the resulting state, so services may swap them. A
+// service gets a new spec and new secrets and configs in one rollout.
 type ChangeStack struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Version uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	// revisions are appended to the history.
 	Revisions []*v12.StackRevision `protobuf:"bytes,3,rep,name=revisions,proto3" json:"revisions,omitempty"`
-	// retired replaces the stack's list. The services in it are removed at once.
+	// retired replaces the stack's list of retired objects. The services in it are removed immediately.
 	Retired []*v12.ObjectRef `protobuf:"bytes,4,rep,name=retired,proto3" json:"retired,omitempty"`
-	// remove drops the history, and the stack itself with the last retired object.
+	// remove deletes the history. The stack itself is deleted with the last retired object.
 	Remove     bool             `protobuf:"varint,5,opt,name=remove,proto3" json:"remove,omitempty"`
 	Networks   []*CreateNetwork `protobuf:"bytes,6,rep,name=networks,proto3" json:"networks,omitempty"`
 	Files      []*PutFile       `protobuf:"bytes,7,rep,name=files,proto3" json:"files,omitempty"`
 	NewVolumes []*CreateVolume  `protobuf:"bytes,8,rep,name=new_volumes,json=newVolumes,proto3" json:"new_volumes,omitempty"`
 	Volumes    []*UpdateVolume  `protobuf:"bytes,9,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	Services   []*PutService    `protobuf:"bytes,10,rep,name=services,proto3" json:"services,omitempty"`
-	// policies are the autoscaling policies of these services, by id.
+	// policies are the autoscaling policies of the services, keyed by service ID.
 	Policies      map[string]*v12.AutoscalePolicy `protobuf:"bytes,11,rep,name=policies,proto3" json:"policies,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3238,8 +3237,8 @@ func (x *ChangeStack) GetPolicies() map[string]*v12.AutoscalePolicy {
 	return nil
 }
 
-// SweepStack removes the retired objects of a stack that are no longer in use, and
-// the stack if nothing is left of it. Skipped when there is nothing to remove.
+// SweepStack removes a stack's retired objects that are no longer in use, and the stack if nothing is left of
+// it. It is skipped if there is nothing to remove.
 type SweepStack struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -3284,7 +3283,7 @@ func (x *SweepStack) GetName() string {
 	return ""
 }
 
-// CreateTask adds a task. Skipped when the id exists.
+// CreateTask adds a task. It is skipped if the ID exists.
 type CreateTask struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Task          *v12.Task              `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
@@ -3329,15 +3328,15 @@ func (x *CreateTask) GetTask() *v12.Task {
 	return nil
 }
 
-// AssignTask places a task that has no node. Skipped when it has one, is
-// gone, or is no longer wanted, or when the node is gone. A conflict when a
-// network is gone, or another task that has not ended has one of the addresses.
+// AssignTask assigns an unassigned task to a node. It is skipped if the task is already assigned, no longer
+// exists or is no longer desired, or if the node no longer exists. It fails with a conflict if a network no
+// longer exists, or if another task that is not in a terminal state has one of the addresses.
 type AssignTask struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	NodeId      string                 `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Attachments []*v12.Attachment      `protobuf:"bytes,3,rep,name=attachments,proto3" json:"attachments,omitempty"`
-	// generic are the generic resources that the task gets there.
+	// generic are the generic resources that the task gets on the node.
 	Generic       []*v12.GenericResource `protobuf:"bytes,10,rep,name=generic,proto3" json:"generic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3401,8 +3400,8 @@ func (x *AssignTask) GetGeneric() []*v12.GenericResource {
 	return nil
 }
 
-// ConnectTask puts a task that runs, or is about to, into one more network. The state
-// machine gives it addresses there where none are asked for.
+// ConnectTask connects a running or starting task to an additional network. The state machine allocates
+// addresses if none are requested.
 type ConnectTask struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3471,7 +3470,7 @@ func (x *ConnectTask) GetAddresses() []string {
 	return nil
 }
 
-// DisconnectTask takes a task out of a network.
+// DisconnectTask disconnects a task from a network.
 type DisconnectTask struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3524,7 +3523,8 @@ func (x *DisconnectTask) GetNetworkId() string {
 	return ""
 }
 
-// SetDesired raises the desired state. Skipped when it is as high already.
+// SetDesired advances the desired state. It is skipped if the desired state is already at or
+// beyond that state.
 type SetDesired struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3595,8 +3595,7 @@ func (x *SetDesired) GetPreemptedBy() string {
 	return ""
 }
 
-// ObserveTask records what was seen of a task. Skipped when it is behind what
-// is known.
+// ObserveTask records the observed status of a task. It is skipped if it is behind the recorded status.
 type ObserveTask struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3649,7 +3648,7 @@ func (x *ObserveTask) GetStatus() *v12.TaskStatus {
 	return nil
 }
 
-// DeleteTask removes a task. Skipped when it is gone.
+// DeleteTask removes a task. It is skipped if the task no longer exists.
 type DeleteTask struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3694,8 +3693,8 @@ func (x *DeleteTask) GetId() string {
 	return ""
 }
 
-// SetClock says nothing but what time it is, where the last command was
-// proposed by a clock that was ahead.
+// SetClock only records the current time. It is used when the last command was proposed with a
+// clock that was ahead.
 type SetClock struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields

@@ -26,16 +26,16 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// SnapshotHeader opens a snapshot: length-delimited SnapshotItems follow.
+// SnapshotHeader starts a snapshot. Length-delimited SnapshotItems follow.
 type SnapshotHeader struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// format is the cluster's state format; a reader refuses one it does not know.
+	// format is the cluster's state format. A reader rejects a format that it does not support.
 	Format uint32 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
-	// index of the last command in it.
+	// index is the log index of the last command in the snapshot.
 	Index uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
-	// time at which that command was proposed.
+	// time is when that command was proposed.
 	Time *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
-	// events are those that were kept at that index. They are no part of the state.
+	// events are the events retained at that index. They are not part of the state.
 	Events        *v1.Journal `protobuf:"bytes,4,opt,name=events,proto3" json:"events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -305,7 +305,7 @@ type SnapshotItem_Request struct {
 }
 
 type SnapshotItem_End struct {
-	// end closes a snapshot that was written whole.
+	// end terminates a completely written snapshot.
 	End *SnapshotEnd `protobuf:"bytes,7,opt,name=end,proto3,oneof"`
 }
 
@@ -359,17 +359,17 @@ func (*SnapshotItem_Stack) isSnapshotItem_Kind() {}
 
 func (*SnapshotItem_User) isSnapshotItem_Kind() {}
 
-// AppliedRequest remembers the outcome of a user's request.
+// AppliedRequest records the outcome of a user's request.
 type AppliedRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	RequestId string                 `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	At        *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
-	// index is the log index at which it was applied.
+	// index is the log index at which the request was applied.
 	Index uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
-	// error_kind and error are empty when it succeeded.
+	// error_kind and error are empty if the request succeeded.
 	ErrorKind string `protobuf:"bytes,4,opt,name=error_kind,json=errorKind,proto3" json:"error_kind,omitempty"`
 	Error     string `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
-	// object_id is the first service or node it created or changed.
+	// object_id is the first service or node that the request created or changed.
 	ObjectId string `protobuf:"bytes,6,opt,name=object_id,json=objectId,proto3" json:"object_id,omitempty"`
 	// of is Command.request_of.
 	Of            string `protobuf:"bytes,7,opt,name=of,proto3" json:"of,omitempty"`

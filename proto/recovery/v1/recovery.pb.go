@@ -4,8 +4,8 @@
 // 	protoc        (unknown)
 // source: recovery/v1/recovery.proto
 
-// Package recovery.v1 is how a cluster goes on after it has lost its quorum, or all of its
-// managers. See manager/recovery/DESIGN.md.
+// Package recovery.v1 recovers a cluster that has lost its quorum or all of its managers. See
+// manager/recovery/DESIGN.md.
 
 package recoveryv1
 
@@ -31,14 +31,14 @@ const (
 
 type RecoverRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The addresses are as in node.v1.InitClusterRequest. Those that are empty stay as they
-	// are, if the machine still has them.
+	// The addresses are as in node.v1.InitClusterRequest. An empty address keeps its current value if the host
+	// still has that address.
 	AdvertiseAddr string `protobuf:"bytes,1,opt,name=advertise_addr,json=advertiseAddr,proto3" json:"advertise_addr,omitempty"`
 	ListenAddr    string `protobuf:"bytes,2,opt,name=listen_addr,json=listenAddr,proto3" json:"listen_addr,omitempty"`
 	DataPathAddr  string `protobuf:"bytes,3,opt,name=data_path_addr,json=dataPathAddr,proto3" json:"data_path_addr,omitempty"`
 	// dry_run returns the preview and changes nothing.
 	DryRun bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	// force goes on in spite of a refusal.
+	// force proceeds even if Preview.refusal is set.
 	Force         bool `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -112,7 +112,7 @@ func (x *RecoverRequest) GetForce() bool {
 type RecoverResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Preview *Preview               `protobuf:"bytes,1,opt,name=preview,proto3" json:"preview,omitempty"`
-	// node_id is that of the manager; empty after a dry run.
+	// node_id is the manager's ID. It is empty after a dry run.
 	NodeId        string `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -162,7 +162,7 @@ func (x *RecoverResponse) GetNodeId() string {
 	return ""
 }
 
-// RestoreRequest: the first one has the options, the others the archive.
+// RestoreRequest is streamed. The first message contains the options, and later messages contain the archive.
 type RestoreRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Options       *RestoreOptions        `protobuf:"bytes,1,opt,name=options,proto3" json:"options,omitempty"`
@@ -215,21 +215,20 @@ func (x *RestoreRequest) GetData() []byte {
 	return nil
 }
 
-// RestoreOptions say how a backup is restored.
+// RestoreOptions specify how a backup is restored.
 type RestoreOptions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The addresses are as in node.v1.InitClusterRequest, dry_run and force as in
-	// RecoverRequest.
+	// The addresses are as in node.v1.InitClusterRequest. dry_run and force are as in RecoverRequest.
 	AdvertiseAddr string `protobuf:"bytes,1,opt,name=advertise_addr,json=advertiseAddr,proto3" json:"advertise_addr,omitempty"`
 	ListenAddr    string `protobuf:"bytes,2,opt,name=listen_addr,json=listenAddr,proto3" json:"listen_addr,omitempty"`
 	DataPathAddr  string `protobuf:"bytes,3,opt,name=data_path_addr,json=dataPathAddr,proto3" json:"data_path_addr,omitempty"`
 	DryRun        bool   `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	Force         bool   `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`
-	// isolated makes a copy that never contacts the cluster's nodes: it has none of
-	// them and no backup schedule, and its own node is drained.
+	// isolated creates a copy of the cluster that never contacts the original nodes. The copy has none of those
+	// nodes and no backup schedule, and its own node is drained.
 	Isolated bool `protobuf:"varint,6,opt,name=isolated,proto3" json:"isolated,omitempty"`
-	// availability of the new manager. Unspecified is that of the node which had its
-	// address, or else active.
+	// availability is the availability of the new manager. It defaults to the availability of the node that had
+	// the same address, or to active if there was none.
 	Availability  v1.NodeSpec_Availability `protobuf:"varint,7,opt,name=availability,proto3,enum=cluster.v1.NodeSpec_Availability" json:"availability,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -317,9 +316,9 @@ func (x *RestoreOptions) GetAvailability() v1.NodeSpec_Availability {
 type RestoreResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Preview *Preview               `protobuf:"bytes,1,opt,name=preview,proto3" json:"preview,omitempty"`
-	// node_id is that of the new manager; empty after a dry run.
+	// node_id is the new manager's ID. It is empty after a dry run.
 	NodeId string `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// autolock: the restored cluster locks its managers.
+	// autolock is true if the restored cluster has autolock enabled.
 	Autolock      bool `protobuf:"varint,3,opt,name=autolock,proto3" json:"autolock,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -376,30 +375,29 @@ func (x *RestoreResponse) GetAutolock() bool {
 	return false
 }
 
-// Preview is what a recovery keeps and loses.
+// Preview describes the data that a recovery preserves and loses.
 type Preview struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// last_write is when the last write that is kept was made.
+	// last_write is the time of the last preserved write.
 	LastWrite *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=last_write,json=lastWrite,proto3" json:"last_write,omitempty"`
-	// nodes are all but the recovering one, those that were managers first.
+	// nodes are all nodes except the recovering node. Former managers come first.
 	Nodes []*NodeReport `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// complete: every acknowledged write is certain to be kept.
+	// complete is true if every acknowledged write is guaranteed to be preserved.
 	Complete bool `protobuf:"varint,4,opt,name=complete,proto3" json:"complete,omitempty"`
-	// lost are the newest events that the manager with the longest log has, and that are not
-	// kept; at most 20.
+	// lost are the newest events, at most 20, that exist on the manager with the longest log and
+	// are not preserved.
 	Lost []*v11.Event `protobuf:"bytes,5,rep,name=lost,proto3" json:"lost,omitempty"`
-	// unknown_tasks counts, by the name of their service, the tasks that nodes run and the
-	// state lacks. They are removed.
+	// unknown_tasks counts, by service name, the tasks that run on nodes but are missing from the
+	// state. They are removed.
 	UnknownTasks map[string]uint32 `protobuf:"bytes,6,rep,name=unknown_tasks,json=unknownTasks,proto3" json:"unknown_tasks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// volumes are those whose move or removal is cancelled.
+	// volumes are the volumes whose move or removal is canceled.
 	Volumes []string `protobuf:"bytes,7,rep,name=volumes,proto3" json:"volumes,omitempty"`
-	// raises_format: the cluster gets the state format that a recovery needs.
+	// raises_format is true if the cluster's state format is raised to the format that a recovery requires.
 	RaisesFormat bool `protobuf:"varint,8,opt,name=raises_format,json=raisesFormat,proto3" json:"raises_format,omitempty"`
-	// refusal says why the recovery needs force; empty if it does not.
+	// refusal is the reason why the recovery is rejected without force. It is empty if force is not required.
 	Refusal string `protobuf:"bytes,9,opt,name=refusal,proto3" json:"refusal,omitempty"`
-	// volume_warnings name the volumes on nodes that do not answer or are removed, and their
-	// services.
+	// volume_warnings list the volumes on unreachable or removed nodes, and their services.
 	VolumeWarnings []string `protobuf:"bytes,10,rep,name=volume_warnings,json=volumeWarnings,proto3" json:"volume_warnings,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -505,20 +503,20 @@ func (x *Preview) GetVolumeWarnings() []string {
 	return nil
 }
 
-// NodeReport is what a recovery found out about a node.
+// NodeReport contains a recovery's findings about a node.
 type NodeReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  *v1.FormerNode         `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// err says why it gave no answer; empty if it gave one, or was not asked.
+	// err is the reason why the node did not respond. It is empty if the node responded or was not queried.
 	Err string `protobuf:"bytes,2,opt,name=err,proto3" json:"err,omitempty"`
-	// ahead: it has seen writes that are not kept.
+	// ahead is true if the node has seen writes that are not preserved.
 	Ahead bool `protobuf:"varint,3,opt,name=ahead,proto3" json:"ahead,omitempty"`
-	// added: the state lacks it, but other nodes know it. It is added as a worker.
+	// added is true if the node is missing from the state but is known to other nodes. It is added as a worker.
 	Added bool `protobuf:"varint,4,opt,name=added,proto3" json:"added,omitempty"`
-	// removal says why it is removed; empty if it stays.
+	// removal is the reason why the node is removed. It is empty if the node is kept.
 	Removal string `protobuf:"bytes,5,opt,name=removal,proto3" json:"removal,omitempty"`
-	// doubt names who says that it was removed, where too few do to go by that. It stays, but
-	// as a worker.
+	// doubt names the nodes that report this node as removed, if they are too few to be trusted. The node is
+	// kept, but as a worker.
 	Doubt         string `protobuf:"bytes,6,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -598,7 +596,7 @@ func (x *NodeReport) GetDoubt() string {
 
 type ProbeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// last_node_index is the highest index of a node that the caller knows.
+	// last_node_index is the highest node index known to the caller.
 	LastNodeIndex uint32 `protobuf:"varint,1,opt,name=last_node_index,json=lastNodeIndex,proto3" json:"last_node_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -643,19 +641,19 @@ func (x *ProbeRequest) GetLastNodeIndex() uint32 {
 
 type ProbeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// epoch is that of the last recovery that the node knows of; 0 for none.
+	// epoch is the epoch of the last recovery that the node has recorded, or 0 if there is none.
 	Epoch uint64 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// index is the last one of a manager's log, or the highest that a worker has heard of.
+	// index is the last index of a manager's log, or the highest index that a worker has received.
 	Index uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
-	// term is that of the last entry of a manager's log; 0 on a node without a log.
+	// term is the term of the last entry in a manager's log. It is 0 on a node without a log.
 	Term uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
-	// has_leader: it is a manager that leads or hears a leader.
+	// has_leader is true if the node is the leader, or a manager in contact with a leader.
 	HasLeader bool `protobuf:"varint,4,opt,name=has_leader,json=hasLeader,proto3" json:"has_leader,omitempty"`
-	// removed_nodes are the ids of the nodes that it knows to be removed.
+	// removed_nodes are the IDs of the nodes that this node has recorded as removed.
 	RemovedNodes []string `protobuf:"bytes,5,rep,name=removed_nodes,json=removedNodes,proto3" json:"removed_nodes,omitempty"`
-	// newer_nodes are those that it knows beyond last_node_index.
+	// newer_nodes are the nodes known to this node whose index is above last_node_index.
 	NewerNodes []*v1.FormerNode `protobuf:"bytes,6,rep,name=newer_nodes,json=newerNodes,proto3" json:"newer_nodes,omitempty"`
-	// tasks are the names of the services of its running tasks, by task id.
+	// tasks maps the IDs of the node's running tasks to their service names.
 	Tasks         map[string]string `protobuf:"bytes,7,rep,name=tasks,proto3" json:"tasks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -742,7 +740,7 @@ func (x *ProbeResponse) GetTasks() map[string]string {
 
 type ListLoggedEventsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// after leaves out the events up to this log index.
+	// after excludes the events up to this log index.
 	After         uint64 `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -787,7 +785,7 @@ func (x *ListLoggedEventsRequest) GetAfter() uint64 {
 
 type ListLoggedEventsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// events are at most 20, oldest first, without those of tasks and the audit log.
+	// events contains at most 20 events, oldest first. Task events and audit log events are excluded.
 	Events        []*v11.Event `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -835,9 +833,9 @@ type AnnounceRequest struct {
 	Epoch uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// at is when the cluster was recovered.
 	At *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
-	// managers are HOST:PORT of the managers of that epoch.
+	// managers are the addresses of the managers of that epoch, HOST:PORT.
 	Managers []string `protobuf:"bytes,3,rep,name=managers,proto3" json:"managers,omitempty"`
-	// removed: the node is no part of the cluster any more. A manager halts.
+	// removed is true if the node is no longer part of the cluster. A removed manager halts.
 	Removed       bool `protobuf:"varint,4,opt,name=removed,proto3" json:"removed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,8 +4,8 @@
 // - protoc             (unknown)
 // source: recovery/v1/recovery.proto
 
-// Package recovery.v1 is how a cluster goes on after it has lost its quorum, or all of its
-// managers. See manager/recovery/DESIGN.md.
+// Package recovery.v1 recovers a cluster that has lost its quorum or all of its managers. See
+// manager/recovery/DESIGN.md.
 
 package recoveryv1
 
@@ -31,13 +31,13 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// RecoveryService makes a node the only manager of a cluster. Without force or dry_run, a
-// call whose preview has a refusal fails with it, as FailedPrecondition.
+// RecoveryService makes a node the only manager of a cluster. If Preview.refusal is set, a call fails with
+// FailedPrecondition and that message, unless force or dry_run is set.
 type RecoveryServiceClient interface {
-	// Recover goes on from all that this manager's disk holds.
+	// Recover recovers the cluster from all data on this manager's disk.
 	Recover(ctx context.Context, in *RecoverRequest, opts ...grpc.CallOption) (*RecoverResponse, error)
-	// Restore goes on from an archive of proto/backup, on a node that is in no cluster.
-	// Nothing changes before all of the archive has been checked.
+	// Restore recovers the cluster from a proto/backup archive, on a node that is not in a cluster. Nothing
+	// changes until the entire archive has been verified.
 	Restore(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreRequest, RestoreResponse], error)
 }
 
@@ -76,13 +76,13 @@ type RecoveryService_RestoreClient = grpc.ClientStreamingClient[RestoreRequest, 
 // All implementations must embed UnimplementedRecoveryServiceServer
 // for forward compatibility.
 //
-// RecoveryService makes a node the only manager of a cluster. Without force or dry_run, a
-// call whose preview has a refusal fails with it, as FailedPrecondition.
+// RecoveryService makes a node the only manager of a cluster. If Preview.refusal is set, a call fails with
+// FailedPrecondition and that message, unless force or dry_run is set.
 type RecoveryServiceServer interface {
-	// Recover goes on from all that this manager's disk holds.
+	// Recover recovers the cluster from all data on this manager's disk.
 	Recover(context.Context, *RecoverRequest) (*RecoverResponse, error)
-	// Restore goes on from an archive of proto/backup, on a node that is in no cluster.
-	// Nothing changes before all of the archive has been checked.
+	// Restore recovers the cluster from a proto/backup archive, on a node that is not in a cluster. Nothing
+	// changes until the entire archive has been verified.
 	Restore(grpc.ClientStreamingServer[RestoreRequest, RestoreResponse]) error
 	mustEmbedUnimplementedRecoveryServiceServer()
 }
@@ -179,17 +179,17 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// SurvivorService is what every node answers to a manager that recovers the cluster. That
-// manager may be one that the node has never heard of.
+// SurvivorService is the recovery peer API, which every node serves to a manager that is recovering the
+// cluster. That manager may be unknown to the node.
 type SurvivorServiceClient interface {
-	// Probe tells how far the node has come. It does not read the disk.
+	// Probe reports the node's position in the log. It does not read the disk.
 	Probe(ctx context.Context, in *ProbeRequest, opts ...grpc.CallOption) (*ProbeResponse, error)
-	// ListLoggedEvents returns the newest events in a manager's log, committed or not.
+	// ListLoggedEvents returns the newest events in a manager's log, whether committed or not. It returns
 	// FailedPrecondition on a worker.
 	ListLoggedEvents(ctx context.Context, in *ListLoggedEventsRequest, opts ...grpc.CallOption) (*ListLoggedEventsResponse, error)
-	// Announce makes the node follow the managers of an epoch, and no earlier ones.
-	// FailedPrecondition if it knows a later epoch. A former manager answers Unavailable
-	// until it has discarded its log.
+	// Announce makes the node follow the managers of an epoch and reject those of earlier epochs. It returns
+	// FailedPrecondition if the node has recorded a later epoch. A former manager returns Unavailable until it
+	// has discarded its log.
 	Announce(ctx context.Context, in *AnnounceRequest, opts ...grpc.CallOption) (*AnnounceResponse, error)
 }
 
@@ -235,17 +235,17 @@ func (c *survivorServiceClient) Announce(ctx context.Context, in *AnnounceReques
 // All implementations must embed UnimplementedSurvivorServiceServer
 // for forward compatibility.
 //
-// SurvivorService is what every node answers to a manager that recovers the cluster. That
-// manager may be one that the node has never heard of.
+// SurvivorService is the recovery peer API, which every node serves to a manager that is recovering the
+// cluster. That manager may be unknown to the node.
 type SurvivorServiceServer interface {
-	// Probe tells how far the node has come. It does not read the disk.
+	// Probe reports the node's position in the log. It does not read the disk.
 	Probe(context.Context, *ProbeRequest) (*ProbeResponse, error)
-	// ListLoggedEvents returns the newest events in a manager's log, committed or not.
+	// ListLoggedEvents returns the newest events in a manager's log, whether committed or not. It returns
 	// FailedPrecondition on a worker.
 	ListLoggedEvents(context.Context, *ListLoggedEventsRequest) (*ListLoggedEventsResponse, error)
-	// Announce makes the node follow the managers of an epoch, and no earlier ones.
-	// FailedPrecondition if it knows a later epoch. A former manager answers Unavailable
-	// until it has discarded its log.
+	// Announce makes the node follow the managers of an epoch and reject those of earlier epochs. It returns
+	// FailedPrecondition if the node has recorded a later epoch. A former manager returns Unavailable until it
+	// has discarded its log.
 	Announce(context.Context, *AnnounceRequest) (*AnnounceResponse, error)
 	mustEmbedUnimplementedSurvivorServiceServer()
 }

@@ -135,10 +135,10 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// LockService tells which unlock key a manager's disk needs.
+// LockService reports which unlock key a manager's disk requires.
 type LockServiceClient interface {
-	// AwaitLock returns once this manager's disk is locked as the cluster's secrets
-	// of that version, or a later one, ask for.
+	// AwaitLock returns once this manager's disk is locked as specified by the cluster's secrets at the given
+	// version or later.
 	AwaitLock(ctx context.Context, in *AwaitLockRequest, opts ...grpc.CallOption) (*AwaitLockResponse, error)
 }
 
@@ -164,10 +164,10 @@ func (c *lockServiceClient) AwaitLock(ctx context.Context, in *AwaitLockRequest,
 // All implementations must embed UnimplementedLockServiceServer
 // for forward compatibility.
 //
-// LockService tells which unlock key a manager's disk needs.
+// LockService reports which unlock key a manager's disk requires.
 type LockServiceServer interface {
-	// AwaitLock returns once this manager's disk is locked as the cluster's secrets
-	// of that version, or a later one, ask for.
+	// AwaitLock returns once this manager's disk is locked as specified by the cluster's secrets at the given
+	// version or later.
 	AwaitLock(context.Context, *AwaitLockRequest) (*AwaitLockResponse, error)
 	mustEmbedUnimplementedLockServiceServer()
 }

@@ -4,8 +4,8 @@
 // 	protoc        (unknown)
 // source: stats/v1/stats.proto
 
-// Package stats.v1 is what tasks use of their nodes. None of it is replicated: each
-// node measures its own tasks and keeps an hour of samples in memory.
+// Package stats.v1 reports the resource usage of tasks. The data is not replicated: each node measures its
+// own tasks and keeps an hour of samples in memory.
 
 package statsv1
 
@@ -30,23 +30,22 @@ const (
 
 type ListStatsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// service_ids and task_ids select the tasks that match either; all when both are
-	// empty. Each has 1,000 ids at most.
+	// service_ids and task_ids select the tasks that match either list. If both are empty, all tasks are
+	// selected. Each has at most 1,000 IDs.
 	ServiceIds []string `protobuf:"bytes,1,rep,name=service_ids,json=serviceIds,proto3" json:"service_ids,omitempty"`
 	TaskIds    []string `protobuf:"bytes,2,rep,name=task_ids,json=taskIds,proto3" json:"task_ids,omitempty"`
-	// ended adds the tasks that ended within the last hour.
+	// ended includes the tasks that stopped within the last hour.
 	Ended bool `protobuf:"varint,3,opt,name=ended,proto3" json:"ended,omitempty"`
-	// window is how far back the samples reach, up to an hour: the first one is the
-	// newest that is at least so old, or the oldest there is. Without a window a task
-	// has its last two samples.
+	// window is the time span of the samples, at most 1 h. The first sample is the newest one that is at least
+	// that old, or else the oldest available. Without a window, the last two samples of each task are returned.
 	Window *durationpb.Duration `protobuf:"bytes,4,opt,name=window,proto3" json:"window,omitempty"`
-	// step thins out the samples of a window to about one per step, up to an hour. The
-	// first and the last always stay. Without a step they are about 10 s apart.
+	// step downsamples a window to about one sample per step. The maximum is 1 h. The first and last samples
+	// are always included. Without a step, samples are about 10 s apart.
 	Step *durationpb.Duration `protobuf:"bytes,5,opt,name=step,proto3" json:"step,omitempty"`
-	// page_size is how many tasks to answer with at most; 0 is as many as a page
-	// may have, which is 1,000, and fewer where they are large.
+	// page_size is the maximum number of tasks to return. 0 selects the upper limit, 1,000. A page has fewer
+	// entries if they are large.
 	PageSize int32 `protobuf:"varint,6,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// page_token is next_page_token of the page before; empty for the first.
+	// page_token is the next_page_token of the previous page. It is empty for the first page.
 	PageToken     string `protobuf:"bytes,7,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -133,9 +132,9 @@ func (x *ListStatsRequest) GetPageToken() string {
 
 type ListStatsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// tasks are ordered by id.
+	// tasks are ordered by ID.
 	Tasks []*TaskStats `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
-	// next_page_token asks for the next page; empty on the last one.
+	// next_page_token is the token for the next page. It is empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -185,27 +184,26 @@ func (x *ListStatsResponse) GetNextPageToken() string {
 	return ""
 }
 
-// TaskStats is what one task uses: all of its containers together.
+// TaskStats is the resource usage of one task, summed over its containers.
 type TaskStats struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	TaskId      string                 `protobuf:"bytes,1,opt,name=task_id,json=taskId,proto3" json:"task_id,omitempty"`
 	ServiceId   string                 `protobuf:"bytes,2,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
 	ServiceName string                 `protobuf:"bytes,3,opt,name=service_name,json=serviceName,proto3" json:"service_name,omitempty"`
-	// slot and slot_node_id are those of cluster.v1.Task.
+	// slot and slot_node_id are as in cluster.v1.Task.
 	Slot       uint32 `protobuf:"varint,4,opt,name=slot,proto3" json:"slot,omitempty"`
 	SlotNodeId string `protobuf:"bytes,5,opt,name=slot_node_id,json=slotNodeId,proto3" json:"slot_node_id,omitempty"`
 	NodeId     string `protobuf:"bytes,6,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	NodeName   string `protobuf:"bytes,11,opt,name=node_name,json=nodeName,proto3" json:"node_name,omitempty"`
-	// node_memory_bytes is all memory of the node: what bounds a task without a limit.
+	// node_memory_bytes is the node's total memory, which is the effective limit of a task without a limit.
 	NodeMemoryBytes int64 `protobuf:"varint,12,opt,name=node_memory_bytes,json=nodeMemoryBytes,proto3" json:"node_memory_bytes,omitempty"`
-	// ended: none of its containers runs any more.
+	// ended is true if none of the task's containers is still running.
 	Ended bool `protobuf:"varint,7,opt,name=ended,proto3" json:"ended,omitempty"`
-	// The limits are the sums over the main container and the sidecars; 0 if one of
-	// them has none.
+	// The limits are the sums over the main container and the sidecars. A limit is 0 if any of
+	// those containers is unlimited.
 	LimitNanoCpus    int64 `protobuf:"varint,8,opt,name=limit_nano_cpus,json=limitNanoCpus,proto3" json:"limit_nano_cpus,omitempty"`
 	LimitMemoryBytes int64 `protobuf:"varint,9,opt,name=limit_memory_bytes,json=limitMemoryBytes,proto3" json:"limit_memory_bytes,omitempty"`
-	// samples are oldest first. There is at least one, and only one when the task is
-	// measured for the first time.
+	// samples are ordered oldest first. There is at least one, and exactly one on the task's first measurement.
 	Samples       []*Sample `protobuf:"bytes,10,rep,name=samples,proto3" json:"samples,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -325,31 +323,30 @@ func (x *TaskStats) GetSamples() []*Sample {
 	return nil
 }
 
-// Sample is one measurement. memory_bytes and pids are amounts at that moment; the
-// others count from the start of the task.
+// Sample is one measurement. memory_bytes and pids are gauges. The other values are counters
+// since the start of the task.
 type Sample struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// at is by the node's clock. The distances between the samples of one answer are
-	// exact even if that clock was set meanwhile.
+	// at uses the node's clock. The intervals between the samples of one response are exact even if that clock
+	// was adjusted between them.
 	At *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
-	// cpu_nanos is processor time, in user and kernel mode, on all cores.
+	// cpu_nanos is the CPU time in user and kernel mode, summed over all cores.
 	CpuNanos uint64 `protobuf:"varint,2,opt,name=cpu_nanos,json=cpuNanos,proto3" json:"cpu_nanos,omitempty"`
-	// cpu_periods counts the periods of the CPU limit in which the task ran,
-	// throttled_periods those in which it reached the limit, and throttled_nanos is
-	// how long it waited then.
+	// cpu_periods counts the CPU quota periods in which the task ran. throttled_periods counts the periods in
+	// which it reached the limit. throttled_nanos is the total time for which it was throttled.
 	CpuPeriods       uint64 `protobuf:"varint,3,opt,name=cpu_periods,json=cpuPeriods,proto3" json:"cpu_periods,omitempty"`
 	ThrottledPeriods uint64 `protobuf:"varint,4,opt,name=throttled_periods,json=throttledPeriods,proto3" json:"throttled_periods,omitempty"`
 	ThrottledNanos   uint64 `protobuf:"varint,5,opt,name=throttled_nanos,json=throttledNanos,proto3" json:"throttled_nanos,omitempty"`
-	// memory_bytes is the working set: all memory but the inactive page cache.
+	// memory_bytes is the working set: all memory except the inactive page cache.
 	MemoryBytes uint64 `protobuf:"varint,6,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
-	// oom_kills counts the processes that the kernel killed for lack of memory.
+	// oom_kills counts the processes killed by the kernel's OOM killer.
 	OomKills uint64 `protobuf:"varint,7,opt,name=oom_kills,json=oomKills,proto3" json:"oom_kills,omitempty"`
 	// pids counts processes and threads.
 	Pids uint64 `protobuf:"varint,8,opt,name=pids,proto3" json:"pids,omitempty"`
-	// read_bytes and written_bytes are of block devices.
+	// read_bytes and written_bytes count block device I/O.
 	ReadBytes    uint64 `protobuf:"varint,9,opt,name=read_bytes,json=readBytes,proto3" json:"read_bytes,omitempty"`
 	WrittenBytes uint64 `protobuf:"varint,10,opt,name=written_bytes,json=writtenBytes,proto3" json:"written_bytes,omitempty"`
-	// These leave out loopback, and are 0 for a task in the network of its node.
+	// The network counters exclude loopback traffic. They are 0 for a task in the host network.
 	ReceivedBytes   uint64 `protobuf:"varint,11,opt,name=received_bytes,json=receivedBytes,proto3" json:"received_bytes,omitempty"`
 	SentBytes       uint64 `protobuf:"varint,12,opt,name=sent_bytes,json=sentBytes,proto3" json:"sent_bytes,omitempty"`
 	ReceivedPackets uint64 `protobuf:"varint,13,opt,name=received_packets,json=receivedPackets,proto3" json:"received_packets,omitempty"`

@@ -4,8 +4,8 @@
 // - protoc             (unknown)
 // source: stats/v1/stats.proto
 
-// Package stats.v1 is what tasks use of their nodes. None of it is replicated: each
-// node measures its own tasks and keeps an hour of samples in memory.
+// Package stats.v1 reports the resource usage of tasks. The data is not replicated: each node measures its
+// own tasks and keeps an hour of samples in memory.
 
 package statsv1
 
@@ -30,8 +30,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// StatsService is served by every node. proto/usage asks many nodes at once, and
-// turns samples into rates.
+// StatsService is served by every node. Package proto/usage queries many nodes concurrently and converts
+// samples to rates.
 type StatsServiceClient interface {
 	// ListStats measures the node's tasks and returns the result with earlier samples.
 	ListStats(ctx context.Context, in *ListStatsRequest, opts ...grpc.CallOption) (*ListStatsResponse, error)
@@ -59,8 +59,8 @@ func (c *statsServiceClient) ListStats(ctx context.Context, in *ListStatsRequest
 // All implementations must embed UnimplementedStatsServiceServer
 // for forward compatibility.
 //
-// StatsService is served by every node. proto/usage asks many nodes at once, and
-// turns samples into rates.
+// StatsService is served by every node. Package proto/usage queries many nodes concurrently and converts
+// samples to rates.
 type StatsServiceServer interface {
 	// ListStats measures the node's tasks and returns the result with earlier samples.
 	ListStats(context.Context, *ListStatsRequest) (*ListStatsResponse, error)

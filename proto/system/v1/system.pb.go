@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: system/v1/system.proto
 
-// Package system.v1 tells what a cluster keeps, and removes what nothing needs.
+// Package system.v1 reports a cluster's disk usage and prunes unused objects.
 
 package systemv1
 
@@ -31,15 +31,15 @@ type Kind int32
 
 const (
 	Kind_KIND_UNSPECIFIED Kind = 0
-	// IMAGE is known by its digest. Its size is that of its content, not unpacked.
+	// IMAGE: an image, identified by its digest. Its size is the size of its content before unpacking.
 	Kind_KIND_IMAGE Kind = 1
-	// CONTAINER is what a container has written on top of its image.
+	// CONTAINER: a container's writable layer.
 	Kind_KIND_CONTAINER Kind = 2
-	// VOLUME is known by its name; one without a name by TASK/MOUNT.
+	// VOLUME: a volume, identified by its name, or by TASK/MOUNT if it is anonymous.
 	Kind_KIND_VOLUME Kind = 3
-	// LOG is what a container has printed.
+	// LOG: a container's logs.
 	Kind_KIND_LOG Kind = 4
-	// NETWORK takes no disk space, but addresses.
+	// NETWORK: a network. It uses addresses but no disk space.
 	Kind_KIND_NETWORK Kind = 5
 )
 
@@ -90,21 +90,21 @@ func (Kind) EnumDescriptor() ([]byte, []int) {
 	return file_system_v1_system_proto_rawDescGZIP(), []int{0}
 }
 
-// Item is one thing on one node, or one that only the managers know of.
+// Item is one object on one node, or an object that exists only in the managers' state.
 type Item struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  Kind                   `protobuf:"varint,1,opt,name=kind,proto3,enum=system.v1.Kind" json:"kind,omitempty"`
 	Id    string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	// names are what people call it; only an image has several.
+	// names are the item's human-readable names. Only an image can have several.
 	Names     []string               `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`
 	NodeId    string                 `protobuf:"bytes,4,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	NodeName  string                 `protobuf:"bytes,5,opt,name=node_name,json=nodeName,proto3" json:"node_name,omitempty"`
 	SizeBytes int64                  `protobuf:"varint,6,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	Labels    map[string]string      `protobuf:"bytes,8,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// active: a task uses it now.
+	// active is true if a task currently uses the item.
 	Active bool `protobuf:"varint,9,opt,name=active,proto3" json:"active,omitempty"`
-	// unused: PruneItem would remove it.
+	// unused is true if PruneItem would remove the item.
 	Unused        bool `protobuf:"varint,10,opt,name=unused,proto3" json:"unused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -212,9 +212,9 @@ func (x *Item) GetUnused() bool {
 
 type ListItemsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// kinds are those to list; all when empty.
+	// kinds are the kinds to list. Empty selects all kinds.
 	Kinds []Kind `protobuf:"varint,1,rep,packed,name=kinds,proto3,enum=system.v1.Kind" json:"kinds,omitempty"`
-	// node_id, if set, lists only what is on that node.
+	// node_id, if set, lists only the items on that node.
 	NodeId        string `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -266,9 +266,9 @@ func (x *ListItemsRequest) GetNodeId() string {
 
 type ListItemsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// items are at most 100, in no order.
+	// items contains at most 100 items, in no particular order.
 	Items []*Item `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"`
-	// warning names a node whose items are missing, wholly or in part, and why.
+	// warning names a node whose items are partly or entirely missing, and gives the reason.
 	Warning       string `protobuf:"bytes,2,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -322,7 +322,7 @@ type PruneItemRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  Kind                   `protobuf:"varint,1,opt,name=kind,proto3,enum=system.v1.Kind" json:"kind,omitempty"`
 	Id    string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	// tagged allows to remove an image that has a tag on any node.
+	// tagged allows removing an image that has a tag on any node.
 	Tagged        bool `protobuf:"varint,3,opt,name=tagged,proto3" json:"tagged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -461,7 +461,7 @@ func (x *MeasureItemsRequest) GetKind() Kind {
 
 type MeasureItemsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// items are at most 100.
+	// items contains at most 100 items.
 	Items         []*Item `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

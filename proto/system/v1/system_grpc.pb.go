@@ -4,7 +4,7 @@
 // - protoc             (unknown)
 // source: system/v1/system.proto
 
-// Package system.v1 tells what a cluster keeps, and removes what nothing needs.
+// Package system.v1 reports a cluster's disk usage and prunes unused objects.
 
 package systemv1
 
@@ -30,12 +30,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// SystemService answers for the whole cluster.
+// SystemService covers the entire cluster.
 type SystemServiceClient interface {
-	// ListItems asks every node, and judges what they hold against the services.
+	// ListItems queries every node for its items and determines which of them the services use.
 	ListItems(ctx context.Context, in *ListItemsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListItemsResponse], error)
-	// PruneItem removes an image, a volume or a network from the whole cluster.
-	// FailedPrecondition means that it is in use, or that a service's history names it.
+	// PruneItem removes an image, a volume or a network from the entire cluster. It returns FailedPrecondition
+	// if the item is in use or a service's history refers to it.
 	PruneItem(ctx context.Context, in *PruneItemRequest, opts ...grpc.CallOption) (*PruneItemResponse, error)
 }
 
@@ -80,12 +80,12 @@ func (c *systemServiceClient) PruneItem(ctx context.Context, in *PruneItemReques
 // All implementations must embed UnimplementedSystemServiceServer
 // for forward compatibility.
 //
-// SystemService answers for the whole cluster.
+// SystemService covers the entire cluster.
 type SystemServiceServer interface {
-	// ListItems asks every node, and judges what they hold against the services.
+	// ListItems queries every node for its items and determines which of them the services use.
 	ListItems(*ListItemsRequest, grpc.ServerStreamingServer[ListItemsResponse]) error
-	// PruneItem removes an image, a volume or a network from the whole cluster.
-	// FailedPrecondition means that it is in use, or that a service's history names it.
+	// PruneItem removes an image, a volume or a network from the entire cluster. It returns FailedPrecondition
+	// if the item is in use or a service's history refers to it.
 	PruneItem(context.Context, *PruneItemRequest) (*PruneItemResponse, error)
 	mustEmbedUnimplementedSystemServiceServer()
 }
@@ -185,9 +185,9 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// DiskService is a node's part of SystemService.
+// DiskService is the per-node backend of SystemService.
 type DiskServiceClient interface {
-	// MeasureItems lists what is on the node's disk. It sets neither node nor unused.
+	// MeasureItems lists the items on the node's disk. It does not set the node fields or unused.
 	MeasureItems(ctx context.Context, in *MeasureItemsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[MeasureItemsResponse], error)
 	// DeleteImage removes an image with all of its names, unless containers use it.
 	DeleteImage(ctx context.Context, in *DeleteImageRequest, opts ...grpc.CallOption) (*DeleteImageResponse, error)
@@ -234,9 +234,9 @@ func (c *diskServiceClient) DeleteImage(ctx context.Context, in *DeleteImageRequ
 // All implementations must embed UnimplementedDiskServiceServer
 // for forward compatibility.
 //
-// DiskService is a node's part of SystemService.
+// DiskService is the per-node backend of SystemService.
 type DiskServiceServer interface {
-	// MeasureItems lists what is on the node's disk. It sets neither node nor unused.
+	// MeasureItems lists the items on the node's disk. It does not set the node fields or unused.
 	MeasureItems(*MeasureItemsRequest, grpc.ServerStreamingServer[MeasureItemsResponse]) error
 	// DeleteImage removes an image with all of its names, unless containers use it.
 	DeleteImage(context.Context, *DeleteImageRequest) (*DeleteImageResponse, error)

@@ -4,8 +4,8 @@
 // 	protoc        (unknown)
 // source: upgrade/v1/upgrade.proto
 
-// Package upgrade.v1 moves a cluster to another version of muster. No program travels
-// over it: a daemon only restarts into what root has installed on its machine.
+// Package upgrade.v1 moves a cluster to another version of muster. It never transfers a binary: a daemon only
+// restarts into the binary that root has installed on its host.
 
 package upgradev1
 
@@ -26,11 +26,11 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Program is one version of muster.
+// Program is one version of the muster binary.
 type Program struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Version string                 `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
-	// max_format is the newest state format that it reads.
+	// max_format is the newest state format that the binary can read.
 	MaxFormat     uint32 `protobuf:"varint,2,opt,name=max_format,json=maxFormat,proto3" json:"max_format,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -119,8 +119,8 @@ func (*GetProgramRequest) Descriptor() ([]byte, []int) {
 type GetProgramResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Running *Program               `protobuf:"bytes,1,opt,name=running,proto3" json:"running,omitempty"`
-	// installed is unset if the program on the disk does not run, or rejects the daemon's
-	// configuration. installed_error then says why.
+	// installed is unset if the binary on disk fails to run or rejects the daemon's configuration.
+	// installed_error then contains the reason.
 	Installed      *Program `protobuf:"bytes,2,opt,name=installed,proto3" json:"installed,omitempty"`
 	InstalledError string   `protobuf:"bytes,3,opt,name=installed_error,json=installedError,proto3" json:"installed_error,omitempty"`
 	unknownFields  protoimpl.UnknownFields
@@ -180,7 +180,7 @@ func (x *GetProgramResponse) GetInstalledError() string {
 
 type RestartDaemonRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// version must be the installed one. Nothing happens if the daemon runs it already.
+	// version must equal the installed version. The call does nothing if the daemon already runs that version.
 	Version       string `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -261,7 +261,7 @@ func (*RestartDaemonResponse) Descriptor() ([]byte, []int) {
 
 type FinalizeUpgradeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// dry_run checks and changes nothing.
+	// dry_run runs the checks and changes nothing.
 	DryRun        bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,8 +4,8 @@
 // - protoc             (unknown)
 // source: upgrade/v1/upgrade.proto
 
-// Package upgrade.v1 moves a cluster to another version of muster. No program travels
-// over it: a daemon only restarts into what root has installed on its machine.
+// Package upgrade.v1 moves a cluster to another version of muster. It never transfers a binary: a daemon only
+// restarts into the binary that root has installed on its host.
 
 package upgradev1
 
@@ -31,12 +31,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ProgramService is about the muster program of one node.
+// ProgramService manages the muster binary of one node.
 type ProgramServiceClient interface {
-	// GetProgram tells what the daemon runs, and what it would run after a restart.
+	// GetProgram returns the running version of the daemon and the version that it would run after a restart.
 	GetProgram(ctx context.Context, in *GetProgramRequest, opts ...grpc.CallOption) (*GetProgramResponse, error)
-	// RestartDaemon restarts the daemon into the installed program; tasks keep running.
-	// The answer may be lost in the restart, and the call is safe to repeat.
+	// RestartDaemon restarts the daemon into the installed binary. Tasks keep running. The response may be lost
+	// in the restart, and the call is safe to retry.
 	RestartDaemon(ctx context.Context, in *RestartDaemonRequest, opts ...grpc.CallOption) (*RestartDaemonResponse, error)
 }
 
@@ -72,12 +72,12 @@ func (c *programServiceClient) RestartDaemon(ctx context.Context, in *RestartDae
 // All implementations must embed UnimplementedProgramServiceServer
 // for forward compatibility.
 //
-// ProgramService is about the muster program of one node.
+// ProgramService manages the muster binary of one node.
 type ProgramServiceServer interface {
-	// GetProgram tells what the daemon runs, and what it would run after a restart.
+	// GetProgram returns the running version of the daemon and the version that it would run after a restart.
 	GetProgram(context.Context, *GetProgramRequest) (*GetProgramResponse, error)
-	// RestartDaemon restarts the daemon into the installed program; tasks keep running.
-	// The answer may be lost in the restart, and the call is safe to repeat.
+	// RestartDaemon restarts the daemon into the installed binary. Tasks keep running. The response may be lost
+	// in the restart, and the call is safe to retry.
 	RestartDaemon(context.Context, *RestartDaemonRequest) (*RestartDaemonResponse, error)
 	mustEmbedUnimplementedProgramServiceServer()
 }
@@ -183,8 +183,8 @@ const (
 //
 // FormatService changes the cluster's state format.
 type FormatServiceClient interface {
-	// FinalizeUpgrade raises the format to the newest that the leader reads. It fails as
-	// FailedPrecondition unless every manager answers that it reads that format too.
+	// FinalizeUpgrade raises the state format to the newest that the leader supports. It returns
+	// FailedPrecondition unless every manager confirms that it also supports that format.
 	FinalizeUpgrade(ctx context.Context, in *FinalizeUpgradeRequest, opts ...grpc.CallOption) (*FinalizeUpgradeResponse, error)
 }
 
@@ -212,8 +212,8 @@ func (c *formatServiceClient) FinalizeUpgrade(ctx context.Context, in *FinalizeU
 //
 // FormatService changes the cluster's state format.
 type FormatServiceServer interface {
-	// FinalizeUpgrade raises the format to the newest that the leader reads. It fails as
-	// FailedPrecondition unless every manager answers that it reads that format too.
+	// FinalizeUpgrade raises the state format to the newest that the leader supports. It returns
+	// FailedPrecondition unless every manager confirms that it also supports that format.
 	FinalizeUpgrade(context.Context, *FinalizeUpgradeRequest) (*FinalizeUpgradeResponse, error)
 	mustEmbedUnimplementedFormatServiceServer()
 }

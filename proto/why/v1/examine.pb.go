@@ -28,13 +28,13 @@ const (
 
 type ExamineRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// probe has the node check its kernel and its network, as "node doctor" does.
+	// probe makes the node check its kernel and its network, as "node doctor" does.
 	Probe bool `protobuf:"varint,1,opt,name=probe,proto3" json:"probe,omitempty"`
-	// container_id names the container whose last lines are wanted; may be empty.
+	// container_id selects the container whose last log lines are returned. It may be empty.
 	ContainerId string `protobuf:"bytes,2,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
 	// ports are TCP ports, 1 to 65535, on which that container's task should listen.
 	Ports []uint32 `protobuf:"varint,3,rep,packed,name=ports,proto3" json:"ports,omitempty"`
-	// published are ports to check for processes that listen on the node itself.
+	// published are the published ports to check for conflicts with processes that listen on the host.
 	Published     []*v1.Port `protobuf:"bytes,4,rep,name=published,proto3" json:"published,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -100,22 +100,22 @@ func (x *ExamineRequest) GetPublished() []*v1.Port {
 
 type ExamineResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// received_at and answered_at are by the node's clock.
+	// received_at and answered_at use the node's clock.
 	ReceivedAt           *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=received_at,json=receivedAt,proto3" json:"received_at,omitempty"`
 	AnsweredAt           *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=answered_at,json=answeredAt,proto3" json:"answered_at,omitempty"`
 	CertificateExpiresAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=certificate_expires_at,json=certificateExpiresAt,proto3" json:"certificate_expires_at,omitempty"`
-	// leader_index is the index of the node's state if it is the leader, else 0.
+	// leader_index is the log index of the node's state if the node is the leader, and 0 otherwise.
 	LeaderIndex uint64     `protobuf:"varint,4,opt,name=leader_index,json=leaderIndex,proto3" json:"leader_index,omitempty"`
 	Findings    []*Finding `protobuf:"bytes,5,rep,name=findings,proto3" json:"findings,omitempty"`
 	LastLines   []string   `protobuf:"bytes,6,rep,name=last_lines,json=lastLines,proto3" json:"last_lines,omitempty"`
-	// silent_ports are those of the request's ports on which nothing listens.
+	// silent_ports are the requested ports on which no process listens.
 	SilentPorts []uint32 `protobuf:"varint,7,rep,packed,name=silent_ports,json=silentPorts,proto3" json:"silent_ports,omitempty"`
-	// incomplete says what could not be found out, and why.
+	// incomplete lists the checks that could not be completed, with the reasons.
 	Incomplete []string `protobuf:"bytes,8,rep,name=incomplete,proto3" json:"incomplete,omitempty"`
 	// replica is set by managers.
 	Replica *v11.Replica `protobuf:"bytes,9,opt,name=replica,proto3" json:"replica,omitempty"`
-	// conflicting_ports are those of the request's published ports that take the
-	// traffic of a process on the node, such as "5353/udp".
+	// conflicting_ports are the requested published ports that intercept the traffic of a process on the host,
+	// such as "5353/udp".
 	ConflictingPorts []string `protobuf:"bytes,10,rep,name=conflicting_ports,json=conflictingPorts,proto3" json:"conflicting_ports,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -221,14 +221,14 @@ func (x *ExamineResponse) GetConflictingPorts() []string {
 	return nil
 }
 
-// Finding is one thing that a node finds wrong.
+// Finding is one problem that a node has detected.
 type Finding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Cause Cause                  `protobuf:"varint,1,opt,name=cause,proto3,enum=why.v1.Cause" json:"cause,omitempty"`
 	Text  string                 `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
-	// peer_id is the other node that it is about, if any.
+	// peer_id is the other node that the problem concerns, if any.
 	PeerId string `protobuf:"bytes,3,opt,name=peer_id,json=peerId,proto3" json:"peer_id,omitempty"`
-	// ports are those that it is about, such as "4789/udp".
+	// ports are the ports that the problem concerns, such as "4789/udp".
 	Ports         []string `protobuf:"bytes,4,rep,name=ports,proto3" json:"ports,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -27,9 +27,9 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ExamineService is how a manager learns what only a node knows about itself.
+// ExamineService lets a manager collect diagnostics that are available only on a node.
 type ExamineServiceClient interface {
-	// Examine changes nothing and takes 10 s at most.
+	// Examine diagnoses the node. It changes nothing and takes at most 10 s.
 	Examine(ctx context.Context, in *ExamineRequest, opts ...grpc.CallOption) (*ExamineResponse, error)
 }
 
@@ -55,9 +55,9 @@ func (c *examineServiceClient) Examine(ctx context.Context, in *ExamineRequest, 
 // All implementations must embed UnimplementedExamineServiceServer
 // for forward compatibility.
 //
-// ExamineService is how a manager learns what only a node knows about itself.
+// ExamineService lets a manager collect diagnostics that are available only on a node.
 type ExamineServiceServer interface {
-	// Examine changes nothing and takes 10 s at most.
+	// Examine diagnoses the node. It changes nothing and takes at most 10 s.
 	Examine(context.Context, *ExamineRequest) (*ExamineResponse, error)
 	mustEmbedUnimplementedExamineServiceServer()
 }

@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: why/v1/why.proto
 
-// Package why.v1 tells why a service, a task or a node does not work.
+// Package why.v1 diagnoses why a service, a task or a node does not work.
 
 package whyv1
 
@@ -25,7 +25,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Kind is the kind of object that is asked about.
+// Kind is the kind of object to diagnose.
 type Kind int32
 
 const (
@@ -78,14 +78,14 @@ func (Kind) EnumDescriptor() ([]byte, []int) {
 	return file_why_v1_why_proto_rawDescGZIP(), []int{0}
 }
 
-// Verdict says whether somebody has to act.
+// Verdict is the overall status, which indicates whether action is required.
 type Verdict int32
 
 const (
 	Verdict_VERDICT_UNSPECIFIED Verdict = 0
-	// OK: all is as it was asked for.
+	// OK: the object is in its desired state.
 	Verdict_VERDICT_OK Verdict = 1
-	// WAITING: nothing is wrong, but it is not there yet.
+	// WAITING: nothing is wrong, but the object has not reached its desired state yet.
 	Verdict_VERDICT_WAITING Verdict = 2
 	Verdict_VERDICT_BROKEN  Verdict = 3
 )
@@ -133,7 +133,7 @@ func (Verdict) EnumDescriptor() ([]byte, []int) {
 	return file_why_v1_why_proto_rawDescGZIP(), []int{1}
 }
 
-// Cause is what programs tell answers apart by. docs/why.md explains each.
+// Cause is the machine-readable cause of a diagnosis. docs/guides/troubleshooting.md explains each value.
 type Cause int32
 
 const (
@@ -144,7 +144,7 @@ const (
 	Cause_CAUSE_STOPPED    Cause = 3
 	Cause_CAUSE_STARTING   Cause = 4
 	Cause_CAUSE_DEPENDENCY Cause = 5
-	// A task gets no node.
+	// A task cannot be scheduled.
 	Cause_CAUSE_NO_CAPACITY        Cause = 10
 	Cause_CAUSE_NO_NODE_FITS       Cause = 11
 	Cause_CAUSE_NO_NODE_AVAILABLE  Cause = 12
@@ -165,11 +165,11 @@ const (
 	Cause_CAUSE_UNHEALTHY            Cause = 29
 	Cause_CAUSE_NOT_READY            Cause = 30
 	Cause_CAUSE_NOT_LISTENING        Cause = 31
-	// A rollout.
+	// The cause is a rollout.
 	Cause_CAUSE_ROLLING_OUT    Cause = 40
 	Cause_CAUSE_ROLLOUT_PAUSED Cause = 41
 	Cause_CAUSE_ROLLED_BACK    Cause = 42
-	// The cluster and its nodes.
+	// The cause is in the cluster or its nodes.
 	Cause_CAUSE_NO_QUORUM           Cause = 50
 	Cause_CAUSE_CERTIFICATE_EXPIRED Cause = 51
 	Cause_CAUSE_CERTIFICATE_REFUSED Cause = 52
@@ -182,7 +182,7 @@ const (
 	Cause_CAUSE_CLOCK_SKEW          Cause = 59
 	Cause_CAUSE_NODE_INACTIVE       Cause = 60
 	Cause_CAUSE_NODE_WARNING        Cause = 61
-	// The network between nodes.
+	// The cause is in the network between nodes.
 	Cause_CAUSE_FORWARD_DROP  Cause = 70
 	Cause_CAUSE_TUNNEL_CLOSED Cause = 71
 	Cause_CAUSE_MTU_TOO_LARGE Cause = 72
@@ -318,8 +318,8 @@ func (Cause) EnumDescriptor() ([]byte, []int) {
 type WhyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  Kind                   `protobuf:"varint,1,opt,name=kind,proto3,enum=why.v1.Kind" json:"kind,omitempty"`
-	// name is an id, a unique id prefix or a name. SERVICE.SLOT is the newest task of
-	// that slot, and the node "self" is the one that answers.
+	// name is an ID, a unique ID prefix or a name. SERVICE.SLOT selects the newest task of that slot. The node
+	// name "self" selects the node that handles the call.
 	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -369,20 +369,20 @@ func (x *WhyRequest) GetName() string {
 	return ""
 }
 
-// WhyResponse is the answer. Each text is one line without control characters.
+// WhyResponse is the diagnosis. Each string is one line without control characters.
 type WhyResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Verdict Verdict                `protobuf:"varint,1,opt,name=verdict,proto3,enum=why.v1.Verdict" json:"verdict,omitempty"`
 	Cause   Cause                  `protobuf:"varint,2,opt,name=cause,proto3,enum=why.v1.Cause" json:"cause,omitempty"`
-	// summary names the cause, then the particulars: "out of memory: web.1 on …".
+	// summary states the cause, followed by the details: "out of memory: web.1 on …".
 	Summary string `protobuf:"bytes,3,opt,name=summary,proto3" json:"summary,omitempty"`
-	// chain is the evidence, in the order in which it is best read.
+	// chain is the evidence, in reading order.
 	Chain []*Step `protobuf:"bytes,4,rep,name=chain,proto3" json:"chain,omitempty"`
-	// last_lines are what the task that the chain follows printed last, at most 10.
+	// last_lines are the last log lines, at most 10, of the task that chain describes.
 	LastLines []string `protobuf:"bytes,5,rep,name=last_lines,json=lastLines,proto3" json:"last_lines,omitempty"`
-	// remedies say what to do about the cause.
+	// remedies are the suggested fixes for the cause.
 	Remedies []string `protobuf:"bytes,6,rep,name=remedies,proto3" json:"remedies,omitempty"`
-	// also are the summaries of further causes, at most 5.
+	// also contains the summaries of at most 5 additional causes.
 	Also          []string `protobuf:"bytes,7,rep,name=also,proto3" json:"also,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -470,10 +470,10 @@ func (x *WhyResponse) GetAlso() []string {
 // Step is one piece of evidence.
 type Step struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// stage is one word for what was looked at, such as "scheduler" or "health".
+	// stage is one word for the area that was checked, such as "scheduler" or "health".
 	Stage string `protobuf:"bytes,1,opt,name=stage,proto3" json:"stage,omitempty"`
 	Text  string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
-	// fault: this is not as it should be.
+	// fault is true if this step shows a problem.
 	Fault         bool `protobuf:"varint,3,opt,name=fault,proto3" json:"fault,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

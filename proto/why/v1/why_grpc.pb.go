@@ -4,7 +4,7 @@
 // - protoc             (unknown)
 // source: why/v1/why.proto
 
-// Package why.v1 tells why a service, a task or a node does not work.
+// Package why.v1 diagnoses why a service, a task or a node does not work.
 
 package whyv1
 
@@ -29,11 +29,11 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// WhyService is answered by the manager that is asked, so it needs no quorum. A
-// worker answers about its own node only.
+// WhyService is served by the manager that receives the call, so it needs no quorum. A worker
+// diagnoses only its own node.
 type WhyServiceClient interface {
-	// Why asks the nodes concerned and names the cause. It takes some seconds where
-	// a node or a tunnel is silent, and 20 at most.
+	// Why queries the affected nodes and identifies the cause. It takes several seconds if a node or a tunnel
+	// does not respond, and at most 20 s.
 	Why(ctx context.Context, in *WhyRequest, opts ...grpc.CallOption) (*WhyResponse, error)
 }
 
@@ -59,11 +59,11 @@ func (c *whyServiceClient) Why(ctx context.Context, in *WhyRequest, opts ...grpc
 // All implementations must embed UnimplementedWhyServiceServer
 // for forward compatibility.
 //
-// WhyService is answered by the manager that is asked, so it needs no quorum. A
-// worker answers about its own node only.
+// WhyService is served by the manager that receives the call, so it needs no quorum. A worker
+// diagnoses only its own node.
 type WhyServiceServer interface {
-	// Why asks the nodes concerned and names the cause. It takes some seconds where
-	// a node or a tunnel is silent, and 20 at most.
+	// Why queries the affected nodes and identifies the cause. It takes several seconds if a node or a tunnel
+	// does not respond, and at most 20 s.
 	Why(context.Context, *WhyRequest) (*WhyResponse, error)
 	mustEmbedUnimplementedWhyServiceServer()
 }

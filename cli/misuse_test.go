@@ -16,6 +16,7 @@ var token = "MSTR-1-" + strings.Repeat("a", 50) + "-" + strings.Repeat("b", 25)
 var misuses = map[string]string{
 	"service create":                                       `"muster service create" needs at least 1 argument`,
 	"service create --replicas -1 nginx":                   `--replicas "-1": must be a whole number`,
+	"service scale web=4294967296":                         `a whole number of replicas from 0 to 65533`,
 	"service create --replicas three nginx":                `--replicas "three": must be a whole number`,
 	"service create -p 99999:80 nginx":                     `--publish "99999:80": must be`,
 	"service create --allow-from app:http nginx":           `--allow-from "app:http": must be a service, a network or a prefix such as 10.1.0.0/24`,

@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/convert/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/spec"
 )
 
 type scaleOptions struct {
@@ -73,9 +74,9 @@ func runScale(ctx context.Context, env *command.Env, opts scaleOptions) error {
 func parseTargets(args []string) (targets []scaleTarget, err error) {
 	for _, arg := range args {
 		name, n, _ := strings.Cut(arg, "=")
-		replicas, err := flags.Count.Parse(n)
+		replicas, err := flags.Replicas.Parse(n)
 		if name == "" || err != nil {
-			return nil, command.Misusef("%q: must be SERVICE=REPLICAS, with a whole number of replicas, 0 or more", arg)
+			return nil, command.Misusef("%q: must be SERVICE=REPLICAS, with a whole number of replicas from 0 to %d", arg, spec.MaxReplicas)
 		}
 		targets = append(targets, scaleTarget{name, replicas})
 	}

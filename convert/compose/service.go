@@ -98,7 +98,7 @@ func setMode(s *clusterpb.ServiceSpec, v value, isJob bool) {
 	}
 	set(&mode, v.Get("deploy", "mode"), oneOf("replicated", "global", "replicated-job", "global-job"))
 	scale, count, concurrent := v.Get("scale"), v.Get("deploy", "replicas"), v.Get(extension, "max_concurrent")
-	setEither(&replicas, scale, count, flags.Count)
+	setEither(&replicas, scale, count, flags.Replicas)
 	var misplaced []value
 	switch mode {
 	case "global":

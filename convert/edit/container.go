@@ -25,7 +25,7 @@ var mode = flags.OneOf(spec.Modes(), map[string]func(*Spec){
 
 // service defines the service-level flags.
 func (e *Edits) service() {
-	replicas := one(e, "replicas", "", "number of tasks to run; of a replicated-job, how many have to complete", flags.Count, spec.SetReplicas)
+	replicas := one(e, "replicas", "", "number of tasks to run; of a replicated-job, how many have to complete", flags.Replicas, spec.SetReplicas)
 	e.byDefault(replicas, "1")
 	if !e.update { // the mode cannot change later, as in Docker
 		const kinds = "kind of service: replicated (as many tasks as --replicas says), global (one on each node that fits), replicated-job or global-job (likewise, until they complete)"

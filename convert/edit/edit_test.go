@@ -322,7 +322,9 @@ func TestMisuse(t *testing.T) {
 		args   []string
 		want   string
 	}{
-		"replicas":           {false, []string{"--replicas", "-1"}, `--replicas "-1": must be a whole number from 0 to 4294967295`},
+		"replicas":           {false, []string{"--replicas", "-1"}, `--replicas "-1": must be a whole number from 0 to 65533`},
+		"too many replicas":  {false, []string{"--replicas", "65534"}, `--replicas "65534": must be a whole number from 0 to 65533`},
+		"replicas overflow":  {false, []string{"--replicas", "4294967296"}, `--replicas "4294967296": must be a whole number from 0 to 65533`},
 		"port, short flag":   {false, []string{"-p", "x"}, `--publish "x": must be [[HOST-IP:]PUBLISHED:]TARGET`},
 		"env without key":    {false, []string{"-e", "=1"}, `--env "=1": must be KEY=VALUE`},
 		"order":              {false, []string{"--update-order", "last"}, `--update-order "last": must be stop-first or start-first`},

@@ -12,6 +12,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/docker/go-units"
 	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/muster/muster/proto/spec"
 )
 
 func errorf(format string, args ...any) error { return fmt.Errorf(format, args...) }
@@ -73,6 +75,15 @@ func parseCount(s string) (uint32, error) {
 	}
 	return uint32(n), nil
 }
+
+// Replicas is the replica count of a service.
+var Replicas = Kind[uint32]{"uint", func(s string) (uint32, error) {
+	n, err := parseCount(s)
+	if err != nil || n > spec.MaxReplicas {
+		return 0, errorf("must be a whole number from 0 to %d", spec.MaxReplicas)
+	}
+	return n, nil
+}}
 
 // Int is an integer from low to high. If high is math.MaxInt64, the error names no upper limit.
 func Int(low, high int64) Kind[int64] {

@@ -67,7 +67,7 @@ func seenService(ctx context.Context, req *view.Request, form url.Values) (*clus
 }
 
 func scale(ctx context.Context, req *view.Request, form url.Values) (string, error) {
-	replicas, err := field(form, "replicas", flags.Count)
+	replicas, err := field(form, "replicas", flags.Replicas)
 	if err != nil {
 		return "", err
 	}

@@ -64,8 +64,8 @@ func validateMode(s *clusterpb.ServiceSpec) error {
 	if s.GetMode() == nil {
 		return invalid("the service has no mode: set replicas")
 	}
-	if n := Replicas(s); n > maxReplicas {
-		return invalid("replicas %d: at most %d, the addresses of a /16", n, maxReplicas)
+	if n := Replicas(s); n > MaxReplicas {
+		return invalid("replicas %d: at most %d, the addresses of a /16", n, MaxReplicas)
 	}
 	if IsJob(s) && (s.GetUpdate() != nil || s.GetRollback() != nil) {
 		return invalid("update and rollback settings are not for jobs: an update runs a job anew")

@@ -24,8 +24,10 @@ const (
 	maxMemory   = 1 << 50                // 1 PiB
 	maxPids     = 1 << 22                // the kernel's PID_MAX_LIMIT, the most that a cgroup accepts
 	maxName     = 63                     // a DNS label
-	maxReplicas = 65_533                 // as many addresses as a /16 has for tasks
 )
+
+// MaxReplicas is the highest replica count of a service: the number of task addresses in a /16.
+const MaxReplicas = 65_533
 
 // objectName matches valid names of services and networks.
 var objectName = regexp.MustCompile(`^[a-zA-Z0-9]([-_a-zA-Z0-9]*[a-zA-Z0-9])?$`)

@@ -15,6 +15,9 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
+// remedy ends the error of a full network.
+const remedy = "; recreate it with a larger subnet (--subnet, or networks.default.ipam.config for a stack's default network)"
+
 // task creates a task in the ingress network and, given more addresses, in the network front.
 func task(id string, addrs ...string) *raftpb.Change {
 	in := storetest.Attached(addrs[0])
@@ -68,13 +71,13 @@ func TestAttach(t *testing.T) {
 			"10.0.0.0/29",
 			"10.1.0.0/30",
 			[]*raftpb.Change{task("a", "10.0.0.2", "10.1.0.2")},
-			[]string{"network front has no address left: all 1 of 10.1.0.0/30 are in use"},
+			[]string{"network front has no address left: all 1 of 10.1.0.0/30 are in use" + remedy},
 		},
 		"exhausted by this pass": {
 			"10.0.0.0/30 fd00::/64",
 			"10.1.0.0/29",
 			nil,
-			[]string{"ingress[10.0.0.2 fd00::2] x1[10.1.0.2]", "network ingress has no address left: all 1 of 10.0.0.0/30 and fd00::/64 are in use"},
+			[]string{"ingress[10.0.0.2 fd00::2] x1[10.1.0.2]", "network ingress has no address left: all 1 of 10.0.0.0/30 and fd00::/64 are in use" + remedy},
 		},
 	}
 	for name, tt := range tests {
@@ -98,7 +101,7 @@ func TestNothingIsTakenInVain(t *testing.T) {
 	pass := New().On(storetest.State(t, storetest.Ingress("10.0.0.0/29"), storetest.Network("x1", "front", "10.1.0.0/29"),
 		storetest.Network("x2", "full", "10.2.0.0/31")))
 	for network, want := range map[string]string{
-		"full": "network full has no address left: all 0 of 10.2.0.0/31 are in use",
+		"full": "network full has no address left: all 0 of 10.2.0.0/31 are in use" + remedy,
 		"back": "network back was removed",
 	} {
 		if got := text(pass.Attach(in("front", network))); got != want {

@@ -454,7 +454,8 @@ func TestAddresses(t *testing.T) {
 	}
 	addTasks(t, w, "most", "2", nil)
 	w.Turn(Controller())
-	if got, want := placement(w, "most"), "1@a 1@network ingress has no address left: all 5 of 10.0.0.0/29 and fd00::/64 are in use"; got != want {
+	if got, want := placement(w, "most"), "1@a 1@network ingress has no address left: all 5 of 10.0.0.0/29 and fd00::/64 are in use"+
+		"; recreate it with a larger subnet (--subnet, or networks.default.ipam.config for a stack's default network)"; got != want {
 		t.Errorf("placed %s, want %s", got, want)
 	}
 }

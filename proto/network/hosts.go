@@ -94,7 +94,9 @@ func (h Hosts) Full(name string) string {
 	for i, r := range h.Ranges {
 		ranges[i] = r.String()
 	}
-	return fmt.Sprintf("network %s has no address left: all %d of %s are in use", name, h.Len(), strings.Join(ranges, " and "))
+	return fmt.Sprintf("network %s has no address left: all %d of %s are in use; "+
+		"recreate it with a larger subnet (--subnet, or networks.default.ipam.config for a stack's default network)",
+		name, h.Len(), strings.Join(ranges, " and "))
 }
 
 // Number returns the number of an address. ok is false if it is not a host address.

@@ -211,7 +211,8 @@ func TestRefusals(t *testing.T) {
 		},
 		"service in a network that is full": {
 			changes(network("x1", "front", "10.0.0.0/30"), inNetworks("s1", "web", "front")), inNetworks("s2", "db", "front"),
-			errdefs.IsResourceExhausted, "network front has no address left: all 1 of 10.0.0.0/30 are in use",
+			errdefs.IsResourceExhausted, "network front has no address left: all 1 of 10.0.0.0/30 are in use" +
+				"; recreate it with a larger subnet (--subnet, or networks.default.ipam.config for a stack's default network)",
 		},
 		"task gets the address of a service": {
 			changes(network("x1", "front", "10.0.0.0/30"), inNetworks("s1", "web", "front"), node("n1"), task("t1", "s1")), in("t1", "x1", "10.0.0.2"),

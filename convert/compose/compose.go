@@ -55,7 +55,7 @@ func Load(ctx context.Context, o Options) (*Stack, error) {
 	if err := stack.ValidateName(o.Name); err != nil {
 		return nil, err
 	}
-	m, err := load(ctx, o)
+	m, err := load(ctx, o, stack.MaxObjects)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func Load(ctx context.Context, o Options) (*Stack, error) {
 // keys like [Load], but does not require the files that services refer to. It returns warnings for
 // the env files that exist.
 func Config(ctx context.Context, o Options) (merged []byte, warnings []string, err error) {
-	m, err := load(ctx, o)
+	m, err := load(ctx, o, 0)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -86,10 +86,10 @@ func Config(ctx context.Context, o Options) (merged []byte, warnings []string, e
 	return merged, m.Warnings(), err
 }
 
-func load(ctx context.Context, o Options) (*model.Model, error) {
+func load(ctx context.Context, o Options, maxObjects int) (*model.Model, error) {
 	m, err := model.Load(ctx, model.Options{
 		Name: o.Name, Dir: o.Dir, Files: o.Files, Stdin: o.Stdin, Environ: o.Environ, EnvFiles: o.EnvFiles,
-		Profiles: o.Profiles, SkipInterpolation: o.SkipInterpolation,
+		Profiles: o.Profiles, SkipInterpolation: o.SkipInterpolation, MaxObjects: maxObjects,
 	})
 	if err == nil {
 		keys.Check(m)

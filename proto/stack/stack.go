@@ -65,6 +65,9 @@ func Contains(refs []*clusterpb.ObjectRef, kind clusterpb.ObjectRef_Kind, id str
 	return slices.ContainsFunc(refs, func(ref *clusterpb.ObjectRef) bool { return ref.GetKind() == kind && ref.GetId() == id })
 }
 
+// MaxObjects is the maximum number of objects that a stack may declare.
+const MaxObjects = 1000
+
 // Len counts the objects of a set.
 func Len(set *clusterpb.ObjectSet) int {
 	return len(set.GetServices()) + len(set.GetNetworks()) + len(set.GetFiles()) + len(set.GetVolumes())

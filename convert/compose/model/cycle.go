@@ -1,17 +1,27 @@
 package model
 
-import "gopkg.in/yaml.v3"
+import (
+	"fmt"
+
+	"gopkg.in/yaml.v3"
+)
+
+// maxDepth limits the nesting of YAML values. The time to merge a file grows faster than its depth.
+const maxDepth = 100
 
 // refuseAliasCycles reports each alias that appears inside its own anchor. compose-go takes minutes
-// to fail on such an alias if it is merged with "<<".
+// to fail on such an alias if it is merged with "<<". It also reports nesting beyond maxDepth.
 func (m *Model) refuseAliasCycles() {
-	s := &sources{details: m.details}
-	s.index()
+	m.sources.index()
 	open := make(map[*yaml.Node]bool)
 	var visit func(file string, n *yaml.Node)
 	visit = func(file string, n *yaml.Node) {
 		if open[n.Alias] {
 			m.fail(position{file, n.Line}, "invalid YAML: *"+n.Value+" is used inside its own anchor")
+		}
+		if len(open) == maxDepth && len(n.Content) > 0 {
+			m.fail(position{file, n.Line}, fmt.Sprintf("values are nested more than %d levels deep", maxDepth))
+			return
 		}
 		open[n] = true
 		for _, child := range n.Content {
@@ -19,7 +29,7 @@ func (m *Model) refuseAliasCycles() {
 		}
 		delete(open, n)
 	}
-	for file, docs := range s.files {
+	for file, docs := range m.sources.files {
 		for _, doc := range docs {
 			visit(file, doc.Node)
 		}

@@ -23,6 +23,8 @@ type Options struct {
 	Files, EnvFiles, Environ, Profiles []string
 	Stdin                              io.Reader
 	SkipInterpolation                  bool
+	// MaxObjects rejects files that clearly declare more objects, before the slow merge. 0 is no limit.
+	MaxObjects int
 }
 
 // Model is the merged content of compose files, mostly in the long syntax. Paths that
@@ -52,8 +54,12 @@ func Load(ctx context.Context, o Options) (*Model, error) {
 		return nil, err
 	}
 	m.options.Name = cmp.Or(o.Name, m.details.Environment[consts.ComposeProjectName])
+	m.sources = &sources{details: m.details}
 	if m.refuseAliasCycles(); m.Failures() > 0 {
 		return nil, m.Err()
+	}
+	if err = m.checkObjectCount(); err != nil {
+		return nil, err
 	}
 	variables := make(substitutions)
 	if m.root, err = m.merge(ctx, variables); err != nil {

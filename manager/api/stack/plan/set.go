@@ -14,17 +14,14 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// maxObjects is how many objects a request may declare.
-const maxObjects = 1000
-
 // normalize returns a sorted copy of a set in which each object has the owner's label. It runs the
 // validation that does not depend on the cluster state.
 func normalize(owner string, set *clusterpb.ObjectSet) (*clusterpb.ObjectSet, error) {
 	if err := stack.ValidateName(owner); err != nil {
 		return nil, err
 	}
-	if n := stack.Len(set); n == 0 || n > maxObjects {
-		return nil, fmt.Errorf("stack %s declares %d objects: declare 1 to %d: %w", owner, n, maxObjects, errdefs.ErrInvalidArgument)
+	if n := stack.Len(set); n == 0 || n > stack.MaxObjects {
+		return nil, fmt.Errorf("stack %s declares %d objects: declare 1 to %d: %w", owner, n, stack.MaxObjects, errdefs.ErrInvalidArgument)
 	}
 	set = proto.CloneOf(set)
 	sortSet(set)

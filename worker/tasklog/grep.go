@@ -3,14 +3,18 @@ package tasklog
 import (
 	"bytes"
 	"errors"
+	"slices"
 
 	"github.com/muster/muster/proto/loggrep"
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
 const (
-	// maxPieces is how many pieces of a line are matched together: up to 1 MiB.
-	maxPieces = 64
+	// maxGrepLine limits the bytes that are matched together. A longer line is split into lines that
+	// have splitMark at each cut.
+	maxGrepLine, splitMark = 1 << 20, "[...]"
+	// maxPieces is how many pieces of a line are matched together.
+	maxPieces = maxGrepLine / maxLine
 	// progressBytes is how many bytes are searched between progress messages.
 	progressBytes = 64 << 10
 )
@@ -23,6 +27,8 @@ type grep struct {
 	from Position
 	// held buffers the pieces of unfinished lines, by stream.
 	held [stderr + 1][]*logspb.LogMessage
+	// split records, by stream, that the buffered pieces continue a line that was split.
+	split [stderr + 1]bool
 }
 
 // add takes the message that ends at a position. If it completes a line that is
@@ -40,7 +46,12 @@ func (g *grep) add(m *logspb.LogMessage, end Position) []*logspb.LogMessage {
 func (g *grep) finish(stream logspb.LogMessage_Stream, end Position) []*logspb.LogMessage {
 	pieces := g.held[stream]
 	g.held[stream] = pieces[:0]
-	if len(pieces) == 0 || end.before(g.from) {
+	if len(pieces) == 0 {
+		return nil
+	}
+	first, last, continued := pieces[0], pieces[len(pieces)-1], g.split[stream]
+	g.split[stream] = len(pieces) == maxPieces && !bytes.HasSuffix(last.GetData(), []byte("\n"))
+	if end.before(g.from) {
 		return nil
 	}
 	var line []byte
@@ -49,6 +60,12 @@ func (g *grep) finish(stream logspb.LogMessage_Stream, end Position) []*logspb.L
 	}
 	if !g.pattern.Match(line) {
 		return nil
+	}
+	if continued {
+		first.Data = slices.Concat([]byte(splitMark), first.GetData())
+	}
+	if g.split[stream] {
+		last.Data = slices.Concat(last.GetData(), []byte(splitMark+"\n"))
 	}
 	return pieces
 }

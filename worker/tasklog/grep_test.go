@@ -2,6 +2,7 @@ package tasklog
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -53,6 +54,24 @@ func TestGrep(t *testing.T) {
 	} {
 		if got := p.read(t, "t1", tt.o); got != tt.want {
 			t.Errorf("%s: got %q, want %q", name, got, tt.want)
+		}
+	}
+}
+
+func TestGrepMarksASplitLine(t *testing.T) {
+	p := newPlace(t)
+	p.store(t, Limits{MaxSize: 1 << 20, MaxFiles: 1},
+		slices.Concat(slices.Repeat([]string{"a"}, maxPieces), slices.Repeat([]string{"b"}, maxPieces), []string{"c\n", "c d\n"})...)
+	for pattern, want := range map[string]string{
+		"a":  strings.Repeat("a", maxPieces) + "[...]\n",
+		"b":  "[...]" + strings.Repeat("b", maxPieces) + "[...]\n",
+		"^c": "[...]c\nc d\n",
+		`\[`: "",
+	} {
+		for _, tail := range []int64{-1, 2} {
+			if got := p.read(t, "t1", &logspb.LogOptions{Grep: pattern, Tail: tail}); got != want {
+				t.Errorf("%s with tail %d: got %q, want %q", pattern, tail, got, want)
+			}
 		}
 	}
 }

@@ -102,6 +102,9 @@ func (m controlPort) isNode(ip string) bool {
 // manager forwards the calls of all its clients over a single connection.
 const maxStreams = 1000
 
+// maxAnonymousMessage limits a message and the headers of an unauthenticated client, in bytes.
+const maxAnonymousMessage = 16 << 10
+
 // ofNodes returns the limits for connections from nodes.
 func ofNodes() []grpc.ServerOption {
 	return []grpc.ServerOption{
@@ -122,8 +125,8 @@ func ofUsers() []grpc.ServerOption {
 // a certificate, which takes a few KiB and a few seconds.
 func ofStrangers() []grpc.ServerOption {
 	return []grpc.ServerOption{
-		grpc.MaxRecvMsgSize(16 << 10),
-		grpc.MaxHeaderListSize(16 << 10),
+		grpc.MaxRecvMsgSize(maxAnonymousMessage),
+		grpc.MaxHeaderListSize(maxAnonymousMessage),
 		grpc.MaxConcurrentStreams(4),
 		grpc.StaticStreamWindowSize(64 << 10),
 		grpc.StaticConnWindowSize(64 << 10),

@@ -40,12 +40,14 @@ func Name(f interface {
 	return Word(f.GetKind()) + " " + f.GetName()
 }
 
+const maxSecretSize, maxConfigSize = 500 << 10, 1000 << 10
+
 // MaxSize returns the maximum size of a secret or config, in bytes. The limits are Docker's.
 func MaxSize(kind clusterpb.FileKind) int {
 	if kind == Config {
-		return 1000 << 10
+		return maxConfigSize
 	}
-	return 500 << 10
+	return maxSecretSize
 }
 
 // Present returns the newest revision of a secret or config.

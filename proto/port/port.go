@@ -56,9 +56,11 @@ type Range struct{ First, Last uint32 }
 // String formats the range as "30000-32767".
 func (r Range) String() string { return fmt.Sprintf("%d-%d", r.First, r.Last) }
 
+const firstIngress, lastIngress = 30000, 32767
+
 // IngressRange returns the range from which ingress ports are allocated if the user specifies none.
 // It is Docker's range.
-func IngressRange() Range { return Range{30000, 32767} }
+func IngressRange() Range { return Range{firstIngress, lastIngress} }
 
 // HostRange returns the range from which a node allocates host-mode ports if the user specifies
 // none. As in Docker, it is the upper part of Linux's ephemeral range.

@@ -1,0 +1,219 @@
+package integration
+
+import (
+	"fmt"
+	"go/ast"
+	"go/constant"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// limitRows maps each row of docs/reference/limits.md to its value. unit(dir.Name) is replaced by the
+// constant Name of the package in dir, formatted by formatLimit.
+var limitRows = map[string]string{
+	"Service or network name":          "size(proto/spec.maxName)",
+	"Stack name":                       "size(proto/stack.maxName)",
+	"Secret or config name":            "size(proto/spec.maxFileName)",
+	"Volume name":                      "size(proto/spec.maxVolumeName)",
+	"Sidecar or init container name":   "size(proto/spec.maxContainerName)",
+	"Hostname":                         "size(proto/spec.maxHostname)",
+	"User name":                        "size(proto/access.maxName)",
+	"Context name":                     "size(client/contexts.maxName)",
+	"Label key, node label value":      "size(proto/spec.maxLabelKey)",
+	"Argument or environment variable": "size(internal/text.MaxWord)",
+	"Any other string in a spec":       "size(internal/text.MaxAsked)",
+
+	"Replicas":                                   "count(proto/spec.MaxReplicas)",
+	"Containers per task":                        "count(proto/spec.maxContainers)",
+	"Networks per task":                          "count(proto/spec.maxNetworks)",
+	"Mounts per container":                       "count(proto/spec.maxMounts)",
+	"Secrets and configs per container":          "count(proto/spec.maxFiles)",
+	"Dependencies":                               "count(proto/spec.maxDependencies)",
+	"Allowed callers":                            "count(proto/spec.maxCallers)",
+	"Allowed prefixes per published port":        "count(proto/spec.maxAllowed)",
+	"Taints, tolerations, affinities":            "count(proto/spec.maxTaints) each",
+	"Priority":                                   "±count(proto/spec.MaxPriority)",
+	"Memory limit":                               "at least size(proto/spec.minMemory)",
+	"Restart, update and health check durations": "duration(proto/spec.longest)",
+	"Queued runs per job":                        "count(proto/job.maxQueued)",
+	"Arguments of a job run":                     "size(proto/spec.maxRunArgs)",
+	"Secret":                                     "size(proto/file.maxSecretSize)",
+	"Config":                                     "size(proto/file.maxConfigSize)",
+	"Objects per stack":                          "count(proto/stack.MaxObjects)",
+	"Compose file":                               "size(convert/compose/model.maxFileSize), count(convert/compose/model.maxDepth) nesting levels",
+	"One write, such as a service or a deploy":   "size(raftstore/state.MaxCommand)",
+
+	"Nodes": "count(raftstore/state.maxNodeIndex)",
+	"Node description, including daemon labels":    "size(dispatcher.maxDescription)",
+	"Generic resources per node":                   "count(proto/resource.maxKinds) kinds, count(proto/resource.maxNames) names each",
+	"Default subnet":                               "/count(proto/spec.DefaultSubnetBits), ingress /count(manager/allocator/ipam.ingressBits)",
+	"Automatically published ports":                "port(proto/port.firstIngress) to port(proto/port.lastIngress)",
+	"Packets queued for services at zero replicas": "count(ingress/hold.maxPerService) per service, count(ingress/hold.maxPackets) per node",
+	"Exec, attach and debug sessions":              "count(worker/inside.maxOfTask) per task, count(worker/inside.maxSessions) per node",
+	"Connections per forwarded port":               "count(cli/inside.maxConnections)",
+	"Volumes per move":                             "count(manager/api/volume.maxMoved)",
+	"Tasks per rebalance":                          "count(manager/api/service.maxMoves)",
+	"Backup recipients":                            "count(proto/backup.maxRecipients)",
+	"Additional TLS names":                         "count(proto/spec.maxTLSSANs)",
+	"External CAs":                                 "count(proto/spec.maxExternalCAs)",
+
+	"Earlier specs per service":              "count(proto/rollout.MaxHistory)",
+	"Revisions per stack":                    "count(proto/stack.MaxRevisions)",
+	"Task history per slot":                  "count(proto/spec.DefaultHistoryLimit) by default",
+	"Runs per job":                           "count(proto/spec.DefaultRunHistory) by default, at most count(proto/spec.MaxRunHistory)",
+	"Events":                                 "count(raftstore/journal.MaxEvents) events, size(raftstore/journal.maxBytes) compressed or duration(manager/api/events.MaxAge)",
+	"Usage history":                          "duration(proto/usage.Retention)",
+	"Tasks or services per metrics endpoint": "count(internal/metric.MaxObjects) each",
+	"Audit log per node":                     "size(daemon/auditlog.DefaultSize) by default, at most size(daemon/auditlog.MaxSize)",
+	"Log files per container":                "count(worker/tasklog.defaultMaxFiles) of size(worker/tasklog.defaultMaxSize) by default, at most count(proto/logdriver.maxFiles) files",
+	"Line sent to a log driver":              "size(worker/tasklog.maxLine), then split",
+	"Line searched by `logs --grep`":         "size(worker/tasklog.maxGrepLine), then split and marked `[...]`",
+	"Pattern of `logs --grep`":               "size(proto/loggrep.maxPattern)",
+
+	"Users":                                    "count(raftstore/state.maxUsers)",
+	"Roles per user":                           "count(proto/access.maxGrants)",
+	"Credentials per user":                     "count(proto/access.maxCredentials)",
+	"Token or user certificate lifetime":       "duration(proto/access.maxTTL)",
+	"OpenID Connect logins per user":           "count(proto/oidc.maxLogins), each for duration(proto/oidc.maxTTL)",
+	"OpenID Connect group mappings":            "count(proto/oidc.maxGroups)",
+	"Failed logins per address":                "count(manager/login.maxFailures) in duration(manager/login.failurePeriod)",
+	"Managers per context":                     "count(client/contexts.maxHosts)",
+	"User connections per manager":             "count(dispatcher/listen.maxUsers) total, count(dispatcher/listen.maxUsersEach) per user",
+	"gRPC message":                             "size(proto/call.MaxMessage), unauthenticated size(daemon/node.maxAnonymousMessage)",
+	"gRPC list page":                           "count(proto/page.Most) items, size(proto/page.MostBytes)",
+	"Filters per query":                        "count(proto/event.maxFilters) for events, count(proto/audit.maxFilters) for audit",
+	"Engine API JSON body":                     "size(gateway/docker/rest.maxBody), count(gateway/docker/rest.maxValues) values",
+	"Engine API connections per listener":      "count(gateway/docker.maxConnections) total, count(gateway/docker.maxConnectionsEach) per address",
+	"Dashboard sessions":                       "count(gateway/dashboard/session.limit) total, count(gateway/dashboard/session.limitEach) per user",
+	"Dashboard session lifetime":               "duration(gateway/dashboard/session.Lifetime), duration(gateway/dashboard/session.IdleTimeout) if idle",
+	"Live dashboard pages and shells per role": "count(gateway/dashboard.maxRequests)",
+}
+
+var (
+	limitRow      = regexp.MustCompile(`(?m)^\| *(.*?) *\| *(.*?) *\|$`)
+	limitConstant = regexp.MustCompile(`(count|port|size|duration)\(([\w/]+)\.(\w+)\)`)
+)
+
+// TestLimitsPage checks that the page has exactly the rows of limitRows, with the values in the code.
+func TestLimitsPage(t *testing.T) {
+	const page = "docs/reference/limits.md"
+	documented := make(map[string]string)
+	for _, m := range limitRow.FindAllStringSubmatch(pages(t)[page], -1) {
+		switch label := m[1]; {
+		case label == "Item" || label == "---":
+		case limitRows[label] == "":
+			t.Errorf("%s: the row %q has no entry in limitRows", page, label)
+		case documented[label] != "":
+			t.Errorf("%s has the row %q twice", page, label)
+		default:
+			documented[label] = m[2]
+		}
+	}
+	scopes := make(map[string]*types.Scope)
+	for label, want := range limitRows {
+		for _, m := range limitConstant.FindAllStringSubmatch(want, -1) {
+			unit, dir, name := m[1], m[2], m[3]
+			if scopes[dir] == nil {
+				scopes[dir] = packageScope(t, dir)
+			}
+			c, ok := scopes[dir].Lookup(name).(*types.Const)
+			if !ok {
+				t.Errorf("row %q: there is no constant %s.%s; if it was renamed or moved, update limitRows", label, dir, name)
+				continue
+			}
+			n, ok := constant.Int64Val(constant.ToInt(c.Val()))
+			if !ok {
+				t.Errorf("row %q: %s.%s is not an integer, or depends on a package other than time", label, dir, name)
+				continue
+			}
+			want = strings.Replace(want, m[0], formatLimit(unit, n), 1)
+		}
+		if got, ok := documented[label]; !ok {
+			t.Errorf("%s has no row %q", page, label)
+		} else if got != want && !limitConstant.MatchString(want) {
+			t.Errorf("%s: the row %q has %q, but the code has %q from %s", page, label, got, want, limitRows[label])
+		}
+	}
+}
+
+// packageScope type-checks the declarations of the package in dir. It loads no dependencies and
+// ignores the resulting errors, which do not affect self-contained constants.
+func packageScope(t *testing.T, dir string) *types.Scope {
+	t.Helper()
+	fset := token.NewFileSet()
+	var files []*ast.File
+	for _, pkg := range load(t) {
+		if pkg.Dir != dir {
+			continue
+		}
+		for _, file := range pkg.Written(false) {
+			parsed, err := parser.ParseFile(fset, filepath.Join("..", file.Path), nil, parser.SkipObjectResolution)
+			if err != nil {
+				t.Fatal(err)
+			}
+			files = append(files, parsed)
+		}
+	}
+	config := types.Config{Importer: timeImporter{}, IgnoreFuncBodies: true, Error: func(error) {}}
+	pkg, _ := config.Check(dir, fset, files, nil)
+	return pkg.Scope()
+}
+
+// timeImporter provides only the units of package time.
+type timeImporter struct{}
+
+func (timeImporter) Import(path string) (*types.Package, error) {
+	if path != "time" {
+		return nil, fmt.Errorf("%s is not loaded", path)
+	}
+	pkg := types.NewPackage(path, path)
+	for name, d := range map[string]time.Duration{"Second": time.Second, "Minute": time.Minute, "Hour": time.Hour} {
+		pkg.Scope().Insert(types.NewConst(token.NoPos, pkg, name, types.Typ[types.Int64], constant.MakeInt64(int64(d))))
+	}
+	pkg.MarkComplete()
+	return pkg, nil
+}
+
+// formatLimit formats n in the largest unit that represents it exactly.
+func formatLimit(unit string, n int64) string {
+	switch unit {
+	case "port":
+		return strconv.FormatInt(n, 10)
+	case "size":
+		for i, name := range []string{"GiB", "MiB", "KiB"} {
+			switch size := int64(1) << (30 - 10*i); {
+			case n%size == 0:
+				return withCommas(n/size) + " " + name
+			case n > size && n%size == size/2:
+				return withCommas(n/size) + ".5 " + name
+			}
+		}
+		return withCommas(n) + " bytes"
+	case "duration":
+		names := []string{"day", "hour", "minute", "second"}
+		for i, d := range []time.Duration{24 * time.Hour, time.Hour, time.Minute, time.Second} {
+			switch size := int64(d); {
+			case n == size:
+				return "1 " + names[i]
+			case n%size == 0:
+				return withCommas(n/size) + " " + names[i] + "s"
+			}
+		}
+		return time.Duration(n).String()
+	}
+	return withCommas(n)
+}
+
+func withCommas(n int64) string {
+	if n < 1000 {
+		return strconv.FormatInt(n, 10)
+	}
+	return fmt.Sprintf("%s,%03d", withCommas(n/1000), n%1000)
+}

@@ -25,7 +25,7 @@ var mode = flags.OneOf(spec.Modes(), map[string]func(*Spec){
 
 // service defines the service-level flags.
 func (e *Edits) service() {
-	replicas := scalarFlag(e, "replicas", "", "number of tasks to run; for a replicated-job, the number of completions", flags.Count, spec.SetReplicas)
+	replicas := scalarFlag(e, "replicas", "", "number of tasks to run; for a replicated-job, the number of completions", flags.Replicas, spec.SetReplicas)
 	e.setDefault(replicas, "1")
 	if !e.update { // the mode cannot change later, as in Docker
 		const kinds = "service mode: replicated (--replicas tasks), global (one task on each eligible node), replicated-job or global-job (the same, but tasks run to completion)"

@@ -67,7 +67,7 @@ func serviceAtVersion(ctx context.Context, req *view.Request, form url.Values) (
 }
 
 func scale(ctx context.Context, req *view.Request, form url.Values) (string, error) {
-	replicas, err := field(form, "replicas", flags.Count)
+	replicas, err := field(form, "replicas", flags.Replicas)
 	if err != nil {
 		return "", err
 	}

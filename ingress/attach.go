@@ -25,16 +25,16 @@ const overlayTimeout = 10 * time.Second
 
 // CreateNetns creates a task's network namespace and returns its path. It is idempotent.
 func (p *Plane) CreateNetns(taskID string) (path string, err error) {
-	path = p.netns(taskID)
+	path = p.cfg.netns(taskID)
 	return path, namespace.Create(path)
 }
 
 // AdoptNetns assigns the network namespace at path to a task that is not attached yet.
-func AdoptNetns(p *Plane, taskID, path string) error { return namespace.Adopt(p.netns(taskID), path) }
+func AdoptNetns(p *Plane, taskID, path string) error { return namespace.Adopt(p.cfg.netns(taskID), path) }
 
 // DeleteNetns releases a task's network namespace, which is destroyed when its last process exits.
 // It does nothing if there is none.
-func (p *Plane) DeleteNetns(taskID string) error { return namespace.Delete(p.netns(taskID)) }
+func (p *Plane) DeleteNetns(taskID string) error { return namespace.Delete(p.cfg.netns(taskID)) }
 
 // Netns lists the tasks that have a network namespace, sorted by ID.
 func (p *Plane) Netns() (taskIDs []string, err error) {
@@ -49,7 +49,7 @@ func (p *Plane) Netns() (taskIDs []string, err error) {
 }
 
 // netns is the path of a task's network namespace.
-func (p *Plane) netns(taskID string) string { return filepath.Join(p.cfg.TaskDir, taskID) }
+func (c Config) netns(taskID string) string { return filepath.Join(c.TaskDir, taskID) }
 
 // Attach connects a task to the overlay. It creates a veth whose peer is eth0 in the task's network
 // namespace, and adds the task's addresses, its routes and the routes to it. The executor calls it
@@ -83,8 +83,8 @@ func attach(ctx context.Context, p *Plane, t Task, routes []tasknet.Route) error
 			return err
 		}
 		return errors.Join(
-			tasknet.Attach(ctx, k, t, routes, p.netns(t.ID), mtu, tasknet.DeviceGroup(t, networks)),
-			tasknet.RemoveOldAddrs(k, before, t, p.netns(t.ID)),
+			tasknet.Attach(ctx, k, t, routes, p.cfg.netns(t.ID), mtu, tasknet.DeviceGroup(t, networks)),
+			tasknet.RemoveOldAddrs(k, before, t, p.cfg.netns(t.ID)),
 		)
 	})
 	if err != nil {
@@ -192,5 +192,5 @@ func (p *Plane) attachMissing(ctx context.Context, k *kernel.Handle, w *Want, in
 // isTerminating reports whether a task that the want still lists is being removed: it was detached,
 // or has no network namespace.
 func isTerminating(p *Plane, id string) bool {
-	return p.tasks.IsDetached(id) || !namespace.Is(p.netns(id))
+	return p.tasks.IsDetached(id) || !namespace.Is(p.cfg.netns(id))
 }

@@ -77,7 +77,7 @@ func TestTasksFailApart(t *testing.T) {
 	l.publish(8001, spoilt)
 	l.apply()
 	for _, harm := range []string{"link del eth0", "link add eth0 type bridge"} {
-		l.in(l.nodes[0].plane.netns("spoilt"), "sh", "-c", "ip "+harm)
+		l.in(l.nodes[0].plane.cfg.netns("spoilt"), "sh", "-c", "ip "+harm)
 	}
 	l.publish(8002, well)
 	want := l.want(0)
@@ -101,7 +101,7 @@ func TestFamilyOfATask(t *testing.T) {
 	l.apply()
 	l.publish(8001, l.task(0, "a"))
 	l.apply()
-	l.in(l.nodes[0].plane.netns("a"), "sysctl", "-qw", "net.ipv6.conf.all.disable_ipv6=1")
+	l.in(l.nodes[0].plane.cfg.netns("a"), "sysctl", "-qw", "net.ipv6.conf.all.disable_ipv6=1")
 	l.ip(l.nodes[0].netns, "link del %s", reserved.TaskLink("a"))
 	l.nodes[0].plane.Set(l.want(0))
 	if err := l.nodes[0].plane.apply(t.Context(), true); err == nil {

@@ -65,7 +65,7 @@ type Trace struct{ Plane *Plane }
 
 // inTask calls f in the network namespace of a task. taskID comes from an external caller.
 func (t Trace) inTask(taskID string, f func() error) error {
-	path := t.Plane.netns(taskID)
+	path := t.Plane.cfg.netns(taskID)
 	if filepath.Base(taskID) != taskID || !namespace.Is(path) {
 		return fmt.Errorf("no task %q is attached here: %w", taskID, errdefs.ErrNotFound)
 	}
@@ -130,7 +130,7 @@ func Conflicts(p *Plane, ports []Port) ([]string, error) {
 // loopback only does not count, because it is unreachable from outside.
 func (p *Plane) Silent(_ context.Context, taskID string, ports []uint16) (silent []uint16, err error) {
 	var sockets []netip.AddrPort
-	err = namespace.In(p.netns(taskID), func() (err error) {
+	err = namespace.In(p.cfg.netns(taskID), func() (err error) {
 		sockets, err = listeners.List(unix.IPPROTO_TCP)
 		return err
 	})

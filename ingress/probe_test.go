@@ -146,7 +146,7 @@ func TestSilent(t *testing.T) {
 	l.apply()
 	l.task(0, "a") // listens on 80
 	plane := l.nodes[0].plane
-	err := namespace.In(plane.netns("a"), func() error {
+	err := namespace.In(plane.cfg.netns("a"), func() error {
 		loopback, err := net.Listen("tcp4", "127.0.0.1:81")
 		if err == nil {
 			t.Cleanup(func() { loopback.Close() })

@@ -15,43 +15,42 @@ var owned = []struct {
 	also        map[string]string
 }{
 	{"UpdateStatus_STATE_", "proto/rollout", map[string]string{
-		"convert/docker":         "has Docker's word for each",
 		"daemon/internal/legacy": "replays the frozen rules of release c45c217",
 	}},
 	{`"github.com/distribution/reference"`, "proto/image", nil},
-	{`"google.golang.org/grpc/metadata"`, "proto/call", map[string]string{"manager/forward": "hands trailers on unread"}},
-	{".ListNodes(", "cli/command", nil}, // reads all pages, as for the next four
-	{".ListServices(", "cli/command", nil},
-	{".ListTasks(", "cli/command", nil},
-	{".ListImages(", "cli/command", nil},
-	{".ListFiles(", "cli/command", nil},
+	{`"google.golang.org/grpc/metadata"`, "proto/call", map[string]string{"manager/forward": "forwards trailers without reading them"}},
+	{".ListNodes(", "client", nil}, // reads all pages, as for the next four
+	{".ListServices(", "client", nil},
+	{".ListTasks(", "client", nil},
+	{".ListImages(", "client", nil},
+	{".ListFiles(", "client", nil},
 	{"NodeStatus_STATE_", "proto/lifecycle", map[string]string{
-		"dispatcher":       "writes down what is seen of nodes",
-		"dispatcher/lease": "knows which nodes have a lease without a session",
+		"dispatcher":       "records the observed state of nodes",
+		"dispatcher/lease": "tracks the nodes that have a lease without a session",
 	}},
 	{"cmp.Or(n.GetDescription().GetHostname(), ", "proto/lifecycle", map[string]string{
 		"manager/api/network": "falls back to the short id",
-		"proto/usage":         "falls back to the name that the node's answer has",
+		"proto/usage":         "falls back to the name in the node's response",
 	}},
-	{`%s and %d more"`, "internal/text", map[string]string{"raftstore/state": "imports only what is known to be pure"}},
+	{`%s and %d more"`, "internal/text", map[string]string{"raftstore/state": "may import only pure packages"}},
 	{".GetTaggedAt()", "proto/image", map[string]string{
-		"manager/resolver": "picks the one that was named last",
+		"manager/resolver": "picks the most recently tagged image",
 	}},
 	{"RestartPolicy_CONDITION_", "manager/orchestrator/restart", map[string]string{
-		"proto/spec":      "says which of them is meant by none",
-		"convert/edit":    "makes restart policies",
-		"convert/compose": "makes restart policies",
+		"proto/spec":      "sets the default",
+		"convert/edit":    "builds restart policies",
+		"convert/compose": "builds restart policies",
 	}},
 	{".GetStopGracePeriod()", "proto/spec", map[string]string{"convert/compose": "exports it only if it is set"}},
 	{".GetDrainTimeout()", "proto/spec", map[string]string{"convert/compose": "exports it only if it is set"}},
 	{"Port_PROTOCOL_", "proto/port", map[string]string{
-		"proto/spec":    "refuses a port without one",
-		"convert/flags": "makes ports",
-		"convert/edit":  "removes ports by a flag that may leave it open",
+		"proto/spec":    "rejects a port without one",
+		"convert/flags": "builds ports",
+		"convert/edit":  "removes ports by a flag that may omit the protocol",
 	}},
 	{"Port_MODE_", "proto/port", map[string]string{
-		"proto/spec":    "refuses a port without one",
-		"convert/flags": "makes ports",
+		"proto/spec":    "rejects a port without one",
+		"convert/flags": "builds ports",
 	}},
 }
 
@@ -67,8 +66,12 @@ func TestRulesHaveOneOwner(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			code := string(text)
+			if slices.Contains(f.Imports, "client") { // its list functions have the names of the RPCs
+				code = strings.ReplaceAll(code, "client.List", "")
+			}
 			for _, o := range owned {
-				if !strings.Contains(string(text), o.name) {
+				if !strings.Contains(code, o.name) {
 					continue
 				}
 				used[o.name+" "+pkg.Dir] = true

@@ -18,11 +18,11 @@ const (
 // larger lists the exceptions to the size limits, each with its maximum and reason. A maximum may
 // be lowered, but never raised for a feature.
 var larger = map[string]exception{
-	"integration/cluster.Cluster":         {38, "is the vocabulary that stories are written in"},
-	"integration/nodes.Node":              {34, "is the vocabulary that stories are written in"},
-	"manager/orchestrator/update.planner": {36, "asks one question of a rollout in each method; none changes it"},
+	"integration/cluster.Cluster":         {38, "is the API for writing scenarios"},
+	"integration/nodes.Node":              {34, "is the API for writing scenarios"},
+	"manager/orchestrator/update.planner": {36, "has one read-only method for each decision of a rollout"},
 	"raftstore/state.tx":                  {41, "has a method for each command of the log"},
-	"worker/executor/containerd.Executor": {37, "has a method for each step that containerd takes a container through"},
+	"worker/executor/containerd.Executor": {37, "has a method for each step of a container's lifecycle"},
 	"worker/task.Controller":              {28, "has a method for each state of a task"},
 }
 

@@ -254,7 +254,7 @@ func TestPageHasTheTable(t *testing.T) {
 			fmt.Fprintf(&page, "| `%s` | %s | %s |\n", strings.ReplaceAll(strings.Join(row.Keys, "`, `"), ".[]", "[]"), verdict, row.Note)
 		}
 	}
-	goldentest.Compare(t, path, page.String())
+	goldentest.Compare(t, "../"+path, page.String())
 
 	for _, block := range strings.Split(prose, "```yaml\n")[1:] {
 		text, _, _ := strings.Cut(block, "```")

@@ -103,7 +103,7 @@ func TestEveryOperationHasARoute(t *testing.T) {
 		rejectedHead = "\n| reason | operations that return 501 |\n|---|---|\n"
 	)
 	prose, _, _ := strings.Cut(read(t, page), head)
-	goldentest.Compare(t, page, prose+head+served.rows()+rejectedHead+rejected.rows())
+	goldentest.Compare(t, "../"+page, prose+head+served.rows()+rejectedHead+rejected.rows())
 }
 
 func TestEveryServedOperationHasAGoldenExchange(t *testing.T) {

@@ -117,7 +117,7 @@ func ExampleFollowLogs() {
 			}
 		}
 		return nil
-	})
+	}, nil)
 	if err != nil {
 		log.Fatal(err)
 	}

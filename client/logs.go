@@ -36,17 +36,25 @@ type TaskLookup func(ctx context.Context, id string) (*clusterpb.Task, error)
 // FollowLogs passes the responses to a log request to each, until the logs end, ctx is done or each
 // fails. With the Follow option, it resumes at another manager after the last message that it received.
 // It reports a gap in a response that has only a warning. lookup lets it detect the tasks that were
-// removed during an interruption, and may be nil.
+// removed during an interruption, and may be nil. interrupted, which may also be nil, is called
+// whenever the stream breaks; the next message then does not continue a partial line.
 func FollowLogs(
 	ctx context.Context, api controlpb.LogServiceClient, request *controlpb.SubscribeLogsRequest, lookup TaskLookup,
-	each func(*controlpb.SubscribeLogsResponse) error,
+	each func(*controlpb.SubscribeLogsResponse) error, interrupted func(error),
 ) error {
-	r := &logReader{api: api, request: proto.CloneOf(request), lookup: lookup, each: each}
+	var eachErr error // ends the call, even if its kind is Unavailable
+	r := &logReader{api: api, request: proto.CloneOf(request), lookup: lookup, each: func(response *controlpb.SubscribeLogsResponse) error {
+		eachErr = each(response)
+		return eachErr
+	}}
 	for lost := time.Now(); ; {
 		last := r.last
 		err := r.read(ctx)
-		if !errdefs.IsUnavailable(err) || !request.GetOptions().GetFollow() {
+		if !errdefs.IsUnavailable(err) || !request.GetOptions().GetFollow() || eachErr != nil {
 			return err
+		}
+		if interrupted != nil {
+			interrupted(err)
 		}
 		if r.last.After(last) {
 			lost = time.Now()

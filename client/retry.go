@@ -50,7 +50,7 @@ func retryUnavailable(w io.Writer) grpc.UnaryClientInterceptor {
 }
 
 // AwaitLeader retries ask while it returns Unavailable, for up to 30 s, and writes a waiting notice
-// to w. Only streams need it: the connection retries other calls automatically.
+// to w, which may be nil. Only streams need it: the connection retries other calls automatically.
 func AwaitLeader(ctx context.Context, w io.Writer, ask func() error) error {
 	// The backoff is short because the receiving manager also waits for a leader.
 	delays := wait.Jittered(100*time.Millisecond, 500*time.Millisecond).WithFactor(1.2)
@@ -64,7 +64,7 @@ func AwaitLeader(ctx context.Context, w io.Writer, ask func() error) error {
 			}
 			return err
 		}
-		if !told && waited >= retryQuiet {
+		if !told && w != nil && waited >= retryQuiet {
 			told = true
 			fmt.Fprintf(w, "muster: waiting up to %s for a leader (%s)\n", retryLimit, errtext.Line(err))
 		}

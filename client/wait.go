@@ -17,8 +17,8 @@ import (
 
 // Wait follows a service until it has converged or its rollout has ended in another way. The Verdict of
 // the report distinguishes these results; a failed rollout is not an error of Wait. The wait continues
-// across leader changes. It fails if the service is removed, if no manager responds for 30 s, or when
-// ctx is done.
+// across leader changes. It fails with NotFound if the service is removed, with Unavailable if no
+// manager responds for 30 s, and when ctx is done.
 //
 // progress, which may be nil, receives every report including the last. It is also called at least every
 // 30 s. An error from it ends the wait.
@@ -30,7 +30,7 @@ func Wait(
 	delays := wait.Jittered(100*time.Millisecond, 2*time.Second)
 	for lost := time.Now(); ; {
 		seen, err := w.follow(ctx)
-		if !errdefs.IsUnavailable(err) || ctx.Err() != nil {
+		if !errdefs.IsUnavailable(err) || ctx.Err() != nil || w.progressErr != nil {
 			return w.report, err
 		}
 		if seen {
@@ -50,7 +50,9 @@ type waiter struct {
 	service  string
 	tracker  *converge.Tracker
 	progress func(*controlpb.FollowServiceResponse, converge.Report) error
-	report   converge.Report
+
+	report      converge.Report
+	progressErr error // ends the wait, even if its kind is Unavailable
 }
 
 // follow reads one stream until there is a verdict (a nil error) or the stream breaks. It reports
@@ -84,10 +86,15 @@ func (w *waiter) follow(ctx context.Context) (seen bool, err error) {
 		}
 		w.report = w.tracker.Look(view, time.Now())
 		if w.progress != nil {
-			err = w.progress(view, w.report)
+			w.progressErr = w.progress(view, w.report)
 		}
-		if err != nil || w.report.Verdict != converge.Waiting {
-			return true, err
+		switch {
+		case w.progressErr != nil:
+			return true, w.progressErr
+		case w.report.Verdict == converge.Removed:
+			return true, fmt.Errorf("service %s was removed: %w", w.service, errdefs.ErrNotFound)
+		case w.report.Verdict != converge.Waiting:
+			return true, nil
 		}
 		timer.Reset(min(cmp.Or(max(w.report.Again, 0), retryLimit), retryLimit))
 	}

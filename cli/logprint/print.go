@@ -72,7 +72,8 @@ type stream struct {
 // Follow prints the logs that request selects; see [client.FollowLogs].
 func (p *Printer) Follow(ctx context.Context, api controlpb.LogServiceClient, request *controlpb.SubscribeLogsRequest) error {
 	defer p.endLine()
-	return client.FollowLogs(ctx, api, request, p.Lookup, func(r *controlpb.SubscribeLogsResponse) error { return p.printResponse(ctx, r) })
+	each := func(r *controlpb.SubscribeLogsResponse) error { return p.printResponse(ctx, r) }
+	return client.FollowLogs(ctx, api, request, p.Lookup, each, func(error) { p.endLine() })
 }
 
 // Copy prints all messages until the stream ends. Warnings about unreachable nodes go to Err.

@@ -59,7 +59,7 @@ func newClients(conn grpc.ClientConnInterface) clients {
 func newFollower(env *command.Env, api clients, svc *clusterpb.Service, opts Options) *follower {
 	f := &follower{
 		env: env, api: api, opts: opts, id: svc.GetId(), name: svc.GetSpec().GetName(),
-		tracker: converge.NewTracker(opts.Goal), nodes: make(map[string]string),
+		nodes: make(map[string]string),
 	}
 	v := view{f.name, f.nodeName}
 	switch {
@@ -79,7 +79,6 @@ type follower struct {
 	api      clients
 	opts     Options
 	id, name string
-	tracker  *converge.Tracker
 	drawer   drawer
 	nodes    map[string]string // host names by id
 

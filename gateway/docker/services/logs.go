@@ -35,7 +35,7 @@ func (a *api) copyLogs(ctx context.Context, c *rest.Call, spec *clusterpb.TaskSp
 		return err
 	}
 	sink := &logSink{write: c.LogWriter(pod.Main(spec).GetTty()), follow: request.GetOptions().GetFollow()}
-	err = client.FollowLogs(ctx, controlpb.NewLogServiceClient(a.conn), request, a.task, sink.response)
+	err = client.FollowLogs(ctx, controlpb.NewLogServiceClient(a.conn), request, a.task, sink.response, nil)
 	if err == nil && sink.warning != "" {
 		return fmt.Errorf("warning: incomplete log stream: %s", sink.warning)
 	}

@@ -16,7 +16,7 @@ var token = "MSTR-1-" + strings.Repeat("a", 50) + "-" + strings.Repeat("b", 25)
 var misuses = map[string]string{
 	"service create":                                       `"muster service create" requires at least 1 argument`,
 	"service create --replicas -1 nginx":                   `--replicas "-1": must be an integer`,
-	"service scale web=4294967296":                         `a whole number of replicas from 0 to 65533`,
+	"service scale web=4294967296":                         `REPLICAS is an integer from 0 to 65533`,
 	"service create --replicas three nginx":                `--replicas "three": must be an integer`,
 	"service create -p 99999:80 nginx":                     `--publish "99999:80": must be`,
 	"service create --allow-from app:http nginx":           `--allow-from "app:http": must be a service, a network or a prefix such as 10.1.0.0/24`,
@@ -109,7 +109,7 @@ var misuses = map[string]string{
 	"network create --ipam-driver dhcp a":                                                   `--ipam-driver "dhcp": must be default`,
 	"network create --scope local a":                                                        `--scope local: a network with the driver overlay has the scope swarm`,
 	"network create --scope global a":                                                       `--scope "global": must be swarm or local`,
-	"network create --subnet 10.1.0.1/24 a":                                                 `--subnet "10.1.0.1/24": must be a network such as 10.1.0.0/24`,
+	"network create --subnet 10.1.0.1/24 a":                                                 `--subnet "10.1.0.1/24": must be a subnet such as 10.1.0.0/24`,
 	"network create --gateway 10.1.0.1 a":                                                   `--gateway "10.1.0.1": is not in any --subnet`,
 	"network create --subnet 10.1.0.0/24 --gateway 10.2.0.1 a":                              `--gateway "10.2.0.1": is not in any --subnet`,
 	"network create --subnet 10.1.0.0/24 --gateway 10.1.0.1 --gateway 10.1.0.2 a":           `gateway of 10.1.0.0/24 is already 10.1.0.1`,

@@ -169,7 +169,7 @@ func readTests(t *testing.T) (all []source) {
 	t.Helper()
 	for _, pattern := range []string{
 		"../docs/*.md", "../docs/*/*.md", "../README.md", "../integration/scripts/*.txtar",
-		"service/edit/*_test.go", "*/*_test.go", "*_test.go", "../integration/nodes/stories/*_test.go",
+		"../convert/*/*_test.go", "../gateway/*/*_test.go", "*/*_test.go", "*_test.go", "../integration/nodes/stories/*_test.go",
 	} {
 		paths, err := filepath.Glob(pattern)
 		if err != nil {

@@ -85,7 +85,7 @@ func TestNodeWithAnothersKey(t *testing.T) {
 	}{
 		"its own":   {key(1, 32), ""},
 		"none":      {nil, ""},
-		"another's": {key(2, 32), "node n2 (two) has it"},
+		"another's": {key(2, 32), "node n2 (two) has the same key"},
 		"no key":    {key(3, 31), "31 bytes, not 32"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -313,7 +313,7 @@ func TestCredentialsEndWithTheirStreams(t *testing.T) {
 		cert := certificateOf(t, addUser(ctx, c, "boss", "admin"))
 		atWorker := dialAs(c, w1, cert)
 		defer atWorker.Close()
-		atWorker.expect(ctx, shell, "no manager")
+		atWorker.expect(ctx, shell, "not a manager")
 		unknown := certificateOf(t, userkey.NewToken())
 		thief := dialAs(c, via, tls.Certificate{Certificate: cert.Certificate, PrivateKey: unknown.PrivateKey})
 		thief.expect(ctx, "WhoAmI", "!boss")

@@ -93,7 +93,7 @@ func TestInitAndJoinFailWithoutRegistration(t *testing.T) {
 
 		i1.DataAddr = m1.ControlAddr()[:strings.IndexByte(m1.ControlAddr(), ':')]
 		for _, token := range []string{c.Tokens.Worker, c.Tokens.Manager} {
-			checkCommand(t, i1, "swarm join --token "+token+" "+m1.ControlAddr(), false, "(m1) has it")
+			checkCommand(t, i1, "swarm join --token "+token+" "+m1.ControlAddr(), false, "(m1) already uses it")
 			checkCommand(t, i1, "info --format {{.Swarm.LocalNodeState}}", true, "inactive")
 			if got := checkCommand(t, m1, "node ls -q", true, ""); got != m1.ID {
 				t.Errorf("node ls -q = %q, want only m1", got)

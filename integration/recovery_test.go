@@ -220,7 +220,7 @@ func TestRecoverWithAShorterLog(t *testing.T) {
 
 		o.run(m2, "swarm recover --dry-run", 0, "Any later write is lost")
 		preview := o.enter("m1", "", "swarm recover --dry-run", 1,
-			`(?s)w2 .*is removed: \w+ knows.*There were later writes.* service create .*name=late.*removed: 1 of late\..*manager m2 has a longer log`)
+			`(?s)w2 .*is removed: \w+ reports.*There were later writes.* service create .*name=late.*removed: 1 of late\..*manager m2 has a longer log`)
 		if strings.Contains(preview, " audit ") {
 			c.T().Errorf("the preview lists audit records among the lost events:\n%s", preview)
 		}

@@ -28,7 +28,7 @@ func TestFollowersFollow(t *testing.T) {
 				t.Errorf("%s differs", m.config.ID)
 			}
 			err := m.Propose(t.Context(), node("b"))
-			if !errdefs.IsUnavailable(err) || err.Error() != "propose: manager m1 at m1 leads: unavailable" {
+			if !errdefs.IsUnavailable(err) || err.Error() != "propose: manager m1 at m1 is the leader: unavailable" {
 				t.Errorf("propose to %s: %v", m.config.ID, err)
 			}
 			if id, addr := m.Leader(); id != "m1" || addr != "m1" {

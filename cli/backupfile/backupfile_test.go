@@ -67,7 +67,7 @@ func TestOpen(t *testing.T) {
 		{"worded --passphrase-file -", "open sesame", ""},
 		{"-", archive, ""},
 		{"keyed", "", "specify the private key file with --identity-file"},
-		{"keyed -i other", "", "no key in other opens"},
+		{"keyed -i other", "", "no key in other decrypts"},
 		{"keyed -i words", "", "must contain age private keys"},
 		{"keyed -i missing", "", "--identity-file missing: no such file"},
 		{"worded", "open sesame", "specify --passphrase-file"},

@@ -42,7 +42,7 @@ func write(w io.Writer, cmd *cobra.Command, width int) {
 	}
 	writeFlags(w, "global options", cmd.InheritedFlags(), width)
 	if cmd.HasAvailableSubCommands() {
-		fmt.Fprintf(w, "\nSee \"%s COMMAND --help\" for more information on a command.\n", cmd.CommandPath())
+		fmt.Fprintf(w, "\nSee \"%s COMMAND --help\" for details.\n", cmd.CommandPath())
 	}
 }
 

@@ -138,7 +138,7 @@ func TestInspect(t *testing.T) {
 	deep := []any{struct{ Spec struct{ Restart *object } }{}}
 	for format, want := range map[string]string{
 		"{{.Nope}}":              "there is no field Nope in .Nope",
-		"{{.Spec.Restart.Name}}": ".Spec.Restart.Name has no Name for this object: its parent field is not set",
+		"{{.Spec.Restart.Name}}": ".Spec.Restart.Name has no Name here: its parent field is not set",
 		"{{.Spec.Mode.Global}}":  "there is no field Mode in .Spec.Mode.Global",
 		"{{index .Spec 1}}":      "index .Spec 1: error calling index: can't index item",
 		"yaml":                   "must be json or a Go template such as {{.ID}}",

@@ -36,7 +36,7 @@ func explain(format string, err error) error {
 		return command.Misusef("--format %q: there is no field %s in %s", format, m[2], m[1])
 	}
 	if m := unset.FindStringSubmatch(err.Error()); m != nil {
-		return command.Misusef("--format %q: %s has no %s for this object: its parent field is not set", format, m[1], m[2])
+		return command.Misusef("--format %q: %s has no %s here: its parent field is not set", format, m[1], m[2])
 	}
 	if m := typeSuffix.FindStringSubmatch(err.Error()); m != nil {
 		return command.Misusef("--format %q: %s: %s", format, m[1], m[2])

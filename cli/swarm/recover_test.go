@@ -88,7 +88,7 @@ func TestRecoveryTellsWhatDiffersFromThePreview(t *testing.T) {
 		}
 		return &recoverypb.Preview{Nodes: []*recoverypb.NodeReport{report}}, nil
 	})
-	if !done || err != nil || !strings.Contains(out.String(), "is removed: m2 knows") {
+	if !done || err != nil || !strings.Contains(out.String(), "is removed: m2 reports") {
 		t.Errorf("done %v, %v:\n%s", done, err, &out)
 	}
 }

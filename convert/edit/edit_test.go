@@ -323,8 +323,8 @@ func TestMisuse(t *testing.T) {
 		want   string
 	}{
 		"replicas":           {false, []string{"--replicas", "-1"}, `--replicas "-1": must be an integer from 0 to 65533`},
-		"too many replicas":  {false, []string{"--replicas", "65534"}, `--replicas "65534": must be a whole number from 0 to 65533`},
-		"replicas overflow":  {false, []string{"--replicas", "4294967296"}, `--replicas "4294967296": must be a whole number from 0 to 65533`},
+		"too many replicas":  {false, []string{"--replicas", "65534"}, `--replicas "65534": must be an integer from 0 to 65533`},
+		"replicas overflow":  {false, []string{"--replicas", "4294967296"}, `--replicas "4294967296": must be an integer from 0 to 65533`},
 		"port, short flag":   {false, []string{"-p", "x"}, `--publish "x": must be [[HOST-IP:]PUBLISHED:]TARGET`},
 		"env without key":    {false, []string{"-e", "=1"}, `--env "=1": must be KEY=VALUE`},
 		"order":              {false, []string{"--update-order", "last"}, `--update-order "last": must be stop-first or start-first`},
@@ -344,7 +344,7 @@ func TestMisuse(t *testing.T) {
 		"no mount's path":    {true, []string{"--mount-rm", "data"}, `--mount-rm "data": must be the path in the container`},
 		"no value":           {false, []string{"--replicas"}, "flag needs an argument: --replicas"},
 		"a resource's name":  {false, []string{"--generic-resource", "ssd=disk1"}, `--generic-resource "ssd=disk1": use an amount, such as ssd=1`},
-		"a resource twice":   {true, []string{"--generic-resource-add", "gpu=1", "--generic-resource-add", "gpu=2"}, `--generic-resource-add "gpu=2": gpu is given twice`},
+		"a resource twice":   {true, []string{"--generic-resource-add", "gpu=1", "--generic-resource-add", "gpu=2"}, `--generic-resource-add "gpu=2": gpu is specified twice`},
 		"env file not there": {false, []string{"--env-file", "/nope"}, `--env-file "/nope": open /nope: no such file or directory`},
 	}
 	for name, tt := range tests {

@@ -80,7 +80,7 @@ func parseCount(s string) (uint32, error) {
 var Replicas = Kind[uint32]{"uint", func(s string) (uint32, error) {
 	n, err := parseCount(s)
 	if err != nil || n > spec.MaxReplicas {
-		return 0, errorf("must be a whole number from 0 to %d", spec.MaxReplicas)
+		return 0, errorf("must be an integer from 0 to %d", spec.MaxReplicas)
 	}
 	return n, nil
 }}

@@ -9,7 +9,7 @@ import (
 )
 
 // NoTag is shown as the tag of an untagged image.
-const NoTag = "<NoTag>"
+const NoTag = "<none>"
 
 // SplitImage returns the repository and tag of a name, in familiar form.
 func SplitImage(name string) (repository, tag string) {

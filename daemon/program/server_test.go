@@ -20,8 +20,8 @@ func TestRestartsOnlyIntoAProgramThatWouldRun(t *testing.T) {
 		{installed: good, version: "1.0.0"},
 		{installed: good, version: "3.0.0", refusal: "version 2.0.0 is installed"},
 		{installed: "echo configuration OK: muster 0.9.0 reads state formats up to 1", version: "0.9.0", refusal: "reads only up to format 1"},
-		{installed: "echo unknown setting >&2; exit 2", version: "2.0.0", refusal: "fails: unknown setting"},
-		{installed: "kill -9 $$", version: "2.0.0", refusal: "fails: signal: killed"},
+		{installed: "echo unknown setting >&2; exit 2", version: "2.0.0", refusal: "failed: unknown setting"},
+		{installed: "kill -9 $$", version: "2.0.0", refusal: "failed: signal: killed"},
 		{installed: "true", version: "2.0.0", refusal: "not its version"},
 	} {
 		restarted := false

@@ -10,8 +10,9 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// oldImageError matches an old manager's error for an image that it cannot resolve.
-var oldImageError = regexp.MustCompile(`image "([^"]+)": (no node holds it|only worker )`)
+// oldImageError matches the error for an image that cannot be resolved. An old manager may have
+// forwarded it from a newer leader, so it covers the wording of both.
+var oldImageError = regexp.MustCompile(`image "([^"]+)": (no node (holds|has) it|only worker )`)
 
 // reasonFromText infers the reason of a status that has no ErrorInfo. Daemons up to release 08fe4ff7
 // send none, and drop it from the errors that they forward. A user's text in the message can cause a

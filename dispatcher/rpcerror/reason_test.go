@@ -115,6 +115,7 @@ func TestReasons(t *testing.T) {
 		{errdefs.ErrPermissionDenied.WithMessage("/a.B/C is for nobody, not for root"), call.ReasonUnknownMethod, ""},
 		{errdefs.ErrInvalidArgument.WithMessage(`request id "r" was used already, for another request: use a new one for each`), call.ReasonRequestIDReused, ""},
 		{errdefs.ErrNotFound.WithMessage(`service web: image "shop:1": no node holds it and docker.io does not have it`), call.ReasonImageUnresolved, "shop:1"},
+		{errdefs.ErrNotFound.WithMessage(`image "shop:2": no node has it and docker.io does not have it`), call.ReasonImageUnresolved, "shop:2"},
 		{errdefs.ErrFailedPrecondition.WithMessage(`image "shop": only worker w1 holds an image of that name`), call.ReasonImageUnresolved, "shop"},
 	} {
 		t.Run(string(tt.reason), func(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/mattn/go-shellwords"
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/muster/muster/cli"
@@ -130,7 +131,7 @@ func readBlocks(t *testing.T, page, text string) (blocks []block) {
 				blocks = append(blocks, block{on: append(words, "m1")[1], lost: lost})
 			}
 		case !console:
-			if strings.HasPrefix(shown, "muster ") {
+			if strings.HasPrefix(shown, "muster ") && (in || isCommandLine(shown)) {
 				t.Errorf("%s: show commands in a block that starts with ```console", at)
 			}
 		case isCommand:
@@ -146,6 +147,21 @@ func readBlocks(t *testing.T, page, text string) (blocks []block) {
 		}
 	}
 	return blocks
+}
+
+// isCommandLine distinguishes a command from a sentence that starts with the word "muster".
+func isCommandLine(line string) bool {
+	words := strings.Fields(line)
+	return len(words) > 1 && (strings.HasPrefix(words[1], "-") || slices.ContainsFunc(newRoot().Commands(), func(c *cobra.Command) bool {
+		return c.Name() == words[1] || c.HasAlias(words[1])
+	}))
+}
+
+func newRoot() *cobra.Command {
+	env := &command.Env{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard}
+	root := cli.Root(env, daemon.NewCommand("test"))
+	root.InitDefaultCompletionCmd()
+	return root
 }
 
 func cutPrompt(line string) (shown string, ok bool) {
@@ -204,10 +220,7 @@ func (b block) check(t *testing.T) {
 
 // parses validates a command line without running it.
 func parses(args []string) error {
-	env := &command.Env{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard}
-	root := cli.Root(env, daemon.NewCommand("test"))
-	root.InitDefaultCompletionCmd()
-	cmd, rest, err := root.Traverse(args)
+	cmd, rest, err := newRoot().Traverse(args)
 	if err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ func TestParseRecipients(t *testing.T) {
 		"0 recipients":        nil,
 		"21 recipients":       slices.Repeat([]string{public}, 21),
 		"is a private key":    {" " + key.String()},
-		"is not a public key": {public + "\n" + public},
+		"is not an age public key": {public + "\n" + public},
 		"cannot be mixed":     {public, pq},
 		"cannot be used":      {"age1qqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqq5cu47z"},
 	} {

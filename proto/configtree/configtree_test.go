@@ -98,7 +98,7 @@ func TestHostileArchivesWriteNothing(t *testing.T) {
 		"empty link":     {[]tar.Header{root, {Typeflag: tar.TypeSymlink, Name: "a"}}, "link target"},
 		"hard link":      {[]tar.Header{root, {Typeflag: tar.TypeLink, Name: "a", Linkname: "/etc/shadow"}}, "only regular files"},
 		"device":         {[]tar.Header{root, {Typeflag: tar.TypeBlock, Name: "a"}}, "only regular files"},
-		"long name":      {[]tar.Header{root, {Name: strings.Repeat("a", 256)}}, "a name 255"},
+		"long name":      {[]tar.Header{root, {Name: strings.Repeat("a", 256)}}, "a name to 255"},
 		"huge":           {[]tar.Header{root, {Name: "a", Size: 1 << 50}}, "larger than the archive"},
 		"cut off":        {[]tar.Header{root, {Name: "a", Size: 1}}, "EOF"},
 	} {

@@ -23,7 +23,7 @@ func TestParseAffinity(t *testing.T) {
 		}
 	}
 	for s, want := range map[string]string{
-		"":                             "use service==NAME, or a constraint",
+		"":                             "use service==NAME or a constraint",
 		"disk==ssd":                    `unknown key "disk"`,
 		"service":                      "want KEY==VALUE",
 		"service==":                    "use service==NAME",

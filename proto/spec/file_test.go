@@ -39,7 +39,7 @@ func TestFilesOfAService(t *testing.T) {
 		"two lines":                         {[]*clusterpb.FileReference{ref("a", "/x\n/y")}, "use one line"},
 		"set-user-id":                       {[]*clusterpb.FileReference{{Kind: file.Secret, Name: "a", Mode: new(uint32(0o4755))}}, "secret a: mode 04755: use 0 to 0777"},
 		"nobody's":                          {[]*clusterpb.FileReference{{Kind: file.Secret, Name: "a", Uid: math.MaxUint32}}, "owner 4294967295:0"},
-		"very many":                         {make([]*clusterpb.FileReference, 129), "129 secrets and configs: a container can have 128"},
+		"very many":                         {make([]*clusterpb.FileReference, 129), "129 secrets and configs: a container can have at most 128"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

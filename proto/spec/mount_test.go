@@ -80,7 +80,7 @@ func TestMounts(t *testing.T) {
 		"a mode that is none":     {[]*clusterpb.Mount{tmpfsAt("/a", 0, 0o10000)}, "tmpfs mode 010000: use 0 to 07777"},
 		"no image":                {[]*clusterpb.Mount{imageAt("/a", "", "")}, "mount at /a: image"},
 		"an image by template":    {[]*clusterpb.Mount{imageAt("/a", "{{.Service.Name}}", "")}, "mount at /a: image"},
-		"very many":               {make([]*clusterpb.Mount, 129), "129 mounts: a container can have 128"},
+		"very many":               {make([]*clusterpb.Mount, 129), "129 mounts: a container can have at most 128"},
 		"two lines":               {[]*clusterpb.Mount{bindAt("/a\n/b", "/srv")}, "use one line"},
 		"a template for nothing":  {[]*clusterpb.Mount{volumeAt("/a", "{{.Nope}}")}, "mount at /a: unknown field .Nope"},
 		"a template that escapes": {[]*clusterpb.Mount{volumeAt("/a", `{{"{{"}}/../x`)}, `volume name "{{/../x"`},

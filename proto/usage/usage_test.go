@@ -75,7 +75,7 @@ func TestGatherLeavesOutNodesThatDoNotAnswer(t *testing.T) {
 		if fmt.Sprint(ids) != "[a1 a2 b1 b2]" || time.Since(began) != nodeTimeout {
 			t.Errorf("tasks %v after %s", ids, time.Since(began))
 		}
-		const want = `the tasks of node hangs are left out: it did not answer in time
+		const want = `the tasks of node hangs are omitted: it did not respond in time
 the tasks of node off are omitted: it is down
 the tasks of node fails are omitted: refused
 the tasks of node hangs are omitted: it did not respond in time`

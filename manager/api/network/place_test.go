@@ -134,7 +134,7 @@ func TestClosed(t *testing.T) {
 		"10.129.0.3:6379": "",
 		"10.129.0.3:80":   refused,
 		db.GetVirtual()[0].GetAddresses()[0] + ":80": refused,
-		"192.0.2.1:8111": "service db publishes port 8111/tcp for 192.0.2.0/24 alone",
+		"192.0.2.1:8111": "service db publishes port 8111/tcp only for 192.0.2.0/24",
 	} {
 		to, err := port.ParseDestination(text)
 		if err != nil {

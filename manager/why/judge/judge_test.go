@@ -116,7 +116,7 @@ func TestService(t *testing.T) {
 				spec.Task.Containers = append(spec.Task.Containers, &clusterpb.ContainerSpec{Name: "proxy", Role: pod.Sidecar})
 			})
 			s.place(&clusterpb.TaskStatus{State: lifecycle.Failed, Containers: []*clusterpb.ContainerStatus{{}, {Err: "killed", OomKilled: true}}})
-		}, "out of memory: web.1 on b: sidecar proxy was killed by the kernel after 0s; it has no limit, so the node ran out"},
+		}, "out of memory: web.1 on b: sidecar proxy was killed by the kernel after 0s; it has no limit, so the node ran out of memory"},
 		"an error of many lines": {func(s *scene) {
 			s.place(&clusterpb.TaskStatus{State: lifecycle.Rejected, Err: "one\ntwo\x1b"})
 		}, "cannot start: web.1 on b: one two\uFFFD"},

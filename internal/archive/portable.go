@@ -95,7 +95,7 @@ func (u portableUnpacker) add(ctx context.Context, h *tar.Header, content io.Rea
 	if h.Typeflag == tar.TypeChar || h.Typeflag == tar.TypeBlock || h.Typeflag == tar.TypeFifo {
 		return nil
 	}
-	parent, name, err := u.openParent(h.Name)
+	parent, name, err := u.openParent(h.Name, true)
 	if err != nil {
 		return err
 	}
@@ -120,17 +120,27 @@ func (u portableUnpacker) add(ctx context.Context, h *tar.Header, content io.Rea
 	default:
 		err = fmt.Errorf("its type %q is not supported", h.Typeflag)
 	}
-	if err = cmp.Or(err, u.setOwner(parent, draft, h)); err != nil {
+	if err == nil && h.Typeflag != tar.TypeLink { // a hard link shares the owner of an existing file
+		err = u.setOwner(parent, draft, h)
+	}
+	if err != nil {
 		return err
 	}
 	return parent.Rename(draft, path.Base(name))
 }
 
-// openParent validates an archive name, and opens or creates its directory. It checks each path
-// element, because os.Root follows links that stay in the root but leave Confine.
-func (u portableUnpacker) openParent(name string) (parent *os.Root, clean string, err error) {
+// maxPortableName limits the depth of a tree, as PATH_MAX does on Linux.
+const maxPortableName = 4095
+
+// openParent validates an archive name and opens its directory. If create is set, it creates missing
+// directories. It checks each path element, because os.Root follows links that stay in the root but
+// leave Confine.
+func (u portableUnpacker) openParent(name string, create bool) (parent *os.Root, clean string, err error) {
 	if clean, err = u.allowed(name); err != nil {
 		return nil, "", err
+	}
+	if len(clean) > maxPortableName {
+		return nil, "", errors.New("file name too long")
 	}
 	if _, err := filepath.Localize(clean); err != nil { // such as a name with a backslash on Windows
 		return nil, "", errors.New("the name is not valid on this system")
@@ -140,7 +150,13 @@ func (u portableUnpacker) openParent(name string) (parent *os.Root, clean string
 	}
 	for element := range strings.SplitSeq(path.Dir(clean), "/") {
 		above := parent
-		if _, err = ensureDirIn(above, element, 0o755); err == nil {
+		if !create {
+			_, err = above.Lstat(element)
+		}
+		if err == nil {
+			_, err = ensureDirIn(above, element, 0o755)
+		}
+		if err == nil {
 			parent, err = above.OpenRoot(element)
 		}
 		above.Close()
@@ -178,7 +194,7 @@ func (u portableUnpacker) writeFile(ctx context.Context, parent *os.Root, name s
 }
 
 func (u portableUnpacker) link(first, name string) error {
-	from, first, err := u.openParent(first)
+	from, first, err := u.openParent(first, false)
 	if err != nil {
 		return err
 	}

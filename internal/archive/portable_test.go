@@ -1,12 +1,14 @@
 package archive
 
 import (
+	"archive/tar"
 	"bytes"
 	"errors"
 	"io"
 	"io/fs"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -41,5 +43,38 @@ func TestPortableCopyFailsCleanly(t *testing.T) {
 	content, _ := os.ReadFile(to + "/file")
 	if left, _ := os.ReadDir(to); !errors.Is(err, errTruncated) || string(content) != "old" || len(left) != 1 {
 		t.Errorf("%v; the file has %d bytes, the directory %v", err, len(content), left)
+	}
+}
+
+// unpackHeader unpacks an archive that has one entry without content.
+func unpackHeader(t *testing.T, to string, h *tar.Header) error {
+	t.Helper()
+	var b bytes.Buffer
+	w := tar.NewWriter(&b)
+	must(t, w.WriteHeader(h), w.Close())
+	return UnpackPortable(t.Context(), &b, to, UnpackOptions{Confine: ".", KeepOwners: true})
+}
+
+func TestPortableHardLinkKeepsOwner(t *testing.T) {
+	to := t.TempDir()
+	must(t, put(to, "secret", "content"))
+	must(t, unpackHeader(t, to, &tar.Header{Typeflag: tar.TypeLink, Name: "link", Linkname: "secret", Uid: os.Getuid() + 1}))
+	var stat syscall.Stat_t
+	must(t, syscall.Stat(to+"/secret", &stat))
+	if int(stat.Uid) != os.Getuid() {
+		t.Errorf("the existing file now belongs to UID %d", stat.Uid)
+	}
+}
+
+func TestPortableRejectedEntryCreatesNothing(t *testing.T) {
+	for name, h := range map[string]*tar.Header{
+		"path too long":            {Typeflag: tar.TypeDir, Name: strings.Repeat("a/", 3000) + "a"},
+		"missing hard link target": {Typeflag: tar.TypeLink, Name: "link", Linkname: "a/b/missing"},
+	} {
+		to := t.TempDir()
+		err := unpackHeader(t, to, h)
+		if left, _ := os.ReadDir(to); err == nil || len(left) > 0 {
+			t.Errorf("%s: error %v, directory %v; want an error and no files", name, err, left)
+		}
 	}
 }

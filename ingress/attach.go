@@ -30,7 +30,9 @@ func (p *Plane) CreateNetns(taskID string) (path string, err error) {
 }
 
 // AdoptNetns assigns the network namespace at path to a task that is not attached yet.
-func AdoptNetns(p *Plane, taskID, path string) error { return namespace.Adopt(p.cfg.netns(taskID), path) }
+func AdoptNetns(p *Plane, taskID, path string) error {
+	return namespace.Adopt(p.cfg.netns(taskID), path)
+}
 
 // DeleteNetns releases a task's network namespace, which is destroyed when its last process exits.
 // It does nothing if there is none.

@@ -50,8 +50,8 @@ func serviceOf(p Port) Service {
 	return s
 }
 
-// TestMany reads back 21,000 endpoints: the library must not lose any.
-func TestMany(t *testing.T) {
+// TestReadBackManyEndpoints reads back 21,000 endpoints: the library must not lose any.
+func TestReadBackManyEndpoints(t *testing.T) {
 	l := newLab(t, 1, false)
 	n := l.nodes[0]
 	n.plane.Set(many(n.Node, 7000))

@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestOvertakenByAChange covers a connection's first packet that races with an endpoint change in
+// TestPacketRacingWithChangeIsRetransmitted covers a connection's first packet that races with an endpoint change in
 // the kernel and is not translated. It must be retransmitted instead of refused.
-func TestOvertakenByAChange(t *testing.T) {
+func TestPacketRacingWithChangeIsRetransmitted(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	a := l.task(0, "a")

@@ -63,9 +63,9 @@ func TestHostMode(t *testing.T) {
 	}
 }
 
-// TestEmptyHidesHost checks that a published port without endpoints does not reach a host service
+// TestPortWithoutEndpointsHidesHostService checks that a published port without endpoints does not reach a host service
 // on that port.
-func TestEmptyHidesHost(t *testing.T) {
+func TestPortWithoutEndpointsHidesHostService(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	l.serve(l.nodes[0].netns, "host") // on port 80
@@ -85,9 +85,9 @@ func TestEmptyHidesHost(t *testing.T) {
 	}
 }
 
-// TestOutside checks that outbound task traffic uses the node's address, and that external clients
+// TestExternalTraffic checks that outbound task traffic uses the node's address, and that external clients
 // reach tasks only through published ports.
-func TestOutside(t *testing.T) {
+func TestExternalTraffic(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	a, b := l.task(0, "a"), l.task(1, "b")
@@ -116,8 +116,8 @@ func TestOutside(t *testing.T) {
 	}
 }
 
-// TestLoopbackGuard sends from a task to the node's loopback address.
-func TestLoopbackGuard(t *testing.T) {
+// TestTaskCannotReachNodeLoopback sends from a task to the node's loopback address.
+func TestTaskCannotReachNodeLoopback(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	a := l.task(0, "a")
@@ -136,8 +136,8 @@ func TestLoopbackGuard(t *testing.T) {
 	}
 }
 
-// TestForeignFrames checks that VXLAN frames from a non-node address are dropped.
-func TestForeignFrames(t *testing.T) {
+// TestFramesFromUnknownHostAreDropped checks that VXLAN frames from a non-node address are dropped.
+func TestFramesFromUnknownHostAreDropped(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	l.task(0, "a")
@@ -157,9 +157,9 @@ func TestForeignFrames(t *testing.T) {
 	}
 }
 
-// TestFramesInAnothersName checks that frames are dropped if a node spoofs another node as their
+// TestFramesWithSpoofedSenderAreDropped checks that frames are dropped if a node spoofs another node as their
 // sender.
-func TestFramesInAnothersName(t *testing.T) {
+func TestFramesWithSpoofedSenderAreDropped(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
 	a, b := l.task(0, "a", "front"), l.task(1, "b", "front")
@@ -181,8 +181,8 @@ func TestFramesInAnothersName(t *testing.T) {
 	}
 }
 
-// TestTaskPretends checks that a task can neither send overlay frames nor spoof its source address.
-func TestTaskPretends(t *testing.T) {
+// TestTaskCannotSpoof checks that a task can neither send overlay frames nor spoof its source address.
+func TestTaskCannotSpoof(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	a := l.task(0, "a")
@@ -204,8 +204,8 @@ func TestTaskPretends(t *testing.T) {
 	counted("guard", "tasks do not forge addresses")
 }
 
-// TestLeave follows a task out of the mesh: drained, then gone.
-func TestLeave(t *testing.T) {
+// TestTaskDrainAndRemoval follows a task out of the mesh: drained, then gone.
+func TestTaskDrainAndRemoval(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	a, b := l.task(1, "a"), l.task(1, "b")
@@ -294,9 +294,9 @@ func TestLeave(t *testing.T) {
 	}
 }
 
-// TestUDPFromBefore checks that a UDP flow that predates the published port is redirected to the
+// TestExistingUDPFlowIsRedirected checks that a UDP flow that predates the published port is redirected to the
 // tasks.
-func TestUDPFromBefore(t *testing.T) {
+func TestExistingUDPFlowIsRedirected(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	a := l.task(0, "a")
@@ -322,9 +322,9 @@ func inNode(l *lab, i int, command ...string) (string, error) {
 	return string(out), err
 }
 
-// TestMarksOfOthers checks that packets marked by other software keep their routes, even when a
+// TestThirdPartyMarksKeepTheirRoutes checks that packets marked by other software keep their routes, even when a
 // node's index has the same bits.
-func TestMarksOfOthers(t *testing.T) {
+func TestThirdPartyMarksKeepTheirRoutes(t *testing.T) {
 	l := newLab(t, 2, false)
 	others := map[string]string{
 		"Tailscale's own": "0x80000", "Tailscale's subnets": "0x40000", "kube-proxy's masquerade": "0x4000", "kube-proxy's drop": "0x8000",

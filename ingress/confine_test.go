@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// TestConfinedBeforeNamed checks that a task stays confined if a drift check runs between its
+// TestDriftCheckKeepsNewTaskConfined checks that a task stays confined if a drift check runs between its
 // attachment and the Want that lists it.
-func TestConfinedBeforeNamed(t *testing.T) {
+func TestDriftCheckKeepsNewTaskConfined(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	p := l.nodes[0].plane

@@ -29,45 +29,45 @@ func TestDrift(t *testing.T) {
 		harm string
 		want string // expected in the report
 	}{
-		"element deleted":    {"nft delete element ip muster endpoints { tcp . 8001 . 1 }", "endpoints lacks tcp . 8001 . 0x1 : 10.88.0.11 . 80"},
-		"element added":      {"nft add element ip muster empty { tcp . 22 }", "empty has left over tcp . 22"},
-		"subnet deleted":     {"nft delete element ip6 muster subnets { fd88::/64 }", "subnets lacks fd88::"},
-		"rule added":         {"nft add rule ip muster forward drop", "chain forward has different rules"},
-		"chain flushed":      {"nft flush chain ip6 muster outbound", "chain outbound has different rules"},
-		"table deleted":      {"nft delete table ip muster", "the table is missing"},
-		"foreign set":        {"nft add set ip muster mine '{ type ipv4_addr; }'", "set mine is not ours"},
-		"route deleted":      {"ip route del 10.88.0.11", "route is missing: 10.88.0.11/32 via 169.254.128.2 on mu0 table 254"},
-		"route added":        {"ip route add 10.88.0.77 via 169.254.128.2 dev mu0 onlink proto 109", "route is left over: 10.88.0.77/32"},
-		"IPv6 route deleted": {"ip -6 route del fd88::11", "route is missing: fd88::11/128"},
-		"refusal deleted":    {"ip route del unreachable 10.88.0.0/16", "route is missing: 10.88.0.0/16 unreachable"},
-		"rule deleted":       {"ip rule del priority 4790", "routing rule is missing: ip priority 4790 mark 0x80003002/0xffffffff table 47890002"},
-		"neighbour deleted":  {"ip neigh del 169.254.128.2 dev mu0", "neighbour is missing: 169.254.128.2 at 02:6d:75:00:00:02"},
-		"forwarding deleted": {"bridge fdb del 02:6d:75:00:00:02 dev mu0 dst 10.77.0.102", "forwarding entry is missing: 02:6d:75:00:00:02 to 10.77.0.102"},
-		"address deleted":    {"ip addr del 169.254.128.1/32 dev mu0", "address is missing: 169.254.128.1/32"},
-		"device deleted":     {"ip link del mu0", "device mu0 is missing"},
-		"device down":        {"ip link set mu0 down", "device mu0 is vni 4097"},
-		"MTU changed":        {"ip link set mu0 mtu 1400", "mtu 1400"},
-		"link address":       {"ip link set mu0 address 02:00:00:00:00:99", "mac 02:00:00:00:00:99"},
-		"sysctl changed":     {"sysctl -qw net.ipv4.ip_forward=0", "sysctl net/ipv4/ip_forward is not 1"},
-		"veth deleted":       {"ip link del " + link, "task a is not attached"},
-		"task route deleted": {"ip route del 10.88.0.10 dev " + link, "task a is not attached"},
-		"zone deleted":       {"nft flush chain ip muster_zones zone", "nftables ip muster_zones: chain zone has different rules"},
-		"zones deleted":      {"nft delete table ip6 muster_zones", "nftables ip6 muster_zones: the table is missing"},
-		"foreign zone":       {"nft add chain ip muster_zones mine", "nftables ip muster_zones: chain mine is left over"},
-		"chain policy":       {"nft add chain ip muster input '{ policy drop; }'", "chain input has the policy drop"},
-		"zone chain policy":  {"nft add chain ip6 muster_zones zone '{ policy drop; }'", "chain zone has the policy drop"},
-		"table dormant":      {"nft add table ip muster '{ flags dormant; }'", "nftables ip muster: the table is dormant"},
-		"zones dormant":      {"nft add table ip muster_zones '{ flags dormant; }'", "nftables ip muster_zones: the table is dormant"},
-		"set size":           {reload("/set empty {/a size 1"), "set empty has different options"},
-		"set timeout":        {reload("/set empty {/a flags timeout"), "set empty has different options"},
-		"rule replaced":      {replaceRule, "chain forget has different rules"},
-		"verdict changed":    {"nft delete element ip muster ports { tcp . 8002 }; nft add element ip muster ports { tcp . 8002 : drop }", "ports has left over tcp . 8002"},
-		"ARP off":            {"ip link set mu0 arp off", "arp off"},
-		"device in a bridge": {"ip link add br9 type bridge; ip link set mu0 master br9", "has a master"},
-		"veth ARP off":       {"ip link set " + link + " arp off", "task a is not attached"},
-		"veth link address":  {"ip link set " + link + " address 02:00:00:00:00:99", "task a is not attached"},
-		"veth in a bridge":   {"ip link add br8 type bridge; ip link set " + link + " master br8", "task a is not attached"},
-		"everything of nft":  {"nft flush ruleset", "the table is missing"},
+		"element deleted":           {"nft delete element ip muster endpoints { tcp . 8001 . 1 }", "endpoints lacks tcp . 8001 . 0x1 : 10.88.0.11 . 80"},
+		"element added":             {"nft add element ip muster empty { tcp . 22 }", "empty has left over tcp . 22"},
+		"subnet deleted":            {"nft delete element ip6 muster subnets { fd88::/64 }", "subnets lacks fd88::"},
+		"rule added":                {"nft add rule ip muster forward drop", "chain forward has different rules"},
+		"chain flushed":             {"nft flush chain ip6 muster outbound", "chain outbound has different rules"},
+		"table deleted":             {"nft delete table ip muster", "the table is missing"},
+		"foreign set":               {"nft add set ip muster mine '{ type ipv4_addr; }'", "set mine is not ours"},
+		"route deleted":             {"ip route del 10.88.0.11", "route is missing: 10.88.0.11/32 via 169.254.128.2 on mu0 table 254"},
+		"route added":               {"ip route add 10.88.0.77 via 169.254.128.2 dev mu0 onlink proto 109", "route is left over: 10.88.0.77/32"},
+		"IPv6 route deleted":        {"ip -6 route del fd88::11", "route is missing: fd88::11/128"},
+		"unreachable route deleted": {"ip route del unreachable 10.88.0.0/16", "route is missing: 10.88.0.0/16 unreachable"},
+		"rule deleted":              {"ip rule del priority 4790", "routing rule is missing: ip priority 4790 mark 0x80003002/0xffffffff table 47890002"},
+		"neighbour deleted":         {"ip neigh del 169.254.128.2 dev mu0", "neighbour is missing: 169.254.128.2 at 02:6d:75:00:00:02"},
+		"FDB entry deleted":         {"bridge fdb del 02:6d:75:00:00:02 dev mu0 dst 10.77.0.102", "forwarding entry is missing: 02:6d:75:00:00:02 to 10.77.0.102"},
+		"address deleted":           {"ip addr del 169.254.128.1/32 dev mu0", "address is missing: 169.254.128.1/32"},
+		"device deleted":            {"ip link del mu0", "device mu0 is missing"},
+		"device down":               {"ip link set mu0 down", "device mu0 is vni 4097"},
+		"MTU changed":               {"ip link set mu0 mtu 1400", "mtu 1400"},
+		"MAC changed":               {"ip link set mu0 address 02:00:00:00:00:99", "mac 02:00:00:00:00:99"},
+		"sysctl changed":            {"sysctl -qw net.ipv4.ip_forward=0", "sysctl net/ipv4/ip_forward is not 1"},
+		"veth deleted":              {"ip link del " + link, "task a is not attached"},
+		"task route deleted":        {"ip route del 10.88.0.10 dev " + link, "task a is not attached"},
+		"zone deleted":              {"nft flush chain ip muster_zones zone", "nftables ip muster_zones: chain zone has different rules"},
+		"zones deleted":             {"nft delete table ip6 muster_zones", "nftables ip6 muster_zones: the table is missing"},
+		"foreign zone":              {"nft add chain ip muster_zones mine", "nftables ip muster_zones: chain mine is left over"},
+		"chain policy":              {"nft add chain ip muster input '{ policy drop; }'", "chain input has the policy drop"},
+		"zone chain policy":         {"nft add chain ip6 muster_zones zone '{ policy drop; }'", "chain zone has the policy drop"},
+		"table dormant":             {"nft add table ip muster '{ flags dormant; }'", "nftables ip muster: the table is dormant"},
+		"zones dormant":             {"nft add table ip muster_zones '{ flags dormant; }'", "nftables ip muster_zones: the table is dormant"},
+		"set size":                  {reload("/set empty {/a size 1"), "set empty has different options"},
+		"set timeout":               {reload("/set empty {/a flags timeout"), "set empty has different options"},
+		"rule replaced":             {replaceRule, "chain forget has different rules"},
+		"verdict changed":           {"nft delete element ip muster ports { tcp . 8002 }; nft add element ip muster ports { tcp . 8002 : drop }", "ports has left over tcp . 8002"},
+		"ARP off":                   {"ip link set mu0 arp off", "arp off"},
+		"device in a bridge":        {"ip link add br9 type bridge; ip link set mu0 master br9", "has a master"},
+		"veth ARP off":              {"ip link set " + link + " arp off", "task a is not attached"},
+		"veth MAC changed":          {"ip link set " + link + " address 02:00:00:00:00:99", "task a is not attached"},
+		"veth in a bridge":          {"ip link add br8 type bridge; ip link set " + link + " master br8", "task a is not attached"},
+		"ruleset flushed":           {"nft flush ruleset", "the table is missing"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -99,9 +99,9 @@ func TestDrift(t *testing.T) {
 	}
 }
 
-// TestTaskOnItsWayOut checks that a detached task is not reported as drift. The desired state lists
+// TestDetachedTaskIsNotDrift checks that a detached task is not reported as drift. The desired state lists
 // it until the managers record its exit, for example during a node drain.
-func TestTaskOnItsWayOut(t *testing.T) {
+func TestDetachedTaskIsNotDrift(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	l.task(0, "a")

@@ -10,9 +10,9 @@ import (
 	"github.com/muster/muster/ingress/internal/desired/desiredtest"
 )
 
-// TestNodeInTheNetworkOfTasks checks that a node reports when a host network overlaps a task
+// TestHostNetworkOverlapIsReported checks that a node reports when a host network overlaps a task
 // network, and ignores its own addresses and routes.
-func TestNodeInTheNetworkOfTasks(t *testing.T) {
+func TestHostNetworkOverlapIsReported(t *testing.T) {
 	l := newLab(t, 2, true)
 	l.apply()
 	l.task(0, "a")
@@ -41,9 +41,9 @@ func TestNodeInTheNetworkOfTasks(t *testing.T) {
 	}
 }
 
-// TestNetworkLeftOut checks that a node skips a network that overlaps a host network, unless a
+// TestOverlappingNetworkIsSkipped checks that a node skips a network that overlaps a host network, unless a
 // local task is in it. It still runs tasks in the other networks.
-func TestNetworkLeftOut(t *testing.T) {
+func TestOverlappingNetworkIsSkipped(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	p, ns := Neighbourhood{l.nodes[0].plane}, l.nodes[0].netns

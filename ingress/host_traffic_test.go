@@ -11,9 +11,9 @@ import (
 	"github.com/muster/muster/ingress/internal/plan"
 )
 
-// TestOtherMachines has tasks call other nodes by their host addresses. They must reach only
+// TestTasksReachOnlyPublishedPortsOfOtherNodes has tasks call other nodes by their host addresses. They must reach only
 // published ports.
-func TestOtherMachines(t *testing.T) {
+func TestTasksReachOnlyPublishedPortsOfOtherNodes(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
 	a, vault := l.task(0, "a", "front"), l.task(0, "vault", "vault")
@@ -47,15 +47,15 @@ func TestOtherMachines(t *testing.T) {
 			port uint16
 			want string
 		}{
-			"what listens there":                      {a, 80, forbidden[i]},
-			"what does not":                           {a, 22, forbidden[i]},
-			"published, the task is there":            {a, 8002, "b saw " + in(a, "ingress")[i].String()},
-			"published, the task is elsewhere":        {a, 8003, "c saw " + tunnel},
-			"published, the task is the one":          {a, 8001, "a saw " + tunnel},
-			"published, without a task":               {a, 8004, "refused"},
-			"without a way out":                       {vault, 80, forbidden[i]},
-			"without a way out, published":            {vault, 8002, "b saw " + in(vault, "ingress")[i].String()},
-			"without a way out, its neighbour's port": {vault, 8001, "a saw " + tunnel},
+			"open host port":                                {a, 80, forbidden[i]},
+			"closed host port":                              {a, 22, forbidden[i]},
+			"published, task on the called node":            {a, 8002, "b saw " + in(a, "ingress")[i].String()},
+			"published, task on another node":               {a, 8003, "c saw " + tunnel},
+			"published, task is the caller":                 {a, 8001, "a saw " + tunnel},
+			"published, without a task":                     {a, 8004, "refused"},
+			"confined task, host port":                      {vault, 80, forbidden[i]},
+			"confined task, published port":                 {vault, 8002, "b saw " + in(vault, "ingress")[i].String()},
+			"confined task, published port of a local task": {vault, 8001, "a saw " + tunnel},
 		} {
 			for _, network := range []string{"tcp", "udp"} {
 				if got := l.get(l.of(tt.from), network, netip.AddrPortFrom(machine, tt.port).String()); !strings.Contains(got, tt.want) {
@@ -79,8 +79,8 @@ func TestOtherMachines(t *testing.T) {
 	}
 }
 
-// TestMachineTakesAddress moves an address from node to node, as keepalived does.
-func TestMachineTakesAddress(t *testing.T) {
+// TestAddressMovesBetweenNodes moves an address from node to node, as keepalived does.
+func TestAddressMovesBetweenNodes(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
 	a, moving := l.task(0, "a"), addr("10.77.0.200")
@@ -105,9 +105,9 @@ func TestMachineTakesAddress(t *testing.T) {
 	}
 }
 
-// TestMachineClaimsAddress checks that a node that claims an external host's address receives none
+// TestNodeCannotClaimExternalAddress checks that a node that claims an external host's address receives none
 // of the task traffic sent there.
-func TestMachineClaimsAddress(t *testing.T) {
+func TestNodeCannotClaimExternalAddress(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	a := l.task(0, "a", "front")

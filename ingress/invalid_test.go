@@ -14,10 +14,10 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// TestInvalid sends a segment far outside a connection's window, like an old, delayed one.
+// TestOutOfWindowSegmentKeepsConnection sends a segment far outside a connection's window, like an old, delayed one.
 // Conntrack treats it as invalid, so its addresses are not translated. Its receiver would not
 // recognize it and would reset the connection.
-func TestInvalid(t *testing.T) {
+func TestOutOfWindowSegmentKeepsConnection(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
 	a, b := l.task(1, "a"), l.task(2, "b")
@@ -29,14 +29,14 @@ func TestInvalid(t *testing.T) {
 		reply   bool
 		liberal bool // the task's node lets it pass
 	}{
-		"of a reply, for another node":             {client: l.nodes[2].netns, by: l.of(a), reply: true},
-		"of a reply, for a task":                   {client: l.of(b), by: l.of(a), reply: true},
-		"of a reply, for the task's own node":      {client: l.nodes[1].netns, by: l.of(a), reply: true},
-		"of a reply, beyond the called node":       {client: l.nodes[2].netns, by: l.of(a), reply: true, liberal: true},
-		"of a reply, beyond it to a task":          {client: l.of(b), by: l.of(a), reply: true, liberal: true},
-		"of a reply, for a process of that node":   {client: l.nodes[0].netns, by: l.of(a), reply: true, liberal: true},
-		"of a request, to the node that is called": {client: l.client, by: l.client},
-		"of a request of a task":                   {client: l.of(b), by: l.of(b)},
+		"reply to another node":                       {client: l.nodes[2].netns, by: l.of(a), reply: true},
+		"reply to a task":                             {client: l.of(b), by: l.of(a), reply: true},
+		"reply to the task's own node":                {client: l.nodes[1].netns, by: l.of(a), reply: true},
+		"liberal conntrack, reply to another node":    {client: l.nodes[2].netns, by: l.of(a), reply: true, liberal: true},
+		"liberal conntrack, reply to a task":          {client: l.of(b), by: l.of(a), reply: true, liberal: true},
+		"liberal conntrack, reply to the called node": {client: l.nodes[0].netns, by: l.of(a), reply: true, liberal: true},
+		"request from an external client":             {client: l.client, by: l.client},
+		"request from a task":                         {client: l.of(b), by: l.of(b)},
 	}
 	for name, tt := range tests {
 		for i, called := range []netip.Addr{l.addr4(101), l.addr6(101)} {
@@ -72,9 +72,9 @@ func TestInvalid(t *testing.T) {
 	}
 }
 
-// TestInvalidOfTheHost checks that out-of-window segments of the host's own connections are not
+// TestOutOfWindowHostSegmentIsNotDropped checks that out-of-window segments of the host's own connections are not
 // dropped.
-func TestInvalidOfTheHost(t *testing.T) {
+func TestOutOfWindowHostSegmentIsNotDropped(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	l.publish(8001, l.task(0, "a"))

@@ -45,22 +45,22 @@ func TestIsolation(t *testing.T) {
 			port int
 			want string
 		}{
-			"in one network":                     {front, in(front2, "front")[i], 80, "front2 saw " + in(front, "front")[i].String()},
-			"in one of two networks":             {back, in(both, "back")[i], 80, "both saw " + in(back, "back")[i].String()},
-			"in another network":                 {front, in(back, "back")[i], 80, forbidden[i]},
-			"in another, on another node":        {front, in(both, "back")[i], 80, forbidden[i]},
-			"by the address of published ports":  {front, in(alone, "ingress")[i], 80, forbidden[i]},
-			"by that, on another node":           {front, in(front2, "ingress")[i], 80, forbidden[i]},
-			"without any network":                {alone, in(front, "front")[i], 80, forbidden[i]},
-			"without any, to a published port":   {alone, node, 8001, "back saw " + in(alone, "ingress")[i].String()},
-			"without any, to the outside":        {alone, outside, 80, "client saw " + node.String()},
-			"what a node has for itself":         {front, node, 80, forbidden[i]},
-			"by the gateway":                     {front, gateway, 80, forbidden[i]},
-			"internal":                           {vault, in(vault2, "vault")[i], 80, "vault2 saw " + in(vault, "vault")[i].String()},
-			"internal, to the outside":           {vault, outside, 80, forbidden[i]},
-			"internal, to a published port":      {vault, node, 8001, "back saw " + in(vault, "ingress")[i].String()},
-			"internal and another, to the other": {mixed, in(front, "front")[i], 80, "front saw " + in(mixed, "front")[i].String()},
-			"internal and another, outside":      {mixed, outside, 80, "client saw "},
+			"same network":                                      {front, in(front2, "front")[i], 80, "front2 saw " + in(front, "front")[i].String()},
+			"server in two networks":                            {back, in(both, "back")[i], 80, "both saw " + in(back, "back")[i].String()},
+			"different network":                                 {front, in(back, "back")[i], 80, forbidden[i]},
+			"different network, remote task":                    {front, in(both, "back")[i], 80, forbidden[i]},
+			"to an ingress address":                             {front, in(alone, "ingress")[i], 80, forbidden[i]},
+			"to a remote ingress address":                       {front, in(front2, "ingress")[i], 80, forbidden[i]},
+			"no user network, to a task":                        {alone, in(front, "front")[i], 80, forbidden[i]},
+			"no user network, to a published port":              {alone, node, 8001, "back saw " + in(alone, "ingress")[i].String()},
+			"no user network, to an external host":              {alone, outside, 80, "client saw " + node.String()},
+			"to a host port":                                    {front, node, 80, forbidden[i]},
+			"to the gateway":                                    {front, gateway, 80, forbidden[i]},
+			"within an internal network":                        {vault, in(vault2, "vault")[i], 80, "vault2 saw " + in(vault, "vault")[i].String()},
+			"internal, to an external host":                     {vault, outside, 80, forbidden[i]},
+			"internal, to a published port":                     {vault, node, 8001, "back saw " + in(vault, "ingress")[i].String()},
+			"internal and regular network, to the regular one":  {mixed, in(front, "front")[i], 80, "front saw " + in(mixed, "front")[i].String()},
+			"internal and regular network, to an external host": {mixed, outside, 80, "client saw "},
 		}
 		for name, tt := range tests {
 			for _, network := range []string{"tcp", "udp"} {
@@ -106,9 +106,9 @@ func TestHostAccess(t *testing.T) {
 	calls("after it left the network", a, 101, forbidden)
 }
 
-// TestConfinedFromTheFirst checks that a confined task has no external access even before the
+// TestTaskIsConfinedFromAttach checks that a confined task has no external access even before the
 // node's desired state lists it.
-func TestConfinedFromTheFirst(t *testing.T) {
+func TestTaskIsConfinedFromAttach(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	vault := l.task(0, "vault", "vault")
@@ -124,9 +124,9 @@ func TestConfinedFromTheFirst(t *testing.T) {
 	}
 }
 
-// TestNodePretends has a node's kernel send spoofed packets that its tasks could not. The
+// TestNodeCannotSpoof has a node's kernel send spoofed packets that its tasks could not. The
 // destination nodes must drop all of them.
-func TestNodePretends(t *testing.T) {
+func TestNodeCannotSpoof(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
 	a, b := l.task(0, "a", "front"), l.task(1, "b", "front")
@@ -161,11 +161,11 @@ func TestNodePretends(t *testing.T) {
 			to   netip.Addr
 			port uint16
 		}{
-			"as a task of another node":        {in(a, "front")[i], in(b, "front")[i], 80},
-			"as a task that nobody has":        {unused, in(b, "front")[i], 80},
-			"as itself, in a network":          {plan.Overlay{Name: Overlay, IPv6: true}.Tunnels(3)[i], in(b, "front")[i], 80},
-			"as itself, to an unpublished one": {plan.Overlay{Name: Overlay, IPv6: true}.Tunnels(3)[i], in(b, "ingress")[i], 81},
-			"as a task, to a published port":   {in(a, "front")[i], in(b, "ingress")[i], 80},
+			"as a task of another node":         {in(a, "front")[i], in(b, "front")[i], 80},
+			"as an unassigned task address":     {unused, in(b, "front")[i], 80},
+			"as itself, into a user network":    {plan.Overlay{Name: Overlay, IPv6: true}.Tunnels(3)[i], in(b, "front")[i], 80},
+			"as itself, to an unpublished port": {plan.Overlay{Name: Overlay, IPv6: true}.Tunnels(3)[i], in(b, "ingress")[i], 81},
+			"as a task, to a published port":    {in(a, "front")[i], in(b, "ingress")[i], 80},
 		} {
 			if tt.to == in(b, "front")[i] {
 				l.ip(pretender, "addr del %s dev lo", cidr.Host(tt.to)) // it would call itself
@@ -208,9 +208,9 @@ func TestNodePretends(t *testing.T) {
 	}
 }
 
-// TestNobodyThere calls unused addresses faster than the kernel's ICMP rate limit, as clients with
+// TestUnassignedAddressIsAlwaysRejected calls unused addresses faster than the kernel's ICMP rate limit, as clients with
 // a stale task address do.
-func TestNobodyThere(t *testing.T) {
+func TestUnassignedAddressIsAlwaysRejected(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.in(l.nodes[0].netns, "sysctl", "-qw", "net.ipv4.icmp_ratelimit=1000", "net.ipv6.icmp.ratelimit=1000")
 	l.apply()
@@ -231,9 +231,9 @@ func TestNobodyThere(t *testing.T) {
 	}
 }
 
-// TestOthersHearLater checks that a task still accepts connections from a node that has not yet
+// TestTaskAcceptsConnectionsFromLaggingNode checks that a task still accepts connections from a node that has not yet
 // learned that the task gets no new ones.
-func TestOthersHearLater(t *testing.T) {
+func TestTaskAcceptsConnectionsFromLaggingNode(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	a := l.task(1, "a")
@@ -249,9 +249,9 @@ func TestOthersHearLater(t *testing.T) {
 	}
 }
 
-// TestSmallWayBetweenTasks puts a remote task behind a device with a smaller MTU than the sender's.
+// TestSmallerMTUIsReportedToSender puts a remote task behind a device with a smaller MTU than the sender's.
 // The sender must be notified.
-func TestSmallWayBetweenTasks(t *testing.T) {
+func TestSmallerMTUIsReportedToSender(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	a, b := l.task(0, "a", "front"), l.task(1, "b", "front")

@@ -45,10 +45,10 @@ func TestLimitedPorts(t *testing.T) {
 				to   netip.Addr
 				want string
 			}{
-				"who may":                    {l.client, first, "a saw " + client.String()},
-				"who may not":                {l.nodes[1].netns, first, forbidden[i]},
-				"a task":                     {l.of(a), first, forbidden[i]},
-				"who may, by another's node": {l.client, second, "n2 saw " + client.String()},
+				"allowed client":                  {l.client, first, "a saw " + client.String()},
+				"denied client":                   {l.nodes[1].netns, first, forbidden[i]},
+				"a task":                          {l.of(a), first, forbidden[i]},
+				"allowed client via another node": {l.client, second, "n2 saw " + client.String()},
 			} {
 				if got := l.get(tt.from, network, netip.AddrPortFrom(tt.to, 8001).String()); !strings.Contains(got, tt.want) {
 					t.Errorf("%s calls %s by %s: %q, want %q", name, tt.to, network, got, tt.want)
@@ -76,9 +76,9 @@ func TestLimitedPorts(t *testing.T) {
 	}
 }
 
-// TestRevoked checks that clients no longer allowed on a port are cut off, and that all others
+// TestRevokedClientIsDisconnected checks that clients no longer allowed on a port are cut off, and that all others
 // continue.
-func TestRevoked(t *testing.T) {
+func TestRevokedClientIsDisconnected(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	l.publish(8001, l.task(0, "a"))

@@ -44,9 +44,9 @@ func TestMesh(t *testing.T) {
 	}
 }
 
-// TestReach calls from sources with a difficult return path: the nodes themselves, localhost and
+// TestReturnPaths calls from sources with a difficult return path: the nodes themselves, localhost and
 // tasks.
-func TestReach(t *testing.T) {
+func TestReturnPaths(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
 	a, b := l.task(0, "a", "front"), l.task(1, "b", "front")
@@ -60,26 +60,26 @@ func TestReach(t *testing.T) {
 		addr string
 		want string
 	}{
-		"localhost, task here":               {l.nodes[0].netns, "127.0.0.1:8001", "a saw 169.254.1.1"},
-		"localhost, task elsewhere":          {l.nodes[0].netns, "127.0.0.1:8002", "b saw " + reserved.Tunnel4(1).String()},
-		"localhost, no task":                 {l.nodes[0].netns, "127.0.0.1:8003", "refused"},
-		"IPv6 localhost":                     {l.nodes[0].netns, "[::1]:8001", "refused"},
-		"own address, task here":             {l.nodes[0].netns, n1 + ":8001", "a saw " + n1},
-		"own address, task elsewhere":        {l.nodes[0].netns, n1 + ":8002", "b saw " + n1},
-		"node to node, task on that":         {l.nodes[0].netns, n2 + ":8002", "b saw " + n1},
-		"node to node, task on a third":      {l.nodes[0].netns, n3 + ":8002", "b saw " + n1},
-		"node to node, task on the client's": {l.nodes[0].netns, n2 + ":8001", "a saw " + reserved.Tunnel4(2).String()},
-		"the same by IPv6":                   {l.nodes[0].netns, "[" + l.addr6(102).String() + "]:8001", "a saw " + reserved.Tunnel6(2).String()},
-		"hairpin by own node":                {l.of(a), n1 + ":8001", "a saw 169.254.1.1"},
-		"hairpin by another node":            {l.of(a), n2 + ":8001", "a saw " + reserved.Tunnel4(2).String()},
-		"task to the gateway":                {l.of(a), "169.254.1.1:8002", "b saw 10.88.0.10"},
-		"task by own node to a task":         {l.of(a), n1 + ":8002", "b saw 10.88.0.10"},
-		"task to a task":                     {l.of(a), "10.1.0.11:80", "b saw 10.1.0.10"},
-		"task to a task by IPv6":             {l.of(a), "[fd01::11]:80", "b saw fd01::10"},
-		"no endpoint":                        {l.client, n1 + ":8003", "refused"},
-		"no endpoint by IPv6":                {l.client, "[" + l.addr6(101).String() + "]:8003", "refused"},
-		"node to a task here":                {l.nodes[0].netns, "10.88.0.10:80", "a saw "},
-		"node to a task elsewhere":           {l.nodes[0].netns, "10.88.0.11:80", "b saw "},
+		"localhost, local task":                        {l.nodes[0].netns, "127.0.0.1:8001", "a saw 169.254.1.1"},
+		"localhost, remote task":                       {l.nodes[0].netns, "127.0.0.1:8002", "b saw " + reserved.Tunnel4(1).String()},
+		"localhost, no task":                           {l.nodes[0].netns, "127.0.0.1:8003", "refused"},
+		"IPv6 localhost":                               {l.nodes[0].netns, "[::1]:8001", "refused"},
+		"own address, local task":                      {l.nodes[0].netns, n1 + ":8001", "a saw " + n1},
+		"own address, remote task":                     {l.nodes[0].netns, n1 + ":8002", "b saw " + n1},
+		"node to node, task on the called node":        {l.nodes[0].netns, n2 + ":8002", "b saw " + n1},
+		"node to node, task on a third node":           {l.nodes[0].netns, n3 + ":8002", "b saw " + n1},
+		"node to node, task on the calling node":       {l.nodes[0].netns, n2 + ":8001", "a saw " + reserved.Tunnel4(2).String()},
+		"node to node, task on the calling node, IPv6": {l.nodes[0].netns, "[" + l.addr6(102).String() + "]:8001", "a saw " + reserved.Tunnel6(2).String()},
+		"hairpin via own node":                         {l.of(a), n1 + ":8001", "a saw 169.254.1.1"},
+		"hairpin via another node":                     {l.of(a), n2 + ":8001", "a saw " + reserved.Tunnel4(2).String()},
+		"task to the gateway":                          {l.of(a), "169.254.1.1:8002", "b saw 10.88.0.10"},
+		"task to a task via own node":                  {l.of(a), n1 + ":8002", "b saw 10.88.0.10"},
+		"task to a task":                               {l.of(a), "10.1.0.11:80", "b saw 10.1.0.10"},
+		"task to a task, IPv6":                         {l.of(a), "[fd01::11]:80", "b saw fd01::10"},
+		"no endpoint":                                  {l.client, n1 + ":8003", "refused"},
+		"no endpoint, IPv6":                            {l.client, "[" + l.addr6(101).String() + "]:8003", "refused"},
+		"node to a local task":                         {l.nodes[0].netns, "10.88.0.10:80", "a saw "},
+		"node to a remote task":                        {l.nodes[0].netns, "10.88.0.11:80", "b saw "},
 	}
 	for name, tt := range tests {
 		for _, network := range []string{"tcp", "udp"} {
@@ -92,8 +92,8 @@ func TestReach(t *testing.T) {
 	}
 }
 
-// TestClientOfOneNode calls from an address that only the called node has a route to.
-func TestClientOfOneNode(t *testing.T) {
+// TestClientRoutableFromOneNodeOnly calls from an address that only the called node has a route to.
+func TestClientRoutableFromOneNodeOnly(t *testing.T) {
 	for _, filter := range []string{"0", "1"} {
 		t.Run("rp_filter "+filter, func(t *testing.T) {
 			l := newLab(t, 2, false)

@@ -16,15 +16,15 @@ func TestPace(t *testing.T) {
 		after time.Duration // time since the last check ended
 		want  time.Duration
 	}{
-		"before the first look":          {nil, 0, settle},
-		"a look finds nothing":           {[]look{{ms, false}}, 0, 100 * ms},
-		"some of the rest is over":       {[]look{{ms, false}}, 60 * ms, 40 * ms},
-		"all of it":                      {[]look{{ms, false}}, time.Hour, settle},
-		"a repair":                       {[]look{{ms, true}}, 0, 100 * ms},
-		"repairs that are undone":        {[]look{{ms, true}, {ms, true}, {ms, true}}, 0, 400 * ms},
-		"not for ever":                   {[]look{{ms, true}, {ms, true}, {ms, true}, {ms, false}}, 0, 100 * ms},
-		"looking is a tenth of the time": {[]look{{50 * ms, false}}, 0, 450 * ms},
-		"never longer than a retry":      {[]look{{time.Minute, true}}, 0, maxRetry},
+		"before the first resync":         {nil, 0, settle},
+		"resync without drift":            {[]look{{ms, false}}, 0, 100 * ms},
+		"delay partly elapsed":            {[]look{{ms, false}}, 60 * ms, 40 * ms},
+		"delay fully elapsed":             {[]look{{ms, false}}, time.Hour, settle},
+		"one repair":                      {[]look{{ms, true}}, 0, 100 * ms},
+		"repeated repairs back off":       {[]look{{ms, true}, {ms, true}, {ms, true}}, 0, 400 * ms},
+		"clean resync resets the backoff": {[]look{{ms, true}, {ms, true}, {ms, true}, {ms, false}}, 0, 100 * ms},
+		"resyncs use a tenth of the time": {[]look{{50 * ms, false}}, 0, 450 * ms},
+		"capped at maxRetry":              {[]look{{time.Minute, true}}, 0, maxRetry},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -42,8 +42,8 @@ func TestPace(t *testing.T) {
 	}
 }
 
-// TestNoticesWithoutEnd checks that constant external changes do not postpone drift checks forever.
-func TestNoticesWithoutEnd(t *testing.T) {
+// TestConstantNotificationsDoNotStarveResync checks that constant external changes do not postpone drift checks forever.
+func TestConstantNotificationsDoNotStarveResync(t *testing.T) {
 	var p pace
 	now := time.Now()
 	for range 2 {
@@ -59,9 +59,9 @@ func TestNoticesWithoutEnd(t *testing.T) {
 	}
 }
 
-// TestRest checks that back-to-back changes use half of the time, and that the delay between them
+// TestDelayAfterChange checks that back-to-back changes use half of the time, and that the delay between them
 // is limited.
-func TestRest(t *testing.T) {
+func TestDelayAfterChange(t *testing.T) {
 	for took, want := range map[time.Duration]time.Duration{
 		0: leastRest, time.Microsecond: leastRest, 50 * time.Millisecond: 50 * time.Millisecond, time.Minute: mostRest,
 	} {
@@ -71,8 +71,8 @@ func TestRest(t *testing.T) {
 	}
 }
 
-// TestSpent checks that applying records its CPU time, excluding time spent waiting for a CPU.
-func TestSpent(t *testing.T) {
+// TestApplyRecordsCPUTime checks that applying records its CPU time, excluding time spent waiting for a CPU.
+func TestApplyRecordsCPUTime(t *testing.T) {
 	l := newLab(t, 1, false)
 	p := l.nodes[0].plane
 	began := time.Now()

@@ -10,9 +10,9 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 )
 
-// TestFamiliesFailApart checks that when the kernel rejects one address family, the other still
+// TestAddressFamiliesFailIndependently checks that when the kernel rejects one address family, the other still
 // follows every change. Everything is applied once the obstacle is gone.
-func TestFamiliesFailApart(t *testing.T) {
+func TestAddressFamiliesFailIndependently(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	l.publish(8001, l.task(1, "a"))
@@ -69,8 +69,8 @@ func (l *lab) takeTable(i int, table string) (release func()) {
 	}
 }
 
-// TestTasksFailApart checks that a task that broke its own network does not block other tasks.
-func TestTasksFailApart(t *testing.T) {
+// TestTasksFailIndependently checks that a task that broke its own network does not block other tasks.
+func TestTasksFailIndependently(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	spoilt, well := l.task(0, "spoilt"), l.task(0, "well")
@@ -95,8 +95,8 @@ func TestTasksFailApart(t *testing.T) {
 	}
 }
 
-// TestFamilyOfATask checks that a task that disables IPv6 keeps IPv4.
-func TestFamilyOfATask(t *testing.T) {
+// TestTaskWithoutIPv6KeepsIPv4 checks that a task that disables IPv6 keeps IPv4.
+func TestTaskWithoutIPv6KeepsIPv4(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	l.publish(8001, l.task(0, "a"))

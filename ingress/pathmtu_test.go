@@ -11,17 +11,17 @@ import (
 	"github.com/muster/muster/ingress/internal/desired"
 )
 
-// TestNarrowPath makes the path MTU to one of two other nodes smaller than the device MTU. Tasks
+// TestPathMTUDiscovery makes the path MTU to one of two other nodes smaller than the device MTU. Tasks
 // must send smaller packets to that node only.
-func TestNarrowPath(t *testing.T) {
+func TestPathMTUDiscovery(t *testing.T) {
 	for name, tt := range map[string]struct {
 		v6     bool
 		narrow func(l *lab)
 		mtu    int
 	}{
 		// A veth accepts 4 bytes more than its MTU, for a VLAN tag.
-		"large packets vanish": {false, func(l *lab) { l.ip(l.nodes[1].netns, "link set e0 mtu 1396") }, 1350},
-		"a router refuses them": {true, func(l *lab) {
+		"large packets are dropped silently": {false, func(l *lab) { l.ip(l.nodes[1].netns, "link set e0 mtu 1396") }, 1350},
+		"router rejects large packets": {true, func(l *lab) {
 			l.in(l.client, "sysctl", "-qw", "net.ipv6.conf.all.forwarding=1")
 			l.ip(l.client, "addr add fe80::2/64 dev e0 nodad") // source address for the router's neighbor discovery
 			l.ip(l.client, "route add %s dev e0 mtu lock 1400", l.nodes[1].Underlay)

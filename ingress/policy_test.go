@@ -25,9 +25,9 @@ func callers(to Listener, tasks ...Task) Caller {
 	return c
 }
 
-// TestGuarded has tasks of one network call db, whose network policy allows only some of them. They
+// TestNetworkPolicy has tasks of one network call db, whose network policy allows only some of them. They
 // call its task address and its VIP, over both families.
-func TestGuarded(t *testing.T) {
+func TestNetworkPolicy(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	app, web, clerk := l.task(0, "app", "front"), l.task(0, "web", "front"), l.task(0, "clerk", "front")
@@ -48,12 +48,12 @@ func TestGuarded(t *testing.T) {
 				port uint16
 				want string
 			}{
-				"who may":              {app, 80, "db saw " + in(app, "front")[i].String()},
-				"who may not":          {web, 80, forbidden[i]},
-				"who may not, near":    {near, 80, forbidden[i]},
-				"who may another port": {clerk, 80, forbidden[i]},
-				"who may that port":    {clerk, 81, "db saw " + in(clerk, "front")[i].String()},
-				"its own service":      {db, 80, "db saw "},
+				"allowed client":                      {app, 80, "db saw " + in(app, "front")[i].String()},
+				"denied client":                       {web, 80, forbidden[i]},
+				"denied client on the same node":      {near, 80, forbidden[i]},
+				"client allowed only on another port": {clerk, 80, forbidden[i]},
+				"client allowed on this port":         {clerk, 81, "db saw " + in(clerk, "front")[i].String()},
+				"its own service":                     {db, 80, "db saw "},
 			} {
 				if got := l.get(l.of(tt.from), "tcp", netip.AddrPortFrom(to, tt.port).String()); !strings.Contains(got, tt.want) {
 					t.Errorf("%s calls %s port %d: %q, want %q", name, to, tt.port, got, tt.want)
@@ -96,9 +96,9 @@ func TestGuarded(t *testing.T) {
 	}
 }
 
-// TestRevokedCallerHearsNothing checks that a revoked caller's connection is cut, even if the
+// TestRevokedCallerReceivesNothing checks that a revoked caller's connection is cut, even if the
 // called task sends first.
-func TestRevokedCallerHearsNothing(t *testing.T) {
+func TestRevokedCallerReceivesNothing(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	app, db := l.task(0, "app", "front"), l.task(1, "db", "front")

@@ -37,29 +37,29 @@ func TestProbe(t *testing.T) {
 			n2.netns, "nft add table ip fw; nft add chain ip fw in '{ type filter hook input priority -5; }'; nft add rule ip fw in udp dport 4789 drop", "nft delete table ip fw",
 			[]string{"node 10.77.0.102 (n2) does not respond through the tunnel: UDP port 4789", "task 10.88.0.11 of node 10.77.0.102 (n2), published at 8001/tcp"},
 		},
-		"4789 closed here": {
+		"4789 closed on this node": {
 			n1.netns, "nft add table inet fw; nft add chain inet fw in '{ type filter hook input priority 0; policy drop; }'; nft add rule inet fw in ct state established,related accept", "nft delete table inet fw",
 			[]string{"(n2) does not respond through the tunnel", "(n3) does not respond through the tunnel", "task 10.88.0.11", "task 10.88.0.12"},
 		},
-		"4789 open here to what is new": {
+		"4789 open on this node for new flows only": {
 			n1.netns, "nft add table inet fw; nft add chain inet fw in '{ type filter hook input priority 0; policy drop; }'; nft add rule inet fw in ct state established,related accept; nft add rule inet fw in udp dport 4789 ct state new accept", "nft delete table inet fw",
 			[]string{"(n2) does not respond through the tunnel", "(n3) does not respond through the tunnel", "task 10.88.0.11", "task 10.88.0.12"},
 		},
-		"4789 open on the other node to what is new": {
+		"4789 open on the other node for new flows only": {
 			n2.netns, "nft add table inet fw; nft add chain inet fw in '{ type filter hook input priority 0; policy drop; }'; nft add rule inet fw in ct state established,related accept; nft add rule inet fw in udp dport 4789 ct state new accept", "nft delete table inet fw",
 			[]string{"node 10.77.0.102 (n2) does not respond through the tunnel: UDP port 4789 is blocked between 10.77.0.101 and that node, or is open only for conntrack state NEW", "task 10.88.0.11"},
 		},
-		"4789 open to what is new or untracked": {
+		"4789 open for new and untracked flows": {
 			n1.netns, "nft add table inet fw; nft add chain inet fw in '{ type filter hook input priority 0; policy drop; }'; nft add rule inet fw in ct state established,related accept; nft add rule inet fw in udp dport 4789 ct state new,untracked accept", "nft delete table inet fw", nil,
 		},
-		"a node that drops what is for itself but for frames": {
+		"other node drops all input except VXLAN": {
 			n2.netns, "nft add table inet fw; nft add chain inet fw in '{ type filter hook input priority 0; policy drop; }'; nft add rule inet fw in udp dport 4789 accept", "nft delete table inet fw", nil,
 		},
-		"a way that carries less": {
+		"smaller path MTU": {
 			n2.netns, "ip link set e0 mtu 1400", "ip link set e0 mtu 1500",
 			[]string{"node 10.77.0.102 (n2) responds through the tunnel, but not to packets of 1450 bytes: the path MTU is below the 1500 bytes of this node's device, so the device's MTU must be 1404 at most"}, // the device's MTU plus 4, for a VLAN tag
 		},
-		"the other node drops what it forwards": {
+		"other node drops forwarded packets": {
 			n2.netns, dropForwarded, "nft delete table ip filter",
 			[]string{"task 10.88.0.11 of node 10.77.0.102 (n2), published at 8001/tcp, does not respond"},
 		},
@@ -71,11 +71,11 @@ func TestProbe(t *testing.T) {
 			n1.netns, "nft add table inet firewalld; nft add chain inet firewalld filter_FORWARD '{ type filter hook forward priority 10; }'; nft add rule inet firewalld filter_FORWARD counter reject with icmpx admin-prohibited", "nft delete table inet firewalld",
 			[]string{"nftables chain filter_FORWARD of table inet firewalld drops"},
 		},
-		"IPv6 alone": {
+		"drop policy for IPv6 only": {
 			n1.netns, "nft add table ip6 filter; nft add chain ip6 filter FORWARD '{ type filter hook forward priority 0; policy drop; }'", "nft delete table ip6 filter",
 			[]string{"chain FORWARD of table ip6 filter"},
 		},
-		"a policy that lets ours through": {
+		"drop policy that allows task traffic": {
 			n1.netns, dropForwarded + `; nft add rule ip filter FORWARD iifname '"mt*"' accept; nft add rule ip filter FORWARD oifname '"mt*"' accept`, "nft delete table ip filter", nil,
 		},
 		"a device that does not forward": {
@@ -109,9 +109,9 @@ func TestProbe(t *testing.T) {
 	}
 }
 
-// TestOwnPorts checks that the node's cluster ports reach the node, even if a service publishes
+// TestClusterPortsAreNotPublished checks that the node's cluster ports reach the node, even if a service publishes
 // them.
-func TestOwnPorts(t *testing.T) {
+func TestClusterPortsAreNotPublished(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	a := l.task(1, "a")
@@ -140,8 +140,8 @@ func TestOwnPorts(t *testing.T) {
 	}
 }
 
-// TestSilent checks which ports have no listener in a task's network namespace.
-func TestSilent(t *testing.T) {
+// TestPortsWithoutListener checks which ports have no listener in a task's network namespace.
+func TestPortsWithoutListener(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	l.task(0, "a") // listens on 80
@@ -267,8 +267,8 @@ func TestListenersOfEachKind(t *testing.T) {
 	}
 }
 
-// TestTrouble checks that a failure to program the kernel is reported until it is resolved.
-func TestTrouble(t *testing.T) {
+// TestApplyFailureIsReported checks that a failure to program the kernel is reported until it is resolved.
+func TestApplyFailureIsReported(t *testing.T) {
 	l := newLab(t, 1, false)
 	plane := l.nodes[0].plane
 	if err := plane.Trouble(); err != nil {

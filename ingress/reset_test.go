@@ -9,10 +9,10 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// TestResetPort checks that a connection reset by its task leaves no state behind. The client's
+// TestSourcePortReuseAfterReset checks that a connection reset by its task leaves no state behind. The client's
 // next connection from the same port goes to a task that accepts connections, not to the one that
 // is about to exit.
-func TestResetPort(t *testing.T) {
+func TestSourcePortReuseAfterReset(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
 	ending, b := l.task(1, "a"), l.task(2, "b")

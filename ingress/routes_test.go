@@ -14,9 +14,9 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 )
 
-// TestSources checks that a task's source address is its address in the destination's network. This
+// TestSourceAddressSelection checks that a task's source address is its address in the destination's network. This
 // holds on the same node, across nodes, and after its device is recreated.
-func TestSources(t *testing.T) {
+func TestSourceAddressSelection(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	a := l.task(0, "a", "front", "back")
@@ -123,9 +123,9 @@ func TestAttachWaitsForNetworks(t *testing.T) {
 	}
 }
 
-// TestTaskEntersAndLeaves checks that a running task can reach a network only while connected to
+// TestConnectAndDisconnectRunningTask checks that a running task can reach a network only while connected to
 // it, even if it is disconnected while its node's daemon is down.
-func TestTaskEntersAndLeaves(t *testing.T) {
+func TestConnectAndDisconnectRunningTask(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	both := l.task(0, "a", "front", "back")

@@ -40,9 +40,9 @@ func (l *lab) roundTrip(netns string, to netip.Addr) {
 	}
 }
 
-// TestSpoofedAnswers checks that neither a host outside the cluster nor a task on another network
+// TestSpoofedRepliesAreDropped checks that neither a host outside the cluster nor a task on another network
 // can inject a packet into a connection between two tasks.
-func TestSpoofedAnswers(t *testing.T) {
+func TestSpoofedRepliesAreDropped(t *testing.T) {
 	l := newLab(t, 2, false)
 	node := l.nodes[0].netns
 	l.in(node, "sysctl", "-qw", "net.ipv4.conf.all.rp_filter=2") // loose, as systemd sets it
@@ -103,8 +103,8 @@ func TestFramesOfARemovedNode(t *testing.T) {
 	}
 }
 
-// TestRouterAdvertisementOfANode checks that a node cannot become another node's IPv6 router.
-func TestRouterAdvertisementOfANode(t *testing.T) {
+// TestRouterAdvertisementFromNodeIsIgnored checks that a node cannot become another node's IPv6 router.
+func TestRouterAdvertisementFromNodeIsIgnored(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	router := l.nodes[1].netns

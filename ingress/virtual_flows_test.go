@@ -10,9 +10,9 @@ import (
 	"github.com/muster/muster/ingress/internal/desired"
 )
 
-// TestServiceLeaves removes an endpoint from its service while the endpoint itself and a client on
+// TestEndpointRemovedFromService removes an endpoint from its service while the endpoint itself and a client on
 // another node are connected to the VIP.
-func TestServiceLeaves(t *testing.T) {
+func TestEndpointRemovedFromService(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	client, a := l.task(0, "client", "front"), l.task(1, "a", "front")

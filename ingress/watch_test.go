@@ -25,19 +25,19 @@ func TestWatch(t *testing.T) {
 	n := l.nodes[0]
 	link := reserved.TaskLink("a")
 	for name, harm := range map[string]string{
-		"everything of nft":          "nft flush ruleset",
+		"ruleset flushed":            "nft flush ruleset",
 		"table":                      "nft delete table ip muster",
 		"zones":                      "nft delete table ip6 muster_zones",
 		"element":                    "nft delete element ip muster endpoints { tcp . 8001 . 1 }",
 		"rule added":                 "nft add rule ip muster forward drop",
 		"routing rules":              "ip rule del priority 4789; ip rule del priority 4790; ip rule del priority 4791",
 		"IPv6 routing rule":          "ip -6 rule del priority 4790",
-		"table of a node":            "ip route flush table 47890002",
+		"routing table of a node":    "ip route flush table 47890002",
 		"routes":                     "ip route flush proto 109",
 		"IPv6 routes":                "ip -6 route flush proto 109",
 		"addresses":                  "ip addr flush dev mu0",
 		"neighbour":                  "ip neigh del 169.254.128.2 dev mu0",
-		"forwarding entry":           "bridge fdb del 02:6d:75:00:00:02 dev mu0 dst 10.77.0.102",
+		"FDB entry":                  "bridge fdb del 02:6d:75:00:00:02 dev mu0 dst 10.77.0.102",
 		"device down":                "ip link set mu0 down",
 		"device down and up":         "ip link set mu0 down; ip link set mu0 up",
 		"device deleted":             "ip link del mu0",
@@ -48,7 +48,7 @@ func TestWatch(t *testing.T) {
 		"IPv6 forwarding":            "sysctl -qw net.ipv6.conf.all.forwarding=0",
 		"forwarding of the underlay": "sysctl -qw net.ipv4.conf.e0.forwarding=0",
 		"forwarding of a veth":       "sysctl -qw net.ipv4.conf." + link + ".forwarding=0",
-		"strict filter of a veth":    "sysctl -qw net.ipv4.conf." + link + ".rp_filter=1",
+		"strict rp_filter on a veth": "sysctl -qw net.ipv4.conf." + link + ".rp_filter=1",
 		"IPv6 switched off":          "sysctl -qw net.ipv6.conf.all.disable_ipv6=1",
 		"reverse path filter":        "sysctl -qw net.ipv4.conf.mu0.rp_filter=1",
 	} {
@@ -68,9 +68,9 @@ func TestWatch(t *testing.T) {
 	}
 }
 
-// TestWatchKnowsItsOwn checks that adding and removing endpoints and tasks does not trigger a full
+// TestWatchIgnoresOwnChanges checks that adding and removing endpoints and tasks does not trigger a full
 // check, but an external deletion does.
-func TestWatchKnowsItsOwn(t *testing.T) {
+func TestWatchIgnoresOwnChanges(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	l.publish(8001, l.task(0, "a", "front"), l.task(1, "b", "front"))
@@ -144,9 +144,9 @@ func runPlane(t testing.TB, p *Plane) {
 	})
 }
 
-// TestAttachWhateverTheDefaults checks that a task is reachable even if the node's defaults for new
+// TestAttachOverridesSysctlDefaults checks that a task is reachable even if the node's defaults for new
 // devices would isolate it.
-func TestAttachWhateverTheDefaults(t *testing.T) {
+func TestAttachOverridesSysctlDefaults(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	for _, s := range []string{"net.ipv4.conf.default.forwarding=0", "net.ipv4.conf.default.rp_filter=1", "net.ipv4.conf.all.src_valid_mark=1"} {

@@ -83,9 +83,9 @@ func (n *labNode) flowsTo(t testing.TB, task Task) (to []conntrack.Flow) {
 	return to
 }
 
-// TestOneSourcePort opens connections from one source port through all nodes to one task, and
+// TestSameSourcePortThroughAllNodes opens connections from one source port through all nodes to one task, and
 // checks that they survive changes on the task's node.
-func TestOneSourcePort(t *testing.T) {
+func TestSameSourcePortThroughAllNodes(t *testing.T) {
 	for name, v6 := range map[string]bool{"IPv4 underlay": false, "IPv6 underlay": true} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t, 3, v6)
@@ -156,8 +156,8 @@ func (l *lab) askAgain(conns []net.Conn) {
 	}
 }
 
-// TestZoneKept repeatedly replaces the mesh's tables while a client keeps sending requests.
-func TestZoneKept(t *testing.T) {
+// TestZoneSurvivesTableReplacement repeatedly replaces the mesh's tables while a client keeps sending requests.
+func TestZoneSurvivesTableReplacement(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
 	a := l.task(1, "a")
@@ -192,8 +192,8 @@ func TestZoneKept(t *testing.T) {
 	}
 }
 
-// TestStaleInZone checks that a removed task's flows are deleted in every zone.
-func TestStaleInZone(t *testing.T) {
+// TestStaleFlowsAreDeletedInEveryZone checks that a removed task's flows are deleted in every zone.
+func TestStaleFlowsAreDeletedInEveryZone(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
 	a := l.task(1, "a")

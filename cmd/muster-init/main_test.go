@@ -44,17 +44,17 @@ func TestRun(t *testing.T) {
 		status int
 		output string
 	}{
-		"success":       {[]string{"--", "true"}, 0, ""},
-		"failure":       {[]string{"--", "sh", "-c", "echo $0 $1; exit 7", "a", "b c"}, 7, "a b c\n"},
-		"signal":        {[]string{"--", "sh", "-c", "kill -KILL $$"}, 137, ""},
-		"options of it": {[]string{"--", "echo", "--", "-x"}, 0, "-- -x\n"},
-		"own group":     {[]string{"--", "sh", "-c", "kill -KILL 0"}, 137, ""},
-		"unknown":       {[]string{"--", "fly"}, 127, "muster-init: exec: \"fly\": executable file not found in $PATH\n"},
-		"unknown path":  {[]string{"--", "/fly"}, 127, "muster-init: /fly: no such file or directory\n"},
-		"no program":    {[]string{"--", notProgram}, 126, "muster-init: " + notProgram + ": permission denied\n"},
-		"nothing":       {[]string{"--"}, 2, "muster-init: usage: muster-init -- PROGRAM [ARGUMENT...]\n"},
-		"no dashes":     {[]string{"true"}, 2, "muster-init: usage: muster-init -- PROGRAM [ARGUMENT...]\n"},
-		"others end first": {
+		"success":                         {[]string{"--", "true"}, 0, ""},
+		"failure":                         {[]string{"--", "sh", "-c", "echo $0 $1; exit 7", "a", "b c"}, 7, "a b c\n"},
+		"signal":                          {[]string{"--", "sh", "-c", "kill -KILL $$"}, 137, ""},
+		"command with its own options":    {[]string{"--", "echo", "--", "-x"}, 0, "-- -x\n"},
+		"command kills its process group": {[]string{"--", "sh", "-c", "kill -KILL 0"}, 137, ""},
+		"unknown":                         {[]string{"--", "fly"}, 127, "muster-init: exec: \"fly\": executable file not found in $PATH\n"},
+		"unknown path":                    {[]string{"--", "/fly"}, 127, "muster-init: /fly: no such file or directory\n"},
+		"not executable":                  {[]string{"--", notProgram}, 126, "muster-init: " + notProgram + ": permission denied\n"},
+		"no command":                      {[]string{"--"}, 2, "muster-init: usage: muster-init -- PROGRAM [ARGUMENT...]\n"},
+		"no dashes":                       {[]string{"true"}, 2, "muster-init: usage: muster-init -- PROGRAM [ARGUMENT...]\n"},
+		"orphans exit first": {
 			[]string{"--", "sh", "-c", "for i in 1 2 3; do (sh -c 'exit 9' &); done; sleep 0.1; exit 3"}, 3, "",
 		},
 	}
@@ -96,8 +96,8 @@ func TestSignals(t *testing.T) {
 	}
 }
 
-// TestZombies checks that the init reaps orphaned processes.
-func TestZombies(t *testing.T) {
+// TestOrphansAreReaped checks that the init reaps orphaned processes.
+func TestOrphansAreReaped(t *testing.T) {
 	const script = `for i in $(seq 50); do (sleep 0 &); done
 for i in $(seq 200); do
   left=$(grep -h -e '^State:.*zombie' /proc/[0-9]*/status 2>/dev/null | wc -l); test $left = 0 && exit 0; sleep 0.05

@@ -20,8 +20,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestSecondSignalEnds makes the client read variables from a pipe that stays open and empty.
-func TestSecondSignalEnds(t *testing.T) {
+// TestSecondSignalExits makes the client read variables from a pipe that stays open and empty.
+func TestSecondSignalExits(t *testing.T) {
 	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM} {
 		t.Run(signal.String(), func(t *testing.T) {
 			pipe := filepath.Join(t.TempDir(), "variables")

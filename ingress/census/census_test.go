@@ -55,9 +55,9 @@ func TestCensus(t *testing.T) {
 	})
 }
 
-// TestCensusGoesByItsCost checks that time spent waiting for a CPU does not delay the next count,
+// TestIntervalDependsOnCPUTime checks that time spent waiting for a CPU does not delay the next count,
 // and that only requested addresses are counted.
-func TestCensusGoesByItsCost(t *testing.T) {
+func TestIntervalDependsOnCPUTime(t *testing.T) {
 	const cost = 10 * time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
 		var asked [][]netip.Addr
@@ -100,8 +100,8 @@ func TestCensusGoesByItsCost(t *testing.T) {
 	})
 }
 
-// TestCensusWaitsNoLongerThanItsCaller checks that Count returns when the caller's context expires.
-func TestCensusWaitsNoLongerThanItsCaller(t *testing.T) {
+// TestCountReturnsWhenContextExpires checks that Count returns when the caller's context expires.
+func TestCountReturnsWhenContextExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New(func([]netip.Addr) (map[netip.Addr]int, time.Duration, error) {
 			time.Sleep(time.Second) // of the fake clock

@@ -107,18 +107,18 @@ func TestFilters(t *testing.T) {
 		filter Filter
 		want   []string
 	}{
-		"all":                   {Filter{}, []string{established, waiting, name, node, established6, name6}},
-		"protocol":              {Filter{Protocol: unix.IPPROTO_TCP}, []string{established, waiting, established6}},
-		"server":                {Filter{Servers: addrs("10.88.0.10")}, []string{established, name}},
-		"server, mapped":        {Filter{Servers: addrs("::ffff:10.88.0.10")}, []string{established, name}},
-		"server, IPv6":          {Filter{Servers: addrs("fd88::10")}, []string{established6, name6}},
-		"servers of both":       {Filter{Servers: addrs("10.88.0.10", "fd88::10", "fd88::11", "10.88.0.10")}, []string{established, name, established6, name6}},
-		"many servers":          {Filter{Servers: addrs("10.88.0.10", "10.88.0.11", "10.88.0.12", "10.88.0.13", "10.88.0.14")}, []string{established, waiting, name}},
-		"protocol and server":   {Filter{Protocol: unix.IPPROTO_TCP, Servers: addrs("10.88.0.10")}, []string{established}},
-		"protocol and port":     {Filter{Protocol: unix.IPPROTO_UDP, Port: 53}, []string{name, name6}},
-		"a server without any":  {Filter{Servers: addrs("10.88.0.99", "fd88::99")}, nil},
-		"no server":             {Filter{Servers: addrs()}, nil},
-		"all that there can be": {Filter{Protocol: unix.IPPROTO_UDP, Servers: addrs("fd88::10"), Port: 53}, []string{name6}},
+		"all":                       {Filter{}, []string{established, waiting, name, node, established6, name6}},
+		"protocol":                  {Filter{Protocol: unix.IPPROTO_TCP}, []string{established, waiting, established6}},
+		"server":                    {Filter{Servers: addrs("10.88.0.10")}, []string{established, name}},
+		"server, IPv4-mapped":       {Filter{Servers: addrs("::ffff:10.88.0.10")}, []string{established, name}},
+		"server, IPv6":              {Filter{Servers: addrs("fd88::10")}, []string{established6, name6}},
+		"servers of both families":  {Filter{Servers: addrs("10.88.0.10", "fd88::10", "fd88::11", "10.88.0.10")}, []string{established, name, established6, name6}},
+		"many servers":              {Filter{Servers: addrs("10.88.0.10", "10.88.0.11", "10.88.0.12", "10.88.0.13", "10.88.0.14")}, []string{established, waiting, name}},
+		"protocol and server":       {Filter{Protocol: unix.IPPROTO_TCP, Servers: addrs("10.88.0.10")}, []string{established}},
+		"protocol and port":         {Filter{Protocol: unix.IPPROTO_UDP, Port: 53}, []string{name, name6}},
+		"server without flows":      {Filter{Servers: addrs("10.88.0.99", "fd88::99")}, nil},
+		"empty server list":         {Filter{Servers: addrs()}, nil},
+		"protocol, server and port": {Filter{Protocol: unix.IPPROTO_UDP, Servers: addrs("fd88::10"), Port: 53}, []string{name6}},
 	}
 	c := dial(t)
 	for name, tt := range tests {
@@ -136,8 +136,8 @@ func TestFilters(t *testing.T) {
 	}
 }
 
-// TestQuestions checks that the kernel lists only the requested flows.
-func TestQuestions(t *testing.T) {
+// TestKernelFiltersQueries checks that the kernel lists only the requested flows.
+func TestKernelFiltersQueries(t *testing.T) {
 	unshare(t)
 	create(t,
 		flow(unix.IPPROTO_TCP, "192.0.2.1:1000", "10.77.0.1:80", "10.88.0.10:80", 3),
@@ -260,8 +260,8 @@ func BenchmarkEach(b *testing.B) {
 	}
 }
 
-// TestParseCutOff checks that a message truncated at any point is safely rejected.
-func TestParseCutOff(t *testing.T) {
+// TestParseTruncated checks that a message truncated at any point is safely rejected.
+func TestParseTruncated(t *testing.T) {
 	b, err := (Filter{Protocol: unix.IPPROTO_TCP}).attributes(query{family: unix.AF_INET, server: netip.MustParseAddr("10.88.0.10")})
 	if err != nil {
 		t.Fatal(err)

@@ -93,7 +93,7 @@ func TestBadPackets(t *testing.T) {
 			m.SetEdns0(1232, false)
 			m.IsEdns0().SetVersion(1)
 		}), dns.RcodeBadVers},
-		"a name that points to itself": {append(append([]byte{}, good[:12]...), 0xc0, 12, 0, 1, 0, 1), dns.RcodeFormatError},
+		"name compression loop": {append(append([]byte{}, good[:12]...), 0xc0, 12, 0, 1, 0, 1), dns.RcodeFormatError},
 	} {
 		for _, stream := range []bool{false, true} {
 			m := r.say(t, tt.packet, stream)
@@ -110,20 +110,20 @@ func TestBadPackets(t *testing.T) {
 	}
 }
 
-// TestSize checks that a UDP response fits the client's limit and is marked if truncated, and that
+// TestResponseSize checks that a UDP response fits the client's limit and is marked if truncated, and that
 // a TCP response is complete. The question is echoed unchanged.
-func TestSize(t *testing.T) {
+func TestResponseSize(t *testing.T) {
 	r := pure(t, 500)
 	for name, tt := range map[string]struct {
 		size, max uint16
 		stream    bool
 		whole     bool
 	}{
-		"plain":    {0, 512, false, false},
-		"tiny":     {100, 512, false, false},
-		"EDNS":     {1232, 1232, false, false},
-		"too much": {65535, maxSize, false, false},
-		"TCP":      {0, 65535, true, true},
+		"plain":             {0, 512, false, false},
+		"tiny":              {100, 512, false, false},
+		"EDNS":              {1232, 1232, false, false},
+		"above the maximum": {65535, maxSize, false, false},
+		"TCP":               {0, 65535, true, true},
 	} {
 		q := packed(t, func(m *dns.Msg) {
 			if m.Question[0].Name = "MANY."; tt.size > 0 {

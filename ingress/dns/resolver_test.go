@@ -61,9 +61,9 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestTaskServesNames checks that a task can serve DNS on all addresses, before or after the
+// TestTaskRunsOwnDNSServer checks that a task can serve DNS on all addresses, before or after the
 // resolver starts, and can use its own server as upstream.
-func TestTaskServesNames(t *testing.T) {
+func TestTaskRunsOwnDNSServer(t *testing.T) {
 	n := newNode(t)
 	early, late := n.netns("early"), n.netns("late")
 	n.server(early, "0.0.0.0:53", "192.0.2.1")
@@ -89,9 +89,9 @@ func TestTaskServesNames(t *testing.T) {
 	}
 }
 
-// TestNamespaceEnds checks that the resolver releases a deleted namespace, even without a daemon,
+// TestDeletedNamespaceIsReleased checks that the resolver releases a deleted namespace, even without a daemon,
 // and picks up its replacement.
-func TestNamespaceEnds(t *testing.T) {
+func TestDeletedNamespaceIsReleased(t *testing.T) {
 	for name, daemon := range map[string]bool{"told": true, "without a daemon": false} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t)
@@ -139,8 +139,8 @@ func TestNamespaceIsReplaced(t *testing.T) {
 	}
 }
 
-// TestNewsWithoutResolver checks that changes made while no resolver runs reach the next one.
-func TestNewsWithoutResolver(t *testing.T) {
+// TestChangesReachNextResolver checks that changes made while no resolver runs reach the next one.
+func TestChangesReachNextResolver(t *testing.T) {
 	n := newNode(t)
 	cmd := n.resolver()
 	front, _ := two(n)
@@ -182,8 +182,8 @@ func TestDaemonRestarts(t *testing.T) {
 	}
 }
 
-// TestNothingToSayYet checks that a newly started daemon does not clear the resolver's table.
-func TestNothingToSayYet(t *testing.T) {
+// TestNewDaemonKeepsResolverTable checks that a newly started daemon does not clear the resolver's table.
+func TestNewDaemonKeepsResolverTable(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: socket})
 	if err != nil {
@@ -219,9 +219,9 @@ func TestNothingToSayYet(t *testing.T) {
 	}
 }
 
-// TestLook checks that the probe reports why tasks cannot resolve names, and which component is at
+// TestProbe checks that the probe reports why tasks cannot resolve names, and which component is at
 // fault.
-func TestLook(t *testing.T) {
+func TestProbe(t *testing.T) {
 	n := newNode(t)
 	task := n.netns("task")
 	says := func(when, want string) {
@@ -257,8 +257,8 @@ func TestLook(t *testing.T) {
 	_ = cmd.Process.Signal(syscall.SIGCONT)
 }
 
-// TestAskedEarly checks that queries received before the table is loaded are answered once it is.
-func TestAskedEarly(t *testing.T) {
+// TestQueriesWaitForFirstTable checks that queries received before the table is loaded are answered once it is.
+func TestQueriesWaitForFirstTable(t *testing.T) {
 	n := newNode(t)
 	n.stop() // the test acts as the daemon
 	n.resolver()

@@ -140,9 +140,9 @@ func (a *asking) after(t testing.TB, n int64) {
 	eventually(t, "answers", func() bool { return a.answered.Load() >= goal })
 }
 
-// TestReplaced checks that a resolver of another version takes over without a failed or retried
+// TestResolverUpgradeLosesNoQueries checks that a resolver of another version takes over without a failed or retried
 // lookup. It covers local names, slow external names, and both protocols.
-func TestReplaced(t *testing.T) {
+func TestResolverUpgradeLosesNoQueries(t *testing.T) {
 	n := newNode(t)
 	n.slowServer(n.home, "127.0.0.1:53", "192.0.2.9", 30*time.Millisecond)
 	c, stop := n.supervised()
@@ -179,8 +179,8 @@ func zombie(pid int) bool {
 	return err != nil || n == 3 && state == "Z"
 }
 
-// TestKilled checks that clients that retry get responses across a kill -9 of the resolver.
-func TestKilled(t *testing.T) {
+// TestLookupsSurviveResolverKill checks that clients that retry get responses across a kill -9 of the resolver.
+func TestLookupsSurviveResolverKill(t *testing.T) {
 	n := newNode(t)
 	c, _ := n.supervised()
 	front, _ := two(n)
@@ -198,9 +198,9 @@ func TestKilled(t *testing.T) {
 	t.Logf("%d responses, the slowest took %s", udp.answered.Load(), time.Duration(udp.longest.Load()))
 }
 
-// TestLastWords checks that an exiting resolver answers its queued queries, and that its successor
+// TestExitingResolverAnswersQueuedQueries checks that an exiting resolver answers its queued queries, and that its successor
 // answers new ones.
-func TestLastWords(t *testing.T) {
+func TestExitingResolverAnswersQueuedQueries(t *testing.T) {
 	n := newNode(t)
 	old := n.resolver()
 	front, _ := two(n)
@@ -255,8 +255,8 @@ func TestLastWords(t *testing.T) {
 	}
 }
 
-// TestEndsInTime checks that a client that reads no responses does not block the resolver's exit.
-func TestEndsInTime(t *testing.T) {
+// TestStalledClientDoesNotBlockExit checks that a client that reads no responses does not block the resolver's exit.
+func TestStalledClientDoesNotBlockExit(t *testing.T) {
 	n := newNode(t)
 	cmd := n.resolver()
 	task := n.netns("task")

@@ -88,7 +88,7 @@ func bubble(t *testing.T, f func(n *network)) {
 	})
 }
 
-func TestLife(t *testing.T) {
+func TestMembershipLifecycle(t *testing.T) {
 	bubble(t, func(n *network) {
 		a, b, c := n.start("a", "x", key(1)), n.start("b", "x", key(1)), n.start("c", "x", key(1))
 		defer a.stop()
@@ -119,7 +119,7 @@ func TestLife(t *testing.T) {
 	})
 }
 
-func TestSuspicionPasses(t *testing.T) {
+func TestSuspectNodeRecovers(t *testing.T) {
 	bubble(t, func(n *network) {
 		a, b := n.start("a", "x", key(1)), n.start("b", "x", key(1))
 		defer a.stop()
@@ -132,7 +132,7 @@ func TestSuspicionPasses(t *testing.T) {
 	})
 }
 
-func TestStrangers(t *testing.T) {
+func TestWrongKeyOrClusterCannotJoin(t *testing.T) {
 	tests := map[string]struct {
 		label string
 		key   []byte
@@ -158,7 +158,7 @@ func TestStrangers(t *testing.T) {
 	}
 }
 
-func TestRotation(t *testing.T) {
+func TestKeyRotation(t *testing.T) {
 	bubble(t, func(n *network) {
 		a, b := n.start("a", "x", key(1)), n.start("b", "x", key(1))
 		defer a.stop()
@@ -190,12 +190,12 @@ func TestRotation(t *testing.T) {
 	})
 }
 
-func TestInvalid(t *testing.T) {
+func TestInvalidConfig(t *testing.T) {
 	for name, cfg := range map[string]Config{
-		"no id":         {Keys: [][]byte{key(1)}},
-		"no key":        {ID: "a"},
-		"short key":     {ID: "a", Keys: [][]byte{{1, 2, 3}}},
-		"much metadata": {ID: "a", Keys: [][]byte{key(1)}, Meta: make([]byte, MaxMeta+1)},
+		"no id":              {Keys: [][]byte{key(1)}},
+		"no key":             {ID: "a"},
+		"short key":          {ID: "a", Keys: [][]byte{{1, 2, 3}}},
+		"metadata too large": {ID: "a", Keys: [][]byte{key(1)}, Meta: make([]byte, MaxMeta+1)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if _, err := New(cfg); !errdefs.IsInvalidArgument(err) {

@@ -18,9 +18,9 @@ func encrypted(n uint32) []byte {
 	return binary.BigEndian.AppendUint32([]byte{encryptMsg}, n)
 }
 
-// TestStrangersTakeLittleMemory opens as many connections as are accepted, without a key. Each
+// TestUnauthenticatedClientsUseLimitedMemory opens as many connections as are accepted, without a key. Each
 // sends most of a message of memberlist's maximum size.
-func TestStrangersTakeLittleMemory(t *testing.T) {
+func TestUnauthenticatedClientsUseLimitedMemory(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -92,9 +92,9 @@ type from struct {
 
 func (f from) RemoteAddr() net.Addr { return f.addr }
 
-// TestStreamsAreFew checks that one address cannot use up all streams, and that closing a stream
+// TestStreamsAreLimited checks that one address cannot use up all streams, and that closing a stream
 // frees a slot.
-func TestStreamsAreFew(t *testing.T) {
+func TestStreamsAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := new(wires).add()
 		b := limitTransport(w, func() int { return 1 })
@@ -143,9 +143,9 @@ func TestStreamsAreFew(t *testing.T) {
 	})
 }
 
-// TestMessagesGrowWithTheCluster checks that a connection's read limit scales with the number of
+// TestReadLimitGrowsWithCluster checks that a connection's read limit scales with the number of
 // nodes.
-func TestMessagesGrowWithTheCluster(t *testing.T) {
+func TestReadLimitGrowsWithCluster(t *testing.T) {
 	for _, nodes := range []int{1, 1000} {
 		synctest.Test(t, func(t *testing.T) {
 			w := new(wires).add()

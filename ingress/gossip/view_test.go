@@ -40,7 +40,7 @@ func play(v *view, story string) {
 	}
 }
 
-func TestWhatIsBelievedOfANode(t *testing.T) {
+func TestLivenessTransitions(t *testing.T) {
 	tests := map[string]string{
 		"joins":                      "alive",
 		"joins silent":               "suspect",
@@ -78,7 +78,7 @@ func TestWhatIsBelievedOfANode(t *testing.T) {
 	}
 }
 
-func TestSinceIsWhenItBecameSo(t *testing.T) {
+func TestSinceIsTimeOfLastTransition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v, start := newView(), time.Now()
 		since := func() time.Duration { return v.members()["b"].Since.Sub(start) }
@@ -104,7 +104,7 @@ func TestSinceIsWhenItBecameSo(t *testing.T) {
 }
 
 // The reader is woken once for any number of changes, and not at all without one.
-func TestChangesAreTold(t *testing.T) {
+func TestChangesAreSignaled(t *testing.T) {
 	v := newView()
 	changed := func() bool {
 		select {
@@ -147,22 +147,22 @@ func TestViewIsACopy(t *testing.T) {
 }
 
 // A seed is contacted only if no live node has its address, even in a different notation.
-func TestSeedsToAsk(t *testing.T) {
+func TestSeedsToContact(t *testing.T) {
 	tests := map[string]struct {
 		story string
 		seeds []string
 		want  string
 		alone bool
 	}{
-		"nobody is known":    {"", []string{"192.0.2.98", "192.0.2.1:8000"}, "192.0.2.98:7946 192.0.2.1:8000", true},
-		"b is alive":         {"joins", []string{"192.0.2.98", "192.0.2.1:8000"}, "192.0.2.1:8000", false},
-		"at another port":    {"joins", []string{"192.0.2.98:8000"}, "192.0.2.98:8000", false},
-		"b is suspect":       {"joins silent", []string{"192.0.2.98"}, "192.0.2.98:7946", true},
-		"b is dead":          {"joins gone", []string{"192.0.2.98"}, "192.0.2.98:7946", true},
-		"b left":             {"joins left", []string{"192.0.2.98"}, "192.0.2.98:7946", true},
-		"IPv6 without port":  {"", []string{"2001:db8::1"}, "[2001:db8::1]:7946", true},
-		"IPv6 with its port": {"", []string{"[2001:db8::1]:8000"}, "[2001:db8::1]:8000", true},
-		"no seeds":           {"joins", nil, "", false},
+		"no known peers":       {"", []string{"192.0.2.98", "192.0.2.1:8000"}, "192.0.2.98:7946 192.0.2.1:8000", true},
+		"b is alive":           {"joins", []string{"192.0.2.98", "192.0.2.1:8000"}, "192.0.2.1:8000", false},
+		"seed on another port": {"joins", []string{"192.0.2.98:8000"}, "192.0.2.98:8000", false},
+		"b is suspect":         {"joins silent", []string{"192.0.2.98"}, "192.0.2.98:7946", true},
+		"b is dead":            {"joins gone", []string{"192.0.2.98"}, "192.0.2.98:7946", true},
+		"b left":               {"joins left", []string{"192.0.2.98"}, "192.0.2.98:7946", true},
+		"IPv6 without port":    {"", []string{"2001:db8::1"}, "[2001:db8::1]:7946", true},
+		"IPv6 with its port":   {"", []string{"[2001:db8::1]:8000"}, "[2001:db8::1]:8000", true},
+		"no seeds":             {"joins", nil, "", false},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -182,7 +182,7 @@ func TestSeedsToAsk(t *testing.T) {
 	}
 }
 
-func TestNodeSaysInItsMetadataThatItLeaves(t *testing.T) {
+func TestMetadataAnnouncesLeave(t *testing.T) {
 	d := &delegate{meta: []byte("user's")}
 	for _, leaves := range []bool{false, true} {
 		d.leaving.Store(leaves)
@@ -224,18 +224,18 @@ func TestLogLines(t *testing.T) {
 }
 
 // Gossip is always encrypted, and invalid keys change nothing.
-func TestKeysThatCannotBeUsed(t *testing.T) {
+func TestKeyValidation(t *testing.T) {
 	tests := map[string]struct {
 		keys [][]byte
 		ok   bool
 	}{
-		"none":                {nil, false},
-		"an empty one":        {[][]byte{{}}, false},
-		"too short":           {[][]byte{key(1)[:15]}, false},
-		"the second is odd":   {[][]byte{key(1), key(2)[:20]}, false},
-		"16 bytes":            {[][]byte{key(1)[:16]}, true},
-		"24 bytes":            {[][]byte{key(1)[:24]}, true},
-		"32 bytes and others": {[][]byte{key(1), key(2)[:16]}, true},
+		"none":                           {nil, false},
+		"empty key":                      {[][]byte{{}}, false},
+		"too short":                      {[][]byte{key(1)[:15]}, false},
+		"second key has an invalid size": {[][]byte{key(1), key(2)[:20]}, false},
+		"16 bytes":                       {[][]byte{key(1)[:16]}, true},
+		"24 bytes":                       {[][]byte{key(1)[:24]}, true},
+		"mixed sizes":                    {[][]byte{key(1), key(2)[:16]}, true},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

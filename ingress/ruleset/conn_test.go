@@ -87,7 +87,7 @@ func describe(t *testing.T, m netlink.Message) string {
 
 // Chains are created before the elements that reference them, and deleted after those elements. An
 // element is deleted before its key is added with another value.
-func TestChangesComeInTheOrderOfTheirReferences(t *testing.T) {
+func TestChangesAreSentInDependencyOrder(t *testing.T) {
 	got := sent(t, mesh(map[uint16]int{80: 1}), mesh(map[uint16]int{80: 2}))
 	if got[0] != "begin" || got[len(got)-1] != "end" {
 		t.Errorf("the messages are not a transaction: %v", got)
@@ -103,7 +103,7 @@ func TestChangesComeInTheOrderOfTheirReferences(t *testing.T) {
 	}
 }
 
-func TestOnlyWhatDiffersIsSent(t *testing.T) {
+func TestOnlyDifferencesAreSent(t *testing.T) {
 	got := sent(t, mesh(map[uint16]int{80: 2, 81: 1}), mesh(map[uint16]int{80: 2, 81: 0}))
 	slices.Sort(got)
 	want := []string{"begin", "delchain d1_17", "delrule d1_17", "delsetelem endpoints 1", "delsetelem ports 1", "end", "newsetelem empty 1"}
@@ -112,7 +112,7 @@ func TestOnlyWhatDiffersIsSent(t *testing.T) {
 	}
 }
 
-func TestTableThatIsMissingIsOnlyMade(t *testing.T) {
+func TestMissingTableIsCreatedWithoutDelete(t *testing.T) {
 	want := mesh(map[uint16]int{80: 1})
 	spoiled := mesh(map[uint16]int{80: 1})
 	spoiled.Chains["publish"].Rules = nil
@@ -152,7 +152,7 @@ func count(messages []string, m string) (n int) {
 }
 
 // The library loses elements of a message that is too long.
-func TestManyElementsGoInManyMessages(t *testing.T) {
+func TestElementsAreSplitAcrossMessages(t *testing.T) {
 	want := mesh(nil)
 	want.PutPort(tcp, 80, taskAddrs(want.Family, 2*chunk+7))
 	var sizes []string
@@ -168,7 +168,7 @@ func TestManyElementsGoInManyMessages(t *testing.T) {
 
 // The kernel rejects an interval that starts or ends inside another, even temporarily until the
 // next element is added.
-func TestIntervalsAreWrittenWholeAndInOrder(t *testing.T) {
+func TestIntervalSetsAreRewrittenInOrder(t *testing.T) {
 	have, want := mesh(nil), mesh(nil)
 	have.PutSubnet(netip.MustParsePrefix("10.0.0.0/24"))
 	for _, p := range []string{"10.0.0.128/25", "192.168.0.0/16", "10.0.0.0/25"} {
@@ -192,7 +192,7 @@ func TestIntervalsAreWrittenWholeAndInOrder(t *testing.T) {
 }
 
 // The custom transaction, which the library cannot express, has the same format as the library's.
-func TestOwnTransactionIsInTheKernelsForm(t *testing.T) {
+func TestCustomTransactionEncoding(t *testing.T) {
 	tx := transaction{fam: nftables.TableFamilyIPv6}
 	tx.add(unix.NFT_MSG_NEWTABLE, netlink.Create, func(e *netlink.AttributeEncoder) { e.String(unix.NFTA_TABLE_NAME, "x") })
 	if tx.err != nil || len(tx.messages) != 1 {

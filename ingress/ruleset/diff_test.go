@@ -48,33 +48,33 @@ func TestDiff(t *testing.T) {
 			"nftables ip muster: ports has left over tcp . 80 : jump d1_16",
 			"nftables ip muster: ports lacks tcp . 80 : jump d2_16",
 		}},
-		"the last endpoint goes": {one, mesh(map[uint16]int{80: 0}), []string{
+		"last endpoint removed": {one, mesh(map[uint16]int{80: 0}), []string{
 			"nftables ip muster: chain d1_16 is left over",
 			"nftables ip muster: empty lacks tcp . 80",
 			"nftables ip muster: endpoints has left over tcp . 80 . 0x0 : 10.0.0.1 . 80",
 			"nftables ip muster: ports has left over tcp . 80 : jump d1_16",
 		}},
-		"a rule is gone": {
+		"missing rule": {
 			spoiled(func(m *Table) { m.Chains["publish"].Rules = nil }), one,
 			[]string{"nftables ip muster: chain publish has different rules"},
 		},
-		"a balancer's rule is gone": {
+		"missing balancer rule": {
 			spoiled(func(m *Table) { m.Chains["d1_16"].Rules = nil }), one,
 			[]string{"nftables ip muster: chain d1_16 has different rules"},
 		},
-		"a chain is gone": {
+		"missing chain": {
 			spoiled(func(m *Table) { delete(m.Chains, "forget") }), one,
 			[]string{"nftables ip muster: chain forget is missing"},
 		},
-		"a chain hooked elsewhere": {
+		"chain with a different hook": {
 			spoiled(func(m *Table) { m.Chains["forget"].Hook = nftables.ChainHookInput }), one,
 			[]string{"nftables ip muster: chain forget is hooked elsewhere"},
 		},
-		"a strange chain": {
+		"unknown chain": {
 			spoiled(func(m *Table) { m.Chains["x"] = &Chain{Hook: nftables.ChainHookInput} }), one,
 			[]string{"nftables ip muster: chain x is not ours"},
 		},
-		"a set is gone": {
+		"missing set": {
 			spoiled(func(m *Table) { delete(m.Sets, Peers) }), one,
 			[]string{"nftables ip muster: set peers is missing"},
 		},

@@ -10,7 +10,7 @@ import (
 	"github.com/google/nftables"
 )
 
-func TestElementsAsPeopleReadThem(t *testing.T) {
+func TestElementFormatting(t *testing.T) {
 	want := map[nftables.TableFamily]string{
 		nftables.TableFamilyIPv4: `callers 10.99.0.2 . 10.99.0.7 . 0 . 0 to 10.99.0.2 . 10.99.0.7 . 0 . 0
 callers 10.99.0.2 . 10.99.0.9 . tcp . 6379 to 10.99.0.2 . 10.99.0.9 . tcp . 6379
@@ -103,7 +103,7 @@ virtual_endpoints fd99::fa . 0x1 : fd99::2
 }
 
 // The kernel rejects, or worse misreads, an element whose length does not match its set's type.
-func TestElementsAreAsLongAsTheirTypes(t *testing.T) {
+func TestElementLengthsMatchSetTypes(t *testing.T) {
 	for fam, table := range node() {
 		for name, s := range table.Sets {
 			if len(s.Elements) == 0 {
@@ -125,7 +125,7 @@ func TestElementsAreAsLongAsTheirTypes(t *testing.T) {
 	}
 }
 
-func TestWhatIsShortOrOfAnUnknownTypeIsShownRaw(t *testing.T) {
+func TestTruncatedOrUnknownValuesAreShownRaw(t *testing.T) {
 	port := nftables.MustConcatSetType(nftables.TypeInetProto, nftables.TypeInetService)
 	tests := map[string]struct {
 		raw  string
@@ -135,9 +135,9 @@ func TestWhatIsShortOrOfAnUnknownTypeIsShownRaw(t *testing.T) {
 		"whole":           {"\x06\x00\x00\x00\x1f\x90\x00\x00", port, "tcp . 8080"},
 		"another's":       {"\x21\x00\x00\x00\x1f\x90\x00\x00", port, "33 . 8080"},
 		"without padding": {"\x06\x00\x00\x00\x1f\x90", port, "tcp . 8080"},
-		"cut short":       {"\x06\x00\x00\x00\x1f", port, "1f"},
+		"truncated":       {"\x06\x00\x00\x00\x1f", port, "1f"},
 		"empty":           {"", port, ""},
-		"another type":    {"\x01", nftables.TypeICMPCode, "01"},
+		"unknown type":    {"\x01", nftables.TypeICMPCode, "01"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -176,14 +176,14 @@ func TestSubnets(t *testing.T) {
 	tests := map[string]struct {
 		subnets, within, without string
 	}{
-		"one":                        {"10.88.0.0/16", "10.88.0.0 10.88.128.7 10.88.255.255", "10.87.255.255 10.89.0.0 0.0.0.0 255.255.255.255"},
-		"two with a gap":             {"10.0.0.0/25 10.0.1.0/24", "10.0.0.127 10.0.1.0 10.0.1.255", "10.0.0.128 10.0.0.255 10.0.2.0"},
-		"two side by side":           {"10.0.0.0/25 10.0.0.128/25", "10.0.0.0 10.0.0.127 10.0.0.128 10.0.0.255", "9.255.255.255 10.0.1.0"},
-		"up to the last address":     {"255.255.255.0/24", "255.255.255.0 255.255.255.255", "255.255.254.255 0.0.0.0"},
-		"from the first address":     {"0.0.0.0/8", "0.0.0.0 0.255.255.255", "1.0.0.0"},
-		"one address":                {"10.0.0.7/32", "10.0.0.7", "10.0.0.6 10.0.0.8"},
-		"not from its first address": {"10.0.0.99/24", "10.0.0.0 10.0.0.255", "9.255.255.255 10.0.1.0"},
-		"none":                       {"", "", "10.0.0.1"},
+		"one":                    {"10.88.0.0/16", "10.88.0.0 10.88.128.7 10.88.255.255", "10.87.255.255 10.89.0.0 0.0.0.0 255.255.255.255"},
+		"two with a gap":         {"10.0.0.0/25 10.0.1.0/24", "10.0.0.127 10.0.1.0 10.0.1.255", "10.0.0.128 10.0.0.255 10.0.2.0"},
+		"two adjacent":           {"10.0.0.0/25 10.0.0.128/25", "10.0.0.0 10.0.0.127 10.0.0.128 10.0.0.255", "9.255.255.255 10.0.1.0"},
+		"up to the last address": {"255.255.255.0/24", "255.255.255.0 255.255.255.255", "255.255.254.255 0.0.0.0"},
+		"from the first address": {"0.0.0.0/8", "0.0.0.0 0.255.255.255", "1.0.0.0"},
+		"one address":            {"10.0.0.7/32", "10.0.0.7", "10.0.0.6 10.0.0.8"},
+		"prefix with host bits":  {"10.0.0.99/24", "10.0.0.0 10.0.0.255", "9.255.255.255 10.0.1.0"},
+		"none":                   {"", "", "10.0.0.1"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -217,7 +217,7 @@ func TestLastAddr(t *testing.T) {
 }
 
 // The last value put for a key wins.
-func TestPuttingAgainReplaces(t *testing.T) {
+func TestPutReplacesValue(t *testing.T) {
 	table := New(nftables.TableFamilyIPv4).Hook(names)
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, 7}
 	table.PutOrigin(mac, 7<<16)

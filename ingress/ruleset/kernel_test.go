@@ -66,7 +66,7 @@ func holds(want *Table) bool {
 
 // After an apply, the table read from the kernel equals the desired table, regardless of its
 // previous contents.
-func TestKernelHoldsWhatItIsTold(t *testing.T) {
+func TestKernelMatchesAppliedTable(t *testing.T) {
 	for _, fam := range families {
 		t.Run(fmt.Sprint("family ", fam), func(t *testing.T) {
 			inKernel(t, func() error {
@@ -96,7 +96,7 @@ func TestKernelHoldsWhatItIsTold(t *testing.T) {
 
 // Kernels and libraries tend to mishandle adjacent ranges and the highest addresses. The test
 // covers the transition between every pair of subnet lists.
-func TestKernelHoldsSubnets(t *testing.T) {
+func TestKernelStoresSubnets(t *testing.T) {
 	var tables []*Table
 	for _, subnets := range []string{
 		"",
@@ -132,7 +132,7 @@ func TestKernelHoldsSubnets(t *testing.T) {
 }
 
 // Networks of all sizes, including adjacent ones, are added and removed individually.
-func TestKernelHoldsNetworks(t *testing.T) {
+func TestKernelStoresNetworks(t *testing.T) {
 	lists := map[nftables.TableFamily][]string{
 		nftables.TableFamilyIPv4: {"10.0.0.0/24", "", "10.0.0.0/25 10.0.0.128/25 255.255.255.0/24", "10.0.0.0/24 10.0.1.0/24 0.0.0.0/8 10.0.2.7/32", "10.0.0.0/8"},
 		nftables.TableFamilyIPv6: {"fd00::/64", "", "fd00::/65 fd00::8000:0:0:0/65 ffff::/16", "fd00::/64 fd00:0:0:1::/64 fd00:0:0:2::7/128", "fd00::/8"},
@@ -153,7 +153,7 @@ func TestKernelHoldsNetworks(t *testing.T) {
 	})
 }
 
-func TestKernelHoldsZones(t *testing.T) {
+func TestKernelStoresZones(t *testing.T) {
 	inKernel(t, func() error {
 		for _, fam := range families {
 			other := names
@@ -171,27 +171,27 @@ func TestKernelHoldsZones(t *testing.T) {
 }
 
 // External changes to the table are reverted. Other tables are left alone.
-func TestStrangersChangesAreUndone(t *testing.T) {
+func TestExternalChangesAreReverted(t *testing.T) {
 	ours := &nftables.Table{Name: Mesh, Family: nftables.TableFamilyIPv4}
 	tests := map[string]func(*nftables.Conn){
-		"a rule of theirs": func(c *nftables.Conn) {
+		"third-party rule": func(c *nftables.Conn) {
 			c.AddRule(&nftables.Rule{Table: ours, Chain: &nftables.Chain{Name: "forward", Table: ours}, Exprs: []expr.Any{&expr.Counter{}}})
 		},
-		"a chain emptied": func(c *nftables.Conn) { c.FlushChain(&nftables.Chain{Name: "guard", Table: ours}) },
-		"a chain of theirs": func(c *nftables.Conn) {
+		"chain flushed": func(c *nftables.Conn) { c.FlushChain(&nftables.Chain{Name: "guard", Table: ours}) },
+		"third-party chain": func(c *nftables.Conn) {
 			c.AddChain(&nftables.Chain{Name: "theirs", Table: ours})
 		},
-		"a hooked chain of theirs": func(c *nftables.Conn) {
+		"third-party base chain": func(c *nftables.Conn) {
 			c.AddChain(&nftables.Chain{
 				Name: "theirs", Table: ours, Type: nftables.ChainTypeFilter,
 				Hooknum: nftables.ChainHookInput, Priority: nftables.ChainPriorityFilter,
 			})
 		},
-		"a set emptied": func(c *nftables.Conn) { c.FlushSet(&nftables.Set{Name: Peers, Table: ours}) },
-		"a set of theirs": func(c *nftables.Conn) {
+		"set flushed": func(c *nftables.Conn) { c.FlushSet(&nftables.Set{Name: Peers, Table: ours}) },
+		"third-party set": func(c *nftables.Conn) {
 			_ = c.AddSet(&nftables.Set{Name: "theirs", Table: ours, KeyType: nftables.TypeInetService, ID: 99}, nil)
 		},
-		"the table deleted": func(c *nftables.Conn) { c.DelTable(ours) },
+		"table deleted": func(c *nftables.Conn) { c.DelTable(ours) },
 	}
 	for name, spoil := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -228,7 +228,7 @@ func TestStrangersChangesAreUndone(t *testing.T) {
 }
 
 // Changes are applied atomically.
-func TestAllOrNothing(t *testing.T) {
+func TestApplyIsAtomic(t *testing.T) {
 	inKernel(t, func() error {
 		before := node()[nftables.TableFamilyIPv4]
 		if _, err := bring(before); err != nil {
@@ -253,7 +253,7 @@ func TestAllOrNothing(t *testing.T) {
 	})
 }
 
-func TestRemoveLeavesNothingOfOursAndAllElse(t *testing.T) {
+func TestRemoveDeletesOnlyOurTables(t *testing.T) {
 	inKernel(t, func() error {
 		for _, fam := range families {
 			id := ID{fam, Mesh}

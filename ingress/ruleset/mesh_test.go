@@ -103,149 +103,149 @@ func TestPackets(t *testing.T) {
 		want  string
 	}{
 		// Published ports.
-		"to a published port":                     {"publish", packet{from: client, to: "192.0.2.1:80", proto: tcp, local: true}, "to 10.88.0.1:8080"},
-		"to a published port, IPv6":               {"publish", packet{from: client6, to: "[2001:db8::1]:80", proto: tcp, local: true}, "to [fd88::1]:8080"},
-		"to the number in another protocol":       {"publish", packet{from: client, to: "192.0.2.1:80", proto: udp, local: true}, ""},
-		"to a published udp port":                 {"publish", packet{from: client, to: "192.0.2.1:53", proto: udp, local: true}, "to 10.88.0.2:5353"},
-		"to a port that is not published":         {"publish", packet{from: client, to: "192.0.2.1:22", proto: tcp, local: true}, ""},
-		"through the node, to that port of other": {"publish", packet{from: client, to: "203.0.113.1:80", proto: tcp}, ""},
-		"from the node itself":                    {"publish_local", packet{from: "192.0.2.1:4000", to: "192.0.2.1:80", proto: tcp, local: true}, "to 10.88.0.1:8080"},
-		"from the node to 127.0.0.1":              {"publish_local", packet{from: "127.0.0.1:4000", to: "127.0.0.1:80", proto: tcp, local: true}, "to 10.88.0.1:8080"},
-		"from the node to ::1, which would hang":  {"publish_local", packet{from: "[::1]:4000", to: "[::1]:80", proto: tcp, local: true}, ""},
-		"from the node to its own IPv6 address":   {"publish_local", packet{from: "[2001:db8::1]:4000", to: "[2001:db8::1]:80", proto: tcp, local: true}, "to [fd88::1]:8080"},
-		"from the node to that port of another":   {"publish_local", packet{from: "192.0.2.1:4000", to: "203.0.113.1:80", proto: tcp}, ""},
+		"to a published port":                            {"publish", packet{from: client, to: "192.0.2.1:80", proto: tcp, local: true}, "to 10.88.0.1:8080"},
+		"to a published port, IPv6":                      {"publish", packet{from: client6, to: "[2001:db8::1]:80", proto: tcp, local: true}, "to [fd88::1]:8080"},
+		"to a published port, wrong protocol":            {"publish", packet{from: client, to: "192.0.2.1:80", proto: udp, local: true}, ""},
+		"to a published udp port":                        {"publish", packet{from: client, to: "192.0.2.1:53", proto: udp, local: true}, "to 10.88.0.2:5353"},
+		"to a port that is not published":                {"publish", packet{from: client, to: "192.0.2.1:22", proto: tcp, local: true}, ""},
+		"forwarded to the same port on another host":     {"publish", packet{from: client, to: "203.0.113.1:80", proto: tcp}, ""},
+		"from the node itself":                           {"publish_local", packet{from: "192.0.2.1:4000", to: "192.0.2.1:80", proto: tcp, local: true}, "to 10.88.0.1:8080"},
+		"from the node to 127.0.0.1":                     {"publish_local", packet{from: "127.0.0.1:4000", to: "127.0.0.1:80", proto: tcp, local: true}, "to 10.88.0.1:8080"},
+		"from the node to ::1, which would hang":         {"publish_local", packet{from: "[::1]:4000", to: "[::1]:80", proto: tcp, local: true}, ""},
+		"from the node to its own IPv6 address":          {"publish_local", packet{from: "[2001:db8::1]:4000", to: "[2001:db8::1]:80", proto: tcp, local: true}, "to [fd88::1]:8080"},
+		"from the node to the same port on another host": {"publish_local", packet{from: "192.0.2.1:4000", to: "203.0.113.1:80", proto: tcp}, ""},
 
 		// Ports with restricted access.
-		"to a limited port":                     {"publish", packet{from: client, to: "192.0.2.1:443", proto: tcp, local: true}, "to 10.88.0.2:8443"},
-		"to a limited port, IPv6":               {"publish", packet{from: client6, to: "[2001:db8::1]:443", proto: tcp, local: true}, "to [fd88::2]:8443"},
-		"to it from the node itself":            {"publish_local", packet{from: "192.0.2.1:4000", to: "192.0.2.1:443", proto: tcp, local: true}, "to 10.88.0.2:8443"},
-		"to it by another client":               {"publish", packet{from: "203.0.113.4:4000", to: "192.0.2.1:443", proto: tcp, local: true, flags: 2}, prohibited},
-		"to it by another client, IPv6":         {"publish", packet{from: "[2001:db8:1::4]:4000", to: "[2001:db8::1]:443", proto: tcp, local: true, flags: 2}, prohibitedIPv6},
-		"to it at another address":              {"publish", packet{from: "203.0.113.4:4000", to: "192.0.2.9:443", proto: tcp, local: true}, ""},
-		"at another address, on the node":       {"input", packet{in: "eth0", from: client, to: "192.0.2.9:443", proto: tcp, state: ctNew}, ""},
-		"to it, overtaken by a change":          {"input", packet{in: "eth0", from: client, to: "192.0.2.1:443", proto: tcp, state: ctNew}, "drop"},
-		"late, to a limited port":               {"input", packet{in: "eth0", from: client, to: "192.0.2.1:443", proto: tcp, state: ctInvalid, flags: 0x10}, "drop"},
-		"to a limited port without endpoints":   {"publish", packet{from: client, to: "192.0.2.1:444", proto: tcp, local: true}, reset},
-		"to that one's number somewhere else":   {"publish", packet{from: client, to: "192.0.2.9:444", proto: tcp, local: true}, ""},
-		"to a limited port in another protocol": {"publish", packet{from: client, to: "192.0.2.1:443", proto: udp, local: true}, ""},
+		"to a limited port":                           {"publish", packet{from: client, to: "192.0.2.1:443", proto: tcp, local: true}, "to 10.88.0.2:8443"},
+		"to a limited port, IPv6":                     {"publish", packet{from: client6, to: "[2001:db8::1]:443", proto: tcp, local: true}, "to [fd88::2]:8443"},
+		"to a limited port from the node itself":      {"publish_local", packet{from: "192.0.2.1:4000", to: "192.0.2.1:443", proto: tcp, local: true}, "to 10.88.0.2:8443"},
+		"to a limited port, denied client":            {"publish", packet{from: "203.0.113.4:4000", to: "192.0.2.1:443", proto: tcp, local: true, flags: 2}, prohibited},
+		"to a limited port, denied client, IPv6":      {"publish", packet{from: "[2001:db8:1::4]:4000", to: "[2001:db8::1]:443", proto: tcp, local: true, flags: 2}, prohibitedIPv6},
+		"to a limited port on another address":        {"publish", packet{from: "203.0.113.4:4000", to: "192.0.2.9:443", proto: tcp, local: true}, ""},
+		"to a limited port on another address, input": {"input", packet{in: "eth0", from: client, to: "192.0.2.9:443", proto: tcp, state: ctNew}, ""},
+		"to a limited port, racing with a change":     {"input", packet{in: "eth0", from: client, to: "192.0.2.1:443", proto: tcp, state: ctNew}, "drop"},
+		"late, to a limited port":                     {"input", packet{in: "eth0", from: client, to: "192.0.2.1:443", proto: tcp, state: ctInvalid, flags: 0x10}, "drop"},
+		"to a limited port without endpoints":         {"publish", packet{from: client, to: "192.0.2.1:444", proto: tcp, local: true}, reset},
+		"to an empty limited port on another address": {"publish", packet{from: client, to: "192.0.2.9:444", proto: tcp, local: true}, ""},
+		"to a limited port, wrong protocol":           {"publish", packet{from: client, to: "192.0.2.1:443", proto: udp, local: true}, ""},
 
 		// Service VIPs.
-		"to a service":                       {"publish", packet{in: "mt12", from: "10.99.0.7:4000", to: "10.99.0.250:6379", proto: tcp}, "to 10.99.0.1"},
-		"to a service, IPv6":                 {"publish", packet{in: "mt12", from: "[fd99::7]:4000", to: "[fd99::fa]:53", proto: udp}, "to fd99::1"},
-		"to a service, an echo":              {"publish", packet{in: "mt12", from: "10.99.0.7:0", to: "10.99.0.250:0", proto: 1}, "to 10.99.0.1"},
-		"to a service of another network":    {"publish", packet{in: "mt12", from: "10.88.0.1:4000", to: "10.99.0.250:6379", proto: tcp}, prohibited},
-		"to one of another network, IPv6":    {"publish", packet{in: "mt12", from: "[fd88::1]:4000", to: "[fd99::fa]:6379", proto: tcp}, prohibitedIPv6},
-		"to a service, from outside":         {"publish", packet{in: "eth0", from: "10.99.0.7:4000", to: "10.99.0.250:6379", proto: tcp}, ""},
-		"to a service, from another node":    {"publish", packet{in: "mu0", from: "10.99.0.7:4000", to: "10.99.0.250:6379", proto: tcp}, ""},
-		"to an empty service":                {"publish", packet{in: "mt12", from: "10.99.0.7:4000", to: "10.99.0.251:6379", proto: tcp}, reset},
-		"to an empty service by udp":         {"publish", packet{in: "mt12", from: "10.99.0.7:4000", to: "10.99.0.251:53", proto: udp}, unreachable},
-		"to an empty service, IPv6":          {"publish", packet{in: "mt12", from: "[fd99::7]:4000", to: "[fd99::fb]:6379", proto: tcp}, reset},
-		"to an empty service by udp, IPv6":   {"publish", packet{in: "mt12", from: "[fd99::7]:4000", to: "[fd99::fb]:53", proto: udp}, unreachableIPv6},
-		"to an empty one of another network": {"publish", packet{in: "mt12", from: "10.88.0.1:4000", to: "10.99.0.251:6379", proto: tcp}, prohibited},
-		"to a task, in its network":          {"publish", packet{in: "mt12", from: "10.99.0.7:4000", to: "10.99.0.1:6379", proto: tcp}, ""},
+		"to a service":                           {"publish", packet{in: "mt12", from: "10.99.0.7:4000", to: "10.99.0.250:6379", proto: tcp}, "to 10.99.0.1"},
+		"to a service, IPv6":                     {"publish", packet{in: "mt12", from: "[fd99::7]:4000", to: "[fd99::fa]:53", proto: udp}, "to fd99::1"},
+		"ping to a service":                      {"publish", packet{in: "mt12", from: "10.99.0.7:0", to: "10.99.0.250:0", proto: 1}, "to 10.99.0.1"},
+		"to a service of another network":        {"publish", packet{in: "mt12", from: "10.88.0.1:4000", to: "10.99.0.250:6379", proto: tcp}, prohibited},
+		"to a service of another network, IPv6":  {"publish", packet{in: "mt12", from: "[fd88::1]:4000", to: "[fd99::fa]:6379", proto: tcp}, prohibitedIPv6},
+		"to a service, from outside":             {"publish", packet{in: "eth0", from: "10.99.0.7:4000", to: "10.99.0.250:6379", proto: tcp}, ""},
+		"to a service, from another node":        {"publish", packet{in: "mu0", from: "10.99.0.7:4000", to: "10.99.0.250:6379", proto: tcp}, ""},
+		"to an empty service":                    {"publish", packet{in: "mt12", from: "10.99.0.7:4000", to: "10.99.0.251:6379", proto: tcp}, reset},
+		"to an empty service, udp":               {"publish", packet{in: "mt12", from: "10.99.0.7:4000", to: "10.99.0.251:53", proto: udp}, unreachable},
+		"to an empty service, IPv6":              {"publish", packet{in: "mt12", from: "[fd99::7]:4000", to: "[fd99::fb]:6379", proto: tcp}, reset},
+		"to an empty service, udp, IPv6":         {"publish", packet{in: "mt12", from: "[fd99::7]:4000", to: "[fd99::fb]:53", proto: udp}, unreachableIPv6},
+		"to an empty service of another network": {"publish", packet{in: "mt12", from: "10.88.0.1:4000", to: "10.99.0.251:6379", proto: tcp}, prohibited},
+		"to a task, in its network":              {"publish", packet{in: "mt12", from: "10.99.0.7:4000", to: "10.99.0.1:6379", proto: tcp}, ""},
 
 		// Published without an endpoint.
-		"to an empty port":                        {"input", packet{from: client, to: "192.0.2.1:81", proto: tcp, state: ctNew}, reset},
-		"to an empty udp port":                    {"input", packet{from: client, to: "192.0.2.1:81", proto: udp, state: ctNew}, unreachable},
-		"to an empty port, IPv6":                  {"input", packet{from: client6, to: "[2001:db8::1]:81", proto: tcp, state: ctNew}, reset},
-		"to an empty udp port, IPv6":              {"input", packet{from: client6, to: "[2001:db8::1]:81", proto: udp, state: ctNew}, unreachableIPv6},
-		"of a connection to what was there":       {"input", packet{from: client, to: "192.0.2.1:81", proto: tcp, state: ctEstablished}, ""},
-		"to a service of the host":                {"input", packet{from: client, to: "192.0.2.1:22", proto: tcp, state: ctNew}, ""},
-		"to a port that has endpoints":            {"input", packet{from: client, to: "192.0.2.1:80", proto: tcp, state: ctNew}, "drop"},
-		"to one that has, IPv6":                   {"input", packet{from: client6, to: "[2001:db8::1]:80", proto: tcp, state: ctNew}, "drop"},
-		"to one that has, from localhost, IPv6":   {"input", packet{from: "[::1]:4000", to: "[::1]:80", proto: tcp, state: ctNew}, ""},
-		"to the host, before it had any":          {"input", packet{from: client, to: "192.0.2.1:80", proto: tcp, state: ctEstablished}, ""},
-		"to the empty port's number over another": {"input", packet{from: client, to: "192.0.2.1:81", proto: 132, state: ctNew}, ""},
+		"to an empty port":                             {"input", packet{from: client, to: "192.0.2.1:81", proto: tcp, state: ctNew}, reset},
+		"to an empty udp port":                         {"input", packet{from: client, to: "192.0.2.1:81", proto: udp, state: ctNew}, unreachable},
+		"to an empty port, IPv6":                       {"input", packet{from: client6, to: "[2001:db8::1]:81", proto: tcp, state: ctNew}, reset},
+		"to an empty udp port, IPv6":                   {"input", packet{from: client6, to: "[2001:db8::1]:81", proto: udp, state: ctNew}, unreachableIPv6},
+		"to an empty port, established":                {"input", packet{from: client, to: "192.0.2.1:81", proto: tcp, state: ctEstablished}, ""},
+		"to a host service":                            {"input", packet{from: client, to: "192.0.2.1:22", proto: tcp, state: ctNew}, ""},
+		"untranslated, to a port with endpoints":       {"input", packet{from: client, to: "192.0.2.1:80", proto: tcp, state: ctNew}, "drop"},
+		"untranslated, to a port with endpoints, IPv6": {"input", packet{from: client6, to: "[2001:db8::1]:80", proto: tcp, state: ctNew}, "drop"},
+		"untranslated, from ::1":                       {"input", packet{from: "[::1]:4000", to: "[::1]:80", proto: tcp, state: ctNew}, ""},
+		"host connection that predates the endpoints":  {"input", packet{from: client, to: "192.0.2.1:80", proto: tcp, state: ctEstablished}, ""},
+		"to an empty port, wrong protocol":             {"input", packet{from: client, to: "192.0.2.1:81", proto: 132, state: ctNew}, ""},
 
 		// Frames of the overlay.
-		"a frame of a peer":              {"input", packet{mac: "02:00:00:00:00:02", from: "192.0.2.2:5000", to: "192.0.2.1:4789", proto: udp, vni: names.VNI}, ""},
-		"a frame of a peer as another":   {"input", packet{mac: "02:00:00:00:00:07", from: "192.0.2.2:5000", to: "192.0.2.1:4789", proto: udp, vni: names.VNI}, "drop"},
-		"a frame of a stranger":          {"input", packet{from: client, to: "192.0.2.1:4789", proto: udp, vni: names.VNI}, "drop"},
-		"a frame of a stranger, IPv6":    {"input", packet{from: client6, to: "[2001:db8::1]:4789", proto: udp, vni: names.VNI}, "drop"},
-		"a frame of a peer, IPv6":        {"input", packet{mac: "02:00:00:00:00:02", from: "[2001:db8::2]:5000", to: "[2001:db8::1]:4789", proto: udp, vni: names.VNI}, ""},
-		"a stranger's in another VXLAN":  {"input", packet{from: client, to: "192.0.2.1:4789", proto: udp, vni: 9}, ""},
-		"a stranger's to another port":   {"input", packet{from: client, to: "192.0.2.1:8472", proto: udp, vni: names.VNI}, ""},
-		"a stranger's that is not a udp": {"input", packet{from: client, to: "192.0.2.1:4789", proto: tcp, vni: names.VNI}, ""},
+		"frame from a peer":                          {"input", packet{mac: "02:00:00:00:00:02", from: "192.0.2.2:5000", to: "192.0.2.1:4789", proto: udp, vni: names.VNI}, ""},
+		"frame from a peer with another node's MAC":  {"input", packet{mac: "02:00:00:00:00:07", from: "192.0.2.2:5000", to: "192.0.2.1:4789", proto: udp, vni: names.VNI}, "drop"},
+		"frame from an unknown host":                 {"input", packet{from: client, to: "192.0.2.1:4789", proto: udp, vni: names.VNI}, "drop"},
+		"frame from an unknown host, IPv6":           {"input", packet{from: client6, to: "[2001:db8::1]:4789", proto: udp, vni: names.VNI}, "drop"},
+		"frame from a peer, IPv6":                    {"input", packet{mac: "02:00:00:00:00:02", from: "[2001:db8::2]:5000", to: "[2001:db8::1]:4789", proto: udp, vni: names.VNI}, ""},
+		"frame from an unknown host, other VNI":      {"input", packet{from: client, to: "192.0.2.1:4789", proto: udp, vni: 9}, ""},
+		"frame from an unknown host, other port":     {"input", packet{from: client, to: "192.0.2.1:8472", proto: udp, vni: names.VNI}, ""},
+		"tcp from an unknown host to the VXLAN port": {"input", packet{from: client, to: "192.0.2.1:4789", proto: tcp, vni: names.VNI}, ""},
 
-		"of a peer, when it comes":       {"guard", packet{in: "eth0", from: "192.0.2.2:5000", to: "192.0.2.1:4789", proto: udp, local: true}, "untracked"},
-		"of a peer, IPv6, when it comes": {"guard", packet{in: "eth0", from: "[2001:db8::2]:5000", to: "[2001:db8::1]:4789", proto: udp, local: true}, "untracked"},
-		"of a stranger, when it comes":   {"guard", packet{in: "eth0", from: client, to: "192.0.2.1:4789", proto: udp, local: true}, ""},
-		"of a peer, through this node":   {"guard", packet{in: "eth0", from: "192.0.2.2:5000", to: "203.0.113.1:4789", proto: udp}, ""},
-		"of a peer, to another port":     {"guard", packet{in: "eth0", from: "192.0.2.2:5000", to: "192.0.2.1:53", proto: udp, local: true}, ""},
-		"to a peer":                      {"untracked", packet{out: "eth0", from: "192.0.2.1:5000", to: "192.0.2.2:4789", proto: udp}, "untracked"},
-		"to a peer, IPv6":                {"untracked", packet{out: "eth0", from: "[2001:db8::1]:5000", to: "[2001:db8::2]:4789", proto: udp}, "untracked"},
-		"to another machine":             {"untracked", packet{out: "eth0", from: "192.0.2.1:5000", to: "203.0.113.1:4789", proto: udp}, ""},
-		"to a peer's other port":         {"untracked", packet{out: "eth0", from: "192.0.2.1:5000", to: "192.0.2.2:53", proto: udp}, ""},
+		"peer's frame is untracked":                  {"guard", packet{in: "eth0", from: "192.0.2.2:5000", to: "192.0.2.1:4789", proto: udp, local: true}, "untracked"},
+		"peer's frame is untracked, IPv6":            {"guard", packet{in: "eth0", from: "[2001:db8::2]:5000", to: "[2001:db8::1]:4789", proto: udp, local: true}, "untracked"},
+		"unknown host's frame is tracked":            {"guard", packet{in: "eth0", from: client, to: "192.0.2.1:4789", proto: udp, local: true}, ""},
+		"forwarded frame is tracked":                 {"guard", packet{in: "eth0", from: "192.0.2.2:5000", to: "203.0.113.1:4789", proto: udp}, ""},
+		"peer's datagram to another port is tracked": {"guard", packet{in: "eth0", from: "192.0.2.2:5000", to: "192.0.2.1:53", proto: udp, local: true}, ""},
+		"frame to a peer":                            {"untracked", packet{out: "eth0", from: "192.0.2.1:5000", to: "192.0.2.2:4789", proto: udp}, "untracked"},
+		"frame to a peer, IPv6":                      {"untracked", packet{out: "eth0", from: "[2001:db8::1]:5000", to: "[2001:db8::2]:4789", proto: udp}, "untracked"},
+		"frame to an unknown host":                   {"untracked", packet{out: "eth0", from: "192.0.2.1:5000", to: "203.0.113.1:4789", proto: udp}, ""},
+		"to a peer's other port":                     {"untracked", packet{out: "eth0", from: "192.0.2.1:5000", to: "192.0.2.2:53", proto: udp}, ""},
 
-		"a task's own":                  {"forward", packet{in: "mt12", out: "eth0", from: "10.88.0.1:4000", to: "192.0.2.2:4789", proto: udp, state: ctNew}, "drop"},
-		"a task's own, of a known flow": {"forward", packet{in: "mt12", out: "eth0", from: "10.88.0.1:4000", to: "192.0.2.2:4789", proto: udp, state: ctEstablished}, "drop"},
-		"a task's own, IPv6":            {"forward", packet{in: "mt12", out: "eth0", from: "[fd88::1]:4000", to: "[2001:db8::2]:4789", proto: udp, state: ctNew}, "drop"},
-		"a task's tcp":                  {"forward", packet{in: "mt12", out: "eth0", from: "10.88.0.1:4000", to: "192.0.2.2:4789", proto: tcp, state: ctNew}, "accept"},
+		"frame from a task":                 {"forward", packet{in: "mt12", out: "eth0", from: "10.88.0.1:4000", to: "192.0.2.2:4789", proto: udp, state: ctNew}, "drop"},
+		"frame from a task, established":    {"forward", packet{in: "mt12", out: "eth0", from: "10.88.0.1:4000", to: "192.0.2.2:4789", proto: udp, state: ctEstablished}, "drop"},
+		"frame from a task, IPv6":           {"forward", packet{in: "mt12", out: "eth0", from: "[fd88::1]:4000", to: "[2001:db8::2]:4789", proto: udp, state: ctNew}, "drop"},
+		"tcp from a task to the VXLAN port": {"forward", packet{in: "mt12", out: "eth0", from: "10.88.0.1:4000", to: "192.0.2.2:4789", proto: tcp, state: ctNew}, "accept"},
 
 		// Late segments, which the kernel no longer translates.
-		"late, from a task here":              {"forward", packet{in: "mt12", out: "eth0", from: "10.88.0.1:80", to: client, proto: tcp, state: ctInvalid}, "drop"},
-		"late, from a task here, IPv6":        {"forward", packet{in: "mt12", out: "eth0", from: "[fd88::1]:80", to: client6, proto: tcp, state: ctInvalid}, "drop"},
-		"late, from another node":             {"forward", packet{in: "mu0", out: "eth0", from: "10.88.9.1:80", to: client, proto: tcp, state: ctInvalid}, "drop"},
-		"late, from a task to the node":       {"input", packet{in: "mt12", from: "10.88.0.1:80", to: "192.0.2.1:4000", proto: tcp, state: ctInvalid}, "drop"},
-		"late, from another node's task":      {"input", packet{in: "mu0", from: "10.88.9.1:80", to: "192.0.2.1:4000", proto: tcp, state: ctInvalid}, "drop"},
-		"late, from a client":                 {"input", packet{in: "eth0", from: client, to: "192.0.2.1:80", proto: tcp, state: ctInvalid, flags: 0x18}, "drop"},
-		"late, from a client, IPv6":           {"input", packet{in: "eth0", from: client6, to: "[2001:db8::1]:80", proto: tcp, state: ctInvalid, flags: 0x10}, "drop"},
-		"a client ends what nobody knows":     {"input", packet{in: "eth0", from: client, to: "192.0.2.1:80", proto: tcp, state: ctInvalid, flags: 0x11}, ""},
-		"late, from a client of the host":     {"input", packet{in: "eth0", from: client, to: "192.0.2.1:22", proto: tcp, state: ctInvalid, flags: 0x10}, ""},
-		"late, to a port without an endpoint": {"input", packet{in: "eth0", from: client, to: "192.0.2.1:81", proto: tcp, state: ctInvalid, flags: 0x10}, ""},
-		"late, what is another's":             {"forward", packet{in: "eth0", out: "docker0", from: client, to: "172.17.0.2:80", proto: tcp, state: ctInvalid}, ""},
-		"an error about what nobody knows":    {"forward", packet{in: "mu0", out: "mt12", from: client, to: "10.88.0.1:0", proto: 1, state: ctInvalid}, "drop"},
+		"late, from a local task":                {"forward", packet{in: "mt12", out: "eth0", from: "10.88.0.1:80", to: client, proto: tcp, state: ctInvalid}, "drop"},
+		"late, from a local task, IPv6":          {"forward", packet{in: "mt12", out: "eth0", from: "[fd88::1]:80", to: client6, proto: tcp, state: ctInvalid}, "drop"},
+		"late, from another node":                {"forward", packet{in: "mu0", out: "eth0", from: "10.88.9.1:80", to: client, proto: tcp, state: ctInvalid}, "drop"},
+		"late, from a task to the node":          {"input", packet{in: "mt12", from: "10.88.0.1:80", to: "192.0.2.1:4000", proto: tcp, state: ctInvalid}, "drop"},
+		"late, from another node's task":         {"input", packet{in: "mu0", from: "10.88.9.1:80", to: "192.0.2.1:4000", proto: tcp, state: ctInvalid}, "drop"},
+		"late, from a client":                    {"input", packet{in: "eth0", from: client, to: "192.0.2.1:80", proto: tcp, state: ctInvalid, flags: 0x18}, "drop"},
+		"late, from a client, IPv6":              {"input", packet{in: "eth0", from: client6, to: "[2001:db8::1]:80", proto: tcp, state: ctInvalid, flags: 0x10}, "drop"},
+		"FIN of an untracked connection":         {"input", packet{in: "eth0", from: client, to: "192.0.2.1:80", proto: tcp, state: ctInvalid, flags: 0x11}, ""},
+		"late, to a host service":                {"input", packet{in: "eth0", from: client, to: "192.0.2.1:22", proto: tcp, state: ctInvalid, flags: 0x10}, ""},
+		"late, to a port without an endpoint":    {"input", packet{in: "eth0", from: client, to: "192.0.2.1:81", proto: tcp, state: ctInvalid, flags: 0x10}, ""},
+		"late, third-party traffic":              {"forward", packet{in: "eth0", out: "docker0", from: client, to: "172.17.0.2:80", proto: tcp, state: ctInvalid}, ""},
+		"ICMP error for an untracked connection": {"forward", packet{in: "mu0", out: "mt12", from: client, to: "10.88.0.1:0", proto: 1, state: ctInvalid}, "drop"},
 
 		// Spoofed source addresses from a task.
-		"a task as another":       {"guard", packet{in: "mt12", from: "10.88.0.9:4000", to: client, proto: udp, forged: true}, "drop"},
-		"a task as another, IPv6": {"guard", packet{in: "mt12", from: "[fd88::9]:4000", to: client6, proto: udp, forged: true}, "drop"},
-		"a client by another way": {"guard", packet{in: "mu0", from: client, to: "10.88.0.1:80", proto: udp, forged: true}, ""},
+		"task spoofs another task":       {"guard", packet{in: "mt12", from: "10.88.0.9:4000", to: client, proto: udp, forged: true}, "drop"},
+		"task spoofs another task, IPv6": {"guard", packet{in: "mt12", from: "[fd88::9]:4000", to: client6, proto: udp, forged: true}, "drop"},
+		"client via the overlay":         {"guard", packet{in: "mu0", from: client, to: "10.88.0.1:80", proto: udp, forged: true}, ""},
 
 		// Loopback addresses, which route_localnet opens on the devices of tasks and peers.
-		"from a task to 127.0.0.1":     {"guard", packet{in: "mt12", from: "10.88.0.1:4000", to: "127.0.0.1:2377", proto: tcp}, "drop"},
-		"from a task to 127.8.8.8":     {"guard", packet{in: "mt12", from: "10.88.0.1:4000", to: "127.8.8.8:2377", proto: tcp}, "drop"},
-		"from the overlay to it":       {"guard", packet{in: "mu0", from: "10.88.9.1:4000", to: "127.0.0.1:2377", proto: tcp}, "drop"},
-		"from a task, as 127.0.0.1":    {"guard", packet{in: "mt12", from: "127.0.0.1:4000", to: "192.0.2.1:2377", proto: tcp}, "drop"},
-		"from the overlay, as it":      {"guard", packet{in: "mu0", from: "127.0.0.1:4000", to: "192.0.2.1:2377", proto: tcp}, "drop"},
-		"of the node to itself":        {"guard", packet{in: "lo", from: "127.0.0.1:4000", to: "127.0.0.1:2377", proto: tcp}, ""},
-		"from a task to its node":      {"guard", packet{in: "mt12", from: "10.88.0.1:4000", to: "192.0.2.1:2377", proto: tcp}, ""},
-		"from a device called alike":   {"guard", packet{in: "mu0.1", from: "127.0.0.1:4000", to: "127.0.0.1:2377", proto: tcp}, ""},
-		"from a task to 128.0.0.1":     {"guard", packet{in: "mt12", from: "10.88.0.1:4000", to: "128.0.0.1:80", proto: tcp}, ""},
-		"from a task to ::1, in IPv6":  {"forward", packet{in: "mt12", out: "eth0", from: "[fd88::1]:4000", to: "[::1]:80", proto: tcp, state: ctNew}, "accept"}, // the kernel itself drops it
-		"what is another's, not ours":  {"forward", packet{in: "eth0", out: "docker0", from: client, to: "172.17.0.2:80", proto: tcp, state: ctNew}, ""},
-		"in, published":                {"forward", packet{in: "eth0", out: "mt12", from: client, to: "10.88.0.1:8080", proto: tcp, state: ctNew, status: ctDNAT}, "accept"},
-		"in, published, to other node": {"forward", packet{in: "eth0", out: "mu0", from: client, to: "10.88.9.1:8080", proto: tcp, state: ctNew, status: ctDNAT}, "accept"},
-		"in, not published":            {"forward", packet{in: "eth0", out: "mt12", from: client, to: "10.88.0.1:8080", proto: tcp, state: ctNew}, "drop"},
-		"in, not published, IPv6":      {"forward", packet{in: "eth0", out: "mt12", from: client6, to: "[fd88::1]:8080", proto: tcp, state: ctNew}, "drop"},
-		"into the overlay":             {"forward", packet{in: "eth0", out: "mu0", from: client, to: "10.88.9.1:8080", proto: tcp, state: ctNew}, "drop"},
-		"in, an answer to a task":      {"forward", packet{in: "eth0", out: "mt12", from: client, to: "10.88.0.1:4000", proto: tcp, state: ctEstablished}, "accept"},
-		"in, an error about one":       {"forward", packet{in: "eth0", out: "mt12", from: client, to: "10.88.0.1:4000", proto: 1, state: ctRelated}, "accept"},
-		"from a task to outside":       {"forward", packet{in: "mt12", out: "eth0", from: "10.88.0.1:4000", to: client, proto: tcp, state: ctNew}, "accept"},
-		"from another node to a task":  {"forward", packet{in: "mu0", out: "mt12", from: client, to: "10.88.0.1:8080", proto: tcp, state: ctNew}, "accept"},
+		"from a task to 127.0.0.1":            {"guard", packet{in: "mt12", from: "10.88.0.1:4000", to: "127.0.0.1:2377", proto: tcp}, "drop"},
+		"from a task to 127.8.8.8":            {"guard", packet{in: "mt12", from: "10.88.0.1:4000", to: "127.8.8.8:2377", proto: tcp}, "drop"},
+		"from the overlay to 127.0.0.1":       {"guard", packet{in: "mu0", from: "10.88.9.1:4000", to: "127.0.0.1:2377", proto: tcp}, "drop"},
+		"from a task, as 127.0.0.1":           {"guard", packet{in: "mt12", from: "127.0.0.1:4000", to: "192.0.2.1:2377", proto: tcp}, "drop"},
+		"from the overlay, as 127.0.0.1":      {"guard", packet{in: "mu0", from: "127.0.0.1:4000", to: "192.0.2.1:2377", proto: tcp}, "drop"},
+		"from the node to itself":             {"guard", packet{in: "lo", from: "127.0.0.1:4000", to: "127.0.0.1:2377", proto: tcp}, ""},
+		"from a task to its node":             {"guard", packet{in: "mt12", from: "10.88.0.1:4000", to: "192.0.2.1:2377", proto: tcp}, ""},
+		"from a device with a similar name":   {"guard", packet{in: "mu0.1", from: "127.0.0.1:4000", to: "127.0.0.1:2377", proto: tcp}, ""},
+		"from a task to 128.0.0.1":            {"guard", packet{in: "mt12", from: "10.88.0.1:4000", to: "128.0.0.1:80", proto: tcp}, ""},
+		"from a task to ::1, in IPv6":         {"forward", packet{in: "mt12", out: "eth0", from: "[fd88::1]:4000", to: "[::1]:80", proto: tcp, state: ctNew}, "accept"}, // the kernel itself drops it
+		"third-party traffic":                 {"forward", packet{in: "eth0", out: "docker0", from: client, to: "172.17.0.2:80", proto: tcp, state: ctNew}, ""},
+		"inbound, published":                  {"forward", packet{in: "eth0", out: "mt12", from: client, to: "10.88.0.1:8080", proto: tcp, state: ctNew, status: ctDNAT}, "accept"},
+		"inbound, published, remote task":     {"forward", packet{in: "eth0", out: "mu0", from: client, to: "10.88.9.1:8080", proto: tcp, state: ctNew, status: ctDNAT}, "accept"},
+		"inbound, not published":              {"forward", packet{in: "eth0", out: "mt12", from: client, to: "10.88.0.1:8080", proto: tcp, state: ctNew}, "drop"},
+		"inbound, not published, IPv6":        {"forward", packet{in: "eth0", out: "mt12", from: client6, to: "[fd88::1]:8080", proto: tcp, state: ctNew}, "drop"},
+		"inbound, not published, remote task": {"forward", packet{in: "eth0", out: "mu0", from: client, to: "10.88.9.1:8080", proto: tcp, state: ctNew}, "drop"},
+		"inbound reply to a task":             {"forward", packet{in: "eth0", out: "mt12", from: client, to: "10.88.0.1:4000", proto: tcp, state: ctEstablished}, "accept"},
+		"inbound related ICMP error":          {"forward", packet{in: "eth0", out: "mt12", from: client, to: "10.88.0.1:4000", proto: 1, state: ctRelated}, "accept"},
+		"from a task to outside":              {"forward", packet{in: "mt12", out: "eth0", from: "10.88.0.1:4000", to: client, proto: tcp, state: ctNew}, "accept"},
+		"from another node to a task":         {"forward", packet{in: "mu0", out: "mt12", from: client, to: "10.88.0.1:8080", proto: tcp, state: ctNew}, "accept"},
 
 		// Source NAT.
-		"a client's to a task here":              {"outbound", packet{out: "mt12", from: client, to: "10.88.0.2:8080"}, ""},
-		"a client's to a task elsewhere":         {"outbound", packet{out: "mu0", from: client, to: "10.88.9.1:8080"}, ""},
-		"localhost's to a task here":             {"outbound", packet{out: "mt12", from: "127.0.0.1:4000", to: "10.88.0.1:8080"}, "masquerade"},
-		"localhost's to a task elsewhere":        {"outbound", packet{out: "mu0", from: "127.0.0.1:4000", to: "10.88.9.1:8080"}, "masquerade"},
-		"a node's own to its own task":           {"outbound", packet{out: "mt12", from: "192.0.2.1:4000", to: "10.88.0.1:8080"}, "masquerade"},
-		"a node's own to its own task, IPv6":     {"outbound", packet{out: "mt12", from: "[2001:db8::1]:4000", to: "[fd88::1]:8080"}, "masquerade"},
-		"that client's to another task":          {"outbound", packet{out: "mt12", from: "192.0.2.1:4000", to: "10.88.0.2:8080"}, ""},
-		"a task's to its own service":            {"outbound", packet{out: "mt12", from: "10.99.0.1:4000", to: "10.99.0.1:80"}, "as 10.99.0.250"},
-		"a task's to its own service, IPv6":      {"outbound", packet{out: "mt12", from: "[fd99::1]:4000", to: "[fd99::1]:80"}, "as fd99::fa"},
-		"a task's to its service's other task":   {"outbound", packet{out: "mt13", from: "10.99.0.1:4000", to: "10.99.0.2:80"}, ""},
-		"a task's to the outside":                {"outbound", packet{out: "eth0", from: "10.88.0.1:4000", to: client}, "masquerade"},
-		"a task's to the outside, IPv6":          {"outbound", packet{out: "eth0", from: "[fd88::1]:4000", to: client6}, "masquerade"},
-		"the last address of the subnet":         {"outbound", packet{out: "eth0", from: "10.88.255.255:4000", to: client}, "masquerade"},
-		"the first address behind it":            {"outbound", packet{out: "eth0", from: "10.89.0.0:4000", to: client}, ""},
-		"a task's to a task elsewhere":           {"outbound", packet{out: "mu0", from: "10.88.0.1:4000", to: "10.88.9.1:80"}, ""},
-		"another node's task's, led on":          {"outbound", packet{out: "mu0", from: "10.88.0.9:4000", to: "10.88.9.1:80", status: ctDNAT, ctMark: mark7}, "masquerade"},
-		"a client's by another node, led on":     {"outbound", packet{out: "mu0", from: client, to: "10.88.9.1:80", status: ctDNAT, ctMark: mark7}, ""},
-		"a task's to another node itself":        {"outbound", packet{out: "mu0", from: "10.88.0.1:4000", to: "192.0.2.7:80", ctMark: mark7}, ""},
-		"a task's by a port to a task elsewhere": {"outbound", packet{out: "mu0", from: "10.88.0.1:4000", to: "10.88.9.1:80", status: ctDNAT}, ""},
-		"a task's to a task here":                {"outbound", packet{out: "mt13", from: "10.88.0.1:4000", to: "10.88.0.2:80"}, ""},
-		"the node's own to the outside":          {"outbound", packet{out: "eth0", from: "192.0.2.1:4000", to: client}, ""},
-		"a stranger's, routed through this node": {"outbound", packet{out: "eth0", from: "203.0.113.4:4000", to: client}, ""},
+		"client to a local task":                     {"outbound", packet{out: "mt12", from: client, to: "10.88.0.2:8080"}, ""},
+		"client to a remote task":                    {"outbound", packet{out: "mu0", from: client, to: "10.88.9.1:8080"}, ""},
+		"localhost to a local task":                  {"outbound", packet{out: "mt12", from: "127.0.0.1:4000", to: "10.88.0.1:8080"}, "masquerade"},
+		"localhost to a remote task":                 {"outbound", packet{out: "mu0", from: "127.0.0.1:4000", to: "10.88.9.1:8080"}, "masquerade"},
+		"node to its hairpin task":                   {"outbound", packet{out: "mt12", from: "192.0.2.1:4000", to: "10.88.0.1:8080"}, "masquerade"},
+		"node to its hairpin task, IPv6":             {"outbound", packet{out: "mt12", from: "[2001:db8::1]:4000", to: "[fd88::1]:8080"}, "masquerade"},
+		"node to another local task":                 {"outbound", packet{out: "mt12", from: "192.0.2.1:4000", to: "10.88.0.2:8080"}, ""},
+		"task to itself via its VIP":                 {"outbound", packet{out: "mt12", from: "10.99.0.1:4000", to: "10.99.0.1:80"}, "as 10.99.0.250"},
+		"task to itself via its VIP, IPv6":           {"outbound", packet{out: "mt12", from: "[fd99::1]:4000", to: "[fd99::1]:80"}, "as fd99::fa"},
+		"task to another task of its service":        {"outbound", packet{out: "mt13", from: "10.99.0.1:4000", to: "10.99.0.2:80"}, ""},
+		"task to an external host":                   {"outbound", packet{out: "eth0", from: "10.88.0.1:4000", to: client}, "masquerade"},
+		"task to an external host, IPv6":             {"outbound", packet{out: "eth0", from: "[fd88::1]:4000", to: client6}, "masquerade"},
+		"the last address of the subnet":             {"outbound", packet{out: "eth0", from: "10.88.255.255:4000", to: client}, "masquerade"},
+		"the first address after the subnet":         {"outbound", packet{out: "eth0", from: "10.89.0.0:4000", to: client}, ""},
+		"task to a remote task":                      {"outbound", packet{out: "mu0", from: "10.88.0.1:4000", to: "10.88.9.1:80"}, ""},
+		"remote task, forwarded to another node":     {"outbound", packet{out: "mu0", from: "10.88.0.9:4000", to: "10.88.9.1:80", status: ctDNAT, ctMark: mark7}, "masquerade"},
+		"client via another node, forwarded again":   {"outbound", packet{out: "mu0", from: client, to: "10.88.9.1:80", status: ctDNAT, ctMark: mark7}, ""},
+		"task to another node's host address":        {"outbound", packet{out: "mu0", from: "10.88.0.1:4000", to: "192.0.2.7:80", ctMark: mark7}, ""},
+		"task to a remote task via a published port": {"outbound", packet{out: "mu0", from: "10.88.0.1:4000", to: "10.88.9.1:80", status: ctDNAT}, ""},
+		"task to a local task":                       {"outbound", packet{out: "mt13", from: "10.88.0.1:4000", to: "10.88.0.2:80"}, ""},
+		"node to an external host":                   {"outbound", packet{out: "eth0", from: "192.0.2.1:4000", to: client}, ""},
+		"unrelated forwarded traffic":                {"outbound", packet{out: "eth0", from: "203.0.113.4:4000", to: client}, ""},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -301,10 +301,10 @@ func TestServicesAreSpreadEvenly(t *testing.T) {
 
 // The kernel may send a packet to a balancer that is newer than the packet and so has no rules for
 // it, or to a balancer whose slots have since changed.
-func TestPacketToAServiceThatAChangeOvertakesIsDropped(t *testing.T) {
+func TestVIPPacketRacingWithChangeIsDropped(t *testing.T) {
 	for name, overtake := range map[string]func(*Table){
-		"another balancer": func(t *Table) { t.Chains["v2_58"].Rules = nil },
-		"no such slot":     func(t *Table) { clear(t.Sets[VirtualEndpoints].Elements) },
+		"balancer without rules": func(t *Table) { t.Chains["v2_58"].Rules = nil },
+		"no such slot":           func(t *Table) { clear(t.Sets[VirtualEndpoints].Elements) },
 	} {
 		table := node()[nftables.TableFamilyIPv4]
 		overtake(table)
@@ -330,7 +330,7 @@ func taskAddrs(fam nftables.TableFamily, n int) (list []netip.AddrPort) {
 
 // Ports that are called alternately have separate round-robin counters. Otherwise each would reach
 // only every second endpoint.
-func TestNeighbouringPortsDoNotTakeEachOthersTurns(t *testing.T) {
+func TestAdjacentPortsHaveSeparateCounters(t *testing.T) {
 	table := New(nftables.TableFamilyIPv4).Hook(names)
 	for port := uint16(80); port < 80+shards; port++ {
 		table.PutPort(tcp, port, taskAddrs(table.Family, 2))
@@ -349,7 +349,7 @@ func TestNeighbouringPortsDoNotTakeEachOthersTurns(t *testing.T) {
 }
 
 // If an endpoint is removed while a client's first packet is in flight, the client retransmits it.
-func TestPacketToASlotThatHasJustGoneIsDropped(t *testing.T) {
+func TestPacketToRemovedSlotIsDropped(t *testing.T) {
 	table := node()[nftables.TableFamilyIPv4]
 	clear(table.Sets[Endpoints].Elements)
 	got, _ := newMachine(t, table).send("publish", packet{from: "198.51.100.9:4000", to: "192.0.2.1:80", proto: tcp, local: true})
@@ -358,7 +358,7 @@ func TestPacketToASlotThatHasJustGoneIsDropped(t *testing.T) {
 	}
 }
 
-func TestReplyGoesByTheNodeThatTheConnectionCameInBy(t *testing.T) {
+func TestReplyReturnsViaIngressNode(t *testing.T) {
 	for _, fam := range families {
 		client, task := "198.51.100.9:4000", "10.88.0.1:8080"
 		if fam == nftables.TableFamilyIPv6 {
@@ -381,7 +381,7 @@ func TestReplyGoesByTheNodeThatTheConnectionCameInBy(t *testing.T) {
 	}
 }
 
-func TestTaskCallsAnotherNodeByItsTunnel(t *testing.T) {
+func TestTaskReachesAnotherNodeViaTunnel(t *testing.T) {
 	for _, fam := range families {
 		m := newMachine(t, node()[fam])
 		call := packet{in: "mt12", from: inFamily(fam, "10.88.0.1"), to: inFamily(fam, "192.0.2.7:22"), proto: tcp, state: ctNew}
@@ -396,22 +396,22 @@ func TestTaskCallsAnotherNodeByItsTunnel(t *testing.T) {
 	}
 }
 
-func TestUnmarked(t *testing.T) {
+func TestOtherPacketsKeepTheirMarks(t *testing.T) {
 	const client, task = "198.51.100.9:4000", "10.88.0.1:8080"
 	tests := map[string]struct {
 		chain string
 		p     packet
 	}{
-		"by a node that is not known":   {"remember", packet{in: "mu0", mac: "02:00:00:00:00:08", from: client, to: task, state: ctNew}},
-		"not by the overlay":            {"remember", packet{in: "eth0", mac: "02:00:00:00:00:07", from: client, to: task, state: ctNew}},
-		"not the first packet":          {"remember", packet{in: "mu0", mac: "02:00:00:00:00:07", from: client, to: task, state: ctEstablished}},
-		"a reply to a local client":     {"remember", packet{in: "mt12", from: task, to: client, state: ctEstablished, reply: true}},
-		"a task's own connection":       {"remember", packet{in: "mt12", from: task, to: client, state: ctNew}},
-		"to what another node has too":  {"remember", packet{in: "mt12", from: task, to: "192.0.2.7:80", local: true, state: ctNew}},
-		"to another node, by a client":  {"remember", packet{in: "eth0", from: client, to: "192.0.2.7:80", state: ctNew}},
-		"another's mark":                {"remember", packet{in: "mt12", from: task, to: client, state: ctEstablished, reply: true, ctMark: 0x1f}},
-		"Tailscale's, in node 7's bits": {"remember", packet{in: "mt12", from: task, to: client, state: ctEstablished, reply: true, ctMark: 7 << 16}},
-		"another's, into the overlay":   {"forget", packet{out: "mu0", from: task, to: client, mark: 7 << 16}},
+		"from an unknown node":                             {"remember", packet{in: "mu0", mac: "02:00:00:00:00:08", from: client, to: task, state: ctNew}},
+		"not from the overlay":                             {"remember", packet{in: "eth0", mac: "02:00:00:00:00:07", from: client, to: task, state: ctNew}},
+		"not the first packet":                             {"remember", packet{in: "mu0", mac: "02:00:00:00:00:07", from: client, to: task, state: ctEstablished}},
+		"a reply to a local client":                        {"remember", packet{in: "mt12", from: task, to: client, state: ctEstablished, reply: true}},
+		"a task's own connection":                          {"remember", packet{in: "mt12", from: task, to: client, state: ctNew}},
+		"to an address that this node shares with another": {"remember", packet{in: "mt12", from: task, to: "192.0.2.7:80", local: true, state: ctNew}},
+		"from a client to another node":                    {"remember", packet{in: "eth0", from: client, to: "192.0.2.7:80", state: ctNew}},
+		"third-party mark":                                 {"remember", packet{in: "mt12", from: task, to: client, state: ctEstablished, reply: true, ctMark: 0x1f}},
+		"Tailscale mark with node 7's bits":                {"remember", packet{in: "mt12", from: task, to: client, state: ctEstablished, reply: true, ctMark: 7 << 16}},
+		"third-party mark, into the overlay":               {"forget", packet{out: "mu0", from: task, to: client, mark: 7 << 16}},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestSteadyChains checks that listing chains is retried after a concurrent change, a limited
+// TestChainListingIsRetried checks that listing chains is retried after a concurrent change, a limited
 // number of times.
-func TestSteadyChains(t *testing.T) {
+func TestChainListingIsRetried(t *testing.T) {
 	for changes, want := range map[int]struct {
 		lists int
 		err   error

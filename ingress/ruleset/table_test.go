@@ -10,22 +10,22 @@ import (
 
 // Rules read from the kernel are compared only by tag, so rules that behave differently must have
 // different tags.
-func TestTagTellsRulesApart(t *testing.T) {
+func TestDifferentRulesHaveDifferentTags(t *testing.T) {
 	base := Names{Overlay: "mu0", OverlayGroup: 7, Wireguard: "wg0", Tasks: "mt*", MarkTag: 0x1000, MarkTagMask: 0xff00ffff, VNI: 1, EncryptedVNI: 3, VXLANPort: 4789}
 	changes := map[string]struct {
 		change func(*Names)
 		chains []string // the chains that change
 	}{
-		"nothing":            {func(*Names) {}, nil},
-		"the overlay device": {func(n *Names) { n.Overlay = "mu1" }, []string{"forget", "guard", "outbound", "remember"}},
-		"all of these":       {func(n *Names) { n.OverlayGroup = 8 }, []string{"forward", "guard", "input", "outbound"}},
-		"the WireGuard one":  {func(n *Names) { n.Wireguard = "wg1" }, []string{"forward", "input", "untracked"}},
-		"the encrypted VNI":  {func(n *Names) { n.EncryptedVNI = 4 }, []string{"input", "untracked"}},
-		"the tasks' devices": {func(n *Names) { n.Tasks = "mv*" }, []string{"forward", "guard", "input", "outbound", "publish", "remember"}},
-		"the marks":          {func(n *Names) { n.MarkTag = 0xff }, []string{"forget", "outbound", "remember"}},
-		"the network":        {func(n *Names) { n.VNI = 2 }, []string{"input"}},
-		"no pick-up":         {func(n *Names) { n.NoPickup = true }, []string{"input"}},
-		"the tunnel's port":  {func(n *Names) { n.VXLANPort = 8472 }, []string{"forward", "guard", "input", "untracked"}},
+		"nothing":          {func(*Names) {}, nil},
+		"overlay device":   {func(n *Names) { n.Overlay = "mu1" }, []string{"forget", "guard", "outbound", "remember"}},
+		"overlay group":    {func(n *Names) { n.OverlayGroup = 8 }, []string{"forward", "guard", "input", "outbound"}},
+		"WireGuard device": {func(n *Names) { n.Wireguard = "wg1" }, []string{"forward", "input", "untracked"}},
+		"encrypted VNI":    {func(n *Names) { n.EncryptedVNI = 4 }, []string{"input", "untracked"}},
+		"task devices":     {func(n *Names) { n.Tasks = "mv*" }, []string{"forward", "guard", "input", "outbound", "publish", "remember"}},
+		"mark tag":         {func(n *Names) { n.MarkTag = 0xff }, []string{"forget", "outbound", "remember"}},
+		"VNI":              {func(n *Names) { n.VNI = 2 }, []string{"input"}},
+		"NoPickup":         {func(n *Names) { n.NoPickup = true }, []string{"input"}},
+		"VXLAN port":       {func(n *Names) { n.VXLANPort = 8472 }, []string{"forward", "guard", "input", "untracked"}},
 	}
 	for name, tt := range changes {
 		t.Run(name, func(t *testing.T) {
@@ -46,7 +46,7 @@ func TestTagTellsRulesApart(t *testing.T) {
 	}
 }
 
-func TestBalancersOfOtherNumbersDiffer(t *testing.T) {
+func TestBalancersDifferByEndpointCount(t *testing.T) {
 	f := familyOf(nftables.TableFamilyIPv4)
 	if chainDiffers("d", balancer(f, 2), balancer(f, 3)) == "" {
 		t.Error("balancers with two and three endpoints compare equal")
@@ -57,7 +57,7 @@ func TestBalancersOfOtherNumbersDiffer(t *testing.T) {
 }
 
 // The tag is the comment that nft shows, of which the kernel keeps 128 bytes.
-func TestEveryRuleSaysWhyItIsThere(t *testing.T) {
+func TestEveryRuleHasPurposeInTag(t *testing.T) {
 	for fam, mesh := range node() {
 		for _, table := range []*Table{mesh, NewZones(fam, names)} {
 			for name, c := range table.Chains {
@@ -72,7 +72,7 @@ func TestEveryRuleSaysWhyItIsThere(t *testing.T) {
 	}
 }
 
-func TestZonesAreTheOverlaysAlone(t *testing.T) {
+func TestZonesDependOnlyOnOverlayGroup(t *testing.T) {
 	for _, fam := range families {
 		a, other := NewZones(fam, names), names
 		if a.Name == Mesh || len(a.Chains) != 1 || len(a.Sets) != 0 {

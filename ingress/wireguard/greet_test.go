@@ -9,9 +9,9 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
-// TestGreet checks that the handshake with a new peer is retried until the peer responds or
+// TestHandshakeRetries checks that the handshake with a new peer is retried until the peer responds or
 // WireGuard takes over the retries.
-func TestGreet(t *testing.T) {
+func TestHandshakeRetries(t *testing.T) {
 	key := Key{1}
 	want := map[Key]Peer{key: {Endpoint: netip.MustParseAddrPort("192.0.2.1:7947"), Addr: netip.MustParseAddr("240.109.0.1")}}
 	for name, tt := range map[string]struct {
@@ -20,11 +20,11 @@ func TestGreet(t *testing.T) {
 		greeted []time.Duration
 		asked   time.Duration // how long a response is awaited
 	}{
-		"never answers":    {Key{}, time.Hour, []time.Duration{200, 400, 800, 1600, 3200}, 4900},
-		"answers late":     {Key{}, time.Second, []time.Duration{200, 400, 800}, 900},
-		"answers at once":  {Key{}, 0, nil, 0},
-		"answers just now": {Key{}, 200 * time.Millisecond, nil, 100},
-		"greets itself":    {Key{2}, time.Hour, nil, 0},
+		"never answers":                 {Key{}, time.Hour, []time.Duration{200, 400, 800, 1600, 3200}, 4900},
+		"answers late":                  {Key{}, time.Second, []time.Duration{200, 400, 800}, 900},
+		"answers immediately":           {Key{}, 0, nil, 0},
+		"answers when the retry is due": {Key{}, 200 * time.Millisecond, nil, 100},
+		"peer has the lower key":        {Key{2}, time.Hour, nil, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			begin := time.Now()

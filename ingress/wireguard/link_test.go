@@ -211,8 +211,8 @@ func TestLink(t *testing.T) {
 	}
 }
 
-// TestEndsBetweenChanges checks that Run does not return in the middle of a change.
-func TestEndsBetweenChanges(t *testing.T) {
+// TestRunFinishesChangeBeforeReturning checks that Run does not return in the middle of a change.
+func TestRunFinishesChangeBeforeReturning(t *testing.T) {
 	cfg := pair(t)[0].cfg
 	begun, goOn := make(chan struct{}), make(chan struct{})
 	cfg.Serve = func(bool) { close(begun); <-goOn }
@@ -232,8 +232,8 @@ func TestEndsBetweenChanges(t *testing.T) {
 	<-ended
 }
 
-// TestServerThatHangs checks that callers get an error and that the daemon can still exit.
-func TestServerThatHangs(t *testing.T) {
+// TestHungUserspaceProcess checks that callers get an error and that the daemon can still exit.
+func TestHungUserspaceProcess(t *testing.T) {
 	a := pair(t)[0]
 	stop := a.run()
 	a.ready()

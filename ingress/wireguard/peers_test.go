@@ -40,17 +40,17 @@ func TestChanges(t *testing.T) {
 		want, told map[Key]Peer
 		changes    []wgtypes.PeerConfig
 	}{
-		"a new device":     {nil, map[Key]Peer{a: one, b: two}, nil, []wgtypes.PeerConfig{whole(a, one), whole(b, two)}},
-		"as it should be":  {[]wgtypes.Peer{as(a, "192.0.2.1:7947", "240.109.0.1/32")}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, nil},
-		"sent from beside": {[]wgtypes.Peer{as(a, "198.51.100.1:9", "240.109.0.1/32")}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, nil},
-		"a node that left": {[]wgtypes.Peer{as(a, "192.0.2.1:7947", "240.109.0.1/32")}, nil, map[Key]Peer{a: one}, []wgtypes.PeerConfig{{PublicKey: a, Remove: true}}},
+		"a new device":                   {nil, map[Key]Peer{a: one, b: two}, nil, []wgtypes.PeerConfig{whole(a, one), whole(b, two)}},
+		"unchanged":                      {[]wgtypes.Peer{as(a, "192.0.2.1:7947", "240.109.0.1/32")}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, nil},
+		"peer sent from another address": {[]wgtypes.Peer{as(a, "198.51.100.1:9", "240.109.0.1/32")}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, nil},
+		"a node that left":               {[]wgtypes.Peer{as(a, "192.0.2.1:7947", "240.109.0.1/32")}, nil, map[Key]Peer{a: one}, []wgtypes.PeerConfig{{PublicKey: a, Remove: true}}},
 		"a node that moved": {
 			[]wgtypes.Peer{as(a, "192.0.2.1:7947", "240.109.0.1/32")},
 			map[Key]Peer{a: moved},
 			map[Key]Peer{a: one},
 			[]wgtypes.PeerConfig{{PublicKey: a, UpdateOnly: true, Endpoint: net.UDPAddrFromAddrPort(moved.Endpoint)}},
 		},
-		"after a restart of the daemon nothing is taken away": {
+		"daemon restart keeps the peers": {
 			[]wgtypes.Peer{as(a, "192.0.2.1:7947", "240.109.0.1/32")},
 			map[Key]Peer{a: one},
 			nil,
@@ -62,7 +62,7 @@ func TestChanges(t *testing.T) {
 			map[Key]Peer{a: one},
 			[]wgtypes.PeerConfig{{PublicKey: a, Remove: true}, whole(b, one)},
 		},
-		"may send from elsewhere": {
+		"allowed IPs too wide": {
 			[]wgtypes.Peer{as(a, "192.0.2.1:7947", "0.0.0.0/0")}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, []wgtypes.PeerConfig{whole(a, one)},
 		},
 	}
@@ -100,18 +100,18 @@ func TestLoadKey(t *testing.T) {
 	}
 }
 
-func TestSilent(t *testing.T) {
+func TestUnresponsivePeers(t *testing.T) {
 	now := time.Now()
 	tests := map[string]struct {
 		known, shook time.Duration // ago
 		silent       bool
 	}{
 		"answers":           {time.Hour, 2 * time.Minute, false},
-		"fell silent":       {time.Hour, 4 * time.Minute, true},
+		"stopped answering": {time.Hour, 4 * time.Minute, true},
 		"is new":            {time.Second, time.Hour, false},
 		"never answered":    {time.Minute, 1e6 * time.Hour, true},
 		"is not wanted":     {0, time.Hour, false},
-		"has just begun to": {time.Minute, 0, false},
+		"has just answered": {time.Minute, 0, false},
 	}
 	for name, tt := range tests {
 		met := make(map[Key]meeting)

@@ -160,9 +160,9 @@ func TestAnswer(t *testing.T) {
 	}
 }
 
-// TestServiceLeads checks that an SRV answer includes its targets' addresses, and that each target
+// TestSRVTargetsResolve checks that an SRV answer includes its targets' addresses, and that each target
 // resolves to the same address.
-func TestServiceLeads(t *testing.T) {
+func TestSRVTargetsResolve(t *testing.T) {
 	tab := table(t, shop())
 	c := tab.Client("f")
 	a := tab.Answer(c, dns.Question{Name: "_redis._tcp.cache.", Qtype: dns.TypeSRV, Qclass: dns.ClassINET})
@@ -177,8 +177,8 @@ func TestServiceLeads(t *testing.T) {
 	}
 }
 
-// TestPointersLeadBack checks that the PTR name of each address resolves to that address.
-func TestPointersLeadBack(t *testing.T) {
+// TestPTRNamesResolveToTheirAddress checks that the PTR name of each address resolves to that address.
+func TestPTRNamesResolveToTheirAddress(t *testing.T) {
 	tab := table(t, shop())
 	c := tab.Client("f")
 	for _, s := range shop().Services {

@@ -20,7 +20,7 @@ func TestUpdate(t *testing.T) {
 		client, asks string
 		want         string
 	}{
-		"an endpoint leaves": {
+		"endpoint removed": {
 			Update{Services: []Service{{Key: Key{"front", "cache"}, Endpoints: []Endpoint{{Slot: "1", Addrs: addrs("10.1.0.21")}}}}},
 			"f", "cache.", "A 10.1.0.21/0",
 		},
@@ -28,17 +28,17 @@ func TestUpdate(t *testing.T) {
 			Update{Services: []Service{{Key: Key{"front", "proxy"}, Aliases: []string{"auth.example.com"}, Virtual: addrs("10.1.0.9")}}},
 			"f", "auth.example.com.", "A 10.1.0.9/1",
 		},
-		"an alias is dropped": {
+		"alias removed": {
 			Update{Services: []Service{{Key: Key{"front", "cache"}, Endpoints: []Endpoint{{Slot: "1", Addrs: addrs("10.1.0.21")}}}}},
 			"f", "site.", "A 10.1.0.2/1",
 		},
-		"an alias was another's name": {Update{GoneServices: []Key{{"front", "Web"}}}, "f", "web.", "A 10.1.0.21/0, A 10.1.0.22/0"},
-		"a service goes":              {Update{GoneServices: []Key{{"front", "web"}, {"nowhere", "web"}}}, "f", "www.", "others"},
-		"a network goes":              {Update{GoneNetworks: []string{"front"}}, "f", "cache.", "others"},
-		"a network is told again":     {Update{Networks: []Network{{ID: "front"}}}, "f", "cache.", "A 10.1.0.21/0, A 10.1.0.22/0"},
-		"a client joins a network":    {Update{Clients: []Client{{ID: "f", Networks: []string{"back"}}}}, "f", "db.", "A 10.2.0.2/1"},
-		"a client goes":               {Update{GoneClients: []string{"f"}}, "f", "web.", "others"},
-		"all is told anew":            {Update{Whole: true, Networks: shop().Networks, Clients: shop().Clients}, "f", "web.", "others"},
+		"alias no longer hidden by a service name": {Update{GoneServices: []Key{{"front", "Web"}}}, "f", "web.", "A 10.1.0.21/0, A 10.1.0.22/0"},
+		"service removed":                          {Update{GoneServices: []Key{{"front", "web"}, {"nowhere", "web"}}}, "f", "www.", "others"},
+		"network removed":                          {Update{GoneNetworks: []string{"front"}}, "f", "cache.", "others"},
+		"network sent again":                       {Update{Networks: []Network{{ID: "front"}}}, "f", "cache.", "A 10.1.0.21/0, A 10.1.0.22/0"},
+		"a client joins a network":                 {Update{Clients: []Client{{ID: "f", Networks: []string{"back"}}}}, "f", "db.", "A 10.2.0.2/1"},
+		"client removed":                           {Update{GoneClients: []string{"f"}}, "f", "web.", "others"},
+		"full update replaces the table":           {Update{Whole: true, Networks: shop().Networks, Clients: shop().Clients}, "f", "web.", "others"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			was := ask(before, tt.client, tt.asks)
@@ -56,8 +56,8 @@ func TestUpdate(t *testing.T) {
 	}
 }
 
-// TestTwoOfOne checks that two tables derived from the same base are independent.
-func TestTwoOfOne(t *testing.T) {
+// TestDerivedTablesAreIndependent checks that two tables derived from the same base are independent.
+func TestDerivedTablesAreIndependent(t *testing.T) {
 	alike := func(i int) Service {
 		return Service{Key: Key{"n", fmt.Sprint("s", i)}, Aliases: []string{"all"}, Virtual: addrs(fmt.Sprint("10.0.0.", i))}
 	}
@@ -75,7 +75,7 @@ func TestTwoOfOne(t *testing.T) {
 	}
 }
 
-func TestUpdateOfNothing(t *testing.T) {
+func TestServiceInUnknownNetworkIsSkipped(t *testing.T) {
 	tab, err := Empty().Apply(&Update{Index: 7, Services: []Service{{Key: Key{"lost", "web"}}}, Clients: []Client{{ID: "c"}}})
 	if err == nil {
 		t.Error("a service in an unknown network was accepted")
@@ -85,9 +85,9 @@ func TestUpdateOfNothing(t *testing.T) {
 	}
 }
 
-// TestDifferencesMakeTheWhole checks that after any updates the table equals one built from its
+// TestIncrementalUpdatesMatchSnapshot checks that after any updates the table equals one built from its
 // full snapshot, including the alias and address indexes.
-func TestDifferencesMakeTheWhole(t *testing.T) {
+func TestIncrementalUpdatesMatchSnapshot(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	pick := func(kind string, n int) string { return fmt.Sprint(kind, rnd.IntN(n)) }
 	tab := Empty()

@@ -10,22 +10,22 @@ import (
 
 const soa = "example.com. 20 SOA ns.example.com. admin.example.com. 1 2 3 4 10"
 
-// TestKept checks how long a response is cached, and the remaining TTL that clients get.
-func TestKept(t *testing.T) {
+// TestCacheLifetime checks how long a response is cached, and the remaining TTL that clients get.
+func TestCacheLifetime(t *testing.T) {
 	for name, tt := range map[string]struct {
 		rcode   int
 		records []string
 		keep    time.Duration
 	}{
-		"until its first record ends": {dns.RcodeSuccess, []string{"example.com. 60 CNAME a.example.com.", "a.example.com. 5 A 192.0.2.9"}, 5 * time.Second},
-		"an hour at most":             {dns.RcodeSuccess, []string{"example.com. 604800 A 192.0.2.9"}, maxKept},
-		"not at all":                  {dns.RcodeSuccess, []string{"example.com. 0 A 192.0.2.9"}, 0},
-		"that there is no name":       {dns.RcodeNameError, []string{soa}, 10 * time.Second},
-		"that there is no address":    {dns.RcodeSuccess, []string{soa}, 10 * time.Second},
-		"an alias of nothing":         {dns.RcodeSuccess, []string{"example.com. 7 CNAME a.example.com.", soa}, 7 * time.Second},
-		"nothing, by nobody's word":   {dns.RcodeNameError, nil, 0},
-		"half a minute at most":       {dns.RcodeNameError, []string{"example.com. 999 SOA ns.example.com. admin.example.com. 1 2 3 4 999"}, maxMissing},
-		"no failure":                  {dns.RcodeServerFailure, nil, 0},
+		"lowest record TTL":           {dns.RcodeSuccess, []string{"example.com. 60 CNAME a.example.com.", "a.example.com. 5 A 192.0.2.9"}, 5 * time.Second},
+		"capped at one hour":          {dns.RcodeSuccess, []string{"example.com. 604800 A 192.0.2.9"}, maxKept},
+		"zero TTL":                    {dns.RcodeSuccess, []string{"example.com. 0 A 192.0.2.9"}, 0},
+		"NXDOMAIN":                    {dns.RcodeNameError, []string{soa}, 10 * time.Second},
+		"no records of the type":      {dns.RcodeSuccess, []string{soa}, 10 * time.Second},
+		"dangling CNAME":              {dns.RcodeSuccess, []string{"example.com. 7 CNAME a.example.com.", soa}, 7 * time.Second},
+		"NXDOMAIN without SOA":        {dns.RcodeNameError, nil, 0},
+		"negative TTL capped at 30 s": {dns.RcodeNameError, []string{"example.com. 999 SOA ns.example.com. admin.example.com. 1 2 3 4 999"}, maxMissing},
+		"SERVFAIL is not cached":      {dns.RcodeServerFailure, nil, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: always(tt.rcode, tt.records...)}}
@@ -53,8 +53,8 @@ func TestKept(t *testing.T) {
 	}
 }
 
-// TestKeptApart checks that different queries do not share a cache entry.
-func TestKeptApart(t *testing.T) {
+// TestCacheKeysAreDistinct checks that different queries do not share a cache entry.
+func TestCacheKeysAreDistinct(t *testing.T) {
 	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{
 		first: always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9"), second: always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.8"),
 	}}
@@ -69,7 +69,7 @@ func TestKeptApart(t *testing.T) {
 			from  Source
 			query *dns.Msg
 		}{
-			"the first":         {two, query("example.com.", dns.TypeA)},
+			"original query":    {two, query("example.com.", dns.TypeA)},
 			"another type":      {two, query("example.com.", dns.TypeAAAA)},
 			"another name":      {two, query("example.org.", dns.TypeA)},
 			"signatures":        {two, signed},

@@ -12,8 +12,8 @@ import (
 	"github.com/miekg/dns"
 )
 
-// TestAsked checks the query sent upstream and the response returned to the client.
-func TestAsked(t *testing.T) {
+// TestForwardedQueryAndResponse checks the query sent upstream and the response returned to the client.
+func TestForwardedQueryAndResponse(t *testing.T) {
 	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9")}}
 	bubble(t, s, Config{}, func(fw *Forwarder) {
 		q := query("Example.COM.", dns.TypeA)
@@ -49,15 +49,15 @@ func TestFailOver(t *testing.T) {
 		took          time.Duration
 		then          time.Duration // duration of the next query
 	}{
-		"the first answers":          {good, silent, dns.RcodeSuccess, 0, 0},
-		"the first is silent":        {silent, good, dns.RcodeSuccess, tryFor, 0},
-		"the first refuses packets":  {nil, good, dns.RcodeSuccess, minPause, 0},
-		"the first fails":            {always(dns.RcodeServerFailure), good, dns.RcodeSuccess, 0, 0},
-		"the first refuses":          {always(dns.RcodeRefused), good, dns.RcodeSuccess, 0, 0},
-		"the first says there is no": {always(dns.RcodeNameError), good, dns.RcodeNameError, 0, 0},
-		"both refuse":                {always(dns.RcodeRefused), always(dns.RcodeRefused), dns.RcodeRefused, 0, 0},
-		"both are silent":            {silent, silent, dns.RcodeServerFailure, 2*tryFor + 4*retryFor, 6 * retryFor},
-		"nobody is there":            {nil, nil, dns.RcodeServerFailure, 6 * minPause, 6 * minPause},
+		"first responds":         {good, silent, dns.RcodeSuccess, 0, 0},
+		"first times out":        {silent, good, dns.RcodeSuccess, tryFor, 0},
+		"first is not listening": {nil, good, dns.RcodeSuccess, minPause, 0},
+		"first returns SERVFAIL": {always(dns.RcodeServerFailure), good, dns.RcodeSuccess, 0, 0},
+		"first returns REFUSED":  {always(dns.RcodeRefused), good, dns.RcodeSuccess, 0, 0},
+		"first returns NXDOMAIN": {always(dns.RcodeNameError), good, dns.RcodeNameError, 0, 0},
+		"both return REFUSED":    {always(dns.RcodeRefused), always(dns.RcodeRefused), dns.RcodeRefused, 0, 0},
+		"both time out":          {silent, silent, dns.RcodeServerFailure, 2*tryFor + 4*retryFor, 6 * retryFor},
+		"neither is listening":   {nil, nil, dns.RcodeServerFailure, 6 * minPause, 6 * minPause},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: tt.first, second: tt.second}}
@@ -155,9 +155,9 @@ func TestWithoutEDNS(t *testing.T) {
 	})
 }
 
-// TestForged checks that mismatched responses are ignored. After several of them, the query is
+// TestSpoofedResponsesAreIgnored checks that mismatched responses are ignored. After several of them, the query is
 // resent in a way that cannot be spoofed by guessing.
-func TestForged(t *testing.T) {
+func TestSpoofedResponsesAreIgnored(t *testing.T) {
 	forge := map[string]func(m *dns.Msg){
 		"id":       func(m *dns.Msg) { m.Id++ },
 		"name":     func(m *dns.Msg) { m.Question[0].Name = "example.org." },
@@ -194,9 +194,9 @@ func TestForged(t *testing.T) {
 	}
 }
 
-// TestOnlyOthersAreAsked checks that a task that lists its own resolver as an upstream causes no
+// TestResolverDoesNotQueryItself checks that a task that lists its own resolver as an upstream causes no
 // loop.
-func TestOnlyOthersAreAsked(t *testing.T) {
+func TestResolverDoesNotQueryItself(t *testing.T) {
 	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9")}}
 	bubble(t, s, Config{}, func(fw *Forwarder) {
 		loop := two
@@ -214,9 +214,9 @@ func TestOnlyOthersAreAsked(t *testing.T) {
 	})
 }
 
-// TestCircle checks that an upstream that forwards the query back waits on itself once and causes
+// TestForwardingLoop checks that an upstream that forwards the query back waits on itself once and causes
 // no query storm.
-func TestCircle(t *testing.T) {
+func TestForwardingLoop(t *testing.T) {
 	var fw *Forwarder
 	s := &servers{says: make(map[string]func(string, *dns.Msg) []*dns.Msg)}
 	s.says[first] = func(_ string, q *dns.Msg) []*dns.Msg {

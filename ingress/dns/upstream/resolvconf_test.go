@@ -12,16 +12,16 @@ import (
 	"github.com/miekg/dns"
 )
 
-func TestChoose(t *testing.T) {
+func TestSelectServers(t *testing.T) {
 	for name, tt := range map[string]struct{ conf, resolved, want string }{
-		"as listed":         {"search a.example\n# comment\nnameserver 192.0.2.1\nnameserver\t2001:db8::1\n", "", "[192.0.2.1:53 [2001:db8::1]:53]"},
-		"twice":             {"nameserver 192.0.2.1\nnameserver 192.0.2.1", "", "[192.0.2.1:53]"},
-		"zone":              {"nameserver fe80::1%eth0", "", "[[fe80::1%eth0]:53]"},
-		"stub":              {"nameserver 127.0.0.53\noptions edns0", "nameserver 192.0.2.7\nnameserver 192.0.2.8", "[192.0.2.7:53 192.0.2.8:53]"},
-		"stub without file": {"nameserver 127.0.0.53", "", "[127.0.0.53:53]"},
-		"stub and another":  {"nameserver 127.0.0.53\nnameserver 192.0.2.1", "nameserver 192.0.2.7", "[192.0.2.1:53 192.0.2.7:53]"},
-		"of the node's own": {"nameserver 127.0.0.1", "nameserver 192.0.2.7", "[127.0.0.1:53]"},
-		"none":              {"nameserver nonsense\nnameserver", "nameserver 192.0.2.7", "[8.8.8.8:53 8.8.4.4:53]"},
+		"as listed":                {"search a.example\n# comment\nnameserver 192.0.2.1\nnameserver\t2001:db8::1\n", "", "[192.0.2.1:53 [2001:db8::1]:53]"},
+		"twice":                    {"nameserver 192.0.2.1\nnameserver 192.0.2.1", "", "[192.0.2.1:53]"},
+		"zone":                     {"nameserver fe80::1%eth0", "", "[[fe80::1%eth0]:53]"},
+		"stub":                     {"nameserver 127.0.0.53\noptions edns0", "nameserver 192.0.2.7\nnameserver 192.0.2.8", "[192.0.2.7:53 192.0.2.8:53]"},
+		"stub without file":        {"nameserver 127.0.0.53", "", "[127.0.0.53:53]"},
+		"stub and another server":  {"nameserver 127.0.0.53\nnameserver 192.0.2.1", "nameserver 192.0.2.7", "[192.0.2.1:53 192.0.2.7:53]"},
+		"local server on loopback": {"nameserver 127.0.0.1", "nameserver 192.0.2.7", "[127.0.0.1:53]"},
+		"none":                     {"nameserver nonsense\nnameserver", "nameserver 192.0.2.7", "[8.8.8.8:53 8.8.4.4:53]"},
 	} {
 		if got := fmt.Sprint(choose(tt.conf, tt.resolved)); got != tt.want {
 			t.Errorf("%s: %s, want %s", name, got, tt.want)
@@ -29,9 +29,9 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-// TestNodesServers checks that a client without its own servers uses the node's current servers,
+// TestNodeServersAreDefault checks that a client without its own servers uses the node's current servers,
 // from the node's namespace.
-func TestNodesServers(t *testing.T) {
+func TestNodeServersAreDefault(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "resolv.conf")
 	write := func(content string) {

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestEqualParts checks that the comparison covers every field of a port and a service.
-func TestEqualParts(t *testing.T) {
+// TestEqualComparesEveryField checks that the comparison covers every field of a port and a service.
+func TestEqualComparesEveryField(t *testing.T) {
 	eachField(t, Port.equal, Port{
 		Protocol: 6, Published: 1, HostMode: true, Endpoints: []Endpoint{{}}, At: netip.MustParsePrefix("::/0"), Allow: []netip.Prefix{{}}, OnDemand: "web",
 	})

@@ -33,13 +33,13 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// TestBadNodeIsLeftOut checks that one node's invalid data does not block mesh updates on other
+// TestInvalidNodeIsDropped checks that one node's invalid data does not block mesh updates on other
 // nodes.
-func TestBadNodeIsLeftOut(t *testing.T) {
+func TestInvalidNodeIsDropped(t *testing.T) {
 	tests := map[string]func(*desired.Want){
 		"index too large":      func(w *desired.Want) { w.Nodes[0].Index = reserved.MaxNodeIndex + 1 },
 		"index of this node":   func(w *desired.Want) { w.Nodes[0].Index = w.Self.Index },
-		"index of another":     func(w *desired.Want) { w.Nodes = append(w.Nodes, w.Nodes[0]) },
+		"duplicate index":      func(w *desired.Want) { w.Nodes = append(w.Nodes, w.Nodes[0]) },
 		"no data-path address": func(w *desired.Want) { w.Nodes[0].Underlay = netip.Addr{} },
 		"mixed families":       func(w *desired.Want) { w.Nodes[0].Underlay = addr("fd77::1") },
 	}
@@ -83,12 +83,12 @@ func TestVIPEndpoints(t *testing.T) {
 // TestChangeOfRequiresFullPlan checks the changes that force a full rebuild.
 func TestChangeOfRequiresFullPlan(t *testing.T) {
 	for name, alter := range map[string]func(*desired.Want){
-		"another address here":      func(w *desired.Want) { w.Self.Underlay = addr("10.77.0.99") },
-		"a network more":            func(w *desired.Want) { w.Networks = append(desiredtest.LabNetworks(), w.Networks...) },
-		"a port of the node's own":  func(w *desired.Want) { w.Own = []desired.Listener{{Protocol: unix.IPPROTO_TCP, Port: 2377}} },
-		"a node less":               func(w *desired.Want) { w.Nodes = w.Nodes[1:] },
-		"another address of a node": func(w *desired.Want) { w.Nodes[1].Addrs = nil },
-		"another port between them": func(w *desired.Want) { w.Port = 4790 },
+		"own data-path address changed": func(w *desired.Want) { w.Self.Underlay = addr("10.77.0.99") },
+		"network added":                 func(w *desired.Want) { w.Networks = append(desiredtest.LabNetworks(), w.Networks...) },
+		"own cluster port added":        func(w *desired.Want) { w.Own = []desired.Listener{{Protocol: unix.IPPROTO_TCP, Port: 2377}} },
+		"node removed":                  func(w *desired.Want) { w.Nodes = w.Nodes[1:] },
+		"node addresses changed":        func(w *desired.Want) { w.Nodes[1].Addrs = nil },
+		"VXLAN port changed":            func(w *desired.Want) { w.Port = 4790 },
 	} {
 		w := desiredtest.Example()
 		alter(w)

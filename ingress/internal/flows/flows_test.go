@@ -30,25 +30,25 @@ func TestStale(t *testing.T) {
 		called, server string
 		want           bool
 	}{
-		"tcp to a task here":                  {6, "10.77.0.101:8111", "10.88.0.10:80", false},
-		"tcp to a task elsewhere":             {6, "10.77.0.101:8111", "10.88.0.11:80", false},
-		"tcp to a task no longer an endpoint": {6, "10.77.0.101:9999", "10.88.0.11:80", false},
-		"tcp to a task that is gone":          {6, "10.77.0.101:8111", "10.88.0.99:80", true},
-		"tcp that another node sent here":     {6, "10.88.0.10:80", "10.88.0.10:80", false},
-		"the same, and the task is gone":      {6, "10.88.0.99:80", "10.88.0.99:80", true},
-		"tcp of the node":                     {6, "10.77.0.101:22", "10.77.0.101:22", false},
-		"tcp translated by others":            {6, "10.77.0.101:81", "172.17.0.2:80", false},
-		"udp to an endpoint":                  {17, "10.77.0.101:53", "10.88.0.10:80", false},
-		"udp to a task not an endpoint":       {17, "10.77.0.101:53", "10.88.0.11:80", true},
-		"udp that another node sent here":     {17, "10.88.0.10:80", "10.88.0.10:80", false},
-		"udp from before the port":            {17, "10.77.0.101:53", "10.77.0.101:53", true},
-		"udp of the node":                     {17, "10.77.0.101:123", "10.77.0.101:123", false},
-		"udp to another's port":               {17, "8.8.8.8:53", "8.8.8.8:53", false},
-		"udp by a virtual address":            {17, "10.88.9.250:7", "10.88.0.11:7", false},
-		"udp by that, to no endpoint":         {17, "[fd88::fa]:7", "[fd88::10]:7", true},
-		"tcp by that, to no endpoint":         {6, "[fd88::fa]:7", "[fd88::10]:7", false},
-		"udp by one without endpoints":        {17, "10.88.9.251:7", "10.88.0.11:7", true},
-		"udp by one that is gone":             {17, "10.88.9.252:7", "10.88.0.11:7", true},
+		"tcp to a local task":                      {6, "10.77.0.101:8111", "10.88.0.10:80", false},
+		"tcp to a remote task":                     {6, "10.77.0.101:8111", "10.88.0.11:80", false},
+		"tcp to a former endpoint":                 {6, "10.77.0.101:9999", "10.88.0.11:80", false},
+		"tcp to a removed task":                    {6, "10.77.0.101:8111", "10.88.0.99:80", true},
+		"tcp via another node":                     {6, "10.88.0.10:80", "10.88.0.10:80", false},
+		"tcp via another node to a removed task":   {6, "10.88.0.99:80", "10.88.0.99:80", true},
+		"tcp to the node itself":                   {6, "10.77.0.101:22", "10.77.0.101:22", false},
+		"tcp translated by other software":         {6, "10.77.0.101:81", "172.17.0.2:80", false},
+		"udp to an endpoint":                       {17, "10.77.0.101:53", "10.88.0.10:80", false},
+		"udp to a task that is not an endpoint":    {17, "10.77.0.101:53", "10.88.0.11:80", true},
+		"udp via another node":                     {17, "10.88.0.10:80", "10.88.0.10:80", false},
+		"udp that predates the published port":     {17, "10.77.0.101:53", "10.77.0.101:53", true},
+		"udp to the node itself":                   {17, "10.77.0.101:123", "10.77.0.101:123", false},
+		"udp to the same port on an external host": {17, "8.8.8.8:53", "8.8.8.8:53", false},
+		"udp via a VIP":                            {17, "10.88.9.250:7", "10.88.0.11:7", false},
+		"udp via a VIP to a former endpoint":       {17, "[fd88::fa]:7", "[fd88::10]:7", true},
+		"tcp via a VIP to a former endpoint":       {6, "[fd88::fa]:7", "[fd88::10]:7", false},
+		"udp via a VIP without endpoints":          {17, "10.88.9.251:7", "10.88.0.11:7", true},
+		"udp via a removed VIP":                    {17, "10.88.9.252:7", "10.88.0.11:7", true},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -59,9 +59,9 @@ func TestStale(t *testing.T) {
 	}
 }
 
-// TestStaleOfGuard checks that flows from callers that the network policy no longer allows are cut.
+// TestStaleUnderNetworkPolicy checks that flows from callers that the network policy no longer allows are cut.
 // The node's own flows are kept, and so are all flows if the task only rejects new calls.
-func TestStaleOfGuard(t *testing.T) {
+func TestStaleUnderNetworkPolicy(t *testing.T) {
 	for _, callers := range [][]desired.Caller{nil, {{From: []netip.Prefix{cidr.Host(addr("10.88.0.11"))}}}} {
 		w := desiredtest.Example()
 		w.Guards = []desired.Guard{{Tasks: []netip.Addr{addr("10.88.0.10")}, Callers: callers}}
@@ -76,8 +76,8 @@ func TestStaleOfGuard(t *testing.T) {
 	}
 }
 
-// TestStaleStates checks that flows closed by both sides are left alone; see isClosed.
-func TestStaleStates(t *testing.T) {
+// TestClosedFlowsAreNotStale checks that flows closed by both sides are left alone; see isClosed.
+func TestClosedFlowsAreNotStale(t *testing.T) {
 	s := newClassifier(desiredtest.Example(), nil)
 	for state, want := range map[uint8]bool{conntrack.TCPSynSent: true, 3: true, conntrack.TCPCloseWait: true, conntrack.TCPTimeWait - 1: true, conntrack.TCPTimeWait: false, conntrack.TCPTimeWait + 1: true} {
 		if got := s.isStale(flow(6, "10.77.0.101:8111", "10.88.0.99:80", state)); got != want {
@@ -86,8 +86,8 @@ func TestStaleStates(t *testing.T) {
 	}
 }
 
-// TestStaleOfChange checks that only flows affected by a change are stale.
-func TestStaleOfChange(t *testing.T) {
+// TestStaleAfterChange checks that only flows affected by a change are stale.
+func TestStaleAfterChange(t *testing.T) {
 	a, b := desiredtest.Example().Ports[0].Endpoints[1], desiredtest.Example().Ports[0].Endpoints[0]
 	old, w := desiredtest.Example(), desiredtest.Example()
 	old.Ports[1].Endpoints = []desired.Endpoint{a, b}
@@ -104,13 +104,13 @@ func TestStaleOfChange(t *testing.T) {
 		flow *conntrack.Flow
 		want bool
 	}{
-		"by the port, to who left":          {flow(17, "10.77.0.101:53", "10.88.0.11:80", 0), true},
-		"by the port, to who is left":       {flow(17, "10.77.0.101:53", "10.88.0.10:80", 0), false},
-		"by a virtual address, to who left": {flow(17, "10.88.9.250:53", "10.88.0.11:53", 0), false},
-		"by another port, to who left":      {flow(17, "10.77.0.101:54", "10.88.0.11:80", 0), false},
-		"tcp, to who left":                  {flow(6, "10.77.0.101:8111", "10.88.0.11:80", 3), false},
-		"to who is gone":                    {flow(6, "10.77.0.101:8111", "10.88.0.13:80", 3), true},
-		"to who has come":                   {flow(6, "10.77.0.101:8111", "10.88.0.12:80", 3), false},
+		"udp via the port to a removed endpoint":       {flow(17, "10.77.0.101:53", "10.88.0.11:80", 0), true},
+		"udp via the port to a remaining endpoint":     {flow(17, "10.77.0.101:53", "10.88.0.10:80", 0), false},
+		"udp via a VIP to the port's removed endpoint": {flow(17, "10.88.9.250:53", "10.88.0.11:53", 0), false},
+		"udp via another port to the removed endpoint": {flow(17, "10.77.0.101:54", "10.88.0.11:80", 0), false},
+		"tcp to a removed endpoint":                    {flow(6, "10.77.0.101:8111", "10.88.0.11:80", 3), false},
+		"tcp to a removed task":                        {flow(6, "10.77.0.101:8111", "10.88.0.13:80", 3), true},
+		"tcp to a new task":                            {flow(6, "10.77.0.101:8111", "10.88.0.12:80", 3), false},
 	} {
 		if got := s.isStale(tt.flow); got != tt.want {
 			t.Errorf("%s: stale is %t, want %t", name, got, tt.want)
@@ -129,31 +129,31 @@ func TestFilters(t *testing.T) {
 		change func(old, w *desired.Want)
 		want   []conntrack.Filter
 	}{
-		"nothing":        {func(_, _ *desired.Want) {}, nil},
-		"a task is gone": {func(_, w *desired.Want) { w.Nodes[0].Attachments = nil }, []conntrack.Filter{{Servers: gone}}},
-		"a node is down": {func(_, w *desired.Want) { w.Nodes = w.Nodes[1:] }, []conntrack.Filter{{Servers: gone}}},
-		"a task is new":  {func(old, _ *desired.Want) { old.Nodes[0].Attachments = nil }, nil},
-		"TCP leaves":     {func(_, w *desired.Want) { w.Ports[0].Endpoints = nil }, nil},
-		"UDP leaves":     {func(old, _ *desired.Want) { udp(old, 54, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
-		"UDP leaves, one of two": {func(old, w *desired.Want) {
+		"nothing":               {func(_, _ *desired.Want) {}, nil},
+		"task removed":          {func(_, w *desired.Want) { w.Nodes[0].Attachments = nil }, []conntrack.Filter{{Servers: gone}}},
+		"node down":             {func(_, w *desired.Want) { w.Nodes = w.Nodes[1:] }, []conntrack.Filter{{Servers: gone}}},
+		"task added":            {func(old, _ *desired.Want) { old.Nodes[0].Attachments = nil }, nil},
+		"TCP endpoints removed": {func(_, w *desired.Want) { w.Ports[0].Endpoints = nil }, nil},
+		"UDP endpoint removed":  {func(old, _ *desired.Want) { udp(old, 54, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
+		"one of two UDP endpoints removed": {func(old, w *desired.Want) {
 			udp(old, 54, b, w.Ports[1].Endpoints[0])
 			udp(w, 54, w.Ports[1].Endpoints[0])
 		}, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
-		"UDP leaves, and is gone":    {func(old, w *desired.Want) { udp(old, 54, b); w.Nodes[0].Attachments = nil }, []conntrack.Filter{{Servers: gone}}},
-		"UDP is published":           {func(_, w *desired.Want) { udp(w, 54, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Port: 54}}},
-		"UDP has its first endpoint": {func(old, w *desired.Want) { udp(old, 54); udp(w, 54, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Port: 54}}},
-		"UDP has another endpoint": {func(_, w *desired.Want) {
+		"UDP endpoint and its task removed": {func(old, w *desired.Want) { udp(old, 54, b); w.Nodes[0].Attachments = nil }, []conntrack.Filter{{Servers: gone}}},
+		"UDP port published":                {func(_, w *desired.Want) { udp(w, 54, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Port: 54}}},
+		"first UDP endpoint added":          {func(old, w *desired.Want) { udp(old, 54); udp(w, 54, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Port: 54}}},
+		"another UDP endpoint added": {func(_, w *desired.Want) {
 			w.Ports[1].Endpoints = append([]desired.Endpoint{b}, w.Ports[1].Endpoints...)
 		}, nil},
-		"UDP is published, many":      {func(_, w *desired.Want) { udp(w, 54, b); udp(w, 55, b); udp(w, 56, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP}}},
-		"UDP is published, to nobody": {func(_, w *desired.Want) { udp(w, 54) }, nil},
-		"TCP is published":            {func(old, _ *desired.Want) { old.Ports = old.Ports[1:] }, nil},
-		"a service's endpoint leaves": {func(_, w *desired.Want) { desiredtest.PutServices(w, desiredtest.ExampleService(addr("10.88.0.10"))) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
-		"a service is gone": {func(old, w *desired.Want) {
+		"many UDP ports published":             {func(_, w *desired.Want) { udp(w, 54, b); udp(w, 55, b); udp(w, 56, b) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP}}},
+		"UDP port published without endpoints": {func(_, w *desired.Want) { udp(w, 54) }, nil},
+		"TCP port published":                   {func(old, _ *desired.Want) { old.Ports = old.Ports[1:] }, nil},
+		"service endpoint removed":             {func(_, w *desired.Want) { desiredtest.PutServices(w, desiredtest.ExampleService(addr("10.88.0.10"))) }, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
+		"service removed": {func(old, w *desired.Want) {
 			desiredtest.PutServices(old, desiredtest.ExampleService(gone...))
 			w.Services = desiredtest.Services()
 		}, []conntrack.Filter{{Protocol: unix.IPPROTO_UDP, Servers: gone}}},
-		"a service is new": {func(old, _ *desired.Want) { old.Services = desiredtest.Services() }, nil},
+		"service added": {func(old, _ *desired.Want) { old.Services = desiredtest.Services() }, nil},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -178,12 +178,12 @@ func TestConnected(t *testing.T) {
 		flow *conntrack.Flow
 		want bool
 	}{
-		"translated here":   {flow(6, "10.77.0.101:8111", "10.88.0.10:80", established), true},
-		"translated before": {flow(6, "10.88.0.10:80", "10.88.0.10:80", established), true},
-		"ended":             {flow(6, "10.88.0.10:80", "10.88.0.10:80", timeWait), false},
-		"by a virtual one":  {flow(6, "10.88.9.250:80", "10.88.0.10:80", established), true},
-		"of the task's own": {&conntrack.Flow{Protocol: 6, Client: addr("10.88.0.10"), Server: netip.MustParseAddrPort("10.88.0.10:80"), TCPState: established}, false},
-		"udp":               {flow(17, "10.77.0.101:53", "10.88.0.10:80", 0), false},
+		"translated by this node":    {flow(6, "10.77.0.101:8111", "10.88.0.10:80", established), true},
+		"translated by another node": {flow(6, "10.88.0.10:80", "10.88.0.10:80", established), true},
+		"closed":                     {flow(6, "10.88.0.10:80", "10.88.0.10:80", timeWait), false},
+		"via a VIP":                  {flow(6, "10.88.9.250:80", "10.88.0.10:80", established), true},
+		"task to itself":             {&conntrack.Flow{Protocol: 6, Client: addr("10.88.0.10"), Server: netip.MustParseAddrPort("10.88.0.10:80"), TCPState: established}, false},
+		"udp":                        {flow(17, "10.77.0.101:53", "10.88.0.10:80", 0), false},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

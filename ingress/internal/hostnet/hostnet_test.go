@@ -13,18 +13,18 @@ func TestOverlaps(t *testing.T) {
 		own              bool
 		conflicts, wider bool
 	}{
-		"another network":          {"192.0.2.0/24", true, false, false},
-		"a part":                   {"10.128.3.0/24", true, true, false},
-		"the same":                 {"10.128.0.0/16", true, true, false},
-		"a wider network":          {"10.0.0.0/8", true, true, false},
-		"a route to a part":        {"10.128.3.7/32", false, true, false},
-		"a wider route":            {"10.0.0.0/8", false, false, true},
-		"a part of IPv6":           {"fd12::/80", true, true, false},
-		"zeroconf":                 {"169.254.0.0/16", true, false, false},
-		"a part of the tunnel":     {"169.254.200.0/24", true, true, false},
-		"the tunnel's IPv6":        {"fd6d:7573:7465:7200::/64", false, true, false},
-		"a cloud's metadata":       {"169.254.169.254/32", false, false, false},
-		"a cloud's other metadata": {"169.254.170.2/32", false, false, false},
+		"disjoint network":              {"192.0.2.0/24", true, false, false},
+		"narrower network":              {"10.128.3.0/24", true, true, false},
+		"same network":                  {"10.128.0.0/16", true, true, false},
+		"a wider network":               {"10.0.0.0/8", true, true, false},
+		"narrower route":                {"10.128.3.7/32", false, true, false},
+		"a wider route":                 {"10.0.0.0/8", false, false, true},
+		"narrower IPv6 network":         {"fd12::/80", true, true, false},
+		"zeroconf":                      {"169.254.0.0/16", true, false, false},
+		"inside the tunnel range":       {"169.254.200.0/24", true, true, false},
+		"IPv6 tunnel range":             {"fd6d:7573:7465:7200::/64", false, true, false},
+		"cloud metadata address":        {"169.254.169.254/32", false, false, false},
+		"second cloud metadata address": {"169.254.170.2/32", false, false, false},
 	}
 	for name, tt := range tests {
 		near := []Network{{Prefix: netip.MustParsePrefix(tt.prefix), Device: "eth0", Own: tt.own}}

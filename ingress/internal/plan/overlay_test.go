@@ -22,10 +22,10 @@ func TestEncryption(t *testing.T) {
 		overlays []int // MTU of each
 		mtu      int   // of WireGuard; 0 for none
 	}{
-		"nothing":         {desiredtest.Example(), []int{1450}, 0},
-		"a network":       {desiredtest.EncryptedExample(false), []int{1450, 1390}, 1440},
-		"a network, IPv6": {v6, []int{1430, 1370}, 1420},
-		"all":             {desiredtest.EncryptedExample(true), []int{1390}, 1440},
+		"nothing":                              {desiredtest.Example(), []int{1450}, 0},
+		"one encrypted network":                {desiredtest.EncryptedExample(false), []int{1450, 1390}, 1440},
+		"one encrypted network, IPv6 underlay": {v6, []int{1430, 1370}, 1420},
+		"all":                                  {desiredtest.EncryptedExample(true), []int{1390}, 1440},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -87,9 +87,9 @@ func TestPlan(t *testing.T) {
 	}
 }
 
-// TestNodeClaimsTask checks that a node that claims the address of another node's task can neither
+// TestNodeCannotClaimTaskAddress checks that a node that claims the address of another node's task can neither
 // receive that task's traffic nor impersonate it.
-func TestNodeClaimsTask(t *testing.T) {
+func TestNodeCannotClaimTaskAddress(t *testing.T) {
 	w := desiredtest.Example()
 	w.Nodes[1].Addrs = append(w.Nodes[1].Addrs, addr("10.88.0.0"), addr("10.88.0.11"), addr("10.88.255.255"), addr("fd88::11"))
 	if lines := netstate.Drift(Build(w, exampleFacts()), Build(desiredtest.Example(), exampleFacts())); len(lines) > 0 {
@@ -130,9 +130,9 @@ func TestPlanOfTwoNetworks(t *testing.T) {
 	}
 }
 
-// TestPlanOfAServiceThatMoves checks that planning is deterministic with two VIPs of one family.
+// TestPlanWithTwoVIPsIsDeterministic checks that planning is deterministic with two VIPs of one family.
 // Otherwise drift would be reported at random.
-func TestPlanOfAServiceThatMoves(t *testing.T) {
+func TestPlanWithTwoVIPsIsDeterministic(t *testing.T) {
 	w := desiredtest.Example()
 	w.Services = desiredtest.Services(desired.Service{Virtual: []netip.Addr{addr("10.88.9.250"), addr("10.88.9.249")}, Endpoints: desired.TaskAddrs(w.Tasks[0])})
 	first := Elements(w, exampleFacts())

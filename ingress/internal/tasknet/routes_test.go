@@ -24,12 +24,12 @@ func TestRoutes(t *testing.T) {
 		attachments []desired.Attachment
 		want        string
 	}{
-		"nowhere":                     {nil, ""},
-		"published ports alone":       {[]desired.Attachment{in("ingress", "10.88.0.9", "fd88::9")}, "0.0.0.0/0 from 10.88.0.9, ::/0 from fd88::9"},
-		"its id need not be known":    {[]desired.Attachment{in("", "10.88.0.9")}, "0.0.0.0/0 from 10.88.0.9"},
-		"a network":                   {[]desired.Attachment{in("ingress", "10.88.0.9"), in("front", "10.1.0.9")}, "0.0.0.0/0 from 10.88.0.9, 10.1.0.0/24 from 10.1.0.9"},
-		"IPv6 in the second alone":    {[]desired.Attachment{in("ingress", "10.88.0.9"), in("front", "fd01::9")}, "0.0.0.0/0 from 10.88.0.9, ::/0 from fd01::9, fd01::/64 from fd01::9"},
-		"a network that nobody named": {[]desired.Attachment{in("ingress", "10.88.0.9"), in("side", "10.3.0.9")}, "this node has not received network side: unavailable"},
+		"nowhere":                       {nil, ""},
+		"ingress network only":          {[]desired.Attachment{in("ingress", "10.88.0.9", "fd88::9")}, "0.0.0.0/0 from 10.88.0.9, ::/0 from fd88::9"},
+		"ingress network without an ID": {[]desired.Attachment{in("", "10.88.0.9")}, "0.0.0.0/0 from 10.88.0.9"},
+		"one user network":              {[]desired.Attachment{in("ingress", "10.88.0.9"), in("front", "10.1.0.9")}, "0.0.0.0/0 from 10.88.0.9, 10.1.0.0/24 from 10.1.0.9"},
+		"IPv6 only in the user network": {[]desired.Attachment{in("ingress", "10.88.0.9"), in("front", "fd01::9")}, "0.0.0.0/0 from 10.88.0.9, ::/0 from fd01::9, fd01::/64 from fd01::9"},
+		"unknown network":               {[]desired.Attachment{in("ingress", "10.88.0.9"), in("side", "10.3.0.9")}, "this node has not received network side: unavailable"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -49,8 +49,8 @@ func TestRoutes(t *testing.T) {
 	}
 }
 
-// TestRoutesOfPublishedPorts checks that a task's replies to clients use the ingress network's MTU.
-func TestRoutesOfPublishedPorts(t *testing.T) {
+// TestDefaultRouteUsesIngressMTU checks that a task's replies to clients use the ingress network's MTU.
+func TestDefaultRouteUsesIngressMTU(t *testing.T) {
 	networks := desiredtest.LabNetworks()
 	networks[0].ID, networks[0].MTU = "ingress", 1300
 	list, err := Routes(desired.Task{Attachments: []desired.Attachment{{Network: "ingress", Addrs: []netip.Addr{addr("10.88.0.9")}}, {Network: "front", Addrs: []netip.Addr{addr("10.1.0.9")}}}}, networks)

@@ -10,9 +10,9 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 )
 
-// TestWatchIgnores checks that unrelated changes and the daemon's own changes do not trigger a
+// TestIrrelevantNotificationsAreIgnored checks that unrelated changes and the daemon's own changes do not trigger a
 // check.
-func TestWatchIgnores(t *testing.T) {
+func TestIrrelevantNotificationsAreIgnored(t *testing.T) {
 	generation := func(comm string) []byte {
 		b, err := netlink.MarshalAttributes([]netlink.Attribute{{Type: unix.NFTA_GEN_PROC_NAME, Data: append([]byte(comm), 0)}})
 		if err != nil {
@@ -33,18 +33,18 @@ func TestWatchIgnores(t *testing.T) {
 		m        netlink.Message
 		want     bool
 	}{
-		"others' transaction":       {rules, message(newGeneration, generation("nft")...), true},
-		"our transaction":           {rules, message(newGeneration, generation("muster")...), false},
-		"a part of a transaction":   {rules, message(unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_DELTABLE), false},
-		"our route is gone":         {route, message(unix.RTM_DELROUTE, 2, 32, 0, 0, 254, reserved.RouteProtocol), true},
-		"another's route is gone":   {route, message(unix.RTM_DELROUTE, 2, 32, 0, 0, 254, unix.RTPROT_BOOT), false},
-		"a route is new":            {route, message(unix.RTM_NEWROUTE, 2, 32, 0, 0, 254, reserved.RouteProtocol), false},
-		"our neighbour is gone":     {route, message(unix.RTM_DELNEIGH, 2, 0, 0, 0, 7, 0, 0, 0), true},
-		"another's is gone":         {route, message(unix.RTM_DELNEIGH, 2, 0, 0, 0, 8, 0, 0, 0), false},
-		"a notice is cut off":       {route, message(unix.RTM_DELNEIGH, 2), false},
-		"a setting has changed":     {route, message(unix.RTM_NEWNETCONF), true},
-		"an address has come":       {route, message(unix.RTM_NEWADDR), false},
-		"a generation without name": {rules, message(newGeneration), false},
+		"third-party transaction":           {rules, message(newGeneration, generation("nft")...), true},
+		"our transaction":                   {rules, message(newGeneration, generation("muster")...), false},
+		"message inside a transaction":      {rules, message(unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_DELTABLE), false},
+		"our route deleted":                 {route, message(unix.RTM_DELROUTE, 2, 32, 0, 0, 254, reserved.RouteProtocol), true},
+		"third-party route deleted":         {route, message(unix.RTM_DELROUTE, 2, 32, 0, 0, 254, unix.RTPROT_BOOT), false},
+		"route added":                       {route, message(unix.RTM_NEWROUTE, 2, 32, 0, 0, 254, reserved.RouteProtocol), false},
+		"our neighbor deleted":              {route, message(unix.RTM_DELNEIGH, 2, 0, 0, 0, 7, 0, 0, 0), true},
+		"third-party neighbor deleted":      {route, message(unix.RTM_DELNEIGH, 2, 0, 0, 0, 8, 0, 0, 0), false},
+		"truncated notification":            {route, message(unix.RTM_DELNEIGH, 2), false},
+		"setting changed":                   {route, message(unix.RTM_NEWNETCONF), true},
+		"address added":                     {route, message(unix.RTM_NEWADDR), false},
+		"generation without a process name": {rules, message(newGeneration), false},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -19,9 +19,9 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// many returns a desired state with published ports that each have three endpoints on one other
-// node, and a service with its own VIP.
-func many(self Node, ports int) *Want {
+// wantWithPorts returns a desired state with published ports that each have three endpoints on one
+// other node, and a service with its own VIP.
+func wantWithPorts(self Node, ports int) *Want {
 	w := &Want{
 		Self:     self,
 		Nodes:    []Node{{ID: "other", Index: 2, Underlay: netip.MustParseAddr("10.77.0.102"), Attachments: desiredtest.Attachments()}},
@@ -50,11 +50,11 @@ func serviceOf(p Port) Service {
 	return s
 }
 
-// TestReadBackManyEndpoints reads back 21,000 endpoints: the library must not lose any.
+// TestReadBackManyEndpoints reads back 21,000 endpoints. The nftables library must not lose any.
 func TestReadBackManyEndpoints(t *testing.T) {
 	l := newLab(t, 1, false)
 	n := l.nodes[0]
-	n.plane.Set(many(n.Node, 7000))
+	n.plane.Set(wantWithPorts(n.Node, 7000))
 	if err := n.plane.apply(t.Context(), false); err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +70,7 @@ func BenchmarkApply(b *testing.B) {
 				b.StopTimer()
 				l := newLab(b, 1, false)
 				n := l.nodes[0]
-				n.plane.Set(many(n.Node, ports))
+				n.plane.Set(wantWithPorts(n.Node, ports))
 				b.StartTimer()
 				if err := n.plane.apply(b.Context(), false); err != nil {
 					b.Fatal(err)
@@ -80,7 +80,7 @@ func BenchmarkApply(b *testing.B) {
 		b.Run(fmt.Sprintf("endpoints=%d/one", 3*ports), func(b *testing.B) {
 			l := newLab(b, 1, false)
 			n := l.nodes[0]
-			with, without := many(n.Node, ports), many(n.Node, ports-1)
+			with, without := wantWithPorts(n.Node, ports), wantWithPorts(n.Node, ports-1)
 			for b.Loop() {
 				with, without = without, with
 				n.plane.Set(with)
@@ -92,7 +92,7 @@ func BenchmarkApply(b *testing.B) {
 		b.Run(fmt.Sprintf("endpoints=%d/compare", 3*ports), func(b *testing.B) {
 			l := newLab(b, 1, false)
 			n := l.nodes[0]
-			n.plane.Set(many(n.Node, ports))
+			n.plane.Set(wantWithPorts(n.Node, ports))
 			for b.Loop() {
 				if err := n.plane.apply(b.Context(), true); err != nil {
 					b.Fatal(err)
@@ -108,14 +108,14 @@ func TestChurn(t *testing.T) {
 	l := newLab(t, 1, false)
 	n := l.nodes[0]
 	rng := rand.New(rand.NewPCG(1, 2))
-	w := many(n.Node, 40)
+	w := wantWithPorts(n.Node, 40)
 	for step := range 60 {
 		next := *w
 		next.Ports, next.Services = nil, desiredtest.Services()
 		for _, p := range w.Ports {
 			switch k := rng.IntN(6); {
 			case k < 4:
-				p.Endpoints = p.Endpoints[:k] // none to three
+				p.Endpoints = p.Endpoints[:k] // zero to three endpoints
 			case k == 4:
 				continue
 			}
@@ -136,7 +136,7 @@ func TestChurn(t *testing.T) {
 // few and many other services.
 func BenchmarkFirstPacket(b *testing.B) {
 	const rounds, calls = 50, 100
-	few, many := callAmong(b, 10), callAmong(b, 10_000)
+	few, many := newLatencyProbe(b, 10), newLatencyProbe(b, 10_000)
 	var amongFew, amongMany []float64
 	for b.Loop() {
 		for range rounds {
@@ -147,9 +147,10 @@ func BenchmarkFirstPacket(b *testing.B) {
 	reportMedian(b, "µs-among-10000", amongMany)
 }
 
-// callAmong creates a node with one service among others, and one network per ten services. The
-// returned function calls the service and returns each latency in µs.
-func callAmong(b *testing.B, others int) func(calls int) []float64 {
+// newLatencyProbe creates a node with one service to call, the given number of other services, and
+// one network per ten services. The returned function calls the service and returns each latency in
+// µs.
+func newLatencyProbe(b *testing.B, others int) func(calls int) []float64 {
 	b.Helper()
 	l := newLab(b, 1, false)
 	l.apply()
@@ -169,7 +170,7 @@ func callAmong(b *testing.B, others int) func(calls int) []float64 {
 		b.Fatal(err)
 	}
 	return func(calls int) (took []float64) {
-		err := namespace.In(l.of(client), func() error {
+		err := namespace.In(l.netnsOf(client), func() error {
 			for range calls {
 				c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(called, 80)))
 				if err != nil {
@@ -191,9 +192,9 @@ func callAmong(b *testing.B, others int) func(calls int) []float64 {
 	}
 }
 
-// services returns a desired state with n services, each with three endpoints on another node. The
-// second result omits one service's first endpoint and its task.
-func services(self Node, n int) (whole, less *Want) {
+// wantWithServices returns a desired state with n services, each with three endpoints on another
+// node. The second result omits one service's first endpoint and its task.
+func wantWithServices(self Node, n int) (whole, less *Want) {
 	w := &Want{Self: self, Networks: []Network{
 		{ID: "ingress", Ingress: true, Subnets: []netip.Prefix{netip.MustParsePrefix("10.88.0.0/13")}},
 		{ID: "x", Subnets: []netip.Prefix{netip.MustParsePrefix("10.100.0.0/14")}},
@@ -231,7 +232,7 @@ func services(self Node, n int) (whole, less *Want) {
 func BenchmarkEndpoint(b *testing.B) {
 	l := newLab(b, 1, false)
 	n := l.nodes[0]
-	with, without := services(n.Node, 10_000)
+	with, without := wantWithServices(n.Node, 10_000)
 	n.plane.Set(with)
 	if err := n.plane.apply(b.Context(), false); err != nil {
 		b.Fatal(err)
@@ -269,7 +270,7 @@ func BenchmarkChange(b *testing.B) {
 	const changes = 1000
 	l := newLab(b, 1, false)
 	n := l.nodes[0]
-	with, without := services(n.Node, 10_000)
+	with, without := wantWithServices(n.Node, 10_000)
 	n.plane.Set(with)
 	if err := n.plane.apply(b.Context(), false); err != nil {
 		b.Fatal(err)
@@ -307,15 +308,15 @@ func BenchmarkLoad(b *testing.B) {
 		b.StopTimer()
 		l := newLab(b, 1, false)
 		n := l.nodes[0]
-		w, _ := services(n.Node, 20_000)
-		kernel, process = kernel-kernelMemory(b), process-heap()
+		w, _ := wantWithServices(n.Node, 20_000)
+		kernel, process = kernel-kernelMemory(b), process-liveHeap()
 		b.StartTimer()
 		n.plane.Set(w)
 		if err := n.plane.apply(b.Context(), false); err != nil {
 			b.Fatal(err)
 		}
 		b.StopTimer()
-		kernel, process, spent = kernel+kernelMemory(b), process+heap(), spent+n.plane.spent.Load()
+		kernel, process, spent = kernel+kernelMemory(b), process+liveHeap(), spent+n.plane.spent.Load()
 		b.StartTimer()
 	}
 	b.ReportMetric(kernel/float64(b.N), "kernel-MB")
@@ -342,8 +343,8 @@ func kernelMemory(b *testing.B) (mb float64) {
 	return mb
 }
 
-// heap returns this process's live heap in MB.
-func heap() float64 {
+// liveHeap returns this process's live heap in MB.
+func liveHeap() float64 {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)

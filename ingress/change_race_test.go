@@ -20,13 +20,13 @@ func TestPacketRacingWithChangeIsRetransmitted(t *testing.T) {
 	for _, family := range []string{"ip", "ip6"} {
 		l.in(l.nodes[0].netns, "nft", "flush", "chain", family, "muster", "d1_1")
 	}
-	l.patience = 500 * time.Millisecond
+	l.timeout = 500 * time.Millisecond
 	for _, addr := range []string{"10.77.0.101:8001", "[fd77::101]:8001"} {
 		if got := l.get(l.client, "tcp", addr); got != "timeout" {
 			t.Errorf("%s returned %q before it was translated, want no response", addr, got)
 		}
 	}
-	l.patience = 5 * time.Second
+	l.timeout = 5 * time.Second
 	answer := make(chan string)
 	go func() { answer <- l.get(l.client, "tcp", "10.77.0.101:8001") }()
 	time.AfterFunc(300*time.Millisecond, func() {

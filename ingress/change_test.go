@@ -98,14 +98,14 @@ func TestExternalTraffic(t *testing.T) {
 		{"[fd77::1]:80", "cli saw fd77::101"},
 	} {
 		for _, network := range []string{"tcp", "udp"} {
-			if got := l.get(l.of(a), network, tt.addr); got != tt.want {
+			if got := l.get(l.netnsOf(a), network, tt.addr); got != tt.want {
 				t.Errorf("task to %s over %s: %q, want %q", tt.addr, network, got, tt.want)
 			}
 		}
 	}
-	l.patience = time.Second / 2
+	l.timeout = time.Second / 2
 	l.ip(l.client, "route add 10.88.0.0/16 via 10.77.0.101")
-	for _, task := range []Task{a, b} { // one on the node, one behind it
+	for _, task := range []Task{a, b} { // a local task and a remote task
 		if got := l.get(l.client, "udp", desired.TaskAddrs(task)[0].String()+":80"); got != "timeout" {
 			t.Errorf("a client outside reached task %s directly: %q", task.ID, got)
 		}
@@ -123,12 +123,12 @@ func TestTaskCannotReachNodeLoopback(t *testing.T) {
 	a := l.task(0, "a")
 	l.apply()
 	l.serve(l.nodes[0].netns, "host")
-	l.in(l.of(a), "sh", "-c", `echo 1 > /proc/sys/net/ipv4/conf/all/route_localnet
+	l.in(l.netnsOf(a), "sh", "-c", `echo 1 > /proc/sys/net/ipv4/conf/all/route_localnet
 		ip route del local 127.0.0.0/8 dev lo table local
 		ip route del local 127.0.0.1 dev lo table local
 		ip addr del 127.0.0.1/8 dev lo`)
-	l.patience = time.Second / 2
-	if got := l.get(l.of(a), "udp", "127.0.0.1:80"); strings.Contains(got, "saw") {
+	l.timeout = time.Second / 2
+	if got := l.get(l.netnsOf(a), "udp", "127.0.0.1:80"); strings.Contains(got, "saw") {
 		t.Errorf("a task reached the node's loopback address: %q", got)
 	}
 	if out := l.in(l.nodes[0].netns, "nft", "list", "chain", "ip", "muster", "guard"); !strings.Contains(out, "packets 1") {
@@ -148,7 +148,7 @@ func TestFramesFromUnknownHostAreDropped(t *testing.T) {
 	l.ip(l.client, "neigh add %s lladdr %s dev mu0", reserved.Tunnel4(1), reserved.NodeMAC(1))
 	l.in(l.client, "bridge", "fdb", "append", reserved.NodeMAC(1).String(), "dev", "mu0", "dst", "10.77.0.101")
 	l.ip(l.client, "route add 10.88.0.0/16 via %s dev mu0 onlink", reserved.Tunnel4(1))
-	l.patience = time.Second / 2
+	l.timeout = time.Second / 2
 	if got := l.get(l.client, "udp", "10.88.0.10:80"); got != "timeout" {
 		t.Errorf("a frame from outside the cluster got a response: %q", got)
 	}
@@ -165,7 +165,7 @@ func TestFramesWithSpoofedSenderAreDropped(t *testing.T) {
 	a, b := l.task(0, "a", "front"), l.task(1, "b", "front")
 	l.apply()
 	from, to := netip.AddrPortFrom(in(a, "front")[0], 4000), netip.AddrPortFrom(in(b, "front")[0], 80)
-	c, err := l.dialBy(&net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(from)}, l.of(a), "udp", to.String())
+	c, err := l.dialBy(&net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(from)}, l.netnsOf(a), "udp", to.String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -187,7 +187,7 @@ func TestTaskCannotSpoof(t *testing.T) {
 	l.apply()
 	a := l.task(0, "a")
 	l.apply()
-	l.patience = time.Second / 2
+	l.timeout = time.Second / 2
 	counted := func(chain, rule string) {
 		t.Helper()
 		for line := range strings.Lines(l.in(l.nodes[0].netns, "nft", "list", "chain", "ip", "muster", chain)) {
@@ -197,14 +197,14 @@ func TestTaskCannotSpoof(t *testing.T) {
 		}
 		t.Errorf("no packet was dropped by %q", rule)
 	}
-	l.get(l.of(a), "udp", "10.77.0.1:4789")
+	l.get(l.netnsOf(a), "udp", "10.77.0.1:4789")
 	counted("forward", "frames do not come from tasks")
-	l.in(l.of(a), "sh", "-c", "ip addr add 192.0.2.7/32 dev eth0; ip route replace default via 169.254.1.1 dev eth0 onlink src 192.0.2.7")
-	l.get(l.of(a), "udp", "10.77.0.1:80")
+	l.in(l.netnsOf(a), "sh", "-c", "ip addr add 192.0.2.7/32 dev eth0; ip route replace default via 169.254.1.1 dev eth0 onlink src 192.0.2.7")
+	l.get(l.netnsOf(a), "udp", "10.77.0.1:80")
 	counted("guard", "tasks do not forge addresses")
 }
 
-// TestTaskDrainAndRemoval follows a task out of the mesh: drained, then gone.
+// TestTaskDrainAndRemoval checks a task's connections while it drains and after it is removed.
 func TestTaskDrainAndRemoval(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

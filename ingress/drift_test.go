@@ -9,7 +9,8 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 )
 
-// TestDrift breaks one thing at a time by hand.
+// TestDrift changes one piece of kernel state at a time, and checks that the drift is reported and
+// repaired.
 func TestDrift(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
@@ -18,8 +19,8 @@ func TestDrift(t *testing.T) {
 	l.publish(8002, b)
 	l.apply()
 	link := reserved.TaskLink("a")
-	// reload replaces the table by a skeleton of itself that a sed script has edited: the kernel
-	// cannot change these attributes in place, and nft cannot parse all of the rules.
+	// reload recreates the table from a skeleton that a sed script has edited. The kernel cannot
+	// change these attributes in place. It uses a skeleton because nft cannot parse all of the rules.
 	reload := func(script string) string {
 		return "rules=$(nft -t list table ip muster | grep -v ' comment ' | sed '" + script + "') && nft delete table ip muster && echo \"$rules\" | nft -f -"
 	}

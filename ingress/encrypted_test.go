@@ -106,7 +106,7 @@ func TestEncryptedNetwork(t *testing.T) {
 	for _, network := range []string{"front", "safe"} {
 		for _, to := range in(b, network) {
 			wire.seen()
-			c, err := l.dial(l.of(a), "tcp", netip.AddrPortFrom(to, 80).String())
+			c, err := l.dial(l.netnsOf(a), "tcp", netip.AddrPortFrom(to, 80).String())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -119,7 +119,7 @@ func TestEncryptedNetwork(t *testing.T) {
 		}
 	}
 	for _, to := range in(b, "safe") { // full-size segments must fit the encrypted tunnel
-		c, err := l.dial(l.of(a), "tcp", netip.AddrPortFrom(to, 80).String())
+		c, err := l.dial(l.netnsOf(a), "tcp", netip.AddrPortFrom(to, 80).String())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -146,8 +146,8 @@ func TestEncryptedNetwork(t *testing.T) {
 		{"safe", l.client, DefaultVNI + 1, false}, // the node itself blocks such frames
 	} {
 		from, to := netip.AddrPortFrom(in(a, tt.network)[0], 4000), netip.AddrPortFrom(in(b, tt.network)[0], 80)
-		l.patience = 3 * time.Second
-		c, err := l.dialBy(&net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(from)}, l.of(a), "udp", to.String())
+		l.timeout = 3 * time.Second
+		c, err := l.dialBy(&net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(from)}, l.netnsOf(a), "udp", to.String())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -162,11 +162,11 @@ func TestEncryptedNetwork(t *testing.T) {
 		c.Close()
 	}
 
-	l.ip(l.nodes[0].netns, "route add default via %s", l.addr4(1)) // where frames would go without the device
+	l.ip(l.nodes[0].netns, "route add default via %s", l.addr4(1)) // the route for frames if the device is missing
 	processes[0].Serve(false)
 	wire.seen()
-	l.patience = time.Second
-	if got := l.get(l.of(a), "udp", netip.AddrPortFrom(in(b, "safe")[0], 80).String()); got != "timeout" {
+	l.timeout = time.Second
+	if got := l.get(l.netnsOf(a), "udp", netip.AddrPortFrom(in(b, "safe")[0], 80).String()); got != "timeout" {
 		t.Errorf("without WireGuard: %q", got)
 	}
 	inner := in(b, "safe")[0].As4()
@@ -188,7 +188,7 @@ func (l *lab) forge(netns string, vni int, from, to netip.AddrPort) {
 	}
 }
 
-// forgedFrame is a VXLAN frame from the first node to the second, with a datagram.
+// forgedFrame returns a VXLAN frame from the first node to the second that contains a datagram.
 func forgedFrame(vni int, from, to netip.AddrPort) []byte {
 	src, dst := from.Addr().As4(), to.Addr().As4()
 	ip := []byte{0x45, 0, 0, 29, 0, 0, 0, 0, 64, unix.IPPROTO_UDP, 0, 0}
@@ -242,7 +242,7 @@ func BenchmarkEncrypted(b *testing.B) {
 	l.apply()
 	compareStreams(b, l,
 		stream{"wireguard", l.nodes[0].netns, l.nodes[1].netns, reserved.Wireguard4(2)},
-		stream{"encrypted", l.of(from), l.of(to), in(to, "safe")[0]})
+		stream{"encrypted", l.netnsOf(from), l.netnsOf(to), in(to, "safe")[0]})
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", processes[1].PID()))
 	if err != nil {
 		b.Fatal(err)

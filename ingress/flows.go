@@ -36,7 +36,7 @@ func sweepFlows(ctx context.Context, p *Plane) {
 		}
 		err := p.in(func(k *kernel.Handle) error {
 			began := census.ThreadTime()
-			defer func() { delay = max(p.cfg.Resync, timerShare*(census.ThreadTime()-began)) }()
+			defer func() { delay = max(p.cfg.Resync, resyncIntervalFactor*(census.ThreadTime()-began)) }()
 			return flows.DeleteStale(k, nil, latest)
 		})
 		if err != nil && ctx.Err() == nil {

@@ -15,7 +15,7 @@ import (
 // packet was held.
 func TestHeldUntilThereIsAnEndpoint(t *testing.T) {
 	l := newLab(t, 2, false)
-	l.patience = 30 * time.Second
+	l.timeout = 30 * time.Second
 	n, woken := l.nodes[0], make(chan string, 100)
 	n.plane.holder = hold.New(hold.Config{Netns: n.netns, Log: n.plane.log, Wake: func(_ context.Context, ids []string) error {
 		for _, id := range ids {
@@ -51,8 +51,8 @@ func TestHeldUntilThereIsAnEndpoint(t *testing.T) {
 		{l.client, "udp", "10.77.0.101:8001"},
 		{l.client, "udp", "[fd77::101]:8001"},
 		{n.netns, "udp", "127.0.0.1:8001"},
-		{l.of(peer), "udp", four},
-		{l.of(peer), "tcp", six},
+		{l.netnsOf(peer), "udp", four},
+		{l.netnsOf(peer), "tcp", six},
 	} {
 		id, answer := tt.network+" to "+tt.to, make(chan string, 1)
 		lead(id)
@@ -74,7 +74,7 @@ func TestHeldUntilThereIsAnEndpoint(t *testing.T) {
 
 	lead("web")
 	l.limit(netip.Prefix{}, netip.MustParsePrefix("192.0.2.0/24"))
-	for from, to := range map[string]string{l.client: "10.77.0.101:8001", l.of(stranger): four} {
+	for from, to := range map[string]string{l.client: "10.77.0.101:8001", l.netnsOf(stranger): four} {
 		if got := l.get(from, "tcp", to); !strings.Contains(got, forbidden[0]) {
 			t.Errorf("disallowed client to %s: %s, want prohibited", to, got)
 		}

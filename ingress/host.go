@@ -28,9 +28,9 @@ func NearbyNetworks() ([]Nearby, error) {
 	return hostnet.List(k)
 }
 
-// Overlaps compares task networks with host networks. conflicts reports the overlaps that make
-// hosts unreachable. wider reports routed networks that contain a task network; this node cannot
-// determine whether any host uses that range.
+// Overlaps compares task networks with host networks. The first error lists the overlaps that make
+// hosts unreachable. The second lists routed networks that contain a task network. For those, this
+// node cannot determine whether any host uses the overlapping range.
 func Overlaps(tasks []netip.Prefix, near []Nearby) (conflicts, wider error) {
 	return hostnet.Overlaps(tasks, near)
 }
@@ -61,7 +61,7 @@ func findOverlapping(p *Plane, k *kernel.Handle, w *Want) (map[string]error, err
 	return hostnet.Excluded(w, slices.Concat(w.Tasks, p.tasks.All()), near), nil
 }
 
-// Neighbourhood checks the host's own networks against its data plane.
+// Neighbourhood checks the host's own networks for overlaps with the cluster's networks.
 type Neighbourhood struct{ Plane *Plane }
 
 // Overlapping reports the host networks that overlap cluster networks; see [Overlaps].

@@ -60,7 +60,7 @@ func TestOverlappingNetworkIsSkipped(t *testing.T) {
 	if err := p.Overlapping(t.Context()); err != nil {
 		t.Errorf("Overlapping = %v, want nil", err)
 	}
-	if got, want := l.get(l.of(b), "tcp", "10.2.0.10:80"), "a saw 10.2.0.11"; got != want {
+	if got, want := l.get(l.netnsOf(b), "tcp", "10.2.0.10:80"), "a saw 10.2.0.11"; got != want {
 		t.Errorf("in another network: %q, want %q", got, want)
 	}
 	l.serve(l.client, "client")

@@ -58,12 +58,12 @@ func TestTasksReachOnlyPublishedPortsOfOtherNodes(t *testing.T) {
 			"confined task, published port of a local task": {vault, 8001, "a saw " + tunnel},
 		} {
 			for _, network := range []string{"tcp", "udp"} {
-				if got := l.get(l.of(tt.from), network, netip.AddrPortFrom(machine, tt.port).String()); !strings.Contains(got, tt.want) {
+				if got := l.get(l.netnsOf(tt.from), network, netip.AddrPortFrom(machine, tt.port).String()); !strings.Contains(got, tt.want) {
 					t.Errorf("%s, %s to %s port %d over %s: %q, want %q", name, tt.from.ID, machine, tt.port, network, got, tt.want)
 				}
 			}
 		}
-		if got, want := l.get(l.of(a), "tcp", netip.AddrPortFrom(machine, 9100).String()), "b saw "+in(a, "ingress")[i].String(); got != want {
+		if got, want := l.get(l.netnsOf(a), "tcp", netip.AddrPortFrom(machine, 9100).String()), "b saw "+in(a, "ingress")[i].String(); got != want {
 			t.Errorf("a port published only on that node: %q, want %q", got, want)
 		}
 		if got := l.get(l.nodes[0].netns, "tcp", netip.AddrPortFrom(machine, 80).String()); !strings.HasPrefix(got, "n2 saw ") {
@@ -71,7 +71,7 @@ func TestTasksReachOnlyPublishedPortsOfOtherNodes(t *testing.T) {
 		}
 	}
 	// An address that every host has refers to the local node.
-	if got, want := l.get(l.of(a), "tcp", "172.17.0.1:8002"), "b saw "+in(a, "ingress")[0].String(); got != want {
+	if got, want := l.get(l.netnsOf(a), "tcp", "172.17.0.1:8002"), "b saw "+in(a, "ingress")[0].String(); got != want {
 		t.Errorf("a published port via an address that all nodes have: %q, want %q", got, want)
 	}
 	if lines := l.diff(0); len(lines) > 0 {
@@ -94,10 +94,10 @@ func TestAddressMovesBetweenNodes(t *testing.T) {
 		before, found := n.Addrs, n.Found
 		n.Addrs, n.Found = append(slices.Clip(n.Addrs), moving), append(slices.Clip(n.Found), moving)
 		l.apply()
-		if got := l.get(l.of(a), "tcp", "10.77.0.200:8001"); !strings.HasPrefix(got, "a saw ") {
+		if got := l.get(l.netnsOf(a), "tcp", "10.77.0.200:8001"); !strings.HasPrefix(got, "a saw ") {
 			t.Errorf("a published port where %s has the address: %q", n.ID, got)
 		}
-		if got := l.get(l.of(a), "tcp", "10.77.0.200:80"); !strings.Contains(got, forbidden[0]) {
+		if got := l.get(l.netnsOf(a), "tcp", "10.77.0.200:80"); !strings.Contains(got, forbidden[0]) {
 			t.Errorf("a host service on %s, which has the address: %q", n.ID, got)
 		}
 		l.ip(n.netns, "addr del %s/32 dev e0", moving)
@@ -116,10 +116,10 @@ func TestNodeCannotClaimExternalAddress(t *testing.T) {
 	outside := l.addr4(1)
 	l.nodes[1].Addrs = append(l.nodes[1].Addrs, outside)
 	l.apply()
-	if got := l.get(l.of(a), "tcp", netip.AddrPortFrom(outside, 80).String()); !strings.HasPrefix(got, "client saw ") {
+	if got := l.get(l.netnsOf(a), "tcp", netip.AddrPortFrom(outside, 80).String()); !strings.HasPrefix(got, "client saw ") {
 		t.Errorf("an external host whose address a node claims: %q", got)
 	}
-	if got := l.get(l.of(a), "tcp", netip.AddrPortFrom(outside, 8001).String()); strings.HasPrefix(got, "b saw ") {
+	if got := l.get(l.netnsOf(a), "tcp", netip.AddrPortFrom(outside, 8001).String()); strings.HasPrefix(got, "b saw ") {
 		t.Errorf("a published port via that address: %q", got)
 	}
 }

@@ -27,16 +27,16 @@ func TestOutOfWindowSegmentKeepsConnection(t *testing.T) {
 		client  string
 		by      string // the sender's namespace
 		reply   bool
-		liberal bool // the task's node lets it pass
+		liberal bool // the task's node accepts out-of-window segments
 	}{
-		"reply to another node":                       {client: l.nodes[2].netns, by: l.of(a), reply: true},
-		"reply to a task":                             {client: l.of(b), by: l.of(a), reply: true},
-		"reply to the task's own node":                {client: l.nodes[1].netns, by: l.of(a), reply: true},
-		"liberal conntrack, reply to another node":    {client: l.nodes[2].netns, by: l.of(a), reply: true, liberal: true},
-		"liberal conntrack, reply to a task":          {client: l.of(b), by: l.of(a), reply: true, liberal: true},
-		"liberal conntrack, reply to the called node": {client: l.nodes[0].netns, by: l.of(a), reply: true, liberal: true},
+		"reply to another node":                       {client: l.nodes[2].netns, by: l.netnsOf(a), reply: true},
+		"reply to a task":                             {client: l.netnsOf(b), by: l.netnsOf(a), reply: true},
+		"reply to the task's own node":                {client: l.nodes[1].netns, by: l.netnsOf(a), reply: true},
+		"liberal conntrack, reply to another node":    {client: l.nodes[2].netns, by: l.netnsOf(a), reply: true, liberal: true},
+		"liberal conntrack, reply to a task":          {client: l.netnsOf(b), by: l.netnsOf(a), reply: true, liberal: true},
+		"liberal conntrack, reply to the called node": {client: l.nodes[0].netns, by: l.netnsOf(a), reply: true, liberal: true},
 		"request from an external client":             {client: l.client, by: l.client},
-		"request from a task":                         {client: l.of(b), by: l.of(b)},
+		"request from a task":                         {client: l.netnsOf(b), by: l.netnsOf(b)},
 	}
 	for name, tt := range tests {
 		for i, called := range []netip.Addr{l.addr4(101), l.addr6(101)} {
@@ -55,7 +55,7 @@ func TestOutOfWindowSegmentKeepsConnection(t *testing.T) {
 				_, from, _ := strings.Cut(answer, " saw ")
 				local := netip.MustParseAddrPort(c.LocalAddr().String())
 				client := netip.AddrPortFrom(netip.MustParseAddr(from), local.Port()) // as the task sees it
-				next, awaited := sequences(t, c)
+				next, awaited := sequenceNumbers(t, c)
 				const beyond = 1 << 30
 				s := segment{local, called, next + beyond, awaited}
 				if tt.reply {
@@ -86,7 +86,7 @@ func TestOutOfWindowHostSegmentIsNotDropped(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		next, awaited := sequences(t, c)
+		next, awaited := sequenceNumbers(t, c)
 		s := segment{netip.MustParseAddrPort(c.LocalAddr().String()), called, next + 1<<30, awaited}
 		if err := namespace.In(l.client, s.send); err != nil {
 			t.Fatal(err)
@@ -104,8 +104,8 @@ func TestOutOfWindowHostSegmentIsNotDropped(t *testing.T) {
 	}
 }
 
-// sequences returns a connection's next send and receive sequence numbers.
-func sequences(t *testing.T, c net.Conn) (next, awaited uint32) {
+// sequenceNumbers returns a connection's next send and receive sequence numbers.
+func sequenceNumbers(t *testing.T, c net.Conn) (next, awaited uint32) {
 	t.Helper()
 	raw, err := c.(*net.TCPConn).SyscallConn()
 	if err != nil {
@@ -147,7 +147,7 @@ type segment struct {
 	seq, ack uint32
 }
 
-// send sends it from the network namespace of the calling thread.
+// send sends the segment from the network namespace of the calling thread.
 func (s segment) send() error {
 	const acknowledges, words, window = 0x10, 5, 1024
 	b := binary.BigEndian.AppendUint16(nil, s.from.Port())

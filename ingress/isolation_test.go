@@ -64,7 +64,7 @@ func TestIsolation(t *testing.T) {
 		}
 		for name, tt := range tests {
 			for _, network := range []string{"tcp", "udp"} {
-				if got := l.get(l.of(tt.from), network, netip.AddrPortFrom(tt.to, uint16(tt.port)).String()); !strings.Contains(got, tt.want) {
+				if got := l.get(l.netnsOf(tt.from), network, netip.AddrPortFrom(tt.to, uint16(tt.port)).String()); !strings.Contains(got, tt.want) {
 					t.Errorf("%s, %s to %s by %s: %q, want %q", name, tt.from.ID, tt.to, network, got, tt.want)
 				}
 			}
@@ -73,7 +73,7 @@ func TestIsolation(t *testing.T) {
 			t.Errorf("client to a task without egress, via a published port: %q, want %q", got, want)
 		}
 		from := &net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(in(mixed, "vault")[i], 0))}
-		if _, err := l.dialBy(from, l.of(mixed), "tcp", netip.AddrPortFrom(outside, 80).String()); err == nil || !strings.Contains(err.Error(), forbidden[i]) {
+		if _, err := l.dialBy(from, l.netnsOf(mixed), "tcp", netip.AddrPortFrom(outside, 80).String()); err == nil || !strings.Contains(err.Error(), forbidden[i]) {
 			t.Errorf("egress via an internal network: %v, want %s", err, forbidden[i])
 		}
 	}
@@ -91,7 +91,7 @@ func TestHostAccess(t *testing.T) {
 	calls := func(when string, from Task, node int, want [2]string) {
 		t.Helper()
 		for i, to := range []netip.Addr{l.addr4(node), l.addr6(node)} {
-			if got := l.get(l.of(from), "tcp", netip.AddrPortFrom(to, 80).String()); !strings.Contains(got, want[i]) {
+			if got := l.get(l.netnsOf(from), "tcp", netip.AddrPortFrom(to, 80).String()); !strings.Contains(got, want[i]) {
 				t.Errorf("%s, to %s: %q, want %q", when, to, got, want[i])
 			}
 		}
@@ -114,7 +114,7 @@ func TestTaskIsConfinedFromAttach(t *testing.T) {
 	vault := l.task(0, "vault", "vault")
 	l.serve(l.client, "client")
 	for i, outside := range []netip.Addr{l.addr4(1), l.addr6(1)} {
-		if got := l.get(l.of(vault), "tcp", netip.AddrPortFrom(outside, 80).String()); !strings.Contains(got, forbidden[i]) {
+		if got := l.get(l.netnsOf(vault), "tcp", netip.AddrPortFrom(outside, 80).String()); !strings.Contains(got, forbidden[i]) {
 			t.Errorf("to %s: %q, want %s", outside, got, forbidden[i])
 		}
 	}
@@ -132,15 +132,15 @@ func TestNodeCannotSpoof(t *testing.T) {
 	a, b := l.task(0, "a", "front"), l.task(1, "b", "front")
 	l.publish(8001, b)
 	l.apply()
-	l.serveOn(l.of(b), "b", 81)
+	l.serveOn(l.netnsOf(b), "b", 81)
 	pretender := l.nodes[2].netns
 	for i := range 2 {
 		unused := []netip.Addr{addr("10.1.0.99"), addr("fd01::99")}[i]
 		from := func(ip netip.Addr, port uint16) *net.Dialer {
 			return &net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, port))}
 		}
-		l.patience = 3 * time.Second
-		c, err := l.dialBy(from(in(a, "front")[i], 4000), l.of(a), "udp", netip.AddrPortFrom(in(b, "front")[i], 80).String())
+		l.timeout = 3 * time.Second
+		c, err := l.dialBy(from(in(a, "front")[i], 4000), l.netnsOf(a), "udp", netip.AddrPortFrom(in(b, "front")[i], 80).String())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -151,7 +151,7 @@ func TestNodeCannotSpoof(t *testing.T) {
 			t.Errorf("node to a published task: %q", got)
 		}
 
-		l.patience = time.Second / 2
+		l.timeout = time.Second / 2
 		before := len(l.nodes[1].flowsTo(t, b))
 		for _, ip := range []netip.Addr{unused, in(a, "front")[i], in(b, "front")[i]} {
 			l.ip(pretender, "addr add %s dev lo", cidr.Host(ip))
@@ -168,7 +168,7 @@ func TestNodeCannotSpoof(t *testing.T) {
 			"as a task, to a published port":    {in(a, "front")[i], in(b, "ingress")[i], 80},
 		} {
 			if tt.to == in(b, "front")[i] {
-				l.ip(pretender, "addr del %s dev lo", cidr.Host(tt.to)) // it would call itself
+				l.ip(pretender, "addr del %s dev lo", cidr.Host(tt.to)) // otherwise the node would call itself
 			}
 			c, err := l.dialBy(from(tt.from, 4001), pretender, "udp", netip.AddrPortFrom(tt.to, tt.port).String())
 			if err != nil {
@@ -216,16 +216,16 @@ func TestUnassignedAddressIsAlwaysRejected(t *testing.T) {
 	l.apply()
 	a := l.task(0, "a", "front")
 	l.apply()
-	l.patience = time.Second / 2
+	l.timeout = time.Second / 2
 	for range 20 {
 		for _, to := range []string{"10.1.0.200:80", "[fd01::200]:80", "10.88.0.200:80"} {
-			if got := l.get(l.of(a), "tcp", to); got != "refused" {
+			if got := l.get(l.netnsOf(a), "tcp", to); got != "refused" {
 				t.Fatalf("%s: %q", to, got)
 			}
 		}
 	}
 	for _, to := range []string{"10.1.0.200:80", "[fd01::200]:80"} {
-		if got := l.get(l.of(a), "udp", to); got != "refused" {
+		if got := l.get(l.netnsOf(a), "udp", to); got != "refused" {
 			t.Errorf("%s by UDP: %q", to, got)
 		}
 	}
@@ -258,11 +258,11 @@ func TestSmallerMTUIsReportedToSender(t *testing.T) {
 	l.apply()
 	l.ip(l.nodes[1].netns, "link set %s mtu 1300", reserved.TaskLink(b.ID))
 	for _, to := range in(b, "front") {
-		c, err := l.dial(l.of(a), "tcp", netip.AddrPortFrom(to, 80).String())
+		c, err := l.dial(l.netnsOf(a), "tcp", netip.AddrPortFrom(to, 80).String())
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.SetDeadline(time.Now().Add(l.patience)) //nolint:errcheck // it is a live connection
+		c.SetDeadline(time.Now().Add(l.timeout)) //nolint:errcheck // cannot fail on an open connection
 		if _, err := c.Write(make([]byte, 4000)); err != nil {
 			t.Fatal(err)
 		}

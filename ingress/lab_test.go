@@ -40,11 +40,11 @@ type lab struct {
 	ports  []Port
 	// networks holds LabNetworks and any that a test adds.
 	networks []Network
-	// services holds the services with VIPs.
+	// wantWithServices holds the services with VIPs.
 	services []Service
 	v6       bool // the underlay is IPv6
-	// patience is the timeout for an expected response. Shorten it when none is expected.
-	patience time.Duration
+	// timeout is the timeout for an expected response. Shorten it when none is expected.
+	timeout time.Duration
 }
 
 type labNode struct {
@@ -63,7 +63,7 @@ func newLab(t testing.TB, nodes int, v6 bool) *lab {
 	t.Helper()
 	needs.Root(t, "network namespaces")
 	needs.Programs(t, "ip", "nft")
-	l := &lab{t: t, prefix: fmt.Sprintf("ig-%d-%d", os.Getpid(), labs.Add(1)), dir: t.TempDir(), networks: desiredtest.LabNetworks(), v6: v6, patience: 3 * time.Second}
+	l := &lab{t: t, prefix: fmt.Sprintf("ig-%d-%d", os.Getpid(), labs.Add(1)), dir: t.TempDir(), networks: desiredtest.LabNetworks(), v6: v6, timeout: 3 * time.Second}
 	sw := l.netns("sw")
 	l.ip(sw, "link add br0 type bridge")
 	l.ip(sw, "link set br0 up")
@@ -117,7 +117,7 @@ func (l *lab) plug(sw, ns string, i int) {
 	l.ip(sw, "link set %s master br0 up", port)
 	l.ip(ns, "addr add %s/24 dev e0", l.addr4(i))
 	l.ip(ns, "addr add %s/64 dev e0 nodad", l.addr6(i))
-	l.ip(ns, "link set e0 addrgenmode none") // its duplicate detection would change things during tests
+	l.ip(ns, "link set e0 addrgenmode none") // duplicate address detection would change state mid-test
 	l.ip(ns, "link set e0 up")
 }
 
@@ -216,8 +216,8 @@ func (l *lab) taskNetns(n *labNode, taskID string) string {
 	return path
 }
 
-// of is the path of a task's network namespace.
-func (l *lab) of(t Task) string { return filepath.Join(l.dir, t.ID) }
+// netnsOf returns the path of a task's network namespace.
+func (l *lab) netnsOf(t Task) string { return filepath.Join(l.dir, t.ID) }
 
 func (l *lab) serve(netns, name string) {
 	l.t.Helper()
@@ -255,7 +255,7 @@ func serveTCP(ln net.Listener, name string, wg *sync.WaitGroup) {
 			defer c.Close()
 			buf := make([]byte, 64)
 			for {
-				c.SetDeadline(time.Now().Add(4 * time.Second)) //nolint:errcheck // a lost client ends this
+				c.SetDeadline(time.Now().Add(4 * time.Second)) //nolint:errcheck // the deadline only cleans up after lost clients
 				if _, err := c.Read(buf); err != nil {
 					return
 				}
@@ -272,7 +272,7 @@ func serveUDP(c net.PacketConn, name string) {
 		if err != nil {
 			return
 		}
-		c.WriteTo(fmt.Appendf(nil, "%s saw %s\n", name, clientOf(from)), from) //nolint:errcheck // the client tells
+		c.WriteTo(fmt.Appendf(nil, "%s saw %s\n", name, clientOf(from)), from) //nolint:errcheck // the client detects a failure
 	}
 }
 
@@ -286,7 +286,7 @@ func (l *lab) dial(ns, network, addr string) (net.Conn, error) {
 func (l *lab) dialBy(d *net.Dialer, ns, network, addr string) (net.Conn, error) {
 	var c net.Conn
 	err := namespace.In(ns, func() (err error) {
-		ctx, cancel := context.WithTimeout(l.t.Context(), l.patience)
+		ctx, cancel := context.WithTimeout(l.t.Context(), l.timeout)
 		defer cancel()
 		c, err = d.DialContext(ctx, network, addr)
 		return err
@@ -299,7 +299,7 @@ func (l *lab) dialBy(d *net.Dialer, ns, network, addr string) (net.Conn, error) 
 
 // ask sends one request on the connection and returns the answer.
 func (l *lab) ask(c net.Conn) (string, error) {
-	c.SetDeadline(time.Now().Add(l.patience)) //nolint:errcheck // it is a live connection
+	c.SetDeadline(time.Now().Add(l.timeout)) //nolint:errcheck // cannot fail on an open connection
 	if _, err := io.WriteString(c, "?"); err != nil {
 		return "", err
 	}
@@ -312,17 +312,17 @@ func (l *lab) ask(c net.Conn) (string, error) {
 func (l *lab) get(ns, network, addr string) string {
 	c, err := l.dial(ns, network, addr)
 	if err != nil {
-		return explain(err)
+		return describeError(err)
 	}
 	defer c.Close()
 	answer, err := l.ask(c)
 	if err != nil {
-		return explain(err)
+		return describeError(err)
 	}
 	return answer
 }
 
-func explain(err error) string {
+func describeError(err error) string {
 	var ne net.Error
 	if errors.As(err, &ne) && ne.Timeout() || errors.Is(err, context.DeadlineExceeded) {
 		return "timeout"
@@ -355,7 +355,7 @@ func nsenter(ns string, command ...string) *exec.Cmd {
 var counted = regexp.MustCompile(`counter packets (\d+)`)
 
 // dropped returns how many IPv4 packets to node i itself were dropped by rules that contain the
-// text why.
+// given text.
 func (l *lab) dropped(i int, why string) (packets int) {
 	l.t.Helper()
 	for line := range strings.Lines(l.in(l.nodes[i].netns, "nft", "list", "chain", "ip", "muster", "input")) {

@@ -47,7 +47,7 @@ func TestLimitedPorts(t *testing.T) {
 			}{
 				"allowed client":                  {l.client, first, "a saw " + client.String()},
 				"denied client":                   {l.nodes[1].netns, first, forbidden[i]},
-				"a task":                          {l.of(a), first, forbidden[i]},
+				"a task":                          {l.netnsOf(a), first, forbidden[i]},
 				"allowed client via another node": {l.client, second, "n2 saw " + client.String()},
 			} {
 				if got := l.get(tt.from, network, netip.AddrPortFrom(tt.to, 8001).String()); !strings.Contains(got, tt.want) {
@@ -103,7 +103,7 @@ func TestRevokedClientIsDisconnected(t *testing.T) {
 		}
 	}
 	l.limit(netip.Prefix{}, netip.MustParsePrefix("192.0.2.0/24"))
-	l.patience = time.Second
+	l.timeout = time.Second
 	for _, c := range conns {
 		if got, err := l.ask(c); err == nil {
 			t.Errorf("client that is no longer allowed, over %s: %q, want an error", c.LocalAddr().Network(), got)
@@ -135,11 +135,11 @@ func TestSCTP(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { c.Close() })
-		c.SetDeadline(time.Now().Add(l.patience)) //nolint:errcheck // it is a live socket
+		c.SetDeadline(time.Now().Add(l.timeout)) //nolint:errcheck // cannot fail on an open socket
 		return c
 	}
 	const initiate, acknowledge = 1, 2
-	client, task := listen(l.client), listen(l.of(a))
+	client, task := listen(l.client), listen(l.netnsOf(a))
 	if _, err := client.WriteTo(sctp(4000, 8001, 0, initiate), &net.IPAddr{IP: l.addr4(101).AsSlice()}); err != nil {
 		t.Fatal(err)
 	}

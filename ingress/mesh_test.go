@@ -26,7 +26,8 @@ func TestMesh(t *testing.T) {
 					if strings.HasSuffix(network, "6") {
 						addr, client = l.addr6(101+i), l.addr6(1)
 					}
-					// The distribution is not checked, because an unrelated packet may take a turn.
+					// The distribution is not checked, because an unrelated packet may advance the round-robin
+					// counter.
 					got := make(map[string]bool)
 					for range 6 {
 						got[l.get(l.client, network, net.JoinHostPort(addr.String(), "8111"))] = true
@@ -70,12 +71,12 @@ func TestReturnPaths(t *testing.T) {
 		"node to node, task on a third node":           {l.nodes[0].netns, n3 + ":8002", "b saw " + n1},
 		"node to node, task on the calling node":       {l.nodes[0].netns, n2 + ":8001", "a saw " + reserved.Tunnel4(2).String()},
 		"node to node, task on the calling node, IPv6": {l.nodes[0].netns, "[" + l.addr6(102).String() + "]:8001", "a saw " + reserved.Tunnel6(2).String()},
-		"hairpin via own node":                         {l.of(a), n1 + ":8001", "a saw 169.254.1.1"},
-		"hairpin via another node":                     {l.of(a), n2 + ":8001", "a saw " + reserved.Tunnel4(2).String()},
-		"task to the gateway":                          {l.of(a), "169.254.1.1:8002", "b saw 10.88.0.10"},
-		"task to a task via own node":                  {l.of(a), n1 + ":8002", "b saw 10.88.0.10"},
-		"task to a task":                               {l.of(a), "10.1.0.11:80", "b saw 10.1.0.10"},
-		"task to a task, IPv6":                         {l.of(a), "[fd01::11]:80", "b saw fd01::10"},
+		"hairpin via own node":                         {l.netnsOf(a), n1 + ":8001", "a saw 169.254.1.1"},
+		"hairpin via another node":                     {l.netnsOf(a), n2 + ":8001", "a saw " + reserved.Tunnel4(2).String()},
+		"task to the gateway":                          {l.netnsOf(a), "169.254.1.1:8002", "b saw 10.88.0.10"},
+		"task to a task via own node":                  {l.netnsOf(a), n1 + ":8002", "b saw 10.88.0.10"},
+		"task to a task":                               {l.netnsOf(a), "10.1.0.11:80", "b saw 10.1.0.10"},
+		"task to a task, IPv6":                         {l.netnsOf(a), "[fd01::11]:80", "b saw fd01::10"},
 		"no endpoint":                                  {l.client, n1 + ":8003", "refused"},
 		"no endpoint, IPv6":                            {l.client, "[" + l.addr6(101).String() + "]:8003", "refused"},
 		"node to a local task":                         {l.nodes[0].netns, "10.88.0.10:80", "a saw "},

@@ -16,10 +16,10 @@ func TestPace(t *testing.T) {
 		after time.Duration // time since the last check ended
 		want  time.Duration
 	}{
-		"before the first resync":         {nil, 0, settle},
+		"before the first resync":         {nil, 0, settleDelay},
 		"resync without drift":            {[]look{{ms, false}}, 0, 100 * ms},
 		"delay partly elapsed":            {[]look{{ms, false}}, 60 * ms, 40 * ms},
-		"delay fully elapsed":             {[]look{{ms, false}}, time.Hour, settle},
+		"delay fully elapsed":             {[]look{{ms, false}}, time.Hour, settleDelay},
 		"one repair":                      {[]look{{ms, true}}, 0, 100 * ms},
 		"repeated repairs back off":       {[]look{{ms, true}, {ms, true}, {ms, true}}, 0, 400 * ms},
 		"clean resync resets the backoff": {[]look{{ms, true}, {ms, true}, {ms, true}, {ms, false}}, 0, 100 * ms},
@@ -32,7 +32,7 @@ func TestPace(t *testing.T) {
 			now := time.Now()
 			for _, l := range tt.looks {
 				end := now.Add(l.took)
-				p.looked(now, end, l.repaired)
+				p.recordResync(now, end, l.repaired)
 				now = end
 			}
 			if got := p.wait(now.Add(tt.after)); got != tt.want {
@@ -55,7 +55,7 @@ func TestConstantNotificationsDoNotStarveResync(t *testing.T) {
 		if got := p.wait(now); got != 0 {
 			t.Errorf("another notification after %s: remaining delay %s, want 0", wait, got)
 		}
-		p.looked(now, now.Add(time.Millisecond), false)
+		p.recordResync(now, now.Add(time.Millisecond), false)
 	}
 }
 
@@ -63,9 +63,9 @@ func TestConstantNotificationsDoNotStarveResync(t *testing.T) {
 // is limited.
 func TestDelayAfterChange(t *testing.T) {
 	for took, want := range map[time.Duration]time.Duration{
-		0: leastRest, time.Microsecond: leastRest, 50 * time.Millisecond: 50 * time.Millisecond, time.Minute: mostRest,
+		0: minChangeDelay, time.Microsecond: minChangeDelay, 50 * time.Millisecond: 50 * time.Millisecond, time.Minute: maxChangeDelay,
 	} {
-		if got := rest(took); got != want {
+		if got := delayAfterChange(took); got != want {
 			t.Errorf("rest(%s) = %s, want %s", took, got, want)
 		}
 	}

@@ -62,7 +62,7 @@ func (l *lab) takeTable(i int, table string) (release func()) {
 	}
 	return func() { // the table is deleted with its owner
 		orders.Close()
-		io.Copy(io.Discard, answers) //nolint:errcheck // it ends with the process
+		io.Copy(io.Discard, answers) //nolint:errcheck // reads until the process exits
 		if err := cmd.Wait(); err != nil {
 			l.t.Error(err)
 		}

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// firstSurvey is the delay before the path to a new node is surveyed.
-	firstSurvey = time.Second
+	// firstSurveyDelay is the delay before the path to a new node is surveyed.
+	firstSurveyDelay = time.Second
 	// surveyBatch is the number of nodes that are probed concurrently. Their replies share one socket
 	// buffer.
 	surveyBatch = 4
@@ -21,7 +21,7 @@ const (
 // until ctx is done. It uses probes (RFC 4821), because ICMP errors from routers may be filtered,
 // and the kernel does not relay them to the senders of forwarded packets.
 func discoverPathMTUs(ctx context.Context, p *Plane) {
-	tick := time.NewTicker(firstSurvey)
+	tick := time.NewTicker(firstSurveyDelay)
 	defer tick.Stop()
 	var schedule pathmtu.Schedule
 	for {

@@ -45,7 +45,7 @@ func TestPathMTUDiscovery(t *testing.T) {
 				}
 			}
 			for _, to := range slices.Concat(in(far, "front"), in(near, "front")) {
-				c, err := l.dial(l.of(from), "tcp", netip.AddrPortFrom(to, 80).String())
+				c, err := l.dial(l.netnsOf(from), "tcp", netip.AddrPortFrom(to, 80).String())
 				if err == nil {
 					_, err = c.Write(make([]byte, 8000))
 				}
@@ -55,7 +55,7 @@ func TestPathMTUDiscovery(t *testing.T) {
 				if err != nil {
 					t.Fatalf("8,000 bytes to %s: %v", to, err)
 				}
-				route := l.in(l.of(from), "ip", "route", "get", to.String())
+				route := l.in(l.netnsOf(from), "ip", "route", "get", to.String())
 				if strings.Contains(route, lowered) != slices.Contains(desired.TaskAddrs(far), to) {
 					t.Errorf("the task's route is %q", route)
 				}

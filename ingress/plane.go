@@ -33,7 +33,7 @@ const DefaultResync = 30 * time.Second
 
 // Config configures a Plane. The zero value of each field but TaskDir is usable.
 type Config struct {
-	// Netns is the path of the network namespace to work in; empty for that of the process.
+	// Netns is the path of the network namespace to work in; empty for the process's namespace.
 	Netns string
 	// TaskDir is the directory for the tasks' network namespaces, named by task ID. It is created if
 	// needed. It is required if there are tasks.
@@ -67,14 +67,14 @@ type Plane struct {
 	encryption *wireguard.Link
 	want       atomic.Pointer[Want]
 	repairs    atomic.Uint64
-	index      atomic.Uint64         // of the Want that was applied last
-	failure    atomic.Pointer[error] // of the last apply
+	index      atomic.Uint64         // index of the last applied Want
+	failure    atomic.Pointer[error] // error of the last apply
 	spent      atomic.Int64          // CPU time spent on reconciling the kernel, in ns
 	syncs      histogram.Histogram
 
 	ready     chan struct{} // closed when the overlay first exists
 	readyOnce sync.Once     // closes ready
-	mtu       atomic.Int64  // of tasks' devices, once ready
+	mtu       atomic.Int64  // MTU of the tasks' devices, once ready is closed
 
 	// applying serializes the changes that apply makes, and guards the fields below.
 	applying   *semaphore.Weighted
@@ -90,7 +90,7 @@ type Plane struct {
 
 	mu       sync.Mutex
 	told     chan struct{}      // closed by the next Set
-	pathMTUs map[netip.Addr]int // of paths narrower than the device, by the node's underlay address
+	pathMTUs map[netip.Addr]int // path MTUs below the device MTU, by the node's underlay address
 }
 
 // New returns a data plane that does nothing until it is run.
@@ -134,7 +134,7 @@ func (p *Plane) Set(w *Want) {
 	setWant(p, w)
 }
 
-// setWant stores a Want for Run; p.mu is held.
+// setWant stores a Want for Run. The caller must hold p.mu.
 func setWant(p *Plane, w *Want) {
 	p.want.Store(pathmtu.Apply(w, p.pathMTUs))
 	close(p.told)
@@ -151,7 +151,7 @@ func (p *Plane) Repairs() uint64 { return p.repairs.Load() }
 // SyncTimes returns the durations of the attempts to reconcile the kernel.
 func SyncTimes(p *Plane) histogram.Counts { return p.syncs.Counts() }
 
-// HoldTrouble returns why connections to services at zero are not held, or nil.
+// HoldTrouble returns why connections to services at zero replicas are not held, or nil.
 func HoldTrouble(p *Plane) error { return p.holder.Trouble() }
 
 // lockKernel acquires exclusive access to the kernel state, for a change or a full read.
@@ -162,7 +162,7 @@ func lockKernel(ctx context.Context, p *Plane) (release func(), err error) {
 	return func() { p.applying.Release(1) }, nil
 }
 
-// in calls f with the kernel of the plane's network namespace.
+// in calls f with a kernel handle for the plane's network namespace.
 func (p *Plane) in(f func(*kernel.Handle) error) error { return kernel.In(p.cfg.Netns, f) }
 
 // Remove deletes all of the data plane's kernel state, including task attachments. It must not be

@@ -32,7 +32,7 @@ func TestNetworkPolicy(t *testing.T) {
 	l.apply()
 	app, web, clerk := l.task(0, "app", "front"), l.task(0, "web", "front"), l.task(0, "clerk", "front")
 	db, near := l.task(1, "db", "front"), l.task(1, "near", "front")
-	l.serveOn(l.of(db), "db", 81)
+	l.serveOn(l.netnsOf(db), "db", 81)
 	virtual := l.service(250, db)
 	l.publish(8001, db)
 	tcp81 := Listener{Protocol: unix.IPPROTO_TCP, Port: 81}
@@ -55,13 +55,13 @@ func TestNetworkPolicy(t *testing.T) {
 				"client allowed on this port":         {clerk, 81, "db saw " + in(clerk, "front")[i].String()},
 				"its own service":                     {db, 80, "db saw "},
 			} {
-				if got := l.get(l.of(tt.from), "tcp", netip.AddrPortFrom(to, tt.port).String()); !strings.Contains(got, tt.want) {
+				if got := l.get(l.netnsOf(tt.from), "tcp", netip.AddrPortFrom(to, tt.port).String()); !strings.Contains(got, tt.want) {
 					t.Errorf("%s calls %s port %d: %q, want %q", name, to, tt.port, got, tt.want)
 				}
 			}
 		}
 		node := []netip.Addr{l.addr4(101), l.addr6(101)}[i]
-		if got := l.get(l.of(web), "tcp", netip.AddrPortFrom(node, 8001).String()); !strings.HasPrefix(got, "db saw ") {
+		if got := l.get(l.netnsOf(web), "tcp", netip.AddrPortFrom(node, 8001).String()); !strings.HasPrefix(got, "db saw ") {
 			t.Errorf("disallowed client via the published port: %q, want a response from db", got)
 		}
 	}
@@ -71,7 +71,7 @@ func TestNetworkPolicy(t *testing.T) {
 
 	dial := func(from Task, network string) net.Conn {
 		t.Helper()
-		c, err := l.dial(l.of(from), network, netip.AddrPortFrom(virtual[0], 80).String())
+		c, err := l.dial(l.netnsOf(from), network, netip.AddrPortFrom(virtual[0], 80).String())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -90,7 +90,7 @@ func TestNetworkPolicy(t *testing.T) {
 	}
 	for _, c := range leave {
 		began := time.Now()
-		if got, err := l.ask(c); err == nil || time.Since(began) > l.patience/2 {
+		if got, err := l.ask(c); err == nil || time.Since(began) > l.timeout/2 {
 			t.Errorf("client that is no longer allowed, over %s: %q, %v after %s, want an immediate error", c.LocalAddr().Network(), got, err, time.Since(began))
 		}
 	}
@@ -103,7 +103,7 @@ func TestRevokedCallerReceivesNothing(t *testing.T) {
 	l.apply()
 	app, db := l.task(0, "app", "front"), l.task(1, "db", "front")
 	var tasks net.Listener
-	if err := namespace.In(l.of(db), func() (err error) {
+	if err := namespace.In(l.netnsOf(db), func() (err error) {
 		tasks, err = net.Listen("tcp", ":82")
 		return err
 	}); err != nil {
@@ -116,7 +116,7 @@ func TestRevokedCallerReceivesNothing(t *testing.T) {
 	}
 	for _, a := range in(db, "front") {
 		guard(app)
-		client, err := l.dial(l.of(app), "tcp", netip.AddrPortFrom(a, 82).String())
+		client, err := l.dial(l.netnsOf(app), "tcp", netip.AddrPortFrom(a, 82).String())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -130,7 +130,7 @@ func TestRevokedCallerReceivesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		buf, now := make([]byte, 8), time.Now()
-		if err := errors.Join(server.SetReadDeadline(now.Add(l.patience)), client.SetReadDeadline(now.Add(l.patience/10))); err != nil {
+		if err := errors.Join(server.SetReadDeadline(now.Add(l.timeout)), client.SetReadDeadline(now.Add(l.timeout/10))); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := server.Read(buf); !errors.Is(err, unix.ECONNRESET) {

@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// Finding is one thing that is wrong with the network of a node. It has a [Fault] and a one-line
-// text, names the other node and the ports that are affected, and implements error.
+// Finding is one problem with a node's network. It has a [Fault] and a one-line text, names the
+// other node and the ports that are affected, and implements error.
 type Finding = probe.Finding
 
 // Fault is a kind of [Finding].
@@ -27,7 +27,7 @@ type Fault = probe.Fault
 
 // The faults that callers distinguish.
 const (
-	// OtherFault has only its text.
+	// OtherFault is any other problem. Only the finding's text describes it.
 	OtherFault = probe.OtherFault
 	// TunnelSilent is a node that does not respond through a tunnel.
 	TunnelSilent = probe.TunnelSilent
@@ -108,9 +108,9 @@ func (p *Plane) Shadowed(ctx context.Context) error {
 	return p.prober(w).Shadowed(ctx)
 }
 
-// Conflicts returns those of the ports, such as "5353/udp", that take traffic from a process
-// on this node once they are published. It includes a port that is published at only one
-// of the addresses that a process listens on.
+// Conflicts returns the given ports that would take traffic away from a process on this node if
+// they were published, in the form "5353/udp". It includes a port that is published at only one of
+// the addresses that a process listens on.
 func Conflicts(p *Plane, ports []Port) ([]string, error) {
 	local := make(set.Set[netip.Addr])
 	err := p.in(func(k *kernel.Handle) error {

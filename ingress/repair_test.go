@@ -27,7 +27,7 @@ func BenchmarkRepair(b *testing.B) {
 		var took []time.Duration
 		for range rounds {
 			<-time.After(time.Second) // avoid the backoff for repeatedly undone repairs
-			took = append(took, repaired(b, l, n, harm.command))
+			took = append(took, timeToRepair(b, l, n, harm.command))
 		}
 		slices.Sort(took)
 		for i, of := range map[int]string{0: "least", rounds / 2: "median", rounds - 1: "most"} {
@@ -36,8 +36,9 @@ func BenchmarkRepair(b *testing.B) {
 	}
 }
 
-// repaired runs the command harm on a node and returns the time until the kernel is repaired.
-func repaired(b *testing.B, l *lab, n *labNode, harm string) time.Duration {
+// timeToRepair runs a command that breaks a node's kernel state, and returns the time until the
+// kernel is repaired.
+func timeToRepair(b *testing.B, l *lab, n *labNode, harm string) time.Duration {
 	b.Helper()
 	before, began := n.plane.Repairs(), time.Now()
 	l.in(n.netns, "sh", "-c", harm)

@@ -17,7 +17,7 @@ func TestSourcePortReuseAfterReset(t *testing.T) {
 	l.apply()
 	ending, b := l.task(1, "a"), l.task(2, "b")
 	var resets net.Listener
-	err := namespace.In(l.of(ending), func() (err error) {
+	err := namespace.In(l.netnsOf(ending), func() (err error) {
 		resets, err = net.Listen("tcp", ":81")
 		return err
 	})
@@ -31,8 +31,8 @@ func TestSourcePortReuseAfterReset(t *testing.T) {
 			if err != nil {
 				return
 			}
-			c.Read(make([]byte, 1))       //nolint:errcheck // the client tells
-			c.(*net.TCPConn).SetLinger(0) //nolint:errcheck // likewise
+			c.Read(make([]byte, 1))       //nolint:errcheck // the client detects a failure
+			c.(*net.TCPConn).SetLinger(0) //nolint:errcheck // as above
 			c.Close()
 		}
 	}()

@@ -43,7 +43,7 @@ func TestSourceAddressSelection(t *testing.T) {
 		t.Helper()
 		got := make(map[string]string)
 		for to, answer := range want {
-			if got[to] = l.get(l.of(a), "tcp", to); strings.HasSuffix(got[to], answer) {
+			if got[to] = l.get(l.netnsOf(a), "tcp", to); strings.HasSuffix(got[to], answer) {
 				got[to] = answer
 			}
 		}
@@ -71,7 +71,7 @@ func TestNetworkMTU(t *testing.T) {
 	for network, mtu := range map[string]int{"front": 1300, "back": 1450} {
 		for i, headers := range []int{ip4, ip6} {
 			for _, ends := range [][2]Task{{told, other}, {other, told}} {
-				c, err := l.dial(l.of(ends[0]), "tcp", netip.AddrPortFrom(in(ends[1], network)[i], 80).String())
+				c, err := l.dial(l.netnsOf(ends[0]), "tcp", netip.AddrPortFrom(in(ends[1], network)[i], 80).String())
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -118,7 +118,7 @@ func TestAttachWaitsForNetworks(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	if got := l.in(l.of(task), "ip", "route", "get", "10.1.0.99"); !strings.Contains(got, "src 10.1.0.10") {
+	if got := l.in(l.netnsOf(task), "ip", "route", "get", "10.1.0.99"); !strings.Contains(got, "src 10.1.0.10") {
 		t.Errorf("the task's route is %s", got)
 	}
 }
@@ -140,11 +140,11 @@ func TestConnectAndDisconnectRunningTask(t *testing.T) {
 		l.apply()
 		in := len(now.Attachments) == 3
 		for to, want := range map[string]string{"10.2.0.11:80": "b saw 10.2.0.10", "[fd02::11]:80": "b saw fd02::10"} {
-			if got := l.get(l.of(both), "tcp", to); (got == want) != in {
+			if got := l.get(l.netnsOf(both), "tcp", to); (got == want) != in {
 				t.Errorf("%d: %s returned %q; the task is in the network: %t", i, to, got, in)
 			}
 		}
-		if has := strings.Contains(l.in(l.of(both), "ip", "addr"), "10.2.0.10"); has != in {
+		if has := strings.Contains(l.in(l.netnsOf(both), "ip", "addr"), "10.2.0.10"); has != in {
 			t.Errorf("%d: the task has an address in the network: %t, want %t", i, has, in)
 		}
 		if leads := strings.Contains(l.ip(l.nodes[0].netns, "route"), "10.2.0.10 dev mt"); leads != in {

@@ -64,14 +64,14 @@ func (p *Plane) Run(ctx context.Context) error {
 		}
 		begin, repairs, spent := time.Now(), p.Repairs(), p.spent.Load()
 		if full && retry == 0 && verify(ctx, p) {
-			pace.looked(begin, time.Now(), false)
-			timer.Reset(max(p.cfg.Resync, timerShare*time.Duration(p.spent.Load()-spent)))
+			pace.recordResync(begin, time.Now(), false)
+			timer.Reset(max(p.cfg.Resync, resyncIntervalFactor*time.Duration(p.spent.Load()-spent)))
 			continue
 		}
 		err := p.apply(ctx, full || retry > 0)
-		resting = time.After(rest(time.Duration(p.spent.Load() - spent)))
+		resting = time.After(delayAfterChange(time.Duration(p.spent.Load() - spent)))
 		if full || retry > 0 {
-			pace.looked(begin, time.Now(), p.Repairs() > repairs)
+			pace.recordResync(begin, time.Now(), p.Repairs() > repairs)
 		}
 		switch {
 		case ctx.Err() != nil:
@@ -85,7 +85,7 @@ func (p *Plane) Run(ctx context.Context) error {
 			timer.Reset(retry)
 		case full || retry > 0:
 			retry, told = 0, ""
-			timer.Reset(max(p.cfg.Resync, timerShare*time.Duration(p.spent.Load()-spent)))
+			timer.Reset(max(p.cfg.Resync, resyncIntervalFactor*time.Duration(p.spent.Load()-spent)))
 		}
 	}
 }
@@ -105,7 +105,7 @@ func startLoops(ctx context.Context, p *Plane) (join func()) {
 // needsResync reports whether the kernel notifications indicate that desired state may be missing
 // or modified.
 func needsResync(ctx context.Context, p *Plane) bool {
-	release, err := lockKernel(ctx, p) // wait until a change in progress has updated known
+	release, err := lockKernel(ctx, p) // wait until a change in progress has updated p.known
 	if err != nil {
 		return false
 	}
@@ -125,7 +125,7 @@ func isDesired(p *Plane, l watch.Deletion) bool {
 	})
 }
 
-// apply programs the current want into the kernel. It first reads the kernel state if full is set
+// apply programs the current Want into the kernel. It first reads the kernel state if full is set
 // or that state is unknown.
 func (p *Plane) apply(ctx context.Context, full bool) error {
 	w := p.want.Load()

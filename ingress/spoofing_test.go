@@ -49,19 +49,19 @@ func TestSpoofedRepliesAreDropped(t *testing.T) {
 	l.apply()
 	a, b, other := l.task(0, "a", "front"), l.task(1, "b", "front"), l.task(0, "other", "back")
 	l.apply()
-	l.serveOn(l.of(b), "b", 81) // a port that is free in the other task
+	l.serveOn(l.netnsOf(b), "b", 81) // a port that is free in the other task
 	for i, on := range []func(int) netip.Addr{l.addr4, l.addr6} {
 		client, server := netip.AddrPortFrom(in(a, "front")[i], 4000), netip.AddrPortFrom(in(b, "front")[i], 81)
 		l.ip(node, "route add default via %s", on(1))
 		l.ip(l.client, "route add %s via %s", client.Addr(), on(101))
-		c, err := l.dialBy(&net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(client)}, l.of(a), "udp", server.String())
+		c, err := l.dialBy(&net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(client)}, l.netnsOf(a), "udp", server.String())
 		if err != nil {
 			t.Fatal(err)
 		}
 		if _, err := l.ask(c); err != nil {
 			t.Fatal(err)
 		}
-		l.spoof(l.of(other), server, client, []byte("from another task"))
+		l.spoof(l.netnsOf(other), server, client, []byte("from another task"))
 		l.spoof(l.client, server, client, []byte("from outside"))
 		l.roundTrip(l.client, on(101))
 		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "b saw ") {
@@ -95,7 +95,7 @@ func TestFramesOfARemovedNode(t *testing.T) {
 	l.nodes = l.nodes[:1]
 	l.apply()
 	for i, to := range in(a, "front") {
-		l.spoof(l.of(b), netip.AddrPortFrom(in(b, "front")[i], 4000), netip.AddrPortFrom(to, 80), []byte("?"))
+		l.spoof(l.netnsOf(b), netip.AddrPortFrom(in(b, "front")[i], 4000), netip.AddrPortFrom(to, 80), []byte("?"))
 	}
 	l.roundTrip(removed, l.addr4(101))
 	if n := l.dropped(0, "frames come from the node"); n < 2 {

@@ -21,14 +21,14 @@ func BenchmarkThroughput(b *testing.B) {
 	l.apply()
 	for i, t := range []Task{from, to} {
 		l.ip(l.nodes[i].netns, "link add plain mtu 1450 type vxlan id 99 dstport 4790 local %s remote %s", l.addr4(101+i), l.addr4(102-i))
-		l.ip(l.nodes[i].netns, "link set plain netns %s", l.of(t))
-		l.in(l.of(t), "ip", "addr", "add", fmt.Sprintf("10.9.0.%d/24", 1+i), "dev", "plain")
-		l.in(l.of(t), "ip", "link", "set", "plain", "up")
+		l.ip(l.nodes[i].netns, "link set plain netns %s", l.netnsOf(t))
+		l.in(l.netnsOf(t), "ip", "addr", "add", fmt.Sprintf("10.9.0.%d/24", 1+i), "dev", "plain")
+		l.in(l.netnsOf(t), "ip", "link", "set", "plain", "up")
 	}
 	compareStreams(b, l,
-		stream{"plain", l.of(from), l.of(to), netip.MustParseAddr("10.9.0.2")},
-		stream{"task", l.of(from), l.of(to), in(to, "front")[0]},
-		stream{"service", l.of(from), l.of(to), virtual})
+		stream{"plain", l.netnsOf(from), l.netnsOf(to), netip.MustParseAddr("10.9.0.2")},
+		stream{"task", l.netnsOf(from), l.netnsOf(to), in(to, "front")[0]},
+		stream{"service", l.netnsOf(from), l.netnsOf(to), virtual})
 }
 
 // stream is a TCP connection from one network namespace to an address in another.

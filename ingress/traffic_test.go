@@ -47,7 +47,7 @@ func TestTraffic(t *testing.T) {
 		{n.netns, netip.AddrPortFrom(published[1], 80).String(), published[1], 0},
 		{n.netns, "127.0.0.1:8001", published[0], 1},
 		{l.client, "[fd77::101]:8001", published[1], 1},
-		{l.of(peer), netip.AddrPortFrom(private[0], 80).String(), private[0], 1},
+		{l.netnsOf(peer), netip.AddrPortFrom(private[0], 80).String(), private[0], 1},
 	} {
 		c, err := l.dial(tt.from, "tcp", tt.to)
 		if err != nil {
@@ -66,7 +66,7 @@ func TestTraffic(t *testing.T) {
 			t.Errorf("after the connection to %s: %+v", tt.to, got)
 		}
 	}
-	l.get(l.of(peer), "udp", netip.AddrPortFrom(private[1], 80).String())
+	l.get(l.netnsOf(peer), "udp", netip.AddrPortFrom(private[1], 80).String())
 	if got := measure(private[1]); got != (traffic.Traffic{}) {
 		t.Errorf("with a UDP flow: %+v", got)
 	}

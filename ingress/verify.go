@@ -81,7 +81,7 @@ func verify(ctx context.Context, p *Plane) bool {
 			}
 		default:
 		}
-		if !measured(p, func(k *kernel.Handle) bool { return p.known != nil && matches(p.known, p, k) }) {
+		if !runMeasured(p, func(k *kernel.Handle) bool { return p.known != nil && matches(p.known, p, k) }) {
 			return false
 		}
 	}
@@ -98,8 +98,8 @@ func verifySet(id ruleset.ID, name string) check {
 	}
 }
 
-// measured runs f and adds its CPU time to the plane's total.
-func measured(p *Plane, f func(*kernel.Handle) bool) (is bool) {
+// runMeasured runs f and adds its CPU time to the plane's total.
+func runMeasured(p *Plane, f func(*kernel.Handle) bool) (is bool) {
 	err := p.in(func(k *kernel.Handle) error {
 		began := census.ThreadTime()
 		defer func() { p.spent.Add(int64(census.ThreadTime() - began)) }()

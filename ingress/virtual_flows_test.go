@@ -28,7 +28,7 @@ func TestEndpointRemovedFromService(t *testing.T) {
 	}
 	open := func(from Task, network string, to netip.Addr) net.Conn {
 		t.Helper()
-		c, err := l.dial(l.of(from), network, netip.AddrPortFrom(to, 80).String())
+		c, err := l.dial(l.netnsOf(from), network, netip.AddrPortFrom(to, 80).String())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -65,8 +65,8 @@ func TestEndpointRemovedFromService(t *testing.T) {
 		c.Close()
 	}
 	for closed := time.Now(); count() != 0; {
-		if time.Since(closed) > l.patience {
-			t.Fatalf("%d connections to the task remain %s after all were closed", count(), l.patience)
+		if time.Since(closed) > l.timeout {
+			t.Fatalf("%d connections to the task remain %s after all were closed", count(), l.timeout)
 		}
 	}
 }

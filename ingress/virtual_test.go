@@ -17,8 +17,8 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// service adds a service with these tasks to the network "front". Its VIPs end in number. It
-// returns the IPv4 and IPv6 VIPs.
+// service adds a service with these tasks to the network "front". Its VIPs end in the given number.
+// It returns the IPv4 and IPv6 VIPs.
 func (l *lab) service(number int, tasks ...Task) []netip.Addr {
 	const network = "front"
 	s := Service{Network: network}
@@ -58,7 +58,7 @@ func TestVirtualAddresses(t *testing.T) {
 		for _, network := range []string{"tcp", "udp"} {
 			at, got := netip.AddrPortFrom(virtual, 80).String(), make(map[string]int)
 			for range 4 {
-				got[l.get(l.of(client), network, at)]++
+				got[l.get(l.netnsOf(client), network, at)]++
 			}
 			for _, name := range []string{"a", "b"} {
 				if want := fmt.Sprintf("%s saw %s", name, in(client, "front")[i]); got[want] != 2 {
@@ -66,21 +66,21 @@ func TestVirtualAddresses(t *testing.T) {
 				}
 			}
 			for range 2 { // one of them is a hairpin connection
-				if got := l.get(l.of(a), network, at); !strings.Contains(got, " saw ") {
+				if got := l.get(l.netnsOf(a), network, at); !strings.Contains(got, " saw ") {
 					t.Errorf("endpoint to %s over %s: %q", at, network, got)
 				}
 			}
-			if got := l.get(l.of(client), network, netip.AddrPortFrom(none[i], 80).String()); got != "refused" {
+			if got := l.get(l.netnsOf(client), network, netip.AddrPortFrom(none[i], 80).String()); got != "refused" {
 				t.Errorf("a service without endpoints, over %s: %q, want refused", network, got)
 			}
 			began := time.Now()
-			for _, elsewhere := range []string{l.of(stranger), l.nodes[0].netns} {
-				if got := l.get(elsewhere, network, at); strings.Contains(got, " saw ") || time.Since(began) >= l.patience {
+			for _, elsewhere := range []string{l.netnsOf(stranger), l.nodes[0].netns} {
+				if got := l.get(elsewhere, network, at); strings.Contains(got, " saw ") || time.Since(began) >= l.timeout {
 					t.Errorf("client outside the network to %s over %s: %q after %s, want an immediate error", at, network, got, time.Since(began))
 				}
 			}
 		}
-		err := namespace.In(l.of(client), func() error {
+		err := namespace.In(l.netnsOf(client), func() error {
 			_, err := echo.Answered(t.Context(), []echo.Request{{To: virtual, Size: pathmtu.SmallEcho}})
 			return err
 		})
@@ -95,11 +95,11 @@ func TestVirtualAddresses(t *testing.T) {
 			t.Errorf("no endpoint answered a ping of %s", virtual)
 		}
 	}
-	l.serveOn(l.of(a), "a", 6379)
+	l.serveOn(l.netnsOf(a), "a", 6379)
 	l.services = nil
 	l.service(250, a)
 	l.apply()
-	if got := l.get(l.of(client), "tcp", netip.AddrPortFrom(both[0], 6379).String()); !strings.HasPrefix(got, "a saw") {
+	if got := l.get(l.netnsOf(client), "tcp", netip.AddrPortFrom(both[0], 6379).String()); !strings.HasPrefix(got, "a saw") {
 		t.Errorf("another port, via the remaining endpoint: %q", got)
 	}
 	if lines := l.diff(0); len(lines) > 0 {

@@ -15,7 +15,8 @@ import (
 	"github.com/muster/muster/ingress/internal/watch"
 )
 
-// TestWatch breaks one thing at a time while the timer is an hour away.
+// TestWatch breaks one thing at a time. The resync interval is an hour, so only notifications can
+// trigger the repair.
 func TestWatch(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()

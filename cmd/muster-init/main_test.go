@@ -23,8 +23,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// first returns a command that runs the init with argv, as PID 1 of a new PID namespace.
-func first(t *testing.T, argv ...string) *exec.Cmd {
+// initCommand returns a command that runs the init with argv, as PID 1 of a new PID namespace.
+func initCommand(t *testing.T, argv ...string) *exec.Cmd {
 	t.Helper()
 	needs.Root(t, "pid namespaces")
 	cmd := exec.CommandContext(t.Context(), os.Args[0], argv...)
@@ -60,7 +60,7 @@ func TestRun(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			cmd := first(t, tt.argv...)
+			cmd := initCommand(t, tt.argv...)
 			out, err := cmd.CombinedOutput()
 			if cmd.ProcessState.ExitCode() != tt.status || string(out) != tt.output {
 				t.Errorf("status %d, printed %q (%v), want %d, %q", cmd.ProcessState.ExitCode(), out, err, tt.status, tt.output)
@@ -73,7 +73,7 @@ func TestRun(t *testing.T) {
 func TestSignals(t *testing.T) {
 	for _, name := range []string{"HUP", "INT", "QUIT", "TERM", "USR1", "USR2", "WINCH", "TSTP", "CONT", "PIPE", "ALRM"} {
 		t.Run(name, func(t *testing.T) {
-			cmd := first(t, "--", "sh", "-c", "trap 'exit 5' "+name+"; echo ready; while :; do sleep 0.05; done")
+			cmd := initCommand(t, "--", "sh", "-c", "trap 'exit 5' "+name+"; echo ready; while :; do sleep 0.05; done")
 			out, err := cmd.StdoutPipe()
 			if err != nil {
 				t.Fatal(err)
@@ -102,7 +102,7 @@ func TestOrphansAreReaped(t *testing.T) {
 for i in $(seq 200); do
   left=$(grep -h -e '^State:.*zombie' /proc/[0-9]*/status 2>/dev/null | wc -l); test $left = 0 && exit 0; sleep 0.05
 done; echo $left zombies`
-	cmd := first(t, "--", "unshare", "--mount", "sh", "-c", "mount -t proc proc /proc; "+script)
+	cmd := initCommand(t, "--", "unshare", "--mount", "sh", "-c", "mount -t proc proc /proc; "+script)
 	if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
 		t.Errorf("%s, %v", strings.TrimSpace(string(out)), err)
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/internal/wait"
 )
 
-// share limits counting to 1/share of a CPU.
-const share = 12
+// cpuShareDivisor limits counting to 1/cpuShareDivisor of a CPU.
+const cpuShareDivisor = 12
 
 // List counts the connections to each address, and returns the CPU time used.
 type List[T any] func([]netip.Addr) (n map[netip.Addr]T, cost time.Duration, err error)
@@ -54,7 +54,7 @@ func (c *Census[T]) Count(ctx context.Context, addrs []netip.Addr) (map[netip.Ad
 	}
 	defer c.counting.Release(1)
 	if c.began.Before(called) {
-		if err := c.take(ctx); err != nil {
+		if err := c.runCount(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -67,7 +67,7 @@ func (c *Census[T]) Count(ctx context.Context, addrs []netip.Addr) (map[netip.Ad
 	return counts, c.err
 }
 
-// addWaiters adds more to the number of callers waiting for each address.
+// addWaiters changes the number of callers waiting for each address by the given amount.
 func (c *Census[T]) addWaiters(addrs []netip.Addr, more int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -86,9 +86,9 @@ func (c *Census[T]) wanted() []netip.Addr {
 	return slices.AppendSeq(make([]netip.Addr, 0, len(c.asked)), maps.Keys(c.asked))
 }
 
-// take waits until the next count is due and runs it. It returns an error only if ctx is done
+// runCount waits until the next count is due and runs it. It returns an error only if ctx is done
 // first.
-func (c *Census[T]) take(ctx context.Context) error {
+func (c *Census[T]) runCount(ctx context.Context) error {
 	if early := time.Until(c.next); early > 0 {
 		if !wait.Sleep(ctx, early) {
 			return fmt.Errorf("wait for a connection count: %w", context.Cause(ctx))
@@ -97,7 +97,7 @@ func (c *Census[T]) take(ctx context.Context) error {
 	c.began = time.Now()
 	var cost time.Duration
 	c.found, cost, c.err = c.list(c.wanted())
-	c.next = time.Now().Add((share - 1) * cost)
+	c.next = time.Now().Add((cpuShareDivisor - 1) * cost)
 	return nil
 }
 

@@ -24,7 +24,7 @@ func TestCensus(t *testing.T) {
 			lists++
 			mu.Unlock()
 			still := time.Now().Before(ended)
-			time.Sleep(takes) // of the fake clock
+			time.Sleep(takes) // advances the fake clock
 			if still {
 				return map[netip.Addr]int{a: 3}, takes, nil
 			}
@@ -62,7 +62,7 @@ func TestIntervalDependsOnCPUTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked [][]netip.Addr
 		c := New(func(addrs []netip.Addr) (map[netip.Addr]int, time.Duration, error) {
-			time.Sleep(time.Second) // of the fake clock
+			time.Sleep(time.Second) // advances the fake clock
 			asked = append(asked, addrs)
 			return map[netip.Addr]int{netip.MustParseAddr("10.128.0.1"): len(asked)}, cost, nil
 		})
@@ -88,7 +88,7 @@ func TestIntervalDependsOnCPUTime(t *testing.T) {
 			others.Go(func() { ask("10.128.0.1", "10.128.0.2") })
 		}
 		others.Wait()
-		if took, want := time.Since(start), 2*time.Second+(share-1)*cost; took != want {
+		if took, want := time.Since(start), 2*time.Second+(cpuShareDivisor-1)*cost; took != want {
 			t.Errorf("two counts took %v, want %v", took, want)
 		}
 		if diff := cmp.Diff([]int{1, 2}, []int{len(asked[0]), len(asked[1])}); diff != "" {
@@ -104,7 +104,7 @@ func TestIntervalDependsOnCPUTime(t *testing.T) {
 func TestCountReturnsWhenContextExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New(func([]netip.Addr) (map[netip.Addr]int, time.Duration, error) {
-			time.Sleep(time.Second) // of the fake clock
+			time.Sleep(time.Second) // advances the fake clock
 			return nil, time.Second, nil
 		})
 		if _, err := c.Count(t.Context(), nil); err != nil {

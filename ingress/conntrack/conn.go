@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/ingress/dump"
 )
 
-// patience is the timeout for deleting a flow.
-const patience = 10 * time.Second
+// deleteTimeout is the timeout for deleting a flow.
+const deleteTimeout = 10 * time.Second
 
 // Conn queries the connection tracking of a network namespace. It is not safe for concurrent use.
 type Conn struct {
@@ -50,7 +50,8 @@ func (c *Conn) Each(f Filter, do func(*Flow)) error {
 		}
 		err = c.list(attributes, q.family, matching)
 		if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EINVAL) {
-			// The kernel supports filters, but not this one. The other queries would fail too.
+			// The kernel supports filters, but not this one. The other queries would fail too, so list all
+			// flows.
 			return c.list(nil, unix.AF_UNSPEC, matching)
 		}
 		if err != nil {
@@ -62,8 +63,8 @@ func (c *Conn) Each(f Filter, do func(*Flow)) error {
 
 // list calls do for each flow in a dump with the given attributes.
 func (c *Conn) list(attributes []byte, family uint8, do func(*Flow)) error {
-	_, err := c.nl.Each(kindOf(messageGet), body(family, attributes), func(kind uint16, data []byte) {
-		if kind == kindOf(messageNew) && c.flow.parse(data) {
+	_, err := c.nl.Each(messageType(messageGet), body(family, attributes), func(kind uint16, data []byte) {
+		if kind == messageType(messageNew) && c.flow.parse(data) {
 			do(&c.flow)
 		}
 	})
@@ -77,11 +78,11 @@ func (c *Conn) list(attributes []byte, family uint8, do func(*Flow)) error {
 // flow no longer exists.
 func (c *Conn) Delete(f Flow) error {
 	attributes := slices.Concat(padded(f.key.original), padded(f.key.zone), padded(f.key.id))
-	if err := c.nl.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.nl.SetDeadline(time.Now().Add(deleteTimeout)); err != nil {
 		return fmt.Errorf("delete the flow to %s: %w", f.Server, err)
 	}
 	request := netlink.Message{
-		Header: netlink.Header{Type: netlink.HeaderType(kindOf(messageDelete)), Flags: netlink.Request | netlink.Acknowledge},
+		Header: netlink.Header{Type: netlink.HeaderType(messageType(messageDelete)), Flags: netlink.Request | netlink.Acknowledge},
 		Data:   body(f.key.family, attributes),
 	}
 	if _, err := c.nl.Execute(request); err != nil {
@@ -95,8 +96,8 @@ func padded(a []byte) []byte {
 	return append(slices.Clone(a), make([]byte, dump.Align(len(a))-len(a))...)
 }
 
-// kindOf returns the netfilter message type for a conntrack message.
-func kindOf(message uint16) uint16 { return unix.NFNL_SUBSYS_CTNETLINK<<8 | message }
+// messageType returns the netfilter message type for a conntrack message.
+func messageType(message uint16) uint16 { return unix.NFNL_SUBSYS_CTNETLINK<<8 | message }
 
 // body returns a message without its netlink header.
 func body(family uint8, attributes []byte) []byte {

@@ -19,9 +19,9 @@ type Filter struct {
 	Port uint16
 }
 
-// maxWalks is the maximum number of addresses that are queried individually. For each one the
+// maxAddrQueries is the maximum number of addresses that are queried individually. For each one the
 // kernel walks all of its flows, which costs a fifth of a full dump.
-const maxWalks = 4
+const maxAddrQueries = 4
 
 // query is one kernel query: the flows of a family and, for IPv4, optionally only those with a
 // given reply source.
@@ -49,7 +49,7 @@ func (f Filter) queries() []query {
 		} else if !slices.Contains(by4, q) {
 			by4 = append(by4, q)
 		}
-		if len(by4) > maxWalks {
+		if len(by4) > maxAddrQueries {
 			by4 = []query{all4}
 			break
 		}
@@ -70,7 +70,8 @@ func (f Filter) matcher() func(*Flow) bool {
 	}
 }
 
-// Which parts of a tuple a filter compares (the kernel's net/netfilter/nf_internals.h).
+// Flags that select the tuple fields that a filter compares (the kernel's
+// net/netfilter/nf_internals.h).
 const (
 	compareSource          = 1 << 0
 	compareProtocol        = 1 << 3

@@ -81,18 +81,18 @@ const (
 	filterReply    = 2
 )
 
-// genericHeader is the length of the kernel's struct nfgenmsg, before the attributes.
-const genericHeader = 4
+// genericHeaderLen is the length of the kernel's struct nfgenmsg, before the attributes.
+const genericHeaderLen = 4
 
 // parse decodes a message without its header into f, and reports whether it contains a flow.
 func (f *Flow) parse(b []byte) bool {
 	*f = Flow{}
-	if len(b) < genericHeader {
+	if len(b) < genericHeaderLen {
 		return false
 	}
 	f.key.family = b[0]
 	var original, reply bool
-	for a, rest, more := dump.Next(b[genericHeader:]); more; a, rest, more = dump.Next(rest) {
+	for a, rest, more := dump.Next(b[genericHeaderLen:]); more; a, rest, more = dump.Next(rest) {
 		switch a.Kind {
 		case attrTupleOriginal:
 			t := parseTuple(a.Data)

@@ -46,13 +46,13 @@ func BenchmarkAnswers(b *testing.B) {
 	for _, form := range []string{"svc%d.", "tasks.svc%d."} {
 		b.Run(fmt.Sprintf(form, 0), func(b *testing.B) {
 			n := newNode(b)
-			pid := n.pinned()
+			pid := n.startPinned()
 			task := n.netns("task")
 			n.change(*cluster(10_000, names.Client{ID: "task", Netns: task}))
 			for b.Loop() {
-				before := cpu(b, pid)
+				before := cpuTime(b, pid)
 				took := n.load(task, form, 8, 3*time.Second)
-				b.ReportMetric(float64((cpu(b, pid)-before).Microseconds())/float64(len(took)), "cpu-µs/answer")
+				b.ReportMetric(float64((cpuTime(b, pid)-before).Microseconds())/float64(len(took)), "cpu-µs/answer")
 				slices.Sort(took)
 				b.ReportMetric(float64(len(took))/3, "answers/s")
 				b.ReportMetric(float64(took[len(took)/2].Microseconds()), "p50-µs")
@@ -62,8 +62,8 @@ func BenchmarkAnswers(b *testing.B) {
 	}
 }
 
-// pinned starts a resolver pinned to one core and returns its PID.
-func (n *node) pinned() int {
+// startPinned starts a resolver pinned to one core and returns its PID.
+func (n *node) startPinned() int {
 	n.Helper()
 	plain := n.command()
 	cmd := exec.Command("taskset", append([]string{"-c", "0"}, plain.Args...)...)
@@ -72,8 +72,8 @@ func (n *node) pinned() int {
 	return cmd.Process.Pid
 }
 
-// cpu returns the CPU time that a process has used.
-func cpu(t testing.TB, pid int) time.Duration {
+// cpuTime returns the CPU time that a process has used.
+func cpuTime(t testing.TB, pid int) time.Duration {
 	t.Helper()
 	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -156,7 +156,7 @@ func BenchmarkDaemonRestarts(b *testing.B) {
 	u := cluster(1000, names.Client{ID: "task", Netns: task})
 	n.change(*u)
 	for b.Loop() {
-		a := n.askAll(task, "udp", "svc1.", "NOERROR 10.0.0.6", 8, 5*time.Second)
+		a := n.startQueryLoad(task, "udp", "svc1.", "NOERROR 10.0.0.6", 8, 5*time.Second)
 		restarts := 0
 		for ; a.answered.Load() < 100_000; restarts++ {
 			n.daemon()
@@ -171,8 +171,8 @@ func BenchmarkDaemonRestarts(b *testing.B) {
 	}
 }
 
-// BenchmarkRestart kills the resolver of many tasks, in a cluster of 10,000
-// services, and waits until the next one answers the last of them.
+// BenchmarkRestart kills a resolver that serves many tasks in a cluster of 10,000 services. It
+// waits until the new resolver answers the last task.
 func BenchmarkRestart(b *testing.B) {
 	for _, tasks := range []int{20, 200, 4000} {
 		b.Run(fmt.Sprint("tasks=", tasks), func(b *testing.B) {
@@ -187,12 +187,12 @@ func BenchmarkRestart(b *testing.B) {
 			}
 			last := clients[tasks-1].Netns
 			n.in(last, "ip", "link", "set", "lo", "up")
-			c, _ := n.supervised()
+			c, _ := n.startSupervised()
 			began := time.Now()
 			if err := n.feed.Change(cluster(10_000, clients...)); err != nil {
 				b.Fatal(err)
 			}
-			n.until("the first table", func(index uint64, _ map[string]string) bool { return index == 1 })
+			n.waitForReport("the first table", func(index uint64, _ map[string]string) bool { return index == 1 })
 			first := time.Since(began)
 			for b.Loop() {
 				began := time.Now()

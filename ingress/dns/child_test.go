@@ -101,8 +101,8 @@ func (n *node) daemon() {
 	})
 }
 
-// until waits until the resolver's report satisfies cond.
-func (n *node) until(what string, cond func(index uint64, trouble map[string]string) bool) {
+// waitForReport waits until the resolver's report satisfies cond.
+func (n *node) waitForReport(what string, cond func(index uint64, trouble map[string]string) bool) {
 	n.Helper()
 	timeout := time.After(time.Minute)
 	for {
@@ -139,7 +139,7 @@ func (n *node) change(u names.Update) {
 	if err := n.feed.Change(&u); err != nil {
 		n.Fatal(err)
 	}
-	n.until(fmt.Sprint("index ", u.Index), func(index uint64, _ map[string]string) bool { return index == u.Index })
+	n.waitForReport(fmt.Sprint("index ", u.Index), func(index uint64, _ map[string]string) bool { return index == u.Index })
 }
 
 // command returns the command that runs a resolver.
@@ -194,7 +194,8 @@ func (n *node) in(netns string, command ...string) {
 	}
 }
 
-// link connects two namespaces with a veth pair. "v0" in one disappears when other is destroyed.
+// link connects two namespaces with a veth pair. The device "v0" in the first namespace disappears
+// when the second is destroyed.
 func (n *node) link(one, other string) {
 	n.Helper()
 	n.in(one, "ip", "link", "add", "v0", "type", "veth", "peer", "name", "v1")
@@ -252,13 +253,13 @@ func (n *node) ask(conn *dns.Conn, name string) string {
 	if m.Id != q.Id || !m.Response {
 		n.Fatalf("the response does not match the query: %v", m)
 	}
-	said := dns.RcodeToString[m.Rcode]
+	text := dns.RcodeToString[m.Rcode]
 	for _, rr := range m.Answer {
 		if a, ok := rr.(*dns.A); ok {
-			said += " " + a.A.String()
+			text += " " + a.A.String()
 		}
 	}
-	return said
+	return text
 }
 
 // server responds to every query with addr, over UDP and TCP in a namespace, until the test ends.

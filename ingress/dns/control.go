@@ -31,7 +31,7 @@ func listen(ctx context.Context, path string) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen on the control socket: %w", err)
 	}
-	l.(*net.UnixListener).SetUnlinkOnClose(false) //nolint:forcetypeassert // it is one. The path may be another's by then
+	l.(*net.UnixListener).SetUnlinkOnClose(false) //nolint:forcetypeassert // always a UnixListener; another resolver may own the path at close
 	if err := errors.Join(os.Chmod(draft, 0o600), os.Rename(draft, path)); err != nil {
 		return nil, errors.Join(fmt.Errorf("listen on the control socket: %w", err), l.Close())
 	}
@@ -83,7 +83,7 @@ func (r *resolver) serve(ctx context.Context, l net.Listener) {
 		}
 	})
 	var current *daemonConn
-	look := time.NewTicker(lookPeriod)
+	look := time.NewTicker(reconcileInterval)
 	defer look.Stop()
 	for {
 		select {
@@ -101,16 +101,16 @@ func (r *resolver) serve(ctx context.Context, l net.Listener) {
 		case u := <-current.updates():
 			r.apply(current, u)
 		case <-look.C:
-			if r.knows {
+			if r.hasTable {
 				current.report(r.listeners.reconcile(r.table.Load()), r.others.Silent(), r.count.stats())
 			}
 		}
 	}
 }
 
-// apply applies an update, or one part of it. Names take effect before their clients can send
-// queries. The exception is before the first table: clients may query earlier, and their queries
-// wait instead of being lost.
+// apply applies an update, or one part of it. Normally the new names take effect before the new
+// clients' listeners open. Until the first table is complete, listeners open early instead, so that
+// queries wait and are not lost.
 func (r *resolver) apply(from *daemonConn, u *names.Update) {
 	if from.draft == nil {
 		from.draft, from.parts = r.table.Load(), names.Update{}
@@ -124,7 +124,7 @@ func (r *resolver) apply(from *daemonConn, u *names.Update) {
 	from.parts.Clients = append(from.parts.Clients, u.Clients...)
 	from.parts.GoneClients = append(from.parts.GoneClients, u.GoneClients...)
 	if u.More {
-		if !r.knows && len(u.Clients) > 0 {
+		if !r.hasTable && len(u.Clients) > 0 {
 			r.listeners.update(t, u)
 		}
 		return
@@ -132,21 +132,21 @@ func (r *resolver) apply(from *daemonConn, u *names.Update) {
 	r.table.Store(t)
 	trouble := r.listeners.update(t, &from.parts)
 	from.draft = nil
-	if !r.knows {
-		r.knows = true
+	if !r.hasTable {
+		r.hasTable = true
 		close(r.known)
 	}
-	from.said.Updates++
-	from.said.Index = t.Index()
+	from.lastStatus.Updates++
+	from.lastStatus.Index = t.Index()
 	from.sendStatus(trouble, r.others.Silent(), r.count.stats())
 }
 
 // daemonConn is the connection to a daemon. nil means no connection.
 type daemonConn struct {
-	conn net.Conn
-	got  chan *names.Update
-	done chan struct{}
-	said status // the last status sent
+	conn       net.Conn
+	got        chan *names.Update
+	done       chan struct{}
+	lastStatus status // the last status sent
 	// draft is the table of a multi-part update in progress. parts accumulates that update's client
 	// changes.
 	draft *names.Table
@@ -188,16 +188,16 @@ func (t *daemonConn) updates() <-chan *names.Update {
 // report sends the client errors, the unresponsive servers and the counters to the daemon, if any
 // of them changed.
 func (t *daemonConn) report(trouble map[string]string, silent []netip.AddrPort, stats Stats) {
-	if t != nil && t.said.Updates > 0 && (!maps.Equal(t.said.Trouble, trouble) || !slices.Equal(t.said.Silent, silent) || t.said.Stats != stats) {
+	if t != nil && t.lastStatus.Updates > 0 && (!maps.Equal(t.lastStatus.Trouble, trouble) || !slices.Equal(t.lastStatus.Silent, silent) || t.lastStatus.Stats != stats) {
 		t.sendStatus(trouble, silent, stats)
 	}
 }
 
 // sendStatus sends the current status to the daemon. A daemon that does not read it must reconnect.
 func (t *daemonConn) sendStatus(trouble map[string]string, silent []netip.AddrPort, stats Stats) {
-	t.said.Trouble, t.said.Silent, t.said.Stats = trouble, silent, stats
+	t.lastStatus.Trouble, t.lastStatus.Silent, t.lastStatus.Stats = trouble, silent, stats
 	_ = t.conn.SetWriteDeadline(time.Now().Add(time.Second))
-	if err := write(t.conn, t.said); err != nil {
+	if err := write(t.conn, t.lastStatus); err != nil {
 		_ = t.conn.Close()
 	}
 }

@@ -18,12 +18,12 @@ import (
 )
 
 const (
-	// askTimeout limits a query that the resolver answers from its own table.
-	askTimeout = 2 * time.Second
-	// lookUpTimeout limits a query that may be forwarded upstream.
+	// localQueryTimeout is the timeout for a query that the resolver answers from its own table.
+	localQueryTimeout = 2 * time.Second
+	// lookUpTimeout is the timeout for a query that may be forwarded upstream.
 	lookUpTimeout = 10 * time.Second
-	// maxAsked is the maximum number of tasks that a probe queries from.
-	maxAsked = 20
+	// maxProbedTasks is the maximum number of tasks that a probe queries from.
+	maxProbedTasks = 20
 )
 
 // Trouble returns an error if tasks cannot look up names. It sends a test query from one task.
@@ -38,9 +38,9 @@ func (f *Feed) Trouble(ctx context.Context) error {
 // Probe sends a test query from at most 20 of the node's tasks. It lists the problems with the
 // resolver and its upstream servers in human-readable form.
 func (f *Feed) Probe(ctx context.Context) []string {
-	lines := f.diagnose(ctx, maxAsked)
+	lines := f.diagnose(ctx, maxProbedTasks)
 	f.mu.Lock()
-	silent := f.said.Silent
+	silent := f.lastStatus.Silent
 	f.mu.Unlock()
 	for _, server := range silent {
 		lines = append(lines, fmt.Sprintf("name server %s of this node did not respond when tasks last resolved external names: see /etc/resolv.conf", server))
@@ -52,7 +52,7 @@ func (f *Feed) Probe(ctx context.Context) []string {
 // some tasks.
 func (f *Feed) diagnose(ctx context.Context, asked int) (lines []string) {
 	f.mu.Lock()
-	table, told, connected, reason, trouble := f.table, f.told, f.conn != nil, f.reason, f.said.Trouble
+	table, told, connected, reason, trouble := f.table, f.told, f.conn != nil, f.reason, f.lastStatus.Trouble
 	f.mu.Unlock()
 	if !told {
 		return nil // the resolver is not needed yet
@@ -88,12 +88,12 @@ func netnsExists(netns string) bool {
 
 // queryOwnName queries one of the task's own host names from its network namespace.
 func queryOwnName(ctx context.Context, c *names.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, localQueryTimeout)
 	defer cancel()
 	m, err := sendQuery(ctx, c, strings.ToLower(c.Hosts[0].Name), dns.TypeA)
 	switch {
 	case ctx.Err() != nil:
-		return fmt.Errorf("no response within %s", askTimeout)
+		return fmt.Errorf("no response within %s", localQueryTimeout)
 	case err != nil:
 		return err
 	case m.Rcode != dns.RcodeSuccess:

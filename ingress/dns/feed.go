@@ -18,11 +18,11 @@ import (
 // The initial and maximum delay between attempts to connect to the resolver. A killed resolver is
 // back within a tenth of a second.
 const (
-	firstRetry = 5 * time.Millisecond
-	lastRetry  = 500 * time.Millisecond
-	// maxBehind is the maximum number of queued updates. Beyond it, the resolver gets the complete
+	minRetryDelay = 5 * time.Millisecond
+	maxRetryDelay = 500 * time.Millisecond
+	// maxQueuedUpdates is the maximum number of queued updates. Beyond it, the resolver gets the complete
 	// table instead.
-	maxBehind = 100
+	maxQueuedUpdates = 100
 )
 
 // FeedConfig configures a Feed.
@@ -40,17 +40,17 @@ type FeedConfig struct {
 type Feed struct {
 	cfg FeedConfig
 
-	mu     sync.Mutex
-	table  *names.Table
-	told   bool            // Change was called at least once
-	behind []*names.Update // updates not yet sent
-	sent   uint64          // updates on this connection
-	wanted int             // PID to connect to; 0 for any
-	ready  int             // PID of the resolver that has the latest table
-	conn   net.Conn
-	said   status        // the resolver's last status
-	reason error         // why there is no connection
-	woken  chan struct{} // closed when something above changed
+	mu         sync.Mutex
+	table      *names.Table
+	told       bool            // Change was called at least once
+	behind     []*names.Update // updates not yet sent
+	sent       uint64          // number of updates sent on this connection
+	wanted     int             // PID to connect to; 0 for any
+	ready      int             // PID of the resolver that has the latest table
+	conn       net.Conn
+	lastStatus status        // the resolver's last status
+	reason     error         // why there is no connection
+	woken      chan struct{} // closed when one of the fields above changes
 }
 
 // NewFeed returns a feed that sends nothing before the first change. Until then, the resolver keeps
@@ -73,7 +73,7 @@ func (f *Feed) Change(u *names.Update) error {
 	table, err := f.table.Apply(u)
 	f.table, f.told, f.ready = table, true, 0
 	f.behind = append(f.behind, u)
-	if len(f.behind) > maxBehind {
+	if len(f.behind) > maxQueuedUpdates {
 		f.behind = []*names.Update{table.Whole()}
 	}
 	f.wake()
@@ -123,13 +123,13 @@ func (f *Feed) Run(ctx context.Context) error {
 	if !f.awaitFirst(ctx) {
 		return nil
 	}
-	delays := wait.Exact(firstRetry, lastRetry)
+	delays := wait.Exact(minRetryDelay, maxRetryDelay)
 	reason := ""
 	for ctx.Err() == nil {
 		began := time.Now()
 		err := f.stream(ctx)
 		f.end(err)
-		if time.Since(began) > lastRetry {
+		if time.Since(began) > maxRetryDelay {
 			delays.Reset()
 			reason = ""
 		}
@@ -247,7 +247,7 @@ func (f *Feed) listen(in *bufio.Reader, pid int) error {
 			return err
 		}
 		f.mu.Lock()
-		f.said = a
+		f.lastStatus = a
 		if len(f.behind) == 0 && a.Updates == f.sent {
 			f.ready = pid
 			f.wake()

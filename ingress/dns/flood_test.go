@@ -20,7 +20,7 @@ func TestFlood(t *testing.T) {
 	n := newNode(t)
 	n.slowServer(n.home, "127.0.0.1:53", "192.0.2.9", 500*time.Millisecond)
 	n.resolver()
-	front, _ := two(n)
+	front, _ := addTwoTasks(n)
 	quiet := n.netns("quiet")
 	n.change(names.Update{Index: 2, Clients: []names.Client{{ID: "quiet", Netns: quiet, Networks: []string{"f"}}}})
 

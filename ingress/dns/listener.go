@@ -14,7 +14,7 @@ import (
 )
 
 // Address is the resolver's address in each task's network namespace.
-var Address = upstream.Self //nolint:gochecknoglobals // a constant
+var Address = upstream.Self //nolint:gochecknoglobals // never modified
 
 // The port that tasks query, and the port that the resolver listens on. They differ so that a task
 // that serves DNS itself can bind the first on all addresses (see redirect.go). The second is
@@ -24,7 +24,7 @@ const (
 	listenPort = 61053
 )
 
-var listenAddr = Address.As4() //nolint:gochecknoglobals // a constant
+var listenAddr = Address.As4() //nolint:gochecknoglobals // never modified
 
 // maxConns limits the connections of one client, and maxAllConns those of all clients.
 const (
@@ -59,7 +59,8 @@ func netnsIDOf(path string) (netnsID, error) {
 	return netnsID{st.Dev, st.Ino}, nil
 }
 
-// in calls f in the listener's network namespace, on the thread of enter.
+// in calls enter to move the current thread into the listener's network namespace, and then calls
+// f.
 func (l *listener) in(enter func(string) error, f func() error) error {
 	if err := enter(l.netns); err != nil {
 		return err
@@ -67,9 +68,9 @@ func (l *listener) in(enter func(string) error, f func() error) error {
 	return f()
 }
 
-// open creates the sockets in the network namespace of the calling thread. If succeeds is set, they
-// take over the traffic from the previous resolver's sockets.
-func (l *listener) open(succeeds bool) (err error) {
+// open creates the sockets in the network namespace of the calling thread. If isSuccessor is set,
+// they take over the traffic from the previous resolver's sockets.
+func (l *listener) open(isSuccessor bool) (err error) {
 	l.udp, l.tcp = -1, -1
 	defer func() {
 		if err != nil {
@@ -86,10 +87,10 @@ func (l *listener) open(succeeds bool) (err error) {
 	if err := unix.Listen(l.tcp, backlog); err != nil {
 		return fmt.Errorf("tcp: %w", err)
 	}
-	if !succeeds {
+	if !isSuccessor {
 		return nil
 	}
-	return errors.Join(steer(l.udp), steer(l.tcp))
+	return errors.Join(steerToSuccessor(l.udp), steerToSuccessor(l.tcp))
 }
 
 // bindSocket creates a socket bound to our address. It can share the address with another
@@ -120,9 +121,10 @@ func bindSocket(kind int) (fd int, err error) {
 	return fd, nil
 }
 
-// steer directs all traffic to the second of two sockets that share an address. The first belongs
-// to the old resolver, which drains its queue and exits. A single socket gets all traffic anyway.
-func steer(fd int) error {
+// steerToSuccessor directs all traffic to the second of two sockets that share an address. The
+// first belongs to the old resolver, which drains its queue and exits. A single socket gets all
+// traffic anyway.
+func steerToSuccessor(fd int) error {
 	program := []unix.SockFilter{{Code: unix.BPF_RET | unix.BPF_K, K: 1}}
 	err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_REUSEPORT_CBPF,
 		&unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})

@@ -19,7 +19,7 @@ type listenerSet struct {
 	log      *slog.Logger
 
 	mu       sync.Mutex
-	byClient map[string]*listener // by client
+	byClient map[string]*listener // keyed by client ID
 	errs     map[string]string    // why a client has no listener
 }
 
@@ -118,7 +118,7 @@ func (ls *listenerSet) unopened(clients iter.Seq[*names.Client]) (closed []*list
 
 // start opens a listener in the network namespace of the calling thread.
 func (ls *listenerSet) start(l *listener) error {
-	if err := l.open(ls.resolver.succeeds); err != nil {
+	if err := l.open(ls.resolver.isSuccessor); err != nil {
 		return err
 	}
 	if err := ls.loop.add(l); err != nil {

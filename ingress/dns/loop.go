@@ -20,7 +20,7 @@ type loop struct {
 	buf      []byte
 
 	mu        sync.RWMutex
-	listeners map[int32]*listener // by each of their sockets
+	listeners map[int32]*listener // keyed by the file descriptor of each socket
 
 	streams streams
 }
@@ -90,14 +90,14 @@ func (l *loop) run() error {
 			case e.Fd == int32(d.tcp):
 				l.accept(d)
 			default:
-				l.packets(d, burst)
+				l.servePackets(d, burst)
 			}
 		}
 	}
 }
 
-// packets serves up to n packets at a listener, and reports whether it read all n.
-func (l *loop) packets(d *listener, n int) bool {
+// servePackets serves up to n packets at a listener, and reports whether it read all n.
+func (l *loop) servePackets(d *listener, n int) bool {
 	for range n {
 		packet, from := d.receive(l.buf)
 		if from == nil {
@@ -122,7 +122,7 @@ func (l *loop) accept(d *listener) bool {
 func (l *loop) drain(d *listener) {
 	for l.accept(d) {
 	}
-	for l.packets(d, burst) {
+	for l.servePackets(d, burst) {
 	}
 }
 

@@ -10,16 +10,16 @@ import (
 )
 
 const (
-	// plainSize is the maximum UDP response size for a client that does not advertise one. maxSize is
-	// the size that we allow and advertise. All of this traffic stays on one host.
-	plainSize = dns.MinMsgSize
-	maxSize   = 4096
-	headerLen = 12
+	// defaultUDPSize is the maximum UDP response size for a client that does not advertise one.
+	// maxUDPSize is the size that we allow and advertise. All of this traffic stays on one host.
+	defaultUDPSize = dns.MinMsgSize
+	maxUDPSize     = 4096
+	headerLen      = 12
 )
 
 // answer calls reply exactly once with the response to a client's packet, or with nil if the sender
-// is not a DNS client. The call happens immediately, or later from another goroutine. Responses on
-// a stream are limited only by the DNS format.
+// is not a DNS client. The call happens immediately, or later from another goroutine. If stream is
+// set, only the DNS format limits the response size.
 func (r *resolver) answer(client string, packet []byte, stream bool, reply func([]byte)) {
 	q := new(dns.Msg)
 	err := q.Unpack(packet)
@@ -29,7 +29,7 @@ func (r *resolver) answer(client string, packet []byte, stream bool, reply func(
 	}
 	size := dns.MaxMsgSize
 	if !stream {
-		size = sizeOf(q)
+		size = udpSizeLimit(q)
 	}
 	send := func(m *dns.Msg) { reply(pack(m, q, size)) }
 	if rcode := validateQuery(q, err); rcode != dns.RcodeSuccess {
@@ -73,12 +73,12 @@ func validateQuery(q *dns.Msg, unpack error) int {
 	return dns.RcodeSuccess
 }
 
-// sizeOf returns the largest UDP response that the client accepts.
-func sizeOf(q *dns.Msg) int {
+// udpSizeLimit returns the largest UDP response that the client accepts.
+func udpSizeLimit(q *dns.Msg) int {
 	if opt := q.IsEdns0(); opt != nil {
-		return min(max(int(opt.UDPSize()), plainSize), maxSize)
+		return min(max(int(opt.UDPSize()), defaultUDPSize), maxUDPSize)
 	}
-	return plainSize
+	return defaultUDPSize
 }
 
 func failure(q *dns.Msg, rcode int) *dns.Msg {
@@ -97,7 +97,7 @@ func compose(q *dns.Msg, a names.Answer) *dns.Msg {
 	m.SetRcode(q, a.Rcode)
 	m.Authoritative, m.RecursionAvailable = true, true
 	m.Answer, m.Extra = a.Records, a.Extra
-	rand.Shuffle(len(m.Answer), func(i, j int) { //nolint:gosec // spreads load, hides nothing
+	rand.Shuffle(len(m.Answer), func(i, j int) { //nolint:gosec // load balancing, not security-sensitive
 		m.Answer[i], m.Answer[j] = m.Answer[j], m.Answer[i]
 	})
 	return m
@@ -106,7 +106,7 @@ func compose(q *dns.Msg, a names.Answer) *dns.Msg {
 // pack encodes a response, truncated to size.
 func pack(m, q *dns.Msg, size int) []byte {
 	if opt := q.IsEdns0(); opt != nil {
-		m.SetEdns0(maxSize, opt.Do())
+		m.SetEdns0(maxUDPSize, opt.Do())
 	}
 	m.Compress = true
 	m.Truncate(size)

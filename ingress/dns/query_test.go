@@ -15,9 +15,9 @@ import (
 	"github.com/muster/muster/ingress/dns/upstream"
 )
 
-// pure returns a resolver with no reachable upstream, one client "c", and a service "many" with the
-// given number of endpoints.
-func pure(t testing.TB, endpoints int) *resolver {
+// newOfflineResolver returns a resolver with no reachable upstream, one client "c", and a service
+// "many" with the given number of endpoints.
+func newOfflineResolver(t testing.TB, endpoints int) *resolver {
 	t.Helper()
 	many := names.Service{Key: names.Key{Network: "n", Name: "many"}}
 	addr := netip.MustParseAddr("10.1.0.1")
@@ -42,8 +42,8 @@ func pure(t testing.TB, endpoints int) *resolver {
 	return r
 }
 
-// say sends a packet to the resolver and returns the response, or nil.
-func (r *resolver) say(t testing.TB, packet []byte, stream bool) *dns.Msg {
+// respond sends a packet to the resolver and returns the response, or nil.
+func (r *resolver) respond(t testing.TB, packet []byte, stream bool) *dns.Msg {
 	t.Helper()
 	got := make(chan []byte, 1)
 	r.answer("c", packet, stream, func(raw []byte) { got <- raw })
@@ -73,7 +73,7 @@ func packed(t testing.TB, change func(m *dns.Msg)) []byte {
 
 // TestBadPackets checks that bad packets get an error code or no response.
 func TestBadPackets(t *testing.T) {
-	r := pure(t, 0)
+	r := newOfflineResolver(t, 0)
 	good := packed(t, func(*dns.Msg) {})
 	for name, tt := range map[string]struct {
 		packet []byte
@@ -96,7 +96,7 @@ func TestBadPackets(t *testing.T) {
 		"name compression loop": {append(append([]byte{}, good[:12]...), 0xc0, 12, 0, 1, 0, 1), dns.RcodeFormatError},
 	} {
 		for _, stream := range []bool{false, true} {
-			m := r.say(t, tt.packet, stream)
+			m := r.respond(t, tt.packet, stream)
 			got := -1
 			if m != nil {
 				if got = m.Rcode; m.Id != 4711 || !m.Response {
@@ -113,7 +113,7 @@ func TestBadPackets(t *testing.T) {
 // TestResponseSize checks that a UDP response fits the client's limit and is marked if truncated, and that
 // a TCP response is complete. The question is echoed unchanged.
 func TestResponseSize(t *testing.T) {
-	r := pure(t, 500)
+	r := newOfflineResolver(t, 500)
 	for name, tt := range map[string]struct {
 		size, max uint16
 		stream    bool
@@ -122,7 +122,7 @@ func TestResponseSize(t *testing.T) {
 		"plain":             {0, 512, false, false},
 		"tiny":              {100, 512, false, false},
 		"EDNS":              {1232, 1232, false, false},
-		"above the maximum": {65535, maxSize, false, false},
+		"above the maximum": {65535, maxUDPSize, false, false},
 		"TCP":               {0, 65535, true, true},
 	} {
 		q := packed(t, func(m *dns.Msg) {
@@ -130,7 +130,7 @@ func TestResponseSize(t *testing.T) {
 				m.SetEdns0(tt.size, true)
 			}
 		})
-		m := r.say(t, q, tt.stream)
+		m := r.respond(t, q, tt.stream)
 		m.Compress = true
 		if m.Len() > int(tt.max) || m.Truncated == tt.whole || tt.whole != (len(m.Answer) == 500) || len(m.Answer) < 20 {
 			t.Errorf("%s: %d records in %d bytes, truncated: %t", name, len(m.Answer), m.Len(), m.Truncated)
@@ -147,11 +147,11 @@ func TestResponseSize(t *testing.T) {
 // TestShuffled checks that addresses are shuffled, so clients that use the first one spread their
 // load.
 func TestShuffled(t *testing.T) {
-	r := pure(t, 4)
+	r := newOfflineResolver(t, 4)
 	q := packed(t, func(m *dns.Msg) { m.Question[0].Name = "many." })
 	firsts := make(map[string]int)
 	for range 400 {
-		firsts[r.say(t, q, false).Answer[0].String()]++
+		firsts[r.respond(t, q, false).Answer[0].String()]++
 	}
 	for addr, n := range firsts {
 		if n < 50 {
@@ -168,19 +168,19 @@ func FuzzAnswer(f *testing.F) {
 	f.Add(packed(f, func(m *dns.Msg) { m.SetEdns0(4096, true) }), true)
 	f.Add(packed(f, func(m *dns.Msg) { m.Question[0].Name = "_http._tcp.many." }), false)
 	f.Add(packed(f, func(m *dns.Msg) { m.Question[0].Name = "1.0.1.10.in-addr.arpa." }), false)
-	r := pure(f, 30)
+	r := newOfflineResolver(f, 30)
 	// Refuse external names here, because forwarding is slow.
 	table, _ := r.table.Load().Apply(&names.Update{Clients: []names.Client{{ID: "c", Networks: []string{"n"}, Internal: true}}})
 	r.table.Store(table)
 	f.Fuzz(func(t *testing.T, packet []byte, stream bool) {
-		m := r.say(t, packet, stream)
+		m := r.respond(t, packet, stream)
 		if m == nil {
 			return
 		}
 		if !m.Response || m.Id != uint16(packet[0])<<8|uint16(packet[1]) {
 			t.Errorf("%x is answered %v", packet, m)
 		}
-		if raw, err := m.Pack(); !stream && err == nil && len(raw) > maxSize*4 {
+		if raw, err := m.Pack(); !stream && err == nil && len(raw) > maxUDPSize*4 {
 			t.Errorf("%x is answered with %d bytes", packet, len(raw))
 		}
 		if len(m.Question) == 1 && strings.EqualFold(m.Question[0].Name, "web.") && m.Question[0].Qtype == dns.TypeA && m.Rcode == dns.RcodeSuccess && len(m.Answer) != 1 && m.Question[0].Qclass == dns.ClassINET {

@@ -29,13 +29,13 @@ const loopback = 1
 // redirect creates the table in the network namespace of the calling thread, if it is missing. The
 // table remains after the resolver exits.
 func redirect() error {
-	there, err := redirects()
+	there, err := hasRedirectTable()
 	if there || err != nil {
 		return err
 	}
 	// Newer kernels do not let rules modify packets in a network namespace owned by a user namespace.
-	if err = makeTable(byRewriting); errors.Is(err, unix.EPERM) {
-		err = makeTable(byNAT)
+	if err = createTable(redirectByRewriting); errors.Is(err, unix.EPERM) {
+		err = createTable(redirectByNAT)
 	}
 	if err != nil {
 		return fmt.Errorf("redirect port %d with nftables: %w", queryPort, err)
@@ -43,7 +43,7 @@ func redirect() error {
 	return nil
 }
 
-func makeTable(fill func(*nftables.Conn, *nftables.Table)) error {
+func createTable(fill func(*nftables.Conn, *nftables.Table)) error {
 	c, err := nftables.New()
 	if err != nil {
 		return err
@@ -55,8 +55,8 @@ func makeTable(fill func(*nftables.Conn, *nftables.Table)) error {
 // Offsets of the addresses in the IPv4 header.
 const sourceOffset, destinationOffset = 12, 16
 
-// byNAT redirects as Docker does, at the cost of tracking the task's connections.
-func byNAT(c *nftables.Conn, t *nftables.Table) {
+// redirectByNAT redirects as Docker does, at the cost of tracking the task's connections.
+func redirectByNAT(c *nftables.Conn, t *nftables.Table) {
 	asked := c.AddChain(&nftables.Chain{
 		Table: t, Name: "asked", Type: nftables.ChainTypeNAT,
 		Hooknum: nftables.ChainHookOutput, Priority: nftables.ChainPriorityNATDest,
@@ -69,8 +69,8 @@ func byNAT(c *nftables.Conn, t *nftables.Table) {
 	}
 }
 
-// byRewriting redirects without any state.
-func byRewriting(c *nftables.Conn, t *nftables.Table) {
+// redirectByRewriting redirects without any state.
+func redirectByRewriting(c *nftables.Conn, t *nftables.Table) {
 	// If the task uses connection tracking, it sees port 53 in both directions. A packet that it
 	// tracked on output is not tracked again on input, and responses are rewritten before it sees
 	// them.
@@ -92,9 +92,9 @@ func byRewriting(c *nftables.Conn, t *nftables.Table) {
 	}
 }
 
-// redirects reports whether the table exists. This takes 25 µs, compared with 0.4 ms through the
+// hasRedirectTable reports whether the table exists. This takes 25 µs, compared with 0.4 ms through the
 // library, and a restarted resolver checks every task on the node.
-func redirects() (bool, error) {
+func hasRedirectTable() (bool, error) {
 	fail := func(err error) (bool, error) {
 		return false, fmt.Errorf("look up nftables table %s: %w", redirectTable, err)
 	}
@@ -133,10 +133,11 @@ func redirects() (bool, error) {
 	return false, nil
 }
 
-// rewrite changes a port of packets from or to us: the address is at offset addr
-// of the network header, the port at offset port of the transport header.
+// rewrite changes a port number in packets from or to the resolver's address. addr is the offset of
+// that address in the network header, and port is the offset of the port number in the transport
+// header.
 func rewrite(protocol byte, addr, port uint32, from, to uint16) []expr.Any {
-	checksum := uint32(6) // of UDP
+	checksum := uint32(6) // offset of the UDP checksum
 	if protocol == unix.IPPROTO_TCP {
 		checksum = 16
 	}
@@ -149,7 +150,8 @@ func rewrite(protocol byte, addr, port uint32, from, to uint16) []expr.Any {
 	)
 }
 
-// matchPort matches packets with our address and a port number at those offsets.
+// matchPort matches packets with the resolver's address and the given port number. addr and port
+// are offsets, as in rewrite.
 func matchPort(protocol byte, addr, port uint32, number uint16) []expr.Any {
 	return []expr.Any{
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: addr, Len: 4},

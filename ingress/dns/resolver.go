@@ -21,8 +21,8 @@ type Config struct {
 }
 
 // Run serves DNS for this node's tasks until ctx is done. It is the main function of the resolver
-// process. If another resolver is running, it gets no new queries once this one has its table, but
-// must still answer those it has received.
+// process. If an older resolver is running, this one takes over new queries once it has its table.
+// The older resolver must still answer the queries that it has received.
 func Run(ctx context.Context, cfg Config) error {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -33,10 +33,10 @@ func Run(ctx context.Context, cfg Config) error {
 	r.listeners = newListenerSet(r, cfg.Log)
 	var leave func() error
 	var err error
-	if r.succeeds, leave, err = join(cfg.Socket); err != nil {
+	if r.isSuccessor, leave, err = join(cfg.Socket); err != nil {
 		return err
 	}
-	defer leave() //nolint:errcheck // it ends with the process in any case
+	defer leave() //nolint:errcheck // the registration ends with the process anyway
 	l, err := newLoop(r)
 	if err != nil {
 		return err
@@ -53,7 +53,7 @@ func Run(ctx context.Context, cfg Config) error {
 		defer stop() // without the loop there is nothing to serve
 		select {
 		case <-r.known:
-			looped <- l.run() //nolint:contextcheck // what was asked is answered, also when all ends
+			looped <- l.run() //nolint:contextcheck // received queries are answered even after cancellation
 		case <-serving.Done():
 			looped <- nil
 		}
@@ -84,14 +84,14 @@ type resolver struct {
 	others    *upstream.Forwarder
 	listeners *listenerSet
 	count     counters
-	// succeeds is set if another resolver was running when this one started.
-	succeeds bool
-	// knows is set, and known is closed, once the first table has arrived. Only the goroutine that
-	// applies updates may use knows.
-	knows bool
-	known chan struct{}
+	// isSuccessor is set if another resolver was running when this one started.
+	isSuccessor bool
+	// hasTable is set, and known is closed, once the first table has arrived. Only the goroutine that
+	// applies updates may use hasTable.
+	hasTable bool
+	known    chan struct{}
 }
 
-// lookPeriod is how often the resolver checks whether its clients' namespaces have changed, and
+// reconcileInterval is how often the resolver checks whether its clients' namespaces have changed, and
 // retries failures.
-const lookPeriod = time.Second
+const reconcileInterval = time.Second

@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// two configures the resolver with two tasks in separate networks.
-func two(n *node) (front, back string) {
+// addTwoTasks configures the resolver with two tasks in separate networks.
+func addTwoTasks(n *node) (front, back string) {
 	front, back = n.netns("front"), n.netns("back")
 	n.change(names.Update{
 		Whole: true, Index: 1,
@@ -36,7 +36,7 @@ func TestNames(t *testing.T) {
 	n := newNode(t)
 	n.server(n.home, "127.0.0.1:53", "192.0.2.9")
 	n.resolver()
-	front, back := two(n)
+	front, back := addTwoTasks(n)
 	for _, network := range []string{"udp", "tcp"} {
 		for _, tt := range []struct{ netns, name, want string }{
 			{front, "web.", "NOERROR 10.1.0.2"},
@@ -96,7 +96,7 @@ func TestDeletedNamespaceIsReleased(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t)
 			n.resolver()
-			front, back := two(n)
+			front, back := addTwoTasks(n)
 			tcp := n.connect(back, "tcp")
 			n.ask(tcp, "db.")
 			n.link(front, back)
@@ -127,13 +127,13 @@ func TestDeletedNamespaceIsReleased(t *testing.T) {
 func TestNamespaceIsReplaced(t *testing.T) {
 	n := newNode(t)
 	n.resolver()
-	front, _ := two(n)
+	front, _ := addTwoTasks(n)
 	if err := namespace.Delete(front); err != nil {
 		t.Fatal(err)
 	}
-	n.until("an error condition", func(_ uint64, trouble map[string]string) bool { return trouble["front"] != "" })
+	n.waitForReport("an error condition", func(_ uint64, trouble map[string]string) bool { return trouble["front"] != "" })
 	n.netns("front")
-	n.until("the condition to clear", func(_ uint64, trouble map[string]string) bool { return len(trouble) == 0 })
+	n.waitForReport("the condition to clear", func(_ uint64, trouble map[string]string) bool { return len(trouble) == 0 })
 	if got, want := n.ask(n.connect(front, "udp"), "web."), "NOERROR 10.1.0.2"; got != want {
 		t.Errorf("in the new namespace: %s, want %s", got, want)
 	}
@@ -143,17 +143,17 @@ func TestNamespaceIsReplaced(t *testing.T) {
 func TestChangesReachNextResolver(t *testing.T) {
 	n := newNode(t)
 	cmd := n.resolver()
-	front, _ := two(n)
+	front, _ := addTwoTasks(n)
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait()
-	for i := range uint64(2 * maxBehind) {
+	for i := range uint64(2 * maxQueuedUpdates) {
 		u := names.Update{Index: 2 + i, Services: []names.Service{service("f", "web", "10.1.0.3")}}
 		if err := n.feed.Change(&u); err != nil {
 			t.Fatal(err)
 		}
 	}
 	n.resolver()
-	n.until("the newest index", func(index uint64, _ map[string]string) bool { return index == 2*maxBehind+1 })
+	n.waitForReport("the newest index", func(index uint64, _ map[string]string) bool { return index == 2*maxQueuedUpdates+1 })
 	if got, want := n.ask(n.connect(front, "udp"), "web."), "NOERROR 10.1.0.3"; got != want {
 		t.Errorf("after the restart: %s, want %s", got, want)
 	}
@@ -164,7 +164,7 @@ func TestChangesReachNextResolver(t *testing.T) {
 func TestDaemonRestarts(t *testing.T) {
 	n := newNode(t)
 	n.resolver()
-	front, _ := two(n)
+	front, _ := addTwoTasks(n)
 	n.stop()
 	conn := n.connect(front, "udp")
 	if got, want := n.ask(conn, "web."), "NOERROR 10.1.0.2"; got != want {

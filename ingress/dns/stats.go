@@ -28,7 +28,7 @@ type Stats struct {
 func (f *Feed) Stats() Stats {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.said.Stats
+	return f.lastStatus.Stats
 }
 
 // counters holds the live values for Stats.

@@ -7,13 +7,13 @@ import (
 )
 
 func TestQueriesAreCountedByResult(t *testing.T) {
-	r := pure(t, 1)
+	r := newOfflineResolver(t, 1)
 	for name, kind := range map[string]uint16{"web.": dns.TypeA, "many.": dns.TypeA, "example.org.": dns.TypeA, "zone.": dns.TypeAXFR} {
 		packet, err := new(dns.Msg).SetQuestion(name, kind).Pack()
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.say(t, packet, false)
+		r.respond(t, packet, false)
 	}
 	r.count.forwarding(func(*dns.Msg) {})(failure(new(dns.Msg), dns.RcodeNameError))
 	got := r.count.stats()

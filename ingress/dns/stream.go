@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// idleFor is how long a connection may be idle, and how long its client may take to read a
-	// response.
-	idleFor = 10 * time.Second
+	// streamIdleTimeout is the timeout for an idle connection. It is also the timeout for the client
+	// to read a response.
+	streamIdleTimeout = 10 * time.Second
 	// drainTimeout is the timeout for a query that is in flight when the resolver stops.
 	drainTimeout = 300 * time.Millisecond
 )
@@ -36,13 +36,13 @@ func (s *streams) serve(d *listener, conn net.Conn) {
 	s.serving.Go(func() {
 		defer s.open.Add(-1)
 		defer d.closeConn(conn)
-		for s.once(d.client, conn) && !s.ending.Load() {
+		for s.serveQuery(d.client, conn) && !s.ending.Load() {
 		}
 	})
 }
 
-// once answers one query, and reports whether there may be more.
-func (s *streams) once(client string, conn net.Conn) bool {
+// serveQuery answers one query, and reports whether there may be more.
+func (s *streams) serveQuery(client string, conn net.Conn) bool {
 	packet, err := readFrame16(conn, s.idleTimeout())
 	if err != nil {
 		return false
@@ -62,7 +62,7 @@ func (s *streams) idleTimeout() time.Duration {
 	if s.ending.Load() {
 		return drainTimeout
 	}
-	return idleFor
+	return streamIdleTimeout
 }
 
 // readFrame16 reads a message with a 16-bit length prefix.

@@ -19,9 +19,9 @@ import (
 	"github.com/muster/muster/worker/supervise"
 )
 
-// supervised runs a resolver as the daemon does, until stop is called. The resolver exits with the
-// test. An option makes it count as a different version.
-func (n *node) supervised(option ...string) (c *supervise.Child, stop func()) {
+// startSupervised runs a resolver as the daemon does, until stop is called. The resolver exits with
+// the test. Passing an option makes the resolver count as a different version.
+func (n *node) startSupervised(option ...string) (c *supervise.Child, stop func()) {
 	n.Helper()
 	cmd := n.command()
 	c = supervise.New(supervise.Config{
@@ -47,18 +47,18 @@ func (n *node) supervised(option ...string) (c *supervise.Child, stop func()) {
 	return c, stop
 }
 
-// asking is a set of clients that query continuously, one query at a time each.
-type asking struct {
+// queryLoad is a set of clients that query continuously, one query at a time each.
+type queryLoad struct {
 	answered, failed atomic.Int64
 	longest          atomic.Int64 // longest wait of any client, in nanoseconds
 	stop             func()
 }
 
-// askAll starts clients that query a name in a namespace and retry after the timeout patience.
-// Every response must equal want.
-func (n *node) askAll(netns, network, name, want string, clients int, patience time.Duration) *asking {
+// startQueryLoad starts clients that query a name in a namespace and retry after the timeout. Every
+// response must equal want.
+func (n *node) startQueryLoad(netns, network, name, want string, clients int, timeout time.Duration) *queryLoad {
 	n.Helper()
-	a := new(asking)
+	a := new(queryLoad)
 	ctx, cancel := context.WithCancel(n.Context())
 	var running sync.WaitGroup
 	a.stop = sync.OnceFunc(func() {
@@ -81,10 +81,10 @@ func (n *node) askAll(netns, network, name, want string, clients int, patience t
 						}
 						conn = &dns.Conn{Conn: c}
 					}
-					if got = exchange(conn, name, patience); got != want {
+					if got = exchange(conn, name, timeout); got != want {
 						_ = conn.Close()
 						conn = nil
-						if network == "udp" && patience >= time.Second {
+						if network == "udp" && timeout >= time.Second {
 							break // it must not need a retry
 						}
 					}
@@ -108,10 +108,10 @@ func (n *node) askAll(netns, network, name, want string, clients int, patience t
 }
 
 // exchange sends one query and returns the response or the error, as text.
-func exchange(conn *dns.Conn, name string, patience time.Duration) string {
+func exchange(conn *dns.Conn, name string, timeout time.Duration) string {
 	q := new(dns.Msg)
 	q.SetQuestion(name, dns.TypeA)
-	_ = conn.SetDeadline(time.Now().Add(patience))
+	_ = conn.SetDeadline(time.Now().Add(timeout))
 	if err := conn.WriteMsg(q); err != nil {
 		return err.Error()
 	}
@@ -123,18 +123,18 @@ func exchange(conn *dns.Conn, name string, patience time.Duration) string {
 		if m.Id != q.Id {
 			continue
 		}
-		said := dns.RcodeToString[m.Rcode]
+		text := dns.RcodeToString[m.Rcode]
 		for _, rr := range m.Answer {
 			if a, ok := rr.(*dns.A); ok {
-				said += " " + a.A.String()
+				text += " " + a.A.String()
 			}
 		}
-		return said
+		return text
 	}
 }
 
 // after waits until the clients have received n more responses.
-func (a *asking) after(t testing.TB, n int64) {
+func (a *queryLoad) after(t testing.TB, n int64) {
 	t.Helper()
 	goal := a.answered.Load() + n
 	eventually(t, "answers", func() bool { return a.answered.Load() >= goal })
@@ -145,33 +145,33 @@ func (a *asking) after(t testing.TB, n int64) {
 func TestResolverUpgradeLosesNoQueries(t *testing.T) {
 	n := newNode(t)
 	n.slowServer(n.home, "127.0.0.1:53", "192.0.2.9", 30*time.Millisecond)
-	c, stop := n.supervised()
-	front, _ := two(n)
-	udp := n.askAll(front, "udp", "web.", "NOERROR 10.1.0.2", 2, 5*time.Second)
-	slow := n.askAll(front, "udp", "example.com.", "NOERROR 192.0.2.9", 2, 5*time.Second)
-	tcp := n.askAll(front, "tcp", "web.", "NOERROR 10.1.0.2", 1, 5*time.Second)
+	c, stop := n.startSupervised()
+	front, _ := addTwoTasks(n)
+	udp := n.startQueryLoad(front, "udp", "web.", "NOERROR 10.1.0.2", 2, 5*time.Second)
+	slow := n.startQueryLoad(front, "udp", "example.com.", "NOERROR 192.0.2.9", 2, 5*time.Second)
+	tcp := n.startQueryLoad(front, "tcp", "web.", "NOERROR 10.1.0.2", 1, 5*time.Second)
 	for i := range 3 {
 		udp.after(t, 200)
 		slow.after(t, 3)
 		tcp.after(t, 20)
 		before := c.Pid()
 		stop()
-		c, stop = n.supervised(fmt.Sprintf("-test.timeout=%dm", 90+i))
+		c, stop = n.startSupervised(fmt.Sprintf("-test.timeout=%dm", 90+i))
 		eventually(t, "the previous resolver to exit", func() bool {
-			return errors.Is(syscall.Kill(before, 0), syscall.ESRCH) || zombie(before)
+			return errors.Is(syscall.Kill(before, 0), syscall.ESRCH) || hasExited(before)
 		})
 	}
 	udp.after(t, 200)
 	slow.after(t, 3)
 	tcp.after(t, 20)
-	for _, a := range []*asking{udp, slow, tcp} {
+	for _, a := range []*queryLoad{udp, slow, tcp} {
 		a.stop()
 		t.Logf("%d responses, the slowest took %s", a.answered.Load(), time.Duration(a.longest.Load()))
 	}
 }
 
-// zombie reports whether a process has exited but was not reaped, or is gone.
-func zombie(pid int) bool {
+// hasExited reports whether a process has exited but was not reaped, or is gone.
+func hasExited(pid int) bool {
 	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	var id int
 	var name, state string
@@ -182,9 +182,9 @@ func zombie(pid int) bool {
 // TestLookupsSurviveResolverKill checks that clients that retry get responses across a kill -9 of the resolver.
 func TestLookupsSurviveResolverKill(t *testing.T) {
 	n := newNode(t)
-	c, _ := n.supervised()
-	front, _ := two(n)
-	udp := n.askAll(front, "udp", "web.", "NOERROR 10.1.0.2", 2, 900*time.Millisecond)
+	c, _ := n.startSupervised()
+	front, _ := addTwoTasks(n)
+	udp := n.startQueryLoad(front, "udp", "web.", "NOERROR 10.1.0.2", 2, 900*time.Millisecond)
 	for range 3 {
 		udp.after(t, 200)
 		pid := c.Pid()
@@ -203,7 +203,7 @@ func TestLookupsSurviveResolverKill(t *testing.T) {
 func TestExitingResolverAnswersQueuedQueries(t *testing.T) {
 	n := newNode(t)
 	old := n.resolver()
-	front, _ := two(n)
+	front, _ := addTwoTasks(n)
 	conn := n.connect(front, "udp")
 	if err := old.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 // older resolver would misinterpret a message. New fields alone do not change it.
 const Format = 1
 
-// maxFrame is the maximum message size. 10,000 clients take a tenth of it.
+// maxFrame is the maximum message size. An update with 10,000 clients uses a tenth of it.
 const maxFrame = 64 << 20
 
 // hello is the resolver's first message.

@@ -19,8 +19,8 @@ import (
 // walk of the list.
 const readSize = 64 << 10
 
-// patience is the timeout for one response. The kernel normally responds immediately.
-const patience = 10 * time.Second
+// responseTimeout is the timeout for one response. The kernel normally responds immediately.
+const responseTimeout = 10 * time.Second
 
 // The lengths of the headers of a message and of an attribute.
 const (
@@ -107,7 +107,7 @@ func errno(data []byte) error {
 
 // read returns the next messages. They point into the connection's buffer.
 func (c *Conn) read() ([]byte, error) {
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(responseTimeout)); err != nil {
 		return nil, err
 	}
 	var n int

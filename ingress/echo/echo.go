@@ -21,10 +21,10 @@ import (
 )
 
 const (
-	// tries is the number of attempts per echo request, and patience is the timeout of each. Packets
-	// get lost, and kernels rate-limit ICMP errors.
-	tries    = 3
-	patience = 400 * time.Millisecond
+	// maxAttempts is the number of attempts per echo request, and attemptTimeout is the timeout of
+	// each. Packets get lost, and kernels rate-limit ICMP errors.
+	maxAttempts    = 3
+	attemptTimeout = 400 * time.Millisecond
 )
 
 // Request is one ICMP echo request.
@@ -56,8 +56,8 @@ func Answered(ctx context.Context, echoes []Request) ([]bool, error) {
 	if !ok {
 		return nil, fmt.Errorf("open ICMP socket: got a %T", packets)
 	}
-	id := rand.IntN(1 << 16) //nolint:gosec // it tells our answers from others', and keeps no secret
-	for range tries {
+	id := rand.IntN(1 << 16) //nolint:gosec // identifies our replies, not security-sensitive
+	for range maxAttempts {
 		for i, e := range echoes {
 			if got[i] {
 				continue
@@ -137,7 +137,7 @@ func isUnroutable(err error) bool {
 
 // collect records responses until all have arrived or the timeout expires.
 func (f family) collect(conn net.PacketConn, id int, got []bool) error {
-	if err := conn.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := conn.SetReadDeadline(time.Now().Add(attemptTimeout)); err != nil {
 		return fmt.Errorf("set up ICMP socket: %w", err)
 	}
 	buf := make([]byte, 64<<10)

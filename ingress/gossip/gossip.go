@@ -21,8 +21,8 @@ import (
 // DefaultPort is the TCP and UDP port of gossip.
 const DefaultPort = 7946
 
-// reclaim is the time after which a dead node may rejoin with a different address.
-const reclaim = 30 * time.Second
+// deadNodeReclaimTime is the time after which a dead node may rejoin with a different address.
+const deadNodeReclaimTime = 30 * time.Second
 
 // leaveTimeout limits how long a stopping node waits for its leave message to reach a peer.
 const leaveTimeout = 2 * time.Second
@@ -124,7 +124,7 @@ func (g *Gossip) create(c *memberlist.Config) (*memberlist.Memberlist, error) {
 		var err error
 		inner, err = memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{c.BindAddr}, BindPort: c.BindPort, Logger: c.Logger})
 		if err != nil {
-			return nil, err //nolint:wrapcheck // Run says where
+			return nil, err //nolint:wrapcheck // Run adds the context
 		}
 	}
 	c.Transport = limitTransport(inner, func() int { return max(len(g.view.members()), len(g.cfg.Seeds())) })
@@ -139,7 +139,7 @@ func (g *Gossip) create(c *memberlist.Config) (*memberlist.Memberlist, error) {
 // not reconnect nodes that consider each other dead.
 func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) {
 	for {
-		if absent := g.absent(); len(absent) > 0 {
+		if absent := g.seedsToContact(); len(absent) > 0 {
 			if n, err := list.Join(absent); err != nil {
 				g.cfg.Log.DebugContext(ctx, "some nodes did not respond to gossip", "answered", n, "err", err)
 			}
@@ -154,8 +154,8 @@ func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) {
 	}
 }
 
-// absent returns the seed addresses that have no live member.
-func (g *Gossip) absent() []string {
+// seedsToContact returns the seed addresses that have no live member.
+func (g *Gossip) seedsToContact() []string {
 	alive := g.view.addresses()
 	var absent []string
 	for _, s := range g.cfg.Seeds() {
@@ -179,16 +179,16 @@ func (g *Gossip) config(self *delegate) *memberlist.Config {
 	c.Label = g.cfg.Label
 	c.Keyring = g.keys
 	c.GossipVerifyIncoming, c.GossipVerifyOutgoing = true, true
-	c.DeadNodeReclaimTime = reclaim
+	c.DeadNodeReclaimTime = deadNodeReclaimTime
 	c.Delegate = self
 	c.Events, c.Ping = g.view, g.view
-	c.Logger = log.New(&logWriter{log: g.cfg.Log, suspect: g.view.suspect}, "", 0) //nolint:forbidigo // memberlist takes no slog.Logger
+	c.Logger = log.New(&logWriter{log: g.cfg.Log, suspect: g.view.suspect}, "", 0) //nolint:forbidigo // memberlist does not accept a slog.Logger
 	return c
 }
 
 // SetKeys replaces the keys; the first is used for encryption from now on. To rotate without
-// interruption, give all nodes the new key after the old key, then before the old key, and finally
-// alone. It returns ErrInvalidArgument if there is no key or a key has the wrong size.
+// interruption, set these lists on all nodes in turn: [old, new], [new, old], [new]. It returns
+// ErrInvalidArgument if there is no key or a key has the wrong size.
 func (g *Gossip) SetKeys(keys [][]byte) error {
 	if err := validateKeys(keys); err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// network is a network in memory and the nodes on it.
+// network is an in-memory network with its nodes.
 type network struct {
 	t     *testing.T
 	wires wires
@@ -54,7 +54,7 @@ func (n *network) start(id, label string, keys ...[]byte) member {
 	return member{g, w, stop}
 }
 
-func sees(g member) string {
+func formatView(g member) string {
 	var parts []string
 	for _, id := range []string{"a", "b", "c"} {
 		if m, ok := g.View()[id]; ok {
@@ -64,17 +64,17 @@ func sees(g member) string {
 	return strings.Join(parts, ", ")
 }
 
-// eventually waits on the bubble's clock.
+// eventually waits, on the synctest clock, until the member's view equals want.
 func eventually(t *testing.T, within time.Duration, g member, want string) time.Duration {
 	t.Helper()
 	start := time.Now()
 	for time.Since(start) < within {
-		if sees(g) == want {
+		if formatView(g) == want {
 			return time.Since(start)
 		}
 		time.Sleep(100 * time.Millisecond) // moves the fake clock
 	}
-	t.Errorf("after %s %s sees %q, want %q", within, g.cfg.ID, sees(g), want)
+	t.Errorf("after %s %s sees %q, want %q", within, g.cfg.ID, formatView(g), want)
 	return within
 }
 
@@ -146,11 +146,11 @@ func TestWrongKeyOrClusterCannotJoin(t *testing.T) {
 				a, b := n.start("a", "x", key(1)), n.start("b", tt.label, tt.key)
 				defer a.stop()
 				defer b.stop()
-				time.Sleep(time.Minute) // of the fake clock
-				if got := sees(a); got != "a alive" {
+				time.Sleep(time.Minute) // advances the fake clock
+				if got := formatView(a); got != "a alive" {
 					t.Errorf("a sees %q, want itself only", got)
 				}
-				if got := sees(b); got != "b alive" {
+				if got := formatView(b); got != "b alive" {
 					t.Errorf("b sees %q, want itself only", got)
 				}
 			})
@@ -172,8 +172,8 @@ func TestKeyRotation(t *testing.T) {
 				}
 				for range 50 { // some probes with only one node rotated
 					time.Sleep(100 * time.Millisecond)
-					if sees(a) != "a alive, b alive" || sees(b) != "a alive, b alive" {
-						t.Fatalf("while rotating a sees %q, b sees %q", sees(a), sees(b))
+					if formatView(a) != "a alive, b alive" || formatView(b) != "a alive, b alive" {
+						t.Fatalf("while rotating a sees %q, b sees %q", formatView(a), formatView(b))
 					}
 				}
 			}
@@ -181,7 +181,7 @@ func TestKeyRotation(t *testing.T) {
 		old := n.start("c", "x", key(1))
 		defer old.stop()
 		time.Sleep(10 * time.Second)
-		if got := sees(a); got != "a alive, b alive" {
+		if got := formatView(a); got != "a alive, b alive" {
 			t.Errorf("c joined with the old key: a sees %q", got)
 		}
 		young := n.start("c", "x", key(2))

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// suspicion matches memberlist's log line for a node that did not respond. There is no callback for
-// this event. gossip_test.go fails if a new version changes the text.
-var suspicion = regexp.MustCompile(`Suspect (\S+) has failed`)
+// suspectLogLine matches memberlist's log line for a node that did not respond. There is no
+// callback for this event. gossip_test.go fails if a new version changes the text.
+var suspectLogLine = regexp.MustCompile(`Suspect (\S+) has failed`)
 
 // logWriter forwards memberlist's log lines to our logger.
 type logWriter struct {
@@ -19,9 +19,9 @@ type logWriter struct {
 // Write handles one log line.
 func (w *logWriter) Write(line []byte) (int, error) {
 	text := strings.TrimSpace(string(line))
-	if m := suspicion.FindStringSubmatch(text); m != nil {
+	if m := suspectLogLine.FindStringSubmatch(text); m != nil {
 		w.suspect(m[1])
 	}
-	w.log.Debug(text) //nolint:sloglint // memberlist's own words
+	w.log.Debug(text) //nolint:sloglint // the message comes from memberlist
 	return len(line), nil
 }

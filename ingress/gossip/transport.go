@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	// maxStreams and maxStreamsEach limit concurrent inbound connections, in total and per source
+	// maxStreams and maxStreamsPerAddr limit concurrent inbound connections, in total and per source
 	// address. A connection ends after one message or ten seconds.
-	maxStreams, maxStreamsEach = 64, 8
+	maxStreams, maxStreamsPerAddr = 64, 8
 
-	// maxMessage is the number of bytes that a connection may deliver, plus maxMessageEach per
-	// cluster node. A message must be read completely before it can be decrypted, and memberlist
-	// accepts 20 MiB from any sender.
-	maxMessage, maxMessageEach = 128 << 10, 512
+	// maxMessage is the base read limit of a connection, in bytes. Each cluster node adds
+	// maxMessagePerNode to it. A message must be read completely before it can be decrypted, and
+	// memberlist accepts 20 MiB from any sender.
+	maxMessage, maxMessagePerNode = 128 << 10, 512
 )
 
 // limitedTransport is a transport that limits the memory that unauthenticated clients can consume.
@@ -40,7 +40,7 @@ type limitedTransport struct {
 
 func limitTransport(inner memberlist.Transport, nodes func() int) *limitedTransport {
 	b := &limitedTransport{
-		Transport: inner, nodes: nodes, open: quota.New(maxStreams, maxStreamsEach), streams: make(chan net.Conn),
+		Transport: inner, nodes: nodes, open: quota.New(maxStreams, maxStreamsPerAddr), streams: make(chan net.Conn),
 		over: make(chan struct{}), ended: make(chan struct{}),
 	}
 	b.shut = sync.OnceValue(b.shutdown)
@@ -56,7 +56,7 @@ func (b *limitedTransport) StreamCh() <-chan net.Conn { return b.streams }
 func (b *limitedTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	conn, err := b.Transport.DialTimeout(addr, timeout)
 	if err != nil {
-		return nil, err //nolint:wrapcheck // memberlist tells its kinds apart
+		return nil, err //nolint:wrapcheck // memberlist inspects the error type
 	}
 	return b.limit(conn, func() {}), nil
 }
@@ -82,7 +82,7 @@ func (b *limitedTransport) shutdown() error {
 	close(b.ended)
 	packets.Wait()
 	b.pump.Wait()
-	return err //nolint:wrapcheck // its caller says what is shut down
+	return err //nolint:wrapcheck // the caller adds the context
 }
 
 func (b *limitedTransport) accept() {
@@ -112,7 +112,7 @@ func (b *limitedTransport) deliver(conn net.Conn) {
 }
 
 func (b *limitedTransport) limit(conn net.Conn, release func()) *limitedConn {
-	return &limitedConn{Conn: conn, most: maxMessage + maxMessageEach*b.nodes(), release: release}
+	return &limitedConn{Conn: conn, most: maxMessage + maxMessagePerNode*b.nodes(), release: release}
 }
 
 // limitedConn is a connection with a limit on the total bytes read.
@@ -131,11 +131,11 @@ func (l *limitedConn) Read(p []byte) (int, error) {
 	}
 	n, err := l.Conn.Read(p[:min(len(p), left)])
 	l.read += n
-	return n, err //nolint:wrapcheck // io.EOF among them
+	return n, err //nolint:wrapcheck // io.EOF must not be wrapped
 }
 
 // Close implements net.Conn.
 func (l *limitedConn) Close() error {
 	l.release()
-	return l.Conn.Close() //nolint:wrapcheck // adds nothing
+	return l.Conn.Close() //nolint:wrapcheck // no context to add
 }

@@ -46,7 +46,7 @@ func TestUnauthenticatedClientsUseLimitedMemory(t *testing.T) {
 	}
 
 	const size, strangers = 16 << 20, 32
-	before := inUse()
+	before := liveHeap()
 	data := make([]byte, 1<<20)
 	var sent sync.WaitGroup
 	for i := range strangers {
@@ -67,7 +67,7 @@ func TestUnauthenticatedClientsUseLimitedMemory(t *testing.T) {
 		})
 	}
 	sent.Wait()
-	if got := inUse() - before; got > 100<<20 {
+	if got := liveHeap() - before; got > 100<<20 {
 		t.Errorf("%d strangers take %d MiB", strangers, got>>20)
 	}
 	cancel()
@@ -76,8 +76,8 @@ func TestUnauthenticatedClientsUseLimitedMemory(t *testing.T) {
 	}
 }
 
-// inUse returns the size of the live heap.
-func inUse() int64 {
+// liveHeap returns the size of the live heap.
+func liveHeap() int64 {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
@@ -111,7 +111,7 @@ func TestStreamsAreLimited(t *testing.T) {
 			return taken
 		}
 		var open []net.Conn
-		for i := range maxStreamsEach {
+		for i := range maxStreamsPerAddr {
 			if open = append(open, come(1)); open[i] == nil {
 				t.Fatalf("connection %d was not accepted", i)
 			}
@@ -120,7 +120,7 @@ func TestStreamsAreLimited(t *testing.T) {
 			t.Error("a connection over the per-address limit was accepted")
 		}
 		for i := len(open); i < maxStreams; i++ {
-			if open = append(open, come(byte(2+i/maxStreamsEach))); open[i] == nil {
+			if open = append(open, come(byte(2+i/maxStreamsPerAddr))); open[i] == nil {
 				t.Fatalf("connection %d, from another address, was not accepted", i)
 			}
 		}
@@ -162,7 +162,7 @@ func TestReadLimitGrowsWithCluster(t *testing.T) {
 					break
 				}
 			}
-			if want := maxMessage + nodes*maxMessageEach; got != want {
+			if want := maxMessage + nodes*maxMessagePerNode; got != want {
 				t.Errorf("%d bytes are read among %d nodes, want %d", got, nodes, want)
 			}
 			_, _ = conn.Close(), there.Close()

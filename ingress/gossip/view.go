@@ -76,7 +76,7 @@ func (v *view) set(id string, to Liveness, from ...Liveness) {
 	}
 	m.Liveness, m.Since = to, time.Now()
 	v.nodes[id] = m
-	v.tellLocked()
+	v.notifyLocked()
 }
 
 func (v *view) learn(n *memberlist.Node) {
@@ -91,10 +91,10 @@ func (v *view) learn(n *memberlist.Node) {
 		m.Since = time.Now()
 	}
 	v.nodes[n.Name] = m
-	v.tellLocked()
+	v.notifyLocked()
 }
 
-func (v *view) tellLocked() {
+func (v *view) notifyLocked() {
 	v.changed.Notify()
 }
 

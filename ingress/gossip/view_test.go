@@ -13,27 +13,27 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// told returns a node as memberlist reports it. state is the first byte of its metadata.
-func told(id string, state byte) *memberlist.Node {
+// reportedNode returns a node as memberlist reports it. state is the first byte of its metadata.
+func reportedNode(id string, state byte) *memberlist.Node {
 	return &memberlist.Node{Name: id, Addr: net.IPv4(192, 0, 2, id[0]), Port: DefaultPort, Meta: []byte{state, 'm'}}
 }
 
-// play applies events to node b, one word per event.
-func play(v *view, story string) {
+// applyEvents applies events to node b, one word per event.
+func applyEvents(v *view, story string) {
 	for word := range strings.FieldsSeq(story) {
 		switch word {
 		case "joins":
-			v.NotifyJoin(told("b", staying))
+			v.NotifyJoin(reportedNode("b", staying))
 		case "leaving":
-			v.NotifyUpdate(told("b", leaving))
+			v.NotifyUpdate(reportedNode("b", leaving))
 		case "gone":
-			v.NotifyLeave(told("b", staying))
+			v.NotifyLeave(reportedNode("b", staying))
 		case "left":
-			v.NotifyLeave(told("b", leaving))
+			v.NotifyLeave(reportedNode("b", leaving))
 		case "silent":
 			v.suspect("b")
 		case "answers":
-			v.NotifyPingComplete(told("b", staying), 0, nil)
+			v.NotifyPingComplete(reportedNode("b", staying), 0, nil)
 		default:
 			panic(word)
 		}
@@ -66,7 +66,7 @@ func TestLivenessTransitions(t *testing.T) {
 	for story, want := range tests {
 		t.Run(story, func(t *testing.T) {
 			v := newView()
-			play(v, story)
+			applyEvents(v, story)
 			got := ""
 			if m, ok := v.members()["b"]; ok {
 				got = m.Liveness.String()
@@ -94,7 +94,7 @@ func TestSinceIsTimeOfLastTransition(t *testing.T) {
 			{"leaving", 4 * time.Second},
 			{"left", 6 * time.Second},
 		} {
-			play(v, step.story)
+			applyEvents(v, step.story)
 			if got := since(); got != step.want {
 				t.Errorf("after step %s at %s: Since = %s, want %s", step.story, time.Since(start), got, step.want)
 			}
@@ -125,7 +125,7 @@ func TestChangesAreSignaled(t *testing.T) {
 		{"answers silent answers", true},
 		{"leaving", true},
 	} {
-		play(v, step.story)
+		applyEvents(v, step.story)
 		if got := changed(); got != step.want {
 			t.Errorf("%s: told %t, want %t", step.story, got, step.want)
 		}
@@ -137,7 +137,7 @@ func TestChangesAreSignaled(t *testing.T) {
 
 func TestViewIsACopy(t *testing.T) {
 	v := newView()
-	node := told("b", staying)
+	node := reportedNode("b", staying)
 	v.NotifyJoin(node)
 	node.Meta[1] = 'x' // memberlist owns this slice
 	delete(v.members(), "b")
@@ -170,9 +170,9 @@ func TestSeedsToContact(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			g.view.NotifyJoin(told("a", staying))
-			play(g.view, tt.story)
-			if got := strings.Join(g.absent(), " "); got != tt.want {
+			g.view.NotifyJoin(reportedNode("a", staying))
+			applyEvents(g.view, tt.story)
+			if got := strings.Join(g.seedsToContact(), " "); got != tt.want {
 				t.Errorf("asked are %q, want %q", got, tt.want)
 			}
 			if got := g.view.isOnlyMember(); got != tt.alone {
@@ -187,7 +187,7 @@ func TestMetadataAnnouncesLeave(t *testing.T) {
 	for _, leaves := range []bool{false, true} {
 		d.leaving.Store(leaves)
 		v := newView()
-		node := told("b", staying)
+		node := reportedNode("b", staying)
 		node.Meta = d.NodeMeta(memberlist.MetaMaxSize)
 		v.NotifyJoin(node)
 		if m := v.members()["b"]; m.leaving != leaves || string(m.Meta) != "user's" {
@@ -201,7 +201,7 @@ func TestMetadataAnnouncesLeave(t *testing.T) {
 }
 
 func TestLogLines(t *testing.T) {
-	tests := map[string]string{ // log line to the node that it suspects
+	tests := map[string]string{ // maps a log line to the suspected node
 		"[INFO] memberlist: Suspect n1 has failed, no acks received\n":  "n1",
 		"[INFO] memberlist: Marking n1 as failed, suspect timeout\n":    "",
 		"[WARN] memberlist: Was able to connect to n1 over TCP but UDP": "",

@@ -8,15 +8,15 @@ import (
 )
 
 const (
-	// maxPerService prevents a flood to one service that does not start from filling the shared
-	// queue.
+	// maxPerService limits the packets held for one service. Otherwise a flood to a service that never
+	// starts would fill the shared queue.
 	maxPerService = 256
 	// maxWait is how long a packet is held. A TCP client that is still waiting has retransmitted by
 	// then.
 	maxWait = time.Minute
-	// wakeEvery is the interval between wake requests to the managers while packets wait for a
+	// wakeInterval is the interval between wake requests to the managers while packets wait for a
 	// service.
-	wakeEvery = 3 * time.Second
+	wakeInterval = 3 * time.Second
 )
 
 // backlog decides the verdicts for the queued packets.
@@ -76,16 +76,16 @@ func (b *backlog) release(now time.Time) {
 	}
 }
 
-// wake calls tell with the services that are due for a wake request. If tell returns false, they
-// are offered again on the next call.
-func (b *backlog) wake(tell func(serviceIDs []string) bool, now time.Time) {
+// wake passes the services that are due for a wake request to the callback. If it returns false,
+// they are offered again on the next call.
+func (b *backlog) wake(request func(serviceIDs []string) bool, now time.Time) {
 	var due []string
 	for id, l := range b.lines {
-		if id != "" && now.Sub(l.wokenAt) >= wakeEvery {
+		if id != "" && now.Sub(l.wokenAt) >= wakeInterval {
 			due = append(due, id)
 		}
 	}
-	if len(due) > 0 && tell(due) {
+	if len(due) > 0 && request(due) {
 		for _, id := range due {
 			b.lines[id].wokenAt = now
 		}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// FuzzPacket: no input causes a panic.
+// FuzzPacket checks that no input causes a panic.
 func FuzzPacket(f *testing.F) {
 	f.Add("\x45" + strings.Repeat("\x06", 39))
 	f.Add("\x60" + strings.Repeat("\x11", 47))

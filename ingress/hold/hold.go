@@ -51,8 +51,9 @@ func New(cfg Config) *Holder {
 	return &Holder{cfg: cfg, open: openQueue, changed: wait.NewSignal(), services: make(map[Destination]string)}
 }
 
-// Replace records that the kernel now queues packets for the destinations in is instead of those in
-// was. Both map a destination to its service ID. A nil was means all destinations.
+// Replace updates the destinations whose packets the kernel queues. It removes those in the first
+// map, or all if that map is nil, and adds those in the second. Both map a destination to its
+// service ID.
 func (h *Holder) Replace(was, is map[Destination]string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -127,7 +128,7 @@ func (h *Holder) serve(ctx context.Context) error {
 	}}
 	var waking errgroup.Group
 	waking.SetLimit(maxCalls)
-	defer waking.Wait() //nolint:errcheck // they log what fails
+	defer waking.Wait() //nolint:errcheck // the goroutines log their own errors
 	wake := func(ids []string) bool {
 		return waking.TryGo(func() error {
 			if err := h.cfg.Wake(ctx, ids); err != nil && ctx.Err() == nil {

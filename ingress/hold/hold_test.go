@@ -84,13 +84,13 @@ func TestHolder(t *testing.T) {
 		}
 		r.packets <- packet{port: db}
 		expect("a flood", 0, map[string]int{"dropped": 5, "web": 1, "db": 1})
-		expect("no replica yet", wakeEvery, map[string]int{"web": 1, "db": 1})
+		expect("no replica yet", wakeInterval, map[string]int{"web": 1, "db": 1})
 		h.Replace(map[Destination]string{db: "db"}, nil)
 		expect("db has an endpoint", 0, map[string]int{"released": 1})
 		r.packets <- packet{port: db}
 		r.packets <- packet{}
 		expect("a late packet and an unreadable one", tick, map[string]int{"released": 1, "dropped": 1})
-		expect("web never starts", time.Hour, map[string]int{"dropped": maxPerService, "web": int(maxWait/wakeEvery) - 2})
+		expect("web never starts", time.Hour, map[string]int{"dropped": maxPerService, "web": int(maxWait/wakeInterval) - 2})
 	})
 }
 

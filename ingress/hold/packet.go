@@ -17,7 +17,8 @@ type Destination struct {
 // packet is a packet waiting in the kernel queue.
 type packet struct {
 	id uint32 // assigned by the kernel
-	// address and port are the two destinations that the packet may match.
+	// address and port are the packet's destination as a VIP and as a published port. Either may
+	// match.
 	address, port Destination
 }
 

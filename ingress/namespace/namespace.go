@@ -86,9 +86,8 @@ func Is(path string) bool {
 	return unix.Statfs(path, &st) == nil && st.Type == unix.NSFS_MAGIC
 }
 
-// In calls f on a thread that is in the network namespace at path. The sockets
-// that f opens stay in that namespace. An empty path is the namespace of the
-// process.
+// In calls f on a thread that is in the network namespace at path. The sockets that f opens stay in
+// that namespace. An empty path means the process's namespace.
 func In(path string, f func() error) error {
 	if path == "" {
 		return f()

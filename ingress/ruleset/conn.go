@@ -16,9 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// chunk is how many elements go into one message. The library stores the
+// maxElementsPerMessage is how many elements go into one message. The library stores the
 // length of a list in 16 bits and silently loses elements beyond 64 KiB.
-const chunk = 500
+const maxElementsPerMessage = 500
 
 // socketBuffer is the size of the socket's buffers. A transaction is sent in one write and
 // acknowledged message by message. 20,000 endpoints need about 3 MiB.
@@ -51,7 +51,7 @@ func readRules(id ID) (*Table, error) {
 	defer c.CloseLasting() //nolint:errcheck // nothing is buffered
 	nt, err := c.ListTableOfFamily(id.Name, id.Family)
 	if errors.Is(err, fs.ErrNotExist) || nt == nil && err == nil {
-		return nil, nil //nolint:nilnil // documented
+		return nil, nil //nolint:nilnil // nil means that there is no table
 	}
 	if err != nil {
 		return nil, fmt.Errorf("list nftables table %s: %w", id.Name, err)
@@ -172,7 +172,7 @@ type writer struct {
 func (w writer) rebuild(want *Table, create bool) error {
 	w.c.AddTable(w.t)
 	if !create {
-		w.c.DelTable(w.t) // it exists, at the latest after the first AddTable
+		w.c.DelTable(w.t) // cannot fail: the preceding AddTable ensures that the table exists
 		w.c.AddTable(w.t)
 	}
 	for i, name := range slices.Sorted(maps.Keys(want.Sets)) {
@@ -249,7 +249,7 @@ func (w writer) addChains(want *Table, names []string) error {
 	}
 	for _, name := range names {
 		for _, r := range want.Chains[name].Rules {
-			exprs, err := supported(r)
+			exprs, err := supportedExprs(r)
 			if err != nil {
 				return fmt.Errorf("chain %s: %w", name, err)
 			}
@@ -267,7 +267,7 @@ func (w writer) elements(s *Set, es map[Element]string, do func(*nftables.Set, [
 	for _, e := range s.order(es) {
 		v, ne := es[e], nftables.SetElement{Key: []byte(e.Key), KeyEnd: []byte(e.Last), IntervalEnd: e.End}
 		switch {
-		case s.verdicts():
+		case s.isVerdictMap():
 			ne.VerdictData = &expr.Verdict{Kind: expr.VerdictJump, Chain: v}
 		case s.Spec.IsMap:
 			ne.Val = []byte(v)
@@ -275,7 +275,7 @@ func (w writer) elements(s *Set, es map[Element]string, do func(*nftables.Set, [
 		list = append(list, ne)
 	}
 	spec := w.set(s)
-	for part := range slices.Chunk(list, chunk) {
+	for part := range slices.Chunk(list, maxElementsPerMessage) {
 		if err := do(spec, part); err != nil {
 			return err
 		}

@@ -16,9 +16,9 @@ import (
 
 var errSent = errors.New("sent")
 
-// sent returns the netlink messages for a change, without sending them to the kernel: "newchain
+// messagesFor returns the netlink messages for a change, without sending them to the kernel: "newchain
 // d1_16", "newsetelem endpoints 2" and so on.
-func sent(t *testing.T, have, want *Table) (messages []string) {
+func messagesFor(t *testing.T, have, want *Table) (messages []string) {
 	t.Helper()
 	c, err := nftables.New(nftables.WithTestDial(func(all []netlink.Message) ([]netlink.Message, error) {
 		for _, m := range all {
@@ -88,7 +88,7 @@ func describe(t *testing.T, m netlink.Message) string {
 // Chains are created before the elements that reference them, and deleted after those elements. An
 // element is deleted before its key is added with another value.
 func TestChangesAreSentInDependencyOrder(t *testing.T) {
-	got := sent(t, mesh(map[uint16]int{80: 1}), mesh(map[uint16]int{80: 2}))
+	got := messagesFor(t, mesh(map[uint16]int{80: 1}), mesh(map[uint16]int{80: 2}))
 	if got[0] != "begin" || got[len(got)-1] != "end" {
 		t.Errorf("the messages are not a transaction: %v", got)
 	}
@@ -104,7 +104,7 @@ func TestChangesAreSentInDependencyOrder(t *testing.T) {
 }
 
 func TestOnlyDifferencesAreSent(t *testing.T) {
-	got := sent(t, mesh(map[uint16]int{80: 2, 81: 1}), mesh(map[uint16]int{80: 2, 81: 0}))
+	got := messagesFor(t, mesh(map[uint16]int{80: 2, 81: 1}), mesh(map[uint16]int{80: 2, 81: 0}))
 	slices.Sort(got)
 	want := []string{"begin", "delchain d1_17", "delrule d1_17", "delsetelem endpoints 1", "delsetelem ports 1", "end", "newsetelem empty 1"}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -124,7 +124,7 @@ func TestMissingTableIsCreatedWithoutDelete(t *testing.T) {
 		"replaced": {spoiled, []string{"begin", "newtable", "deltable", "newtable", "newset callers"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := sent(t, tt.have, want)
+			got := messagesFor(t, tt.have, want)
 			if diff := cmp.Diff(tt.head, got[:len(tt.head)]); diff != "" {
 				t.Errorf("messages (-want +got):\n%s", diff)
 			}
@@ -154,9 +154,9 @@ func count(messages []string, m string) (n int) {
 // The library loses elements of a message that is too long.
 func TestElementsAreSplitAcrossMessages(t *testing.T) {
 	want := mesh(nil)
-	want.PutPort(tcp, 80, taskAddrs(want.Family, 2*chunk+7))
+	want.PutPort(tcp, 80, taskAddrs(want.Family, 2*maxElementsPerMessage+7))
 	var sizes []string
-	for _, m := range sent(t, mesh(nil), want) {
+	for _, m := range messagesFor(t, mesh(nil), want) {
 		if size, ok := strings.CutPrefix(m, "newsetelem endpoints "); ok {
 			sizes = append(sizes, size)
 		}
@@ -174,7 +174,7 @@ func TestIntervalSetsAreRewrittenInOrder(t *testing.T) {
 	for _, p := range []string{"10.0.0.128/25", "192.168.0.0/16", "10.0.0.0/25"} {
 		want.PutSubnet(netip.MustParsePrefix(p))
 	}
-	if diff := cmp.Diff([]string{"begin", "delsetelem subnets", "newsetelem subnets 6", "end"}, sent(t, have, want)); diff != "" {
+	if diff := cmp.Diff([]string{"begin", "delsetelem subnets", "newsetelem subnets 6", "end"}, messagesFor(t, have, want)); diff != "" {
 		t.Errorf("messages (-want +got):\n%s", diff)
 	}
 	var order []string

@@ -41,7 +41,7 @@ func Diff(have, want *Table) Changes {
 	if have == nil {
 		return Changes{Rebuild: "the table is missing", Create: true}
 	}
-	if why := structure(have, want); why != "" {
+	if why := structuralDifference(have, want); why != "" {
 		return Changes{Rebuild: why}
 	}
 	c := Changes{
@@ -61,18 +61,18 @@ func Diff(have, want *Table) Changes {
 	slices.Sort(c.AddChains)
 	slices.Sort(c.DelChains)
 	for name, set := range want.Sets {
-		if add := missing(set.Elements, have.Sets[name].Elements); len(add) > 0 {
+		if add := missingElements(set.Elements, have.Sets[name].Elements); len(add) > 0 {
 			c.AddElements[name] = add
 		}
-		if del := missing(have.Sets[name].Elements, set.Elements); len(del) > 0 {
+		if del := missingElements(have.Sets[name].Elements, set.Elements); len(del) > 0 {
 			c.DelElements[name] = del
 		}
 	}
 	return c
 }
 
-// missing returns the elements of a that are missing from b or have a different value there.
-func missing(a, b map[Element]string) map[Element]string {
+// missingElements returns the elements of a that are missing from b or have a different value there.
+func missingElements(a, b map[Element]string) map[Element]string {
 	m := make(map[Element]string)
 	for k, v := range a {
 		if got, ok := b[k]; !ok || got != v {
@@ -82,9 +82,9 @@ func missing(a, b map[Element]string) map[Element]string {
 	return m
 }
 
-// structure describes a difference other than in elements and complete balancer chains, or returns
-// "".
-func structure(have, want *Table) string {
+// structuralDifference describes a difference other than in elements and complete balancer chains,
+// or returns "".
+func structuralDifference(have, want *Table) string {
 	if have.dormant {
 		return "the table is dormant"
 	}
@@ -93,7 +93,7 @@ func structure(have, want *Table) string {
 		switch {
 		case s == nil:
 			return fmt.Sprintf("set %s is missing", name)
-		case s.Spec.KeyType.Bytes != w.Spec.KeyType.Bytes && !w.verdicts() || // the library misreads the key of a verdict map
+		case s.Spec.KeyType.Bytes != w.Spec.KeyType.Bytes && !w.isVerdictMap() || // the library misreads the key of a verdict map
 			s.Spec.IsMap != w.Spec.IsMap || s.Spec.Interval != w.Spec.Interval:
 			return fmt.Sprintf("set %s has a different type", name)
 		case !sameOptions(s, w):

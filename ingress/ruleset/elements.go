@@ -88,7 +88,7 @@ func (t *Table) PutTogether(from, to netip.Prefix) {
 
 func (t *Table) put(set, key, value string) { t.Sets[set].Elements[Element{Key: key}] = value }
 
-// portKey is protocol . port: each part of a concatenation is padded to four bytes.
+// portKey encodes the key protocol . port. Each part of a concatenation is padded to four bytes.
 func portKey(proto byte, port uint16) string {
 	return string([]byte{proto, 0, 0, 0}) + portBytes(port)
 }

@@ -110,14 +110,14 @@ func TestElementLengthsMatchSetTypes(t *testing.T) {
 				t.Errorf("family %d: no element of set %s was tested", fam, name)
 			}
 			for e, v := range s.Elements {
-				// The kernel pads what stands alone, as it does registers.
+				// The kernel itself pads a key that is not a concatenation, as it pads registers.
 				if uint32(len(e.Key)) != s.Spec.KeyType.Bytes {
 					t.Errorf("set %s: a key of %d bytes, want %d", name, len(e.Key), s.Spec.KeyType.Bytes)
 				}
-				if s.Spec.IsMap && !s.verdicts() && uint32(len(v)) != s.Spec.DataType.Bytes {
+				if s.Spec.IsMap && !s.isVerdictMap() && uint32(len(v)) != s.Spec.DataType.Bytes {
 					t.Errorf("map %s: a value of %d bytes, want %d", name, len(v), s.Spec.DataType.Bytes)
 				}
-				if s.verdicts() && table.Chains[v] == nil {
+				if s.isVerdictMap() && table.Chains[v] == nil {
 					t.Errorf("map %s refers to %s, which is not a chain", name, v)
 				}
 			}

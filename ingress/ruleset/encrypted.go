@@ -10,9 +10,9 @@ import (
 // overlay are spoofed. Prefixes must not overlap.
 func (t *Table) PutEncrypted(p netip.Prefix) { t.putRange(Encrypted, p) }
 
-// plainText drops unencrypted packets with a source address in an encrypted network, even if they
+// dropPlainText drops unencrypted packets with a source address in an encrypted network, even if they
 // appear to belong to a tracked connection.
-func plainText(f family, n Names) Rule {
+func dropPlainText(f family, n Names) Rule {
 	return rule(f.nft, "encrypted networks send no plain text", iif(n.Overlay), []expr.Any{f.addr(false, 0), in(Encrypted, false)},
 		counter(), verdict(expr.VerdictDrop))
 }
@@ -37,8 +37,8 @@ func encryptedIngress(f family, n Names) Rule {
 		counter(), verdict(expr.VerdictDrop))
 }
 
-// onlyFrames restricts WireGuard to VXLAN frames between the nodes themselves.
-func onlyFrames(f family, n Names) []Rule {
+// allowOnlyFrames restricts WireGuard to VXLAN frames between the nodes themselves.
+func allowOnlyFrames(f family, n Names) []Rule {
 	const why = "WireGuard is for frames"
 	return []Rule{
 		rule(f.nft, why, iif(n.Wireguard), counter(), verdict(expr.VerdictDrop)),

@@ -88,7 +88,7 @@ func tcpWithout(flags byte) []expr.Any {
 		match(expr.CmpOpEq, []byte{0}))
 }
 
-// and masks the first register.
+// and applies a bitwise AND with mask to the first register.
 func and(mask uint32) expr.Any {
 	return &expr.Bitwise{SourceRegister: reg(0), DestRegister: reg(0), Len: 4, Mask: native(mask), Xor: native(0)}
 }
@@ -100,7 +100,7 @@ func toLocal() []expr.Any {
 	}
 }
 
-// addr loads the source or destination address into registers from i on.
+// addr loads the source or destination address into the registers starting at i.
 func (f family) addr(dst bool, i int) expr.Any {
 	p := &expr.Payload{DestRegister: reg(i), Base: expr.PayloadBaseNetworkHeader, Offset: f.srcOffset, Len: f.addrLen}
 	if dst {
@@ -146,12 +146,12 @@ func sourceMAC() expr.Any {
 	return &expr.Payload{DestRegister: reg(0), Base: expr.PayloadBaseLLHeader, Offset: 6, Len: 6}
 }
 
-// in matches if the register contents are in the set, or, with not, if they are absent from it.
+// in matches if the register contents are in the set. The boolean argument inverts the match.
 func in(set string, not bool) expr.Any {
 	return &expr.Lookup{SourceRegister: reg(0), SetName: set, Invert: not}
 }
 
-// hasEndpoint matches if the key loaded by port has an endpoint. Every unrestricted port with
+// hasEndpoint matches if the key that port() loaded has an endpoint. Every unrestricted port with
 // endpoints has a slot 0.
 func hasEndpoint() []expr.Any {
 	return append([]expr.Any{&expr.Immediate{Register: reg(2), Data: native(0)}}, inMap(Endpoints)...)

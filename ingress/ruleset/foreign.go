@@ -38,7 +38,7 @@ func Droppers(hook *nftables.ChainHook) ([]Dropper, error) {
 	}
 	var found []Dropper
 	for _, chain := range chains {
-		if chain.Hooknum == nil || *chain.Hooknum != *hook || chain.Type != nftables.ChainTypeFilter || ours(chain.Table) {
+		if chain.Hooknum == nil || *chain.Hooknum != *hook || chain.Type != nftables.ChainTypeFilter || isOurTable(chain.Table) {
 			continue
 		}
 		drops := chain.Policy != nil && *chain.Policy == nftables.ChainPolicyDrop
@@ -54,7 +54,7 @@ func Droppers(hook *nftables.ChainHook) ([]Dropper, error) {
 	return found, nil
 }
 
-func ours(t *nftables.Table) bool { return t.Name == Mesh || t.Name == Zones || t.Name == Calls }
+func isOurTable(t *nftables.Table) bool { return t.Name == Mesh || t.Name == Zones || t.Name == Calls }
 
 // dropsAll reports whether a rule drops or rejects every packet that reaches it.
 func dropsAll(exprs []expr.Any) bool {

@@ -39,7 +39,7 @@ func (s *Set) format(e Element, value string) string {
 		text += " to " + decode(e.Last, s.Spec.KeyType)
 	}
 	switch {
-	case s.verdicts():
+	case s.isVerdictMap():
 		return text + " : jump " + value
 	case s.Spec.IsMap:
 		return text + " : " + decode(value, s.Spec.DataType)

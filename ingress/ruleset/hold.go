@@ -29,12 +29,12 @@ func HoldPort(t *Table, proto byte, published uint16, at netip.Prefix, clients [
 	putLimits(t, key, at, clients)
 }
 
-// HoldVirtual is PutVirtual for a service without endpoints whose new connections wait
-// in HoldQueue.
+// HoldVirtual is like PutVirtual for a service without endpoints, but new connections wait in
+// HoldQueue.
 func HoldVirtual(t *Table, virtual netip.Addr) {
 	const chain = "v_hold"
 	if f := familyOf(t.Family); t.Chains[chain] == nil {
-		t.Chains[chain] = &Chain{Rules: append([]Rule{otherNetworks(f)}, hold(f)...)}
+		t.Chains[chain] = &Chain{Rules: append([]Rule{rejectOtherNetworks(f)}, hold(f)...)}
 	}
 	t.put(Virtual, string(virtual.AsSlice()), chain)
 }
@@ -45,10 +45,10 @@ func hold(f family) []Rule {
 	return append([]Rule{rule(f.nft, "wait for an endpoint", []expr.Any{&expr.Queue{Num: HoldQueue}})}, rejectNoEndpoint(f)...)
 }
 
-// supported returns a rule's expressions in a form that this kernel accepts. Rules are compared by
+// supportedExprs returns a rule's expressions in a form that this kernel accepts. Rules are compared by
 // tag, so the substitution does not change the rule's identity.
-func supported(r Rule) ([]expr.Any, error) {
-	if !queues(r) {
+func supportedExprs(r Rule) ([]expr.Any, error) {
+	if !usesQueue(r) {
 		return r.Exprs, nil
 	}
 	queue, err := queueExpr()
@@ -58,7 +58,7 @@ func supported(r Rule) ([]expr.Any, error) {
 	return []expr.Any{queue}, err
 }
 
-func queues(r Rule) bool {
+func usesQueue(r Rule) bool {
 	return slices.ContainsFunc(r.Exprs, func(e expr.Any) bool { _, ok := e.(*expr.Queue); return ok })
 }
 
@@ -74,15 +74,15 @@ func queueExpr() (e expr.Any, err error) {
 	info := make(xt.Unknown, 8) // struct xt_NFQ_info, aligned
 	binary.NativeEndian.PutUint16(info, HoldQueue)
 	for _, e = range []expr.Any{&expr.Queue{Num: HoldQueue}, &expr.Target{Name: "NFQUEUE", Info: &info}} {
-		if err = try(e); !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.EOPNOTSUPP) {
+		if err = probeExpr(e); !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.EOPNOTSUPP) {
 			return e, err
 		}
 	}
 	return nil, errNoQueue
 }
 
-// try validates an expression in the kernel, using a table that the same transaction deletes.
-func try(e expr.Any) error {
+// probeExpr validates an expression in the kernel, using a table that the same transaction deletes.
+func probeExpr(e expr.Any) error {
 	c, err := open()
 	if err != nil {
 		return err

@@ -19,10 +19,10 @@ func forward(f family, n Names) []Rule {
 		rule(f.nft, "answers come from the task's node", ctDirection(ctReply), n.fromNodes(), ctAny(expr.CtKeySTATE, ctEstablished),
 			f.foreignSource(), counter(), drop),
 		rule(f.nft, "known connections", ctAny(expr.CtKeySTATE, ctEstablished|ctRelated), accept),
-	}, invalid(f, n), onlyFrames(f, n), []Rule{
+	}, dropInvalid(f, n), allowOnlyFrames(f, n), []Rule{
 		rule(f.nft, "tasks call from their node", n.fromNodes(), []expr.Any{f.addr(false, 0), in(Subnets, false)},
 			f.foreignSource(), counter(), drop),
-		revoked(f, n),
+		resetRevoked(f, n),
 		rule(f.nft, "not for everybody", []expr.Any{f.addr(true, 0), jumpTo(Guarded)}),
 		rule(f.nft, "published", ctAny(expr.CtKeySTATUS, ctDNAT), accept),
 		rule(f.nft, "not published", outside, oif(n.Tasks), counter(), drop),

@@ -35,8 +35,8 @@ func inKernel(t *testing.T, f func() error) {
 	}
 }
 
-// bring applies want to the kernel and returns the changes that were needed.
-func bring(want *Table) (Changes, error) {
+// applyTable applies want to the kernel and returns the changes that were needed.
+func applyTable(want *Table) (Changes, error) {
 	have, err := Read(want.ID)
 	if err != nil {
 		return Changes{}, err
@@ -48,14 +48,14 @@ func bring(want *Table) (Changes, error) {
 	if have, err = Read(want.ID); err != nil {
 		return changes, err
 	}
-	if left := Diff(have, want); left.Len() != 0 || !holds(want) {
+	if left := Diff(have, want); left.Len() != 0 || !kernelHas(want) {
 		return changes, fmt.Errorf("after applying %v, changes remain: %v", changes.Describe(want), left.Describe(want))
 	}
 	return changes, nil
 }
 
-// holds reports whether the kernel has the table, using the quick checks.
-func holds(want *Table) bool {
+// kernelHas reports whether the kernel has the table, using the quick checks.
+func kernelHas(want *Table) bool {
 	for name := range want.Sets {
 		if !want.HoldsSet(name) {
 			return false
@@ -71,13 +71,13 @@ func TestKernelMatchesAppliedTable(t *testing.T) {
 		t.Run(fmt.Sprint("family ", fam), func(t *testing.T) {
 			inKernel(t, func() error {
 				more := node()[fam]
-				more.PutPort(tcp, 81, taskAddrs(fam, 3)) // it had none
+				more.PutPort(tcp, 81, taskAddrs(fam, 3)) // the port had no endpoints
 				more.PutPort(tcp, 443, taskAddrs(fam, 1200))
 				less := New(fam).Hook(names)
 				less.PutPort(tcp, 80, taskAddrs(fam, 1))
 				rebuilt := 0
 				for _, want := range []*Table{New(fam).Hook(names), node()[fam], more, less, more, New(fam).Hook(names)} {
-					changes, err := bring(want)
+					changes, err := applyTable(want)
 					if err != nil {
 						return err
 					}
@@ -118,7 +118,7 @@ func TestKernelStoresSubnets(t *testing.T) {
 		for _, from := range tables {
 			for _, to := range tables {
 				for _, want := range []*Table{from, to} {
-					if _, err := bring(want); err != nil {
+					if _, err := applyTable(want); err != nil {
 						return fmt.Errorf("from\n%sto\n%s: %w", from, to, err)
 					}
 				}
@@ -144,7 +144,7 @@ func TestKernelStoresNetworks(t *testing.T) {
 				for p := range strings.FieldsSeq(subnets) {
 					table.PutTogether(netip.MustParsePrefix(p), netip.MustParsePrefix(p))
 				}
-				if changes, err := bring(table); err != nil || changes.Rebuild != "" && !changes.Create {
+				if changes, err := applyTable(table); err != nil || changes.Rebuild != "" && !changes.Create {
 					return fmt.Errorf("family %d, networks %q: %s, %w", fam, subnets, changes.Rebuild, err)
 				}
 			}
@@ -159,7 +159,7 @@ func TestKernelStoresZones(t *testing.T) {
 			other := names
 			other.OverlayGroup++
 			for _, n := range []Names{names, other, other} {
-				if _, err := bring(NewZones(fam, n)); errors.Is(err, ErrNoZones) {
+				if _, err := applyTable(NewZones(fam, n)); errors.Is(err, ErrNoZones) {
 					t.Log(err)
 				} else if err != nil {
 					return err
@@ -197,7 +197,7 @@ func TestExternalChangesAreReverted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inKernel(t, func() error {
 				want := node()[nftables.TableFamilyIPv4]
-				if _, err := bring(want); err != nil {
+				if _, err := applyTable(want); err != nil {
 					return err
 				}
 				c, err := open()
@@ -210,12 +210,12 @@ func TestExternalChangesAreReverted(t *testing.T) {
 				if err := c.Flush(); err != nil {
 					return err
 				}
-				seen := !holds(want)
-				changes, err := bring(want)
+				seen := !kernelHas(want)
+				changes, err := applyTable(want)
 				if err != nil {
 					return err
 				}
-				if changes.Len() == 0 || !seen || !holds(want) {
+				if changes.Len() == 0 || !seen || !kernelHas(want) {
 					return fmt.Errorf("drift was not detected: full diff found %d changes, quick check %t", changes.Len(), seen)
 				}
 				if theirs, err := Read(ID{nftables.TableFamilyIPv4, "theirs"}); err != nil || theirs == nil {
@@ -231,7 +231,7 @@ func TestExternalChangesAreReverted(t *testing.T) {
 func TestApplyIsAtomic(t *testing.T) {
 	inKernel(t, func() error {
 		before := node()[nftables.TableFamilyIPv4]
-		if _, err := bring(before); err != nil {
+		if _, err := applyTable(before); err != nil {
 			return err
 		}
 		peer := map[Element]string{{Key: "\x0a\x00\x00\x01"}: ""}
@@ -263,7 +263,7 @@ func TestRemoveDeletesOnlyOurTables(t *testing.T) {
 			if err := Remove(id); err != nil {
 				return fmt.Errorf("remove a missing table: %w", err)
 			}
-			if _, err := bring(node()[fam]); err != nil {
+			if _, err := applyTable(node()[fam]); err != nil {
 				return err
 			}
 		}

@@ -165,7 +165,7 @@ func antiSpoofing(f family, n Names) []Rule {
 		rule(f.nft, "frames do not come in frames", n.fromNodes(), toPort(n.VXLANPort), toLocal(), counter(), verdict(expr.VerdictDrop)),
 		rule(f.nft, "frames are not tracked", toPort(n.VXLANPort), toLocal(),
 			[]expr.Any{f.addr(false, 0), in(Peers, false), &expr.Notrack{}}),
-		plainText(f, n),
+		dropPlainText(f, n),
 	}
 	if f.nft == nftables.TableFamilyIPv6 {
 		return rules // IPv6 has no route_localnet: the kernel drops ::1 from outside
@@ -247,7 +247,7 @@ func publishLocal(f family) []Rule {
 	return []Rule{rule(f.nft, "published ports, from this node", notLoopback(f), toLocal(), port(), []expr.Any{jumpTo(Ports)})}
 }
 
-// notLoopback matches all but ::1.
+// notLoopback matches all addresses except ::1.
 func notLoopback(f family) []expr.Any {
 	if f.nft != nftables.TableFamilyIPv6 {
 		return nil
@@ -260,7 +260,7 @@ func notLoopback(f family) []expr.Any {
 // that port stays hidden. Packets that should have been translated but were not are dropped; see
 // dropUntranslated. All other traffic is for the node itself, which tasks cannot reach.
 func input(f family, n Names) []Rule {
-	rules := append(outOfWindow(f, n), dropUntranslated(f)...)
+	rules := append(dropOutOfWindow(f, n), dropUntranslated(f)...)
 	rules = append(rules, encryptedIngress(f, n))
 	for _, vni := range []uint32{n.VNI, n.EncryptedVNI} {
 		rules = append(rules, rule(f.nft, "frames come from the node that they name", framesOf(n, vni), f.wrongSourceMAC(),
@@ -294,12 +294,12 @@ func dropUntranslated(f family) (rules []Rule) {
 	return rules
 }
 
-// outOfWindow drops packets that belong to a task's connection but reach the node itself
-// untranslated; see invalid. A client that closes a connection that is no longer tracked still gets
-// the usual reset. If mid-stream packets of untracked connections are invalid too (NoPickup), they
-// also trigger that reset.
-func outOfWindow(f family, n Names) []Rule {
-	rules := invalid(f, n)
+// dropOutOfWindow drops packets that belong to a task's connection but reach the node itself
+// untranslated; see dropInvalid. A client that closes a connection that is no longer tracked still
+// gets the usual reset. If mid-stream packets of untracked connections are invalid too (NoPickup),
+// they also trigger that reset.
+func dropOutOfWindow(f family, n Names) []Rule {
+	rules := dropInvalid(f, n)
 	if n.NoPickup {
 		return rules
 	}
@@ -311,10 +311,10 @@ func outOfWindow(f family, n Names) []Rule {
 	return rules
 }
 
-// invalid drops packets from tasks and other nodes that conntrack classifies as invalid, such as a
+// dropInvalid drops packets from tasks and other nodes that conntrack classifies as invalid, such as a
 // late old segment. Such a packet is not translated, so the receiver would not recognize it and
 // would reset the connection that it belongs to.
-func invalid(f family, n Names) (rules []Rule) {
+func dropInvalid(f family, n Names) (rules []Rule) {
 	for who, from := range senders(n) {
 		rules = append(rules, rule(f.nft, "out of its connection's window, from "+who, ctAny(expr.CtKeySTATE, ctInvalid),
 			from, l4proto(unix.IPPROTO_TCP), counter(), verdict(expr.VerdictDrop)))
@@ -334,7 +334,7 @@ func outbound(f family, n Names) []Rule {
 	}
 	return append(rules,
 		// Use an address in the task's network. A reply to any other address would take a different
-		// route; see way.
+		// route; see tasknet.Routes.
 		rule(f.nft, "a task and itself, by its service", oif(n.Tasks), f.pair(), []expr.Any{
 			pick(Itself), &expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(f.nft), RegAddrMin: reg(0)},
 		}),

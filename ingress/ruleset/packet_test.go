@@ -22,7 +22,7 @@ type packet struct {
 	proto    byte
 	vni      uint32 // of the inner frame, if any
 	local    bool   // the destination is the node itself
-	flags    byte   // of TCP
+	flags    byte   // TCP flags
 	forged   bool   // the source fails the reverse path check
 
 	// The packet's connection.
@@ -38,7 +38,7 @@ type packet struct {
 type machine struct {
 	t     *testing.T
 	table *Table
-	turns map[expr.Any]uint32 // of round-robin counters
+	turns map[expr.Any]uint32 // values of the round-robin counters
 
 	p       packet
 	regs    [16][4]byte
@@ -238,7 +238,7 @@ func (m *machine) lookup(e *expr.Lookup) bool {
 		return found != e.Invert
 	case !found:
 		return false
-	case s.verdicts():
+	case s.isVerdictMap():
 		m.walk(v)
 		return false
 	}

@@ -2,9 +2,10 @@ package ruleset
 
 import "slices"
 
-// Patch applies the changes to t and returns those still needed in a kernel that matches the old t.
-// The changes come from Diff(_, part), on tables that cover only part of t, so other elements of t
-// may use the same balancers. After the first Patch, t must not be changed in any other way.
+// Patch applies the changes to t. It returns the changes that bring the kernel from the old t to
+// the new t. These may be fewer than c: c comes from Diff(_, part) on partial tables, and other
+// elements of t may use the same balancers. After the first Patch, t must not be changed in any
+// other way.
 func (t *Table) Patch(c Changes, part *Table) Changes {
 	for name, s := range t.Sets {
 		s.patch(c.DelElements[name], c.AddElements[name])
@@ -14,7 +15,7 @@ func (t *Table) Patch(c Changes, part *Table) Changes {
 		t.Chains[name] = part.Chains[name]
 	}
 	for _, s := range t.Sets {
-		if s.verdicts() {
+		if s.isVerdictMap() {
 			c.DelChains = slices.DeleteFunc(c.DelChains, s.hasValue)
 		}
 	}

@@ -35,10 +35,11 @@ func policyChain(f family) *Chain {
 	}, rejectProhibited(f, "not for this caller")...)}
 }
 
-// revoked resets a guarded task's side of a connection whose client is no longer allowed. The
+// resetRevoked resets a guarded task's side of a connection whose client is no longer allowed. The
 // conntrack entry is gone, so the kernel would treat the task's next packet as a new outbound
-// connection. A guarded task is recognized by being listed among its own callers.
-func revoked(f family, n Names) Rule {
+// connection. The rule recognizes a guarded task because such a task is listed among its own
+// callers.
+func resetRevoked(f family, n Names) Rule {
 	const syn = 1 << 1
 	proto := 2 * f.portReg
 	all := []expr.Any{&expr.Immediate{Register: reg(proto), Data: native(0)}, &expr.Immediate{Register: reg(proto + 1), Data: native(0)}}

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// steadyTries is the number of attempts to read a list that changes during the dump.
-const steadyTries = 10
+// maxDumpAttempts is the number of attempts to read a list that changes during the dump.
+const maxDumpAttempts = 10
 
 // consistentChains returns a consistent snapshot of the chains. The kernel dumps the chains of all
 // tables in batches and resumes by position. If another process deletes chains meanwhile, the
@@ -21,7 +21,7 @@ func consistentChains(list func() ([]*nftables.Chain, error)) ([]*nftables.Chain
 	if err != nil {
 		return nil, err
 	}
-	for range steadyTries {
+	for range maxDumpAttempts {
 		chains, err := list()
 		if err != nil {
 			return nil, fmt.Errorf("list nftables chains: %w", err)
@@ -35,7 +35,7 @@ func consistentChains(list func() ([]*nftables.Chain, error)) ([]*nftables.Chain
 		}
 		before = after
 	}
-	return nil, fmt.Errorf("list nftables chains: concurrent changes interrupted all %d attempts: %w", steadyTries, unix.EAGAIN)
+	return nil, fmt.Errorf("list nftables chains: concurrent changes interrupted all %d attempts: %w", maxDumpAttempts, unix.EAGAIN)
 }
 
 // generation returns the ruleset generation of the calling thread's network namespace. Every

@@ -15,7 +15,7 @@ func TestChainListingIsRetried(t *testing.T) {
 	for changes, want := range map[int]struct {
 		lists int
 		err   error
-	}{0: {1, nil}, 3: {4, nil}, 100: {steadyTries, unix.EAGAIN}} {
+	}{0: {1, nil}, 3: {4, nil}, 100: {maxDumpAttempts, unix.EAGAIN}} {
 		t.Run(fmt.Sprint(changes), func(t *testing.T) {
 			inKernel(t, func() error {
 				c, err := open()

@@ -80,17 +80,17 @@ func (s *Set) hasEnds() bool { return s.Spec.Interval && !s.Spec.Concatenation }
 // added and deleted as the endpoint counts change; all others are permanent.
 func (c *Chain) isBalancer() bool { return c.Hook == nil }
 
-// verdicts reports whether the values of the set are chains to jump to.
-func (s *Set) verdicts() bool {
+// isVerdictMap reports whether the values of the set are chains to jump to.
+func (s *Set) isVerdictMap() bool {
 	return s.Spec.IsMap && s.Spec.DataType.Name == nftables.TypeVerdict.Name
 }
 
-// rule builds a rule whose tag includes its purpose, why.
+// rule builds a rule whose tag starts with the given purpose.
 func rule(family nftables.TableFamily, why string, parts ...[]expr.Any) Rule {
 	exprs := slices.Concat(parts...)
 	encoded := encode(family, exprs)
 	r := Rule{Tag: tag(why, encoded), Exprs: exprs}
-	if !queues(r) { // the kernel may hold a substitute, see supported
+	if !usesQueue(r) { // the kernel may hold a substitute, see supportedExprs
 		r.outline = outlineOf(encoded)
 	}
 	return r

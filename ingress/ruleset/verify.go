@@ -16,7 +16,7 @@ import (
 // network namespace of the calling thread.
 func (t *Table) HoldsRules() bool {
 	have, err := readRules(t.ID)
-	if err != nil || have == nil || structure(have, t) != "" || len(have.Chains) != len(t.Chains) {
+	if err != nil || have == nil || structuralDifference(have, t) != "" || len(have.Chains) != len(t.Chains) {
 		return false
 	}
 	for name := range t.Chains {

@@ -12,7 +12,7 @@ import (
 // endpoints, on all ports and protocols, or rejected immediately if there are none. All addresses
 // must be of the table's family. The order of the endpoints is the order of their slots.
 func (t *Table) PutVirtual(virtual netip.Addr, endpoints []netip.Addr) {
-	chain := virtualName(virtual, len(endpoints))
+	chain := virtualBalancerName(virtual, len(endpoints))
 	if t.Chains[chain] == nil {
 		t.Chains[chain] = virtualBalancer(familyOf(t.Family), len(endpoints))
 	}
@@ -33,8 +33,9 @@ func (t *Table) PutItself(task, virtual netip.Addr) {
 	}
 }
 
-// virtualName shares counters among addresses as balancerName does among ports.
-func virtualName(a netip.Addr, endpoints int) string {
+// virtualBalancerName returns the name of a VIP's balancer chain. VIPs share round-robin counters
+// in the same way as ports; see balancerName.
+func virtualBalancerName(a netip.Addr, endpoints int) string {
 	if endpoints == 0 {
 		return "v0"
 	}
@@ -57,7 +58,7 @@ func publishVirtual(f family, n Names) []Rule {
 // virtualBalancer spreads connections evenly over the endpoints of a VIP; see balancer. It serves
 // only clients in the VIP's network.
 func virtualBalancer(f family, endpoints int) *Chain {
-	foreign := otherNetworks(f)
+	foreign := rejectOtherNetworks(f)
 	if endpoints == 0 {
 		return &Chain{Rules: append([]Rule{foreign}, rejectNoEndpoint(f)...)}
 	}
@@ -73,7 +74,7 @@ func virtualBalancer(f family, endpoints int) *Chain {
 	}}
 }
 
-// otherNetworks rejects connections to a VIP from outside its network.
-func otherNetworks(f family) Rule {
+// rejectOtherNetworks rejects connections to a VIP from outside its network.
+func rejectOtherNetworks(f family) Rule {
 	return rule(f.nft, "another network's", f.pair(), []expr.Any{in(Together, true)}, f.prohibit())
 }

@@ -35,8 +35,9 @@ func NewZones(fam nftables.TableFamily, n Names) *Table {
 	}
 }
 
-// setOriginalZone is `ct original zone set` from the first register, which
-// holds 16 bits in the host's byte order. The library leaves out the direction.
+// setOriginalZone encodes the statement `ct original zone set`. It reads the zone from the first
+// register, as 16 bits in host byte order. The library cannot be used, because it omits the
+// direction.
 func setOriginalZone() []byte {
 	const original = 0
 	b, err := attributes(func(e *netlink.AttributeEncoder) {
@@ -59,7 +60,7 @@ func rebuildEncoded(t *Table, create bool) error {
 	table := func(e *netlink.AttributeEncoder) { e.String(unix.NFTA_TABLE_NAME, t.Name) }
 	tx.add(unix.NFT_MSG_NEWTABLE, netlink.Create, table)
 	if !create {
-		tx.add(unix.NFT_MSG_DELTABLE, 0, table) // it exists, at the latest after the first message
+		tx.add(unix.NFT_MSG_DELTABLE, 0, table) // cannot fail: the first message ensures that the table exists
 		tx.add(unix.NFT_MSG_NEWTABLE, netlink.Create, table)
 	}
 	for name, c := range t.Chains {

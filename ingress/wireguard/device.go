@@ -35,7 +35,7 @@ func (l *Link) apply(w *Want) error {
 			return err
 		}
 		if w == nil {
-			l.told = nil
+			l.configured = nil
 			l.cfg.Serve(false)
 			return remove(nl, link)
 		}
@@ -60,7 +60,7 @@ func (l *Link) apply(w *Want) error {
 func find(nl *netlink.Handle) (netlink.Link, error) {
 	link, err := nl.LinkByName(Device)
 	if errors.As(err, &netlink.LinkNotFoundError{}) {
-		return nil, nil //nolint:nilnil // there is none
+		return nil, nil //nolint:nilnil // nil means that there is no device
 	}
 	if err != nil {
 		return nil, fmt.Errorf("look up device %s: %w", Device, err)
@@ -107,8 +107,8 @@ func (l *Link) configure(name string, w *Want) error {
 		return err
 	}
 	now := time.Now()
-	greetings, met, greets := greet(l.cfg.Key.PublicKey(), have.Peers, w.Peers, l.met, now)
-	cfg := wgtypes.Config{Peers: append(changes(have.Peers, w.Peers, l.told), greetings...)}
+	greetings, attempts, awaitsHandshake := retryHandshakes(l.cfg.Key.PublicKey(), have.Peers, w.Peers, l.attempts, now)
+	cfg := wgtypes.Config{Peers: append(changes(have.Peers, w.Peers, l.configured), greetings...)}
 	if have.PublicKey != l.cfg.Key.PublicKey() {
 		cfg.PrivateKey = &l.cfg.Key
 	}
@@ -120,11 +120,11 @@ func (l *Link) configure(name string, w *Want) error {
 			return err
 		}
 	}
-	l.told = w.Peers
-	l.met = met
+	l.configured = w.Peers
+	l.attempts = attempts
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.silent, l.greets = silent(have.Peers, met, now), greets
+	l.silent, l.awaitsHandshake = silent(have.Peers, attempts, now), awaitsHandshake
 	return nil
 }
 

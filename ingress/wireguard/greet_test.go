@@ -15,10 +15,10 @@ func TestHandshakeRetries(t *testing.T) {
 	key := Key{1}
 	want := map[Key]Peer{key: {Endpoint: netip.MustParseAddrPort("192.0.2.1:7947"), Addr: netip.MustParseAddr("240.109.0.1")}}
 	for name, tt := range map[string]struct {
-		self    Key
-		answers time.Duration // delay before the peer responds
-		greeted []time.Duration
-		asked   time.Duration // how long a response is awaited
+		self        Key
+		answers     time.Duration // delay before the peer responds
+		lastAttempt []time.Duration
+		asked       time.Duration // how long a response is awaited
 	}{
 		"never answers":                 {Key{}, time.Hour, []time.Duration{200, 400, 800, 1600, 3200}, 4900},
 		"answers late":                  {Key{}, time.Second, []time.Duration{200, 400, 800}, 900},
@@ -28,27 +28,27 @@ func TestHandshakeRetries(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			begin := time.Now()
-			var met map[Key]meeting
+			var attempts map[Key]handshakeState
 			var have []wgtypes.Peer
-			var greeted []time.Duration
+			var lastAttempt []time.Duration
 			asked := time.Duration(0)
 			for after := time.Duration(0); after < 10*time.Second; after += 100 * time.Millisecond {
 				var list []wgtypes.PeerConfig
 				var more bool
-				list, met, more = greet(tt.self, have, want, met, begin.Add(after))
+				list, attempts, more = retryHandshakes(tt.self, have, want, attempts, begin.Add(after))
 				have = []wgtypes.Peer{{PublicKey: key}}
 				if after+100*time.Millisecond >= tt.answers {
 					have[0].LastHandshakeTime = begin.Add(tt.answers)
 				}
 				if len(list) > 0 {
-					greeted = append(greeted, after/time.Millisecond)
+					lastAttempt = append(lastAttempt, after/time.Millisecond)
 				}
 				if more {
 					asked = after / time.Millisecond
 				}
 			}
-			if !slices.Equal(greeted, tt.greeted) || asked != tt.asked {
-				t.Errorf("retried the handshake after %d ms and polled until %d; want %d and %d", greeted, asked, tt.greeted, tt.asked)
+			if !slices.Equal(lastAttempt, tt.lastAttempt) || asked != tt.asked {
+				t.Errorf("retried the handshake after %d ms and polled until %d; want %d and %d", lastAttempt, asked, tt.lastAttempt, tt.asked)
 			}
 		})
 	}

@@ -21,9 +21,9 @@ const (
 	// Backoff limits for retries after a failure.
 	minRetry = 50 * time.Millisecond
 	maxRetry = 10 * time.Second
-	// patience is how long the device may differ from the desired state before that is reported. The
+	// reportDelay is how long the device may differ from the desired state before that is reported. The
 	// userspace process restarts faster than this.
-	patience = 3 * time.Second
+	reportDelay = 3 * time.Second
 )
 
 // Config configures a Link.
@@ -34,29 +34,29 @@ type Config struct {
 	Key Key
 	// Name is passed to [Serve] if the kernel has no WireGuard.
 	Name string
-	// Serve is called repeatedly with whether a process that runs [Serve] is needed. It must not
-	// block. If it is nil, no such process is available.
+	// Serve is called repeatedly. Its argument specifies whether a userspace process that runs [Serve]
+	// is needed. It must not block. If it is nil, no such process is available.
 	Serve func(needed bool)
 	Log   *slog.Logger
 }
 
 // Link keeps a node's WireGuard device in the desired state.
 type Link struct {
-	cfg  Config
-	due  wait.Signal     // holds one token when the device must be checked
-	told map[Key]Peer    // peers last configured; used only by apply
-	met  map[Key]meeting // handshake state of these peers; used only by apply
+	cfg        Config
+	due        wait.Signal            // holds one token when the device must be checked
+	configured map[Key]Peer           // peers last configured; used only by apply
+	attempts   map[Key]handshakeState // handshake state of these peers; used only by apply
 
-	mu     sync.Mutex
-	want   *Want
-	asked  bool          // want was set; until then the previous daemon's device is kept
-	made   *Want         // state that the device matches, or nil
-	err    error         // why the device differs from want
-	began  time.Time     // when it started to differ
-	logged string        // last error logged
-	silent []Key         // unresponsive peers
-	greets bool          // new peers have not responded yet
-	turned chan struct{} // closed when made or err changes
+	mu              sync.Mutex
+	want            *Want
+	asked           bool          // want was set; until then the previous daemon's device is kept
+	made            *Want         // state that the device matches, or nil
+	err             error         // why the device differs from want
+	began           time.Time     // when it started to differ
+	logged          string        // last error logged
+	silent          []Key         // unresponsive peers
+	awaitsHandshake bool          // new peers have not responded yet
+	changed         chan struct{} // closed when made or err changes
 }
 
 // New returns a link that does nothing until it is run.
@@ -67,7 +67,7 @@ func New(cfg Config) *Link {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Link{cfg: cfg, due: wait.NewSignal(), turned: make(chan struct{})}
+	return &Link{cfg: cfg, due: wait.NewSignal(), changed: make(chan struct{})}
 }
 
 // Set sets the desired state of the device; nil means no device. It does not block.
@@ -99,8 +99,8 @@ func (l *Link) Run(ctx context.Context) {
 			delay = retry
 		} else {
 			retry = 0
-			if l.isGreeting() {
-				delay = minGreeting
+			if l.isAwaitingHandshake() {
+				delay = minHandshakeRetry
 			}
 		}
 		select {
@@ -122,7 +122,7 @@ func (l *Link) try(ctx context.Context) error {
 	}
 	done := make(chan error, 1)
 	go func() { done <- l.apply(w) }()
-	late := time.After(patience)
+	late := time.After(reportDelay)
 	for {
 		select {
 		case err := <-done:
@@ -134,7 +134,7 @@ func (l *Link) try(ctx context.Context) error {
 			select { // otherwise apply could create the device after Remove
 			case err := <-done:
 				return errors.Join(ctx.Err(), err)
-			case <-time.After(patience):
+			case <-time.After(reportDelay):
 				return ctx.Err()
 			}
 		}
@@ -151,7 +151,7 @@ func (l *Link) recordResult(ctx context.Context, w *Want, err error) {
 	if err != nil && l.err == nil {
 		l.began = time.Now()
 	}
-	if err != nil && time.Since(l.began) >= patience && err.Error() != l.logged { // do not repeat the same error
+	if err != nil && time.Since(l.began) >= reportDelay && err.Error() != l.logged { // do not repeat the same error
 		l.logged = err.Error()
 		l.cfg.Log.WarnContext(ctx, "encrypted traffic is blocked until WireGuard is ready", "err", err)
 	}
@@ -161,8 +161,8 @@ func (l *Link) recordResult(ctx context.Context, w *Want, err error) {
 	} else {
 		l.logged = ""
 	}
-	close(l.turned)
-	l.turned = make(chan struct{})
+	close(l.changed)
+	l.changed = make(chan struct{})
 }
 
 // Trouble returns the reason why the device differs from the desired state, if it has differed for
@@ -170,16 +170,16 @@ func (l *Link) recordResult(ctx context.Context, w *Want, err error) {
 func (l *Link) Trouble() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.err == nil || time.Since(l.began) < patience {
+	if l.err == nil || time.Since(l.began) < reportDelay {
 		return nil
 	}
 	return l.err
 }
 
-func (l *Link) isGreeting() bool {
+func (l *Link) isAwaitingHandshake() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.greets
+	return l.awaitsHandshake
 }
 
 // Silent returns the peers that have not responded within the timeout. The result is at most about
@@ -195,13 +195,13 @@ func (l *Link) Silent() []Key {
 func (l *Link) Ready(ctx context.Context) error {
 	for {
 		l.mu.Lock()
-		ready, err, turned := l.want != nil && l.made == l.want, l.err, l.turned
+		ready, err, changed := l.want != nil && l.made == l.want, l.err, l.changed
 		l.mu.Unlock()
 		if ready {
 			return nil
 		}
 		select {
-		case <-turned:
+		case <-changed:
 		case <-ctx.Done():
 			return cmp.Or(err, ctx.Err())
 		}

@@ -35,11 +35,10 @@ type Peer struct {
 // all peers. They would otherwise take 15 s to detect that it has lost the old keys.
 const keepalive = 25 * time.Second
 
-// changes returns the updates that turn a device's current peers into the desired peers. told holds
-// the peers as last configured. It is needed because a device replies to a peer's latest source
-// address, so the endpoint that it reports may not be the configured one. Unchanged peers lose no
-// packets.
-func changes(have []wgtypes.Peer, want, told map[Key]Peer) (list []wgtypes.PeerConfig) {
+// changes returns the updates that turn a device's current peers into the desired peers. It needs
+// the peers as last configured, because a device replies to a peer's latest source address, so the
+// endpoint that it reports may not be the configured one. Unchanged peers lose no packets.
+func changes(have []wgtypes.Peer, want, configured map[Key]Peer) (list []wgtypes.PeerConfig) {
 	there := make(map[Key]bool, len(have))
 	for _, p := range have {
 		there[p.PublicKey] = true
@@ -49,7 +48,7 @@ func changes(have []wgtypes.Peer, want, told map[Key]Peer) (list []wgtypes.PeerC
 			list = append(list, wgtypes.PeerConfig{PublicKey: p.PublicKey, Remove: true})
 		case !isOnly(p.AllowedIPs, w.Addr):
 			list = append(list, w.config(p.PublicKey))
-		case told[p.PublicKey] != w:
+		case configured[p.PublicKey] != w:
 			list = append(list, wgtypes.PeerConfig{PublicKey: p.PublicKey, UpdateOnly: true, Endpoint: net.UDPAddrFromAddrPort(w.Endpoint)})
 		}
 	}
@@ -79,19 +78,19 @@ func host(a netip.Addr) net.IPNet {
 }
 
 const (
-	// handshakes is the maximum age of the last handshake with a responsive peer. Peers rekey every
+	// maxHandshakeAge is the maximum age of the last handshake with a responsive peer. Peers rekey every
 	// two minutes, and the keepalive ensures that they do.
-	handshakes = 3 * time.Minute
-	// firstHandshake is the timeout for the first handshake with a new peer, which is attempted every
-	// 5 s.
-	firstHandshake = 20 * time.Second
+	maxHandshakeAge = 3 * time.Minute
+	// firstHandshakeTimeout is the timeout for the first handshake with a new peer, which is attempted
+	// every 5 s.
+	firstHandshakeTimeout = 20 * time.Second
 )
 
 // silent returns the unresponsive peers.
-func silent(have []wgtypes.Peer, met map[Key]meeting, now time.Time) (keys []Key) {
+func silent(have []wgtypes.Peer, attempts map[Key]handshakeState, now time.Time) (keys []Key) {
 	for _, p := range have {
-		m, ok := met[p.PublicKey]
-		if ok && now.Sub(m.since) > firstHandshake && now.Sub(p.LastHandshakeTime) > handshakes {
+		m, ok := attempts[p.PublicKey]
+		if ok && now.Sub(m.since) > firstHandshakeTimeout && now.Sub(p.LastHandshakeTime) > maxHandshakeAge {
 			keys = append(keys, p.PublicKey)
 		}
 	}

@@ -18,8 +18,8 @@ func peer(endpoint, addr string) Peer {
 	return Peer{Endpoint: netip.MustParseAddrPort(endpoint), Addr: netip.MustParseAddr(addr)}
 }
 
-// as returns a peer as a device reports it.
-func as(key Key, endpoint, allowed string) wgtypes.Peer {
+// devicePeer returns a peer as a device reports it.
+func devicePeer(key Key, endpoint, allowed string) wgtypes.Peer {
 	_, only, _ := net.ParseCIDR(allowed)
 	return wgtypes.Peer{PublicKey: key, Endpoint: net.UDPAddrFromAddrPort(netip.MustParseAddrPort(endpoint)), AllowedIPs: []net.IPNet{*only}}
 }
@@ -36,39 +36,39 @@ func TestChanges(t *testing.T) {
 		}
 	}
 	tests := map[string]struct {
-		have       []wgtypes.Peer
-		want, told map[Key]Peer
-		changes    []wgtypes.PeerConfig
+		have             []wgtypes.Peer
+		want, configured map[Key]Peer
+		changes          []wgtypes.PeerConfig
 	}{
 		"a new device":                   {nil, map[Key]Peer{a: one, b: two}, nil, []wgtypes.PeerConfig{whole(a, one), whole(b, two)}},
-		"unchanged":                      {[]wgtypes.Peer{as(a, "192.0.2.1:7947", "240.109.0.1/32")}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, nil},
-		"peer sent from another address": {[]wgtypes.Peer{as(a, "198.51.100.1:9", "240.109.0.1/32")}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, nil},
-		"a node that left":               {[]wgtypes.Peer{as(a, "192.0.2.1:7947", "240.109.0.1/32")}, nil, map[Key]Peer{a: one}, []wgtypes.PeerConfig{{PublicKey: a, Remove: true}}},
+		"unchanged":                      {[]wgtypes.Peer{devicePeer(a, "192.0.2.1:7947", "240.109.0.1/32")}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, nil},
+		"peer sent from another address": {[]wgtypes.Peer{devicePeer(a, "198.51.100.1:9", "240.109.0.1/32")}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, nil},
+		"a node that left":               {[]wgtypes.Peer{devicePeer(a, "192.0.2.1:7947", "240.109.0.1/32")}, nil, map[Key]Peer{a: one}, []wgtypes.PeerConfig{{PublicKey: a, Remove: true}}},
 		"a node that moved": {
-			[]wgtypes.Peer{as(a, "192.0.2.1:7947", "240.109.0.1/32")},
+			[]wgtypes.Peer{devicePeer(a, "192.0.2.1:7947", "240.109.0.1/32")},
 			map[Key]Peer{a: moved},
 			map[Key]Peer{a: one},
 			[]wgtypes.PeerConfig{{PublicKey: a, UpdateOnly: true, Endpoint: net.UDPAddrFromAddrPort(moved.Endpoint)}},
 		},
 		"daemon restart keeps the peers": {
-			[]wgtypes.Peer{as(a, "192.0.2.1:7947", "240.109.0.1/32")},
+			[]wgtypes.Peer{devicePeer(a, "192.0.2.1:7947", "240.109.0.1/32")},
 			map[Key]Peer{a: one},
 			nil,
 			[]wgtypes.PeerConfig{{PublicKey: a, UpdateOnly: true, Endpoint: net.UDPAddrFromAddrPort(one.Endpoint)}},
 		},
 		"a node with a new key": {
-			[]wgtypes.Peer{as(a, "192.0.2.1:7947", "240.109.0.1/32")},
+			[]wgtypes.Peer{devicePeer(a, "192.0.2.1:7947", "240.109.0.1/32")},
 			map[Key]Peer{b: one},
 			map[Key]Peer{a: one},
 			[]wgtypes.PeerConfig{{PublicKey: a, Remove: true}, whole(b, one)},
 		},
 		"allowed IPs too wide": {
-			[]wgtypes.Peer{as(a, "192.0.2.1:7947", "0.0.0.0/0")}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, []wgtypes.PeerConfig{whole(a, one)},
+			[]wgtypes.Peer{devicePeer(a, "192.0.2.1:7947", "0.0.0.0/0")}, map[Key]Peer{a: one}, map[Key]Peer{a: one}, []wgtypes.PeerConfig{whole(a, one)},
 		},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			got := changes(tt.have, tt.want, tt.told)
+			got := changes(tt.have, tt.want, tt.configured)
 			slices.SortFunc(got, func(a, b wgtypes.PeerConfig) int { return bytes.Compare(a.PublicKey[:], b.PublicKey[:]) })
 			if d := cmp.Diff(tt.changes, got); d != "" {
 				t.Errorf("changes (-want +got):\n%s", d)
@@ -103,7 +103,7 @@ func TestLoadKey(t *testing.T) {
 func TestUnresponsivePeers(t *testing.T) {
 	now := time.Now()
 	tests := map[string]struct {
-		known, shook time.Duration // ago
+		known, shook time.Duration // time since the peer was added, and since its last handshake
 		silent       bool
 	}{
 		"answers":           {time.Hour, 2 * time.Minute, false},
@@ -114,11 +114,11 @@ func TestUnresponsivePeers(t *testing.T) {
 		"has just answered": {time.Minute, 0, false},
 	}
 	for name, tt := range tests {
-		met := make(map[Key]meeting)
+		attempts := make(map[Key]handshakeState)
 		if tt.known > 0 {
-			met[Key{1}] = meeting{since: now.Add(-tt.known)}
+			attempts[Key{1}] = handshakeState{since: now.Add(-tt.known)}
 		}
-		got := silent([]wgtypes.Peer{{PublicKey: Key{1}, LastHandshakeTime: now.Add(-tt.shook)}}, met, now)
+		got := silent([]wgtypes.Peer{{PublicKey: Key{1}, LastHandshakeTime: now.Add(-tt.shook)}}, attempts, now)
 		if (len(got) > 0) != tt.silent {
 			t.Errorf("peer that %s: silent = %v", name, got)
 		}

@@ -55,14 +55,14 @@ func Serve(ctx context.Context, name string, port uint16, log *slog.Logger) erro
 	if err := errors.Join(dev.IpcSet(fmt.Sprintf("listen_port=%d\n", port)), dev.Up()); err != nil {
 		return fmt.Errorf("listen on UDP port %d: %w", port, err)
 	}
-	orders, err := ipc.UAPIListen(name, socket)
+	listener, err := ipc.UAPIListen(name, socket)
 	if err != nil {
 		return fmt.Errorf("listen at %s: %w", SocketOf(name), err)
 	}
-	defer orders.Close()
+	defer listener.Close()
 	log.InfoContext(ctx, "serving encrypted traffic", "device", Device, "port", port)
 	failed := make(chan error, 1)
-	go func() { failed <- acceptConns(orders, dev) }()
+	go func() { failed <- acceptConns(listener, dev) }()
 	select {
 	case <-ctx.Done():
 		return nil
@@ -88,9 +88,9 @@ func keepOneHandshakeWorker(format string, args ...any) {
 }
 
 // acceptConns accepts connections on the socket and passes each to the device.
-func acceptConns(orders net.Listener, dev *device.Device) error {
+func acceptConns(listener net.Listener, dev *device.Device) error {
 	for {
-		c, err := orders.Accept()
+		c, err := listener.Accept()
 		if err != nil {
 			return err
 		}

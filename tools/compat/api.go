@@ -8,8 +8,9 @@ import (
 	"golang.org/x/exp/apidiff"
 )
 
-// allowedChange matches the two kinds of changes that apidiff calls incompatible and the promise permits:
-// a new method of a generated gRPC interface, and a new value of the newest state format.
+// allowedChange matches the two kinds of changes that apidiff reports as incompatible but the
+// compatibility promise permits: a new method of a generated gRPC interface, and a new value of the
+// newest state format.
 var allowedChange = regexp.MustCompile(`^proto/\w+/v\d+\.\w+Service(Client|Server)\.\w+: added$|^proto/format\.Newest: value changed `)
 
 // apiChanges returns the incompatible changes of the exported Go API.

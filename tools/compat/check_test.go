@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// repository has two releases, and a stand-in for the tool that fails if a file of the release is missing from the tree.
+// repository describes a test repository with two releases and a stub of the compat tool. The stub
+// fails if a file of the release is missing from the tree.
 const repository = `
 unset "${!GIT_@}"; export GIT_CONFIG_GLOBAL=/dev/null
 commit() { git add -A; git -c user.name=a -c user.email=a@example.com commit -qm change; }

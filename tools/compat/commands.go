@@ -46,7 +46,8 @@ func addOutput(s featureSet, pkgs []*packages.Package, probe probeReport) {
 	}
 }
 
-// isServer reports whether a command serves an API. It references the responses of all routes, and prints none of them.
+// isServer reports whether a command serves an API. Such a command references the responses of all
+// routes, but prints none of them.
 func isServer(path string) bool { return path == "muster daemon" || path == "muster dashboard" }
 
 // reachable returns a constructor and the declarations that it references, directly or not, except other constructors.
@@ -106,7 +107,7 @@ func newDeclaration(p *packages.Package, root ast.Node, probe probeReport) *decl
 	return d
 }
 
-// anyText stands for the part of a string that is not constant.
+// anyText is the pattern for the part of a string that is not constant.
 const anyText = ".*"
 
 // commandsOf returns the paths of the commands that a cobra.Command literal becomes at run time.

@@ -48,8 +48,8 @@ func (s featureSet) without(other featureSet) (lines []string) {
 	return lines
 }
 
-// checkComplete fails if a kind has no feature. The comparison would otherwise pass
-// for a release that declares this kind in a form that is not recognized.
+// checkComplete fails if no feature of some kind was found. A release may declare that kind in a
+// form that this tool does not recognize, and the comparison would then pass wrongly.
 func (s featureSet) checkComplete() error {
 	found := make(map[string]bool)
 	for f := range s {

@@ -20,8 +20,9 @@ const probeOutput = `{
 	"Features": [{"Kind": "flag", "Name": "--quiet"}]
 }`
 
-// edited loads testdata/release.txtar and probeOutput after applying pairs of old and new text to them.
-func edited(t *testing.T, pairs ...string) *tree {
+// loadEdited loads testdata/release.txtar and probeOutput after applying pairs of old and new text
+// to them.
+func loadEdited(t *testing.T, pairs ...string) *tree {
 	t.Helper()
 	data, err := os.ReadFile("testdata/release.txtar")
 	if err != nil {
@@ -79,7 +80,7 @@ func Defaults() noun.Options { return moved.Defaults() }
 }
 
 func TestCompare(t *testing.T) {
-	released := edited(t)
+	released := loadEdited(t)
 	for name, tt := range map[string]struct {
 		edits []string
 		want  []string // the start of each reported line
@@ -121,7 +122,7 @@ func TestCompare(t *testing.T) {
 		"a nested field":                  {[]string{"Target uint16", ""}, []string{"output field .Ports[].Target"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, err := compare(released, edited(t, tt.edits...))
+			got, err := compare(released, loadEdited(t, tt.edits...))
 			if err != nil || !slices.EqualFunc(got, tt.want, strings.HasPrefix) {
 				t.Errorf("got %q, %v\nwant %q", got, err, tt.want)
 			}
@@ -130,7 +131,7 @@ func TestCompare(t *testing.T) {
 }
 
 func TestUnrecognizedDeclarationsFail(t *testing.T) {
-	blind := edited(t, "Column", "Cell")
+	blind := loadEdited(t, "Column", "Cell")
 	if _, err := compare(blind, blind); err == nil || !strings.Contains(err.Error(), "found no table column") {
 		t.Errorf("got %v", err)
 	}

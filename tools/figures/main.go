@@ -65,7 +65,7 @@ func list(out io.Writer, title string, sizes []source.Size) {
 	}
 }
 
-// first returns the first n of all, or all when n is 0.
+// first returns the first n elements, or the complete list if n is 0.
 func first[T any](all []T, n int) []T {
 	if n == 0 {
 		return all

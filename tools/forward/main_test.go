@@ -9,7 +9,8 @@ import (
 	"golang.org/x/tools/txtar"
 )
 
-// trees holds a release and the module after its moves. user was written against the release.
+// trees holds a release and the module after its moves. The package "user" was written against the
+// release.
 const trees = `
 -- release/old/old.go --
 package old

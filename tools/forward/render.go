@@ -143,7 +143,7 @@ func (f *file) function(name, reference string, s *types.Signature) string {
 	return "func " + name + typeParams + strings.TrimPrefix(signature, "func") + " {\n" + call + ")\n}"
 }
 
-// typeParams returns a type parameter list as it is declared and as it is passed on.
+// typeParams formats a type parameter list twice: as a declaration, and as type arguments.
 func (f *file) typeParams(list *types.TypeParamList) (params, args string) {
 	if list.Len() == 0 {
 		return "", ""

@@ -60,13 +60,13 @@ func run(args []string) error {
 	return nil
 }
 
-// markup matches the characters that mean something in Markdown.
+// markup matches the characters that are special in Markdown.
 var markup = regexp.MustCompile("[\\\\`*_<>\\[\\]]")
 
 func escape(text string) string { return markup.ReplaceAllString(text, `\$0`) }
 
-// toMarkdown rewrites the help of cmd and its subcommands. It is plain text, but cobra
-// reads it as Markdown, which would swallow asterisks and run tables together.
+// toMarkdown rewrites the help of cmd and its subcommands. It is plain text, but cobra reads it as
+// Markdown, which would drop asterisks and merge the rows of tables.
 func toMarkdown(cmd *cobra.Command) {
 	paragraphs := strings.Split(cmd.Long, "\n\n")
 	for i, p := range paragraphs {

@@ -32,7 +32,7 @@ func debianPackage(name, version string) component {
 	return library("deb/debian", name, version, filepath.Join("/usr/share/doc", name))
 }
 
-// toolchain is where Go keeps source code.
+// toolchain holds the directories in which Go stores source code.
 type toolchain struct{ GOROOT, GOMODCACHE string }
 
 // capital matches the letters that the module cache escapes: https://go.dev/ref/mod#module-cache.

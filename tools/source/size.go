@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Size is how large something is: a file in lines, a type in methods, a
-// package in files, a function in lines.
+// Size is one measurement: the lines of a file or function, the methods of a type, or the files of
+// a package.
 type Size struct {
 	What string
 	N    int
@@ -83,7 +83,7 @@ type Lines struct {
 	Code, Tests, Generated int
 }
 
-// Ratio is how many lines of tests there are for each line of code.
+// Ratio returns the number of test lines per line of code.
 func (l Lines) Ratio() float64 {
 	if l.Code == 0 {
 		return 0

@@ -33,7 +33,7 @@ type File struct {
 	Test      bool     // its name ends in _test.go
 	Generated bool     // it has the standard generated-code comment
 	Doc       string   // the package comment
-	Imports   []string // of this module, as directories from the root; others by their import path
+	Imports   []string // directories from the root for this module; import paths for other modules
 	Funcs     []Func
 }
 
@@ -42,7 +42,7 @@ type Func struct {
 	Name     string
 	Receiver string // the name of the type, without pointer and type parameters; empty for a function
 	File     string
-	Line     int // of the file, from 1
+	Line     int // line number in the file, starting at 1
 	Lines    int // from func to the closing brace
 }
 
@@ -166,7 +166,7 @@ func funcs(fset *token.FileSet, rel string, file *ast.File) (list []Func) {
 	return list
 }
 
-// typeName is the name in a receiver's type: T of T, *T and *T[K, V].
+// typeName returns the type name of a receiver: "T" for T, *T and *T[K, V].
 func typeName(expr ast.Expr) string {
 	switch e := expr.(type) {
 	case *ast.StarExpr:

@@ -34,12 +34,12 @@ func (t *Table) Answer(c *Client, q dns.Question) Answer {
 	if c == nil || q.Qclass != dns.ClassINET && q.Qclass != dns.ClassANY {
 		return Answer{}
 	}
-	name := fold(q.Name)
+	name := normalizeName(q.Name)
 	if host, ok := c.host(name); ok {
 		return addresses(q, []addrList{{addrs: host, ttl: ttl}})
 	}
-	if addr, ok := reversed(name); ok {
-		return t.pointer(c, q, addr)
+	if addr, ok := parseReverseName(name); ok {
+		return t.answerPTR(c, q, addr)
 	}
 	if m, ok := t.resolve(c, name); ok {
 		return m.answer(q)
@@ -48,7 +48,7 @@ func (t *Table) Answer(c *Client, q dns.Question) Answer {
 }
 
 func (c *Client) host(name string) ([]netip.Addr, bool) {
-	i := slices.IndexFunc(c.Hosts, func(h Host) bool { return fold(h.Name) == name })
+	i := slices.IndexFunc(c.Hosts, func(h Host) bool { return normalizeName(h.Name) == name })
 	if i < 0 {
 		return nil, false
 	}
@@ -60,7 +60,7 @@ type resolution struct {
 	services []*Service
 	slot     string
 	kind     kind
-	port     string // of _PORT._PROTOCOL.NAME
+	port     string // the port in _PORT._PROTOCOL.NAME
 	protocol string
 }
 
@@ -73,9 +73,9 @@ const (
 	ports                // _PORT._PROTOCOL.NAME
 )
 
-// resolve resolves a name. A dotted name is ours only if it refers to a known service. A slot that
-// the service does not have is ours only if it is a number: mail.com may be an external name even
-// if there is a service "mail".
+// resolve resolves a name. A dotted name is a cluster name only if it refers to a known service. If
+// the service does not have the named slot, the slot must also be a number. For example, mail.com
+// may be an external name even if there is a service "mail".
 func (t *Table) resolve(c *Client, name string) (resolution, bool) {
 	if s := t.find(c, name); s != nil {
 		return resolution{services: s}, true
@@ -102,7 +102,8 @@ func (t *Table) resolve(c *Client, name string) (resolution, bool) {
 }
 
 // find returns the services with a name or alias in the client's networks. If any of them has
-// endpoints, those without are omitted: a service that moves between networks has its name in both.
+// endpoints, those without endpoints are omitted, because a service that moves between networks has
+// its name in both.
 func (t *Table) find(c *Client, name string) (all []*Service) {
 	for _, id := range c.Networks {
 		n := t.networks[id]
@@ -130,7 +131,7 @@ func isNumber(s string) bool {
 
 func hasSlot(services []*Service, slot string) bool {
 	return slices.ContainsFunc(services, func(s *Service) bool {
-		return slices.ContainsFunc(s.Endpoints, func(e Endpoint) bool { return fold(e.Slot) == slot })
+		return slices.ContainsFunc(s.Endpoints, func(e Endpoint) bool { return normalizeName(e.Slot) == slot })
 	})
 }
 
@@ -149,18 +150,18 @@ func (m resolution) answer(q dns.Question) Answer {
 	}
 	var all []addrList
 	for _, s := range m.services {
-		all = append(all, m.of(s)...)
+		all = append(all, m.addrsOf(s)...)
 	}
 	return addresses(q, all)
 }
 
-// of returns the addresses that the name resolves to for one service.
-func (m resolution) of(s *Service) (all []addrList) {
+// addrsOf returns the addresses that the name resolves to for one service.
+func (m resolution) addrsOf(s *Service) (all []addrList) {
 	if m.kind == service && len(s.Virtual) > 0 {
 		return []addrList{{addrs: s.Virtual, ttl: ttl}}
 	}
 	for _, e := range s.Endpoints {
-		if m.kind != endpoint || fold(e.Slot) == m.slot {
+		if m.kind != endpoint || normalizeName(e.Slot) == m.slot {
 			all = append(all, addrList{addrs: e.Addrs, ttl: ttlEndpoint})
 		}
 	}
@@ -199,7 +200,7 @@ func (m resolution) srv(q dns.Question) Answer {
 	known := false
 	for _, s := range m.services {
 		for _, p := range s.Ports {
-			if !strings.EqualFold(p.Protocol, m.protocol) || fold(p.Name) != m.port && strconv.Itoa(int(p.Port)) != m.port {
+			if !strings.EqualFold(p.Protocol, m.protocol) || normalizeName(p.Name) != m.port && strconv.Itoa(int(p.Port)) != m.port {
 				continue
 			}
 			known = true
@@ -207,12 +208,12 @@ func (m resolution) srv(q dns.Question) Answer {
 				continue
 			}
 			if len(s.Virtual) > 0 {
-				a.point(q.Name, suffix, p.Port, addrList{s.Virtual, ttl})
+				a.addSRV(q.Name, suffix, p.Port, addrList{s.Virtual, ttl})
 				continue
 			}
 			for _, e := range s.Endpoints {
 				if e.Slot != "" {
-					a.point(q.Name, e.Slot+"."+suffix, p.Port, addrList{e.Addrs, ttlEndpoint})
+					a.addSRV(q.Name, e.Slot+"."+suffix, p.Port, addrList{e.Addrs, ttlEndpoint})
 				}
 			}
 		}
@@ -223,7 +224,7 @@ func (m resolution) srv(q dns.Question) Answer {
 	return a
 }
 
-func (a *Answer) point(name, target string, port uint16, f addrList) {
+func (a *Answer) addSRV(name, target string, port uint16, f addrList) {
 	a.Records = append(a.Records, &dns.SRV{
 		Hdr:    dns.RR_Header{Name: name, Rrtype: dns.TypeSRV, Class: dns.ClassINET, Ttl: f.ttl},
 		Weight: 1, Port: port, Target: target,

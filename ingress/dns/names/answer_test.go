@@ -17,8 +17,8 @@ func addrs(s string) (all []netip.Addr) {
 	return all
 }
 
-// shop returns two networks: web is in both, cache only in front, and db only in back.
-func shop() *Update {
+// exampleUpdate returns two networks: web is in both, cache only in front, and db only in back.
+func exampleUpdate() *Update {
 	in := func(network, name string) Key { return Key{Network: network, Name: name} }
 	return &Update{
 		Whole: true,
@@ -63,9 +63,9 @@ func table(t testing.TB, updates ...*Update) *Table {
 	return tab
 }
 
-// say formats an answer as a sorted list of "TYPE data/ttl", or as the reason that it has no
+// formatAnswer formats an answer as a sorted list of "TYPE data/ttl", or as the reason that it has no
 // records.
-func say(a Answer) string {
+func formatAnswer(a Answer) string {
 	if !a.Ours {
 		return "others"
 	}
@@ -82,7 +82,7 @@ func say(a Answer) string {
 }
 
 func TestAnswer(t *testing.T) {
-	tab := table(t, shop())
+	tab := table(t, exampleUpdate())
 	for _, tt := range []struct{ client, question, want string }{
 		{"f", "web. A", "A 10.1.0.2/1"},
 		{"f", "WEB. A", "A 10.1.0.2/1"},
@@ -141,7 +141,7 @@ func TestAnswer(t *testing.T) {
 		{"f", "22.0.1.10.IN-ADDR.ARPA. A", "nodata"},
 		{"f", "2.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.1.0.d.f.ip6.arpa. PTR", "PTR web./1"},
 		{"f", "99.0.1.10.in-addr.arpa. PTR", "nxdomain"},
-		{"f", "2.0.2.10.in-addr.arpa. PTR", "nxdomain"}, // another network's
+		{"f", "2.0.2.10.in-addr.arpa. PTR", "nxdomain"}, // an address in another network
 		{"fb", "2.0.2.10.in-addr.arpa. PTR", "PTR db./1"},
 		{"f", "8.8.8.8.in-addr.arpa. PTR", "others"},
 		{"f", "0.1.10.in-addr.arpa. PTR", "others"},
@@ -149,7 +149,7 @@ func TestAnswer(t *testing.T) {
 		name, kind, _ := strings.Cut(tt.question, " ")
 		q := dns.Question{Name: name, Qtype: dns.StringToType[kind], Qclass: dns.ClassINET}
 		a := tab.Answer(tab.Client(tt.client), q)
-		if got := say(a); got != tt.want {
+		if got := formatAnswer(a); got != tt.want {
 			t.Errorf("%s asks %s: %s, want %s", tt.client, tt.question, got, tt.want)
 		}
 		for _, rr := range a.Records {
@@ -163,7 +163,7 @@ func TestAnswer(t *testing.T) {
 // TestSRVTargetsResolve checks that an SRV answer includes its targets' addresses, and that each target
 // resolves to the same address.
 func TestSRVTargetsResolve(t *testing.T) {
-	tab := table(t, shop())
+	tab := table(t, exampleUpdate())
 	c := tab.Client("f")
 	a := tab.Answer(c, dns.Question{Name: "_redis._tcp.cache.", Qtype: dns.TypeSRV, Qclass: dns.ClassINET})
 	if len(a.Records) != 2 || len(a.Extra) != 2 {
@@ -171,7 +171,7 @@ func TestSRVTargetsResolve(t *testing.T) {
 	}
 	for i, rr := range a.Records {
 		q := dns.Question{Name: rr.(*dns.SRV).Target, Qtype: dns.TypeA, Qclass: dns.ClassINET}
-		if got, want := say(tab.Answer(c, q)), say(Answer{Ours: true, Records: a.Extra[i : i+1]}); got != want {
+		if got, want := formatAnswer(tab.Answer(c, q)), formatAnswer(Answer{Ours: true, Records: a.Extra[i : i+1]}); got != want {
 			t.Errorf("%s resolves to %s, but the additional section has %s", q.Name, got, want)
 		}
 	}
@@ -179,13 +179,13 @@ func TestSRVTargetsResolve(t *testing.T) {
 
 // TestPTRNamesResolveToTheirAddress checks that the PTR name of each address resolves to that address.
 func TestPTRNamesResolveToTheirAddress(t *testing.T) {
-	tab := table(t, shop())
+	tab := table(t, exampleUpdate())
 	c := tab.Client("f")
-	for _, s := range shop().Services {
+	for _, s := range exampleUpdate().Services {
 		if s.Network != "front" {
 			continue
 		}
-		for addr := range owned(&s) {
+		for addr := range ownedAddrs(&s) {
 			arpa, err := dns.ReverseAddr(addr.String())
 			if err != nil {
 				t.Fatal(err)
@@ -195,8 +195,8 @@ func TestPTRNamesResolveToTheirAddress(t *testing.T) {
 				t.Fatalf("%s has %d names", addr, len(a.Records))
 			}
 			forward := tab.Answer(c, dns.Question{Name: a.Records[0].(*dns.PTR).Ptr, Qtype: dns.TypeANY, Qclass: dns.ClassINET})
-			if !strings.Contains(say(forward), " "+addr.String()+"/") {
-				t.Errorf("%s has the PTR name %s, which resolves to %s", addr, a.Records[0].(*dns.PTR).Ptr, say(forward))
+			if !strings.Contains(formatAnswer(forward), " "+addr.String()+"/") {
+				t.Errorf("%s has the PTR name %s, which resolves to %s", addr, a.Records[0].(*dns.PTR).Ptr, formatAnswer(forward))
 			}
 		}
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/miekg/dns"
 )
 
-// pointer answers a reverse lookup. An address in a cluster network resolves only for clients in
+// answerPTR answers a reverse lookup. An address in a cluster network resolves only for clients in
 // that network, and is never forwarded upstream.
-func (t *Table) pointer(c *Client, q dns.Question, addr netip.Addr) Answer {
+func (t *Table) answerPTR(c *Client, q dns.Question, addr netip.Addr) Answer {
 	a := Answer{Rcode: dns.RcodeNameError}
 	for id, n := range t.networks {
 		if slices.ContainsFunc(n.Subnets, func(s netip.Prefix) bool { return s.Contains(addr) }) {
@@ -46,8 +46,8 @@ func (o owner) name() string {
 	return dns.Fqdn(name)
 }
 
-// reversed parses a complete in-addr.arpa or ip6.arpa name into its address.
-func reversed(name string) (netip.Addr, bool) {
+// parseReverseName parses a complete in-addr.arpa or ip6.arpa name into its address.
+func parseReverseName(name string) (netip.Addr, bool) {
 	if digits, ok := strings.CutSuffix(name, ".in-addr.arpa"); ok {
 		parts := strings.Split(digits, ".")
 		slices.Reverse(parts)

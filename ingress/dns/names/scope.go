@@ -7,14 +7,14 @@ import "slices"
 // consider endpoints or address families: an unavailable service still hides the others.
 func (t *Table) inScope(c *Client, name string, matches []*Service) []*Service {
 	own := func(s *Service) bool { return c.Stack != "" && s.Stack == c.Stack }
-	byName := func(s *Service) bool { return fold(s.Name) == name }
+	byName := func(s *Service) bool { return normalizeName(s.Name) == name }
 	byAlias := func(s *Service) bool { return !byName(s) }
 	switch {
 	case slices.ContainsFunc(matches, own):
 		return slices.DeleteFunc(matches, func(s *Service) bool { return !own(s) })
 	case !slices.ContainsFunc(matches, byAlias):
 		return matches
-	case c.Stack != "" && t.hasAlias(name, own): // in a network that the client is not in
+	case c.Stack != "" && t.hasAlias(name, own): // the stack's own alias is in another network
 		return slices.DeleteFunc(matches, byAlias)
 	case c.Removed || slices.ContainsFunc(matches, byName):
 		return slices.DeleteFunc(matches, func(s *Service) bool { return s.Stack != "" && byAlias(s) })

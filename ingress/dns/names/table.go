@@ -53,7 +53,7 @@ func (t *Table) Clients() iter.Seq[*Client] {
 	}
 }
 
-// Client returns a client by its id, nil if there is none.
+// Client returns the client with the ID, or nil if there is none.
 func (t *Table) Client(id string) *Client {
 	c, _ := t.clients.Get([]byte(id))
 	return c
@@ -77,7 +77,7 @@ func (t *Table) Apply(u *Update) (*Table, error) {
 	}
 	for _, key := range u.GoneServices {
 		if n := d.network(key.Network); n != nil {
-			n.remove(fold(key.Name))
+			n.remove(normalizeName(key.Name))
 		}
 	}
 	var errs []error
@@ -87,7 +87,7 @@ func (t *Table) Apply(u *Update) (*Table, error) {
 			errs = append(errs, fmt.Errorf("service %q in network %q: there is no such network in the table, or the name is empty", s.Name, s.Network))
 			continue
 		}
-		n.remove(fold(s.Name))
+		n.remove(normalizeName(s.Name))
 		n.add(&s)
 	}
 	for _, c := range u.Clients {
@@ -135,7 +135,7 @@ func (d *draft) putNetwork(n Network) {
 	d.network(n.ID).Network = n
 }
 
-// network opens a network for changes; nil if there is none.
+// network opens a network for changes. It returns nil if the network does not exist.
 func (d *draft) network(id string) *networkDraft {
 	if o := d.open[id]; o != nil {
 		return o
@@ -159,12 +159,12 @@ func (d *draft) commit() *Table {
 }
 
 func (n *networkDraft) add(s *Service) {
-	n.services.Insert([]byte(fold(s.Name)), s)
+	n.services.Insert([]byte(normalizeName(s.Name)), s)
 	for _, alias := range aliases(s) {
-		insert(n.aliases, []byte(alias), s)
+		addToList(n.aliases, []byte(alias), s)
 	}
-	for addr, o := range owned(s) {
-		insert(n.owners, addr.AsSlice(), o)
+	for addr, o := range ownedAddrs(s) {
+		addToList(n.owners, addr.AsSlice(), o)
 	}
 }
 
@@ -174,10 +174,10 @@ func (n *networkDraft) remove(name string) {
 		return
 	}
 	for _, alias := range aliases(s) {
-		withdraw(n.aliases, []byte(alias), func(o *Service) bool { return o == s })
+		removeFromList(n.aliases, []byte(alias), func(o *Service) bool { return o == s })
 	}
-	for addr := range owned(s) {
-		withdraw(n.owners, addr.AsSlice(), func(o owner) bool { return o.service == s })
+	for addr := range ownedAddrs(s) {
+		removeFromList(n.owners, addr.AsSlice(), func(o owner) bool { return o.service == s })
 	}
 }
 
@@ -185,15 +185,15 @@ func (n *networkDraft) remove(name string) {
 func aliases(s *Service) []string {
 	all := make([]string, 0, len(s.Aliases))
 	for _, alias := range s.Aliases {
-		if alias = fold(alias); alias != "" && !slices.Contains(all, alias) {
+		if alias = normalizeName(alias); alias != "" && !slices.Contains(all, alias) {
 			all = append(all, alias)
 		}
 	}
 	return all
 }
 
-// owned yields the addresses of a service.
-func owned(s *Service) iter.Seq2[netip.Addr, owner] {
+// ownedAddrs yields the addresses of a service.
+func ownedAddrs(s *Service) iter.Seq2[netip.Addr, owner] {
 	return func(yield func(netip.Addr, owner) bool) {
 		for _, a := range s.Virtual {
 			if !yield(a.Unmap(), owner{service: s, virtual: true}) {
@@ -210,13 +210,14 @@ func owned(s *Service) iter.Seq2[netip.Addr, owner] {
 	}
 }
 
-// insert and withdraw modify a copy of the list at key, because readers still use the old list.
-func insert[T any](tree *iradix.Txn[[]T], key []byte, v T) {
+// addToList and removeFromList modify a copy of the list at key, because readers still use the old
+// list.
+func addToList[T any](tree *iradix.Txn[[]T], key []byte, v T) {
 	list, _ := tree.Get(key)
 	tree.Insert(key, append(slices.Clip(list), v))
 }
 
-func withdraw[T any](tree *iradix.Txn[[]T], key []byte, is func(T) bool) {
+func removeFromList[T any](tree *iradix.Txn[[]T], key []byte, is func(T) bool) {
 	list, _ := tree.Get(key)
 	if list = slices.DeleteFunc(slices.Clone(list), is); len(list) > 0 {
 		tree.Insert(key, list)
@@ -225,5 +226,5 @@ func withdraw[T any](tree *iradix.Txn[[]T], key []byte, is func(T) bool) {
 	tree.Delete(key)
 }
 
-// fold normalizes a name for comparison.
-func fold(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }
+// normalizeName normalizes a name for comparison.
+func normalizeName(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }

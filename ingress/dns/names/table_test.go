@@ -12,9 +12,9 @@ import (
 // TestUpdate changes one thing at a time. The previous table must stay unchanged.
 func TestUpdate(t *testing.T) {
 	ask := func(tab *Table, client, name string) string {
-		return say(tab.Answer(tab.Client(client), dns.Question{Name: name, Qtype: dns.TypeA, Qclass: dns.ClassINET}))
+		return formatAnswer(tab.Answer(tab.Client(client), dns.Question{Name: name, Qtype: dns.TypeA, Qclass: dns.ClassINET}))
 	}
-	before := table(t, shop())
+	before := table(t, exampleUpdate())
 	for name, tt := range map[string]struct {
 		update       Update
 		client, asks string
@@ -38,7 +38,7 @@ func TestUpdate(t *testing.T) {
 		"network sent again":                       {Update{Networks: []Network{{ID: "front"}}}, "f", "cache.", "A 10.1.0.21/0, A 10.1.0.22/0"},
 		"a client joins a network":                 {Update{Clients: []Client{{ID: "f", Networks: []string{"back"}}}}, "f", "db.", "A 10.2.0.2/1"},
 		"client removed":                           {Update{GoneClients: []string{"f"}}, "f", "web.", "others"},
-		"full update replaces the table":           {Update{Whole: true, Networks: shop().Networks, Clients: shop().Clients}, "f", "web.", "others"},
+		"full update replaces the table":           {Update{Whole: true, Networks: exampleUpdate().Networks, Clients: exampleUpdate().Clients}, "f", "web.", "others"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			was := ask(before, tt.client, tt.asks)
@@ -68,7 +68,7 @@ func TestDerivedTablesAreIndependent(t *testing.T) {
 	one, _ := base.Apply(&Update{Services: []Service{alike(4)}})
 	other, _ := base.Apply(&Update{Services: []Service{alike(5)}})
 	for want, tab := range map[string]*Table{"A 10.0.0.4/1": one, "A 10.0.0.5/1": other} {
-		got := say(tab.Answer(tab.Client("c"), dns.Question{Name: "all.", Qtype: dns.TypeA, Qclass: dns.ClassINET}))
+		got := formatAnswer(tab.Answer(tab.Client("c"), dns.Question{Name: "all.", Qtype: dns.TypeA, Qclass: dns.ClassINET}))
 		if got != "A 10.0.0.1/1, A 10.0.0.2/1, A 10.0.0.3/1, "+want {
 			t.Errorf("all is %s", got)
 		}
@@ -115,7 +115,7 @@ func TestIncrementalUpdatesMatchSnapshot(t *testing.T) {
 			for _, name := range []string{"s0.", "s1.", "a0.", "a1.", "A2.", "tasks.s2.", "1.s3.", "a1.2.", "3.0.0.10.in-addr.arpa."} {
 				for _, kind := range []uint16{dns.TypeA, dns.TypePTR} {
 					q := dns.Question{Name: name, Qtype: kind, Qclass: dns.ClassINET}
-					if a, b := say(tab.Answer(tab.Client(id), q)), say(again.Answer(again.Client(id), q)); a != b {
+					if a, b := formatAnswer(tab.Answer(tab.Client(id), q)), formatAnswer(again.Answer(again.Client(id), q)); a != b {
 						t.Fatalf("%s queries %s: %s from incremental updates, %s from a full snapshot", id, name, a, b)
 					}
 				}

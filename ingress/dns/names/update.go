@@ -60,8 +60,8 @@ type Endpoint struct {
 	Addrs []netip.Addr `json:"addrs"`
 }
 
-// Port is a port that a service listens on, found by _NAME._PROTOCOL.SERVICE,
-// and by its number in place of the name.
+// Port is a port that a service listens on. Its SRV name is _NAME._PROTOCOL.SERVICE, where NAME is
+// the port's name or number.
 type Port struct {
 	Name     string `json:"name,omitempty"`
 	Protocol string `json:"protocol"` // tcp, udp, sctp

@@ -8,12 +8,12 @@ import (
 )
 
 const (
-	maxKept    = time.Hour
-	maxMissing = 30 * time.Second // for negative answers: the name may be created soon
-	// maxEntry is the size of the largest cached response. overhead is the additional cost of each
-	// entry.
-	maxEntry = 8 << 10
-	overhead = 200
+	maxTTL         = time.Hour
+	maxNegativeTTL = 30 * time.Second // for negative answers: the name may be created soon
+	// maxEntrySize is the size of the largest cached response. entryOverhead is the additional cost of
+	// each entry.
+	maxEntrySize  = 8 << 10
+	entryOverhead = 200
 )
 
 // cache stores packed responses, up to size bytes. Entries that were never hit are evicted first,
@@ -47,7 +47,7 @@ func (c *cache) get(k key, now time.Time) *dns.Msg {
 	if el == nil {
 		return nil
 	}
-	e := el.Value.(*entry) //nolint:forcetypeassert // nothing else is in it
+	e := el.Value.(*entry) //nolint:forcetypeassert // the list contains only entries
 	m := new(dns.Msg)
 	if !now.Before(e.until) || m.Unpack(e.raw) != nil {
 		c.drop(el)
@@ -72,7 +72,7 @@ func (c *cache) put(k key, m *dns.Msg, now time.Time) {
 	}
 	m.Compress = true
 	raw, err := m.Pack()
-	if err != nil || len(raw) > maxEntry {
+	if err != nil || len(raw) > maxEntrySize {
 		return
 	}
 	if old := c.entries[k]; old != nil {
@@ -85,7 +85,7 @@ func (c *cache) put(k key, m *dns.Msg, now time.Time) {
 // use up to three quarters of the cache.
 func (c *cache) push(to *segment, e *entry) {
 	e.in = to
-	to.bytes += len(e.raw) + overhead
+	to.bytes += len(e.raw) + entryOverhead
 	c.entries[e.key] = to.PushFront(e)
 	for c.wanted.bytes > c.size/4*3 {
 		c.drop(c.wanted.Back())
@@ -96,9 +96,9 @@ func (c *cache) push(to *segment, e *entry) {
 }
 
 func (c *cache) drop(el *list.Element) {
-	e := el.Value.(*entry) //nolint:forcetypeassert // nothing else is in it
+	e := el.Value.(*entry) //nolint:forcetypeassert // the list contains only entries
 	e.in.Remove(el)
-	e.in.bytes -= len(e.raw) + overhead
+	e.in.bytes -= len(e.raw) + entryOverhead
 	delete(c.entries, e.key)
 }
 
@@ -108,7 +108,7 @@ func lifetime(m *dns.Msg) time.Duration {
 	if m.Truncated || m.Rcode != dns.RcodeSuccess && m.Rcode != dns.RcodeNameError {
 		return 0
 	}
-	least := maxKept
+	least := maxTTL
 	for _, rr := range m.Answer {
 		least = min(least, seconds(rr.Header().Ttl))
 	}
@@ -117,7 +117,7 @@ func lifetime(m *dns.Msg) time.Duration {
 	}
 	for _, rr := range m.Ns {
 		if soa, ok := rr.(*dns.SOA); ok {
-			return min(least, maxMissing, seconds(soa.Hdr.Ttl), seconds(soa.Minttl))
+			return min(least, maxNegativeTTL, seconds(soa.Hdr.Ttl), seconds(soa.Minttl))
 		}
 	}
 	return 0

@@ -21,20 +21,20 @@ const (
 	// queryTimeout is the total timeout for a query. It is less than the five seconds after which a
 	// client retries.
 	queryTimeout = 4500 * time.Millisecond
-	// tryFor is the timeout for one server. retryFor is the timeout for a server that did not respond
-	// last time.
-	tryFor   = 1500 * time.Millisecond
-	retryFor = 300 * time.Millisecond
+	// serverTimeout is the timeout for one server. silentServerTimeout is the timeout for a server
+	// that did not respond last time.
+	serverTimeout       = 1500 * time.Millisecond
+	silentServerTimeout = 300 * time.Millisecond
 	// udpSize is the largest response size that avoids fragmentation.
 	udpSize = 1232
-	// maxForged is the number of mismatched responses after which the query is retried over TCP,
+	// maxMismatches is the number of mismatched responses after which the query is retried over TCP,
 	// because they suggest a spoofing attempt.
-	maxForged = 16
-	// rounds is how often each server is tried while none responds. minPause is the minimum duration
-	// of a failed attempt, because a refused attempt fails immediately, for example while a server
-	// restarts.
-	rounds   = 3
-	minPause = 200 * time.Millisecond
+	maxMismatches = 16
+	// rounds is the number of attempts per server while none responds. minAttemptDuration is the
+	// minimum duration of a failed attempt, because a refused attempt fails immediately, for example
+	// while a server restarts.
+	rounds             = 3
+	minAttemptDuration = 200 * time.Millisecond
 )
 
 // server is an upstream server and the network namespace that it is queried from.
@@ -45,7 +45,7 @@ type server struct {
 
 // query queries the servers in turn until one gives a definitive answer or ctx is done. Without a
 // definitive answer it returns the last error response, or nil if no server responded.
-func (f *Forwarder) query(ctx context.Context, query *dns.Msg, servers []server) (poor *dns.Msg) {
+func (f *Forwarder) query(ctx context.Context, query *dns.Msg, servers []server) (errResponse *dns.Msg) {
 	for range rounds {
 		answered := false
 		for _, try := range f.health.order(servers, time.Now()) {
@@ -61,13 +61,13 @@ func (f *Forwarder) query(ctx context.Context, query *dns.Msg, servers []server)
 			if m.Rcode == dns.RcodeSuccess || m.Rcode == dns.RcodeNameError {
 				return m
 			}
-			poor, answered = m, true
+			errResponse, answered = m, true
 		}
 		if answered {
 			break // a retry would not help
 		}
 	}
-	return poor
+	return errResponse
 }
 
 // try queries one server, and retries without EDNS0 if the server does not support it.
@@ -82,7 +82,7 @@ func (f *Forwarder) try(ctx context.Context, query *dns.Msg, t attempt) (*dns.Ms
 		m, err = f.exchange(ctx, plain, t.server)
 	}
 	if err != nil {
-		wait.Sleep(ctx, minPause-time.Since(began))
+		wait.Sleep(ctx, minAttemptDuration-time.Since(began))
 		return nil, err
 	}
 	m.Extra = withoutOPT(m.Extra)
@@ -129,7 +129,7 @@ func (f *Forwarder) roundTrip(ctx context.Context, network string, query *dns.Ms
 	if _, err := conn.Write(raw); err != nil {
 		return nil, err
 	}
-	for range maxForged {
+	for range maxMismatches {
 		packet, err := receive(conn, network)
 		if err != nil {
 			return nil, err

@@ -13,15 +13,16 @@ import (
 )
 
 // Self is this resolver's address in each task's network namespace.
-var Self = netip.MustParseAddr("127.0.0.11") //nolint:gochecknoglobals // a constant
+var Self = netip.MustParseAddr("127.0.0.11") //nolint:gochecknoglobals // never modified
 
 // Config configures a Forwarder. A zero number selects the default.
 type Config struct {
-	// Dial opens a socket to a server from within a network namespace, "" for the
-	// node's.
+	// Dial opens a socket to a server from within a network namespace. An empty netns means the node's
+	// namespace.
 	Dial func(ctx context.Context, netns, network, addr string) (net.Conn, error)
-	// Resolv is the file that lists the node's servers, /etc/resolv.conf. If it lists
-	// systemd-resolved's stub, the real servers come from Resolved, /run/systemd/resolve/resolv.conf.
+	// Resolv is the file that lists the node's servers (default /etc/resolv.conf). If it lists
+	// systemd-resolved's stub, the real servers come from the file Resolved (default
+	// /run/systemd/resolve/resolv.conf).
 	Resolv, Resolved string
 	// MaxQueries limits concurrent queries (default 1,000), and MaxOfClient those of one client
 	// (default 100). Additional queries get SERVFAIL immediately.
@@ -50,8 +51,8 @@ type Forwarder struct {
 	mu      sync.Mutex
 	cache   *cache
 	flights map[key]*flight
-	total   int            // queries waiting for a flight
-	clients map[string]int // by client
+	total   int            // number of queries waiting for a flight
+	clients map[string]int // the same number, per client
 }
 
 // flight is an upstream query in progress and the clients that wait for it.
@@ -99,7 +100,7 @@ func (f *Forwarder) Answer(from Source, query *dns.Msg, reply func(*dns.Msg)) {
 	f.mu.Lock()
 	if m := f.cache.get(k, time.Now()); m != nil {
 		f.mu.Unlock()
-		reply(fit(m, query))
+		reply(adaptResponse(m, query))
 		return
 	}
 	if f.total >= f.cfg.MaxQueries || f.clients[from.Client] >= f.cfg.MaxOfClient {
@@ -175,7 +176,7 @@ func (f *Forwarder) runFlight(k key, query *dns.Msg, servers []server) {
 			w.reply(failure(w.query, dns.RcodeServerFailure))
 			continue
 		}
-		w.reply(fit(m.Copy(), w.query))
+		w.reply(adaptResponse(m.Copy(), w.query))
 	}
 }
 
@@ -214,8 +215,8 @@ func upstreamQuery(query *dns.Msg) *dns.Msg {
 	return m
 }
 
-// fit adapts a response to a query, using the query's ID and its capitalization of the name.
-func fit(m, query *dns.Msg) *dns.Msg {
+// adaptResponse adapts a response to a query, using the query's ID and its capitalization of the name.
+func adaptResponse(m, query *dns.Msg) *dns.Msg {
 	q := query.Question[0]
 	m.Id, m.Question = query.Id, []dns.Question{q}
 	m.Response, m.Opcode, m.Authoritative, m.RecursionAvailable = true, query.Opcode, false, true

@@ -18,23 +18,23 @@ func TestForwardedQueryAndResponse(t *testing.T) {
 	bubble(t, s, Config{}, func(fw *Forwarder) {
 		q := query("Example.COM.", dns.TypeA)
 		q.SetEdns0(4096, true)
-		m, _ := ask(t, fw, two, q)
+		m, _ := ask(t, fw, twoServerClient, q)
 		if len(m.Answer) != 1 || m.Answer[0].Header().Name != "Example.COM." || !m.RecursionAvailable {
 			t.Errorf("answer %v", m)
 		}
 		if m.IsEdns0() != nil {
 			t.Error("the server's EDNS0 options were passed to the client")
 		}
-		if got := s.seen().Question[0].Name; got != "example.com." {
+		if got := s.lastQuery().Question[0].Name; got != "example.com." {
 			t.Errorf("the upstream query is for %s", got)
 		}
-		if opt := s.seen().IsEdns0(); opt == nil || opt.UDPSize() != udpSize || !opt.Do() {
+		if opt := s.lastQuery().IsEdns0(); opt == nil || opt.UDPSize() != udpSize || !opt.Do() {
 			t.Errorf("the upstream query has EDNS0 options %v", opt)
 		}
-		if s.seen().Id == q.Id {
+		if s.lastQuery().Id == q.Id {
 			t.Error("the upstream query reuses the client's id")
 		}
-		if got, want := s.took(), []string{"ns " + first + " udp"}; !slices.Equal(got, want) {
+		if got, want := s.takeQueried(), []string{"ns " + first + " udp"}; !slices.Equal(got, want) {
 			t.Errorf("asked %q, want %q", got, want)
 		}
 	})
@@ -50,23 +50,23 @@ func TestFailOver(t *testing.T) {
 		then          time.Duration // duration of the next query
 	}{
 		"first responds":         {good, silent, dns.RcodeSuccess, 0, 0},
-		"first times out":        {silent, good, dns.RcodeSuccess, tryFor, 0},
-		"first is not listening": {nil, good, dns.RcodeSuccess, minPause, 0},
+		"first times out":        {silent, good, dns.RcodeSuccess, serverTimeout, 0},
+		"first is not listening": {nil, good, dns.RcodeSuccess, minAttemptDuration, 0},
 		"first returns SERVFAIL": {always(dns.RcodeServerFailure), good, dns.RcodeSuccess, 0, 0},
 		"first returns REFUSED":  {always(dns.RcodeRefused), good, dns.RcodeSuccess, 0, 0},
 		"first returns NXDOMAIN": {always(dns.RcodeNameError), good, dns.RcodeNameError, 0, 0},
 		"both return REFUSED":    {always(dns.RcodeRefused), always(dns.RcodeRefused), dns.RcodeRefused, 0, 0},
-		"both time out":          {silent, silent, dns.RcodeServerFailure, 2*tryFor + 4*retryFor, 6 * retryFor},
-		"neither is listening":   {nil, nil, dns.RcodeServerFailure, 6 * minPause, 6 * minPause},
+		"both time out":          {silent, silent, dns.RcodeServerFailure, 2*serverTimeout + 4*silentServerTimeout, 6 * silentServerTimeout},
+		"neither is listening":   {nil, nil, dns.RcodeServerFailure, 6 * minAttemptDuration, 6 * minAttemptDuration},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: tt.first, second: tt.second}}
 			bubble(t, s, Config{}, func(fw *Forwarder) {
-				m, took := ask(t, fw, two, query("example.com.", dns.TypeA))
+				m, took := ask(t, fw, twoServerClient, query("example.com.", dns.TypeA))
 				if m.Rcode != tt.rcode || took != tt.took {
 					t.Errorf("answered %s after %s, want %s after %s", dns.RcodeToString[m.Rcode], took, dns.RcodeToString[tt.rcode], tt.took)
 				}
-				if _, took := ask(t, fw, two, query("example.com.", dns.TypeA)); took != tt.then {
+				if _, took := ask(t, fw, twoServerClient, query("example.com.", dns.TypeA)); took != tt.then {
 					t.Errorf("the next query took %s, want %s", took, tt.then)
 				}
 			})
@@ -83,7 +83,7 @@ func TestBackOff(t *testing.T) {
 	}}
 	bubble(t, s, Config{}, func(fw *Forwarder) {
 		took := func() time.Duration {
-			_, d := ask(t, fw, two, query("example.com.", dns.TypeA))
+			_, d := ask(t, fw, twoServerClient, query("example.com.", dns.TypeA))
 			return d
 		}
 		var slow []time.Duration
@@ -95,15 +95,15 @@ func TestBackOff(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		// The backoffs are 0, 1, 2, 4, 8, 16 and 30 seconds.
-		if len(slow) != 6 || slow[0] != tryFor || slow[5] != retryFor {
+		if len(slow) != 6 || slow[0] != serverTimeout || slow[5] != silentServerTimeout {
 			t.Errorf("an unresponsive server caused delays of %v within a minute", slow)
 		}
 		s.now(first, always(dns.RcodeSuccess, "example.com. 0 A 192.0.2.8"))
-		time.Sleep(lastBackOff)
-		s.took()
+		time.Sleep(maxBackoff)
+		s.takeQueried()
 		took()
 		took()
-		if got, want := s.took(), []string{"ns " + first + " udp", "ns " + first + " udp"}; !slices.Equal(got, want) {
+		if got, want := s.takeQueried(), []string{"ns " + first + " udp", "ns " + first + " udp"}; !slices.Equal(got, want) {
 			t.Errorf("asked %q, want %q", got, want)
 		}
 	})
@@ -123,7 +123,7 @@ func TestTruncated(t *testing.T) {
 	}
 	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: long}}
 	bubble(t, s, Config{}, func(fw *Forwarder) {
-		if m, _ := ask(t, fw, two, query("example.com.", dns.TypeA)); len(m.Answer) != 100 || m.Truncated {
+		if m, _ := ask(t, fw, twoServerClient, query("example.com.", dns.TypeA)); len(m.Answer) != 100 || m.Truncated {
 			t.Errorf("%d records, truncated: %t", len(m.Answer), m.Truncated)
 		}
 		s.now(first, func(network string, q *dns.Msg) []*dns.Msg {
@@ -132,7 +132,7 @@ func TestTruncated(t *testing.T) {
 			}
 			return long(network, q)
 		})
-		if m, _ := ask(t, fw, two, query("example.com.", dns.TypeA)); len(m.Answer) != 3 || !m.Truncated {
+		if m, _ := ask(t, fw, twoServerClient, query("example.com.", dns.TypeA)); len(m.Answer) != 3 || !m.Truncated {
 			t.Errorf("without TCP: %d records, truncated: %t", len(m.Answer), m.Truncated)
 		}
 	})
@@ -149,7 +149,7 @@ func TestWithoutEDNS(t *testing.T) {
 		return []*dns.Msg{answer(q, dns.RcodeSuccess, "example.com. 0 A 192.0.2.9")}
 	}}}
 	bubble(t, s, Config{}, func(fw *Forwarder) {
-		if m, took := ask(t, fw, two, query("example.com.", dns.TypeA)); len(m.Answer) != 1 || took != 0 {
+		if m, took := ask(t, fw, twoServerClient, query("example.com.", dns.TypeA)); len(m.Answer) != 1 || took != 0 {
 			t.Errorf("answer after %s: %v", took, m)
 		}
 	})
@@ -181,11 +181,11 @@ func TestSpoofedResponsesAreIgnored(t *testing.T) {
 					return append(all, answer(q, dns.RcodeSuccess, "example.com. 60 A 192.0.2.9"))
 				}}}
 				bubble(t, s, Config{}, func(fw *Forwarder) {
-					m, _ := ask(t, fw, two, query("example.com.", dns.TypeA))
+					m, _ := ask(t, fw, twoServerClient, query("example.com.", dns.TypeA))
 					if len(m.Answer) != 1 || !strings.HasSuffix(m.Answer[0].String(), "192.0.2.9") {
 						t.Errorf("the answer is %v", m.Answer)
 					}
-					if tcp := slices.Contains(s.took(), "ns "+first+" tcp"); tcp != (n > maxForged) {
+					if tcp := slices.Contains(s.takeQueried(), "ns "+first+" tcp"); tcp != (n > maxMismatches) {
 						t.Errorf("asked over TCP: %t", tcp)
 					}
 				})
@@ -199,16 +199,16 @@ func TestSpoofedResponsesAreIgnored(t *testing.T) {
 func TestResolverDoesNotQueryItself(t *testing.T) {
 	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{first: always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9")}}
 	bubble(t, s, Config{}, func(fw *Forwarder) {
-		loop := two
+		loop := twoServerClient
 		loop.Servers = []netip.AddrPort{netip.MustParseAddrPort("127.0.0.11:53"), netip.MustParseAddrPort("[::ffff:127.0.0.11]:53")}
 		if m, _ := ask(t, fw, loop, query("example.com.", dns.TypeA)); m.Rcode != dns.RcodeRefused {
 			t.Errorf("answered %s", dns.RcodeToString[m.Rcode])
 		}
-		loop.Servers = append(loop.Servers, two.Servers...)
+		loop.Servers = append(loop.Servers, twoServerClient.Servers...)
 		if m, _ := ask(t, fw, loop, query("example.com.", dns.TypeA)); m.Rcode != dns.RcodeSuccess {
 			t.Errorf("answered %s", dns.RcodeToString[m.Rcode])
 		}
-		if got, want := s.took(), []string{"ns " + first + " udp"}; !slices.Equal(got, want) {
+		if got, want := s.takeQueried(), []string{"ns " + first + " udp"}; !slices.Equal(got, want) {
 			t.Errorf("asked %q, want %q", got, want)
 		}
 	})
@@ -221,17 +221,17 @@ func TestForwardingLoop(t *testing.T) {
 	s := &servers{says: make(map[string]func(string, *dns.Msg) []*dns.Msg)}
 	s.says[first] = func(_ string, q *dns.Msg) []*dns.Msg {
 		got := make(chan *dns.Msg, 1)
-		fw.Answer(Source{Client: "the server", Netns: two.Netns, Servers: two.Servers[:1]}, q, func(m *dns.Msg) { got <- m })
+		fw.Answer(Source{Client: "the server", Netns: twoServerClient.Netns, Servers: twoServerClient.Servers[:1]}, q, func(m *dns.Msg) { got <- m })
 		return []*dns.Msg{<-got}
 	}
 	bubble(t, s, Config{}, func(f *Forwarder) {
 		fw = f
-		one := two
+		one := twoServerClient
 		one.Servers = one.Servers[:1]
 		if m, took := ask(t, fw, one, query("example.com.", dns.TypeA)); m.Rcode != dns.RcodeServerFailure || took > queryTimeout {
 			t.Errorf("answered %s after %s", dns.RcodeToString[m.Rcode], took)
 		}
-		if asked := s.took(); len(asked) > rounds {
+		if asked := s.takeQueried(); len(asked) > rounds {
 			t.Errorf("asked %d times", len(asked))
 		}
 	})
@@ -246,7 +246,7 @@ func TestLimits(t *testing.T) {
 		began := time.Now()
 		for _, client := range []string{"a", "b", "c"} {
 			for i := range 7 {
-				from := two
+				from := twoServerClient
 				from.Client = client
 				fw.Answer(from, query(fmt.Sprintf("n%d.example.com.", i), dns.TypeA), func(m *dns.Msg) {
 					if time.Since(began) == 0 && m.Rcode == dns.RcodeServerFailure {
@@ -259,12 +259,12 @@ func TestLimits(t *testing.T) {
 			t.Errorf("refused %s, want %s", got, want)
 		}
 		synctest.Wait()
-		if asked := s.took(); len(asked) != 5 {
+		if asked := s.takeQueried(); len(asked) != 5 {
 			t.Errorf("%d upstream queries, want 5", len(asked))
 		}
 		time.Sleep(2 * queryTimeout)
 		s.now(first, always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9"))
-		if m, _ := ask(t, fw, two, query("example.com.", dns.TypeA)); m.Rcode != dns.RcodeSuccess {
+		if m, _ := ask(t, fw, twoServerClient, query("example.com.", dns.TypeA)); m.Rcode != dns.RcodeSuccess {
 			t.Errorf("afterwards: %s", dns.RcodeToString[m.Rcode])
 		}
 	})

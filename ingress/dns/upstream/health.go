@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	firstBackOff = time.Second
-	lastBackOff  = 30 * time.Second
-	// maxKnown limits the number of tracked servers, because tasks can specify their own.
-	maxKnown = 1000
+	minBackoff = time.Second
+	maxBackoff = 30 * time.Second
+	// maxTrackedServers limits the number of tracked servers, because tasks can specify their own.
+	maxTrackedServers = 1000
 )
 
 // health tracks the servers that recently failed to respond.
@@ -41,9 +41,9 @@ func (h *health) order(servers []server, now time.Time) []attempt {
 	defer h.mu.Unlock()
 	attempts := make([]attempt, len(servers))
 	for i, s := range servers {
-		attempts[i] = attempt{s, tryFor}
+		attempts[i] = attempt{s, serverTimeout}
 		if h.of[s].failed > 0 && len(servers) > 1 {
-			attempts[i].timeout = retryFor
+			attempts[i].timeout = silentServerTimeout
 		}
 	}
 	slices.SortStableFunc(attempts, func(a, b attempt) int {
@@ -66,11 +66,11 @@ func (h *health) record(s server, answered bool, now time.Time) {
 		delete(h.of, s)
 		return
 	}
-	if len(h.of) >= maxKnown {
+	if len(h.of) >= maxTrackedServers {
 		clear(h.of) // failures will be detected again
 	}
 	st := h.of[s]
 	st.failed++
-	st.until = now.Add(wait.Delay(firstBackOff, lastBackOff, uint32(st.failed)))
+	st.until = now.Add(wait.Delay(minBackoff, maxBackoff, uint32(st.failed)))
 	h.of[s] = st
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// lookPeriod is the maximum age of the cached list of the node's servers.
-const lookPeriod = time.Second
+// recheckInterval is the maximum age of the cached list of the node's servers.
+const recheckInterval = time.Second
 
 // resolvConf caches the node's servers.
 type resolvConf struct {
@@ -33,14 +33,14 @@ type stamp struct {
 func (r *resolvConf) servers(now time.Time) []netip.AddrPort {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.known != nil && now.Sub(r.looked) < lookPeriod {
+	if r.known != nil && now.Sub(r.looked) < recheckInterval {
 		return r.known
 	}
 	r.looked = now
 	stamps := [2]stamp{stampOf(r.path), stampOf(r.resolved)}
 	if r.known == nil || stamps != r.stamps {
 		r.stamps = stamps
-		r.known = choose(content(r.path), content(r.resolved))
+		r.known = selectServers(content(r.path), content(r.resolved))
 	}
 	return r.known
 }
@@ -58,10 +58,11 @@ func content(path string) string {
 	return string(raw)
 }
 
-// choose returns the servers listed in a resolv.conf. It replaces systemd-resolved's stub with the
-// servers in resolved, if there are any. It uses Docker's fallback servers if the list is empty. A
-// server on a loopback address is the node's own, and is reachable from the node's namespace.
-func choose(conf, resolved string) []netip.AddrPort {
+// selectServers returns the servers listed in a resolv.conf. It replaces systemd-resolved's stub
+// with the servers in resolved, if there are any. It uses Docker's fallback servers if the list is
+// empty. A server on a loopback address is the node's own, and is reachable from the node's
+// namespace.
+func selectServers(conf, resolved string) []netip.AddrPort {
 	servers := parse(conf)
 	stub := func(a netip.AddrPort) bool {
 		return a.Addr() == netip.AddrFrom4([4]byte{127, 0, 0, 53}) || a.Addr() == netip.AddrFrom4([4]byte{127, 0, 0, 54})

@@ -23,7 +23,7 @@ func TestSelectServers(t *testing.T) {
 		"local server on loopback": {"nameserver 127.0.0.1", "nameserver 192.0.2.7", "[127.0.0.1:53]"},
 		"none":                     {"nameserver nonsense\nnameserver", "nameserver 192.0.2.7", "[8.8.8.8:53 8.8.4.4:53]"},
 	} {
-		if got := fmt.Sprint(choose(tt.conf, tt.resolved)); got != tt.want {
+		if got := fmt.Sprint(selectServers(tt.conf, tt.resolved)); got != tt.want {
 			t.Errorf("%s: %s, want %s", name, got, tt.want)
 		}
 	}
@@ -50,7 +50,7 @@ func TestNodeServersAreDefault(t *testing.T) {
 		expect(first)
 		write("nameserver 192.0.2.2\n")
 		expect(first) // the file is checked once a second
-		time.Sleep(lookPeriod)
+		time.Sleep(recheckInterval)
 		expect(second)
 	})
 	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{second: always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9")}}
@@ -60,7 +60,7 @@ func TestNodeServersAreDefault(t *testing.T) {
 				t.Errorf("answer %v", m)
 			}
 		}
-		if asked := s.took(); len(asked) != 1 || asked[0] != " "+second+" udp" {
+		if asked := s.takeQueried(); len(asked) != 1 || asked[0] != " "+second+" udp" {
 			t.Errorf("queried %q, want one query to the second server from the node's namespace", asked)
 		}
 	})

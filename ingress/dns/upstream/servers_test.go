@@ -69,15 +69,15 @@ func (s *servers) now(addr string, say func(string, *dns.Msg) []*dns.Msg) {
 	s.says[addr] = say
 }
 
-// seen is the last query.
-func (s *servers) seen() *dns.Msg {
+// lastQuery is the last query.
+func (s *servers) lastQuery() *dns.Msg {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.query
 }
 
-// took returns the servers queried since the last call.
-func (s *servers) took() []string {
+// takeQueried returns the servers queried since the last call.
+func (s *servers) takeQueried() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer func() { s.asked = nil }()
@@ -102,7 +102,7 @@ func answer(q *dns.Msg, rcode int, records ...string) *dns.Msg {
 	return m
 }
 
-// always gives the same answer.
+// always returns a response function that gives the same answer to every query.
 func always(rcode int, records ...string) func(string, *dns.Msg) []*dns.Msg {
 	return func(_ string, q *dns.Msg) []*dns.Msg { return []*dns.Msg{answer(q, rcode, records...)} }
 }
@@ -114,8 +114,8 @@ const (
 	second = "192.0.2.2:53"
 )
 
-// two is a client whose servers are the first and the second.
-var two = Source{Client: "c", Netns: "ns", Servers: []netip.AddrPort{netip.MustParseAddrPort(first), netip.MustParseAddrPort(second)}}
+// twoServerClient is a client whose servers are the first and the second.
+var twoServerClient = Source{Client: "c", Netns: "ns", Servers: []netip.AddrPort{netip.MustParseAddrPort(first), netip.MustParseAddrPort(second)}}
 
 // bubble runs f on a fake clock with a forwarder that queries s.
 func bubble(t *testing.T, s *servers, cfg Config, f func(fw *Forwarder)) {

@@ -8,10 +8,10 @@ import (
 	"slices"
 )
 
-// Host is the prefix of one address.
+// Host returns the prefix that contains only the address.
 func Host(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
 
-// DefaultRoute is the default route of an address's family.
+// DefaultRoute returns the default route of an address's family.
 func DefaultRoute(a netip.Addr) netip.Prefix {
 	if a.Is4() {
 		return netip.PrefixFrom(netip.IPv4Unspecified(), 0)
@@ -44,7 +44,7 @@ func Outermost(list []netip.Prefix) (apart []netip.Prefix) {
 }
 
 // Contains reports whether an address is in one of the prefixes, which must be in the form that
-// subnets returns.
+// Outermost returns.
 func Contains(subnets []netip.Prefix, a netip.Addr) bool {
 	i, begins := slices.BinarySearchFunc(subnets, a, func(p netip.Prefix, a netip.Addr) int { return p.Addr().Compare(a) })
 	return begins || i > 0 && subnets[i-1].Contains(a)

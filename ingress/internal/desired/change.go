@@ -10,10 +10,10 @@ import (
 	"github.com/muster/muster/internal/sharded"
 )
 
-// change is the difference between two Wants. Each side omits the parts that are equal in both,
-// unless the remaining parts depend on them. The plans of Old and New differ exactly as the plans
-// of the complete Wants do, because each kernel entry derives from one part, or from a few that are
-// kept together here. The cost of a change is therefore independent of the number of tasks and
+// change is the difference between two Wants. Old and New omit the parts that are equal in both,
+// unless the remaining parts depend on them. Each kernel entry derives from one part, or from a few
+// parts that are kept together here. The plans of Old and New thus differ exactly as the plans of
+// the complete Wants do. The cost of a change is therefore independent of the number of tasks and
 // services in the cluster.
 type change struct{ Old, New *Want }
 

@@ -92,7 +92,7 @@ func WithoutNetworks(w *Want, networks map[string]error) *Want {
 	return &rest
 }
 
-// PoliciesByAddr returns the guards by task address.
+// PoliciesByAddr returns the network policies by task address.
 func PoliciesByAddr(w *Want) map[netip.Addr]Guard {
 	m := make(map[netip.Addr]Guard)
 	for _, g := range w.Guards {

@@ -107,7 +107,7 @@ type Service struct {
 	// Endpoints are the IPv4 and IPv6 addresses of the tasks that should get new connections, in any
 	// order. If there are none, connections are refused.
 	Endpoints []netip.Addr
-	// OnDemand is as in Port.
+	// OnDemand has the same meaning as Port.OnDemand.
 	OnDemand string
 }
 
@@ -155,13 +155,13 @@ type Port struct {
 	At netip.Prefix
 	// Allow lists the allowed clients; all if empty.
 	Allow []netip.Prefix
-	// HostMode publishes the port on the nodes of the tasks only. Endpoints
-	// are then those on this node; without any, the port is not published here.
+	// HostMode publishes the port on the nodes of the tasks only. Endpoints then lists only this
+	// node's tasks. If it is empty, the port is not published here.
 	HostMode bool
 	// Endpoints are the endpoints that should get new connections: healthy and not draining.
 	Endpoints []Endpoint
-	// OnDemand, if set, is the ID of a service that a connection starts. While there is no endpoint,
-	// connections are held instead of refused, and Config.Wake is called.
+	// OnDemand, if set, is the ID of the service to scale up when a connection arrives. While there is
+	// no endpoint, connections are held instead of refused, and Config.Wake is called.
 	OnDemand string
 }
 

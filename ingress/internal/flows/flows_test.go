@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/ingress/internal/desired/desiredtest"
 )
 
-// flow is a flow to a called address, answered by server.
+// flow returns a flow with the original destination called and the reply source server.
 func flow(proto uint8, called, server string, tcpState uint8) *conntrack.Flow {
 	return &conntrack.Flow{
 		Protocol: proto, Called: netip.MustParseAddrPort(called), Server: netip.MustParseAddrPort(server), TCPState: tcpState,

@@ -19,8 +19,8 @@ import (
 	"github.com/muster/muster/ingress/ruleset"
 )
 
-// DeleteStale deletes the conntrack entries that became stale when the kernel changed from old to
-// the Want that latest returns. Their clients then fail immediately instead of waiting for
+// DeleteStale deletes the conntrack entries that a change made stale. old is the previous Want, and
+// latest returns the current one. Their clients then fail immediately instead of waiting for
 // responses. If old is nil, it checks all entries.
 func DeleteStale(k *kernel.Handle, old *desired.Want, latest func() *desired.Want) error {
 	local, err := kernel.LocalAddrs(k)
@@ -73,8 +73,8 @@ type classifier struct {
 	local     map[netip.Addr]bool
 	ports     map[desired.PortKey]desired.Port
 	guards    map[netip.Addr]desired.Guard
-	// before is the previous state, or nil if it is unknown. Both states may come from a change, in
-	// which case anything that they omit is unchanged.
+	// before is the previous state, or nil if it is unknown. Both states may be partial Wants from
+	// desired.ChangeOf. Anything that they omit is then unchanged.
 	before *classifier
 }
 

@@ -63,11 +63,11 @@ func List(k *kernel.Handle) ([]Network, error) {
 			list = append(list, Network{Prefix: r.Dst, Device: names[r.Link]})
 		}
 	}
-	return external(list), nil
+	return filterExternal(list), nil
 }
 
-// external removes duplicates and entries that are not external networks.
-func external(list []Network) (kept []Network) {
+// filterExternal removes duplicates and entries that are not external networks.
+func filterExternal(list []Network) (kept []Network) {
 	seen := make(map[netip.Prefix]bool)
 	for _, n := range list {
 		a := n.Prefix.Addr()
@@ -81,9 +81,9 @@ func external(list []Network) (kept []Network) {
 	return kept
 }
 
-// Overlaps compares task networks with host networks. conflicts reports the overlaps that make
-// hosts unreachable. wider reports routed networks that contain a task network; this node cannot
-// determine whether any host uses that range.
+// Overlaps compares task networks with host networks. The first error lists the overlaps that make
+// hosts unreachable. The second lists routed networks that contain a task network. For those, this
+// node cannot determine whether any host uses the overlapping range.
 func Overlaps(tasks []netip.Prefix, near []Network) (conflicts, wider error) {
 	var both [2][]error
 	for _, n := range near {
@@ -152,7 +152,7 @@ func Excluded(w *desired.Want, tasks []desired.Task, near []Network) map[string]
 // Cloud metadata ranges do not count either.
 func inTunnel(p netip.Prefix) bool {
 	if p.Bits() >= 24 && p.Addr().Is4() && slices.Contains([]byte{169, 170}, p.Addr().As4()[2]) {
-		return false // see Tunnel4
+		return false // see reserved.Tunnel4
 	}
 	return slices.ContainsFunc(reserved.TunnelRanges(), func(t netip.Prefix) bool { return t.Overlaps(p) && p.Bits() >= t.Bits() })
 }

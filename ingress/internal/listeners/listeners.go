@@ -115,8 +115,9 @@ func Conflicts(netns string, ports []desired.Port, local set.Set[netip.Addr]) (f
 	return slices.Compact(found), nil
 }
 
-// shadows reports whether a port that is published at some addresses (all if not valid)
-// takes traffic from a socket that is bound to an address.
+// shadows reports whether a published port takes traffic away from a socket with the given bound
+// address. The prefix selects the addresses that the port is published on; an invalid prefix means
+// all.
 func shadows(at netip.Prefix, bound netip.Addr, local set.Set[netip.Addr]) bool {
 	switch {
 	case bound == netip.IPv6Loopback(): // never translated, unlike 127.0.0.0/8

@@ -25,7 +25,7 @@ func DiffTables(have, want *State) TableChanges {
 // compared with want.
 func Drift(have, want *State) []string { return Differences(have, want, DiffTables(have, want)) }
 
-// Differences is drift with precomputed table differences.
+// Differences is like Drift, with precomputed table differences.
 func Differences(have, want *State, tables TableChanges) []string {
 	var lines []string
 	for _, name := range []string{reserved.Overlay, reserved.EncryptedOverlay} {
@@ -59,9 +59,9 @@ func describe[T comparable](what string, have, want set.Set[T]) []string {
 	return lines
 }
 
-// Patch updates s, the plan of a complete Want, to the plan of the next Want. before and after are
-// the plans of the change. It returns the differences between their tables, except for balancers
-// that other ports and services share.
+// Patch updates s, the plan of a complete Want, to the plan of the next Want. Its arguments are the
+// plans of the two partial Wants from desired.ChangeOf. It returns the differences between their
+// tables, except for balancers that other ports and services share.
 func (s *State) Patch(before, after *State) TableChanges {
 	s.Addrs.Patch(before.Addrs, after.Addrs)
 	s.Neighbors.Patch(before.Neighbors, after.Neighbors)

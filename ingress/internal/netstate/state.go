@@ -38,7 +38,7 @@ type Device struct {
 	MTU   int
 	Group uint32
 	Up    bool
-	// NoARP and enslaved are never wanted: either makes the device lose all packets.
+	// NoARP and HasMaster are never set in a desired state. Either makes the device lose all packets.
 	NoARP, HasMaster bool
 }
 
@@ -62,7 +62,7 @@ type FDBEntry struct {
 	To  netip.Addr
 }
 
-// Route is a route to a node via a VXLAN device, or an unreachable route if via is not valid.
+// Route is a route to a node via a VXLAN device, or an unreachable route if Via is not valid.
 type Route struct {
 	Dev   string
 	Dst   netip.Prefix

@@ -17,8 +17,8 @@ import (
 // SmallEcho is the size of a packet that every path carries, in bytes.
 const SmallEcho = 100
 
-// surveyPeriod limits the interval between surveys of a node, which doubles after each survey.
-const surveyPeriod = 5 * time.Minute
+// maxSurveyInterval limits the interval between surveys of a node, which doubles after each survey.
+const maxSurveyInterval = 5 * time.Minute
 
 // Apply returns the Want with the discovered path MTUs, which are keyed by underlay address.
 func Apply(w *desired.Want, mtus map[netip.Addr]int) *desired.Want {
@@ -43,7 +43,7 @@ func (s *Schedule) Due(nodes []desired.Node, now time.Time) (due []desired.Node)
 			turn.since = now
 		}
 		if !now.Before(turn.next) {
-			due, turn.next = append(due, n), now.Add(min(now.Sub(turn.since), surveyPeriod))
+			due, turn.next = append(due, n), now.Add(min(now.Sub(turn.since), maxSurveyInterval))
 		}
 		next[n.Underlay] = turn
 	}
@@ -54,7 +54,7 @@ func (s *Schedule) Due(nodes []desired.Node, now time.Time) (due []desired.Node)
 // Result classifies nodes by the packet sizes that their tunnel carries.
 type Result struct {
 	Silent, Narrow, Wide []desired.Node
-	// MTUs is the result of largest for each narrow node.
+	// MTUs is the result of findLargestPacket for each node with a reduced path MTU.
 	MTUs []int
 }
 
@@ -71,14 +71,14 @@ func Survey(ctx context.Context, netns string, w *desired.Want, nodes []desired.
 			return err
 		}
 		s = Result{Silent: filter(nodes, invert(small)), Narrow: filter(answering, invert(full)), Wide: filter(answering, full)}
-		s.MTUs, err = largest(ctx, s.Narrow, mtu)
+		s.MTUs, err = findLargestPacket(ctx, s.Narrow, mtu)
 		return err
 	})
 	return s, err
 }
 
-// Update returns the MTUs of the narrow paths to all nodes after a survey of some. A node that did
-// not respond keeps its previous value.
+// Update merges the survey into the previous path MTUs, and returns the reduced path MTUs of all
+// nodes. A node that did not respond keeps its previous value.
 func (s Result) Update(before map[netip.Addr]int, all []desired.Node) map[netip.Addr]int {
 	mtus := make(map[netip.Addr]int)
 	for _, n := range all {
@@ -97,15 +97,15 @@ func (s Result) Update(before map[netip.Addr]int, all []desired.Node) map[netip.
 	return mtus
 }
 
-// largest returns, for each node, the largest packet below size that the node itself replies to, in
-// bytes. It returns 0 if there is no reply, for example because the node's firewall drops its
-// input.
-func largest(ctx context.Context, nodes []desired.Node, size int) ([]int, error) {
+// findLargestPacket returns, for each node, the largest packet below size that the node itself
+// replies to, in bytes. It returns 0 if there is no reply, for example because the node's firewall
+// drops its input.
+func findLargestPacket(ctx context.Context, nodes []desired.Node, size int) ([]int, error) {
 	const parts = 16 // divisions of the remaining range in each round
 	most, less, step := make([]int, len(nodes)), slices.Repeat([]int{size}, len(nodes)), make([]int, len(nodes))
 	for {
 		var echoes []echo.Request
-		var of []int // node of each echo
+		var of []int // node index of each echo request
 		for i, n := range nodes {
 			step[i] = max(1, (less[i]-most[i])/parts)
 			for s := most[i] + step[i]; s < less[i]; s += step[i] {
@@ -132,7 +132,7 @@ func largest(ctx context.Context, nodes []desired.Node, size int) ([]int, error)
 	}
 }
 
-// filter returns the nodes for which yes is true.
+// filter returns each nodes[i] for which yes[i] is true.
 func filter(nodes []desired.Node, yes []bool) (list []desired.Node) {
 	for i, n := range nodes {
 		if yes[i] {

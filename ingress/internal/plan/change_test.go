@@ -22,12 +22,12 @@ import (
 // TestChange changes a Want at random. The incremental result must equal the result of a full plan.
 func TestChange(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
-	w := random(rng)
+	w := randomWant(rng)
 	known := Build(w, exampleFacts())
 	const steps = 150
 	parts := 0
 	for step := range steps {
-		next := altered(rng, w)
+		next := mutateWant(rng, w)
 		c, ok := desired.ChangeOf(w, next)
 		if !ok {
 			t.Fatalf("step %d: got a full rebuild, want an incremental change", step)
@@ -50,19 +50,19 @@ func TestChange(t *testing.T) {
 	}
 }
 
-// random returns the desired state of one of three nodes, with tasks in three networks.
-func random(rng *rand.Rand) *desired.Want {
+// randomWant returns the desired state of one of three nodes, with tasks in three networks.
+func randomWant(rng *rand.Rand) *desired.Want {
 	w := desiredtest.Example()
 	w.Networks, w.Services, w.Ports, w.Tasks = desiredtest.LabNetworks(), desiredtest.Services(), nil, nil
 	w.Nodes[0].Attachments, w.Nodes[1].Attachments = nil, nil
 	for range 10 {
-		w = altered(rng, w)
+		w = mutateWant(rng, w)
 	}
 	return w
 }
 
-// altered returns the Want after one to three random changes.
-func altered(rng *rand.Rand, old *desired.Want) *desired.Want {
+// mutateWant returns the Want after one to three random changes.
+func mutateWant(rng *rand.Rand, old *desired.Want) *desired.Want {
 	w := *old
 	for range 1 + rng.IntN(3) {
 		number := 10 + rng.IntN(30)

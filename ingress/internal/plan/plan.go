@@ -16,7 +16,7 @@ import (
 // Facts are the node properties that a plan depends on.
 type Facts struct {
 	Underlay string // the device that has the underlay address
-	MTU      int    // of that device
+	MTU      int    // MTU of that device
 	IPv6     bool   // the kernel has IPv6
 	// Zones is set if the kernel supports conntrack zones, or may support them.
 	Zones bool
@@ -29,7 +29,7 @@ type Facts struct {
 	Port     int
 }
 
-// Build returns the desired kernel state. The want must be valid.
+// Build returns the desired kernel state. The Want must be valid.
 func Build(w *desired.Want, f Facts) *netstate.State {
 	s := Elements(w, f)
 	for _, fam := range netstate.TableFamilies(f.IPv6) {
@@ -41,8 +41,8 @@ func Build(w *desired.Want, f Facts) *netstate.State {
 	return s
 }
 
-// Elements is plan without the rules that every packet traverses. They are expensive to build
-// and equal on both sides of a change.
+// Elements is like Build, but omits the rules that every packet traverses. They are expensive to
+// build, and an incremental change never affects them.
 func Elements(w *desired.Want, f Facts) *netstate.State {
 	s := netstate.New()
 	planForwarding(s, f)

@@ -30,7 +30,7 @@ func Connect(ctx context.Context, protocol uint8, to netip.AddrPort) error {
 	if _, err := conn.Write(nil); err != nil {
 		return rootCause(err)
 	}
-	_ = conn.SetReadDeadline(time.Now().Add(refusalTime))
+	_ = conn.SetReadDeadline(time.Now().Add(udpRejectTimeout))
 	if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		return rootCause(err)
 	}

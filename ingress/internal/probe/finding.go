@@ -13,7 +13,7 @@ type Fault int
 
 // The faults that callers distinguish.
 const (
-	// OtherFault has only its text.
+	// OtherFault is any other problem. Only the finding's text describes it.
 	OtherFault Fault = iota
 	// TunnelSilent is a node that does not respond through a tunnel.
 	TunnelSilent
@@ -25,7 +25,7 @@ const (
 	PortShadowed
 )
 
-// Finding is one thing that is wrong with the network of a node.
+// Finding is one problem with a node's network.
 type Finding struct {
 	Fault Fault
 	// Text is a one-line, human-readable description.

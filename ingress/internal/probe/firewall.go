@@ -70,7 +70,7 @@ func (p Prober) forwardingLost(ctx context.Context) (lost [2]bool, err error) {
 		if err := namespace.Create(netns); err != nil {
 			return lost, err
 		}
-		defer namespace.Delete(netns)         //nolint:errcheck // it goes with the machine at the latest
+		defer namespace.Delete(netns)         //nolint:errcheck // best effort; a reboot removes the namespace
 		routes, err := tasknet.Routes(t, nil) // the routes of its only network
 		if err != nil {
 			return lost, err
@@ -79,7 +79,7 @@ func (p Prober) forwardingLost(ctx context.Context) (lost [2]bool, err error) {
 			ipv6 = k.IPv6 && p.MTU() >= reserved.MinMTU6
 			return tasknet.Attach(ctx, k, t, routes, netns, p.MTU(), 0)
 		})
-		defer kernel.In(p.Netns, func(k *kernel.Handle) error { return k.DeleteLink(reserved.TaskLink(t.ID)) }) //nolint:errcheck // it goes with the namespace
+		defer kernel.In(p.Netns, func(k *kernel.Handle) error { return k.DeleteLink(reserved.TaskLink(t.ID)) }) //nolint:errcheck // the veth is deleted with the namespace anyway
 		if err != nil {
 			return lost, fmt.Errorf("attach an endpoint for the forwarding probe: %w", err)
 		}

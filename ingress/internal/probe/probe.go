@@ -30,17 +30,17 @@ import (
 const (
 	// dialTimeout limits how long a task may take to accept a connection.
 	dialTimeout = 2 * time.Second
-	// refusalTime is how long to wait for the rejection of a datagram.
-	refusalTime = 300 * time.Millisecond
-	// dials is the number of tasks that are probed concurrently. maxFindings limits the reported
-	// lines.
-	dials       = 16
-	maxFindings = 50
+	// udpRejectTimeout is how long to wait for the rejection of a datagram.
+	udpRejectTimeout = 300 * time.Millisecond
+	// maxConcurrentDials is the number of tasks that are probed concurrently. maxFindings limits the
+	// reported lines.
+	maxConcurrentDials = 16
+	maxFindings        = 50
 )
 
 // Prober probes the paths of a node's desired state.
 type Prober struct {
-	// Netns is the path of the node's network namespace; empty for that of the process.
+	// Netns is the path of the node's network namespace; empty for the process's namespace.
 	Netns string
 	Want  *desired.Want
 	// Port is the UDP port of VXLAN if the Want has none.
@@ -53,7 +53,7 @@ type Prober struct {
 	Lock func(context.Context) (release func(), err error)
 }
 
-// Run runs all probes and returns their findings, at most maxFindings and a count of the rest.
+// Run runs all probes and returns at most maxFindings findings, followed by a count of the rest.
 func (p Prober) Run(ctx context.Context) (findings []Finding) {
 	for _, check := range []func(context.Context) ([]Finding, error){p.tunnels, p.encrypted, p.tasks, p.devices} {
 		found, err := check(ctx)
@@ -130,7 +130,7 @@ func describeNode(n desired.Node) string { return fmt.Sprintf("%s (%s)", n.Under
 func (p Prober) tasks(ctx context.Context) (findings []Finding, err error) {
 	var mu sync.Mutex
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(dials)
+	g.SetLimit(maxConcurrentDials)
 	for _, n := range p.Want.Nodes {
 		e, published, ok := endpointOn(p.Want, n)
 		if !ok {
@@ -190,7 +190,7 @@ func (p Prober) devices(context.Context) (findings []Finding, err error) {
 		if err != nil {
 			return fmt.Errorf("list addresses: %w", err)
 		}
-		families := make(map[int]map[string]bool) // of the addresses of each device
+		families := make(map[int]map[string]bool) // the address families of each device
 		for _, a := range addrs {
 			if ip := cidr.FromIPNet(a.IPNet).Addr(); ip.IsGlobalUnicast() {
 				if families[a.LinkIndex] == nil {

@@ -39,7 +39,7 @@ const (
 	MarkTagMask       = 0x80ff_ff00     // the tag bits: all except the node index
 	MarkAll           = 0xffff_ffff     //
 	tableBase         = 47_890_000      // + node index: the table that routes via that node
-	RulePriority      = 4789            // of the rules that select these tables
+	RulePriority      = 4789            // priority of the rules that select these tables
 	UnreachableMetric = uint32(1) << 30 // metric of the routes that reject addresses without a task
 )
 
@@ -110,9 +110,9 @@ func Gateway4() netip.Addr { return netip.AddrFrom4([4]byte{169, 254, 1, 1}) }
 func Gateway6() netip.Addr { return netip.MustParseAddr("fe80::1") }
 
 // NodeMark returns the mark for traffic that entered through a node. It is always compared in full,
-// so that marks from other software never match it. The index skips the bits that other software
-// checks on all packets, and the tag leaves them zero: 0x00ff0000 (Tailscale), 0x0000c000
-// (kube-proxy) and 0x00000f00 (Cilium).
+// so that marks from other software never match it. Neither the node index nor the tag sets the
+// bits that other software checks on all packets: 0x00ff0000 (Tailscale), 0x0000c000 (kube-proxy)
+// and 0x00000f00 (Cilium).
 func NodeMark(index uint32) uint32 { return MarkTag | index&0xff | index>>8<<24 }
 
 // NodeTable returns the routing table that routes via a node.

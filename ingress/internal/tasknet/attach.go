@@ -26,7 +26,7 @@ import (
 // taskDevice is the name of a task's device in its network namespace.
 const taskDevice = "eth0"
 
-// carrierTimeout limits how long both ends of a veth may take to come up. The kernel processes some
+// carrierTimeout is the timeout for both ends of a veth to come up. The kernel processes some
 // carrier changes only once a second.
 const carrierTimeout = 3 * time.Second
 
@@ -233,7 +233,7 @@ func addHostRoutes(k *kernel.Handle, index int, t desired.Task) error {
 }
 
 // RemoveOldAddrs removes a running task's addresses in the networks that it has left, and the
-// routes to them. The kernel drops the routes that use them as the source.
+// routes to them. The kernel itself deletes the routes that use those addresses as their source.
 func RemoveOldAddrs(k *kernel.Handle, before, now desired.Task, netns string) error {
 	left := slices.DeleteFunc(desired.TaskAddrs(before), func(a netip.Addr) bool {
 		return slices.Contains(desired.TaskAddrs(now), a) || a.Unmap().Is6() && !k.IPv6

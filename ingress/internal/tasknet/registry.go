@@ -85,8 +85,8 @@ func (r *Registry) Remove(id string) {
 	r.detached[id] = true
 }
 
-// Observe updates the task's record from the kernel state, in which the task may be attached or
-// have extra addresses. It returns the record to compare t with, and whether there is one.
+// Observe updates the task's record with the results of Inspect: whether the task is attached, and
+// its extra addresses. It returns the record to compare t with, and whether there is one.
 func (r *Registry) Observe(t desired.Task, attached bool, extra []netip.Addr) (before desired.Task, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -116,7 +116,7 @@ func (r *Registry) IsDetached(id string) bool {
 	return r.detached[id]
 }
 
-// PruneDetached deletes the records of detached tasks that the want no longer lists.
+// PruneDetached deletes the records of detached tasks that the Want no longer lists.
 func (r *Registry) PruneDetached(w *desired.Want) {
 	named := make(map[string]bool)
 	for _, t := range w.Tasks {

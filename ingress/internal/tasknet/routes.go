@@ -21,7 +21,7 @@ type Route struct {
 	dst netip.Prefix
 	// src is the source address, unless the task chooses one.
 	src netip.Addr
-	// mtu is Network.MTU.
+	// mtu is the network's MTU; see desired.Network.
 	mtu int
 	// overhead is the number of bytes by which the route's MTU is below the device's.
 	overhead int

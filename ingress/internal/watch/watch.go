@@ -51,26 +51,26 @@ func routeGroups() []uint32 {
 
 // Watcher detects changes that other software makes to the kernel state.
 type Watcher struct {
-	netns   string // empty for that of the process
+	netns   string // empty for the process's namespace
 	log     *slog.Logger
-	noticed wait.Signal // holds one token if others may have changed the kernel
+	noticed wait.Signal // signaled if other software may have changed the kernel
 	// overlays are the VXLAN devices, once there are any.
 	overlays atomic.Pointer[kernel.Links]
 	// encryption is called when the WireGuard device may have changed.
 	encryption func()
 
 	mu        sync.Mutex
-	deletions []Deletion // since the last take
+	deletions []Deletion // since the last call of Take
 	others    bool       // state other than deletions may have changed
 }
 
-// New returns a watcher for a network namespace. It calls encryption when the WireGuard
-// device may have changed.
+// New returns a watcher for a network namespace. It calls the callback when the WireGuard device
+// may have changed.
 func New(netns string, log *slog.Logger, encryption func()) *Watcher {
 	return &Watcher{netns: netns, log: log, noticed: wait.NewSignal(), encryption: encryption}
 }
 
-// Changed returns a channel that is signaled when there are changes to take.
+// Changed returns a channel that is signaled when Take has changes to return.
 func (w *Watcher) Changed() <-chan struct{} { return w.noticed }
 
 // SetOverlays sets the VXLAN devices to watch.
@@ -78,7 +78,7 @@ func (w *Watcher) SetOverlays(on kernel.Links) { w.overlays.Store(&on) }
 
 // Deletion is an entry of ours that was deleted, possibly by us.
 type Deletion struct {
-	Route netstate.Route // if link is empty
+	Route netstate.Route // set if Link is empty
 	Link  string         // a task's veth
 }
 
@@ -105,8 +105,8 @@ func (w *Watcher) Take() (deletions []Deletion, others bool) {
 	return deletions, others
 }
 
-// Run signals w.noticed whenever other software may have changed our kernel state, until ctx is
-// done.
+// Run signals the Changed channel whenever other software may have changed our kernel state, until
+// ctx is done.
 func (w *Watcher) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	wg.Go(func() { w.WatchRoutes(ctx) })

@@ -20,7 +20,8 @@ import (
 // Port is the port on which the processes receive encrypted packets.
 const Port = 7947
 
-// serveEnv names the device that a process of a test serves.
+// serveEnv is the environment variable that makes the test binary serve WireGuard under the given
+// name.
 const serveEnv = "MUSTER_TEST_WIREGUARD"
 
 // Main must be called from TestMain of each package that starts such processes, because they

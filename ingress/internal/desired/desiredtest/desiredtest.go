@@ -84,8 +84,8 @@ func Services(services ...desired.Service) sharded.Map[desired.Service] {
 	return w.Services
 }
 
-// EncryptedExample has two nodes, of which one has a key, with a task each in an
-// encrypted network. With all, published ports are encrypted too.
+// EncryptedExample returns a desired state with two other nodes, each with a task in an encrypted
+// network. Only one of them has a key. If all is true, published ports are encrypted too.
 func EncryptedExample(all bool) *desired.Want {
 	in := func(k byte) []desired.Attachment {
 		return append(Attachments(netip.AddrFrom4([4]byte{10, 88, 0, k})), desired.Attachment{Network: "vault", Addrs: []netip.Addr{
@@ -116,7 +116,7 @@ func LabNetworks() []desired.Network {
 	}
 }
 
-// Addrs returns the IPv4 and the IPv6 address with a number in a network of the lab.
+// Addrs returns the IPv4 and IPv6 addresses with the given host number in one of the LabNetworks.
 func Addrs(network string, number int) []netip.Addr {
 	for _, n := range LabNetworks() {
 		if n.ID == network {

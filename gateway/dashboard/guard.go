@@ -17,7 +17,7 @@ import (
 const (
 	contentPolicy = "default-src 'none'; script-src 'self'; connect-src 'self'; img-src 'self'; " +
 		"base-uri 'none'; form-action 'self'; frame-ancestors 'none'; style-src 'self'"
-	// maxRequest limits a request's header and its body, each in bytes.
+	// maxRequest is the size limit in bytes for a request's header, and separately for its body.
 	maxRequest = 64 << 10
 )
 
@@ -49,7 +49,7 @@ func (s *Server) isOwnHost(hostPort string) bool {
 	return host == "localhost" || net.ParseIP(host) != nil || s.cert != nil && s.cert.leaf().VerifyHostname(host) == nil
 }
 
-// isWrite reports whether a request can change something. A WebSocket can.
+// isWrite reports whether a request can change state. A WebSocket upgrade counts as a write.
 func isWrite(r *http.Request) bool {
 	return r.Method != http.MethodGet && r.Method != http.MethodHead || len(r.Header.Values("Upgrade")) > 0
 }
@@ -58,8 +58,8 @@ func isWrite(r *http.Request) bool {
 func (s *Server) guard(rt route) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
-			// This is a shared link or a request triggered by another site. Require a click to
-			// distinguish them.
+			// The request comes from a shared link or was forged by another site. Only a real user will
+			// click through the notice.
 			writeNotice(w, http.StatusForbidden, view.Notice{Text: "This link was opened from another site.", Continue: r.URL.RequestURI()})
 			return
 		}
@@ -69,7 +69,7 @@ func (s *Server) guard(rt route) http.HandlerFunc {
 			} else {
 				ctx = call.AsUser(ctx, linkUser(who), r.RemoteAddr)
 			}
-			// Scripts can set no other header on a WebSocket.
+			// Browser scripts cannot set custom headers on a WebSocket, so they send it as the subprotocol.
 			verified := who.HasCSRF(cmp.Or(r.Header.Get("X-Csrf-Token"), r.Header.Get("Sec-WebSocket-Protocol")))
 			switch {
 			case isWrite(r) && !verified:
@@ -94,10 +94,10 @@ func (s *Server) guard(rt route) http.HandlerFunc {
 	}
 }
 
-// linkUser returns the user name recorded for the calls of a session that was started with a link.
+// linkUser returns the user name to record for the calls of a session started with a one-time link.
 func linkUser(who *session.Session) string { return "dashboard:" + who.Role.String() }
 
-// audit records a rejected request. who is nil without a session.
+// audit records a rejected request. The session is nil if the request has none.
 func (s *Server) audit(r *http.Request, who *session.Session, why string) {
 	p := call.Principal{Kind: call.Anonymous, Addr: r.RemoteAddr}
 	switch {

@@ -23,7 +23,7 @@ import (
 
 const (
 	origin = "http://127.0.0.1:2378"
-	// admitted is the status of a request that passes the guard: these tests have no cluster.
+	// admitted is the status of a request that passes the guard. It then fails, as there is no cluster.
 	admitted = http.StatusBadGateway
 )
 
@@ -38,7 +38,7 @@ func newServer(t *testing.T, addr string, cfg Config) *Server {
 	return s
 }
 
-// send sends a request as a session's pages do, with the given headers as overrides.
+// send sends a request with the headers that a signed-in page would send. headers overrides them.
 func send(s *Server, role session.Role, request string, headers ...string) *httptest.ResponseRecorder {
 	who := s.sessions.Redeem(s.sessions.Issue(role))
 	method, path, _ := strings.Cut(request, " ")
@@ -116,7 +116,7 @@ func TestViewersCannotLockAdminsOut(t *testing.T) {
 func TestLinkSignsInOnce(t *testing.T) {
 	s := newServer(t, "0.0.0.0:2378", Config{StateDir: t.TempDir(), Hostname: "m1"})
 	link := s.Link(session.Viewer, "192.0.2.1").GetUrl()
-	s.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, link, nil)) // a preview
+	s.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, link, nil)) // a link preview must not consume the token
 	login, form, _ := strings.Cut(link, "?")
 	for _, want := range []string{`^200 __Host-muster-2378=\w{26}; .*HttpOnly; Secure; SameSite=Strict$`, `^401 $`} {
 		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, login, strings.NewReader(form))

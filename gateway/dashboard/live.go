@@ -47,7 +47,7 @@ func page(subject view.Finder, content view.Content) handler {
 }
 
 // follow sends a page whenever it changes, until ctx is done or the client disconnects. Nothing is
-// queued, so a slow client skips states.
+// queued, so a slow client skips intermediate versions of the page.
 func follow(ctx context.Context, out *eventWriter, conn grpc.ClientConnInterface, load func(context.Context) *view.Page) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -63,7 +63,7 @@ func follow(ctx context.Context, out *eventWriter, conn grpc.ClientConnInterface
 		}
 		rest := max(restFactor*time.Since(began), minRest)
 		if p.Err != nil && p.Data == nil {
-			rest = min(rest, pingInterval) // the time was spent waiting for a leader
+			rest = min(rest, pingInterval) // the load was slow because it waited for a leader
 		}
 		keepAlive(ctx, out, rest)
 		awaitChange(ctx, p.Refresh-rest, changed)
@@ -73,11 +73,12 @@ func follow(ctx context.Context, out *eventWriter, conn grpc.ClientConnInterface
 	}
 }
 
-// keepAlive waits for rest and sends pings so that the browser does not consider the stream dead.
+// keepAlive sleeps for the given delay. It sends pings meanwhile, so that the browser does not consider
+// the stream dead.
 func keepAlive(ctx context.Context, out *eventWriter, rest time.Duration) {
 	for ; rest > pingInterval && ctx.Err() == nil; rest -= pingInterval {
 		wait.Sleep(ctx, pingInterval)
-		_ = out.send("ping", "") // sendPage will fail too
+		_ = out.send("ping", "") // the next sendPage reports the error
 	}
 	wait.Sleep(ctx, rest)
 }
@@ -93,7 +94,7 @@ func awaitChange(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 // watch signals when the cluster has events that match the filters.
 func watch(ctx context.Context, conn grpc.ClientConnInterface, filters []string) <-chan struct{} {
 	changed := wait.NewSignal()
-	signal := func(r *eventspb.WatchEventsResponse) error { //nolint:unparam // the shape that Follow calls
+	signal := func(r *eventspb.WatchEventsResponse) error { //nolint:unparam // FollowEvents requires this signature
 		if len(r.GetEvents()) > 0 {
 			changed.Notify()
 		}

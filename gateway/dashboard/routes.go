@@ -80,7 +80,7 @@ func (s *Server) register() {
 	}
 }
 
-// allows reports whether the role may send such a request.
+// allows reports whether the role may send a request with the given method and path.
 func (s *Server) allows(role session.Role, method, path string) bool {
 	_, pattern := s.mux.Handler(&http.Request{Method: method, URL: &url.URL{Path: path}})
 	needed, ok := s.roles[pattern]

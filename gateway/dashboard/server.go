@@ -47,9 +47,9 @@ type Config struct {
 	// session.
 	Connect func() (grpc.ClientConnInterface, error)
 	// Users lets the cluster's users sign in with their tokens. Connect must then use the daemon's
-	// socket, the only place where a call can act as a user.
+	// socket, because only calls on that socket can act on behalf of a user.
 	Users bool
-	// Refused is notified of the changes and sign-ins that the dashboard itself rejects; may be nil.
+	// Refused is notified of each write or sign-in that the dashboard itself rejects. It may be nil.
 	Refused audit.Refuser
 	Log     *slog.Logger
 }
@@ -60,7 +60,7 @@ type Server struct {
 	cert     *certificate // nil without TLS
 	sessions session.Store
 	mux      http.ServeMux
-	roles    map[string]session.Role // by pattern
+	roles    map[string]session.Role // required role by route pattern
 	requests [session.Admin + 1]atomic.Int32
 }
 
@@ -105,8 +105,8 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) (err error) {
 	return fmt.Errorf("serve the dashboard: %w", err)
 }
 
-// Link returns a URL that starts one session with the role. nodeAddr, which may be empty, is the
-// host's IP address for a dashboard that listens on all addresses.
+// Link returns a one-time URL that starts a session with the given role. If the dashboard listens on all
+// addresses, nodeAddr is the host IP address to use in the URL. It may be empty.
 func (s *Server) Link(role session.Role, nodeAddr string) *nodepb.CreateDashboardLinkResponse {
 	host := s.cfg.Addr.Addr().String()
 	if s.cfg.Addr.Addr().IsUnspecified() {

@@ -22,7 +22,7 @@ const (
 	// outputWindow is the maximum number of output messages that the browser has not drawn yet. A
 	// WebSocket alone buffers everything, and Ctrl-C would appear unresponsive behind the backlog.
 	outputWindow = 32
-	// inputQueue is how many messages, of at most 32 KiB, may wait for the command.
+	// inputQueue is the maximum number of input messages queued for the command. Each has at most 32 KiB.
 	inputQueue = 256
 )
 
@@ -144,7 +144,7 @@ func (t *terminal) resize(ctx context.Context, sessionID, to string) {
 }
 
 func (t *terminal) write(ctx context.Context, kind websocket.MessageType, data []byte) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout) // as for Read
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), writeTimeout) // cancellation would close the socket
 	defer cancel()
 	return t.socket.Write(ctx, kind, data)
 }

@@ -31,8 +31,8 @@ func newEventWriter(w http.ResponseWriter, r *http.Request) *eventWriter {
 	return e
 }
 
-// sendPage sends "page" with new content, or "same". While the cluster is not responding, it sends
-// "stale" with the reason, and the browser keeps its current content.
+// sendPage sends the event "page" if the content has changed, and "same" if not. While the cluster is not
+// responding, it sends "stale" with the reason, and the browser keeps its current content.
 func (e *eventWriter) sendPage(p *view.Page) error {
 	html, err := p.Main()
 	switch {

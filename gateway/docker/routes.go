@@ -1,5 +1,5 @@
-// Package docker serves Docker's Engine API, so that Docker's tools work with muster.
-// It is a client of the daemon's socket, like a command. See DESIGN.md.
+// Package docker serves Docker's Engine API, so that Docker's tools work with muster. Like the CLI, it is
+// a client of the daemon's socket. See DESIGN.md.
 package docker
 
 import (

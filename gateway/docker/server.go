@@ -31,7 +31,7 @@ type Server struct {
 	Dial func(ctx context.Context) (net.Conn, error)
 	// Socket must be accessible only to root.
 	Socket net.Listener
-	// Remote is served with TLS; nil serves the socket only.
+	// Remote is the listener that is served with TLS. If it is nil, only Socket is served.
 	Remote net.Listener
 	TLS    TLS
 	Log    *slog.Logger
@@ -58,7 +58,7 @@ func (s Server) serve(ctx context.Context, l net.Listener, handler http.Handler)
 	server := &http.Server{
 		Handler: handler, BaseContext: func(net.Listener) context.Context { return ctx },
 		ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
-		ErrorLog: slog.NewLogLogger(s.Log.Handler(), slog.LevelDebug), // anybody can fail a handshake
+		ErrorLog: slog.NewLogLogger(s.Log.Handler(), slog.LevelDebug), // any client can cause handshake errors
 	}
 	context.AfterFunc(ctx, func() { _ = server.Close() })
 	if err := server.Serve(l); ctx.Err() == nil {

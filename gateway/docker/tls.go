@@ -22,7 +22,7 @@ import (
 // TLS names the PEM files used to serve the API over TCP. They are read on each use, so they can be
 // replaced without a restart.
 type TLS struct {
-	// CertFile and KeyFile are the server's certificate.
+	// CertFile and KeyFile are the server's certificate and private key.
 	CertFile, KeyFile string
 	// ClientCA holds the CAs whose client certificates grant full access. Without it, only the
 	// cluster's users are admitted.
@@ -57,7 +57,7 @@ func (t TLS) config(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		ClientAuth: tls.RequireAnyClientCert,
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			if _, ok := mtls.UserKey(cs); ok {
-				return nil // guard checks it against the cluster
+				return nil // guard verifies the user's key with the cluster
 			}
 			return t.audit(hello.Context(), hello.Conn.RemoteAddr().String(), t.verifyChain(cs.PeerCertificates))
 		},
@@ -83,7 +83,7 @@ func (t TLS) clientCAs() (*x509.CertPool, error) {
 // verify checks a client's chain on each request, because a connection can outlive its certificate
 // or the trust in its CA.
 func (t TLS) verify(chain []*x509.Certificate) error {
-	// Otherwise the cluster's root, given as ClientCA, would make every worker root.
+	// Reject node certificates. If ClientCA were the cluster's root CA, any worker would get full access.
 	if _, err := mtls.FromCertificate(chain[0]); err == nil {
 		return errors.New("a node certificate does not grant access to the Docker API")
 	}
@@ -125,7 +125,7 @@ func (t TLS) admit(ctx context.Context, local nodepb.LocalServiceClient, cs tls.
 		return ctx, err
 	}
 	certificate := cs.PeerCertificates[0]
-	// With the prefix, no certificate can pose as root.
+	// The "cert:" prefix prevents a certificate from impersonating root.
 	name := cmp.Or(certificate.Subject.CommonName, certificate.SerialNumber.Text(16))
 	return call.AsUser(ctx, fmt.Sprintf("cert:%.90s", url.QueryEscape(name)), addr), t.audit(ctx, addr, t.verify(cs.PeerCertificates))
 }

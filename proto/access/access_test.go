@@ -103,7 +103,7 @@ func TestNodeSetting(t *testing.T) {
 	}
 }
 
-// A new field of a spec must not be open to deployers by oversight.
+// A new spec field must be reviewed, so that deployers are not allowed to set it by accident.
 func TestEveryFieldOfASpecWasJudged(t *testing.T) {
 	for m, judged := range map[proto.Message]string{
 		&clusterpb.ServiceSpec{}: `name labels task replicated global replicated_job global_job update rollback ports priority

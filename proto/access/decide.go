@@ -20,8 +20,8 @@ type Object struct {
 	Kind   string
 	Name   string
 	Labels map[string]string
-	// Unclaimed marks a volume that does not exist yet. Services adopt a volume by its
-	// name alone, so the scope of a stack covers only names with that stack's prefix.
+	// Unclaimed marks a volume that does not exist yet. Services refer to a volume only by name, so a
+	// stack scope covers such a volume only if its name has the stack's prefix.
 	Unclaimed bool
 }
 
@@ -55,7 +55,7 @@ func Allows(u *clusterpb.User, p Permission, o Object) bool {
 // AllowsAll reports whether the user has a permission for every object.
 func AllowsAll(u *clusterpb.User, p Permission) bool { return allows(u, p, unscoped) }
 
-// Check returns PermissionDenied if the user does not have the permission for any object.
+// Check returns PermissionDenied unless the user has the permission for at least one object.
 func Check(u *clusterpb.User, p Permission) error {
 	if allows(u, p, always) {
 		return nil
@@ -80,8 +80,8 @@ func CheckObject(u *clusterpb.User, p Permission, o Object) error {
 	return deny(u, fmt.Sprintf("%s %s needs the role %s with a scope that covers it", o.Kind, text.Quote(o.Name), RoleName(p.Role())))
 }
 
-// CheckAdmin rejects a setting, such as "a bind mount", unless the user is an admin. It returns nil
-// if what is empty.
+// CheckAdmin rejects an admin-only setting unless the user is an admin. The second argument describes the
+// setting, such as "a bind mount". If it is empty, CheckAdmin returns nil.
 func CheckAdmin(u *clusterpb.User, what string) error {
 	if what == "" || IsAdmin(u) {
 		return nil

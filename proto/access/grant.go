@@ -11,7 +11,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// The roles. Each includes those before it.
+// The roles, lowest first. Each role includes the permissions of the lower roles.
 const (
 	Viewer   = clusterpb.Role_ROLE_VIEWER
 	Deployer = clusterpb.Role_ROLE_DEPLOYER
@@ -121,7 +121,7 @@ func ValidateGrant(g *clusterpb.Grant) error {
 	return nil
 }
 
-// isWord reports whether s is one or more ASCII letters, digits and characters of extra.
+// isWord reports whether s is non-empty and has only ASCII letters, digits and the given extra characters.
 func isWord(s, extra string) bool {
 	return s != "" && strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"+extra) == ""
 }

@@ -17,8 +17,9 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// The functions here name a setting that only admins may use, for [CheckAdmin], or return
-// "". They follow the baseline of Kubernetes' Pod Security Standards.
+// Each function in this file returns a description of a setting that only admins may use, or "" if there
+// is none. Pass the result to [CheckAdmin]. The rules follow the baseline profile of Kubernetes' Pod
+// Security Standards.
 
 // TaskPrivilege names a setting that gives a task privileges on its node. The task's volumes and
 // networks may grant additional privileges.
@@ -72,7 +73,7 @@ func limitsPrivilege(r *clusterpb.Resources) string {
 // VolumePrivilege names a setting that exposes part of the node to tasks that mount the volume.
 func VolumePrivilege(v *clusterpb.VolumeSpec) string {
 	for _, value := range v.GetOptions() {
-		if strings.Contains(value, ".Service.Labels") { // setting the labels would control the options
+		if strings.Contains(value, ".Service.Labels") { // a user who sets the labels would control the options
 			return "volume options templated from labels"
 		}
 	}
@@ -103,7 +104,7 @@ func NetworkPrivilege(n *clusterpb.NetworkSpec) string {
 
 // NetworkSetting names a setting that only admins may use when creating a network.
 func NetworkSetting(n *clusterpb.NetworkSpec) string {
-	if len(n.GetSubnets()) > 0 { // it could capture traffic meant for other hosts
+	if len(n.GetSubnets()) > 0 { // a chosen subnet could capture traffic meant for other hosts
 		return "a custom subnet"
 	}
 	return NetworkPrivilege(n)
@@ -125,8 +126,8 @@ func NodeSetting(old, next *clusterpb.Node) string {
 	return ""
 }
 
-// ServiceSetting names a setting that next adds to old and that only admins may introduce. old may
-// be nil. These settings give a service's code no privileges, so other users may keep them.
+// ServiceSetting names an admin-only setting that an update from old to next introduces. old may be nil.
+// These settings give a service's code no privileges, so other users may keep existing ones.
 func ServiceSetting(old, next *clusterpb.Service) string {
 	for _, p := range next.GetSpec().GetPorts() {
 		kept := slices.ContainsFunc(old.GetSpec().GetPorts(), func(was *clusterpb.Port) bool { return proto.Equal(was, p) })
@@ -138,17 +139,17 @@ func ServiceSetting(old, next *clusterpb.Service) string {
 	switch {
 	case shipsLogs(driver) && !proto.Equal(driver, old.GetSpec().GetTask().GetLog()):
 		return "the log driver " + logdriver.Name(driver)
-	case server != "" && server != metricServer(old): // the leader would call it
+	case server != "" && server != metricServer(old): // the leader would send requests to that server
 		return "a metrics server"
-	case next.GetSpec().GetPriority() > max(0, old.GetSpec().GetPriority()): // it would preempt others
+	case next.GetSpec().GetPriority() > max(0, old.GetSpec().GetPriority()): // the service could preempt other services
 		return "a raised priority"
 	}
 	return ""
 }
 
-// isSystemPort reports whether publishing a port could shadow a host daemon such as sshd. Users
-// expect Docker's API and the dashboard on 2375 to 2378. "muster dashboard" serves on loopback,
-// which the cluster does not track.
+// isSystemPort reports whether publishing a port could shadow a host daemon such as sshd. This includes
+// 2375 to 2378, where users expect Docker's API and the dashboard. The cluster does not track the
+// loopback port that "muster dashboard" listens on.
 func isSystemPort(n uint32) bool {
 	return 0 < n && n < 1024 && n != 80 && n != 443 || 2375 <= n && n <= 2378
 }

@@ -47,8 +47,8 @@ func ValidateUser(u *clusterpb.User) error {
 	return nil
 }
 
-// WithCredential returns a copy of u with c added, valid from now for ttl, and with expired
-// credentials removed.
+// WithCredential returns a copy of u with c added and expired credentials removed. The new credential is
+// valid for ttl, starting at now.
 func WithCredential(u *clusterpb.User, c *clusterpb.Credential, ttl time.Duration, now time.Time) (*clusterpb.User, error) {
 	switch {
 	case !userkey.IsID(c.GetId()):
@@ -96,8 +96,8 @@ func Expired(c *clusterpb.Credential, now time.Time) bool {
 	return !now.Before(c.GetExpiresAt().AsTime())
 }
 
-// CheckCredential returns Unauthenticated for a credential that is not valid at now. u is its
-// owner, or nil if it has none.
+// CheckCredential returns Unauthenticated if the credential is not valid at the given time. u is the
+// credential's owner, or nil if it has none.
 func CheckCredential(u *clusterpb.User, id string, now time.Time) error {
 	var why string
 	switch c := Credential(u, id); {

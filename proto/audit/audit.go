@@ -80,8 +80,8 @@ func Attribute(ctx context.Context, method string) *callpb.Attribution {
 	return a
 }
 
-// Proposer returns the attribution of a command that is proposed in ctx. It is nil unless
-// ctx serves an audited call of the leader and the cluster's state format has the field.
+// Proposer returns the attribution for a raft command that is proposed in ctx. It returns nil unless ctx
+// belongs to an audited call that the leader serves and the cluster's state format supports attributions.
 func Proposer(ctx context.Context, c *clusterpb.Cluster) *callpb.Attribution {
 	method, _ := grpc.Method(ctx)
 	if rule, _ := call.Lookup(method); !rule.Audited || !rule.Leader || format.Of(c) < format.Second {
@@ -90,8 +90,8 @@ func Proposer(ctx context.Context, c *clusterpb.Cluster) *callpb.Attribution {
 	return Attribute(ctx, method)
 }
 
-// Committed notifies the node that received the call in ctx that a command with its [Proposer] is
-// committed, so that the node does not add its own record.
+// Committed signals that the call in ctx has committed a raft command with its [Proposer] attribution.
+// The node that received the call then does not write its own audit record.
 func Committed(ctx context.Context, c *clusterpb.Cluster) {
 	if Proposer(ctx, c) != nil {
 		call.SetRecorded(ctx)
@@ -105,11 +105,11 @@ const (
 	Dashboard = "Dashboard"
 )
 
-// Refuser records that the daemon's HTTP server named server denied a request without making a
-// call. why must not contain caller input. A Refuser never blocks.
+// Refuser records that one of the daemon's HTTP servers denied a request before making any gRPC call. The
+// reason must not contain caller input. A Refuser never blocks.
 type Refuser func(ctx context.Context, who call.Principal, server, why string)
 
-// Refuse calls f, which is nil where there is no audit log.
+// Refuse calls f unless it is nil, which means that there is no audit log.
 func (f Refuser) Refuse(ctx context.Context, who call.Principal, server, why string) {
 	if f != nil {
 		f(ctx, who, server, why)

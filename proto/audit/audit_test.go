@@ -100,7 +100,7 @@ func TestNoteCarriesARecord(t *testing.T) {
 	if got := FromNote(ToNote(r)); !proto.Equal(got, r) {
 		t.Errorf("got %v", got)
 	}
-	r.Id = "12-18a" // the ID of a committed change, which the copy would hide
+	r.Id = "12-18a" // a forged ID of a committed change, which it could otherwise hide
 	if got := FromNote(ToNote(r)); got != nil {
 		t.Errorf("got %v", got)
 	}

@@ -15,7 +15,7 @@ import (
 // Size limits of a record, in bytes.
 const (
 	maxText    = 512
-	maxName    = 128 // of each part of an attribution
+	maxName    = 128 // for each field of an attribution
 	maxRequest = 4 << 10
 	// maxObjects is enough to name each object of the largest stack.
 	maxObjects = 160 << 10

@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/proto/event"
 )
 
-// maxFilters limits the work that one reader causes for each record.
+// maxFilters limits the number of filters, and thus the work per record that one reader can cause.
 const maxFilters = 100
 
 // FilterKeys lists the keys that ParseFilter accepts.
@@ -22,8 +22,8 @@ func FilterKeys() []string {
 	return []string{"credential", "method", "node", "object", "result", "source", "user"}
 }
 
-// Filter selects records. The zero value selects all. A record must match one value of each key. A
-// gap may hide any record, so only the keys result and node can exclude it.
+// Filter selects records. The zero value selects all. A record must match one value of each key. A gap
+// record could replace any missing record, so only the keys "result" and "node" can exclude it.
 type Filter struct{ values map[string][]string }
 
 // ParseFilter reads at most 100 terms of the form KEY=VALUE. Its error is an InvalidArgument.
@@ -96,7 +96,8 @@ func matches(r *auditpb.Record, key, want string) bool {
 	return concerns(r, want)
 }
 
-// concerns reports whether a record names an object, a task of it, or has the name in its request.
+// concerns reports whether a record mentions the wanted object: as one of its objects, through one of the
+// object's tasks, or by name in its request.
 func concerns(r *auditpb.Record, want string) bool {
 	for _, o := range r.GetObjects() {
 		if event.Names(want, o.GetId(), o.GetName()) || want == o.GetType()+"/"+o.GetName() ||

@@ -28,8 +28,8 @@ var shownFields = strings.Fields( //nolint:gochecknoglobals // a constant
 	taints target task task_id time_zone tls_sans to tolerations user username_claim version CreateDashboardLinkRequest.role
 	Grant.labels NodeSpec.labels`)
 
-// storedFields are shown only once they are stored. Validation keeps keys out of them, but a
-// rejected request may contain one.
+// storedFields are shown in stored objects but not in requests. Validation keeps private keys out of
+// these fields, but a rejected request may contain one.
 var storedFields = []protoreflect.FullName{ //nolint:gochecknoglobals // a constant
 	"cluster.v1.BackupSpec.destination", "cluster.v1.BackupSpec.recipients", "cluster.v1.BackupSpec.s3_endpoint",
 }
@@ -96,9 +96,9 @@ func withoutLists(m protoreflect.Message) protoreflect.Message {
 	return short
 }
 
-// Reason returns the part of a call's error that a record may contain. Errors quote rejected input,
-// so this is only the error kind, except for a denial that repeats no redacted part of the request.
-// request may be nil.
+// Reason returns the part of a call's error that is safe to record. Errors quote rejected input, so this
+// is normally only the error kind. The message of a denial is kept if it contains no redacted part of the
+// request. The request may be nil.
 func Reason(err error, request proto.Message) string {
 	switch why := line(err.Error()); {
 	case call.IsNoLeader(err):

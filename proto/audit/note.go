@@ -63,7 +63,7 @@ func FromNote(n *eventspb.Note) *auditpb.Record {
 		n.GetAction() == Gap || !slices.Contains(Results(), n.GetAction()) {
 		return nil
 	}
-	omitted, _ := strconv.ParseUint(a["omitted"], 10, 31) // 0 if there is none
+	omitted, _ := strconv.ParseUint(a["omitted"], 10, 31) // 0 if the attribute is missing
 	r := &auditpb.Record{
 		Time: timestamppb.New(at), Id: n.GetId(), Result: n.GetAction(), Error: n.GetReason(), Request: make(map[string]string), Omitted: uint32(omitted),
 		Call: &callpb.Attribution{Method: a["method"], User: n.GetOrigin().GetUser(), Credential: a["credential"], Source: a["source"], RequestId: a["requestID"]},

@@ -50,14 +50,14 @@ func Clamp(p *clusterpb.AutoscalePolicy, replicas uint32) uint32 {
 	return min(max(replicas, p.GetMin()), p.GetMax())
 }
 
-// OnDemand reports whether nodes hold connections to the service while none of its tasks accepts
-// any, instead of rejecting them.
+// OnDemand reports whether nodes hold connections open, instead of rejecting them, while no task of the
+// service accepts connections.
 func OnDemand(svc *clusterpb.Service) bool {
 	p := Policy(svc)
 	return p != nil && p.GetMin() == 0 && !svc.GetPausedToZero() && hasStableAddress(svc.GetSpec())
 }
 
-// Asleep reports whether the service has no replicas, and a connection starts one.
+// Asleep reports whether the service is scaled to zero and starts a replica on the next connection.
 func Asleep(svc *clusterpb.Service) bool { return OnDemand(svc) && spec.Replicas(svc.GetSpec()) == 0 }
 
 // hasStableAddress reports whether clients have an address to connect to while the service has no
@@ -80,8 +80,8 @@ func FullMemory(t *clusterpb.TaskSpec) int64 {
 	return allotted(t, (*clusterpb.Resources).GetMemoryBytes)
 }
 
-// allotted adds up the limit, or else the reservation, of the main container and of
-// each sidecar. It is 0 if the main container has neither.
+// allotted sums a resource over the main container and all sidecars. It uses each container's limit, or
+// its reservation if it has no limit. The sum is 0 if the main container has neither.
 func allotted(t *clusterpb.TaskSpec, amount func(*clusterpb.Resources) int64) (sum int64) {
 	for i, c := range t.GetContainers() {
 		one := pod.NarrowSpec(t, i)

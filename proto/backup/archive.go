@@ -67,7 +67,7 @@ func Write(to io.Writer, m Manifest, writeState func(io.Writer) error) error {
 	if _, err := fmt.Fprintf(summed, "%s%d\n%s\n", Magic, version, manifest); err != nil {
 		return err
 	}
-	// One goroutine: a backup leaves the leader's other cores to the cluster.
+	// Use one goroutine, so that a backup does not occupy the leader's other cores.
 	z, err := zstd.NewWriter(summed, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(window))
 	if err != nil {
 		return fmt.Errorf("prepare compression: %w", err)
@@ -90,7 +90,7 @@ func Verify(from io.Reader) (Manifest, error) {
 // Read reads an archive to its end and streams the snapshot to readState. The data that readState
 // received may be trusted only after Read returns nil.
 //
-// Errors of from are returned unchanged. Input that is not an archive, or is corrupt, yields
+// Errors from the reader are returned unchanged. Input that is not an archive, or is corrupt, yields
 // InvalidArgument. An archive of a newer version yields FailedPrecondition.
 func Read(from io.Reader, readState func(Manifest, io.Reader) error) (Manifest, error) {
 	return read(from, maxState, readState)
@@ -110,7 +110,7 @@ func read(from io.Reader, limit int64, readState func(Manifest, io.Reader) error
 	defer z.Close()
 	snapshot := &io.LimitedReader{R: z, N: limit + 1}
 	refusal := readState(m, snapshot)
-	// Keep reading: corruption would better explain any error from readState.
+	// Read to the end even if readState failed, because a corrupt archive is the more useful error.
 	_, err = io.Copy(io.Discard, snapshot)
 	switch {
 	case src.err != nil:
@@ -192,7 +192,7 @@ func (c *content) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// intact reports whether exactly the checksum of what was read is left.
+// intact reports whether the remaining bytes are exactly the checksum of the data read so far.
 func (c *content) intact() bool {
 	rest, _ := c.from.Peek(sha256.Size + 1) // a short read with an error is expected
 	return bytes.Equal(rest, c.sum.Sum(nil))

@@ -24,7 +24,7 @@ func DueAfter(spec *clusterpb.BackupSpec, t time.Time) time.Time {
 			return next
 		}
 	}
-	// For example, the time zone is unknown to this version. Too many backups are safer than too few.
+	// Fall back to daily, for example if the time zone is unknown. Too many backups are safer than too few.
 	return t.Add(24 * time.Hour)
 }
 
@@ -45,8 +45,8 @@ func NextAttempt(b *clusterpb.BackupSchedule) time.Time {
 	return time.Time{}
 }
 
-// NextAttemptIn is [NextAttempt] for the schedule of a cluster, but the zero time if the
-// last backup is [Outdated] and no attempt to replace it has failed yet.
+// NextAttemptIn is like [NextAttempt] for a cluster's schedule. It returns the zero time, meaning
+// immediately, if the last backup is [Outdated] and no attempt to replace it has failed yet.
 func NextAttemptIn(c *clusterpb.Cluster) time.Time {
 	if c.GetBackups().GetFailures() == 0 && Outdated(c) != "" {
 		return time.Time{}
@@ -54,11 +54,13 @@ func NextAttemptIn(c *clusterpb.Cluster) time.Time {
 	return NextAttempt(c.GetBackups())
 }
 
-// Outdated returns why the cluster's nodes would reject a restore of the last scheduled backup, or
-// "". Setting a schedule clears its last success, so only the end of a CA rotation leaves a backup
-// that is older than the schedule's version.
+// Outdated returns the reason why the cluster's nodes would reject a restore of the last scheduled
+// backup, or "" if they would accept it.
+//
+// Setting a schedule clears its last success. A backup that is older than the schedule's version can
+// therefore only result from a completed CA rotation.
 func Outdated(c *clusterpb.Cluster) string {
-	// A file name ends with the log index of its state.
+	// A backup's file name ends with the raft log index of its state.
 	name := strings.TrimSuffix(c.GetBackups().GetLastSuccess().GetName(), ".age")
 	switch index, err := strconv.ParseUint(name[strings.LastIndex(name, "-")+1:], 10, 64); {
 	case err != nil:

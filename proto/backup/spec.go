@@ -61,7 +61,7 @@ func validateDestination(s *clusterpb.BackupSpec) error {
 		return invalid("destination %s is a directory: an S3 endpoint, region or secret requires s3://BUCKET[/PREFIX]", text.Quote(to))
 	case !isS3:
 		return text.CheckLine("destination", to)
-	case strings.Contains(to, "@"): // not shown, as it may hold a password
+	case strings.Contains(to, "@"): // do not quote the destination, which may contain a password
 		return invalid("the destination contains an @: store the access key in a secret and specify it with --s3-secret")
 	case !bucketName.MatchString(bucket):
 		return invalid("bucket %s: use 3 to 255 letters, digits, dots, dashes and underscores; specify the server with --s3-endpoint", text.Quote(bucket))

@@ -6,9 +6,9 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// A worker whose node has the label AccessLabel with the value AccessRead is a [Reader].
-// Only managers write a node's labels. As a label, the grant can also be set by Docker's
-// tools and be named in the constraint of the service that needs it.
+// A worker whose node has the label AccessLabel with the value AccessRead is a [Reader]. Only managers
+// can write a node's labels. Because the grant is a label, Docker's tools can set it, and a service that
+// needs it can name it in a placement constraint.
 const (
 	AccessLabel = "muster.access"
 	AccessRead  = "read"

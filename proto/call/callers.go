@@ -19,11 +19,11 @@ const (
 	// Local callers came through the unix socket of a node's daemon, which only
 	// root can open.
 	Local
-	// Reader is a worker that has been granted read access ([GrantsRead]). It
-	// appears in rules only: its principal is a Worker.
+	// Reader is a worker that has been granted read access ([GrantsRead]). It is used only in rules. The
+	// principal of such a caller has the kind Worker.
 	Reader
-	// Person callers presented a user's credential. Rules do not list them and specify a
-	// [Rule.Permission] instead.
+	// Person callers presented a user's credential. A rule does not list Person among its callers. It
+	// specifies a [Rule.Permission] instead.
 	Person
 )
 
@@ -34,7 +34,7 @@ const (
 )
 
 // kinds maps each kind of caller to its proto enum value and display name.
-var kinds = []struct { //nolint:gochecknoglobals // a table that nobody changes
+var kinds = []struct { //nolint:gochecknoglobals // read-only table
 	set  Callers
 	word callpb.Caller
 	name string

@@ -25,8 +25,8 @@ func Forward(ctx context.Context) (context.Context, error) {
 	return metadata.NewOutgoingContext(ctx, md), nil
 }
 
-// IsForwarded reports whether a manager forwarded the call that ctx serves. Any caller can forge
-// this until [Strip] has been applied.
+// IsForwarded reports whether a manager forwarded the call that ctx serves. Any caller can forge the
+// metadata, so the result is reliable only after [Strip] has been applied.
 func IsForwarded(ctx context.Context) bool {
 	md, _ := metadata.FromIncomingContext(ctx)
 	return len(md.Get(principalKey)) > 0

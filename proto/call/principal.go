@@ -115,7 +115,7 @@ func decode(data string) (Principal, error) {
 
 type contextKey struct{}
 
-// NewContext returns a context in which p makes the call.
+// NewContext returns a context that carries p as the caller.
 func NewContext(ctx context.Context, p Principal) context.Context {
 	return context.WithValue(ctx, contextKey{}, p)
 }

@@ -92,7 +92,7 @@ func TestForwardReplacesClaims(t *testing.T) {
 	}
 }
 
-// TestNobodyFoundOut checks that the caller is anonymous in a handler with no gate in front of it.
+// TestNobodyFoundOut checks that the caller is anonymous if no server has authenticated it.
 func TestNobodyFoundOut(t *testing.T) {
 	if p := From(t.Context()); p != (Principal{Kind: Anonymous}) {
 		t.Errorf("the caller is %+v", p)

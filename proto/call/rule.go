@@ -27,9 +27,9 @@ type Rule struct {
 	// Permission is the permission that a [Person] needs (proto/access). If it is empty, no Person
 	// may call the method.
 	Permission string
-	// Audited methods have every call recorded in the audit log. For other methods only denials are
-	// recorded. Unless its proto file overrides this, a method is audited if it writes, or if users
-	// can call it and its permission allows more than viewing.
+	// Audited is set if every call is recorded in the audit log. For other methods only denials are
+	// recorded. By default a method is audited if it writes, or if users can call it and its permission
+	// allows more than viewing. The proto file can override the default.
 	Audited bool
 }
 
@@ -83,7 +83,7 @@ func ruleOf(method protoreflect.MethodDescriptor) (r Rule, ok bool) {
 	return r, known
 }
 
-// isViewOnly reports whether a permission yields neither secrets nor the data of tasks.
+// isViewOnly reports whether a permission is read-only and exposes neither secrets nor the data of tasks.
 func isViewOnly(permission string) bool {
 	verb, _, _ := strings.Cut(permission, " ")
 	return verb == "read" || verb == "logs" || verb == "resolve" || verb == "trace"

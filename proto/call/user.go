@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// The metadata keys of the user that a caller on the local socket acts for, and of its address.
+// The metadata keys for the name and address of the user that a caller on the local socket acts for.
 const userKey, userAddrKey = "muster-user", "muster-user-addr"
 
 var userName = regexp.MustCompile(`^[[:print:]]+$`)
@@ -19,8 +19,8 @@ var userName = regexp.MustCompile(`^[[:print:]]+$`)
 // maxUser limits a user name, in bytes.
 const maxUser = 100
 
-// AsUser returns a context whose calls over the local socket are attributed to a user at addr that
-// the caller has authenticated. It does not affect authorization.
+// AsUser returns a context whose calls over the local socket are attributed to the named user at addr.
+// The caller must have authenticated that user. AsUser does not affect authorization.
 func AsUser(ctx context.Context, name, addr string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, userKey, name, userAddrKey, addr)
 }
@@ -59,8 +59,8 @@ func AsPerson(ctx context.Context, credentialID, addr string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, personKey, credentialID+" "+addr)
 }
 
-// ActingCredential returns the id that ctx was given by [AsPerson], or "" if its calls have
-// root's rights.
+// ActingCredential returns the credential ID that [AsPerson] set in ctx. It returns "" if the calls made
+// with ctx have root's permissions.
 func ActingCredential(ctx context.Context) string {
 	md, _ := metadata.FromOutgoingContext(ctx)
 	values := md.Get(personKey)

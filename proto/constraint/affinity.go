@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// keyService is the key of an affinity to nodes with tasks of a service.
+	// keyService is the affinity key that selects nodes by the services that run on them.
 	keyService = "service"
 	weightKey  = ",weight="
 	// maxWeight is the largest affinity weight. It already outweighs any number of replicas.
@@ -20,14 +20,14 @@ const (
 type Affinity struct {
 	// Constraint is the preferred node condition, unless Service is set.
 	Constraint
-	// Weight is how many more tasks of the service a matching node may have than other nodes and
-	// still be preferred. It is at least 1.
+	// Weight is the strength of the preference: a matching node is still preferred when it runs this many
+	// more tasks of the service than other nodes. It is at least 1.
 	Weight int
 }
 
-// ParseAffinity reads CONSTRAINT[,weight=N], where a constraint may be
-// service==NAME or service!=NAME as well: a node with tasks of another service, or
-// one without. An error is errdefs.ErrInvalidArgument.
+// ParseAffinity parses CONSTRAINT[,weight=N]. In addition to node constraints it accepts service==NAME
+// and service!=NAME, which prefer nodes with or without tasks of another service. Errors are
+// errdefs.ErrInvalidArgument.
 func ParseAffinity(s string) (Affinity, error) {
 	condition, weight, weighed := strings.Cut(s, weightKey)
 	a := Affinity{Weight: 1}

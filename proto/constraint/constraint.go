@@ -32,14 +32,14 @@ var (
 
 // Constraint is one condition on a node.
 type Constraint struct {
-	// Key is one of the known keys; labels include their name.
+	// Key is one of the known keys. A label key includes the label's name.
 	Key string
 	// Not is true for != and false for ==.
 	Not bool
 	// Value is the value to compare with, without surrounding spaces.
 	Value string
 
-	prefix netip.Prefix // of node.ip
+	prefix netip.Prefix // the parsed Value if Key is node.ip
 }
 
 // String returns the constraint as it is written in a spec.
@@ -195,8 +195,8 @@ func Attribute(n *clusterpb.Node, key string) string {
 	return ""
 }
 
-// ParseSpread checks a key that replicas are spread over: a node label or an
-// engine label. An error is errdefs.ErrInvalidArgument.
+// ParseSpread validates the key of a spread preference, which must be a node label or an engine label.
+// Errors are errdefs.ErrInvalidArgument.
 func ParseSpread(key string) error {
 	if knownKey(key) && (strings.HasPrefix(key, nodeLabels) || strings.HasPrefix(key, engineLabels)) {
 		return nil

@@ -129,7 +129,7 @@ func Repelling(taints []Taint, tolerated []Toleration) (list []Taint) {
 	return list
 }
 
-// Expelling is Repelling for a task that is on the node already.
+// Expelling is like Repelling, but returns the taints that evict a task that is already on the node.
 func Expelling(taints []Taint, tolerated []Toleration) []Taint {
 	return slices.DeleteFunc(Repelling(taints, tolerated), func(t Taint) bool { return t.Effect != NoExecute })
 }

@@ -51,7 +51,7 @@ func (l Login) Header() string {
 	}
 	raw, err := json.Marshal(l)
 	if err != nil {
-		panic(err) // strings always have a JSON form
+		panic(err) // marshaling strings cannot fail
 	}
 	return base64.URLEncoding.EncodeToString(raw)
 }
@@ -69,8 +69,8 @@ func Host(address string) string {
 	return host
 }
 
-// For returns the login as UserAndSecret does, if host (with its port) is the registry's endpoint
-// or the login's server address. Other hosts, such as mirrors, get no credentials.
+// For returns the result of UserAndSecret if host, including its port, is the registry's endpoint or the
+// login's server address. Other hosts, such as mirrors, get no credentials.
 func (l Login) For(registry, host string) (user, secret string) {
 	if host == "" || host != registry && host != l.ServerAddress && (registry != "docker.io" || host != hubHost) {
 		return "", ""
@@ -78,8 +78,8 @@ func (l Login) For(registry, host string) (user, secret string) {
 	return l.UserAndSecret()
 }
 
-// UserAndSecret returns the login in the form that containerd's authorizer
-// takes: a secret without a user is a token.
+// UserAndSecret returns the login in the form that containerd's authorizer expects. It treats a secret
+// with an empty user as a token.
 func (l Login) UserAndSecret() (user, secret string) {
 	switch {
 	case l.IdentityToken != "":

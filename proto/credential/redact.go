@@ -22,16 +22,16 @@ func Redact[M proto.Message](m M) M {
 	return clone
 }
 
-// found stops at the first secret.
+// found is a callback for visit that stops at the first secret.
 func found(protoreflect.Message, protoreflect.FieldDescriptor) (stop bool) { return true }
 
-// clearField clears a secret and continues.
+// clearField is a callback for visit that clears each secret.
 func clearField(m protoreflect.Message, f protoreflect.FieldDescriptor) (stop bool) {
 	m.Clear(f)
 	return false
 }
 
-// visit calls do for every secret that is set in m, until it returns true.
+// visit calls the callback for every secret field that is set in m, and stops when it returns true.
 func visit(m protoreflect.Message, do func(protoreflect.Message, protoreflect.FieldDescriptor) bool) (stopped bool) {
 	for _, f := range waysFrom(m.Descriptor()) {
 		switch {
@@ -65,11 +65,11 @@ func IsSecret(f protoreflect.FieldDescriptor) bool {
 
 // ways caches, by message type, the fields that are or can contain secrets. Most messages have
 // none, and a list may have 100,000 messages.
-var ways sync.Map //nolint:gochecknoglobals // what it holds follows from the messages alone
+var ways sync.Map //nolint:gochecknoglobals // cache that depends only on the message types
 
 func waysFrom(d protoreflect.MessageDescriptor) []protoreflect.FieldDescriptor {
 	if known, ok := ways.Load(d); ok {
-		return known.([]protoreflect.FieldDescriptor) //nolint:forcetypeassert // what is stored below
+		return known.([]protoreflect.FieldDescriptor) //nolint:forcetypeassert // only this type is stored
 	}
 	var list []protoreflect.FieldDescriptor
 	for i := range d.Fields().Len() {

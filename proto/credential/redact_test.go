@@ -19,9 +19,9 @@ import (
 // telling matches field names that suggest sensitive data.
 var telling = regexp.MustCompile(`(auth|secret|passw|token|credential|private|_keys?$)`)
 
-// meant matches the fields with such names that are safe to show. A join token is the purpose of
-// its request, a page token is a list position, a node's WireGuard key is the public key, and a
-// backup schedule contains only a secret's name.
+// meant matches the fields that have such names but are safe to show: join tokens in the calls that exist
+// to return them, page tokens, a node's WireGuard public key, and the name of a secret in a backup
+// schedule.
 var meant = regexp.MustCompile(`^control\.v1\.(\w*JoinToken\w*\.\w*token\w*|List\w*\.(next_)?page_token)$|^cluster\.v1\.(NodeDescription\.wireguard_key|BackupSpec\.s3_secret)$`)
 
 // TestEverySecretIsMarked fails if a field of an object or of a control API response is named like

@@ -59,7 +59,7 @@ func isMet(d *clusterpb.Dependency, svc *clusterpb.Service, c Cluster) bool {
 	if done := run.GetState() == job.Completed; done || d.GetCondition() == Completed {
 		return done
 	}
-	if autoscale.Asleep(svc) { // the dependent's first connection starts it, and waits for it
+	if autoscale.Asleep(svc) { // the dependent's first connection wakes the service and waits for it
 		return true
 	}
 	if svc.GetPausedToZero() {
@@ -113,8 +113,8 @@ func allGivenUp(svc *clusterpb.Service, c Cluster) bool {
 	return slices.ContainsFunc(tasks, lifecycle.GivenUp) && !slices.ContainsFunc(tasks, lifecycle.Wanted)
 }
 
-// Warnings describes the dependencies on existing services that waiting cannot meet,
-// and those that are not waited for.
+// Warnings returns a warning for each dependency on an existing service that can never be met by waiting,
+// or that will not be waited for.
 func Warnings(s *clusterpb.ServiceSpec, c Cluster) (warnings []string) {
 	for _, d := range s.GetDependsOn() {
 		svc, ok := c.ServiceByName(d.GetService())

@@ -7,9 +7,9 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Gates reports whether t has to wait for the dependencies of its service. They order the
-// first start of a slot, in a job once per run. A task that replaces one that had a node
-// does not wait. byID looks up the tasks that it replaces.
+// Gates reports whether t has to wait for the dependencies of its service. Dependencies apply only to the
+// first start of a slot, which in a job happens once per run. A task does not wait if one of its
+// predecessors was assigned to a node. byID looks up the predecessors.
 func Gates(t *clusterpb.Task, byID func(string) (*clusterpb.Task, bool)) bool {
 	for run := t.GetRun(); t.GetPredecessor() != ""; {
 		old, ok := byID(t.GetPredecessor())
@@ -26,8 +26,8 @@ func Gates(t *clusterpb.Task, byID func(string) (*clusterpb.Task, bool)) bool {
 	return true
 }
 
-// UnmetForRollout is Unmet for the rollout of svc. It skips a removed service that an
-// earlier spec depended on too, provided that svc has started before.
+// UnmetForRollout is like Unmet for the rollout of svc. It ignores a dependency on a removed service if
+// an earlier spec had that dependency too and svc has started before.
 func UnmetForRollout(svc *clusterpb.Service, c Cluster) string {
 	removed := func(d *clusterpb.Dependency) bool {
 		_, exists := c.ServiceByName(d.GetService())

@@ -1,8 +1,8 @@
 // Package device defines device names and determines which devices a node has.
 //
 // A device is a path in /dev, or VENDOR/CLASS=NAME of the Container Device Interface
-// (https://github.com/cncf-tags/container-device-interface). Tasks share a device that they name.
-// They get exclusive use by reserving it as a generic resource.
+// (https://github.com/cncf-tags/container-device-interface). A device that tasks list by name is shared
+// between them. A task gets exclusive use by reserving it as a generic resource.
 package device
 
 import (
@@ -23,7 +23,7 @@ func IsCDI(name string) bool { return parser.IsQualifiedName(name) }
 // IsPath reports whether name is below /dev.
 func IsPath(name string) bool { return strings.HasPrefix(name, "/dev/") }
 
-// Named returns the devices that the containers of a task name.
+// Named returns the devices that a task's containers list by name.
 func Named(t *clusterpb.TaskSpec) (names []string) {
 	for _, c := range t.GetContainers() {
 		for _, d := range c.GetDevices() {

@@ -9,7 +9,7 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
-// MaxNotes is how many notes a node may report in one call.
+// MaxNotes is the maximum number of node events (notes) that a node may report in one call.
 const MaxNotes = 100
 
 // Size limits in bytes: for one string, and for all keys and values of one map.
@@ -18,8 +18,8 @@ const (
 	maxMap  = 2 << 10
 )
 
-// Bound reduces each string in e to one line of limited length, because they come from users, nodes
-// and tasks. It replaces the maps of e and does not modify them.
+// Bound reduces each string in e to one line of limited length, because the strings come from users,
+// nodes and tasks. It gives e new maps instead of modifying the existing ones.
 func Bound(e *eventspb.Event) {
 	boundLines(&e.Action, &e.Id, &e.Name, &e.By, &e.Reason, &e.NodeName, &e.Image)
 	e.Attributes, e.Labels = boundMap(e.GetAttributes()), boundMap(e.GetLabels())

@@ -11,7 +11,7 @@ import (
 
 // The types of objects that events are about.
 const (
-	// Audit is a record of the audit log. Only a filter that names the type selects it.
+	// Audit is the type of audit log records. A filter selects them only if it names this type.
 	Audit   = "audit"
 	Cluster = "cluster"
 	Config  = "config"
@@ -38,9 +38,9 @@ const (
 	Update  = "update"
 	Remove  = "remove"
 	Destroy = "destroy"
-	// Die is the end of a task, whatever its cause.
+	// Die reports that a task has ended, for any reason.
 	Die = "die"
-	// Drop counts events of a node that were not recorded.
+	// Drop reports how many events of a node were not recorded.
 	Drop = "drop"
 	// Diverged reports a manager that halts because its state differs from that of the other
 	// managers.
@@ -49,7 +49,8 @@ const (
 	Copied = "copied"
 )
 
-// Actions of users inside a task, which its node reports. The names are Docker's where it has one.
+// Actions that users perform inside a task, reported by the task's node. The names match Docker's where
+// Docker has the same event.
 const (
 	ArchivePath  = "archive-path"
 	Attach       = "attach"

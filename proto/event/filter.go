@@ -18,7 +18,7 @@ const (
 	Scope = "swarm"
 	// container is the name for a task in Docker's filters.
 	container = "container"
-	// maxFilters limits the work that one subscriber causes for each event.
+	// maxFilters limits the number of filters, and thus the work per event that one subscriber can cause.
 	maxFilters = 100
 	// minPrefix is the minimum length of an ID prefix. A shorter value is probably a name, and "db"
 	// must not match every ID that starts with it.

@@ -33,8 +33,8 @@ func Diff[M proto.Message](from, to M) []*controlpb.FieldChange {
 	return d.changes
 }
 
-// Masked is Diff for a persistent record. It redacts all strings except in the fields that shown
-// accepts. It also lists added and removed elements individually, whereas Diff puts them on one
+// Masked is like Diff, for records that are stored. It redacts every string unless the shown callback
+// accepts its field. It also lists added and removed elements individually, whereas Diff puts them on one
 // truncated line.
 func Masked(from, to proto.Message, shown func(protoreflect.FieldDescriptor) bool) []*controlpb.FieldChange {
 	d := differences{shown: shown}
@@ -131,7 +131,7 @@ func (d *differences) elements(path string, f protoreflect.FieldDescriptor, from
 	}
 }
 
-// fieldText formats a field on one line. A number or bool without presence is never unset.
+// fieldText formats a field on one line. A number or bool without field presence always counts as set.
 func (d *differences) fieldText(m protoreflect.Message, f protoreflect.FieldDescriptor) string {
 	var parts []string
 	switch v := m.Get(f); {
@@ -198,7 +198,7 @@ func (d *differences) messageText(m protoreflect.Message) string {
 	return "{" + strings.Join(parts, " ") + "}"
 }
 
-// quote quotes a text unless it is one plain word.
+// quote quotes s unless it is a single plain word.
 func quote(s string) string {
 	if quoted := strconv.Quote(s); s == "" || strings.Contains(s, " ") || len(quoted) != len(s)+2 {
 		return quoted

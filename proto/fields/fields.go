@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/proto/file"
 )
 
-// isStruct reports whether the values of f have fields that are compared one by one. A
-// duration is one value.
+// isStruct reports whether the values of f are compared field by field. A duration is compared as a
+// single value.
 func isStruct(f protoreflect.FieldDescriptor) bool {
 	return f.Message() != nil && !f.IsMap() && f.Message().ParentFile().Package() != "google.protobuf"
 }
@@ -75,8 +75,8 @@ func valueOf(m protoreflect.Message, f protoreflect.FieldDescriptor) protoreflec
 	return m.Get(f)
 }
 
-// descends reports whether field f of a and b is compared by its own fields. A message
-// that is not set is like an empty one, except in a oneof, where it is the choice.
+// descends reports whether field f of a and b is compared field by field. An unset message equals an
+// empty one, except in a oneof, where being set selects the variant.
 func descends(f protoreflect.FieldDescriptor, a, b protoreflect.Message) bool {
 	return isStruct(f) && !f.IsList() && (f.ContainingOneof() == nil || a.Has(f) && b.Has(f))
 }

@@ -29,7 +29,7 @@ func Strip[M proto.Message](c *clusterpb.Cluster, m M) M {
 	return m
 }
 
-// eachNewer visits the populated fields in m that need a newer format than have.
+// eachNewer visits the populated fields in m that need a newer format than the given one.
 func eachNewer(m protoreflect.Message, have uint32, visit func(in protoreflect.Message, f protoreflect.FieldDescriptor, needed uint32)) {
 	for f, v := range m.Range {
 		needed := since(f)

@@ -13,7 +13,7 @@ import (
 const (
 	// Length of an identifier in characters.
 	Length = 25
-	// Most is how many objects a request may name by id.
+	// Most is the maximum number of object IDs in one request.
 	Most = 1000
 )
 
@@ -31,8 +31,8 @@ func New() string {
 // Valid reports whether s has the form of an identifier.
 func Valid(s string) bool { return len(s) == Length && strings.Trim(s, digits) == "" }
 
-// Few returns InvalidArgument if a request names more than Most objects. what is their kind, for
-// the message.
+// Few returns InvalidArgument if there are more than [Most] IDs. The first argument names the kind of
+// object in the error message.
 func Few(what string, ids []string) error {
 	if len(ids) > Most {
 		return fmt.Errorf("%d %s in a request: specify at most %d: %w", len(ids), what, Most, errdefs.ErrInvalidArgument)

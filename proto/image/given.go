@@ -2,8 +2,8 @@ package image
 
 import clusterpb "github.com/muster/muster/proto/cluster/v1"
 
-// Given reports whether a user loaded the image on the node that stores it. Other nodes have at
-// most copies, which do not determine how a name resolves.
+// Given reports whether a user loaded the image directly on this node. Copies that were replicated to
+// other nodes do not determine how a name resolves.
 func Given(i *clusterpb.NodeImage) bool { return i.GetLoaded() && i.GetTaggedAt() > 0 }
 
 // HasTag reports whether the name of a node's image has a tag, rather than being only

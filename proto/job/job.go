@@ -28,10 +28,10 @@ func Current(s *clusterpb.JobStatus) *clusterpb.JobRun {
 	return nil
 }
 
-// All returns the runs that are kept, oldest first, then the queued ones.
+// All returns the retained runs, oldest first, followed by the queued runs.
 func All(s *clusterpb.JobStatus) []*clusterpb.JobRun { return slices.Concat(s.GetRuns(), s.GetQueue()) }
 
-// Find returns the run with that number, or nil when it is not kept.
+// Find returns the run with the given number, or nil if it is not retained.
 func Find(s *clusterpb.JobStatus, number uint64) *clusterpb.JobRun {
 	for _, r := range All(s) {
 		if r.GetNumber() == number {

@@ -14,7 +14,7 @@ import (
 // maxQueued is the maximum number of queued runs per job.
 const maxQueued = 10
 
-// Clone returns a copy of s, never nil, for the steps below to change in place.
+// Clone returns a non-nil copy of s. The functions below modify such a copy in place.
 func Clone(s *clusterpb.JobStatus) *clusterpb.JobStatus {
 	return cmp.Or(proto.CloneOf(s), new(clusterpb.JobStatus))
 }

@@ -24,7 +24,7 @@ const (
 	dockerPrefix = "SWMTKN-"
 	digits       = "0123456789abcdefghijklmnopqrstuvwxyz"
 
-	// digestLength holds 256 bits in base 36, secretLength 128 bits.
+	// The lengths in base 36 of the 256-bit digest and the 128-bit secret.
 	digestLength = 50
 	secretLength = 25
 )
@@ -66,8 +66,8 @@ func NewSecret() string {
 	return base36(b[:], secretLength)
 }
 
-// Digest returns the SHA-256 of the first certificate in rootPEM, in base 36.
-// It is over the certificate, not its PEM text, so line ends do not matter.
+// Digest returns the SHA-256 of the first certificate in rootPEM, in base 36. It hashes the decoded
+// certificate, not its PEM text, so line endings do not matter.
 func Digest(rootPEM []byte) (string, error) {
 	block, _ := pem.Decode(rootPEM)
 	if block == nil || block.Type != "CERTIFICATE" {
@@ -80,8 +80,8 @@ func Digest(rootPEM []byte) (string, error) {
 	return base36(sum[:], digestLength), nil
 }
 
-// Equal compares secrets in constant time. An empty secret equals nothing, so a cluster without a
-// secret admits no node.
+// Equal compares secrets in constant time. An empty secret never matches, so a cluster without a secret
+// admits no node.
 func Equal(a, b string) bool {
 	return a != "" && subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1
 }

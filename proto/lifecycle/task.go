@@ -23,20 +23,20 @@ func CountsAsRunning(t *clusterpb.Task, n *clusterpb.Node) bool {
 	return Serving(t) && !t.GetCanary() && !Down(n)
 }
 
-// Unready reports whether the task has served and should keep running, but currently accepts no
-// connections.
+// Unready reports whether the task has served traffic before and should keep running, but currently
+// accepts no connections.
 func Unready(t *clusterpb.Task) bool {
 	return t.GetDesired() == Running && t.GetStatus().GetState() == Running && t.GetStatus().GetUnready()
 }
 
-// TakesConnections reports whether a task serves on its node n, which is nil if there is none. A
-// task that becomes unhealthy reports that before it is stopped and marked failed.
+// TakesConnections reports whether a task accepts connections on its node n, which may be nil. It is
+// false as soon as the task reports that it is unhealthy, before it is stopped and marked failed.
 func TakesConnections(t *clusterpb.Task, n *clusterpb.Node) bool {
 	return Serving(t) && t.GetStatus().GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY && n != nil && !Down(n)
 }
 
-// Asked reports whether a stop was requested before the task was observed to end. This is the case
-// for the tasks of a lost node that comes back without them.
+// Asked reports whether a stop was requested before the task was observed to end. For example, this is
+// true for the tasks of a lost node that reconnects without them.
 func Asked(t *clusterpb.Task) bool {
 	return t.GetDesired() > Running && t.GetDesiredAt().AsTime().Before(t.GetStatus().GetAppliedAt().AsTime())
 }

@@ -18,7 +18,7 @@ const (
 	maxSocketPath = 107 // sun_path without its NUL
 )
 
-// Address is where a receiver listens. It holds no credentials.
+// Address is the address of a log receiver. It contains no credentials.
 type Address struct {
 	// Network is tcp, udp, unix, unixgram or http.
 	Network string

@@ -9,7 +9,7 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// Attributes are repeated with every line, and a line must fit into a datagram.
+// Size limits for attributes. They are sent with every line, and a line must fit into a datagram.
 const (
 	maxAttribute  = 1 << 10 // bytes of a name or a value
 	maxAttributes = 8 << 10 // total bytes

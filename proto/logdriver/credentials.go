@@ -40,8 +40,8 @@ func KeepCredentials(next, old *clusterpb.LogDriver) {
 	}
 }
 
-// allOptions merges options and credentials. It rejects a credential among the options and vice
-// versa.
+// allOptions merges the driver's options and credentials into one map. It rejects a credential that is
+// stored as an option, and vice versa.
 func allOptions(d *clusterpb.LogDriver) (map[string]string, error) {
 	all := maps.Collect(maps.All(d.GetOptions()))
 	if _, ok := all[headersOption]; ok {

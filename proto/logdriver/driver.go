@@ -61,12 +61,12 @@ type Config struct {
 	// Compress enables gzip for json-file's rotated files and for otlp's requests.
 	Compress bool
 
-	// Facility (0 to 23) and Format are syslog's. An empty format depends on the address.
+	// Facility (0 to 23) and Format apply to syslog. If Format is empty, the address determines it.
 	Facility int
 	Format   string
-	// RequestAck and SubSecond are fluentd's.
+	// RequestAck and SubSecond apply to fluentd.
 	RequestAck, SubSecond bool
-	// Headers are otlp's. They may hold credentials.
+	// Headers apply to otlp. They may contain credentials.
 	Headers map[string]string
 }
 

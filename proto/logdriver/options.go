@@ -19,7 +19,7 @@ const (
 	maxFiles = 1000
 )
 
-// facilities are those of syslog, in the order of their numbers (RFC 5424, 6.2.1).
+// facilities lists the syslog facilities in numeric order (RFC 5424, 6.2.1).
 const facilities = "kern user mail daemon auth syslog lpr news uucp cron authpriv ftp ntp audit alert clock " +
 	"local0 local1 local2 local3 local4 local5 local6 local7"
 
@@ -81,7 +81,8 @@ func into[T any](field *T, parse func(string) (T, error)) option {
 	}
 }
 
-// neverBlocks accepts only the value of a Docker option that matches muster's fixed behavior.
+// neverBlocks returns an option for a Docker setting that muster cannot change. It accepts only the value
+// that matches muster's behavior.
 func neverBlocks(only string) option {
 	return func(s string) error {
 		if s != only {

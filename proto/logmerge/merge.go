@@ -14,11 +14,11 @@ import (
 const (
 	// room is how many bytes of lines a source may have buffered before it blocks.
 	room = 128 << 10
-	// batch is how many bytes of lines are taken at a time.
+	// batch is the approximate size in bytes of the lines that one Take returns.
 	batch = 64 << 10
 	// overhead is the size counted for each line in addition to its data.
 	overhead = 64
-	// forever is the wait returned when only a change, not time, can release more lines.
+	// forever is the delay that Take returns if only a change in a source can release more lines.
 	forever = time.Hour
 )
 
@@ -36,8 +36,8 @@ type Merge struct {
 	stopped bool
 }
 
-// New returns a merge without sources. With a window of 0 every source is
-// waited for until it has a line or is at its end.
+// New returns a merge without sources. With a window of 0, the merge waits until every source has a line
+// or has ended.
 func New(window time.Duration) *Merge {
 	return &Merge{window: window, changed: wait.NewSignal()}
 }
@@ -45,12 +45,12 @@ func New(window time.Duration) *Merge {
 // Source delivers lines in time order.
 type Source struct {
 	merge   *Merge
-	space   wait.Signal   // receives when lines were taken
+	space   wait.Signal   // signaled when lines were taken from the buffer
 	dropped chan struct{} // closed when the source is dropped
 
 	// The remaining fields are guarded by merge.mu.
 	lines []line
-	size  int       // of lines, in bytes
+	size  int       // total size of lines, in bytes
 	empty time.Time // when the buffer became empty
 	ended bool
 }
@@ -63,7 +63,7 @@ type line struct {
 	from time.Time
 }
 
-// Join adds a source, which is waited for from now on.
+// Join adds a source. The merge waits for it from now on.
 func (m *Merge) Join() *Source {
 	s := &Source{merge: m, space: wait.NewSignal(), dropped: make(chan struct{}), empty: time.Now()}
 	m.mu.Lock()
@@ -76,7 +76,7 @@ func (m *Merge) Join() *Source {
 	return s
 }
 
-// Stop drops all sources, also those that join later.
+// Stop drops all sources, including those that join later.
 func (m *Merge) Stop() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -87,7 +87,7 @@ func (m *Merge) Stop() {
 	m.leave()
 }
 
-// Changed receives when there may be more to take, or a source has ended.
+// Changed returns a channel that is signaled when more lines may be available or a source has ended.
 func (m *Merge) Changed() <-chan struct{} { return m.changed }
 
 // Put adds lines to a source. It blocks while the source's buffer is full. It fails with ErrDropped
@@ -105,7 +105,7 @@ func (s *Source) Put(ctx context.Context, messages ...*logspb.LogMessage) error 
 	return nil
 }
 
-// add takes lines if there is room.
+// add buffers the lines if the source has space for them, and reports whether it did.
 func (s *Source) add(messages []*logspb.LogMessage, now time.Time) bool {
 	s.merge.mu.Lock()
 	defer s.merge.mu.Unlock()
@@ -182,8 +182,8 @@ func (m *Merge) Done() bool {
 	return len(m.sources) == 0
 }
 
-// Take returns the next lines, about 64 KiB of them at most, and how long until
-// there may be more if nothing changes.
+// Take returns the next lines, at most about 64 KiB of them. It also returns the delay after which more
+// lines may be released even if no source changes.
 func (m *Merge) Take(now time.Time) (lines []*logspb.LogMessage, delay time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -204,8 +204,8 @@ func (m *Merge) Take(now time.Time) (lines []*logspb.LogMessage, delay time.Dura
 	return lines, 0
 }
 
-// first is the source with the earliest line, of equal ones the one that joined
-// first; nil when there is no line.
+// first returns the source with the earliest line, or nil if there are no lines. On a tie, the source
+// that joined first wins.
 func (m *Merge) first() (first *Source) {
 	for _, s := range m.sources {
 		if len(s.lines) > 0 && (first == nil || s.lines[0].at < first.lines[0].at) {

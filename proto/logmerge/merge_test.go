@@ -14,7 +14,7 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// play calls f with a merge of two sources, an hour after second 0.
+// play calls f with a merge of two sources. The clock is one hour past the test's base time.
 func play(t *testing.T, window time.Duration, f func(*scene)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -31,7 +31,7 @@ type scene struct {
 	zero time.Time
 }
 
-// put adds lines to a source, at the given offsets from second 0.
+// put adds lines to a source, with timestamps at the given offsets from the base time.
 func (s *scene) put(to *Source, at ...time.Duration) {
 	s.t.Helper()
 	for _, d := range at {

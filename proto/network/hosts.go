@@ -12,8 +12,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// maxHostBits limits host numbers. 24 bits are 16 million addresses. Only that much of a larger
-// range is used.
+// maxHostBits is the maximum size of a host number. 24 bits allow 16 million addresses. In a larger
+// range, only that many addresses are used.
 const maxHostBits = 24
 
 // FirstHost is the lowest host number. 0 is the network address, and 1 is left free for a user's
@@ -24,9 +24,9 @@ const FirstHost = 2
 // number, which is its offset from the start of the range in each subnet. An IPv4 and an IPv6
 // address that are allocated together have the same number.
 type Hosts struct {
-	// Ranges are where the addresses come from, IPv4 then IPv6.
+	// Ranges are the prefixes from which addresses are allocated, IPv4 then IPv6.
 	Ranges []netip.Prefix
-	// Last is the highest number; below FirstHost when there is no host.
+	// Last is the highest host number. It is below FirstHost if there are no hosts.
 	Last uint32
 	// Reserved are the numbers that are never allocated, sorted.
 	Reserved []uint32
@@ -67,7 +67,7 @@ func HostsOf(n *clusterpb.Network) Hosts {
 	return h
 }
 
-// lastHost is the highest number that is in each of the ranges.
+// lastHost returns the highest host number that fits in all the ranges.
 func lastHost(ranges []netip.Prefix) uint32 {
 	if len(ranges) == 0 {
 		return 0
@@ -85,10 +85,10 @@ func lastHost(ranges []netip.Prefix) uint32 {
 	return last
 }
 
-// Len is how many hosts there can be.
+// Len returns the number of hosts that can be allocated.
 func (h Hosts) Len() int { return max(0, int(h.Last)-FirstHost+1-len(h.Reserved)) }
 
-// Full returns the error message for the named network having no free address.
+// Full returns the error message for a network that has no free address.
 func (h Hosts) Full(name string) string {
 	ranges := make([]string, len(h.Ranges))
 	for i, r := range h.Ranges {
@@ -113,7 +113,7 @@ func (h Hosts) Number(a netip.Addr) (n uint32, ok bool) {
 	return 0, false
 }
 
-// At returns the addresses of a host, IPv4 then IPv6; none where one is reserved.
+// At returns the addresses of host number n, IPv4 then IPv6. It returns nil if n is reserved.
 func (h Hosts) At(n uint32) []netip.Addr {
 	if _, reserved := slices.BinarySearch(h.Reserved, n); reserved {
 		return nil
@@ -133,9 +133,8 @@ func (h Hosts) At(n uint32) []netip.Addr {
 	return addrs
 }
 
-// Below yields the addresses of every host that is not reserved, downwards: from
-// the next below number n to the first, and then from the last to n. From n = 0 it
-// begins with the last.
+// Below yields the addresses of every unreserved host in descending order. It starts just below host
+// number n and wraps around from the first host to the last. If n is 0, it starts with the last host.
 func (h Hosts) Below(n uint32) iter.Seq[[]netip.Addr] {
 	return func(yield func([]netip.Addr) bool) {
 		if h.Last < FirstHost {

@@ -21,7 +21,7 @@ func TestHosts(t *testing.T) {
 		subnets []string
 		specs   []*clusterpb.SubnetSpec
 		count   int
-		last    string // of the whole network
+		last    string // addresses of the highest host
 	}{
 		"IPv4":                        {[]string{"10.1.0.0/24"}, nil, 253, "[10.1.0.254]"},
 		"IPv6":                        {[]string{"fd00::/64"}, nil, 1<<24 - 2, "[fd00::ff:ffff]"},

@@ -9,8 +9,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Ingress is the ID of the network that published ports route to, and its name at bootstrap. A
-// user-created replacement gets the same ID, so no component has to look it up.
+// Ingress is the ID of the network that published ports route to. It is also that network's name at
+// bootstrap. A user-created replacement gets the same ID, so no component has to look it up.
 const Ingress = "ingress"
 
 // Answering returns the addresses on which a task serves its published ports, IPv4 then IPv6. These
@@ -66,7 +66,7 @@ func Subnets(n *clusterpb.Network) []string {
 	return append(slices.Clip(n.GetSubnets()), n.GetFormer()...)
 }
 
-// Attach returns the attachment to a network with addresses.
+// Attach returns an attachment to the network with the given addresses.
 func Attach(networkID string, addrs []netip.Addr) *clusterpb.Attachment {
 	a := &clusterpb.Attachment{NetworkId: networkID}
 	for _, addr := range addrs {

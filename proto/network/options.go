@@ -14,7 +14,7 @@ type Option struct {
 	Name string
 	// Short is an alias for Name, or "".
 	Short string
-	// Does completes "the network …" in help: "encrypts what its tasks send".
+	// Does describes the option in the help text. It completes the sentence "the network …".
 	Does string
 	// Values describes the allowed values, such as "a number from 1280 to 9000". Valid reports
 	// whether a value is allowed. "--opt NAME" alone has the value "".
@@ -70,8 +70,8 @@ const Encrypted = "encrypted"
 // network is. See Network.encrypted.
 func IsEncrypted(n *clusterpb.NetworkSpec) bool { return isOn(n.GetOptions(), Encrypted) }
 
-// HasHostAccess reports whether tasks in a network with these options may call all
-// ports of their own node, and not only the published ones.
+// HasHostAccess reports whether tasks in a network with these options may connect to all ports of their
+// own node, not only to the published ones.
 func HasHostAccess(options map[string]string) bool { return isOn(options, hostAccess) }
 
 func isSwitch(value string) bool {

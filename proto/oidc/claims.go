@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// maxAge is how long after it was issued an ID token is accepted, regardless of its own lifetime.
-	// It limits how long the cluster must record that a token was used.
+	// maxAge is the maximum age of an accepted ID token, regardless of the token's own expiry. It limits
+	// how long the cluster must record that a token was used.
 	maxAge = 5 * time.Minute
 	// maxSkew is how far the provider's clock may be ahead.
 	maxSkew = time.Minute

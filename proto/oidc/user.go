@@ -20,9 +20,9 @@ const (
 	maxLogins = 16
 )
 
-// Login returns the user to store after a login with a credential. claimed is the result of
-// [Claims.User], and users are all users of the cluster. The error is an Unauthenticated, or an
-// InvalidArgument for the ID.
+// Login returns the user to store after a login with the given credential. The claimed user is the result
+// of [Claims.User], and users yields all users of the cluster. Errors are Unauthenticated, or
+// InvalidArgument for an invalid credential ID.
 func Login(c *clusterpb.Cluster, users iter.Seq[*clusterpb.User], claimed *clusterpb.User, credentialID string, now time.Time) (*clusterpb.User, error) {
 	u, identity := &clusterpb.User{Name: claimed.GetName()}, claimed.GetIdentity()
 	for other := range users {
@@ -42,7 +42,7 @@ func Login(c *clusterpb.Cluster, users iter.Seq[*clusterpb.User], claimed *clust
 		return nil, refused("user %s is disabled", u.GetName())
 	}
 	if u.GetIdentity().GetSettings() != identity.GetSettings() {
-		u.Credentials = nil // they may belong to a different person
+		u.Credentials = nil // the old credentials may belong to a different person
 	}
 	u.Identity, u.Grants = identity, nil
 	u.Credentials = u.GetCredentials()[max(0, len(u.GetCredentials())+1-maxLogins):]
@@ -66,10 +66,10 @@ func checkBinding(known, claimed *clusterpb.User) error {
 	}
 }
 
-// Conform applies the settings, which may be nil, to a provider's user at now. It sets the roles of
-// the user's groups and caps logins at the allowed lifetime. It returns nil if the user can be
-// deleted, and u itself if nothing changes or u is not from a provider. The state machine applies
-// it, so its behavior must not change within a state format.
+// Conform returns u updated for the OIDC settings o, which may be nil, and the current time. It grants
+// the roles of the user's groups and caps logins at the allowed lifetime. It returns nil if the user can
+// be deleted, and u itself if nothing changes or u is not from an identity provider. The state machine
+// calls it, so its behavior must not change within a state format.
 func Conform(u *clusterpb.User, o *clusterpb.OIDC, now time.Time) *clusterpb.User {
 	if u.GetIdentity() == nil {
 		return u

@@ -23,7 +23,7 @@ const (
 	Most = 1000
 	// MostBytes is the size in bytes at which a page is full.
 	MostBytes = 4 << 20
-	// longestToken is the longest token in bytes: keys are ids and names.
+	// longestToken is the maximum length of a page token in bytes. Keys are only IDs and names.
 	longestToken = 4096
 )
 
@@ -36,10 +36,9 @@ type Request interface {
 // Page is the requested part of a list.
 type Page struct {
 	list string
-	// After is the key of the last object of the page before; empty for the
-	// first page.
+	// After is the key of the last object on the previous page. It is empty for the first page.
 	After string
-	// Most is how many objects the page may have.
+	// Most is the maximum number of objects on the page.
 	Most int
 }
 
@@ -81,9 +80,9 @@ func (p Page) read(token string) (key string, ok bool) {
 	return key, ok && list == p.list && key != ""
 }
 
-// Cut returns the page from all, and the token of the next page, which is empty if there is none.
-// all must be ordered by key and may start anywhere before the page. view is called only for
-// objects on the page.
+// Cut returns the requested page of a list, and the token of the next page, or "" if there is none. The
+// sequence must be ordered by key and may start anywhere before the page. The view function is called
+// only for objects on the page.
 func Cut[T any, V proto.Message](p Page, all iter.Seq[T], key func(T) string, view func(T) V) (views []V, next string) {
 	var size Size
 	last := ""
@@ -130,8 +129,8 @@ func Collect[T any](list iter.Seq2[T, error]) (all []T, err error) {
 	return all, nil
 }
 
-// Each yields the objects of a list, and holds one page at a time. An error is the
-// last thing that it yields.
+// Each yields the objects of a list and keeps one page in memory at a time. It stops after yielding an
+// error.
 func Each[T any](ask func(token string) (part []T, next string, err error)) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		for token := ""; ; {

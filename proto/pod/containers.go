@@ -42,8 +42,8 @@ func Describe(c *clusterpb.ContainerSpec) string {
 	}
 }
 
-// StartOrder returns the indexes of a task's containers in the order in which they
-// start: as the spec lists them, but the main one last. They stop in reverse.
+// StartOrder returns the indexes of a task's containers in start order. This is the order of the spec,
+// except that the main container starts last. Containers stop in reverse order.
 func StartOrder(t *clusterpb.TaskSpec) (order []int) {
 	for i := 1; i < len(t.GetContainers()); i++ {
 		order = append(order, i)
@@ -60,8 +60,9 @@ func ContainerID(taskID, name string) string {
 	return taskID + "." + name
 }
 
-// DistinctID returns a container's ID for Docker's tools. They truncate IDs to 12 characters, which
-// are the same for all containers of a task, so all but the main one get a hash.
+// DistinctID returns a container's ID for Docker's tools. Those tools truncate IDs to 12 characters, and
+// all containers of a task share that prefix. All containers except the main one therefore get a hashed
+// ID.
 func DistinctID(containerID string) string {
 	if containerID == TaskID(containerID) {
 		return containerID

@@ -11,10 +11,10 @@ import (
 // service is unlikely to match one.
 const MinPrefix = 4
 
-// Named returns the tasks, including ended ones, that match TASK or SERVICE[.SLOT]. The first
-// interpretation that matches any task wins: a task's ID or full name, a service's name or ID, a
-// slot, a task ID prefix. The slot of a global service also matches the name that hostname returns
-// for its node.
+// Named returns the tasks, including ended ones, that match TASK or SERVICE[.SLOT]. It tries these
+// interpretations in order and uses the first that matches any task: a task's ID or full name, a
+// service's name or ID, a slot, a task ID prefix. For a global service, SLOT may also be a node's
+// hostname, which is looked up with the hostname function.
 func Named(tasks iter.Seq[*clusterpb.Task], name string, hostname func(nodeID string) string) []*clusterpb.Task {
 	var byID, byService, bySlot, byPrefix []*clusterpb.Task
 	for t := range tasks {

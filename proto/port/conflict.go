@@ -7,11 +7,11 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// ConflictCheck is the name of the node check that finds published ports on which a process
-// of the node listens. The node's warning starts with it and lists those ports.
+// ConflictCheck is the name of the node check that detects published ports already in use by a host
+// process. The node's warning starts with this name and lists those ports.
 const ConflictCheck = "published port"
 
-// Conflicts reports whether the warnings of a node list k as such a port.
+// Conflicts reports whether the node's warnings list port k as in use by a host process.
 func Conflicts(n *clusterpb.Node, k Key) bool {
 	return slices.ContainsFunc(n.GetDescription().GetWarnings(), func(warning string) bool {
 		list, ok := strings.CutPrefix(warning, ConflictCheck+": ")

@@ -13,8 +13,8 @@ import (
 // container networks (51820, 51821, 51871).
 const Wireguard = 7947
 
-// maxHTTPPorts is for the dashboard and the metrics. A node that claims more would
-// keep services from publishing them.
+// maxHTTPPorts limits the HTTP ports that a node may report: one for the dashboard and one for metrics.
+// Otherwise a node could report arbitrary ports and prevent services from publishing them.
 const maxHTTPPorts = 2
 
 // OfNode returns the ports that the node reports listening on for the cluster, sorted and without

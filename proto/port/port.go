@@ -13,7 +13,7 @@ import (
 // Max is the highest port number; the lowest is 1.
 const Max = 65535
 
-// Published is a port as a spec, a task or the mesh carries it.
+// Published is a published port in a spec, a task or the routing mesh.
 type Published interface {
 	GetProtocol() clusterpb.Port_Protocol
 	GetPublished() uint32
@@ -24,7 +24,7 @@ type Published interface {
 type Key struct {
 	// Protocol is never unspecified in a key returned by Of.
 	Protocol clusterpb.Port_Protocol
-	// Number is 1 to Max, or 0 where the cluster or the node is to choose one.
+	// Number is 1 to Max, or 0 if the cluster or the node allocates the port.
 	Number uint32
 }
 

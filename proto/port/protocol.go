@@ -10,7 +10,7 @@ import (
 var protocols = []struct { //nolint:gochecknoglobals // a constant
 	protocol clusterpb.Port_Protocol
 	name     string
-	number   byte // in an IP header
+	number   byte // protocol number in the IP header
 }{
 	{clusterpb.Port_PROTOCOL_TCP, "tcp", 6},
 	{clusterpb.Port_PROTOCOL_UDP, "udp", 17},

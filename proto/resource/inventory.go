@@ -6,16 +6,18 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Stock tracks a node's free generic resources by kind. A node's offer may have changed since its
-// tasks were allocated. Names that it no longer offers consume nothing. An amount of a kind that is
-// now named consumes that many instances.
+// Stock tracks a node's free generic resources by kind.
+//
+// A node's offer may have changed since its tasks were allocated. A task's named instance consumes
+// nothing if the node no longer offers it. If a kind changed from an amount to named instances, a task's
+// amount consumes that many instances.
 type Stock map[string]*kindInventory
 
 // kindInventory is the inventory of one kind.
 type kindInventory struct {
 	amount int64          // unnamed amount offered, minus the amount held
 	names  []string       // names that the node offers
-	held   map[string]int // how many tasks hold each: two only while one waits for the other
+	held   map[string]int // tasks per name; 2 only while a task waits for another to stop
 	taken  int            // number of names that are held
 }
 

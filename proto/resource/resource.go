@@ -143,7 +143,7 @@ func Put(list []*clusterpb.GenericResource, r *clusterpb.GenericResource) []*clu
 	return append(list, r)
 }
 
-// Remove returns the list without a kind, and whether it was there.
+// Remove returns the list without the given kind, and reports whether the kind was present.
 func Remove(list []*clusterpb.GenericResource, kind string) (rest []*clusterpb.GenericResource, was bool) {
 	rest = slices.DeleteFunc(slices.Clone(list), isOf(kind))
 	return rest, len(rest) < len(list)

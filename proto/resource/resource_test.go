@@ -144,8 +144,8 @@ func TestEnv(t *testing.T) {
 	}
 }
 
-// TestStock reserves resources for tasks, one at a time, on a node whose resources may have changed
-// since.
+// TestStock allocates resources to tasks one at a time, and then checks the free resources against the
+// node's current offer, which may differ from the original one.
 func TestStock(t *testing.T) {
 	for name, tt := range map[string]struct {
 		before, now string

@@ -12,9 +12,9 @@ func IsOnTrial(svc *clusterpb.Service, t *clusterpb.Task) bool {
 	return t.GetCanary() && (t.GetSpecVersion() != svc.GetSpecVersion() || IsBlueGreen(svc))
 }
 
-// TakeOver returns the effect of canary promotion on the service's tasks. promoted tasks stop being
-// canaries and take over their slots, and replaced tasks are stopped. Both happen in one step, so
-// that no state routes traffic to both.
+// TakeOver returns the effect of canary promotion on the service's tasks. The promoted tasks stop being
+// canaries and take over their slots. The replaced tasks are stopped. Both happen in one step, so that
+// traffic never goes to both sets at once.
 //
 // If a canary is not serving right now, its old task is left to the updater. In a blue-green
 // rollout all old tasks stop together instead, provided that at least one canary is serving.

@@ -25,8 +25,7 @@ const (
 	hasFailed      = clusterpb.SpecRecord_OUTCOME_FAILED
 )
 
-// Present returns the record of the spec that the service has now. It shares
-// the spec.
+// Present returns a record for the service's current spec. The spec is not copied.
 func Present(svc *clusterpb.Service) *clusterpb.SpecRecord {
 	r := &clusterpb.SpecRecord{
 		Number:      1,
@@ -48,8 +47,9 @@ func Present(svc *clusterpb.Service) *clusterpb.SpecRecord {
 	return r
 }
 
-// Previous returns the spec before the service's last change, which is Docker's PreviousSpec.
-// It is nil if there is none, and after an automatic rollback: that spec is the failed one.
+// Previous returns the spec from before the service's last change, which is Docker's PreviousSpec. It
+// returns nil if there is none. It also returns nil after an automatic rollback, because the previous
+// spec is then the one that failed.
 func Previous(svc *clusterpb.Service) *clusterpb.SpecRecord {
 	history := svc.GetHistory()
 	if len(history) == 0 {
@@ -70,9 +70,9 @@ func Ports(r *clusterpb.SpecRecord) []*clusterpb.Port {
 	return r.GetSpec().GetPorts()
 }
 
-// Record returns the history of old with its current spec appended, for a service that moves to
-// specVersion, possibly as a rollback. If that ends the rollout of old, its outcome is set in all
-// records with the same spec version. The history of old is not modified.
+// Record returns the new history for a service that changes to specVersion. It appends the service's
+// current spec to a copy of the history. If the spec version changes, the current rollout ends, and its
+// outcome is set in all records with the old spec version. rollback is set if the change is a rollback.
 func Record(old *clusterpb.Service, specVersion uint64, rollback bool) []*clusterpb.SpecRecord {
 	history := append(slices.Clone(old.GetHistory()), Present(old))
 	if specVersion != old.GetSpecVersion() {
@@ -86,8 +86,8 @@ func Record(old *clusterpb.Service, specVersion uint64, rollback bool) []*cluste
 	return trim(history, specVersion)
 }
 
-// outcome returns the result of the service's current rollout when another spec replaces it,
-// possibly as a rollback.
+// outcome returns the result of the service's current rollout when another spec replaces it. rollback is
+// set if the new spec is a rollback.
 func outcome(svc *clusterpb.Service, rollback bool) Outcome {
 	u := svc.GetUpdate()
 	switch {
@@ -134,8 +134,9 @@ func trim(history []*clusterpb.SpecRecord, specVersion uint64) []*clusterpb.Spec
 	return slices.Delete(slices.Clone(history), drop, drop+1)
 }
 
-// rollbackTarget returns the last completely rolled out record with a spec version other than specVersion,
-// or else the last record with another spec version. It returns nil if there is none.
+// rollbackTarget returns the record to roll back to from specVersion. It considers only records with a
+// different spec version, and prefers the newest that was completely rolled out. Otherwise it returns the
+// newest of them, or nil if there is none.
 func rollbackTarget(history []*clusterpb.SpecRecord, specVersion uint64) (found *clusterpb.SpecRecord) {
 	for _, r := range slices.Backward(history) {
 		switch {
@@ -149,10 +150,10 @@ func rollbackTarget(history []*clusterpb.SpecRecord, specVersion uint64) (found 
 	return found
 }
 
-// Earlier returns the target of a user's rollback: the record with that number or, for 0, the
-// record that Retreat finds. A service that was just rolled back, by the user or automatically,
-// requires a number. Otherwise a second rollback could return to the abandoned spec or go back
-// further than intended.
+// Earlier returns the target of a manual rollback: the record with the given number or, if the number is
+// 0, the record that Retreat finds. A service that was just rolled back, manually or automatically,
+// requires a number. Otherwise a second rollback could return to the abandoned spec or go back further
+// than intended.
 //
 // The error is errdefs.ErrNotFound for a number that is not in the history, and
 // ErrFailedPrecondition if there is no target without a number.
@@ -219,9 +220,9 @@ func began(svc *clusterpb.Service) *clusterpb.ServiceSpec {
 	return svc.GetSpec()
 }
 
-// NextRestart returns the number of the next restart. It is higher than all earlier ones, including
-// a restart that was rolled back. That restart's tasks may still be running and must not be
-// mistaken for tasks of the next.
+// NextRestart returns the sequence number for the service's next restart. It is higher than all earlier
+// numbers, including those of restarts that were rolled back. The tasks of such a restart may still be
+// running and must not be mistaken for tasks of the next one.
 func NextRestart(svc *clusterpb.Service) uint64 {
 	last := svc.GetRestarts()
 	for _, r := range svc.GetHistory() {

@@ -55,8 +55,8 @@ func TestRecord(t *testing.T) {
 	}
 }
 
-// TestOutcomes checks that a rollout's outcome is recorded once it is superseded, on all specs with
-// the same tasks. Specs that started no rollout are marked differently.
+// TestOutcomes checks that a superseded rollout's outcome is recorded on all records with the same spec
+// version. Records of changes that started no rollout are not marked as rolled.
 func TestOutcomes(t *testing.T) {
 	failed := []*clusterpb.SlotUpdate{{Slot: 1, Failed: true}}
 	tests := map[string]struct {

@@ -20,8 +20,8 @@ func Progress(u *clusterpb.UpdateStatus, slot uint32) *clusterpb.SlotUpdate {
 	return u.GetProgress()[i]
 }
 
-// IsDeferred reports whether the rollout continued without the slot, because its new task is
-// unschedulable for the same reason as the previous task. TaskId is that new task.
+// IsDeferred reports whether the rollout skipped the slot because its new task is unschedulable for the
+// same reason as the previous task. The slot's TaskId is then that new task.
 func IsDeferred(p *clusterpb.SlotUpdate) bool {
 	return p.GetDoneAt() != nil && p.GetTaskId() != "" && !p.GetFailed()
 }
@@ -68,9 +68,9 @@ func Merge(old, changed []*clusterpb.SlotUpdate, dropped []uint32) []*clusterpb.
 	return merged
 }
 
-// Portion returns next if its progress differs from old's by no more than most bytes. Otherwise it
-// returns a first part of the step: old with as many of the changed slots as fit, and at least one.
-// The rollout's next state is decided again once all of them are stored.
+// Portion splits a large status change into smaller writes. If the changed progress fits in the given
+// number of bytes, it returns next. Otherwise it returns old with as many of the changed slots as fit,
+// and at least one. The rollout's next state is decided again once all changed slots are stored.
 func Portion(old, next *clusterpb.UpdateStatus, most int) (part *clusterpb.UpdateStatus, whole bool) {
 	changed, dropped := Changes(old, next)
 	size := 0

@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// TestChangesOfProgress checks, for random statuses, that merging the changes into old yields next.
-// So does applying a step in portions.
+// TestChangesOfProgress checks, for random statuses, that merging the changes into the old status yields
+// the new one. Applying the change in portions must give the same result.
 func TestChangesOfProgress(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	some := func() *clusterpb.UpdateStatus {

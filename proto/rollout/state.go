@@ -36,8 +36,8 @@ func IsUnderWay(s State) bool { return TakesSlots(s) || AwaitsPromotion(s) }
 // user can resume it.
 func IsPaused(s State) bool { return s == paused || s == rollbackPaused }
 
-// IsOver reports whether every slot is up to date or was given up, or there was never a rollout. As
-// an outcome it means that a spec was rolled out completely.
+// IsOver reports whether every slot is up to date or was given up on, or there was never a rollout. For a
+// recorded outcome, it means that the spec was rolled out completely.
 func IsOver(s State) bool { return s == never || s == completed || s == rollbackCompleted }
 
 // IsRollback reports whether the rollout is a rollback, in progress or completed.
@@ -45,8 +45,8 @@ func IsRollback(s State) bool {
 	return s == rollbackStarted || s == rollbackPaused || s == rollbackCompleted
 }
 
-// DockerName returns the name of a state in the Engine API and in events, or "" if there was no
-// rollout. "canary" is muster's own.
+// DockerName returns the name of a state in the Engine API and in events, or "" if there was no rollout.
+// The name "canary" does not exist in Docker.
 func DockerName(s State) string {
 	switch s {
 	case updating:

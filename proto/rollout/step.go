@@ -40,17 +40,17 @@ func Proceed(u *clusterpb.UpdateStatus) *clusterpb.UpdateStatus {
 	return next
 }
 
-// Reconsider returns from awaiting approval to creating canaries, because a canary was lost with
-// its node or the requested canaries changed.
+// Reconsider moves a rollout from awaiting approval back to creating canaries. It is used when a canary
+// was lost with its node or the requested canaries changed.
 func Reconsider(u *clusterpb.UpdateStatus) *clusterpb.UpdateStatus {
 	next := Proceed(u)
 	next.Message = ""
 	return next
 }
 
-// Respecified returns the rollout status of old when its spec changes to next without starting a
-// new rollout. Canaries stop awaiting approval if different canaries are requested. Otherwise a
-// promotion would approve tasks that never ran.
+// Respecified returns the service's rollout status after a spec change that starts no new rollout. If the
+// new spec requests different canaries, the rollout stops awaiting approval. Otherwise a promotion would
+// approve tasks that never ran.
 func Respecified(old *clusterpb.Service, next *clusterpb.ServiceSpec) *clusterpb.UpdateStatus {
 	u, was := old.GetUpdate(), old.GetSpec()
 	switch {
@@ -84,16 +84,16 @@ func GiveUp(u *clusterpb.UpdateStatus, why string) *clusterpb.UpdateStatus {
 	return pause(u, what+" paused: "+why)
 }
 
-// The message of an automatic rollback contains the failure that caused it: after turnedBack
-// at first, and after causedBy once another step has replaced the message. The stored
-// state has no other record that a rollback was automatic.
+// The status message of an automatic rollback contains the failure that caused it. Initially the failure
+// follows the prefix turnedBack. When a later step replaces the message, it appends the failure after the
+// separator causedBy. The stored state has no other record that a rollback was automatic.
 const (
 	turnedBack = "rolled back: "
 	causedBy   = ", after: "
 )
 
-// rollbackCause returns the end of the next message of an automatic rollback, and "" for
-// any other rollout.
+// rollbackCause returns the suffix that carries the cause of an automatic rollback over to its next
+// status message. It returns "" for any other rollout.
 func rollbackCause(u *clusterpb.UpdateStatus) string {
 	why, found := strings.CutPrefix(u.GetMessage(), turnedBack)
 	if !found {
@@ -105,8 +105,8 @@ func rollbackCause(u *clusterpb.UpdateStatus) string {
 	return causedBy + why
 }
 
-// TurnBack returns a rollback that replaces the failed rollout u. Its version ensures that u has
-// not changed meanwhile.
+// TurnBack returns the status of a rollback that replaces the failed rollout u. The status carries the
+// version of u, so that it is stored only if u has not changed meanwhile.
 func TurnBack(u *clusterpb.UpdateStatus, why string, now time.Time) *clusterpb.UpdateStatus {
 	return &clusterpb.UpdateStatus{
 		State: rollbackStarted, StartedAt: timestamppb.New(now), Message: turnedBack + why, Version: u.GetVersion(),
@@ -117,7 +117,7 @@ func TurnBack(u *clusterpb.UpdateStatus, why string, now time.Time) *clusterpb.U
 // u is the result of TurnBack.
 func Strand(u *clusterpb.UpdateStatus, why error) *clusterpb.UpdateStatus {
 	next := proto.CloneOf(u)
-	next.State, next.PausedFrom = paused, updating // the spec is still the update's, so only the update can resume
+	next.State, next.PausedFrom = paused, updating // the service still has the new spec, so only the update can resume
 	next.Message = "cannot roll back: " + why.Error()
 	return next
 }

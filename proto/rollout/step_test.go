@@ -109,7 +109,7 @@ func TestSteps(t *testing.T) {
 	}
 }
 
-// TestRespecified checks that waiting canaries can be promoted only unchanged.
+// TestRespecified checks that canaries stop awaiting approval when different canaries are requested.
 func TestRespecified(t *testing.T) {
 	spec := func(replicas, canary uint32) *clusterpb.ServiceSpec {
 		return &clusterpb.ServiceSpec{

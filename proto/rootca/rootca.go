@@ -11,7 +11,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// maxCrossSigned is how many rotations a client with an old root may be behind.
+// maxCrossSigned is the maximum number of CA rotations that a client with an old root may have missed.
 const maxCrossSigned = 4
 
 // Trusted returns the PEM roots that nodes should trust: the cluster's, followed by

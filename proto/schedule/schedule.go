@@ -26,7 +26,7 @@ const Manual = "@manual"
 
 // Schedule is a parsed cron expression with its time zone.
 type Schedule struct {
-	// Either every or fields is set, or neither for Manual.
+	// At most one of the fields every and fields is set. Manual has neither.
 	every  time.Duration
 	fields *cron.SpecSchedule
 	zone   *time.Location
@@ -47,7 +47,7 @@ func Parse(expression, zone string) (Schedule, error) {
 	if err != nil {
 		return Schedule{}, fmt.Errorf("schedule %s: %w: %w", text.Quote(expression), err, errdefs.ErrInvalidArgument)
 	}
-	// The host's local zone would change with the leader.
+	// Reject the host's local time zone, which could change when the leader changes.
 	if s.zone, err = time.LoadLocation(zone); err != nil || zone == "Local" || zone == "localtime" {
 		return Schedule{}, fmt.Errorf("time zone %s: use an IANA name such as Europe/Berlin or UTC: %w", text.Quote(zone), errdefs.ErrInvalidArgument)
 	}
@@ -75,7 +75,7 @@ func parse(expression string) (Schedule, error) {
 	if !ok {
 		return Schedule{}, fmt.Errorf("%w; %s", err, forms)
 	}
-	// The library looks five years ahead, which from here includes a leap day.
+	// The library searches only five years ahead. Starting at the Unix epoch, that includes a leap day.
 	if fields.Minute == 0 || fields.Next(time.Unix(0, 0).UTC()).IsZero() {
 		return Schedule{}, errors.New("there is no such date")
 	}
@@ -119,8 +119,8 @@ func (s Schedule) Next(t time.Time) time.Time {
 	case s.fields.Hour&allHours == allHours:
 		return s.fields.Next(t.In(s.zone))
 	}
-	// In the zone itself the library would drop skipped times and fire repeated ones
-	// twice. So it is given readings of the wall clock, written as UTC.
+	// Given the real time zone, the cron library would drop skipped times and fire repeated ones twice.
+	// Pass it wall-clock times labeled as UTC instead.
 	for wall := s.fields.Next(t.UTC().Add(s.offset(t))); !wall.IsZero(); wall = s.fields.Next(wall) {
 		if at := s.reached(wall); at.After(t) {
 			return at
@@ -129,7 +129,7 @@ func (s Schedule) Next(t time.Time) time.Time {
 	return time.Time{}
 }
 
-// reached returns when the zone's clocks first show wall, or jump past it.
+// reached returns the instant at which the zone's clocks first show the given wall-clock time or skip it.
 func (s Schedule) reached(wall time.Time) time.Time {
 	const day = 24 * time.Hour
 	before, after := s.offset(wall.Add(-day)), s.offset(wall.Add(day))

@@ -74,8 +74,8 @@ func IsGuarded(s *clusterpb.ServiceSpec, n *clusterpb.NetworkSpec) bool {
 	return len(s.GetAllowFrom()) > 0 || network.Denies(n)
 }
 
-// Admits reports whether a task may connect to a service on a port in a network. by is the name of
-// the task's service, and addrs are the task's addresses in that network.
+// Admits reports whether a client task may connect to a port of service s in network n. The client is
+// identified by the name of its service and by its addresses in that network.
 func Admits(s *clusterpb.ServiceSpec, n *clusterpb.NetworkSpec, by string, addrs []string, to port.Key) bool {
 	return !IsGuarded(s, n) || by == s.GetName() || slices.ContainsFunc(s.GetAllowFrom(), func(c *clusterpb.Caller) bool {
 		_, isPrefix := CallerPrefix(c)

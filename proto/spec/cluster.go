@@ -15,7 +15,7 @@ import (
 
 // Defaults and bounds of the snapshot settings.
 const (
-	// DefaultMaxSnapshots leaves a manager one snapshot to fall back on; Docker keeps none.
+	// DefaultMaxSnapshots keeps one older snapshot as a fallback. Docker keeps none.
 	DefaultMaxSnapshots     = 1
 	MaxSnapshotsLimit       = 100
 	DefaultSnapshotInterval = 10_000
@@ -118,7 +118,7 @@ func isTLSSAN(name string) bool {
 	return len(name) <= 253
 }
 
-// maxTaints is how many taints a node may have, and a service tolerate.
+// maxTaints is the maximum number of taints per node, and of tolerations per service.
 const maxTaints = 64
 
 // ValidateNode rejects labels that no constraint could name, and taints that no service could

@@ -82,7 +82,7 @@ func validateNamespaces(t *clusterpb.TaskSpec) error {
 	return nil
 }
 
-// UsernsIDs is how many users, and how many groups, a user namespace has.
+// UsernsIDs is the number of UIDs in a user namespace, and also the number of GIDs.
 const UsernsIDs = 1 << 16
 
 // validateUserns rejects settings that require the node's root user and so cannot work in a user
@@ -102,7 +102,7 @@ func validateUserns(t *clusterpb.TaskSpec) error {
 			return invalid("userns auto: user or group %d: use 0 to %d", id, UsernsIDs-1)
 		}
 		for _, d := range c.GetDevices() {
-			if DeviceTarget(d) != d.GetPath() { // runc binds it from the same path of the node
+			if DeviceTarget(d) != d.GetPath() { // runc bind-mounts the device from the same path on the node
 				return invalid("userns auto: device %s must keep its path in the container", d.GetPath())
 			}
 		}
@@ -124,8 +124,8 @@ func highestID(c *clusterpb.ContainerSpec) (highest uint32) {
 	return highest
 }
 
-// HostNamespaces names the namespaces that a task shares with its node, as their
-// flags do: network, pid, ipc, uts, cgroupns.
+// HostNamespaces returns the namespaces that a task shares with its node, by their flag names: network,
+// pid, ipc, uts, cgroupns.
 func HostNamespaces(t *clusterpb.TaskSpec) (names []string) {
 	for name, shared := range map[string]bool{
 		"network": network.Instead(t) == network.Host,
@@ -139,8 +139,8 @@ func HostNamespaces(t *clusterpb.TaskSpec) (names []string) {
 	return names
 }
 
-// seccompActions returns the actions allowed in a profile. The notify action is excluded because
-// there is no agent.
+// seccompActions returns the actions allowed in a profile. The notify action is excluded because muster
+// runs no seccomp agent.
 func seccompActions() []specs.LinuxSeccompAction {
 	return []specs.LinuxSeccompAction{
 		specs.ActAllow, specs.ActErrno, specs.ActKill, specs.ActKillProcess, specs.ActKillThread, specs.ActLog, specs.ActTrace, specs.ActTrap,

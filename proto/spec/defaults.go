@@ -37,7 +37,7 @@ const (
 	DefaultReadinessStartInterval = time.Second
 )
 
-// HeartbeatLease is how many heartbeat periods a node may miss.
+// HeartbeatLease is the number of heartbeat periods that a node may miss.
 const HeartbeatLease = 3
 
 func or(d *durationpb.Duration, unset time.Duration) time.Duration {
@@ -57,7 +57,7 @@ func DrainTimeout(c *clusterpb.ContainerSpec) time.Duration {
 	return or(c.GetDrainTimeout(), DefaultDrainTimeout)
 }
 
-// Checks reports whether h has anything to check.
+// Checks reports whether h defines a check to run.
 func Checks(h *clusterpb.HealthCheck) bool {
 	if h.GetHttp() != "" || h.GetTcp() != 0 {
 		return true
@@ -65,7 +65,7 @@ func Checks(h *clusterpb.HealthCheck) bool {
 	return len(h.GetTest()) > 0 && h.GetTest()[0] != "NONE"
 }
 
-// RestartDelay is the wait before the first restart in a row.
+// RestartDelay is the delay before the first of consecutive restarts.
 func RestartDelay(r *clusterpb.RestartPolicy) time.Duration {
 	return or(r.GetDelay(), DefaultRestartDelay)
 }
@@ -75,7 +75,7 @@ func RestartMaxDelay(r *clusterpb.RestartPolicy) time.Duration {
 	return max(RestartDelay(r), or(r.GetMaxDelay(), DefaultRestartMaxDelay))
 }
 
-// Parallelism is how many slots change at a time; 0 is all.
+// Parallelism is the number of slots that are updated at a time. 0 means all slots.
 func Parallelism(u *clusterpb.UpdateConfig) uint32 {
 	if u == nil || u.Parallelism == nil {
 		return DefaultParallelism
@@ -87,18 +87,18 @@ func Parallelism(u *clusterpb.UpdateConfig) uint32 {
 // rollout.
 func Monitor(u *clusterpb.UpdateConfig) time.Duration { return or(u.GetMonitor(), DefaultMonitor) }
 
-// ProgressDeadline is how long a slot may take to run.
+// ProgressDeadline is how long a slot's new task may take to reach the running state.
 func ProgressDeadline(u *clusterpb.UpdateConfig) time.Duration {
 	return or(u.GetProgressDeadline(), DefaultProgressDeadline)
 }
 
-// PreemptionBudget is how many replicas preemption may leave unavailable, if the
-// service limits that.
+// PreemptionBudget returns the maximum number of replicas that preemption may leave unavailable, and
+// whether the service sets such a limit.
 func PreemptionBudget(s *clusterpb.ServiceSpec) (replicas uint32, limited bool) {
 	return s.GetPreemptionBudget(), s != nil && s.PreemptionBudget != nil
 }
 
-// HistoryLimit is how many tasks a slot keeps; negative keeps all.
+// HistoryLimit is the number of tasks retained per slot. A negative limit retains all.
 func HistoryLimit(c *clusterpb.ClusterSpec) int32 {
 	if c == nil || c.TaskHistoryLimit == nil {
 		return DefaultHistoryLimit
@@ -106,7 +106,7 @@ func HistoryLimit(c *clusterpb.ClusterSpec) int32 {
 	return c.GetTaskHistoryLimit()
 }
 
-// HeartbeatPeriod of the nodes.
+// HeartbeatPeriod is the interval between a node's heartbeats.
 func HeartbeatPeriod(c *clusterpb.ClusterSpec) time.Duration {
 	return or(c.GetHeartbeatPeriod(), DefaultHeartbeatPeriod)
 }

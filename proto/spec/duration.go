@@ -11,14 +11,14 @@ import (
 // then cannot overflow.
 const longest = 10 * 365 * 24 * time.Hour
 
-// namedDuration is a named duration. An unset duration is 0. Durations are checked in a fixed order, so
-// that the same spec always yields the same error.
+// namedDuration is a duration with its name for error messages. An unset duration is 0. Durations are
+// checked in a fixed order, so that the same spec always yields the same error.
 type namedDuration struct {
 	name string
 	*durationpb.Duration
 }
 
-// validateDurations rejects durations below 0 or above most.
+// validateDurations rejects durations that are negative or exceed the given maximum.
 func validateDurations(what string, most time.Duration, list ...namedDuration) error {
 	for _, t := range list {
 		if d := t.AsDuration(); d < 0 || d > most {

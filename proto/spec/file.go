@@ -121,7 +121,7 @@ func namesFile(path string) bool {
 	return last != "" && last != "." && !slices.Contains(parts, "..")
 }
 
-// within reports whether path is equal to or inside other.
+// within reports whether the first path is equal to or inside the second.
 func within(path, other string) bool { return path == other || strings.HasPrefix(path, other+"/") }
 
 // ValidateFileTemplates expands the templates in a service's secrets and configs for an example
@@ -159,9 +159,9 @@ func validateFileTemplates(s *clusterpb.ServiceSpec, read func(*clusterpb.FileRe
 	return nil
 }
 
-// FillFile returns the content of a task's secret or config number n, with its templates expanded.
-// The templates in the task's own spec must already be expanded. read returns the stored content of
-// one of the task's secrets or configs.
+// FillFile returns the content of the task's nth secret or config, with its templates expanded. The
+// templates in the task's own spec must already be expanded. The read callback returns the stored content
+// of one of the task's secrets or configs.
 func FillFile(t *clusterpb.Task, node template.Node, n int, read func(n int) ([]byte, error)) ([]byte, error) {
 	content, err := read(n)
 	if err != nil {
@@ -169,7 +169,7 @@ func FillFile(t *clusterpb.Task, node template.Node, n int, read func(n int) ([]
 	}
 	filled, err := template.New(valuesOf(t, node)).With(fileCalls(pod.Main(t.GetSpec()), read)).Expand(string(content))
 	if err != nil && pod.Main(t.GetSpec()).GetFiles()[n].GetKind() == file.Secret {
-		// The text may quote the template.
+		// Omit the original error, which may quote the template.
 		return nil, invalid("its templates cannot be expanded: check that the service has all labels, secrets and configs that they reference")
 	}
 	return []byte(filled), err
@@ -188,7 +188,7 @@ func fileCalls(c *clusterpb.ContainerSpec, read func(n int) ([]byte, error)) map
 					return string(content), err
 				}
 			}
-			// The error already quotes the call as written. Its evaluated argument may be a secret.
+			// Omit the argument, which may have been computed from a secret. The error already quotes the call.
 			return "", fmt.Errorf("the service has no such %s", file.Word(kind))
 		}
 	}

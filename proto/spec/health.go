@@ -19,9 +19,9 @@ import (
 // value in an image is treated as unset.
 const MinHealthTime = time.Millisecond
 
-// Readiness returns the readiness check of a container with its defaults filled in, or nil if it
-// has none. The defaults are shorter than for a health check: a failure causes no restart, and
-// requests fail until it is detected.
+// Readiness returns the readiness check of a container with its defaults filled in, or nil if it has
+// none. The defaults are shorter than for a health check, because a failed check causes no restart and
+// because requests keep failing until the check detects the problem.
 func Readiness(c *clusterpb.ContainerSpec) *clusterpb.HealthCheck {
 	h := c.GetReadiness()
 	if h == nil {
@@ -47,7 +47,7 @@ func validateReadiness(h *clusterpb.HealthCheck) error {
 	return validateCheck("readiness", h)
 }
 
-// validateCheck validates a health or readiness check. what names it in errors.
+// validateCheck validates a health or readiness check. The first argument names the check in errors.
 func validateCheck(what string, h *clusterpb.HealthCheck) error {
 	if h == nil {
 		return nil

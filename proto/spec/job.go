@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/proto/schedule"
 )
 
-// How many ended runs a job keeps.
+// The default and maximum number of finished runs that a job retains.
 const (
 	DefaultRunHistory = 5
 	MaxRunHistory     = 100

@@ -26,8 +26,9 @@ func LogLimits(d *clusterpb.LogDriver) (size int64, files int) {
 	return c.MaxSize, c.MaxFiles
 }
 
-// LogTag fills in the log option "tag" for the first container of a task (see
-// [pod.Narrow]), whose image has that digest. It is empty without the option.
+// LogTag expands the template in the log option "tag" for the first container of a task (see
+// [pod.Narrow]). imageDigest is the digest of that container's image. It returns "" if the option is not
+// set.
 func LogTag(t *clusterpb.Task, node template.Node, imageDigest string) (string, error) {
 	c := pod.Main(t.GetSpec())
 	_, hash, _ := strings.Cut(imageDigest, ":")

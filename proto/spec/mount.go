@@ -131,7 +131,7 @@ func validateSubpath(sub string) error {
 	return text.CheckLine("subpath", sub)
 }
 
-// anyText reports whether is returns true for any string in a mount.
+// anyText reports whether the predicate is true for any string in a mount.
 func anyText(m *clusterpb.Mount, is func(string) bool) bool {
 	found := errors.New("found")
 	return text.Each(m, func(_ protoreflect.FieldDescriptor, _ bool, s string) error {

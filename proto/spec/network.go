@@ -18,8 +18,9 @@ const maxNetworks = 32
 // minHosts is the minimum capacity of a network: one service and its task.
 const minHosts = 2
 
-// The largest subnets and pools: all of 10.0.0.0/8, and the size of a provider's IPv6 allocation.
-// Addresses in them are unreachable unless they belong to the cluster's tasks.
+// The size limits for subnets and pools: a /8 for IPv4, like 10.0.0.0/8, and the size of a provider's
+// allocation for IPv6. Any address in a subnet or pool is unreachable unless it belongs to a cluster
+// task.
 const (
 	minBits4 = 8
 	minBits6 = 32
@@ -105,7 +106,7 @@ func validateIngress(n *clusterpb.NetworkSpec) error {
 	return nil
 }
 
-// NotNamed returns the error message for a service that names the ingress network.
+// NotNamed returns the error message for a service that lists the ingress network among its networks.
 func NotNamed(name string) string {
 	return "network " + name + " cannot be named: every task is in it, for published ports"
 }

@@ -80,7 +80,7 @@ func normalize(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage) *cluste
 		slices.SortFunc(c.GetMounts(), func(a, b *clusterpb.Mount) int { return cmp.Compare(a.GetTarget(), b.GetTarget()) })
 		slices.SortFunc(c.GetUlimits(), func(a, b *clusterpb.Ulimit) int { return cmp.Compare(a.GetName(), b.GetName()) })
 	}
-	// Aliases and addresses of the service are sent to the nodes and do not affect the task.
+	// A service's aliases and addresses are sent to the nodes separately and do not affect the task.
 	for _, a := range t.GetNetworks() {
 		a.Aliases, a.Addresses = nil, nil
 	}

@@ -15,7 +15,7 @@ import (
 
 const (
 	maxContainers = 16
-	// maxContainerName keeps TASK.NAME within the 76 bytes that containerd allows an id.
+	// maxContainerName keeps TASK.NAME within containerd's limit of 76 bytes for an ID.
 	maxContainerName = 40
 )
 
@@ -60,7 +60,7 @@ func validatePodName(what, name string) error {
 	return validatePattern(what, containerName, maxContainerName, "1 to 40 lower-case letters and digits, with single hyphens between them", name)
 }
 
-// narrow returns the service with only container i in its task.
+// narrow returns the service spec reduced to container i of its task.
 func narrow(s *clusterpb.ServiceSpec, i int) *clusterpb.ServiceSpec {
 	one := proto.CloneOf(s)
 	one.Task = pod.NarrowSpec(s.GetTask(), i)

@@ -173,7 +173,7 @@ func validatePlacement(service string, p *clusterpb.Placement) error {
 	return nil
 }
 
-// MaxPriority is the highest priority of a service, and its negative the lowest.
+// MaxPriority is the highest priority of a service. The lowest is -MaxPriority.
 const MaxPriority = 1000
 
 func validatePriority(n int32) error {
@@ -184,7 +184,7 @@ func validatePriority(n int32) error {
 }
 
 func validateUpdate(what string, u *clusterpb.UpdateConfig) error {
-	if r := u.GetMaxFailureRatio(); !(r >= 0 && r <= 1) { // NaN is neither
+	if r := u.GetMaxFailureRatio(); !(r >= 0 && r <= 1) { // written this way to also reject NaN
 		return invalid("%s max failure ratio %g: use 0 to 1", what, r)
 	}
 	if d := u.GetProgressDeadline(); d != nil && d.AsDuration() == 0 {

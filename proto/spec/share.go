@@ -13,7 +13,7 @@ const (
 	minShares, maxShares = 2, 262_144
 	minWeight, maxWeight = 10, 1000
 	maxSwappiness        = 100
-	maxCPU               = 8191 // the most that Linux can be built for
+	maxCPU               = 8191 // the highest CPU number that Linux can be built for
 )
 
 // validateShares validates the swap, OOM, CPU share, cpuset and block I/O settings.

@@ -69,7 +69,7 @@ func NamesLabels(t *clusterpb.TaskSpec, files []*clusterpb.ResolvedFile) bool {
 
 func hasTemplates(t *clusterpb.TaskSpec) bool { return anyTemplate(t, template.Has) }
 
-// anyTemplate reports whether is returns true for any string that can be a template.
+// anyTemplate reports whether the predicate is true for any string that may contain a template.
 func anyTemplate(t *clusterpb.TaskSpec, is func(string) bool) bool {
 	return is(t.GetHostname()) || is(tagTemplate(t)) ||
 		slices.ContainsFunc(t.GetContainers(), func(c *clusterpb.ContainerSpec) bool { return slices.ContainsFunc(c.GetEnv(), is) }) ||
@@ -101,7 +101,7 @@ func example(s *clusterpb.ServiceSpec) (*clusterpb.Task, template.Node) {
 // any task exists. It also validates the expanded mounts.
 func validateTemplates(s *clusterpb.ServiceSpec) error {
 	t, err := Expand(example(s))
-	if of := (*envError)(nil); errors.As(err, &of) { // the spec's author may see the name
+	if of := (*envError)(nil); errors.As(err, &of) { // the author of the spec may see the variable's name
 		name, _, _ := strings.Cut(pod.Main(s.GetTask()).GetEnv()[of.at], "=")
 		return fmt.Errorf("environment variable %s: %w", text.Quote(name), of.err)
 	}

@@ -63,7 +63,7 @@ func validateTexts(s proto.Message) error {
 	})
 }
 
-// validatePattern rejects values that are too long or do not match form.
+// validatePattern rejects values that are too long or do not match the pattern.
 func validatePattern(what string, form *regexp.Regexp, longest int, allowed string, values ...string) error {
 	for _, v := range values {
 		if len(v) > longest || !form.MatchString(v) {

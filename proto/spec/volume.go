@@ -18,7 +18,7 @@ import (
 const (
 	minVolumeSize    = 1 << 20
 	maxVolumeSize    = 1 << 60
-	maxTopologies    = 16 // required, and preferred
+	maxTopologies    = 16 // applies separately to required and preferred topologies
 	maxVolumeSecrets = 16
 )
 
@@ -115,8 +115,8 @@ func validateTopologies(list []*clusterpb.Topology) error {
 	return nil
 }
 
-// NextTasks yields placeholders for the next tasks of a service, with the fields that their volume
-// names depend on. There is one for each slot, even if no task runs in it, and one to replace each
+// NextTasks yields placeholders for a service's future tasks, with only the fields that volume names
+// depend on. It yields one for each slot, even if no task runs in it, and one replacement for each
 // existing task.
 func NextTasks(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes iter.Seq[*clusterpb.Node]) iter.Seq[*clusterpb.Task] {
 	after := func(t *clusterpb.Task) *clusterpb.Task {
@@ -137,9 +137,9 @@ func NextTasks(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes it
 	}
 }
 
-// additionalSlots returns a bare task for each slot after the first. A scheduled job may keep
-// no task between its runs, so if it is global, each node counts as a slot. An autoscaled
-// service may come back to any slot up to its maximum.
+// additionalSlots returns a placeholder task for each slot after the first. A scheduled global job may
+// have no tasks between its runs, so each node counts as one of its slots. An autoscaled service has all
+// slots up to its maximum, because it may scale up again.
 func additionalSlots(svc *clusterpb.Service, nodes iter.Seq[*clusterpb.Node]) (slots []*clusterpb.Task) {
 	s := svc.GetSpec()
 	for slot := uint32(2); slot <= max(Replicas(s), svc.GetAutoscale().GetPolicy().GetMax()); slot++ {
@@ -173,9 +173,8 @@ func AnonymousVolumes(svc *clusterpb.Service) (paths []string) {
 	return slices.Compact(paths)
 }
 
-// FollowsVolume reports whether a task of svc must run on the node that has the named
-// volume. Otherwise each node that runs the service has a copy of its own. v is the volume's
-// record, and may be nil.
+// FollowsVolume reports whether a task of svc must run on the node that has the named volume. If not,
+// each node that runs the service has its own copy. v is the volume object, and may be nil.
 func FollowsVolume(svc *clusterpb.Service, t *clusterpb.Task, name string, v *clusterpb.Volume) bool {
 	global := t.GetSlotNodeId() != "" || IsGlobal(svc.GetSpec())
 	return volume.SingleNode(v) || !global && slices.Contains(OwnVolumes(t, svc.GetSpec().GetReplicated().GetReplicas()), name)

@@ -10,9 +10,9 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// SingleWriterStorage names the writable volumes and bind mounts that a task of the service
-// passes on to its replacement and shares with no other replica: "volume data",
-// "bind mount /srv/data". Templates are not expanded.
+// SingleWriterStorage describes the writable volumes and bind mounts that only one task uses at a time.
+// These are reused by the task's replacement but not shared with other replicas. Examples are "volume
+// data" and "bind mount /srv/data". Templates are not expanded.
 func SingleWriterStorage(s *clusterpb.ServiceSpec) (names []string) {
 	for _, m := range pod.Mounts(s.GetTask()) {
 		name := storageName(m)
@@ -38,8 +38,8 @@ func storageName(m *clusterpb.Mount) string {
 	return ""
 }
 
-// isHostInterface reports whether a path is, by convention, a socket or an interface of the
-// kernel. Managers cannot inspect the file itself.
+// isHostInterface reports whether a path is, by convention, a socket or a kernel interface. It uses only
+// the path, because managers cannot inspect the file.
 func isHostInterface(source string) bool {
 	return path.Ext(source) == ".sock" ||
 		slices.ContainsFunc([]string{"/dev", "/proc", "/sys", "/run", "/var/run"}, func(dir string) bool { return within(source, dir) })

@@ -21,8 +21,8 @@ func Present(s *clusterpb.Stack) *clusterpb.StackRevision {
 	return nil
 }
 
-// RolledBack returns the sorted names of the services whose rollout to the revision
-// failed, so that the cluster rolled them back.
+// RolledBack returns the sorted names of the services that were automatically rolled back because their
+// rollout to the revision failed.
 func RolledBack(r *clusterpb.StackRevision) (names []string) {
 	for name, begun := range r.GetRollouts() {
 		if begun.GetFallback() != 0 {
@@ -33,7 +33,7 @@ func RolledBack(r *clusterpb.StackRevision) (names []string) {
 	return names
 }
 
-// ServiceByName looks up a service. The service records the outcome of its rollouts.
+// ServiceByName looks up a service, whose history contains the outcomes of its rollouts.
 type ServiceByName func(name string) (*clusterpb.Service, bool)
 
 // hasFailed reports whether a rollout to the revision was rolled back, paused or interrupted.

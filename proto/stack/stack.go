@@ -60,7 +60,7 @@ func Word(kind clusterpb.ObjectRef_Kind) string {
 // Name returns the display name of an object, such as "service shop_web".
 func Name(ref *clusterpb.ObjectRef) string { return Word(ref.GetKind()) + " " + ref.GetName() }
 
-// Contains reports whether refs name the object of that kind and id.
+// Contains reports whether refs contains the object with the given kind and ID.
 func Contains(refs []*clusterpb.ObjectRef, kind clusterpb.ObjectRef_Kind, id string) bool {
 	return slices.ContainsFunc(refs, func(ref *clusterpb.ObjectRef) bool { return ref.GetKind() == kind && ref.GetId() == id })
 }

@@ -30,7 +30,7 @@ func Selects(r *statspb.ListStatsRequest, t *statspb.TaskStats) bool {
 // List returns all pages of one node's response. request must not specify a page. List returns
 // ResourceExhausted if the response has over 4,096 tasks or more samples than requested.
 func List(ctx context.Context, client statspb.StatsServiceClient, request *statspb.ListStatsRequest) ([]*statspb.TaskStats, error) {
-	// One for each step that the window touches, one before it, and the latest.
+	// Expect one sample for each step that the window touches, one before the window, and the latest.
 	samples := int(min(request.GetWindow().AsDuration().Abs(), Retention)/max(request.GetStep().AsDuration(), Period)) + 4
 	tasks := 0
 	return page.All(func(token string) ([]*statspb.TaskStats, string, error) {

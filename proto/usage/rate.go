@@ -11,7 +11,7 @@ import (
 	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
-// A node keeps one sample of each task per Period, for the length of Retention.
+// A node samples each task once per Period and keeps the samples for Retention.
 const (
 	Period    = 10 * time.Second
 	Retention = time.Hour

@@ -31,8 +31,8 @@ func CopyOn(n *clusterpb.Node, name string) *clusterpb.VolumeCopy {
 	return &clusterpb.VolumeCopy{NodeId: n.GetId(), Hostname: n.GetDescription().GetHostname(), CreatedAt: held.GetCreatedAt(), UsedAt: held.GetUsedAt()}
 }
 
-// IsCopy reports whether held is the directory that c describes, and not an older snapshot
-// of it. Node IDs and hostnames do not matter: both change when a machine joins again.
+// IsCopy reports whether a node's volume is the directory that c describes, and not an older snapshot of
+// it. It ignores node IDs and hostnames, because both change when a host rejoins the cluster.
 func IsCopy(held *clusterpb.NodeVolume, c *clusterpb.VolumeCopy) bool {
 	return c.GetCreatedAt() != nil && proto.Equal(held.GetCreatedAt(), c.GetCreatedAt()) && !held.GetUsedAt().AsTime().Before(c.GetUsedAt().AsTime())
 }
@@ -68,10 +68,10 @@ func Describe(name string, services []string) string {
 // maxLeftBehind limits how many volumes of a node LeftBehind names.
 const maxLeftBehind = 100
 
-// LeftBehind returns one warning for each volume that stays on a node which leaves the
-// cluster. users maps volume names to services.
+// LeftBehind returns one warning for each volume on a node that is leaving the cluster. The users map
+// lists the services that use each volume.
 func LeftBehind(node string, names []string, users map[string][]string) (warnings []string) {
-	// Volumes with services come first, so that the limit omits unused ones.
+	// Sort volumes that services use first, so that the limit drops unused volumes.
 	names = slices.Clone(names)
 	slices.SortStableFunc(names, func(a, b string) int { return min(len(users[b]), 1) - min(len(users[a]), 1) })
 	for _, name := range names[:min(len(names), maxLeftBehind)] {

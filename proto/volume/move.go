@@ -32,8 +32,8 @@ func Frozen(m *clusterpb.VolumeMove) bool { return Transferring(m) && m.GetPhase
 // Reversible reports whether a move is in progress and can still be canceled.
 func Reversible(m *clusterpb.VolumeMove) bool { return Moving(m) && m.GetPhase() < Switching }
 
-// Allows reports whether a copy on that node counts as the volume. During a move that
-// is true of exactly one node.
+// Allows reports whether the move permits using the volume's copy on the given node. During a move,
+// exactly one node is allowed: first the source, then the target.
 func Allows(m *clusterpb.VolumeMove, nodeID string) bool {
 	switch {
 	case Transferring(m):

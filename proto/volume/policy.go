@@ -48,8 +48,8 @@ func SingleNode(v *clusterpb.Volume) bool {
 	return v.GetPolicy().GetScope() == clusterpb.VolumePolicy_SCOPE_SINGLE
 }
 
-// Excludes reports whether two tasks with the given write access may not use a volume at the same
-// time.
+// Excludes reports whether the volume's sharing mode forbids two tasks from using it at the same time.
+// The two flags specify whether each task writes to it.
 func Excludes(v *clusterpb.Volume, oneWrites, otherWrites bool) bool {
 	sharing := v.GetPolicy().GetSharing()
 	return sharing == clusterpb.VolumePolicy_SHARING_NONE || sharing == clusterpb.VolumePolicy_SHARING_ONEWRITER && oneWrites && otherWrites
@@ -85,7 +85,7 @@ func contains(t *clusterpb.Topology, n *clusterpb.Node) bool {
 	return true
 }
 
-// HasSecret reports whether a volume is mounted with the secret of that id.
+// HasSecret reports whether mounting the volume uses the secret with the given ID.
 func HasSecret(v *clusterpb.Volume, fileID string) bool {
 	return slices.Contains(slices.Collect(maps.Values(v.GetSecretIds())), fileID)
 }

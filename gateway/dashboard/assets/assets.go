@@ -19,10 +19,10 @@ var files embed.FS
 // Version changes whenever a file changes. It is part of the asset URLs, so browsers can cache them
 // indefinitely.
 var Version = sync.OnceValue(func() string {
-	own, _ := fs.Glob(files, "static/*") // the pattern is valid
+	own, _ := fs.Glob(files, "static/*") // the pattern is constant and valid
 	sum := sha256.New()
 	for _, name := range append(own, "third_party/SHA256SUMS") {
-		content, _ := files.ReadFile(name) // it is embedded
+		content, _ := files.ReadFile(name) // reading an embedded file cannot fail
 		sum.Write(content)
 	}
 	return hex.EncodeToString(sum.Sum(nil)[:6])
@@ -53,7 +53,7 @@ func Get(name string) (a Asset, ok bool) {
 	}
 	var packed bytes.Buffer
 	zip := gzip.NewWriter(&packed)
-	_, _ = zip.Write(content) // a buffer does not fail
+	_, _ = zip.Write(content) // writing to a buffer cannot fail
 	_ = zip.Close()
 	cache.assets[name] = Asset{mediaType(name), content, packed.Bytes()}
 	return cache.assets[name], true

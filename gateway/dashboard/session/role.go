@@ -21,7 +21,7 @@ const (
 // Roles returns the names of the roles, lowest first.
 func Roles() []string { return []string{"viewer", "operator", "admin"} }
 
-// ParseRole returns the role of a name.
+// ParseRole returns the role with the given name.
 func ParseRole(name string) (Role, error) {
 	i := slices.Index(Roles(), name)
 	if i < 0 {

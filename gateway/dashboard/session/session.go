@@ -21,7 +21,7 @@ const (
 	IdleTimeout = 30 * time.Minute
 	// Lifetime is the maximum age of a session.
 	Lifetime = 12 * time.Hour
-	// limit is the maximum number of tokens, and of sessions. A new one evicts the oldest.
+	// limit is the maximum number of tokens, and separately of sessions. A new entry evicts the oldest.
 	limit = 64
 	// limitEach limits the sessions of one user, who could otherwise evict all other sessions.
 	limitEach = 4
@@ -49,9 +49,9 @@ type Session struct {
 	ID, CSRF string
 	Role     Role
 	// User and CredentialID identify a user who signed in with a cluster token. They are empty for a
-	// link.
+	// session started with a one-time link.
 	User, CredentialID string
-	// Requests is for the server to count a user's requests in progress.
+	// Requests counts the session's in-flight requests. The server maintains it.
 	Requests atomic.Int32
 
 	expires time.Time
@@ -120,8 +120,8 @@ func (st *Store) start(s *Session) *Session {
 	return s
 }
 
-// Use calls serve with the session of that id, and a context that is cancelled with
-// ErrEnded when the session ends. It reports whether there is such a session.
+// Use looks up the session with the given ID and passes it to serve. The context of serve is canceled
+// with ErrEnded when the session ends. Use reports whether the session exists.
 func (st *Store) Use(ctx context.Context, id string, serve func(context.Context, *Session)) bool {
 	s := st.acquire(id)
 	if s == nil {
@@ -142,7 +142,7 @@ func (st *Store) Use(ctx context.Context, id string, serve func(context.Context,
 	return true
 }
 
-// End ends the session of that id, if there is one.
+// End ends the session with the given ID, if it exists.
 func (st *Store) End(id string) {
 	st.mu.Lock()
 	defer st.mu.Unlock()

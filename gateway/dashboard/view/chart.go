@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/proto/usage"
 )
 
-// A chart is chartSteps wide and 100 high; the browser stretches it.
+// chartSteps is the width of a chart in SVG units. The height is 100. The browser scales the chart.
 const chartSteps = 60
 
 // series holds values at equal time intervals. The last value is the current one.
@@ -24,7 +24,7 @@ type use struct {
 	measured [chartSteps + 1]bool
 }
 
-// totals adds up the tasks over the window that ends now.
+// totals sums the usage of the tasks over the time window that ends at now.
 func totals(tasks []*statspb.TaskStats, window time.Duration, now time.Time) *use {
 	var u use
 	for _, t := range tasks {

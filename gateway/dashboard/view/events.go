@@ -41,7 +41,7 @@ func loadEvents(ctx context.Context, r *Request, s *Subject) (any, error) {
 	})
 }
 
-// readEvents returns the past events that a request with a tail selects.
+// readEvents returns the past events that match the request. The request must set a tail.
 func readEvents(ctx context.Context, r *Request, request *eventspb.WatchEventsRequest) (found events, err error) {
 	request.NoFollow = true
 	err = client.FollowEvents(ctx, eventspb.NewEventServiceClient(r.Conn), request, func(response *eventspb.WatchEventsResponse) error {

@@ -20,8 +20,9 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// Logs shows the last lines of a service or a task. The parameters "q", "since", "until"
-// and "tail" are --grep and so on of "service logs", but tail counts all tasks together.
+// Logs shows the last log lines of a service or a task. The parameters "q", "since", "until" and "tail"
+// correspond to --grep, --since, --until and --tail of "service logs". Unlike --tail, "tail" limits the
+// total over all tasks.
 var Logs = Content{template: "logs", load: loadLogs, Refresh: refreshFast}
 
 // maxLine is the maximum number of characters shown per line.
@@ -52,8 +53,8 @@ func loadLogs(ctx context.Context, r *Request, s *Subject) (any, error) {
 	if err != nil {
 		return data, err
 	}
-	// Each task sends its own tail. Skip lines older than the last full page, which cannot appear on
-	// the next.
+	// Each task sends its own tail. If the previous load filled the page, older lines cannot appear
+	// on it, so do not request them.
 	if r.oldestLine.AsTime().After(asked.since.AsTime()) {
 		asked.since, r.oldestLine = r.oldestLine, nil
 	}

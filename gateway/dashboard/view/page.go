@@ -20,12 +20,12 @@ import (
 )
 
 const (
-	// subjectTimeout is longer than an election.
+	// subjectTimeout limits loading the subject. It is longer than a leader election.
 	subjectTimeout = 8 * time.Second
-	// contentTimeout is longer than the slowest call, Why.
+	// contentTimeout limits loading the content. It is longer than the slowest call, Why.
 	contentTimeout = 25 * time.Second
 
-	// Ages, metrics and log lines change without an event.
+	// Pages also refresh on a timer, because ages, metrics and log lines change without an event.
 	refreshFast = time.Second
 	refreshSlow = 5 * time.Second
 )
@@ -36,17 +36,18 @@ type Request struct {
 	URL  *url.URL
 	// Name is the object that the path names, if any.
 	Name string
-	// Role is the signed-in user or role name. Allows reports whether the session may send a request.
+	// Role is the name of the signed-in user, or else of the session's role. Allows reports whether the
+	// session may send a request.
 	Role   string
 	Allows func(method, path string) bool
-	// Admin is set if the session has the admin role. A session started with a link calls with root's
-	// permissions, so the cluster hides nothing from it.
+	// Admin is set if the session has the admin role. Pages must check it themselves: a session started
+	// with a link makes its calls with root's permissions, so the cluster hides nothing from it.
 	Admin bool
 	// Verified is set if the request included the CSRF token and not just the cookie, which may leak.
 	// Only then are plans computed and variable values shown.
 	Verified bool
 
-	// oldestLine is the time of the first line of a full page of logs, from the last load.
+	// oldestLine is the timestamp of the first log line of the previous load, if that load filled the page.
 	oldestLine *timestamppb.Timestamp
 }
 
@@ -75,7 +76,7 @@ type Content struct {
 
 	template string
 	load     func(context.Context, *Request, *Subject) (any, error)
-	// leaderless content is loaded even if its subject failed to load.
+	// leaderless is set if the content should be loaded even when its subject failed to load.
 	leaderless bool
 }
 

@@ -67,8 +67,8 @@ func loadPlan(ctx context.Context, r *Request, s *Subject) (any, error) {
 	return data, nil
 }
 
-// UpdateRequest returns the request that applies options of "service update" to this
-// version of a service.
+// UpdateRequest builds an update request for the given version of a service. options is a command line of
+// "service update" flags.
 func UpdateRequest(svc *clusterpb.Service, options string) (*controlpb.UpdateServiceRequest, error) {
 	args, err := flags.Words.Parse(options)
 	if err != nil {

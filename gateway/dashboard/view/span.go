@@ -34,7 +34,7 @@ func spanOf(r *Request) (s span, err error) {
 
 func timeParam(r *Request, key string) (*timestamppb.Timestamp, error) {
 	if r.Param(key) == "" {
-		return nil, nil //nolint:nilnil // no bound
+		return nil, nil //nolint:nilnil // nil means no time limit
 	}
 	t, err := flags.ParseTime(r.Param(key)+"Z", time.Now()) // a time without a zone is UTC, as on the page
 	if err != nil {

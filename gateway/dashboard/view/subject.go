@@ -22,22 +22,22 @@ type Subject struct {
 	Status  status
 	Facts   []fact
 	Actions []action
-	// EventFilters select the events that concern it.
+	// EventFilters select the events that concern the subject.
 	EventFilters []string
 
 	kind  whypb.Kind
-	nodes map[string]*controlpb.NodeView // by id
+	nodes map[string]*controlpb.NodeView // by node ID
 	// tasks holds the tasks of a service or a node, or the task itself.
 	tasks []*clusterpb.Task
-	// serviceIDs and taskIDs select its logs and its stats.
+	// serviceIDs and taskIDs select the subject's logs and stats.
 	serviceIDs, taskIDs []string
 	service             *clusterpb.Service
-	report              converge.Report // of the service
+	report              converge.Report // convergence report of the service
 	network             *controlpb.GetNetworkResponse
 }
 
-// Finder looks up the subject that a request names. On error it also returns the fields that are
-// known without the cluster.
+// Finder looks up the subject that a request names. On error it still returns a Subject, with the fields
+// that need no cluster query.
 type Finder func(context.Context, *Request) (*Subject, error)
 
 // Section is the subject of a page about the whole cluster.
@@ -86,7 +86,7 @@ func plain(name, value string) fact { return fact{name, link{Text: value}} }
 type action struct {
 	Label, Path  string
 	Field, Value string
-	// Editable shows the field as a number.
+	// Editable renders the field as a number input.
 	Editable bool
 	// Confirm is the confirmation prompt shown before posting.
 	Confirm string

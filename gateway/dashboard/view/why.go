@@ -6,7 +6,7 @@ import (
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
-// Why shows why its subject does not work. It probes nodes, so it is not live.
+// Why shows a diagnosis of its subject's problems. It probes nodes, so the page does not refresh.
 var Why = Content{template: "why", load: loadWhy, leaderless: true}
 
 type why struct {

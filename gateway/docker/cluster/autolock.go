@@ -13,14 +13,14 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// specUpdate is a swarm.Spec that records whether autolock was specified. Docker disables autolock
-// when it is omitted, so a script that changes another setting unlocks all managers.
+// specUpdate is a swarm.Spec that records whether autolock was specified. Docker disables autolock when
+// the field is omitted, so there a script that changes another setting also unlocks all managers.
 type specUpdate struct {
 	swarm.Spec
 	EncryptionConfig struct{ AutoLockManagers *bool }
 }
 
-// over returns the spec. Autolock keeps its value from current unless it was specified.
+// over returns the requested spec. If autolock was not specified, it is copied from the current spec.
 func (u specUpdate) over(current *clusterpb.ClusterSpec) swarm.Spec {
 	u.Spec.EncryptionConfig.AutoLockManagers = current.GetAutolock()
 	if on := u.EncryptionConfig.AutoLockManagers; on != nil {

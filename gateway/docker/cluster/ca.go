@@ -31,8 +31,8 @@ func setCAConfig(next *clusterpb.ClusterSpec, in swarm.CAConfig) error {
 	return nil
 }
 
-// putSpec replaces the settings current with next. It also rotates the root CA if in supplies a new
-// root or the rotation counter has changed.
+// putSpec changes the cluster spec from current to next. It also rotates the root CA if the CA config
+// supplies a new root or the rotation counter has changed.
 func (h handlers) putSpec(ctx context.Context, version uint64, current, next *clusterpb.ClusterSpec, in swarm.CAConfig) error {
 	if in.SigningCACert == "" && in.SigningCAKey == "" && next.GetForceRotate() == current.GetForceRotate() {
 		_, err := h.cluster.UpdateCluster(ctx, &controlpb.UpdateClusterRequest{Version: version, Spec: next})

@@ -30,7 +30,7 @@ func (h handlers) initSwarm(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return err
 	}
-	if body.ForceNewCluster && request.GetSpec().GetAutolock() { // the cluster has kept its settings
+	if body.ForceNewCluster && request.GetSpec().GetAutolock() { // a forced init keeps the old settings
 		if err := h.turnAutolockOn(ctx); err != nil {
 			return err
 		}

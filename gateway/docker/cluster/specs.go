@@ -37,8 +37,9 @@ func initRequest(in swarm.InitRequest) (out *nodepb.InitClusterRequest, err erro
 	return out, err
 }
 
-// clusterSpec applies in to a copy of current, which may be nil. A zero value keeps a setting, as
-// in Docker. So does the setting's effective value, so a default remains a default.
+// clusterSpec applies a Docker spec to a copy of the current spec, which may be nil. A zero value leaves
+// a setting unchanged, as in Docker. A value equal to the effective one also leaves it unchanged, so that
+// writing back a spec does not turn defaults into explicit settings.
 func clusterSpec(in swarm.Spec, current *clusterpb.ClusterSpec) (*clusterpb.ClusterSpec, error) {
 	if err := checkSupported(in); err != nil {
 		return nil, err
@@ -83,8 +84,8 @@ func checkSupported(in swarm.Spec) error {
 	return nil
 }
 
-// nodeSpec returns the spec requested by in. The labels are replaced. Other omitted fields are
-// kept, because Docker's clients do not support taints.
+// nodeSpec converts a Docker node spec. The labels are replaced. Other omitted fields keep their current
+// values, because Docker's clients do not support taints.
 func nodeSpec(in docker.NodeSpec, current *clusterpb.Node) (*clusterpb.NodeSpec, error) {
 	if in.Name != "" && in.Name != current.GetDescription().GetHostname() {
 		return nil, rest.Unsupportedf("Name %s: a muster node is named by its daemon's --name", text.Quote(in.Name))
@@ -106,7 +107,7 @@ func nodeSpec(in docker.NodeSpec, current *clusterpb.Node) (*clusterpb.NodeSpec,
 	return next, nil
 }
 
-// availabilityOf parses word. It returns the unspecified availability for "".
+// availabilityOf parses Docker's node availability. It returns the unspecified availability for "".
 func availabilityOf(word swarm.NodeAvailability) (a clusterpb.NodeSpec_Availability, err error) {
 	if word == "" {
 		return a, nil

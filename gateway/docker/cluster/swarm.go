@@ -19,7 +19,7 @@ func (h handlers) inspectSwarm(ctx context.Context, c *rest.Call) error {
 		return err
 	}
 	worker, err := h.cluster.GetJoinToken(ctx, &controlpb.GetJoinTokenRequest{Role: clusterpb.NodeRole_NODE_ROLE_WORKER})
-	if errdefs.IsPermissionDenied(err) { // the tokens are for admins
+	if errdefs.IsPermissionDenied(err) { // only admins may read the join tokens
 		return c.JSON(http.StatusOK, swarm.Swarm{ClusterInfo: docker.ClusterInfoOf(r.GetCluster())})
 	}
 	if err != nil {
@@ -35,7 +35,8 @@ func (h handlers) inspectSwarm(ctx context.Context, c *rest.Call) error {
 	})
 }
 
-// updateSwarm writes the settings first, so that a stale version rotates no token.
+// updateSwarm writes the settings before it rotates tokens, so that a request with a stale version fails
+// without rotating any.
 func (h handlers) updateSwarm(ctx context.Context, c *rest.Call) error {
 	version, err := c.ObjectVersion()
 	if err != nil {

@@ -39,8 +39,8 @@ func (a api) statPath(ctx context.Context, c *rest.Call, v view) error {
 	return err
 }
 
-// archiveName returns the name of a path within an archive. "DIR/." and the root denote their
-// contents.
+// archiveName returns the name of a path within an archive. "DIR/." and "/" refer to the contents of the
+// directory, not to the directory itself.
 func archiveName(name string) string {
 	if base := path.Base(path.Join("/", name)); base != "/" && path.Base(name) != "." {
 		return base

@@ -76,7 +76,7 @@ func TestCPULoad(t *testing.T) {
 	}
 }
 
-// filterCases holds space-separated filters, keyed by their result for the example.
+// filterCases maps an expected result to space-separated filters for the example container.
 var filterCases = map[string][]string{
 	"true": {
 		"", "ancestor=nginx:1.29", "ancestor=abcd", "since=older", "expose=50-60/udp", "publish=8080", "health=healthy", "id=task0", "is-task=true",

@@ -142,7 +142,7 @@ func (a api) wait(ctx context.Context, c *rest.Call, v view) error {
 	default:
 		return rest.Invalidf("invalid condition %s: must be not-running, next-exit or removed", text.Quote(condition))
 	}
-	out := c.JSONStream() // clients block until they have the headers
+	out := c.JSONStream() // send the headers now: clients block until they arrive
 	r, err := a.containers.WaitContainer(ctx, request)
 	if err == nil && !pod.Ended(r.GetStatus()) {
 		err = errors.New("the task has stopped, and the container has no exit status")

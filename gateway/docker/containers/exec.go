@@ -93,7 +93,7 @@ func (a api) startExec(ctx context.Context, c *rest.Call) error {
 		wanted streams
 	)
 	if !r.Detach {
-		// Before the command starts: docker-py loses output that arrives with the headers.
+		// Hijack before the command starts, because docker-py loses output that arrives with the headers.
 		if client, err = c.Hijack(ctx, r.Tty); err != nil {
 			e.fail(err)
 			return err
@@ -122,8 +122,8 @@ func (a api) startExec(ctx context.Context, c *rest.Call) error {
 	if r.Detach {
 		return nil
 	}
-	// Clients that request no upgrade often disconnect immediately and then poll for the exit status.
-	// Their command keeps running, unless it would wait for input.
+	// Clients that send no Upgrade header often disconnect immediately and poll for the exit status.
+	// Keep their command running, unless it would wait for input.
 	if err = s.serve(ctx, client, ended); err != nil && (e.stdin || c.Request.Header.Get("Upgrade") != "") {
 		hangUp()
 	}
@@ -154,7 +154,7 @@ func (a api) resizeExec(ctx context.Context, c *rest.Call) error {
 		return rest.Errorf(http.StatusConflict, "exec %s has not started", e.id)
 	}
 	if e.exitCode.Load() != nil {
-		return nil // docker resizes after even the shortest command, and complains if that fails
+		return nil // docker also resizes an exec that has exited, and prints an error if that fails
 	}
 	_, err = a.inside.ResizeSession(call.To(ctx, e.nodeID), &insidepb.ResizeSessionRequest{SessionId: e.sessionID, Size: size})
 	return err

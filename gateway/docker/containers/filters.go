@@ -23,7 +23,7 @@ import (
 // predicate selects containers.
 type predicate func(view) bool
 
-// filter parses one value of a "docker ps --filter" key.
+// selection parses one value of a "docker ps --filter" key into a predicate.
 type selection func(value string) (predicate, error)
 
 // filters returns the filters by key. lookUp finds the container named by "before" or "since".
@@ -52,8 +52,8 @@ func filters(lookUp func(name string) (view, error)) map[string]selection {
 	}
 }
 
-// compile combines the values of one key with OR, and different keys with AND. Labels are also
-// combined with AND. Every key in values must be in known.
+// compile builds one predicate from filter values. It combines the values of one key with OR, and
+// different keys with AND. Labels are also combined with AND. The known map must contain every key.
 func compile(known map[string]selection, values filter.Values) (predicate, error) {
 	var groups [][]predicate
 	for _, key := range slices.Sorted(maps.Keys(values)) {

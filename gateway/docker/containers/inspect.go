@@ -21,8 +21,9 @@ type details struct {
 	*taskFields
 }
 
-// taskFields are added to a main container. That container has its task's ID, and "docker inspect
-// TASK" looks up a container first. Templates such as {{.NodeID}} must still work.
+// taskFields are task fields that are added to the inspect response of a main container. The main
+// container has the same ID as its task, and "docker inspect TASK" looks for a container first. Without
+// these fields, templates such as {{.NodeID}} would fail.
 type taskFields struct {
 	TaskID               string `json:"ID"`
 	ServiceID, NodeID    string

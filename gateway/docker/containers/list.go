@@ -86,7 +86,7 @@ func summaryOf(v view, now time.Time) container.Summary {
 	return s
 }
 
-// quoteCommand joins words as Docker does: for display, not for a shell.
+// quoteCommand joins a command's arguments as Docker does. The result is for display and is not shell-safe.
 func quoteCommand(words []string) string {
 	quoted := slices.Clone(words)
 	for i, word := range words {
@@ -97,7 +97,7 @@ func quoteCommand(words []string) string {
 	return strings.Join(quoted, " ")
 }
 
-// statusText is the STATUS of "docker ps", from which Portainer reads the health.
+// statusText returns the STATUS column of "docker ps". Portainer parses the health status from it.
 func statusText(v view, now time.Time) string {
 	since := func(t *timestamppb.Timestamp) string { return units.HumanDuration(now.Sub(t.AsTime())) }
 	up := "Up " + since(v.status().GetStartedAt())

@@ -79,7 +79,7 @@ func keyOf(p container.PortSummary) dockernetwork.Port {
 	return key
 }
 
-// portMap is [ports] as inspect shows them; a port that is not published maps to null.
+// portMap returns [ports] in the format of "docker inspect". An unpublished port maps to null.
 func portMap(v view) dockernetwork.PortMap {
 	all := make(dockernetwork.PortMap)
 	for _, p := range ports(v) {

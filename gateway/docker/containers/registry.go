@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// registryBytes limits the memory of all execs. Each counts as execOverhead plus its command, so
-	// there are at most about 4,000.
+	// registryBytes limits the memory of all stored execs. Each exec counts as execOverhead plus the size
+	// of its command, so the registry holds at most about 4,000.
 	registryBytes = 16 << 20
 	execOverhead  = 4 << 10
 )
@@ -29,7 +29,7 @@ type exec struct {
 	command                 *insidepb.Command
 	size                    *insidepb.Size
 	streams
-	// owner is the credential that created it, or "" for root.
+	// owner is the ID of the credential that created the exec, or "" for root.
 	owner string
 
 	claimed atomic.Bool
@@ -65,8 +65,8 @@ func (e *exec) fail(err error) {
 	close(e.opened)
 }
 
-// registry stores execs. Clients never delete an exec, so a full registry evicts the oldest
-// non-running execs of the owner with the most of them.
+// registry stores execs. Clients never delete an exec, so a full registry has to evict. It picks the
+// owner with the most non-running execs and evicts that owner's oldest.
 type registry struct {
 	mu    sync.Mutex
 	execs []*exec // oldest first
@@ -112,7 +112,7 @@ func (r *registry) get(ctx context.Context, id string) (*exec, error) {
 	return nil, rest.Missing(errdefs.ErrNotFound, "exec instance", id)
 }
 
-// claim returns an exec to the only caller that may start it. That caller must finish it.
+// claim reserves an exec for starting. Only the first caller succeeds, and it must finish the exec.
 func (r *registry) claim(ctx context.Context, id string) (*exec, error) {
 	e, err := r.get(ctx, id)
 	if err == nil && e.claimed.Swap(true) {

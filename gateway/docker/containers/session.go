@@ -24,7 +24,7 @@ const probePeriod = time.Second
 // streams selects the process streams that a client attaches to.
 type streams struct {
 	stdin, stdout, stderr bool
-	// detachKeys end a terminal's input. They are empty without a terminal.
+	// detachKeys is the key sequence that detaches from a terminal. It is empty without a terminal.
 	detachKeys []byte
 }
 
@@ -117,8 +117,8 @@ func (s session) copyInput(in io.Reader) error {
 	return err
 }
 
-// serve forwards input until a value arrives on ended or the client detaches. An error either comes
-// from ended or means that the client has disconnected.
+// serve forwards the client's input until the client detaches or the ended channel yields a result. It
+// returns that result, nil after a detach, or an error if the client has disconnected.
 func (s session) serve(ctx context.Context, client rest.Stdio, ended <-chan error) error {
 	input := make(chan error, 1)
 	if s.stdin {

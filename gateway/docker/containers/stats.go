@@ -16,8 +16,8 @@ import (
 // statsPeriod is the time between two samples, as in Docker.
 const statsPeriod = time.Second
 
-// stats streams samples until the container exits, or sends a single sample. Clients compute CPU
-// usage from two consecutive samples, so a single response measures twice unless it is one-shot.
+// stats streams samples until the container exits, or sends a single response. Clients compute CPU usage
+// from two consecutive samples, so a single response takes two samples unless one-shot is set.
 func (a api) stats(ctx context.Context, c *rest.Call, v view) error {
 	stream := !c.Query.Has("stream") || c.Bool("stream")
 	if stream && c.Bool("one-shot") {
@@ -60,7 +60,7 @@ func statsOf(v view, r *containerspb.MeasureContainerResponse, previous containe
 		ID: v.dockerID(), Name: v.name(), Read: s.GetAt().AsTime(), PreRead: previous.Read, PreCPUStats: previous.CPUStats,
 		CPUStats: container.CPUStats{
 			CPUUsage: container.CPUUsage{TotalUsage: s.GetCpuNanos()},
-			// Total time of all cores. Only differences matter, so it counts from the container's start.
+			// CPU time of all cores. Clients use only differences, so it can start at the container's start.
 			SystemUsage: uint64(uptime) * uint64(r.GetNodeCpus()), OnlineCPUs: r.GetNodeCpus(),
 			ThrottlingData: container.ThrottlingData{Periods: s.GetCpuPeriods(), ThrottledPeriods: s.GetThrottledPeriods(), ThrottledTime: s.GetThrottledNanos()},
 		},

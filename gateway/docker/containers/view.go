@@ -55,7 +55,7 @@ func (v view) state() container.ContainerState {
 	return container.StateRunning
 }
 
-// running includes paused, as in Docker.
+// running reports whether the container is running. As in Docker, a paused container counts as running.
 func (v view) running() bool {
 	return v.state() == container.StateRunning || v.state() == container.StatePaused
 }

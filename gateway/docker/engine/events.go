@@ -19,7 +19,8 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// joinPeriod is how often a stream on a node outside any cluster checks whether it has joined one.
+// joinPeriod is how often an event stream checks whether its node has joined a cluster, while the node is
+// not in one.
 const joinPeriod = time.Second
 
 // events streams events until the client disconnects, the "until" time is reached, or the node

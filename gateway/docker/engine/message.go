@@ -73,7 +73,7 @@ func dockerAction(kind, action string) (word, scope string) {
 
 func containerAction(action string) string {
 	switch verb, _, _ := strings.Cut(action, ":"); verb {
-	case "assigned": // the last step before "start" that a fast task cannot skip
+	case "assigned": // the last event before "start" that is sent even for a fast task
 		return event.Create
 	case "start", "restart", "health_status", "oom", event.Kill, event.Pause, event.Unpause, event.Die, event.Destroy,
 		event.Attach, event.Detach, event.ExecStart, event.ExecDetach, event.ExecDie, event.ArchivePath, event.ExtractToDir, event.Top:
@@ -82,7 +82,7 @@ func containerAction(action string) string {
 	return ""
 }
 
-// eventMessage adds the fields that container and image events had until API 1.52.
+// eventMessage adds the legacy fields that container and image events had until API 1.52.
 type eventMessage struct {
 	Status string `json:"status,omitempty"`
 	ID     string `json:"id,omitempty"`
@@ -100,8 +100,9 @@ func (e dockerEvent) message() eventMessage {
 	return m
 }
 
-// eventFilter matches like "muster events", except for keys whose values translate changes and keys
-// for which muster has no events.
+// eventFilter applies Docker's event filters. It handles four keys itself: "type" and "scope", whose
+// values are changed by translate, and "daemon" and "plugin", for which muster has no events. All other
+// keys match as in "muster events".
 type eventFilter struct {
 	values filter.Values
 	others event.Filter

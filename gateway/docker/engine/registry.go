@@ -13,7 +13,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// auth checks a login, which the client then stores.
+// auth verifies registry credentials. The client, not the daemon, then stores them.
 func (h handlers) auth(ctx context.Context, c *rest.Call) error {
 	var body struct {
 		credential.Login
@@ -32,7 +32,7 @@ func (h handlers) auth(ctx context.Context, c *rest.Call) error {
 	return c.JSON(http.StatusOK, registry.AuthResponse{Status: "Login Succeeded"})
 }
 
-// distribution returns the digest and platforms to which Docker's clients pin a service's image.
+// distribution returns an image's digest and platforms. Docker's clients use them to pin a service's image.
 func (h handlers) distribution(ctx context.Context, c *rest.Call) error {
 	login, err := c.RegistryAuth()
 	if err != nil {

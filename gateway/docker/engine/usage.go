@@ -54,8 +54,8 @@ func (h handlers) diskUsage(ctx context.Context, c *rest.Call) (err error) {
 		}
 	}
 	for i := range usage.Images {
-		// Each image counts in full. With -1 ("unknown"), docker would report images in use as
-		// reclaimable.
+		// Report no shared size, so that each image counts in full. With -1 ("unknown"), docker would
+		// report images in use as reclaimable.
 		usage.Images[i].SharedSize = 0
 		usage.LayersSize += usage.Images[i].Size
 	}

@@ -141,7 +141,7 @@ func (a api) update(ctx context.Context, c *rest.Call) error {
 func (a api) remove(ctx context.Context, c *rest.Call) error {
 	ctx, cancel := context.WithTimeout(ctx, removal.Timeout)
 	defer cancel()
-	ref := c.Name // the ID after the first response, because the name may be reused
+	ref := c.Name // replaced by the ID after the first response, as the name may be reused
 	err := removal.Await(ctx, a.services, func() ([]*controlpb.FileUser, error) {
 		r, err := a.get(ctx, ref)
 		ref = r.GetFile().GetFile().GetId()

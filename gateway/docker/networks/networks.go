@@ -91,7 +91,7 @@ func (a api) remove(ctx context.Context, c *rest.Call) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, removal.Timeout)
 	defer cancel()
-	ref := c.Name // the ID after the first response, because the name may be reused
+	ref := c.Name // replaced by the ID after the first response, as the name may be reused
 	err := removal.Await(ctx, controlpb.NewServiceServiceClient(a.conn), func() ([]*controlpb.NetworkUser, error) {
 		r, err := a.networks.GetNetwork(ctx, &controlpb.GetNetworkRequest{Network: ref})
 		ref = r.GetNetwork().GetId()

@@ -23,8 +23,8 @@ const (
 // User is a service that uses an object, or whose tasks still do.
 type User interface{ GetServiceId() string }
 
-// Await waits while all users of an object are removed services. It fails only if a query fails.
-// Rejecting the removal of an object that is still in use is left to the managers.
+// Await waits for an object to become unused, as long as only removed services still use it. It fails
+// only if a query fails. If the object is still in use afterwards, the managers reject its removal.
 func Await[U User](ctx context.Context, services controlpb.ServiceServiceClient, users func() ([]U, error)) error {
 	deadline := time.Now().Add(patience)
 	delays := wait.Exact(50*time.Millisecond, time.Second).WithFactor(1.5)

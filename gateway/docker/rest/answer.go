@@ -43,7 +43,7 @@ func List[T, D any](c *Call, items []T, convert func(T) D) error {
 	return array.Close()
 }
 
-// document starts a response that the client must read before a deadline.
+// document starts a non-streaming response and sets a deadline for writing it.
 func (c *Call) document(status int, contentType string) io.Writer {
 	discardBody(c)
 	_ = http.NewResponseController(c.w).SetWriteDeadline(time.Now().Add(transferTimeout)) // a closed connection fails the write too

@@ -22,7 +22,7 @@ func (w jsonWriter) Write(p []byte) (int, error) {
 
 // Array writes a JSON array one element at a time.
 type Array struct {
-	w       *bufio.Writer // keeps its first error
+	w       *bufio.Writer // keeps the first write error for Flush
 	encoder *json.Encoder
 	begun   bool
 }

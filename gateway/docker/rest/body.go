@@ -19,8 +19,8 @@ import (
 // maxBody limits a JSON body, in bytes. The largest bodies are base64-encoded configs.
 const maxBody = 4 << 20
 
-// maxValues limits the number of values in a body, counted by commas and opening brackets. The
-// three bytes "{}," can decode to a large struct.
+// maxValues limits the number of JSON values in a body, estimated by counting commas and opening
+// brackets. maxBody alone is not enough, because the three bytes "{}," can decode to a large struct.
 const maxValues = 100_000
 
 // Decode reads the JSON body into the struct that v points to; see [Unmarshal]. Without a body it
@@ -109,7 +109,8 @@ func expected(t reflect.Type) string {
 	}
 }
 
-// checkFields strictly decodes the non-empty fields of data a second time.
+// checkFields rejects unknown fields that have non-empty values. It drops the empty fields and decodes
+// the rest again in strict mode.
 func checkFields(data []byte, t reflect.Type) error {
 	var fields map[string]any
 	loose := json.NewDecoder(bytes.NewReader(data))

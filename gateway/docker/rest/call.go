@@ -92,8 +92,8 @@ func (c *Call) ObjectVersion() (uint64, error) {
 	return version, nil
 }
 
-// RegistryAuth returns the login in X-Registry-Auth in the format that the managers accept. It
-// returns "" if the header is missing or holds the empty login that clients send instead.
+// RegistryAuth returns the credentials in X-Registry-Auth in the format that the managers accept. It
+// returns "" if the header is missing or holds empty credentials, which clients send if they have none.
 func (c *Call) RegistryAuth() (string, error) {
 	login, err := credential.Parse(c.Request.Header.Get(registry.AuthHeader))
 	if user, secret := login.UserAndSecret(); err != nil || user == "" && secret == "" {

@@ -81,7 +81,7 @@ func ErrorOf(err error) *Error {
 	case call.IsLocked(err):
 		return &Error{http.StatusServiceUnavailable, locked}
 	case errdefs.IsConflict(err):
-		// Not 409: clients treat that as a name conflict, whereas they retry on this error.
+		// Do not use 409, which clients treat as a name conflict. They retry on this response instead.
 		return &Error{http.StatusInternalServerError, stale + ": " + message}
 	case errdefs.IsAlreadyExists(err):
 		return &Error{http.StatusConflict, nameTaken + ": " + message}

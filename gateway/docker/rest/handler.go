@@ -47,8 +47,8 @@ func (h Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (h Handler) dispatch(ctx context.Context, c *Call) (err error) {
 	r := c.Request
 	defer func() {
-		// The HTTP server would log the panic among failed handshakes, and leave a hijacked connection
-		// open.
+		// Recover here. The HTTP server would bury the panic among its logs of failed handshakes, and
+		// leave a hijacked connection open.
 		if p := recover(); p != nil {
 			h.Log.ErrorContext(ctx, "handler panicked", "method", r.Method, "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
 			err = Errorf(http.StatusInternalServerError, "internal error: see the daemon's log")

@@ -35,9 +35,9 @@ func (s Stdio) Probe() error {
 	return err
 }
 
-// Hijack takes over the connection for exec and attach; decode the body first. Output is
-// framed unless there is a terminal. The connection is closed when ctx is done or the
-// handler has returned, which also ends a Read of In.
+// Hijack takes over the connection for exec and attach. Callers must decode the body first. Output is
+// framed unless tty is set. The connection is closed when ctx is done or the handler returns, which also
+// unblocks a pending read of Stdio.In.
 func (c *Call) Hijack(ctx context.Context, tty bool) (Stdio, error) {
 	conn, buffered, err := http.NewResponseController(c.w).Hijack()
 	if err != nil {
@@ -46,7 +46,7 @@ func (c *Call) Hijack(ctx context.Context, tty bool) (Stdio, error) {
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	c.finish = func(err error) {
 		defer stop()
-		_ = conn.SetWriteDeadline(time.Now().Add(transferTimeout)) // fails only if it is closed
+		_ = conn.SetWriteDeadline(time.Now().Add(transferTimeout)) // fails only on a closed connection
 		writeFailure(conn, tty, err)
 		linger(conn)
 	}

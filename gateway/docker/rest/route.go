@@ -20,7 +20,7 @@ type Route struct {
 	// Stream disables the timeout, for calls whose duration is up to the client or that transfer
 	// unlimited data.
 	Stream bool
-	// Refusal explains why the operation is not supported, in a route without Handle.
+	// Refusal explains why the operation is not supported. It is set only if Handle is nil.
 	Refusal string
 }
 

@@ -23,7 +23,7 @@ func (c *Call) Stream(contentType string) io.Writer {
 	control := http.NewResponseController(c.w)
 	_ = control.EnableFullDuplex() // supported by HTTP/1, the only protocol served
 	c.begin(http.StatusOK, contentType)
-	_ = control.Flush() // the first write fails too
+	_ = control.Flush() // the first write reports the error
 	return flushWriter{c.w, control}
 }
 
@@ -94,7 +94,7 @@ func writeFailure(w io.Writer, tty bool, err error) {
 	}
 }
 
-// frame returns the writer of one stream within w. A terminal has only one.
+// frame returns a writer for one output stream, multiplexed onto w. A terminal has a single stream.
 func frame(w io.Writer, tty bool, stream stdcopy.StdType) io.Writer {
 	if tty {
 		return w
@@ -102,7 +102,7 @@ func frame(w io.Writer, tty bool, stream stdcopy.StdType) io.Writer {
 	return framer{w, stream}
 }
 
-// framer writes one frame per write: the stream, three zeros, the length, the data.
+// framer writes one frame per Write: the stream type, three zero bytes, the length and the data.
 type framer struct {
 	w      io.Writer
 	stream stdcopy.StdType

@@ -14,7 +14,8 @@ const (
 	cacheBytes = 4 << 20
 	// entryBytes is the overhead charged per entry, in addition to its key and response.
 	entryBytes = 128
-	// maxListings limits how many lists are built concurrently. Each holds a page and a recording.
+	// maxListings limits how many lists are built concurrently. Each needs memory for one page of objects
+	// and for a copy of its response.
 	maxListings = 8
 )
 

@@ -47,7 +47,7 @@ type logSink struct {
 	write   func(*logspb.LogMessage) error
 	follow  bool
 	last    *logspb.LogMessage
-	warning string // the first unwritten warning
+	warning string // the first warning that has not been written yet
 }
 
 func (s *logSink) response(r *controlpb.SubscribeLogsResponse) error {
@@ -75,10 +75,10 @@ func (s *logSink) message(m *logspb.LogMessage) error {
 	return cmp.Or(s.write(m), s.warnFollower())
 }
 
-// warn saves text for the end of the stream, where the format allows an error.
+// warn saves a warning for the end of the stream, the only place where the format allows an error.
 func (s *logSink) warn(text string) {
 	s.warning = cmp.Or(s.warning, text)
-	_ = s.warnFollower() // the next message fails too
+	_ = s.warnFollower() // the next message reports the write error
 }
 
 // warnFollower writes the warning into a followed stream, which never ends. Docker's CLI accepts

@@ -14,7 +14,8 @@ import (
 	"github.com/muster/muster/proto/file"
 )
 
-// readSpec decodes the body, and makes it refer to networks, secrets and configs by name.
+// readSpec decodes a service spec from the body. It rewrites references to networks, secrets and configs
+// to use names.
 func (a *api) readSpec(ctx context.Context, c *rest.Call) (s decode.ServiceSpec, err error) {
 	if err := c.Decode(&s); err != nil {
 		return s, err

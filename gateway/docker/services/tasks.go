@@ -56,7 +56,7 @@ func isWithdrawn(t *clusterpb.Task) bool {
 		state != lifecycle.Complete && state != lifecycle.Failed && state != lifecycle.Rejected
 }
 
-// taskRequest returns the filters that the leader applies.
+// taskRequest converts the filters that the leader can apply into a list request.
 func (a *api) taskRequest(ctx context.Context, f filter.Values) (*controlpb.ListTasksRequest, error) {
 	request := &controlpb.ListTasksRequest{ServiceLabels: f["label"], UpToDate: len(f[upToDate]) > 0}
 	for _, name := range f["desired-state"] {

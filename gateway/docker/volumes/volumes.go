@@ -75,7 +75,7 @@ func satisfies(v *clusterpb.Volume, r *controlpb.CreateVolumeRequest) bool {
 
 func (a api) update(ctx context.Context, c *rest.Call) error {
 	var body struct{ Spec volume.ClusterVolumeSpec }
-	// Not ObjectVersion: a volume that is only referenced by a service has version 0.
+	// ObjectVersion would reject 0, the version of a volume that only a service's spec references.
 	version, err := c.Int("version", 0)
 	if err := cmp.Or(err, c.Decode(&body)); err != nil {
 		return err

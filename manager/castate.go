@@ -69,5 +69,5 @@ func (s caState) RegisterNode(ctx context.Context, nodeID string, role clusterpb
 	case have.GetRole() != role || have.GetDescription() != nil:
 		return fmt.Errorf("this join request was used before: %w", errdefs.ErrPermissionDenied)
 	}
-	return nil // the first response was lost
+	return nil // a retry after a lost response
 }

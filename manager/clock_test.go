@@ -39,7 +39,8 @@ func (w *twoLeaders) comeRight() {
 	w.Now = time.Now()
 }
 
-// within runs the cluster until holds returns true, and fails after limit.
+// within runs the cluster until the condition is true. It fails the test if that takes longer than
+// limit.
 func (w *twoLeaders) within(limit time.Duration, what string, holds func() bool) {
 	w.t.Helper()
 	for end := w.Now.Add(limit); ; w.Now = w.Now.Add(limit / 20) {

@@ -61,13 +61,14 @@ func (d *director) direct(ctx context.Context) (*grpc.ClientConn, error) {
 	return d.inside, nil
 }
 
-// successor is a [forward.Successor].
+// successor implements [forward.Successor].
 func (d *director) successor(ctx context.Context, failed *grpc.ClientConn) *grpc.ClientConn {
 	conn, _ := d.await(ctx, failed) // the call's own error is more informative
 	return conn
 }
 
-// await waits briefly for a leader whose connection is not except.
+// await waits briefly for a leader and returns the connection to it. It never returns the connection
+// passed as except.
 //
 // This is the only place that makes calls linearizable: no call reaches a handler before a quorum
 // has confirmed this manager. That includes writes, because a write that is rejected or changes

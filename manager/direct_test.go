@@ -44,7 +44,7 @@ func (v *vote) Leader() (id, addr string) {
 	return v.id, v.addr
 }
 
-// turns sets the elected leader to id. leads sets whether m1 acts as the leader.
+// turns sets the elected leader to id. The parameter leads sets whether m1 acts as the leader.
 func (v *vote) turns(id string, leads bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

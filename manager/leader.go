@@ -55,7 +55,7 @@ func controllers() []*control.Controller {
 // lead runs all leader-only components for one term. If one fails, the manager exits, because a
 // half-working cluster would go unnoticed.
 func (m *Manager) lead(term context.Context) error {
-	// A node's context carries the values of the call that made it a member. Events must not
+	// The node's context carries the values of the call that joined it to the cluster. Events must not
 	// attribute the leader's actions to that caller.
 	term = call.NewContext(term, call.Principal{Kind: call.Anonymous})
 	running := controllers()

@@ -146,7 +146,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	quorumpb.RegisterLeaderServiceServer(s, &node.LeaderServer{Store: m.cfg.Store})
 }
 
-// preview calls the orchestrators, which the API does not import.
+// preview wraps the orchestrators' preview for the API, which does not import them.
 func preview(st *state.State, svc, next *clusterpb.Service) []*controlpb.PlannedSlot {
 	return update.Preview(svc, next, slices.Collect(st.TasksOf(svc.GetId())), st)
 }
@@ -185,7 +185,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	g.Go(func() error { return m.cfg.Store.Run(ctx) })
 	g.Go(func() error { return m.inside.Run(ctx) })
 	g.Go(func() error { return m.director.run(ctx) })
-	g.Go(func() error { //nolint:contextcheck // a term has its own, which ends with it
+	g.Go(func() error { //nolint:contextcheck // each term has its own context
 		for term := range m.cfg.Store.Leadership() {
 			if err := m.lead(term); err != nil {
 				return err

@@ -35,7 +35,7 @@ func standing(st *state.State, leads bool, nodeID string, kind call.Callers) (ca
 	n, ok := st.Node(nodeID)
 	switch {
 	case ok && kind == call.Manager && n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER:
-		return call.Worker, nil // its current role; its next certificate will match
+		return call.Worker, nil // the node's current role, which its next certificate will also have
 	case ok && kind == call.Worker && call.GrantsRead(n.GetSpec().GetLabels()):
 		return call.Worker | call.Reader, nil
 	case !ok && leads && st.Cluster() != nil:
@@ -44,9 +44,9 @@ func standing(st *state.State, leads bool, nodeID string, kind call.Callers) (ca
 	return kind, nil
 }
 
-// RaftStanding is like Standing for raft traffic between managers. A follower rejects a node that
-// is a manager in neither its state nor its raft membership. The exception is when the follower may
-// have missed a join or a promotion: it has no leader, or that node is its leader.
+// RaftStanding is like Standing for raft traffic between managers. A follower rejects a node that is
+// not a manager according to either its state or its raft membership. It makes an exception if it may
+// have missed a join or a promotion: when it has no leader, or when that node is its leader.
 func (m *Manager) RaftStanding(nodeID string, certified call.Callers) (call.Callers, error) {
 	kind, err := m.Standing(nodeID, certified)
 	if err != nil {

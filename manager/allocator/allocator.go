@@ -17,14 +17,14 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Allocator assigns addresses during one leader's term. It continues from the last address that it
-// assigned in each network, so an address is not reused for a long time. It is not safe for
-// concurrent use.
+// Allocator assigns addresses during one leader's term. In each network it continues after the last
+// address that it assigned, so an address is not reused for a long time. It is not safe for concurrent
+// use.
 type Allocator struct {
 	last map[string]netip.Addr // by network id; nil before the first pass
 }
 
-// Pass assigns the addresses that are free in one state, each at most once.
+// Pass assigns addresses based on one snapshot of the state. It assigns each free address at most once.
 type Pass struct {
 	state    *state.State
 	last     map[string]netip.Addr
@@ -69,7 +69,7 @@ func (p *Pass) Attach(t *clusterpb.Task) (list []*clusterpb.Attachment, err erro
 	return list, nil
 }
 
-// networksOf returns the networks of a task, each of which has a free address.
+// networksOf returns the networks of a task. It fails unless each of them has a free address.
 func (p *Pass) networksOf(t *clusterpb.Task) (list []*addresses, err error) {
 	if network.Instead(t.GetSpec()) != "" {
 		return nil, nil

@@ -15,10 +15,11 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// remedy ends the error of a full network.
+// remedy is the suffix of the error for a full network.
 const remedy = "; recreate it with a larger subnet (--subnet, or networks.default.ipam.config for a stack's default network)"
 
-// task creates a task in the ingress network and, given more addresses, in the network front.
+// task creates a task with the first address in the ingress network, and the second, if any, in the
+// network "front".
 func task(id string, addrs ...string) *raftpb.Change {
 	in := storetest.Attached(addrs[0])
 	if len(addrs) > 1 {

@@ -8,8 +8,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// lastGiven recovers the last address that the previous leader assigned in each network: the
-// address that the newest task has or had there.
+// lastGiven recovers the last address that the previous leader assigned in each network. That is the
+// address of the newest task in the network.
 func lastGiven(s *state.State) map[string]netip.Addr {
 	last, newest := make(map[string]netip.Addr), make(map[string]*clusterpb.Task)
 	for t := range s.Tasks() {

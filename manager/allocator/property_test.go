@@ -36,7 +36,7 @@ func (w *world) id() string {
 	return fmt.Sprintf("x%04d", w.made)
 }
 
-// some draws one of the ids that all yields, "" when there is none.
+// some draws a random ID from the objects in all. It returns "" if there are none.
 func some[T interface{ GetId() string }](t *rapid.T, all func(func(T) bool)) string {
 	ids := []string{""}
 	for v := range all {

@@ -22,10 +22,10 @@ const hidden = "(hidden)"
 var (
 	// token matches an IPv6 address, or else a name or an IPv4 address.
 	token = regexp.MustCompile(`([0-9a-f]{1,4}:){7}[0-9a-f]{1,4}|[0-9a-f][0-9a-f:]*::[0-9a-f:]*[0-9a-f]|[A-Za-z0-9]([\w.-]*\w)?`)
-	// introduction matches the end of a text that is followed by the name of an object.
+	// introduction matches a trailing word, such as "service ", that introduces the name of an object.
 	introduction = regexp.MustCompile(`\b(services?|tasks?|volumes?|networks?|secret|config|stack) "?$`)
-	// vocabulary matches words that muster's messages use, and that are plausible names too.
-	// They count as names only after an introduction.
+	// vocabulary matches words that occur in muster's messages but could also be object names. Such a
+	// word is treated as a name only if it follows a match of introduction.
 	vocabulary = regexp.MustCompile(`^(an?|on|in|cpu|data|default|disk|health|host|image|job|logs?|manager|memory|muster|network|node|port|registry|service|task|update|volume|worker)$`)
 )
 
@@ -41,7 +41,7 @@ func newCensor(f filter) censor {
 	return censor{f, sync.OnceValue(func() map[string]*clusterpb.VolumeSpec { return volumeSpecs(f.st) }), sync.OnceValue(f.knownWords)}
 }
 
-// apply censors a text. about is the event that the text belongs to, or nil.
+// apply censors a text. The parameter about is the event that the text belongs to, or nil.
 func (c censor) apply(text string, about *eventspb.Event) string {
 	var out strings.Builder
 	done := 0
@@ -54,7 +54,8 @@ func (c censor) apply(text string, about *eventspb.Event) string {
 	return out.String() + text[done:]
 }
 
-// hides reports whether a word, which follows the text before, identifies a hidden object.
+// hides reports whether a word identifies a hidden object. The parameter before is the text that
+// precedes the word.
 func (c censor) hides(before, word string, about *eventspb.Event) bool {
 	if addr, err := netip.ParseAddr(word); err == nil {
 		return c.hidesAddress(addr)
@@ -77,7 +78,7 @@ func (c censor) hides(before, word string, about *eventspb.Event) bool {
 	return !own && (preemptor || task || about != nil && introduced && strings.ContainsAny(word, "_.-"))
 }
 
-// named returns the objects called name, and the service called service.
+// named returns the objects with the given name, and the service with the given service name.
 func (c censor) named(name, service string) (objects []access.Object) {
 	if svc, ok := c.st.ServiceByName(service); ok {
 		objects = append(objects, serviceObject(svc))
@@ -153,8 +154,8 @@ func (f filter) knownWords() map[string]bool {
 	return words
 }
 
-// seesEvent is like [SeesEvent], but hides a visible object's events about a hidden task: network
-// events about members, and node events about a deleted task.
+// seesEvent is like [SeesEvent], but also hides an event of a visible object if it mentions a hidden
+// task. Examples are network events about members, and node events about a deleted task.
 func (f filter) seesEvent(e *eventspb.Event) bool {
 	switch {
 	case !SeesEvent(f.user, e):

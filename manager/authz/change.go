@@ -28,7 +28,7 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 		return outcome.Err
 	}
 	d := diff{before: s, after: NewScope(after, s.user)}
-	if name := change.GetRemoveVolume().GetName(); name != "" { // removal drops the labels of a node-only volume
+	if name := change.GetRemoveVolume().GetName(); name != "" { // removal deletes the labels of a volume that exists only on nodes
 		return s.volume(p, name)
 	}
 	return each(outcome.Touched, func(ref state.Ref) error {
@@ -40,7 +40,7 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 		case state.KindFile:
 			return d.file(ref.ID)
 		case state.KindFileContent:
-			return nil // checked with its file
+			return nil // the content is authorized together with its secret or config
 		case state.KindNetwork:
 			return d.network(ref.ID)
 		case state.KindVolume:
@@ -58,11 +58,12 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 	})
 }
 
-// diff is the user's scope before and after a change. An object must be in both.
+// diff holds the user's scope before and after a change. A changed object must be in scope on both
+// sides.
 type diff struct{ before, after *Scope }
 
-// both returns an object before and after the change, nil where it does not exist, and
-// checks a permission for each.
+// both returns the versions of an object before and after the change, and checks the permission for
+// each. A version that does not exist is nil.
 func both[T any](d diff, p access.Permission, get func(*state.State, string) (*T, bool), key string, object func(*T) access.Object) (old, next *T, err error) {
 	old, _ = get(d.before.st, key)
 	next, _ = get(d.after.st, key)
@@ -91,8 +92,9 @@ func (d diff) service(serviceID string) error {
 	return nil
 }
 
-// runsTheSame reports whether a change only scales, restarts or pauses a service. Any other spec
-// field can affect its code: labels feed templates, and ports admit clients.
+// runsTheSame reports whether a change only scales, restarts or pauses a service. Any other spec field
+// can affect the code that the service runs: labels are used in templates, and ports let clients
+// connect.
 func runsTheSame(old, next *clusterpb.Service) bool {
 	newArgs := slices.ContainsFunc(job.All(next.GetJob()), func(run *clusterpb.JobRun) bool {
 		return len(run.GetArgs()) > 0 && run.GetNumber() > old.GetJob().GetLastNumber()
@@ -126,16 +128,16 @@ func (d diff) file(fileID string) error {
 		return nil // an unused revision was dropped
 	case err != nil || next == nil:
 		return err
-	case next.GetSpec().GetDriver() != "": // its name and labels select the driver's content
+	case next.GetSpec().GetDriver() != "": // the name and labels determine which value the driver returns
 		return d.after.adminOnly(fileObject(next), "a driver")
 	}
-	return d.after.adminOnly(fileObject(next), clusterCredential(d.before.st, old)) // services that get the content are checked too
+	return d.after.adminOnly(fileObject(next), clusterCredential(d.before.st, old)) // the services that receive the new content are checked separately
 }
 
 func (d diff) network(networkID string) error {
 	old, next, err := both(d, access.CreateNetwork, (*state.State).Network, networkID, networkObject)
 	if equal(old.GetSpec(), next.GetSpec()) && old.GetRemoved() == next.GetRemoved() {
-		return nil // a service got an address in it
+		return nil // only an address was allocated to a service
 	}
 	n := cmp.Or(next, old)
 	if isCommon(n) {

@@ -18,9 +18,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// code checks that the user may choose the code that runs in the tasks of service o. Such a user
-// gains the tasks' privileges, secrets, configs and volumes. was is the current spec, or nil. Its
-// networks may be kept, which lets an admin share a network.
+// code checks that the user may choose the code that runs in the tasks of service o. Such a user gains
+// the tasks' privileges, secrets, configs and volumes. The parameter was is the current spec, or nil.
+// Networks that it already has are not checked again, which lets an admin share a network.
 func (s *Scope) code(o access.Object, was, next *clusterpb.TaskSpec) error {
 	if err := s.adminOnly(o, cmp.Or(privilege(s.st, o.Name, was), privilege(s.st, o.Name, next))); err != nil {
 		return err
@@ -48,7 +48,8 @@ func (s *Scope) fallback(svc *clusterpb.Service) error {
 	return nil
 }
 
-// mount checks one result of claims.Volumes.
+// mount checks that the user may mount v, one of the volumes that claims.Volumes returns. kept is set
+// if the current spec already has the same mount.
 func (s *Scope) mount(v *clusterpb.VolumeSpec, kept bool) error {
 	existing := volumeapi.Named(s.st, v.GetName())
 	if !kept && !maps.Equal(v.GetOptions(), existing.GetSpec().GetOptions()) {
@@ -96,7 +97,8 @@ func (s *Scope) sharing(pattern string) error {
 	})
 }
 
-// privilege is [access.TaskPrivilege] with the networks, volumes and secrets that the spec refers to.
+// privilege is like [access.TaskPrivilege], but also checks the networks, volumes and secrets that the
+// spec refers to.
 func privilege(st *state.State, service string, t *clusterpb.TaskSpec) string {
 	what := cmp.Or(access.TaskPrivilege(t), mountedCredential(st, t))
 	for _, a := range t.GetNetworks() {
@@ -127,13 +129,13 @@ func existingVolumes(st *state.State, pattern string) []string {
 	return volumeapi.Names(st, func(v *clusterpb.VolumeSpec) bool { return claims.Overlap(pattern, v.GetName()) })
 }
 
-// mounter is a service with one of its specs.
+// mounter pairs a service with one of its specs.
 type mounter struct {
 	service *clusterpb.Service
 	task    *clusterpb.TaskSpec
 }
 
-// mounters returns the specs that may mount a volume of the pattern.
+// mounters returns the specs that may mount a volume whose name matches the pattern.
 func mounters(st *state.State, pattern string) (found []mounter) {
 	for svc := range st.Services() {
 		for _, t := range claims.Specs(st, svc) {

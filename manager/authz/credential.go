@@ -6,8 +6,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// clusterCredential describes how the cluster itself uses a secret, or returns "". Such a
-// secret is for admins.
+// clusterCredential describes how the cluster itself uses a secret, or returns "" if it does not. Only
+// admins may access such a secret.
 func clusterCredential(st *state.State, f *clusterpb.File) string {
 	if state.IsBackupSecret(st.Cluster(), f) {
 		return "the access key of the backup schedule"
@@ -20,7 +20,8 @@ func clusterCredential(st *state.State, f *clusterpb.File) string {
 	return ""
 }
 
-// mountedCredential describes a secret of the cluster that a task spec mounts, or returns "".
+// mountedCredential returns a description of a cluster credential that the task spec mounts, or "" if
+// it mounts none.
 func mountedCredential(st *state.State, t *clusterpb.TaskSpec) string {
 	for _, c := range t.GetContainers() {
 		for _, ref := range c.GetFiles() {

@@ -30,8 +30,8 @@ const catchUpTimeout = 500 * time.Millisecond
 type Guard struct {
 	// Store returns the manager's store, or nil while this node is not a manager.
 	Store func() *raftstore.Store
-	// Forwards is set if the server forwards leader methods. The leader's Guard then authorizes them,
-	// because it has the newest state.
+	// Forwards is set if the server forwards leader-only methods. The leader's Guard then authorizes
+	// them, because it has the newest state.
 	Forwards bool
 }
 
@@ -95,15 +95,16 @@ func hasLeader(store *raftstore.Store) bool {
 	return id != ""
 }
 
-// admitted is a call whose user has the permission of its method.
+// admitted is a call that has passed the permission check for its method.
 type admitted struct {
 	store      *raftstore.Store
 	user       *clusterpb.User
 	rule       call.Rule
 	permission access.Permission
-	// handedOn is set if the leader checks the roles, because this manager may be behind.
+	// handedOn is set if the role check is left to the leader, because this manager's state may be
+	// stale.
 	handedOn bool
-	// inspected is set if the objects of the call are checked here.
+	// inspected is set if this manager checks the objects that the call affects.
 	inspected bool
 }
 
@@ -125,9 +126,9 @@ func (g Guard) admit(ctx context.Context, rule call.Rule) (c admitted, err error
 
 func (c admitted) on(st *state.State) *Scope { return NewScope(st, c.user) }
 
-// checkRequest runs before the handler. It leaves NotFound to the leader's handlers, which report
-// it themselves or respond to a repeated removal. Other calls fail, because a node may still have
-// an object that this manager has deleted.
+// checkRequest authorizes a request before its handler runs. It ignores NotFound for unary leader
+// methods, whose handlers report it themselves or recognize a retried removal. Other calls fail with
+// NotFound, because a node may still have an object that this manager has deleted.
 func (c admitted) checkRequest(request proto.Message) error {
 	err := c.on(c.store.State()).Request(c.permission, request)
 	if errdefs.IsNotFound(err) && c.rule.Leader && !c.rule.Stream {

@@ -47,7 +47,7 @@ func (s *Scope) serviceRequest(p access.Permission, request proto.Message) error
 	case *controlpb.ListServicesRequest, *controlpb.ListTasksRequest:
 		return nil // the response is filtered
 	case *controlpb.CreateServiceRequest:
-		if svc, ok := s.st.ServiceByName(r.GetSpec().GetName()); ok { // a repeated request returns this service
+		if svc, ok := s.st.ServiceByName(r.GetSpec().GetName()); ok { // a retried request would return the existing service
 			return s.check(p, serviceObject(svc))
 		}
 		return s.check(p, access.ObjectOf(event.Service, r.GetSpec()))
@@ -77,7 +77,7 @@ func (s *Scope) serviceRequest(p access.Permission, request proto.Message) error
 }
 
 func (s *Scope) containerRequest(p access.Permission, request proto.Message) error {
-	const debug = "a debug container" // it may trace processes, and the caller chooses the image source
+	const debug = "a debug container" // admin-only: it can trace processes, and the caller chooses its image
 	switch r := request.(type) {
 	case *containerspb.ListContainersRequest, *containerspb.LocateContainerRequest, *statspb.ListStatsRequest:
 		return nil // the response is filtered
@@ -115,7 +115,7 @@ func (s *Scope) objectRequest(p access.Permission, request proto.Message) error 
 		return nil // the response is filtered
 	case *controlpb.CreateFileRequest, *controlpb.CreateNetworkRequest, *controlpb.CreateVolumeRequest:
 		return nil // the change and the response are checked
-	case *controlpb.ApplyRequest: // its plan compares volumes of any owner
+	case *controlpb.ApplyRequest: // its plan compares against existing volumes, whoever owns them
 		return cmp.Or(s.check(p, access.Stack(r.GetStack())), each(r.GetObjects().GetVolumes(), func(v *clusterpb.DeclaredVolume) error {
 			return ifExists(s.volume(p, v.GetSpec().GetName()))
 		}))

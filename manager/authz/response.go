@@ -15,8 +15,8 @@ import (
 	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
-// Response removes the objects, names and addresses that the user may not read from a
-// response, or rejects it. It never modifies the objects of the state.
+// Response removes from a response the objects, names and addresses that the user may not read, or
+// rejects the response. It never modifies the objects of the state.
 func (s *Scope) Response(response any) error {
 	if err := s.filterObjects(response); err != nil {
 		return err
@@ -28,14 +28,15 @@ func (s *Scope) Response(response any) error {
 	return nil
 }
 
-// filterObjects edits only lists and views, which belong to the response.
+// filterObjects removes the objects that the user may not read. It edits only lists and views, because
+// they belong to the response and not to the state.
 func (s *Scope) filterObjects(response any) error {
 	f := filter{s}
 	switch r := response.(type) {
 	case *controlpb.ListServicesResponse:
 		keep(&r.Services, func(v *controlpb.ServiceView) bool { return f.sees(serviceObject(v.GetService())) })
 		if f.scoped() {
-			r.StateEtag = "" // caches would share the list with other users
+			r.StateEtag = "" // with an ETag, caches would share the filtered list with other users
 		}
 	case *controlpb.ListTasksResponse:
 		keep(&r.Tasks, f.seesTask)
@@ -69,7 +70,7 @@ func (s *Scope) filterObjects(response any) error {
 		keep(&r.Containers, func(c *containerspb.Container) bool { return f.seesTask(c.GetTask()) })
 	case interface{ GetContainerId() string }:
 		return s.container(access.ReadService, r.GetContainerId())
-	case interface{ GetService() *clusterpb.Service }: // a repeated write is looked up by ID, not by its name
+	case interface{ GetService() *clusterpb.Service }: // a retried write finds its service by ID, not by name
 		if svc := r.GetService(); svc != nil {
 			return s.check(access.ReadService, serviceObject(svc))
 		}
@@ -92,7 +93,8 @@ func SeesEvent(u *clusterpb.User, e *eventspb.Event) bool {
 	return reads(u, o)
 }
 
-// reads reports whether u may read o. Kinds that scopes do not cover are for admins only.
+// reads reports whether user u may read object o. Only admins may read the kinds that scopes do not
+// cover.
 func reads(u *clusterpb.User, o access.Object) bool {
 	switch o.Kind {
 	case event.Service:

@@ -63,7 +63,8 @@ func (s *Scope) check(p access.Permission, o access.Object) error {
 	return access.CheckObject(s.user, p, o)
 }
 
-// adminOnly rejects an object with an admin-only setting. An empty setting always passes.
+// adminOnly rejects an object that uses an admin-only setting. The parameter setting describes it, or
+// is empty if there is none.
 func (s *Scope) adminOnly(o access.Object, setting string) error {
 	if setting == "" {
 		return nil
@@ -90,7 +91,7 @@ func (s *Scope) task(p access.Permission, ref string) error {
 	return cmp.Or(err, s.check(p, taskObject(s.st, t)))
 }
 
-// container requires a full ID, as nodes do.
+// container checks a permission for a container. It requires a full ID, as nodes do.
 func (s *Scope) container(p access.Permission, containerID string) error {
 	t, ok := s.st.Task(pod.TaskID(containerID))
 	if !ok {
@@ -104,7 +105,7 @@ func (s *Scope) container(p access.Permission, containerID string) error {
 	return cmp.Or(s.code(o, t.GetSpec(), t.GetSpec()), each(t.GetAttachments(), func(a *clusterpb.Attachment) error {
 		n, _ := s.st.Network(a.GetNetworkId())
 		if isCommon(n) {
-			return nil // every task is in it
+			return nil // this network is shared by all users
 		}
 		return s.adminOnly(o, access.NetworkPrivilege(n.GetSpec()))
 	}))
@@ -161,7 +162,8 @@ func fileObject(f *clusterpb.File) access.Object {
 	return access.ObjectOf(file.Word(f.GetSpec().GetKind()), f.GetSpec())
 }
 
-// taskObject returns a task's service, or else the service name and labels stored in the task.
+// taskObject returns the access object of a task's service. If the service is gone, it uses the service
+// name and labels stored in the task.
 func taskObject(st *state.State, t *clusterpb.Task) access.Object {
 	if svc, ok := st.Service(t.GetServiceId()); ok {
 		return serviceObject(svc)
@@ -169,8 +171,8 @@ func taskObject(st *state.State, t *clusterpb.Task) access.Object {
 	return access.Object{Kind: event.Service, Name: t.GetServiceName(), Labels: t.GetServiceLabels()}
 }
 
-// each checks all items. PermissionDenied takes precedence over other errors, which callers may
-// ignore.
+// each calls check for all items and returns one error. PermissionDenied takes precedence, because
+// callers may ignore other errors.
 func each[T any](items []T, check func(T) error) (first error) {
 	for _, item := range items {
 		err := check(item)

@@ -12,9 +12,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// stack also checks the declarations of a new revision. They differ from the resulting objects when
-// manual changes are kept or an existing volume is used unchanged. But they would take effect if an
-// admin rolled the stack back.
+// stack checks a changed stack, including the declarations of its new revision. The declarations differ
+// from the resulting objects when manual changes are kept or an existing volume is used unchanged. They
+// still need a check, because they would take effect if an admin rolled the stack back.
 func (d diff) stack(name string) error {
 	if err := d.before.check(access.DeployStack, access.Stack(name)); err != nil {
 		return err
@@ -35,8 +35,8 @@ func lastRevision(s *clusterpb.Stack) *clusterpb.StackRevision {
 	return nil
 }
 
-// declaredService checks a declaration as an update of the previous one, unless the service now
-// matches it exactly.
+// declaredService checks a service declaration as if it were an update of the previous declaration. It
+// skips the check if the service now matches the declaration exactly, or if it is unchanged.
 func (d diff) declaredService(before *clusterpb.ObjectSet, declared *clusterpb.DeclaredService) error {
 	name := declared.GetSpec().GetName()
 	old, _ := d.before.st.ServiceByName(name)

@@ -26,9 +26,8 @@ func startsTasks(old, next *clusterpb.Service) bool {
 		policy != nil && !equal(policy, old.GetAutoscale().GetPolicy())
 }
 
-// start checks a change that starts tasks without changing their code. Since the spec was
-// authorized, its volumes may have left the scope, and a secret may have become a cluster
-// credential.
+// start checks a change that starts tasks without changing their code. After the spec was authorized,
+// its volumes may have left the user's scope, and a secret may have become a cluster credential.
 func (s *Scope) start(svc *clusterpb.Service) error {
 	o, task := serviceObject(svc), svc.GetSpec().GetTask()
 	return cmp.Or(
@@ -37,8 +36,8 @@ func (s *Scope) start(svc *clusterpb.Service) error {
 	)
 }
 
-// fallbackReferences checks the objects that a failed rollout would bring back. Their names
-// may resolve to other objects than when that spec was current.
+// fallbackReferences checks the objects that the spec would refer to after an automatic rollback. Their
+// names may now resolve to different objects than when that spec was current.
 func (s *Scope) fallbackReferences(old, next *clusterpb.Service) error {
 	name := next.GetSpec().GetName()
 	kept := slices.Concat(claims.References(name, old.GetSpec().GetTask()), claims.References(name, claims.Fallback(old)))

@@ -26,7 +26,7 @@ func (g Guard) Stream(in grpc.ServerStream, rule call.Rule, handler func(grpc.Se
 	}
 	ctx, end := context.WithCancelCause(in.Context())
 	defer end(nil)
-	if rule.Stream { // not a forwarded unary write, which may revoke its own credential
+	if rule.Stream { // excludes forwarded unary writes, which may revoke their own credential
 		go func() { end(c.watch(ctx)) }()
 	}
 	err = handler(&stream{ServerStream: in, admitted: c, end: end, ctx: event.WithVisible(ctx, func(e *eventspb.Event) bool {

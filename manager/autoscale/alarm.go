@@ -22,7 +22,7 @@ const (
 	limited              // the load requires more than the maximum
 )
 
-// action returns the action of the event that marks the start of the condition.
+// action returns the event action that is recorded when the condition starts.
 func (c condition) action() string {
 	return "autoscale: " + [...]string{following: "recovered", unmeasured: "unmeasured", limited: "limited"}[c]
 }
@@ -43,7 +43,7 @@ func conditionOf(svc *clusterpb.Service, measured []*autoscalepb.Measurement) (c
 // alarm debounces condition changes, so that only lasting ones are reported.
 type alarm struct {
 	reported, last condition
-	rounds         int // consecutive rounds with condition last
+	rounds         int // number of consecutive rounds with the latest condition
 }
 
 // observe records the condition of one round and returns whether to report it now.

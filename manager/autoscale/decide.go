@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// minUpStep is the default number of replicas that may be added in one step, even to a smaller
-// service.
+// minUpStep is the number of replicas that one step may add by default, even if the service currently
+// has fewer.
 const minUpStep = 4
 
 // history holds the recommendations for one service, oldest first.
@@ -49,7 +49,7 @@ func decide(svc *clusterpb.Service, c choice, before history, now time.Time) (ch
 	return c, h[max(0, h.inForce(now.Add(-max(up, down)))):]
 }
 
-// inForce returns the index of the last recommendation up to t, or -1.
+// inForce returns the index of the last recommendation made at or before t, or -1.
 func (h history) inForce(t time.Time) int {
 	for i, r := range slices.Backward(h) {
 		if !r.at.After(t) {

@@ -21,7 +21,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// measureTimeout limits one round of measuring. Later responses count as missing.
+// measureTimeout is the timeout for one round of measuring. Responses that arrive later count as
+// missing.
 const measureTimeout = 5 * time.Second
 
 // meter measures the load of one service in successive rounds.
@@ -34,7 +35,7 @@ type meter struct {
 	lastAt time.Time
 }
 
-// report holds one node's measurements of its ready tasks of a service.
+// report holds one node's measurements for the ready tasks of a service.
 type report struct {
 	tasks   []*clusterpb.Task
 	stats   map[string]*statspb.Sample // by task
@@ -85,7 +86,7 @@ func (m *meter) measure(ctx context.Context, st *state.State, svc *clusterpb.Ser
 	return l
 }
 
-// fill queries the node.
+// fill queries the node and stores its measurements in r.
 func (r *report) fill(ctx context.Context, conn *grpc.ClientConn, svc *clusterpb.Service) (err error) {
 	p := autoscale.Policy(svc)
 	if p.GetCpuPercent() > 0 || p.GetMemoryPercent() > 0 {

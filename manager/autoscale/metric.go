@@ -17,8 +17,7 @@ const (
 
 // load holds the results of one round of measuring.
 type load struct {
-	// ready counts the replicas that accept connections; unready counts those that should, but do
-	// not.
+	// ready counts the replicas that accept connections. unready counts the desired ones that do not.
 	ready, unready int
 	// samples maps a measurement's name to one value per ready replica that reported it.
 	samples map[string][]float64
@@ -57,7 +56,7 @@ func compare(t autoscale.Target, l load, current uint32) *autoscalepb.Measuremen
 	return m
 }
 
-// compareTotal fills in m for a metric of the whole service.
+// compareTotal fills in m for a metric that measures the whole service rather than each replica.
 func compareTotal(m *autoscalepb.Measurement, l load, current uint32) *autoscalepb.Measurement {
 	if l.externalErr != nil {
 		m.Err = l.externalErr.Error()

@@ -32,7 +32,7 @@ func query(ctx context.Context, client *http.Client, m *clusterpb.ExternalMetric
 	}
 	response, err := client.Do(request)
 	if err != nil {
-		return 0, fmt.Errorf("ask %s: %w", u.Host, errors.Unwrap(err)) // without the whole URL
+		return 0, fmt.Errorf("ask %s: %w", u.Host, errors.Unwrap(err)) // unwrapped to omit the full URL
 	}
 	defer response.Body.Close()
 	var answer struct {
@@ -60,7 +60,7 @@ type result struct {
 // sum adds up the series. An empty result is an error, not 0: a mistyped name or a failed exporter
 // must not scale a service down.
 func (r result) sum() (total float64, err error) {
-	series := make([]struct{ Value [2]any }, 1) // a time, and a number as text
+	series := make([]struct{ Value [2]any }, 1) // each value is a timestamp and a number encoded as a string
 	switch r.ResultType {
 	case "scalar":
 		err = json.Unmarshal(r.Result, &series[0].Value)

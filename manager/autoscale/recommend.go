@@ -33,7 +33,7 @@ func recommend(svc *clusterpb.Service, l load) (c choice, measured []*autoscalep
 	for i, t := range autoscale.Targets(p) {
 		m := compare(t, l, current)
 		if t.Name == autoscale.Memory && m.GetErr() != "" && autoscale.FullMemory(svc.GetSpec().GetTask()) == 0 {
-			m.Err = "the service has no memory limit or reservation" // as after a rollback
+			m.Err = "the service has no memory limit or reservation" // possible after a rollback
 		}
 		measured = append(measured, m)
 		if i == 0 || m.GetReplicas() >= c.replicas {
@@ -46,7 +46,7 @@ func recommend(svc *clusterpb.Service, l load) (c choice, measured []*autoscalep
 	case p.GetMin() > 0:
 		c = c.but(max(c.replicas, p.GetMin()), "the minimum is %d", p.GetMin())
 	case demanded:
-	case !onDemand && p.GetMetric() == nil: // as after a rollback to a spec without ports
+	case !onDemand && p.GetMetric() == nil: // possible after a rollback to a spec without ports
 		c = choice{1, "nothing would start it again from zero"}
 	case current == 0 && onDemand:
 		c = choice{0, "a connection will start a replica"}
@@ -61,8 +61,8 @@ func recommend(svc *clusterpb.Service, l load) (c choice, measured []*autoscalep
 	return c.but(min(c.replicas, p.GetMax()), "the maximum is %d", p.GetMax()), measured
 }
 
-// isDemand reports whether a measurement keeps a service from going to zero. A process
-// uses some CPU and memory without any work, so those count only beyond one replica.
+// isDemand reports whether a measurement keeps a service from scaling to zero. An idle process still
+// uses some CPU and memory, so these metrics count only if they require more than one replica.
 func isDemand(m *autoscalepb.Measurement) bool {
 	if m.GetName() == autoscale.Metric || m.GetErr() != "" {
 		return m.GetReplicas() > 0

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// requestTimeout limits one request to a destination. An upload also gets the time that it would
-	// take at slowestRate, in bytes per second.
+	// requestTimeout is the timeout for one request to a destination. For an upload, it is extended by
+	// the transfer time at slowestRate, which is in bytes per second.
 	requestTimeout = time.Minute
 	slowestRate    = 64 << 10
 )
@@ -28,8 +28,8 @@ type destination interface {
 	remove(ctx context.Context, name string) error
 }
 
-// withTimeout returns a context with the timeout for a request that sends size bytes. who names the
-// peer in the timeout error.
+// withTimeout returns a context with the timeout for a request that sends size bytes. The parameter who
+// is the peer's name in the timeout error.
 func withTimeout(ctx context.Context, who string, size int) (context.Context, context.CancelFunc) {
 	limit := requestTimeout + time.Duration(size/slowestRate)*time.Second
 	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("%s did not respond within %s", who, limit))
@@ -41,7 +41,7 @@ func (s *Scheduler) destinationOf(st *state.State) (destination, error) {
 	if !isS3 {
 		return directory{spec.GetDestination(), &s.disks}, nil
 	}
-	content, _ := state.BackupSecret(st, spec) // the state prevents its removal
+	content, _ := state.BackupSecret(st, spec) // cannot fail: the secret cannot be removed while it is in use
 	key, err := s3.ParseKey(content)
 	if err != nil {
 		return nil, fmt.Errorf("secret %s contains no access key: %w", spec.GetS3Secret(), err)

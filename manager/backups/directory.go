@@ -26,14 +26,14 @@ func (d directory) list(ctx context.Context, prefix string) ([]file, error) {
 			if !e.Type().IsRegular() || !strings.HasPrefix(e.Name(), prefix) {
 				continue
 			}
-			if info, err := e.Info(); err == nil { // otherwise it was just deleted
+			if info, err := e.Info(); err == nil { // an error means that the file was just deleted
 				files = append(files, file{e.Name(), info.Size()})
 			}
 		}
 		return unlessMissing(err)
 	})
 	if err != nil {
-		return nil, err // files may still be written to
+		return nil, err // do not read the slice: after a timeout, the closure may still append to it
 	}
 	return files, nil
 }
@@ -58,8 +58,8 @@ func unlessMissing(err error) error {
 	return err
 }
 
-// directoryQueue serializes, per directory, operations that may hang forever. A dead mount
-// therefore costs one thread, however often it is retried.
+// directoryQueue runs one operation at a time in each directory, because an operation may hang forever.
+// A dead mount therefore blocks only one thread, however often it is retried.
 type directoryQueue struct {
 	mu   sync.Mutex
 	busy map[string]chan struct{} // closed when the directory is free again
@@ -75,7 +75,7 @@ func (t *directoryQueue) run(ctx context.Context, dir string, size int, f func()
 		select {
 		case <-ctx.Done():
 		case <-t.start(dir, func() { result <- f() }):
-			if len(result) > 0 { // otherwise an earlier call finished
+			if len(result) > 0 { // empty if the channel was closed by an earlier call and f did not run
 				return <-result
 			}
 		}

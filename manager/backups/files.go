@@ -17,7 +17,8 @@ import (
 const (
 	// nameTime is ISO 8601's basic format, which has no colon and sorts as text.
 	nameTime = "20060102T150405Z"
-	// skew is how far the last leader's clock may be ahead for its file to count as current.
+	// skew is the tolerated clock skew: a backup timestamped this far in the future still counts as
+	// current.
 	skew = time.Minute
 )
 
@@ -45,7 +46,7 @@ type parsed struct {
 func parse(clusterID, name string) (p parsed, ours bool) {
 	at, index, _ := strings.Cut(strings.TrimSuffix(strings.TrimPrefix(name, prefixOf(clusterID)), ".age"), "-")
 	p.name = name
-	p.at, _ = time.Parse(nameTime, at) // a parse error makes the names differ
+	p.at, _ = time.Parse(nameTime, at) // a parse error is caught by the name comparison below
 	p.index, _ = strconv.ParseUint(index, 10, 64)
 	return p, nameOf(clusterID, p.at, p.index) == name
 }
@@ -54,7 +55,7 @@ func (p parsed) compare(other parsed) int {
 	return cmp.Or(p.at.Compare(other.at), cmp.Compare(p.index, other.index))
 }
 
-// current finds a backup that was taken under the current schedule, since its last due time. A
+// current returns a backup that was taken under the current schedule, at or after the last due time. A
 // backup from before a recovery does not count, because it may contain discarded writes.
 func current(files []file, st *state.State, now time.Time) (file, bool) {
 	b := st.Cluster().GetBackups()
@@ -78,10 +79,10 @@ func keepOf(c *clusterpb.Cluster) uint32 {
 	return b.GetSpec().GetKeep()
 }
 
-// expired returns the files to delete once the backup latest is stored, so that keep backups
-// remain, including latest; 0 keeps all. It also returns drafts left by a crash. Only files that
-// are older by both time and index are considered, because managers from before a recovery may
-// still take backups of an older state.
+// expired returns the files to delete after the backup named latest is stored. The parameter keep is
+// the number of backups to retain, including the latest; 0 retains all. It also returns temporary files
+// left by a crash. Only files that are older by both time and index are considered, because managers
+// from before a recovery may still take backups of an older state.
 func expired(files []file, clusterID, latest string, keep uint32) (names []string) {
 	newest, _ := parse(clusterID, latest)
 	var older []parsed

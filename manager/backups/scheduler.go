@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// longestSleep limits a wait, because timers do not notice when the wall clock is stepped.
+	// longestSleep is the maximum duration of one wait, because timers ignore steps of the wall clock.
 	longestSleep = time.Minute
 	// storePause is the delay after a raft failure. A leader without a quorum soon steps down.
 	storePause = 5 * time.Second

@@ -104,7 +104,7 @@ func (s *scene) serve(w http.ResponseWriter, r *http.Request) fault {
 		delete(s.objects, key)
 	default:
 		fmt.Fprint(w, "<ListBucketResult>")
-		for key, data := range s.objects { // all of them: the prefix must not be relied on
+		for key, data := range s.objects { // ignore the prefix, because the client must not rely on it
 			fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size></Contents>", key, len(data))
 		}
 		fmt.Fprint(w, "</ListBucketResult>")
@@ -176,9 +176,9 @@ func TestScheduleAndRetention(t *testing.T) {
 		s.pass(15 * time.Minute)
 		s.lead()
 		s.pass(time.Second)
-		s.expect(5, 2, 0, "") // three due times count as one
+		s.expect(5, 2, 0, "") // three missed due times produce one backup
 
-		s.schedule(0) // the file of a second ago may have other recipients
+		s.schedule(0) // takes a new backup, because the last one may have different recipients
 		s.expect(6, 3, 0, "")
 		s.propose(state.PutBackupSpec(nil))
 		s.pass(5 * time.Minute)

@@ -15,8 +15,9 @@ import (
 	"github.com/muster/muster/proto/rootca"
 )
 
-// FirstRoot returns the PEM root and key of a new cluster: generated ones, or the
-// root of its external CAs and no key. It completes the external CAs in s.
+// FirstRoot returns the PEM root certificate and key of a new cluster. It generates both, unless s has
+// external CAs. In that case it returns their root and no key, and fills in the root of each external
+// CA in s.
 func FirstRoot(clusterID string, s *clusterpb.ClusterSpec) (certPEM, keyPEM []byte, err error) {
 	if len(s.GetExternalCas()) == 0 {
 		return NewRoot(clusterID)
@@ -36,7 +37,7 @@ func FirstRoot(clusterID string, s *clusterpb.ClusterSpec) (certPEM, keyPEM []by
 }
 
 // Configure returns the settings s in the form to be stored. If they change how certificates are
-// issued, it issues a test certificate, so that a mistake shows now and not when certificates
+// issued, it issues a test certificate. A mistake is then reported now instead of when certificates
 // expire.
 func (a Authority) Configure(ctx context.Context, s *clusterpb.ClusterSpec) (*clusterpb.ClusterSpec, error) {
 	s, old := proto.CloneOf(s), a.cluster.GetSpec()
@@ -51,8 +52,8 @@ func (a Authority) Configure(ctx context.Context, s *clusterpb.ClusterSpec) (*cl
 	return s, a.try(ctx)
 }
 
-// assignRoots sets the root of each external CA in s to its canonical form, which must be one of
-// roots. A CA without a root gets the first.
+// assignRoots normalizes the root certificate of each external CA in s. It must be one of the given
+// roots. A CA without a root gets the first of them.
 func assignRoots(s *clusterpb.ClusterSpec, roots ...[]byte) error {
 	for _, e := range s.GetExternalCas() {
 		if len(e.GetCaCert()) == 0 {
@@ -71,8 +72,8 @@ func assignRoots(s *clusterpb.ClusterSpec, roots ...[]byte) error {
 	return nil
 }
 
-// withSpec returns a copy of c with the settings s. During a rotation it adds to s the
-// external CAs of the outgoing root, unless s has some: a second rotation needs them.
+// withSpec returns a copy of c with the settings s. During a rotation, if s has no external CAs for the
+// outgoing root, it adds the existing ones to s, because a second rotation would need them.
 func withSpec(c *clusterpb.Cluster, s *clusterpb.ClusterSpec) *clusterpb.Cluster {
 	if outgoing := c.GetRootCa(); !bytes.Equal(outgoing, rootca.Signing(c)) && len(rootca.ExternalCAs(s, outgoing)) == 0 {
 		s.ExternalCas = append(s.ExternalCas, rootca.ExternalCAs(c.GetSpec(), outgoing)...)

@@ -24,7 +24,8 @@ import (
 )
 
 const (
-	// externalTimeout is shared by all external CAs of a request: a join has 10 s.
+	// externalTimeout is the total timeout for trying all external CAs. It must fit in the 10 s of a
+	// join.
 	externalTimeout = 8 * time.Second
 	// maxAnswer is the maximum size of an external CA's response, in bytes.
 	maxAnswer = 64 << 10

@@ -45,7 +45,7 @@ func NewRoot(clusterID string) (certPEM, keyPEM []byte, err error) {
 	// cfssl uses this key ID when it cross-signs (RFC 5280, 4.2.1.2); Go would use a different one.
 	// OpenSSL cannot build a chain through a certificate whose key ID differs from the one in the
 	// leaves.
-	keyID := sha1.Sum(point) //nolint:gosec // a name, which protects nothing
+	keyID := sha1.Sum(point) //nolint:gosec // only an identifier, not security-sensitive
 	now := time.Now()
 	template := &x509.Certificate{
 		// Each root has a unique subject. Otherwise some TLS libraries would mistake a cross-signed
@@ -78,7 +78,7 @@ type root struct {
 	key crypto.PrivateKey
 }
 
-// parseRoot reads a certificate and, unless it is empty, its key.
+// parseRoot parses a PEM certificate and its key. The key may be empty.
 func parseRoot(certPEM, keyPEM []byte) (root, error) {
 	certs, err := mtls.ParseCertificates(certPEM)
 	if err != nil {
@@ -151,7 +151,8 @@ func (r root) verify(chain []*x509.Certificate) error {
 	return nil
 }
 
-// sameIssuer reports whether each of two roots verifies the certificates that the other signs.
+// sameIssuer reports whether two roots are interchangeable: each verifies the certificates that the
+// other signs.
 func (r root) sameIssuer(other root) bool {
 	return bytes.Equal(r.cert.RawSubject, other.cert.RawSubject) &&
 		bytes.Equal(r.cert.RawSubjectPublicKeyInfo, other.cert.RawSubjectPublicKeyInfo)

@@ -69,8 +69,8 @@ func (a Authority) Rotate(ctx context.Context, s *clusterpb.ClusterSpec, certPEM
 	}), nil
 }
 
-// checkSuccessor rejects an invalid root, and a root that has cross-signed another. A
-// cross-signature cannot be revoked, so the other root would stay valid.
+// checkSuccessor rejects a new root that is invalid or has cross-signed another root. A cross-signature
+// cannot be revoked, so that other root would stay valid.
 func (a Authority) checkSuccessor(next root) error {
 	for _, crossPEM := range rootca.CrossSigned(a.cluster) {
 		cross, err := mtls.ParseCertificates(crossPEM)
@@ -84,8 +84,8 @@ func (a Authority) checkSuccessor(next root) error {
 	return next.check(time.Now())
 }
 
-// crossSign returns the PEM certificate of next, signed by the cluster's root. It returns nil if
-// that root already verifies the certificates that next signs.
+// crossSign returns the PEM certificate of the new root, signed by the cluster's current root. It
+// returns nil if the current root already verifies the certificates that the new one signs.
 func (a Authority) crossSign(ctx context.Context, next root) ([]byte, error) {
 	old, err := parseRoot(a.cluster.GetRootCa(), a.secrets.GetRootCaKey())
 	if err != nil || old.sameIssuer(next) {

@@ -18,7 +18,7 @@ type Store interface {
 	Propose(ctx context.Context, changes ...*raftpb.Change) error
 }
 
-// Controller reconciles the objects behind its keys with their desired state.
+// Controller reconciles objects with their desired state. Each unit of work is identified by a key.
 type Controller struct {
 	Name string
 
@@ -35,8 +35,8 @@ type Controller struct {
 	backlog atomic.Int64
 }
 
-// Backlog returns the number of keys that the controller is processing or, between turns, has to
-// retry. It may be called while the controller runs.
+// Backlog returns the number of keys that the controller is processing. Between turns, it returns the
+// number of keys that await a retry. It may be called while the controller runs.
 func (c *Controller) Backlog() int { return int(c.backlog.Load()) }
 
 // Run reconciles the controllers' keys until ctx is done, which is how leadership ends, and then

@@ -4,9 +4,9 @@
 // state: a new leader that reconciles every key makes the same decisions.
 //
 // The loop plans all due keys from one state and proposes their changes together, so that a hundred
-// services cost few log entries. A plan is applied in order, but a long plan is split into several
-// commands. Each prefix of a plan must therefore leave a state from which replanning reaches the
-// same result.
+// services need only a few log entries. A plan is applied in order, but a long plan is split into
+// several commands. If only some of them are committed, planning again must still reach the same
+// result.
 //
 // Controllers that could make the same decision from the same state share one [Run], so that each
 // sees the changes of those before it.

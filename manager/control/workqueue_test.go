@@ -28,7 +28,7 @@ func TestAgenda(t *testing.T) {
 	a.add("c", now.Add(4*time.Minute))
 	expect(now, "", 2*time.Minute) // the earliest time wins
 	a.add("c", time.Time{})
-	expect(now, "c", time.Hour) // and now is earlier still
+	expect(now, "c", time.Hour) // an immediate add overrides any later time
 
 	// A key whose plan was slow is delayed, not dropped.
 	a.pause("d", now.Add(time.Second))

@@ -22,7 +22,7 @@ import (
 // askTimeout limits a query to one manager.
 const askTimeout = 3 * time.Second
 
-// Watcher watches one manager, and implements DigestService for the others.
+// Watcher checks one manager for divergence, and serves DigestService to the other managers.
 type Watcher struct {
 	replicapb.UnimplementedDigestServiceServer
 
@@ -33,7 +33,7 @@ type Watcher struct {
 	Dial func(id, addr string) (*grpc.ClientConn, error)
 	Log  *slog.Logger
 
-	confirmed uint64                 // the index at which all voters last had this state
+	confirmed uint64                 // the last index at which all voters had the same state as this manager
 	warning   atomic.Pointer[string] // nil while no manager differs
 }
 

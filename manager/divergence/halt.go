@@ -15,7 +15,7 @@ import (
 // state.
 const markerFile = "diverged"
 
-// Refusal returns the error with which a manager responds after it has halted for a finding.
+// Refusal returns the error that a halted manager responds with. finding describes the divergence.
 func Refusal(finding string) error {
 	return call.ErrHalted(finding +
 		`: run "muster swarm leave --force" here and "muster node rm --force" for this node on another manager, then join again`)

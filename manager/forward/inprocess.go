@@ -25,8 +25,8 @@ type Inside struct {
 	server   *grpc.Server
 }
 
-// NewInside returns a server with the services that register adds. users is nil if users' calls are
-// authorized before they are forwarded.
+// NewInside creates a server and calls register to add its services. The parameter users is nil if
+// users' calls are authorized before they are forwarded.
 func NewInside(register func(grpc.ServiceRegistrar), standing mtls.Standing, users mtls.Users) (*Inside, error) {
 	in := &Inside{listener: bufconn.Listen(1 << 18)}
 	gate := mtls.Gate{Peer: call.Forwarded, Standing: standing, Users: users}

@@ -48,8 +48,8 @@ func Handler(direct Director, successor Successor) grpc.StreamHandler {
 	}
 }
 
-// proxy forwards the incoming call on conn. usually describes the most likely cause if the other
-// side cancels the call.
+// proxy forwards the incoming call on conn. The parameter usually is the most likely cause to report if
+// the remote server cancels the call.
 func proxy(ctx context.Context, in grpc.ServerStream, conn *grpc.ClientConn, method, usually string) error {
 	outgoing, err := call.Forward(ctx)
 	if err != nil {
@@ -104,12 +104,12 @@ func upstream(in grpc.ServerStream, out grpc.ClientStream) error {
 			return out.CloseSend()
 		}
 		if err != nil {
-			return nil //nolint:nilerr // the caller went away; downstream tells
+			return nil //nolint:nilerr // the caller disconnected; downstream reports the error
 		}
 		err = out.SendMsg(&f)
 		f.data.Free()
 		if err != nil {
-			return nil //nolint:nilerr // downstream receives the reason
+			return nil //nolint:nilerr // downstream receives the actual error
 		}
 	}
 }

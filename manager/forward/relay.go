@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// connectTimeout limits connecting to a node, because a dead host does not refuse connections.
+	// connectTimeout is the timeout for connecting to a node. A dead host does not respond at all.
 	connectTimeout = 3 * time.Second
-	// answerTimeout limits unary calls, because a hung node may still respond to pings.
+	// answerTimeout is the timeout for unary calls. A hung node may still respond to pings.
 	answerTimeout = time.Minute
 )
 
@@ -36,9 +36,9 @@ type Relay struct {
 	Dial func(nodeID, addr string) (*grpc.ClientConn, error)
 }
 
-// Handler relays the calls of [call.Rule.Target] methods and leaves all others
-// to rest. Use it with grpc.UnknownServiceHandler. Unavailable means that the
-// node was not reached, or was lost during the call.
+// Handler relays the calls of [call.Rule.Target] methods, and passes all other calls to the handler
+// rest. Use it with grpc.UnknownServiceHandler. Unavailable means that the node was not reached, or was
+// lost during the call.
 func (r Relay) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 	return func(srv any, in grpc.ServerStream) error {
 		ctx := in.Context()

@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// minUse is the minimum time to keep a connection to a manager that finds no leader, so that an
-// election does not cause a handshake for each retry.
+// minUse is the minimum lifetime of a connection to a manager that reports no leader. Without it, every
+// retry during an election would cause a new handshake.
 const minUse = 3 * time.Second
 
 // Uplink forwards calls from a worker's socket to a manager, over one connection that is opened on
@@ -33,8 +33,8 @@ type Uplink struct {
 	closed bool
 }
 
-// Handler forwards the reads that the managers may allow a worker. It passes all other calls to
-// rest, including those that the managers deny. Unavailable means that the caller should retry.
+// Handler forwards the reads that a worker may be allowed to make. It passes all other calls to the
+// handler rest, including those that the managers deny. Unavailable means that the caller should retry.
 func (u *Uplink) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 	return func(srv any, in grpc.ServerStream) error {
 		ctx := in.Context()
@@ -51,7 +51,7 @@ func (u *Uplink) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 			return rest(srv, in)
 		case ctx.Err() == nil && (errdefs.IsUnavailable(err) || errdefs.IsCanceled(err)):
 			if conn.GetState() != connectivity.Ready || u.age() >= minUse {
-				u.drop(conn) // another manager may do better
+				u.drop(conn) // try another manager next time
 			}
 			return call.WithReason(errdefs.ErrUnavailable.WithMessage(err.Error()), call.ReasonOf(err))
 		default:

@@ -15,10 +15,11 @@ import (
 const (
 	// period is how long a key is used for encryption.
 	period = 12 * time.Hour
-	// hurried replaces period while a removed node has the key. Sessions deliver the next key to the
-	// other nodes in milliseconds. A node without a session cannot gossip until it gets the key.
+	// hurried is used instead of period while a removed node still has a key. Sessions deliver the next
+	// key to the other nodes in milliseconds. A node without a session cannot gossip until it gets the
+	// key.
 	hurried = time.Second
-	// size selects AES-256.
+	// size is the key size in bytes, which selects AES-256.
 	size = 32
 	// onlyKey is the controller's only key: there is one set of secrets.
 	onlyKey = "gossip"

@@ -43,7 +43,7 @@ func TestRotation(t *testing.T) {
 		{time.Second, "b 1 a"},
 		{period / 2, "b 1 a"},
 		{period / 2, "1 2 b"},
-		{5 * period, "2 3 1"}, // one step, however long without a leader: nodes must receive each key first
+		{5 * period, "2 3 1"}, // only one rotation after a long gap, because nodes must receive each key first
 	} {
 		w.Now = w.Now.Add(tt.after)
 		w.Turn(c)

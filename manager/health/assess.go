@@ -18,7 +18,7 @@ type assessment struct {
 	state    *state.State
 	evidence judge.Evidence
 	now      time.Time
-	// leader is the manager that reports itself as the leader, and index is its state index.
+	// leader is the manager that reports itself as the leader, and index is that manager's state index.
 	leader string
 	index  uint64
 

@@ -18,15 +18,16 @@ import (
 
 const (
 	day = 24 * time.Hour
-	// maxLag is in log entries. Managers respond a few milliseconds apart, and a busy leader applies
-	// hundreds of entries in that time.
+	// maxLag is the number of log entries by which a manager may be behind. Managers respond a few
+	// milliseconds apart, and a busy leader applies hundreds of entries in that time.
 	maxLag = 1000
-	// maxLogBytes is four times the size below which snapshots keep a typical cluster's log.
+	// maxLogBytes is the raft log size that causes a warning. Snapshots keep the log of a typical
+	// cluster below a quarter of this.
 	maxLogBytes = 512 << 20
 	// slowDisk is the write latency that users start to notice, because a command waits for several
 	// writes.
 	slowDisk = 100 * time.Millisecond
-	// certificateNotice is the maximum time before expiry at which a node's certificate is reported.
+	// certificateNotice is how long before its expiry a node's certificate is reported, at most.
 	certificateNotice = 7 * day
 )
 
@@ -52,7 +53,7 @@ func (a *assessment) works(m *quorumpb.Manager) bool {
 	return m.GetVoter() && m.GetReachable() && m.GetReplica().GetDiskError() == "" && m.GetLag() <= maxLag && !a.cutOff(m)
 }
 
-// cutOff reports whether there is a leader that a voter does not follow.
+// cutOff reports whether m is a voter that does not follow the current leader.
 func (a *assessment) cutOff(m *quorumpb.Manager) bool {
 	return a.leader != "" && m.GetVoter() && m.GetReplica() != nil && m.GetReplica().GetLeaderId() != a.leader
 }

@@ -20,12 +20,12 @@ import (
 type ask struct {
 	// node is the display name for warnings. It remains available after the node is removed.
 	node string
-	// first lists the tasks not yet requested, to be read with the client's history options. later
-	// lists the tasks to be read from the end of the client's lines: new tasks from their start,
-	// others from where a stream broke.
+	// first lists the tasks that were not requested yet and use the client's tail and since options.
+	// later lists the tasks to read from where the client's lines end: a new task from its start, and
+	// any other task from where its stream broke.
 	first, later []string
-	// pending holds the expected responses whose streams have not started yet, oldest first. at is
-	// when the last request was sent.
+	// pending holds the expected responses whose streams have not started yet, oldest first. The field
+	// at is the time of the last request.
 	pending []*answer
 	at      time.Time
 	// open holds the responses with an open stream.
@@ -125,9 +125,9 @@ func (s *subscription) message(tasks []string, later bool) *dispatchpb.LogSubscr
 	return m
 }
 
-// resume returns the time from which the client is missing lines of the tasks. ok is false if the
-// client has no line of one of them. All tasks are then read from the start, and put drops the
-// duplicates.
+// resume returns the time from which to request the logs of the tasks again. ok is false if the client
+// has received no line from one of the tasks. All tasks are then read from the start, and the put
+// method drops the duplicates.
 func (s *subscription) resume(tasks []string) (since time.Time, ok bool) {
 	for i, id := range tasks {
 		at, seen := s.last[id]

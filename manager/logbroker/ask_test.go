@@ -19,7 +19,8 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// nodes records the subscription requests sent to nodes. Requests to nodes in away fail.
+// nodes records the subscription requests sent to nodes. Requests fail for the nodes listed in the away
+// field.
 type nodes struct {
 	away  map[string]bool
 	asked []string // NODE:TASKS, with the requested tail and since
@@ -94,7 +95,7 @@ func TestEachNodeIsAskedOnceForItsTasks(t *testing.T) {
 	if w, asked := k.later(time.Second), k.took(); w != "" || asked != "" {
 		t.Errorf("second poll: warnings %q, requests %q; want none", w, asked)
 	}
-	// d has been assigned to a node since. All logs of a new task are requested.
+	// Task d is assigned to a node later. All logs of a new task are requested.
 	k.st = storetest.Apply(t, k.st, state.AssignTask("d", "n2", nil))
 	k.add(k.st, true)
 	if w, asked := k.later(time.Second), k.took(); w != "" || asked != "n2:d tail -1" {

@@ -132,7 +132,8 @@ func (s *subscription) printers(st *state.State) (ids []string) {
 	return ids
 }
 
-// printing returns the update of printers for the client, or nil if the list is unchanged.
+// printing returns a message for the client with the tasks that may still write logs, or nil if that
+// list is unchanged.
 func (s *subscription) printing(st *state.State) *controlpb.Printing {
 	ids := s.printers(st)
 	if slices.Equal(ids, s.told) {
@@ -147,9 +148,10 @@ func prints(st *state.State, id string) bool {
 	return ok && !lifecycle.Ended(t.GetStatus().GetState())
 }
 
-// finished reports whether all lines have arrived, given that over has been true since the given
-// time. That is the case once every node has responded completely. A task that never started has no
-// end of log, and a disconnected node sends nothing, so follow mode waits only for a limited time.
+// finished reports whether all lines have arrived, which is the case once every node has responded
+// completely. The parameter since is the time from which no more lines could be written. Follow mode
+// waits only for a limited time, because a task that never started has no end of log, and a
+// disconnected node sends nothing.
 func (s *subscription) finished(now, since time.Time) bool {
 	s.mu.Lock()
 	left := 0

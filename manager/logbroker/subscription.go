@@ -50,13 +50,12 @@ type subscription struct {
 
 	mu   sync.Mutex
 	asks map[string]*ask // by node
-	// tasks, last and known are keyed by requested task. tasks holds its node and service, and last
-	// the time of its latest line. known holds the time up to which lines are duplicates because a
-	// stream broke.
+	// These maps are keyed by task ID. tasks holds the task's node and service. last holds the time of
+	// its latest line. known holds the time up to which lines are duplicates because a stream broke.
 	tasks       map[string]origin
 	last, known map[string]time.Time
-	// unkept maps the names of services with tasks that store no logs to whether the client was
-	// warned.
+	// unkept has an entry for each service whose tasks store no logs, by service name. The value is
+	// true once the client has been warned.
 	unkept map[string]bool
 }
 

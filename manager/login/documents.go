@@ -70,7 +70,7 @@ func (d *documents) get(ctx context.Context, url string) *document {
 	return doc
 }
 
-//nolint:gosec // the URL is the issuer's, or one that it names: no caller has a say
+//nolint:gosec // the URL comes from the issuer, so callers cannot influence it
 func (d *documents) fetch(ctx context.Context, url string) ([]byte, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
@@ -78,7 +78,7 @@ func (d *documents) fetch(ctx context.Context, url string) ([]byte, error) {
 	}
 	response, err := d.client.Do(request)
 	if err != nil {
-		return nil, cmp.Or(errors.Unwrap(err), err) // without the URL, which the caller's client adds
+		return nil, cmp.Or(errors.Unwrap(err), err) // unwrapped to omit the URL, which the calling HTTP client adds again
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {

@@ -29,8 +29,8 @@ func Controller() *control.Controller {
 	}
 }
 
-// plan rewrites a user unchanged, and the state machine drops the expired logins. Unlike a removal,
-// this write is versioned, so it cannot undo a concurrent login.
+// plan writes a user back unchanged, which makes the state machine drop the expired logins. Unlike a
+// removal, this write is versioned, so it cannot undo a concurrent login.
 func plan(st *state.State, name string, now time.Time) ([]*raftpb.Change, time.Duration) {
 	u, _ := state.UsersOf(st).Named(name)
 	if u.GetIdentity() == nil {

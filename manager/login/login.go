@@ -23,7 +23,8 @@ import (
 )
 
 const (
-	// maxWaiting limits the logins in progress in total, and maxWaitingEach per address.
+	// maxWaiting limits the total number of logins in progress. maxWaitingEach is the limit per
+	// address.
 	maxWaiting, maxWaitingEach = 128, 8
 	// maxFailures is how many logins from one address may fail in a failurePeriod.
 	maxFailures, failurePeriod = 30, time.Minute
@@ -42,7 +43,7 @@ type Server struct {
 	failures *quota.Failures
 }
 
-// NewServer returns a server that reaches the provider by dial, which takes HOST:PORT.
+// NewServer returns a server that calls dial, with HOST:PORT, to connect to the provider.
 func NewServer(store once.Store, dial func(ctx context.Context, addr string) (net.Conn, error), log *slog.Logger) *Server {
 	return &Server{
 		store: store, log: log,
@@ -51,7 +52,8 @@ func NewServer(store once.Store, dial func(ctx context.Context, addr string) (ne
 	}
 }
 
-// GetProvider returns where to get an ID token. Any caller may call it.
+// GetProvider returns the provider from which a client can get an ID token. It requires no
+// authentication.
 func (s *Server) GetProvider(context.Context, *oidcpb.GetProviderRequest) (*oidcpb.GetProviderResponse, error) {
 	o := s.store.State().Cluster().GetSpec().GetOidc()
 	if o == nil {

@@ -211,7 +211,7 @@ func TestSettingsApplyToExistingLogins(t *testing.T) {
 		"claim":           {func(s *clusterpb.ClusterSpec) { s.Oidc.GroupsClaim = "roles" }, ended},
 		"no provider":     {func(s *clusterpb.ClusterSpec) { s.Oidc = nil }, ended},
 	} {
-		// The change comes after the login, or between its decision and its log entry.
+		// The settings change either after the login, or between the login's decision and its commit.
 		for _, racing := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, "/racing=", racing), func(t *testing.T) {
 				run(t, func(l *leader) {
@@ -225,7 +225,7 @@ func TestSettingsApplyToExistingLogins(t *testing.T) {
 					}
 					time.Sleep(time.Minute)
 					l.has(id, tt.want)
-					if tt.want == ended { // permanently
+					if tt.want == ended { // the login must stay invalid
 						l.store.Commit(l.settings(func(s *clusterpb.ClusterSpec) { s.Oidc = original }))
 						l.has(id, ended)
 					}

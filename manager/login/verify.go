@@ -30,7 +30,7 @@ type verifier struct {
 	dial https.Dial
 
 	mu        sync.Mutex
-	ca        []byte // the CA that verified documents
+	ca        []byte // the CA that the documents cache was created with
 	documents *documents
 }
 

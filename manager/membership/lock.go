@@ -7,9 +7,9 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// Lock prevents a node from being added as a voter while it is demoted to a worker, which would
-// delete a log that the quorum depends on. It is needed because one entry cannot change both the
-// raft configuration and the state.
+// Lock prevents a node from being added as a voter while it is being demoted to a worker. The demotion
+// would delete a log that the quorum depends on. A lock is needed because one log entry cannot change
+// both the raft configuration and the state.
 type Lock chan struct{}
 
 // NewLock returns an unlocked Lock.

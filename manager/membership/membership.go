@@ -122,8 +122,8 @@ func (s *Server) reach(ctx context.Context, addr string) error {
 	return conn.Close()
 }
 
-// Drain drains the calling node and returns the number of its tasks that still run. It fails
-// whenever Leave would, so that a node that must stay keeps its tasks.
+// Drain drains the calling node and returns the number of its tasks that still run. It fails in the
+// same cases as Leave, so that a node that cannot leave keeps its tasks.
 func (s *Server) Drain(ctx context.Context, _ *memberpb.DrainRequest) (*memberpb.DrainResponse, error) {
 	n, err := s.caller(ctx)
 	if err != nil {
@@ -146,8 +146,8 @@ func (s *Server) Drain(ctx context.Context, _ *memberpb.DrainRequest) (*memberpb
 	return resp, nil
 }
 
-// introduction is how long after its certificate was issued a node may set its initial
-// availability. Joining takes a limited time.
+// introduction is the period after a node's certificate is issued during which the node may set its
+// initial availability. It is enough for a join to complete.
 const introduction = 5 * time.Minute
 
 // Introduce sets the initial availability that the caller was configured with. Later, only

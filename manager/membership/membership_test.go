@@ -408,7 +408,7 @@ func TestEveryCallSaysThatItIsNotCommitted(t *testing.T) {
 
 // TestIntroductionIsForTheBeginning checks that a drained node cannot reactivate itself.
 func TestIntroductionIsForTheBeginning(t *testing.T) {
-	for _, later := range []time.Duration{time.Hour, -time.Hour} { // by the clock of another leader
+	for _, later := range []time.Duration{time.Hour, -time.Hour} { // the next leader's clock is ahead or behind
 		testIntroductionIsOver(t, later)
 	}
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// minVoters is the number of voters that dead-manager cleanup leaves. Two voters tolerate no more
-// failures than three with one dead, and the dead one may return.
+// minVoters is the minimum number of voters that remain after dead managers are cleaned up. Removing a
+// dead voter from three would not improve fault tolerance, and it may still return.
 const minVoters = 3
 
 // view holds all inputs of a plan.
@@ -41,8 +41,9 @@ type step struct {
 	changes    []*raftpb.Change
 }
 
-// plan returns the next step for each node that needs one. The steps are alternatives: after taking
-// one, plan again. again is the delay before replanning even if nothing changes, or 0 for never.
+// plan returns the next step for each node that needs one. The caller takes only one of the steps and
+// then calls plan again. The second result is the delay before replanning even if nothing changes, or 0
+// for never.
 func (v view) plan() (steps []*step, again time.Duration) {
 	if format.Of(v.state.Cluster()) < format.Second {
 		return nil, 0
@@ -59,7 +60,7 @@ func (v view) plan() (steps []*step, again time.Duration) {
 		if next == nil && timeout > 0 && role.Desired(n) == role.Manager && lifecycle.Down(n) {
 			left := n.GetStatus().GetSince().AsTime().Add(timeout).Sub(v.now)
 			if left <= 0 {
-				next, left = v.cleanUp(n), timeout // the state does not show when raft loses contact
+				next, left = v.cleanUp(n), timeout // poll, because the state does not change when raft loses contact
 			}
 			again = min(cmp.Or(again, left), left)
 		}

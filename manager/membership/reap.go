@@ -9,13 +9,13 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// awaited is how long a worker may take to connect after it gets its certificate; it normally
-// connects immediately. The cluster has room for only about 32,000 nodes, and anyone with the token
-// could use up all of it.
+// awaited is how long a worker may take to connect after it gets its certificate. It normally connects
+// immediately. A cluster is limited to about 32,000 nodes, and without this timeout anyone with the
+// join token could exhaust that limit.
 const awaited = time.Hour
 
-// Controller returns the controller that deletes workers that never connected. since is the time at
-// which this manager became the leader. The keys are node IDs.
+// Controller returns the controller that deletes workers that never connected. The parameter since is
+// the time at which this manager became the leader. The keys are node IDs.
 func Controller(since time.Time) *control.Controller {
 	return &control.Controller{
 		Name: "awaited nodes",
@@ -36,7 +36,7 @@ func Controller(since time.Time) *control.Controller {
 			if !ok || n.GetStatus() != nil || n.GetRole() != clusterpb.NodeRole_NODE_ROLE_WORKER {
 				return nil, 0
 			}
-			from := since // no node could connect earlier
+			from := since // no node could connect to this leader earlier
 			if at := n.GetCreatedAt().AsTime(); at.After(since) && !at.After(now) {
 				from = at
 			}

@@ -73,8 +73,8 @@ func (r *Reconciler) reconcile(ctx context.Context) (again time.Duration, err er
 	return again, err
 }
 
-// takeOne takes the first step that succeeds. A step that the quorum does not allow yet must not
-// block the step that would restore the quorum.
+// takeOne tries the steps in order until one succeeds. A step that would endanger the quorum fails for
+// now, and must not block a later step that would restore the quorum.
 func (r *Reconciler) takeOne(ctx context.Context, steps []*step) error {
 	var errs []error
 	for _, s := range steps {

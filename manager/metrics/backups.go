@@ -8,7 +8,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// collectBackups exports zeros without a schedule, so that its removal can raise an alert.
+// collectBackups exports the backup metrics. It exports zeros if there is no schedule, so that removing
+// the schedule can trigger an alert.
 func collectBackups(out metric.Out, b *clusterpb.BackupSchedule) {
 	last := b.GetLastSuccess()
 	out.Gauge("muster_backup_scheduled", "Whether the cluster has a backup schedule.").Set(metric.Bool(b != nil))

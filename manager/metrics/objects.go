@@ -12,7 +12,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// collectNodes exports every state, so that an empty state is 0 instead of absent.
+// collectNodes exports the node count for every node state, so that a state without nodes is 0 instead
+// of absent.
 func collectNodes(out metric.Out, st *state.State) {
 	ready := out.Gauge("muster_node_ready", "Whether a node is connected and healthy.", "node", "node_id")
 	count := make(map[string]float64)

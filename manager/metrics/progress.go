@@ -70,7 +70,8 @@ func newProgress() *progress {
 	}
 }
 
-// count records the transitions from was to is. was is nil for a new task.
+// count records the transitions between the previous and the current version of a task. The previous
+// version is nil for a new task.
 func (p *progress) count(was, is *clusterpb.Task) {
 	// Two leaders' clocks may differ.
 	age := func(at *timestamppb.Timestamp) float64 {

@@ -46,7 +46,7 @@ type Plan struct {
 	// Epoch is the log index at which Changes are applied.
 	Epoch   uint64
 	Changes []*raftpb.Change
-	// Preview does not include the lost events; Longest has them.
+	// Preview does not include the lost events. They can be fetched from the manager in Longest.
 	Preview *recoverypb.Preview
 	// Longest is the manager with the longest log, if that is longer than the kept log.
 	Longest *clusterpb.FormerNode
@@ -101,8 +101,8 @@ type planner struct {
 	Plan
 
 	state *state.State
-	// removals maps a node ID to the reason for its removal. doubts maps it to the node whose report
-	// of its removal was not accepted.
+	// removals maps a node ID to the reason for its removal. doubts maps a node ID to the node that
+	// reported its removal, if that report was not accepted.
 	removals, doubts map[string]string
 }
 
@@ -111,15 +111,15 @@ func (p *planner) add(changes ...*raftpb.Change) { p.Plan.Changes = append(p.Pla
 const (
 	// maxIndex leaves room for all future epochs and entries.
 	maxIndex = 1 << 62
-	// unseen is the number of entries that may exist beyond the highest index that any node reports.
+	// unseen is a margin for log entries beyond the highest index that any node reports.
 	unseen = 1_000_000
-	// credible is how far a reported index may be ahead of the clock.
+	// credible is how far a reported index, read as a timestamp, may be ahead of the clock.
 	credible = 365 * 24 * time.Hour
 )
 
-// epochAfter returns an index above all that were ever used. The clock in microseconds is such an
-// index, even for nodes that do not respond. Reported indexes are also considered, in case the
-// clock was ahead at an earlier recovery.
+// epochAfter returns a log index that is higher than any index ever used. The current time in
+// microseconds is such an index, even for nodes that do not respond. Reported indexes are also
+// considered, in case the clock was ahead at an earlier recovery.
 func epochAfter(kept uint64, found []Finding, now time.Time) uint64 {
 	micros := func(t time.Time) uint64 { return uint64(max(t.UnixMicro(), 0)) }
 	highest := kept
@@ -190,7 +190,7 @@ func (p *planner) planNodes() (pending []*clusterpb.FormerNode) {
 			report.Added = true
 			p.add(newWorker(node.GetId()))
 		case report.GetDoubt() != "" && (n.GetRole() == role.Manager || role.Desired(n) == role.Manager):
-			p.add(demote(n, role.Worker)...) // a promotion would give it every secret
+			p.add(demote(n, role.Worker)...) // no later promotion, which would give it every secret
 		case n.GetRole() == role.Manager:
 			p.add(demote(n, role.Desired(n))...)
 		}
@@ -201,7 +201,7 @@ func (p *planner) planNodes() (pending []*clusterpb.FormerNode) {
 		p.Preview.Nodes = append(p.Preview.Nodes, report)
 	}
 	for _, nodeID := range slices.Sorted(maps.Keys(p.removals)) {
-		if _, known := p.state.Node(nodeID); !known { // only a node can be revoked
+		if _, known := p.state.Node(nodeID); !known { // a node must be in the state before it can be revoked
 			p.add(newWorker(nodeID))
 		}
 		p.add(state.ForgetNode(p.state, nodeID, p.Now))
@@ -261,7 +261,8 @@ func (p *planner) findings() []Finding {
 	return findings
 }
 
-// self makes the recovering node a voter. A new one takes over the spec of the node that it replaces.
+// self returns the change that makes the recovering node a voter. If the node is new, it takes over the
+// spec of the node that it replaces.
 func (p *planner) self() *raftpb.Change {
 	n, _ := p.state.Node(p.Self)
 	like := n

@@ -46,8 +46,8 @@ func found(name string, a *answer) recovery.Finding {
 	return recovery.Finding{Node: &clusterpb.FormerNode{Id: idOf(name), Hostname: name, Addr: name + ":2377", Manager: name[0] == 'm'}, Answer: a}
 }
 
-// restore returns the case of a new host. recovering returns the case of m1 as one of the given
-// number of voters.
+// restore returns the Case of a restore on a new host. recovering returns the Case in which m1 recovers
+// a cluster with the given number of voters.
 func restore(findings ...recovery.Finding) recovery.Case {
 	return recovery.Case{Self: idOf("new"), Addr: "new:2377", DataAddr: "new", Found: findings, Now: storetest.Start().Add(time.Hour)}
 }

@@ -15,7 +15,7 @@ import (
 
 // A node's reports about other nodes may be false. See "Whom to believe" in DESIGN.md.
 
-// maxNamed limits how many nodes of each kind, newer and removed, are accepted from other nodes'
+// maxNamed limits how many unknown nodes, and how many removed nodes, are accepted from other nodes'
 // reports. Nodes store the same number of removals.
 const maxNamed = 1000
 
@@ -61,9 +61,9 @@ func newerNodes(st *state.State, found []Finding) (nodes []*clusterpb.FormerNode
 	return nodes
 }
 
-// reportedRemovals evaluates reports of node removals that are missing from the state. Both results
-// map a node ID to the reporting node: believed for the accepted reports, and doubted for the
-// others.
+// reportedRemovals evaluates reports of node removals that are missing from the state. Both results map
+// a node ID to the node that reported its removal. The first has the accepted reports, and the second
+// the others.
 func reportedRemovals(st *state.State, c Case) (believed, doubted map[string]string) {
 	said, answering, revoked := make(claimReports[string]), make(map[string]bool), revokedIn(st)
 	for _, f := range c.Found {

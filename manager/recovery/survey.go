@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// callTimeout limits a call to a node, because a dead host does not refuse connections.
+	// callTimeout is the timeout for a call to a node. A dead host does not respond at all.
 	callTimeout = 2 * time.Second
 	// eventsTimeout limits the time that a manager takes to read its log.
 	eventsTimeout = 15 * time.Second

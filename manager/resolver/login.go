@@ -24,8 +24,8 @@ func (r *Resolver) CheckLogin(ctx context.Context, auth string) error {
 		return err
 	}
 	host := credential.Host(cmp.Or(login.ServerAddress, credential.HubAddress))
-	// In the name of an image, a host without a dot or port is a user of Docker Hub,
-	// which must not be sent this password.
+	// In an image name, a first component without a dot or port is a Docker Hub user. This password
+	// must not be sent to Docker Hub.
 	ref, err := image.Parse(host + "/any")
 	if err != nil || ref.Registry() != host && host != credential.Host(credential.HubAddress) {
 		return fmt.Errorf("registry %s: use a host name with a dot or a port: %w", text.Quote(login.ServerAddress), errdefs.ErrInvalidArgument)

@@ -109,7 +109,7 @@ func (r *Resolver) resolve(ctx context.Context, s *state.State, name string, ref
 		found = inUse(s, ref.Name(), held.copies)
 	case errdefs.IsUnavailable(refusal):
 		found = heldContent(held.pulled)
-	default: // the registry rejected the login or the name, so the copy would never be refreshed
+	default: // the registry rejected the login or the name; a fallback copy would never be refreshed
 		return content{}, fmt.Errorf("image %q: %s, or use the copy that a manager pulled earlier: run \"muster image tag %[3]s %[3]s\" there: %[4]w",
 			name, refusal.Error(), ref.Familiar(), kindOf(refusal))
 	}
@@ -141,7 +141,7 @@ func heldContent(i *clusterpb.NodeImage) content {
 type holders struct {
 	loaded, pulled *clusterpb.NodeImage
 	worker         string
-	// copies are the digests of all images from archives that any node holds.
+	// copies holds the digests of all images that were loaded from an archive, on any node.
 	copies map[string]bool
 }
 
@@ -170,9 +170,9 @@ func holding(s *state.State, name string) (h holders) {
 	return h
 }
 
-// inUse returns the copy that services have resolved the name to, if any. A name thus outlives the
-// manager that its image was loaded on, without trusting a worker. If services disagree, inUse
-// returns nothing.
+// inUse returns the copy that services have already resolved the name to, if any. The name then still
+// resolves after the loss of the manager that the image was loaded on, without trusting a worker. If
+// services disagree, inUse returns nothing.
 func inUse(s *state.State, name string, copies map[string]bool) (used content) {
 	for svc := range s.Services() {
 		for _, i := range svc.GetImages() {
@@ -212,8 +212,8 @@ func refusalOf(ref image.Ref, err error) *image.Refusal {
 	}
 }
 
-// kindOf returns the error kind of a failed lookup. It is never Unavailable: a cluster without
-// a leader returns that, and clients would retry.
+// kindOf returns the error kind of a failed lookup. It is never Unavailable, because clients would
+// mistake that for a missing leader and retry.
 func kindOf(refusal *image.Refusal) error {
 	if errdefs.IsNotFound(refusal) {
 		return errdefs.ErrNotFound

@@ -15,7 +15,7 @@ import (
 // exempt is the budget of a service that is never preempted. Even a task with zero cost exceeds it.
 const exempt = -1
 
-// cost is how many more replicas are unavailable without the task.
+// cost returns the number of replicas that become unavailable if the task is preempted: 0 or 1.
 func cost(t *clusterpb.Task) int {
 	if lifecycle.Serving(t) {
 		return 1
@@ -23,7 +23,7 @@ func cost(t *clusterpb.Task) int {
 	return 0
 }
 
-// budget is how many more replicas of a service preemption may make unavailable.
+// budget returns how many more replicas of a service may be made unavailable by preemption.
 func (p *preemption) budget(service string) int {
 	left, known := p.budgets[service]
 	if !known {
@@ -33,9 +33,8 @@ func (p *preemption) budget(service string) int {
 	return left
 }
 
-// budgetLeft returns the remaining preemption budget of a service. Every replica that should be
-// serving and is not counts against it, regardless of the cause, because the budget protects
-// availability for clients.
+// budgetLeft returns the remaining preemption budget of a service. Every unavailable replica counts
+// against it, regardless of the cause, because the budget protects availability for clients.
 func budgetLeft(s *state.State, service string) int {
 	svc, _ := s.Service(service)
 	budget, limited := spec.PreemptionBudget(svc.GetSpec())
@@ -51,7 +50,7 @@ func budgetLeft(s *state.State, service string) int {
 	}
 	left := int(budget)
 	for _, sl := range slot.Group(s.TasksOf(service)) {
-		awaited := len(sl.Wanted()) > 0 || sl.Newest().GetPreemptedBy() != "" // or about to be replaced
+		awaited := len(sl.Wanted()) > 0 || sl.Newest().GetPreemptedBy() != "" // a preempted task is about to be replaced
 		if awaited && !slices.ContainsFunc(sl.Tasks, available) {
 			left--
 		}
@@ -71,8 +70,8 @@ func (p *preemption) affordable(tasks []*clusterpb.Task) (within []*clusterpb.Ta
 	return within
 }
 
-// protected returns a message naming the budget that prevents a task of the group from preempting
-// on a node, or "".
+// protected returns a message if a preemption budget prevents a task of the group from preempting on a
+// node. The message names that budget. Otherwise it returns "".
 func (p *preemption) protected(g *group, h *host) string {
 	victims, _ := blockingTasks(g, h, p.candidatesOn(h, g.priority-1))
 	within := p.affordable(victims)

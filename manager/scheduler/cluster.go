@@ -28,7 +28,7 @@ type cluster struct {
 	byID         map[string]*host
 	copies       map[string]map[*host]int // wanted tasks by service, for services relevant to a group
 	failureLimit int
-	delayed      []*clusterpb.Task // wanted, but not to be placed yet
+	delayed      []*clusterpb.Task // tasks whose placement is delayed
 	task         func(id string) (*clusterpb.Task, bool)
 	service      func(id string) (*clusterpb.Service, bool)
 	volume       func(name string) (*clusterpb.Volume, bool)
@@ -40,11 +40,11 @@ type cluster struct {
 type host struct {
 	node   *clusterpb.Node
 	taints []constraint.Taint
-	cpus   int64            // not reserved
-	memory int64            // not reserved
-	stock  resource.Stock   // not reserved
-	tasks  int              // wanted
-	ports  map[port.Key]int // users per port, including the cluster; two tasks only while one waits for the other
+	cpus   int64            // unreserved CPU
+	memory int64            // unreserved memory
+	stock  resource.Stock   // unreserved generic resources
+	tasks  int              // number of tasks that should run
+	ports  map[port.Key]int // users of each port, including the cluster itself; two tasks share one only during a handover
 	// stopping are the tasks that are being stopped and still hold their reservations.
 	stopping []*clusterpb.Task
 }
@@ -141,7 +141,8 @@ func (h *host) hold(t *clusterpb.Task) {
 	}
 }
 
-// take is hold for a newly placed task. It returns the generic resources assigned to the task.
+// take is like hold, but for a newly placed task. It returns the generic resources assigned to the
+// task.
 func (h *host) take(t *clusterpb.Task) []*clusterpb.GenericResource {
 	got := h.stock.Pick(pod.Reservations(t.GetSpec()).GetGeneric())
 	h.hold(t)
@@ -162,7 +163,7 @@ func (h *host) release(t *clusterpb.Task) {
 	}
 }
 
-// without releases the tasks' reservations until restore is called.
+// without temporarily releases the tasks' reservations. The returned function restores them.
 func (h *host) without(tasks []*clusterpb.Task) (restore func()) {
 	for _, t := range tasks {
 		h.release(t)

@@ -62,7 +62,7 @@ func (c *cluster) currentCopy(t *clusterpb.Task, name string, copies []*clusterp
 	return nil
 }
 
-// follows is spec.FollowsVolume for a task in the state.
+// follows calls spec.FollowsVolume for a task in the state.
 func (c *cluster) follows(t *clusterpb.Task, name string) bool {
 	svc, _ := c.service(t.GetServiceId())
 	v, _ := c.volume(name)
@@ -73,9 +73,9 @@ func keep(copies []*clusterpb.VolumeCopy, wanted func(*clusterpb.VolumeCopy) boo
 	return slices.DeleteFunc(slices.Clone(copies), func(cp *clusterpb.VolumeCopy) bool { return !wanted(cp) })
 }
 
-// lastWritten returns the copy that the task's service wrote to last, according to its task
-// history, or nil. A copy that was written later overrules a history that may be incomplete:
-// tasks of removed nodes are deleted, and a recovery loses the newest tasks.
+// lastWritten returns the copy that the task's service wrote to last, according to its task history,
+// or nil. It also returns nil if another copy was written later and the history may be incomplete.
+// That can happen because tasks of removed nodes are deleted, and a recovery loses the newest tasks.
 func (c *cluster) lastWritten(t *clusterpb.Task, name string, copies []*clusterpb.VolumeCopy) *clusterpb.VolumeCopy {
 	last := c.uses.lastBy(t.GetServiceId(), name)
 	i := slices.IndexFunc(copies, func(cp *clusterpb.VolumeCopy) bool { return cp.GetNodeId() == last.GetNodeId() })
@@ -105,8 +105,9 @@ func (c *cluster) unwrittenCopies(name string, v *clusterpb.Volume) (hosts []*ho
 	return hosts, external
 }
 
-// besideReaders returns a node that can take the task and where one of its volumes is read, or
-// nil. It is for a task whose volumes have no data yet, so that readers see what it writes.
+// besideReaders returns a node that can take the task and on which one of its volumes is already being
+// read, or nil. It is used when the volumes have no data yet, so that the readers see the data that the
+// task writes.
 func (g *group) besideReaders(t *clusterpb.Task, c *cluster) *host {
 	for _, name := range spec.VolumesOf(t, nil) {
 		if !c.follows(t, name) {
@@ -129,9 +130,9 @@ func (g *group) besideReaders(t *clusterpb.Task, c *cluster) *host {
 	return nil
 }
 
-// onlyCopyMissing returns why a task must not create its node's copy of a volume, or "". It is
-// for services with a copy on each node, which wait only if no node has any data, or if the
-// copy on the node of a global task has disappeared.
+// onlyCopyMissing returns the reason why a task must not create a new copy of a volume on its node, or
+// "". It applies to services with a copy on each node. Their tasks wait only if no node has any data,
+// or if the copy on the node of a global task has disappeared.
 func (c *cluster) onlyCopyMissing(t *clusterpb.Task, on *clusterpb.Node, v *clusterpb.Volume) string {
 	missing := volume.Missing(v)
 	if len(missing) == 0 || !writes(t, on, v.GetId()) {

@@ -40,7 +40,7 @@ func (g *group) refuses(h *host) reason { return g.first(h, filters()...) }
 // lacks runs the filters whose result changes as tasks are placed.
 func (g *group) lacks(h *host) reason { return g.first(h, cpu, memory, generic, hostPorts, maxPerNode) }
 
-// mismatches runs the filters that lacks does not run.
+// mismatches runs the filters whose result does not change as tasks are placed.
 func (g *group) mismatches(h *host) reason {
 	return g.first(h, ready, suitable)
 }

@@ -29,7 +29,7 @@ type group struct {
 	tolerated   []constraint.Toleration
 	affinities  []affinity
 	maxPerNode  int                 // 0 is no limit
-	volumes     []*clusterpb.Volume // those with a topology
+	volumes     []*clusterpb.Volume // volumes with a required or preferred topology
 	superseded  []string            // IDs of the nodes with a superseded copy of a volume
 
 	copies   map[*host]int // wanted tasks of the service, shared by its groups; set by survey
@@ -40,7 +40,8 @@ type group struct {
 	refused map[reason]int
 	// unplaced are the tasks that no node took.
 	unplaced []*unplaced
-	// unsettled is set if writing a reason was deferred because the previous one is too recent.
+	// unsettled is set if an update of a pending reason was deferred because the last one is too
+	// recent.
 	unsettled bool
 }
 
@@ -57,7 +58,7 @@ type unplaced struct {
 type affinity struct {
 	constraint.Affinity
 
-	copies map[*host]int // of that service; nil when there is none
+	copies map[*host]int // task counts of the referenced service; nil if there is no such service
 }
 
 func (a affinity) metBy(h *host) bool {
@@ -141,8 +142,8 @@ func newGroup(t *clusterpb.Task) *group {
 	return g
 }
 
-// pull returns the total weight of the affinities that a node satisfies, measured in tasks of the
-// service.
+// pull returns the total weight of the affinities that a node satisfies. A weight of 1 offsets one task
+// of the service on that node.
 func (g *group) pull(h *host) (sum int) {
 	for _, a := range g.affinities {
 		if a.metBy(h) {
@@ -156,7 +157,7 @@ func (g *group) pull(h *host) (sum int) {
 }
 
 // choose returns the best node for the task, or nil if there is none. A task of a global service is
-// bound to its node from the start. If that node cannot take it, waits is the reason.
+// bound to its node from the start. If that node cannot take it, the second result is the reason.
 func (g *group) choose(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	if h, waits = g.destination(t, c); h != nil || waits != "" {
 		return h, waits
@@ -180,7 +181,7 @@ func (g *group) choose(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	return h, g.explain(map[reason]int{why: 1})
 }
 
-// judge runs every node through the filters and arranges those that pass.
+// judge runs the filters on every node and builds the preference tree from the nodes that pass.
 func (g *group) judge(c *cluster) {
 	g.tree = c.arrange(g, func(h *host) bool {
 		why := g.refuses(h)

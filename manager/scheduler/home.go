@@ -12,10 +12,10 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// home returns the node that has a task's volumes, nil if no node has them, or the reason why the
-// task must wait. Volumes shared by several tasks of a service exist separately on each node, and
-// volumes on a file server are available everywhere. Neither binds a task to a node unless its
-// scope requires it.
+// home returns the node that has a task's volumes, or nil if no node has them. If the task must wait,
+// it returns the reason. Two kinds of volume do not bind a task to a node unless their scope requires
+// it: volumes shared by several tasks of a service, which exist separately on each node, and volumes on
+// a file server, which are available everywhere.
 func (c *cluster) home(t *clusterpb.Task) (at *host, why string) {
 	if why := c.scopes.Blocked(t); why != "" {
 		return nil, why
@@ -53,9 +53,10 @@ func (c *cluster) home(t *clusterpb.Task) (at *host, why string) {
 	return at, ""
 }
 
-// locate returns the node that a volume ties a task to, or why the task must wait. on is the
-// node of a global task, else nil. A volume without data ties the task to the node where a
-// writer is about to create it, or, with scope single, where it is in use.
+// locate returns the node that a volume binds a task to, or the reason why the task must wait. The
+// parameter on is the node of a global task, or nil. A volume without data binds the task to the node
+// where a writer is about to create it. With scope "single", it binds the task to the node where it is
+// in use.
 func (c *cluster) locate(t *clusterpb.Task, on *clusterpb.Node, name string, v *clusterpb.Volume) (at *host, why string) {
 	if copies := state.VolumeCopies(c.uses.state, name); len(copies) > 0 {
 		switch current := c.currentCopy(t, name, copies); {
@@ -68,7 +69,7 @@ func (c *cluster) locate(t *clusterpb.Task, on *clusterpb.Node, name string, v *
 		}
 	}
 	unwritten, external := c.unwrittenCopies(name, v)
-	// Root may have filled a volume that is only ever mounted read-only.
+	// The host's root user may have populated a volume that tasks only mount read-only.
 	if len(unwritten) == 1 && (volume.Moving(v.GetMove()) || !writes(t, on, name)) {
 		return unwritten[0], ""
 	}
@@ -93,8 +94,8 @@ func (c *cluster) holders(name string) string {
 
 func hostname(h *host) string { return lifecycle.NodeName(h.node) }
 
-// atHome returns the node with a task's volumes, or nil if the task can run anywhere. waits is the
-// reason why the task must wait.
+// atHome returns the node with a task's volumes, or nil if the task can run anywhere. If the task must
+// wait, the second result is the reason.
 func (g *group) atHome(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	if h, waits = c.home(t); h != nil {
 		waits = g.comesHome(t, h, c)

@@ -41,7 +41,7 @@ type balance struct {
 type domain struct {
 	copies int
 	within map[string]*domain
-	// heaviest has a movable task, and lightest has capacity for one.
+	// heaviest is the most loaded node with a movable task; lightest is the least loaded with capacity.
 	heaviest, lightest *site
 }
 
@@ -105,8 +105,8 @@ func (b *balance) domainsOf(h *host) []*domain {
 	return path
 }
 
-// compare orders two nodes by load as placement does, after a number of tasks has
-// been taken from the first.
+// compare orders two nodes by load, as placement does. The parameter taken is the number of tasks to
+// subtract from s first.
 func (s *site) compare(o *site, taken int) int {
 	for i, d := range s.domains {
 		if order := cmp.Compare(d.copies-taken, o.domains[i].copies); d != o.domains[i] && order != 0 {
@@ -166,7 +166,7 @@ func (b *balance) move(from, to *site) *clusterpb.Task {
 	return t
 }
 
-// count adds to the copies on a node.
+// count adjusts the number of the service's tasks on a node.
 func (b *balance) count(s *site, copies int) {
 	s.copies += copies
 	b.group.copies[s.host] += copies
@@ -176,9 +176,9 @@ func (b *balance) count(s *site, copies int) {
 	s.open = !s.failing && b.group.refuses(s.host) == ""
 }
 
-// destination returns the node that a rebalance chose for the task, or the reason why the task must
-// wait: a move never preempts. It returns neither if the task may run anywhere, which includes the
-// case that its slot has no other task.
+// destination returns the node that a rebalance chose for the task. If the task does not fit there, it
+// returns the reason to wait, because a move never preempts. Both results are empty if the task may run
+// anywhere, for example because its slot has no other task.
 func (g *group) destination(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	if t.GetMoveTo() == "" {
 		return nil, ""

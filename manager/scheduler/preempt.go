@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// nobody is a ceiling below every priority. It allows no victims, so only capacity that is already
-// being freed counts.
+// nobody is a priority ceiling below every priority. It allows no victims, so only capacity that is
+// already being freed counts.
 const nobody = math.MinInt32
 
 // preemption frees capacity by stopping tasks of a lower priority. It is recreated for each pass
@@ -39,9 +39,9 @@ func newPreemption(s *state.State, c *cluster) *preemption {
 	}
 }
 
-// holdForRetries keeps the capacity of rejected tasks above a priority reserved while their
-// replacements wait for the restart delay. Otherwise a service with a bad image would let its
-// victims restart and preempt them again on every attempt.
+// holdForRetries keeps the capacity of rejected tasks reserved while their replacements wait for the
+// restart delay. It applies to tasks above the given priority. Otherwise a service with a bad image
+// would let its victims restart and preempt them again on every attempt.
 func (p *preemption) holdForRetries(priority int32) {
 	c := p.cluster
 	c.delayed = slices.DeleteFunc(c.delayed, func(t *clusterpb.Task) bool {
@@ -85,7 +85,7 @@ func (p *preemption) makeRoom(level []*group, free *allocator.Pass) (changes []*
 	return changes
 }
 
-// renew nominates again the nodes where victims of earlier passes are stopping. It runs first, so
+// renew repeats the nominations of earlier passes whose victims are still stopping. It runs first, so
 // that no task uses capacity that was freed for another.
 func (p *preemption) renew(level []*group) {
 	made := make(map[string]*host) // by ID of the preempting task

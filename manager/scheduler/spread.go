@@ -9,7 +9,7 @@ import (
 	"github.com/muster/muster/proto/constraint"
 )
 
-// seat is a candidate node for one group.
+// seat is a node that passed the filters for one group, with the values that rank it.
 type seat struct {
 	host    *host
 	copies  int
@@ -21,8 +21,9 @@ func (c *cluster) seat(g *group, h *host) *seat {
 	return &seat{host: h, copies: g.copies[h], pull: g.pull(h), failing: g.failures[h] >= c.failureLimit}
 }
 
-// standing returns the sort key of a seat within its branch, most significant field first. Lower is
-// better. This is Swarm's order, with affinities offsetting copies. verdict.go renders it as text.
+// standing returns the sort key of a node within its branch, most significant field first. Lower is
+// better. This is Swarm's order, except that the affinity weight is subtracted from the service's task
+// count. verdict.go renders it as text.
 func (s *seat) standing() [3]int {
 	failing := 0
 	if s.failing {
@@ -31,8 +32,8 @@ func (s *seat) standing() [3]int {
 	return [...]int{failing, s.copies - s.pull, s.host.tasks}
 }
 
-// before compares by standing. The node ID breaks ties, so that every leader makes the same choice.
-func (s *seat) before(o *seat) bool { //nolint:unused // by pile, which the linter does not see
+// before compares by sort key. The node ID breaks ties, so that every leader makes the same choice.
+func (s *seat) before(o *seat) bool { //nolint:unused // called by bestHeap, which the linter does not detect
 	own, other := s.standing(), o.standing()
 	return cmp.Or(slices.Compare(own[:], other[:]), cmp.Compare(s.host.node.GetId(), o.host.node.GetId())) < 0
 }
@@ -51,19 +52,19 @@ func (p *bestHeap[T]) Pop() any {
 	return last
 }
 
-// branch groups the nodes that share the values of the preferences so far. An inner branch has a
-// child for each value of the next preference, and a leaf has seats. Nodes without the label form
-// their own branch.
+// branch is a node of the preference tree. It groups the cluster nodes that have the same values for
+// the spread preferences down to its level. An inner branch has a child for each value of the next
+// preference, and a leaf has the eligible nodes. Nodes without the label form their own branch.
 type branch struct {
 	value    string
-	copies   int // tasks of the service on all nodes below, including those without a seat
+	copies   int // tasks of the service on all nodes below, including ineligible ones
 	inner    bool
 	byValue  map[string]*branch
-	children bestHeap[*branch] // children that may have seats left
+	children bestHeap[*branch] // children that may have eligible nodes left
 	seats    bestHeap[*seat]
 }
 
-// arrange builds the preference tree, with a seat for each admitted node.
+// arrange builds the preference tree. A node is eligible if admit returns true for it.
 func (c *cluster) arrange(g *group, admit func(*host) bool) *branch {
 	keys := g.spec.GetPlacement().GetSpread()
 	tree := newBranch("", len(keys) > 0)
@@ -87,11 +88,12 @@ func newBranch(value string, inner bool) *branch {
 }
 
 // before puts the branch with the fewest tasks of the service first.
-func (b *branch) before(o *branch) bool { //nolint:unused // likewise
+func (b *branch) before(o *branch) bool { //nolint:unused // called by bestHeap, which the linter does not detect
 	return cmp.Or(cmp.Compare(b.copies, o.copies), cmp.Compare(b.value, o.value)) < 0
 }
 
-// add counts a node's copies under its values for keys, and adds its seat if it has one.
+// add adds a node's task count to the branches that match its values for keys. If s is not nil, it also
+// adds the node as eligible.
 func (b *branch) add(h *host, copies int, s *seat, keys []string) {
 	b.copies += copies
 	if !b.inner {
@@ -119,8 +121,8 @@ func (b *branch) settle() {
 	heap.Init(&b.seats)
 }
 
-// best returns the next seat, or nil if none is left. At each preference level it takes the branch
-// with the fewest copies that still has seats.
+// best returns the best eligible node, or nil if none is left. At each preference level it takes the
+// branch with the fewest tasks of the service that still has eligible nodes.
 func (b *branch) best() *seat {
 	if !b.inner {
 		if len(b.seats) == 0 {
@@ -132,13 +134,13 @@ func (b *branch) best() *seat {
 		if s := b.children[0].best(); s != nil {
 			return s
 		}
-		heap.Pop(&b.children) // seats are never added back
+		heap.Pop(&b.children) // a dropped node never becomes eligible again
 	}
 	return nil
 }
 
-// next returns the best node that is still admitted, or nil. It drops better nodes that are no
-// longer admitted.
+// next returns the best node for which admit returns true, or nil. It drops the better nodes that admit
+// rejects.
 func (b *branch) next(admit func(*host) bool) *host {
 	for s := b.best(); s != nil; s = b.best() {
 		if admit(s.host) {
@@ -149,24 +151,24 @@ func (b *branch) next(admit func(*host) bool) *host {
 	return nil
 }
 
-// drop removes the best seat, which must exist.
+// drop removes the best eligible node, which must exist.
 func (b *branch) drop() {
-	b.best() // leaves its path on top of the heaps
+	b.best() // moves the path to that node to the top of the heaps
 	for b.inner {
 		b = b.children[0]
 	}
 	heap.Pop(&b.seats)
 }
 
-// placed records that a task was placed on h, which is the best seat unless the task inherited the
-// node.
+// placed records that a task was placed on h. That is the best eligible node, unless the task inherited
+// its predecessor's node.
 func (b *branch) placed(h *host) {
 	if s := b.best(); s != nil && s.host == h {
 		b.take()
 	}
 }
 
-// take counts a task in the best seat and its parent branches.
+// take counts a new task on the best eligible node and in its parent branches.
 func (b *branch) take() {
 	b.copies++
 	if !b.inner {

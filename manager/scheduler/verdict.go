@@ -109,7 +109,8 @@ func (p *preemption) prospects(g *group, h *host) []string {
 	return nil
 }
 
-// words renders a reason for a single node, with the actual numbers.
+// words renders a reason for a single node, with the actual numbers. The text can be stored in a task's
+// status, which package update compares, so the wording must stay stable.
 func (g *group) words(why reason, h *host) string {
 	want := pod.Reservations(g.spec)
 	switch why {
@@ -179,7 +180,7 @@ func unmet(list []constraint.Constraint, n *clusterpb.Node) string {
 	})
 }
 
-// compare describes why a seat ranks below the first one.
+// compare describes why a node ranks below the best one. The text is only displayed.
 func (g *group) compare(s, first *seat) string {
 	if s == first {
 		return "takes the next task"

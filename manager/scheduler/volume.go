@@ -42,7 +42,7 @@ func topology(g *group, h *host) reason {
 	return ""
 }
 
-// volumeUse is a task that has a volume on a node.
+// volumeUse records that a task mounts a volume on a node.
 type volumeUse struct {
 	task *clusterpb.Task
 	host *host
@@ -76,8 +76,8 @@ func (u *volumeUses) add(t *clusterpb.Task, h *host) {
 	}
 }
 
-// lastBy returns the newest task of a service that was placed with a writable mount of a volume, or nil.
-// Those of slots that are being removed do not count.
+// lastBy returns the newest task of a service that was placed with a writable mount of a volume, or
+// nil. Tasks of slots that are being removed do not count.
 func (u *volumeUses) lastBy(serviceID, name string) *clusterpb.Task {
 	if last, ok := u.last[serviceID]; ok {
 		return last[name]
@@ -95,16 +95,16 @@ func (u *volumeUses) lastBy(serviceID, name string) *clusterpb.Task {
 	return last[name]
 }
 
-// handsOver reports whether next inherits a node-local volume from the task. On that node, next
-// does not start until the task has exited. A volume on a file server must be free first. Otherwise
-// next could start elsewhere while the task keeps running, partitioned from the managers.
+// handsOver reports whether the task next inherits a node-local volume from u's task. On that node,
+// next does not start until u's task has exited. A volume on a file server must be released first.
+// Otherwise next could start elsewhere while u's task keeps running, partitioned from the managers.
 func (u volumeUse) handsOver(name string, next *clusterpb.Task) bool {
 	held := volume.On(u.host.node, name)
 	return next.GetHold() && next.GetPredecessor() == u.task.GetId() && held != nil && !volume.IsExternal(held.GetSpec())
 }
 
-// denial returns the reason why a task currently cannot use a volume on any node, or "". on is the
-// node of a global task, else nil.
+// denial returns the reason why a task currently cannot use a volume on any node, or "". The parameter
+// on is the node of a global task, or nil.
 func (c *cluster) denial(t *clusterpb.Task, on *clusterpb.Node, v *clusterpb.Volume) string {
 	name, sharing := v.GetId(), v.GetPolicy().GetSharing()
 	if v.GetRemoved() {
@@ -131,8 +131,8 @@ func (c *cluster) denial(t *clusterpb.Task, on *clusterpb.Node, v *clusterpb.Vol
 	return ""
 }
 
-// mayBeLost reports whether a paused volume may have left with its node while the state
-// format could not record this. See state.PauseVolumesOn.
+// mayBeLost reports whether a paused volume may have been lost with a removed node, at a time when the
+// state format could not record the loss. See state.PauseVolumesOn.
 func (c *cluster) mayBeLost(v *clusterpb.Volume) bool {
 	s := c.uses.state
 	return len(s.Cluster().GetRemovedNodes()) > 0 && !volume.IsExternal(v.GetSpec()) && len(state.VolumeCopies(s, v.GetId())) == 0

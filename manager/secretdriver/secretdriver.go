@@ -53,7 +53,8 @@ type request struct {
 	NodeID                                  string
 }
 
-// response leaves out the protocol's DoNotReuse: no value is ever reused.
+// response is a plugin's response. It omits the protocol's DoNotReuse field, because no value is ever
+// reused.
 type response struct {
 	Value []byte
 	Err   string

@@ -19,7 +19,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// askTimeout limits the query to one manager, which runs its installed binary to respond.
+// askTimeout is the timeout for querying one manager. The manager has to run its installed binary to
+// respond.
 const askTimeout = 20 * time.Second
 
 // Store is the part of the replicated store that the server uses.
@@ -78,8 +79,8 @@ func (s *Server) FinalizeUpgrade(ctx context.Context, r *upgradepb.FinalizeUpgra
 	return resp, s.Store.Propose(ctx, state.RaiseFormat(format.Newest, readers))
 }
 
-// checkReader returns an error if a manager's response shows that it cannot read the newest format,
-// now or after its next restart. The text continues a sentence about the manager.
+// checkReader returns an error if a manager's response shows that it cannot read the newest format, now
+// or after its next restart. The error text is a predicate, to be appended to the manager's name.
 func checkReader(p *upgradepb.GetProgramResponse, err error) error {
 	switch {
 	case err != nil && !call.IsUnknownMethod(err):

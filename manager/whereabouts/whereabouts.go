@@ -56,7 +56,7 @@ type Config struct {
 // visit is the verification state of a node.
 type visit struct {
 	named    []string // addresses that the node reported
-	instance string   // of its daemon
+	instance string   // instance ID of the node's daemon
 	going    bool
 	pause    time.Duration
 	next     time.Time

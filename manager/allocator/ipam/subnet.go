@@ -11,8 +11,9 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// FreeSubnet tries the pools in order and returns the lowest subnet that overlaps neither taken,
-// the subnets of the cluster's networks, nor avoid, the host networks of its nodes.
+// FreeSubnet tries the pools in order and returns the lowest subnet that does not overlap any prefix in
+// taken or avoid. taken lists the subnets of the cluster's networks, and avoid lists the host networks
+// of its nodes.
 //
 // It returns errdefs.ErrInvalidArgument if a pool cannot hold a subnet of its configured length. It
 // returns errdefs.ErrResourceExhausted if no subnet is free; that error names the pools and counts
@@ -39,8 +40,9 @@ func FreeSubnet(pools []*clusterpb.AddrPool, taken, avoid []netip.Prefix) (netip
 // ingressBits is the prefix length of the ingress network, enough for 65,533 tasks.
 const ingressBits = 16
 
-// ForIngress returns the IPv4 pools, each with the subnet size for the ingress network. Every task
-// is in that network, so it is larger than other networks, but it leaves them half of the pool.
+// ForIngress returns the IPv4 pools, each with the subnet size for the ingress network. Every task is
+// in that network, so it is larger than other networks. It takes at most half of the pool, unless
+// the configured subnet size is already larger.
 func ForIngress(pools []*clusterpb.AddrPool) (sized []*clusterpb.AddrPool) {
 	for _, p := range pools {
 		bits := uint32(ingressBits)
@@ -52,8 +54,8 @@ func ForIngress(pools []*clusterpb.AddrPool) (sized []*clusterpb.AddrPool) {
 	return sized
 }
 
-// cut returns the lowest subnet of pool that overlaps none of used, or the zero Prefix. used is
-// sorted by first address, so one pass is enough.
+// cut returns the lowest subnet of pool that does not overlap any prefix in used, or the zero Prefix.
+// The prefixes are sorted by first address, so one pass is enough.
 func cut(pool netip.Prefix, bits int, used []netip.Prefix) netip.Prefix {
 	candidate := netip.PrefixFrom(pool.Addr(), bits)
 	for _, u := range used {

@@ -14,10 +14,11 @@ type Walk struct {
 	used  func(netip.Addr) bool
 	at    uint32       // last host number checked
 	left  uint32       // number of hosts not yet checked
-	found []netip.Addr // not taken yet
+	found []netip.Addr // addresses returned by Next but not yet by Take
 }
 
-// NewWalk starts after last, or at the lowest host if last is not a host address.
+// NewWalk returns a Walk that starts after the address last. If last is not a host address, it starts
+// at the lowest host.
 func NewWalk(hosts network.Hosts, last netip.Addr, used func(netip.Addr) bool) *Walk {
 	w := &Walk{hosts: hosts, used: used, at: hosts.Last}
 	if hosts.Last >= network.FirstHost {

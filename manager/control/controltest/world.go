@@ -72,7 +72,7 @@ func (w *World) Try(changes ...*raftpb.Change) error {
 	return out.Err
 }
 
-// rounds is the number of turns within which the controllers must converge.
+// rounds is the maximum number of turns that the controllers may take to converge.
 const rounds = 50
 
 // Settle runs the controllers in turn until none makes a change.
@@ -164,7 +164,7 @@ func (w *World) Put(id string, change func(*clusterpb.ServiceSpec)) {
 	w.put(id, func(p *raftpb.PutService) { change(p.Spec) })
 }
 
-// Global is a change for Put that makes the service global.
+// Global makes a service global. Pass it to Put.
 func Global(s *clusterpb.ServiceSpec) {
 	s.Mode = &clusterpb.ServiceSpec_Global{Global: new(clusterpb.GlobalMode)}
 }
@@ -199,7 +199,8 @@ func (w *World) Service(id string) *clusterpb.Service {
 	return svc
 }
 
-// Observe reports a task's state as its worker would, with an error for those that need one.
+// Observe reports a task's state as its worker would. It adds an error message if the state requires
+// one.
 func (w *World) Observe(t *clusterpb.Task, to clusterpb.TaskState) {
 	w.t.Helper()
 	status := &clusterpb.TaskStatus{State: to, At: timestamppb.New(w.Now)}

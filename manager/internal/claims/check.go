@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Check rejects, as FailedPrecondition, a change that creates an object whose name a service
-// already refers to, if the object is outside the scope of that service's deployers.
+// Check returns FailedPrecondition if a change creates an object that an existing service already
+// refers to by name, and the object is outside the scope of that service's deployers.
 func Check(st *state.State, change *raftpb.Change) error {
 	l, set := newLookup(st), asSet(change)
 	if len(set.GetServices())+len(set.GetNewVolumes())+len(set.GetNetworks())+len(set.GetFiles()) == 0 || len(l.deployers()) == 0 {
@@ -28,7 +28,7 @@ func Check(st *state.State, change *raftpb.Change) error {
 	}
 	for svc := range st.Services() {
 		if slices.ContainsFunc(set.GetServices(), func(p *raftpb.PutService) bool { return p.GetId() == svc.GetId() }) {
-			continue // the caller writes its spec together with the objects
+			continue // this change also writes the service's spec
 		}
 		if o, found := l.collision(svc, created); found {
 			return fmt.Errorf("%s %s would be exposed to service %s, which already refers to that name and is deployed by users whose scope does not cover it: "+
@@ -80,7 +80,8 @@ func (l lookup) created(set *raftpb.ChangeStack) (all []access.Object) {
 	return all
 }
 
-// collision returns a new object that tasks of svc could get although it is out of scope.
+// collision returns a new object that the tasks of svc could access although it is outside the scope of
+// the service's deployers.
 func (l lookup) collision(svc *clusterpb.Service, created []access.Object) (access.Object, bool) {
 	own := svc.GetSpec()
 	current := References(own.GetName(), own.GetTask())

@@ -1,7 +1,7 @@
-// Package claims enforces scopes where no scoped user is the caller. A spec refers to
-// objects by name, and a name can resolve to another team's object after the spec was
-// authorized. [Check] rejects the writes that would cause this, and [Gate] keeps tasks from
-// starting if it has happened anyway. Both are pure. See manager/authz/DESIGN.md.
+// Package claims enforces scopes in cases where the caller is not the scoped user. A spec refers to
+// objects by name, and a name can resolve to another team's object after the spec was authorized.
+// [Check] rejects the writes that would cause this, and [Gate] keeps tasks from starting if it has
+// happened anyway. Both are pure. See manager/authz/DESIGN.md.
 package claims
 
 import (
@@ -19,8 +19,8 @@ import (
 // deployers are the users who may change some services, but not all.
 type deployers []*clusterpb.User
 
-// deployersOf includes one entry per OIDC group grant, because the record of a user who
-// logged in expires while the user's services keep running.
+// deployersOf returns the deployers of a state. It also includes one entry per OIDC group grant,
+// because the record of an OIDC user expires while the user's services keep running.
 func deployersOf(st *state.State) deployers {
 	all := slices.Collect(state.UsersOf(st).All())
 	for _, g := range st.Cluster().GetSpec().GetOidc().GetGroups() {
@@ -31,8 +31,8 @@ func deployersOf(st *state.State) deployers {
 	})
 }
 
-// escapes reports whether a deployer of svc could have written the reference, but may not
-// use the object that it resolves to. All kinds of objects need the same role to be used.
+// escapes reports whether a deployer of svc is allowed to write the reference, but not to use the
+// object that it resolves to. Using an object requires the same role for every kind of object.
 func (d deployers) escapes(svc *clusterpb.Service, reference, actual access.Object) bool {
 	service := access.ObjectOf(event.Service, svc.GetSpec())
 	return slices.ContainsFunc(d, func(u *clusterpb.User) bool {

@@ -61,9 +61,9 @@ func (g Gate) names(t *clusterpb.Task) []string {
 	return names
 }
 
-// adopted reports whether a volume has no labels and is older than the service's last
-// rollout, such as a restored backup that a stack uses as it is. Only an admin can have
-// started that rollout.
+// adopted reports whether a volume has no labels and is older than the service's last rollout. An
+// example is a restored backup that a stack uses unchanged. Only an admin can have started such a
+// rollout.
 func adopted(svc *clusterpb.Service, v *clusterpb.Volume) bool {
 	rolledOut := cmp.Or(svc.GetUpdate().GetStartedAt(), svc.GetCreatedAt())
 	return len(v.GetSpec().GetLabels()) == 0 && !v.GetCreatedAt().AsTime().After(rolledOut.AsTime())

@@ -39,8 +39,8 @@ func Overlap(a, b string) bool {
 	return a != "" && b != "" && (a == b || openA && strings.HasPrefix(startB, startA) || openB && strings.HasPrefix(startA, startB))
 }
 
-// References returns the volumes, networks, secrets and configs that a task spec names.
-// Only volumes have labels: those that the mount declares.
+// References returns the volumes, networks, secrets and configs that a task spec names. Only the volume
+// references have labels, which come from the mount.
 func References(service string, t *clusterpb.TaskSpec) (all []access.Object) {
 	for _, v := range Volumes(service, t) {
 		if v.GetName() != "" {
@@ -73,8 +73,8 @@ func Fallback(svc *clusterpb.Service) *clusterpb.TaskSpec {
 	return rollout.Retreat(svc).GetSpec().GetTask()
 }
 
-// Specs returns the specs that tasks of a service have or can get without another write.
-// The first is the current one; the second is the [Fallback], which may be nil.
+// Specs returns the task specs that the tasks of a service have now, or can get without another user
+// request. The first is the current spec; the second is the [Fallback], which may be nil.
 func Specs(st *state.State, svc *clusterpb.Service) []*clusterpb.TaskSpec {
 	specs := []*clusterpb.TaskSpec{svc.GetSpec().GetTask(), Fallback(svc)}
 	seen := map[uint64]bool{svc.GetSpecVersion(): true}

@@ -61,7 +61,7 @@ func New(t testing.TB, l net.Listener, addr string) *Provider {
 	p.CA = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 	config := &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: p.key}}}
 	p.server = &http.Server{Handler: p, ReadHeaderTimeout: time.Minute}
-	go p.server.Serve(tls.NewListener(l, config)) //nolint:errcheck // it ends with Close
+	go p.server.Serve(tls.NewListener(l, config)) //nolint:errcheck // Serve returns an error after Close
 	return p
 }
 
@@ -90,15 +90,15 @@ func (p *Provider) Requests() int {
 	return p.requests
 }
 
-// Break makes fault handle all requests. nil restores normal operation.
+// Break routes all requests to the given handler. A nil handler restores normal operation.
 func (p *Provider) Break(fault http.HandlerFunc) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.fault = fault
 }
 
-// Answer sets the result of future device flows, returned at their second poll: a token with the
-// given claims, or the error code refusal if it is not empty.
+// Answer sets the result that future device flows return on their second poll. The result is a token
+// with the given claims or, if refusal is not empty, that error code.
 func (p *Provider) Answer(claims Claims, refusal string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -100,8 +100,8 @@ func overcommitted(tasks []*clusterpb.Task, have *clusterpb.Resources) (gone []*
 	return append(gone, deprived(tasks, gone, have)...)
 }
 
-// deprived picks the tasks whose generic resources the node no longer has, or has given to an older
-// task. It skips the tasks in going.
+// deprived returns the tasks whose generic resources the node no longer has, or has given to an older
+// task. The parameter going lists the tasks that are already being evicted, which are skipped.
 func deprived(tasks, going []*clusterpb.Task, have *clusterpb.Resources) (gone []*clusterpb.Task) {
 	stock := resource.NewStock(have.GetGeneric())
 	for _, t := range slices.Backward(slices.SortedFunc(slices.Values(tasks), lifecycle.NewestFirst)) {

@@ -12,8 +12,8 @@ import (
 )
 
 // run returns the changes that advance the current run of a job. It starts as many slots as may run
-// concurrently, and the restart policy drives each to its end. Tasks left from an earlier run are
-// stopped first.
+// concurrently. The restart policy then retries each slot until it finishes. Tasks left from an earlier
+// run are stopped first.
 func (p planner) run(tasks []*clusterpb.Task, slots []slot.Slot, missing []slot.New) (changes []*raftpb.Change) {
 	open := job.IsOpen(p.svc)
 	var waiting []slot.Slot

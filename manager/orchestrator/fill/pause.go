@@ -17,8 +17,8 @@ func (p planner) pause(slots []slot.Slot) (changes []*raftpb.Change) {
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, reason))
 		}
 		if !spec.IsJob(p.svc.GetSpec()) && lifecycle.EndedByItself(s.Newest().GetStatus().GetState()) {
-			// The restart policy uses the newest task, and might leave the slot empty after the pause. A
-			// task that never starts resets the slot's restart history.
+			// The restart policy decides based on the newest task, and might leave the slot empty on
+			// resume. Adding a task that never starts resets the slot's restart history.
 			t := slot.TemplateFor(p.svc, s).Task(p.id(), s, p.now)
 			t.Desired, t.DesiredReason = lifecycle.Shutdown, reason
 			changes = append(changes, state.CreateTask(t))

@@ -53,7 +53,7 @@ func (p planner) settle(s slot.Slot) (changes []*raftpb.Change) {
 	return append(changes, p.refill(own, leaving, stranded)...)
 }
 
-// withoutMover omits a task that a rebalance is testing next to another of the tasks. Package
+// withoutMover omits a task that a rebalance has started next to another task in the list. Package
 // rebalance decides which of the two stays.
 func (p planner) withoutMover(tasks []*clusterpb.Task) []*clusterpb.Task {
 	if len(tasks) < 2 {
@@ -84,9 +84,8 @@ func rest(s slot.Slot, n *clusterpb.Node) (changes []*raftpb.Change) {
 }
 
 // retire sets the desired state of exited tasks to shutdown once they have a successor, whichever
-// controller created it. As in Docker, a query for tasks that should run then omits them. If
-// changes creates no successor, the newest task is left to the restart policy, which records the
-// reason.
+// controller created it. As in Docker, a query for tasks that should run then omits them. If the given
+// changes create no successor, the newest task is left to the restart policy, which records the reason.
 func retire(s slot.Slot, changes []*raftpb.Change) []*raftpb.Change {
 	followed := slices.ContainsFunc(changes, func(c *raftpb.Change) bool { return c.GetCreateTask() != nil })
 	newest := []*clusterpb.Task{s.Newest()}
@@ -126,7 +125,7 @@ func (p planner) best(tasks []*clusterpb.Task) (kept []*clusterpb.Task, changes 
 	return kept, changes
 }
 
-// version returns the key by which tasks are duplicates. All up-to-date tasks share one version,
+// version returns the key that identifies duplicate tasks. All up-to-date tasks share one key,
 // whichever spec they were created from.
 func (p planner) version(t *clusterpb.Task) uint64 {
 	if p.dates.OutOfDate(t) {
@@ -135,9 +134,9 @@ func (p planner) version(t *clusterpb.Task) uint64 {
 	return p.svc.GetSpecVersion()
 }
 
-// letGo stops the tasks that have to leave their nodes, once another task serves or if they are not
-// serving themselves. An unready task may serve again, so it stays until another task has a node. A
-// host that is shutting down does not wait for an unschedulable replacement.
+// letGo stops the tasks that have to leave their nodes. A task is stopped once another task is serving,
+// or immediately if it is not serving itself. An unready task may serve again, so it stays until
+// another task has a node. A host that is shutting down does not wait for an unschedulable replacement.
 func (p planner) letGo(leaving, placed []*clusterpb.Task) (changes []*raftpb.Change) {
 	serves := slices.ContainsFunc(placed, lifecycle.Serving)
 	noPlace := len(placed) > 0 && !slices.ContainsFunc(placed, func(t *clusterpb.Task) bool { return !slot.Unplaceable(t) })

@@ -10,14 +10,15 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// A desired state never goes back, so the only way to keep a task is not to request its shutdown.
-// The task of a down node, and a single writer that has to leave its node, therefore stay wanted
-// and get a standby. A standby is a held replacement that cannot start while its predecessor is
-// wanted (slot.MayFollow). If the standby is assigned first, the old task is stopped. If the old
-// task can stay after all, the standby is removed. Workers see only ordinary desired states.
+// A desired state cannot be lowered, so a task can only be kept if its shutdown was never requested.
+// Two kinds of task therefore keep running as desired and get a standby: a task on a down node, and a
+// single writer that has to leave its node. A standby is a held replacement that cannot start until its
+// predecessor is requested to stop (slot.MayFollow). If the standby is assigned to a node first, the
+// old task is stopped. If the old task can stay after all, the standby is removed. Workers see only
+// ordinary desired states.
 
-// returnGrace is how long a standby outlasts the return of its predecessor's node. A node is
-// ready before its task statuses are recorded, and the task may have died in a reboot.
+// returnGrace is how long a standby is kept after its predecessor's node returns. A node becomes ready
+// before its task statuses are recorded, and the task may have died in a reboot.
 const returnGrace = 3 * time.Second
 
 // isStranded reports whether a started task is on a down node and could stay if the node returns.
@@ -50,8 +51,8 @@ func (p planner) abandon(stranded, placed []*clusterpb.Task) (changes []*raftpb.
 	return changes
 }
 
-// withoutStandby drops the standbys whose predecessor is among the tasks that can stay, and
-// returns the changes that remove them.
+// withoutStandby filters out each standby whose predecessor can stay. It also returns the changes that
+// remove those standbys.
 func (p planner) withoutStandby(placed []*clusterpb.Task) (rest []*clusterpb.Task, changes []*raftpb.Change) {
 	for _, t := range placed {
 		switch i := slices.IndexFunc(placed, func(old *clusterpb.Task) bool { return slot.StandsBy(t, old) }); {

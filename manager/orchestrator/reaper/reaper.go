@@ -69,7 +69,8 @@ type reaper struct {
 	now   time.Time
 }
 
-// end returns the change that finalizes a task if no node will, or the time until that may be due.
+// end returns the change that finalizes a task whose status no node will report. If it is too early for
+// that, it returns the remaining delay.
 func (r reaper) end(t *clusterpb.Task) (*raftpb.Change, time.Duration) {
 	stopped := slot.Stopped(t, r.nodes)
 	if t.GetDesired() >= lifecycle.Remove {

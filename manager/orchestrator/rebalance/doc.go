@@ -8,6 +8,6 @@
 // removed and the rebalance ends. The scheduler chooses each move just before it starts, so there
 // is no stored plan that could go stale. A new leader needs only Service.rebalance.
 //
-// The restart of one task is also such a move, to wherever the scheduler places the replacement.
+// Restarting a single task is implemented as such a move, to whichever node the scheduler chooses.
 // Restarts also work for global services.
 package rebalance

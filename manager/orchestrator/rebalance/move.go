@@ -60,7 +60,7 @@ func (p planner) next() []*raftpb.Change {
 	return p.replace(old, moves[0].GetToNodeId())
 }
 
-// restarts reports whether the one move is the restart of a task.
+// restarts reports whether this rebalance is the restart of a single task.
 func (p planner) restarts() bool { return p.status.GetRestart() != "" }
 
 // replace starts replacing a task with one on the given node, or on any node if nodeID is "".
@@ -72,7 +72,7 @@ func (p planner) replace(old *clusterpb.Task, nodeID string) []*raftpb.Change {
 	}
 	t := slot.Current(p.svc).Successor(p.id(), s, old, p.now)
 	t.MoveTo, p.status.TaskId = nodeID, t.GetId()
-	// The status comes first: if only a part is committed, no task is left unwatched.
+	// Write the status first, so that a partial commit never leaves an unmonitored task.
 	if slot.Overlaps(p.svc) && (!p.restarts() || mayShareNode(p.svc)) {
 		return append(p.record(), state.CreateTask(t))
 	}

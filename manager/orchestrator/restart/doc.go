@@ -5,9 +5,9 @@
 // The delay doubles with each consecutive restart, up to a maximum, and resets once a task stays
 // up. All of its inputs are in the slot's tasks, so a new leader continues with the same delays.
 //
-// A replacement is created immediately with desired state READY, so that its image is pulled and
-// its container created by the end of the delay. After a task that could not be prepared, the
-// desired state is PENDING, so that no node tries earlier. [Controller] then raises it to RUNNING
-// after start_after. With hold, it also waits until the predecessor has stopped, however long its
-// grace period is.
+// A replacement is created immediately with desired state READY, so that its image is pulled and its
+// container created by the end of the delay. If the previous task could not be prepared, the desired
+// state is PENDING instead, so that no node retries before the delay ends. [Controller] raises the
+// desired state to RUNNING after start_after. If the task's hold field is set, it also waits until the
+// predecessor has stopped, however long its grace period is.
 package restart

@@ -31,8 +31,8 @@ type Decision struct {
 	Reason string
 }
 
-// Decide applies the restart policy of next, the replacement's template, to a slot whose newest
-// task exited on its own.
+// Decide applies a restart policy to a slot whose newest task exited on its own. The policy comes from
+// next, which is the template of the replacement.
 //
 // The result depends on when the task exited and not on the current time, so that a slot that was
 // given up stays given up.
@@ -87,8 +87,9 @@ func backoff(policy *clusterpb.RestartPolicy, attempt uint32) time.Duration {
 	return wait.Delay(max(delay, minBackoff), limit, attempt)
 }
 
-// describe returns the cause of the task's exit, followed by the action, because listings truncate
-// the end. The text stays true over time; clients compute the remaining delay from StartAfter.
+// describe returns the cause of the task's exit, followed by the restart action. The cause comes first
+// because listings truncate the text. The text stays true over time; clients compute the remaining
+// delay from StartAfter.
 func describe(delay time.Duration, attempt uint32, last *clusterpb.Task) string {
 	what := "restarts immediately"
 	if delay > 0 {

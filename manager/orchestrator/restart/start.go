@@ -53,7 +53,7 @@ func start(t *clusterpb.Task, s lookup, now time.Time) (*raftpb.Change, time.Dur
 	}
 	if t.GetHold() {
 		if old, ok := s.Task(t.GetPredecessor()); ok && !slot.MayFollow(t, old, s.Node) {
-			return nil, 0 // a change of old or its node requeues the service
+			return nil, 0 // a change to the predecessor or its node requeues the service
 		}
 	}
 	return slot.Desire(t, lifecycle.Running, ""), 0

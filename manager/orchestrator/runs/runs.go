@@ -85,7 +85,7 @@ func (p *planner) forget(s *state.State) {
 	}
 	if drop > 0 && drop == len(all) && len(s.Dependents(p.svc.GetSpec().GetName())) > 0 {
 		drop--
-		p.wake(recheck) // their removal does not requeue this service
+		p.wake(recheck) // poll, because removing a dependent does not requeue this service
 	}
 	p.status.Runs = all[drop:]
 }

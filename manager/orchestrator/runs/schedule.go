@@ -13,7 +13,7 @@ import (
 const (
 	// grace is how late a run may start without counting as missed. An election takes far less.
 	grace = time.Minute
-	// recheck limits a wait, because timers do not notice when the clock is set.
+	// recheck is the maximum duration of one wait, because timers ignore steps of the wall clock.
 	recheck = grace / 2
 	// maxSetback is how far the clock may go back without scheduled times firing again. As in
 	// cron(8), a larger step counts as a clock correction, and the new time applies.
@@ -38,13 +38,13 @@ func (p *planner) followSchedule(busy bool) {
 // advance handles the scheduled times up to now, and records the next one.
 func (p *planner) advance(busy bool) {
 	times, err := schedule.Parse(p.policy.GetSchedule(), p.policy.GetTimeZone())
-	if err != nil { // the manager that accepted it had a newer zone database
+	if err != nil { // the manager that accepted the schedule had a newer time zone database
 		p.status.SkippedAt, p.status.SkippedReason = p.status.GetNextAt(), err.Error()
 		return
 	}
 	next := times.Next(p.status.GetCheckedAt().AsTime())
 	if p.isDue(next) {
-		// Several past times get a single run, for a time within grace if there is one.
+		// Several missed times produce a single run. Prefer a time within the grace period.
 		if recent := times.Next(p.now.Add(-grace)); p.isDue(recent) && recent.After(next) {
 			next = recent
 		}

@@ -6,13 +6,13 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// TemplateFor returns the template for a task that replaces the newest task of s for any reason
-// other than the rollout itself.
+// TemplateFor returns the template for a replacement of the newest task of s. It is for every
+// replacement that the rollout does not create itself.
 //
-// Only the rollout introduces the new spec, at its own pace. Until it has reached a slot, and while
-// it has only a canary there, the slot keeps its current or last spec. (Swarm uses the service's
-// current spec here.) During a rollback, a slot with no serving task gets the rollback's target
-// spec, which is known to work.
+// Only the rollout introduces the new spec, at its own pace. A slot keeps its current or last spec
+// until the rollout reaches it, and also while the rollout has only a canary there. (Swarm uses the
+// service's current spec here.) During a rollback, a slot with no serving task gets the rollback's
+// target spec, which is known to work.
 func TemplateFor(svc *clusterpb.Service, s Slot) Template {
 	state := svc.GetUpdate().GetState()
 	if rollout.IsOver(state) || rollout.HasBegun(svc, s.Number) && !rollout.IsAtCanaries(svc) {
@@ -34,9 +34,10 @@ func TemplateFor(svc *clusterpb.Service, s Slot) Template {
 	return proved(svc)
 }
 
-// TemplateForNew returns the template for the first task of a slot that is added to slots. Until a
-// rollout is over, this is the last known-good spec, which is also the target of a rollback. An
-// update that is not held and finds no slots has nothing to replace, so its own spec is used.
+// TemplateForNew returns the template for the first task of a new slot, given the existing slots.
+// During a rollout, this is the last known-good spec, which is also the target of a rollback. The
+// exception is an update that is not held and has no existing slots: it has nothing to replace, so the
+// new spec is used.
 func TemplateForNew(svc *clusterpb.Service, slots []Slot) Template {
 	state := svc.GetUpdate().GetState()
 	if rollout.IsOver(state) || rollout.IsRollback(state) || len(slots) == 0 && !rollout.IsHeld(svc) {

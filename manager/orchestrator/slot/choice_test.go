@@ -8,8 +8,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// proven returns web after an update from version 1, which was fully rolled out, with a broken
-// version 5 in between.
+// proven returns the service web with this history: version 1 was fully rolled out, version 5 was
+// broken, and the current spec is the latest update.
 func proven(update *clusterpb.UpdateStatus, canary uint32) *clusterpb.Service {
 	svc := web(update, canary)
 	svc.SpecVersion = 9

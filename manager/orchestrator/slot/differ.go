@@ -19,8 +19,8 @@ type New struct {
 	From Template
 }
 
-// Differ compares a service's actual slots with its desired slots. gone lists the surplus slots,
-// and missing the slots to create.
+// Differ compares a service's actual slots with its desired slots. It returns the surplus slots and the
+// slots to create.
 func Differ(svc *clusterpb.Service, slots []Slot, nodes Cluster) (gone []Slot, missing []New) {
 	if spec.IsGlobal(svc.GetSpec()) {
 		return differByNode(svc, slots, nodes)

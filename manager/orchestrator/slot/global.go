@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// differByNode is Differ for a global service, which runs on each node that suits its spec. A node
-// that takes no tasks gets no new slot, but keeps an existing one for its return.
+// differByNode is Differ for a global service, which runs on each node that suits its spec. A node that
+// accepts no tasks gets no new slot, but keeps an existing one in case it becomes available again.
 //
 // During a rollout, nodes that suit only the previous spec keep their slots, because the new spec
 // is unproven and may be rolled back.

@@ -39,7 +39,7 @@ func Room(svc *clusterpb.Service, slots []Slot) int {
 	return max(0, limit)
 }
 
-// surplusOfJob picks the slots of a job to remove when only keep may stay. It removes unfinished
+// surplusOfJob picks the slots of a job to remove so that keep slots remain. It removes unfinished
 // slots before completed ones, and higher numbers first.
 func surplusOfJob(svc *clusterpb.Service, slots []Slot, keep uint32) []Slot {
 	var completed, unfinished []Slot

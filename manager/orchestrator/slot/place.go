@@ -94,9 +94,9 @@ func expelling(n *clusterpb.Node, p *clusterpb.Placement) []constraint.Taint {
 // ports. A job's work must not run twice concurrently. See also [HandsOver].
 func Overlaps(svc *clusterpb.Service) bool { return allowsOverlap(svc) && !HandsOver(svc) }
 
-// HandsOver reports whether only the service's storage rules out an overlap: it has a single
-// writer and did not request start-first. A task that has to leave its node then runs until
-// its replacement is assigned, and stops before that starts.
+// HandsOver reports whether the service's storage is the only reason why tasks must not overlap. That
+// is the case if it has a single writer and did not request start-first. A task that has to leave its
+// node then runs until its replacement is assigned, and stops before the replacement starts.
 func HandsOver(svc *clusterpb.Service) bool {
 	requested := svc.GetSpec().GetUpdate().GetOrder() == clusterpb.UpdateConfig_ORDER_START_FIRST
 	return allowsOverlap(svc) && !requested && len(spec.SingleWriterStorage(svc.GetSpec())) > 0

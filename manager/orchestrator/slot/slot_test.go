@@ -88,7 +88,7 @@ func TestGroupBySlotNewestFirst(t *testing.T) {
 // Leaders see the tasks of a slot in any order, and must agree on the newest.
 func TestNewestDoesNotDependOnTheOrderRead(t *testing.T) {
 	tasks := parse(t, "1:failed 1:running 1:new")
-	tasks[2].CreatedAt = tasks[1].GetCreatedAt() // a tie, as between clusters' clocks: the smaller id is the newer
+	tasks[2].CreatedAt = tasks[1].GetCreatedAt() // equal creation times: the smaller ID counts as newer
 	for _, order := range [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
 		var read []*clusterpb.Task
 		for _, i := range order {

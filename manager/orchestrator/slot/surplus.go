@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// surplus picks the slots to remove when only keep may stay, in Swarm's order: first the slots that
-// are not serving or wait for a replacement, then those on the node with the most serving slots of
+// surplus picks the slots to remove so that keep slots remain. It uses Swarm's order: first the slots
+// that are not serving or wait for a replacement, then those on the node with the most serving slots of
 // the service, then the higher numbers.
 func surplus(slots []Slot, keep uint32) (gone []Slot) {
 	excess := len(slots) - int(keep)
@@ -14,7 +14,7 @@ func surplus(slots []Slot, keep uint32) (gone []Slot) {
 		return nil
 	}
 	var idle []Slot
-	perNode := make(map[string][]Slot) // each ordered by number, as slots are
+	perNode := make(map[string][]Slot) // each list is ordered by slot number
 	for _, s := range slots {
 		if t := s.Serving(); t != nil && !StandsBy(s.Newest(), t) {
 			perNode[t.GetNodeId()] = append(perNode[t.GetNodeId()], s)

@@ -16,7 +16,8 @@ import (
 // Template holds the data from which new tasks of a slot are created.
 type Template struct {
 	ServiceID, ServiceName string
-	// ServiceLabels are for the templates in Spec and Files; nil if no template uses them.
+	// ServiceLabels holds the labels for expanding Go templates in Spec and Files. It is nil if none
+	// uses them.
 	ServiceLabels map[string]string
 
 	Spec        *clusterpb.TaskSpec

@@ -62,13 +62,13 @@ func (p *planner) room(waiting int) int {
 func (p *planner) replace(s slot.Slot) []*raftpb.Change {
 	old := p.outdated(s)
 	if p.present(s) != nil {
-		return nil // it has one already
+		return nil // the slot already has an up-to-date task
 	}
 	next := slot.Current(p.svc)
 	live := withoutLost(old, p.nodes.Node)
 	kept := longestServing(live)
 	if i := slices.IndexFunc(live, lifecycle.Unready); kept == nil && i >= 0 {
-		kept = live[i] // it may serve again long before the new task does
+		kept = live[i] // an unready task may recover long before the new task serves
 	}
 	t := next.Successor(p.id(), s, s.Newest(), p.now)
 	t.DesiredReason = priorObstacle(p.svc, s, p.nodes.Node)
@@ -123,9 +123,9 @@ func (p *planner) release() {
 	}
 }
 
-// proved reports whether the slot's serving task has passed its monitor period. The previous task
-// stays until then, so that the slot is not empty if the new task fails, and a rollback has nothing
-// to start.
+// proved reports whether the slot's serving task has passed its monitor period. The previous task keeps
+// running until then. If the new task fails, the slot is therefore not empty, and a rollback does not
+// need to start a task.
 func (p *planner) proved(s slot.Slot, t *clusterpb.Task) bool {
 	if e := rollout.Progress(p.status, s.Number); e.GetDoneAt() != nil && !e.GetFailed() {
 		return true
@@ -153,8 +153,8 @@ func without(tasks []*clusterpb.Task, t *clusterpb.Task) []*clusterpb.Task {
 	return slices.DeleteFunc(slices.Clone(tasks), func(other *clusterpb.Task) bool { return other == t })
 }
 
-// retry continues with started slots that only an old task serves, because the new task failed or
-// was lost. Package fill does not treat them as empty, since the old task exists.
+// retry resumes updating started slots in which only an old task is serving, because the new task
+// failed or was lost. Package fill does not treat these slots as empty, since the old task exists.
 //
 // After the rollout, nodes that were down or paused during it are also behind. They are updated
 // immediately, as in Docker, because the spec is proven by then.

@@ -139,7 +139,7 @@ func TestUpdateOfNothing(t *testing.T) {
 	}
 }
 
-// rollBack performs a rollback without a number, as the control API does.
+// rollBack performs a rollback without a target version, as the control API does.
 func (s *story) rollBack() {
 	s.t.Helper()
 	svc := s.Service("web")

@@ -12,11 +12,11 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// taken records the slots that the rollout to a spec version has taken so far.
+// taken records the slots that the rollout of one spec version has started so far.
 type taken struct {
 	version uint64
 	slots   map[uint32]bool
-	// free is set if the service had no slots, so the rollout had nothing to take.
+	// free is set if the service had no slots, so the rollout had nothing to update.
 	free bool
 }
 
@@ -33,8 +33,8 @@ func (w *taken) look(svc *clusterpb.Service, slots []slot.Slot) {
 	w.free = len(slots) == 0 && !rollout.IsHeld(svc)
 }
 
-// spread returns a message if the new spec has spread beyond the rollout, or "". Until the rollout
-// is over, only slots that it has taken may run the new spec. Until promotion, only canaries may. A
+// spread returns a message if the new spec runs in a slot where it must not, or "". Until the rollout
+// is over, only slots that it has started may run the new spec. Until promotion, only canaries may. A
 // rollback targets a proven spec, so slots that are not serving need not wait for it.
 func (s *story) spread() string {
 	svc, slots := s.Service("web"), slot.Group(s.State.TasksOf("web"))

@@ -111,7 +111,7 @@ func TestPlan(t *testing.T) {
 			w := controltest.New(t)
 			w.AddNode("a")
 			w.Put("web", func(s *clusterpb.ServiceSpec) {
-				s.Mode = nil // as many slots as there are
+				s.Mode = nil // keep the existing number of slots
 				if tt.never {
 					s.Task.Restart = &clusterpb.RestartPolicy{Condition: clusterpb.RestartPolicy_CONDITION_NONE}
 				}

@@ -22,19 +22,19 @@ const (
 	Remove  = "remove"
 )
 
-// Preview returns the effect on each slot of updating svc to next, ordered by slot number. next is
-// a version of svc with a different spec and its ports filled in. Preview applies the same rules as
-// the orchestrators.
+// Preview returns the effect that an update would have on each slot, ordered by slot number. The
+// parameter next is a version of svc with a different spec and its ports filled in. Preview applies the
+// same rules as the orchestrators.
 func Preview(svc, next *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.Cluster) (plan []*controlpb.PlannedSlot) {
 	next = proto.CloneOf(next)
 	next.Id = svc.GetId()
-	next.SpecVersion = math.MaxUint64 // no task has it: all are compared by content
+	next.SpecVersion = math.MaxUint64 // no task has this version, so all tasks are compared by content
 	p := newPlanner(next, tasks, nodes, nil, svc.GetUpdatedAt().AsTime())
 	next.Update = nil // as if the rollout were complete
 	gone, missing := slot.Differ(next, p.all, nodes)
 	runsAnew := next.GetJob().GetLastNumber() != svc.GetJob().GetLastNumber()
 	if spec.IsJob(next.GetSpec()) && !job.IsOpen(next) {
-		missing = nil // until its next run
+		missing = nil // a job creates no slots until its next run
 	}
 	left := make(map[uint32]bool, len(gone))
 	for _, s := range gone {

@@ -68,7 +68,7 @@ func (s *story) bounded(t *rapid.T) {
 				own++
 			}
 		}
-		if own > 3 { // an old one, its move off a drained node, and a new one
+		if own > 3 { // an old task, its replacement after a drain, and a task of the new spec
 			t.Fatalf("slot %d has %d tasks that should run, want at most 3", sl.Number, own)
 		}
 	}
@@ -212,8 +212,9 @@ func (s *story) calm(t *rapid.T) {
 	}
 }
 
-// TestServingIsKept checks that without failures, a stop-first rollout keeps all but parallelism
-// slots serving and a start-first rollout keeps all of them serving, at any pace.
+// TestServingIsKept checks availability during a rollout without failures, at any pace. With
+// stop-first, the number of slots that are not serving never exceeds the parallelism. With start-first,
+// all slots keep serving.
 func TestServingIsKept(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		replicas := rapid.IntRange(1, 12).Draw(t, "replicas")

@@ -20,8 +20,8 @@ func (p *planner) outdated(s slot.Slot) (out []*clusterpb.Task) {
 	return out
 }
 
-// present returns the slot's wanted, up-to-date task, or nil. If there are two, it prefers the
-// serving one. The task of a down node yields to its standby.
+// present returns the slot's wanted, up-to-date task, or nil. If there are two, it prefers the serving
+// one. It prefers a standby to the task on a down node.
 func (p *planner) present(s slot.Slot) (found *clusterpb.Task) {
 	for _, t := range s.Wanted() {
 		if !p.dates.OutOfDate(t) && (found == nil || lifecycle.Serving(t) && slot.Lost(t, p.nodes.Node) == "") {
@@ -48,10 +48,10 @@ func (p *planner) givenUp(s slot.Slot) bool {
 	return len(s.Tasks) > 0 && lifecycle.EndedByItself(s.Newest().GetStatus().GetState()) && !restart.Decide(slot.TemplateFor(p.svc, s), s).Again
 }
 
-// unproven reports whether the slot got the new spec outside of the rollout and is not serving.
-// This applies to a new slot of a service that had none, and to a slot whose failure the user
-// accepted, even if it is not restarted automatically. It is monitored like a slot that the rollout
-// started.
+// unproven reports whether the slot got the new spec outside of the rollout and is not serving. There
+// are two such cases. One is a new slot of a service that had none. The other is a slot whose failure
+// the user accepted, even if it is not restarted automatically. Such a slot is monitored like one that
+// the rollout started.
 func (p *planner) unproven(s slot.Slot) bool {
 	t := p.present(s)
 	if own := s.WithoutCanaries(); t == nil && len(s.Wanted()) == 0 && p.givenUp(s) {
@@ -85,7 +85,8 @@ func (p *planner) canarying() bool { return rollout.IsAtCanaries(p.next()) }
 // blueGreen reports whether the canaries cover all slots that the rollout changes.
 func (p *planner) blueGreen() bool { return rollout.IsBlueGreen(p.next()) }
 
-// next returns the service fields that the rollout rules read, including the progress of this step.
+// next returns a service with only the fields that package rollout reads, including the progress made
+// in this step.
 func (p *planner) next() *clusterpb.Service {
 	return &clusterpb.Service{Spec: p.svc.GetSpec(), Update: p.status}
 }

@@ -37,11 +37,11 @@ type story struct {
 	since time.Time
 	// check is called after every step.
 	check func()
-	// seen is the rollout status at the last call of bounded.
+	// seen is the rollout status at the last call of checkLimits.
 	seen *clusterpb.UpdateStatus
-	// ended is the spec_version of the last rollout that unpromoted saw complete.
+	// ended is the spec_version of the last completed rollout that the unpromoted method observed.
 	ended uint64
-	// taken records the slots that the rollout has taken; spread updates it.
+	// taken records the slots that the rollout has started. The spread method updates it.
 	taken taken
 	// minServing and maxBusy are extremes seen since the last reset.
 	minServing, maxBusy int

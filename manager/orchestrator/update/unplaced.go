@@ -34,7 +34,8 @@ func withoutLost(tasks []*clusterpb.Task, nodes slot.Nodes) []*clusterpb.Task {
 	return slices.DeleteFunc(slices.Clone(tasks), func(t *clusterpb.Task) bool { return slot.Lost(t, nodes) != "" })
 }
 
-// stillUnplaced reports whether t has no node for reasons that its slot had before.
+// stillUnplaced reports whether t is unschedulable only for reasons that applied to its slot before the
+// rollout.
 func stillUnplaced(t *clusterpb.Task) bool {
 	if !slot.Unplaceable(t) || t.GetDesiredReason() == "" {
 		return false

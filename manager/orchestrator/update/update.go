@@ -17,20 +17,20 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// newsDelay is how long after a leader change it may take until every live node has reported its
-// current status to the new leader. It equals the time that the dispatcher waits for them.
+// newsDelay is the maximum time after a leader change until every live node has reported its current
+// status. It equals the time that the dispatcher waits for the nodes.
 const newsDelay = 6 * time.Second
 
-// maxStep is the maximum number of bytes of progress in one write. A service may have more slots
-// than fit in one log entry, and all of them may change together.
+// maxStep is the maximum size, in bytes, of the slot progress in one write. A service may have more
+// slots than fit in one log entry, and all of them may change together.
 const maxStep = 256 << 10
 
-// maxReasons is the number of failed slots that keep their reason in the progress. The progress is
-// stored in the service and must not grow too large for it.
+// maxReasons is the maximum number of failed slots whose reason is stored in the progress. The progress
+// is part of the service object, whose size is limited.
 const maxReasons = 100
 
-// Controller returns the updater. since is the time at which this manager became the leader. Its
-// keys are services; id generates task IDs.
+// Controller returns the updater. The parameter since is the time at which this manager became the
+// leader. The controller's keys are services; id generates task IDs.
 func Controller(id func() string, since time.Time) *control.Controller {
 	return &control.Controller{
 		Name:   "update",
@@ -49,7 +49,7 @@ func Controller(id func() string, since time.Time) *control.Controller {
 	}
 }
 
-// keysOf maps a changed object to its services, and to those whose updates may be
+// keysOf maps a changed object to its services, and to the dependent services whose updates may be
 // waiting for them.
 func keysOf(s *state.State, ref state.Ref) (keys []string) {
 	for _, id := range control.ServicesOf(s, ref) {
@@ -76,7 +76,7 @@ type planner struct {
 	// unmet describes the service's unmet dependency, if any.
 	unmet string
 
-	// all holds the service's slots, and slots the subset that can be changed now.
+	// all holds all slots of the service. slots holds those that can be changed now.
 	all, slots []slot.Slot
 	dates      *slot.Dates
 
@@ -115,7 +115,7 @@ func (p *planner) plan() {
 		p.release() // let the started slots finish
 		return
 	case rollout.IsOver(is):
-		if rollout.Failed(p.status) > 0 || spec.IsGlobal(p.svc.GetSpec()) { // else no old task is left
+		if rollout.Failed(p.status) > 0 || spec.IsGlobal(p.svc.GetSpec()) { // otherwise no old task is left
 			p.release()
 			p.retry()
 		}

@@ -84,9 +84,8 @@ func (p *planner) failure(e *clusterpb.SlotUpdate, s slot.Slot) (*clusterpb.Task
 	return nil, ""
 }
 
-// counts reports whether t exited while its slot was monitored. That lasts from the slot's start
-// until the rollout is over, because finished slots must not fail while the rollout moves on to the
-// next ones.
+// counts reports whether t exited while its slot was monitored. A slot is monitored from its start
+// until the rollout is over, because a failure in a finished slot must still stop the rollout.
 func (p *planner) counts(e *clusterpb.SlotUpdate, t *clusterpb.Task) bool {
 	began, ended := begun(p.status, e), t.GetStatus().GetAppliedAt().AsTime()
 	return !t.GetCreatedAt().AsTime().Before(began) || ended.After(began)
@@ -97,9 +96,9 @@ func begun(u *clusterpb.UpdateStatus, e *clusterpb.SlotUpdate) time.Time {
 	return latest(e.GetStartedAt().AsTime(), u.GetResumedAt().AsTime())
 }
 
-// trialEnd returns when a task that has run since the given time counts as successful. That is
-// after its monitor period. If this leader did not see the task start, it also waits until the
-// nodes have reported what happened while there was no leader.
+// trialEnd returns the time at which a task that has run since the given time counts as successful.
+// That is the end of its monitor period. If the task started before this leader took over, the time is
+// extended until the nodes have reported what happened while there was no leader.
 func (p *planner) trialEnd(since time.Time) time.Time {
 	end := since.Add(spec.Monitor(p.cfg))
 	if since.Before(p.since) {

@@ -31,11 +31,11 @@ type Case struct {
 
 	findings []finding
 	chain    chain
-	// parties are the relevant nodes, most important first.
+	// parties are the nodes that are relevant to the diagnosis, most important first.
 	parties []party
 	// skipped is set if there are more relevant nodes than are queried.
 	skipped bool
-	// followed is the task that the chain is about, if any.
+	// followed is the task whose stages the response lists, if any.
 	followed *clusterpb.Task
 	// waitsForVolume is whether a volume keeps that task from being placed.
 	waitsForVolume bool
@@ -55,8 +55,8 @@ type role int
 const (
 	// subject is the node being diagnosed. All its faults count.
 	subject role = iota
-	// suspect is a node that a task waits for or failed to start on. A fault that disables the node
-	// is the root cause.
+	// suspect is a node that a task waits for or failed to start on. If a fault disables this node,
+	// that fault is the root cause.
 	suspect
 	// host is a node that runs a task.
 	host
@@ -124,7 +124,7 @@ func (c *Case) involve(nodeID string, r role) {
 	}
 }
 
-// Questions returns the requests to send, by node ID. e needs no reports yet. Managers are queried
+// Questions returns the requests to send, by node ID. It does not use e.Reports. Managers are queried
 // for their clocks and, if there is no leader, to find out which are missing.
 func (c *Case) Questions(e Evidence) map[string]*whypb.ExamineRequest {
 	questions := map[string]*whypb.ExamineRequest{e.Self: {}}
@@ -164,8 +164,8 @@ func (c *Case) Answer(e Evidence) *whypb.WhyResponse {
 	return resp
 }
 
-// answer reports the first of the most severe findings, and each additional cause once. findings
-// must not be empty.
+// answer builds a response from findings, which must not be empty. The main cause is the first finding
+// of the highest severity. Each other cause is listed once.
 func answer(findings []finding, steps chain, service string) *whypb.WhyResponse {
 	slices.SortStableFunc(findings, worstFirst)
 	first := findings[0]

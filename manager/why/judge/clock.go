@@ -12,22 +12,23 @@ import (
 // milliseconds.
 const maxSkew = 5 * time.Second
 
-// bounds returns the minimum and maximum offset of a node's clock ahead of the caller's, given that
-// no message arrives before it is sent (RFC 5905, section 8).
+// bounds returns the minimum and maximum amount by which a node's clock is ahead of the caller's. The
+// bounds follow from the fact that no message arrives before it is sent (RFC 5905, section 8).
 func (r Report) bounds() (least, most time.Duration) {
 	return r.Answer.GetAnsweredAt().AsTime().Sub(r.Received), r.Answer.GetReceivedAt().AsTime().Sub(r.Sent)
 }
 
-// aheadOf returns how far the node's clock is provably ahead of a clock that is ref ahead of the
-// caller's. It is negative if the node is behind. A slow response therefore never looks like skew.
+// aheadOf returns how far the node's clock is provably ahead of a reference clock, or a negative value
+// if it is behind. ref is the offset of the reference clock from the caller's. Because only the
+// provable offset counts, a slow response never looks like skew.
 func (r Report) aheadOf(ref time.Duration) time.Duration {
 	least, most := r.bounds()
 	return max(least-ref, min(0, most-ref))
 }
 
-// Skew returns how far the clock of a responding node is ahead of the median of all nodes, since
-// the caller's own clock may be wrong. Of two medians, the one nearer to the caller's clock is
-// used.
+// Skew returns how far the clock of a responding node is ahead of the median of all nodes. The median
+// is the reference because the caller's own clock may be wrong. With an even number of nodes, it is the
+// point between the two middle clocks that is nearest to the caller's.
 func (r Report) Skew(all map[string]Report) time.Duration {
 	var offsets []time.Duration
 	for _, other := range all {

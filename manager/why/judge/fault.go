@@ -21,7 +21,7 @@ func depth(cause whypb.Cause) int {
 		whypb.Cause_CAUSE_DISK_FULL,
 		whypb.Cause_CAUSE_CONTAINERD_HUNG,
 		whypb.Cause_CAUSE_NODE_UNWELL,
-		whypb.Cause_CAUSE_NODE_DISCONNECTED, // the last that disables a node
+		whypb.Cause_CAUSE_NODE_DISCONNECTED, // the faults up to here disable a node
 		whypb.Cause_CAUSE_FORWARD_DROP,
 		whypb.Cause_CAUSE_TUNNEL_CLOSED,
 		whypb.Cause_CAUSE_MTU_TOO_LARGE,
@@ -50,7 +50,7 @@ type fault struct {
 
 // ownFindings returns the faults that a node reports about itself, or none if it did not respond.
 func ownFindings(a *whypb.ExamineResponse) (found []*whypb.Finding) {
-	cutOff := make(map[string]bool) // peers behind a closed tunnel, which explains their other findings
+	cutOff := make(map[string]bool) // peers with a closed tunnel, which explains all other findings about them
 	for _, f := range a.GetFindings() {
 		if cutOff[f.GetPeerId()] {
 			continue
@@ -101,8 +101,8 @@ func summarize(st *state.State, node string, found []*whypb.Finding) (faults []f
 	return faults
 }
 
-// deepestFirst orders faults by depth. Both ends see a broken path, so the node with the most
-// affected peers is the most likely source.
+// deepestFirst orders faults by depth, and then by the number of affected peers. Both ends of a broken
+// path report it, so the node with the most affected peers is the most likely source.
 func deepestFirst(a, b fault) int {
 	return cmp.Or(cmp.Compare(depth(a.cause), depth(b.cause)), cmp.Compare(len(b.peers), len(a.peers)))
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// follow adds the stages that a task has reached to the chain, and makes the nodes involved
-// parties.
+// follow adds the stages that a task has reached to the chain, and adds the nodes involved to
+// c.parties.
 func (c *Case) follow(f taskDiagnosis) {
 	t := f.witness
 	c.followed = t

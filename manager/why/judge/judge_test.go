@@ -38,8 +38,8 @@ func newScene(t *testing.T) *scene {
 	return s
 }
 
-// clock records a response from a node whose clock is ahead, to a request that took delay to
-// arrive.
+// clock records a response from a node. The parameter ahead is the node's clock offset, and delay is
+// the transit time of the request.
 func (s *scene) clock(node string, ahead, delay time.Duration) {
 	at := timestamppb.New(s.Now.Add(ahead + delay))
 	s.Reports[node] = Report{Sent: s.Now, Received: s.Now.Add(delay), Answer: &whypb.ExamineResponse{

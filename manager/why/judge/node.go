@@ -49,8 +49,8 @@ func statusOf(n *clusterpb.Node, now time.Time) string {
 	return fmt.Sprintf("%s (for %s)%s", word, span(now.Sub(cmp.Or(s.GetSince(), n.GetCreatedAt()).AsTime())), detail(s.GetMessage()))
 }
 
-// judgeNodes returns the faults of the parties. deeper are root causes of the symptoms in the
-// state, and others are the rest.
+// judgeNodes returns the faults of the relevant nodes. The first result has the root causes of the
+// symptoms in the state, and the second has all other faults.
 func (c *Case) judgeNodes(e Evidence, steps *chain) (deeper, others []finding) {
 	var all []fault
 	var sound []string

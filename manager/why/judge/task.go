@@ -23,8 +23,8 @@ import (
 const (
 	// immediateExit is the lifetime below which a process counts as having exited immediately.
 	immediateExit = 1500 * time.Millisecond
-	// A restarted task has recovered when it has run for minProbation; after several
-	// failures, for twice as long as the last attempt, up to maxProbation.
+	// A restarted task counts as recovered once it has run for minProbation. After several failures, it
+	// must run twice as long as the last attempt, up to maxProbation.
 	minProbation = 10 * time.Second
 	maxProbation = 10 * time.Minute
 )
@@ -63,7 +63,7 @@ func diagnoseTask(st *state.State, t *clusterpb.Task, now time.Time) taskDiagnos
 		f.cause, f.text = whypb.Cause_CAUSE_STARTING, name+" is "+stateOf(t, now)
 	case len(earlier) > 0 && !recovered(t, earlier, now):
 		f.finding, f.witness = ending(st, earlier[0]), earlier[0]
-	case t.GetAttempt() > 1 && slot.Uptime(t, now) < minProbation: // no history is kept
+	case t.GetAttempt() > 1 && slot.Uptime(t, now) < minProbation: // the failed predecessors are no longer in the history
 		f.cause, f.text = whypb.Cause_CAUSE_CRASH_LOOP, fmt.Sprintf("%s was restarted %d times in a row%s", name, t.GetAttempt(), detail(t.GetDesiredReason()))
 	case failing(pod.Health(status, culprit(t))):
 		f.cause, f.text = whypb.Cause_CAUSE_UNHEALTHY, name+containerSuffix(t)+" fails its health check"+lastResult(pod.Health(status, culprit(t)))
@@ -124,8 +124,8 @@ func recovered(t *clusterpb.Task, earlier []*clusterpb.Task, now time.Time) bool
 	return slot.Uptime(t, now) >= probation
 }
 
-// looping reports whether an exited task, the last of inARow consecutive ones, is part of a crash
-// loop rather than a series of isolated failures.
+// looping reports whether an exited task is part of a crash loop rather than a series of isolated
+// failures. inARow is the number of consecutive exits, including this one.
 func looping(t *clusterpb.Task, inARow int) bool { return inARow > 1 && lifetime(t) < maxProbation }
 
 // ending diagnoses a task that exited on its own.
@@ -210,7 +210,7 @@ func culprit(t *clusterpb.Task) int {
 	return 0
 }
 
-// containerSuffix names the culprit as a detail, unless it is the main container.
+// containerSuffix returns a suffix that names the culprit container, or "" if it is the main container.
 func containerSuffix(t *clusterpb.Task) string {
 	if i := culprit(t); i > 0 {
 		return detail(pod.Describe(pod.At(t.GetSpec(), i)))
@@ -240,7 +240,7 @@ func failing(h *clusterpb.HealthStatus) bool {
 	return h.GetState() == clusterpb.HealthStatus_STATE_UNHEALTHY
 }
 
-// lastResult is the output of the last check as a detail.
+// lastResult returns the output of the last health check, formatted by the detail function.
 func lastResult(h *clusterpb.HealthStatus) string {
 	if len(h.GetLog()) == 0 {
 		return ""

@@ -11,8 +11,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// volumeRemedies returns the commands that unblock the followed task if it is waiting for its data.
-// It also explains the effect on volumes if the remedies of cause remove a node from the cluster.
+// volumeRemedies returns the commands that unblock the followed task if it is waiting for its data. If
+// the remedies for the given cause remove a node from the cluster, it also explains the effect on
+// volumes.
 func (c *Case) volumeRemedies(cause whypb.Cause) (lines []string) {
 	var names []string
 	if t := c.followed; c.waitsForVolume {

@@ -46,7 +46,7 @@ func span(d time.Duration) string {
 // list joins the first few names.
 func list(names []string) string { return text.List(names, maxListed) }
 
-// detail is ": s", or nothing if s is empty.
+// detail returns s prefixed with ": ", or "" if s is empty.
 func detail(s string) string {
 	if s = strings.TrimSpace(s); s == "" {
 		return ""

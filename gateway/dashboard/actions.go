@@ -30,7 +30,7 @@ type change func(ctx context.Context, req *view.Request, form url.Values) (next 
 func (s *Server) action(do change) handler {
 	return func(w http.ResponseWriter, r *http.Request, req *view.Request) {
 		if err := r.ParseForm(); err != nil {
-			refuse(w, r, http.StatusBadRequest, view.Message(err))
+			writeRejection(w, r, http.StatusBadRequest, view.Message(err))
 			return
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), actionTimeout)
@@ -38,7 +38,7 @@ func (s *Server) action(do change) handler {
 		next, err := do(ctx, req, r.PostForm)
 		s.cfg.Log.InfoContext(ctx, "dashboard action", "path", r.URL.Path, "role", req.Role, "from", r.RemoteAddr, "status", statusOf(err))
 		if err != nil {
-			refuse(w, r, statusOf(err), view.Message(err))
+			writeRejection(w, r, statusOf(err), view.Message(err))
 		} else if next != "" {
 			w.Header().Set("Location", next)
 		}

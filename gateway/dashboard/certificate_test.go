@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/gateway/dashboard/session"
 )
 
-func TestSelfSignedCertificateIsKeptWhileItIsGood(t *testing.T) {
+func TestSelfSignedCertificateIsReusedUntilRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := Config{StateDir: t.TempDir(), Hostname: "m1"}
 		start := func() string { return newServer(t, "192.0.2.1:1", cfg).Link(session.Viewer, "").GetFingerprint() }
@@ -26,7 +26,7 @@ func TestSelfSignedCertificateIsKeptWhileItIsGood(t *testing.T) {
 	})
 }
 
-func TestGivenCertificateIsReloaded(t *testing.T) {
+func TestConfiguredCertificateIsReloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "given.pem")
 		issue := func(name string) {

@@ -74,10 +74,10 @@ func (s *Server) guard(rt route) http.HandlerFunc {
 			switch {
 			case isWrite(r) && !verified:
 				s.audit(r, who, rt.pattern+" without the CSRF token")
-				refuse(w, r, http.StatusForbidden, "The CSRF token is missing or wrong. Sign in again, with JavaScript enabled.")
+				writeRejection(w, r, http.StatusForbidden, "The CSRF token is missing or wrong. Sign in again, with JavaScript enabled.")
 			case who.Role < rt.role:
 				s.audit(r, who, fmt.Sprintf("%s requires the role %s", rt.pattern, rt.role))
-				refuse(w, r, http.StatusForbidden, fmt.Sprintf("This action requires the role %s; you are signed in as %s.", rt.role, who.Role))
+				writeRejection(w, r, http.StatusForbidden, fmt.Sprintf("This action requires the role %s; you are signed in as %s.", rt.role, who.Role))
 			default:
 				s.admit(w, r.WithContext(ctx), rt, who, verified)
 			}
@@ -87,7 +87,7 @@ func (s *Server) guard(rt route) http.HandlerFunc {
 		case signedIn:
 		case isWrite(r):
 			s.audit(r, nil, rt.pattern+" without a session")
-			refuse(w, r, http.StatusUnauthorized, notSignedIn)
+			writeRejection(w, r, http.StatusUnauthorized, notSignedIn)
 		default:
 			writeNotice(w, http.StatusUnauthorized, view.Notice{Text: notSignedIn, AskToken: s.cfg.Users})
 		}
@@ -119,12 +119,12 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt route, who *se
 	}
 	defer open.Add(-1)
 	if open.Add(1) > maxRequests {
-		refuse(w, r, http.StatusTooManyRequests, fmt.Sprintf("%d pages and shells are already open. Close some.", maxRequests))
+		writeRejection(w, r, http.StatusTooManyRequests, fmt.Sprintf("%d pages and shells are already open. Close some.", maxRequests))
 		return
 	}
 	conn, err := s.cfg.Connect()
 	if err != nil {
-		refuse(w, r, http.StatusBadGateway, view.Message(err))
+		writeRejection(w, r, http.StatusBadGateway, view.Message(err))
 		return
 	}
 	rt.serve(w, r, &view.Request{

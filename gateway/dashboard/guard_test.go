@@ -23,8 +23,8 @@ import (
 
 const (
 	origin = "http://127.0.0.1:2378"
-	// admitted is the status of a request that passes the guard. It then fails, as there is no cluster.
-	admitted = http.StatusBadGateway
+	// statusAdmitted is the status of a request that passes the guard. It then fails, as there is no cluster.
+	statusAdmitted = http.StatusBadGateway
 )
 
 func newServer(t *testing.T, addr string, cfg Config) *Server {
@@ -53,7 +53,7 @@ func send(s *Server, role session.Role, request string, headers ...string) *http
 	return w
 }
 
-func TestEveryRouteNeedsItsRole(t *testing.T) {
+func TestEveryRouteEnforcesItsRole(t *testing.T) {
 	s := newServer(t, "127.0.0.1:2378", Config{})
 	forAdmins := regexp.MustCompile(`/(shell|exec)$|^POST .*/(update|remove)$`)
 	forOperators := regexp.MustCompile(`/(spec|update)$|^POST /.*/`)
@@ -65,7 +65,7 @@ func TestEveryRouteNeedsItsRole(t *testing.T) {
 			session.Admin:    true,
 		} {
 			method, path, _ := strings.Cut(request, " ")
-			if code := send(s, role, request).Code; (code == admitted) != may || s.allows(role, method, path) != may {
+			if code := send(s, role, request).Code; (code == statusAdmitted) != may || s.allows(role, method, path) != may {
 				t.Errorf("%s as %s: status %d; want allowed = %t", request, role, code, may)
 			}
 		}
@@ -83,19 +83,19 @@ func TestForgedRequests(t *testing.T) {
 		headers []string
 		want    int
 	}{
-		"a cookie alone":           {post, []string{"X-Csrf-Token: "}, 403},
-		"a wrong token":            {post, []string{"X-Csrf-Token: guess"}, 403},
-		"no origin":                {post, []string{"Origin: "}, 403},
-		"another port":             {post, []string{"Origin: http://127.0.0.1:8080"}, 403},
-		"a foreign login":          {"POST /login", []string{"Origin: http://example.org"}, 403},
-		"a socket":                 {socket, []string{upgrade}, admitted},
-		"a foreign socket":         {socket, []string{upgrade, "Origin: http://example.org"}, 403},
-		"a socket by cookie alone": {socket, []string{upgrade, "X-Csrf-Token: "}, 403},
-		"a page for another site":  {"GET /services/web/why", []string{"Sec-Fetch-Site: same-site"}, 403},
-		"a rebound name":           {"GET /", []string{"Host: example.org:2378"}, 421},
-		"localhost":                {"GET /", []string{"Host: localhost:2378"}, admitted},
-		"an asset":                 {"GET /assets/" + assets.Version() + "/static/style.css", []string{"Cookie: "}, 200},
-		"a file beside the assets": {"GET /assets/" + assets.Version() + "/static%2f..%2fassets.go", nil, 404},
+		"cookie without CSRF token":        {post, []string{"X-Csrf-Token: "}, 403},
+		"wrong CSRF token":                 {post, []string{"X-Csrf-Token: guess"}, 403},
+		"no origin":                        {post, []string{"Origin: "}, 403},
+		"origin with another port":         {post, []string{"Origin: http://127.0.0.1:8080"}, 403},
+		"cross-origin login":               {"POST /login", []string{"Origin: http://example.org"}, 403},
+		"same-origin WebSocket":            {socket, []string{upgrade}, statusAdmitted},
+		"cross-origin WebSocket":           {socket, []string{upgrade, "Origin: http://example.org"}, 403},
+		"WebSocket without CSRF token":     {socket, []string{upgrade, "X-Csrf-Token: "}, 403},
+		"page requested by another site":   {"GET /services/web/why", []string{"Sec-Fetch-Site: same-site"}, 403},
+		"DNS rebinding":                    {"GET /", []string{"Host: example.org:2378"}, 421},
+		"localhost":                        {"GET /", []string{"Host: localhost:2378"}, statusAdmitted},
+		"asset without a session":          {"GET /assets/" + assets.Version() + "/static/style.css", []string{"Cookie: "}, 200},
+		"path traversal out of the assets": {"GET /assets/" + assets.Version() + "/static%2f..%2fassets.go", nil, 404},
 	} {
 		w := send(s, session.Admin, tt.request, tt.headers...)
 		policy := w.Header().Get("Content-Security-Policy")
@@ -108,7 +108,7 @@ func TestForgedRequests(t *testing.T) {
 func TestViewersCannotLockAdminsOut(t *testing.T) {
 	s := newServer(t, "127.0.0.1:2378", Config{})
 	s.requests[session.Viewer].Store(maxRequests)
-	if viewer, admin := send(s, session.Viewer, "GET /").Code, send(s, session.Admin, "GET /").Code; viewer != http.StatusTooManyRequests || admin != admitted {
+	if viewer, admin := send(s, session.Viewer, "GET /").Code, send(s, session.Admin, "GET /").Code; viewer != http.StatusTooManyRequests || admin != statusAdmitted {
 		t.Errorf("a viewer gets %d, an admin %d", viewer, admin)
 	}
 }
@@ -128,7 +128,7 @@ func TestLinkSignsInOnce(t *testing.T) {
 	}
 }
 
-func TestRefusalsAreAudited(t *testing.T) {
+func TestRejectedRequestsAreAudited(t *testing.T) {
 	var got []string
 	s := newServer(t, "127.0.0.1:2378", Config{Refused: func(_ context.Context, who call.Principal, _, why string) {
 		got = append(got, who.User+" "+call.Host(who.Addr)+" "+why)

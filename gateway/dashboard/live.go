@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// The delay between two loads of a live page is restFactor times the duration of the previous
-	// load, and at least minRest. Larger clusters are therefore queried less often.
-	restFactor = 4
-	minRest    = 250 * time.Millisecond
+	// The delay between two loads of a live page is reloadDelayFactor times the duration of the previous
+	// load, and at least minReloadDelay. Larger clusters are therefore queried less often.
+	reloadDelayFactor = 4
+	minReloadDelay    = 250 * time.Millisecond
 	// pingInterval is how often a ping is sent during a long delay.
 	pingInterval = 10 * time.Second
 
@@ -39,7 +39,7 @@ func page(subject view.Finder, content view.Content) handler {
 		p := load(r.Context())
 		html, err := p.Document()
 		if err != nil {
-			refuse(w, r, http.StatusInternalServerError, view.Message(err))
+			writeRejection(w, r, http.StatusInternalServerError, view.Message(err))
 			return
 		}
 		writeHTML(w, r, statusOf(p.Err), html)
@@ -61,7 +61,7 @@ func follow(ctx context.Context, out *eventWriter, conn grpc.ClientConnInterface
 		if changed == nil && p.Err == nil {
 			changed = watch(ctx, conn, p.Subject.EventFilters)
 		}
-		rest := max(restFactor*time.Since(began), minRest)
+		rest := max(reloadDelayFactor*time.Since(began), minReloadDelay)
 		if p.Err != nil && p.Data == nil {
 			rest = min(rest, pingInterval) // the load was slow because it waited for a leader
 		}

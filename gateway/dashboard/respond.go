@@ -44,9 +44,9 @@ func writeNotice(w http.ResponseWriter, status int, notice view.Notice) {
 	_ = notice.Write(w) // the client has disconnected
 }
 
-// refuse sends the reason for rejecting a request: as plain text to a script, or as a page to a
+// writeRejection sends the reason for rejecting a request: as plain text to a script, or as a page to a
 // user.
-func refuse(w http.ResponseWriter, r *http.Request, status int, why string) {
+func writeRejection(w http.ResponseWriter, r *http.Request, status int, why string) {
 	if isWrite(r) {
 		http.Error(w, why, status)
 		return

@@ -25,7 +25,7 @@ import (
 )
 
 // The maximum number of open connections, in total and per address.
-const maxConnections, maxConnectionsEach = 1024, 64
+const maxConnections, maxConnectionsPerAddr = 1024, 64
 
 const (
 	// maxRequests limits the in-flight requests per role, which are mostly live pages and shells.
@@ -92,7 +92,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) (err error) {
 		ErrorLog: slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelDebug),
 	}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
-	l = quota.Listener(l, maxConnections, maxConnectionsEach)
+	l = quota.Listener(l, maxConnections, maxConnectionsPerAddr)
 	if s.cert == nil {
 		err = server.Serve(l)
 	} else {

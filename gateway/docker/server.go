@@ -20,9 +20,9 @@ import (
 // Limits on the daemon resources that clients can use. Each stream needs a connection: "docker
 // stats" opens one per container.
 const (
-	maxConnections, maxConnectionsEach = 4096, 512 // the second limit is per TCP client address
-	maxHeader                          = 256 << 10 // includes the path, where filters may list many IDs
-	headerTimeout, idleTimeout         = 10 * time.Second, 5 * time.Minute
+	maxConnections, maxConnectionsPerAddr = 4096, 512 // the second limit is per TCP client address
+	maxHeader                             = 256 << 10 // includes the path, where filters may list many IDs
+	headerTimeout, idleTimeout            = 10 * time.Second, 5 * time.Minute
 )
 
 // Server is the Engine API of one node.

@@ -39,7 +39,7 @@ func (t TLS) Check() error {
 
 // listener wraps l in a TLS listener that requires a client certificate.
 func (t TLS) listener(l net.Listener) net.Listener {
-	l = quota.Listener(l, maxConnections, maxConnectionsEach)
+	l = quota.Listener(l, maxConnections, maxConnectionsPerAddr)
 	return tls.NewListener(l, &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: t.config})
 }
 

@@ -72,7 +72,7 @@ func FuzzParseGrant(f *testing.F) {
 	})
 }
 
-func TestCredentialsAreBoundedAndExpiredOnesDropped(t *testing.T) {
+func TestCredentialLimitAndExpiry(t *testing.T) {
 	u, now := &clusterpb.User{Name: "ci"}, time.Unix(0, 0)
 	add := func(n int, at time.Time) (*clusterpb.User, error) {
 		return WithCredential(u, &clusterpb.Credential{Id: fmt.Sprintf("%064x", n), Kind: clusterpb.Credential_KIND_TOKEN}, time.Hour, at)
@@ -104,7 +104,7 @@ func TestNodeSetting(t *testing.T) {
 }
 
 // A new spec field must be reviewed, so that deployers are not allowed to set it by accident.
-func TestEveryFieldOfASpecWasJudged(t *testing.T) {
+func TestSpecFieldsAreReviewedForPrivilege(t *testing.T) {
 	for m, judged := range map[proto.Message]string{
 		&clusterpb.ServiceSpec{}: `name labels task replicated global replicated_job global_job update rollback ports priority
 			preemption_budget endpoint_mode allow_from job depends_on`,

@@ -45,7 +45,7 @@ func Stack(name string) Object {
 }
 
 // IsAdmin reports whether the user may do everything.
-func IsAdmin(u *clusterpb.User) bool { return holds(u, Admin, unscoped) }
+func IsAdmin(u *clusterpb.User) bool { return hasGrantFor(u, Admin, unscoped) }
 
 // Allows reports whether the user has a permission for an object.
 func Allows(u *clusterpb.User, p Permission, o Object) bool {
@@ -96,18 +96,18 @@ func deny(u *clusterpb.User, why string) error {
 func allows(u *clusterpb.User, p Permission, inScope func(*clusterpb.Grant) bool) bool {
 	switch role, r := p.rule(); r {
 	case perObject:
-		return holds(u, role, inScope)
+		return hasGrantFor(u, role, inScope)
 	case anyScope:
-		return role == noRole || holds(u, role, always)
+		return role == noRole || hasGrantFor(u, role, always)
 	case clusterWide:
-		return holds(u, role, unscoped)
+		return hasGrantFor(u, role, unscoped)
 	default:
 		return false
 	}
 }
 
-// holds reports whether a single grant has both the role and the scope.
-func holds(u *clusterpb.User, role clusterpb.Role, inScope func(*clusterpb.Grant) bool) bool {
+// hasGrantFor reports whether a single grant has both the role and the scope.
+func hasGrantFor(u *clusterpb.User, role clusterpb.Role, inScope func(*clusterpb.Grant) bool) bool {
 	return slices.ContainsFunc(u.GetGrants(), func(g *clusterpb.Grant) bool {
 		return role <= g.GetRole() && g.GetRole() <= Admin && inScope(g)
 	})

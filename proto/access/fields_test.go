@@ -13,10 +13,10 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestEveryFieldWasJudged catches new spec fields. privilege.go is a deny list, so every deployer
-// may set a new field. Before you accept one with -update, check whether it gives access outside
+// TestNestedFieldsAreReviewedForPrivilege catches new spec fields. privilege.go is a deny list, so every
+// deployer may set a new field. Before you accept one with -update, check whether it gives access outside
 // the container.
-func TestEveryFieldWasJudged(t *testing.T) {
+func TestNestedFieldsAreReviewedForPrivilege(t *testing.T) {
 	var lines []string
 	seen := make(map[protoreflect.FullName]bool)
 	var walk func(protoreflect.MessageDescriptor)

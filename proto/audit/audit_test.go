@@ -25,7 +25,7 @@ func parse[M proto.Message](t testing.TB, m M, text string) M {
 	return m
 }
 
-func TestChangesNameWhatTheyHide(t *testing.T) {
+func TestChangesListRedactedFields(t *testing.T) {
 	old := parse(t, new(clusterpb.ServiceSpec), `task{containers{image:"app:1" env:"PASS=a" env:"GONE=b" args:"-pa"}}`)
 	now := parse(t, new(clusterpb.ServiceSpec), `labels{key:"auth" value:"c"} task{containers{image:"app:2" env:"PASS=d" args:"-pd" registry_auth:"e"}}`)
 	got := make(map[string]string)
@@ -74,7 +74,7 @@ func TestBoundHidesMisplacedCredentials(t *testing.T) {
 	}
 }
 
-func TestBoundKeepsNamesBeforeChanges(t *testing.T) {
+func TestBoundDropsChangesBeforeNames(t *testing.T) {
 	r := new(auditpb.Record)
 	for range 1000 {
 		r.Objects = append(r.Objects, &auditpb.Object{
@@ -94,7 +94,7 @@ func TestBoundKeepsNamesBeforeChanges(t *testing.T) {
 const session = `time{seconds:5 nanos:7} result:"ok" exit_code:0 call{method:"OpenSession" user:"alice" credential:"abcdef" source:"10.0.0.9" request_id:"r"}
 	request{key:"program" value:"sh"} objects{type:"task" id:"t123456789" name:"web.1"}`
 
-func TestNoteCarriesARecord(t *testing.T) {
+func TestNoteRoundTrip(t *testing.T) {
 	r := parse(t, &auditpb.Record{}, session)
 	r.Id = id.New()
 	if got := FromNote(ToNote(r)); !proto.Equal(got, r) {
@@ -131,7 +131,7 @@ func TestFilter(t *testing.T) {
 }
 
 // Anyone who can decrypt the backups has the cluster's keys.
-func TestBackupScheduleShowsWhereAndForWhom(t *testing.T) {
+func TestBackupDestinationAndRecipientsAreShown(t *testing.T) {
 	spec := parse(t, new(clusterpb.BackupSpec), `destination:"s3://far" s3_endpoint:"https://away" recipients:"age1who" s3_secret:"k"`)
 	got := make(map[string]string)
 	for _, c := range Changes(new(clusterpb.BackupSpec), spec) {
@@ -148,7 +148,7 @@ func TestBackupScheduleShowsWhereAndForWhom(t *testing.T) {
 	}
 }
 
-func TestHugeRequestIsNotGoneThrough(t *testing.T) {
+func TestHugeRequestOmitsLists(t *testing.T) {
 	spec := parse(t, new(clusterpb.ServiceSpec), `name:"web" task{containers{}}`)
 	for i := range 50_000 {
 		spec.Task.Containers[0].Env = append(spec.Task.Containers[0].Env, fmt.Sprint("V", i))

@@ -23,9 +23,9 @@ const (
 	overhead = 48
 )
 
-// misplaced matches credentials that were typed where a name belongs: the cluster's tokens
+// credentialPattern matches credentials that were typed where a name belongs: the cluster's tokens
 // and keys, and the login in a URL or an image reference.
-var misplaced = regexp.MustCompile(`(MSTR|MSTRUSR|SWMTKN|SWMKEY)-1-[^\s"]+|AGE-SECRET-KEY-[^\s"]+|[^\s/"]+@[^\s/@]+/`)
+var credentialPattern = regexp.MustCompile(`(MSTR|MSTRUSR|SWMTKN|SWMKEY)-1-[^\s"]+|AGE-SECRET-KEY-[^\s"]+|[^\s/"]+@[^\s/@]+/`)
 
 // login matches the credentials in a URL, which may have no path or may have a slash in its
 // password.
@@ -35,7 +35,7 @@ func line(s string) string { return bounded(s, maxText) }
 
 func bounded(s string, limit int) string {
 	if strings.ContainsAny(s, "-@") {
-		s = misplaced.ReplaceAllLiteralString(login.ReplaceAllLiteralString(s, "://"+fields.Hidden+"@"), fields.Hidden)
+		s = credentialPattern.ReplaceAllLiteralString(login.ReplaceAllLiteralString(s, "://"+fields.Hidden+"@"), fields.Hidden)
 	}
 	return strings.ReplaceAll(strings.ReplaceAll(text.Clean(s, limit), "\n", " "), "\t", " ")
 }

@@ -93,12 +93,12 @@ func matches(r *auditpb.Record, key, want string) bool {
 	case "user":
 		return r.GetCall().GetUser() == want
 	}
-	return concerns(r, want)
+	return mentionsObject(r, want)
 }
 
-// concerns reports whether a record mentions the wanted object: as one of its objects, through one of the
-// object's tasks, or by name in its request.
-func concerns(r *auditpb.Record, want string) bool {
+// mentionsObject reports whether a record mentions the wanted object: as one of its objects, through one
+// of the object's tasks, or by name in its request.
+func mentionsObject(r *auditpb.Record, want string) bool {
 	for _, o := range r.GetObjects() {
 		if event.Names(want, o.GetId(), o.GetName()) || want == o.GetType()+"/"+o.GetName() ||
 			o.GetType() == event.Task && strings.HasPrefix(o.GetName(), strings.TrimPrefix(want, event.Service+"/")+".") {

@@ -34,12 +34,12 @@ var storedFields = []protoreflect.FullName{ //nolint:gochecknoglobals // a const
 	"cluster.v1.BackupSpec.destination", "cluster.v1.BackupSpec.recipients", "cluster.v1.BackupSpec.s3_endpoint",
 }
 
-// maxListed is the request size, in bytes, above which lists and maps are omitted. Iterating over a
+// maxRequestWithLists is the request size, in bytes, above which lists and maps are omitted. Iterating over a
 // million elements would take seconds, and anyone can send a request that is denied.
-const maxListed = 256 << 10
+const maxRequestWithLists = 256 << 10
 
-// program matches the name of an executable, but not a full command line or a variable.
-var program = regexp.MustCompile(`^[\w./+-]+$`)
+// executablePattern matches the name of an executable, but not a full command line or a variable.
+var executablePattern = regexp.MustCompile(`^[\w./+-]+$`)
 
 // Shown reports whether a record may contain the value of a field.
 func Shown(f protoreflect.FieldDescriptor) bool {
@@ -69,13 +69,13 @@ func Request(m proto.Message) map[string]string {
 		args = slices.Concat(open.GetStart().GetExec().GetCommand().GetArgs(), open.GetStart().GetDebug().GetCommand().GetArgs())
 	}
 	set := make(map[string]string)
-	if size := proto.Size(m); size > maxListed {
+	if size := proto.Size(m); size > maxRequestWithLists {
 		m, set["request_bytes"] = withoutLists(m.ProtoReflect()).Interface(), strconv.Itoa(size)
 	}
 	for _, c := range fields.Masked(m.ProtoReflect().Type().Zero().Interface(), m, Shown) {
 		set[c.GetField()] = c.GetTo()
 	}
-	if len(args) > 0 && program.MatchString(args[0]) {
+	if len(args) > 0 && executablePattern.MatchString(args[0]) {
 		set["program"] = args[0]
 	}
 	return set
@@ -103,15 +103,15 @@ func Reason(err error, request proto.Message) string {
 	switch why := line(err.Error()); {
 	case call.IsNoLeader(err):
 		return "no leader"
-	case ResultOf(err) == Denied && (request == nil || !repeats(why, request)):
+	case ResultOf(err) == Denied && (request == nil || !leaksRedacted(why, request)):
 		return why
 	}
 	return errdefs.Resolve(err).Error()
 }
 
-// repeats reports whether message contains part of a redacted string of the request: eight
+// leaksRedacted reports whether message contains part of a redacted string of the request: eight
 // consecutive bytes, or all of a shorter string. Fewer than four bytes match by chance too often.
-func repeats(message string, request proto.Message) (found bool) {
+func leaksRedacted(message string, request proto.Message) (found bool) {
 	const shortest, run = 4, 8
 	parts := make(map[string]bool)
 	for i := range message {

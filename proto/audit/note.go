@@ -19,9 +19,9 @@ import (
 const (
 	// requestPrefix is the prefix of attributes that are request fields.
 	requestPrefix = "request."
-	// maxNoted limits the request attributes, in bytes, so that the other attributes also fit into an
+	// maxNoteRequestBytes limits the request attributes, in bytes, so that the other attributes also fit into an
 	// event.
-	maxNoted = 1 << 10
+	maxNoteRequestBytes = 1 << 10
 )
 
 // ToNote converts a record to the event that a node sends to the leader. It includes only the first
@@ -31,7 +31,7 @@ func ToNote(r *auditpb.Record) *eventspb.Note {
 		"at": r.GetTime().AsTime().Format(time.RFC3339Nano), "method": r.GetCall().GetMethod(),
 		"source": r.GetCall().GetSource(), "credential": r.GetCall().GetCredential(), "requestID": r.GetCall().GetRequestId(),
 	}
-	request, omitted := boundMap(r.GetRequest(), maxNoted)
+	request, omitted := boundMap(r.GetRequest(), maxNoteRequestBytes)
 	for field, value := range request {
 		a[requestPrefix+field] = value
 	}

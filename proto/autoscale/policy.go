@@ -71,18 +71,18 @@ func hasStableAddress(s *clusterpb.ServiceSpec) bool {
 // FullCPU returns the CPU usage that counts as 100 % for a task, in billionths of a core.
 func FullCPU(t *clusterpb.TaskSpec) int64 {
 	const oneCore = 1e9
-	return cmp.Or(allotted(t, (*clusterpb.Resources).GetNanoCpus), oneCore)
+	return cmp.Or(sumLimits(t, (*clusterpb.Resources).GetNanoCpus), oneCore)
 }
 
 // FullMemory returns the memory usage that counts as 100 % for a task, in bytes, or 0 if its spec
 // defines none.
 func FullMemory(t *clusterpb.TaskSpec) int64 {
-	return allotted(t, (*clusterpb.Resources).GetMemoryBytes)
+	return sumLimits(t, (*clusterpb.Resources).GetMemoryBytes)
 }
 
-// allotted sums a resource over the main container and all sidecars. It uses each container's limit, or
+// sumLimits sums a resource over the main container and all sidecars. It uses each container's limit, or
 // its reservation if it has no limit. The sum is 0 if the main container has neither.
-func allotted(t *clusterpb.TaskSpec, amount func(*clusterpb.Resources) int64) (sum int64) {
+func sumLimits(t *clusterpb.TaskSpec, amount func(*clusterpb.Resources) int64) (sum int64) {
 	for i, c := range t.GetContainers() {
 		one := pod.NarrowSpec(t, i)
 		if i == 0 || sum > 0 && c.GetRole() == clusterpb.ContainerSpec_ROLE_SIDECAR {

@@ -28,7 +28,7 @@ func TestFullCPU(t *testing.T) {
 	}
 }
 
-func TestOnDemandNeedsAnAddress(t *testing.T) {
+func TestOnDemandRequiresStableAddress(t *testing.T) {
 	in := func(network string) *clusterpb.TaskSpec {
 		return &clusterpb.TaskSpec{Networks: []*clusterpb.AttachmentSpec{{Network: network}}}
 	}

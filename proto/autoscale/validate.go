@@ -38,7 +38,7 @@ func Validate(p *clusterpb.AutoscalePolicy, s *clusterpb.ServiceSpec) error {
 		validateDuration("interval", p.GetInterval(), time.Second),
 		validateDuration("up window", p.GetUpWindow(), 0),
 		validateDuration("down window", p.GetDownWindow(), 0),
-		validateFit(p, s),
+		validateCompatible(p, s),
 	)
 }
 
@@ -52,7 +52,7 @@ func ValidateChange(svc *clusterpb.Service, next *clusterpb.ServiceSpec) error {
 	if spec.Replicas(next) != spec.Replicas(svc.GetSpec()) {
 		return CheckScale(svc)
 	}
-	return validateFit(p, next)
+	return validateCompatible(p, next)
 }
 
 // CheckScale returns FailedPrecondition for an autoscaled service, because the autoscaler's next
@@ -102,7 +102,7 @@ func validateMetric(m *clusterpb.ExternalMetric) error {
 	return cmp.Or(text.CheckLine("autoscale metric", m.GetQuery()), text.CheckLine("autoscale metric server", m.GetServer()))
 }
 
-func validateFit(p *clusterpb.AutoscalePolicy, s *clusterpb.ServiceSpec) error {
+func validateCompatible(p *clusterpb.AutoscalePolicy, s *clusterpb.ServiceSpec) error {
 	switch instead := network.Instead(s.GetTask()); {
 	case p.GetMemoryPercent() > 0 && FullMemory(s.GetTask()) == 0:
 		return invalid("autoscale memory %d%%: service %s needs --limit-memory or --reserve-memory as the base of the percentage", p.GetMemoryPercent(), s.GetName())

@@ -118,7 +118,7 @@ func read(from io.Reader, limit int64, readState func(Manifest, io.Reader) error
 	case snapshot.N == 0:
 		return Manifest{}, invalid("the state in the backup exceeds the limit of %d bytes", limit)
 	case err != nil || !in.intact():
-		return Manifest{}, damaged()
+		return Manifest{}, errCorrupt()
 	case refusal != nil:
 		return Manifest{}, refusal
 	}
@@ -129,7 +129,7 @@ func invalid(format string, args ...any) error {
 	return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(format, args...))
 }
 
-func damaged() error { return invalid("the backup is corrupt or truncated") }
+func errCorrupt() error { return invalid("the backup is corrupt or truncated") }
 
 // source records the first error of a reader, to distinguish I/O errors from corruption.
 type source struct {
@@ -164,14 +164,14 @@ func (c *content) header() (m Manifest, err error) {
 	}
 	v, malformed := strconv.ParseUint(number, 10, 32)
 	if err != nil || malformed != nil || v == 0 {
-		return m, damaged()
+		return m, errCorrupt()
 	}
 	if v > version {
 		return m, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
 			"the backup has archive version %d, but this binary reads only up to version %d: install a newer version of muster", v, version))
 	}
 	if line, err = c.line(); err != nil || json.Unmarshal([]byte(line), &m) != nil {
-		return m, damaged()
+		return m, errCorrupt()
 	}
 	return m, nil
 }

@@ -31,7 +31,7 @@ func archiveOf(t testing.TB, snapshot string) []byte {
 	return b.Bytes()
 }
 
-func TestReadReturnsWhatWasWritten(t *testing.T) {
+func TestArchiveRoundTrip(t *testing.T) {
 	want := strings.Repeat("a state of several windows ", 100_000)
 	archive := archiveOf(t, want)
 	for _, r := range []io.Reader{bytes.NewReader(archive), iotest.OneByteReader(bytes.NewReader(archive)), iotest.DataErrReader(bytes.NewReader(archive))} {
@@ -46,7 +46,7 @@ func TestReadReturnsWhatWasWritten(t *testing.T) {
 	}
 }
 
-func TestAnyDamageIsFound(t *testing.T) {
+func TestCorruptionIsDetected(t *testing.T) {
 	archive := archiveOf(t, "the state")
 	for i := range archive {
 		flipped := slices.Clone(archive)
@@ -59,7 +59,7 @@ func TestAnyDamageIsFound(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestInvalidArchivesAreRejected(t *testing.T) {
 	for in, want := range map[string]string{
 		"":                  "not a backup of a muster cluster",
 		"muster-backup 2\n": "archive version 2, but this binary reads only up to version 1",
@@ -71,7 +71,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-func TestStateIsBounded(t *testing.T) {
+func TestStateSizeLimit(t *testing.T) {
 	archive := archiveOf(t, strings.Repeat("x", 1000))
 	for limit, fits := range map[int64]bool{1000: true, 999: false} {
 		if _, err := read(bytes.NewReader(archive), limit, func(Manifest, io.Reader) error { return nil }); (err == nil) != fits {
@@ -80,9 +80,9 @@ func TestStateIsBounded(t *testing.T) {
 	}
 }
 
-// TestWhoIsBlamed checks error precedence: source errors, then archive corruption, then state
+// TestErrorPrecedence checks error precedence: source errors, then archive corruption, then state
 // errors.
-func TestWhoIsBlamed(t *testing.T) {
+func TestErrorPrecedence(t *testing.T) {
 	archive := archiveOf(t, "the state")
 	lost, refused := errors.New("connection lost"), errors.New("refused")
 	refuse := func(Manifest, io.Reader) error { return refused }

@@ -13,8 +13,8 @@ import (
 const (
 	// The backoff after a failure doubles from firstRetry to longestRetry.
 	firstRetry, longestRetry = 10 * time.Second, 15 * time.Minute
-	// grace is how long a backup may be late, with its retries, before it is overdue.
-	grace = time.Hour
+	// overdueAfter is how long a backup may be late, with its retries, before it is overdue.
+	overdueAfter = time.Hour
 )
 
 // DueAfter returns the first time after t at which a valid spec schedules a backup.
@@ -78,5 +78,5 @@ func Overdue(b *clusterpb.BackupSchedule, now time.Time) bool {
 	if b.GetLastSuccess() == nil {
 		return b.GetFailures() > 0
 	}
-	return now.Sub(DueAfter(b.GetSpec(), b.GetLastSuccess().GetAt().AsTime())) > grace
+	return now.Sub(DueAfter(b.GetSpec(), b.GetLastSuccess().GetAt().AsTime())) > overdueAfter
 }

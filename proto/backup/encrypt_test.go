@@ -48,7 +48,7 @@ func TestParseRecipients(t *testing.T) {
 	}
 }
 
-func TestFailedFileHasNoEnd(t *testing.T) {
+func TestFailedWriteCannotBeDecrypted(t *testing.T) {
 	key := newKey(t)
 	for _, failure := range []error{nil, errors.New("leader lost")} {
 		var file bytes.Buffer

@@ -47,8 +47,8 @@ var kinds = []struct { //nolint:gochecknoglobals // read-only table
 	{Person, callpb.Caller_CALLER_PERSON, "users"},
 }
 
-// setOf returns the set for one proto enum value. It is empty for values from a newer version.
-func setOf(word callpb.Caller) Callers {
+// callersFromProto returns the set for one proto enum value. It is empty for values from a newer version.
+func callersFromProto(word callpb.Caller) Callers {
 	for _, k := range kinds {
 		if k.word == word {
 			return k.set
@@ -57,8 +57,8 @@ func setOf(word callpb.Caller) Callers {
 	return 0
 }
 
-// wordOf returns the proto enum value of a single kind.
-func wordOf(c Callers) callpb.Caller {
+// callerToProto returns the proto enum value of a single kind.
+func callerToProto(c Callers) callpb.Caller {
 	for _, k := range kinds {
 		if k.set == c {
 			return k.word

@@ -78,7 +78,7 @@ func (p Principal) Check(now time.Time) error {
 
 // encode serializes a principal for a forwarded call.
 func (p Principal) encode() (string, error) {
-	m := &callpb.Principal{Kind: wordOf(p.Kind), NodeId: p.NodeID, ClusterId: p.ClusterID, Addr: p.Addr, User: p.User, CredentialId: p.CredentialID}
+	m := &callpb.Principal{Kind: callerToProto(p.Kind), NodeId: p.NodeID, ClusterId: p.ClusterID, Addr: p.Addr, User: p.User, CredentialId: p.CredentialID}
 	if !p.Expires.IsZero() {
 		m.Expires = timestamppb.New(p.Expires)
 	}
@@ -99,7 +99,7 @@ func decode(data string) (Principal, error) {
 	if err := proto.Unmarshal([]byte(data), &m); err != nil {
 		return Principal{}, fmt.Errorf("principal: %w: %w", err, errdefs.ErrInvalidArgument)
 	}
-	p := Principal{Kind: setOf(m.GetKind()), NodeID: m.GetNodeId(), ClusterID: m.GetClusterId(), Addr: m.GetAddr(), User: m.GetUser(), CredentialID: m.GetCredentialId()}
+	p := Principal{Kind: callersFromProto(m.GetKind()), NodeID: m.GetNodeId(), ClusterID: m.GetClusterId(), Addr: m.GetAddr(), User: m.GetUser(), CredentialID: m.GetCredentialId()}
 	if m.GetExpires() != nil {
 		p.Expires = m.GetExpires().AsTime()
 	}

@@ -14,7 +14,7 @@ import (
 	callpb "github.com/muster/muster/proto/call/v1"
 )
 
-func TestPrincipalTravelsWhole(t *testing.T) {
+func TestPrincipalRoundTrip(t *testing.T) {
 	expires := time.Date(2027, 1, 2, 3, 4, 5, 6, time.UTC)
 	for _, p := range []Principal{
 		{Kind: Anonymous},
@@ -27,29 +27,29 @@ func TestPrincipalTravelsWhole(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := Forwarded(arrived(ctx)); err != nil || got != p {
+		if got, err := Forwarded(serverContext(ctx)); err != nil || got != p {
 			t.Errorf("%+v arrived as %+v, %v", p, got, err)
 		}
 	}
 }
 
-// arrived returns the server-side context of a call sent with ctx.
-func arrived(ctx context.Context) context.Context {
+// serverContext returns the server-side context of a call sent with ctx.
+func serverContext(ctx context.Context) context.Context {
 	md, _ := metadata.FromOutgoingContext(ctx)
 	return metadata.NewIncomingContext(ctx, md)
 }
 
-func TestDecodeRefuses(t *testing.T) {
+func TestDecodeRejectsInvalidPrincipals(t *testing.T) {
 	soon := timestamppb.Now()
 	for name, m := range map[string]*callpb.Principal{
-		"nothing":                   {},
-		"no kind":                   {NodeId: "n", ClusterId: "c", Expires: soon},
-		"a kind of later":           {Kind: 99, NodeId: "n", ClusterId: "c", Expires: soon},
-		"root of no node":           {Kind: callpb.Caller_CALLER_LOCAL},
-		"a node without an id":      {Kind: callpb.Caller_CALLER_WORKER, ClusterId: "c", Expires: soon},
-		"a node without a cluster":  {Kind: callpb.Caller_CALLER_WORKER, NodeId: "n", Expires: soon},
-		"a node that never expires": {Kind: callpb.Caller_CALLER_MANAGER, NodeId: "n", ClusterId: "c"},
-		"too long":                  {Kind: callpb.Caller_CALLER_ANONYMOUS, Addr: strings.Repeat("x", 1025)},
+		"empty principal":             {},
+		"no kind":                     {NodeId: "n", ClusterId: "c", Expires: soon},
+		"unknown kind":                {Kind: 99, NodeId: "n", ClusterId: "c", Expires: soon},
+		"local caller without a node": {Kind: callpb.Caller_CALLER_LOCAL},
+		"a node without an id":        {Kind: callpb.Caller_CALLER_WORKER, ClusterId: "c", Expires: soon},
+		"a node without a cluster":    {Kind: callpb.Caller_CALLER_WORKER, NodeId: "n", Expires: soon},
+		"node without an expiry":      {Kind: callpb.Caller_CALLER_MANAGER, NodeId: "n", ClusterId: "c"},
+		"too long":                    {Kind: callpb.Caller_CALLER_ANONYMOUS, Addr: strings.Repeat("x", 1025)},
 	} {
 		data, err := proto.Marshal(m)
 		if err != nil {
@@ -61,9 +61,9 @@ func TestDecodeRefuses(t *testing.T) {
 	}
 }
 
-// TestForwardReplacesClaims checks that the forwarded principal is the authenticated one,
+// TestForwardReplacesForgedPrincipal checks that the forwarded principal is the authenticated one,
 // regardless of the caller's metadata.
-func TestForwardReplacesClaims(t *testing.T) {
+func TestForwardReplacesForgedPrincipal(t *testing.T) {
 	root := Principal{Kind: Local, NodeID: "m1", ClusterID: "c"}
 	claim, err := root.encode()
 	if err != nil {
@@ -75,10 +75,10 @@ func TestForwardReplacesClaims(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := Forwarded(arrived(out)); err != nil || got != w1 {
+	if got, err := Forwarded(serverContext(out)); err != nil || got != w1 {
 		t.Errorf("%+v goes out, %v", got, err)
 	}
-	if RequestID(arrived(out)) != "r1" {
+	if RequestID(serverContext(out)) != "r1" {
 		t.Error("the request id is lost")
 	}
 	if !IsForwarded(in) || IsForwarded(Strip(in)) || RequestID(Strip(in)) != "r1" {
@@ -92,8 +92,8 @@ func TestForwardReplacesClaims(t *testing.T) {
 	}
 }
 
-// TestNobodyFoundOut checks that the caller is anonymous if no server has authenticated it.
-func TestNobodyFoundOut(t *testing.T) {
+// TestCallerDefaultsToAnonymous checks that the caller is anonymous if no server has authenticated it.
+func TestCallerDefaultsToAnonymous(t *testing.T) {
 	if p := From(t.Context()); p != (Principal{Kind: Anonymous}) {
 		t.Errorf("the caller is %+v", p)
 	}
@@ -134,14 +134,14 @@ func TestRequestID(t *testing.T) {
 		ctx  context.Context
 		want string // "" means a generated ID
 	}{
-		"given":    {given("r1"), "r1"},
-		"longest":  {given(strings.Repeat("x", 128)), strings.Repeat("x", 128)},
-		"too long": {given(strings.Repeat("x", 129)), ""},
-		"empty":    {given(""), ""},
-		"no text":  {given("r1\xff"), ""},
-		"none":     {t.Context(), ""},
-		"two":      {given("r1", "r2"), "r1"},
-		"sent":     {arrived(WithRequestID(t.Context(), "r3")), "r3"},
+		"given":                  {given("r1"), "r1"},
+		"longest":                {given(strings.Repeat("x", 128)), strings.Repeat("x", 128)},
+		"too long":               {given(strings.Repeat("x", 129)), ""},
+		"empty":                  {given(""), ""},
+		"invalid UTF-8":          {given("r1\xff"), ""},
+		"none":                   {t.Context(), ""},
+		"two IDs":                {given("r1", "r2"), "r1"},
+		"set with WithRequestID": {serverContext(WithRequestID(t.Context(), "r3")), "r3"},
 	} {
 		got := RequestID(tt.ctx)
 		if tt.want != "" && got != tt.want || tt.want == "" && (got == RequestID(tt.ctx) || len(got) > 128) {

@@ -52,7 +52,7 @@ func TestWithReason(t *testing.T) {
 	}
 }
 
-func TestManualListsTheReasons(t *testing.T) {
+func TestDocsListAllReasons(t *testing.T) {
 	find := func(path, pattern string) (names []string) {
 		content, err := os.ReadFile(path)
 		if err != nil {

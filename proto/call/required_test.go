@@ -16,13 +16,13 @@ func TestCheckRequired(t *testing.T) {
 		request proto.Message
 		want    string
 	}{
-		"whole":               {&controlpb.UpdateNodeRequest{Node: "n1", Spec: &clusterpb.NodeSpec{}}, ""},
-		"nothing is required": {&controlpb.GetClusterRequest{}, ""},
-		"no message":          {&controlpb.UpdateNodeRequest{Node: "n1"}, "UpdateNode: spec is required: invalid argument"},
-		"no text":             {&controlpb.UpdateNodeRequest{Spec: &clusterpb.NodeSpec{}}, "UpdateNode: node is required: invalid argument"},
-		"no word":             {&controlpb.ControlRolloutRequest{Service: "web"}, "ControlRollout: action is required: invalid argument"},
-		"no list":             {&controlpb.ListTasksRequest{}, ""},
-		"an empty element":    {&controlpb.ListTasksRequest{ServiceIds: []string{"s1", ""}}, "ListTasks: one of the service ids is empty: invalid argument"},
+		"complete request":      {&controlpb.UpdateNodeRequest{Node: "n1", Spec: &clusterpb.NodeSpec{}}, ""},
+		"nothing is required":   {&controlpb.GetClusterRequest{}, ""},
+		"missing message field": {&controlpb.UpdateNodeRequest{Node: "n1"}, "UpdateNode: spec is required: invalid argument"},
+		"missing string field":  {&controlpb.UpdateNodeRequest{Spec: &clusterpb.NodeSpec{}}, "UpdateNode: node is required: invalid argument"},
+		"missing enum field":    {&controlpb.ControlRolloutRequest{Service: "web"}, "ControlRollout: action is required: invalid argument"},
+		"empty list":            {&controlpb.ListTasksRequest{}, ""},
+		"empty list element":    {&controlpb.ListTasksRequest{ServiceIds: []string{"s1", ""}}, "ListTasks: one of the service ids is empty: invalid argument"},
 	} {
 		err := call.CheckRequired(tt.request)
 		if tt.want == "" && err != nil || tt.want != "" && (!errdefs.IsInvalidArgument(err) || err.Error() != tt.want) {

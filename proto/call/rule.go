@@ -68,7 +68,7 @@ func ruleOf(method protoreflect.MethodDescriptor) (r Rule, ok bool) {
 	answer, _ := proto.GetExtension(options, callpb.E_Answer).(callpb.Answer)
 	callers, _ := proto.GetExtension(options, callpb.E_Callers).([]callpb.Caller)
 	for _, c := range callers {
-		r.Callers |= setOf(c)
+		r.Callers |= callersFromProto(c)
 	}
 	r.Permission, _ = proto.GetExtension(options, callpb.E_Permission).(string)
 	r.Write = effect == callpb.Effect_EFFECT_WRITE

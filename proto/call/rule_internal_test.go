@@ -10,8 +10,8 @@ import (
 	callpb "github.com/muster/muster/proto/call/v1"
 )
 
-// TestHalfARuleIsNone checks that options missing from a method's proto definition get no defaults.
-func TestHalfARuleIsNone(t *testing.T) {
+// TestIncompleteRuleIsRejected checks that options missing from a method's proto definition get no defaults.
+func TestIncompleteRuleIsRejected(t *testing.T) {
 	read, node, local := callpb.Effect_EFFECT_READ, callpb.Answer_ANSWER_NODE, []callpb.Caller{callpb.Caller_CALLER_LOCAL}
 	tests := map[string]struct {
 		effect  callpb.Effect
@@ -19,12 +19,12 @@ func TestHalfARuleIsNone(t *testing.T) {
 		callers []callpb.Caller
 		ok      bool
 	}{
-		"whole":         {read, node, local, true},
-		"no effect":     {0, node, local, false},
-		"no answer":     {read, 0, local, false},
-		"no callers":    {read, node, nil, false},
-		"newer callers": {read, node, []callpb.Caller{99}, false},
-		"nothing":       {},
+		"complete rule":          {read, node, local, true},
+		"missing effect option":  {0, node, local, false},
+		"missing answer option":  {read, 0, local, false},
+		"missing callers option": {read, node, nil, false},
+		"unknown caller kind":    {read, node, []callpb.Caller{99}, false},
+		"no options":             {},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

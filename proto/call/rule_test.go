@@ -75,7 +75,7 @@ func TestEveryMethodHasARule(t *testing.T) {
 // A worker with read access can see task placement, but nothing that would widen its access: no
 // tokens, secrets, configs, logs or volumes. Streams are excluded because they would outlast the
 // grant.
-func TestWhatReadersMayCall(t *testing.T) {
+func TestMethodsAllowedToReaders(t *testing.T) {
 	var got []string
 	for _, s := range services(t) {
 		for i := range s.Methods().Len() {
@@ -132,7 +132,7 @@ func TestLookup(t *testing.T) {
 	}
 }
 
-func TestCallersHaveNames(t *testing.T) {
+func TestCallersString(t *testing.T) {
 	for set, want := range map[call.Callers]string{
 		0:                             "nobody",
 		call.Local:                    "the local socket",

@@ -70,7 +70,7 @@ func TestModes(t *testing.T) {
 	}
 }
 
-func TestPackRefuses(t *testing.T) {
+func TestPackErrors(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.WriteFile(dir+"/huge", nil, 0o600), os.Truncate(dir+"/huge", 1<<32), syscall.Mkfifo(dir+"/pipe", 0o600))
 	for name, want := range map[string]string{"huge": "larger than the config size limit of 1000 KiB", "pipe": "not a regular file", "missing": "no such file"} {
@@ -87,20 +87,20 @@ func TestHostileArchivesWriteNothing(t *testing.T) {
 		headers []tar.Header
 		want    string
 	}{
-		"empty":          {nil, "not a tar archive"},
-		"no root":        {[]tar.Header{{Name: "a"}}, "first entry"},
-		"root is a link": {[]tar.Header{{Typeflag: tar.TypeSymlink, Name: ".", Linkname: "/"}}, "first entry"},
-		"below a file":   {[]tar.Header{{Name: "."}, {Name: "a"}}, "its parent"},
-		"upwards":        {[]tar.Header{root, {Name: "../a"}}, "relative path"},
-		"absolute":       {[]tar.Header{root, {Name: "/a"}}, "relative path"},
-		"through a link": {[]tar.Header{root, link, {Name: "link/a"}}, "its parent"},
-		"over a link":    {[]tar.Header{root, link, {Typeflag: tar.TypeDir, Name: "link"}}, "twice"},
-		"empty link":     {[]tar.Header{root, {Typeflag: tar.TypeSymlink, Name: "a"}}, "link target"},
-		"hard link":      {[]tar.Header{root, {Typeflag: tar.TypeLink, Name: "a", Linkname: "/etc/shadow"}}, "only regular files"},
-		"device":         {[]tar.Header{root, {Typeflag: tar.TypeBlock, Name: "a"}}, "only regular files"},
-		"long name":      {[]tar.Header{root, {Name: strings.Repeat("a", 256)}}, "a name 255"},
-		"huge":           {[]tar.Header{root, {Name: "a", Size: 1 << 50}}, "larger than the archive"},
-		"cut off":        {[]tar.Header{root, {Name: "a", Size: 1}}, "EOF"},
+		"empty":                        {nil, "not a tar archive"},
+		"no root":                      {[]tar.Header{{Name: "a"}}, "first entry"},
+		"root is a link":               {[]tar.Header{{Typeflag: tar.TypeSymlink, Name: ".", Linkname: "/"}}, "first entry"},
+		"parent is a file":             {[]tar.Header{{Name: "."}, {Name: "a"}}, "its parent"},
+		"path traversal":               {[]tar.Header{root, {Name: "../a"}}, "relative path"},
+		"absolute":                     {[]tar.Header{root, {Name: "/a"}}, "relative path"},
+		"parent is a symlink":          {[]tar.Header{root, link, {Name: "link/a"}}, "its parent"},
+		"directory replaces a symlink": {[]tar.Header{root, link, {Typeflag: tar.TypeDir, Name: "link"}}, "twice"},
+		"empty link":                   {[]tar.Header{root, {Typeflag: tar.TypeSymlink, Name: "a"}}, "link target"},
+		"hard link":                    {[]tar.Header{root, {Typeflag: tar.TypeLink, Name: "a", Linkname: "/etc/shadow"}}, "only regular files"},
+		"device":                       {[]tar.Header{root, {Typeflag: tar.TypeBlock, Name: "a"}}, "only regular files"},
+		"long name":                    {[]tar.Header{root, {Name: strings.Repeat("a", 256)}}, "a name 255"},
+		"size exceeds the archive":     {[]tar.Header{root, {Name: "a", Size: 1 << 50}}, "larger than the archive"},
+		"truncated":                    {[]tar.Header{root, {Name: "a", Size: 1}}, "EOF"},
 	} {
 		var archive bytes.Buffer
 		w := tar.NewWriter(&archive)

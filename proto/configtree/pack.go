@@ -25,7 +25,7 @@ func Pack(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	var out bounded
+	var out limitedBuffer
 	w := tar.NewWriter(&out)
 	err = filepath.WalkDir(root, func(at string, d fs.DirEntry, err error) error { // in lexical order
 		if err != nil {
@@ -93,10 +93,10 @@ func isScript(f *os.File) bool {
 	return string(start[:n]) == "#!"
 }
 
-// bounded is a buffer limited to the maximum size of a config.
-type bounded struct{ buffer bytes.Buffer }
+// limitedBuffer is a buffer limited to the maximum size of a config.
+type limitedBuffer struct{ buffer bytes.Buffer }
 
-func (b *bounded) Write(p []byte) (int, error) {
+func (b *limitedBuffer) Write(p []byte) (int, error) {
 	if b.buffer.Len()+len(p) > file.MaxSize(file.Config) {
 		return 0, ErrTooLarge
 	}

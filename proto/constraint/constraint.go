@@ -207,13 +207,13 @@ func ParseSpread(key string) error {
 // SameArchitecture reports whether two architectures are equal, accepting both Go and uname names.
 func SameArchitecture(a, b string) bool { return architecture(a) == architecture(b) }
 
-// unames returns pairs of an architecture's Go name and its uname(2) name.
-func unames() [][2]string { return [][2]string{{"amd64", "x86_64"}, {"arm64", "aarch64"}} }
+// archAliases returns pairs of an architecture's Go name and its uname(2) name.
+func archAliases() [][2]string { return [][2]string{{"amd64", "x86_64"}, {"arm64", "aarch64"}} }
 
 // Uname returns the uname(2) name of a Go architecture, which is the form that Docker nodes report.
 // An architecture without such an alias is returned unchanged.
 func Uname(arch string) string {
-	for _, pair := range unames() {
+	for _, pair := range archAliases() {
 		if arch == pair[0] {
 			return pair[1]
 		}
@@ -223,7 +223,7 @@ func Uname(arch string) string {
 
 func architecture(s string) string {
 	s = strings.ToLower(s)
-	for _, pair := range unames() {
+	for _, pair := range archAliases() {
 		if s == pair[1] {
 			return pair[0]
 		}

@@ -77,7 +77,7 @@ func TestNodeAddressWithPort(t *testing.T) {
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseErrors(t *testing.T) {
 	for s, want := range map[string]string{
 		"":                       "want KEY==VALUE",
 		"node.id":                "want KEY==VALUE",

@@ -71,19 +71,19 @@ func TestParseToleration(t *testing.T) {
 // and which evict existing tasks.
 func TestTaints(t *testing.T) {
 	for name, tt := range map[string]struct{ node, service, repels, expels string }{
-		"none":                  {},
-		"not tolerated":         {"gpu:no-schedule", "", "gpu:no-schedule", ""},
-		"nor by those there":    {"gpu:no-execute", "", "gpu:no-execute", "gpu:no-execute"},
-		"by its key":            {"gpu=a:no-execute", "gpu", "", ""},
-		"by its value":          {"gpu=a:no-execute", "gpu=a", "", ""},
-		"of another value":      {"gpu=a:no-execute", "gpu=b", "gpu=a:no-execute", "gpu=a:no-execute"},
-		"of another key":        {"gpu:no-execute", "GPU", "gpu:no-execute", "gpu:no-execute"},
-		"of another effect":     {"gpu:no-execute", "gpu:no-schedule", "gpu:no-execute", "gpu:no-execute"},
-		"all":                   {"gpu:no-execute old=1:no-schedule", "*", "", ""},
-		"all of an effect":      {"old=1:no-schedule gpu:no-execute", "*:no-schedule", "gpu:no-execute", "gpu:no-execute"},
-		"one of two":            {"old=1:no-schedule gpu:no-execute", "gpu", "old=1:no-schedule", ""},
-		"two":                   {"old=1:no-schedule gpu:no-execute", "", "old=1:no-schedule gpu:no-execute", "gpu:no-execute"},
-		"tolerating what isn't": {"", "gpu", "", ""},
+		"no taints":                      {},
+		"no-schedule not tolerated":      {"gpu:no-schedule", "", "gpu:no-schedule", ""},
+		"no-execute not tolerated":       {"gpu:no-execute", "", "gpu:no-execute", "gpu:no-execute"},
+		"tolerated by key":               {"gpu=a:no-execute", "gpu", "", ""},
+		"tolerated by key and value":     {"gpu=a:no-execute", "gpu=a", "", ""},
+		"toleration with another value":  {"gpu=a:no-execute", "gpu=b", "gpu=a:no-execute", "gpu=a:no-execute"},
+		"toleration with another key":    {"gpu:no-execute", "GPU", "gpu:no-execute", "gpu:no-execute"},
+		"toleration with another effect": {"gpu:no-execute", "gpu:no-schedule", "gpu:no-execute", "gpu:no-execute"},
+		"wildcard toleration":            {"gpu:no-execute old=1:no-schedule", "*", "", ""},
+		"wildcard for one effect":        {"old=1:no-schedule gpu:no-execute", "*:no-schedule", "gpu:no-execute", "gpu:no-execute"},
+		"one of two taints tolerated":    {"old=1:no-schedule gpu:no-execute", "gpu", "old=1:no-schedule", ""},
+		"neither taint tolerated":        {"old=1:no-schedule gpu:no-execute", "", "old=1:no-schedule gpu:no-execute", "gpu:no-execute"},
+		"toleration without a taint":     {"", "gpu", "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			taints := Taints(&clusterpb.Node{Spec: &clusterpb.NodeSpec{Taints: strings.Fields(tt.node)}})

@@ -34,7 +34,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-func TestParseRefusesWithoutTellingWhat(t *testing.T) {
+func TestParseErrorsDoNotLeakInput(t *testing.T) {
 	for _, text := range []string{"?", "s3cret", base64.URLEncoding.EncodeToString([]byte("user:s3cret")), base64.URLEncoding.EncodeToString([]byte(`{"password":["s3cret"]}`))} {
 		l, err := credential.Parse(text)
 		if !errdefs.IsInvalidArgument(err) || l != (credential.Login{}) {
@@ -46,20 +46,20 @@ func TestParseRefusesWithoutTellingWhat(t *testing.T) {
 	}
 }
 
-// TestFor checks that a login is sent only to its own registry.
-func TestFor(t *testing.T) {
+// TestLoginIsSentOnlyToItsRegistry checks that a login is sent only to its own registry.
+func TestLoginIsSentOnlyToItsRegistry(t *testing.T) {
 	tests := map[string]struct {
 		registry, host, server string
 		want                   bool
 	}{
-		"the registry":            {"r.example.com:5000", "r.example.com:5000", "", true},
-		"another port":            {"r.example.com:5000", "r.example.com", "", false},
-		"a mirror":                {"docker.io", "mirror.example.com", "docker.io", false},
-		"Docker Hub":              {"docker.io", "registry-1.docker.io", "docker.io", true},
-		"not Docker Hub":          {"r.example.com", "registry-1.docker.io", "r.example.com", false},
-		"what the login says":     {"docker.io", "mirror.example.com", "mirror.example.com", true},
-		"a login of another":      {"r.example.com", "evil.example.com", "r.example.com", false},
-		"nothing is said of whom": {"r.example.com", "", "", false},
+		"same registry":                   {"r.example.com:5000", "r.example.com:5000", "", true},
+		"another port":                    {"r.example.com:5000", "r.example.com", "", false},
+		"a mirror":                        {"docker.io", "mirror.example.com", "docker.io", false},
+		"Docker Hub":                      {"docker.io", "registry-1.docker.io", "docker.io", true},
+		"Docker Hub for another registry": {"r.example.com", "registry-1.docker.io", "r.example.com", false},
+		"host is the login's server":      {"docker.io", "mirror.example.com", "mirror.example.com", true},
+		"unrelated host":                  {"r.example.com", "evil.example.com", "r.example.com", false},
+		"empty host and server":           {"r.example.com", "", "", false},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

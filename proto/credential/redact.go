@@ -14,7 +14,7 @@ import (
 // Redact returns m without the fields marked debug_redact, at any depth. It returns m itself if no
 // such field is set. It never modifies m, because state objects are shared.
 func Redact[M proto.Message](m M) M {
-	if !m.ProtoReflect().IsValid() || !visit(m.ProtoReflect(), found) {
+	if !m.ProtoReflect().IsValid() || !visit(m.ProtoReflect(), stopAtFirst) {
 		return m
 	}
 	clone := proto.CloneOf(m)
@@ -22,8 +22,8 @@ func Redact[M proto.Message](m M) M {
 	return clone
 }
 
-// found is a callback for visit that stops at the first secret.
-func found(protoreflect.Message, protoreflect.FieldDescriptor) (stop bool) { return true }
+// stopAtFirst is a callback for visit that stops at the first secret.
+func stopAtFirst(protoreflect.Message, protoreflect.FieldDescriptor) (stop bool) { return true }
 
 // clearField is a callback for visit that clears each secret.
 func clearField(m protoreflect.Message, f protoreflect.FieldDescriptor) (stop bool) {
@@ -33,7 +33,7 @@ func clearField(m protoreflect.Message, f protoreflect.FieldDescriptor) (stop bo
 
 // visit calls the callback for every secret field that is set in m, and stops when it returns true.
 func visit(m protoreflect.Message, do func(protoreflect.Message, protoreflect.FieldDescriptor) bool) (stopped bool) {
-	for _, f := range waysFrom(m.Descriptor()) {
+	for _, f := range secretFields(m.Descriptor()) {
 		switch {
 		case !m.Has(f):
 		case IsSecret(f):
@@ -63,12 +63,12 @@ func IsSecret(f protoreflect.FieldDescriptor) bool {
 	return ok && options.GetDebugRedact()
 }
 
-// ways caches, by message type, the fields that are or can contain secrets. Most messages have
+// secretFieldCache caches, by message type, the fields that are or can contain secrets. Most messages have
 // none, and a list may have 100,000 messages.
-var ways sync.Map //nolint:gochecknoglobals // cache that depends only on the message types
+var secretFieldCache sync.Map //nolint:gochecknoglobals // cache that depends only on the message types
 
-func waysFrom(d protoreflect.MessageDescriptor) []protoreflect.FieldDescriptor {
-	if known, ok := ways.Load(d); ok {
+func secretFields(d protoreflect.MessageDescriptor) []protoreflect.FieldDescriptor {
+	if known, ok := secretFieldCache.Load(d); ok {
 		return known.([]protoreflect.FieldDescriptor) //nolint:forcetypeassert // only this type is stored
 	}
 	var list []protoreflect.FieldDescriptor
@@ -77,7 +77,7 @@ func waysFrom(d protoreflect.MessageDescriptor) []protoreflect.FieldDescriptor {
 			list = append(list, f)
 		}
 	}
-	ways.Store(d, list)
+	secretFieldCache.Store(d, list)
 	return list
 }
 

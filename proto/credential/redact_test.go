@@ -16,13 +16,13 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// telling matches field names that suggest sensitive data.
-var telling = regexp.MustCompile(`(auth|secret|passw|token|credential|private|_keys?$)`)
+// sensitiveName matches field names that suggest sensitive data.
+var sensitiveName = regexp.MustCompile(`(auth|secret|passw|token|credential|private|_keys?$)`)
 
-// meant matches the fields that have such names but are safe to show: join tokens in the calls that exist
-// to return them, page tokens, a node's WireGuard public key, and the name of a secret in a backup
+// safeFields matches the fields that have such names but are safe to show: join tokens in the calls that
+// exist to return them, page tokens, a node's WireGuard public key, and the name of a secret in a backup
 // schedule.
-var meant = regexp.MustCompile(`^control\.v1\.(\w*JoinToken\w*\.\w*token\w*|List\w*\.(next_)?page_token)$|^cluster\.v1\.(NodeDescription\.wireguard_key|BackupSpec\.s3_secret)$`)
+var safeFields = regexp.MustCompile(`^control\.v1\.(\w*JoinToken\w*\.\w*token\w*|List\w*\.(next_)?page_token)$|^cluster\.v1\.(NodeDescription\.wireguard_key|BackupSpec\.s3_secret)$`)
 
 // TestEverySecretIsMarked fails if a field of an object or of a control API response is named like
 // a secret but is not redacted.
@@ -34,7 +34,7 @@ func TestEverySecretIsMarked(t *testing.T) {
 			return
 		}
 		holdsText := f.Kind() == protoreflect.StringKind || f.Kind() == protoreflect.BytesKind
-		if !holdsText || !telling.MatchString(string(f.Name())) || meant.MatchString(name) {
+		if !holdsText || !sensitiveName.MatchString(string(f.Name())) || safeFields.MatchString(name) {
 			return
 		}
 		checked++
@@ -94,11 +94,11 @@ func TestRedact(t *testing.T) {
 	}
 }
 
-func TestRedactNothing(t *testing.T) {
+func TestRedactWithoutSecretsDoesNotCopy(t *testing.T) {
 	for name, m := range map[string]proto.Message{
-		"no secret is set":  &clusterpb.Service{Id: "s", Spec: &clusterpb.ServiceSpec{Name: "web"}},
-		"it can hold none":  &clusterpb.Node{Id: "n"},
-		"there is no value": (*clusterpb.Service)(nil),
+		"no secret is set":           &clusterpb.Service{Id: "s", Spec: &clusterpb.ServiceSpec{Name: "web"}},
+		"type without secret fields": &clusterpb.Node{Id: "n"},
+		"nil message":                (*clusterpb.Service)(nil),
 	} {
 		if got := credential.Redact(m); got != m {
 			t.Errorf("%s: Redact returned a copy, want the same message", name)
@@ -106,7 +106,7 @@ func TestRedactNothing(t *testing.T) {
 	}
 }
 
-func TestKeep(t *testing.T) {
+func TestKeepRegistryAuth(t *testing.T) {
 	with := func(image, auth string) *clusterpb.ServiceSpec {
 		return &clusterpb.ServiceSpec{Task: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: image, RegistryAuth: auth}}}}
 	}
@@ -117,7 +117,7 @@ func TestKeep(t *testing.T) {
 		"read and written back": {with("r.example.com/a", ""), with("r.example.com/a", "old"), "old"},
 		"a new login":           {with("r.example.com/a", "new"), with("r.example.com/a", "old"), "new"},
 		"another image":         {with("evil.example.com/a", ""), with("r.example.com/a", "old"), ""},
-		"none before":           {with("r.example.com/a", ""), with("r.example.com/a", ""), ""},
+		"no previous login":     {with("r.example.com/a", ""), with("r.example.com/a", ""), ""},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

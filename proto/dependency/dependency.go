@@ -45,7 +45,7 @@ func firstUnmet(list []*clusterpb.Dependency, c Cluster) string {
 	for _, d := range list {
 		if svc, ok := c.ServiceByName(d.GetService()); !ok || !isMet(d, svc, c) {
 			why := fmt.Sprintf("waiting for %s to be %s", d.GetService(), condition(d))
-			if o := obstacle(d, svc, c); o != "" {
+			if o := whyUnmeetable(d, svc, c); o != "" {
 				why += ": " + o
 			}
 			return why
@@ -90,9 +90,9 @@ func hasNoReplicas(svc *clusterpb.Service) bool {
 	return mode != nil && mode.GetReplicas() == 0
 }
 
-// obstacle returns the reason why a dependency on svc cannot be met by waiting, or "". svc is nil
+// whyUnmeetable returns the reason why a dependency on svc cannot be met by waiting, or "". svc is nil
 // if the service does not exist.
-func obstacle(d *clusterpb.Dependency, svc *clusterpb.Service, c Cluster) string {
+func whyUnmeetable(d *clusterpb.Dependency, svc *clusterpb.Service, c Cluster) string {
 	switch run := job.Current(svc.GetJob()); {
 	case svc == nil:
 		return "there is no such service"
@@ -121,7 +121,7 @@ func Warnings(s *clusterpb.ServiceSpec, c Cluster) (warnings []string) {
 		if !ok {
 			continue
 		}
-		switch why := obstacle(d, svc, c); {
+		switch why := whyUnmeetable(d, svc, c); {
 		case why != "" && !isMet(d, svc, c):
 			warnings = append(warnings, fmt.Sprintf("service %s depends on %s, which cannot be met: %s; new replicas and updates wait until that changes",
 				s.GetName(), Text(d), why))

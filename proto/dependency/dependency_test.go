@@ -11,20 +11,20 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// single is a cluster of one service with one task on one node.
-type single struct {
+// fakeCluster is a cluster of one service with one task on one node.
+type fakeCluster struct {
 	svc  *clusterpb.Service
 	task *clusterpb.Task
 	node *clusterpb.Node
 }
 
-func (c single) ServiceByName(string) (*clusterpb.Service, bool) { return c.svc, true }
+func (c fakeCluster) ServiceByName(string) (*clusterpb.Service, bool) { return c.svc, true }
 
-func (c single) TasksOf(string) iter.Seq[*clusterpb.Task] {
+func (c fakeCluster) TasksOf(string) iter.Seq[*clusterpb.Task] {
 	return slices.Values([]*clusterpb.Task{c.task})
 }
 
-func (c single) Node(string) (*clusterpb.Node, bool) { return c.node, true }
+func (c fakeCluster) Node(string) (*clusterpb.Node, bool) { return c.node, true }
 
 func TestUnmet(t *testing.T) {
 	const up, down = clusterpb.NodeStatus_STATE_READY, clusterpb.NodeStatus_STATE_DOWN
@@ -35,17 +35,17 @@ func TestUnmet(t *testing.T) {
 		run               clusterpb.JobRun_State
 		met               string
 	}{
-		"preparing":             {lifecycle.Running, lifecycle.Preparing, 0, up, 0, ""},
-		"at its init container": {lifecycle.Running, lifecycle.Starting, 0, up, 0, ""},
-		"not yet healthy":       {lifecycle.Running, lifecycle.Starting, 7, up, 0, "started"},
-		"running":               {lifecycle.Running, lifecycle.Running, 7, up, 0, "started healthy"},
-		"asked to stop":         {lifecycle.Shutdown, lifecycle.Running, 7, up, 0, ""},
-		"on a lost node":        {lifecycle.Running, lifecycle.Running, 7, down, 0, ""},
-		"partly completed":      {lifecycle.Complete, lifecycle.Complete, 0, up, job.Running, ""},
-		"failed":                {lifecycle.Running, lifecycle.Failed, 0, up, job.Failed, ""},
-		"completed":             {lifecycle.Complete, lifecycle.Complete, 0, up, job.Completed, "started healthy completed"},
+		"preparing":              {lifecycle.Running, lifecycle.Preparing, 0, up, 0, ""},
+		"init container running": {lifecycle.Running, lifecycle.Starting, 0, up, 0, ""},
+		"not yet healthy":        {lifecycle.Running, lifecycle.Starting, 7, up, 0, "started"},
+		"running":                {lifecycle.Running, lifecycle.Running, 7, up, 0, "started healthy"},
+		"stop requested":         {lifecycle.Shutdown, lifecycle.Running, 7, up, 0, ""},
+		"on a lost node":         {lifecycle.Running, lifecycle.Running, 7, down, 0, ""},
+		"partly completed":       {lifecycle.Complete, lifecycle.Complete, 0, up, job.Running, ""},
+		"failed":                 {lifecycle.Running, lifecycle.Failed, 0, up, job.Failed, ""},
+		"completed":              {lifecycle.Complete, lifecycle.Complete, 0, up, job.Completed, "started healthy completed"},
 	} {
-		c := single{
+		c := fakeCluster{
 			&clusterpb.Service{Job: &clusterpb.JobStatus{Runs: []*clusterpb.JobRun{{State: job.Completed}, {State: tt.run}}}},
 			&clusterpb.Task{Desired: tt.desired, Status: &clusterpb.TaskStatus{State: tt.observed, Containers: []*clusterpb.ContainerStatus{{Pid: tt.pid}}}},
 			&clusterpb.Node{Status: &clusterpb.NodeStatus{State: tt.node}},

@@ -89,7 +89,7 @@ func TestBound(t *testing.T) {
 	}
 }
 
-func TestAttributesCannotPoseAsFields(t *testing.T) {
+func TestAttributesCannotOverrideFields(t *testing.T) {
 	got := event.Details(&eventspb.Event{By: "node/w1", Attributes: map[string]string{"by": "root", "node.name": "w2", "path": "/"}})
 	if want := map[string]string{"by": "node/w1", "path": "/"}; !maps.Equal(got, want) {
 		t.Errorf("details %v, want %v", got, want)

@@ -49,7 +49,7 @@ func ParseFilter(terms []string) (Filter, error) {
 		if key == "type" && value == container {
 			value = Task
 		}
-		if rule := brokenRule(key, value); rule != "" {
+		if rule := filterTermProblem(key, value); rule != "" {
 			return Filter{}, fmt.Errorf("filter %s: %s: %w", text.Quote(term), rule, errdefs.ErrInvalidArgument)
 		}
 		f.values[key] = append(f.values[key], value)
@@ -57,7 +57,7 @@ func ParseFilter(terms []string) (Filter, error) {
 	return f, nil
 }
 
-func brokenRule(key, value string) string {
+func filterTermProblem(key, value string) string {
 	switch {
 	case value == "" || !slices.Contains(FilterKeys(), key):
 		return "must be KEY=VALUE with one of the keys " + strings.Join(FilterKeys(), ", ")
@@ -96,9 +96,9 @@ func matches(e *eventspb.Event, key, want string) bool {
 	case "type":
 		return e.GetType() == want
 	case "event":
-		return begins(e.GetAction(), want, ":")
+		return hasSegmentPrefix(e.GetAction(), want, ":")
 	case "by":
-		return begins(e.GetBy(), want, "@/")
+		return hasSegmentPrefix(e.GetBy(), want, "@/")
 	case "scope":
 		return true
 	case "label":
@@ -108,7 +108,7 @@ func matches(e *eventspb.Event, key, want string) bool {
 		if e.GetType() == Image {
 			name = e.GetName()
 		}
-		return begins(name, want, ":@")
+		return hasSegmentPrefix(name, want, ":@")
 	case Service:
 		return Names(want, e.GetServiceId(), e.GetServiceName())
 	case Stack:
@@ -127,8 +127,8 @@ func Names(want, objectID, name string) bool {
 	return want == name || want == objectID || objectID != name && len(want) >= minPrefix && strings.HasPrefix(objectID, want)
 }
 
-// begins reports whether s is want, or want followed by one of the separators.
-func begins(s, want, separators string) bool {
+// hasSegmentPrefix reports whether s is want, or want followed by one of the separators.
+func hasSegmentPrefix(s, want, separators string) bool {
 	rest, ok := strings.CutPrefix(s, want)
 	return ok && (rest == "" || strings.IndexByte(separators, rest[0]) >= 0)
 }

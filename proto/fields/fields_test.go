@@ -49,14 +49,14 @@ func TestDiff(t *testing.T) {
 
 func TestMerge(t *testing.T) {
 	for name, tt := range map[string]struct{ base, live, want, merged string }{
-		"other fields":   {``, `priority:1`, `name:"a"`, `name:"a" priority:1`},
-		"the same field": {`priority:1`, `priority:2`, `priority:3`, `priority:2`},
-		"cleared":        {`update{canary:1}`, ``, `update{canary:1}`, ``},
-		"scaled to zero": {`replicated{replicas:1}`, `replicated{}`, `replicated{replicas:1}`, `replicated{}`},
-		"another choice": {`replicated{}`, `global{}`, `replicated{replicas:1}`, `global{}`},
-		"a map":          {`labels{key:"a"}`, `labels{key:"b"}`, `labels{key:"a"} labels{key:"c"}`, `labels{key:"b"} labels{key:"c"}`},
-		"a named list":   {container(`env:"A=1"`), container(`env:["A=1","B=1"]`), container(`env:"C=1"`), container(`env:["C=1","B=1"]`)},
-		"a plain list":   {container(`args:"a"`), container(`args:["a","b"]`), container(`args:"c"`), container(`args:["a","b"]`)},
+		"different fields changed": {``, `priority:1`, `name:"a"`, `name:"a" priority:1`},
+		"same field changed":       {`priority:1`, `priority:2`, `priority:3`, `priority:2`},
+		"cleared":                  {`update{canary:1}`, ``, `update{canary:1}`, ``},
+		"scaled to zero":           {`replicated{replicas:1}`, `replicated{}`, `replicated{replicas:1}`, `replicated{}`},
+		"different oneof variant":  {`replicated{}`, `global{}`, `replicated{replicas:1}`, `global{}`},
+		"a map":                    {`labels{key:"a"}`, `labels{key:"b"}`, `labels{key:"a"} labels{key:"c"}`, `labels{key:"b"} labels{key:"c"}`},
+		"list with named elements": {container(`env:"A=1"`), container(`env:["A=1","B=1"]`), container(`env:"C=1"`), container(`env:["C=1","B=1"]`)},
+		"a plain list":             {container(`args:"a"`), container(`args:["a","b"]`), container(`args:"c"`), container(`args:["a","b"]`)},
 	} {
 		want := parse(t, tt.want)
 		if got := Merge(parse(t, tt.base), parse(t, tt.live), want); !proto.Equal(got, parse(t, tt.merged)) || !proto.Equal(want, parse(t, tt.want)) {

@@ -36,27 +36,27 @@ func TestParse(t *testing.T) {
 			name: "docker.io/library/nginx@" + content, exact: "docker.io/library/nginx@" + content,
 			full: "docker.io/library/nginx@" + content, familiar: "nginx@" + content, brief: "nginx@" + content, short: "nginx",
 		},
-		"with both": {
+		"with tag and digest": {
 			written: "nginx:1.29@" + content, registry: "docker.io", pinned: true,
 			name: "docker.io/library/nginx:1.29", exact: "docker.io/library/nginx@" + content,
 			full: "docker.io/library/nginx:1.29@" + content, familiar: "nginx:1.29@" + content, brief: "nginx:1.29", short: "nginx",
 		},
-		"of a user": {
+		"user repository": {
 			written: "ann/web:2", registry: "docker.io",
 			name: "docker.io/ann/web:2", exact: "docker.io/ann/web:2",
 			full: "docker.io/ann/web:2", familiar: "ann/web:2", brief: "ann/web:2", short: "ann/web",
 		},
-		"in full": {
+		"fully qualified": {
 			written: "docker.io/library/nginx:1.29", registry: "docker.io",
 			name: "docker.io/library/nginx:1.29", exact: "docker.io/library/nginx:1.29",
 			full: "docker.io/library/nginx:1.29", familiar: "nginx:1.29", brief: "nginx:1.29", short: "nginx",
 		},
-		"by Docker Hub's old name": {
+		"legacy Docker Hub host": {
 			written: "index.docker.io/nginx", registry: "docker.io",
 			name: "docker.io/library/nginx:latest", exact: "docker.io/library/nginx:latest",
 			full: "docker.io/library/nginx", familiar: "nginx", brief: "nginx", short: "nginx",
 		},
-		"of a registry with a port": {
+		"registry with a port": {
 			written: "localhost:5000/team/web", registry: "localhost:5000",
 			name: "localhost:5000/team/web:latest", exact: "localhost:5000/team/web:latest",
 			full: "localhost:5000/team/web", familiar: "localhost:5000/team/web", brief: "localhost:5000/team/web", short: "localhost:5000/team/web",
@@ -69,14 +69,14 @@ func TestParse(t *testing.T) {
 				t.Fatal(err)
 			}
 			for what, is := range map[string][2]string{
-				"registry":      {r.Registry(), tt.registry},
-				"name":          {r.Name(), tt.name},
-				"exact":         {r.Exact(), tt.exact},
-				"full":          {r.String(), tt.full},
-				"familiar":      {r.Familiar(), tt.familiar},
-				"familiar name": {r.FamiliarName(), tt.short},
-				"in short":      {image.Familiar(tt.written), tt.familiar},
-				"brief":         {image.Brief(tt.written), tt.brief},
+				"registry":          {r.Registry(), tt.registry},
+				"name":              {r.Name(), tt.name},
+				"exact":             {r.Exact(), tt.exact},
+				"full":              {r.String(), tt.full},
+				"familiar":          {r.Familiar(), tt.familiar},
+				"familiar name":     {r.FamiliarName(), tt.short},
+				"Familiar function": {image.Familiar(tt.written), tt.familiar},
+				"brief":             {image.Brief(tt.written), tt.brief},
 			} {
 				if is[0] != is[1] {
 					t.Errorf("%s: %q, want %q", what, is[0], is[1])
@@ -89,7 +89,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseErrors(t *testing.T) {
 	for _, s := range []string{
 		"", "NGINX", "nginx:", "nginx:::", "nginx@sha256:1", "nginx@" + content[:20], "a b", "/nginx",
 		strings.TrimPrefix(content, "sha256:"), // an image ID is not a name
@@ -106,10 +106,10 @@ func TestParseRefuses(t *testing.T) {
 
 func TestPin(t *testing.T) {
 	tests := map[string]struct{ written, want string }{
-		"a name":        {"nginx", "nginx:latest@" + content},
-		"with a tag":    {"nginx:1.29", "nginx:1.29@" + content},
-		"pinned before": {"nginx:1.29@" + other, "nginx:1.29@" + content},
-		"digest alone":  {"nginx@" + other, "nginx@" + content},
+		"a name":               {"nginx", "nginx:latest@" + content},
+		"with a tag":           {"nginx:1.29", "nginx:1.29@" + content},
+		"already pinned":       {"nginx:1.29@" + other, "nginx:1.29@" + content},
+		"digest without a tag": {"nginx@" + other, "nginx@" + content},
 	}
 	for what, tt := range tests {
 		t.Run(what, func(t *testing.T) {

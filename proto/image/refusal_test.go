@@ -19,23 +19,23 @@ func TestRefusal(t *testing.T) {
 		want    string
 		kind    func(error) bool
 	}{
-		"not there": {
+		"not found": {
 			image.Refusal{Err: fmt.Errorf("r.example.com/a: %w", errdefs.ErrNotFound)},
 			"does not have it; check the name", errdefs.IsNotFound,
 		},
-		"no login": {
+		"login required": {
 			image.Refusal{Err: errors.New("pull access denied: authorization failed"), Unauthorized: true},
 			"does not have it or requires a login; check the name, send this client's credentials with --with-registry-auth", errdefs.IsPermissionDenied,
 		},
-		"no login, by kind": {
+		"unauthenticated error kind": {
 			image.Refusal{Err: errdefs.ErrUnauthenticated},
 			"does not have it or requires a login; check the name, send this client's credentials with --with-registry-auth", errdefs.IsPermissionDenied,
 		},
-		"another login": {
+		"credentials rejected": {
 			image.Refusal{Err: status, StatusCode: 403},
 			"rejected the credentials sent with --with-registry-auth (403 Forbidden); log in again", errdefs.IsPermissionDenied,
 		},
-		"a fault of its own": {
+		"registry server error": {
 			image.Refusal{Err: errors.New("unexpected status: 502 Bad Gateway"), StatusCode: 502},
 			"cannot be queried: unexpected status: 502 Bad Gateway; try again later", errdefs.IsUnavailable,
 		},
@@ -43,23 +43,23 @@ func TestRefusal(t *testing.T) {
 			image.Refusal{Err: &url.Error{Op: "Head", URL: "https://r.example.com", Err: errors.New("http: server gave HTTP response to HTTPS client")}},
 			`uses HTTP, not HTTPS; to allow that, set server = "http://…" in its hosts.toml, see --registry-dir of the daemon`, errdefs.IsUnavailable,
 		},
-		"nobody there": {
+		"unknown host": {
 			image.Refusal{Err: fmt.Errorf("resolve: %w", &url.Error{Op: "Head", URL: "https://r.example.com", Err: errors.New("dial tcp: no such host")})},
 			"cannot be reached: dial tcp: no such host; check the name and the nodes' connectivity (DNS, firewall, proxy)", errdefs.IsUnavailable,
 		},
-		"no answer": {
+		"timeout": {
 			image.Refusal{Err: fmt.Errorf("resolve: %w", image.NoAnswer(10*time.Second))},
 			"cannot be reached: resolve: no response within 10s; check the name and the nodes' connectivity (DNS, firewall, proxy)", errdefs.IsUnavailable,
 		},
-		"asked too often": {
+		"rate limited": {
 			image.Refusal{Err: errors.New("unexpected status: 429 Too Many Requests"), StatusCode: 429},
 			"cannot be queried: unexpected status: 429 Too Many Requests; try again later", errdefs.IsUnavailable,
 		},
-		"no such kind of thing": {
+		"method not allowed": {
 			image.Refusal{Err: errors.New("unexpected status: 405 Method Not Allowed"), StatusCode: 405},
 			"cannot be queried: unexpected status: 405 Method Not Allowed; check the name", errdefs.IsUnavailable,
 		},
-		"an answer that is none": {
+		"invalid response": {
 			image.Refusal{Err: errors.New("registry sent content a for b")}, "cannot be queried: registry sent content a for b; try again later", errdefs.IsUnavailable,
 		},
 	}

@@ -14,14 +14,14 @@ func TestAdvances(t *testing.T) {
 		current, next clusterpb.TaskState
 		want          bool
 	}{
-		"forward":                     {Preparing, Running, true},
-		"same state, new details":     {Running, Running, true},
-		"backward":                    {Running, Starting, false},
-		"a stopped task stays":        {Failed, Running, false},
-		"even for a later end":        {Shutdown, Failed, false},
-		"remove is never observed":    {Running, Remove, false},
-		"an empty report is nothing":  {New, clusterpb.TaskState_TASK_STATE_UNSPECIFIED, false},
-		"rejected before it was ever": {Assigned, Rejected, true},
+		"forward":                  {Preparing, Running, true},
+		"same state, new details":  {Running, Running, true},
+		"backward":                 {Running, Starting, false},
+		"terminal to running":      {Failed, Running, false},
+		"terminal to terminal":     {Shutdown, Failed, false},
+		"remove is never observed": {Running, Remove, false},
+		"unspecified state":        {New, clusterpb.TaskState_TASK_STATE_UNSPECIFIED, false},
+		"rejected before starting": {Assigned, Rejected, true},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -32,7 +32,7 @@ func TestAdvances(t *testing.T) {
 	}
 }
 
-func TestNamesParse(t *testing.T) {
+func TestStateNamesRoundTrip(t *testing.T) {
 	for v := range clusterpb.TaskState_name {
 		s := clusterpb.TaskState(v)
 		if s == clusterpb.TaskState_TASK_STATE_UNSPECIFIED {
@@ -52,12 +52,12 @@ func TestWantedAndServing(t *testing.T) {
 		desired, observed clusterpb.TaskState
 		wanted, serving   bool
 	}{
-		"running":         {Running, Running, true, true},
-		"starting":        {Running, Starting, true, false},
-		"held":            {Ready, Ready, true, false},
-		"draining":        {Shutdown, Running, false, false},
-		"failed":          {Running, Failed, false, false},
-		"held yet run on": {Ready, Running, true, false},
+		"running":                         {Running, Running, true, true},
+		"starting":                        {Running, Starting, true, false},
+		"desired ready, observed ready":   {Ready, Ready, true, false},
+		"draining":                        {Shutdown, Running, false, false},
+		"failed":                          {Running, Failed, false, false},
+		"desired ready, observed running": {Ready, Running, true, false},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -40,7 +40,7 @@ func TestAddresses(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestInvalidOptionsAreRejected(t *testing.T) {
 	for in, want := range map[string]string{
 		"journald syslog-facility=1":                         `"syslog-facility": the driver journald supports env, env-regex,`,
 		"local mode=blocking":                                "use non-blocking",

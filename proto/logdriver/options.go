@@ -37,7 +37,7 @@ func (c *Config) options() map[string]option {
 		"env":             into(&c.Env.names, parseList),
 		"env-regex":       into(&c.Env.pattern, regexp.Compile),
 		"max-buffer-size": checkBufferSize,
-		"mode":            neverBlocks("non-blocking"),
+		"mode":            fixedOption("non-blocking"),
 	}
 	switch c.Name {
 	case None:
@@ -51,7 +51,7 @@ func (c *Config) options() map[string]option {
 		c.addTLSOptions(all)
 	case Fluentd:
 		all["fluentd-address"] = into(&c.Address, parseFluentdAddress)
-		all["fluentd-async"] = neverBlocks("true")
+		all["fluentd-async"] = fixedOption("true")
 		all["fluentd-request-ack"] = into(&c.RequestAck, parseBool)
 		all["fluentd-sub-second-precision"] = into(&c.SubSecond, parseBool)
 		all["fluentd-retry-wait"] = into(&c.RetryWait, parseDuration)
@@ -81,9 +81,9 @@ func into[T any](field *T, parse func(string) (T, error)) option {
 	}
 }
 
-// neverBlocks returns an option for a Docker setting that muster cannot change. It accepts only the value
+// fixedOption returns an option for a Docker setting that muster cannot change. It accepts only the value
 // that matches muster's behavior.
-func neverBlocks(only string) option {
+func fixedOption(only string) option {
 	return func(s string) error {
 		if s != only {
 			return fmt.Errorf("use %s; no log driver ever blocks a task", only)

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// room is how many bytes of lines a source may have buffered before it blocks.
-	room = 128 << 10
+	// maxBufferedBytes is how many bytes of lines a source may have buffered before it blocks.
+	maxBufferedBytes = 128 << 10
 	// batch is the approximate size in bytes of the lines that one Take returns.
 	batch = 64 << 10
 	// overhead is the size counted for each line in addition to its data.
@@ -109,7 +109,7 @@ func (s *Source) Put(ctx context.Context, messages ...*logspb.LogMessage) error 
 func (s *Source) add(messages []*logspb.LogMessage, now time.Time) bool {
 	s.merge.mu.Lock()
 	defer s.merge.mu.Unlock()
-	if s.ended || s.size >= room {
+	if s.ended || s.size >= maxBufferedBytes {
 		return false
 	}
 	for _, m := range messages {
@@ -237,7 +237,7 @@ func (s *Source) pop(now time.Time) *logspb.LogMessage {
 	if len(s.lines) == 0 {
 		s.empty = now
 	}
-	if s.size < room/2 { // waking the source for every line would cost more than the line
+	if s.size < maxBufferedBytes/2 { // waking the source for every line would cost more than the line
 		s.space.Notify()
 	}
 	return m

@@ -14,17 +14,17 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// play calls f with a merge of two sources. The clock is one hour past the test's base time.
-func play(t *testing.T, window time.Duration, f func(*scene)) {
+// runScenario calls f with a merge of two sources. The clock is one hour past the test's base time.
+func runScenario(t *testing.T, window time.Duration, f func(*scenario)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		s := &scene{t: t, Merge: New(window), zero: time.Now().Add(-time.Hour)}
+		s := &scenario{t: t, Merge: New(window), zero: time.Now().Add(-time.Hour)}
 		s.a, s.b = s.Join(), s.Join()
 		f(s)
 	})
 }
 
-type scene struct {
+type scenario struct {
 	t *testing.T
 	*Merge
 	a, b *Source
@@ -32,7 +32,7 @@ type scene struct {
 }
 
 // put adds lines to a source, with timestamps at the given offsets from the base time.
-func (s *scene) put(to *Source, at ...time.Duration) {
+func (s *scenario) put(to *Source, at ...time.Duration) {
 	s.t.Helper()
 	for _, d := range at {
 		m := &logspb.LogMessage{At: timestamppb.New(s.zero.Add(d)), Data: fmt.Append(nil, d)}
@@ -43,7 +43,7 @@ func (s *scene) put(to *Source, at ...time.Duration) {
 }
 
 // want checks the lines that Take returns now and the delay until more may be available.
-func (s *scene) want(lines string, wait time.Duration) {
+func (s *scenario) want(lines string, wait time.Duration) {
 	s.t.Helper()
 	var got []string
 	taken, w := s.Take(time.Now())
@@ -55,8 +55,8 @@ func (s *scene) want(lines string, wait time.Duration) {
 	}
 }
 
-func TestAllIsWaitedFor(t *testing.T) {
-	play(t, 0, func(s *scene) {
+func TestZeroWindowWaitsForAllSources(t *testing.T) {
+	runScenario(t, 0, func(s *scenario) {
 		s.put(s.a, 1, 3)
 		time.Sleep(time.Minute)
 		s.want("", forever)
@@ -78,7 +78,7 @@ func TestAllIsWaitedFor(t *testing.T) {
 
 func TestWindow(t *testing.T) {
 	const window = 300 * time.Millisecond
-	play(t, window, func(s *scene) {
+	runScenario(t, window, func(s *scenario) {
 		s.put(s.a, 1, 3)
 		s.want("", window) // b may have equally old lines
 		time.Sleep(100 * time.Millisecond)
@@ -104,8 +104,8 @@ func TestWindow(t *testing.T) {
 }
 
 // A future timestamp from a node whose clock is ahead does not extend the wait.
-func TestClockThatIsAhead(t *testing.T) {
-	play(t, time.Second, func(s *scene) {
+func TestFutureTimestampDoesNotExtendWait(t *testing.T) {
+	runScenario(t, time.Second, func(s *scenario) {
 		s.put(s.a, 5*time.Hour)
 		s.want("", time.Second)
 		time.Sleep(time.Second)
@@ -113,10 +113,10 @@ func TestClockThatIsAhead(t *testing.T) {
 	})
 }
 
-func TestSourceWaitsForRoom(t *testing.T) {
-	play(t, 0, func(s *scene) {
+func TestPutBlocksWhileBufferIsFull(t *testing.T) {
+	runScenario(t, 0, func(s *scenario) {
 		ctx, cancel := context.WithCancel(s.t.Context())
-		long := &logspb.LogMessage{Data: make([]byte, room)}
+		long := &logspb.LogMessage{Data: make([]byte, maxBufferedBytes)}
 		if err := s.a.Put(ctx, long); err != nil {
 			t.Fatal(err)
 		}
@@ -139,8 +139,8 @@ func TestSourceWaitsForRoom(t *testing.T) {
 	})
 }
 
-func TestSilence(t *testing.T) {
-	play(t, 0, func(s *scene) {
+func TestIdleSourceDetection(t *testing.T) {
+	runScenario(t, 0, func(s *scenario) {
 		s.put(s.a, 1)
 		time.Sleep(time.Second)
 		now := time.Now()
@@ -157,7 +157,7 @@ func TestSilence(t *testing.T) {
 
 // A batch has a size limit. The remaining lines follow in the next batch.
 func TestBatch(t *testing.T) {
-	play(t, 0, func(s *scene) {
+	runScenario(t, 0, func(s *scenario) {
 		s.b.Close()
 		for range 3 {
 			if err := s.a.Put(s.t.Context(), &logspb.LogMessage{Data: make([]byte, 40<<10)}); err != nil {

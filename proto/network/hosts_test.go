@@ -23,20 +23,20 @@ func TestHosts(t *testing.T) {
 		count   int
 		last    string // addresses of the highest host
 	}{
-		"IPv4":                        {[]string{"10.1.0.0/24"}, nil, 253, "[10.1.0.254]"},
-		"IPv6":                        {[]string{"fd00::/64"}, nil, 1<<24 - 2, "[fd00::ff:ffff]"},
-		"both":                        {[]string{"10.1.0.0/16", "fd00::/64"}, nil, 65533, "[10.1.255.254 fd00::fffe]"},
-		"both, of which IPv6 is less": {[]string{"10.1.0.0/16", "fd00::/120"}, nil, 254, "[10.1.0.255 fd00::ff]"},
-		"a range":                     {[]string{"10.1.0.0/24", "fd00::/64"}, []*clusterpb.SubnetSpec{part("10.1.0.0/24", "10.1.0.64/26")}, 61, "[10.1.0.126 fd00::3e]"},
+		"IPv4":                            {[]string{"10.1.0.0/24"}, nil, 253, "[10.1.0.254]"},
+		"IPv6":                            {[]string{"fd00::/64"}, nil, 1<<24 - 2, "[fd00::ff:ffff]"},
+		"dual stack":                      {[]string{"10.1.0.0/16", "fd00::/64"}, nil, 65533, "[10.1.255.254 fd00::fffe]"},
+		"dual stack, smaller IPv6 subnet": {[]string{"10.1.0.0/16", "fd00::/120"}, nil, 254, "[10.1.0.255 fd00::ff]"},
+		"allocation range":                {[]string{"10.1.0.0/24", "fd00::/64"}, []*clusterpb.SubnetSpec{part("10.1.0.0/24", "10.1.0.64/26")}, 61, "[10.1.0.126 fd00::3e]"},
 		"reserved": {
 			[]string{"10.1.0.0/29", "fd00::/64"},
 			[]*clusterpb.SubnetSpec{part("10.1.0.0/29", "", "10.1.0.6", "10.1.0.3", "10.1.0.1"), part("fd00::/64", "", "fd00::5", "fd00::3", "fd00::99")},
 			2, "[10.1.0.4 fd00::4]",
 		},
-		"one":        {[]string{"10.1.0.0/30"}, nil, 1, "[10.1.0.2]"},
-		"none":       {[]string{"10.1.0.0/31"}, nil, 0, "none"},
-		"no subnet":  {nil, nil, 0, "none"},
-		"unreadable": {[]string{"10.1.0.0"}, nil, 0, "none"},
+		"one host":       {[]string{"10.1.0.0/30"}, nil, 1, "[10.1.0.2]"},
+		"no hosts":       {[]string{"10.1.0.0/31"}, nil, 0, "none"},
+		"no subnet":      {nil, nil, 0, "none"},
+		"invalid subnet": {[]string{"10.1.0.0"}, nil, 0, "none"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

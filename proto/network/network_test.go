@@ -14,10 +14,10 @@ func TestAddresses(t *testing.T) {
 		attachments           []*clusterpb.Attachment
 		all, answering, known string
 	}{
-		"of none":               {nil, "", "", ""},
-		"of published ports":    {[]*clusterpb.Attachment{ingress}, "10.0.0.2 fd00::2", "10.0.0.2 fd00::2", "10.0.0.2 fd00::2"},
-		"of another":            {[]*clusterpb.Attachment{other}, "10.1.0.2", "", "10.1.0.2"},
-		"of both, in any order": {[]*clusterpb.Attachment{other, ingress}, "10.1.0.2 10.0.0.2 fd00::2", "10.0.0.2 fd00::2", "10.1.0.2"},
+		"no networks":               {nil, "", "", ""},
+		"ingress network only":      {[]*clusterpb.Attachment{ingress}, "10.0.0.2 fd00::2", "10.0.0.2 fd00::2", "10.0.0.2 fd00::2"},
+		"user network only":         {[]*clusterpb.Attachment{other}, "10.1.0.2", "", "10.1.0.2"},
+		"user and ingress networks": {[]*clusterpb.Attachment{other, ingress}, "10.1.0.2 10.0.0.2 fd00::2", "10.0.0.2 fd00::2", "10.1.0.2"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

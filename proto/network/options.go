@@ -29,12 +29,12 @@ var options = []Option{ //nolint:gochecknoglobals // a constant
 		Name: mtu, Short: "mtu", Does: "limits packets to this many bytes",
 		Values: "a number of bytes from 1280 to 65535", Valid: func(value string) bool {
 			n, err := strconv.ParseUint(value, 10, 16)
-			return err == nil && n >= leastMTU
+			return err == nil && n >= minMTU
 		},
 	},
 	{
 		Name: Encrypted, Does: "encrypts its traffic between nodes",
-		Values: "true or false", Valid: isSwitch,
+		Values: "true or false", Valid: isBoolValue,
 	},
 	{
 		Name: policy, Does: "rejects connections that a service does not allow (--allow-from)",
@@ -42,14 +42,14 @@ var options = []Option{ //nolint:gochecknoglobals // a constant
 	},
 	{
 		Name: hostAccess, Does: "lets its tasks connect to any port of their own node",
-		Values: "true or false", Valid: isSwitch,
+		Values: "true or false", Valid: isBoolValue,
 	},
 }
 
 const (
 	mtu = "com.docker.network.driver.mtu"
-	// leastMTU is the minimum link MTU for IPv6 (RFC 8200, 5).
-	leastMTU = 1280
+	// minMTU is the minimum link MTU for IPv6 (RFC 8200, 5).
+	minMTU = 1280
 
 	policy     = "policy"
 	policyDeny = "deny"
@@ -74,7 +74,7 @@ func IsEncrypted(n *clusterpb.NetworkSpec) bool { return isOn(n.GetOptions(), En
 // own node, not only to the published ones.
 func HasHostAccess(options map[string]string) bool { return isOn(options, hostAccess) }
 
-func isSwitch(value string) bool {
+func isBoolValue(value string) bool {
 	_, ok := on(value)
 	return ok
 }

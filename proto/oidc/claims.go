@@ -36,7 +36,7 @@ type Claims map[string]any
 // ParseClaims reads the payload of an ID token. The error is an Unauthenticated.
 func ParseClaims(payload []byte) (c Claims, _ error) {
 	if err := json.Unmarshal(payload, &c); err != nil {
-		return nil, refused("the claims of the ID token are not a JSON object")
+		return nil, errUnauthenticated("the claims of the ID token are not a JSON object")
 	}
 	return c, nil
 }
@@ -51,7 +51,7 @@ func (c Claims) User(o *clusterpb.OIDC, credentialID string, now time.Time) (*cl
 		Issuer: o.GetIssuer(), Subject: c.text("sub"), Groups: c.groups(GroupsClaim(o)), IssuedAt: timestamppb.New(c.issuedAt()), Settings: digest(o),
 	}}
 	if err := cmp.Or(checkText("subject", c.text("sub")), access.ValidateUser(u)); err != nil {
-		return nil, refused("the ID token does not map to a valid user: %s", strings.TrimSuffix(err.Error(), ": "+errdefs.ErrInvalidArgument.Error()))
+		return nil, errUnauthenticated("the ID token does not map to a valid user: %s", strings.TrimSuffix(err.Error(), ": "+errdefs.ErrInvalidArgument.Error()))
 	}
 	if len(grantsOf(u.GetIdentity(), o)) == 0 {
 		return nil, errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("user %s is not in any group that has a role: the claim %s of the ID token lists %.300s",
@@ -62,17 +62,17 @@ func (c Claims) User(o *clusterpb.OIDC, credentialID string, now time.Time) (*cl
 
 func (c Claims) checkRecipient(o *clusterpb.OIDC, credentialID string) error {
 	if party := c.text("azp"); party != "" && party != o.GetClientId() { // OpenID Connect Core, 3.1.3.7
-		return refused("the ID token was issued to the client %s, not to %s", text.Quote(party), text.Quote(o.GetClientId()))
+		return errUnauthenticated("the ID token was issued to the client %s, not to %s", text.Quote(party), text.Quote(o.GetClientId()))
 	}
 	if nonce := c.text("nonce"); strings.HasPrefix(nonce, noncePrefix) && nonce != Nonce(credentialID) {
-		return refused("the ID token was issued for another login")
+		return errUnauthenticated("the ID token was issued for another login")
 	}
 	return nil
 }
 
 func (c Claims) checkAge(now time.Time) error {
 	if age := now.Sub(c.issuedAt()); age >= maxAge || age < -maxSkew {
-		return refused("the ID token was issued at %s and the current time is %s: log in again, or correct the clocks",
+		return errUnauthenticated("the ID token was issued at %s and the current time is %s: log in again, or correct the clocks",
 			c.issuedAt().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
 	return nil
@@ -80,11 +80,11 @@ func (c Claims) checkAge(now time.Time) error {
 
 func (c Claims) checkName(claim string) error {
 	if c.text(claim) == "" {
-		return refused("the ID token has no claim %s for the user name: an admin can set other scopes or another claim", text.Quote(claim))
+		return errUnauthenticated("the ID token has no claim %s for the user name: an admin can set other scopes or another claim", text.Quote(claim))
 	}
 	// Many providers let users enter any address. Some encode the flag as a string.
 	if verified := c["email_verified"]; claim == emailClaim && verified != true && verified != "true" {
-		return refused("the provider has not verified the e-mail address %s", text.Quote(c.text(claim)))
+		return errUnauthenticated("the provider has not verified the e-mail address %s", text.Quote(c.text(claim)))
 	}
 	return nil
 }
@@ -114,6 +114,6 @@ func (c Claims) groups(claim string) (groups []string) {
 	return slices.Compact(groups)
 }
 
-func refused(format string, args ...any) error {
+func errUnauthenticated(format string, args ...any) error {
 	return errdefs.ErrUnauthenticated.WithMessage(fmt.Sprintf(format, args...))
 }

@@ -35,11 +35,11 @@ func Login(c *clusterpb.Cluster, users iter.Seq[*clusterpb.User], claimed *clust
 	}
 	for _, spent := range []*timestamppb.Timestamp{u.GetIdentity().GetIssuedAt(), c.GetSpentIdTokens()} {
 		if !identity.GetIssuedAt().AsTime().After(spent.AsTime()) {
-			return nil, refused("this ID token of user %s, or a newer one, has already been used: log in again", u.GetName())
+			return nil, errUnauthenticated("this ID token of user %s, or a newer one, has already been used: log in again", u.GetName())
 		}
 	}
 	if u.GetDisabled() {
-		return nil, refused("user %s is disabled", u.GetName())
+		return nil, errUnauthenticated("user %s is disabled", u.GetName())
 	}
 	if u.GetIdentity().GetSettings() != identity.GetSettings() {
 		u.Credentials = nil // the old credentials may belong to a different person
@@ -60,9 +60,9 @@ func checkBinding(known, claimed *clusterpb.User) error {
 	case was.GetIssuer() != is.GetIssuer() || sameName == sameSubject:
 		return nil
 	case sameName:
-		return refused(`user %s belongs to another account at the provider: an admin can free the name with "muster user rm"`, known.GetName())
+		return errUnauthenticated(`user %s belongs to another account at the provider: an admin can free the name with "muster user rm"`, known.GetName())
 	default:
-		return refused(`this provider account is already bound to user %s: an admin can free it with "muster user rm"`, known.GetName())
+		return errUnauthenticated(`this provider account is already bound to user %s: an admin can free it with "muster user rm"`, known.GetName())
 	}
 }
 

@@ -23,8 +23,8 @@ const (
 	Most = 1000
 	// MostBytes is the size in bytes at which a page is full.
 	MostBytes = 4 << 20
-	// longestToken is the maximum length of a page token in bytes. Keys are only IDs and names.
-	longestToken = 4096
+	// maxTokenBytes is the maximum length of a page token in bytes. Keys are only IDs and names.
+	maxTokenBytes = 4096
 )
 
 // Request is a request for one page of a list.
@@ -69,7 +69,7 @@ func (p Page) token(key string) string {
 }
 
 func (p Page) read(token string) (key string, ok bool) {
-	if len(token) > longestToken {
+	if len(token) > maxTokenBytes {
 		return "", false
 	}
 	text, err := base64.RawURLEncoding.Strict().DecodeString(token)

@@ -39,14 +39,14 @@ func TestPages(t *testing.T) {
 		size           int32
 		pages          int
 	}{
-		"none":               {0, 0, 0, 1},
-		"a few":              {3, 0, 0, 1},
-		"as many as fit":     {1000, 0, 0, 1},
-		"one more":           {1001, 0, 0, 2},
-		"more than the most": {2500, 0, 100_000, 3},
-		"small pages":        {10, 0, 3, 4},
-		"large objects":      {20, 1 << 20, 0, 5},
-		"larger than a page": {3, 5 << 20, 0, 3},
+		"none":                        {0, 0, 0, 1},
+		"a few":                       {3, 0, 0, 1},
+		"exactly one page":            {1000, 0, 0, 1},
+		"one page plus one object":    {1001, 0, 0, 2},
+		"page size above the maximum": {2500, 0, 100_000, 3},
+		"small pages":                 {10, 0, 3, 4},
+		"large objects":               {20, 1 << 20, 0, 5},
+		"objects larger than a page":  {3, 5 << 20, 0, 3},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -83,7 +83,7 @@ func TestChangesBetweenPages(t *testing.T) {
 	}
 }
 
-func TestRefused(t *testing.T) {
+func TestInvalidPageRequests(t *testing.T) {
 	_, token := cut(t, tasks(2, 0), &controlpb.ListTasksRequest{PageSize: 1})
 	tests := map[string]struct {
 		list  string
@@ -91,13 +91,13 @@ func TestRefused(t *testing.T) {
 		token string
 		says  string
 	}{
-		"a size below none":     {"tasks", -1, "", "page size -1: want 1 to 1000"},
-		"no base64":             {"tasks", 0, "\x1b[31m", `page token "\x1b[31m": want the next_page_token`},
-		"no token":              {"tasks", 0, "bm90aGluZw", "want the next_page_token"},
-		"of another list":       {"nodes", 0, token, "want the next_page_token"},
-		"without a key":         {"tasks", 0, "dGFza3MK", "want the next_page_token"},
-		"no UTF-8":              {"tasks", 0, "dGFza3MK_w", "want the next_page_token"},
-		"longer than any token": {"tasks", 0, strings.Repeat("A", 1<<20), "want the next_page_token"},
+		"negative page size":    {"tasks", -1, "", "page size -1: want 1 to 1000"},
+		"invalid base64":        {"tasks", 0, "\x1b[31m", `page token "\x1b[31m": want the next_page_token`},
+		"malformed token":       {"tasks", 0, "bm90aGluZw", "want the next_page_token"},
+		"token of another list": {"nodes", 0, token, "want the next_page_token"},
+		"token without a key":   {"tasks", 0, "dGFza3MK", "want the next_page_token"},
+		"invalid UTF-8":         {"tasks", 0, "dGFza3MK_w", "want the next_page_token"},
+		"token too long":        {"tasks", 0, strings.Repeat("A", 1<<20), "want the next_page_token"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -109,8 +109,8 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestListThatDoesNotEnd checks that a client does not request the same page forever.
-func TestListThatDoesNotEnd(t *testing.T) {
+// TestRepeatedPageTokenIsAnError checks that a client does not request the same page forever.
+func TestRepeatedPageTokenIsAnError(t *testing.T) {
 	_, err := page.All(func(string) ([]int, string, error) { return []int{1}, "again", nil })
 	if !errdefs.IsInternal(err) {
 		t.Errorf("got %v", err)

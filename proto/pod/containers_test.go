@@ -8,7 +8,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-func reserving(name string, role clusterpb.ContainerSpec_Role, cpus, memory int64) *clusterpb.ContainerSpec {
+func containerReserving(name string, role clusterpb.ContainerSpec_Role, cpus, memory int64) *clusterpb.ContainerSpec {
 	return &clusterpb.ContainerSpec{Name: name, Role: role, Reservations: &clusterpb.Resources{NanoCpus: cpus, MemoryBytes: memory}}
 }
 
@@ -18,11 +18,11 @@ func TestReservations(t *testing.T) {
 		others       list
 		cpus, memory int64
 	}{
-		"alone":                      {nil, 10, 100},
-		"sidecars add up":            {list{reserving("a", Sidecar, 1, 2), reserving("b", Sidecar, 3, 4)}, 14, 106},
-		"init containers take turns": {list{reserving("a", Init, 20, 60), reserving("b", Init, 15, 60)}, 20, 100},
-		"an init before a sidecar":   {list{reserving("a", Init, 20, 0), reserving("b", Sidecar, 5, 0)}, 20, 100},
-		"an init beside a sidecar":   {list{reserving("b", Sidecar, 5, 0), reserving("a", Init, 20, 0)}, 25, 100},
+		"main container only":             {nil, 10, 100},
+		"sidecars add up":                 {list{containerReserving("a", Sidecar, 1, 2), containerReserving("b", Sidecar, 3, 4)}, 14, 106},
+		"init containers do not add up":   {list{containerReserving("a", Init, 20, 60), containerReserving("b", Init, 15, 60)}, 20, 100},
+		"init container before a sidecar": {list{containerReserving("a", Init, 20, 0), containerReserving("b", Sidecar, 5, 0)}, 20, 100},
+		"init container after a sidecar":  {list{containerReserving("b", Sidecar, 5, 0), containerReserving("a", Init, 20, 0)}, 25, 100},
 	} {
 		got := Reservations(&clusterpb.TaskSpec{
 			Containers:   append(list{{}}, tt.others...),
@@ -36,7 +36,7 @@ func TestReservations(t *testing.T) {
 
 func TestNarrow(t *testing.T) {
 	task := &clusterpb.Task{Id: "t1", Generic: []*clusterpb.GenericResource{{Kind: "gpu"}}, Spec: &clusterpb.TaskSpec{
-		Hostname: "shared", Limits: &clusterpb.Resources{Pids: 5}, Containers: []*clusterpb.ContainerSpec{{}, reserving("proxy", Sidecar, 1, 2)},
+		Hostname: "shared", Limits: &clusterpb.Resources{Pids: 5}, Containers: []*clusterpb.ContainerSpec{{}, containerReserving("proxy", Sidecar, 1, 2)},
 	}}
 	before := proto.CloneOf(task)
 	if main := Narrow(task, 0); main.GetId() != "t1" || Several(main.GetSpec()) || main.GetSpec().GetLimits().GetPids() != 5 || len(main.GetGeneric()) != 1 {

@@ -36,17 +36,17 @@ func Ready(c *clusterpb.ContainerSpec, s *clusterpb.ContainerStatus) bool {
 
 // ExitCode returns the exit status of a finished task. It comes from the container that caused the
 // failure, or else from the main one. It is 0 if that container has none.
-func ExitCode(s *clusterpb.TaskStatus) int32 { return max(0, decisive(s).GetExitCode()) }
+func ExitCode(s *clusterpb.TaskStatus) int32 { return max(0, exitCodeContainer(s).GetExitCode()) }
 
 // HasExitCode reports whether ExitCode comes from a process. It does not for a task that never
 // started or was lost with its node.
 func HasExitCode(s *clusterpb.TaskStatus) bool {
-	c := decisive(s)
+	c := exitCodeContainer(s)
 	return Ended(c) && c.GetExitCode() >= 0
 }
 
-// decisive returns the container that made the task fail, else the main one.
-func decisive(s *clusterpb.TaskStatus) *clusterpb.ContainerStatus {
+// exitCodeContainer returns the container that made the task fail, else the main one.
+func exitCodeContainer(s *clusterpb.TaskStatus) *clusterpb.ContainerStatus {
 	for _, c := range s.GetContainers() {
 		if c.GetErr() != "" {
 			return c

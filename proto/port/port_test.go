@@ -22,12 +22,12 @@ func TestOf(t *testing.T) {
 		want port.Key
 		text string
 	}{
-		"tcp":                 {&clusterpb.Port{Protocol: tcp, Published: 8111, Target: 80}, port.Key{tcp, 8111}, "8111/tcp"},
-		"udp":                 {&clusterpb.Port{Protocol: udp, Published: 53}, port.Key{udp, 53}, "53/udp"},
-		"no protocol is tcp":  {&clusterpb.Port{Published: 80}, port.Key{tcp, 80}, "80/tcp"},
-		"a number is to come": {&clusterpb.Port{Protocol: udp}, port.Key{udp, 0}, "0/udp"},
-		"of the mesh":         {&dispatchpb.MeshPort{Protocol: udp, Published: 53}, port.Key{udp, 53}, "53/udp"},
-		"none":                {(*clusterpb.Port)(nil), port.Key{tcp, 0}, "0/tcp"},
+		"tcp":                      {&clusterpb.Port{Protocol: tcp, Published: 8111, Target: 80}, port.Key{tcp, 8111}, "8111/tcp"},
+		"udp":                      {&clusterpb.Port{Protocol: udp, Published: 53}, port.Key{udp, 53}, "53/udp"},
+		"protocol defaults to tcp": {&clusterpb.Port{Published: 80}, port.Key{tcp, 80}, "80/tcp"},
+		"number not allocated yet": {&clusterpb.Port{Protocol: udp}, port.Key{udp, 0}, "0/udp"},
+		"routing mesh port":        {&dispatchpb.MeshPort{Protocol: udp, Published: 53}, port.Key{udp, 53}, "53/udp"},
+		"nil port":                 {(*clusterpb.Port)(nil), port.Key{tcp, 0}, "0/tcp"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -85,9 +85,9 @@ func TestProtocolNames(t *testing.T) {
 	}
 }
 
-// TestEveryProtocolHasItsName fails for a protocol that is in the proto enum but has no name of its
+// TestEveryProtocolHasAName fails for a protocol that is in the proto enum but has no name of its
 // own.
-func TestEveryProtocolHasItsName(t *testing.T) {
+func TestEveryProtocolHasAName(t *testing.T) {
 	named := make(map[string]clusterpb.Port_Protocol)
 	for n := range clusterpb.Port_Protocol_name {
 		p := clusterpb.Port_Protocol(n)
@@ -121,7 +121,7 @@ func TestModes(t *testing.T) {
 	}
 }
 
-func TestWhoAnswers(t *testing.T) {
+func TestModePredicates(t *testing.T) {
 	tests := map[string]struct {
 		mode                          clusterpb.Port_Mode
 		published                     uint32

@@ -105,8 +105,8 @@ func TestParseOffer(t *testing.T) {
 	}
 }
 
-// TestBounds checks invalid input that can arrive only through the API.
-func TestBounds(t *testing.T) {
+// TestCheckRejectsInvalidResources checks invalid input that can arrive only through the API.
+func TestCheckRejectsInvalidResources(t *testing.T) {
 	var kinds []*clusterpb.GenericResource
 	for i := range maxKinds + 1 {
 		kinds = append(kinds, &clusterpb.GenericResource{Kind: fmt.Sprint("k", i), Amount: 1})
@@ -116,10 +116,10 @@ func TestBounds(t *testing.T) {
 	}
 	both := []*clusterpb.GenericResource{{Kind: "gpu", Amount: 1, Names: []string{"a"}}}
 	for name, err := range map[string]error{
-		"too many kinds":       CheckReserved(kinds),
-		"a name":               CheckReserved([]*clusterpb.GenericResource{{Kind: "gpu", Names: []string{"a"}}}),
-		"an amount and a name": CheckOffer(both),
-		"too many names":       CheckOffer([]*clusterpb.GenericResource{{Kind: "gpu", Names: make([]string, maxNames+1)}}),
+		"too many kinds":              CheckReserved(kinds),
+		"reservation by name":         CheckReserved([]*clusterpb.GenericResource{{Kind: "gpu", Names: []string{"a"}}}),
+		"offer with amount and names": CheckOffer(both),
+		"too many names":              CheckOffer([]*clusterpb.GenericResource{{Kind: "gpu", Names: make([]string, maxNames+1)}}),
 	} {
 		if !errdefs.IsInvalidArgument(err) {
 			t.Errorf("%s: %v, want it rejected", name, err)
@@ -153,18 +153,18 @@ func TestStock(t *testing.T) {
 		got         string
 		then, lacks string // one more request, and its unmet part
 	}{
-		"an amount":                 {"gpu=4", "gpu=4", "gpu=2 gpu=1", "gpu=2 gpu=1", "gpu=2", "gpu=2"},
-		"all of it":                 {"gpu=4", "gpu=4", "gpu=3", "gpu=3", "gpu=1", ""},
-		"names":                     {"ssd=a ssd=b ssd=c", "ssd=a ssd=b ssd=c", "ssd=2", "ssd=a,b", "ssd=1", ""},
-		"no more names":             {"ssd=a ssd=b", "ssd=a ssd=b", "ssd=1 ssd=1", "ssd=a ssd=b", "ssd=1", "ssd=1"},
-		"of two, the second":        {"gpu=1 ssd=a", "gpu=1 ssd=a", "ssd=1", "ssd=a", "gpu=1 ssd=1", "ssd=1"},
-		"of two, both":              {"gpu=1 ssd=a", "gpu=1 ssd=a", "ssd=1", "ssd=a", "gpu=2 ssd=1", "gpu=2 ssd=1"},
-		"nothing":                   {"", "", "", "", "gpu=1", "gpu=1"},
-		"a name is gone":            {"ssd=a ssd=b", "ssd=b", "ssd=1", "ssd=a", "ssd=1", ""},
-		"a kind is gone":            {"gpu=1", "ssd=a", "gpu=1", "gpu=1", "ssd=1", ""},
-		"an amount by now":          {"gpu=a gpu=b", "gpu=3", "gpu=2", "gpu=a,b", "gpu=2", "gpu=2"},
-		"names by now":              {"gpu=3", "gpu=a gpu=b gpu=c", "gpu=2", "gpu=2", "gpu=2", "gpu=2"},
-		"names by now, one is left": {"gpu=3", "gpu=a gpu=b gpu=c", "gpu=2", "gpu=2", "gpu=1", ""},
+		"amount exceeded":                   {"gpu=4", "gpu=4", "gpu=2 gpu=1", "gpu=2 gpu=1", "gpu=2", "gpu=2"},
+		"amount used up exactly":            {"gpu=4", "gpu=4", "gpu=3", "gpu=3", "gpu=1", ""},
+		"named instances":                   {"ssd=a ssd=b ssd=c", "ssd=a ssd=b ssd=c", "ssd=2", "ssd=a,b", "ssd=1", ""},
+		"named instances exhausted":         {"ssd=a ssd=b", "ssd=a ssd=b", "ssd=1 ssd=1", "ssd=a ssd=b", "ssd=1", "ssd=1"},
+		"one of two kinds exhausted":        {"gpu=1 ssd=a", "gpu=1 ssd=a", "ssd=1", "ssd=a", "gpu=1 ssd=1", "ssd=1"},
+		"both kinds exhausted":              {"gpu=1 ssd=a", "gpu=1 ssd=a", "ssd=1", "ssd=a", "gpu=2 ssd=1", "gpu=2 ssd=1"},
+		"empty offer":                       {"", "", "", "", "gpu=1", "gpu=1"},
+		"name no longer offered":            {"ssd=a ssd=b", "ssd=b", "ssd=1", "ssd=a", "ssd=1", ""},
+		"kind no longer offered":            {"gpu=1", "ssd=a", "gpu=1", "gpu=1", "ssd=1", ""},
+		"names changed to an amount":        {"gpu=a gpu=b", "gpu=3", "gpu=2", "gpu=a,b", "gpu=2", "gpu=2"},
+		"amount changed to names":           {"gpu=3", "gpu=a gpu=b gpu=c", "gpu=2", "gpu=2", "gpu=2", "gpu=2"},
+		"amount changed to names, one free": {"gpu=3", "gpu=a gpu=b gpu=c", "gpu=2", "gpu=2", "gpu=1", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			before, now := NewStock(offer(t, tt.before)), NewStock(offer(t, tt.now))
@@ -191,9 +191,9 @@ func TestStock(t *testing.T) {
 	}
 }
 
-// TestANameThatTwoHold checks that a named resource shared by two tasks is free only when both
+// TestNamedResourceSharedByTwoTasks checks that a named resource shared by two tasks is free only when both
 // release it. A task that waits for another to stop shares its resources.
-func TestANameThatTwoHold(t *testing.T) {
+func TestNamedResourceSharedByTwoTasks(t *testing.T) {
 	s := NewStock(offer(t, "ssd=a ssd=b"))
 	a := offer(t, "ssd=a")
 	s.Take(a)
@@ -213,14 +213,14 @@ func TestHas(t *testing.T) {
 		offer, has string
 		want       bool
 	}{
-		"nothing":          {"", "", true},
-		"enough":           {"gpu=2", "gpu=2", true},
-		"too little":       {"gpu=1", "gpu=2", false},
-		"its names":        {"ssd=a ssd=b", "ssd=b", true},
-		"a name that went": {"ssd=a ssd=b", "ssd=c", false},
-		"the kind went":    {"gpu=2", "ssd=a", false},
-		"names by now":     {"gpu=a gpu=b", "gpu=2", true},
-		"an amount by now": {"gpu=2", "gpu=a gpu=b", true},
+		"empty offer":                {"", "", true},
+		"enough":                     {"gpu=2", "gpu=2", true},
+		"too little":                 {"gpu=1", "gpu=2", false},
+		"name offered":               {"ssd=a ssd=b", "ssd=b", true},
+		"name no longer offered":     {"ssd=a ssd=b", "ssd=c", false},
+		"kind no longer offered":     {"gpu=2", "ssd=a", false},
+		"amount changed to names":    {"gpu=a gpu=b", "gpu=2", true},
+		"names changed to an amount": {"gpu=2", "gpu=a gpu=b", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := NewStock(offer(t, tt.offer)).Has(offer(t, tt.has)); got != tt.want {

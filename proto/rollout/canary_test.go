@@ -24,13 +24,13 @@ func TestIsOnTrial(t *testing.T) {
 		task *clusterpb.Task
 		want bool
 	}{
-		"an ordinary task":            {all, task("t", 1, 2, false, lifecycle.Running), false},
-		"one of some canaries":        {some, task("t", 1, 2, true, lifecycle.Running), false},
-		"one of all":                  {all, task("t", 1, 2, true, lifecycle.Running), true},
-		"of a rollout that is over":   {some, task("t", 1, 1, true, lifecycle.Running), true},
-		"of a service that is gone":   {nil, task("t", 1, 2, true, lifecycle.Running), true},
-		"an old task of the service":  {all, task("t", 1, 1, false, lifecycle.Running), false},
-		"ordinary, of a gone service": {nil, task("t", 1, 2, false, lifecycle.Running), false},
+		"an ordinary task":                   {all, task("t", 1, 2, false, lifecycle.Running), false},
+		"canary in a partial rollout":        {some, task("t", 1, 2, true, lifecycle.Running), false},
+		"canary in a blue-green rollout":     {all, task("t", 1, 2, true, lifecycle.Running), true},
+		"canary of an earlier rollout":       {some, task("t", 1, 1, true, lifecycle.Running), true},
+		"canary of a removed service":        {nil, task("t", 1, 2, true, lifecycle.Running), true},
+		"an old task of the service":         {all, task("t", 1, 1, false, lifecycle.Running), false},
+		"ordinary task of a removed service": {nil, task("t", 1, 2, false, lifecycle.Running), false},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -52,14 +52,14 @@ func TestTakeOver(t *testing.T) {
 		tasks              []*clusterpb.Task
 		promoted, replaced []string
 	}{
-		"one of two":                  {1, []*clusterpb.Task{old1, old2, new1}, []string{"new1"}, []string{"old1"}},
-		"all":                         {2, []*clusterpb.Task{old1, old2, new1, new2}, []string{"new1", "new2"}, []string{"old1", "old2"}},
-		"all, of which one serves":    {2, []*clusterpb.Task{old1, old2, new1, starting}, []string{"new1", "new2"}, []string{"old1", "old2"}},
-		"all, none of which serves":   {2, []*clusterpb.Task{old2, starting}, []string{"new2"}, nil},
-		"some, of which one serves":   {1, []*clusterpb.Task{old1, old2, new1, starting}, []string{"new1", "new2"}, []string{"old1"}},
-		"what goes already":           {1, []*clusterpb.Task{gone, new1}, []string{"new1"}, nil},
-		"canaries of another rollout": {1, []*clusterpb.Task{old1, task("other", 1, 1, true, lifecycle.Running)}, nil, nil},
-		"no canaries":                 {0, []*clusterpb.Task{old1, task("n", 1, 2, false, lifecycle.Running)}, nil, nil},
+		"one canary for two slots":       {1, []*clusterpb.Task{old1, old2, new1}, []string{"new1"}, []string{"old1"}},
+		"blue-green":                     {2, []*clusterpb.Task{old1, old2, new1, new2}, []string{"new1", "new2"}, []string{"old1", "old2"}},
+		"blue-green, one canary serving": {2, []*clusterpb.Task{old1, old2, new1, starting}, []string{"new1", "new2"}, []string{"old1", "old2"}},
+		"blue-green, no canary serving":  {2, []*clusterpb.Task{old2, starting}, []string{"new2"}, nil},
+		"partial, one canary serving":    {1, []*clusterpb.Task{old1, old2, new1, starting}, []string{"new1", "new2"}, []string{"old1"}},
+		"old task already stopping":      {1, []*clusterpb.Task{gone, new1}, []string{"new1"}, nil},
+		"canaries of another rollout":    {1, []*clusterpb.Task{old1, task("other", 1, 1, true, lifecycle.Running)}, nil, nil},
+		"no canaries":                    {0, []*clusterpb.Task{old1, task("n", 1, 2, false, lifecycle.Running)}, nil, nil},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -18,9 +18,9 @@ import (
 func Pause(svc *clusterpb.Service) (*clusterpb.UpdateStatus, error) {
 	switch state := svc.GetUpdate().GetState(); {
 	case IsPaused(state):
-		return nil, cannot("the rollout is already paused")
+		return nil, errPrecondition("the rollout is already paused")
 	case !IsUnderWay(state):
-		return nil, cannot("no rollout is in progress to pause")
+		return nil, errPrecondition("no rollout is in progress to pause")
 	}
 	return pause(svc.GetUpdate(), "paused by the user"), nil
 }
@@ -30,7 +30,7 @@ func Pause(svc *clusterpb.Service) (*clusterpb.UpdateStatus, error) {
 // again.
 func Resume(svc *clusterpb.Service, now time.Time) (*clusterpb.UpdateStatus, error) {
 	if !IsPaused(svc.GetUpdate().GetState()) {
-		return nil, cannot("no rollout is paused")
+		return nil, errPrecondition("no rollout is paused")
 	}
 	next := proto.CloneOf(svc.GetUpdate())
 	next.State, next.PausedFrom = pausedFrom(next), never
@@ -61,9 +61,9 @@ func Promote(svc *clusterpb.Service) (*clusterpb.UpdateStatus, error) {
 	switch state := svc.GetUpdate().GetState(); {
 	case AwaitsPromotion(state):
 	case IsUnderWay(state) && IsAtCanaries(svc):
-		return nil, cannot("its canaries have not all run for long enough yet")
+		return nil, errPrecondition("its canaries have not all run for long enough yet")
 	default:
-		return nil, cannot("no canary is awaiting promotion")
+		return nil, errPrecondition("no canary is awaiting promotion")
 	}
 	next := proto.CloneOf(svc.GetUpdate())
 	next.Promoted = true
@@ -71,4 +71,6 @@ func Promote(svc *clusterpb.Service) (*clusterpb.UpdateStatus, error) {
 	return next, nil
 }
 
-func cannot(why string) error { return fmt.Errorf("%s: %w", why, errdefs.ErrFailedPrecondition) }
+func errPrecondition(why string) error {
+	return fmt.Errorf("%s: %w", why, errdefs.ErrFailedPrecondition)
+}

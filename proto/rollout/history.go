@@ -204,14 +204,14 @@ func Retreat(svc *clusterpb.Service) *clusterpb.SpecRecord {
 		return nil
 	}
 	back := proto.CloneOf(found)
-	if now := svc.GetSpec(); !proto.Equal(began(svc).GetReplicated(), now.GetReplicated()) {
+	if now := svc.GetSpec(); !proto.Equal(rolloutStartSpec(svc).GetReplicated(), now.GetReplicated()) {
 		back.Spec.Mode = &clusterpb.ServiceSpec_Replicated{Replicated: now.GetReplicated()}
 	}
 	return back
 }
 
-// began returns the first spec of the service's current rollout.
-func began(svc *clusterpb.Service) *clusterpb.ServiceSpec {
+// rolloutStartSpec returns the first spec of the service's current rollout.
+func rolloutStartSpec(svc *clusterpb.Service) *clusterpb.ServiceSpec {
 	for _, r := range svc.GetHistory() {
 		if r.GetSpecVersion() == svc.GetSpecVersion() {
 			return r.GetSpec()

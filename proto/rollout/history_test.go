@@ -64,14 +64,14 @@ func TestOutcomes(t *testing.T) {
 		rollback bool
 		want     rollout.Outcome
 	}{
-		"never updated":            {nil, false, 0},
-		"completed":                {&clusterpb.UpdateStatus{State: completed}, false, wentThrough},
-		"a rollback that is over":  {&clusterpb.UpdateStatus{State: rollbackCompleted}, false, clusterpb.SpecRecord_OUTCOME_ROLLBACK_COMPLETED},
-		"overtaken":                {&clusterpb.UpdateStatus{State: updating}, false, interrupted},
-		"overtaken while paused":   {&clusterpb.UpdateStatus{State: paused}, false, interrupted},
-		"a rollback, overtaken":    {&clusterpb.UpdateStatus{State: rollbackStarted}, false, interrupted},
-		"rolled back":              {&clusterpb.UpdateStatus{State: completed}, true, rolledBack},
-		"went on over its failure": {&clusterpb.UpdateStatus{State: completed, Slots: 1, Progress: failed}, false, clusterpb.SpecRecord_OUTCOME_FAILED},
+		"never updated":              {nil, false, 0},
+		"completed":                  {&clusterpb.UpdateStatus{State: completed}, false, wentThrough},
+		"completed rollback":         {&clusterpb.UpdateStatus{State: rollbackCompleted}, false, clusterpb.SpecRecord_OUTCOME_ROLLBACK_COMPLETED},
+		"superseded":                 {&clusterpb.UpdateStatus{State: updating}, false, interrupted},
+		"superseded while paused":    {&clusterpb.UpdateStatus{State: paused}, false, interrupted},
+		"superseded rollback":        {&clusterpb.UpdateStatus{State: rollbackStarted}, false, interrupted},
+		"rolled back":                {&clusterpb.UpdateStatus{State: completed}, true, rolledBack},
+		"continued despite failures": {&clusterpb.UpdateStatus{State: completed, Slots: 1, Progress: failed}, false, clusterpb.SpecRecord_OUTCOME_FAILED},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -97,9 +97,9 @@ func TestNextRestart(t *testing.T) {
 		earlier []uint64
 		want    uint64
 	}{
-		"the first":                     {0, nil, 1},
-		"another":                       {3, []uint64{1, 2}, 4},
-		"after one that was taken back": {1, []uint64{0, 1, 2}, 3},
+		"first restart":               {0, nil, 1},
+		"later restart":               {3, []uint64{1, 2}, 4},
+		"after a rolled back restart": {1, []uint64{0, 1, 2}, 3},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -114,9 +114,9 @@ func TestNextRestart(t *testing.T) {
 	}
 }
 
-// TestRecordKeepsAWayBack checks that a service scaled many times during an update keeps the spec
+// TestRecordKeepsRollbackTarget checks that a service scaled many times during an update keeps the spec
 // from before the update.
-func TestRecordKeepsAWayBack(t *testing.T) {
+func TestRecordKeepsRollbackTarget(t *testing.T) {
 	svc := service(updating, func(svc *clusterpb.Service) {
 		svc.Spec, svc.SpecVersion = spec("new", 1), 2
 		svc.History = []*clusterpb.SpecRecord{record(1, 1, wentThrough, spec("old", 1))}
@@ -140,9 +140,9 @@ func TestRecordKeepsAWayBack(t *testing.T) {
 	}
 }
 
-// TestRecordKeepsWhatWasWhole checks that after many failed specs a rollback still returns to the
+// TestRecordKeepsLastSuccessfulSpec checks that after many failed specs a rollback still returns to the
 // last successful one.
-func TestRecordKeepsWhatWasWhole(t *testing.T) {
+func TestRecordKeepsLastSuccessfulSpec(t *testing.T) {
 	svc := service(never, func(svc *clusterpb.Service) { svc.Spec, svc.SpecVersion = spec("whole", 1), 1 })
 	for v := range uint64(3 * rollout.MaxHistory) {
 		svc.History = rollout.Record(svc, v+2, false)
@@ -156,11 +156,11 @@ func TestRecordKeepsWhatWasWhole(t *testing.T) {
 	}
 }
 
-// TestPortsOfARecord checks that a record keeps automatically assigned published ports.
-func TestPortsOfARecord(t *testing.T) {
+// TestRecordKeepsAllocatedPorts checks that a record keeps automatically assigned published ports.
+func TestRecordKeepsAllocatedPorts(t *testing.T) {
 	open, chosen := []*clusterpb.Port{{Target: 80}}, []*clusterpb.Port{{Target: 80, Published: 30000}}
 	for name, tt := range map[string]struct{ written, had []*clusterpb.Port }{
-		"none": {nil, nil}, "as written": {chosen, chosen}, "chosen": {open, chosen},
+		"empty history": {nil, nil}, "as written": {chosen, chosen}, "chosen": {open, chosen},
 	} {
 		svc := service(never, func(svc *clusterpb.Service) { svc.Spec.Ports, svc.Ports = tt.written, tt.had })
 		r := rollout.Present(svc)
@@ -184,18 +184,18 @@ func TestEarlier(t *testing.T) {
 		wantErr string
 		kind    func(error) bool
 	}{
-		"the last one rolled out whole": {completed, history, 0, "a", "", nil},
-		"of a failed update":            {paused, history, 0, "a", "", nil},
-		"past what rolled nothing":      {completed, more, 0, "a", "", nil},
-		"by number":                     {completed, history, 3, "a", "", nil},
-		"what rolled nothing, named":    {completed, more, 5, "scaled", "", nil},
-		"none":                          {never, nil, 0, "", "no earlier spec", errdefs.IsFailedPrecondition},
-		"none of other tasks":           {never, more[2:], 0, "", "no earlier spec with different tasks; to undo a change that replaced no tasks, specify the target spec (--to 5 to 5)", errdefs.IsFailedPrecondition},
-		"none of that number":           {completed, history, 9, "", "no spec number 9: its history contains 3 to 4", errdefs.IsNotFound},
-		"nothing to name":               {completed, nil, 9, "", "no spec number 9: its history has no earlier spec", errdefs.IsNotFound},
-		"the present one":               {completed, history, 5, "", "is already at spec number 5", errdefs.IsFailedPrecondition},
-		"twice in a row":                {rollbackCompleted, history, 0, "", "was just rolled back: specify the target spec (--to 3 to 4)", errdefs.IsFailedPrecondition},
-		"twice in a row, by number":     {rollbackCompleted, history, 4, "b", "", nil},
+		"last complete rollout":               {completed, history, 0, "a", "", nil},
+		"during a failed update":              {paused, history, 0, "a", "", nil},
+		"skips a record without a rollout":    {completed, more, 0, "a", "", nil},
+		"by number":                           {completed, history, 3, "a", "", nil},
+		"record without a rollout, by number": {completed, more, 5, "scaled", "", nil},
+		"empty history":                       {never, nil, 0, "", "no earlier spec", errdefs.IsFailedPrecondition},
+		"no record with different tasks":      {never, more[2:], 0, "", "no earlier spec with different tasks; to undo a change that replaced no tasks, specify the target spec (--to 5 to 5)", errdefs.IsFailedPrecondition},
+		"unknown number":                      {completed, history, 9, "", "no spec number 9: its history contains 3 to 4", errdefs.IsNotFound},
+		"number with an empty history":        {completed, nil, 9, "", "no spec number 9: its history has no earlier spec", errdefs.IsNotFound},
+		"number of the current spec":          {completed, history, 5, "", "is already at spec number 5", errdefs.IsFailedPrecondition},
+		"twice in a row":                      {rollbackCompleted, history, 0, "", "was just rolled back: specify the target spec (--to 3 to 4)", errdefs.IsFailedPrecondition},
+		"twice in a row, by number":           {rollbackCompleted, history, 4, "b", "", nil},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -224,15 +224,15 @@ func TestRetreat(t *testing.T) {
 		want     string
 		replicas uint32
 	}{
-		"nothing before":              {nil, spec("now", 3), "", 0},
-		"only of this rollout":        {[]*clusterpb.SpecRecord{record(1, 9, 0, spec("began", 3))}, spec("now", 3), "", 0},
-		"the one before":              {[]*clusterpb.SpecRecord{whole}, spec("now", 3), "whole", 3},
-		"the first, never updated":    {[]*clusterpb.SpecRecord{first}, spec("now", 3), "first", 3},
-		"past one that failed":        {[]*clusterpb.SpecRecord{whole, broken}, spec("now", 3), "whole", 3},
-		"none whole":                  {[]*clusterpb.SpecRecord{broken}, spec("now", 3), "broken", 3},
-		"scaled with the update":      {[]*clusterpb.SpecRecord{whole}, spec("now", 5), "whole", 3},
-		"scaled after the update":     {[]*clusterpb.SpecRecord{whole, record(2, 9, 0, spec("began", 3))}, spec("now", 5), "whole", 5},
-		"scaled with it and after it": {[]*clusterpb.SpecRecord{whole, record(2, 9, 0, spec("began", 4))}, spec("now", 5), "whole", 5},
+		"empty history":                    {nil, spec("now", 3), "", 0},
+		"only records of this rollout":     {[]*clusterpb.SpecRecord{record(1, 9, 0, spec("began", 3))}, spec("now", 3), "", 0},
+		"previous spec":                    {[]*clusterpb.SpecRecord{whole}, spec("now", 3), "whole", 3},
+		"initial spec":                     {[]*clusterpb.SpecRecord{first}, spec("now", 3), "first", 3},
+		"skips a failed spec":              {[]*clusterpb.SpecRecord{whole, broken}, spec("now", 3), "whole", 3},
+		"no complete rollout":              {[]*clusterpb.SpecRecord{broken}, spec("now", 3), "broken", 3},
+		"scaled with the update":           {[]*clusterpb.SpecRecord{whole}, spec("now", 5), "whole", 3},
+		"scaled after the update":          {[]*clusterpb.SpecRecord{whole, record(2, 9, 0, spec("began", 3))}, spec("now", 5), "whole", 5},
+		"scaled with and after the update": {[]*clusterpb.SpecRecord{whole, record(2, 9, 0, spec("began", 4))}, spec("now", 5), "whole", 5},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -12,9 +12,9 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// TestChangesOfProgress checks, for random statuses, that merging the changes into the old status yields
-// the new one. Applying the change in portions must give the same result.
-func TestChangesOfProgress(t *testing.T) {
+// TestProgressChangesRoundTrip checks, for random statuses, that merging the changes into the old status
+// yields the new one. Applying the change in portions must give the same result.
+func TestProgressChangesRoundTrip(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	some := func() *clusterpb.UpdateStatus {
 		u := &clusterpb.UpdateStatus{}
@@ -45,7 +45,7 @@ func TestChangesOfProgress(t *testing.T) {
 	}
 }
 
-func TestProgressOfUnsorted(t *testing.T) {
+func TestProgressWithUnsortedSlots(t *testing.T) {
 	u := &clusterpb.UpdateStatus{Progress: []*clusterpb.SlotUpdate{{Slot: 3}, {Slot: 1}, {Slot: 2}}}
 	rollout.Sort(u)
 	for slot := range uint32(5) {

@@ -18,7 +18,7 @@ func IsRebalancing(svc *clusterpb.Service) bool {
 // CheckRebalance returns errdefs.ErrFailedPrecondition if a rebalance of the service cannot start
 // now.
 func CheckRebalance(svc *clusterpb.Service) error {
-	why := busy(svc)
+	why := activeOperation(svc)
 	if svc.GetSpec().GetReplicated() == nil {
 		why = "only tasks of a replicated service can move, not those of a global service or a job"
 	}
@@ -31,7 +31,7 @@ func CheckRebalance(svc *clusterpb.Service) error {
 // CheckRestart returns errdefs.ErrFailedPrecondition if a task cannot be restarted now. svc is its
 // service, or nil.
 func CheckRestart(svc *clusterpb.Service, t *clusterpb.Task) error {
-	why := busy(svc)
+	why := activeOperation(svc)
 	switch {
 	case svc == nil || !lifecycle.Wanted(t):
 		why = "it has exited or is stopping"
@@ -43,8 +43,8 @@ func CheckRestart(svc *clusterpb.Service, t *clusterpb.Task) error {
 	return fmt.Errorf("cannot restart task %s: %s: %w", pod.ShortName(t), why, errdefs.ErrFailedPrecondition)
 }
 
-// busy describes the operation that is already replacing tasks of the service, or returns "".
-func busy(svc *clusterpb.Service) string {
+// activeOperation describes the operation that is already replacing tasks of the service, or returns "".
+func activeOperation(svc *clusterpb.Service) string {
 	switch {
 	case !IsOver(svc.GetUpdate().GetState()):
 		return "its rollout must be completed or rolled back first"

@@ -20,8 +20,8 @@ const (
 	rollbackCompleted = clusterpb.UpdateStatus_STATE_ROLLBACK_COMPLETED
 )
 
-// meanings lists the states for which each predicate is true.
-var meanings = map[string]struct {
+// statePredicates lists the states for which each predicate is true.
+var statePredicates = map[string]struct {
 	is  func(rollout.State) bool
 	yes []rollout.State
 }{
@@ -35,7 +35,7 @@ var meanings = map[string]struct {
 }
 
 func TestStates(t *testing.T) {
-	for question, m := range meanings {
+	for question, m := range statePredicates {
 		for n := range clusterpb.UpdateStatus_State_name {
 			s := rollout.State(n)
 			if got, want := m.is(s), slices.Contains(m.yes, s); got != want {
@@ -45,9 +45,9 @@ func TestStates(t *testing.T) {
 	}
 }
 
-// TestEveryStateIsOneOfThree fails for a new state that is not classified as in progress, paused or
+// TestEveryStateIsClassified fails for a new state that is not classified as in progress, paused or
 // finished.
-func TestEveryStateIsOneOfThree(t *testing.T) {
+func TestEveryStateIsClassified(t *testing.T) {
 	for n := range clusterpb.UpdateStatus_State_name {
 		s, is := rollout.State(n), 0
 		for _, yes := range []bool{rollout.IsUnderWay(s), rollout.IsPaused(s), rollout.IsOver(s)} {
@@ -126,12 +126,12 @@ func TestIsBlueGreen(t *testing.T) {
 		canary, slots uint32
 		want          bool
 	}{
-		"no canaries":            {0, 3, false},
-		"nothing to change":      {0, 0, false},
-		"some":                   {2, 3, false},
-		"all":                    {3, 3, true},
-		"more than there are":    {5, 3, true},
-		"before slots are known": {1, 0, true},
+		"no canaries":               {0, 3, false},
+		"no slots to change":        {0, 0, false},
+		"fewer canaries than slots": {2, 3, false},
+		"as many canaries as slots": {3, 3, true},
+		"more canaries than slots":  {5, 3, true},
+		"before slots are known":    {1, 0, true},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -85,31 +85,31 @@ func GiveUp(u *clusterpb.UpdateStatus, why string) *clusterpb.UpdateStatus {
 }
 
 // The status message of an automatic rollback contains the failure that caused it. Initially the failure
-// follows the prefix turnedBack. When a later step replaces the message, it appends the failure after the
-// separator causedBy. The stored state has no other record that a rollback was automatic.
+// follows the prefix rollbackPrefix. When a later step replaces the message, it appends the failure after the
+// separator causeSeparator. The stored state has no other record that a rollback was automatic.
 const (
-	turnedBack = "rolled back: "
-	causedBy   = ", after: "
+	rollbackPrefix = "rolled back: "
+	causeSeparator = ", after: "
 )
 
 // rollbackCause returns the suffix that carries the cause of an automatic rollback over to its next
 // status message. It returns "" for any other rollout.
 func rollbackCause(u *clusterpb.UpdateStatus) string {
-	why, found := strings.CutPrefix(u.GetMessage(), turnedBack)
+	why, found := strings.CutPrefix(u.GetMessage(), rollbackPrefix)
 	if !found {
-		_, why, found = strings.Cut(u.GetMessage(), causedBy)
+		_, why, found = strings.Cut(u.GetMessage(), causeSeparator)
 	}
 	if !found || !IsRollback(u.GetState()) {
 		return ""
 	}
-	return causedBy + why
+	return causeSeparator + why
 }
 
 // TurnBack returns the status of a rollback that replaces the failed rollout u. The status carries the
 // version of u, so that it is stored only if u has not changed meanwhile.
 func TurnBack(u *clusterpb.UpdateStatus, why string, now time.Time) *clusterpb.UpdateStatus {
 	return &clusterpb.UpdateStatus{
-		State: rollbackStarted, StartedAt: timestamppb.New(now), Message: turnedBack + why, Version: u.GetVersion(),
+		State: rollbackStarted, StartedAt: timestamppb.New(now), Message: rollbackPrefix + why, Version: u.GetVersion(),
 	}
 }
 

@@ -53,7 +53,7 @@ func TestSteps(t *testing.T) {
 			&clusterpb.UpdateStatus{State: canaries, Version: 7, Message: "1 canary waits"}, rollout.Approve,
 			&clusterpb.UpdateStatus{State: updating, Version: 7, Promoted: true, Message: "canaries promoted"},
 		},
-		"approve a rollback's": {
+		"approve during a rollback": {
 			&clusterpb.UpdateStatus{State: rollbackStarted}, rollout.Approve,
 			&clusterpb.UpdateStatus{State: rollbackStarted, Promoted: true, Message: "canaries promoted"},
 		},
@@ -62,7 +62,7 @@ func TestSteps(t *testing.T) {
 			func(u *clusterpb.UpdateStatus) *clusterpb.UpdateStatus { return rollout.GiveUp(u, "slot 1") },
 			&clusterpb.UpdateStatus{State: paused, PausedFrom: canaries, Version: 7, Message: "update paused: slot 1"},
 		},
-		"give a rollback up": {
+		"give up a rollback": {
 			&clusterpb.UpdateStatus{State: rollbackStarted},
 			func(u *clusterpb.UpdateStatus) *clusterpb.UpdateStatus { return rollout.GiveUp(u, "slot 1") },
 			&clusterpb.UpdateStatus{State: rollbackPaused, PausedFrom: rollbackStarted, Message: "rollback paused: slot 1"},
@@ -127,13 +127,13 @@ func TestRespecified(t *testing.T) {
 		next *clusterpb.ServiceSpec
 		want *clusterpb.UpdateStatus
 	}{
-		"labels":           {waits, spec(3, 1), waits},
-		"scaled":           {waits, spec(4, 1), again},
-		"more canaries":    {waits, spec(3, 2), again},
-		"paused":           {stopped, spec(4, 1), &clusterpb.UpdateStatus{State: paused, PausedFrom: updating, Message: "paused by the user"}},
-		"promoted already": {promoted, spec(4, 1), promoted},
-		"not there yet":    {under, spec(4, 1), under},
-		"never updated":    {nil, spec(4, 1), nil},
+		"labels":                    {waits, spec(3, 1), waits},
+		"scaled":                    {waits, spec(4, 1), again},
+		"more canaries":             {waits, spec(3, 2), again},
+		"paused":                    {stopped, spec(4, 1), &clusterpb.UpdateStatus{State: paused, PausedFrom: updating, Message: "paused by the user"}},
+		"promoted already":          {promoted, spec(4, 1), promoted},
+		"not awaiting approval yet": {under, spec(4, 1), under},
+		"never updated":             {nil, spec(4, 1), nil},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -201,7 +201,7 @@ func TestResume(t *testing.T) {
 	}
 }
 
-func TestResumeTriesAgain(t *testing.T) {
+func TestResumeRetriesFailedSlots(t *testing.T) {
 	svc := service(paused, func(svc *clusterpb.Service) {
 		svc.Update.Progress = []*clusterpb.SlotUpdate{
 			{Slot: 1, StartedAt: before, DoneAt: before},

@@ -82,8 +82,8 @@ func parse(expression string) (Schedule, error) {
 	return Schedule{fields: fields}, nil
 }
 
-// untilSeven matches weekday 7, and ranges that end with it.
-var untilSeven = regexp.MustCompile(`^(?:([0-7])-)?7(?:/([1-7]))?$`)
+// weekdaySeven matches weekday 7, and ranges that end with it.
+var weekdaySeven = regexp.MustCompile(`^(?:([0-7])-)?7(?:/([1-7]))?$`)
 
 // sundayAsZero rewrites weekday 7, which crontab(5) allows and the library does not.
 func sundayAsZero(expression string) string {
@@ -93,7 +93,7 @@ func sundayAsZero(expression string) string {
 	}
 	var days []string
 	for part := range strings.SplitSeq(fields[4], ",") {
-		m := untilSeven.FindStringSubmatch(part)
+		m := weekdaySeven.FindStringSubmatch(part)
 		if m == nil {
 			days = append(days, part)
 			continue

@@ -48,7 +48,7 @@ func TestNext(t *testing.T) {
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseErrors(t *testing.T) {
 	for _, tt := range []struct{ expression, zone, want string }{
 		{"", "", "as in crontab"},
 		{"* * * * * *", "", "exactly 5 fields"},

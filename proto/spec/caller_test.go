@@ -36,7 +36,7 @@ func TestParseCaller(t *testing.T) {
 	}
 }
 
-func TestCallersOfASpec(t *testing.T) {
+func TestValidateAllowList(t *testing.T) {
 	caller := func(from string, on uint32, protocol clusterpb.Port_Protocol) *clusterpb.Caller {
 		return &clusterpb.Caller{From: from, Port: on, Protocol: protocol}
 	}
@@ -46,15 +46,15 @@ func TestCallersOfASpec(t *testing.T) {
 		callers  []*clusterpb.Caller
 		want     string
 	}{
-		"some":                   {networks, []*clusterpb.Caller{caller("app", 0, 0), caller("app", 80, 1), caller("10.0.0.0/8", 0, 0)}, ""},
-		"without a network":      {nil, []*clusterpb.Caller{caller("app", 0, 0)}, "caller app is allowed, but the service is not attached to a network"},
-		"twice":                  {networks, []*clusterpb.Caller{caller("app", 80, 1), caller("app", 80, 1)}, "caller app:80/tcp is allowed twice"},
-		"no name":                {networks, []*clusterpb.Caller{caller("", 0, 0)}, `caller "": use`},
-		"host bits":              {networks, []*clusterpb.Caller{caller("10.0.0.1/8", 0, 0)}, "caller 10.0.0.1/8: use 10.0.0.0/8"},
-		"a port of no protocol":  {networks, []*clusterpb.Caller{caller("app", 80, 0)}, "caller app: port 80: use 1 to 65535 with a protocol, or neither"},
-		"no port of a protocol":  {networks, []*clusterpb.Caller{caller("app", 0, 1)}, "caller app: port 0: use"},
-		"a port beyond the last": {networks, []*clusterpb.Caller{caller("app", 65536, 1)}, "caller app: port 65536: use"},
-		"too many":               {networks, make([]*clusterpb.Caller, 65), "65 allowed callers: at most 64"},
+		"valid":                   {networks, []*clusterpb.Caller{caller("app", 0, 0), caller("app", 80, 1), caller("10.0.0.0/8", 0, 0)}, ""},
+		"without a network":       {nil, []*clusterpb.Caller{caller("app", 0, 0)}, "caller app is allowed, but the service is not attached to a network"},
+		"duplicate":               {networks, []*clusterpb.Caller{caller("app", 80, 1), caller("app", 80, 1)}, "caller app:80/tcp is allowed twice"},
+		"no name":                 {networks, []*clusterpb.Caller{caller("", 0, 0)}, `caller "": use`},
+		"host bits":               {networks, []*clusterpb.Caller{caller("10.0.0.1/8", 0, 0)}, "caller 10.0.0.1/8: use 10.0.0.0/8"},
+		"port without a protocol": {networks, []*clusterpb.Caller{caller("app", 80, 0)}, "caller app: port 80: use 1 to 65535 with a protocol, or neither"},
+		"protocol without a port": {networks, []*clusterpb.Caller{caller("app", 0, 1)}, "caller app: port 0: use"},
+		"port out of range":       {networks, []*clusterpb.Caller{caller("app", 65536, 1)}, "caller app: port 65536: use"},
+		"too many":                {networks, make([]*clusterpb.Caller, 65), "65 allowed callers: at most 64"},
 	} {
 		s := valid()
 		s.Task.Networks, s.AllowFrom = tt.networks, tt.callers

@@ -32,59 +32,59 @@ func TestConfinement(t *testing.T) {
 		change func(*clusterpb.ServiceSpec)
 		want   string // a part of the message, empty when valid
 	}{
-		"all of the node's": {task(func(s *clusterpb.TaskSpec) {
+		"all host namespaces": {task(func(s *clusterpb.TaskSpec) {
 			s.Pid, s.Ipc, s.Uts, s.Cgroupns = onHost, onHost, onHost, onHost
 			s.Sysctls = map[string]string{"net.core.somaxconn": "1"}
 		}), ""},
-		"no shared memory":         {task(func(s *clusterpb.TaskSpec) { s.Ipc = without }), ""},
-		"no processes":             {task(func(s *clusterpb.TaskSpec) { s.Pid = without }), "pid none: use private or host"},
-		"no names":                 {task(func(s *clusterpb.TaskSpec) { s.Uts = without }), "uts none: use private or host"},
-		"no cgroups":               {task(func(s *clusterpb.TaskSpec) { s.Cgroupns = without }), "cgroupns none: use private or host"},
-		"the node's name, and one": {task(func(s *clusterpb.TaskSpec) { s.Uts, s.Hostname = onHost, "web" }), `hostname "web": with uts host`},
-		"a sysctl of the node": {task(func(s *clusterpb.TaskSpec) {
+		"ipc none":               {task(func(s *clusterpb.TaskSpec) { s.Ipc = without }), ""},
+		"pid none":               {task(func(s *clusterpb.TaskSpec) { s.Pid = without }), "pid none: use private or host"},
+		"uts none":               {task(func(s *clusterpb.TaskSpec) { s.Uts = without }), "uts none: use private or host"},
+		"cgroupns none":          {task(func(s *clusterpb.TaskSpec) { s.Cgroupns = without }), "cgroupns none: use private or host"},
+		"hostname with uts host": {task(func(s *clusterpb.TaskSpec) { s.Uts, s.Hostname = onHost, "web" }), `hostname "web": with uts host`},
+		"IPC sysctl with ipc host": {task(func(s *clusterpb.TaskSpec) {
 			s.Ipc, s.Sysctls = onHost, map[string]string{"kernel.shmmax": "1"}
 		}), "sysctl kernel.shmmax: with ipc host it would change the node's setting"},
-		"the size of the node's":     {task(func(s *clusterpb.TaskSpec) { s.Ipc, s.ShmBytes = onHost, 1 }), "with ipc host a task uses the node's /dev/shm"},
-		"the size of none":           {task(func(s *clusterpb.TaskSpec) { s.Ipc, s.ShmBytes = without, 1 }), "with ipc none a task has no /dev/shm"},
-		"less than nothing":          {task(func(s *clusterpb.TaskSpec) { s.ShmBytes = -1 }), "shm size -1: use up to 1 PiB"},
+		"shm size with ipc host":     {task(func(s *clusterpb.TaskSpec) { s.Ipc, s.ShmBytes = onHost, 1 }), "with ipc host a task uses the node's /dev/shm"},
+		"shm size with ipc none":     {task(func(s *clusterpb.TaskSpec) { s.Ipc, s.ShmBytes = without, 1 }), "with ipc none a task has no /dev/shm"},
+		"negative shm size":          {task(func(s *clusterpb.TaskSpec) { s.ShmBytes = -1 }), "shm size -1: use up to 1 PiB"},
 		"an AppArmor profile":        {main(func(c *clusterpb.ContainerSpec) { c.Apparmor = "docker-default" }), ""},
-		"two":                        {main(func(c *clusterpb.ContainerSpec) { c.Apparmor = "a b" }), `apparmor profile "a b": use a profile name, or unconfined`},
-		"no filter":                  {filter(Unconfined), ""},
-		"a filter":                   {filter(`{"defaultAction":"SCMP_ACT_ALLOW","syscalls":[{"names":["chmod"],"action":"SCMP_ACT_ERRNO"}]}`), ""},
-		"the path of a filter":       {filter("/etc/seccomp.json"), "seccomp profile: use unconfined, or JSON"},
-		"a filter of something else": {filter(`{}`), `seccomp profile: action "": use one of`},
-		"a filter that asks":         {filter(`{"defaultAction":"SCMP_ACT_NOTIFY"}`), `seccomp profile: action "SCMP_ACT_NOTIFY": use one of`},
-		"a rule about no call":       {filter(`{"defaultAction":"SCMP_ACT_ALLOW","syscalls":[{"action":"SCMP_ACT_ERRNO"}]}`), "each syscalls entry must have either names"},
-		"a rule that is none":        {filter(`{"defaultAction":"SCMP_ACT_ALLOW","syscalls":[null]}`), "each syscalls entry must have either names"},
-		"architectures twice": {
+		"invalid AppArmor profile":   {main(func(c *clusterpb.ContainerSpec) { c.Apparmor = "a b" }), `apparmor profile "a b": use a profile name, or unconfined`},
+		"seccomp unconfined":         {filter(Unconfined), ""},
+		"seccomp profile":            {filter(`{"defaultAction":"SCMP_ACT_ALLOW","syscalls":[{"names":["chmod"],"action":"SCMP_ACT_ERRNO"}]}`), ""},
+		"seccomp profile as a path":  {filter("/etc/seccomp.json"), "seccomp profile: use unconfined, or JSON"},
+		"empty seccomp profile":      {filter(`{}`), `seccomp profile: action "": use one of`},
+		"seccomp notify action":      {filter(`{"defaultAction":"SCMP_ACT_NOTIFY"}`), `seccomp profile: action "SCMP_ACT_NOTIFY": use one of`},
+		"seccomp rule without names": {filter(`{"defaultAction":"SCMP_ACT_ALLOW","syscalls":[{"action":"SCMP_ACT_ERRNO"}]}`), "each syscalls entry must have either names"},
+		"null seccomp rule":          {filter(`{"defaultAction":"SCMP_ACT_ALLOW","syscalls":[null]}`), "each syscalls entry must have either names"},
+		"both architectures and archMap": {
 			filter(`{"defaultAction":"SCMP_ACT_ALLOW","architectures":["SCMP_ARCH_X86"],"archMap":[{"architecture":"SCMP_ARCH_X86"}]}`), "use one of them",
 		},
-		"devices":           {devices(&clusterpb.Device{Path: "/dev/fuse"}, &clusterpb.Device{Path: "/dev/snd", Target: "/dev/audio", Permissions: "rw"}), ""},
-		"a relative device": {devices(&clusterpb.Device{Path: "dev/fuse"}), `device "dev/fuse": use a path in /dev`},
-		"a way round":       {devices(&clusterpb.Device{Path: "/dev/../etc"}), `device "/dev/../etc": use a path in /dev`},
-		"everything":        {devices(&clusterpb.Device{Path: "/dev", Target: "/"}), `device "/dev": use a path in /dev`},
-		"a way in":          {devices(&clusterpb.Device{Path: "/dev/fuse", Target: "/"}), `device "/" in the container: use an absolute path`},
-		"other places":      {devices(&clusterpb.Device{Path: "/proc"}), `device "/proc": use a path in /dev`},
-		"a fourth right":    {devices(&clusterpb.Device{Path: "/dev/fuse", Permissions: "rwx"}), `permissions "rwx" of device /dev/fuse: use some of r, w and m`},
-		"two in one place": {
+		"devices":                   {devices(&clusterpb.Device{Path: "/dev/fuse"}, &clusterpb.Device{Path: "/dev/snd", Target: "/dev/audio", Permissions: "rw"}), ""},
+		"relative device path":      {devices(&clusterpb.Device{Path: "dev/fuse"}), `device "dev/fuse": use a path in /dev`},
+		"device path escapes /dev":  {devices(&clusterpb.Device{Path: "/dev/../etc"}), `device "/dev/../etc": use a path in /dev`},
+		"all of /dev as a device":   {devices(&clusterpb.Device{Path: "/dev", Target: "/"}), `device "/dev": use a path in /dev`},
+		"device target is the root": {devices(&clusterpb.Device{Path: "/dev/fuse", Target: "/"}), `device "/" in the container: use an absolute path`},
+		"device outside /dev":       {devices(&clusterpb.Device{Path: "/proc"}), `device "/proc": use a path in /dev`},
+		"invalid device permission": {devices(&clusterpb.Device{Path: "/dev/fuse", Permissions: "rwx"}), `permissions "rwx" of device /dev/fuse: use some of r, w and m`},
+		"duplicate device target": {
 			devices(&clusterpb.Device{Path: "/dev/fuse"}, &clusterpb.Device{Path: "/dev/kvm", Target: "/dev/fuse"}), "two devices are mapped to /dev/fuse in the container",
 		},
-		"rules":              {main(func(c *clusterpb.ContainerSpec) { c.DeviceRules = []string{"c 13:* r", "a *:* rwm"} }), ""},
-		"a rule by name":     {main(func(c *clusterpb.ContainerSpec) { c.DeviceRules = []string{"c fuse r"} }), `device cgroup rule "c fuse r": use TYPE MAJOR:MINOR`},
-		"no swap limit":      {limits(&clusterpb.Resources{MemoryBytes: 1 << 30, SwapBytes: -1}), ""},
-		"swap of no memory":  {limits(&clusterpb.Resources{SwapBytes: 1}), "swap limit: it needs a memory limit"},
-		"less than no limit": {limits(&clusterpb.Resources{MemoryBytes: 1 << 30, SwapBytes: -2}), "swap limit -2 bytes: use up to 1 PiB, or -1 for no limit"},
-		"nothing is killed":  {limits(&clusterpb.Resources{OomKillDisable: true}), "oom kill disable: it needs a memory limit"},
-		"very swappy":        {limits(&clusterpb.Resources{Swappiness: new(uint32(101))}), "swappiness 101: use 0 to 100"},
-		"one share":          {limits(&clusterpb.Resources{CpuShares: 1}), "cpu shares 1: use 2 to 262144, or 0 for 1024"},
-		"little weight":      {limits(&clusterpb.Resources{BlkioWeight: 9}), "blkio weight 9: use 10 to 1000"},
-		"cores":              {limits(&clusterpb.Resources{CpusetCpus: "0-2,7", CpusetMems: "0"}), ""},
-		"cores backwards":    {limits(&clusterpb.Resources{CpusetCpus: "2-0"}), `cpuset cpus "2-0": use a list such as 0-2,7`},
-		"nodes by name":      {limits(&clusterpb.Resources{CpusetMems: "all"}), `cpuset mems "all": use a list`},
-		"a disk":             {limits(&clusterpb.Resources{Blocks: []*clusterpb.BlockLimit{{Path: "/dev/sda", ReadBps: 1}}}), ""},
-		"a disk twice":       {limits(&clusterpb.Resources{Blocks: []*clusterpb.BlockLimit{{Path: "/dev/sda"}, {Path: "/dev/sda"}}}), "device /dev/sda is limited twice"},
-		"a disk by its name": {limits(&clusterpb.Resources{Blocks: []*clusterpb.BlockLimit{{Path: "sda"}}}), `device "sda": use a path in /dev`},
-		"reserved shares":    {func(s *clusterpb.ServiceSpec) { s.Task.Reservations = &clusterpb.Resources{CpuShares: 5} }, "they cannot be reserved"},
+		"device cgroup rules":                      {main(func(c *clusterpb.ContainerSpec) { c.DeviceRules = []string{"c 13:* r", "a *:* rwm"} }), ""},
+		"device cgroup rule by name":               {main(func(c *clusterpb.ContainerSpec) { c.DeviceRules = []string{"c fuse r"} }), `device cgroup rule "c fuse r": use TYPE MAJOR:MINOR`},
+		"no swap limit":                            {limits(&clusterpb.Resources{MemoryBytes: 1 << 30, SwapBytes: -1}), ""},
+		"swap without a memory limit":              {limits(&clusterpb.Resources{SwapBytes: 1}), "swap limit: it needs a memory limit"},
+		"swap below -1":                            {limits(&clusterpb.Resources{MemoryBytes: 1 << 30, SwapBytes: -2}), "swap limit -2 bytes: use up to 1 PiB, or -1 for no limit"},
+		"OOM kill disabled without a memory limit": {limits(&clusterpb.Resources{OomKillDisable: true}), "oom kill disable: it needs a memory limit"},
+		"swappiness too high":                      {limits(&clusterpb.Resources{Swappiness: new(uint32(101))}), "swappiness 101: use 0 to 100"},
+		"CPU shares too low":                       {limits(&clusterpb.Resources{CpuShares: 1}), "cpu shares 1: use 2 to 262144, or 0 for 1024"},
+		"blkio weight too low":                     {limits(&clusterpb.Resources{BlkioWeight: 9}), "blkio weight 9: use 10 to 1000"},
+		"cpuset":                                   {limits(&clusterpb.Resources{CpusetCpus: "0-2,7", CpusetMems: "0"}), ""},
+		"reversed cpuset range":                    {limits(&clusterpb.Resources{CpusetCpus: "2-0"}), `cpuset cpus "2-0": use a list such as 0-2,7`},
+		"non-numeric cpuset mems":                  {limits(&clusterpb.Resources{CpusetMems: "all"}), `cpuset mems "all": use a list`},
+		"block device limit":                       {limits(&clusterpb.Resources{Blocks: []*clusterpb.BlockLimit{{Path: "/dev/sda", ReadBps: 1}}}), ""},
+		"duplicate block device limit":             {limits(&clusterpb.Resources{Blocks: []*clusterpb.BlockLimit{{Path: "/dev/sda"}, {Path: "/dev/sda"}}}), "device /dev/sda is limited twice"},
+		"block device without a path":              {limits(&clusterpb.Resources{Blocks: []*clusterpb.BlockLimit{{Path: "sda"}}}), `device "sda": use a path in /dev`},
+		"CPU shares as a reservation":              {func(s *clusterpb.ServiceSpec) { s.Task.Reservations = &clusterpb.Resources{CpuShares: 5} }, "they cannot be reserved"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -110,8 +110,8 @@ func TestNumbers(t *testing.T) {
 	}
 }
 
-// TestSameConfinement checks that an explicit default equals an omitted one.
-func TestSameConfinement(t *testing.T) {
+// TestConfinementDefaultsAreNormalized checks that an explicit default equals an omitted one.
+func TestConfinementDefaultsAreNormalized(t *testing.T) {
 	plain := func() *clusterpb.TaskSpec {
 		return &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{
 			Image: "web", Devices: []*clusterpb.Device{{Path: "/dev/fuse"}, {Path: "/dev/kvm"}}, DeviceRules: []string{"c 1:1 r", "c 1:2 r"},

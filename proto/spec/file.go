@@ -44,7 +44,7 @@ func ValidateFile(f *clusterpb.FileSpec, content []byte) error {
 	if err := validateFileName(f); err != nil {
 		return err
 	}
-	if err := validateTexts(f); err != nil {
+	if err := validateStrings(f); err != nil {
 		return err
 	}
 	if err := validateLabels(file.Word(f.GetKind()), f.GetLabels()); err != nil {
@@ -93,7 +93,7 @@ func validateFiles(list []*clusterpb.FileReference) error {
 			return err
 		}
 		name, at := file.Name(ref), file.Path(ref)
-		if t := ref.GetTarget(); t != "" && !namesFile(t) || len(at) > maxPath {
+		if t := ref.GetTarget(); t != "" && !isFilePath(t) || len(at) > maxPath {
 			return invalid("%s: target %s: use the path of a file, without \"..\"", name, text.Quote(t))
 		}
 		if within(at, "/proc") || within(at, "/sys") {
@@ -114,8 +114,8 @@ func validateFiles(list []*clusterpb.FileReference) error {
 	return nil
 }
 
-// namesFile reports whether a path can name a file and has no ".." element.
-func namesFile(path string) bool {
+// isFilePath reports whether a path can name a file and has no ".." element.
+func isFilePath(path string) bool {
 	parts := strings.Split(path, "/")
 	last := parts[len(parts)-1]
 	return last != "" && last != "." && !slices.Contains(parts, "..")

@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/proto/template"
 )
 
-func TestFilesOfAService(t *testing.T) {
+func TestValidateFileReferences(t *testing.T) {
 	ref := func(name, target string) *clusterpb.FileReference {
 		return &clusterpb.FileReference{Kind: file.Secret, Name: name, Target: target}
 	}
@@ -22,24 +22,24 @@ func TestFilesOfAService(t *testing.T) {
 		files []*clusterpb.FileReference
 		want  string // "" is valid
 	}{
-		"a secret and a config of one name": {[]*clusterpb.FileReference{ref("key", ""), {Kind: file.Config, Name: "key"}}, ""},
-		"a secret at two places":            {[]*clusterpb.FileReference{ref("key", ""), ref("key", "/etc/key")}, ""},
-		"beside another":                    {[]*clusterpb.FileReference{ref("key", ""), ref("key.pub", "")}, ""},
-		"no kind":                           {[]*clusterpb.FileReference{{Name: "key"}}, `file "key" has no kind`},
-		"no name":                           {[]*clusterpb.FileReference{ref("", "")}, `secret name ""`},
-		"at one place":                      {[]*clusterpb.FileReference{ref("a", "/x"), ref("b", "/x")}, "secret a and secret b: /x and /x overlap: neither may be at or inside the other"},
-		"in another":                        {[]*clusterpb.FileReference{ref("a", "/x"), ref("b", "/x/y")}, "/x and /x/y overlap: neither may be at or inside the other"},
-		"around another":                    {[]*clusterpb.FileReference{ref("a", "/x/y"), ref("b", "/x")}, "overlap: neither may be at or inside the other"},
-		"out of its directory":              {[]*clusterpb.FileReference{ref("a", "../../etc/shadow")}, `target "../../etc/shadow": use the path of a file`},
-		"a directory":                       {[]*clusterpb.FileReference{ref("a", "/etc/")}, `target "/etc/"`},
-		"the root directory":                {[]*clusterpb.FileReference{{Kind: file.Config, Name: "a", Target: "."}}, `config a: target "."`},
-		"the directory of secrets":          {[]*clusterpb.FileReference{ref("a", "./.")}, `secret a: target "./."`},
-		"among the kernel's files":          {[]*clusterpb.FileReference{ref("a", "/proc/self/a")}, "secret a: target /proc/self/a"},
-		"a long path":                       {[]*clusterpb.FileReference{ref("a", "/"+strings.Repeat("x", 5000))}, "use the path of a file"},
-		"two lines":                         {[]*clusterpb.FileReference{ref("a", "/x\n/y")}, "use one line"},
-		"set-user-id":                       {[]*clusterpb.FileReference{{Kind: file.Secret, Name: "a", Mode: new(uint32(0o4755))}}, "secret a: mode 04755: use 0 to 0777"},
-		"nobody's":                          {[]*clusterpb.FileReference{{Kind: file.Secret, Name: "a", Uid: math.MaxUint32}}, "owner 4294967295:0"},
-		"very many":                         {make([]*clusterpb.FileReference, 129), "129 secrets and configs: a container can have 128"},
+		"secret and config with the same name": {[]*clusterpb.FileReference{ref("key", ""), {Kind: file.Config, Name: "key"}}, ""},
+		"one secret at two targets":            {[]*clusterpb.FileReference{ref("key", ""), ref("key", "/etc/key")}, ""},
+		"targets with a common prefix":         {[]*clusterpb.FileReference{ref("key", ""), ref("key.pub", "")}, ""},
+		"no kind":                              {[]*clusterpb.FileReference{{Name: "key"}}, `file "key" has no kind`},
+		"no name":                              {[]*clusterpb.FileReference{ref("", "")}, `secret name ""`},
+		"same target":                          {[]*clusterpb.FileReference{ref("a", "/x"), ref("b", "/x")}, "secret a and secret b: /x and /x overlap: neither may be at or inside the other"},
+		"target inside an earlier one":         {[]*clusterpb.FileReference{ref("a", "/x"), ref("b", "/x/y")}, "/x and /x/y overlap: neither may be at or inside the other"},
+		"target contains an earlier one":       {[]*clusterpb.FileReference{ref("a", "/x/y"), ref("b", "/x")}, "overlap: neither may be at or inside the other"},
+		"path traversal":                       {[]*clusterpb.FileReference{ref("a", "../../etc/shadow")}, `target "../../etc/shadow": use the path of a file`},
+		"target is a directory":                {[]*clusterpb.FileReference{ref("a", "/etc/")}, `target "/etc/"`},
+		"target is the root":                   {[]*clusterpb.FileReference{{Kind: file.Config, Name: "a", Target: "."}}, `config a: target "."`},
+		"target is the secrets directory":      {[]*clusterpb.FileReference{ref("a", "./.")}, `secret a: target "./."`},
+		"target in /proc":                      {[]*clusterpb.FileReference{ref("a", "/proc/self/a")}, "secret a: target /proc/self/a"},
+		"target too long":                      {[]*clusterpb.FileReference{ref("a", "/"+strings.Repeat("x", 5000))}, "use the path of a file"},
+		"newline in the target":                {[]*clusterpb.FileReference{ref("a", "/x\n/y")}, "use one line"},
+		"set-user-id":                          {[]*clusterpb.FileReference{{Kind: file.Secret, Name: "a", Mode: new(uint32(0o4755))}}, "secret a: mode 04755: use 0 to 0777"},
+		"invalid UID":                          {[]*clusterpb.FileReference{{Kind: file.Secret, Name: "a", Uid: math.MaxUint32}}, "owner 4294967295:0"},
+		"too many":                             {make([]*clusterpb.FileReference, 129), "129 secrets and configs: a container can have 128"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -63,13 +63,13 @@ func TestTemplatesInFiles(t *testing.T) {
 		{Kind: file.Config, Name: "filled"}, {Kind: file.Secret, Name: "filled"}, {Kind: file.Secret, Name: "key"}, {Kind: file.Config, Name: "raw", Target: "/etc/raw"},
 	}
 	tests := map[string]struct{ in, want, wrong string }{
-		"everything":            {`{{env "A"}}{{env "B"}} {{secret "key"}} {{config "/etc/raw"}} {{.Service.Labels.tier}}`, "web s3cret {{.Task.Slot}} front", ""},
-		"no template":           {"a}} b", "a}} b", ""},
-		"a secret of others":    {`{{secret "other"}}`, "", `<secret "other">: error calling secret: the service has no such secret`},
-		"a config's name alone": {`{{config "raw"}}`, "", `<config "raw">: error calling config: the service has no such config`},
-		"a name from a secret":  {`{{config (secret "key")}}`, "", `<config (secret "key")>: error calling config: the service has no such config`},
-		"a label of others":     {`{{.Service.Labels.x}}`, "", "the service has no label x"},
-		"again and again":       {strings.Repeat(`{{if eq (secret "key") "x"}}{{end}}`, 10), "", ""},
+		"all functions":                    {`{{env "A"}}{{env "B"}} {{secret "key"}} {{config "/etc/raw"}} {{.Service.Labels.tier}}`, "web s3cret {{.Task.Slot}} front", ""},
+		"no template":                      {"a}} b", "a}} b", ""},
+		"secret not in the service":        {`{{secret "other"}}`, "", `<secret "other">: error calling secret: the service has no such secret`},
+		"config by name instead of target": {`{{config "raw"}}`, "", `<config "raw">: error calling config: the service has no such config`},
+		"argument computed from a secret":  {`{{config (secret "key")}}`, "", `<config (secret "key")>: error calling config: the service has no such config`},
+		"label not in the service":         {`{{.Service.Labels.x}}`, "", "the service has no label x"},
+		"repeated calls":                   {strings.Repeat(`{{if eq (secret "key") "x"}}{{end}}`, 10), "", ""},
 	}
 	tells := func(err error) bool { return err != nil && strings.Contains(err.Error(), "s3cret") }
 	for name, tt := range tests {

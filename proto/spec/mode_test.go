@@ -7,21 +7,21 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestServicesKeepTheirMode checks that a replica count on a global service is an error and never
+// TestServiceModeCannotChange checks that a replica count on a global service is an error and never
 // changes its mode.
-func TestServicesKeepTheirMode(t *testing.T) {
+func TestServiceModeCannotChange(t *testing.T) {
 	replicated, global := valid(), valid()
-	onEachNode(global)
+	makeGlobal(global)
 	scaled := valid()
 	scaled.GetReplicated().Replicas = 9
 	tests := map[string]struct {
 		was, next *clusterpb.ServiceSpec
 		want      string
 	}{
-		"scaled":               {replicated, scaled, ""},
-		"still global":         {global, global, ""},
-		"global with a number": {global, scaled, "service web is global: it has one task on each node, not a number of replicas"},
-		"made global":          {replicated, global, "service web is replicated and cannot become global: create another one"},
+		"scaled":                            {replicated, scaled, ""},
+		"still global":                      {global, global, ""},
+		"replica count on a global service": {global, scaled, "service web is global: it has one task on each node, not a number of replicas"},
+		"replicated to global":              {replicated, global, "service web is replicated and cannot become global: create another one"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

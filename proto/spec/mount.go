@@ -27,9 +27,9 @@ const (
 
 var volumeName = regexp.MustCompile(`^[a-zA-Z0-9][-_.a-zA-Z0-9]*$`)
 
-// ofProc lists the files in /proc that can be mounted over: those that lxcfs provides for
+// mountableProcFiles lists the files in /proc that can be mounted over: those that lxcfs provides for
 // containers. runc rejects all others.
-const ofProc = "/proc/cpuinfo /proc/diskstats /proc/loadavg /proc/meminfo /proc/slabinfo /proc/stat /proc/swaps /proc/uptime"
+const mountableProcFiles = "/proc/cpuinfo /proc/diskstats /proc/loadavg /proc/meminfo /proc/slabinfo /proc/stat /proc/swaps /proc/uptime"
 
 // MountPath returns the cleaned path of a mount inside the container.
 func MountPath(m *clusterpb.Mount) string { return path.Clean(m.GetTarget()) }
@@ -67,7 +67,7 @@ func validateTarget(target string) error {
 	switch {
 	case !path.IsAbs(target) || at == "/" || len(target) > maxPath:
 		return invalid("mount target %s: use an absolute path below /", text.Quote(target))
-	case within(at, "/proc") && !slices.Contains(strings.Fields(ofProc), at):
+	case within(at, "/proc") && !slices.Contains(strings.Fields(mountableProcFiles), at):
 		return invalid("mount target %s: cannot mount inside a kernel file system", text.Quote(target))
 	}
 	return text.CheckLine("mount target", target)

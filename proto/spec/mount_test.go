@@ -48,42 +48,42 @@ func TestMounts(t *testing.T) {
 		mounts []*clusterpb.Mount
 		want   string // "" is valid
 	}{
-		"one of each type": {[]*clusterpb.Mount{volumeAt("/a", "data"), bindAt("/b", "/srv"), tmpfsAt("/c", 1<<20, 0o1770), imageAt("/d", "model:7", "weights")}, ""},
-		"one in another":   {[]*clusterpb.Mount{volumeAt("/a/b", "data"), bindAt("/a", "/srv")}, ""},
-		"of the kernel's":  {[]*clusterpb.Mount{bindAt("/sys", "/sys"), bindAt("/dev", "/dev"), bindAt("/proc/meminfo", "/var/lib/lxcfs/proc/meminfo")}, ""},
-		"a server's":       {[]*clusterpb.Mount{volumeAt("/a", "data", options("type", "nfs", "device", ":/x", "o", "addr=nas,rw"), subpath("a/./b"))}, ""},
-		"the task's own":   {[]*clusterpb.Mount{volumeAt("/a", "")}, ""},
+		"one of each type":     {[]*clusterpb.Mount{volumeAt("/a", "data"), bindAt("/b", "/srv"), tmpfsAt("/c", 1<<20, 0o1770), imageAt("/d", "model:7", "weights")}, ""},
+		"nested mounts":        {[]*clusterpb.Mount{volumeAt("/a/b", "data"), bindAt("/a", "/srv")}, ""},
+		"allowed kernel paths": {[]*clusterpb.Mount{bindAt("/sys", "/sys"), bindAt("/dev", "/dev"), bindAt("/proc/meminfo", "/var/lib/lxcfs/proc/meminfo")}, ""},
+		"NFS volume":           {[]*clusterpb.Mount{volumeAt("/a", "data", options("type", "nfs", "device", ":/x", "o", "addr=nas,rw"), subpath("a/./b"))}, ""},
+		"anonymous volume":     {[]*clusterpb.Mount{volumeAt("/a", "")}, ""},
 		"templates": {[]*clusterpb.Mount{
 			volumeAt("/{{.Service.Name}}", "{{.Service.Name}}-{{.Task.Slot}}", options("type", "nfs", "device", ":/{{.Node.Hostname}}"), subpath("{{.Task.Slot}}")),
 			bindAt("/b", "/srv/{{.Task.Slot}}"),
 		}, ""},
 
-		"no target":               {[]*clusterpb.Mount{volumeAt("", "data")}, `mount target "": use an absolute path below /`},
-		"a relative target":       {[]*clusterpb.Mount{volumeAt("data", "data")}, `mount target "data": use an absolute path below /`},
-		"the root":                {[]*clusterpb.Mount{volumeAt("/a/..", "data")}, `mount target "/a/..": use an absolute path below /`},
-		"over /proc":              {[]*clusterpb.Mount{bindAt("/proc", "/srv")}, `mount target "/proc": cannot mount inside a kernel file system`},
-		"in /proc":                {[]*clusterpb.Mount{bindAt("/x/../proc/self/mem", "/srv")}, "cannot mount inside a kernel file system"},
-		"two at one path":         {[]*clusterpb.Mount{volumeAt("/a", "data"), tmpfsAt("/a/", 0, 0)}, "two mounts at /a: a path can have only one"},
-		"at a secret":             {[]*clusterpb.Mount{volumeAt("/run/secrets/key", "data")}, "mount at /run/secrets/key: secret key is at /run/secrets/key, and nothing can be mounted on or inside it"},
-		"no type":                 {[]*clusterpb.Mount{{Target: "/a"}}, "mount at /a: it has no type: use volume, bind, tmpfs, image or pod"},
-		"a path for a volume":     {[]*clusterpb.Mount{volumeAt("/a", "/srv")}, `mount at /a: volume name "/srv": for a path on the node use a mount of type bind`},
-		"a volume's name":         {[]*clusterpb.Mount{volumeAt("/a", "../x")}, `volume name "../x": use 1 to 255 letters`},
-		"a hidden volume":         {[]*clusterpb.Mount{volumeAt("/a", ".tasks")}, `volume name ".tasks"`},
-		"a part of an empty one":  {[]*clusterpb.Mount{volumeAt("/a", "", subpath("x"))}, "an anonymous volume is empty"},
-		"a part that leads out":   {[]*clusterpb.Mount{volumeAt("/a", "data", subpath("x/../../y"))}, `subpath "x/../../y": use a relative path that does not escape the mount source`},
-		"a part from the root":    {[]*clusterpb.Mount{imageAt("/a", "model", "/x")}, `subpath "/x"`},
-		"an unknown option":       {[]*clusterpb.Mount{volumeAt("/a", "data", options("speed", "1"))}, `volume option "speed": use type, device and o`},
-		"half of the options":     {[]*clusterpb.Mount{volumeAt("/a", "data", options("o", "bind"))}, "type and device are both required"},
-		"a relative source":       {[]*clusterpb.Mount{bindAt("/a", "srv")}, `mount at /a: bind source "srv": use an absolute path on the node`},
-		"no source":               {[]*clusterpb.Mount{bindAt("/a", "")}, `bind source ""`},
-		"a size below 0":          {[]*clusterpb.Mount{tmpfsAt("/a", -1, 0)}, "tmpfs size -1 bytes"},
-		"a mode that is none":     {[]*clusterpb.Mount{tmpfsAt("/a", 0, 0o10000)}, "tmpfs mode 010000: use 0 to 07777"},
-		"no image":                {[]*clusterpb.Mount{imageAt("/a", "", "")}, "mount at /a: image"},
-		"an image by template":    {[]*clusterpb.Mount{imageAt("/a", "{{.Service.Name}}", "")}, "mount at /a: image"},
-		"very many":               {make([]*clusterpb.Mount, 129), "129 mounts: a container can have 128"},
-		"two lines":               {[]*clusterpb.Mount{bindAt("/a\n/b", "/srv")}, "use one line"},
-		"a template for nothing":  {[]*clusterpb.Mount{volumeAt("/a", "{{.Nope}}")}, "mount at /a: unknown field .Nope"},
-		"a template that escapes": {[]*clusterpb.Mount{volumeAt("/a", `{{"{{"}}/../x`)}, `volume name "{{/../x"`},
+		"no target":                       {[]*clusterpb.Mount{volumeAt("", "data")}, `mount target "": use an absolute path below /`},
+		"a relative target":               {[]*clusterpb.Mount{volumeAt("data", "data")}, `mount target "data": use an absolute path below /`},
+		"target is the root":              {[]*clusterpb.Mount{volumeAt("/a/..", "data")}, `mount target "/a/..": use an absolute path below /`},
+		"over /proc":                      {[]*clusterpb.Mount{bindAt("/proc", "/srv")}, `mount target "/proc": cannot mount inside a kernel file system`},
+		"in /proc":                        {[]*clusterpb.Mount{bindAt("/x/../proc/self/mem", "/srv")}, "cannot mount inside a kernel file system"},
+		"two at one path":                 {[]*clusterpb.Mount{volumeAt("/a", "data"), tmpfsAt("/a/", 0, 0)}, "two mounts at /a: a path can have only one"},
+		"target is a secret":              {[]*clusterpb.Mount{volumeAt("/run/secrets/key", "data")}, "mount at /run/secrets/key: secret key is at /run/secrets/key, and nothing can be mounted on or inside it"},
+		"no type":                         {[]*clusterpb.Mount{{Target: "/a"}}, "mount at /a: it has no type: use volume, bind, tmpfs, image or pod"},
+		"path as a volume name":           {[]*clusterpb.Mount{volumeAt("/a", "/srv")}, `mount at /a: volume name "/srv": for a path on the node use a mount of type bind`},
+		"invalid volume name":             {[]*clusterpb.Mount{volumeAt("/a", "../x")}, `volume name "../x": use 1 to 255 letters`},
+		"volume name with a leading dot":  {[]*clusterpb.Mount{volumeAt("/a", ".tasks")}, `volume name ".tasks"`},
+		"subpath of an anonymous volume":  {[]*clusterpb.Mount{volumeAt("/a", "", subpath("x"))}, "an anonymous volume is empty"},
+		"subpath escapes the volume":      {[]*clusterpb.Mount{volumeAt("/a", "data", subpath("x/../../y"))}, `subpath "x/../../y": use a relative path that does not escape the mount source`},
+		"absolute subpath":                {[]*clusterpb.Mount{imageAt("/a", "model", "/x")}, `subpath "/x"`},
+		"an unknown option":               {[]*clusterpb.Mount{volumeAt("/a", "data", options("speed", "1"))}, `volume option "speed": use type, device and o`},
+		"options without type and device": {[]*clusterpb.Mount{volumeAt("/a", "data", options("o", "bind"))}, "type and device are both required"},
+		"a relative source":               {[]*clusterpb.Mount{bindAt("/a", "srv")}, `mount at /a: bind source "srv": use an absolute path on the node`},
+		"no source":                       {[]*clusterpb.Mount{bindAt("/a", "")}, `bind source ""`},
+		"negative tmpfs size":             {[]*clusterpb.Mount{tmpfsAt("/a", -1, 0)}, "tmpfs size -1 bytes"},
+		"invalid tmpfs mode":              {[]*clusterpb.Mount{tmpfsAt("/a", 0, 0o10000)}, "tmpfs mode 010000: use 0 to 07777"},
+		"no image":                        {[]*clusterpb.Mount{imageAt("/a", "", "")}, "mount at /a: image"},
+		"template in an image name":       {[]*clusterpb.Mount{imageAt("/a", "{{.Service.Name}}", "")}, "mount at /a: image"},
+		"too many":                        {make([]*clusterpb.Mount, 129), "129 mounts: a container can have 128"},
+		"newline in the target":           {[]*clusterpb.Mount{bindAt("/a\n/b", "/srv")}, "use one line"},
+		"unknown template field":          {[]*clusterpb.Mount{volumeAt("/a", "{{.Nope}}")}, "mount at /a: unknown field .Nope"},
+		"template expands to a path":      {[]*clusterpb.Mount{volumeAt("/a", `{{"{{"}}/../x`)}, `volume name "{{/../x"`},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -98,9 +98,9 @@ func TestMounts(t *testing.T) {
 	}
 }
 
-// TestMountsOfATask checks that a template expanded on a node is validated there.
-func TestMountsOfATask(t *testing.T) {
-	task := templated("")
+// TestExpandedMountsAreValidated checks that a template expanded on a node is validated there.
+func TestExpandedMountsAreValidated(t *testing.T) {
+	task := taskWithTemplates("")
 	m := volumeAt("/a", "data-{{.Node.Hostname}}", func(v *clusterpb.VolumeMount) {
 		v.Volume.Labels = map[string]string{"node": "{{.Node.Hostname}}"}
 	})

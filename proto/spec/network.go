@@ -62,7 +62,7 @@ func ValidateNetwork(n *clusterpb.NetworkSpec) error {
 	case "host", "none", "bridge", "default":
 		return invalid("network name %q: the name has a special meaning in Docker; use another", n.GetName())
 	}
-	if err := validateTexts(n); err != nil {
+	if err := validateStrings(n); err != nil {
 		return err
 	}
 	if err := validateIngress(n); err != nil {
@@ -143,7 +143,7 @@ func validateSubnets(n *clusterpb.NetworkSpec) error {
 		if subnet.Addr().Is4() && !HasIPv4(n) {
 			return invalid("subnet %s: network %s has IPv4 disabled", subnet, n.GetName())
 		}
-		if err := validateParts(subnet, s); err != nil {
+		if err := validateSubnetSpec(subnet, s); err != nil {
 			return err
 		}
 		asked.Subnets = append(asked.Subnets, s.GetSubnet())
@@ -154,8 +154,8 @@ func validateSubnets(n *clusterpb.NetworkSpec) error {
 	return nil
 }
 
-// validateParts validates a subnet's prefix, range and reserved addresses.
-func validateParts(subnet netip.Prefix, s *clusterpb.SubnetSpec) error {
+// validateSubnetSpec validates a subnet's prefix, range and reserved addresses.
+func validateSubnetSpec(subnet netip.Prefix, s *clusterpb.SubnetSpec) error {
 	if err := checkUsable("subnet", subnet); err != nil {
 		return err
 	}

@@ -35,19 +35,19 @@ func SameButPlacement(a, b *clusterpb.TaskSpec, imagesOfA, imagesOfB []*clusterp
 // SamePorts reports whether both lists publish the same ports of a task, in any order. The host IP
 // and allow list of an ingress port are ignored, because they do not affect tasks.
 func SamePorts(a, b []*clusterpb.Port) bool {
-	return slices.EqualFunc(inOrder(a), inOrder(b), func(p, q *clusterpb.Port) bool {
-		return proto.Equal(p, q) || !port.HasHostMode(p) && proto.Equal(openPort(p), openPort(q))
+	return slices.EqualFunc(sortedPorts(a), sortedPorts(b), func(p, q *clusterpb.Port) bool {
+		return proto.Equal(p, q) || !port.HasHostMode(p) && proto.Equal(withoutAccessRules(p), withoutAccessRules(q))
 	})
 }
 
-// openPort returns a copy of the port without its host IP and allow list.
-func openPort(p *clusterpb.Port) *clusterpb.Port {
+// withoutAccessRules returns a copy of the port without its host IP and allow list.
+func withoutAccessRules(p *clusterpb.Port) *clusterpb.Port {
 	p = proto.CloneOf(p)
 	p.HostIp, p.Allow = "", nil
 	return p
 }
 
-func inOrder(ports []*clusterpb.Port) []*clusterpb.Port {
+func sortedPorts(ports []*clusterpb.Port) []*clusterpb.Port {
 	return slices.SortedFunc(slices.Values(ports), func(a, b *clusterpb.Port) int {
 		return cmp.Or(cmp.Compare(a.GetProtocol(), b.GetProtocol()), cmp.Compare(a.GetPublished(), b.GetPublished()),
 			cmp.Compare(a.GetTarget(), b.GetTarget()), cmp.Compare(a.GetMode(), b.GetMode()))

@@ -34,38 +34,38 @@ func TestSameTask(t *testing.T) {
 		one, other func(*clusterpb.TaskSpec)
 		same       bool
 	}{
-		"nothing":            {nil, nil, true},
+		"no change":          {nil, nil, true},
 		"restart any":        {nil, restart(&clusterpb.RestartPolicy{Condition: clusterpb.RestartPolicy_CONDITION_ANY}), true},
 		"restart on failure": {nil, restart(&clusterpb.RestartPolicy{Condition: clusterpb.RestartPolicy_CONDITION_ON_FAILURE}), false},
 		"the default delays": {nil, restart(&clusterpb.RestartPolicy{Delay: durationpb.New(5 * time.Second), MaxDelay: durationpb.New(5 * time.Minute), Window: durationpb.New(0)}), true},
 		"no delay":           {nil, restart(&clusterpb.RestartPolicy{Delay: durationpb.New(0)}), false},
-		"the default grace and drain": {nil, main(func(c *clusterpb.ContainerSpec) {
+		"default grace period and drain timeout": {nil, main(func(c *clusterpb.ContainerSpec) {
 			c.StopGracePeriod, c.DrainTimeout = durationpb.New(10*time.Second), durationpb.New(10*time.Second)
 		}), true},
-		"no grace":                   {nil, main(func(c *clusterpb.ContainerSpec) { c.StopGracePeriod = durationpb.New(0) }), false},
-		"no init, said and not":      {nil, main(func(c *clusterpb.ContainerSpec) { c.Init = new(bool) }), true},
-		"an init":                    {nil, main(func(c *clusterpb.ContainerSpec) { c.Init = new(true) }), false},
-		"a signal's names":           {main(func(c *clusterpb.ContainerSpec) { c.StopSignal = "SIGQUIT" }), main(func(c *clusterpb.ContainerSpec) { c.StopSignal = "3" }), true},
-		"a signal over the image's":  {nil, main(func(c *clusterpb.ContainerSpec) { c.StopSignal = "SIGTERM" }), false},
-		"a user over the image's":    {nil, main(func(c *clusterpb.ContainerSpec) { c.User = "root" }), false},
-		"limits in another order":    {limits("nofile", "core"), limits("core", "nofile"), true},
-		"another limit":              {limits("nofile"), limits("core"), false},
-		"capabilities in any order":  {main(func(c *clusterpb.ContainerSpec) { c.CapAdd = []string{"CAP_A", "CAP_B"} }), main(func(c *clusterpb.ContainerSpec) { c.CapAdd = []string{"CAP_B", "CAP_A", "CAP_A"} }), true},
-		"arguments in another order": {main(func(c *clusterpb.ContainerSpec) { c.Args = []string{"a", "b"} }), main(func(c *clusterpb.ContainerSpec) { c.Args = []string{"b", "a"} }), false},
-		"files in any order, with what holds without saying": {
+		"zero grace period":            {nil, main(func(c *clusterpb.ContainerSpec) { c.StopGracePeriod = durationpb.New(0) }), false},
+		"explicit init false":          {nil, main(func(c *clusterpb.ContainerSpec) { c.Init = new(bool) }), true},
+		"init enabled":                 {nil, main(func(c *clusterpb.ContainerSpec) { c.Init = new(true) }), false},
+		"signal by name and by number": {main(func(c *clusterpb.ContainerSpec) { c.StopSignal = "SIGQUIT" }), main(func(c *clusterpb.ContainerSpec) { c.StopSignal = "3" }), true},
+		"explicit stop signal":         {nil, main(func(c *clusterpb.ContainerSpec) { c.StopSignal = "SIGTERM" }), false},
+		"explicit user":                {nil, main(func(c *clusterpb.ContainerSpec) { c.User = "root" }), false},
+		"ulimits in another order":     {limits("nofile", "core"), limits("core", "nofile"), true},
+		"another ulimit":               {limits("nofile"), limits("core"), false},
+		"capabilities in any order":    {main(func(c *clusterpb.ContainerSpec) { c.CapAdd = []string{"CAP_A", "CAP_B"} }), main(func(c *clusterpb.ContainerSpec) { c.CapAdd = []string{"CAP_B", "CAP_A", "CAP_A"} }), true},
+		"arguments in another order":   {main(func(c *clusterpb.ContainerSpec) { c.Args = []string{"a", "b"} }), main(func(c *clusterpb.ContainerSpec) { c.Args = []string{"b", "a"} }), false},
+		"files reordered, with explicit defaults": {
 			main(func(c *clusterpb.ContainerSpec) {
 				c.Files = []*clusterpb.FileReference{{Kind: file.Secret, Name: "a"}, {Kind: file.Config, Name: "b"}}
 			}), main(func(c *clusterpb.ContainerSpec) {
 				c.Files = []*clusterpb.FileReference{{Kind: file.Config, Name: "b", Target: "/b"}, {Kind: file.Secret, Name: "a", Mode: new(uint32(0o444))}}
 			}), true,
 		},
-		"a file at another place": {
+		"another file target": {
 			main(func(c *clusterpb.ContainerSpec) { c.Files = []*clusterpb.FileReference{{Kind: file.Secret, Name: "a"}} }),
 			main(func(c *clusterpb.ContainerSpec) {
 				c.Files = []*clusterpb.FileReference{{Kind: file.Secret, Name: "a", Target: "b"}}
 			}), false,
 		},
-		"mounts in any order, with what holds without saying": {
+		"mounts reordered, with explicit defaults": {
 			main(func(c *clusterpb.ContainerSpec) {
 				c.Mounts = []*clusterpb.Mount{bindAt("/a", "/srv"), imageAt("/b", "web", "")}
 			}), main(func(c *clusterpb.ContainerSpec) {
@@ -83,12 +83,12 @@ func TestSameTask(t *testing.T) {
 		"another image":            {main(func(c *clusterpb.ContainerSpec) { c.Image = "web" }), main(func(c *clusterpb.ContainerSpec) { c.Image = "web@" + b }), false},
 		"networks in any order":    {in(front, back), in(back, front), true},
 		"another network":          {in(front), in(back), false},
-		"one network more":         {in(front), in(front, back), false},
-		"other names in a network": {in(back), in(called), true},
-		"the node's own logs, by two names": {
+		"additional network":       {in(front), in(front, back), false},
+		"other network aliases":    {in(back), in(called), true},
+		"explicit default log driver": {
 			func(s *clusterpb.TaskSpec) { s.Log = &clusterpb.LogDriver{Name: "local"} }, nil, true,
 		},
-		"a size of logs, written twice": {
+		"same log size in another unit": {
 			func(s *clusterpb.TaskSpec) {
 				s.Log = &clusterpb.LogDriver{Name: "local", Options: map[string]string{"max-size": "1m"}}
 			},
@@ -145,13 +145,13 @@ func TestSamePorts(t *testing.T) {
 		a, b []*clusterpb.Port
 		same bool
 	}{
-		"in another order": {[]*clusterpb.Port{p, q}, []*clusterpb.Port{q, p}, true},
-		"one more":         {[]*clusterpb.Port{p}, []*clusterpb.Port{p, q}, false},
-		"another":          {[]*clusterpb.Port{p}, []*clusterpb.Port{q}, false},
-		"none":             {nil, nil, true},
-		"for others":       {[]*clusterpb.Port{p}, []*clusterpb.Port{limited}, true},
-		"on one node":      {[]*clusterpb.Port{p}, []*clusterpb.Port{host}, false},
-		"there for others": {[]*clusterpb.Port{host}, []*clusterpb.Port{hostLimited}, false},
+		"in another order":                  {[]*clusterpb.Port{p, q}, []*clusterpb.Port{q, p}, true},
+		"additional port":                   {[]*clusterpb.Port{p}, []*clusterpb.Port{p, q}, false},
+		"another port":                      {[]*clusterpb.Port{p}, []*clusterpb.Port{q}, false},
+		"none":                              {nil, nil, true},
+		"ingress port with an allow list":   {[]*clusterpb.Port{p}, []*clusterpb.Port{limited}, true},
+		"host mode":                         {[]*clusterpb.Port{p}, []*clusterpb.Port{host}, false},
+		"host-mode port with an allow list": {[]*clusterpb.Port{host}, []*clusterpb.Port{hostLimited}, false},
 	} {
 		if got := SamePorts(tt.a, tt.b); got != tt.same {
 			t.Errorf("%s: %t", name, got)

@@ -30,7 +30,7 @@ func validatePod(t *clusterpb.TaskSpec) error {
 	if main.GetRole() != clusterpb.ContainerSpec_ROLE_UNSPECIFIED || main.GetName() != "" || main.GetLimits() != nil || main.GetReservations() != nil {
 		return invalid("the first container is the main one: it has no role and no name, and its resources are set on the task")
 	}
-	return cmp.Or(validateNames(t), validateContainer(main))
+	return cmp.Or(validateHostSettings(t), validateContainer(main))
 }
 
 // validateAuxContainers checks the init containers and sidecars of a service.

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 )
 
-func TestValidateCompanions(t *testing.T) {
+func TestValidateInitContainersAndSidecars(t *testing.T) {
 	const proxy = `name: "proxy" role: ROLE_SIDECAR image: "envoy" `
 	for container, want := range map[string]string{
 		proxy + `readiness {tcp: 80} health {tcp: 80} limits {pids: 9} mounts {target: "/a" pod {name: "work"}}`: "",

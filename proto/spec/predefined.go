@@ -29,9 +29,9 @@ func validatePredefined(s *clusterpb.ServiceSpec) error {
 		return invalid("callers cannot be allowed for a service with network %s: it has no address on that network", name)
 	case name == network.None && len(s.GetPorts()) > 0:
 		return invalid("ports cannot be published with network none: its tasks are unreachable")
-	case name == network.None && dials(main.GetReadiness()):
+	case name == network.None && isNetworkCheck(main.GetReadiness()):
 		return invalid("a readiness check by HTTP or TCP needs a network; with network none use a command")
-	case name == network.None && dials(main.GetHealth()):
+	case name == network.None && isNetworkCheck(main.GetHealth()):
 		return invalid("a health check by HTTP or TCP needs a network; with network none use a command")
 	case name == network.Host && len(s.GetPorts()) > 0:
 		return invalid("ports cannot be published with network host: its tasks already listen on the node's ports")
@@ -46,5 +46,5 @@ func validatePredefined(s *clusterpb.ServiceSpec) error {
 	return nil
 }
 
-// dials reports whether a check connects to the task from its node.
-func dials(h *clusterpb.HealthCheck) bool { return h.GetHttp() != "" || h.GetTcp() != 0 }
+// isNetworkCheck reports whether a check connects to the task from its node.
+func isNetworkCheck(h *clusterpb.HealthCheck) bool { return h.GetHttp() != "" || h.GetTcp() != 0 }

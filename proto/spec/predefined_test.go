@@ -7,7 +7,7 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-func TestNetworksThatAreThere(t *testing.T) {
+func TestValidatePredefinedNetworks(t *testing.T) {
 	publish := func(s *clusterpb.ServiceSpec) {
 		s.Ports = []*clusterpb.Port{{Target: 80, Published: 8080, Protocol: clusterpb.Port_PROTOCOL_TCP, Mode: clusterpb.Port_MODE_INGRESS}}
 	}
@@ -41,6 +41,6 @@ func TestNetworksThatAreThere(t *testing.T) {
 		pod.Main(s.Task).Health = nil
 		s.Task.Networks = []*clusterpb.AttachmentSpec{{Network: tt.network}}
 		tt.edit(s)
-		refusedWith(t, ValidateService(s), tt.want)
+		checkInvalid(t, ValidateService(s), tt.want)
 	}
 }

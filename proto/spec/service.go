@@ -47,7 +47,7 @@ func ValidateService(s *clusterpb.ServiceSpec) error {
 		return err
 	}
 	for _, check := range []error{
-		validateTexts(s),
+		validateStrings(s),
 		validateLabels("service", s.GetLabels()),
 		validatePod(s.GetTask()),
 		validateTemplates(s),
@@ -106,7 +106,7 @@ func validateContainer(c *clusterpb.ContainerSpec) error {
 		return invalid("oom score adjustment %d: use -1000 to 1000", n)
 	}
 	for _, check := range []error{
-		validateLabels("container", c.GetLabels()), validateWords(c), validateCheck("health", c.GetHealth()), validateReadiness(c.GetReadiness()),
+		validateLabels("container", c.GetLabels()), validateRuntimeSettings(c), validateCheck("health", c.GetHealth()), validateReadiness(c.GetReadiness()),
 		validateFiles(c.GetFiles()),
 	} {
 		if check != nil {

@@ -25,31 +25,31 @@ func valid() *clusterpb.ServiceSpec {
 	}
 }
 
-func onEachNode(s *clusterpb.ServiceSpec) {
+func makeGlobal(s *clusterpb.ServiceSpec) {
 	s.Mode = &clusterpb.ServiceSpec_Global{Global: new(clusterpb.GlobalMode)}
 }
 
-// TestSameRefusal checks that a spec with several errors always reports the same one.
-func TestSameRefusal(t *testing.T) {
+// TestValidationErrorIsDeterministic checks that a spec with several errors always reports the same one.
+func TestValidationErrorIsDeterministic(t *testing.T) {
 	bad := durationpb.New(-time.Second)
 	labels := map[string]string{"a b": "", "c d": "", "e f": "", "=": ""}
 	tests := map[string]struct {
 		change func(*clusterpb.ServiceSpec)
 		want   string
 	}{
-		"times of a container": {func(s *clusterpb.ServiceSpec) {
+		"container durations": {func(s *clusterpb.ServiceSpec) {
 			pod.Main(s.Task).StopGracePeriod, pod.Main(s.Task).DrainTimeout = bad, bad
 		}, "stop grace period -1s"},
-		"of a health check": {func(s *clusterpb.ServiceSpec) {
+		"health check durations": {func(s *clusterpb.ServiceSpec) {
 			pod.Main(s.Task).Health = &clusterpb.HealthCheck{Interval: bad, Timeout: bad, StartPeriod: bad, StartInterval: bad}
 		}, "health interval -1s"},
-		"of restarts": {func(s *clusterpb.ServiceSpec) {
+		"restart durations": {func(s *clusterpb.ServiceSpec) {
 			s.Task.Restart = &clusterpb.RestartPolicy{Delay: bad, MaxDelay: bad, Window: bad}
 		}, "restart delay -1s"},
-		"of an update":        {func(s *clusterpb.ServiceSpec) { s.Update = &clusterpb.UpdateConfig{Delay: bad, Monitor: bad} }, "update delay -1s"},
-		"labels":              {func(s *clusterpb.ServiceSpec) { s.Labels = labels }, `service label "="`},
-		"labels of container": {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Labels = labels }, `container label "="`},
-		"sysctls":             {func(s *clusterpb.ServiceSpec) { s.Task.Sysctls = map[string]string{"a": "", "b": "", "c": ""} }, `sysctl "a"`},
+		"update durations": {func(s *clusterpb.ServiceSpec) { s.Update = &clusterpb.UpdateConfig{Delay: bad, Monitor: bad} }, "update delay -1s"},
+		"labels":           {func(s *clusterpb.ServiceSpec) { s.Labels = labels }, `service label "="`},
+		"container labels": {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Labels = labels }, `container label "="`},
+		"sysctls":          {func(s *clusterpb.ServiceSpec) { s.Task.Sysctls = map[string]string{"a": "", "b": "", "c": ""} }, `sysctl "a"`},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -87,25 +87,25 @@ func TestValidateService(t *testing.T) {
 				s.Task.Containers = append(s.Task.Containers, &clusterpb.ContainerSpec{Image: "redis"})
 			}, `container name "": use 1 to 40`,
 		},
-		"a name server by name": {
+		"DNS server by name": {
 			func(s *clusterpb.ServiceSpec) { s.Task.Dns = &clusterpb.DNSConfig{Servers: []string{"dns.example"}} }, `dns server "dns.example": use an IP address`,
 		},
 		"a host without an address": {func(s *clusterpb.ServiceSpec) { s.Task.Hosts = []string{"db db"} }, `host "db db": use an IP address, a space and a name`},
 		"env without a name": {
 			func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Env = []string{"=x"} }, `environment "=x"`,
 		},
-		"little memory": {
+		"memory limit too low": {
 			func(s *clusterpb.ServiceSpec) { s.Task.Limits = &clusterpb.Resources{MemoryBytes: 1 << 20} }, "at least 4 MiB",
 		},
-		"little cpu": {
+		"CPU reservation too low": {
 			func(s *clusterpb.ServiceSpec) { s.Task.Reservations = &clusterpb.Resources{NanoCpus: 10} }, "at least 0.001",
 		},
-		"a limit of GPUs": {
+		"generic resource as a limit": {
 			func(s *clusterpb.ServiceSpec) {
 				s.Task.Limits = &clusterpb.Resources{Generic: []*clusterpb.GenericResource{{Kind: "gpu", Amount: 1}}}
 			}, "limit of generic resource gpu: they can only be reserved",
 		},
-		"a GPU by its name": {
+		"generic resource reserved by name": {
 			func(s *clusterpb.ServiceSpec) {
 				s.Task.Reservations = &clusterpb.Resources{Generic: []*clusterpb.GenericResource{{Kind: "gpu", Names: []string{"u1"}}}}
 			}, "generic resource gpu=u1: use an amount",
@@ -115,28 +115,28 @@ func TestValidateService(t *testing.T) {
 				s.Task.Placement = &clusterpb.Placement{Constraints: []string{"node.rol==worker"}}
 			}, "node.rol",
 		},
-		"global": {onEachNode, ""},
-		"global, at most one on a node": {
+		"global": {makeGlobal, ""},
+		"global, with max replicas per node": {
 			func(s *clusterpb.ServiceSpec) {
-				onEachNode(s)
+				makeGlobal(s)
 				s.Task.Placement = &clusterpb.Placement{MaxPerNode: 1}
 			}, "at most 1 replicas per node: a global service has one task on each node",
 		},
 		"global, spread": {
 			func(s *clusterpb.ServiceSpec) {
-				onEachNode(s)
+				makeGlobal(s)
 				s.Task.Placement = &clusterpb.Placement{Spread: []string{"node.labels.zone"}}
 			}, "placement preference node.labels.zone: a global service",
 		},
 		"global, with canaries": {
 			func(s *clusterpb.ServiceSpec) {
-				onEachNode(s)
+				makeGlobal(s)
 				s.Update = &clusterpb.UpdateConfig{Canary: 2}
 			}, "update canary 2: a global service",
 		},
-		"global, called by the slot": {
+		"global, hostname from the slot": {
 			func(s *clusterpb.ServiceSpec) {
-				onEachNode(s)
+				makeGlobal(s)
 				s.Task.Hostname = "{{.Service.Name}}-{{.Task.Slot}}-{{.Node.ID}}-{{.Task.Slot}}"
 			}, "hostname",
 		},
@@ -169,19 +169,19 @@ func TestValidateService(t *testing.T) {
 		"port out of range": {
 			func(s *clusterpb.ServiceSpec) { s.Ports = []*clusterpb.Port{published(8080, 70000)} }, "target port 70000",
 		},
-		"host IP that is none": {
+		"invalid host IP": {
 			func(s *clusterpb.ServiceSpec) { s.Ports = []*clusterpb.Port{limited("node1")} }, `host IP "node1": use an IP address`,
 		},
-		"clients that are none": {
+		"invalid allow list prefix": {
 			func(s *clusterpb.ServiceSpec) { s.Ports = []*clusterpb.Port{limited("", "10.1.2.3/8")} }, "allowed clients 10.1.2.3/8: use 10.0.0.0/8",
 		},
-		"clients twice": {
+		"duplicate allow list prefix": {
 			func(s *clusterpb.ServiceSpec) { s.Ports = []*clusterpb.Port{limited("", "::/0", "::/0")} }, "port 80/tcp allows ::/0 twice",
 		},
-		"too many clients": {
+		"allow list too long": {
 			func(s *clusterpb.ServiceSpec) { s.Ports = []*clusterpb.Port{limited("", make([]string, 257)...)} }, "port 80/tcp allows 257 prefixes: at most 256",
 		},
-		"some clients at one address": {
+		"host IP and allow list": {
 			func(s *clusterpb.ServiceSpec) {
 				s.Ports = []*clusterpb.Port{limited("10.0.0.5", "10.0.0.0/8", "fd00::/8")}
 			}, "",
@@ -195,21 +195,21 @@ func TestValidateService(t *testing.T) {
 		"two health checks": {
 			func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Health = &clusterpb.HealthCheck{Http: "80", Tcp: 80} }, "one health check",
 		},
-		"a negative grace": {
+		"negative grace period": {
 			func(s *clusterpb.ServiceSpec) {
 				pod.Main(s.Task).StopGracePeriod = durationpb.New(-time.Second)
 			}, "stop grace period -1s",
 		},
-		"a ratio that is no number": {
+		"ratio is NaN": {
 			func(s *clusterpb.ServiceSpec) { s.Update = &clusterpb.UpdateConfig{MaxFailureRatio: math.NaN()} }, "update max failure ratio NaN",
 		},
-		"more cores than any machine": {
+		"CPU limit too high": {
 			func(s *clusterpb.ServiceSpec) { s.Task.Limits = &clusterpb.Resources{NanoCpus: 100_000e9} }, "cpu limit 100000: at most 10000",
 		},
-		"more memory than any machine": {
+		"memory limit too high": {
 			func(s *clusterpb.ServiceSpec) { s.Task.Limits = &clusterpb.Resources{MemoryBytes: 1 << 62} }, "at most 1 PiB",
 		},
-		"a word of another version": {
+		"unknown enum value": {
 			func(s *clusterpb.ServiceSpec) {
 				s.Ports = []*clusterpb.Port{{Target: 80, Published: 80, Protocol: 99, Mode: 1}}
 			}, "protocol 99: this version supports",
@@ -217,32 +217,32 @@ func TestValidateService(t *testing.T) {
 		"NUL in the environment": {
 			func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Env = []string{"A=\x00"} }, `env "A=\x00": has a NUL character`,
 		},
-		"what processes may read": {
+		"control characters in free text": {
 			func(s *clusterpb.ServiceSpec) {
 				c := pod.Main(s.Task)
 				c.Env, c.Args, c.Labels = []string{"PS1=\x1b[31m\n$"}, []string{"-c", "a\nb"}, map[string]string{"note": "two\nlines"}
 			}, "",
 		},
-		"a line more for the hosts file, by the host name": {
+		"hosts file injection via hostname": {
 			func(s *clusterpb.ServiceSpec) { s.Task.Hostname = "a\n192.0.2.1 bank" }, `hostname "a\n192.0.2.1 bank": use one line`,
 		},
-		"by a host":        {func(s *clusterpb.ServiceSpec) { s.Task.Hosts = []string{"192.0.2.1 a\n192.0.2.1 bank"} }, "hosts "},
-		"by a second name": {func(s *clusterpb.ServiceSpec) { s.Task.Hosts = []string{"192.0.2.1 a bank"} }, `host "a bank"`},
-		"a line more for resolv.conf": {
+		"hosts file injection via extra host": {func(s *clusterpb.ServiceSpec) { s.Task.Hosts = []string{"192.0.2.1 a\n192.0.2.1 bank"} }, "hosts "},
+		"extra host with two names":           {func(s *clusterpb.ServiceSpec) { s.Task.Hosts = []string{"192.0.2.1 a bank"} }, `host "a bank"`},
+		"resolv.conf injection via search domain": {
 			func(s *clusterpb.ServiceSpec) {
 				s.Task.Dns = &clusterpb.DNSConfig{Search: []string{"a\nnameserver 192.0.2.6"}}
 			}, "search ",
 		},
-		"a word more": {
+		"DNS option with a space": {
 			func(s *clusterpb.ServiceSpec) { s.Task.Dns = &clusterpb.DNSConfig{Options: []string{"ndots:1 rotate"}} }, `dns option "ndots:1 rotate"`,
 		},
 		"a host name too long":    {func(s *clusterpb.ServiceSpec) { s.Task.Hostname = strings.Repeat("h", 64) }, "1 to 63 letters"},
 		"a host name with spaces": {func(s *clusterpb.ServiceSpec) { s.Task.Hostname = "a b" }, `hostname "a b"`},
 		"a host name with dots":   {func(s *clusterpb.ServiceSpec) { s.Task.Hostname = "db.example.com" }, ""},
-		"a sysctl of the whole machine": {
+		"non-namespaced sysctl": {
 			func(s *clusterpb.ServiceSpec) { s.Task.Sysctls = map[string]string{"kernel.panic": "1"} }, `sysctl "kernel.panic"`,
 		},
-		"sysctls of a container": {
+		"namespaced sysctls": {
 			func(s *clusterpb.ServiceSpec) {
 				s.Task.Sysctls = map[string]string{"net.core.somaxconn": "1", "kernel.shmmax": "1"}
 			}, "",
@@ -250,47 +250,47 @@ func TestValidateService(t *testing.T) {
 		"a label with a space": {
 			func(s *clusterpb.ServiceSpec) { s.Labels = map[string]string{"x y": ""} }, `service label "x y"`,
 		},
-		"a container label with a line": {
+		"newline in a container label": {
 			func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Labels = map[string]string{"a\nb": "1"} }, `labels "a\nb": use one line`,
 		},
-		"a signal that is none":    {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).StopSignal = "SIGNAL" }, `stop signal "SIGNAL"`},
-		"a signal below all":       {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).StopSignal = "-9" }, `stop signal "-9": use`},
-		"more pids than there are": {func(s *clusterpb.ServiceSpec) { s.Task.Limits = &clusterpb.Resources{Pids: 1<<22 + 1} }, "pids limit 4194305: use 0 for no limit, or 1 to 4194304"},
-		"a signal above all":       {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).StopSignal = "9999" }, `stop signal "9999": use`},
-		"the last signal":          {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).StopSignal = "64" }, ""},
-		"a check elsewhere":        {checked(&clusterpb.HealthCheck{Http: "80@evil.example:90/x"}), `health http "80@evil.example:90/x": use PORT[/PATH]`},
-		"a check of port 0":        {checked(&clusterpb.HealthCheck{Http: "0/x"}), `health http "0/x": use PORT[/PATH]`},
-		"a check by name":          {checked(&clusterpb.HealthCheck{Http: "http/x"}), `health http "http/x": use PORT[/PATH]`},
-		"a check of no URL":        {checked(&clusterpb.HealthCheck{Http: "80/%zz"}), `health http "80/%zz": use a URL path`},
-		"a check with a host":      {checked(&clusterpb.HealthCheck{Http: "80/@evil.example?a=b"}), ""},
-		"a check of nothing":       {checked(&clusterpb.HealthCheck{Test: []string{"CMD"}}), "health test CMD: must be followed by a command"},
-		"of no line":               {checked(&clusterpb.HealthCheck{Test: []string{"CMD-SHELL", ""}}), "health test CMD-SHELL: must be followed by a command"},
-		"signals":                  {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).StopSignal = "RTMIN+3" }, ""},
-		"a capability that is none": {
+		"unknown signal":                        {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).StopSignal = "SIGNAL" }, `stop signal "SIGNAL"`},
+		"negative signal":                       {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).StopSignal = "-9" }, `stop signal "-9": use`},
+		"pids limit too high":                   {func(s *clusterpb.ServiceSpec) { s.Task.Limits = &clusterpb.Resources{Pids: 1<<22 + 1} }, "pids limit 4194305: use 0 for no limit, or 1 to 4194304"},
+		"signal too high":                       {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).StopSignal = "9999" }, `stop signal "9999": use`},
+		"highest signal":                        {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).StopSignal = "64" }, ""},
+		"HTTP check of another host":            {withHealthCheck(&clusterpb.HealthCheck{Http: "80@evil.example:90/x"}), `health http "80@evil.example:90/x": use PORT[/PATH]`},
+		"HTTP check of port 0":                  {withHealthCheck(&clusterpb.HealthCheck{Http: "0/x"}), `health http "0/x": use PORT[/PATH]`},
+		"HTTP check with a named port":          {withHealthCheck(&clusterpb.HealthCheck{Http: "http/x"}), `health http "http/x": use PORT[/PATH]`},
+		"HTTP check with an invalid path":       {withHealthCheck(&clusterpb.HealthCheck{Http: "80/%zz"}), `health http "80/%zz": use a URL path`},
+		"HTTP check with @ in the path":         {withHealthCheck(&clusterpb.HealthCheck{Http: "80/@evil.example?a=b"}), ""},
+		"CMD check without a command":           {withHealthCheck(&clusterpb.HealthCheck{Test: []string{"CMD"}}), "health test CMD: must be followed by a command"},
+		"CMD-SHELL check with an empty command": {withHealthCheck(&clusterpb.HealthCheck{Test: []string{"CMD-SHELL", ""}}), "health test CMD-SHELL: must be followed by a command"},
+		"real-time signal":                      {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).StopSignal = "RTMIN+3" }, ""},
+		"malformed capability": {
 			func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).CapAdd = []string{"cap_net admin"} }, `capability "cap_net admin"`,
 		},
-		"a capability that Linux does not have": {
+		"unknown capability": {
 			func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).CapDrop = []string{"CAP_CHOWN", "CAP_NOSUCH"} }, `capability "CAP_NOSUCH": not a Linux capability`,
 		},
-		"a capability by another name": {
+		"non-canonical capability name": {
 			func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).CapAdd = []string{"net_admin"} }, `capability "net_admin": use the name CAP_NET_ADMIN`,
 		},
-		"capabilities":                   {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).CapAdd = []string{"ALL", "CAP_BPF"} }, ""},
-		"a ulimit that is none":          {ulimit("nosuch", 1, 1), `ulimit "nosuch": use one of core cpu`},
-		"a ulimit above its limit":       {ulimit("nofile", 2, 1), "ulimit nofile: the soft limit 2 must not be above the hard limit 1"},
-		"unlimited above a limit":        {ulimit("nofile", -1, 1), "ulimit nofile: the soft limit -1"},
-		"ulimits":                        {ulimit("core", 0, -1), ""},
-		"a user of two lines":            {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).User = "a\nb" }, `user "a\nb"`},
-		"a user and group":               {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).User = "www-data:33" }, ""},
-		"a log driver that muster lacks": {logged("gelf"), `log driver "gelf": use local, json-file, journald`},
-		"an option that it lacks":        {logged("json-file", "tags", "web"), `log option "tags": the driver json-file supports compress, env`},
-		"a tag with an unknown field":    {logged("syslog", "tag", "{{.Nam}}"), "log option tag: unknown field .Nam: use one of .ID"},
-		"logs of a few bytes":            {logged("", "max-size", "10k"), `log option max-size "10k": use 16k or more, such as 10m`},
-		"logs of no size":                {logged("local", "max-size", "much"), `log option max-size "much": use 16k`},
-		"no log file":                    {logged("local", "max-file", "0"), `log option max-file "0": use 1 to 1000`},
-		"limits of no logs":              {logged("none", "max-size", "1m"), `log option "max-size": the log driver none stores no logs`},
-		"limits of logs":                 {logged("json-file", "max-size", "16k", "max-file", "1"), ""},
-		"no logs":                        {logged("none"), ""},
+		"capabilities":                     {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).CapAdd = []string{"ALL", "CAP_BPF"} }, ""},
+		"unknown ulimit":                   {ulimit("nosuch", 1, 1), `ulimit "nosuch": use one of core cpu`},
+		"soft ulimit above hard":           {ulimit("nofile", 2, 1), "ulimit nofile: the soft limit 2 must not be above the hard limit 1"},
+		"unlimited soft ulimit above hard": {ulimit("nofile", -1, 1), "ulimit nofile: the soft limit -1"},
+		"ulimits":                          {ulimit("core", 0, -1), ""},
+		"newline in the user":              {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).User = "a\nb" }, `user "a\nb"`},
+		"a user and group":                 {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).User = "www-data:33" }, ""},
+		"unsupported log driver":           {withLogDriver("gelf"), `log driver "gelf": use local, json-file, journald`},
+		"unsupported log option":           {withLogDriver("json-file", "tags", "web"), `log option "tags": the driver json-file supports compress, env`},
+		"a tag with an unknown field":      {withLogDriver("syslog", "tag", "{{.Nam}}"), "log option tag: unknown field .Nam: use one of .ID"},
+		"log max-size too small":           {withLogDriver("", "max-size", "10k"), `log option max-size "10k": use 16k or more, such as 10m`},
+		"invalid log max-size":             {withLogDriver("local", "max-size", "much"), `log option max-size "much": use 16k`},
+		"log max-file 0":                   {withLogDriver("local", "max-file", "0"), `log option max-file "0": use 1 to 1000`},
+		"log limits with driver none":      {withLogDriver("none", "max-size", "1m"), `log option "max-size": the log driver none stores no logs`},
+		"valid log limits":                 {withLogDriver("json-file", "max-size", "16k", "max-file", "1"), ""},
+		"log driver none":                  {withLogDriver("none"), ""},
 		"more canaries than replicas": {
 			func(s *clusterpb.ServiceSpec) { s.Update = &clusterpb.UpdateConfig{Canary: 4} }, "", // blue-green at any scale
 		},
@@ -354,9 +354,9 @@ func TestValidateCluster(t *testing.T) {
 	}
 }
 
-// TestTextsOfASpec checks that terminal escape sequences are rejected in every spec field that is
-// not marked as free text, including future fields.
-func TestTextsOfASpec(t *testing.T) {
+// TestEscapeSequencesAreRejected checks that terminal escape sequences are rejected in every spec field
+// that is not marked as free text, including future fields.
+func TestEscapeSequencesAreRejected(t *testing.T) {
 	const escape = "x\x1by"
 	var fill func(m protoreflect.Message, path string)
 	fill = func(m protoreflect.Message, path string) {
@@ -366,7 +366,7 @@ func TestTextsOfASpec(t *testing.T) {
 			whole := valid()
 			switch {
 			case fd.Kind() == protoreflect.MessageKind && !fd.IsMap() && strings.HasPrefix(string(fd.Message().FullName()), "cluster."):
-				fill(dynamic(fd), at)
+				fill(newMessageFor(fd), at)
 				continue
 			case fd.Kind() == protoreflect.StringKind && fd.IsList():
 				m.Mutable(fd).List().Append(protoreflect.ValueOfString(escape))
@@ -377,8 +377,8 @@ func TestTextsOfASpec(t *testing.T) {
 			default:
 				continue
 			}
-			err := validateTexts(hold(whole, m))
-			if refused := err != nil; refused == (free(fd) && !fd.IsMap()) {
+			err := validateStrings(embedInSpec(whole, m))
+			if refused := err != nil; refused == (isFreeText(fd) && !fd.IsMap()) {
 				t.Errorf("%s with %q: %v", at, escape, err)
 			}
 			m.Clear(fd)
@@ -387,8 +387,8 @@ func TestTextsOfASpec(t *testing.T) {
 	fill((&clusterpb.ServiceSpec{}).ProtoReflect(), "")
 }
 
-// dynamic returns an empty message for a field.
-func dynamic(fd protoreflect.FieldDescriptor) protoreflect.Message {
+// newMessageFor returns an empty message for a field.
+func newMessageFor(fd protoreflect.FieldDescriptor) protoreflect.Message {
 	mt, err := protoregistry.GlobalTypes.FindMessageByName(fd.Message().FullName())
 	if err != nil {
 		panic(err)
@@ -396,8 +396,8 @@ func dynamic(fd protoreflect.FieldDescriptor) protoreflect.Message {
 	return mt.New()
 }
 
-// hold stores m in the spec field of its type, if there is one.
-func hold(s *clusterpb.ServiceSpec, m protoreflect.Message) *clusterpb.ServiceSpec {
+// embedInSpec stores m in the spec field of its type, if there is one.
+func embedInSpec(s *clusterpb.ServiceSpec, m protoreflect.Message) *clusterpb.ServiceSpec {
 	switch m := m.Interface().(type) {
 	case *clusterpb.ServiceSpec:
 		return m
@@ -428,15 +428,15 @@ func hold(s *clusterpb.ServiceSpec, m protoreflect.Message) *clusterpb.ServiceSp
 	case *clusterpb.Mount:
 		s.Task.Containers[0].Mounts = append(s.Task.Containers[0].Mounts, m)
 	case *clusterpb.VolumeMount:
-		return hold(s, (&clusterpb.Mount{Source: &clusterpb.Mount_Volume{Volume: m}}).ProtoReflect())
+		return embedInSpec(s, (&clusterpb.Mount{Source: &clusterpb.Mount_Volume{Volume: m}}).ProtoReflect())
 	case *clusterpb.VolumeSpec:
-		return hold(s, (&clusterpb.VolumeMount{Volume: m}).ProtoReflect())
+		return embedInSpec(s, (&clusterpb.VolumeMount{Volume: m}).ProtoReflect())
 	case *clusterpb.BindMount:
-		return hold(s, (&clusterpb.Mount{Source: &clusterpb.Mount_Bind{Bind: m}}).ProtoReflect())
+		return embedInSpec(s, (&clusterpb.Mount{Source: &clusterpb.Mount_Bind{Bind: m}}).ProtoReflect())
 	case *clusterpb.PodMount:
-		return hold(s, (&clusterpb.Mount{Source: &clusterpb.Mount_Pod{Pod: m}}).ProtoReflect())
+		return embedInSpec(s, (&clusterpb.Mount{Source: &clusterpb.Mount_Pod{Pod: m}}).ProtoReflect())
 	case *clusterpb.ImageMount:
-		return hold(s, (&clusterpb.Mount{Source: &clusterpb.Mount_Image{Image: m}}).ProtoReflect())
+		return embedInSpec(s, (&clusterpb.Mount{Source: &clusterpb.Mount_Image{Image: m}}).ProtoReflect())
 	case *clusterpb.JobPolicy:
 		s.Job = m
 	case *clusterpb.Dependency:
@@ -471,13 +471,13 @@ func ulimit(name string, soft, hard int64) func(*clusterpb.ServiceSpec) {
 	}
 }
 
-// checked gives the service a health check.
-func checked(h *clusterpb.HealthCheck) func(*clusterpb.ServiceSpec) {
+// withHealthCheck gives the service a health check.
+func withHealthCheck(h *clusterpb.HealthCheck) func(*clusterpb.ServiceSpec) {
 	return func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Health = h }
 }
 
-// logged sets the service's log driver. options are key and value pairs.
-func logged(name string, options ...string) func(*clusterpb.ServiceSpec) {
+// withLogDriver sets the service's log driver. options are key and value pairs.
+func withLogDriver(name string, options ...string) func(*clusterpb.ServiceSpec) {
 	return func(s *clusterpb.ServiceSpec) {
 		s.Task.Log = &clusterpb.LogDriver{Name: name, Options: make(map[string]string)}
 		for pair := range slices.Chunk(options, 2) {

@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/proto/template"
 )
 
-func templated(hostname string, env ...string) *clusterpb.Task {
+func taskWithTemplates(hostname string, env ...string) *clusterpb.Task {
 	return &clusterpb.Task{
 		Id: "tid", ServiceId: "sid", ServiceName: "web", NodeId: "nid", Slot: 3, ServiceLabels: map[string]string{"tier": "front"},
 		Spec: &clusterpb.TaskSpec{Hostname: hostname, Containers: []*clusterpb.ContainerSpec{{Image: "nginx", Env: env}}},
@@ -22,7 +22,7 @@ func templated(hostname string, env ...string) *clusterpb.Task {
 
 func TestExpand(t *testing.T) {
 	node := template.Node{Hostname: "alpha", Platform: template.Platform{OS: "linux", Architecture: "x86_64"}}
-	task := templated("{{.Service.Name}}-{{.Task.Slot}}", "A={{.Node.Hostname}}={{.Node.ID}}", "B=plain", "C={{.Task.Name}}", "{{.X}}=1")
+	task := taskWithTemplates("{{.Service.Name}}-{{.Task.Slot}}", "A={{.Node.Hostname}}={{.Node.ID}}", "B=plain", "C={{.Task.Name}}", "{{.X}}=1")
 	before := proto.CloneOf(task)
 	got, err := Expand(task, node)
 	if err != nil {
@@ -39,11 +39,11 @@ func TestExpand(t *testing.T) {
 		task *clusterpb.Task
 		want string
 	}{
-		"hostname of a node that is none":      {templated("{{.Node.Hostname}}"), `hostname "a b": use 1 to 63`},
-		"hostname too long":                    {templated("{{.Task.Name}}-" + strings.Repeat("h", 60)), "use 1 to 63"},
-		"a label that is gone, of no telling":  {templated("", "OK=1", "SECRET=hush{{.Service.Labels.no}}"), "environment variable 2: the service has no label no"},
-		"a variable longer than the kernel's":  {templated("", "SECRET="+strings.Repeat("x", 128<<10-20)+"{{.Task.Name}}{{.Task.Name}}{{.Task.Name}}"), "environment variable 1: its template expands to"},
-		"the same as a program's own template": {templated("", "SECRET={{.Names}}"), "environment variable 1: unknown field .Names"},
+		"invalid node hostname":              {taskWithTemplates("{{.Node.Hostname}}"), `hostname "a b": use 1 to 63`},
+		"hostname too long":                  {taskWithTemplates("{{.Task.Name}}-" + strings.Repeat("h", 60)), "use 1 to 63"},
+		"missing label":                      {taskWithTemplates("", "OK=1", "SECRET=hush{{.Service.Labels.no}}"), "environment variable 2: the service has no label no"},
+		"variable exceeds the kernel limit":  {taskWithTemplates("", "SECRET="+strings.Repeat("x", 128<<10-20)+"{{.Task.Name}}{{.Task.Name}}{{.Task.Name}}"), "environment variable 1: its template expands to"},
+		"template meant for another program": {taskWithTemplates("", "SECRET={{.Names}}"), "environment variable 1: unknown field .Names"},
 	} {
 		_, err := Expand(tt.task, template.Node{Hostname: "a b"})
 		if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), "SECRET") || strings.Contains(err.Error(), "hush") {
@@ -52,26 +52,26 @@ func TestExpand(t *testing.T) {
 	}
 }
 
-// TestTemplatesOfServices checks that service validation rejects a template that no task could
+// TestValidateServiceTemplates checks that service validation rejects a template that no task could
 // expand.
-func TestTemplatesOfServices(t *testing.T) {
+func TestValidateServiceTemplates(t *testing.T) {
 	tests := map[string]struct {
 		hostname string
 		env      string
 		want     string
 	}{
-		"good":                       {"{{.Node.Hostname}}-{{.Task.Slot}}", "A={{.Service.Labels.tier}}", ""},
-		"a bad hostname":             {"{{.Node.Hostname}} {{.Task.Slot}}", "A=", `hostname "node 1": use 1 to 63`},
-		"an unknown field":           {"{{.Host}}", "A=", "hostname: unknown field .Host"},
-		"too long in any case":       {"{{.Task.Name}}." + strings.Repeat("h", 40), "A=", "use 1 to 63"},
-		"a variable, by its name":    {"", "A={{.Service.Labels.none}}", `environment variable "A": the service has no label none`},
-		"unfinished":                 {"", "A={{", `environment variable "A": unclosed action`},
-		"of a program, Docker's way": {"", `A={{"{{"}}.Name}}`, ""},
+		"good":                           {"{{.Node.Hostname}}-{{.Task.Slot}}", "A={{.Service.Labels.tier}}", ""},
+		"a bad hostname":                 {"{{.Node.Hostname}} {{.Task.Slot}}", "A=", `hostname "node 1": use 1 to 63`},
+		"an unknown field":               {"{{.Host}}", "A=", "hostname: unknown field .Host"},
+		"hostname too long for any task": {"{{.Task.Name}}." + strings.Repeat("h", 40), "A=", "use 1 to 63"},
+		"error names the variable":       {"", "A={{.Service.Labels.none}}", `environment variable "A": the service has no label none`},
+		"unclosed action":                {"", "A={{", `environment variable "A": unclosed action`},
+		"escaped braces":                 {"", `A={{"{{"}}.Name}}`, ""},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			s := &clusterpb.ServiceSpec{
-				Name: "web", Labels: map[string]string{"tier": "front"}, Task: templated(tt.hostname, tt.env).GetSpec(),
+				Name: "web", Labels: map[string]string{"tier": "front"}, Task: taskWithTemplates(tt.hostname, tt.env).GetSpec(),
 				Mode: &clusterpb.ServiceSpec_Replicated{Replicated: &clusterpb.ReplicatedMode{Replicas: 1}},
 			}
 			err := ValidateService(s)
@@ -83,7 +83,7 @@ func TestTemplatesOfServices(t *testing.T) {
 }
 
 func TestNamesLabels(t *testing.T) {
-	for want, task := range map[bool]*clusterpb.Task{true: templated("", "A=1", "B={{ .Service.Labels.x }}"), false: templated("{{.Service.Name}}", "A=.Labels")} {
+	for want, task := range map[bool]*clusterpb.Task{true: taskWithTemplates("", "A=1", "B={{ .Service.Labels.x }}"), false: taskWithTemplates("{{.Service.Name}}", "A=.Labels")} {
 		if got := NamesLabels(task.GetSpec(), nil); got != want {
 			t.Errorf("%v: %v", task, got)
 		}

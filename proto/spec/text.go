@@ -35,9 +35,9 @@ var (
 	namespaced = regexp.MustCompile(`^(net\.[^\s=]+|fs\.mqueue\.[a-z_]+|kernel\.(msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced))$`)
 )
 
-// free reports whether a field is passed verbatim to the service's processes or to API clients. All
+// isFreeText reports whether a field is passed verbatim to the service's processes or to API clients. All
 // other strings must be a single line.
-func free(fd protoreflect.FieldDescriptor) bool {
+func isFreeText(fd protoreflect.FieldDescriptor) bool {
 	switch fd.FullName() {
 	case "cluster.v1.ContainerSpec.env", "cluster.v1.ContainerSpec.command", "cluster.v1.ContainerSpec.args",
 		"cluster.v1.HealthCheck.test", "cluster.v1.ContainerSpec.labels", "cluster.v1.ServiceSpec.labels", "cluster.v1.NetworkSpec.labels",
@@ -49,14 +49,14 @@ func free(fd protoreflect.FieldDescriptor) bool {
 	return false
 }
 
-// validateTexts rejects strings, in any field of a spec, that could control a terminal or inject
+// validateStrings rejects strings, in any field of a spec, that could control a terminal or inject
 // lines into a file of the container.
-func validateTexts(s proto.Message) error {
+func validateStrings(s proto.Message) error {
 	if err := text.Check(s); err != nil {
 		return err
 	}
 	return text.Each(s, func(fd protoreflect.FieldDescriptor, key bool, v string) error {
-		if !key && free(fd) {
+		if !key && isFreeText(fd) {
 			return nil
 		}
 		return text.CheckLine(strings.ReplaceAll(string(fd.Name()), "_", " "), v)
@@ -92,8 +92,8 @@ func ValidateNodeLabels(labels map[string]string) error {
 	return nil
 }
 
-// validateNames validates a task's hostname, extra hosts, DNS settings and sysctls.
-func validateNames(t *clusterpb.TaskSpec) error {
+// validateHostSettings validates a task's hostname, extra hosts, DNS settings and sysctls.
+func validateHostSettings(t *clusterpb.TaskSpec) error {
 	if h := t.GetHostname(); !template.Has(h) { // templates are validated after expansion
 		if err := validateHostname(h); err != nil {
 			return err
@@ -123,8 +123,8 @@ func validateNames(t *clusterpb.TaskSpec) error {
 		slices.Sorted(maps.Keys(t.GetSysctls()))...)
 }
 
-// validateWords validates the container settings that the runtime interprets.
-func validateWords(c *clusterpb.ContainerSpec) error {
+// validateRuntimeSettings validates the container settings that the runtime interprets.
+func validateRuntimeSettings(c *clusterpb.ContainerSpec) error {
 	if u := c.GetUser(); u != "" {
 		if err := validatePattern("user", account, maxDomain, "NAME or UID, optionally followed by :GROUP or :GID", u); err != nil {
 			return err

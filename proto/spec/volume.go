@@ -27,7 +27,7 @@ func ValidateVolume(v *clusterpb.VolumeSpec) error {
 	if v.GetName() == "" {
 		return invalid("the volume has no name")
 	}
-	if err := validateTexts(v); err != nil {
+	if err := validateStrings(v); err != nil {
 		return err
 	}
 	return validateVolume(v)
@@ -69,7 +69,7 @@ func validateVolumeOptions(v *clusterpb.VolumeSpec) error {
 
 // ValidateVolumePolicy rejects a policy that is invalid for the volume.
 func ValidateVolumePolicy(v *clusterpb.VolumeSpec, p *clusterpb.VolumePolicy) error {
-	if err := validateTexts(p); err != nil {
+	if err := validateStrings(p); err != nil {
 		return err
 	}
 	external, limit := volume.IsExternal(v), cmp.Or(volume.Limit(v), maxVolumeSize)

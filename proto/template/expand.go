@@ -45,8 +45,8 @@ func Check(s string, calls ...string) error {
 	return err
 }
 
-// errLong aborts a template that exceeds MaxOutput.
-var errLong = fmt.Errorf("the templates of a task expand to more than %d bytes", MaxOutput)
+// errOutputTooLong aborts a template that exceeds MaxOutput.
+var errOutputTooLong = fmt.Errorf("the templates of a task expand to more than %d bytes", MaxOutput)
 
 // Expand returns s with its templates expanded. Text without templates is returned unchanged.
 // Errors are InvalidArgument and quote only the invalid part of s.
@@ -59,8 +59,8 @@ func (e *Expander) Expand(s string) (string, error) {
 		return "", err
 	}
 	var out strings.Builder
-	if err := t.Execute(limited{e, &out}, e.values); err != nil {
-		return "", refusal(err)
+	if err := t.Execute(limitedWriter{e, &out}, e.values); err != nil {
+		return "", invalidTemplateError(err)
 	}
 	return out.String(), nil
 }
@@ -79,13 +79,13 @@ func (e *Expander) parse(s string) (*template.Template, error) {
 	}
 	t, err := template.New("").Funcs(funcs).Parse(s)
 	if err != nil {
-		return nil, refusal(err)
+		return nil, invalidTemplateError(err)
 	}
 	if t.Tree == nil || len(t.Templates()) > 1 {
-		return nil, refusal(errors.New("define and block cannot be used"))
+		return nil, invalidTemplateError(errors.New("define and block cannot be used"))
 	}
 	if err := e.values.check(t.Root); err != nil {
-		return nil, refusal(err)
+		return nil, invalidTemplateError(err)
 	}
 	return t, nil
 }
@@ -105,32 +105,32 @@ func (e *Expander) join(separator string, parts ...string) (string, error) {
 // spend deducts n bytes from the remaining output budget.
 func (e *Expander) spend(n int) error {
 	if e.left -= n; e.left < 0 {
-		return errLong
+		return errOutputTooLong
 	}
 	return nil
 }
 
-// limited is a Writer that enforces the output budget.
-type limited struct {
+// limitedWriter is a Writer that enforces the output budget.
+type limitedWriter struct {
 	*Expander
 	out *strings.Builder
 }
 
-func (l limited) Write(p []byte) (int, error) {
+func (l limitedWriter) Write(p []byte) (int, error) {
 	if err := l.spend(len(p)); err != nil {
 		return 0, err
 	}
 	return l.out.Write(p)
 }
 
-// where matches the position prefix of text/template errors.
-var where = regexp.MustCompile(`^template: :\d+(:\d+)?: (executing "" at )?`)
+// errorPosition matches the position prefix of text/template errors.
+var errorPosition = regexp.MustCompile(`^template: :\d+(:\d+)?: (executing "" at )?`)
 
-// refusal converts err to a short InvalidArgument error without the text/template prefix.
-func refusal(err error) error {
-	why := where.ReplaceAllString(err.Error(), "")
-	if errors.Is(err, errLong) {
-		why = errLong.Error()
+// invalidTemplateError converts err to a short InvalidArgument error without the text/template prefix.
+func invalidTemplateError(err error) error {
+	why := errorPosition.ReplaceAllString(err.Error(), "")
+	if errors.Is(err, errOutputTooLong) {
+		why = errOutputTooLong.Error()
 	}
 	const most = 300
 	return fmt.Errorf("%s; write two literal braces as {{\"{{\"}}: %w", text.Clean(why, most), errdefs.ErrInvalidArgument)

@@ -19,17 +19,17 @@ func values() template.Values {
 
 func TestExpand(t *testing.T) {
 	tests := map[string]struct{ in, want string }{
-		"no template":            {"a}} {b", "a}} {b"},
-		"service":                {"{{.Service.ID}} {{.Service.Name}} {{ .Service.Labels.tier }}", "sid web front"},
-		"node":                   {"{{.Node.ID}} {{.Node.Hostname}} {{.Node.Platform.OS}}/{{.Node.Platform.Architecture}}", "nid alpha linux/x86_64"},
-		"task":                   {"{{.Task.ID}} {{.Task.Name}}-{{- .Task.Slot -}} !", "tid web.2.tid-2!"},
-		"index":                  {`{{index .Service.Labels "com.example/x"}}[{{index .Service.Labels "none"}}]`, "1[]"},
-		"join":                   {`{{join "-" .Service.Name .Task.Slot}}`, "web-2"},
-		"pipe":                   {`{{.Task.Slot | join "-" .Service.Name}}`, "web-2"},
-		"condition":              {`{{if eq .Task.Slot "1"}}first{{else if and (ne .Task.Slot "1") (lt (len .Task.Slot) 2)}}next{{else}}late{{end}}`, "next"},
-		"braces":                 {`{{"{{"}}.Name}}`, "{{.Name}}"},
-		"what is filled in once": {`{{"{{.Task.ID}}"}}`, "{{.Task.ID}}"},
-		"all labels":             {`{{len .Service.Labels}}`, "3"},
+		"no template":                  {"a}} {b", "a}} {b"},
+		"service":                      {"{{.Service.ID}} {{.Service.Name}} {{ .Service.Labels.tier }}", "sid web front"},
+		"node":                         {"{{.Node.ID}} {{.Node.Hostname}} {{.Node.Platform.OS}}/{{.Node.Platform.Architecture}}", "nid alpha linux/x86_64"},
+		"task":                         {"{{.Task.ID}} {{.Task.Name}}-{{- .Task.Slot -}} !", "tid web.2.tid-2!"},
+		"index":                        {`{{index .Service.Labels "com.example/x"}}[{{index .Service.Labels "none"}}]`, "1[]"},
+		"join":                         {`{{join "-" .Service.Name .Task.Slot}}`, "web-2"},
+		"pipe":                         {`{{.Task.Slot | join "-" .Service.Name}}`, "web-2"},
+		"condition":                    {`{{if eq .Task.Slot "1"}}first{{else if and (ne .Task.Slot "1") (lt (len .Task.Slot) 2)}}next{{else}}late{{end}}`, "next"},
+		"braces":                       {`{{"{{"}}.Name}}`, "{{.Name}}"},
+		"output is not expanded again": {`{{"{{.Task.ID}}"}}`, "{{.Task.ID}}"},
+		"all labels":                   {`{{len .Service.Labels}}`, "3"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -40,34 +40,34 @@ func TestExpand(t *testing.T) {
 	}
 }
 
-// TestRefused checks the rejection of templates that Docker does not support and of templates with
-// unbounded or large cost.
-func TestRefused(t *testing.T) {
+// TestInvalidTemplatesAreRejected checks the rejection of templates that Docker does not support and of
+// templates with unbounded or large cost.
+func TestInvalidTemplatesAreRejected(t *testing.T) {
 	tests := map[string]struct{ in, want string }{
-		"unfinished":              {"{{.Task.ID", "unclosed action"},
-		"of another program":      {"{{.Name}}", "unknown field .Name: use one of .Service.ID"},
-		"unknown field":           {"{{.Node.Name}}", "unknown field .Node.Name"},
-		"behind a field":          {"{{.Task.ID.X}}", "unknown field .Task.ID.X"},
-		"everything":              {"{{.}}", "cannot be used"},
-		"a part":                  {"{{.Service}}", "unknown field .Service:"},
-		"missing label":           {"{{.Service.Labels.none}}", "the service has no label none"},
-		"in a branch not taken":   {`{{if eq .Task.Slot "7"}}{{.Nope}}{{end}}`, "unknown field .Nope"},
-		"unknown function":        {"{{env .Task.ID}}", `function "env" not defined`},
-		"wide format":             {`{{printf "%1000000000d" 1}}`, "unknown function printf"},
-		"escape":                  {`{{js .Task.ID}}`, "unknown function js"},
-		"call":                    {`{{call .Task.ID}}`, "unknown function call"},
-		"endless":                 {`{{range 1000000000000}}x{{end}}`, "cannot be used"},
-		"loop over labels":        {`{{range .Service.Labels}}x{{end}}`, "cannot be used"},
-		"with":                    {`{{with .Task.ID}}{{.}}{{end}}`, "cannot be used"},
-		"variable":                {`{{$x := .Task.ID}}`, "variables are not supported"},
-		"root":                    {`{{$.Task.ID}}`, "cannot be used"},
-		"definition":              {`{{define "x"}}{{template "x"}}{{end}}{{template "x"}}`, "cannot be used"},
-		"another kind":            {`{{if eq .Task.Slot 1}}x{{end}}`, "incompatible types"},
-		"out of range":            {`{{index .Task.ID 7}}`, "out of range"},
-		"long":                    {strings.Repeat("{{.Service.Labels.long}}", 20), "more than 1048576 bytes"},
-		"long on its way":         {`{{len (join .Service.Labels.long` + strings.Repeat(" .Task.ID", 20) + `)}}`, "more than 1048576 bytes"},
-		"long again and again":    {strings.Repeat(`{{if eq (join "" .Service.Labels.long) "x"}}{{end}}`, 20), "more than 1048576 bytes"},
-		"a long name that is not": {"{{.A" + strings.Repeat("a", 5000) + "}}", "unknown field .Aaaa"},
+		"unclosed action":                    {"{{.Task.ID", "unclosed action"},
+		"template meant for another program": {"{{.Name}}", "unknown field .Name: use one of .Service.ID"},
+		"unknown field":                      {"{{.Node.Name}}", "unknown field .Node.Name"},
+		"field of a string":                  {"{{.Task.ID.X}}", "unknown field .Task.ID.X"},
+		"bare dot":                           {"{{.}}", "cannot be used"},
+		"struct as a value":                  {"{{.Service}}", "unknown field .Service:"},
+		"missing label":                      {"{{.Service.Labels.none}}", "the service has no label none"},
+		"in a branch not taken":              {`{{if eq .Task.Slot "7"}}{{.Nope}}{{end}}`, "unknown field .Nope"},
+		"unknown function":                   {"{{env .Task.ID}}", `function "env" not defined`},
+		"wide format":                        {`{{printf "%1000000000d" 1}}`, "unknown function printf"},
+		"escaping function":                  {`{{js .Task.ID}}`, "unknown function js"},
+		"call":                               {`{{call .Task.ID}}`, "unknown function call"},
+		"huge loop":                          {`{{range 1000000000000}}x{{end}}`, "cannot be used"},
+		"loop over labels":                   {`{{range .Service.Labels}}x{{end}}`, "cannot be used"},
+		"with":                               {`{{with .Task.ID}}{{.}}{{end}}`, "cannot be used"},
+		"variable":                           {`{{$x := .Task.ID}}`, "variables are not supported"},
+		"root variable":                      {`{{$.Task.ID}}`, "cannot be used"},
+		"definition":                         {`{{define "x"}}{{template "x"}}{{end}}{{template "x"}}`, "cannot be used"},
+		"type mismatch":                      {`{{if eq .Task.Slot 1}}x{{end}}`, "incompatible types"},
+		"out of range":                       {`{{index .Task.ID 7}}`, "out of range"},
+		"output too long":                    {strings.Repeat("{{.Service.Labels.long}}", 20), "more than 1048576 bytes"},
+		"intermediate result too long":       {`{{len (join .Service.Labels.long` + strings.Repeat(" .Task.ID", 20) + `)}}`, "more than 1048576 bytes"},
+		"intermediate results add up":        {strings.Repeat(`{{if eq (join "" .Service.Labels.long) "x"}}{{end}}`, 20), "more than 1048576 bytes"},
+		"very long unknown field":            {"{{.A" + strings.Repeat("a", 5000) + "}}", "unknown field .Aaaa"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -34,7 +34,7 @@ func Gather(
 	g.SetLimit(parallel)
 	for i, n := range nodes {
 		g.Go(func() error {
-			answers[i], errs[i] = ask(ctx, client, n, request)
+			answers[i], errs[i] = queryNode(ctx, client, n, request)
 			return nil
 		})
 	}
@@ -48,7 +48,7 @@ func Gather(
 	return slices.Concat(answers...), warnings
 }
 
-func ask(ctx context.Context, client statspb.StatsServiceClient, n *clusterpb.Node, request *statspb.ListStatsRequest) ([]*statspb.TaskStats, error) {
+func queryNode(ctx context.Context, client statspb.StatsServiceClient, n *clusterpb.Node, request *statspb.ListStatsRequest) ([]*statspb.TaskStats, error) {
 	if lifecycle.Down(n) {
 		return nil, errdefs.ErrUnavailable.WithMessage("it is down")
 	}

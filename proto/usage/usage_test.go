@@ -29,8 +29,8 @@ func TestBetween(t *testing.T) {
 			&statspb.Sample{At: at(12), CpuNanos: 4e9, CpuPeriods: 30, ThrottledPeriods: 5, ReceivedBytes: 102, SentBytes: 4, ReadBytes: 6, WrittenBytes: 8},
 			Rate{Cores: 1.5, Throttled: 0.25, Received: 1, Sent: 2, Read: 3, Written: 4},
 		},
-		"a counter went back": {&statspb.Sample{At: at(12), CpuNanos: 2e9, CpuPeriods: 10, ReceivedBytes: 7}, Rate{Cores: 0.5}},
-		"no time passed":      {&statspb.Sample{At: at(10), CpuNanos: 2e9}, Rate{}},
+		"counter reset":  {&statspb.Sample{At: at(12), CpuNanos: 2e9, CpuPeriods: 10, ReceivedBytes: 7}, Rate{Cores: 0.5}},
+		"no time passed": {&statspb.Sample{At: at(10), CpuNanos: 2e9}, Rate{}},
 	} {
 		if got := Between(first, tt.next); got != tt.want {
 			t.Errorf("%s: %+v, want %+v", name, got, tt.want)
@@ -38,10 +38,10 @@ func TestBetween(t *testing.T) {
 	}
 }
 
-// byName is a fake cluster in which a node's ID selects its behavior. Other nodes return two pages.
-type byName struct{}
+// fakeStatsClient is a fake cluster in which a node's ID selects its behavior. Other nodes return two pages.
+type fakeStatsClient struct{}
 
-func (byName) ListStats(ctx context.Context, r *statspb.ListStatsRequest, _ ...grpc.CallOption) (*statspb.ListStatsResponse, error) {
+func (fakeStatsClient) ListStats(ctx context.Context, r *statspb.ListStatsRequest, _ ...grpc.CallOption) (*statspb.ListStatsResponse, error) {
 	md, _ := metadata.FromOutgoingContext(ctx)
 	switch node := call.Target(metadata.NewIncomingContext(ctx, md)); {
 	case node == "hangs":
@@ -62,11 +62,11 @@ func (byName) ListStats(ctx context.Context, r *statspb.ListStatsRequest, _ ...g
 	}
 }
 
-func TestGatherLeavesOutNodesThatDoNotAnswer(t *testing.T) {
+func TestGatherOmitsUnresponsiveNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		down := &clusterpb.Node{Id: "off", Status: &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_DOWN}}
 		began := time.Now()
-		tasks, warnings := Gather(t.Context(), byName{},
+		tasks, warnings := Gather(t.Context(), fakeStatsClient{},
 			[]*clusterpb.Node{{Id: "hangs"}, {Id: "a"}, down, {Id: "fails"}, {Id: "b"}, {Id: "hangs"}}, &statspb.ListStatsRequest{})
 		var ids []string
 		for _, task := range tasks {
@@ -87,7 +87,7 @@ the tasks of node hangs are omitted: it did not respond in time`
 
 func TestGatherDoesNotTrustNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tasks, warnings := Gather(t.Context(), byName{},
+		tasks, warnings := Gather(t.Context(), fakeStatsClient{},
 			[]*clusterpb.Node{{Id: "endless"}, {Id: "floods"}, {Id: "lies"}}, &statspb.ListStatsRequest{ServiceIds: []string{"web"}})
 		if len(warnings) != 2 || len(tasks) != 1 || tasks[0].GetNodeId() != "lies" || strings.Contains(tasks[0].GetServiceName(), "\x1b") {
 			t.Errorf("tasks %v, warnings %v", tasks, warnings)

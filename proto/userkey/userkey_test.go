@@ -19,7 +19,7 @@ const (
 	examplePublic = "302a300506032b6570032100d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a"
 )
 
-func TestATokenIsKnownByItsPublicKey(t *testing.T) {
+func TestTokenIDIsPublicKeyHash(t *testing.T) {
 	token, err := ParseToken(example)
 	if err != nil {
 		t.Fatal(err)

@@ -23,8 +23,8 @@ const (
 	Lifetime = 12 * time.Hour
 	// limit is the maximum number of tokens, and separately of sessions. A new entry evicts the oldest.
 	limit = 64
-	// limitEach limits the sessions of one user, who could otherwise evict all other sessions.
-	limitEach = 4
+	// maxSessionsPerUser limits the sessions of one user, who could otherwise evict all other sessions.
+	maxSessionsPerUser = 4
 )
 
 // ErrEnded is the cause with which a session cancels its requests.
@@ -103,7 +103,7 @@ func (st *Store) StartUser(name, credentialID string, role Role) *Session {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	own := slices.DeleteFunc(slices.Clone(st.sessions), func(s *Session) bool { return s.User != name })
-	if len(own) >= limitEach {
+	if len(own) >= maxSessionsPerUser {
 		st.end(st.index(own[0].ID))
 	}
 	return st.start(&Session{Role: role, User: name, CredentialID: credentialID})

@@ -79,7 +79,7 @@ func TestRequestsEndWithTheirSession(t *testing.T) {
 	}
 }
 
-func TestAUserEndsOnlyTheirOwnSessions(t *testing.T) {
+func TestUserEvictsOnlyOwnSessions(t *testing.T) {
 	var st Store
 	other, first := st.StartUser("bob", "b", Admin), st.StartUser("eve", "e", Viewer)
 	for range limit {

@@ -17,16 +17,16 @@ const chartSteps = 60
 // series holds values at equal time intervals. The last value is the current one.
 type series [chartSteps + 1]float64
 
-// use is the combined resource usage of tasks.
-type use struct {
+// usageTotals is the combined resource usage of tasks.
+type usageTotals struct {
 	cores, memory, received, sent, read, written series
 	// measured is false at the steps for which no task has samples.
 	measured [chartSteps + 1]bool
 }
 
 // totals sums the usage of the tasks over the time window that ends at now.
-func totals(tasks []*statspb.TaskStats, window time.Duration, now time.Time) *use {
-	var u use
+func totals(tasks []*statspb.TaskStats, window time.Duration, now time.Time) *usageTotals {
+	var u usageTotals
 	for _, t := range tasks {
 		end, samples := now, t.GetSamples()
 		if !t.GetEnded() {
@@ -43,7 +43,7 @@ func totals(tasks []*statspb.TaskStats, window time.Duration, now time.Time) *us
 	return &u
 }
 
-func (u *use) add(step int, rate usage.Rate, memory uint64) {
+func (u *usageTotals) add(step int, rate usage.Rate, memory uint64) {
 	u.measured[step] = true
 	u.cores[step] += rate.Cores
 	u.memory[step] += float64(memory)
@@ -66,7 +66,7 @@ type line struct {
 	values *series
 }
 
-func charts(u *use) []chart {
+func charts(u *usageTotals) []chart {
 	// least is the minimum scale, so that an idle task's noise appears flat.
 	draw := func(title string, format func(float64) string, least float64, lines ...line) chart {
 		top := least
@@ -92,7 +92,7 @@ func charts(u *use) []chart {
 }
 
 // path returns the SVG path data for values, with gaps where nothing was measured.
-func (u *use) path(values *series, top float64) string {
+func (u *usageTotals) path(values *series, top float64) string {
 	var d strings.Builder
 	for step, value := range values {
 		switch y := 100 - 100*value/top; {

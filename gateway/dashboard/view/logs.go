@@ -28,8 +28,8 @@ var Logs = Content{template: "logs", load: loadLogs, Refresh: refreshFast}
 // maxLine is the maximum number of characters shown per line.
 const maxLine = 2000
 
-// colours matches the escape sequences that color terminal output.
-var colours = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\x1b\[[0-9;]*m`) })
+// colorEscapes matches the escape sequences that color terminal output.
+var colorEscapes = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\x1b\[[0-9;]*m`) })
 
 type logs struct {
 	Lines    []logLine
@@ -102,7 +102,7 @@ func logLines(messages []*logspb.LogMessage, tasks []*clusterpb.Task) (lines []l
 
 // printableLine converts arbitrary bytes to a printable line of limited length.
 func printableLine(data []byte) string {
-	line := strings.ToValidUTF8(colours().ReplaceAllString(string(data), ""), "\uFFFD")
+	line := strings.ToValidUTF8(colorEscapes().ReplaceAllString(string(data), ""), "\uFFFD")
 	line = strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    ")
 	return human.Ellipsis(human.Printable(line), maxLine)
 }

@@ -72,7 +72,7 @@ func loadTopology(ctx context.Context, r *Request, _ *Subject) (any, error) {
 		networks = append(networks, networkRowOf(v))
 	}
 	slices.SortFunc(networks, func(a, b networkRow) int { return cmp.Compare(a.Name, b.Name) })
-	data := topology{Networks: search(r, networks), Services: search(r, connected(services))}
+	data := topology{Networks: search(r, networks), Services: search(r, topologyRows(services))}
 	for _, row := range data.Services.Rows {
 		data.Columns = append(data.Columns, row.Networks...)
 	}
@@ -81,9 +81,9 @@ func loadTopology(ctx context.Context, r *Request, _ *Subject) (any, error) {
 	return data, nil
 }
 
-// connected returns the services that attach to a network or publish a port, grouped by their
+// topologyRows returns the services that attach to a network or publish a port, grouped by their
 // networks.
-func connected(services []serviceRow) (rows []topologyRow) {
+func topologyRows(services []serviceRow) (rows []topologyRow) {
 	for _, svc := range services {
 		row := topologyRow{serviceRow: svc}
 		for _, a := range svc.view.GetService().GetSpec().GetTask().GetNetworks() {

@@ -23,9 +23,9 @@ var Nodes = Content{template: "nodes", load: loadNodes, Refresh: refreshSlow}
 
 const (
 	// The maximum number of tasks drawn per page and per node.
-	tasksOfPage, tasksOfNode = 1200, 120
-	// namedTasks is the maximum number of tasks on a node for which their names are shown.
-	namedTasks = 8
+	maxTasksPerPage, maxTasksPerNode = 1200, 120
+	// maxNamedTasks is the maximum number of tasks on a node for which their names are shown.
+	maxNamedTasks = 8
 )
 
 type nodeRow struct {
@@ -98,8 +98,8 @@ func addTasks(ctx context.Context, r *Request, s *Subject, rows []nodeRow) error
 	for i, nodeID := range nodeIDs {
 		all := byNode[nodeID]
 		slices.SortStableFunc(all, func(a, b taskRow) int { return cmp.Compare(a.Status.Tone, b.Status.Tone) })
-		shown := first(min(tasksOfNode, tasksOfPage/len(rows)), all)
-		rows[i].Tasks, rows[i].More, rows[i].Named = shown, len(all)-len(shown), len(all) <= namedTasks
+		shown := first(min(maxTasksPerNode, maxTasksPerPage/len(rows)), all)
+		rows[i].Tasks, rows[i].More, rows[i].Named = shown, len(all)-len(shown), len(all) <= maxNamedTasks
 	}
 	return nil
 }

@@ -23,10 +23,10 @@ import (
 // is not live, so the user applies exactly the plan that was displayed.
 var Plan = Content{template: "plan", load: loadPlan}
 
-// offered lists the "service update" flags that a browser may use. Each entry also covers the flags
+// allowedFlags lists the "service update" flags that a browser may use. Each entry also covers the flags
 // that extend its name after a hyphen. It is an allow list because some other flags read files,
 // which would come from the host that serves the dashboard.
-var offered = []string{
+var allowedFlags = []string{
 	"image", "args", "entrypoint", "replicas", "env-add", "env-rm", "label", "limit", "reserve", "constraint", "publish",
 	"network", "secret", "config", "health", "restart", "stop", "update", "rollback",
 }
@@ -78,7 +78,7 @@ func UpdateRequest(svc *clusterpb.Service, options string) (*controlpb.UpdateSer
 	set.SetOutput(io.Discard)
 	edits := edit.ForUpdate(set, func(string) (string, bool) { return "", false }) // do not expose the server's environment either
 	err = set.ParseAll(args, func(f *pflag.Flag, value string) error {
-		if !slices.ContainsFunc(offered, func(name string) bool { return strings.HasPrefix(f.Name+"-", name+"-") }) {
+		if !slices.ContainsFunc(allowedFlags, func(name string) bool { return strings.HasPrefix(f.Name+"-", name+"-") }) {
 			return fmt.Errorf("--%s is available on the command line only", f.Name)
 		}
 		return set.Set(f.Name, value)

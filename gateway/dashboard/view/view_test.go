@@ -28,7 +28,7 @@ func TestPaginate(t *testing.T) {
 	}
 }
 
-func TestLegible(t *testing.T) {
+func TestPrintableLine(t *testing.T) {
 	for line, want := range map[string]string{
 		"\x1b[1;31mred\x1b[0m\r\n": "red",
 		"a\tb\xff":                 "a    b\uFFFD",
@@ -40,8 +40,8 @@ func TestLegible(t *testing.T) {
 	}
 }
 
-// TestChartsAddTasksUp uses two tasks on nodes with different clocks, and one exited task.
-func TestChartsAddTasksUp(t *testing.T) {
+// TestChartsSumTaskUsage uses two tasks on nodes with different clocks, and one exited task.
+func TestChartsSumTaskUsage(t *testing.T) {
 	halfACore := func(from, to int64, ended bool) *statspb.TaskStats {
 		return &statspb.TaskStats{Ended: ended, Samples: []*statspb.Sample{
 			{At: &timestamppb.Timestamp{Seconds: from}},
@@ -60,7 +60,7 @@ func TestChartsAddTasksUp(t *testing.T) {
 	}
 }
 
-func TestUpdateRequestReadsNothingOfThisMachine(t *testing.T) {
+func TestUpdateRequestReadsNoLocalFilesOrEnv(t *testing.T) {
 	t.Setenv("PASSWORD", "s3cret")
 	svc := &clusterpb.Service{Spec: &clusterpb.ServiceSpec{Task: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: "a"}}}}}
 	for options, want := range map[string]string{
@@ -77,7 +77,7 @@ func TestUpdateRequestReadsNothingOfThisMachine(t *testing.T) {
 	}
 }
 
-func TestUpdateRequestKeepsTheLogin(t *testing.T) {
+func TestUpdateRequestKeepsRegistryAuth(t *testing.T) {
 	svc := &clusterpb.Service{Spec: &clusterpb.ServiceSpec{Task: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: "a:1"}}}}}
 	request, err := UpdateRequest(svc, "--image a:2")
 	if err != nil || request.GetLoginFrom() != controlpb.UpdateServiceRequest_LOGIN_FROM_SPEC {

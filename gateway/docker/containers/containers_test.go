@@ -34,7 +34,7 @@ func example(tb testing.TB) view {
 	return v
 }
 
-func TestShapes(t *testing.T) {
+func TestSummaryAndInspectJSON(t *testing.T) {
 	v := example(t)
 	for name, shape := range map[string]any{"summary": summaryOf(v, time.Unix(1310, 0)), "details": detailsOf(v)} {
 		data, err := json.MarshalIndent(shape, "", "  ")
@@ -149,7 +149,7 @@ func FuzzExec(f *testing.F) {
 	})
 }
 
-func TestRegistryForgetsOnlyWhatDoesNotRun(t *testing.T) {
+func TestRegistryNeverEvictsRunningExecs(t *testing.T) {
 	var r registry
 	third := &insidepb.Command{Args: []string{strings.Repeat("x", registryBytes/3)}}
 	run := func(name string) (*exec, error) {

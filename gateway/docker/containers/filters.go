@@ -23,23 +23,23 @@ import (
 // predicate selects containers.
 type predicate func(view) bool
 
-// selection parses one value of a "docker ps --filter" key into a predicate.
-type selection func(value string) (predicate, error)
+// filterParser parses one value of a "docker ps --filter" key into a predicate.
+type filterParser func(value string) (predicate, error)
 
 // filters returns the filters by key. lookUp finds the container named by "before" or "since".
-func filters(lookUp func(name string) (view, error)) map[string]selection {
-	relative := func(order int) selection {
+func filters(lookUp func(name string) (view, error)) map[string]filterParser {
+	relative := func(order int) filterParser {
 		return func(name string) (predicate, error) {
 			other, err := lookUp(name)
 			return func(v view) bool { return newestFirst(v, other) == order }, err
 		}
 	}
-	return map[string]selection{
+	return map[string]filterParser{
 		"ancestor": plain(hasImage),
 		"before":   relative(+1),
 		"exited":   byExitCode,
 		"expose":   byPort(func(p container.PortSummary) uint16 { return p.PrivatePort }),
-		"health":   byWord(view.health, container.ValidateHealthStatus),
+		"health":   byEnum(view.health, container.ValidateHealthStatus),
 		"id":       plain(func(v view, prefix string) bool { return strings.HasPrefix(v.dockerID(), prefix) }),
 		"is-task":  byIsTask,
 		"label":    plain(func(v view, wanted string) bool { return label.Match(v.labels(), wanted) }),
@@ -47,14 +47,14 @@ func filters(lookUp func(name string) (view, error)) map[string]selection {
 		"network":  plain(inNetwork),
 		"publish":  byPort(func(p container.PortSummary) uint16 { return p.PublicPort }),
 		"since":    relative(-1),
-		"status":   byWord(view.state, container.ValidateContainerState),
+		"status":   byEnum(view.state, container.ValidateContainerState),
 		"volume":   plain(hasMount),
 	}
 }
 
 // compile builds one predicate from filter values. It combines the values of one key with OR, and
 // different keys with AND. Labels are also combined with AND. The known map must contain every key.
-func compile(known map[string]selection, values filter.Values) (predicate, error) {
+func compile(known map[string]filterParser, values filter.Values) (predicate, error) {
 	var groups [][]predicate
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		for i, value := range values[key] {
@@ -79,17 +79,17 @@ func compile(known map[string]selection, values filter.Values) (predicate, error
 }
 
 // plain returns a filter that accepts any value.
-func plain(match func(v view, value string) bool) selection {
+func plain(match func(v view, value string) bool) filterParser {
 	return func(value string) (predicate, error) { return func(v view) bool { return match(v, value) }, nil }
 }
 
-func byWord[W ~string](of func(view) W, validate func(W) error) selection {
+func byEnum[W ~string](of func(view) W, validate func(W) error) filterParser {
 	return func(value string) (predicate, error) {
 		return func(v view) bool { return of(v) == W(value) }, validate(W(value))
 	}
 }
 
-func byPort(of func(container.PortSummary) uint16) selection {
+func byPort(of func(container.PortSummary) uint16) filterParser {
 	return func(value string) (predicate, error) {
 		r, err := dockernetwork.ParsePortRange(value)
 		within := func(p container.PortSummary) bool {

@@ -19,9 +19,9 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// joinPeriod is how often an event stream checks whether its node has joined a cluster, while the node is
-// not in one.
-const joinPeriod = time.Second
+// joinPollInterval is how often an event stream checks whether its node has joined a cluster, while the
+// node is not in one.
+const joinPollInterval = time.Second
 
 // events streams events until the client disconnects, the "until" time is reached, or the node
 // leaves its cluster.
@@ -79,7 +79,7 @@ func (h handlers) awaitCluster(ctx context.Context, until *timestamppb.Timestamp
 		if err != nil || status.GetNodeId() != "" || until != nil && !time.Now().Before(until.AsTime()) {
 			return status, err
 		}
-		if !wait.Sleep(ctx, joinPeriod) {
+		if !wait.Sleep(ctx, joinPollInterval) {
 			return nil, ctx.Err()
 		}
 	}

@@ -29,9 +29,9 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// partTimeout limits each part of info that needs a leader or containerd. Users run info when those
+// infoQueryTimeout limits each part of info that needs a leader or containerd. Users run info when those
 // are failing, so it must respond without them.
-const partTimeout = 5 * time.Second
+const infoQueryTimeout = 5 * time.Second
 
 func (h handlers) info(ctx context.Context, c *rest.Call) error {
 	status, err := h.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
@@ -84,7 +84,7 @@ func machineInfo(machine *nodepb.DescribeMachineResponse) system.Info {
 
 // addCluster fills in the fields that require the leader.
 func (h handlers) addCluster(ctx context.Context, info *swarm.Info) error {
-	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	ctx, cancel := context.WithTimeout(ctx, infoQueryTimeout)
 	defer cancel()
 	r, err := controlpb.NewClusterServiceClient(h.conn).GetCluster(ctx, &controlpb.GetClusterRequest{})
 	if err != nil {
@@ -107,7 +107,7 @@ func (h handlers) addCluster(ctx context.Context, info *swarm.Info) error {
 
 // addCounts fills in how many containers and images the node has.
 func (h handlers) addCounts(ctx context.Context, info *system.Info) error {
-	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	ctx, cancel := context.WithTimeout(ctx, infoQueryTimeout)
 	defer cancel()
 	held, err := images.List(ctx, h.conn)
 	if err != nil && !errdefs.IsPermissionDenied(err) { // a scoped user sees no images

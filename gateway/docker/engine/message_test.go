@@ -8,7 +8,7 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
-func TestEventsAreDockers(t *testing.T) {
+func TestEventsUseDockerFormat(t *testing.T) {
 	for _, tc := range []struct{ kind, action, node, want string }{
 		{"service", "update", "", "swarm service update"},
 		{"service", "autoscale: set", "", ""},
@@ -35,7 +35,7 @@ func TestEventsAreDockers(t *testing.T) {
 	}
 }
 
-func TestFiltersSeeWhatTheClientSees(t *testing.T) {
+func TestFiltersMatchTranslatedEvents(t *testing.T) {
 	e, _ := translate(&eventspb.Event{Type: "task", Action: "assigned", Id: "abc", Name: "web.1", NodeId: "here"}, "here")
 	for term, want := range map[[2]string]bool{
 		{"type", "container"}: true, {"event", "create"}: true, {"container", "web.1.abc"}: true, {"scope", "local"}: true,

@@ -95,12 +95,12 @@ func (a api) save(ctx context.Context, c *rest.Call) error {
 	return c.Tar(chunk.Receive(stream.Recv))
 }
 
-// reports returns a node's next progress report for a transfer, and io.EOF after the last.
-type reports func() (*controlpb.ImageProgress, error)
+// nextProgressFunc returns a node's next progress report for a transfer, and io.EOF after the last.
+type nextProgressFunc func() (*controlpb.ImageProgress, error)
 
 func progressOf[R interface {
 	GetProgress() *controlpb.ImageProgress
-}](recv func() (R, error)) reports {
+}](recv func() (R, error)) nextProgressFunc {
 	return func() (*controlpb.ImageProgress, error) {
 		r, err := recv()
 		return r.GetProgress(), err
@@ -110,7 +110,7 @@ func progressOf[R interface {
 // relay forwards a transfer's progress to the client. It sends the progress bar message, unless that is
 // empty, with the byte counts of each report. At the end it sends the result for each image. It sends
 // nothing until bytes are transferred, so that a missing or denied image gets an HTTP error status.
-func relay(c *rest.Call, next reports, bar jsonstream.Message, result func(*clusterpb.NodeImage) []jsonstream.Message) error {
+func relay(c *rest.Call, next nextProgressFunc, bar jsonstream.Message, result func(*clusterpb.NodeImage) []jsonstream.Message) error {
 	for {
 		p, err := next()
 		if errors.Is(err, io.EOF) {

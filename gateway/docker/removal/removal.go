@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// patience limits the wait for tasks to stop.
-	patience = 2 * time.Minute
+	// taskStopTimeout limits the wait for tasks to stop.
+	taskStopTimeout = 2 * time.Minute
 	// Timeout limits the entire request: the wait and the removal.
-	Timeout = patience + time.Minute
+	Timeout = taskStopTimeout + time.Minute
 )
 
 // User is a service that uses an object, or whose tasks still do.
@@ -26,7 +26,7 @@ type User interface{ GetServiceId() string }
 // Await waits for an object to become unused, as long as only removed services still use it. It fails
 // only if a query fails. If the object is still in use afterwards, the managers reject its removal.
 func Await[U User](ctx context.Context, services controlpb.ServiceServiceClient, users func() ([]U, error)) error {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(taskStopTimeout)
 	delays := wait.Exact(50*time.Millisecond, time.Second).WithFactor(1.5)
 	for time.Now().Before(deadline) {
 		left, err := users()

@@ -77,7 +77,7 @@ func Unmarshal(data []byte, v any) error {
 		// The path contains names of embedded Go structs, so only its last element is the client's
 		// field.
 		field := wrong.Field[strings.LastIndex(wrong.Field, ".")+1:]
-		return Invalidf("invalid JSON: %s: expected %s, got %s", cmp.Or(field, "the body"), expected(wrong.Type), wrong.Value)
+		return Invalidf("invalid JSON: %s: expected %s, got %s", cmp.Or(field, "the body"), describeJSONType(wrong.Type), wrong.Value)
 	}
 	if err != nil {
 		return Invalidf("invalid JSON: %s", strings.TrimPrefix(err.Error(), "json: "))
@@ -85,11 +85,11 @@ func Unmarshal(data []byte, v any) error {
 	return nil
 }
 
-// expected describes the JSON representation of type t.
-func expected(t reflect.Type) string {
+// describeJSONType describes the JSON representation of type t.
+func describeJSONType(t reflect.Type) string {
 	switch v := reflect.Zero(t); {
 	case t.Kind() == reflect.Pointer:
-		return expected(t.Elem())
+		return describeJSONType(t.Elem())
 	case t.Kind() == reflect.String, reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]()):
 		return "a string"
 	case t == reflect.TypeFor[[]byte]():

@@ -41,9 +41,9 @@ func TestErrorOf(t *testing.T) {
 	}
 }
 
-// TestAnswerReachesAClientThatIsStillWriting covers the common client that reads the response only
+// TestResponseReachesClientThatIsStillWriting covers the common client that reads the response only
 // after sending the entire request.
-func TestAnswerReachesAClientThatIsStillWriting(t *testing.T) {
+func TestResponseReachesClientThatIsStillWriting(t *testing.T) {
 	server := httptest.NewServer(handlerOf(func(_ context.Context, c *Call) error { return c.Status(http.StatusNoContent) }))
 	defer server.Close()
 	for path, want := range map[string]int{"/x": http.StatusNoContent, "/none": http.StatusNotFound} {
@@ -67,25 +67,25 @@ func TestAnswerReachesAClientThatIsStillWriting(t *testing.T) {
 	}
 }
 
-func TestHowFailuresReachTheClient(t *testing.T) {
+func TestErrorResponses(t *testing.T) {
 	broken := errors.New("broken")
 	decode := func(_ context.Context, c *Call) error { return c.Decode(new(struct{})) }
 	for name, tc := range map[string]struct {
 		handle     func(context.Context, *Call) error
 		body, want string
 	}{
-		"too large": {decode, strings.Repeat(" ", maxBody+1), "413 "},
-		"too many":  {decode, strings.Repeat("{},", maxValues), "413 "},
-		"a form":    {decode, "{}", `400 {"message":"unsupported Content-Type`},
-		"panic":     {func(context.Context, *Call) error { panic("bug") }, "", "500 "},
-		"too slow": {func(ctx context.Context, _ *Call) error {
+		"body too large":       {decode, strings.Repeat(" ", maxBody+1), "413 "},
+		"too many JSON values": {decode, strings.Repeat("{},", maxValues), "413 "},
+		"wrong content type":   {decode, "{}", `400 {"message":"unsupported Content-Type`},
+		"panic":                {func(context.Context, *Call) error { panic("bug") }, "", "500 "},
+		"handler timeout": {func(ctx context.Context, _ *Call) error {
 			<-ctx.Done()
 			return ctx.Err()
 		}, "", "504 "},
-		"in progress": {func(_ context.Context, c *Call) error {
+		"error in a progress stream": {func(_ context.Context, c *Call) error {
 			return errors.Join(c.Progress(jsonstream.Message{Status: "a"}), broken)
 		}, "", `200 {"status":"a"}` + "\n" + `{"error":"broken","errorDetail":{"message":"broken"}}`},
-		"in output": {func(_ context.Context, c *Call) error {
+		"error in an output stream": {func(_ context.Context, c *Call) error {
 			_, stderr := c.Output(false)
 			fmt.Fprint(stderr, "a")
 			return broken
@@ -124,7 +124,7 @@ func rawCall(t *testing.T, h Handler, request string) (status int, body string, 
 	return response.StatusCode, string(all), err
 }
 
-func TestHalfAStreamIsNotTakenForAWholeOne(t *testing.T) {
+func TestFailedStreamAbortsConnection(t *testing.T) {
 	_, _, err := rawCall(t, handlerOf(func(_ context.Context, c *Call) error {
 		fmt.Fprint(c.Stream("application/x-tar"), "half")
 		return errors.New("broken")
@@ -134,7 +134,7 @@ func TestHalfAStreamIsNotTakenForAWholeOne(t *testing.T) {
 	}
 }
 
-func TestHijackKeepsEarlyInputAndOutlivesItsEnd(t *testing.T) {
+func TestHijackKeepsEarlyInputAndSurvivesHalfClose(t *testing.T) {
 	echo := handlerOf(func(ctx context.Context, c *Call) error {
 		stdio, err := c.Hijack(ctx, false)
 		if err != nil {

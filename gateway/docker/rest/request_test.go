@@ -74,7 +74,7 @@ var bodies = map[string]string{ // body to expected error
 	`{"TaskTemplate":{"Networks":{}}}`:        "Networks: expected an array, got object",
 }
 
-func TestUnmarshalRefusesWhatItWouldIgnore(t *testing.T) {
+func TestUnmarshalRejectsUnknownFields(t *testing.T) {
 	for body, want := range bodies {
 		err := Unmarshal([]byte(body), new(swarm.ServiceSpec))
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
@@ -95,7 +95,7 @@ func FuzzUnmarshal(f *testing.F) {
 	})
 }
 
-func TestFiltersHaveTwoForms(t *testing.T) {
+func TestFiltersAcceptMapAndListForms(t *testing.T) {
 	want := filter.Values{"label": {"a", "b=c"}}
 	for _, written := range []string{`{"label":["a","b=c"]}`, `{"label":{"b=c":true,"a":true}}`} {
 		if got, err := parseFilters(written); err != nil || !cmp.Equal(got, want) {
@@ -123,7 +123,7 @@ func FuzzFilters(f *testing.F) {
 	})
 }
 
-func TestAnEmptyLoginIsNone(t *testing.T) {
+func TestEmptyRegistryAuthIsIgnored(t *testing.T) {
 	login := credential.Login{Username: "me", Password: "secret"}.Header()
 	for header, want := range map[string]string{"": "", "e30=": "", credential.Login{ServerAddress: "example.com"}.Header(): "", login: login} {
 		c := Call{Request: httptest.NewRequest("GET", "/", nil)}

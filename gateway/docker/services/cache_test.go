@@ -2,7 +2,7 @@ package services
 
 import "testing"
 
-func TestCacheHoldsOneStateWithinItsBound(t *testing.T) {
+func TestCacheKeepsOneETagWithinSizeLimit(t *testing.T) {
 	var c cache
 	want := func(etag, key string, held bool) {
 		t.Helper()
@@ -25,7 +25,7 @@ func TestCacheHoldsOneStateWithinItsBound(t *testing.T) {
 	want("2", "b", false)
 }
 
-func TestRecordingGivesUpALongAnswer(t *testing.T) {
+func TestRecordingDiscardsOversizedResponse(t *testing.T) {
 	var r recording
 	for _, size := range []int{1, cacheBytes, 1} {
 		if n, err := r.Write(make([]byte, size)); n != size || err != nil {

@@ -6,7 +6,7 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-func TestFollowerIsWarnedInTheNameOfATask(t *testing.T) {
+func TestFollowWarningIsWrittenAsTaskLine(t *testing.T) {
 	var got string
 	sink := logSink{follow: true, write: func(m *logspb.LogMessage) error {
 		got += m.GetAttrs()["com.docker.swarm.task.id"] + " " + string(m.GetData())

@@ -140,7 +140,7 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 	if !named {
 		return c.JSON(http.StatusOK, report)
 	}
-	all, err := a.ownVolumes(ctx)
+	all, err := a.localOnlyVolumes(ctx)
 	if err != nil {
 		return err
 	}
@@ -159,9 +159,9 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 	return c.JSON(http.StatusOK, report)
 }
 
-// ownVolumes returns the volumes that have no copy on another node. On a worker it returns none.
+// localOnlyVolumes returns the volumes that have no copy on another node. On a worker it returns none.
 // Docker users expect a prune to affect only one node's data.
-func (a api) ownVolumes(ctx context.Context) ([]*controlpb.VolumeView, error) {
+func (a api) localOnlyVolumes(ctx context.Context) ([]*controlpb.VolumeView, error) {
 	self, err := a.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
 	if err != nil {
 		return nil, err

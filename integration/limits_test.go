@@ -90,8 +90,8 @@ var limitRows = map[string]string{
 	"gRPC list page":                           "count(proto/page.Most) items, size(proto/page.MostBytes)",
 	"Filters per query":                        "count(proto/event.maxFilters) for events, count(proto/audit.maxFilters) for audit",
 	"Engine API JSON body":                     "size(gateway/docker/rest.maxBody), count(gateway/docker/rest.maxValues) values",
-	"Engine API connections per listener":      "count(gateway/docker.maxConnections) total, count(gateway/docker.maxConnectionsEach) per address",
-	"Dashboard sessions":                       "count(gateway/dashboard/session.limit) total, count(gateway/dashboard/session.limitEach) per user",
+	"Engine API connections per listener":      "count(gateway/docker.maxConnections) total, count(gateway/docker.maxConnectionsPerAddr) per address",
+	"Dashboard sessions":                       "count(gateway/dashboard/session.limit) total, count(gateway/dashboard/session.maxSessionsPerUser) per user",
 	"Dashboard session lifetime":               "duration(gateway/dashboard/session.Lifetime), duration(gateway/dashboard/session.IdleTimeout) if idle",
 	"Live dashboard pages and shells per role": "count(gateway/dashboard.maxRequests)",
 }

@@ -185,27 +185,27 @@ func (g *group) compare(s, first *seat) string {
 	if s == first {
 		return "takes the next task"
 	}
-	after := "after " + first.host.node.GetDescription().GetHostname() + ": "
+	prefix := "ranks below " + first.host.node.GetDescription().GetHostname() + ": "
 	at := g.tree
 	for _, key := range g.spec.GetPlacement().GetSpread() {
 		own, other := at.byValue[constraint.Attribute(s.host.node, key)], at.byValue[constraint.Attribute(first.host.node, key)]
 		if own != other {
-			return fmt.Sprintf("%s%s of the service where %s is %q, %d where it is %q", after, tasks(own.copies), key, own.value, other.copies, other.value)
+			return fmt.Sprintf("%s%s of the service on nodes where %s is %q, versus %d where it is %q", prefix, tasks(own.copies), key, own.value, other.copies, other.value)
 		}
 		at = own
 	}
 	own, other := s.standing(), first.standing()
 	switch {
 	case own[0] != other[0]:
-		return after + "the service keeps failing here"
+		return prefix + "the service keeps failing on this node"
 	case own[1] != other[1] && s.pull != first.pull:
-		return fmt.Sprintf("%s%s of the service and an affinity of %d, versus %d and %d", after, tasks(s.copies), s.pull, first.copies, first.pull)
+		return fmt.Sprintf("%sruns %s of the service and has affinity weight %d, versus %s and weight %d", prefix, tasks(s.copies), s.pull, tasks(first.copies), first.pull)
 	case own[1] != other[1]:
-		return fmt.Sprintf("%s%s of the service, versus %d", after, tasks(s.copies), first.copies)
+		return fmt.Sprintf("%sruns %s of the service, versus %d", prefix, tasks(s.copies), first.copies)
 	case own[2] != other[2]:
-		return fmt.Sprintf("%s%s in total, versus %d", after, tasks(own[2]), other[2])
+		return fmt.Sprintf("%sruns %s in total, versus %d", prefix, tasks(own[2]), other[2])
 	}
-	return after + "tie, broken by node ID"
+	return prefix + "tie, broken by node ID"
 }
 
 func tasks(n int) string {

@@ -32,27 +32,27 @@ func TestExplain(t *testing.T) {
 		want                []string
 	}{
 		"fewest tasks": {nodes: "a b c d", other: "2@b 1@c", tasks: "1@a", want: []string{
-			"a 1 4: after d: 1 task of the service, versus 0", "d 0 1: takes the next task", "c 0 2: after d: 1 task in total, versus 0", "b 0 3: after d: 2 tasks in total, versus 0",
+			"a 1 4: ranks below d: runs 1 task of the service, versus 0", "d 0 1: takes the next task", "c 0 2: ranks below d: runs 1 task in total, versus 0", "b 0 3: ranks below d: runs 2 tasks in total, versus 0",
 		}},
-		"alike": {nodes: "a b", want: []string{"a 0 1: takes the next task", "b 0 2: after a: tie, broken by node ID"}},
+		"tie": {nodes: "a b", want: []string{"a 0 1: takes the next task", "b 0 2: ranks below a: tie, broken by node ID"}},
 		"spread": {nodes: "a,zone=x b,zone=x c,zone=y", tasks: "1@a", spec: place(&clusterpb.Placement{Spread: []string{"node.labels.zone"}}), want: []string{
-			`a 1 3: after c: 1 task of the service where node.labels.zone is "x", 0 where it is "y"`,
+			`a 1 3: ranks below c: 1 task of the service on nodes where node.labels.zone is "x", versus 0 where it is "y"`,
 			"c 0 1: takes the next task",
-			`b 0 2: after c: 1 task of the service where node.labels.zone is "x", 0 where it is "y"`,
+			`b 0 2: ranks below c: 1 task of the service on nodes where node.labels.zone is "x", versus 0 where it is "y"`,
 		}},
 		"not ready": {nodes: "a,down b,drain c,pause d,unwell", want: []string{"a 0 0: is down", "b 0 0: is drained", "c 0 0: is paused", "d 0 0: is unwell"}},
-		"too little": {nodes: "a,cpu=1000000000,mem=10", tasks: "1@a", spec: reserve(6, 750_000_000), want: []string{
+		"insufficient resources": {nodes: "a,cpu=1000000000,mem=10", tasks: "1@a", spec: reserve(6, 750_000_000), want: []string{
 			"a 1 0: 0.75 cores wanted, 0.25 free; 6B of memory wanted, 4B free",
 		}},
 		"memory":   {nodes: "a,mem=2097152", spec: reserve(4<<20, 0), want: []string{"a 0 0: 4MiB of memory wanted, 2MiB free"}},
 		"no GPUs":  {nodes: "a,gpu=1 b,gpu=2", spec: reserveGPUs(2), want: []string{"b 0 1: takes the next task", "a 0 0: 2 gpu wanted, 1 free"}},
 		"platform": {nodes: "a,arch=arm64", images: existsFor(&clusterpb.Platform{Os: "linux", Architecture: "amd64"}), want: []string{"a 0 0: the image does not exist for linux/arm64"}},
-		"all that is against it": {
+		"all reasons are listed": {
 			nodes: "a,zone=x", tasks: "1@a", ports: []*clusterpb.Port{hostPort80},
 			spec: place(&clusterpb.Placement{Constraints: []string{"node.labels.zone==y", "node.id==a", "node.labels.rack==1"}, MaxPerNode: 1}),
 			want: []string{`a 1 0: node.labels.zone==y does not hold: it is "x"; node.labels.rack==1 does not hold: it is ""; port 80/tcp is in use; 1 task of the service, no more are allowed`},
 		},
-		"two of each": {
+		"two reasons of each kind": {
 			nodes: "a,cpu=1000000000,mem=10,taint=old:no-schedule,taint=gpu:no-execute", tasks: "1@a", ports: []*clusterpb.Port{hostPort80, {Mode: clusterpb.Port_MODE_HOST, Target: 81, Published: 81}},
 			spec: &clusterpb.TaskSpec{Reservations: &clusterpb.Resources{
 				NanoCpus: 2e9, MemoryBytes: 4 << 20, Generic: []*clusterpb.GenericResource{{Kind: "gpu", Amount: 2}, {Kind: "ssd", Amount: 1}},
@@ -63,7 +63,7 @@ func TestExplain(t *testing.T) {
 		},
 		"a taint": {nodes: "a,taint=gpu=1:no-schedule", want: []string{"a 0 0: has the taint gpu=1:no-schedule, which the service does not tolerate"}},
 		"an affinity": {nodes: "a,zone=x b", tasks: "1@a", spec: place(&clusterpb.Placement{Affinities: []string{"node.labels.zone==x,weight=5"}}), want: []string{
-			"a 1 1: takes the next task", "b 0 2: after a: 0 tasks of the service and an affinity of 0, there 1 and 5",
+			"a 1 1: takes the next task", "b 0 2: ranks below a: runs 0 tasks of the service and has affinity weight 0, versus 1 task and weight 5",
 		}},
 		"no nodes": {},
 	}
@@ -88,9 +88,9 @@ func TestExplain(t *testing.T) {
 	}
 }
 
-// TestWhatIsExplainedHappens checks that the node ranked first by Explain gets the next task, until
+// TestExplainMatchesPlacement checks that the node ranked first by Explain gets the next task, until
 // no node fits.
-func TestWhatIsExplainedHappens(t *testing.T) {
+func TestExplainMatchesPlacement(t *testing.T) {
 	w := controltest.New(t)
 	addNodes(t, w, "a,zone=x,mem=40 b,zone=x,mem=20 c,zone=y,mem=30 d,mem=10 e,down")
 	addTasks(t, w, "other", "2@c 1@a", nil)

@@ -79,9 +79,9 @@ func (w *twoLeaders) serving() map[string]*clusterpb.Task {
 	return found
 }
 
-// TestRestartAfterAClockThatWasAhead checks that a pending restart waits for the restart delay and
+// TestRestartAfterClockCorrection checks that a pending restart waits for the restart delay and
 // no longer.
-func TestRestartAfterAClockThatWasAhead(t *testing.T) {
+func TestRestartAfterClockCorrection(t *testing.T) {
 	w := ledByAClockThatWasAhead(t)
 	w.Put("web", func(s *clusterpb.ServiceSpec) {
 		s.Task.Restart = &clusterpb.RestartPolicy{Delay: durationpb.New(5 * time.Second)}
@@ -100,8 +100,8 @@ func TestRestartAfterAClockThatWasAhead(t *testing.T) {
 	w.within(5*time.Second, "not restarted", func() bool { return len(w.serving()) > 0 })
 }
 
-// TestRolloutAfterAClockThatWasAhead checks that a rollout continues and completes.
-func TestRolloutAfterAClockThatWasAhead(t *testing.T) {
+// TestRolloutAfterClockCorrection checks that a rollout continues and completes.
+func TestRolloutAfterClockCorrection(t *testing.T) {
 	w := ledByAClockThatWasAhead(t)
 	edit := func(image string) func(*clusterpb.ServiceSpec) {
 		return func(s *clusterpb.ServiceSpec) {
@@ -120,8 +120,8 @@ func TestRolloutAfterAClockThatWasAhead(t *testing.T) {
 	})
 }
 
-// TestGossipKeysAfterAClockThatWasAhead checks that the keys are still rotated within twelve hours.
-func TestGossipKeysAfterAClockThatWasAhead(t *testing.T) {
+// TestGossipKeysAfterClockCorrection checks that the keys are still rotated within twelve hours.
+func TestGossipKeysAfterClockCorrection(t *testing.T) {
 	w := ledByAClockThatWasAhead(t)
 	w.work()
 	first := w.State.Secrets().GetVersion()
@@ -129,9 +129,9 @@ func TestGossipKeysAfterAClockThatWasAhead(t *testing.T) {
 	w.within(12*time.Hour, "the keys are the same", func() bool { return w.State.Secrets().GetVersion() != first })
 }
 
-// TestLostNodeAfterAClockThatWasAhead checks that the tasks of a down node are abandoned after a
+// TestLostNodeAfterClockCorrection checks that the tasks of a down node are abandoned after a
 // day.
-func TestLostNodeAfterAClockThatWasAhead(t *testing.T) {
+func TestLostNodeAfterClockCorrection(t *testing.T) {
 	w := ledByAClockThatWasAhead(t)
 	w.Put("web", func(*clusterpb.ServiceSpec) {})
 	w.work()

@@ -93,15 +93,15 @@ func TestDirect(t *testing.T) {
 		want      string // the destination, or the error
 		after     time.Duration
 	}{
-		"it leads":                           {"m1", true, false, "inside", 0},
-		"it leads, handed on":                {"m1", true, true, "inside", 0},
-		"another leads":                      {"m2", false, false, "m2:2377", 0},
-		"another leads, handed on":           {"m2", false, true, "forwarded to a manager that is not the leader", 0},
-		"nobody leads":                       {"", false, false, "no leader now", electionWait},
-		"elected, and does not act yet":      {"m1", false, false, "no leader now", electionWait},
-		"elected, not yet, and handed on":    {"m1", false, true, "no leader now", electionWait},
-		"acts still, another is elected":     {"m2", true, false, "inside", 0},
-		"nobody leads, and it was handed on": {"", false, true, "no leader now", electionWait},
+		"leader":                     {"m1", true, false, "inside", 0},
+		"leader, forwarded call":     {"m1", true, true, "inside", 0},
+		"follower":                   {"m2", false, false, "m2:2377", 0},
+		"follower, forwarded call":   {"m2", false, true, "forwarded to a manager that is not the leader", 0},
+		"no leader":                  {"", false, false, "no leader now", electionWait},
+		"elected but not yet active": {"m1", false, false, "no leader now", electionWait},
+		"elected but not yet active, forwarded call": {"m1", false, true, "no leader now", electionWait},
+		"still active after another is elected":      {"m2", true, false, "inside", 0},
+		"no leader, forwarded call":                  {"", false, true, "no leader now", electionWait},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -145,9 +145,9 @@ func TestDirectWaitsForTheElection(t *testing.T) {
 	})
 }
 
-// TestCallsAreCutOff checks that calls to a former leader are cut off as soon as there is a new
+// TestCallsToFormerLeaderAreAborted checks that calls to a former leader are cut off as soon as there is a new
 // leader, and not before.
-func TestCallsAreCutOff(t *testing.T) {
+func TestCallsToFormerLeaderAreAborted(t *testing.T) {
 	for _, next := range []string{"m1", "m3"} {
 		synctest.Test(t, func(t *testing.T) {
 			d, v := directing(t)
@@ -189,7 +189,7 @@ func TestCallsAreCutOff(t *testing.T) {
 	}
 }
 
-func TestDeposedLeaderAnswersNothing(t *testing.T) {
+func TestDeposedLeaderServesNoCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, v := directing(t)
 		v.turns("m1", true)

@@ -50,19 +50,19 @@ func TestAttach(t *testing.T) {
 		tasks          []*raftpb.Change
 		want           []string
 	}{
-		"both families in one, one in the other": {
+		"dual-stack and single-stack network": {
 			"10.0.0.0/29 fd00::/64",
 			"10.1.0.0/29",
 			nil,
 			[]string{"ingress[10.0.0.2 fd00::2] x1[10.1.0.2]", "ingress[10.0.0.3 fd00::3] x1[10.1.0.3]"},
 		},
-		"each network walks on by itself": {
+		"networks advance independently": {
 			"10.0.0.0/29",
 			"10.1.0.0/29",
 			[]*raftpb.Change{task("a", "10.0.0.4", "10.1.0.2"), task("b", "10.0.0.5")},
 			[]string{"ingress[10.0.0.6] x1[10.1.0.3]", "ingress[10.0.0.2] x1[10.1.0.4]", "ingress[10.0.0.3] x1[10.1.0.5]"},
 		},
-		"IPv6 alone": {
+		"IPv6 only": {
 			"fd00::/64",
 			"fd01::/64",
 			nil,
@@ -96,9 +96,9 @@ func TestAttach(t *testing.T) {
 	}
 }
 
-// TestNothingIsTakenInVain checks that no address is allocated if one of the task's networks is
+// TestFailedAttachAllocatesNothing checks that no address is allocated if one of the task's networks is
 // full or was removed.
-func TestNothingIsTakenInVain(t *testing.T) {
+func TestFailedAttachAllocatesNothing(t *testing.T) {
 	pass := New().On(storetest.State(t, storetest.Ingress("10.0.0.0/29"), storetest.Network("x1", "front", "10.1.0.0/29"),
 		storetest.Network("x2", "full", "10.2.0.0/31")))
 	for network, want := range map[string]string{
@@ -117,9 +117,9 @@ func TestNothingIsTakenInVain(t *testing.T) {
 	}
 }
 
-// TestAddressesRest checks that a released address is not reused immediately, by the same leader or
+// TestReleasedAddressIsNotReusedImmediately checks that a released address is not reused immediately, by the same leader or
 // the next.
-func TestAddressesRest(t *testing.T) {
+func TestReleasedAddressIsNotReusedImmediately(t *testing.T) {
 	s := storetest.State(t, storetest.Ingress("10.0.0.0/28"))
 	leader := New()
 	for i, want := range []string{"10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.0.5"} {

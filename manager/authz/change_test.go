@@ -157,9 +157,9 @@ func TestNoEscalation(t *testing.T) {
 	}
 }
 
-// TestPrivilegesCountUntilTheyAreRolledOut has an admin remove a service's privileges. A deployer
+// TestPrivilegesApplyUntilRemovalIsRolledOut has an admin remove a service's privileges. A deployer
 // then tries to access objects that still have them or would regain them.
-func TestPrivilegesCountUntilTheyAreRolledOut(t *testing.T) {
+func TestPrivilegesApplyUntilRemovalIsRolledOut(t *testing.T) {
 	volume := mount(`name:"shop_agent" SHOP`)
 	store := apitest.New(t)
 	change := func(text string) *raftpb.Change {

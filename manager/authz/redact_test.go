@@ -10,7 +10,7 @@ import (
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
-func TestProseIsRedacted(t *testing.T) {
+func TestMessageTextIsRedacted(t *testing.T) {
 	store := apitest.New(t)
 	for _, change := range []string{
 		`create_cluster{id:"c" format:2}`,

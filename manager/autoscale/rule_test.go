@@ -35,20 +35,20 @@ func TestReplicasForOneMetric(t *testing.T) {
 		{"up", cpu, 30, []float64{30, 50, 70}, 0, 0, 3, 5},
 		{"down", cpu, 50, []float64{10, 30, 50, 25, 25}, 0, 0, 5, 3},
 		{"at the upper edge of the tolerance", cpu, 50, []float64{55, 55}, 0, 0, 2, 2},
-		{"beyond it", cpu, 50, []float64{56, 55}, 0, 0, 2, 3},
-		{"at the lower edge", cpu, 50, slices.Repeat([]float64{45}, 10), 0, 0, 10, 10},
+		{"above the tolerance", cpu, 50, []float64{56, 55}, 0, 0, 2, 3},
+		{"at the lower edge of the tolerance", cpu, 50, slices.Repeat([]float64{45}, 10), 0, 0, 10, 10},
 		{"rounding errors add no replica", cpu, 0.1, []float64{0.1, 0.2}, 0, 0, 2, 3},
-		{"unready ones will take the load", cpu, 50, []float64{100}, 0, 2, 3, 3},
-		{"unready ones will not be enough", cpu, 30, []float64{50, 70}, 0, 1, 3, 4},
-		{"unready ones do not count on the way down", cpu, 50, []float64{10, 30, 50}, 0, 2, 5, 2},
-		{"missing ones are idle on the way up", cpu, 50, []float64{105}, 1, 0, 2, 2},
-		{"up in spite of missing ones", cpu, 50, []float64{200}, 1, 0, 2, 4},
-		{"missing ones are at 100% on the way down", cpu, 50, []float64{10, 10, 10}, 1, 0, 4, 3},
-		{"or at a higher target", cpu, 300, []float64{10, 10}, 1, 0, 3, 2},
-		{"missing ones never turn down into up", cpu, 20, []float64{10}, 2, 0, 3, 3},
-		{"missing connections are at the target", connections, 10, []float64{1, 1}, 1, 0, 3, 2},
-		{"the extra tasks of a rollout add none", cpu, 50, []float64{40, 40, 40, 40}, 0, 0, 2, 2},
-		{"overload removes none", cpu, 50, []float64{100}, 0, 0, 5, 5},
+		{"unready replicas will absorb the load", cpu, 50, []float64{100}, 0, 2, 3, 3},
+		{"unready replicas are not enough", cpu, 30, []float64{50, 70}, 0, 1, 3, 4},
+		{"scale-down ignores unready replicas", cpu, 50, []float64{10, 30, 50}, 0, 2, 5, 2},
+		{"scale-up counts missing samples as idle", cpu, 50, []float64{105}, 1, 0, 2, 2},
+		{"scale-up despite missing samples", cpu, 50, []float64{200}, 1, 0, 2, 4},
+		{"scale-down counts missing samples as 100%", cpu, 50, []float64{10, 10, 10}, 1, 0, 4, 3},
+		{"missing samples count as a target above 100%", cpu, 300, []float64{10, 10}, 1, 0, 3, 2},
+		{"missing samples never reverse a scale-down", cpu, 20, []float64{10}, 2, 0, 3, 3},
+		{"missing connection samples count as the target", connections, 10, []float64{1, 1}, 1, 0, 3, 2},
+		{"extra rollout tasks do not cause a scale-up", cpu, 50, []float64{40, 40, 40, 40}, 0, 0, 2, 2},
+		{"overload never scales down", cpu, 50, []float64{100}, 0, 0, 5, 5},
 		{"no sample", cpu, 50, nil, 3, 0, 3, 3},
 	} {
 		l := load{ready: len(tt.samples) + tt.missing, unready: tt.unready, samples: map[string][]float64{tt.metric: tt.samples}}
@@ -110,14 +110,14 @@ func TestDecide(t *testing.T) {
 		rollout           bool
 		recommended, want []uint32
 	}{
-		{"doubles at most", &policy{DownWindow: none}, false, []uint32{20, 20, 20, 20}, []uint32{4, 8, 16, 20}},
-		{"but may add four", &policy{DownWindow: none}, false, []uint32{1, 1, 9}, []uint32{4, 1, 5}},
+		{"one step at most doubles", &policy{DownWindow: none}, false, []uint32{20, 20, 20, 20}, []uint32{4, 8, 16, 20}},
+		{"one step may always add four", &policy{DownWindow: none}, false, []uint32{1, 1, 9}, []uint32{4, 1, 5}},
 		{"steps", &policy{DownWindow: none, UpStep: 1, DownStep: 4}, false, []uint32{9, 9, 9, 0, 0}, []uint32{4, 5, 6, 2, 0}},
-		{"the largest step", &policy{DownWindow: none, UpStep: 1<<32 - 1}, false, []uint32{99, 99}, []uint32{4, 99}},
-		{"a window must be covered", &policy{DownWindow: two}, false, []uint32{1, 1, 1}, []uint32{4, 4, 1}},
-		{"down to the highest of the window", &policy{DownWindow: two}, false, []uint32{4, 1, 3, 1, 1, 1}, []uint32{4, 4, 4, 3, 3, 1}},
-		{"up to the lowest", &policy{UpWindow: two, DownWindow: two}, false, []uint32{8, 8, 4, 6, 8, 8, 8}, []uint32{4, 4, 4, 4, 4, 6, 8}},
-		{"only up during a rollout", &policy{DownWindow: none}, true, []uint32{1, 1, 6, 1}, []uint32{4, 4, 6, 6}},
+		{"maximum step size", &policy{DownWindow: none, UpStep: 1<<32 - 1}, false, []uint32{99, 99}, []uint32{4, 99}},
+		{"waits for a full window of history", &policy{DownWindow: two}, false, []uint32{1, 1, 1}, []uint32{4, 4, 1}},
+		{"scales down to the highest value in the window", &policy{DownWindow: two}, false, []uint32{4, 1, 3, 1, 1, 1}, []uint32{4, 4, 4, 3, 3, 1}},
+		{"scales up to the lowest value in the window", &policy{UpWindow: two, DownWindow: two}, false, []uint32{8, 8, 4, 6, 8, 8, 8}, []uint32{4, 4, 4, 4, 4, 6, 8}},
+		{"no scale-down during a rollout", &policy{DownWindow: none}, true, []uint32{1, 1, 6, 1}, []uint32{4, 4, 6, 6}},
 	} {
 		svc := service(4, tt.policy)
 		if tt.rollout {
@@ -140,7 +140,7 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-func TestAConnectionBetweenTwoRoundsCounts(t *testing.T) {
+func TestConnectionBetweenRoundsCountsAsActivity(t *testing.T) {
 	task := &clusterpb.Task{Attachments: []*clusterpb.Attachment{{Addresses: []string{"10.0.0.2", "fd00::2"}}}}
 	for began, want := range map[time.Duration]int{0: 0, 14 * time.Second: 0, 16 * time.Second: 1} {
 		l := load{samples: make(map[string][]float64)}
@@ -151,7 +151,7 @@ func TestAConnectionBetweenTwoRoundsCounts(t *testing.T) {
 	}
 }
 
-func TestAlarmReportsWhatLastsOnce(t *testing.T) {
+func TestAlarmReportsLastingConditionOnce(t *testing.T) {
 	rounds := map[rune]*autoscalepb.Measurement{'.': {Replicas: 2}, '?': {Err: "down"}, '^': {Replicas: 3}}
 	var a alarm
 	var got []condition

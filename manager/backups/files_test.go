@@ -45,7 +45,7 @@ func TestExpired(t *testing.T) {
 	}
 }
 
-func TestHangingDirectoryCostsOneThread(t *testing.T) {
+func TestHangingDirectoryBlocksOneThread(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var (
 			disks directoryQueue

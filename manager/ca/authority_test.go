@@ -99,9 +99,9 @@ func TestSign(t *testing.T) {
 	}
 }
 
-// TestRequestsGetNothingButTheirKey checks that only a CSR's public key is used. Its subject and
+// TestSignUsesOnlyTheCSRKey checks that only a CSR's public key is used. Its subject and
 // names are ignored.
-func TestRequestsGetNothingButTheirKey(t *testing.T) {
+func TestSignUsesOnlyTheCSRKey(t *testing.T) {
 	key, _, err := mtls.NewRequest()
 	if err != nil {
 		t.Fatal(err)
@@ -150,12 +150,12 @@ func TestBadRequests(t *testing.T) {
 		csr  []byte
 		want string
 	}{
-		"nothing":    {nil, "not PEM"},
-		"text":       {[]byte("hello"), "not PEM"},
-		"other PEM":  {pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: block.Bytes}), "not PEM"},
-		"cut":        {request(block.Bytes[:40]), "certificate request"},
-		"forged":     {request(forged), "certificate request"},
-		"other kind": {request(edwards), "Ed25519 key, it must be ECDSA P-256"},
+		"nothing":        {nil, "not PEM"},
+		"text":           {[]byte("hello"), "not PEM"},
+		"wrong PEM type": {pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: block.Bytes}), "not PEM"},
+		"cut":            {request(block.Bytes[:40]), "certificate request"},
+		"forged":         {request(forged), "certificate request"},
+		"wrong key type": {request(edwards), "Ed25519 key, it must be ECDSA P-256"},
 	}
 	s := newAuthority(t)
 	for name, tt := range tests {
@@ -168,7 +168,7 @@ func TestBadRequests(t *testing.T) {
 	}
 }
 
-func TestNodeIDFollowsTheKey(t *testing.T) {
+func TestNodeIDIsDerivedFromKey(t *testing.T) {
 	seen := make(map[string]bool)
 	for range 10 {
 		_, csr, err := mtls.NewRequest()
@@ -197,9 +197,9 @@ func TestRootPairsAreChecked(t *testing.T) {
 		cert, key []byte
 		want      string
 	}{
-		"swapped":     {key, cert, "only certificates are allowed"},
-		"no key":      {cert, []byte("key"), "in PEM"},
-		"another key": {cert, otherKey, "does not match"},
+		"swapped":        {key, cert, "only certificates are allowed"},
+		"no key":         {cert, []byte("key"), "in PEM"},
+		"mismatched key": {cert, otherKey, "does not match"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -61,7 +61,7 @@ func rotated(t *testing.T, s *state.State, settings *clusterpb.ClusterSpec, cert
 	return storetest.Apply(t, s, start, state.FinishRootRotation("w", "m"))
 }
 
-func TestUnfitRootsAreRefused(t *testing.T) {
+func TestInvalidRootsAreRejected(t *testing.T) {
 	a := newAuthority(t)
 	refused := func(want string, cert, key []byte) {
 		t.Helper()

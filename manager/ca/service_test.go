@@ -167,9 +167,9 @@ func TestJoinRefused(t *testing.T) {
 		is     func(error) bool
 		want   string
 	}{
-		"wrong secret":       {s.token(t, jointoken.NewSecret()), func() {}, errdefs.IsPermissionDenied, "secret is not valid: it was rotated"},
-		"state is not known": {good, func() { s.behind = true }, errdefs.IsUnavailable, "has not received the cluster's state"},
-		"not recorded": {
+		"wrong secret":             {s.token(t, jointoken.NewSecret()), func() {}, errdefs.IsPermissionDenied, "secret is not valid: it was rotated"},
+		"manager has no state yet": {good, func() { s.behind = true }, errdefs.IsUnavailable, "has not received the cluster's state"},
+		"node registration fails": {
 			good, func() { s.register = errdefs.ErrFailedPrecondition.WithMessage("the cluster is full") },
 			errdefs.IsFailedPrecondition, "the cluster is full",
 		},
@@ -263,8 +263,8 @@ func TestRenew(t *testing.T) {
 	}
 }
 
-// TestForeignCannotRenew checks that a node ID is not trusted under another root.
-func TestForeignCannotRenew(t *testing.T) {
+// TestForeignCertificateCannotRenew checks that a node ID is not trusted under another root.
+func TestForeignCertificateCannotRenew(t *testing.T) {
 	s, addr := serve(t)
 	other, key, err := ca.NewRoot("c2")
 	if err != nil {

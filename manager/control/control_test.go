@@ -76,7 +76,7 @@ func propose(t *testing.T, store *controltest.Store, changes ...*raftpb.Change) 
 	}
 }
 
-func TestManyKeysCostFewCommands(t *testing.T) {
+func TestKeysAreBatchedIntoFewCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := controltest.NewStore()
 		for i := range 100 {
@@ -95,7 +95,7 @@ func TestManyKeysCostFewCommands(t *testing.T) {
 	})
 }
 
-func TestOneKeyWithManyChangesIsCut(t *testing.T) {
+func TestLargePlanIsSplitIntoCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := controltest.NewStore()
 		propose(t, store, putService("big", 1000))
@@ -113,7 +113,7 @@ func TestOneKeyWithManyChangesIsCut(t *testing.T) {
 	})
 }
 
-func TestChangesWakeTheirKeys(t *testing.T) {
+func TestChangesQueueAffectedKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := controltest.NewStore()
 		var planned []string
@@ -204,7 +204,7 @@ func TestFailedProposalsAreRetried(t *testing.T) {
 }
 
 // A key whose changes are rejected does not block the keys that were proposed with it.
-func TestRefusedKeyIsProposedAlone(t *testing.T) {
+func TestRejectedKeyIsProposedSeparately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := controltest.NewStore()
 		for _, id := range []string{"a", "bad", "c"} {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestAgenda(t *testing.T) {
+func TestWorkQueue(t *testing.T) {
 	now := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 	a := newWorkQueue()
 	expect := func(at time.Time, want string, wait time.Duration) {

@@ -112,7 +112,7 @@ func through(t *testing.T, l *leader, who call.Principal) controlpb.ServiceServi
 	return controlpb.NewServiceServiceClient(front(t, who, to(front(t, manages, to(inside(t, l))))))
 }
 
-func TestForwardsAnswersErrorsAndCaller(t *testing.T) {
+func TestForwardsResponsesErrorsAndCaller(t *testing.T) {
 	l := &leader{}
 	client := through(t, l, root)
 
@@ -153,7 +153,7 @@ func TestForwardsStreams(t *testing.T) {
 	}
 }
 
-func TestCallerGoingAwayEndsTheStream(t *testing.T) {
+func TestCallerDisconnectEndsStream(t *testing.T) {
 	client := through(t, &leader{}, root)
 	ctx, cancel := context.WithCancel(t.Context())
 	stream, err := client.FollowService(ctx, &controlpb.FollowServiceRequest{Service: "endless"})
@@ -183,9 +183,9 @@ func TestNoLeaderIsAnError(t *testing.T) {
 	}
 }
 
-// TestCutOffIsUnavailable checks that in-flight calls fail as unavailable when the manager closes
+// TestAbortedCallIsUnavailable checks that in-flight calls fail as unavailable when the manager closes
 // its connection to the old leader, so that clients retry them.
-func TestCutOffIsUnavailable(t *testing.T) {
+func TestAbortedCallIsUnavailable(t *testing.T) {
 	next := inside(t, &leader{})
 	conn := front(t, root, to(next))
 	client := controlpb.NewServiceServiceClient(conn)
@@ -210,9 +210,9 @@ func TestCutOffIsUnavailable(t *testing.T) {
 	}
 }
 
-// TestOnlyTheLeadersMethodsAreHandedOn checks that node-local methods are not forwarded. The
+// TestOnlyLeaderMethodsAreForwarded checks that node-local methods are not forwarded. The
 // response would describe the wrong node.
-func TestOnlyTheLeadersMethodsAreHandedOn(t *testing.T) {
+func TestOnlyLeaderMethodsAreForwarded(t *testing.T) {
 	conn := front(t, root, func(context.Context) (*grpc.ClientConn, error) {
 		t.Error("handed on")
 		return nil, errdefs.ErrUnavailable
@@ -223,9 +223,9 @@ func TestOnlyTheLeadersMethodsAreHandedOn(t *testing.T) {
 	}
 }
 
-// TestClaimsOfCallersAreNotHandedOn checks that the identity that a caller claims is dropped by the
+// TestClaimedIdentityIsNotForwarded checks that the identity that a caller claims is dropped by the
 // server that receives the call.
-func TestClaimsOfCallersAreNotHandedOn(t *testing.T) {
+func TestClaimedIdentityIsNotForwarded(t *testing.T) {
 	l := &leader{}
 	claim, err := call.Forward(call.NewContext(t.Context(), root))
 	if err != nil {

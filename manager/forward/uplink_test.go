@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc"
 )
 
-func TestCallThatGivesUpEndsNoOther(t *testing.T) {
+func TestCanceledCallDoesNotAffectOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := &Uplink{Reach: func(ctx context.Context) (*grpc.ClientConn, error) {
 			select {

@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-func TestFoundingIsWhole(t *testing.T) {
+func TestInitialStateIsComplete(t *testing.T) {
 	f, err := New(t.Context(), Request{
 		ControlAddr: "192.0.2.1:2377", Availability: clusterpb.NodeSpec_AVAILABILITY_DRAIN,
 		InUse: []netip.Prefix{netip.MustParsePrefix("10.128.0.0/16")},
@@ -46,9 +46,9 @@ func TestFoundingIsWhole(t *testing.T) {
 	}
 }
 
-// TestFoundingAvoids checks that bootstrap avoids the host's networks and routes, except a route
+// TestBootstrapAvoidsHostNetworks checks that bootstrap avoids the host's networks and routes, except a route
 // that covers the whole pool.
-func TestFoundingAvoids(t *testing.T) {
+func TestBootstrapAvoidsHostNetworks(t *testing.T) {
 	prefixes := func(list ...string) (all []netip.Prefix) {
 		for _, p := range list {
 			all = append(all, netip.MustParsePrefix(p))
@@ -59,11 +59,11 @@ func TestFoundingAvoids(t *testing.T) {
 		inUse, routed []netip.Prefix
 		want          string // "" if rejected
 	}{
-		"nothing":               {nil, nil, "10.128.0.0/16"},
-		"a network":             {prefixes("10.128.4.0/24"), nil, "10.129.0.0/16"},
-		"a route":               {prefixes("10.128.4.0/24"), prefixes("10.129.0.0/18"), "10.130.0.0/16"},
-		"a route to everything": {prefixes("10.128.4.0/24"), prefixes("10.0.0.0/8"), "10.129.0.0/16"},
-		"a network of all":      {prefixes("10.0.0.0/8"), nil, ""},
+		"nothing":                      {nil, nil, "10.128.0.0/16"},
+		"host network":                 {prefixes("10.128.4.0/24"), nil, "10.129.0.0/16"},
+		"host route":                   {prefixes("10.128.4.0/24"), prefixes("10.129.0.0/18"), "10.130.0.0/16"},
+		"route covers the pool":        {prefixes("10.128.4.0/24"), prefixes("10.0.0.0/8"), "10.129.0.0/16"},
+		"host network covers the pool": {prefixes("10.0.0.0/8"), nil, ""},
 	}
 	for name, tt := range tests {
 		f, err := New(t.Context(), Request{InUse: tt.inUse, Routed: tt.routed})
@@ -76,20 +76,20 @@ func TestFoundingAvoids(t *testing.T) {
 	}
 }
 
-// TestFoundingOfPools checks that the ingress network gets a larger subnet than other networks and
+// TestIngressSubnetSize checks that the ingress network gets a larger subnet than other networks and
 // leaves space for them.
-func TestFoundingOfPools(t *testing.T) {
+func TestIngressSubnetSize(t *testing.T) {
 	tests := map[string]struct {
 		pools        string
 		bits         uint32
 		want, others string // IPv4 ingress subnet, and the next network's subnet
 	}{
-		"the default":   {"", 0, "10.128.0.0/16", "10.129.0.0/24"},
-		"a small pool":  {"10.9.0.0/16", 0, "10.9.0.0/17", "10.9.128.0/24"},
-		"one subnet":    {"10.9.0.0/24", 0, "10.9.0.0/24", ""},
-		"large subnets": {"10.0.0.0/8", 12, "10.0.0.0/12", "10.16.0.0/12"},
-		"in the second": {"192.0.2.0/24 10.9.0.0/16", 26, "10.9.0.0/17", "10.9.128.0/26"},
-		"both families": {"10.9.0.0/16 fd00:9::/48", 0, "10.9.0.0/17 fd00:9::/64", "10.9.128.0/24"},
+		"the default":             {"", 0, "10.128.0.0/16", "10.129.0.0/24"},
+		"a small pool":            {"10.9.0.0/16", 0, "10.9.0.0/17", "10.9.128.0/24"},
+		"one subnet":              {"10.9.0.0/24", 0, "10.9.0.0/24", ""},
+		"large subnets":           {"10.0.0.0/8", 12, "10.0.0.0/12", "10.16.0.0/12"},
+		"first pool is too small": {"192.0.2.0/24 10.9.0.0/16", 26, "10.9.0.0/17", "10.9.128.0/26"},
+		"both families":           {"10.9.0.0/16 fd00:9::/48", 0, "10.9.0.0/17 fd00:9::/64", "10.9.128.0/24"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -115,14 +115,14 @@ func TestFoundingOfPools(t *testing.T) {
 	}
 }
 
-func TestFoundingRefuses(t *testing.T) {
+func TestBootstrapRejectsInvalidRequest(t *testing.T) {
 	tests := map[string]struct {
 		request Request
 		want    string
 	}{
-		"port of a service": {Request{DataPathPort: 80}, "--data-path-port 80: use 1024 to 49151"},
-		"ephemeral port":    {Request{DataPathPort: 50000}, "--data-path-port 50000: use 1024 to 49151"},
-		"pool that is none": {Request{AddrPools: []string{"10.0.0.0"}}, `address pool "10.0.0.0": use a prefix`},
+		"well-known port": {Request{DataPathPort: 80}, "--data-path-port 80: use 1024 to 49151"},
+		"ephemeral port":  {Request{DataPathPort: 50000}, "--data-path-port 50000: use 1024 to 49151"},
+		"invalid pool":    {Request{AddrPools: []string{"10.0.0.0"}}, `address pool "10.0.0.0": use a prefix`},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -134,7 +134,7 @@ func TestFoundingRefuses(t *testing.T) {
 	}
 }
 
-func TestTokensOpenTheirRoles(t *testing.T) {
+func TestTokensMatchTheirRoles(t *testing.T) {
 	f, err := New(t.Context(), Request{ControlAddr: "192.0.2.1:2377"})
 	if err != nil {
 		t.Fatal(err)

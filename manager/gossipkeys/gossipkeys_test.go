@@ -59,9 +59,9 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-// TestRemovedNodeKnowsNoKey checks that all keys are replaced within two seconds of a node's
+// TestNodeRemovalReplacesAllKeys checks that all keys are replaced within two seconds of a node's
 // removal.
-func TestRemovedNodeKnowsNoKey(t *testing.T) {
+func TestNodeRemovalReplacesAllKeys(t *testing.T) {
 	w := controltest.New(t)
 	c := controller(counter())
 	w.Apply(
@@ -90,7 +90,7 @@ func TestRemovedNodeKnowsNoKey(t *testing.T) {
 	}
 }
 
-func TestOneKeyGetsASecond(t *testing.T) {
+func TestSecondKeyIsAddedToSingleKey(t *testing.T) {
 	w := controltest.New(t)
 	w.Apply(state.CreateCluster(&raftpb.CreateCluster{GossipKeys: [][]byte{[]byte("a")}}))
 	w.Now = w.Now.Add(period)

@@ -87,7 +87,7 @@ func (k *talk) later(d time.Duration) string {
 
 func (k *talk) isFinished() bool { return k.finished(k.now, k.now) }
 
-func TestEachNodeIsAskedOnceForItsTasks(t *testing.T) {
+func TestOneRequestPerNode(t *testing.T) {
 	k := begin(t, true)
 	if w, asked := k.later(0), k.took(); w != "" || asked != "n1:a+b tail 5, n2:c tail 5" {
 		t.Errorf("warnings %q, requests %q", w, asked)
@@ -103,7 +103,7 @@ func TestEachNodeIsAskedOnceForItsTasks(t *testing.T) {
 	}
 }
 
-func TestPodIsAskedForOnceItsNodeKnowsIt(t *testing.T) {
+func TestPodLogsAreRequestedAfterNodeReportsIt(t *testing.T) {
 	k := begin(t, true)
 	k.later(0)
 	k.took()
@@ -120,9 +120,9 @@ func TestPodIsAskedForOnceItsNodeKnowsIt(t *testing.T) {
 	after(state.ObserveTask("e", &clusterpb.TaskStatus{State: lifecycle.Accepted}), "n1:e tail -1")
 }
 
-// TestNothingIsKept checks that no logs are requested for tasks with log driver none, and that the
+// TestLogDriverNoneIsSkippedWithWarning checks that no logs are requested for tasks with log driver none, and that the
 // client is warned once per service.
-func TestNothingIsKept(t *testing.T) {
+func TestLogDriverNoneIsSkippedWithWarning(t *testing.T) {
 	k := begin(t, true)
 	k.later(0)
 	k.took()
@@ -138,7 +138,7 @@ func TestNothingIsKept(t *testing.T) {
 	}
 }
 
-func TestNodeThatIsAwayIsWarnedOfOnce(t *testing.T) {
+func TestDisconnectedNodeCausesOneWarning(t *testing.T) {
 	const warning = "node two is not connected: logs of task c are missing"
 	for name, follow := range map[string]bool{"following": true, "not following": false} {
 		t.Run(name, func(t *testing.T) {
@@ -160,9 +160,9 @@ func TestNodeThatIsAwayIsWarnedOfOnce(t *testing.T) {
 	}
 }
 
-// TestWarningsNameNodes checks that warnings use hostnames, even for removed nodes. An ID that is
+// TestWarningsUseHostnames checks that warnings use hostnames, even for removed nodes. An ID that is
 // no longer listed anywhere is useless to the user.
-func TestWarningsNameNodes(t *testing.T) {
+func TestWarningsUseHostnames(t *testing.T) {
 	k := begin(t, false)
 	k.later(0)
 	stream, _ := k.open("n2")
@@ -184,7 +184,7 @@ func TestWarningsNameNodes(t *testing.T) {
 	}
 }
 
-func TestNodeThatDoesNotAnswer(t *testing.T) {
+func TestUnresponsiveNode(t *testing.T) {
 	const warning = "node n1 does not respond: logs of 2 tasks (a, b) are missing; node two does not respond: logs of task c are missing"
 	k := begin(t, true)
 	k.later(0)
@@ -215,9 +215,9 @@ func TestBrokenStreamIsResumed(t *testing.T) {
 		lines []*logspb.LogMessage // from tasks a and b
 		want  string
 	}{
-		"both have lines": {[]*logspb.LogMessage{line("a", 30), line("b", 20)}, "n1:a+b tail -1 since 20"},
-		"one has none":    {[]*logspb.LogMessage{line("a", 30)}, "n1:a+b tail -1"},
-		"none has any":    {nil, "n1:a+b tail -1"},
+		"both tasks have lines": {[]*logspb.LogMessage{line("a", 30), line("b", 20)}, "n1:a+b tail -1 since 20"},
+		"one task has no lines": {[]*logspb.LogMessage{line("a", 30)}, "n1:a+b tail -1"},
+		"no task has lines":     {nil, "n1:a+b tail -1"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -240,7 +240,7 @@ func TestBrokenStreamIsResumed(t *testing.T) {
 }
 
 // Resuming a broken stream never fetches lines from before the client's own "since".
-func TestResumeDoesNotGoBehindTheClientsSince(t *testing.T) {
+func TestResumeRespectsSinceOption(t *testing.T) {
 	k := begin(t, true)
 	k.req.Options.Since = timestamppb.New(time.Unix(50, 0))
 	k.later(0)
@@ -258,7 +258,7 @@ func TestResumeDoesNotGoBehindTheClientsSince(t *testing.T) {
 	}
 }
 
-func TestLinesThatComeTwiceAreLeftOut(t *testing.T) {
+func TestDuplicateLinesAreDropped(t *testing.T) {
 	k := begin(t, true)
 	put := func(lines ...*logspb.LogMessage) string { return text(k.fresh("n1", lines)) }
 	k.later(0)
@@ -276,7 +276,7 @@ func TestLinesThatComeTwiceAreLeftOut(t *testing.T) {
 }
 
 // A client that does not follow gets a warning, because a broken stream is not resumed.
-func TestBrokenStreamOfOneThatDoesNotFollow(t *testing.T) {
+func TestBrokenStreamWithoutFollowWarns(t *testing.T) {
 	k := begin(t, false)
 	k.later(0)
 	one, _ := k.open("n1")
@@ -293,7 +293,7 @@ func TestBrokenStreamOfOneThatDoesNotFollow(t *testing.T) {
 	}
 }
 
-func TestOnlyWhoWasAskedMayPublish(t *testing.T) {
+func TestPublishRequiresPendingRequest(t *testing.T) {
 	k := begin(t, true)
 	if _, ok := k.open("n1"); ok {
 		t.Error("a node can publish before receiving a request")
@@ -309,7 +309,7 @@ func TestOnlyWhoWasAskedMayPublish(t *testing.T) {
 	}
 }
 
-func TestEveryNodeThatWasAskedIsToldOfTheEnd(t *testing.T) {
+func TestCloseNotifiesAllRequestedNodes(t *testing.T) {
 	k := begin(t, true, "n2")
 	k.later(0)
 	k.took()
@@ -325,7 +325,7 @@ func TestEveryNodeThatWasAskedIsToldOfTheEnd(t *testing.T) {
 	}
 }
 
-func TestNodeThatSearchesIsWaitedFor(t *testing.T) {
+func TestSearchingNodeDoesNotTimeOutEarly(t *testing.T) {
 	play(t, func(s *scene) {
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{TaskIds: []string{"a"}, Options: &logspb.LogOptions{Tail: -1, Grep: "a"}})
 		stream := s.publish("n1")
@@ -342,7 +342,7 @@ func TestNodeThatSearchesIsWaitedFor(t *testing.T) {
 	})
 }
 
-func TestNodeThatSearchesForEverIsGivenUp(t *testing.T) {
+func TestEndlessSearchTimesOut(t *testing.T) {
 	play(t, func(s *scene) {
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{TaskIds: []string{"a"}, Options: &logspb.LogOptions{Tail: -1, Grep: "a"}})
 		stream := s.publish("n1")

@@ -246,7 +246,7 @@ func TestReadsAllAndEnds(t *testing.T) {
 	})
 }
 
-func TestWarnsOfNodesThatCannotBeAsked(t *testing.T) {
+func TestWarnsAboutUnreachableNodes(t *testing.T) {
 	play(t, func(s *scene) {
 		s.setAway("n2", true)
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{ServiceIds: []string{"web"}})
@@ -308,8 +308,8 @@ func TestFollowSurvivesALostNode(t *testing.T) {
 	})
 }
 
-// TestSlowClientHoldsNodesBack checks that a slow client applies backpressure to nodes.
-func TestSlowClientHoldsNodesBack(t *testing.T) {
+// TestSlowClientAppliesBackpressure checks that a slow client applies backpressure to nodes.
+func TestSlowClientAppliesBackpressure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSubscription("s", &controlpb.SubscribeLogsRequest{TaskIds: []string{"a"}}, nil)
 		s.tasks["a"] = origin{nodeID: "n1"}
@@ -330,20 +330,20 @@ func TestSlowClientHoldsNodesBack(t *testing.T) {
 	})
 }
 
-func TestRefusals(t *testing.T) {
+func TestInvalidRequestsAreRejected(t *testing.T) {
 	play(t, func(s *scene) {
 		for name, tt := range map[string]struct {
 			req  *controlpb.SubscribeLogsRequest
 			want func(error) bool
 		}{
-			"no service":         {&controlpb.SubscribeLogsRequest{ServiceIds: []string{"db"}}, errdefs.IsNotFound},
-			"no task":            {&controlpb.SubscribeLogsRequest{TaskIds: []string{"z"}}, errdefs.IsNotFound},
-			"later than until":   {&controlpb.SubscribeLogsRequest{TaskIds: []string{"a"}, Options: &logspb.LogOptions{Since: timestamppb.New(time.Unix(2, 0)), Until: timestamppb.New(time.Unix(1, 0))}}, errdefs.IsInvalidArgument},
-			"regular expression": {&controlpb.SubscribeLogsRequest{TaskIds: []string{"a"}, Options: &logspb.LogOptions{Grep: "("}}, errdefs.IsInvalidArgument},
-			"no time":            {&controlpb.SubscribeLogsRequest{TaskIds: []string{"a"}, Options: &logspb.LogOptions{Until: &timestamppb.Timestamp{Nanos: -1}}}, errdefs.IsInvalidArgument},
-			"very many tasks":    {&controlpb.SubscribeLogsRequest{TaskIds: make([]string, 1001)}, errdefs.IsInvalidArgument},
-			"and services":       {&controlpb.SubscribeLogsRequest{ServiceIds: make([]string, 1001)}, errdefs.IsInvalidArgument},
-			"nothing":            {&controlpb.SubscribeLogsRequest{}, errdefs.IsInvalidArgument},
+			"unknown service":            {&controlpb.SubscribeLogsRequest{ServiceIds: []string{"db"}}, errdefs.IsNotFound},
+			"unknown task":               {&controlpb.SubscribeLogsRequest{TaskIds: []string{"z"}}, errdefs.IsNotFound},
+			"since is after until":       {&controlpb.SubscribeLogsRequest{TaskIds: []string{"a"}, Options: &logspb.LogOptions{Since: timestamppb.New(time.Unix(2, 0)), Until: timestamppb.New(time.Unix(1, 0))}}, errdefs.IsInvalidArgument},
+			"invalid regular expression": {&controlpb.SubscribeLogsRequest{TaskIds: []string{"a"}, Options: &logspb.LogOptions{Grep: "("}}, errdefs.IsInvalidArgument},
+			"invalid timestamp":          {&controlpb.SubscribeLogsRequest{TaskIds: []string{"a"}, Options: &logspb.LogOptions{Until: &timestamppb.Timestamp{Nanos: -1}}}, errdefs.IsInvalidArgument},
+			"too many tasks":             {&controlpb.SubscribeLogsRequest{TaskIds: make([]string, 1001)}, errdefs.IsInvalidArgument},
+			"too many services":          {&controlpb.SubscribeLogsRequest{ServiceIds: make([]string, 1001)}, errdefs.IsInvalidArgument},
+			"empty request":              {&controlpb.SubscribeLogsRequest{}, errdefs.IsInvalidArgument},
 		} {
 			if _, _, ended, err := s.subscribe(tt.req).view(); !ended || !tt.want(err) {
 				t.Errorf("%s: ended %v with %v", name, ended, err)
@@ -400,7 +400,7 @@ func TestLinesOfNodesAreMerged(t *testing.T) {
 }
 
 // A node that stops sending midway is named in a warning, and the remaining lines are shown.
-func TestNodeThatFallsSilent(t *testing.T) {
+func TestStalledNodeCausesWarning(t *testing.T) {
 	play(t, func(s *scene) {
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{ServiceIds: []string{"web"}, Options: &logspb.LogOptions{Tail: -1}})
 		s.publish("n1", line("a", 1))
@@ -423,21 +423,21 @@ func TestFollowingEnds(t *testing.T) {
 		then func(*scene)
 		ends bool
 	}{
-		"a task that runs": {ofTask, func(s *scene) { s.publish("n1", line("a", 1)) }, false},
-		"a task has ended": {ofTask, func(s *scene) { s.observe("a", lifecycle.Complete); finish(s.t, s.publish("n1", line("a", 1))) }, true},
-		"a task never started": {ofTask, func(s *scene) {
+		"task is running": {ofTask, func(s *scene) { s.publish("n1", line("a", 1)) }, false},
+		"task has exited": {ofTask, func(s *scene) { s.observe("a", lifecycle.Complete); finish(s.t, s.publish("n1", line("a", 1))) }, true},
+		"task never started": {ofTask, func(s *scene) {
 			s.observe("a", lifecycle.Rejected)
 			s.publish("n1")
 		}, true},
-		"a task of a node that is away": {ofTask, func(s *scene) { s.setAway("n1", true); s.observe("a", lifecycle.Complete) }, true},
-		"a task is gone":                {ofTask, func(s *scene) { s.propose(state.DeleteTask("a")) }, true},
-		"the tasks of a service ended": {ofService, func(s *scene) {
+		"node is disconnected": {ofTask, func(s *scene) { s.setAway("n1", true); s.observe("a", lifecycle.Complete) }, true},
+		"task is deleted":      {ofTask, func(s *scene) { s.propose(state.DeleteTask("a")) }, true},
+		"all tasks of the service exited": {ofService, func(s *scene) {
 			s.observe("a", lifecycle.Complete)
 			s.observe("b", lifecycle.Complete)
 			finish(s.t, s.publish("n1"))
 			finish(s.t, s.publish("n2"))
 		}, false},
-		"a service is removed": {ofService, func(s *scene) {
+		"service is removed": {ofService, func(s *scene) {
 			s.propose(state.DeleteService("web"), state.DeleteTask("a"), state.DeleteTask("b"))
 			finish(s.t, s.publish("n1"))
 			finish(s.t, s.publish("n2"))
@@ -458,7 +458,7 @@ func TestFollowingEnds(t *testing.T) {
 
 // The client receives the set of tasks that are producing logs, so that it can report whose lines
 // may be missing if this manager is lost.
-func TestClientKnowsWhoPrints(t *testing.T) {
+func TestClientReceivesActiveTasks(t *testing.T) {
 	play(t, func(s *scene) {
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{ServiceIds: []string{"web"}, Options: &logspb.LogOptions{Follow: true}})
 		for _, id := range []string{"n1", "n2"} {

@@ -122,7 +122,7 @@ func (l *leader) has(credentialID, want string) {
 	}
 }
 
-func TestBadTokensAreRefusedAndLogged(t *testing.T) {
+func TestBadTokensAreRejectedAndLogged(t *testing.T) {
 	run(t, func(l *leader) {
 		ago := func(d time.Duration) int64 { return time.Now().Add(-d).Unix() }
 		for _, tt := range []struct {
@@ -163,7 +163,7 @@ func TestBadTokensAreRefusedAndLogged(t *testing.T) {
 	})
 }
 
-func TestAnIDTokenIsGoodOnce(t *testing.T) {
+func TestIDTokenIsSingleUse(t *testing.T) {
 	run(t, func(l *leader) {
 		token := l.Token(nil)
 		if _, err := l.loginFrom("192.0.2.9", token); err != nil {
@@ -180,7 +180,7 @@ func TestAnIDTokenIsGoodOnce(t *testing.T) {
 	})
 }
 
-func TestNobodyTakesAnotherName(t *testing.T) {
+func TestLoginCannotTakeAnotherUsersName(t *testing.T) {
 	run(t, func(l *leader) {
 		l.store.Commit(state.PutUser(&clusterpb.User{Name: "alice@example.com", Grants: []*clusterpb.Grant{{Role: access.Admin}}}))
 		l.has(l.login(nil), "[deployer]")
@@ -201,15 +201,15 @@ func TestSettingsApplyToExistingLogins(t *testing.T) {
 		edit func(*clusterpb.ClusterSpec)
 		want string
 	}{
-		"another role":    {func(s *clusterpb.ClusterSpec) { s.Oidc.Groups[0].Grant.Role = access.Viewer }, "[viewer]"},
-		"her other group": {func(s *clusterpb.ClusterSpec) { s.Oidc.Groups[0].Group = "ops" }, "[deployer]"},
-		"no group":        {func(s *clusterpb.ClusterSpec) { s.Oidc.Groups = nil }, "[]"},
-		"scopes":          {func(s *clusterpb.ClusterSpec) { s.Oidc.Scopes = []string{"groups"} }, "[deployer]"},
-		"a shorter ttl":   {func(s *clusterpb.ClusterSpec) { s.Oidc.TokenTtl = durationpb.New(time.Minute) }, ended},
-		"issuer":          {func(s *clusterpb.ClusterSpec) { s.Oidc.Issuer += "/other" }, ended},
-		"client":          {func(s *clusterpb.ClusterSpec) { s.Oidc.ClientId = "other" }, ended},
-		"claim":           {func(s *clusterpb.ClusterSpec) { s.Oidc.GroupsClaim = "roles" }, ended},
-		"no provider":     {func(s *clusterpb.ClusterSpec) { s.Oidc = nil }, ended},
+		"role changed":                          {func(s *clusterpb.ClusterSpec) { s.Oidc.Groups[0].Grant.Role = access.Viewer }, "[viewer]"},
+		"grant moved to the user's other group": {func(s *clusterpb.ClusterSpec) { s.Oidc.Groups[0].Group = "ops" }, "[deployer]"},
+		"groups removed":                        {func(s *clusterpb.ClusterSpec) { s.Oidc.Groups = nil }, "[]"},
+		"scopes":                                {func(s *clusterpb.ClusterSpec) { s.Oidc.Scopes = []string{"groups"} }, "[deployer]"},
+		"TTL shortened":                         {func(s *clusterpb.ClusterSpec) { s.Oidc.TokenTtl = durationpb.New(time.Minute) }, ended},
+		"issuer":                                {func(s *clusterpb.ClusterSpec) { s.Oidc.Issuer += "/other" }, ended},
+		"client":                                {func(s *clusterpb.ClusterSpec) { s.Oidc.ClientId = "other" }, ended},
+		"claim":                                 {func(s *clusterpb.ClusterSpec) { s.Oidc.GroupsClaim = "roles" }, ended},
+		"provider removed":                      {func(s *clusterpb.ClusterSpec) { s.Oidc = nil }, ended},
 	} {
 		// The settings change either after the login, or between the login's decision and its commit.
 		for _, racing := range []bool{false, true} {
@@ -235,7 +235,7 @@ func TestSettingsApplyToExistingLogins(t *testing.T) {
 	}
 }
 
-func TestLoginsDoNotPileUp(t *testing.T) {
+func TestLoginsDoNotAccumulate(t *testing.T) {
 	run(t, func(l *leader) {
 		tidy := func() {
 			for {
@@ -267,7 +267,7 @@ func TestLoginsDoNotPileUp(t *testing.T) {
 	})
 }
 
-func TestStrangersCannotHammerTheProvider(t *testing.T) {
+func TestAnonymousCallersCannotFloodProvider(t *testing.T) {
 	run(t, func(l *leader) {
 		withdrawn := l.Token(nil)
 		l.RotateKey()
@@ -290,7 +290,7 @@ func TestStrangersCannotHammerTheProvider(t *testing.T) {
 	})
 }
 
-func TestABrokenProviderHoldsNobodyForLong(t *testing.T) {
+func TestBrokenProviderDoesNotBlockCallers(t *testing.T) {
 	run(t, func(l *leader) {
 		l.Break(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 		var callers sync.WaitGroup

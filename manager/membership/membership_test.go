@@ -148,7 +148,7 @@ func (m *member) calls() map[string]func(context.Context) error {
 	}
 }
 
-func TestManagerThatCannotReadTheFormatGetsNoVote(t *testing.T) {
+func TestAddManagerRejectsUnsupportedFormat(t *testing.T) {
 	m := serverFor(t, manager)
 	m.store.state = storetest.State(t,
 		state.CreateCluster(&raftpb.CreateCluster{Id: "c", Format: 2}), state.PutNode(&raftpb.PutNode{Id: "n1", Role: manager}))
@@ -158,7 +158,7 @@ func TestManagerThatCannotReadTheFormatGetsNoVote(t *testing.T) {
 	}
 }
 
-func TestReachableManagerGetsItsVoteAndIsKnownByItsAddress(t *testing.T) {
+func TestAddManagerAddsVoterAndRecordsAddress(t *testing.T) {
 	m := serverFor(t, manager)
 	for range 2 { // a retry after a lost response
 		if _, err := m.AddManager(by(t, "n1"), &memberpb.AddManagerRequest{Addr: "192.0.2.9:2377"}); err != nil {
@@ -180,7 +180,7 @@ func TestReachableManagerGetsItsVoteAndIsKnownByItsAddress(t *testing.T) {
 }
 
 // An unusable node must not become a voter, because the quorum would wait for it.
-func TestNoVoteFor(t *testing.T) {
+func TestAddManagerRejectsUnusableNode(t *testing.T) {
 	refused := func(context.Context, string) (net.Conn, error) { return nil, errors.New("connection refused") }
 	tests := map[string]struct {
 		role clusterpb.NodeRole
@@ -192,7 +192,7 @@ func TestNoVoteFor(t *testing.T) {
 		"not an address":            {manager, "nowhere", nil, errdefs.IsInvalidArgument},
 		"an address without a host": {manager, ":2377", nil, errdefs.IsInvalidArgument},
 		"no address":                {manager, "", nil, errdefs.IsInvalidArgument},
-		"nobody listens there":      {manager, "127.0.0.1:1", refused, errdefs.IsFailedPrecondition},
+		"connection refused":        {manager, "127.0.0.1:1", refused, errdefs.IsFailedPrecondition},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -211,7 +211,7 @@ func TestNoVoteFor(t *testing.T) {
 }
 
 // A firewall that drops packets leaves the leader without a response.
-func TestNewManagerThatDoesNotAnswerIsGivenUpSoon(t *testing.T) {
+func TestAddManagerTimesOutOnUnresponsiveNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := serverFor(t, manager)
 		m.Dial = func(ctx context.Context, _ string) (net.Conn, error) {
@@ -229,7 +229,7 @@ func TestNewManagerThatDoesNotAnswerIsGivenUpSoon(t *testing.T) {
 	})
 }
 
-func TestManagerThatGotNoVoteKeepsItsAddress(t *testing.T) {
+func TestFailedAddVoterKeepsAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := serverFor(t, manager)
 		m.store.addVoter = func(ctx context.Context) error {
@@ -247,7 +247,7 @@ func TestManagerThatGotNoVoteKeepsItsAddress(t *testing.T) {
 	})
 }
 
-func TestAvailabilityIsAllThatANodeSetsOfItself(t *testing.T) {
+func TestIntroduceSetsOnlyAvailability(t *testing.T) {
 	const (
 		active = clusterpb.NodeSpec_AVAILABILITY_ACTIVE
 		pause  = clusterpb.NodeSpec_AVAILABILITY_PAUSE
@@ -274,7 +274,7 @@ func TestAvailabilityIsAllThatANodeSetsOfItself(t *testing.T) {
 }
 
 // The CA registers a node without a spec.
-func TestNodeThatWasOnlyRegisteredIsIntroduced(t *testing.T) {
+func TestIntroduceNodeWithoutSpec(t *testing.T) {
 	m := serverFor(t, worker)
 	if _, err := m.Introduce(by(t, "n2"), &memberpb.IntroduceRequest{Availability: clusterpb.NodeSpec_AVAILABILITY_DRAIN}); err != nil {
 		t.Fatal(err)
@@ -285,7 +285,7 @@ func TestNodeThatWasOnlyRegisteredIsIntroduced(t *testing.T) {
 }
 
 // A leaving node polls until none of its tasks is running.
-func TestDrainCountsTheCallersTasksThatHaveNotEnded(t *testing.T) {
+func TestDrainCountsCallersRunningTasks(t *testing.T) {
 	m := serverFor(t, worker)
 	for i, task := range []struct {
 		node  string
@@ -313,7 +313,7 @@ func TestDrainCountsTheCallersTasksThatHaveNotEnded(t *testing.T) {
 }
 
 // A leave whose response was lost is retried by a node that has already been removed.
-func TestLeaveForgetsTheCallerOnce(t *testing.T) {
+func TestLeaveIsIdempotent(t *testing.T) {
 	m := serverFor(t, worker)
 	for range 2 {
 		if _, err := m.Leave(by(t, "n1"), &memberpb.LeaveRequest{}); err != nil {
@@ -328,7 +328,7 @@ func TestLeaveForgetsTheCallerOnce(t *testing.T) {
 	}
 }
 
-func TestLeaveSaysWhyANodeHasToStay(t *testing.T) {
+func TestLeaveReportsRemovalError(t *testing.T) {
 	m := serverFor(t, manager)
 	m.stays = fmt.Errorf("the quorum would be lost: %w", errdefs.ErrFailedPrecondition)
 	if _, err := m.Leave(by(t, "n1"), &memberpb.LeaveRequest{}); !errdefs.IsFailedPrecondition(err) {
@@ -337,16 +337,16 @@ func TestLeaveSaysWhyANodeHasToStay(t *testing.T) {
 }
 
 // A manager that cannot leave is not drained either.
-func TestDrainRefusesWhatLeaveWill(t *testing.T) {
+func TestDrainFailsIfLeaveWouldFail(t *testing.T) {
 	stays := fmt.Errorf("the quorum would be lost: %w", errdefs.ErrFailedPrecondition)
 	tests := map[string]struct {
 		role      clusterpb.NodeRole
 		removable error
 		refused   bool
 	}{
-		"a manager that has to stay": {manager, stays, true},
-		"a manager that may go":      {manager, nil, false},
-		"a worker":                   {worker, stays, false},
+		"manager that cannot be removed": {manager, stays, true},
+		"removable manager":              {manager, nil, false},
+		"a worker":                       {worker, stays, false},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -366,14 +366,14 @@ func TestDrainRefusesWhatLeaveWill(t *testing.T) {
 
 // Without a certificate from this cluster, a call has no effect and does not reveal whether the
 // node exists. For a removed node, only Leave succeeds.
-func TestEveryCallIsTheCallersOwn(t *testing.T) {
+func TestCallsRequireClusterMembership(t *testing.T) {
 	tests := map[string]struct {
 		ctx    context.Context
 		is     func(error) bool
 		leaves bool
 	}{
 		"without a certificate": {t.Context(), errdefs.IsPermissionDenied, false},
-		"by a node that left":   {by(t, "n9"), errdefs.IsNotFound, true},
+		"removed node":          {by(t, "n9"), errdefs.IsNotFound, true},
 	}
 	for name, tt := range tests {
 		m := serverFor(t, manager)
@@ -394,7 +394,7 @@ func TestEveryCallIsTheCallersOwn(t *testing.T) {
 	}
 }
 
-func TestEveryCallSaysThatItIsNotCommitted(t *testing.T) {
+func TestCallsReportFailedProposals(t *testing.T) {
 	for method := range (&member{}).calls() {
 		t.Run(method, func(t *testing.T) {
 			m := serverFor(t, manager)
@@ -406,8 +406,8 @@ func TestEveryCallSaysThatItIsNotCommitted(t *testing.T) {
 	}
 }
 
-// TestIntroductionIsForTheBeginning checks that a drained node cannot reactivate itself.
-func TestIntroductionIsForTheBeginning(t *testing.T) {
+// TestIntroduceIsOnlyAllowedAfterJoining checks that a drained node cannot reactivate itself.
+func TestIntroduceIsOnlyAllowedAfterJoining(t *testing.T) {
 	for _, later := range []time.Duration{time.Hour, -time.Hour} { // the next leader's clock is ahead or behind
 		testIntroductionIsOver(t, later)
 	}

@@ -88,23 +88,23 @@ func TestPlan(t *testing.T) {
 		spec        *clusterpb.ClusterSpec
 		nodes, want string
 	}{
-		"nothing to do":                {nil, two + "c:joining d:staged e:worker,dead", ""},
-		"promotion":                    {nil, two + "c:promoted", "c=manager/manager"},
-		"promotion waits for the node": {nil, two + "c:promoted,down d:promoted,unwiped", ""},
-		"the vote goes first":          {nil, two + "c:voter,demoted d:staged,demoted", "remove c remove d"},
-		"then the role":                {nil, two + "c:removed,demoted d:joining,demoted", "c=worker/worker d=worker/worker"},
-		"promoted again in between":    {nil, two + "c:removed,promoted", "c=worker/manager"},
-		"the leader":                   {nil, "a:voter,demoted b:voter,demoted c:voter d:staged", "transfer [c] remove b"},
-		"all at once":                  {nil, "a:voter,demoted b:voter,demoted", "a=manager/manager remove b"},
-		"dead":                         {nil, three + "d:voter,dead", "remove d"},
-		"dead, and to come back":       {nil, three + "d:removed,dead", "d=worker/manager"},
-		"not dead yet":                 {auto, three + "d:voter,down e:spare", ""},
-		"down, but it votes":           {auto, three + "d:voter,dead,heard e:spare", ""},
-		"three stay":                   {nil, two + "c:voter,dead d:staged e:spare", ""},
-		"no clean-up":                  {never, three + "d:voter,dead", ""},
-		"replaced":                     {auto, two + "c:voter,dead d:spare e:spare", "c=manager/worker d=worker/manager"},
-		"the replacement died too":     {auto, two + "c:joining,dead d:spare", "c=manager/worker d=worker/manager"},
-		"no spare":                     {auto, two + "c:voter,dead d:worker e:claims f:spare,down g:spare,unwiped", ""},
+		"nothing to do":                    {nil, two + "c:joining d:staged e:worker,dead", ""},
+		"promotion":                        {nil, two + "c:promoted", "c=manager/manager"},
+		"promotion waits for the node":     {nil, two + "c:promoted,down d:promoted,unwiped", ""},
+		"demotion removes the vote first":  {nil, two + "c:voter,demoted d:staged,demoted", "remove c remove d"},
+		"demotion changes the role second": {nil, two + "c:removed,demoted d:joining,demoted", "c=worker/worker d=worker/worker"},
+		"promoted again during demotion":   {nil, two + "c:removed,promoted", "c=worker/manager"},
+		"leader is demoted":                {nil, "a:voter,demoted b:voter,demoted c:voter d:staged", "transfer [c] remove b"},
+		"all managers are demoted":         {nil, "a:voter,demoted b:voter,demoted", "a=manager/manager remove b"},
+		"dead":                             {nil, three + "d:voter,dead", "remove d"},
+		"dead non-voter awaits promotion":  {nil, three + "d:removed,dead", "d=worker/manager"},
+		"down for less than the timeout":   {auto, three + "d:voter,down e:spare", ""},
+		"down but reachable over raft":     {auto, three + "d:voter,dead,heard e:spare", ""},
+		"three voters are kept":            {nil, two + "c:voter,dead d:staged e:spare", ""},
+		"cleanup disabled":                 {never, three + "d:voter,dead", ""},
+		"replaced":                         {auto, two + "c:voter,dead d:spare e:spare", "c=manager/worker d=worker/manager"},
+		"the replacement died too":         {auto, two + "c:joining,dead d:spare", "c=manager/worker d=worker/manager"},
+		"no spare":                         {auto, two + "c:voter,dead d:worker e:claims f:spare,down g:spare,unwiped", ""},
 	} {
 		steps, _ := viewOf(t, &raftpb.CreateCluster{Id: "c", Format: format.Newest, Spec: tt.spec}, tt.nodes).plan()
 		if got := describe(steps); got != tt.want {
@@ -119,7 +119,7 @@ func TestPlan(t *testing.T) {
 	}
 }
 
-func TestVoterThatIsNoNodeLosesItsVote(t *testing.T) {
+func TestVoterWithoutNodeIsRemoved(t *testing.T) {
 	v := viewOf(t, &raftpb.CreateCluster{Id: "c", Format: format.Newest}, "a:voter")
 	v.members = append(v.members, raftstore.Member{ID: "b", Voter: true})
 	if steps, _ := v.plan(); describe(steps) != "remove b" {
@@ -127,7 +127,7 @@ func TestVoterThatIsNoNodeLosesItsVote(t *testing.T) {
 	}
 }
 
-func TestNoVoteForWhoIsDemotedWhileItAsks(t *testing.T) {
+func TestAddManagerRejectsConcurrentlyDemotedNode(t *testing.T) {
 	m := serverFor(t, manager)
 	m.Dial = func(ctx context.Context, _ string) (net.Conn, error) {
 		return conn{closed: func() {}}, m.store.Propose(ctx, state.PutNode(put(m.store.node(), manager, worker)))

@@ -39,7 +39,7 @@ func scrape(t *testing.T, e *Exporter, lines ...string) string {
 	return w.Body.String()
 }
 
-func TestTheLeaderCountsTheStepsOfATask(t *testing.T) {
+func TestLeaderCountsTaskTransitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := storetest.New(t)
 		e := New(Config{

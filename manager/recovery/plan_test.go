@@ -66,7 +66,7 @@ func apply(st *state.State, p *recovery.Plan, c recovery.Case) (*state.State, er
 	return next, out.Err
 }
 
-func TestJudgement(t *testing.T) {
+func TestRecoveryPreconditionsAndDataLoss(t *testing.T) {
 	same, removesM2 := &answer{Term: 2, Index: 100}, &answer{RemovedNodes: []string{idOf("m2")}}
 	refuses := found("m2", nil)
 	refuses.Err = errdefs.ErrPermissionDenied
@@ -75,25 +75,25 @@ func TestJudgement(t *testing.T) {
 		refusal  string
 		complete bool
 	}{
-		"one of two has every write":    {recovering(2), "", true},
-		"one of three may not":          {recovering(3), "", false},
-		"two of four have":              {recovering(4, found("m2", same)), "", true},
-		"two of five may not":           {recovering(5, found("m2", same)), "", false},
-		"a worker has seen more":        {recovering(2, found("w1", &answer{Index: 101})), "", false},
-		"a quorum that is electing":     {recovering(3, found("m2", same)), "has a quorum", true},
-		"another manager has a leader":  {recovering(5, found("m2", &answer{Term: 2, Index: 100, HasLeader: true})), "has a quorum", false},
-		"a longer log":                  {recovering(5, found("m2", &answer{Term: 2, Index: 101})), "m2 has a longer log", false},
-		"a later term":                  {recovering(5, found("m2", &answer{Term: 3, Index: 99})), "m2 has a longer log", false},
-		"more entries of an older term": {recovering(5, found("m2", &answer{Term: 1, Index: 200})), "", false},
-		"a later recovery":              {recovering(3, found("w1", &answer{Epoch: 5000, Index: 5000})), "w1 has joined a later recovery", false},
-		"a manager that was removed":    {recovering(3, refuses), "m2 rejects this manager", false},
-		"a backup with an old root":     {restore(refuses), "m2 does not trust the CA", false},
-		"restore without managers":      {restore(found("m1", nil), found("w1", &answer{Index: 500})), "", false},
-		"restore beside a survivor":     {restore(found("m2", same)), `still has manager m2, without a quorum`, false},
-		"beside a promoted one":         {restore(found("w1", &answer{Term: 2, HasLeader: true})), "still works", false},
-		"beside a removed one":          {restore(found("m2", same), found("w1", removesM2), found("w2", removesM2)), "", false},
-		"a leader cannot be lied away":  {restore(found("m2", &answer{Term: 2, HasLeader: true}), found("w1", removesM2), found("w2", removesM2)), "still works", false},
-		"nor a log, by one worker":      {restore(found("m2", same), found("w1", removesM2)), "still has manager m2", false},
+		"one of two voters has every write":         {recovering(2), "", true},
+		"one of three voters may miss writes":       {recovering(3), "", false},
+		"two of four voters have every write":       {recovering(4, found("m2", same)), "", true},
+		"two of five voters may miss writes":        {recovering(5, found("m2", same)), "", false},
+		"a worker reports a higher index":           {recovering(2, found("w1", &answer{Index: 101})), "", false},
+		"quorum during an election":                 {recovering(3, found("m2", same)), "has a quorum", true},
+		"another manager has a leader":              {recovering(5, found("m2", &answer{Term: 2, Index: 100, HasLeader: true})), "has a quorum", false},
+		"a longer log":                              {recovering(5, found("m2", &answer{Term: 2, Index: 101})), "m2 has a longer log", false},
+		"a later term":                              {recovering(5, found("m2", &answer{Term: 3, Index: 99})), "m2 has a longer log", false},
+		"more entries of an older term":             {recovering(5, found("m2", &answer{Term: 1, Index: 200})), "", false},
+		"a later recovery":                          {recovering(3, found("w1", &answer{Epoch: 5000, Index: 5000})), "w1 has joined a later recovery", false},
+		"a manager that was removed":                {recovering(3, refuses), "m2 rejects this manager", false},
+		"a backup with an old root":                 {restore(refuses), "m2 does not trust the CA", false},
+		"restore without managers":                  {restore(found("m1", nil), found("w1", &answer{Index: 500})), "", false},
+		"restore while a manager survives":          {restore(found("m2", same)), `still has manager m2, without a quorum`, false},
+		"restore while a promoted manager survives": {restore(found("w1", &answer{Term: 2, HasLeader: true})), "still works", false},
+		"restore while a removed manager survives":  {restore(found("m2", same), found("w1", removesM2), found("w2", removesM2)), "", false},
+		"false removal cannot hide a leader":        {restore(found("m2", &answer{Term: 2, HasLeader: true}), found("w1", removesM2), found("w2", removesM2)), "still works", false},
+		"one worker's report cannot hide a log":     {restore(found("m2", same), found("w1", removesM2)), "still has manager m2", false},
 	} {
 		p, err := recovery.Decide(cluster(t), c.Case)
 		if err != nil {
@@ -105,7 +105,7 @@ func TestJudgement(t *testing.T) {
 	}
 }
 
-func TestClosedPortMayBeALock(t *testing.T) {
+func TestClosedPortSuggestsLockedManager(t *testing.T) {
 	closed, open := found("m2", nil), cluster(t)
 	closed.Err = syscall.ECONNREFUSED
 	locked := storetest.Apply(t, open, state.RaiseFormat(format.Second, []string{idOf("m1"), idOf("m2"), idOf("m3"), idOf("m4"), idOf("m5")}))
@@ -167,7 +167,7 @@ func TestRecoveredState(t *testing.T) {
 	}
 }
 
-func TestWhoseWordRemoves(t *testing.T) {
+func TestWhichRemovalReportsAreAccepted(t *testing.T) {
 	says := func(name string, removed ...string) recovery.Finding {
 		a := &answer{Term: 9, Index: 500}
 		for _, n := range removed {
@@ -181,15 +181,15 @@ func TestWhoseWordRemoves(t *testing.T) {
 		recovery.Case
 		want string
 	}{
-		"one worker":                  {restore(says("w1", "m1", "m2", "junk")), ""},
-		"one that repeats itself":     {restore(says("w1", "m1", "m1", "m1")), ""},
-		"a manager by hearsay":        {restore(says("m9", "m1")), ""},
-		"two workers":                 {restore(says("w1", "m1"), says("w2", "m1", "m2")), "m1"},
-		"two of three, but for it":    {restore(says("w1", "m1"), says("w2", "m1"), says("w3"), says("m1")), "m1"},
-		"two of four":                 {restore(says("w1", "m1"), says("w2", "m1"), says("w3"), says("w4")), ""},
-		"a manager":                   {restore(says("m2", "w1"), says("w2"), says("w3")), "w1"},
-		"one that was removed itself": {restore(says("m2", "w1"), says("w1", "m2"), says("w2", "m2")), "m2"},
-		"an address by hearsay":       {restore(here), ""},
+		"one worker":                               {restore(says("w1", "m1", "m2", "junk")), ""},
+		"one worker with duplicate reports":        {restore(says("w1", "m1", "m1", "m1")), ""},
+		"unknown node that claims to be a manager": {restore(says("m9", "m1")), ""},
+		"two workers":                              {restore(says("w1", "m1"), says("w2", "m1", "m2")), "m1"},
+		"two of three, excluding the removed node": {restore(says("w1", "m1"), says("w2", "m1"), says("w3"), says("m1")), "m1"},
+		"two of four":                              {restore(says("w1", "m1"), says("w2", "m1"), says("w3"), says("w4")), ""},
+		"a manager":                                {restore(says("m2", "w1"), says("w2"), says("w3")), "w1"},
+		"manager that was itself removed":          {restore(says("m2", "w1"), says("w1", "m2"), says("w2", "m2")), "m2"},
+		"unverified address":                       {restore(here), ""},
 	} {
 		st := cluster(t)
 		p, err := recovery.Decide(st, c.Case)

@@ -10,9 +10,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestLiarHidesNoNewerNode checks that a lying node cannot hide a newer node by reporting a wrong
+// TestFalseReportsCannotHideNewerNode checks that a lying node cannot hide a newer node by reporting a wrong
 // address or fabricated nodes.
-func TestLiarHidesNoNewerNode(t *testing.T) {
+func TestFalseReportsCannotHideNewerNode(t *testing.T) {
 	names := func(nodes ...*clusterpb.FormerNode) Finding {
 		return Finding{Node: &clusterpb.FormerNode{Id: id.New()}, Answer: &recoverypb.ProbeResponse{NewerNodes: nodes}}
 	}

@@ -123,27 +123,27 @@ func TestResolve(t *testing.T) {
 		want        string // the digest, or part of the error
 		kind        func(error) bool
 	}{
-		"from the registry":          {nothing, image, right, here.String(), nil},
-		"loaded goes first":          {holds(t, image, loaded, true), image, right, loaded.String(), nil},
-		"pulled before comes second": {holds(t, image, loaded, false), image, right, here.String(), nil},
-		"pulled before and no login": {holds(t, image, loaded, false), image, "", "requires a login", errdefs.IsFailedPrecondition},
-		"a worker decides nothing": {
+		"from the registry":                {nothing, image, right, here.String(), nil},
+		"loaded image before the registry": {holds(t, image, loaded, true), image, right, loaded.String(), nil},
+		"registry before a pulled copy":    {holds(t, image, loaded, false), image, right, here.String(), nil},
+		"pulled copy, no login":            {holds(t, image, loaded, false), image, "", "requires a login", errdefs.IsFailedPrecondition},
+		"a worker's image is ignored": {
 			holdsAs(t, clusterpb.NodeRole_NODE_ROLE_WORKER, image, loaded, true), image, right, here.String(), nil,
 		},
-		"a worker alone holds it": {
+		"only a worker has the image": {
 			holdsAs(t, clusterpb.NodeRole_NODE_ROLE_WORKER, image, loaded, true), image, "", "only worker alpha has an image of that name", errdefs.IsFailedPrecondition,
 		},
-		"its manager is gone, and services use it": {usedAs(loaded, loaded), image, "", loaded.String(), nil},
-		"the worker holds another than they use":   {usedAs(here), image, "", "only worker alpha", errdefs.IsFailedPrecondition},
-		"a spec writes the tag beside a digest":    {pinnedByHand, image, "", "only worker alpha", errdefs.IsFailedPrecondition},
-		"they differ about it":                     {usedAs(loaded, here), image, "", "only worker alpha", errdefs.IsFailedPrecondition},
+		"manager is gone, services use the image":     {usedAs(loaded, loaded), image, "", loaded.String(), nil},
+		"worker's digest differs from the one in use": {usedAs(here), image, "", "only worker alpha", errdefs.IsFailedPrecondition},
+		"spec has both tag and digest":                {pinnedByHand, image, "", "only worker alpha", errdefs.IsFailedPrecondition},
+		"services use different digests":              {usedAs(loaded, here), image, "", "only worker alpha", errdefs.IsFailedPrecondition},
 
-		"no login":        {nothing, image, "", "requires a login", errdefs.IsFailedPrecondition},
-		"a wrong login":   {nothing, image, login(`{"username": "user", "password": "?"}`), "--with-registry-auth", errdefs.IsFailedPrecondition},
-		"no such tag":     {nothing, host + "/team/web:2", right, "does not have it", errdefs.IsNotFound},
-		"nobody there":    {nothing, "127.0.0.1:1/web", "", "check the name and the nodes' connectivity (DNS, firewall, proxy), or load it onto a node", errdefs.IsFailedPrecondition},
-		"no login at all": {nothing, image, "?", "registry credential", errdefs.IsFailedPrecondition},
-		"no image name":   {nothing, "UPPER", "", "UPPER", errdefs.IsInvalidArgument},
+		"no login":                {nothing, image, "", "requires a login", errdefs.IsFailedPrecondition},
+		"a wrong login":           {nothing, image, login(`{"username": "user", "password": "?"}`), "--with-registry-auth", errdefs.IsFailedPrecondition},
+		"no such tag":             {nothing, host + "/team/web:2", right, "does not have it", errdefs.IsNotFound},
+		"registry is unreachable": {nothing, "127.0.0.1:1/web", "", "check the name and the nodes' connectivity (DNS, firewall, proxy), or load it onto a node", errdefs.IsFailedPrecondition},
+		"malformed login":         {nothing, image, "?", "registry credential", errdefs.IsFailedPrecondition},
+		"invalid image name":      {nothing, "UPPER", "", "UPPER", errdefs.IsInvalidArgument},
 	}
 	for what, tt := range tests {
 		t.Run(what, func(t *testing.T) {
@@ -191,8 +191,8 @@ func TestPlatformOfASingleImage(t *testing.T) {
 	}
 }
 
-// TestRegistryThatSaysNothing checks that a request to an unresponsive registry times out.
-func TestRegistryThatSaysNothing(t *testing.T) {
+// TestUnresponsiveRegistryTimesOut checks that a request to an unresponsive registry times out.
+func TestUnresponsiveRegistryTimesOut(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
 	defer s.Close()
 	r := &Resolver{HostsDir: t.TempDir(), Timeout: 50 * time.Millisecond}

@@ -24,9 +24,9 @@ func mounting(names ...string) *clusterpb.TaskSpec {
 	return &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{c}}
 }
 
-// TestTasksComeHome checks that a task is placed on the node with the written copy of its volume,
+// TestTasksArePlacedWithTheirVolumes checks that a task is placed on the node with the written copy of its volume,
 // or stays pending.
-func TestTasksComeHome(t *testing.T) {
+func TestTasksArePlacedWithTheirVolumes(t *testing.T) {
 	tests := map[string]struct {
 		nodes    string
 		kept     string // NODE:VOLUME… in order of use; NODE:VOLUME:ro was only read
@@ -34,8 +34,8 @@ func TestTasksComeHome(t *testing.T) {
 		spec     *clusterpb.TaskSpec
 		want     string // the slots' nodes, or why the first is pending
 	}{
-		"a new volume":                     {"a b", "", 1, mounting("data"), "a"},
-		"on another node":                  {"a b", "b:data", 1, mounting("data"), "b"},
+		"new volume":                       {"a b", "", 1, mounting("data"), "a"},
+		"volume on another node":           {"a b", "b:data", 1, mounting("data"), "b"},
 		"read later elsewhere":             {"a b c", "c:data b:data:ro", 1, mounting("data"), "c"},
 		"only read so far":                 {"a b", "b:data:ro", 1, mounting("data"), "b"},
 		"only read on a node that is down": {"a b,down", "b:data:ro", 1, mounting("data"), "a"},
@@ -48,16 +48,16 @@ func TestTasksComeHome(t *testing.T) {
 			s.Placement = &clusterpb.Placement{Constraints: []string{"node.hostname==c"}}
 			return s
 		}(), "c"},
-		"shared by replicas":        {"a b", "b:data", 2, mounting("data"), "a b"},
-		"one for each slot":         {"a b c", "c:data-1 b:data-2", 3, mounting("data-{{.Task.Slot}}"), "c b a"},
-		"of each node":              {"a b", "b:data-b", 1, mounting("data-{{.Node.Hostname}}"), "a"},
-		"of a file server":          {"a b", "b:nfs", 1, mounting("nfs"), "a"},
-		"its node is down":          {"a b,down", "b:data", 1, mounting("data"), "its volume data is on node b, which is down"},
-		"its node is drained":       {"a b,drain", "b:data", 1, mounting("data"), "its volume data is on node b, which is drained"},
-		"its node is paused":        {"a b,pause", "b:data", 1, mounting("data"), "its volume data is on node b, which is paused"},
-		"volumes on several nodes":  {"a b", "a:x b:y", 1, mounting("x", "y"), "its volume x is on node a, and its volume y on node b"},
-		"one that is being removed": {"a b", "b:gone", 1, mounting("gone"), "volume gone is being removed: node b still has it"},
-		"no room there": {"a,mem=9 b,mem=1", "b:data", 1, func() *clusterpb.TaskSpec {
+		"shared by replicas":       {"a b", "b:data", 2, mounting("data"), "a b"},
+		"volume per slot":          {"a b c", "c:data-1 b:data-2", 3, mounting("data-{{.Task.Slot}}"), "c b a"},
+		"volume per node":          {"a b", "b:data-b", 1, mounting("data-{{.Node.Hostname}}"), "a"},
+		"volume on a file server":  {"a b", "b:nfs", 1, mounting("nfs"), "a"},
+		"its node is down":         {"a b,down", "b:data", 1, mounting("data"), "its volume data is on node b, which is down"},
+		"its node is drained":      {"a b,drain", "b:data", 1, mounting("data"), "its volume data is on node b, which is drained"},
+		"its node is paused":       {"a b,pause", "b:data", 1, mounting("data"), "its volume data is on node b, which is paused"},
+		"volumes on several nodes": {"a b", "a:x b:y", 1, mounting("x", "y"), "its volume x is on node a, and its volume y on node b"},
+		"volume is being removed":  {"a b", "b:gone", 1, mounting("gone"), "volume gone is being removed: node b still has it"},
+		"its node has no capacity": {"a,mem=9 b,mem=1", "b:data", 1, func() *clusterpb.TaskSpec {
 			s := mounting("data")
 			s.Reservations = &clusterpb.Resources{MemoryBytes: 5}
 			return s

@@ -16,17 +16,17 @@ func TestMoves(t *testing.T) {
 		order               clusterpb.UpdateConfig_Order
 		want                string
 	}{
-		"to new nodes":                        {nodes: "a b c", tasks: "6@a", want: "a>b a>c a>b a>c"},
-		"as even as it gets":                  {nodes: "a b", tasks: "2@a 1@b"},
-		"away from other services":            {nodes: "a b", tasks: "1@a", other: "1@a", want: "a>b"},
-		"not the only one, if it stops first": {nodes: "a b", tasks: "1@a", other: "1@a", order: clusterpb.UpdateConfig_ORDER_STOP_FIRST},
-		"not from a paused node":              {nodes: "a,pause b", tasks: "4@a"},
-		"not to a tainted one":                {nodes: "a b,taint=x:no-schedule", tasks: "4@a"},
-		"as far as there is room":             {nodes: "a,mem=6 b,mem=1", tasks: "6@a", spec: reserve(1, 0), want: "a>b"},
-		"zones come first":                    {nodes: "a,zone=x b,zone=x c,zone=y", tasks: "2@a 2@b 2@c", spec: byZone, want: "a>c"},
-		"within a zone":                       {nodes: "a,zone=x b,zone=x c,zone=y", tasks: "2@a 2@c", spec: byZone, want: "a>b"},
-		"by affinity":                         {nodes: "a b", tasks: "2@a 2@b", spec: place(&clusterpb.Placement{Affinities: []string{"node.id==b,weight=2"}}), want: "a>b"},
-		"the maximum before that": {
+		"to new nodes":                            {nodes: "a b c", tasks: "6@a", want: "a>b a>c a>b a>c"},
+		"already balanced":                        {nodes: "a b", tasks: "2@a 1@b"},
+		"away from other services":                {nodes: "a b", tasks: "1@a", other: "1@a", want: "a>b"},
+		"only task of a stop-first service stays": {nodes: "a b", tasks: "1@a", other: "1@a", order: clusterpb.UpdateConfig_ORDER_STOP_FIRST},
+		"not from a paused node":                  {nodes: "a,pause b", tasks: "4@a"},
+		"not to a tainted node":                   {nodes: "a b,taint=x:no-schedule", tasks: "4@a"},
+		"limited by capacity":                     {nodes: "a,mem=6 b,mem=1", tasks: "6@a", spec: reserve(1, 0), want: "a>b"},
+		"zones come first":                        {nodes: "a,zone=x b,zone=x c,zone=y", tasks: "2@a 2@b 2@c", spec: byZone, want: "a>c"},
+		"within a zone":                           {nodes: "a,zone=x b,zone=x c,zone=y", tasks: "2@a 2@c", spec: byZone, want: "a>b"},
+		"by affinity":                             {nodes: "a b", tasks: "2@a 2@b", spec: place(&clusterpb.Placement{Affinities: []string{"node.id==b,weight=2"}}), want: "a>b"},
+		"max per node overrides affinity": {
 			nodes: "a b", tasks: "2@a", spec: place(&clusterpb.Placement{MaxPerNode: 1, Affinities: []string{"node.id==a,weight=9"}}), want: "a>b",
 		},
 	}

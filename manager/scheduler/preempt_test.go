@@ -51,22 +51,22 @@ func TestVictims(t *testing.T) {
 		budget   *uint32  // preemption budget of low
 		want     string
 	}{
-		"none while there is room":   {services: []tenant{{"low", 0, "1@a", mem(4)}, {"high", 1, "1", mem(4)}}},
-		"none of the same priority":  {services: []tenant{{"low", 0, "", nil}, {"peer", 1, "1@a 1@b", mem(4)}, {"high", 1, "1", mem(4)}}},
-		"none in vain":               {services: []tenant{{"low", 0, "1@a 1@b", mem(4)}, {"high", 1, "1", mem(5)}}},
-		"the higher is placed first": {services: []tenant{{"low", 0, "2", mem(4)}, {"high", 1, "2", mem(4)}}},
-		"no more than needed":        {services: []tenant{{"low", 0, "4@a 4@b", mem(1)}, {"high", 1, "1", mem(2)}}, want: "low@a low@a"},
-		"spread as ever":             {services: []tenant{{"low", 0, "4@a 4@b", mem(1)}, {"high", 1, "2", mem(1)}}, want: "low@a low@b"},
-		"where constraints hold":     {services: []tenant{{"low", 0, "1@a 1@b", mem(4)}, {"high", 1, "1", onB}}, want: "low@b"},
-		"the lowest in the cluster":  {services: []tenant{{"mid", -1, "1@a", mem(4)}, {"low", -2, "1@b", mem(4)}, {"high", 0, "1", mem(4)}}, want: "low@b"},
-		"then the next":              {services: []tenant{{"mid", -1, "1@a", mem(4)}, {"low", -2, "1@b", mem(4)}, {"high", 0, "2", mem(4)}}, want: "low@b mid@a"},
-		"only what is in the way":    {services: []tenant{{"mid", 1, "1@a 1@b", mem(3)}, {"low", 0, "1@a 1@b", mem(1)}, {"high", 2, "1", mem(3)}}, want: "mid@a"},
-		"one makes room for two":     {services: []tenant{{"low", 0, "1@a 1@b", mem(4)}, {"x", 1, "1", mem(2)}, {"y", 1, "1", mem(2)}}, want: "low@a"},
-		"each keeps its own room":    {services: []tenant{{"low", 0, "4@a 4@b", mem(1)}, {"x", 1, "1", mem(1)}, {"y", 1, "1", onB}}, want: "low@a low@b low@b low@b low@b"},
-		"within the budget":          {services: []tenant{{"low", 0, "2@a 2@b", mem(2)}, {"high", 1, "4", mem(2)}}, budget: new(uint32(1)), want: "low@a"},
-		"not half of what it takes":  {services: []tenant{{"low", 0, "2@a 2@b", mem(2)}, {"high", 1, "1", mem(4)}}, budget: new(uint32(1))},
-		"missing replicas count":     {services: []tenant{{"low", 0, "2@a 2@b 1", mem(2)}, {"high", 1, "1", mem(2)}}, budget: new(uint32(1))},
-		"others than the exempt":     {services: []tenant{{"low", 0, "1@a", mem(4)}, {"mid", 1, "1@b", mem(4)}, {"high", 2, "2", mem(4)}}, budget: new(uint32(0)), want: "mid@b"},
+		"no victim while there is capacity":         {services: []tenant{{"low", 0, "1@a", mem(4)}, {"high", 1, "1", mem(4)}}},
+		"no victim of the same priority":            {services: []tenant{{"low", 0, "", nil}, {"peer", 1, "1@a 1@b", mem(4)}, {"high", 1, "1", mem(4)}}},
+		"no victim if the task still would not fit": {services: []tenant{{"low", 0, "1@a 1@b", mem(4)}, {"high", 1, "1", mem(5)}}},
+		"higher priority is placed first":           {services: []tenant{{"low", 0, "2", mem(4)}, {"high", 1, "2", mem(4)}}},
+		"no more victims than needed":               {services: []tenant{{"low", 0, "4@a 4@b", mem(1)}, {"high", 1, "1", mem(2)}}, want: "low@a low@a"},
+		"normal spread applies":                     {services: []tenant{{"low", 0, "4@a 4@b", mem(1)}, {"high", 1, "2", mem(1)}}, want: "low@a low@b"},
+		"only on nodes that meet the constraints":   {services: []tenant{{"low", 0, "1@a 1@b", mem(4)}, {"high", 1, "1", onB}}, want: "low@b"},
+		"lowest priority in the cluster first":      {services: []tenant{{"mid", -1, "1@a", mem(4)}, {"low", -2, "1@b", mem(4)}, {"high", 0, "1", mem(4)}}, want: "low@b"},
+		"next priority after the lowest":            {services: []tenant{{"mid", -1, "1@a", mem(4)}, {"low", -2, "1@b", mem(4)}, {"high", 0, "2", mem(4)}}, want: "low@b mid@a"},
+		"only blocking tasks":                       {services: []tenant{{"mid", 1, "1@a 1@b", mem(3)}, {"low", 0, "1@a 1@b", mem(1)}, {"high", 2, "1", mem(3)}}, want: "mid@a"},
+		"one victim frees capacity for two tasks":   {services: []tenant{{"low", 0, "1@a 1@b", mem(4)}, {"x", 1, "1", mem(2)}, {"y", 1, "1", mem(2)}}, want: "low@a"},
+		"freed capacity is reserved per preemptor":  {services: []tenant{{"low", 0, "4@a 4@b", mem(1)}, {"x", 1, "1", mem(1)}, {"y", 1, "1", onB}}, want: "low@a low@b low@b low@b low@b"},
+		"within the budget":                         {services: []tenant{{"low", 0, "2@a 2@b", mem(2)}, {"high", 1, "4", mem(2)}}, budget: new(uint32(1)), want: "low@a"},
+		"no victim if the budget covers only half":  {services: []tenant{{"low", 0, "2@a 2@b", mem(2)}, {"high", 1, "1", mem(4)}}, budget: new(uint32(1))},
+		"missing replicas count against the budget": {services: []tenant{{"low", 0, "2@a 2@b 1", mem(2)}, {"high", 1, "1", mem(2)}}, budget: new(uint32(1))},
+		"exempt service is skipped":                 {services: []tenant{{"low", 0, "1@a", mem(4)}, {"mid", 1, "1@b", mem(4)}, {"high", 2, "2", mem(4)}}, budget: new(uint32(0)), want: "mid@b"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -101,9 +101,9 @@ func converge(w *controltest.World) {
 	}
 }
 
-// TestRoomGoesToThePreemptor checks that the freed capacity goes to the preemptor, not to the
+// TestFreedCapacityGoesToPreemptor checks that the freed capacity goes to the preemptor, not to the
 // victim's replacement. The preemptor keeps it while its tasks are rejected.
-func TestRoomGoesToThePreemptor(t *testing.T) {
+func TestFreedCapacityGoesToPreemptor(t *testing.T) {
 	memory := func(s *clusterpb.ServiceSpec) { s.Task.Reservations = reserve(4, 0).GetReservations() }
 	for name, needs := range map[string]func(*clusterpb.ServiceSpec){
 		"memory":      memory,
@@ -137,9 +137,9 @@ func TestRoomGoesToThePreemptor(t *testing.T) {
 	}
 }
 
-// TestBudgetReturns checks that the budget is restored when a victim's replacement serves
+// TestBudgetIsRestored checks that the budget is restored when a victim's replacement serves
 // elsewhere.
-func TestBudgetReturns(t *testing.T) {
+func TestBudgetIsRestored(t *testing.T) {
 	w := controltest.New(t)
 	addNodes(t, w, "a,mem=4")
 	two := func(s *clusterpb.ServiceSpec) {
@@ -183,9 +183,9 @@ func TestNoVictimForATaskWithoutAnAddress(t *testing.T) {
 	}
 }
 
-// TestBudgetCountsWhatClientsReach checks that the budget counts only tasks that clients can reach,
+// TestBudgetCountsOnlyReachableTasks checks that the budget counts only tasks that clients can reach,
 // not all tasks recorded as running.
-func TestBudgetCountsWhatClientsReach(t *testing.T) {
+func TestBudgetCountsOnlyReachableTasks(t *testing.T) {
 	w := controltest.New(t)
 	addNodes(t, w, "a b")
 	w.Put("low", func(s *clusterpb.ServiceSpec) { controltest.Global(s); s.PreemptionBudget = new(uint32(3)) })

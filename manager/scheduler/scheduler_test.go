@@ -148,18 +148,18 @@ func TestPlacement(t *testing.T) {
 		ports  []*clusterpb.Port
 		want   string
 	}{
-		"spread evenly":            {nodes: "a b c", tasks: "6", want: "2@a 2@b 2@c"},
-		"fill up the emptiest":     {nodes: "a b c", tasks: "2@a 4", want: "2@a 2@b 2@c"},
-		"own service counts first": {nodes: "a b", other: "5@a", tasks: "2", want: "1@a 1@b"},
-		"then tasks in total":      {nodes: "a b c", other: "1@a 1@c", tasks: "1", want: "1@b"},
-		"no node":                  {tasks: "2", want: "2@no suitable node: the cluster has none"},
-		"nodes not ready":          {nodes: "a,down b,drain c,pause e,unwell d", tasks: "2", want: "2@d"},
-		"none ready":               {nodes: "a,down b,drain", tasks: "1", want: "1@no suitable node (2 nodes not available for new tasks)"},
-		"memory":                   {nodes: "a,mem=10 b,mem=25", tasks: "5", spec: reserve(10, 0), want: "1@a 2@b 2@no suitable node (insufficient memory on 2 nodes)"},
-		"cpu held by others":       {nodes: "a,cpu=3 b,cpu=1", tasks: "1@a 3", spec: reserve(0, 1), want: "3@a 1@b"},
-		"cpu":                      {nodes: "a,cpu=1", tasks: "2", spec: reserve(0, 1), want: "1@a 1@no suitable node (insufficient cpu on 1 node)"},
-		"generic resources":        {nodes: "a,gpu=4 b,gpu=u1,gpu=u2 c", tasks: "4", spec: reserveGPUs(2), want: "2@a 1@b 1@no suitable node (insufficient gpu on 3 nodes)"},
-		"constraint":               {nodes: "a,zone=x b,zone=y", tasks: "2", spec: place(&clusterpb.Placement{Constraints: []string{"node.labels.zone==x"}}), want: "2@a"},
+		"spread evenly":               {nodes: "a b c", tasks: "6", want: "2@a 2@b 2@c"},
+		"emptiest nodes first":        {nodes: "a b c", tasks: "2@a 4", want: "2@a 2@b 2@c"},
+		"own service counts first":    {nodes: "a b", other: "5@a", tasks: "2", want: "1@a 1@b"},
+		"total tasks break ties":      {nodes: "a b c", other: "1@a 1@c", tasks: "1", want: "1@b"},
+		"no node":                     {tasks: "2", want: "2@no suitable node: the cluster has none"},
+		"nodes not ready":             {nodes: "a,down b,drain c,pause e,unwell d", tasks: "2", want: "2@d"},
+		"none ready":                  {nodes: "a,down b,drain", tasks: "1", want: "1@no suitable node (2 nodes not available for new tasks)"},
+		"memory":                      {nodes: "a,mem=10 b,mem=25", tasks: "5", spec: reserve(10, 0), want: "1@a 2@b 2@no suitable node (insufficient memory on 2 nodes)"},
+		"cpu reserved by other tasks": {nodes: "a,cpu=3 b,cpu=1", tasks: "1@a 3", spec: reserve(0, 1), want: "3@a 1@b"},
+		"cpu":                         {nodes: "a,cpu=1", tasks: "2", spec: reserve(0, 1), want: "1@a 1@no suitable node (insufficient cpu on 1 node)"},
+		"generic resources":           {nodes: "a,gpu=4 b,gpu=u1,gpu=u2 c", tasks: "4", spec: reserveGPUs(2), want: "2@a 1@b 1@no suitable node (insufficient gpu on 3 nodes)"},
+		"constraint":                  {nodes: "a,zone=x b,zone=y", tasks: "2", spec: place(&clusterpb.Placement{Constraints: []string{"node.labels.zone==x"}}), want: "2@a"},
 		"constraint unmet": {
 			nodes: "a,zone=x b,zone=y c,down", tasks: "1", spec: place(&clusterpb.Placement{Constraints: []string{"node.labels.zone==z"}}),
 			want: "1@no suitable node (scheduling constraints not satisfied on 2 nodes; 1 node not available for new tasks)",
@@ -168,34 +168,34 @@ func TestPlacement(t *testing.T) {
 			nodes: "a,taint=gpu:no-schedule b,taint=old:no-execute c", tasks: "2", spec: place(&clusterpb.Placement{Tolerations: []string{"gpu"}}),
 			want: "1@a 1@c",
 		},
-		"taints alone": {
+		"only taints": {
 			nodes: "a,taint=gpu:no-schedule b,taint=old:no-execute", tasks: "1",
 			want: "1@no suitable node (taints that are not tolerated on 2 nodes)",
 		},
-		"an affinity, worth one task": {
+		"affinity with weight 1": {
 			nodes: "a b,zone=x c", tasks: "4", spec: place(&clusterpb.Placement{Affinities: []string{"node.labels.zone==x"}}), want: "1@a 2@b 1@c",
 		},
-		"worth three": {
+		"affinity with weight 3": {
 			nodes: "a b,zone=x", tasks: "5", spec: place(&clusterpb.Placement{Affinities: []string{"node.labels.zone==x,weight=3"}}), want: "1@a 4@b",
 		},
-		"two add up": {
+		"affinity weights add up": {
 			nodes: "a,zone=x b,zone=x,rack=1 c", tasks: "3",
 			spec: place(&clusterpb.Placement{Affinities: []string{"node.labels.zone==x", "node.labels.rack==1"}}), want: "1@a 2@b",
 		},
-		"to a service": {
+		"affinity to a service": {
 			nodes: "a b c", other: "1@c", tasks: "2", spec: place(&clusterpb.Placement{Affinities: []string{"service==other,weight=9"}}), want: "2@c",
 		},
-		"away from a service": {
+		"anti-affinity to a service": {
 			nodes: "a b c", other: "1@a 1@b", tasks: "3", spec: place(&clusterpb.Placement{Affinities: []string{"service!=other,weight=3"}}), want: "3@c",
 		},
-		"to a service that there is not": {
+		"affinity to an unknown service": {
 			nodes: "a b", tasks: "2", spec: place(&clusterpb.Placement{Affinities: []string{"service==nobody,weight=9"}}), want: "1@a 1@b",
 		},
 		"spread comes before affinity": {
 			nodes: "a,zone=x b,zone=x,rack=1 c,zone=y", tasks: "4",
 			spec: place(&clusterpb.Placement{Spread: []string{"node.labels.zone"}, Affinities: []string{"node.labels.rack==1,weight=9"}}), want: "2@b 2@c",
 		},
-		"no room where it is preferred": {
+		"preferred node has no capacity": {
 			nodes: "a,mem=90 b,mem=10,zone=x", tasks: "3",
 			spec: &clusterpb.TaskSpec{
 				Reservations: &clusterpb.Resources{MemoryBytes: 10}, Placement: &clusterpb.Placement{Affinities: []string{"node.labels.zone==x,weight=9"}},
@@ -214,9 +214,9 @@ func TestPlacement(t *testing.T) {
 			nodes: "a", tasks: "1", images: existsFor(&clusterpb.Platform{Os: "windows"}),
 			want: "1@no suitable node (unsupported platform on 1 node)",
 		},
-		"own port":     {nodes: "a,control=80 b", tasks: "2", ports: []*clusterpb.Port{hostPort80}, want: "1@b 1@no suitable node (host-mode port already in use on 2 nodes)"},
-		"host port":    {nodes: "a b", tasks: "3", ports: []*clusterpb.Port{hostPort80}, want: "1@a 1@b 1@no suitable node (host-mode port already in use on 2 nodes)"},
-		"max per node": {nodes: "a b", tasks: "1@a 4", spec: place(&clusterpb.Placement{MaxPerNode: 2}), want: "2@a 2@b 1@no suitable node (max replicas per node reached on 2 nodes)"},
+		"node's control port": {nodes: "a,control=80 b", tasks: "2", ports: []*clusterpb.Port{hostPort80}, want: "1@b 1@no suitable node (host-mode port already in use on 2 nodes)"},
+		"host port":           {nodes: "a b", tasks: "3", ports: []*clusterpb.Port{hostPort80}, want: "1@a 1@b 1@no suitable node (host-mode port already in use on 2 nodes)"},
+		"max per node":        {nodes: "a b", tasks: "1@a 4", spec: place(&clusterpb.Placement{MaxPerNode: 2}), want: "2@a 2@b 1@no suitable node (max replicas per node reached on 2 nodes)"},
 		"spread over zones": {
 			nodes: "a,zone=x b,zone=x c,zone=y d", tasks: "6", spec: place(&clusterpb.Placement{Spread: []string{"node.labels.zone"}}),
 			want: "1@a 1@b 2@c 2@d",
@@ -231,7 +231,7 @@ func TestPlacement(t *testing.T) {
 			spec: &clusterpb.TaskSpec{Reservations: &clusterpb.Resources{MemoryBytes: 10}, Placement: &clusterpb.Placement{Spread: []string{"node.labels.zone"}}},
 			want: "2@a 2@c",
 		},
-		"a full zone does not stop the others": {
+		"a full zone does not block the others": {
 			nodes: "a,zone=x,mem=10 c,zone=y,mem=90", tasks: "4",
 			spec: &clusterpb.TaskSpec{Reservations: &clusterpb.Resources{MemoryBytes: 10}, Placement: &clusterpb.Placement{Spread: []string{"node.labels.zone"}}},
 			want: "1@a 3@c",
@@ -278,9 +278,9 @@ func TestFailingNodeComesLast(t *testing.T) {
 	}
 }
 
-// TestReturningNodeIsAsGoodAsAny checks that a returning node is not penalized for tasks that
+// TestReturningNodeIsNotPenalized checks that a returning node is not penalized for tasks that
 // failed when it went down.
-func TestReturningNodeIsAsGoodAsAny(t *testing.T) {
+func TestReturningNodeIsNotPenalized(t *testing.T) {
 	w := controltest.New(t)
 	addNodes(t, w, "a b")
 	addTasks(t, w, "other", "9@b", nil)
@@ -299,7 +299,7 @@ func TestReturningNodeIsAsGoodAsAny(t *testing.T) {
 	}
 }
 
-func TestReasonIsNotWrittenAllTheTime(t *testing.T) {
+func TestPendingReasonWritesAreRateLimited(t *testing.T) {
 	w := controltest.New(t)
 	addNodes(t, w, "a,mem=1")
 	addTasks(t, w, "web", "1", reserve(10, 0))
@@ -324,7 +324,7 @@ func TestReasonIsNotWrittenAllTheTime(t *testing.T) {
 	}
 }
 
-func TestHeldTaskMayHaveWhatItsPredecessorHolds(t *testing.T) {
+func TestHeldTaskInheritsPredecessorReservations(t *testing.T) {
 	w := controltest.New(t)
 	addNodes(t, w, "a,mem=10")
 	addTasks(t, w, "web", "1@a", reserve(10, 0), hostPort80)
@@ -344,9 +344,9 @@ func TestHeldTaskMayHaveWhatItsPredecessorHolds(t *testing.T) {
 	}
 }
 
-// TestHeldTaskOfOneThatEnded checks that resources released by a predecessor may go to another
+// TestHeldTaskInheritsNothingFromExitedPredecessor checks that resources released by a predecessor may go to another
 // task.
-func TestHeldTaskOfOneThatEnded(t *testing.T) {
+func TestHeldTaskInheritsNothingFromExitedPredecessor(t *testing.T) {
 	for name, tt := range map[string]struct {
 		spec *clusterpb.TaskSpec
 		want string
@@ -373,10 +373,10 @@ func TestHeldTaskOfOneThatEnded(t *testing.T) {
 	}
 }
 
-// TestGenericResourcesAreTheTasksOwn checks that no two tasks get the same named resource and that
+// TestGenericResourcesAreExclusive checks that no two tasks get the same named resource and that
 // a released resource can be reassigned. A task that waits for its predecessor to stop inherits the
 // predecessor's resources.
-func TestGenericResourcesAreTheTasksOwn(t *testing.T) {
+func TestGenericResourcesAreExclusive(t *testing.T) {
 	w := controltest.New(t)
 	addNodes(t, w, "a,gpu=u1,gpu=u2")
 	has := func() string {
@@ -414,9 +414,9 @@ func TestGenericResourcesAreTheTasksOwn(t *testing.T) {
 	check("next:u1 three:u2")
 }
 
-// TestAffinityOfOnePass checks that tasks placed earlier in a pass count toward the affinities of
+// TestAffinityCountsTasksPlacedInSamePass checks that tasks placed earlier in a pass count toward the affinities of
 // later ones.
-func TestAffinityOfOnePass(t *testing.T) {
+func TestAffinityCountsTasksPlacedInSamePass(t *testing.T) {
 	w := controltest.New(t)
 	addNodes(t, w, "a b c")
 	w.Put("db", func(*clusterpb.ServiceSpec) {})

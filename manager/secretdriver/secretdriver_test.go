@@ -13,7 +13,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-func TestNodeHasItsShareOfCalls(t *testing.T) {
+func TestConcurrentCallsAreLimitedPerNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := In(t.TempDir())
 		get := func(node string, want func(error) bool) {
@@ -33,7 +33,7 @@ func TestNodeHasItsShareOfCalls(t *testing.T) {
 }
 
 // integration/nodes/stories tests against a real plugin.
-func TestAnswers(t *testing.T) {
+func TestPluginResponses(t *testing.T) {
 	const unusable = "its response is not JSON with a Value of 1 byte to 500 KiB"
 	for _, tt := range []struct {
 		status     int

@@ -27,13 +27,13 @@ func TestFinalizeNeedsEveryManager(t *testing.T) {
 		dryRun             bool
 		refusal            string
 	}{
-		"all are new":    {running: current, installed: current},
-		"dry run":        {running: current, installed: current, dryRun: true},
-		"one is old":     {running: old, installed: current, refusal: "runs an older version"},
-		"too old to ask": {err: rpcerror.FromWire(status.Error(codes.PermissionDenied, "it is for nobody")), refusal: "runs an older version"},
-		"old on disk":    {running: current, installed: old, refusal: "has version 1 installed"},
-		"broken on disk": {running: current, refusal: "could not restart"},
-		"one is down":    {err: errdefs.ErrUnavailable, refusal: "does not respond"},
+		"all managers upgraded":      {running: current, installed: current},
+		"dry run":                    {running: current, installed: current, dryRun: true},
+		"old version running":        {running: old, installed: current, refusal: "runs an older version"},
+		"too old for the query":      {err: rpcerror.FromWire(status.Error(codes.PermissionDenied, "it is for nobody")), refusal: "runs an older version"},
+		"old version installed":      {running: current, installed: old, refusal: "has version 1 installed"},
+		"installed binary is broken": {running: current, refusal: "could not restart"},
+		"manager is down":            {err: errdefs.ErrUnavailable, refusal: "does not respond"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			store := storetest.New(t)

@@ -87,9 +87,9 @@ func (m *machines) expect(t *testing.T, id string, want ...string) {
 	}
 }
 
-// TestNodeIsWhereItAnswers checks that a node cannot claim the address of another node or of an
+// TestNodeCannotClaimForeignAddress checks that a node cannot claim the address of another node or of an
 // external host.
-func TestNodeIsWhereItAnswers(t *testing.T) {
+func TestNodeCannotClaimForeignAddress(t *testing.T) {
 	run(t, map[string]string{"192.0.2.1:2377": "n1", "[2001:db8::1]:2377": "n1", "192.0.2.2:2377": "n2"}, func(m *machines) {
 		m.says(t, "n1", "192.0.2.1", "2001:db8::1", "192.0.2.2", "203.0.113.9")
 		m.says(t, "n2", "192.0.2.2")
@@ -105,9 +105,9 @@ func TestNodeIsWhereItAnswers(t *testing.T) {
 	})
 }
 
-// TestNodeIsLookedForAgain checks that a failed address is retried soon and a verified address is
+// TestAddressesAreVerifiedAgain checks that a failed address is retried soon and a verified address is
 // eventually rechecked.
-func TestNodeIsLookedForAgain(t *testing.T) {
+func TestAddressesAreVerifiedAgain(t *testing.T) {
 	run(t, map[string]string{}, func(m *machines) {
 		m.says(t, "n1", "192.0.2.1")
 		time.Sleep(timeout + time.Second/2)

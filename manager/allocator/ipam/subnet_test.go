@@ -39,23 +39,23 @@ func TestFreeSubnet(t *testing.T) {
 		pools, taken, avoid string
 		want                string
 	}{
-		"the first":                {16, "10.0.0.0/8", "", "", "10.0.0.0/16"},
-		"behind the taken":         {16, "10.0.0.0/8", "10.0.0.0/16 10.1.0.0/24", "", "10.2.0.0/16"},
-		"in any order":             {16, "10.0.0.0/8", "10.1.0.0/24 10.0.0.0/16", "", "10.2.0.0/16"},
-		"a gap":                    {16, "10.0.0.0/8", "10.0.0.0/16 10.2.0.0/16", "", "10.1.0.0/16"},
-		"behind a larger one":      {24, "10.0.0.0/8", "10.0.0.0/24 10.0.0.0/12", "", "10.16.0.0/24"},
-		"beside machines":          {24, "10.0.0.0/8", "10.0.0.0/24", "10.0.1.7/32", "10.0.2.0/24"},
-		"others do not matter":     {16, "10.0.0.0/8", "192.168.0.0/16", "fd00::/8", "10.0.0.0/16"},
-		"of the second pool":       {24, "10.0.0.0/24 10.9.0.0/16", "10.0.0.0/25", "10.9.0.0/24", "10.9.1.0/24"},
-		"IPv6":                     {64, "fd00::/48", "fd00::/64", "", "fd00:0:0:1::/64"},
-		"the end of all addresses": {17, "255.255.0.0/16", "255.255.0.0/16", "", "no free subnet in 255.255.0.0/16 (/17 each): 1 used by cluster networks, 0 by host networks: resource exhausted"},
-		"none left": {
+		"empty pool":                            {16, "10.0.0.0/8", "", "", "10.0.0.0/16"},
+		"after taken subnets":                   {16, "10.0.0.0/8", "10.0.0.0/16 10.1.0.0/24", "", "10.2.0.0/16"},
+		"unsorted input":                        {16, "10.0.0.0/8", "10.1.0.0/24 10.0.0.0/16", "", "10.2.0.0/16"},
+		"gap between taken subnets":             {16, "10.0.0.0/8", "10.0.0.0/16 10.2.0.0/16", "", "10.1.0.0/16"},
+		"after a larger subnet":                 {24, "10.0.0.0/8", "10.0.0.0/24 10.0.0.0/12", "", "10.16.0.0/24"},
+		"avoids host networks":                  {24, "10.0.0.0/8", "10.0.0.0/24", "10.0.1.7/32", "10.0.2.0/24"},
+		"prefixes outside the pool are ignored": {16, "10.0.0.0/8", "192.168.0.0/16", "fd00::/8", "10.0.0.0/16"},
+		"falls back to the second pool":         {24, "10.0.0.0/24 10.9.0.0/16", "10.0.0.0/25", "10.9.0.0/24", "10.9.1.0/24"},
+		"IPv6":                                  {64, "fd00::/48", "fd00::/64", "", "fd00:0:0:1::/64"},
+		"pool at the end of the address space":  {17, "255.255.0.0/16", "255.255.0.0/16", "", "no free subnet in 255.255.0.0/16 (/17 each): 1 used by cluster networks, 0 by host networks: resource exhausted"},
+		"pools exhausted": {
 			16, "10.0.0.0/15 10.9.0.0/16", "10.0.0.0/16 10.1.3.0/24 10.2.0.0/16", "10.8.0.0/14",
 			"no free subnet in 10.0.0.0/15 (/16 each) and 10.9.0.0/16 (/16 each): 2 used by cluster networks, 1 by host networks: resource exhausted",
 		},
-		"longer than an address": {33, "10.0.0.0/8", "", "", `cannot allocate /33 subnets from "10.0.0.0/8": invalid argument`},
-		"shorter than the pool":  {7, "10.0.0.0/8", "", "", `cannot allocate /7 subnets from "10.0.0.0/8": invalid argument`},
-		"no pool":                {24, "10.0.0.0", "", "", `cannot allocate /24 subnets from "10.0.0.0": invalid argument`},
+		"prefix length above 32":      {33, "10.0.0.0/8", "", "", `cannot allocate /33 subnets from "10.0.0.0/8": invalid argument`},
+		"subnet larger than the pool": {7, "10.0.0.0/8", "", "", `cannot allocate /7 subnets from "10.0.0.0/8": invalid argument`},
+		"invalid pool":                {24, "10.0.0.0", "", "", `cannot allocate /24 subnets from "10.0.0.0": invalid argument`},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -58,7 +58,7 @@ func TestConstraints(t *testing.T) {
 		w.EditNode(node, func(n *clusterpb.NodeSpec) { n.Labels = map[string]string{"zone": zone} })
 	}
 
-	t.Run("a broken label moves the task", func(t *testing.T) {
+	t.Run("label change moves the task", func(t *testing.T) {
 		w, settle := setup(t)
 		relabel(w, "b", "x")
 		relabel(w, "a", "z")
@@ -67,7 +67,7 @@ func TestConstraints(t *testing.T) {
 			t.Errorf("tasks %s, want it moved to b", got)
 		}
 	})
-	t.Run("without another node it waits", func(t *testing.T) {
+	t.Run("waits if no other node matches", func(t *testing.T) {
 		w, settle := setup(t)
 		relabel(w, "a", "z")
 		settle()
@@ -75,7 +75,7 @@ func TestConstraints(t *testing.T) {
 			t.Errorf("tasks %s, want a waiting one", got)
 		}
 	})
-	t.Run("what serves stays until its replacement does", func(t *testing.T) {
+	t.Run("serving task stays until its replacement serves", func(t *testing.T) {
 		w, settle := setup(t)
 		expect := func(want string) {
 			t.Helper()
@@ -96,7 +96,7 @@ func TestConstraints(t *testing.T) {
 		serve()
 		expect("1@a! 1@b")
 	})
-	t.Run("what is not ready stays until its replacement has a node", func(t *testing.T) {
+	t.Run("unready task stays until its replacement has a node", func(t *testing.T) {
 		w, settle := setup(t)
 		w.Unready(slices.Collect(w.State.TasksOf("web"))[0])
 		relabel(w, "a", "z")
@@ -110,7 +110,7 @@ func TestConstraints(t *testing.T) {
 			t.Errorf("tasks %s, want it moved to b", got)
 		}
 	})
-	t.Run("a paused node keeps it", func(t *testing.T) {
+	t.Run("paused node keeps its task", func(t *testing.T) {
 		w, settle := setup(t)
 		w.EditNode("a", func(n *clusterpb.NodeSpec) {
 			n.Labels, n.Availability = nil, clusterpb.NodeSpec_AVAILABILITY_PAUSE
@@ -120,7 +120,7 @@ func TestConstraints(t *testing.T) {
 			t.Errorf("tasks %s, want it left alone", got)
 		}
 	})
-	t.Run("new constraints are for the rollout", func(t *testing.T) {
+	t.Run("new constraints are left to the rollout", func(t *testing.T) {
 		w, settle := setup(t)
 		w.Put("web", func(s *clusterpb.ServiceSpec) {
 			s.Task.Placement = &clusterpb.Placement{Constraints: []string{"node.labels.zone==y"}}
@@ -130,7 +130,7 @@ func TestConstraints(t *testing.T) {
 			t.Errorf("tasks %s, want it left to the updater", got)
 		}
 	})
-	t.Run("a slot with two tasks gets no third", func(t *testing.T) {
+	t.Run("slot with two tasks gets no third", func(t *testing.T) {
 		w, settle := setup(t)
 		old := slices.Collect(w.State.TasksOf("web"))[0]
 		next := proto.CloneOf(old)

@@ -47,53 +47,53 @@ func TestPlan(t *testing.T) {
 		have     string
 		want     string
 	}{
-		"create":                        {replicas: 2, want: "+1 +2"},
-		"steady":                        {replicas: 2, have: "1:running@a 2:new"},
-		"scale up fills the gap":        {replicas: 3, have: "1:running@a 3:running@b", want: "+2"},
-		"slot numbers are kept":         {replicas: 2, have: "1:running@a 3:running@b"},
-		"scale down":                    {replicas: 1, have: "1:running@a 2:running@b 3:running@a", want: "x3 x2"},
-		"from the fullest node":         {replicas: 2, have: "1:running@b 2:running@b 3:running@a", want: "x2"},
-		"what does not run goes first":  {replicas: 1, have: "1:preparing@a 2:running@a", want: "x1"},
-		"with its history":              {replicas: 1, have: "1:running@a 2:failed@b! 2:failed@b", want: "x3 x2"},
-		"to nothing":                    {replicas: 0, have: "1:running@a 2:failed@b", want: "x2 x1"},
-		"leave the leaving alone":       {replicas: 1, have: "1:running@a 1:running@a!"},
-		"a failure waits":               {replicas: 1, have: "1:failed@a", want: "+1~ -1"},
-		"so does an end":                {replicas: 1, have: "1:complete@a", want: "+1~ -1"},
-		"and a rejection":               {replicas: 1, have: "1:rejected@a", want: "+1^ -1"},
-		"not for ever":                  {replicas: 1, have: "1:failed@a 1:ready@a~", want: "-1"},
-		"unless it is not to":           {replicas: 1, spec: never, have: "1:failed@a", want: "-1"},
-		"and then it stays so":          {replicas: 1, spec: never, have: "1:failed@a!"},
-		"asked to stop, not replaced":   {replicas: 1, have: "1:running@a!", want: "+1~"},
-		"stopped, not replaced":         {replicas: 1, have: "1:shutdown@a!", want: "+1"},
-		"its node is down":              {replicas: 2, have: "1:running@down 2:running@a", want: "+1~"},
-		"down before it started":        {replicas: 1, have: "1:preparing@down", want: "-1 +1"},
-		"kept until it is replaced":     {replicas: 1, have: "1:running@down 1:pending?"},
-		"stopped once it is replaced":   {replicas: 1, have: "1:running@down 1:assigned@a", want: "-1"},
-		"its node is gone":              {replicas: 1, have: "1:running@gone", want: "-1 +1"},
-		"orphaned":                      {replicas: 1, have: "1:orphaned@gone", want: "+1 -1"},
-		"down before it was restarted":  {replicas: 1, have: "1:failed@down 1:ready@down~", want: "-2 +1 -1"},
-		"no delay for a lost node":      {replicas: 1, have: "1:failed@a! 1:failed@a! 1:running@down", want: "+1~"},
-		"drain starts first":            {replicas: 1, have: "1:running@drain", want: "+1"},
-		"and waits":                     {replicas: 1, have: "1:running@drain 1:starting@a"},
-		"until the new one serves":      {replicas: 1, have: "1:running@drain 1:running@a", want: "-1"},
-		"drain of one that is not up":   {replicas: 1, have: "1:starting@drain", want: "-1 +1~"},
-		"drain with start-first":        {replicas: 1, spec: startFirst, have: "1:running@drain", want: "+1"},
-		"drain with stop-first":         {replicas: 1, spec: stopFirst, have: "1:running@drain", want: "-1 +1~"},
-		"drain with a host port":        {replicas: 1, spec: hostPort, have: "1:running@drain", want: "-1 +1~"},
-		"drain, the new one failed":     {replicas: 1, have: "1:running@drain 1:failed@a", want: "+1~ -2"},
-		"a shutdown starts first":       {replicas: 1, have: "1:running@stop", want: "+1"},
-		"until the new one serves too":  {replicas: 1, have: "1:running@stop 1:running@a", want: "-1"},
-		"and waits for one that comes":  {replicas: 1, have: "1:running@stop 1:starting@a", want: ""},
-		"not for one without a place":   {replicas: 1, have: "1:running@stop 1:pending?", want: "-1"},
-		"unless it may find one":        {replicas: 1, have: "1:running@stop 1:pending", want: ""},
-		"as a drain does":               {replicas: 1, have: "1:running@drain 1:pending?", want: ""},
-		"a taint starts first":          {replicas: 1, have: "1:running@old", want: "+1"},
-		"and lets go then":              {replicas: 1, have: "1:running@old 1:running@a", want: "-1"},
-		"a taint that is tolerated":     {replicas: 1, spec: tolerant, have: "1:running@old"},
-		"drain called off":              {replicas: 1, have: "1:running@a 1:starting@b", want: "x2"},
-		"two of the same":               {replicas: 1, have: "1:new 1:running@b", want: "x1"},
-		"two of different specs":        {replicas: 1, have: "1:running@a v2:1:starting@b"},
-		"out of date is not its matter": {replicas: 1, have: "v2:1:running@a"},
+		"create":                           {replicas: 2, want: "+1 +2"},
+		"steady":                           {replicas: 2, have: "1:running@a 2:new"},
+		"scale up fills the gap":           {replicas: 3, have: "1:running@a 3:running@b", want: "+2"},
+		"slot numbers are kept":            {replicas: 2, have: "1:running@a 3:running@b"},
+		"scale down":                       {replicas: 1, have: "1:running@a 2:running@b 3:running@a", want: "x3 x2"},
+		"scale down from the fullest node": {replicas: 2, have: "1:running@b 2:running@b 3:running@a", want: "x2"},
+		"scale down removes non-running tasks first":     {replicas: 1, have: "1:preparing@a 2:running@a", want: "x1"},
+		"scale down removes the slot's history":          {replicas: 1, have: "1:running@a 2:failed@b! 2:failed@b", want: "x3 x2"},
+		"scale to zero":                                  {replicas: 0, have: "1:running@a 2:failed@b", want: "x2 x1"},
+		"stopping task is left alone":                    {replicas: 1, have: "1:running@a 1:running@a!"},
+		"failed task gets a delayed replacement":         {replicas: 1, have: "1:failed@a", want: "+1~ -1"},
+		"completed task gets a delayed replacement":      {replicas: 1, have: "1:complete@a", want: "+1~ -1"},
+		"rejected task's replacement is not prepared":    {replicas: 1, have: "1:rejected@a", want: "+1^ -1"},
+		"failed task is replaced only once":              {replicas: 1, have: "1:failed@a 1:ready@a~", want: "-1"},
+		"restart policy none":                            {replicas: 1, spec: never, have: "1:failed@a", want: "-1"},
+		"restart policy none, already recorded":          {replicas: 1, spec: never, have: "1:failed@a!"},
+		"stopping task without a replacement":            {replicas: 1, have: "1:running@a!", want: "+1~"},
+		"stopped task without a replacement":             {replicas: 1, have: "1:shutdown@a!", want: "+1"},
+		"node down":                                      {replicas: 2, have: "1:running@down 2:running@a", want: "+1~"},
+		"node down before the task started":              {replicas: 1, have: "1:preparing@down", want: "-1 +1"},
+		"node down, replacement is unschedulable":        {replicas: 1, have: "1:running@down 1:pending?"},
+		"node down, replacement is assigned":             {replicas: 1, have: "1:running@down 1:assigned@a", want: "-1"},
+		"node removed":                                   {replicas: 1, have: "1:running@gone", want: "-1 +1"},
+		"orphaned":                                       {replicas: 1, have: "1:orphaned@gone", want: "+1 -1"},
+		"node down during the restart delay":             {replicas: 1, have: "1:failed@down 1:ready@down~", want: "-2 +1 -1"},
+		"no delay for a lost node":                       {replicas: 1, have: "1:failed@a! 1:failed@a! 1:running@down", want: "+1~"},
+		"drain starts the replacement first":             {replicas: 1, have: "1:running@drain", want: "+1"},
+		"drain waits for a starting replacement":         {replicas: 1, have: "1:running@drain 1:starting@a"},
+		"drain stops the task once replaced":             {replicas: 1, have: "1:running@drain 1:running@a", want: "-1"},
+		"drain of a starting task":                       {replicas: 1, have: "1:starting@drain", want: "-1 +1~"},
+		"drain with start-first":                         {replicas: 1, spec: startFirst, have: "1:running@drain", want: "+1"},
+		"drain with stop-first":                          {replicas: 1, spec: stopFirst, have: "1:running@drain", want: "-1 +1~"},
+		"drain with a host port":                         {replicas: 1, spec: hostPort, have: "1:running@drain", want: "-1 +1~"},
+		"drain, replacement failed":                      {replicas: 1, have: "1:running@drain 1:failed@a", want: "+1~ -2"},
+		"host shutdown starts the replacement first":     {replicas: 1, have: "1:running@stop", want: "+1"},
+		"host shutdown stops the task once replaced":     {replicas: 1, have: "1:running@stop 1:running@a", want: "-1"},
+		"host shutdown waits for a starting replacement": {replicas: 1, have: "1:running@stop 1:starting@a", want: ""},
+		"host shutdown, replacement is unschedulable":    {replicas: 1, have: "1:running@stop 1:pending?", want: "-1"},
+		"host shutdown waits for a pending replacement":  {replicas: 1, have: "1:running@stop 1:pending", want: ""},
+		"drain waits for an unschedulable replacement":   {replicas: 1, have: "1:running@drain 1:pending?", want: ""},
+		"taint starts the replacement first":             {replicas: 1, have: "1:running@old", want: "+1"},
+		"taint stops the task once replaced":             {replicas: 1, have: "1:running@old 1:running@a", want: "-1"},
+		"tolerated taint":                                {replicas: 1, spec: tolerant, have: "1:running@old"},
+		"drain canceled":                                 {replicas: 1, have: "1:running@a 1:starting@b", want: "x2"},
+		"duplicate tasks":                                {replicas: 1, have: "1:new 1:running@b", want: "x1"},
+		"two tasks with different specs":                 {replicas: 1, have: "1:running@a v2:1:starting@b"},
+		"outdated task is left to the updater":           {replicas: 1, have: "v2:1:running@a"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -197,21 +197,21 @@ func TestRemovedService(t *testing.T) {
 }
 
 // Task failures must not spread a rollout or a canary to more slots.
-func TestReplacementKeepsItsSpecUntilTheRolloutTakesIt(t *testing.T) {
+func TestReplacementKeepsSpecUntilRolloutReachesSlot(t *testing.T) {
 	tests := map[string]struct {
 		status *clusterpb.UpdateStatus
 		canary uint32
 		old    bool
 	}{
-		"updating":                {&clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_UPDATING}, 0, true},
-		"updating this slot":      {&clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_UPDATING, Progress: []*clusterpb.SlotUpdate{{Slot: 1}}}, 0, false},
-		"rolling back":            {&clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_ROLLBACK_STARTED}, 0, false},
-		"paused":                  {&clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_PAUSED}, 0, true},
-		"paused in this slot":     {&clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_PAUSED, Progress: []*clusterpb.SlotUpdate{{Slot: 1}}}, 0, false},
-		"starting canaries":       {&clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_UPDATING}, 1, true},
-		"canaries wait":           {&clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_CANARY}, 1, true},
-		"canaries were promoted":  {&clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_UPDATING, Promoted: true}, 1, true},
-		"the update is completed": {&clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_COMPLETED}, 0, false},
+		"updating":                 {&clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_UPDATING}, 0, true},
+		"updating this slot":       {&clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_UPDATING, Progress: []*clusterpb.SlotUpdate{{Slot: 1}}}, 0, false},
+		"rolling back":             {&clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_ROLLBACK_STARTED}, 0, false},
+		"paused":                   {&clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_PAUSED}, 0, true},
+		"paused in this slot":      {&clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_PAUSED, Progress: []*clusterpb.SlotUpdate{{Slot: 1}}}, 0, false},
+		"starting canaries":        {&clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_UPDATING}, 1, true},
+		"canaries await promotion": {&clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_CANARY}, 1, true},
+		"canaries were promoted":   {&clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_UPDATING, Promoted: true}, 1, true},
+		"the update is completed":  {&clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_COMPLETED}, 0, false},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -239,7 +239,7 @@ func TestReplacementKeepsItsSpecUntilTheRolloutTakesIt(t *testing.T) {
 	}
 }
 
-func TestWaitingReplacementSaysWhy(t *testing.T) {
+func TestWaitingReplacementHasReason(t *testing.T) {
 	w := world(t)
 	w.Put("web", func(s *clusterpb.ServiceSpec) {
 		s.Task.Restart = &clusterpb.RestartPolicy{Delay: durationpb.New(10 * time.Second), MaxAttempts: 3}

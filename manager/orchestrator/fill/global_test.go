@@ -20,19 +20,19 @@ import (
 // pause (6) are named for their state, and gone (99) does not exist. Changes are as in TestPlan.
 func TestPlanOfAGlobalService(t *testing.T) {
 	tests := map[string]struct{ have, want string }{
-		"one on each node":              {"", "+1 +2"},
-		"a node is new":                 {"b:running", "+1"},
-		"nothing to do":                 {"a:running b:running", ""},
-		"one failed":                    {"a:failed b:running", "+1~ -1"},
-		"a node is drained":             {"a:running b:running drain:running", "-3"},
-		"a node shuts down":             {"a:running b:running stop:running", "-3"},
-		"a node is back":                {"a:shutdown! b:running", "+1"},
-		"and its last task still stops": {"a:running! b:running", "+1~"},
-		"what serves on a node that is down may do so yet": {"a:running b:running down:running", ""},
-		"what did not serve there is not waited for":       {"a:running b:running down:starting", "-3"},
-		"a paused node keeps what it has":                  {"a:running b:running pause:running", ""},
-		"and gets nothing in its place":                    {"a:running b:running pause:failed", ""},
-		"a node was removed":                               {"a:running b:running gone:orphaned", "x3"},
+		"one on each node":                        {"", "+1 +2"},
+		"new node":                                {"b:running", "+1"},
+		"nothing to do":                           {"a:running b:running", ""},
+		"failed task":                             {"a:failed b:running", "+1~ -1"},
+		"a node is drained":                       {"a:running b:running drain:running", "-3"},
+		"a node shuts down":                       {"a:running b:running stop:running", "-3"},
+		"node returns":                            {"a:shutdown! b:running", "+1"},
+		"node returns with a stopping task":       {"a:running! b:running", "+1~"},
+		"serving task on a down node is kept":     {"a:running b:running down:running", ""},
+		"starting task on a down node is stopped": {"a:running b:running down:starting", "-3"},
+		"paused node keeps its task":              {"a:running b:running pause:running", ""},
+		"paused node gets no replacement":         {"a:running b:running pause:failed", ""},
+		"a node was removed":                      {"a:running b:running gone:orphaned", "x3"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -72,9 +72,9 @@ func TestPlanOfAGlobalService(t *testing.T) {
 	}
 }
 
-// TestUnreadyTaskOutlastsAPartition checks that an unready task is kept during a partition, which
+// TestUnreadyTaskIsKeptDuringPartition checks that an unready task is kept during a partition, which
 // may be the reason why it is not ready.
-func TestUnreadyTaskOutlastsAPartition(t *testing.T) {
+func TestUnreadyTaskIsKeptDuringPartition(t *testing.T) {
 	w := controltest.New(t)
 	w.AddNode("a")
 	w.Put("web", controltest.Global)

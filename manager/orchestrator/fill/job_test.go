@@ -85,7 +85,7 @@ func (r *runner) expect(desired, completed uint32, runs string) {
 	}
 }
 
-func TestJobRunsToItsEnd(t *testing.T) {
+func TestJobRunsToCompletion(t *testing.T) {
 	r := newRunner(t)
 	r.Put("job", replicatedJob(5, 2))
 	r.expect(2, 0, "map[]")
@@ -112,10 +112,10 @@ func TestJobThatFails(t *testing.T) {
 		desired, completed uint32
 		runs               string
 	}{
-		"is tried again":             {&clusterpb.RestartPolicy{Delay: durationpb.New(time.Second)}, 0, 3, "map[1:1 2:3 3:1]"},
-		"as often as it may":         {&clusterpb.RestartPolicy{Delay: durationpb.New(time.Second), MaxAttempts: 1}, 1, 2, "map[1:1 2:2 3:1]"},
-		"or not at all":              {&clusterpb.RestartPolicy{Condition: clusterpb.RestartPolicy_CONDITION_NONE}, 1, 2, "map[1:1 2:1 3:1]"},
-		"on failure is all it means": {&clusterpb.RestartPolicy{Delay: durationpb.New(time.Second), Condition: clusterpb.RestartPolicy_CONDITION_ON_FAILURE}, 0, 3, "map[1:1 2:3 3:1]"},
+		"retried by default":         {&clusterpb.RestartPolicy{Delay: durationpb.New(time.Second)}, 0, 3, "map[1:1 2:3 3:1]"},
+		"retried up to max attempts": {&clusterpb.RestartPolicy{Delay: durationpb.New(time.Second), MaxAttempts: 1}, 1, 2, "map[1:1 2:2 3:1]"},
+		"condition none":             {&clusterpb.RestartPolicy{Condition: clusterpb.RestartPolicy_CONDITION_NONE}, 1, 2, "map[1:1 2:1 3:1]"},
+		"condition on-failure":       {&clusterpb.RestartPolicy{Delay: durationpb.New(time.Second), Condition: clusterpb.RestartPolicy_CONDITION_ON_FAILURE}, 0, 3, "map[1:1 2:3 3:1]"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -136,8 +136,8 @@ func TestJobThatFails(t *testing.T) {
 	}
 }
 
-// TestJobRunsAnew checks that an update stops the old run's tasks and starts the job over.
-func TestJobRunsAnew(t *testing.T) {
+// TestUpdateRestartsJob checks that an update stops the old run's tasks and starts the job over.
+func TestUpdateRestartsJob(t *testing.T) {
 	r := newRunner(t)
 	r.end = func(t *clusterpb.Task) clusterpb.TaskState {
 		if pod.Main(t.GetSpec()).GetImage() == "v1" {

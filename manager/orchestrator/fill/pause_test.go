@@ -51,9 +51,9 @@ func TestPauseKeepsSlots(t *testing.T) {
 	expect(2, 3)
 }
 
-// TestResumeWaitsForWhatStillStops checks that a resumed task waits for its stopping predecessor,
+// TestResumeWaitsForStoppingPredecessor checks that a resumed task waits for its stopping predecessor,
 // however often the service was paused in between.
-func TestResumeWaitsForWhatStillStops(t *testing.T) {
+func TestResumeWaitsForStoppingPredecessor(t *testing.T) {
 	r := newRunner(t)
 	r.Put("web", func(*clusterpb.ServiceSpec) {})
 	r.run(1)

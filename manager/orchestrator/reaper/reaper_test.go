@@ -64,13 +64,13 @@ func TestReap(t *testing.T) {
 		tasks    string
 		want     string
 	}{
-		"five by default":              {nil, 0, "1:failed 1:failed 1:failed 1:failed 1:failed 1:running@a", "t2:failed t3:failed t4:failed t5:failed t6:running"},
-		"the cluster's limit":          {&three, 0, "1:failed 1:failed 1:failed 1:running@a", "t2:failed t3:failed t4:running"},
-		"for each slot":                {&one, 0, "1:failed 2:failed 1:running@a 2:running@a", "t3:running t4:running"},
-		"all of them":                  {&all, 0, "1:failed 1:failed 1:failed 1:failed 1:failed 1:failed", "t1:failed t2:failed t3:failed t4:failed t5:failed t6:failed"},
-		"whatever attempts count":      {&one, 2, "1:failed 1:failed 1:failed 1:running@a", "t4:running"},
-		"the newest stays":             {&one, 0, "1:failed 1:complete!", "t2:complete"},
-		"never one that has not ended": {&one, 0, "1:running@a! 1:running@a", "t1:running t2:running"},
+		"default limit is five":                 {nil, 0, "1:failed 1:failed 1:failed 1:failed 1:failed 1:running@a", "t2:failed t3:failed t4:failed t5:failed t6:running"},
+		"configured limit":                      {&three, 0, "1:failed 1:failed 1:failed 1:running@a", "t2:failed t3:failed t4:running"},
+		"limit applies per slot":                {&one, 0, "1:failed 2:failed 1:running@a 2:running@a", "t3:running t4:running"},
+		"unlimited history":                     {&all, 0, "1:failed 1:failed 1:failed 1:failed 1:failed 1:failed", "t1:failed t2:failed t3:failed t4:failed t5:failed t6:failed"},
+		"max attempts does not raise the limit": {&one, 2, "1:failed 1:failed 1:failed 1:running@a", "t4:running"},
+		"newest task is kept":                   {&one, 0, "1:failed 1:complete!", "t2:complete"},
+		"running task is never deleted":         {&one, 0, "1:running@a! 1:running@a", "t1:running t2:running"},
 
 		"to be removed, running":          {nil, 0, "1:running@ax", "t1:running"},
 		"to be removed, ended":            {nil, 0, "1:shutdown@ax", ""},

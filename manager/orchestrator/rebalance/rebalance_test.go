@@ -78,7 +78,7 @@ func (s scene) expect(want string) {
 	}
 }
 
-func TestOneAtATimeAfterTheMonitorPeriod(t *testing.T) {
+func TestMovesOneTaskPerMonitorPeriod(t *testing.T) {
 	s := newScene(t, asItIs)
 	s.expect("a a a a")
 	s.begin()
@@ -138,9 +138,9 @@ func TestOldTaskFailsMeanwhile(t *testing.T) {
 	s.expect("b b a a")
 }
 
-// TestMaximumYieldsToADrain checks that a drain may exceed the per-node maximum by one, and that
+// TestDrainMayExceedMaxPerNode checks that a drain may exceed the per-node maximum by one, and that
 // the maximum is restored afterwards.
-func TestMaximumYieldsToADrain(t *testing.T) {
+func TestDrainMayExceedMaxPerNode(t *testing.T) {
 	s := newScene(t, func(web *clusterpb.ServiceSpec) { web.Task.Placement = &clusterpb.Placement{MaxPerNode: 2} })
 	set := func(a clusterpb.NodeSpec_Availability) {
 		s.EditNode("b", func(n *clusterpb.NodeSpec) { n.Availability = a })

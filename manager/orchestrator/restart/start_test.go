@@ -22,18 +22,18 @@ func TestStart(t *testing.T) {
 		at   string // the node that the slot is bound to
 		want bool
 	}{
-		"nothing to wait for":              {want: true},
-		"the delay":                        {wait: true, want: false},
-		"the predecessor runs":             {hold: true, old: "running", node: "a", want: false},
-		"without hold it may":              {old: "running", node: "a", want: true},
-		"the predecessor ended":            {hold: true, old: "shutdown", node: "a", want: true},
-		"its node is down":                 {hold: true, old: "running", node: "down", want: true},
-		"its node is gone":                 {hold: true, old: "running", node: "gone", want: true},
-		"it never had a node":              {hold: true, old: "pending", want: true},
-		"it is gone":                       {hold: true, want: true},
-		"where it is down it may run yet":  {hold: true, old: "running", node: "down", at: "down", want: false},
-		"and ends when that is back":       {hold: true, old: "shutdown", node: "down", at: "down", want: true},
-		"ended, but the delay is not over": {wait: true, hold: true, old: "failed", node: "a", want: false},
+		"nothing to wait for":                          {want: true},
+		"delay is not over":                            {wait: true, want: false},
+		"predecessor is running":                       {hold: true, old: "running", node: "a", want: false},
+		"predecessor is running, no hold":              {old: "running", node: "a", want: true},
+		"predecessor exited":                           {hold: true, old: "shutdown", node: "a", want: true},
+		"predecessor's node is down":                   {hold: true, old: "running", node: "down", want: true},
+		"predecessor's node was removed":               {hold: true, old: "running", node: "gone", want: true},
+		"predecessor was never assigned":               {hold: true, old: "pending", want: true},
+		"predecessor was deleted":                      {hold: true, want: true},
+		"same node is down, predecessor may still run": {hold: true, old: "running", node: "down", at: "down", want: false},
+		"same node is down, predecessor exited":        {hold: true, old: "shutdown", node: "down", at: "down", want: true},
+		"predecessor exited, delay is not over":        {wait: true, hold: true, old: "failed", node: "a", want: false},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -76,7 +76,7 @@ func TestStart(t *testing.T) {
 
 // A worker's reports overwrite the message that was set at creation. The reason is restored once
 // the task is prepared, and is written only once.
-func TestPreparedTaskSaysWhatItWaitsFor(t *testing.T) {
+func TestPreparedTaskReportsWaitReason(t *testing.T) {
 	w := controltest.New(t)
 	w.AddNode("a")
 	w.Apply(state.CreateTask(&clusterpb.Task{

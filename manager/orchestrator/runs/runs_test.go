@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-func TestOldRunsAreForgotten(t *testing.T) {
+func TestOldRunsAreDeleted(t *testing.T) {
 	for name, p := range map[string]*policy{
 		"by number": {Schedule: "@every 10s", History: 2},
 		"by age":    {Schedule: "@every 10s", Ttl: durationpb.New(20 * time.Second)},

@@ -50,10 +50,10 @@ func TestMissedRuns(t *testing.T) {
 		runs   string
 		tasks  int
 	}{
-		"are made up for once":        {0, 1000*time.Hour + 10*time.Minute, "1 completed 10:00", 1},
-		"are skipped":                 {skip, 70 * time.Minute, "", 0},
-		"a minute late is not missed": {skip, 61 * time.Minute, "1 completed 01:00", 1},
-		"nor is the last of several":  {skip, 3*time.Hour + 20*time.Second, "1 completed 00:20", 1},
+		"missed runs start one run":             {0, 1000*time.Hour + 10*time.Minute, "1 completed 10:00", 1},
+		"missed runs are skipped":               {skip, 70 * time.Minute, "", 0},
+		"one minute late is not missed":         {skip, 61 * time.Minute, "1 completed 01:00", 1},
+		"latest of several times is not missed": {skip, 3*time.Hour + 20*time.Second, "1 completed 00:20", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, &policy{Schedule: "@hourly", Missed: tt.missed}, time.Second)
@@ -98,7 +98,7 @@ func TestChangesWaitForTheSchedule(t *testing.T) {
 	w.expect("1 completed 01:00, 2 running 01:30", 3)
 }
 
-func TestDeadNodeHoldsUpNoGlobalRun(t *testing.T) {
+func TestDeadNodeDoesNotBlockGlobalRun(t *testing.T) {
 	w := newWorld(t, &policy{Schedule: eachMinute}, 10*time.Second, global)
 	w.pass(62)
 	w.SetNode("b", clusterpb.NodeStatus_STATE_DOWN)

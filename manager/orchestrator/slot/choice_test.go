@@ -34,18 +34,18 @@ func TestNewSlots(t *testing.T) {
 		slots []Slot
 		want  string
 	}{
-		"no rollout":                     {proven(nil, 0), some, "v2"},
-		"one that is over":               {proven(is(clusterpb.UpdateStatus_STATE_COMPLETED), 0), some, "v2"},
-		"one under way":                  {proven(is(clusterpb.UpdateStatus_STATE_UPDATING), 0), some, "v1"},
-		"one under way, of nothing":      {proven(is(clusterpb.UpdateStatus_STATE_UPDATING), 0), nil, "v2"},
-		"paused":                         {proven(is(clusterpb.UpdateStatus_STATE_PAUSED), 0), some, "v1"},
-		"paused, of nothing":             {proven(is(clusterpb.UpdateStatus_STATE_PAUSED), 0), nil, "v1"},
-		"canaries":                       {proven(is(clusterpb.UpdateStatus_STATE_CANARY), 1), some, "v1"},
-		"canaries, of nothing":           {proven(is(clusterpb.UpdateStatus_STATE_CANARY), 1), nil, "v1"},
-		"canaries to come, of nothing":   {proven(is(clusterpb.UpdateStatus_STATE_UPDATING), 1), nil, "v1"},
-		"a rollback":                     {proven(is(clusterpb.UpdateStatus_STATE_ROLLBACK_STARTED), 0), some, "v2"},
-		"a paused rollback":              {proven(is(clusterpb.UpdateStatus_STATE_ROLLBACK_PAUSED), 0), some, "v2"},
-		"one without anything before it": {web(is(clusterpb.UpdateStatus_STATE_PAUSED), 0), some, "v2"},
+		"no rollout":                      {proven(nil, 0), some, "v2"},
+		"completed rollout":               {proven(is(clusterpb.UpdateStatus_STATE_COMPLETED), 0), some, "v2"},
+		"rollout in progress":             {proven(is(clusterpb.UpdateStatus_STATE_UPDATING), 0), some, "v1"},
+		"rollout in progress, no slots":   {proven(is(clusterpb.UpdateStatus_STATE_UPDATING), 0), nil, "v2"},
+		"paused":                          {proven(is(clusterpb.UpdateStatus_STATE_PAUSED), 0), some, "v1"},
+		"paused, no slots":                {proven(is(clusterpb.UpdateStatus_STATE_PAUSED), 0), nil, "v1"},
+		"canaries":                        {proven(is(clusterpb.UpdateStatus_STATE_CANARY), 1), some, "v1"},
+		"canaries, no slots":              {proven(is(clusterpb.UpdateStatus_STATE_CANARY), 1), nil, "v1"},
+		"canaries not started, no slots":  {proven(is(clusterpb.UpdateStatus_STATE_UPDATING), 1), nil, "v1"},
+		"a rollback":                      {proven(is(clusterpb.UpdateStatus_STATE_ROLLBACK_STARTED), 0), some, "v2"},
+		"a paused rollback":               {proven(is(clusterpb.UpdateStatus_STATE_ROLLBACK_PAUSED), 0), some, "v2"},
+		"rollout without a previous spec": {web(is(clusterpb.UpdateStatus_STATE_PAUSED), 0), some, "v2"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -63,9 +63,9 @@ func TestNewSlots(t *testing.T) {
 	}
 }
 
-// TestWhatServesIsMovedAsItIs checks that a serving task is moved with its own spec, even during a
+// TestServingTaskMovesWithItsOwnSpec checks that a serving task is moved with its own spec, even during a
 // rollback. A slot that is not serving gets the rollback's target spec.
-func TestWhatServesIsMovedAsItIs(t *testing.T) {
+func TestServingTaskMovesWithItsOwnSpec(t *testing.T) {
 	serving := func(version uint64) *clusterpb.Task {
 		task := ofVersion(version)
 		task.Desired, task.Status = lifecycle.Running, &clusterpb.TaskStatus{State: lifecycle.Running}
@@ -79,13 +79,13 @@ func TestWhatServesIsMovedAsItIs(t *testing.T) {
 		tasks []*clusterpb.Task
 		want  uint64
 	}{
-		"an update":                             {updating, []*clusterpb.Task{serving(1)}, 1},
-		"behind a newer one that does not":      {updating, []*clusterpb.Task{ofVersion(5), serving(1)}, 1},
-		"the newest of those that do not":       {updating, []*clusterpb.Task{ofVersion(5), ofVersion(1)}, 5},
-		"nothing is left but a canary":          {updating, []*clusterpb.Task{canary}, 1},
-		"a rollback":                            {back, []*clusterpb.Task{serving(5)}, 5},
-		"a rollback, and it serves no more":     {back, []*clusterpb.Task{ofVersion(5)}, 9},
-		"it has the new spec and was not taken": {updating, []*clusterpb.Task{serving(9)}, 9},
+		"an update":                               {updating, []*clusterpb.Task{serving(1)}, 1},
+		"serving task behind a newer one":         {updating, []*clusterpb.Task{ofVersion(5), serving(1)}, 1},
+		"no serving task: newest spec":            {updating, []*clusterpb.Task{ofVersion(5), ofVersion(1)}, 5},
+		"only a canary is left":                   {updating, []*clusterpb.Task{canary}, 1},
+		"a rollback":                              {back, []*clusterpb.Task{serving(5)}, 5},
+		"rollback, no serving task":               {back, []*clusterpb.Task{ofVersion(5)}, 9},
+		"new spec in a slot that was not started": {updating, []*clusterpb.Task{serving(9)}, 9},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -36,19 +36,19 @@ func TestWhichNodesHaveASlot(t *testing.T) {
 		want        string
 		count       uint32
 	}{
-		"all nodes":                      {now: anywhere, want: "+x1:v2 +x2:v2 +y1:v2", count: 3},
-		"those that fit":                 {now: in("x"), have: "x1", want: "+x2:v2", count: 2},
-		"those that are large enough":    {now: large, want: "+x1:v2 +x2:v2", count: 2},
-		"none":                           {now: in("z")},
-		"one that does not fit any more": {now: in("x"), have: "x1 x2 y1", want: "-y1", count: 2},
-		"a node that joins during a rollout gets what is proved": {
+		"all nodes":                       {now: anywhere, want: "+x1:v2 +x2:v2 +y1:v2", count: 3},
+		"nodes that match the constraint": {now: in("x"), have: "x1", want: "+x2:v2", count: 2},
+		"nodes with enough resources":     {now: large, want: "+x1:v2 +x2:v2", count: 2},
+		"none":                            {now: in("z")},
+		"node no longer matches":          {now: in("x"), have: "x1 x2 y1", want: "-y1", count: 2},
+		"node that joins during a rollout gets the proven spec": {
 			before: anywhere, now: anywhere, state: rolling, have: "x1 x2", want: "+y1:v1", count: 3,
 		},
-		"a rollout to other nodes leaves the first ones their tasks": {
+		"rollout to other nodes keeps the old tasks": {
 			before: in("x"), now: in("y"), state: rolling, have: "x1 x2", want: "+y1:v2", count: 3,
 		},
-		"brings nothing while it is held": {before: in("x"), now: in("y"), state: held, have: "x1 x2", count: 2},
-		"and takes them when it is over":  {before: in("x"), now: in("y"), state: over, have: "x1 x2 y1", want: "-x1 -x2", count: 1},
+		"held rollout adds no slots":              {before: in("x"), now: in("y"), state: held, have: "x1 x2", count: 2},
+		"completed rollout removes the old slots": {before: in("x"), now: in("y"), state: over, have: "x1 x2 y1", want: "-x1 -x2", count: 1},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

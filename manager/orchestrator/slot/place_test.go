@@ -27,15 +27,15 @@ func nodes(id string) (*clusterpb.Node, bool) {
 
 func TestWhyATaskLeavesItsNode(t *testing.T) {
 	tests := map[string]struct{ node, lost, drained string }{
-		"it has none":       {"", "", ""},
-		"it works":          {"up", "", ""},
-		"it is down":        {"down", "its node is down", ""},
-		"it was removed":    {"gone", "its node was removed", ""},
-		"it is drained":     {"leaving", "", "its node is being drained"},
-		"it shuts down":     {"stopping", "", "its node is shutting down"},
-		"a pause moves not": {"paused", "", ""},
+		"unassigned":            {"", "", ""},
+		"node is ready":         {"up", "", ""},
+		"node is down":          {"down", "its node is down", ""},
+		"node was removed":      {"gone", "its node was removed", ""},
+		"node is drained":       {"leaving", "", "its node is being drained"},
+		"node is shutting down": {"stopping", "", "its node is shutting down"},
+		"node is paused":        {"paused", "", ""},
 		// A new leader has no node status at first, and must not move every task.
-		"a leader has not heard of it yet": {"unseen", "", ""},
+		"node status is unknown": {"unseen", "", ""},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -62,12 +62,12 @@ func TestExpelled(t *testing.T) {
 		update        clusterpb.UpdateStatus_State
 		want          string
 	}{
-		"nobody tolerates it":           {nil, nil, 0, gone},
-		"the service does":              {[]string{"old"}, nil, 0, ""},
-		"it did":                        {nil, []string{"old"}, 0, gone},
-		"it did before this rollout":    {nil, []string{"old"}, clusterpb.UpdateStatus_STATE_UPDATING, ""},
-		"it did not before either":      {nil, nil, clusterpb.UpdateStatus_STATE_UPDATING, gone},
-		"a taint for new tasks is none": {[]string{"old=1"}, nil, 0, ""},
+		"no toleration":                             {nil, nil, 0, gone},
+		"service tolerates the taint":               {[]string{"old"}, nil, 0, ""},
+		"only the task's spec tolerates it":         {nil, []string{"old"}, 0, gone},
+		"task's spec tolerates it during a rollout": {nil, []string{"old"}, clusterpb.UpdateStatus_STATE_UPDATING, ""},
+		"no toleration during a rollout":            {nil, nil, clusterpb.UpdateStatus_STATE_UPDATING, gone},
+		"no-schedule taint does not evict":          {[]string{"old=1"}, nil, 0, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			svc := web(&clusterpb.UpdateStatus{State: tt.update}, 0)
@@ -88,15 +88,15 @@ func TestStopped(t *testing.T) {
 		task string
 		want bool
 	}{
-		"it runs":                       {"1:running@up", false},
-		"asked to stop, it still runs":  {"1:running@up!", false},
+		"running":                       {"1:running@up", false},
+		"stop requested, still running": {"1:running@up!", false},
 		"its node is drained":           {"1:running@leaving", false},
-		"it ended":                      {"1:failed@up", true},
-		"it was shut down":              {"1:shutdown@up!", true},
-		"it never got to a node":        {"1:pending", true},
+		"failed":                        {"1:failed@up", true},
+		"shut down":                     {"1:shutdown@up!", true},
+		"never assigned":                {"1:pending", true},
 		"its node is down":              {"1:running@down", true},
 		"its node was removed":          {"1:running@gone", true},
-		"prepared, it may have started": {"1:ready@up", false},
+		"prepared and may have started": {"1:ready@up", false},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -123,20 +123,20 @@ func TestFits(t *testing.T) {
 		platforms   []*clusterpb.Platform
 		want        bool
 	}{
-		"nothing is asked":              {nil, nil, true},
-		"a constraint that is met":      {[]string{"node.labels.zone==x"}, nil, true},
-		"one of two is not met":         {[]string{"node.labels.zone==x", "node.labels.zone!=x"}, nil, false},
-		"one that does not parse":       {[]string{"node.labels.zone=?"}, nil, false},
-		"its platform":                  {nil, []*clusterpb.Platform{on("linux", "amd64")}, true},
-		"one of the platforms":          {nil, []*clusterpb.Platform{on("linux", "arm64"), on("linux", "amd64")}, true},
-		"another architecture":          {nil, []*clusterpb.Platform{on("linux", "arm64")}, false},
-		"another system":                {nil, []*clusterpb.Platform{on("windows", "amd64")}, false},
-		"any architecture of a system":  {nil, []*clusterpb.Platform{on("linux", "")}, true},
-		"any system":                    {nil, []*clusterpb.Platform{on("", "amd64")}, true},
-		"constraint met, platform not":  {[]string{"node.labels.zone==x"}, []*clusterpb.Platform{on("linux", "arm64")}, false},
-		"platform met, constraint not":  {[]string{"node.labels.zone==y"}, []*clusterpb.Platform{on("linux", "amd64")}, false},
-		"halves of two platforms":       {nil, []*clusterpb.Platform{on("linux", "arm64"), on("windows", "amd64")}, false},
-		"a system and its other writer": {nil, []*clusterpb.Platform{on("linux", "x86_64")}, true},
+		"no requirements":                               {nil, nil, true},
+		"a constraint that is met":                      {[]string{"node.labels.zone==x"}, nil, true},
+		"one of two constraints is not met":             {[]string{"node.labels.zone==x", "node.labels.zone!=x"}, nil, false},
+		"invalid constraint":                            {[]string{"node.labels.zone=?"}, nil, false},
+		"matching platform":                             {nil, []*clusterpb.Platform{on("linux", "amd64")}, true},
+		"one of the platforms":                          {nil, []*clusterpb.Platform{on("linux", "arm64"), on("linux", "amd64")}, true},
+		"another architecture":                          {nil, []*clusterpb.Platform{on("linux", "arm64")}, false},
+		"different OS":                                  {nil, []*clusterpb.Platform{on("windows", "amd64")}, false},
+		"any architecture":                              {nil, []*clusterpb.Platform{on("linux", "")}, true},
+		"any OS":                                        {nil, []*clusterpb.Platform{on("", "amd64")}, true},
+		"constraint met, platform not":                  {[]string{"node.labels.zone==x"}, []*clusterpb.Platform{on("linux", "arm64")}, false},
+		"platform met, constraint not":                  {[]string{"node.labels.zone==y"}, []*clusterpb.Platform{on("linux", "amd64")}, false},
+		"OS and architecture match different platforms": {nil, []*clusterpb.Platform{on("linux", "arm64"), on("windows", "amd64")}, false},
+		"architecture alias":                            {nil, []*clusterpb.Platform{on("linux", "x86_64")}, true},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -158,7 +158,7 @@ func TestFits(t *testing.T) {
 
 // A task that exited without a stop request keeps the node it ran on. Lost depends only on the
 // node, not on the task's state.
-func TestLostIsAboutTheNodeAlone(t *testing.T) {
+func TestLostIgnoresTaskState(t *testing.T) {
 	task := &clusterpb.Task{NodeId: "down", Status: &clusterpb.TaskStatus{State: lifecycle.Failed}}
 	if Lost(task, nodes) == "" {
 		t.Error("Lost is empty for an exited task on a down node, want a reason")

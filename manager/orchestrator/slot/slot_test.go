@@ -67,10 +67,10 @@ func TestGroupBySlotNewestFirst(t *testing.T) {
 	tests := map[string]struct{ tasks, want string }{
 		"none":                                {"", ""},
 		"slots by number":                     {"3:running 1:running 10:running", "1=t2 3=t1 10=t3"},
-		"the newest of a slot first":          {"1:failed 1:shutdown 1:running", "1=t3 t2 t1"},
+		"newest task first":                   {"1:failed 1:shutdown 1:running", "1=t3 t2 t1"},
 		"ended tasks keep their slot":         {"1:complete 2:running", "1=t1 2=t2"},
-		"so does one that is to stop":         {"1:running!", "1=t1"},
-		"one to be removed has left its slot": {"1:failedx 1:running 2:failedx", "1=t2"},
+		"stopping task keeps its slot":        {"1:running!", "1=t1"},
+		"task marked for removal has no slot": {"1:failedx 1:running 2:failedx", "1=t2"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -86,7 +86,7 @@ func TestGroupBySlotNewestFirst(t *testing.T) {
 }
 
 // Leaders see the tasks of a slot in any order, and must agree on the newest.
-func TestNewestDoesNotDependOnTheOrderRead(t *testing.T) {
+func TestNewestIsIndependentOfInputOrder(t *testing.T) {
 	tasks := parse(t, "1:failed 1:running 1:new")
 	tasks[2].CreatedAt = tasks[1].GetCreatedAt() // equal creation times: the smaller ID counts as newer
 	for _, order := range [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
@@ -106,15 +106,15 @@ func TestTasksOfASlot(t *testing.T) {
 		wanted, serving string
 		own             string // without canaries
 	}{
-		"one runs":                          {"1:running", "t1", "t1", "t1"},
-		"one runs that is to stop":          {"1:running!", "", "", "t1"},
-		"one starts":                        {"1:starting", "t1", "", "t1"},
-		"one is held back":                  {"1:running! 1:ready~", "t2", "", "t2 t1"},
-		"one runs that was only to prepare": {"1:running~", "t1", "", "t1"},
-		"all ended":                         {"1:failed 1:rejected 1:complete 1:orphaned 1:shutdown", "", "", "t5 t4 t3 t2 t1"},
-		"a successor beside the old":        {"1:running 1:starting", "t2 t1", "t1", "t2 t1"},
-		"a canary beside the old":           {"1:running c1:running", "t2 t1", "t2", "t1"},
-		"a canary alone":                    {"c1:running", "t1", "t1", ""},
+		"running":                          {"1:running", "t1", "t1", "t1"},
+		"running, stop requested":          {"1:running!", "", "", "t1"},
+		"starting":                         {"1:starting", "t1", "", "t1"},
+		"held replacement":                 {"1:running! 1:ready~", "t2", "", "t2 t1"},
+		"running with desired state ready": {"1:running~", "t1", "", "t1"},
+		"all ended":                        {"1:failed 1:rejected 1:complete 1:orphaned 1:shutdown", "", "", "t5 t4 t3 t2 t1"},
+		"successor next to the old task":   {"1:running 1:starting", "t2 t1", "t1", "t2 t1"},
+		"canary next to the old task":      {"1:running c1:running", "t2 t1", "t2", "t1"},
+		"only a canary":                    {"c1:running", "t1", "t1", ""},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -149,11 +149,11 @@ func TestCause(t *testing.T) {
 		status *clusterpb.TaskStatus
 		want   string
 	}{
-		"the error":                 {&clusterpb.TaskStatus{State: lifecycle.Rejected, Err: "no such image"}, "no such image"},
-		"out of memory":             {&clusterpb.TaskStatus{State: lifecycle.Failed, Containers: []*clusterpb.ContainerStatus{{OomKilled: true, ExitCode: 137}}}, "out of memory"},
-		"exit status":               {&clusterpb.TaskStatus{State: lifecycle.Complete, Containers: []*clusterpb.ContainerStatus{{}}}, "exit status 0"},
-		"not what another ended of": {&clusterpb.TaskStatus{State: lifecycle.Orphaned, Err: "exit status 1 (restarts after 5s)"}, "orphaned"},
-		"nothing known":             {&clusterpb.TaskStatus{State: lifecycle.Failed}, "failed"},
+		"the error":                             {&clusterpb.TaskStatus{State: lifecycle.Rejected, Err: "no such image"}, "no such image"},
+		"out of memory":                         {&clusterpb.TaskStatus{State: lifecycle.Failed, Containers: []*clusterpb.ContainerStatus{{OomKilled: true, ExitCode: 137}}}, "out of memory"},
+		"exit status":                           {&clusterpb.TaskStatus{State: lifecycle.Complete, Containers: []*clusterpb.ContainerStatus{{}}}, "exit status 0"},
+		"ignores the predecessor's exit reason": {&clusterpb.TaskStatus{State: lifecycle.Orphaned, Err: "exit status 1 (restarts after 5s)"}, "orphaned"},
+		"no details":                            {&clusterpb.TaskStatus{State: lifecycle.Failed}, "failed"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -13,20 +13,20 @@ func TestSurplus(t *testing.T) {
 		keep  uint32
 		want  string // slot numbers in removal order
 	}{
-		"none to spare":                     {"1:running@a 2:running@b", 2, ""},
-		"fewer than may stay":               {"1:running@a", 3, ""},
-		"no slots":                          {"", 0, ""},
-		"the higher number":                 {"1:running@a 2:running@b", 1, "2"},
-		"all":                               {"1:running@a 2:running@b 3:pending", 0, "3 2 1"},
-		"what does not serve yet":           {"1:starting@a 2:running@b 3:running@c", 2, "1"},
-		"what is on its way out":            {"1:running@a! 2:running@b", 1, "1"},
-		"what serves nothing, higher first": {"1:failed@a 2:pending 3:running@a 4:starting@b", 1, "4 2 1"},
-		"of the fullest node":               {"1:running@a 2:running@a 3:running@b", 2, "2"},
-		"until nodes are even":              {"1:running@a 2:running@a 3:running@a 4:running@b", 2, "3 2"},
-		"then in turns":                     {"1:running@a 2:running@a 3:running@b 4:running@b", 1, "4 2 3"},
-		"idle slots do not fill a node":     {"1:starting@a 2:starting@a 3:running@a 4:running@b 5:running@b", 2, "2 1 5"},
-		"a slot counts once":                {"1:running@a 1:starting@a 2:running@b 3:running@b", 2, "3"},
-		"numbers with gaps":                 {"2:running@a 7:running@b 9:running@a", 2, "9"},
+		"no surplus":                             {"1:running@a 2:running@b", 2, ""},
+		"fewer slots than desired":               {"1:running@a", 3, ""},
+		"no slots":                               {"", 0, ""},
+		"higher number first":                    {"1:running@a 2:running@b", 1, "2"},
+		"all":                                    {"1:running@a 2:running@b 3:pending", 0, "3 2 1"},
+		"starting slot first":                    {"1:starting@a 2:running@b 3:running@c", 2, "1"},
+		"stopping slot first":                    {"1:running@a! 2:running@b", 1, "1"},
+		"non-serving slots by descending number": {"1:failed@a 2:pending 3:running@a 4:starting@b", 1, "4 2 1"},
+		"fullest node first":                     {"1:running@a 2:running@a 3:running@b", 2, "2"},
+		"fullest node until nodes are even":      {"1:running@a 2:running@a 3:running@a 4:running@b", 2, "3 2"},
+		"even nodes alternate":                   {"1:running@a 2:running@a 3:running@b 4:running@b", 1, "4 2 3"},
+		"only serving slots count as load":       {"1:starting@a 2:starting@a 3:running@a 4:running@b 5:running@b", 2, "2 1 5"},
+		"slot with two tasks counts once":        {"1:running@a 1:starting@a 2:running@b 3:running@b", 2, "3"},
+		"numbers with gaps":                      {"2:running@a 7:running@b 9:running@a", 2, "9"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -43,7 +43,7 @@ func TestSurplus(t *testing.T) {
 }
 
 // Every leader removes the same slots, regardless of map iteration order.
-func TestSurplusIsTheSameEachTime(t *testing.T) {
+func TestSurplusIsDeterministic(t *testing.T) {
 	slots := group(t, "1:running@a 2:running@b 3:running@c 4:running@d 5:running@e 6:running@f")
 	for range 50 {
 		if got := numbers(surplus(slots, 2)); got != "6 5 4 3" {

@@ -26,24 +26,24 @@ func TestOutOfDate(t *testing.T) {
 		task      *clusterpb.Task
 		want      bool
 	}{
-		"of the present version":                 {nil, ofVersion(2), false},
-		"of another, with another image":         {nil, ofVersion(1), true},
-		"of another, but with the same content":  {nil, changed(ofVersion(2), func(t *clusterpb.Task) { t.SpecVersion = 1 }), false},
-		"the same, of a later version":           {nil, changed(ofVersion(2), func(t *clusterpb.Task) { t.SpecVersion = 9 }), false},
-		"other ports":                            {nil, changed(ofVersion(2), func(t *clusterpb.Task) { t.SpecVersion, t.Ports[0].Published = 1, 8080 }), true},
-		"fewer ports":                            {nil, changed(ofVersion(2), func(t *clusterpb.Task) { t.SpecVersion, t.Ports = 1, nil }), true},
-		"another placement that its node meets":  {zone("x"), in("y"), false},
-		"another placement that its node misses": {zone("y"), in("x"), true},
-		"no longer tolerating its node's taint":  {nil, changed(in("x"), func(t *clusterpb.Task) { t.NodeId = "tainted" }), true},
-		"tolerating its node's taint":            {&clusterpb.Placement{Tolerations: []string{"old"}}, changed(in("x"), func(t *clusterpb.Task) { t.NodeId = "tainted" }), false},
-		"the same placement":                     {zone("y"), in("y"), false}, // handled by the enforcer
-		"another placement, and no node yet":     {zone("x"), changed(in("y"), func(t *clusterpb.Task) { t.NodeId = "" }), true},
-		"another placement, and its node gone":   {zone("x"), changed(in("y"), func(t *clusterpb.Task) { t.NodeId = "gone" }), true},
-		"another placement and another image":    {zone("x"), changed(in("y"), func(t *clusterpb.Task) { t.Spec.Containers[0].Image = "v1" }), true},
-		"the tag moved":                          {nil, changed(ofVersion(2), func(t *clusterpb.Task) { t.SpecVersion, t.Images = 1, content("old") }), true},
-		"of an earlier restart":                  {nil, changed(ofVersion(2), func(t *clusterpb.Task) { t.SpecVersion, t.Restarts = 1, 2 }), true},
-		"a canary of an earlier rollout":         {nil, changed(ofVersion(2), func(t *clusterpb.Task) { t.SpecVersion, t.Canary = 1, true }), true},
-		"a canary of this rollout":               {nil, changed(ofVersion(2), func(t *clusterpb.Task) { t.Canary = true }), false},
+		"current version":                       {nil, ofVersion(2), false},
+		"other version, different image":        {nil, ofVersion(1), true},
+		"other version, same content":           {nil, changed(ofVersion(2), func(t *clusterpb.Task) { t.SpecVersion = 1 }), false},
+		"later version, same content":           {nil, changed(ofVersion(2), func(t *clusterpb.Task) { t.SpecVersion = 9 }), false},
+		"other ports":                           {nil, changed(ofVersion(2), func(t *clusterpb.Task) { t.SpecVersion, t.Ports[0].Published = 1, 8080 }), true},
+		"fewer ports":                           {nil, changed(ofVersion(2), func(t *clusterpb.Task) { t.SpecVersion, t.Ports = 1, nil }), true},
+		"new placement matches the node":        {zone("x"), in("y"), false},
+		"new placement excludes the node":       {zone("y"), in("x"), true},
+		"no longer tolerating its node's taint": {nil, changed(in("x"), func(t *clusterpb.Task) { t.NodeId = "tainted" }), true},
+		"tolerating its node's taint":           {&clusterpb.Placement{Tolerations: []string{"old"}}, changed(in("x"), func(t *clusterpb.Task) { t.NodeId = "tainted" }), false},
+		"the same placement":                    {zone("y"), in("y"), false}, // handled by the enforcer
+		"another placement, and no node yet":    {zone("x"), changed(in("y"), func(t *clusterpb.Task) { t.NodeId = "" }), true},
+		"another placement, and its node gone":  {zone("x"), changed(in("y"), func(t *clusterpb.Task) { t.NodeId = "gone" }), true},
+		"another placement and another image":   {zone("x"), changed(in("y"), func(t *clusterpb.Task) { t.Spec.Containers[0].Image = "v1" }), true},
+		"tag has a new digest":                  {nil, changed(ofVersion(2), func(t *clusterpb.Task) { t.SpecVersion, t.Images = 1, content("old") }), true},
+		"created before a restart":              {nil, changed(ofVersion(2), func(t *clusterpb.Task) { t.SpecVersion, t.Restarts = 1, 2 }), true},
+		"a canary of an earlier rollout":        {nil, changed(ofVersion(2), func(t *clusterpb.Task) { t.SpecVersion, t.Canary = 1, true }), true},
+		"a canary of this rollout":              {nil, changed(ofVersion(2), func(t *clusterpb.Task) { t.Canary = true }), false},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -66,7 +66,7 @@ func TestOutOfDate(t *testing.T) {
 }
 
 // The cached result for one task of a version applies to the next, except for the node check.
-func TestOutOfDateLooksAtEachTasksNode(t *testing.T) {
+func TestOutOfDateChecksEachTasksNode(t *testing.T) {
 	svc := web(nil, 0)
 	svc.Spec.Task.Placement = &clusterpb.Placement{Constraints: []string{"node.labels.zone==x"}}
 	dates := NewDates(svc, func(id string) (*clusterpb.Node, bool) {
@@ -90,11 +90,11 @@ func TestHostPorts(t *testing.T) {
 		ports []*clusterpb.Port
 		want  bool
 	}{
-		"none":                        {nil, false},
-		"in the mesh":                 {[]*clusterpb.Port{{Target: 80, Published: 8080, Mode: ingress}}, false},
-		"one of two on the node":      {[]*clusterpb.Port{{Target: 80, Published: 8080, Mode: ingress}, {Target: 81, Published: 8081, Mode: host}}, true},
-		"on the node, at any port":    {[]*clusterpb.Port{{Target: 80, Mode: host}}, false},
-		"on the node, at a given one": {[]*clusterpb.Port{{Target: 80, Published: 80, Mode: host}}, true},
+		"none":                             {nil, false},
+		"ingress port":                     {[]*clusterpb.Port{{Target: 80, Published: 8080, Mode: ingress}}, false},
+		"ingress port and fixed host port": {[]*clusterpb.Port{{Target: 80, Published: 8080, Mode: ingress}, {Target: 81, Published: 8081, Mode: host}}, true},
+		"dynamic host port":                {[]*clusterpb.Port{{Target: 80, Mode: host}}, false},
+		"fixed host port":                  {[]*clusterpb.Port{{Target: 80, Published: 80, Mode: host}}, true},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -32,14 +32,14 @@ func TestCanaryWaitsToBePromoted(t *testing.T) {
 	}
 }
 
-func TestCanaryPromotesItself(t *testing.T) {
+func TestCanaryAutoPromotion(t *testing.T) {
 	s := start(t, 5, canary(2, clusterpb.UpdateConfig_PROMOTE_AUTO))
 	s.image("v2")
 	s.run()
 	s.expect(completed, "5 v2", "")
 }
 
-func TestCanaryThatFailsIsTakenBack(t *testing.T) {
+func TestFailedCanaryIsRolledBack(t *testing.T) {
 	s := start(t, 5, canary(2, clusterpb.UpdateConfig_PROMOTE_AUTO))
 	before := s.ids()
 	s.image("bad")
@@ -57,7 +57,7 @@ func TestCanaryThatFailsIsTakenBack(t *testing.T) {
 	}
 }
 
-func TestCanaryThatFailsWhileItWaits(t *testing.T) {
+func TestCanaryFailsWhileAwaitingPromotion(t *testing.T) {
 	s := start(t, 3, canary(1, 0))
 	s.image("v2")
 	s.run()
@@ -71,7 +71,7 @@ func TestCanaryThatFailsWhileItWaits(t *testing.T) {
 	s.expect(rollbackCompleted, "3 v1", "")
 }
 
-func TestCanaryLostWithItsNodeIsMadeAgain(t *testing.T) {
+func TestCanaryOnLostNodeIsRecreated(t *testing.T) {
 	s := start(t, 3, canary(1, 0))
 	s.image("v2")
 	s.run()
@@ -102,7 +102,7 @@ func TestBlueGreen(t *testing.T) {
 }
 
 // An old task that fails is not replaced with the canary spec.
-func TestOldTasksStayOldBesideCanaries(t *testing.T) {
+func TestOldTasksKeepSpecDuringCanaryPhase(t *testing.T) {
 	s := start(t, 4, canary(1, 0))
 	s.image("v2")
 	s.run()

@@ -14,9 +14,9 @@ import (
 
 const auto = clusterpb.UpdateConfig_PROMOTE_AUTO
 
-// TestScalingBesideCanaries checks that at any scale, an unpromoted spec runs only as canaries and
+// TestScalingDuringCanaryPhase checks that at any scale, an unpromoted spec runs only as canaries and
 // its rollout does not complete. The rollout's message stays up to date.
-func TestScalingBesideCanaries(t *testing.T) {
+func TestScalingDuringCanaryPhase(t *testing.T) {
 	const empty = "it has no replicas: canaries start once it is scaled up"
 	rest := func(s *story) { s.until(s.Now.Add(time.Minute), func() bool { return false }) }
 	tests := map[string]struct {
@@ -27,42 +27,42 @@ func TestScalingBesideCanaries(t *testing.T) {
 		serving  string
 		message  string
 	}{
-		"to nothing":          {4, 0, func(s *story) { s.scale(0) }, canaryWaits, "", empty},
-		"to nothing, by auto": {0, auto, func(*story) {}, canaryWaits, "", empty},
-		"back from nothing": {4, 0, func(s *story) {
+		"scale to zero":               {4, 0, func(s *story) { s.scale(0) }, canaryWaits, "", empty},
+		"zero replicas, auto-promote": {0, auto, func(*story) {}, canaryWaits, "", empty},
+		"scale to zero and back": {4, 0, func(s *story) {
 			s.scale(0)
 			rest(s)
 			s.scale(5)
 		}, canaryWaits, "5 v1, 2 v2", "2 canaries run and wait"},
-		"below the canaries": {4, 0, func(s *story) { s.scale(1) }, canaryWaits, "1 v1, 1 v2", "1 canary runs and waits"},
-		"and up again": {4, 0, func(s *story) {
+		"scale below the canary count": {4, 0, func(s *story) { s.scale(1) }, canaryWaits, "1 v1, 1 v2", "1 canary runs and waits"},
+		"scale below the canary count and back": {4, 0, func(s *story) {
 			s.scale(1)
 			rest(s)
 			s.scale(6)
 		}, canaryWaits, "6 v1, 2 v2", "2 canaries run and wait"},
-		"up":                  {4, 0, func(s *story) { s.scale(9) }, canaryWaits, "9 v1, 2 v2", "2 canaries run and wait"},
-		"updated at nothing":  {0, 0, func(s *story) { s.scale(3) }, canaryWaits, "3 v1, 2 v2", "2 canaries run and wait"},
-		"updated and scaled":  {0, auto, func(s *story) { s.scale(3) }, completed, "3 v2", "update completed"},
-		"promoted at nothing": {0, 0, func(s *story) { s.steer(promote) }, completed, "", "update completed"},
+		"scale up":                  {4, 0, func(s *story) { s.scale(9) }, canaryWaits, "9 v1, 2 v2", "2 canaries run and wait"},
+		"updated at zero replicas":  {0, 0, func(s *story) { s.scale(3) }, canaryWaits, "3 v1, 2 v2", "2 canaries run and wait"},
+		"updated and scaled":        {0, auto, func(s *story) { s.scale(3) }, completed, "3 v2", "update completed"},
+		"promoted at zero replicas": {0, 0, func(s *story) { s.steer(promote) }, completed, "", "update completed"},
 		"promoted, then scaled": {0, 0, func(s *story) {
 			s.steer(promote)
 			rest(s)
 			s.scale(3)
 		}, completed, "3 v2", "update completed"},
-		"rolled back at nothing": {4, 0, func(s *story) {
+		"rolled back at zero replicas": {4, 0, func(s *story) {
 			s.scale(0)
 			rest(s)
 			s.rollBack()
 			rest(s)
 			s.scale(3)
 		}, rollbackCompleted, "3 v1", "rollback completed"},
-		"put back by hand at nothing": {0, 0, func(s *story) { s.image("v1") }, completed, "", "update completed"},
-		"paused at nothing": {0, 0, func(s *story) {
+		"reverted manually at zero replicas": {0, 0, func(s *story) { s.image("v1") }, completed, "", "update completed"},
+		"paused at zero replicas": {0, 0, func(s *story) {
 			s.steer(pause)
 			rest(s)
 			s.scale(3)
 		}, paused, "3 v1", "paused by the user"},
-		"resumed at nothing": {0, 0, func(s *story) {
+		"resumed at zero replicas": {0, 0, func(s *story) {
 			s.steer(pause)
 			rest(s)
 			s.steer(s.resume)
@@ -72,10 +72,10 @@ func TestScalingBesideCanaries(t *testing.T) {
 			rest(s)
 			s.steer(s.resume)
 		}, canaryWaits, "4 v1, 2 v2", "2 canaries run and wait"},
-		"no canaries any more": {4, 0, func(s *story) {
+		"canaries disabled": {4, 0, func(s *story) {
 			s.Put("web", func(spec *clusterpb.ServiceSpec) { spec.Update = &clusterpb.UpdateConfig{Monitor: seconds(600)} })
 		}, updating, "1 v1, 3 v2", "canaries promoted"},
-		"no canaries any more, at nothing": {0, 0, func(s *story) {
+		"canaries disabled at zero replicas": {0, 0, func(s *story) {
 			s.Put("web", func(spec *clusterpb.ServiceSpec) { spec.Update = nil })
 		}, completed, "", "update completed"},
 		"more canaries": {4, 0, func(s *story) {
@@ -109,16 +109,16 @@ func TestScalingBesideCanaries(t *testing.T) {
 	}
 }
 
-// TestUpdateOfNothing checks that without canaries, a service with no replicas starts on the new
+// TestUpdateWithZeroReplicas checks that without canaries, a service with no replicas starts on the new
 // spec, whether it is scaled up later or by the same update.
-func TestUpdateOfNothing(t *testing.T) {
+func TestUpdateWithZeroReplicas(t *testing.T) {
 	for name, change := range map[string]func(s *story){
-		"later": func(s *story) {
+		"scaled later": func(s *story) {
 			s.image("v2")
 			s.run()
 			s.scale(3)
 		},
-		"with it": func(s *story) {
+		"scaled by the same update": func(s *story) {
 			s.Put("web", func(spec *clusterpb.ServiceSpec) {
 				pod.Main(spec.Task).Image = "v2"
 				spec.Mode = &clusterpb.ServiceSpec_Replicated{Replicated: &clusterpb.ReplicatedMode{Replicas: 3}}

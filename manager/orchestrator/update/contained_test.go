@@ -115,19 +115,19 @@ func (s *story) scale(replicas uint32) {
 	})
 }
 
-// TestSlotsThatWereNotTakenKeepTheirSpec checks that while a rollout is running or held, only the
+// TestUnstartedSlotsKeepTheirSpec checks that while a rollout is running or held, only the
 // rollout introduces the new spec, whichever controller creates a task.
-func TestSlotsThatWereNotTakenKeepTheirSpec(t *testing.T) {
+func TestUnstartedSlotsKeepTheirSpec(t *testing.T) {
 	held := map[string]struct {
 		cfg  *clusterpb.UpdateConfig
 		hold func(s *story)
 		want clusterpb.UpdateStatus_State
 	}{
-		"under way":          {&clusterpb.UpdateConfig{Monitor: seconds(60)}, func(*story) {}, updating},
-		"paused":             {&clusterpb.UpdateConfig{Monitor: seconds(60)}, func(s *story) { s.steer(pause) }, paused},
-		"at canaries":        {&clusterpb.UpdateConfig{Canary: 1, Monitor: seconds(5)}, func(*story) {}, canaryWaits},
-		"at canaries of all": {&clusterpb.UpdateConfig{Canary: 6, Monitor: seconds(5)}, func(*story) {}, canaryWaits},
-		"paused at canaries": {&clusterpb.UpdateConfig{Canary: 1, Monitor: seconds(5)}, func(s *story) { s.steer(pause) }, paused},
+		"under way":                  {&clusterpb.UpdateConfig{Monitor: seconds(60)}, func(*story) {}, updating},
+		"paused":                     {&clusterpb.UpdateConfig{Monitor: seconds(60)}, func(s *story) { s.steer(pause) }, paused},
+		"canaries waiting":           {&clusterpb.UpdateConfig{Canary: 1, Monitor: seconds(5)}, func(*story) {}, canaryWaits},
+		"blue-green waiting":         {&clusterpb.UpdateConfig{Canary: 6, Monitor: seconds(5)}, func(*story) {}, canaryWaits},
+		"paused in the canary phase": {&clusterpb.UpdateConfig{Canary: 1, Monitor: seconds(5)}, func(s *story) { s.steer(pause) }, paused},
 	}
 	for when, h := range held {
 		for what, disturb := range disturbances {

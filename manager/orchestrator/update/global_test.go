@@ -9,9 +9,9 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// TestNodesThatRestFollow checks that a rollout does not wait for nodes that are down, paused or
+// TestUnavailableNodesAreUpdatedOnReturn checks that a rollout does not wait for nodes that are down, paused or
 // drained. They get the new spec when they return.
-func TestNodesThatRestFollow(t *testing.T) {
+func TestUnavailableNodesAreUpdatedOnReturn(t *testing.T) {
 	available := func(a clusterpb.NodeSpec_Availability) func(*story) {
 		return func(s *story) { s.EditNode("b", func(n *clusterpb.NodeSpec) { n.Availability = a }) }
 	}
@@ -42,9 +42,9 @@ func TestNodesThatRestFollow(t *testing.T) {
 	}
 }
 
-// TestRolloutOverNodes checks that a global rollout respects its parallelism and reports the node
+// TestGlobalRollout checks that a global rollout respects its parallelism and reports the node
 // on which it failed.
-func TestRolloutOverNodes(t *testing.T) {
+func TestGlobalRollout(t *testing.T) {
 	s := start(t, 3, &clusterpb.UpdateConfig{FailureAction: clusterpb.UpdateConfig_FAILURE_ACTION_ROLLBACK}, controltest.Global)
 	s.image("v2")
 	s.run()

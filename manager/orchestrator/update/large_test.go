@@ -105,9 +105,9 @@ func TestRolloutOfTheMostSlots(t *testing.T) {
 	}
 }
 
-// TestResumedSlotHasItsTime checks that a slot started before a pause gets its full progress
+// TestResumeResetsSlotDeadline checks that a slot started before a pause gets its full progress
 // deadline again on resume.
-func TestResumedSlotHasItsTime(t *testing.T) {
+func TestResumeResetsSlotDeadline(t *testing.T) {
 	s := controltest.New(t)
 	for _, image := range []string{"v1", "v2"} {
 		s.Put("web", func(spec *clusterpb.ServiceSpec) {

@@ -38,34 +38,34 @@ func TestPlan(t *testing.T) {
 		have     string
 		want     string
 	}{
-		"the first slot":          {have: "o1:running o2:running", want: "-1 +1~; updating 1"},
-		"the next waits":          {progress: "1", have: "o1:running! 1:ready~ o2:running", want: "; updating 1"},
-		"two at a time":           {cfg: &clusterpb.UpdateConfig{Parallelism: &two}, have: "o1:running o2:running o3:running", want: "-1 +1~ -2 +2~; updating 1 2"},
-		"all at a time":           {cfg: &clusterpb.UpdateConfig{Parallelism: &all}, have: "o1:running o2:running o3:running", want: "-1 +1~ -2 +2~ -3 +3~; updating 1 2 3"},
-		"what is down goes first": {have: "o1:running o2:preparing", want: "-2 +2~; updating 2"},
-		"nothing to do":           {have: "1:running 2:running", want: "; completed"},
-		"the last one is done":    {progress: "1=done 2=done", have: "1:running 2:running", want: "; completed 1=done 2=done"},
-		"start first":             {cfg: &clusterpb.UpdateConfig{Order: clusterpb.UpdateConfig_ORDER_START_FIRST}, have: "o1:running", want: "+1; updating 1"},
-		"the old one stays while the new one is on trial": {progress: "1", have: "o1:running 1:running", want: "; updating 1"},
-		"then the old one goes":                           {cfg: &clusterpb.UpdateConfig{Monitor: durationpb.New(0)}, progress: "1", have: "o1:running 1:running", want: "-1; updating 1=done"},
-		"a failure":                                       {progress: "1", have: "o1:shutdown! 1:failed o2:running", want: "; paused 1=failed"},
-		"a failure of a restart":                          {progress: "1", have: "o1:shutdown! 1:orphaned 1:failed o2:running", want: "; paused 1=failed"},
-		"a lost one is none":                              {progress: "1", have: "o1:shutdown! 1:orphaned 1:starting o2:running", want: "; updating 1"},
+		"starts the first slot":                    {have: "o1:running o2:running", want: "-1 +1~; updating 1"},
+		"next slot waits":                          {progress: "1", have: "o1:running! 1:ready~ o2:running", want: "; updating 1"},
+		"two at a time":                            {cfg: &clusterpb.UpdateConfig{Parallelism: &two}, have: "o1:running o2:running o3:running", want: "-1 +1~ -2 +2~; updating 1 2"},
+		"all at once":                              {cfg: &clusterpb.UpdateConfig{Parallelism: &all}, have: "o1:running o2:running o3:running", want: "-1 +1~ -2 +2~ -3 +3~; updating 1 2 3"},
+		"non-serving slot goes first":              {have: "o1:running o2:preparing", want: "-2 +2~; updating 2"},
+		"nothing to do":                            {have: "1:running 2:running", want: "; completed"},
+		"last slot is done":                        {progress: "1=done 2=done", have: "1:running 2:running", want: "; completed 1=done 2=done"},
+		"start first":                              {cfg: &clusterpb.UpdateConfig{Order: clusterpb.UpdateConfig_ORDER_START_FIRST}, have: "o1:running", want: "+1; updating 1"},
+		"old task stays during the monitor period": {progress: "1", have: "o1:running 1:running", want: "; updating 1"},
+		"old task stops after the monitor period":  {cfg: &clusterpb.UpdateConfig{Monitor: durationpb.New(0)}, progress: "1", have: "o1:running 1:running", want: "-1; updating 1=done"},
+		"a failure":                                {progress: "1", have: "o1:shutdown! 1:failed o2:running", want: "; paused 1=failed"},
+		"failure of a replacement":                 {progress: "1", have: "o1:shutdown! 1:orphaned 1:failed o2:running", want: "; paused 1=failed"},
+		"lost task is not a failure":               {progress: "1", have: "o1:shutdown! 1:orphaned 1:starting o2:running", want: "; updating 1"},
 		"continue": {
 			cfg:      &clusterpb.UpdateConfig{FailureAction: clusterpb.UpdateConfig_FAILURE_ACTION_CONTINUE},
 			progress: "1", have: "o1:shutdown! 1:failed o2:running", want: "-3 +2~; updating 1=failed 2",
 		},
-		"start first, tried again": {
+		"start first, retried": {
 			cfg:      &clusterpb.UpdateConfig{FailureAction: clusterpb.UpdateConfig_FAILURE_ACTION_CONTINUE},
 			progress: "1=failed", have: "o1:running 1:failed", want: "+1~; completed 1=failed",
 		},
-		"paused":                     {state: paused, have: "o1:running o2:running", want: "; paused"},
-		"paused, on trial":           {state: paused, progress: "1", have: "o1:running 1:running o2:running", want: "; paused 1"},
-		"paused, begun slots finish": {cfg: &clusterpb.UpdateConfig{Monitor: durationpb.New(0)}, state: paused, progress: "1", have: "o1:running 1:running o2:running", want: "-1; paused 1"},
-		"completed":                  {state: completed, progress: "1=done", have: "1:running", want: "; completed 1=done"},
-		"rollback that fails":        {state: rollbackStarted, progress: "1", have: "o1:shutdown! 1:failed o2:running", want: "; rollback_paused 1=failed"},
-		"rollback done":              {state: rollbackStarted, progress: "1=done", have: "1:running", want: "; rollback_completed 1=done"},
-		"canaries":                   {cfg: &clusterpb.UpdateConfig{Canary: 2}, have: "o1:running o2:running o3:running", want: "+1c +2c; updating 1 2"},
+		"paused":                           {state: paused, have: "o1:running o2:running", want: "; paused"},
+		"paused during the monitor period": {state: paused, progress: "1", have: "o1:running 1:running o2:running", want: "; paused 1"},
+		"paused, started slots finish":     {cfg: &clusterpb.UpdateConfig{Monitor: durationpb.New(0)}, state: paused, progress: "1", have: "o1:running 1:running o2:running", want: "-1; paused 1"},
+		"completed":                        {state: completed, progress: "1=done", have: "1:running", want: "; completed 1=done"},
+		"rollback that fails":              {state: rollbackStarted, progress: "1", have: "o1:shutdown! 1:failed o2:running", want: "; rollback_paused 1=failed"},
+		"rollback done":                    {state: rollbackStarted, progress: "1=done", have: "1:running", want: "; rollback_completed 1=done"},
+		"canaries":                         {cfg: &clusterpb.UpdateConfig{Canary: 2}, have: "o1:running o2:running o3:running", want: "+1c +2c; updating 1 2"},
 		"canaries run": {
 			cfg: &clusterpb.UpdateConfig{Canary: 1}, progress: "1=done", have: "o1:running c1:running o2:running",
 			want: "; canary 1=done",
@@ -86,25 +86,25 @@ func TestPlan(t *testing.T) {
 			cfg: &clusterpb.UpdateConfig{Canary: 2}, progress: "1=done 2=done", state: waitingForApproval,
 			have: "o1:running c1:running o2:running c2:orphaned", want: "+2c; updating 1=done 2",
 		},
-		"not before all canaries serve": {
+		"no promotion until all canaries serve": {
 			cfg: &clusterpb.UpdateConfig{Canary: 2, Promote: auto}, progress: "1=done 2=done",
 			have: "o1:running c1:running o2:running c2:starting", want: "; updating 1=done 2",
 		},
-		"canaries promote themselves": { // the same command stops the old tasks
+		"auto-promote": { // the same command stops the old tasks
 			cfg: &clusterpb.UpdateConfig{Canary: 2, Promote: auto}, progress: "1=done 2=done",
 			have: "o1:running c1:running o2:running c2:running", want: "-1 -3; updating 1=done 2=done",
 		},
-		"told to while they wait": {
+		"auto-promote enabled while waiting": {
 			cfg: &clusterpb.UpdateConfig{Canary: 1, Promote: auto}, progress: "1=done", state: waitingForApproval,
 			have: "o1:running c1:running o2:running", want: "-1 -3 +2~; updating 1=done 2",
 		},
-		"no canaries any more": {
+		"canaries disabled while waiting": {
 			progress: "1=done", state: waitingForApproval,
 			have: "o1:running c1:running o2:running", want: "-1 -3 +2~; updating 1=done 2",
 		},
-		"slots that went away":      {progress: "1=done 7", have: "1:running", want: "; completed 1=done"},
-		"given up, out of date":     {never: true, have: "o1:failed!", want: "+1; updating 1"},
-		"a failure of the old spec": {have: "o1:failed 2:running", want: "; updating"}, // package fill restarts it
+		"removed slots": {progress: "1=done 7", have: "1:running", want: "; completed 1=done"},
+		"outdated slot that is no longer restarted": {never: true, have: "o1:failed!", want: "+1; updating 1"},
+		"a failure of the old spec":                 {have: "o1:failed 2:running", want: "; updating"}, // package fill restarts it
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -212,10 +212,10 @@ func (s *story) calm(t *rapid.T) {
 	}
 }
 
-// TestServingIsKept checks availability during a rollout without failures, at any pace. With
+// TestRolloutPreservesAvailability checks availability during a rollout without failures, at any pace. With
 // stop-first, the number of slots that are not serving never exceeds the parallelism. With start-first,
 // all slots keep serving.
-func TestServingIsKept(t *testing.T) {
+func TestRolloutPreservesAvailability(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		replicas := rapid.IntRange(1, 12).Draw(t, "replicas")
 		limit := rapid.IntRange(1, 4).Draw(t, "parallelism")

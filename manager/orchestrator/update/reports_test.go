@@ -20,7 +20,7 @@ var reports = map[string]struct {
 	serving  string
 	message  string
 }{
-	"hashicorp/nomad#8439: what replaces an old task has the spec that is not promoted": {
+	"hashicorp/nomad#8439: an old task is replaced with the unpromoted spec": {
 		3, canary(1, 0), func(s *story) {
 			s.image("v2")
 			s.minute()
@@ -34,7 +34,7 @@ var reports = map[string]struct {
 			s.drain("a")
 		}, canaryWaits, "4 v1, 3 v2", "3 canaries run",
 	},
-	"hashicorp/nomad#8671: all nodes are lost at the canaries, and others come": {
+	"hashicorp/nomad#8671: all nodes are replaced during the canary phase": {
 		3, canary(1, 0), func(s *story) {
 			s.image("v2")
 			s.minute()
@@ -54,7 +54,7 @@ var reports = map[string]struct {
 			s.drain("b")
 		}, rollbackCompleted, "3 v1", "rollback completed, after: ",
 	},
-	"hashicorp/nomad#19643: canaries with fewer replicas fail, and what was removed stays so": {
+	"hashicorp/nomad#19643: removed replicas are not restored after canaries fail": {
 		5, canary(1, 0), func(s *story) {
 			s.failing("bad")
 			s.Put("web", func(spec *clusterpb.ServiceSpec) {
@@ -70,7 +70,7 @@ var reports = map[string]struct {
 			s.steer(promote)
 		}, completed, "2 v2", "update completed",
 	},
-	"hashicorp/nomad#10882: the way back from a deployment goes through canaries": {
+	"hashicorp/nomad#10882: a rollback uses canaries": {
 		3, canary(1, 0), func(s *story) {
 			s.image("v2")
 			s.minute()
@@ -86,13 +86,13 @@ var reports = map[string]struct {
 			s.end("v2")
 		}, rollbackCompleted, "3 v1", "rollback completed, after: ",
 	},
-	"moby/swarmkit#1245: an update of one replica that fails is completed": {
+	"moby/swarmkit#1245: a failed update of one replica is reported as completed": {
 		1, nil, func(s *story) {
 			s.failing("bad")
 			s.image("bad")
 		}, paused, "", "update paused: task ",
 	},
-	"moby/moby#37693: an update that changes nothing resumes another and loses the way back": {
+	"moby/moby#37693: a no-op update resumes the previous one and loses the rollback target": {
 		2, nil, func(s *story) {
 			s.failing("bad")
 			s.image("bad")
@@ -102,7 +102,7 @@ var reports = map[string]struct {
 			s.rollBack()
 		}, rollbackCompleted, "2 v1", "rollback completed",
 	},
-	"kubernetes/kubernetes#23022: a rollback of what is paused never begins": {
+	"kubernetes/kubernetes#23022: a rollback of a paused rollout never starts": {
 		3, &clusterpb.UpdateConfig{Monitor: seconds(30)}, func(s *story) {
 			s.image("v2")
 			s.until(s.Now.Add(10*time.Second), func() bool { return false })
@@ -111,7 +111,7 @@ var reports = map[string]struct {
 			s.minute()
 		}, rollbackCompleted, "3 v1", "rollback completed",
 	},
-	"kubernetes/kubernetes#20130: what is paused cannot be scaled": {
+	"kubernetes/kubernetes#20130: a paused rollout prevents scaling": {
 		3, &clusterpb.UpdateConfig{Monitor: seconds(30)}, func(s *story) {
 			s.image("v2")
 			s.until(s.Now.Add(10*time.Second), func() bool { return false })
@@ -119,7 +119,7 @@ var reports = map[string]struct {
 			s.scale(6)
 		}, paused, "5 v1, 1 v2", "paused by the user",
 	},
-	"argoproj/argo-rollouts#1624: a failure long after the end is one of the rollout": {
+	"argoproj/argo-rollouts#1624: a failure long after completion fails the rollout": {
 		3, &clusterpb.UpdateConfig{FailureAction: rollBack}, func(s *story) {
 			s.image("v2")
 			s.run()
@@ -134,7 +134,7 @@ var reports = map[string]struct {
 			s.scale(6)
 		}, rollbackCompleted, "6 v1", "rollback completed",
 	},
-	"argoproj/argo-rollouts#4461: a promotion that does not get on cannot be taken back": {
+	"argoproj/argo-rollouts#4461: a stuck promotion cannot be rolled back": {
 		3, canary(1, 0), func(s *story) {
 			s.image("v2")
 			s.minute()
@@ -145,8 +145,8 @@ var reports = map[string]struct {
 	},
 }
 
-// TestReports replays the reported scenarios.
-func TestReports(t *testing.T) {
+// TestBugsReportedInOtherProducts replays the reported scenarios.
+func TestBugsReportedInOtherProducts(t *testing.T) {
 	for name, tt := range reports {
 		t.Run(name, func(t *testing.T) {
 			s := start(t, tt.replicas, tt.cfg)

@@ -6,9 +6,9 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestResumeTriesGivenUpSlotsAgain checks that resuming a rollout retries a slot even if the
+// TestResumeRetriesSlotsWithoutRestartsLeft checks that resuming a rollout retries a slot even if the
 // restart policy would not restart its task.
-func TestResumeTriesGivenUpSlotsAgain(t *testing.T) {
+func TestResumeRetriesSlotsWithoutRestartsLeft(t *testing.T) {
 	for name, policy := range map[string]*clusterpb.RestartPolicy{
 		"attempts used up": {MaxAttempts: 1},
 		"never restarted":  {Condition: clusterpb.RestartPolicy_CONDITION_NONE},

@@ -12,7 +12,7 @@ import (
 )
 
 func TestRollback(t *testing.T) {
-	t.Run("leaves alone what was not changed", func(t *testing.T) {
+	t.Run("keeps unchanged tasks", func(t *testing.T) {
 		s := start(t, 4, &clusterpb.UpdateConfig{FailureAction: rollBack, MaxFailureRatio: 0.25})
 		before := s.ids()
 		s.image("bad")
@@ -30,7 +30,7 @@ func TestRollback(t *testing.T) {
 			t.Errorf("%d tasks were kept, want 2", kept)
 		}
 	})
-	t.Run("of a restart too", func(t *testing.T) {
+	t.Run("rolls back a restart", func(t *testing.T) {
 		s := start(t, 4, &clusterpb.UpdateConfig{FailureAction: rollBack})
 		before := s.ids()
 		s.Restart("web")
@@ -75,7 +75,7 @@ func TestRollback(t *testing.T) {
 		s.until(s.Now.Add(time.Minute), func() bool { return s.status().GetState() == rollbackPaused })
 		s.expect(rollbackPaused, "1 v1", "rollback paused: task ")
 	})
-	t.Run("a rollback that fails goes on if told to", func(t *testing.T) {
+	t.Run("a rollback that fails continues if configured", func(t *testing.T) {
 		s := start(t, 2, &clusterpb.UpdateConfig{FailureAction: rollBack}, func(spec *clusterpb.ServiceSpec) {
 			spec.Rollback = &clusterpb.UpdateConfig{FailureAction: goOn}
 		})
@@ -95,7 +95,7 @@ func TestRollback(t *testing.T) {
 		s.run()
 		s.expect(rollbackCompleted, "2 v1", "rollback completed, 1 of ")
 	})
-	t.Run("goes back over specs that never were rolled out", func(t *testing.T) {
+	t.Run("skips specs that were never rolled out", func(t *testing.T) {
 		s := start(t, 2, &clusterpb.UpdateConfig{FailureAction: rollBack})
 		s.failing("bad")
 		s.Put("web", func(spec *clusterpb.ServiceSpec) {
@@ -111,7 +111,7 @@ func TestRollback(t *testing.T) {
 		s.run()
 		s.expect(rollbackCompleted, "2 v1", "")
 	})
-	t.Run("keeps a scale that came later", func(t *testing.T) {
+	t.Run("keeps a later replica count", func(t *testing.T) {
 		s := start(t, 2, &clusterpb.UpdateConfig{FailureAction: rollBack, Monitor: seconds(30)})
 		s.image("bad")
 		s.until(s.Now.Add(10*time.Second), func() bool { return false })
@@ -122,7 +122,7 @@ func TestRollback(t *testing.T) {
 		s.run()
 		s.expect(rollbackCompleted, "5 v1", "")
 	})
-	t.Run("by the user", func(t *testing.T) {
+	t.Run("manual rollback", func(t *testing.T) {
 		s := start(t, 3, nil)
 		s.image("v2")
 		s.run()
@@ -146,10 +146,10 @@ func (s *story) ids() map[string]bool {
 	return out
 }
 
-// TestRollbackOfASlotThatWasGivenUp covers a slot with a lost canary next to a task that will not
+// TestRollbackOfSlotWithoutRestartsLeft covers a slot with a lost canary next to a task that will not
 // be restarted. The lost canary does not mean that the slot will be restarted, so the rollback must
 // still complete.
-func TestRollbackOfASlotThatWasGivenUp(t *testing.T) {
+func TestRollbackOfSlotWithoutRestartsLeft(t *testing.T) {
 	cfg := &clusterpb.UpdateConfig{Canary: 1, ProgressDeadline: seconds(30)}
 	s := start(t, 1, cfg, func(spec *clusterpb.ServiceSpec) {
 		spec.Task.Restart = &clusterpb.RestartPolicy{Condition: clusterpb.RestartPolicy_CONDITION_NONE}

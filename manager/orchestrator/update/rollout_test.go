@@ -112,7 +112,7 @@ func TestFailureActions(t *testing.T) {
 			t.Errorf("%d of the old tasks serve, want 3 left alone", got)
 		}
 	})
-	t.Run("resume tries again", func(t *testing.T) {
+	t.Run("resume retries", func(t *testing.T) {
 		s := start(t, 4, nil)
 		s.image("v2")
 		s.failing("v2")
@@ -128,7 +128,7 @@ func TestFailureActions(t *testing.T) {
 			}
 		}
 	})
-	t.Run("resume in vain pauses again", func(t *testing.T) {
+	t.Run("resume pauses again on failure", func(t *testing.T) {
 		s := start(t, 4, nil)
 		s.image("v2")
 		s.failing("v2")
@@ -147,7 +147,7 @@ func TestFailureActions(t *testing.T) {
 			t.Errorf("%d old tasks, %q", got, s.status().GetMessage())
 		}
 	})
-	t.Run("continue, start-first keeps what serves", func(t *testing.T) {
+	t.Run("continue, start-first keeps serving tasks", func(t *testing.T) {
 		s := start(t, 4, &clusterpb.UpdateConfig{FailureAction: goOn, Order: startFirst})
 		s.image("v2")
 		s.behave = func(task *clusterpb.Task, next clusterpb.TaskState) clusterpb.TaskState {
@@ -165,7 +165,7 @@ func TestFailureActions(t *testing.T) {
 			t.Errorf("only %d served at a time", s.minServing)
 		}
 	})
-	t.Run("a tolerated ratio", func(t *testing.T) {
+	t.Run("failures within the ratio", func(t *testing.T) {
 		s := start(t, 4, &clusterpb.UpdateConfig{MaxFailureRatio: 0.25})
 		s.image("v2")
 		s.failing("v2", 2)
@@ -174,7 +174,7 @@ func TestFailureActions(t *testing.T) {
 			t.Errorf("%s: %s", s.status().GetState(), s.status().GetMessage())
 		}
 	})
-	t.Run("more than the ratio", func(t *testing.T) {
+	t.Run("failures above the ratio", func(t *testing.T) {
 		s := start(t, 4, &clusterpb.UpdateConfig{MaxFailureRatio: 0.25})
 		s.image("v2")
 		s.failing("v2", 2, 3)
@@ -207,7 +207,7 @@ func TestProgressDeadline(t *testing.T) {
 
 // The replacement of a task that was lost with its node is not a failure, but
 // one that fails afterwards is.
-func TestNodeLossIsNoFailure(t *testing.T) {
+func TestNodeLossIsNotAFailure(t *testing.T) {
 	s := start(t, 3, &clusterpb.UpdateConfig{Monitor: seconds(30)})
 	s.image("v2")
 	var node string
@@ -236,9 +236,9 @@ func (s *story) failedSlots() (n int) {
 	return n
 }
 
-// TestWhatWasFinishedFails checks that a task that fails after its monitor period stops a running
+// TestFailureInFinishedSlotStopsRollout checks that a task that fails after its monitor period stops a running
 // rollout before the next slot is taken.
-func TestWhatWasFinishedFails(t *testing.T) {
+func TestFailureInFinishedSlotStopsRollout(t *testing.T) {
 	for name, delay := range map[string]int{"at once": 0, "with a delay between slots": 5} {
 		t.Run(name, func(t *testing.T) {
 			s := start(t, 4, &clusterpb.UpdateConfig{Monitor: seconds(3), Delay: seconds(delay), FailureAction: rollBack})
@@ -259,9 +259,9 @@ func TestWhatWasFinishedFails(t *testing.T) {
 	}
 }
 
-// TestWhatWasFinishedMoves checks that the rollout waits for a slot whose task was lost with its
+// TestRolloutWaitsForFinishedSlotOnLostNode checks that the rollout waits for a slot whose task was lost with its
 // node before it takes the next slot.
-func TestWhatWasFinishedMoves(t *testing.T) {
+func TestRolloutWaitsForFinishedSlotOnLostNode(t *testing.T) {
 	s := start(t, 3, &clusterpb.UpdateConfig{Monitor: seconds(3)})
 	s.image("v2")
 	s.until(s.Now.Add(time.Hour), func() bool { return s.serving("v2") == 2 })
@@ -358,7 +358,7 @@ func TestPauseAndResume(t *testing.T) {
 	s.expect(completed, "6 v2", "update completed")
 }
 
-func TestNewSpecOnTheWay(t *testing.T) {
+func TestNewSpecDuringRollout(t *testing.T) {
 	for name, order := range map[string]clusterpb.UpdateConfig_Order{"stop-first": 0, "start-first": startFirst} {
 		t.Run(name, func(t *testing.T) {
 			s := start(t, 5, &clusterpb.UpdateConfig{Parallelism: new(uint32(2)), Order: order})
@@ -375,7 +375,7 @@ func TestNewSpecOnTheWay(t *testing.T) {
 }
 
 // Only changes to the task spec or the ports replace tasks.
-func TestWhatDoesNotRoll(t *testing.T) {
+func TestChangesThatReplaceNoTasks(t *testing.T) {
 	changes := map[string]func(*clusterpb.ServiceSpec){
 		"labels":        func(s *clusterpb.ServiceSpec) { s.Labels = map[string]string{"a": "b"} },
 		"update config": func(s *clusterpb.ServiceSpec) { s.Update = &clusterpb.UpdateConfig{Delay: seconds(1)} },
@@ -446,7 +446,7 @@ func TestTolerationThatWasRemoved(t *testing.T) {
 }
 
 // A service whose tasks are no longer restarted runs again with a new spec.
-func TestGivenUpSlotsAreUpdated(t *testing.T) {
+func TestSlotsWithoutRestartsLeftAreUpdated(t *testing.T) {
 	s := start(t, 2, nil, func(spec *clusterpb.ServiceSpec) {
 		spec.Task.Restart = &clusterpb.RestartPolicy{Condition: clusterpb.RestartPolicy_CONDITION_NONE}
 	})
@@ -462,9 +462,9 @@ func TestGivenUpSlotsAreUpdated(t *testing.T) {
 	s.expect(completed, "2 v2", "")
 }
 
-// TestFailureWhileNobodyLed covers a failure within the monitor period that is only reported to the
+// TestFailureWhileThereIsNoLeader covers a failure within the monitor period that is only reported to the
 // next leader after the period has expired.
-func TestFailureWhileNobodyLed(t *testing.T) {
+func TestFailureWhileThereIsNoLeader(t *testing.T) {
 	s := start(t, 3, &clusterpb.UpdateConfig{Monitor: seconds(2)})
 	s.image("v2")
 	s.until(s.Now.Add(time.Minute), func() bool { return s.serving("v2") == 1 })

@@ -9,9 +9,9 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// TestStartFirstKeepsTheOldTaskOnTrial checks that a task that fails right after it starts leaves
+// TestStartFirstKeepsOldTaskDuringMonitorPeriod checks that a task that fails right after it starts leaves
 // no slot empty, because the old task was never stopped.
-func TestStartFirstKeepsTheOldTaskOnTrial(t *testing.T) {
+func TestStartFirstKeepsOldTaskDuringMonitorPeriod(t *testing.T) {
 	for name, tt := range map[string]struct {
 		action clusterpb.UpdateConfig_FailureAction
 		want   clusterpb.UpdateStatus_State
@@ -39,8 +39,8 @@ func TestStartFirstKeepsTheOldTaskOnTrial(t *testing.T) {
 	}
 }
 
-// TestUnreadyOnTrial: a task has to stay ready for its whole monitor period.
-func TestUnreadyOnTrial(t *testing.T) {
+// TestUnreadyDuringMonitorPeriod: a task has to stay ready for its whole monitor period.
+func TestUnreadyDuringMonitorPeriod(t *testing.T) {
 	s := start(t, 1, &clusterpb.UpdateConfig{Order: startFirst, Monitor: seconds(30), FailureAction: rollBack})
 	s.image("v2")
 	s.until(s.Now.Add(10*time.Second), func() bool { return false })
@@ -62,9 +62,9 @@ func TestStartFirstKeepsAnUnreadyTask(t *testing.T) {
 	s.expect(completed, "1 v2", "")
 }
 
-// TestOvertakenOnTrial checks that a slot never has more than two tasks, however often a rollout is
+// TestSupersededDuringMonitorPeriod checks that a slot never has more than two tasks, however often a rollout is
 // superseded.
-func TestOvertakenOnTrial(t *testing.T) {
+func TestSupersededDuringMonitorPeriod(t *testing.T) {
 	s := start(t, 2, &clusterpb.UpdateConfig{Order: startFirst, Monitor: seconds(30)})
 	s.check = func() {
 		for _, sl := range slot.Group(s.State.TasksOf("web")) {

@@ -102,29 +102,29 @@ func TestService(t *testing.T) {
 		stage func(s *scene)
 		want  string
 	}{
-		"no task yet":     {func(*scene) {}, "starting: web has 0/1 tasks running"},
-		"runs":            {func(s *scene) { s.run(0) }, allWell},
-		"exits at once":   {func(s *scene) { s.crash(time.Millisecond); s.create() }, "exits immediately: web.1 on b: exit status 1 after 1ms"},
-		"crashed once":    {func(s *scene) { s.crash(minute); s.run(time.Second) }, "exited: web.1 on b: exit status 1 after 1m0s"},
-		"and recovered":   {func(s *scene) { s.crash(minute); s.run(minProbation) }, allWell},
-		"between crashes": {func(s *scene) { s.crash(minute, minute); s.run(minute) }, "crash loop: web.1 on b: exit status 1 after 1m0s (attempt 2)"},
-		"past the loop":   {func(s *scene) { s.crash(minute, minute); s.run(2 * minute) }, allWell},
-		"rare crashes":    {func(s *scene) { s.crash(time.Hour, time.Hour); s.run(minute) }, allWell},
-		"not ready":       {func(s *scene) { s.run(0); s.Unready(s.last) }, "not ready: web.1 on b gets no connections: not ready: busy"},
+		"no task yet":                 {func(*scene) {}, "starting: web has 0/1 tasks running"},
+		"runs":                        {func(s *scene) { s.run(0) }, allWell},
+		"exits immediately":           {func(s *scene) { s.crash(time.Millisecond); s.create() }, "exits immediately: web.1 on b: exit status 1 after 1ms"},
+		"crashed once":                {func(s *scene) { s.crash(minute); s.run(time.Second) }, "exited: web.1 on b: exit status 1 after 1m0s"},
+		"recovered from a crash":      {func(s *scene) { s.crash(minute); s.run(minProbation) }, allWell},
+		"between crashes":             {func(s *scene) { s.crash(minute, minute); s.run(minute) }, "crash loop: web.1 on b: exit status 1 after 1m0s (attempt 2)"},
+		"recovered from a crash loop": {func(s *scene) { s.crash(minute, minute); s.run(2 * minute) }, allWell},
+		"rare crashes":                {func(s *scene) { s.crash(time.Hour, time.Hour); s.run(minute) }, allWell},
+		"not ready":                   {func(s *scene) { s.run(0); s.Unready(s.last) }, "not ready: web.1 on b gets no connections: not ready: busy"},
 		"a sidecar is killed": {func(s *scene) {
 			s.Put("web", func(spec *clusterpb.ServiceSpec) {
 				spec.Task.Containers = append(spec.Task.Containers, &clusterpb.ContainerSpec{Name: "proxy", Role: pod.Sidecar})
 			})
 			s.place(&clusterpb.TaskStatus{State: lifecycle.Failed, Containers: []*clusterpb.ContainerStatus{{}, {Err: "killed", OomKilled: true}}})
 		}, "out of memory: web.1 on b: sidecar proxy was killed by the kernel after 0s; it has no limit, so the node ran out"},
-		"an error of many lines": {func(s *scene) {
+		"multi-line error": {func(s *scene) {
 			s.place(&clusterpb.TaskStatus{State: lifecycle.Rejected, Err: "one\ntwo\x1b"})
 		}, "cannot start: web.1 on b: one two\uFFFD"},
-		"stuck on a sick node": {func(s *scene) {
+		"stuck on a faulty node": {func(s *scene) {
 			s.place(&clusterpb.TaskStatus{State: lifecycle.Preparing})
 			s.finds("b", whypb.Cause_CAUSE_CONTAINERD_HUNG, "")
 		}, "containerd hung: b: so it says"},
-		"waits for a sick node": {func(s *scene) {
+		"waits for a faulty node": {func(s *scene) {
 			s.Put("web", func(spec *clusterpb.ServiceSpec) {
 				spec.Task.Placement = &clusterpb.Placement{Constraints: []string{"node.id==b"}}
 			})
@@ -133,22 +133,22 @@ func TestService(t *testing.T) {
 			s.SetNode("b", clusterpb.NodeStatus_STATE_UNWELL)
 			s.finds("b", whypb.Cause_CAUSE_DISK_FULL, "")
 		}, "disk full: b: so it says"},
-		"its own fault comes before its node's": {func(s *scene) {
+		"task fault ranks above node fault": {func(s *scene) {
 			s.crash(minute)
 			s.run(0)
 			s.clock("b", minute, 0)
 		}, "exited: web.1 on b: exit status 1 after 1m0s"},
-		"a node that takes no calls": {func(s *scene) { s.run(0); s.silent("b") }, allWell + " (not everything could be checked)"},
-		"needs no tunnel":            {func(s *scene) { s.run(0); s.finds("b", closed, "c") }, allWell},
-		"the end that most peers miss": {func(s *scene) {
+		"node does not respond":       {func(s *scene) { s.run(0); s.silent("b") }, allWell + " (not everything could be checked)"},
+		"closed tunnel is irrelevant": {func(s *scene) { s.run(0); s.finds("b", closed, "c") }, allWell},
+		"blames the node with most unreachable peers": {func(s *scene) {
 			s.publish()
 			s.run(0)
 			s.finds("b", closed, "c", "4789/udp")
 			s.finds("c", closed, "b", "4789/udp")
 			s.finds("c", closed, "a", "4789/udp")
 		}, "tunnel port closed: c gets no response on 4789/udp from a, b"},
-		"the disk of a node that only routes": {func(s *scene) { s.publish(); s.run(0); s.finds("c", whypb.Cause_CAUSE_DISK_FULL, "") }, allWell},
-		"another's port is taken":             {func(s *scene) { s.publish(); s.run(0); s.finds("c", whypb.Cause_CAUSE_PORT_TAKEN, "", "22/tcp") }, allWell},
+		"disk fault on a node that only routes": {func(s *scene) { s.publish(); s.run(0); s.finds("c", whypb.Cause_CAUSE_DISK_FULL, "") }, allWell},
+		"another service's port is taken":       {func(s *scene) { s.publish(); s.run(0); s.finds("c", whypb.Cause_CAUSE_PORT_TAKEN, "", "22/tcp") }, allWell},
 		"its port is taken": {func(s *scene) {
 			s.publish()
 			s.run(0)
@@ -178,17 +178,17 @@ func TestNode(t *testing.T) {
 		stage func(s *scene)
 		want  string
 	}{
-		"well":                   {func(*scene) {}, ready},
-		"silent":                 {func(s *scene) { s.silent("b") }, "node unreachable: b: no answer"},
-		"answers, but is down":   {func(s *scene) { s.SetNode("b", clusterpb.NodeStatus_STATE_DOWN) }, "node disconnected: b: the managers report it as down (for 0s)"},
-		"a peer is down":         {func(s *scene) { s.finds("b", closed, "c"); s.SetNode("c", clusterpb.NodeStatus_STATE_DOWN) }, ready},
-		"behind":                 {func(s *scene) { s.clock("b", -minute, 0) }, "clock skew: b: its clock is 1m0s behind the cluster's"},
-		"ahead of its only peer": {func(s *scene) { s.clock("b", minute, 0); s.silent("c") }, "clock skew: b: its clock is 1m0s ahead of the cluster's"},
-		"a slow call":            {func(s *scene) { s.clock("b", 0, minute) }, ready},
-		"the asker's clock":      {func(s *scene) { s.clock("b", minute, 0); s.clock("c", minute, 0) }, ready},
-		"an unknown cause":       {func(s *scene) { s.finds("b", 999, "") }, "node warning: b: so it says"},
-		"no leader is elected":   {func(s *scene) { s.Leader = "" }, "no quorum: a reaches 3 of 3 managers, but has no leader"},
-		"the deeper fault": {func(s *scene) {
+		"well":                    {func(*scene) {}, ready},
+		"silent":                  {func(s *scene) { s.silent("b") }, "node unreachable: b: no answer"},
+		"responds but is down":    {func(s *scene) { s.SetNode("b", clusterpb.NodeStatus_STATE_DOWN) }, "node disconnected: b: the managers report it as down (for 0s)"},
+		"a peer is down":          {func(s *scene) { s.finds("b", closed, "c"); s.SetNode("c", clusterpb.NodeStatus_STATE_DOWN) }, ready},
+		"behind":                  {func(s *scene) { s.clock("b", -minute, 0) }, "clock skew: b: its clock is 1m0s behind the cluster's"},
+		"ahead of its only peer":  {func(s *scene) { s.clock("b", minute, 0); s.silent("c") }, "clock skew: b: its clock is 1m0s ahead of the cluster's"},
+		"slow call is not skew":   {func(s *scene) { s.clock("b", 0, minute) }, ready},
+		"caller's clock is wrong": {func(s *scene) { s.clock("b", minute, 0); s.clock("c", minute, 0) }, ready},
+		"an unknown cause":        {func(s *scene) { s.finds("b", 999, "") }, "node warning: b: so it says"},
+		"no leader is elected":    {func(s *scene) { s.Leader = "" }, "no quorum: a reaches 3 of 3 managers, but has no leader"},
+		"root cause ranks first": {func(s *scene) {
 			s.finds("b", whypb.Cause_CAUSE_CONTAINERD_HUNG, "")
 			s.finds("b", whypb.Cause_CAUSE_DISK_FULL, "")
 		}, "disk full: b: so it says | containerd hung: b: so it says"},

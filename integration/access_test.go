@@ -55,13 +55,13 @@ func certificateOf(t *testing.T, token userkey.Token) tls.Certificate {
 	return cert
 }
 
-// person is a user's connection to the control port of a node.
-type person struct {
+// userConn is a user's connection to the control port of a node.
+type userConn struct {
 	*grpc.ClientConn
 	t *testing.T
 }
 
-func dialAs(c *cluster.Cluster, to *cluster.Node, cert tls.Certificate) person {
+func dialAs(c *cluster.Cluster, to *cluster.Node, cert tls.Certificate) userConn {
 	c.T().Helper()
 	secure := credentials.NewTLS(&tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{cert}})
 	conn, err := grpc.NewClient("passthrough:"+to.ControlAddr(), append(rpcerror.DialOptions(),
@@ -69,13 +69,13 @@ func dialAs(c *cluster.Cluster, to *cluster.Node, cert tls.Certificate) person {
 	if err != nil {
 		c.T().Fatal(err)
 	}
-	return person{conn, c.T()}
+	return userConn{conn, c.T()}
 }
 
 // fullMethods are the methods that users may call, by their short names.
 var fullMethods = sync.OnceValue(func() map[string]string {
 	full := make(map[string]string)
-	methods(func(name string, rule call.Rule) {
+	forEachMethod(func(name string, rule call.Rule) {
 		if rule.Permission != "" {
 			full[path.Base(name)] = name
 		}
@@ -85,7 +85,7 @@ var fullMethods = sync.OnceValue(func() map[string]string {
 
 // open starts the call "METHOD REQUEST", with the request in text format. next returns its
 // next response in that format.
-func (p person) open(ctx context.Context, line string) (next func() (string, error)) {
+func (p userConn) open(ctx context.Context, line string) (next func() (string, error)) {
 	p.t.Helper()
 	method, fields, _ := strings.Cut(line, " ")
 	method = fullMethods()[method]
@@ -121,7 +121,7 @@ func readToEnd(next func() (string, error)) string {
 
 // expect makes a call whose outcome must match the patterns. A pattern that starts with "!" must
 // not match.
-func (p person) expect(ctx context.Context, line string, patterns ...string) {
+func (p userConn) expect(ctx context.Context, line string, patterns ...string) {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -135,11 +135,11 @@ func (p person) expect(ctx context.Context, line string, patterns ...string) {
 
 const succeeds, outOfScope = "(?m)^EOF$", "^permission denied: .* scope that covers it"
 
-// TestEveryMethodKeepsItsRole calls each method with each role. The golden file lists the methods
+// TestEveryMethodEnforcesItsRole calls each method with each role. The golden file lists the methods
 // open to non-admins, for review. The calls verify that the servers enforce it.
-func TestEveryMethodKeepsItsRole(t *testing.T) {
+func TestEveryMethodEnforcesItsRole(t *testing.T) {
 	var lines []string
-	methods(func(name string, rule call.Rule) {
+	forEachMethod(func(name string, rule call.Rule) {
 		if p := access.Permission(rule.Permission); p != "" {
 			if _, err := access.ParsePermission(p.Verb(), p.Kinds()[0]); err != nil {
 				t.Errorf("%s: %v", name, err)
@@ -156,15 +156,15 @@ func TestEveryMethodKeepsItsRole(t *testing.T) {
 			name := fmt.Sprint("user", i)
 			conn := dialAs(c, c.Leader(), certificateOf(t, addUser(ctx, c, name, strings.Fields(role)...)))
 			u, _ := state.UsersOf(c.State()).Named(name)
-			methods(func(method string, rule call.Rule) {
+			forEachMethod(func(method string, rule call.Rule) {
 				p := access.Permission(rule.Permission)
 				allowed := access.Check(u, p) == nil
 				if allowed && rule.Write && !p.PerObject() {
-					return // it would take effect: rotate the root, transfer leadership
+					return // the call would really rotate the root or transfer leadership
 				}
 				ctx, cancel := context.WithTimeout(ctx, time.Second)
 				defer cancel()
-				err := ask(ctx, conn, method, filled(dynamicpb.NewMessage(call.Describe(method).Input())).Interface())
+				err := callMethod(ctx, conn, method, withRequiredFields(dynamicpb.NewMessage(call.Describe(method).Input())).Interface())
 				refused := errdefs.IsPermissionDenied(err) && !regexp.MustCompile("covers it|debug container").MatchString(err.Error())
 				if refused == allowed {
 					t.Errorf("%s as %q: %v; allowed: %v", method, role, err, allowed)
@@ -175,7 +175,7 @@ func TestEveryMethodKeepsItsRole(t *testing.T) {
 	})
 }
 
-func TestScopesHoldEverywhere(t *testing.T) {
+func TestScopesAreEnforcedEverywhere(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 2, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t := c.T()
 		for _, name := range []string{"mine", "theirs"} {
@@ -275,7 +275,7 @@ func TestScopesHoldEverywhere(t *testing.T) {
 	})
 }
 
-func TestCredentialsEndWithTheirStreams(t *testing.T) {
+func TestStreamsEndWhenAccessIsLost(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 2, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t, via, w1 := c.T(), c.Others(c.Leader())[0], c.Nodes["w1"]
 		c.CreateService("web", 1)
@@ -355,9 +355,10 @@ func TestCredentialsEndWithTheirStreams(t *testing.T) {
 	})
 }
 
-// TestNoPrivilegeHidesInAStack covers settings that a deployer declares and "--on-drift keep"
-// leaves unapplied. They stay in the stack's history, so a rollback by an admin would apply them.
-func TestNoPrivilegeHidesInAStack(t *testing.T) {
+// TestUnappliedStackSettingsAreAuthorized checks that privileged settings need the admin role even if
+// "--on-drift keep" leaves them unapplied. They would stay in the stack's history, and a rollback by
+// an admin would apply them.
+func TestUnappliedStackSettingsAreAuthorized(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		alice := dialAs(c, c.Leader(), certificateOf(c.T(), addUser(ctx, c, "alice", "deployer")))
 		defer alice.Close()

@@ -21,16 +21,16 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// shop declares two services with a network and a secret. Each release has a different image,
-// network and secret content, and the services swap ports.
-func shop(release uint32) *controlpb.ApplyRequest {
+// shopStack returns a request that deploys two services with a network and a secret. Each release has
+// a different image, network and secret content, and the services swap ports.
+func shopStack(release uint32) *controlpb.ApplyRequest {
 	net := fmt.Sprint("shop_net", release)
 	set := &clusterpb.ObjectSet{
 		Networks: []*clusterpb.NetworkSpec{{Name: net}},
 		Files:    []*clusterpb.DeclaredFile{{Spec: &clusterpb.FileSpec{Kind: file.Secret, Name: "shop_key"}, Content: fmt.Append(nil, release)}},
 	}
 	for i := range uint32(2) {
-		s := cluster.Spec(fmt.Sprint("shop_", i), 1, published(9000+(release+i)%2), inNetworks(net))
+		s := cluster.Spec(fmt.Sprint("shop_", i), 1, withPublishedPort(9000+(release+i)%2), inNetworks(net))
 		s.Update = &clusterpb.UpdateConfig{Monitor: seconds(0), FailureAction: clusterpb.UpdateConfig_FAILURE_ACTION_CONTINUE}
 		c := pod.Main(s.GetTask())
 		c.Image, c.Files = fmt.Sprint("v", release), []*clusterpb.FileReference{{Kind: file.Secret, Name: "shop_key"}}
@@ -39,7 +39,7 @@ func shop(release uint32) *controlpb.ApplyRequest {
 	return &controlpb.ApplyRequest{Stack: "shop", Objects: set, Prune: true}
 }
 
-// shopResources counts the networks and secrets of the stack, and its record.
+// shopResources counts the stack's networks and secrets, plus the stack object itself.
 func shopResources(s *state.State) (n int) {
 	for net := range s.Networks() {
 		if stack.Of(net.GetSpec()) == "shop" {
@@ -72,7 +72,7 @@ func TestStackSurvivesLosingTheLeader(t *testing.T) {
 		for release := uint32(1); release <= 2; release++ {
 			var resp *controlpb.ApplyResponse
 			withCrash(func(ctx context.Context, to controlpb.StackServiceClient) (err error) {
-				resp, err = to.Apply(ctx, shop(release))
+				resp, err = to.Apply(ctx, shopStack(release))
 				return err
 			})
 			if p := resp.GetPlan(); p.GetUnchanged() || p.GetRevision() != uint64(release) || len(record(c.State()).GetRevisions()) != int(release) {
@@ -104,7 +104,7 @@ func (m stackModel) step() string {
 		maps.DeleteFunc(m.services, func(name string, _ want) bool { return strings.HasPrefix(name, "shop_") })
 		return "remove the stack"
 	}
-	r, what := shop(release), fmt.Sprint("deploy release ", release)
+	r, what := shopStack(release), fmt.Sprint("deploy release ", release)
 	_, err := stacks.Apply(m.ctx, r)
 	m.accept(what, err)
 	for _, declared := range r.GetObjects().GetServices() {
@@ -116,8 +116,8 @@ func (m stackModel) step() string {
 	return what
 }
 
-// checkSwept checks that a converged cluster contains no pruned or removed objects.
-func (m stackModel) checkSwept() {
+// checkNoRemovedObjects checks that a converged cluster contains no pruned or removed objects.
+func (m stackModel) checkNoRemovedObjects() {
 	_, deployed := m.services["shop_0"]
 	if n := shopResources(m.State()); deployed && n != 3 || !deployed && n != 0 {
 		m.t.Errorf("the stack has %d networks, secrets and records; deployed: %t", n, deployed)

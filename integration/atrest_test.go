@@ -12,9 +12,9 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// enter is like run, but takes input and matches the output against a regular expression. It
+// runWithInput is like run, but takes input and matches the output against a regular expression. It
 // returns stdout.
-func (o operator) enter(node, input, line string, status int, want string) string {
+func (o operator) runWithInput(node, input, line string, status int, want string) string {
 	o.T().Helper()
 	r := o.Nodes[node].MusterWith(o.T().Context(), input, strings.Fields(line)...)
 	if r.Status != status || !regexp.MustCompile(want).MatchString(r.Out+r.Err) {
@@ -37,61 +37,61 @@ func (o operator) retry(line string) {
 	}
 }
 
-// restartsAs crashes and restarts a daemon, and checks its state afterward.
-func (o operator) restartsAs(node, state string) {
+// restartAndExpectState crashes and restarts a daemon, and checks its state afterward.
+func (o operator) restartAndExpectState(node, state string) {
 	o.T().Helper()
 	o.Crash(o.Nodes[node])
 	o.Restart(o.Nodes[node])
-	o.enter(node, "", "info", 0, "Swarm: "+state)
+	o.runWithInput(node, "", "info", 0, "Swarm: "+state)
 }
 
 func TestAutolock(t *testing.T) {
 	cfg := cluster.Config{Managers: 3, Workers: 1, Spec: &clusterpb.ClusterSpec{Autolock: true}}
 	cluster.Run(t, cfg, func(ctx context.Context, c *cluster.Cluster) {
 		o := operator{c}
-		first := o.enter("m1", "", "swarm unlock-key -q", 0, `^SWMKEY-1-\S{43}\n$`)
-		o.enter("w1", "", "swarm unlock-key", 1, "is a worker")
-		o.restartsAs("w1", "active")
+		first := o.runWithInput("m1", "", "swarm unlock-key -q", 0, `^SWMKEY-1-\S{43}\n$`)
+		o.runWithInput("w1", "", "swarm unlock-key", 1, "is a worker")
+		o.restartAndExpectState("w1", "active")
 
 		// A manager that joined is locked, and rejects every command with a one-line error.
-		o.restartsAs("m3", "locked")
+		o.restartAndExpectState("m3", "locked")
 		for _, line := range []string{"node ls", "image ls", "swarm init", "swarm init --force-new-cluster", "swarm leave", "swarm unlock-key"} {
-			o.enter("m3", "", line, 1, `^muster: .*this manager is locked: run "muster swarm unlock".*\n$`)
+			o.runWithInput("m3", "", line, 1, `^muster: .*this manager is locked: run "muster swarm unlock".*\n$`)
 		}
 
-		// It misses a rotation, needs the old key once more, and then has the new one.
-		second := o.enter("m1", "", "swarm unlock-key -q --rotate", 0, "not confirmed by m3\\.")
-		o.enter("m3", second, "swarm unlock", 2, "invalid key: .* current when it last ran")
-		o.enter("m3", first, "swarm unlock", 0, "^$")
+		// m3 misses a key rotation. It needs the old key once more, and the new key after that.
+		second := o.runWithInput("m1", "", "swarm unlock-key -q --rotate", 0, "not confirmed by m3\\.")
+		o.runWithInput("m3", second, "swarm unlock", 2, "invalid key: .* current when it last ran")
+		o.runWithInput("m3", first, "swarm unlock", 0, "^$")
 		o.retry("swarm unlock-key")
 		for _, m := range []string{"m1", "m2", "m3"} {
-			o.restartsAs(m, "locked")
+			o.restartAndExpectState(m, "locked")
 		}
-		for _, m := range []string{"m1", "m2", "m3"} { // the first of them has no quorum
-			o.enter(m, first, "swarm unlock", 2, "invalid key")
-			o.enter(m, second, "swarm unlock", 0, "^$")
+		for _, m := range []string{"m1", "m2", "m3"} { // m1 is unlocked before there is a quorum
+			o.runWithInput(m, first, "swarm unlock", 2, "invalid key")
+			o.runWithInput(m, second, "swarm unlock", 0, "^$")
 		}
 		o.retry("swarm health")
 
 		// Locking follows the node's role.
-		o.enter("m1", "", "node promote w1", 0, "")
-		o.restartsAs("w1", "locked")
-		o.enter("w1", second, "swarm unlock", 0, "^$")
+		o.runWithInput("m1", "", "node promote w1", 0, "")
+		o.restartAndExpectState("w1", "locked")
+		o.runWithInput("w1", second, "swarm unlock", 0, "^$")
 		o.retry("swarm health")
-		o.restartsAs("m3", "locked")
-		o.enter("m1", "", "node demote m3", 0, "")
-		o.enter("m3", second, "swarm unlock", 0, "^$")
+		o.restartAndExpectState("m3", "locked")
+		o.runWithInput("m1", "", "node demote m3", 0, "")
+		o.runWithInput("m3", second, "swarm unlock", 0, "^$")
 		o.awaitVoters("m1", "m2", "w1")
-		o.restartsAs("m3", "active")
+		o.restartAndExpectState("m3", "active")
 
-		o.restartsAs("w1", "locked")
+		o.restartAndExpectState("w1", "locked")
 		if err := c.Nodes["w1"].Leave(ctx, true); err != nil {
 			t.Fatal(err)
 		}
-		o.restartsAs("w1", "inactive")
-		o.enter("m1", "", "swarm update --autolock=false", 0, "settings updated")
-		o.restartsAs("m2", "active")
-		o.enter("m1", "", "swarm unlock-key", 1, "no unlock key is set")
+		o.restartAndExpectState("w1", "inactive")
+		o.runWithInput("m1", "", "swarm update --autolock=false", 0, "settings updated")
+		o.restartAndExpectState("m2", "active")
+		o.runWithInput("m1", "", "swarm unlock-key", 1, "no unlock key is set")
 	})
 }
 
@@ -110,25 +110,25 @@ func TestDivergedLeaderHalts(t *testing.T) {
 		o.corrupt(odd)
 		o.retry("swarm leader transfer m3")
 		c.Within(3*time.Minute, "m3 to halt", func() bool { return c.StateOn(odd) == nil })
-		o.enter("m3", "", "service ls", 1, `^muster: .*this manager has halted because .* differs from that of m1, m2 at log index \d+: run .*\n$`)
-		o.restartsAs("m3", "error")
-		o.enter("m1", "", "events --since 1h --until 0s", 0, "node diverged "+odd.ID[:8])
-		o.enter("m2", "", "service inspect web", 0, "genuine")
+		o.runWithInput("m3", "", "service ls", 1, `^muster: .*this manager has halted because .* differs from that of m1, m2 at log index \d+: run .*\n$`)
+		o.restartAndExpectState("m3", "error")
+		o.runWithInput("m1", "", "events --since 1h --until 0s", 0, "node diverged "+odd.ID[:8])
+		o.runWithInput("m2", "", "service inspect web", 0, "genuine")
 
 		// Follow the recovery steps in the error message.
 		if err := odd.Leave(ctx, true); err != nil {
 			t.Fatal(err)
 		}
-		o.enter("m1", "", "node rm --force m3", 0, "")
+		o.runWithInput("m1", "", "node rm --force m3", 0, "")
 		if err := odd.Join(ctx, &nodepb.JoinClusterRequest{Token: c.Tokens.Manager}); err != nil {
 			t.Fatal(err)
 		}
-		o.restartsAs("m3", "active")
-		o.enter("m3", "", "service inspect web", 0, "genuine")
+		o.restartAndExpectState("m3", "active")
+		o.runWithInput("m3", "", "service inspect web", 0, "genuine")
 	})
 }
 
-func TestNobodyHaltsWithoutAMajority(t *testing.T) {
+func TestDivergenceWithoutMajorityHaltsNoManager(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 2}, func(_ context.Context, c *cluster.Cluster) {
 		o := operator{c}
 		time.Sleep(5 * time.Second)
@@ -137,41 +137,41 @@ func TestNobodyHaltsWithoutAMajority(t *testing.T) {
 			t.Error("the state comparison wrote to the raft log of an idle cluster")
 		}
 		o.corrupt(c.Nodes["m2"])
-		time.Sleep(140 * time.Second) // four comparisons, and a description
-		o.enter("m1", "", "node inspect m2", 0, "differs from that of m1")
-		o.enter("m2", "", "node inspect m1", 0, "differs from that of m2")
+		time.Sleep(140 * time.Second) // time for four state comparisons and a report of the difference
+		o.runWithInput("m1", "", "node inspect m2", 0, "differs from that of m1")
+		o.runWithInput("m2", "", "node inspect m1", 0, "differs from that of m2")
 	})
 }
 
-// TestEverythingAtOnce runs with autolock and a log short enough to force snapshot installs. One
-// manager is down while the unlock key and the root are rotated and a worker is promoted. Then all
-// nodes are down for a year.
-func TestEverythingAtOnce(t *testing.T) {
+// TestRotationsAndLongOutageWithAutolock runs with autolock and a log short enough to force snapshot
+// installs. One manager is down while the unlock key and the root are rotated and a worker is
+// promoted. Then all nodes are down for a year.
+func TestRotationsAndLongOutageWithAutolock(t *testing.T) {
 	cfg := cluster.Config{Managers: 3, Workers: 1, LogBytes: 4 << 10, KeepLogs: true, Spec: &clusterpb.ClusterSpec{Autolock: true}}
 	cluster.Run(t, cfg, func(_ context.Context, c *cluster.Cluster) {
 		o := operator{c}
-		first := o.enter("m1", "", "swarm unlock-key -q", 0, "")
+		first := o.runWithInput("m1", "", "swarm unlock-key -q", 0, "")
 		c.PowerOff(c.Nodes["m3"])
-		o.enter("m1", "", "swarm ca --rotate --detach", 0, "")
-		o.enter("m1", "", "node promote w1", 0, "")
-		second := o.enter("m1", "", "swarm unlock-key -q --rotate", 0, "not confirmed by m3\\.")
-		o.enter("m1", strings.Repeat("correct horse ", 2000), "secret create password -", 0, "")
-		o.enter("m1", "", "swarm leader transfer w1", 0, "")
+		o.runWithInput("m1", "", "swarm ca --rotate --detach", 0, "")
+		o.runWithInput("m1", "", "node promote w1", 0, "")
+		second := o.runWithInput("m1", "", "swarm unlock-key -q --rotate", 0, "not confirmed by m3\\.")
+		o.runWithInput("m1", strings.Repeat("correct horse ", 2000), "secret create password -", 0, "")
+		o.runWithInput("m1", "", "swarm leader transfer w1", 0, "")
 		for _, n := range c.Nodes {
 			c.PowerOff(n)
 		}
 		time.Sleep(366 * 24 * time.Hour)
 
 		for name, key := range map[string]string{"m1": second, "m2": second, "m3": first, "w1": second} {
-			o.restartsAs(name, "locked")
-			o.enter(name, key, "swarm unlock", 0, "^$")
+			o.restartAndExpectState(name, "locked")
+			o.runWithInput(name, key, "swarm unlock", 0, "^$")
 		}
 		o.retry("swarm ca")
 		o.retry("swarm unlock-key")
 		o.retry("swarm health")
-		o.enter("m3", "", "secret ls --stale", 0, "password")
-		o.restartsAs("m3", "locked")
-		o.enter("m3", second, "swarm unlock", 0, "^$")
+		o.runWithInput("m3", "", "secret ls --stale", 0, "password")
+		o.restartAndExpectState("m3", "locked")
+		o.runWithInput("m3", second, "swarm unlock", 0, "^$")
 		o.retry("swarm health")
 
 		keys := regexp.MustCompile(`PRIVATE KEY|SWMKEY|correct horse|` + c.State().Secrets().GetManagerSecret())

@@ -78,7 +78,7 @@ func TestAttacks(t *testing.T) {
 			conn := connect(n, stolen)
 			attack("stolen worker certificate", n, `call refused.*not for worker `+w1.ID, func() bool {
 				var open []string
-				methods(func(name string, rule call.Rule) {
+				forEachMethod(func(name string, rule call.Rule) {
 					if rule.Callers&call.Worker != 0 || !errdefs.IsPermissionDenied(invoke(ctx, conn, name)) {
 						open = append(open, path.Base(name))
 					}
@@ -94,7 +94,7 @@ func TestAttacks(t *testing.T) {
 
 		der, err := x509.CreateCertificateRequest(rand.Reader, new(x509.CertificateRequest), stolen.Certificate.PrivateKey)
 		check(err)
-		recorded := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}) // as w1 sent it to join
+		recorded := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}) // the CSR that w1 sent to join
 		attack("replayed join", m1, `call refused.*join request was used before`, func() bool {
 			return errdefs.IsPermissionDenied(join(&capb.IssueNodeCertificateRequest{CsrPem: recorded, Token: token.Secret}))
 		})

@@ -50,12 +50,12 @@ func auditFiles(c *cluster.Cluster, n *cluster.Node) (all string) {
 	return all
 }
 
-func TestAuditOutlivesManagers(t *testing.T) {
+func TestAuditLogSurvivesManagerFailures(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t, m1, m2, m3 := c.T(), c.Nodes["m1"], c.Nodes["m2"], c.Nodes["m3"]
 		runOnM1(ctx, c, "service create -q --name web nginx", "exec web hostname")
-		for range 2 { // as after a lost response
+		for range 2 { // the client retries, as after a lost response
 			scale := &controlpb.ScaleServiceRequest{Service: "web", Replicas: 2}
 			if _, err := controlpb.NewServiceServiceClient(c.On(m2)).ScaleService(call.WithRequestID(ctx, "once"), scale); err != nil {
 				t.Fatal(err)
@@ -79,7 +79,7 @@ func TestAuditOutlivesManagers(t *testing.T) {
 		if warnings := expectAudit(ctx, c, m3, "-f object=web", lines...); !strings.Contains(warnings, "the audit log of m1 is omitted") {
 			t.Errorf("warnings: %q", warnings)
 		}
-		// No quorum, and no state loaded.
+		// m3 restarts without a quorum, so it has not loaded its state.
 		c.StopGracefully(m2)
 		c.StopGracefully(m3)
 		c.Restart(m3)
@@ -94,7 +94,7 @@ func TestAuditOutlivesManagers(t *testing.T) {
 	})
 }
 
-func TestAuditFollows(t *testing.T) {
+func TestAuditLogFollow(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.Config{Managers: 3}, func(ctx context.Context, c *cluster.Cluster) {
 		t, m1, m2 := c.T(), c.Nodes["m1"], c.Nodes["m2"]
@@ -110,14 +110,14 @@ func TestAuditFollows(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		c.Restart(m2)
 		time.Sleep(5 * time.Second)
-		m2.Muster(ctx, "network", "create", "b") // which only m2 records
+		m2.Muster(ctx, "network", "create", "b") // only m2 records this call
 		if got := <-warnings; strings.Count(got, "the audit log of m2 is omitted") != 1 {
 			t.Errorf("warnings: %q", got)
 		}
 	})
 }
 
-func TestAuditNamesEveryWayIn(t *testing.T) {
+func TestAuditIdentifiesEveryKindOfCaller(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t, m1 := c.T(), c.Nodes["m1"]
@@ -220,7 +220,7 @@ func TestAuditOfARecovery(t *testing.T) {
 func TestAuditedByDefault(t *testing.T) {
 	routine := []string{"Introduce", "ReportEvents", "ResizeContainer", "ResizeSession", "Session", "WakeServices"}
 	secret := []string{"BackupVolume", "CreateBackup", "CreateStaleBackup", "GetJoinToken", "GetUnlockKey", "ReadArchive", "SaveImages"}
-	methods(func(name string, rule call.Rule) {
+	forEachMethod(func(name string, rule call.Rule) {
 		if name = path.Base(name); (rule.Write || slices.Contains(secret, name)) && rule.Audited == slices.Contains(routine, name) {
 			t.Errorf("%s is audited: %t", name, rule.Audited)
 		}
@@ -231,8 +231,9 @@ const canary = "c4n4ry-s3cret"
 
 var holdsSecrets = regexp.MustCompile(`env|args|command|options|test|url|server|token|secret|password|auth|key|content|data$`)
 
-// plant fills all fields of m. Fields that may contain secrets get the canary.
-func plant(m protoreflect.Message, depth int) {
+// fillWithCanaries fills all fields of m. Fields that may contain secrets get the canary value, which
+// must never appear in the audit log.
+func fillWithCanaries(m protoreflect.Message, depth int) {
 	for i := range m.Descriptor().Fields().Len() {
 		fd, value := m.Descriptor().Fields().Get(i), "web"
 		if credential.IsSecret(fd) || fd.Kind() == protoreflect.BytesKind || holdsSecrets.MatchString(string(fd.Name())) {
@@ -247,14 +248,14 @@ func plant(m protoreflect.Message, depth int) {
 		case fd.Kind() == protoreflect.StringKind, fd.Kind() == protoreflect.BytesKind:
 			set(m, fd, value)
 		case fd.Kind() == protoreflect.MessageKind && depth < 10:
-			plant(reach(m, []protoreflect.FieldDescriptor{fd}), depth+1)
+			fillWithCanaries(createPath(m, []protoreflect.FieldDescriptor{fd}), depth+1)
 		}
 	}
 }
 
-// TestAuditHoldsNoSecret calls every audited method with secrets in all places, and then
-// makes changes with secrets that succeed.
-func TestAuditHoldsNoSecret(t *testing.T) {
+// TestAuditLogContainsNoSecrets calls every audited method with a canary in every field that may
+// contain a secret. It then makes successful changes that contain secrets.
+func TestAuditLogContainsNoSecrets(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t, m1 := c.T(), c.Nodes["m1"]
@@ -279,11 +280,11 @@ func TestAuditHoldsNoSecret(t *testing.T) {
 		m1.Muster(ctx, "user", "rm", token.Secret())
 
 		var called []string
-		methods(func(name string, rule call.Rule) {
+		forEachMethod(func(name string, rule call.Rule) {
 			if rule.Audited && rule.Callers&call.Local != 0 {
 				request := dynamicpb.NewMessage(call.Describe(name).Input())
-				plant(request, 0)
-				_ = ask(ctx, c.On(m1), name, request)
+				fillWithCanaries(request, 0)
+				_ = callMethod(ctx, c.On(m1), name, request)
 				called = append(called, path.Base(name))
 			}
 		})

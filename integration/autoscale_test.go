@@ -30,14 +30,14 @@ func (c autoscaling) muster(line string) string {
 	return r.Out
 }
 
-func (c autoscaling) shows(line, want string) {
+func (c autoscaling) expectOutput(line, want string) {
 	c.T().Helper()
 	if got := c.muster(line); !strings.Contains(got, want) {
 		c.T().Errorf("muster %s:\n%s\nwant %q", line, got, want)
 	}
 }
 
-func (c autoscaling) reaches(n int) {
+func (c autoscaling) awaitReplicas(n int) {
 	c.T().Helper()
 	c.Eventually(fmt.Sprint(n, " replicas"), func() bool {
 		return int(spec.Replicas(c.Service("web").GetSpec())) == n && len(c.Serving("web")) == n
@@ -60,16 +60,16 @@ func (c autoscaling) connect(n int) {
 	}
 }
 
-// TestAutoscaleSurvivesLosingLeaders checks that a new leader does not shorten a window, and that a
+// TestAutoscaleSurvivesLosingLeaders checks that a new leader does not shorten a scaling window, and that a
 // connection during an election wakes the service.
 func TestAutoscaleSurvivesLosingLeaders(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, all *cluster.Cluster) {
 		c, worker := autoscaling{all, ctx}, all.Nodes["w1"]
 		c.muster("service create -d --name web --limit-cpu 0.5 -p 8080:80 --constraint node.role==worker app:1")
-		c.reaches(1)
+		c.awaitReplicas(1)
 		cluster.SetUsage(all, "web", cluster.Usage{Cores: 0.5})
 		c.muster("service autoscale --min 0 --max 4 --cpu 50 --interval 2s --down-window 16s web")
-		c.reaches(4)
+		c.awaitReplicas(4)
 
 		cluster.SetUsage(all, "web", cluster.Usage{})
 		c.staysFor(6 * time.Second)
@@ -77,7 +77,7 @@ func TestAutoscaleSurvivesLosingLeaders(t *testing.T) {
 		c.Crash(leader)
 		c.staysFor(16 * time.Second)
 		c.Restart(leader)
-		c.reaches(0)
+		c.awaitReplicas(0)
 		c.staysFor(5 * time.Second)
 
 		c.Crash(c.Leader())
@@ -85,11 +85,11 @@ func TestAutoscaleSurvivesLosingLeaders(t *testing.T) {
 			held, err := cluster.Knock(ctx, worker, 8080)
 			return held && err == nil || len(c.Serving("web")) > 0
 		})
-		c.reaches(1)
+		c.awaitReplicas(1)
 		for _, reason := range []string{
 			"cpu at 100% (target 50%) calls for 2", "cpu at 100% (target 50%) calls for 4", "it gets no connections", "a connection is waiting on node w1",
 		} {
-			c.shows("events --since 1h --until 0s --filter event=autoscale", reason)
+			c.expectOutput("events --since 1h --until 0s --filter event=autoscale", reason)
 		}
 	})
 }
@@ -99,10 +99,10 @@ func TestAutoscaleTargets(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, all *cluster.Cluster) {
 		c := autoscaling{all, ctx}
 		c.muster("service create -d --name web --reserve-memory 100m -p 8080:80 app:1")
-		c.reaches(1)
+		c.awaitReplicas(1)
 		cluster.SetUsage(all, c.Serving("web")[0].GetId(), cluster.Usage{MemoryBytes: 150 << 20})
 		c.muster("service autoscale --max 9 --memory 50 --interval 1s --down-window 2s web")
-		c.reaches(3)
+		c.awaitReplicas(3)
 		index := c.State().Index
 		c.staysFor(5 * time.Second)
 		if n := c.State().Index - index; n > 0 {
@@ -111,12 +111,12 @@ func TestAutoscaleTargets(t *testing.T) {
 
 		c.connect(20)
 		c.muster("service autoscale --min 0 --memory 0 --connections 10 web")
-		c.reaches(6)
+		c.awaitReplicas(6)
 		c.connect(1)
-		c.reaches(1)
+		c.awaitReplicas(1)
 		c.staysFor(5 * time.Second)
 		c.connect(0)
-		c.reaches(0)
+		c.awaitReplicas(0)
 
 		var jobs atomic.Int64
 		jobs.Store(25)
@@ -130,13 +130,13 @@ func TestAutoscaleTargets(t *testing.T) {
 		go func() { _ = prometheus.Serve(port) }()
 		defer prometheus.Close()
 		c.muster("service autoscale --metric jobs --metric-target 10 --metric-server http://" + addr + " web")
-		c.reaches(3)
+		c.awaitReplicas(3)
 		jobs.Store(-1)
 		c.staysFor(5 * time.Second)
-		c.shows("service autoscale web", `metric unknown: the query returned "-1"`)
-		c.shows("events --since 1h --until 0s --filter event=autoscale", "autoscale: unmeasured")
+		c.expectOutput("service autoscale web", `metric unknown: the query returned "-1"`)
+		c.expectOutput("events --since 1h --until 0s --filter event=autoscale", "autoscale: unmeasured")
 		jobs.Store(0)
-		c.reaches(0)
+		c.awaitReplicas(0)
 
 		c.muster("service pause --to-zero web")
 		jobs.Store(15)
@@ -145,6 +145,6 @@ func TestAutoscaleTargets(t *testing.T) {
 			t.Error("a connection to a paused service was held open")
 		}
 		c.muster("service resume -d web")
-		c.reaches(2)
+		c.awaitReplicas(2)
 	})
 }

@@ -45,7 +45,7 @@ func withBackupKey(c *cluster.Cluster) (open func(name string) (*state.State, ar
 	}
 }
 
-func TestBackupHoldsAcknowledgedWrites(t *testing.T) {
+func TestBackupContainsAcknowledgedWrites(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3}, func(_ context.Context, c *cluster.Cluster) {
 		o, open, old := operator{c}, withBackupKey(c), c.Leader()
 		last, other := c.Others(old)[0], c.Others(old)[1]
@@ -76,7 +76,7 @@ func TestBackupHoldsAcknowledgedWrites(t *testing.T) {
 	})
 }
 
-func TestScheduledBackupsOutliveTheirLeader(t *testing.T) {
+func TestScheduledBackupsSurviveLeaderCrashes(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3}, func(_ context.Context, c *cluster.Cluster) {
 		open := withBackupKey(c)
 		until := func(due time.Time) { time.Sleep(time.Until(due)) }

@@ -19,24 +19,24 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// colours records which images each node's mesh routes to.
-type colours struct {
+// routedImages records which images each node's mesh routes to.
+type routedImages struct {
 	mu sync.Mutex
 	// seen lists the images that a node routed to, one entry per change: "v1", "v2", "v1+v2", or ""
 	// for none.
 	seen map[string][]string
 }
 
-// watchColours polls until stop is called. It polls twice as often as any kernel changes, so it
+// watchRoutedImages polls until stop is called. It polls twice as often as any kernel changes, so it
 // misses nothing.
-func watchColours(r *rollout) (c *colours, stop func()) {
-	c = &colours{seen: make(map[string][]string)}
+func watchRoutedImages(r *rollout) (c *routedImages, stop func()) {
+	c = &routedImages{seen: make(map[string][]string)}
 	ctx, cancel := context.WithCancel(r.ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		for ctx.Err() == nil {
-			c.look(r)
+			c.poll(r)
 			time.Sleep(500 * time.Microsecond)
 		}
 	}()
@@ -46,7 +46,7 @@ func watchColours(r *rollout) (c *colours, stop func()) {
 	}
 }
 
-func (c *colours) look(r *rollout) {
+func (c *routedImages) poll(r *rollout) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	tasks := r.Tasks("web")
@@ -70,7 +70,7 @@ func (c *colours) look(r *rollout) {
 }
 
 // expect checks the sequence of images that each mesh routed to.
-func (c *colours) expect(r *rollout, want ...string) {
+func (c *routedImages) expect(r *rollout, want ...string) {
 	r.t.Helper()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -106,72 +106,72 @@ func (r *rollout) expectOneColour() {
 
 // blueGreen runs f with four replicas that are updated with four canaries, on nodes whose kernels
 // take up to a second to change. No state may route to both old and new tasks.
-func blueGreen(t *testing.T, promote clusterpb.UpdateConfig_Promote, f func(r *rollout, c *colours)) {
+func blueGreen(t *testing.T, promote clusterpb.UpdateConfig_Promote, f func(r *rollout, c *routedImages)) {
 	t.Helper()
 	cfg := &clusterpb.UpdateConfig{Canary: 4, Promote: promote, Monitor: seconds(2), ProgressDeadline: seconds(30)}
-	roll(t, 4, cfg, func(r *rollout) {
+	withRollout(t, 4, cfg, func(r *rollout) {
 		delay := time.Millisecond
 		for _, n := range r.Nodes {
 			n.Kernel.SetDelay(delay)
 			delay *= 4 // up to 1 s
 		}
-		c, stop := watchColours(r)
+		c, stop := watchRoutedImages(r)
 		defer stop()
 		f(r, c)
 		r.expectOneColour()
-	}, published(8111))
+	}, withPublishedPort(8111))
 }
 
-// TestBlueGreen moves all traffic in one step, on every node.
+// TestBlueGreen checks that every node switches all traffic in one step.
 func TestBlueGreen(t *testing.T) {
 	t.Run("promoted by the user", func(t *testing.T) {
-		blueGreen(t, clusterpb.UpdateConfig_PROMOTE_MANUAL, func(r *rollout, c *colours) {
+		blueGreen(t, clusterpb.UpdateConfig_PROMOTE_MANUAL, func(r *rollout, c *routedImages) {
 			r.update()
-			r.reach(atCanary)
+			r.awaitState(atCanary)
 			time.Sleep(time.Minute)
 			if got := fmt.Sprint(r.images()); got != "map[v1:4 v2:4]" {
 				t.Errorf("tasks by image before the promotion = %s, want 4 each of v1 and v2", got)
 			}
 			c.expect(r, "v1")
 			r.control(controlpb.ControlRolloutRequest_ACTION_PROMOTE)
-			r.reach(completed)
-			r.serve(map[string]int{"v2": 4})
+			r.awaitState(completed)
+			r.expectServing(map[string]int{"v2": 4})
 			c.expect(r, "v1", "v2")
-			if got := r.least(); got < 4 {
+			if got := r.minServing(); got < 4 {
 				t.Errorf("only %d slots served at a time", got)
 			}
 		})
 	})
-	t.Run("promoted by itself", func(t *testing.T) {
-		blueGreen(t, clusterpb.UpdateConfig_PROMOTE_AUTO, func(r *rollout, c *colours) {
+	t.Run("promoted automatically", func(t *testing.T) {
+		blueGreen(t, clusterpb.UpdateConfig_PROMOTE_AUTO, func(r *rollout, c *routedImages) {
 			r.update()
-			r.reach(completed)
-			r.serve(map[string]int{"v2": 4})
+			r.awaitState(completed)
+			r.expectServing(map[string]int{"v2": 4})
 			c.expect(r, "v1", "v2")
 		})
 	})
-	t.Run("scaled while it waits", func(t *testing.T) {
-		blueGreen(t, clusterpb.UpdateConfig_PROMOTE_MANUAL, func(r *rollout, c *colours) {
+	t.Run("scaled while awaiting promotion", func(t *testing.T) {
+		blueGreen(t, clusterpb.UpdateConfig_PROMOTE_MANUAL, func(r *rollout, c *routedImages) {
 			r.update()
-			r.reach(atCanary)
+			r.awaitState(atCanary)
 			scale(r.ctx, t, r.Cluster, "web", 6)
 			r.Eventually("six canary tasks", func() bool { return r.images()["v2"] == 6 && r.state() == atCanary })
 			r.control(controlpb.ControlRolloutRequest_ACTION_PROMOTE)
-			r.reach(completed)
-			r.serve(map[string]int{"v2": 6})
+			r.awaitState(completed)
+			r.expectServing(map[string]int{"v2": 6})
 			c.expect(r, "v1", "v2")
 		})
 	})
 	t.Run("overtaken", func(t *testing.T) {
-		blueGreen(t, clusterpb.UpdateConfig_PROMOTE_MANUAL, func(r *rollout, c *colours) {
-			r.Script("v3", slow())
+		blueGreen(t, clusterpb.UpdateConfig_PROMOTE_MANUAL, func(r *rollout, c *routedImages) {
+			r.Script("v3", slowImage())
 			r.update()
-			r.reach(atCanary)
+			r.awaitState(atCanary)
 			r.UpdateService("web", func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "v3" })
 			r.Eventually("the next canaries", func() bool { return r.images()["v3"] == 4 && r.state() == atCanary })
 			r.control(controlpb.ControlRolloutRequest_ACTION_PROMOTE)
-			r.reach(completed)
-			r.serve(map[string]int{"v3": 4})
+			r.awaitState(completed)
+			r.expectServing(map[string]int{"v3": 4})
 			c.expect(r, "v1", "v3")
 		})
 	})
@@ -179,22 +179,22 @@ func TestBlueGreen(t *testing.T) {
 
 // TestBlueGreenThatFails checks that a failed update never moves traffic.
 func TestBlueGreenThatFails(t *testing.T) {
-	late := slow()
+	late := slowImage()
 	late.ExitAfter, late.Exit = 5*time.Minute, exit(1)
 	for name, b := range map[string]func(r *rollout){
-		"crashes":                func(r *rollout) { r.Script("v2", crashes()) },
-		"never healthy":          func(r *rollout) { r.Script("v2", neverHealthy()) },
-		"never ready":            func(r *rollout) { r.Script("v2", neverReady()) },
-		"fails while it waits":   func(r *rollout) { r.Script("v2", late) },
-		"one node cannot run it": func(r *rollout) { r.Nodes["w1"].Runtime.Script("v2", crashes()) },
+		"crashes":                        func(r *rollout) { r.Script("v2", crashes()) },
+		"never healthy":                  func(r *rollout) { r.Script("v2", neverHealthy()) },
+		"never ready":                    func(r *rollout) { r.Script("v2", neverReady()) },
+		"fails while awaiting promotion": func(r *rollout) { r.Script("v2", late) },
+		"one node cannot run it":         func(r *rollout) { r.Nodes["w1"].Runtime.Script("v2", crashes()) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			blueGreen(t, clusterpb.UpdateConfig_PROMOTE_MANUAL, func(r *rollout, c *colours) {
+			blueGreen(t, clusterpb.UpdateConfig_PROMOTE_MANUAL, func(r *rollout, c *routedImages) {
 				b(r)
 				before := ids(r.Serving("web"))
 				r.update()
-				r.reach(rollbackCompleted)
-				r.serve(map[string]int{"v1": 4})
+				r.awaitState(rollbackCompleted)
+				r.expectServing(map[string]int{"v1": 4})
 				if !contains(ids(r.Serving("web")), before...) {
 					t.Error("old tasks were replaced")
 				}
@@ -208,7 +208,7 @@ func TestBlueGreenThatFails(t *testing.T) {
 func TestBlueGreenSurvivesKillingTheLeader(t *testing.T) {
 	for _, seed := range seeds(t, 3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			blueGreen(t, clusterpb.UpdateConfig_PROMOTE_AUTO, func(r *rollout, c *colours) {
+			blueGreen(t, clusterpb.UpdateConfig_PROMOTE_AUTO, func(r *rollout, c *routedImages) {
 				r.update()
 				random := random(seed, 1)
 				for range 4 {
@@ -217,8 +217,8 @@ func TestBlueGreenSurvivesKillingTheLeader(t *testing.T) {
 					time.Sleep(time.Second)
 					r.Restart(leader)
 				}
-				r.reach(completed)
-				r.serve(map[string]int{"v2": 4})
+				r.awaitState(completed)
+				r.expectServing(map[string]int{"v2": 4})
 				c.expect(r, "v1", "v2")
 			})
 		})
@@ -228,12 +228,12 @@ func TestBlueGreenSurvivesKillingTheLeader(t *testing.T) {
 // TestCanariesShareTheTraffic uses fewer canaries than replicas.
 func TestCanariesShareTheTraffic(t *testing.T) {
 	cfg := &clusterpb.UpdateConfig{Canary: 1, Monitor: seconds(2), Parallelism: proto.Uint32(0)}
-	roll(t, 4, cfg, func(r *rollout) {
-		c, stop := watchColours(r)
+	withRollout(t, 4, cfg, func(r *rollout) {
+		c, stop := watchRoutedImages(r)
 		defer stop()
 		r.update()
-		r.reach(atCanary)
+		r.awaitState(atCanary)
 		time.Sleep(time.Minute)
 		c.expect(r, "v1", "v1+v2")
-	}, published(8111))
+	}, withPublishedPort(8111))
 }

@@ -68,9 +68,9 @@ func TestCertificatesAreRenewedByAnyManager(t *testing.T) {
 	})
 }
 
-// TestStrangersAreGivenLittle checks that large messages from a client without a certificate are
+// TestUnauthenticatedMessageSizeIsLimited checks that large messages from a client without a certificate are
 // not buffered.
-func TestStrangersAreGivenLittle(t *testing.T) {
+func TestUnauthenticatedMessageSizeIsLimited(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		conn, err := c.Nodes["i1"].Connect(c.Others(c.Leader())[0], nil)
 		if err != nil {

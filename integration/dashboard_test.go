@@ -189,13 +189,13 @@ func TestDashboardPages(t *testing.T) {
 		runOnM1(ctx, c, "service update -d --env-add KEY=s3cret stuck")
 		viewer.expect("GET /services/stuck/events", 200, "service stuck update", "!s3cret")
 
-		admin.header.Del("X-Csrf-Token") // a cookie that has leaked
+		admin.header.Del("X-Csrf-Token") // simulate a leaked cookie, without the CSRF token
 		admin.expect("GET /services/web/spec", 200, "KEY=…", "!s3cret")
 		admin.expect("GET /services/web/update?options=--env-add+A=1", 200, "!s3cret|replace")
 	})
 }
 
-func TestDashboardActsAndFollows(t *testing.T) {
+func TestDashboardActionsAndLiveUpdates(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.Config{Managers: 2, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
 		admin := visit(c, session.Admin)

@@ -76,7 +76,7 @@ func grantRead(ctx context.Context, c *cluster.Cluster, n *cluster.Node) {
 }
 
 // Each manager fails in turn, including the leader and the manager that the worker uses.
-func TestEngineAPIOutlivesManagers(t *testing.T) {
+func TestEngineAPISurvivesManagerFailures(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t, w1 := c.T(), c.Nodes["w1"]
 		grantRead(ctx, c, w1)
@@ -153,7 +153,7 @@ func TestLogsAndStatsAreFollowed(t *testing.T) {
 }
 
 // The managers enforce the limits on a worker with read access, regardless of its daemon.
-func TestReadAccessGivesNothingElse(t *testing.T) {
+func TestWorkerReadAccessIsLimited(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 2, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t, w1 := c.T(), c.Nodes["w1"]
 		login := credential.Login{Username: "me", Password: "secret"}.Header()
@@ -165,7 +165,7 @@ func TestReadAccessGivesNothingElse(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		methods(func(name string, rule call.Rule) {
+		forEachMethod(func(name string, rule call.Rule) {
 			if rule.Callers&call.Worker != 0 || !rule.Leader && !rule.Target {
 				return
 			}
@@ -222,7 +222,7 @@ func tlsFiles(t *testing.T, clientCA []byte) dockerapi.TLS {
 	}
 }
 
-func TestEngineAPIOverTLSNamesItsCaller(t *testing.T) {
+func TestEngineAPIOverTLSIdentifiesCaller(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t, m1 := c.T(), c.Nodes["m1"]
 		port, err := cluster.NetworkOf(m1).Listen(":2376")
@@ -242,7 +242,7 @@ func TestEngineAPIOverTLSNamesItsCaller(t *testing.T) {
 		go func() { ended <- server.Run(serving) }()
 		defer func() {
 			stop()
-			time.Sleep(time.Second) // for requests in flight on closed connections
+			time.Sleep(time.Second) // wait for requests in flight on closed connections
 			if err := <-ended; err != nil {
 				t.Error(err)
 			}
@@ -310,7 +310,7 @@ func TestEngineAPIOverTLSNamesItsCaller(t *testing.T) {
 		if err := os.WriteFile(server.TLS.ClientCA, strangerPEM, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		synctest.Wait() // for the connection to be idle
+		synctest.Wait() // wait until the connection is idle
 		if status := removeWorker(alice); status != http.StatusForbidden {
 			t.Errorf("request on an open connection after its CA was untrusted: status %d, want 403", status)
 		}

@@ -13,8 +13,8 @@ import (
 	"unicode/utf8"
 )
 
-// vague lists package names that do not describe their contents.
-const vague = "util utils common helper helpers misc base impl data info obj types shared lib"
+// vagueNames lists package names that do not describe their contents.
+const vagueNames = "util utils common helper helpers misc base impl data info obj types shared lib"
 
 // TestPackageDocs checks that every package has exactly one package comment, which starts in the
 // conventional way.
@@ -42,7 +42,7 @@ func TestPackageDocs(t *testing.T) {
 func TestPackageNames(t *testing.T) {
 	for _, pkg := range load(t) {
 		for _, name := range []string{pkg.Name, path.Base(pkg.Dir)} {
-			if slices.Contains(strings.Fields(vague), name) {
+			if slices.Contains(strings.Fields(vagueNames), name) {
 				t.Errorf("%s: the name %q is too vague", pkg.Dir, name)
 			}
 		}
@@ -54,8 +54,8 @@ const maxWidth = 120
 
 var link = regexp.MustCompile(`\]\(([^):#]+)(?:#[^)]*)?\)`)
 
-// TestPages checks that text is wrapped and that links within the repository resolve.
-func TestPages(t *testing.T) {
+// TestMarkdownWrappingAndLinks checks that text is wrapped and that links within the repository resolve.
+func TestMarkdownWrappingAndLinks(t *testing.T) {
 	for name, text := range pages(t) {
 		example := false
 		for i, line := range strings.Split(text, "\n") {
@@ -78,14 +78,14 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// room matches a link from a function or type name to its file.
-var room = regexp.MustCompile("\\[`(\\w+)`\\]\\(([^)]+\\.go)\\)")
+// declarationLink matches a link from a function or type name to its file.
+var declarationLink = regexp.MustCompile("\\[`(\\w+)`\\]\\(([^)]+\\.go)\\)")
 
-// TestRooms checks that a linked function or type is declared in the linked file. TestPages checks
-// that the file exists.
-func TestRooms(t *testing.T) {
+// TestLinkedDeclarationsExist checks that a linked function or type is declared in the linked file.
+// TestMarkdownWrappingAndLinks checks that the file exists.
+func TestLinkedDeclarationsExist(t *testing.T) {
 	for name, text := range pages(t) {
-		for _, m := range room.FindAllStringSubmatch(text, -1) {
+		for _, m := range declarationLink.FindAllStringSubmatch(text, -1) {
 			code, err := os.ReadFile(filepath.Join("..", filepath.Dir(name), m[2]))
 			if err != nil {
 				continue
@@ -98,7 +98,7 @@ func TestRooms(t *testing.T) {
 	}
 }
 
-// maxShared is the maximum number of shared files that adding an object may touch.
+// maxShared is the maximum number of shared files that must be edited to add an object type.
 const maxShared = 6
 
 var (
@@ -107,9 +107,9 @@ var (
 	shared = regexp.MustCompile("`([^`]+/[^`]+)`")
 )
 
-// TestRecipe checks that the steps in CONTRIBUTING.md for adding an object type are few and name
-// existing files.
-func TestRecipe(t *testing.T) {
+// TestStepsForAddingAnObjectType checks that the steps in CONTRIBUTING.md for adding an object type
+// are few and name existing files.
+func TestStepsForAddingAnObjectType(t *testing.T) {
 	list := recipe.FindStringSubmatch(pages(t)["CONTRIBUTING.md"])
 	if list == nil {
 		t.Fatal("CONTRIBUTING.md does not list the steps for adding an object type")

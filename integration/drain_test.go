@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// published publishes a service on a port.
-func published(port uint32) func(*clusterpb.ServiceSpec) {
+// withPublishedPort returns an edit that publishes a service on a port.
+func withPublishedPort(port uint32) func(*clusterpb.ServiceSpec) {
 	return func(s *clusterpb.ServiceSpec) {
 		s.Ports = []*clusterpb.Port{{
 			Protocol: clusterpb.Port_PROTOCOL_TCP, Target: 80, Published: port, Mode: clusterpb.Port_MODE_INGRESS,
@@ -65,9 +65,9 @@ func (s *signals) signalled(_ *cluster.Node, t *clusterpb.Task) {
 	}
 }
 
-// TestStopSignalComesAfterTheMesh checks that no node routes to a task when it gets the stop
+// TestTaskLeavesMeshBeforeStopSignal checks that no node routes to a task when it gets the stop
 // signal, for every stop reason and despite slow kernels.
-func TestStopSignalComesAfterTheMesh(t *testing.T) {
+func TestTaskLeavesMeshBeforeStopSignal(t *testing.T) {
 	reasons := map[string]func(ctx context.Context, t *testing.T, c *cluster.Cluster){
 		"scaled down": func(ctx context.Context, t *testing.T, c *cluster.Cluster) {
 			t.Helper()
@@ -84,7 +84,7 @@ func TestStopSignalComesAfterTheMesh(t *testing.T) {
 		},
 		"node drained": func(ctx context.Context, t *testing.T, c *cluster.Cluster) {
 			t.Helper()
-			availability(ctx, t, c, "w1", clusterpb.NodeSpec_AVAILABILITY_DRAIN)
+			setAvailability(ctx, t, c, "w1", clusterpb.NodeSpec_AVAILABILITY_DRAIN)
 		},
 		"preempted": func(_ context.Context, _ *testing.T, c *cluster.Cluster) {
 			c.CreateService("urgent", 1, reserveCores(nodeCores), func(s *clusterpb.ServiceSpec) { s.Priority = 1 })
@@ -107,7 +107,7 @@ func TestStopSignalComesAfterTheMesh(t *testing.T) {
 	for name, do := range reasons {
 		t.Run(name, func(t *testing.T) {
 			cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(ctx context.Context, c *cluster.Cluster) {
-				c.CreateService("web", 6, published(8111), reserveCores(1))
+				c.CreateService("web", 6, withPublishedPort(8111), reserveCores(1))
 				c.Eventually("six tasks", func() bool { return len(c.Serving("web")) == 6 })
 				time.Sleep(10 * time.Second)
 				delay := 20 * time.Millisecond
@@ -131,10 +131,10 @@ func TestStopSignalComesAfterTheMesh(t *testing.T) {
 	}
 }
 
-// TestHungNodeIsNotWaitedForLong checks the five-second limit in worker/DESIGN.md.
-func TestHungNodeIsNotWaitedForLong(t *testing.T) {
+// TestWaitForHungNodeIsLimited checks the five-second limit in worker/DESIGN.md.
+func TestWaitForHungNodeIsLimited(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(ctx context.Context, c *cluster.Cluster) {
-		c.CreateService("web", 3, published(8111))
+		c.CreateService("web", 3, withPublishedPort(8111))
 		c.Eventually("three tasks", func() bool { return len(c.Serving("web")) == 3 })
 		time.Sleep(10 * time.Second)
 		signals := watchSignals(c)
@@ -159,15 +159,15 @@ func TestHungNodeIsNotWaitedForLong(t *testing.T) {
 	})
 }
 
-// TestDeadNodeHoldsNobodyUp checks that a dead node delays a stop by no more than its lease.
-func TestDeadNodeHoldsNobodyUp(t *testing.T) {
+// TestDeadNodeDelaysStopByAtMostItsLease checks that a dead node delays a stop by no more than its lease.
+func TestDeadNodeDelaysStopByAtMostItsLease(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(ctx context.Context, c *cluster.Cluster) {
-		c.CreateService("web", 2, published(8111))
+		c.CreateService("web", 2, withPublishedPort(8111))
 		c.Eventually("two tasks", func() bool { return len(c.Serving("web")) == 2 })
 		time.Sleep(10 * time.Second)
 		var idle *cluster.Node
 		for _, n := range c.Nodes {
-			if n.Name[0] == 'w' && len(running(c, "web", n)) == 0 {
+			if n.Name[0] == 'w' && len(servingTaskIDs(c, "web", n)) == 0 {
 				idle = n
 			}
 		}
@@ -186,7 +186,7 @@ func TestDeadNodeHoldsNobodyUp(t *testing.T) {
 // TestConnectionsDrain checks that established connections get a limited time to finish.
 func TestConnectionsDrain(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
-		c.CreateService("web", 2, published(8111))
+		c.CreateService("web", 2, withPublishedPort(8111))
 		c.Eventually("two tasks", func() bool { return len(c.Serving("web")) == 2 })
 		for _, n := range c.Nodes {
 			for _, s := range c.Serving("web") {
@@ -208,8 +208,8 @@ func TestConnectionsDrain(t *testing.T) {
 	})
 }
 
-// availability sets a node's availability.
-func availability(ctx context.Context, t *testing.T, c *cluster.Cluster, node string, a clusterpb.NodeSpec_Availability) {
+// setAvailability sets a node's availability.
+func setAvailability(ctx context.Context, t *testing.T, c *cluster.Cluster, node string, a clusterpb.NodeSpec_Availability) {
 	t.Helper()
 	_, err := controlpb.NewNodeServiceClient(c.Control()).UpdateNode(ctx, &controlpb.UpdateNodeRequest{Node: node, Spec: &clusterpb.NodeSpec{Availability: a}})
 	if err != nil {
@@ -221,12 +221,12 @@ func availability(ctx context.Context, t *testing.T, c *cluster.Cluster, node st
 // node's first, before it is stopped and replaced.
 func TestUnhealthyTaskLeavesTheMesh(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(_ context.Context, c *cluster.Cluster) {
-		b := slow()
+		b := slowImage()
 		b.Health = &clusterpb.HealthCheck{Test: []string{"CMD", "true"}, Interval: seconds(1), Retries: 1}
 		b.UnhealthyAfter = 20500 * time.Millisecond
 		b.StopDelay = 5 * time.Second
 		c.Script("v1", b)
-		c.CreateService("web", 1, published(8111))
+		c.CreateService("web", 1, withPublishedPort(8111))
 		c.Eventually("a task", func() bool { return len(c.Serving("web")) == 1 })
 		first := c.Serving("web")[0]
 		addr, home := netip.MustParseAddr(network.Answering(first.GetAttachments())[0]), c.Node(first.GetNodeId())

@@ -28,9 +28,9 @@ func pastEvents(ctx context.Context, t *testing.T, n *cluster.Node, format strin
 	return out.Out
 }
 
-// TestEventsOutliveLeaders checks that watchers on every manager see each event once and in order
+// TestEventsSurviveLeaderFailures checks that watchers on every manager see each event once and in order
 // while leaders are partitioned and crash. The events must survive a crash of all managers.
-func TestEventsOutliveLeaders(t *testing.T) {
+func TestEventsSurviveLeaderFailures(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 0)
 		after := strconv.FormatUint(c.Service("web").GetVersion(), 10)
@@ -95,8 +95,8 @@ func TestEventsOutliveLeaders(t *testing.T) {
 	})
 }
 
-// TestNodeReportsOnlyItsOwnTasks checks that a node can report events only for its own tasks: once,
-// under its own or a user's name, and rate-limited.
+// TestNodeReportsOnlyItsOwnTasks checks that a node can report events only for its own tasks. Each
+// event is recorded once, under the node's or a user's name, and reports are rate-limited.
 func TestNodeReportsOnlyItsOwnTasks(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		svc := c.CreateService("web", 2)
@@ -143,7 +143,7 @@ func TestWaitForATaskThatNeverStarts(t *testing.T) {
 		c.Eventually("a task", func() bool { return len(c.Tasks("web")) == 1 })
 		waited := make(chan cluster.Output)
 		go func() { waited <- m.Muster(ctx, "wait", "web.1") }()
-		time.Sleep(time.Second) // on the fake clock: until the command waits
+		time.Sleep(time.Second) // let the command start waiting
 		scale(ctx, t, c, "web", 0)
 		if out := <-waited; out.Status != 1 || out.Out != "" || !strings.Contains(out.Err, "stopped without an exit code") {
 			t.Errorf("wait: %+v", out)

@@ -11,16 +11,16 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// onEachNode makes a service global.
-func onEachNode(s *clusterpb.ServiceSpec) {
+// asGlobal makes a service global.
+func asGlobal(s *clusterpb.ServiceSpec) {
 	s.Mode = &clusterpb.ServiceSpec_Global{Global: new(clusterpb.GlobalMode)}
 }
 
-// TestGlobalServiceFollowsTheNodes runs across leader changes. A new node gets its task
-// immediately, a partitioned node keeps its task, and an emptied node gets a new one.
-func TestGlobalServiceFollowsTheNodes(t *testing.T) {
+// TestGlobalServiceTracksNodeChanges runs across leader changes. A new node gets its task
+// immediately, a partitioned node keeps its task, and a rebooted or reactivated node gets a new one.
+func TestGlobalServiceTracksNodeChanges(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
-		c.CreateService("agent", 0, onEachNode)
+		c.CreateService("agent", 0, asGlobal)
 		on := func(node string) (id string) {
 			for _, task := range c.Serving("agent") {
 				if task.GetNodeId() == c.Nodes[node].ID {
@@ -55,11 +55,11 @@ func TestGlobalServiceFollowsTheNodes(t *testing.T) {
 		c.PowerOff(c.Nodes["w2"])
 		time.Sleep(10 * time.Second)
 		c.Restart(c.Nodes["w2"])
-		availability(ctx, t, c, "w3", clusterpb.NodeSpec_AVAILABILITY_DRAIN)
+		setAvailability(ctx, t, c, "w3", clusterpb.NodeSpec_AVAILABILITY_DRAIN)
 		c.Eventually("w3 to be empty and w2 to run a task", func() bool { return len(c.Nodes["w3"].Runtime.Running()) == 0 && on("w2") != "" })
 		c.UpdateService("agent", func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "v2" })
 		c.Crash(c.Leader())
-		availability(ctx, t, c, "w3", clusterpb.NodeSpec_AVAILABILITY_ACTIVE)
+		setAvailability(ctx, t, c, "w3", clusterpb.NodeSpec_AVAILABILITY_ACTIVE)
 		c.Eventually("v2 on all nodes", func() bool {
 			n := 0
 			for _, task := range c.Serving("agent") {

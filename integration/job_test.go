@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// aJob makes a service a replicated job.
-func aJob(completions, concurrent uint32) func(*clusterpb.ServiceSpec) {
+// asJob makes a service a replicated job.
+func asJob(completions, concurrent uint32) func(*clusterpb.ServiceSpec) {
 	return func(s *clusterpb.ServiceSpec) {
 		s.Mode = &clusterpb.ServiceSpec_ReplicatedJob{ReplicatedJob: &clusterpb.ReplicatedJobMode{Completions: completions, MaxConcurrent: concurrent}}
 	}
@@ -37,7 +37,7 @@ func completedSlots(s *state.State, svc *clusterpb.Service) map[uint32]bool {
 func TestJobSurvivesLosingLeaders(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(_ context.Context, c *cluster.Cluster) {
 		c.Script("import", executortest.Behaviour{ExitAfter: 4 * time.Second})
-		svc := c.CreateService("import", 0, aJob(12, 3), func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "import" })
+		svc := c.CreateService("import", 0, asJob(12, 3), func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "import" })
 		for range 5 {
 			time.Sleep(2 * time.Second)
 			leader := c.Leader()
@@ -47,7 +47,7 @@ func TestJobSurvivesLosingLeaders(t *testing.T) {
 		}
 		c.Eventually("all slots to complete", func() bool { return len(completedSlots(c.State(), svc)) == 12 })
 		time.Sleep(time.Minute)
-		if n := started(c); n != 12 {
+		if n := containerStarts(c); n != 12 {
 			t.Errorf("%d tasks were started for 12 completions", n)
 		}
 		most := 0

@@ -29,7 +29,7 @@ var layers = map[string]string{
 	"internal":   "",
 }
 
-// forbidden lists imports that the layers would allow. Each rule has a reason.
+// forbidden lists imports that are not allowed even though layers permits them. Each rule has a reason.
 var forbidden = []struct{ from, imports, reason string }{
 	{"ingress", "proto", "the data plane receives its desired state in its own types"},
 	{"dispatcher/agent", "raftstore dispatcher/plan", "a worker has no replicated state"},

@@ -47,8 +47,8 @@ func TestServiceSurvivesLosingTheLeader(t *testing.T) {
 	})
 }
 
-// TestEveryManagerTakesCommands checks that followers forward commands to the leader.
-func TestEveryManagerTakesCommands(t *testing.T) {
+// TestFollowersForwardCommands checks that followers forward commands to the leader.
+func TestFollowersForwardCommands(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)
 		for i, n := range append(c.Others(c.Leader()), c.Leader()) {
@@ -68,7 +68,7 @@ func TestMajorityLost(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 4)
 		c.Eventually("four tasks", func() bool { return len(c.Serving("web")) == 4 })
-		starts := started(c)
+		starts := containerStarts(c)
 		leader := c.Leader()
 		others := c.Others(leader)
 		for _, n := range others {
@@ -86,15 +86,15 @@ func TestMajorityLost(t *testing.T) {
 		scale(ctx, t, c, "web", 5)
 		c.Eventually("five tasks", func() bool { return len(c.Serving("web")) == 5 })
 		time.Sleep(time.Minute)
-		if got := started(c); got != starts+1 {
+		if got := containerStarts(c); got != starts+1 {
 			t.Errorf("%d containers were started, want one more than %d", got, starts)
 		}
 	})
 }
 
-// TestCallHandedOnToALeaderThatFallsSilent checks that the forwarding manager cancels the call as
+// TestForwardedCallIsCanceledOnLeaderChange checks that the forwarding manager cancels the call as
 // soon as there is a new leader, so that the client can retry.
-func TestCallHandedOnToALeaderThatFallsSilent(t *testing.T) {
+func TestForwardedCallIsCanceledOnLeaderChange(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)
 		leader := c.Leader()

@@ -13,9 +13,9 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// keepsItsTasks runs two tasks on every node, calls fault, and checks that no node was
+// checkTasksSurvive runs two tasks on every node, calls fault, and checks that no node was
 // declared down and no task was replaced.
-func keepsItsTasks(t *testing.T, cfg cluster.Config, fault func(*cluster.Cluster)) {
+func checkTasksSurvive(t *testing.T, cfg cluster.Config, fault func(*cluster.Cluster)) {
 	t.Helper()
 	cfg.Mixed, cfg.Faults = true, true
 	cluster.Run(t, cfg, func(_ context.Context, c *cluster.Cluster) {
@@ -39,18 +39,18 @@ func keepsItsTasks(t *testing.T, cfg cluster.Config, fault func(*cluster.Cluster
 	})
 }
 
-func TestStarvedLeaderReplacesNothing(t *testing.T) {
+func TestCPUStarvedLeaderReplacesNoTasks(t *testing.T) {
 	for name, tt := range map[string]struct {
 		workers            int
 		timeslice, starved time.Duration
 	}{
-		"the only node":                 {0, 4 * time.Second, 40 * time.Second},
-		"the only manager":              {2, 4 * time.Second, 40 * time.Second},
-		"handshakes take too long":      {2, 3500 * time.Millisecond, 2 * time.Minute},
-		"suspended for a little longer": {2, 9 * time.Second, 9 * time.Second},
+		"the only node":              {0, 4 * time.Second, 40 * time.Second},
+		"the only manager":           {2, 4 * time.Second, 40 * time.Second},
+		"handshakes take too long":   {2, 3500 * time.Millisecond, 2 * time.Minute},
+		"suspended for nine seconds": {2, 9 * time.Second, 9 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			keepsItsTasks(t, cluster.Config{Managers: 1, Workers: tt.workers, KeepLogs: true}, func(c *cluster.Cluster) {
+			checkTasksSurvive(t, cluster.Config{Managers: 1, Workers: tt.workers, KeepLogs: true}, func(c *cluster.Cluster) {
 				m1 := c.Nodes["m1"]
 				m1.Faults.Set(func(f *cluster.Condition) { f.Timeslice = tt.timeslice })
 				time.Sleep(tt.starved)
@@ -65,9 +65,9 @@ func TestStarvedLeaderReplacesNothing(t *testing.T) {
 	}
 }
 
-// TestStarvedLeaderStillFindsADeadNode checks that a starved leader detects a dead node once it has
+// TestCPUStarvedLeaderStillDetectsDeadNode checks that a starved leader detects a dead node once it has
 // recovered.
-func TestStarvedLeaderStillFindsADeadNode(t *testing.T) {
+func TestCPUStarvedLeaderStillDetectsDeadNode(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Faults: true}, func(_ context.Context, c *cluster.Cluster) {
 		m1, w1 := c.Nodes["m1"], c.Nodes["w1"]
 		m1.Faults.Set(func(f *cluster.Condition) { f.Timeslice = 4 * time.Second })
@@ -81,9 +81,9 @@ func TestStarvedLeaderStillFindsADeadNode(t *testing.T) {
 	})
 }
 
-// TestPlannedStopMovesNothing checks that a graceful stop moves no tasks, even if the daemon has no
+// TestGracefulStopMovesNoTasks checks that a graceful stop moves no tasks, even if the daemon has no
 // session at the time.
-func TestPlannedStopMovesNothing(t *testing.T) {
+func TestGracefulStopMovesNoTasks(t *testing.T) {
 	const away = 20 * time.Second
 	restart := func(c *cluster.Cluster, nodes ...*cluster.Node) {
 		for _, n := range nodes {
@@ -145,7 +145,7 @@ func TestPlannedStopMovesNothing(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			keepsItsTasks(t, cluster.Config{Managers: 3, Workers: 1}, func(c *cluster.Cluster) {
+			checkTasksSurvive(t, cluster.Config{Managers: 3, Workers: 1}, func(c *cluster.Cluster) {
 				stopped := stop(c)
 				time.Sleep(away)
 				c.Restart(stopped)

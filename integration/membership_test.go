@@ -28,12 +28,12 @@ const (
 	ready = clusterpb.NodeStatus_STATE_READY
 )
 
-// byWorker and byManager return join requests with the cluster's tokens.
-func byWorker(c *cluster.Cluster) *nodepb.JoinClusterRequest {
+// workerJoinRequest and managerJoinRequest return join requests with the cluster's tokens.
+func workerJoinRequest(c *cluster.Cluster) *nodepb.JoinClusterRequest {
 	return &nodepb.JoinClusterRequest{Token: c.Tokens.Worker}
 }
 
-func byManager(c *cluster.Cluster) *nodepb.JoinClusterRequest {
+func managerJoinRequest(c *cluster.Cluster) *nodepb.JoinClusterRequest {
 	return &nodepb.JoinClusterRequest{Token: c.Tokens.Manager, Availability: drain}
 }
 
@@ -60,14 +60,14 @@ func TestJoinAsWorker(t *testing.T) {
 			t.Fatalf("%d tasks are running although no node is eligible, want 0", got)
 		}
 		n := c.Nodes["i1"]
-		if err := n.Join(ctx, byWorker(c)); err != nil {
+		if err := n.Join(ctx, workerJoinRequest(c)); err != nil {
 			t.Fatal(err)
 		}
 		if known, _ := c.State().Node(n.ID); known.GetRole() != clusterpb.NodeRole_NODE_ROLE_WORKER || known.GetStatus().GetState() != ready {
 			t.Errorf("the node joined as %v, want a ready worker", known)
 		}
-		c.Eventually("a task on the new node", func() bool { return len(running(c, "web", n)) == 1 })
-		if err := n.Join(ctx, byWorker(c)); !errdefs.IsFailedPrecondition(err) {
+		c.Eventually("a task on the new node", func() bool { return len(servingTaskIDs(c, "web", n)) == 1 })
+		if err := n.Join(ctx, workerJoinRequest(c)); !errdefs.IsFailedPrecondition(err) {
 			t.Errorf("second join: %v, want failed precondition", err)
 		}
 		// It is still a member after a restart.
@@ -86,7 +86,7 @@ func TestJoinAsManager(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)
 		for _, name := range []string{"i1", "i2"} {
-			if err := c.Nodes[name].Join(ctx, byManager(c)); err != nil {
+			if err := c.Nodes[name].Join(ctx, managerJoinRequest(c)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -125,11 +125,11 @@ func TestJoinRefused(t *testing.T) {
 			is      func(error) bool
 			says    string
 		}{
-			"wrong secret":      {&nodepb.JoinClusterRequest{Token: wrong}, errdefs.IsPermissionDenied, "token"},
-			"other cluster":     {&nodepb.JoinClusterRequest{Token: theirs.Worker}, errdefs.IsPermissionDenied, "a different cluster"},
-			"no token":          {&nodepb.JoinClusterRequest{Token: "secret"}, errdefs.IsInvalidArgument, "token"},
-			"nobody there":      {&nodepb.JoinClusterRequest{Token: ours.Worker, RemoteAddr: "192.0.2.99"}, errdefs.IsUnavailable, "cannot reach a manager"},
-			"address of no-one": {&nodepb.JoinClusterRequest{Token: ours.Worker, AdvertiseAddr: "203.0.113.1"}, errdefs.IsInvalidArgument, "is not assigned to an interface"},
+			"wrong secret":                      {&nodepb.JoinClusterRequest{Token: wrong}, errdefs.IsPermissionDenied, "token"},
+			"other cluster":                     {&nodepb.JoinClusterRequest{Token: theirs.Worker}, errdefs.IsPermissionDenied, "a different cluster"},
+			"malformed token":                   {&nodepb.JoinClusterRequest{Token: "secret"}, errdefs.IsInvalidArgument, "token"},
+			"no manager at the address":         {&nodepb.JoinClusterRequest{Token: ours.Worker, RemoteAddr: "192.0.2.99"}, errdefs.IsUnavailable, "cannot reach a manager"},
+			"advertise address not on the host": {&nodepb.JoinClusterRequest{Token: ours.Worker, AdvertiseAddr: "203.0.113.1"}, errdefs.IsInvalidArgument, "is not assigned to an interface"},
 		}
 		for name, tt := range tests {
 			if err := n.Join(ctx, tt.request); !tt.is(err) || !strings.Contains(err.Error(), tt.says) {
@@ -155,8 +155,8 @@ func nodesOf(c *cluster.Cluster) (list []string) {
 	return list
 }
 
-// methods calls f with the full name of every method that has a rule.
-func methods(f func(name string, rule call.Rule)) {
+// forEachMethod calls f with the full name of every method that has a rule.
+func forEachMethod(f func(name string, rule call.Rule)) {
 	protoregistry.GlobalFiles.RangeFiles(func(file protoreflect.FileDescriptor) bool {
 		for i := range file.Services().Len() {
 			service := file.Services().Get(i)
@@ -173,12 +173,12 @@ func methods(f func(name string, rule call.Rule)) {
 
 // invoke calls any method with an empty message.
 func invoke(ctx context.Context, conn *grpc.ClientConn, method string) error {
-	return ask(ctx, conn, method, &emptypb.Empty{})
+	return callMethod(ctx, conn, method, &emptypb.Empty{})
 }
 
-// TestEveryMethodKeepsItsCallers calls every method on the control ports of a leader, a follower
+// TestEveryMethodRestrictsItsCallers calls every method on the control ports of a leader, a follower
 // and a worker.
-func TestEveryMethodKeepsItsCallers(t *testing.T) {
+func TestEveryMethodRestrictsItsCallers(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		w1 := c.Nodes["w1"]
 		own, err := w1.Credentials()
@@ -194,7 +194,7 @@ func TestEveryMethodKeepsItsCallers(t *testing.T) {
 					t.Fatal(err)
 				}
 				asked := 0
-				methods(func(name string, rule call.Rule) {
+				forEachMethod(func(name string, rule call.Rule) {
 					if rule.Callers&kind != 0 {
 						return
 					}
@@ -240,9 +240,9 @@ func TestRemovedNodeIsRefused(t *testing.T) {
 		if _, err := controlpb.NewNodeServiceClient(c.Control()).RemoveNode(ctx, &controlpb.RemoveNodeRequest{Node: "w1", Force: true}); err != nil {
 			t.Fatal(err)
 		}
-		c.Eventually("both tasks on the other node", func() bool { return len(running(c, "web", c.Nodes["w2"])) == 2 })
+		c.Eventually("both tasks on the other node", func() bool { return len(servingTaskIDs(c, "web", c.Nodes["w2"])) == 2 })
 		for i, m := range c.Managers() {
-			methods(func(name string, _ call.Rule) {
+			forEachMethod(func(name string, _ call.Rule) {
 				if err := invoke(ctx, open[i], name); !errdefs.IsPermissionDenied(err) {
 					t.Errorf("%s on %s: %v", name, m.Name, err)
 				}
@@ -266,7 +266,7 @@ func TestRemovedNodeIsRefused(t *testing.T) {
 		if left := w1.Runtime.Running(); len(left) != 0 {
 			t.Errorf("tasks %v are still running on a node that has left", left)
 		}
-		if err := w1.Join(ctx, byWorker(c)); err != nil || w1.ID == old {
+		if err := w1.Join(ctx, workerJoinRequest(c)); err != nil || w1.ID == old {
 			t.Errorf("rejoined with ID %s, want an ID other than %s: %v", w1.ID, old, err)
 		}
 	})
@@ -275,7 +275,7 @@ func TestRemovedNodeIsRefused(t *testing.T) {
 // TestWorkerLeaves checks that a leaving worker's tasks are moved first.
 func TestWorkerLeaves(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(ctx context.Context, c *cluster.Cluster) {
-		six(c)
+		runSixReplicas(c)
 		w1 := c.Nodes["w1"]
 		id, least := w1.ID, 6
 		done := make(chan error, 1)
@@ -303,7 +303,7 @@ func TestWorkerLeaves(t *testing.T) {
 		if err != nil || status.GetState() != nodepb.GetStatusResponse_STATE_INACTIVE {
 			t.Errorf("node status after a restart = %v, %v; want inactive", status, err)
 		}
-		if err := w1.Join(ctx, byWorker(c)); err != nil {
+		if err := w1.Join(ctx, workerJoinRequest(c)); err != nil {
 			t.Errorf("join again: %v", err)
 		}
 	})
@@ -336,9 +336,9 @@ func TestManagersLeave(t *testing.T) {
 	})
 }
 
-// TestManagerThatHasToStay checks that with one of three managers down, no other may leave. A
+// TestManagerNeededForQuorumCannotLeave checks that with one of three managers down, no other may leave. A
 // manager whose leave is rejected keeps its tasks and leadership.
-func TestManagerThatHasToStay(t *testing.T) {
+func TestManagerNeededForQuorumCannotLeave(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		leader := c.Leader()
 		rest := c.Others(leader)
@@ -402,7 +402,7 @@ func TestWipedManager(t *testing.T) {
 		c.PowerOff(m2)
 		m2.Wipe()
 		c.Restart(m2)
-		join := byManager(c)
+		join := managerJoinRequest(c)
 		join.RemoteAddr = leader.ControlAddr()
 		began := time.Now()
 		err := m2.Join(ctx, join)

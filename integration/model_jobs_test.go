@@ -24,7 +24,7 @@ const tickPeriod = 20 * time.Second
 // schedule creates a scheduled job that runs throughout the test. Services may depend on it.
 func (m jobModel) schedule() {
 	m.Script("tick", executortest.Behaviour{ExitAfter: 2 * time.Second})
-	m.CreateService("tick", 0, scheduled(fmt.Sprint("@every ", tickPeriod)), func(s *clusterpb.ServiceSpec) {
+	m.CreateService("tick", 0, withSchedule(fmt.Sprint("@every ", tickPeriod)), func(s *clusterpb.ServiceSpec) {
 		s.Job.Overlap = clusterpb.JobPolicy_OVERLAP_REPLACE // so that every scheduled time gets a run
 	})
 }
@@ -73,8 +73,8 @@ func (m jobModel) depend() string {
 	return "let " + name + " depend on tick"
 }
 
-// end resumes paused services and ends the schedule. Each scheduled time must have had one run,
-// unless it passed before the previous run could start.
+// end resumes paused services and ends the schedule. Each scheduled time must have had one run, unless
+// that time passed before the previous run could start.
 func (m jobModel) end() {
 	m.t.Helper()
 	for name, w := range m.services {

@@ -84,8 +84,8 @@ func inNetworks(names string) func(*clusterpb.ServiceSpec) {
 	return func(s *clusterpb.ServiceSpec) { s.Task.Networks = storetest.Networks(strings.Fields(names)...) }
 }
 
-// namedBy returns the networks in a service's spec, sorted.
-func namedBy(svc *clusterpb.Service) string {
+// specNetworks returns the networks in a service's spec, sorted.
+func specNetworks(svc *clusterpb.Service) string {
 	var names []string
 	for _, a := range svc.GetSpec().GetTask().GetNetworks() {
 		names = append(names, a.GetNetwork())
@@ -94,8 +94,8 @@ func namedBy(svc *clusterpb.Service) string {
 	return strings.Join(names, " ")
 }
 
-// connectedTo returns a task's networks except the ingress network, sorted.
-func connectedTo(s *state.State, t *clusterpb.Task) string {
+// taskNetworks returns a task's networks except the ingress network, sorted.
+func taskNetworks(s *state.State, t *clusterpb.Task) string {
 	var names []string
 	for _, a := range t.GetAttachments() {
 		if a.GetNetworkId() != network.Ingress {

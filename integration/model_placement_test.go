@@ -15,12 +15,12 @@ import (
 // modelCores is the CPU reservation of each model task. All tasks fit on one node.
 const modelCores = 1
 
-// crowd has a high-priority service occupy entire nodes for a while, during which the leader is
+// preemptByPriority has a high-priority service occupy entire nodes for a while, during which the leader is
 // disrupted. The preempted tasks must come back automatically.
-func crowd(m *model) string {
+func preemptByPriority(m *model) string {
 	n := uint32(len(m.Nodes) - m.r.IntN(3))
 	m.CreateService("urgent", n, reserveCores(nodeCores), func(s *clusterpb.ServiceSpec) { s.Priority = 1 })
-	meanwhile := m.leaderAway()
+	meanwhile := m.disruptManager()
 	time.Sleep(time.Duration(m.r.IntN(5)) * time.Second)
 	remove(m.ctx, m.t, m.Cluster, "urgent")
 	return fmt.Sprintf("take %d nodes by preemption, and %s", n, meanwhile)

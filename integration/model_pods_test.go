@@ -24,7 +24,7 @@ func (m *model) togglePod() string {
 		if pod.Several(next.Task) {
 			next.Task.Containers = next.Task.Containers[:1]
 		} else {
-			aPod(m.Cluster)(next)
+			asPod(m.Cluster)(next)
 		}
 		_, err = services(m.Control()).UpdateService(m.ctx, &controlpb.UpdateServiceRequest{Service: name, Spec: next, Version: get.GetService().GetVersion()})
 	}
@@ -33,8 +33,8 @@ func (m *model) togglePod() string {
 	return what
 }
 
-// unready lets the readiness checks on a worker fail for a while, during other steps.
-func (m *model) unready() string {
+// failReadiness lets the readiness checks on a worker fail for a while, during other steps.
+func (m *model) failReadiness() string {
 	n := m.node("w")
 	for t := range m.State().TasksOn(n.ID) {
 		if lifecycle.Serving(t) && pod.Main(t.GetSpec()).GetReadiness() != nil {
@@ -45,8 +45,8 @@ func (m *model) unready() string {
 	return "fail the readiness checks on " + n.Name
 }
 
-// lasting returns the IDs of the containers that run in a serving task.
-func lasting(t *clusterpb.Task) (ids []string) {
+// runningContainerIDs returns the IDs of the containers that run in a serving task.
+func runningContainerIDs(t *clusterpb.Task) (ids []string) {
 	for _, c := range t.GetSpec().GetContainers() {
 		if c.GetRole() != pod.Init {
 			ids = append(ids, pod.ContainerID(t.GetId(), c.GetName()))
@@ -55,19 +55,19 @@ func lasting(t *clusterpb.Task) (ids []string) {
 	return ids
 }
 
-// checkPodOrder checks the container order of aPod's pods in every state of the cluster's history.
+// checkPodOrder checks the container order of asPod's pods in every state of the cluster's history.
 func checkPodOrder(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
 	for s := range c.History() {
 		for task := range s.Tasks() {
-			if broken := brokenOrder(task); broken != "" {
+			if broken := podOrderViolation(task); broken != "" {
 				t.Fatalf("%s: %s: %v", cluster.Line(task), broken, task.GetStatus())
 			}
 		}
 	}
 }
 
-func brokenOrder(t *clusterpb.Task) string {
+func podOrderViolation(t *clusterpb.Task) string {
 	main, setup, proxy := pod.StatusAt(t.GetStatus(), 0), pod.StatusAt(t.GetStatus(), 1), pod.StatusAt(t.GetStatus(), 2)
 	switch {
 	case !pod.Several(t.GetSpec()):

@@ -38,7 +38,7 @@ func TestModel(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			cluster.Run(t, cluster.Config{Managers: 3, Workers: 4, Mixed: true, Seed: seed}, func(ctx context.Context, c *cluster.Cluster) {
 				for i := range 3 {
-					c.Script(fmt.Sprint("v", i+1), slow())
+					c.Script(fmt.Sprint("v", i+1), slowImage())
 					c.Script(fmt.Sprint("job", i+1), executortest.Behaviour{ExitAfter: time.Duration(i+1) * time.Second})
 				}
 				m := &model{Cluster: c, t: t, ctx: ctx, r: random(seed, 1), services: make(map[string]want), networks: make(map[string]bool)}
@@ -65,20 +65,20 @@ type model struct {
 
 	services map[string]want
 	networks map[string]bool // existing networks
-	// ill is a manager that is down or partitioned, at most one of three.
-	ill *cluster.Node
+	// failedManager is a manager that is down or partitioned, at most one of three.
+	failedManager *cluster.Node
 }
 
 // want is the expected state of a service.
 type want struct {
 	replicas uint32
 	image    string
-	port     uint32 // 0 is none
+	port     uint32 // 0 if no port is published
 	networks string // names, in order
 	global   bool   // one task per node; all nodes are healthy in the end
-	job      bool   // replicas are completions
+	job      bool   // replicas is the number of completions
 	pod      bool   // with an init container and a sidecar
-	paused   bool   // to zero
+	paused   bool   // paused to zero replicas
 }
 
 // step performs one random operation.
@@ -87,10 +87,10 @@ func (m *model) step() {
 	jobs := jobModel{m}
 	things := []func() string{
 		m.create, m.create, m.scale, m.scale, m.update, m.update, m.remove, m.restart,
-		func() string { return crowd(m) }, func() string { return rebalance(m) },
+		func() string { return preemptByPriority(m) }, func() string { return rebalance(m) },
 		m.drain, m.activate, m.activate, m.crash, m.powerOff, m.isolate, m.repair, m.repair, m.repair,
-		m.leaderAway, m.leaderAway, m.endTask, m.addNetwork, m.removeNetwork, m.connect,
-		m.togglePod, m.togglePod, m.unready,
+		m.disruptManager, m.disruptManager, m.endTask, m.addNetwork, m.removeNetwork, m.connect,
+		m.togglePod, m.togglePod, m.failReadiness,
 		jobs.run, jobs.pause, jobs.depend, stackModel{m}.step, stackModel{m}.step,
 	}
 	what := things[m.r.IntN(len(things))]()
@@ -127,7 +127,7 @@ func (m *model) create() string {
 	resp, err := services(m.Control()).CreateService(m.ctx, &controlpb.CreateServiceRequest{Spec: cluster.Spec(name, w.replicas, func(s *clusterpb.ServiceSpec) {
 		s.Update = &clusterpb.UpdateConfig{Order: order, Monitor: seconds(float64(m.r.IntN(2))), FailureAction: clusterpb.UpdateConfig_FAILURE_ACTION_CONTINUE}
 		if w.port != 0 {
-			published(w.port)(s)
+			withPublishedPort(w.port)(s)
 		}
 		inNetworks(w.networks)(s)
 		reserveCores(modelCores)(s)
@@ -136,10 +136,10 @@ func (m *model) create() string {
 		pod.Main(s.Task).Image = w.image
 		switch {
 		case w.global:
-			onEachNode(s)
+			asGlobal(s)
 		case w.job:
 			s.Update = nil
-			aJob(w.replicas, 3)(s)
+			asJob(w.replicas, 3)(s)
 		}
 	})})
 	what := fmt.Sprintf("create %s %+v %s", name, w, order)
@@ -230,13 +230,13 @@ func (m *model) node(prefix string) *cluster.Node {
 
 func (m *model) drain() string {
 	n := m.node("w")
-	availability(m.ctx, m.t, m.Cluster, n.Name, clusterpb.NodeSpec_AVAILABILITY_DRAIN)
+	setAvailability(m.ctx, m.t, m.Cluster, n.Name, clusterpb.NodeSpec_AVAILABILITY_DRAIN)
 	return "drain " + n.Name
 }
 
 func (m *model) activate() string {
 	n := m.node("w")
-	availability(m.ctx, m.t, m.Cluster, n.Name, clusterpb.NodeSpec_AVAILABILITY_ACTIVE)
+	setAvailability(m.ctx, m.t, m.Cluster, n.Name, clusterpb.NodeSpec_AVAILABILITY_ACTIVE)
 	return "activate " + n.Name
 }
 
@@ -261,18 +261,18 @@ func (m *model) isolate() string {
 // repair restores a worker or the failed manager.
 func (m *model) repair() string {
 	n := m.node("w")
-	if m.ill != nil && m.r.IntN(2) == 0 {
-		n, m.ill = m.ill, nil
+	if m.failedManager != nil && m.r.IntN(2) == 0 {
+		n, m.failedManager = m.failedManager, nil
 	}
 	m.Restart(n)
 	return "repair " + n.Name
 }
 
-// leaderAway disrupts the leader or another manager.
-func (m *model) leaderAway() string {
-	if m.ill != nil {
-		m.Restart(m.ill)
-		m.ill = nil
+// disruptManager disrupts the leader or another manager.
+func (m *model) disruptManager() string {
+	if m.failedManager != nil {
+		m.Restart(m.failedManager)
+		m.failedManager = nil
 	}
 	n := m.Leader()
 	if m.r.IntN(4) == 0 {
@@ -287,11 +287,11 @@ func (m *model) leaderAway() string {
 		m.Restart(n)
 		return "restart the daemon of " + n.Name
 	case 2:
-		m.ill = n
+		m.failedManager = n
 		m.Crash(n)
 		return "crash " + n.Name
 	default:
-		m.ill = n
+		m.failedManager = n
 		m.Isolate(n)
 		return "isolate " + n.Name
 	}
@@ -315,7 +315,7 @@ func (m *model) converge() {
 	for _, n := range m.Nodes {
 		m.Restart(n)
 		if n.Name[0] == 'w' {
-			availability(m.ctx, m.t, m.Cluster, n.Name, clusterpb.NodeSpec_AVAILABILITY_ACTIVE)
+			setAvailability(m.ctx, m.t, m.Cluster, n.Name, clusterpb.NodeSpec_AVAILABILITY_ACTIVE)
 		}
 	}
 	jobModel{m}.end()
@@ -332,7 +332,7 @@ func (m *model) converge() {
 		m.t.Errorf("services after convergence (-want +got):\n%s", diff)
 	}
 	m.compareNodes()
-	stackModel{m}.checkSwept()
+	stackModel{m}.checkNoRemovedObjects()
 	checkPodOrder(m.t, m.Cluster)
 }
 
@@ -340,7 +340,7 @@ func (m *model) converge() {
 func (m *model) seen() map[string]want {
 	s, seen := m.State(), make(map[string]want)
 	for svc := range s.Services() {
-		w := want{image: pod.Main(svc.GetSpec().GetTask()).GetImage(), networks: namedBy(svc), global: svc.GetSpec().GetGlobal() != nil, job: spec.IsJob(svc.GetSpec())}
+		w := want{image: pod.Main(svc.GetSpec().GetTask()).GetImage(), networks: specNetworks(svc), global: svc.GetSpec().GetGlobal() != nil, job: spec.IsJob(svc.GetSpec())}
 		w.pod = pod.Several(svc.GetSpec().GetTask())
 		for _, p := range svc.GetPorts() {
 			w.port = p.GetPublished()
@@ -350,10 +350,10 @@ func (m *model) seen() map[string]want {
 		}
 		for t := range s.TasksOf(svc.GetId()) {
 			switch {
-			case lifecycle.Serving(t) && pod.Main(t.GetSpec()).GetImage() == w.image && connectedTo(s, t) == w.networks:
+			case lifecycle.Serving(t) && pod.Main(t.GetSpec()).GetImage() == w.image && taskNetworks(s, t) == w.networks:
 				w.replicas++
 			case !lifecycle.Ended(t.GetStatus().GetState()):
-				w.replicas += 1000 // an unexpected task
+				w.replicas += 1000 // force a mismatch for an unexpected task
 			}
 		}
 		if st := svc.GetUpdate().GetState(); st != 0 && st != completed {
@@ -372,7 +372,7 @@ func (m *model) compareNodes() {
 		var serving []string
 		for t := range s.TasksOn(n.ID) {
 			if lifecycle.Serving(t) {
-				serving = append(serving, lasting(t)...)
+				serving = append(serving, runningContainerIDs(t)...)
 			}
 		}
 		slices.Sort(serving)

@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-// owned lists identifiers that were once used to implement the same rule in many places. Other code
-// must call the owner package. Only the packages in also may use the identifier directly, each for
-// the stated reason.
-var owned = []struct {
+// ownedIdentifiers lists identifiers that were once used to implement the same rule in many places.
+// Other code must call the owner package. Only the packages in the "also" field may use the identifier
+// directly, each for the stated reason.
+var ownedIdentifiers = []struct {
 	name, owner string
 	also        map[string]string
 }{
@@ -19,7 +19,7 @@ var owned = []struct {
 	}},
 	{`"github.com/distribution/reference"`, "proto/image", nil},
 	{`"google.golang.org/grpc/metadata"`, "proto/call", map[string]string{"manager/forward": "forwards trailers without reading them"}},
-	{".ListNodes(", "client", nil}, // reads all pages, as for the next four
+	{".ListNodes(", "client", nil}, // the client reads all pages; the same applies to the next four
 	{".ListServices(", "client", nil},
 	{".ListTasks(", "client", nil},
 	{".ListImages(", "client", nil},
@@ -70,7 +70,7 @@ func TestRulesHaveOneOwner(t *testing.T) {
 			if slices.Contains(f.Imports, "client") { // its list functions have the names of the RPCs
 				code = strings.ReplaceAll(code, "client.List", "")
 			}
-			for _, o := range owned {
+			for _, o := range ownedIdentifiers {
 				if !strings.Contains(code, o.name) {
 					continue
 				}
@@ -81,7 +81,7 @@ func TestRulesHaveOneOwner(t *testing.T) {
 			}
 		}
 	}
-	for _, o := range owned {
+	for _, o := range ownedIdentifiers {
 		places := []string{o.owner}
 		for dir := range o.also {
 			places = append(places, dir)

@@ -60,20 +60,20 @@ func checkPreemptions(c *cluster.Cluster) int {
 	return len(victims)
 }
 
-// TestPreemptionWhileLeadersDie checks that as many tasks are preempted as the budget allows,
-// exactly once. They come back when capacity is available.
+// TestPreemptionWhileLeadersDie checks that as many tasks are preempted as the budget allows, and each
+// only once. They come back when capacity is available.
 func TestPreemptionWhileLeadersDie(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		c.Script("v1", executortest.Behaviour{StopDelay: 8 * time.Second})
 		half := reserveCores(nodeCores / 2)
-		c.CreateService("batch", 4, half, published(8111), func(s *clusterpb.ServiceSpec) { s.PreemptionBudget = new(uint32(2)) })
+		c.CreateService("batch", 4, half, withPublishedPort(8111), func(s *clusterpb.ServiceSpec) { s.PreemptionBudget = new(uint32(2)) })
 		c.Eventually("full nodes", func() bool { return len(c.Serving("batch")) == 4 })
 		c.CreateService("api", 3, half, func(s *clusterpb.ServiceSpec) { s.Priority = 1 })
 		killLeaders(c, 4)
 		c.Eventually("two tasks of each service", func() bool { return len(c.Serving("api")) == 2 && len(c.Serving("batch")) == 2 })
 		remove(ctx, t, c, "api")
 		c.Eventually("all four batch tasks to serve", func() bool { return len(c.Serving("batch")) == 4 })
-		if victims, starts := checkPreemptions(c), started(c); victims != 2 || starts != 8 {
+		if victims, starts := checkPreemptions(c), containerStarts(c); victims != 2 || starts != 8 {
 			t.Errorf("%d victims and %d starts, want 2 and 8", victims, starts)
 		}
 	})
@@ -82,17 +82,17 @@ func TestPreemptionWhileLeadersDie(t *testing.T) {
 // TestRebalanceWhileLeadersDie moves each task once, and all replicas serve throughout.
 func TestRebalanceWhileLeadersDie(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
-		availability(ctx, t, c, "w2", clusterpb.NodeSpec_AVAILABILITY_PAUSE)
-		web := c.CreateService("web", 6, published(8111))
+		setAvailability(ctx, t, c, "w2", clusterpb.NodeSpec_AVAILABILITY_PAUSE)
+		web := c.CreateService("web", 6, withPublishedPort(8111))
 		c.Eventually("six tasks", func() bool { return len(c.Serving("web")) == 6 })
-		availability(ctx, t, c, "w2", clusterpb.NodeSpec_AVAILABILITY_ACTIVE)
+		setAvailability(ctx, t, c, "w2", clusterpb.NodeSpec_AVAILABILITY_ACTIVE)
 		whole := c.State().Index
 		if _, err := services(c.Control()).RebalanceService(ctx, &controlpb.RebalanceServiceRequest{Service: "web"}); err != nil {
 			t.Fatal(err)
 		}
 		killLeaders(c, 4)
 		c.Eventually("the rebalance to finish", func() bool { return c.Service("web").GetRebalance().GetEndedAt() != nil })
-		if moved, starts := len(c.Nodes["w2"].Runtime.Running()), started(c); moved != 3 || starts != 9 {
+		if moved, starts := len(c.Nodes["w2"].Runtime.Running()), containerStarts(c); moved != 3 || starts != 9 {
 			t.Errorf("%d tasks on w2 after %d starts, want 3 after 9: %v", moved, starts, c.Service("web").GetRebalance())
 		}
 		for s := range c.History() {

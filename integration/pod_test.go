@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// aPod gives the tasks of a service an init container, a sidecar and a readiness check.
-func aPod(c *cluster.Cluster) func(*clusterpb.ServiceSpec) {
+// asPod gives the tasks of a service an init container, a sidecar and a readiness check.
+func asPod(c *cluster.Cluster) func(*clusterpb.ServiceSpec) {
 	c.Script("setup", executortest.Behaviour{ExitAfter: 2 * time.Second})
 	c.Script("proxy", executortest.Behaviour{StopDelay: time.Second})
 	return func(s *clusterpb.ServiceSpec) {
@@ -42,7 +42,7 @@ func TestPodJobSurvivesLosingLeaders(t *testing.T) {
 		worker := c.Nodes["w1"]
 		c.Script("import", executortest.Behaviour{ExitAfter: 3 * time.Second})
 		c.Registry.MoveTag("proxy", "proxy@pinned")
-		svc := c.CreateService("import", 0, aJob(4, 2), aPod(c), func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "import" })
+		svc := c.CreateService("import", 0, asJob(4, 2), asPod(c), func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "import" })
 		for range 4 {
 			time.Sleep(1300 * time.Millisecond)
 			c.Crash(worker)
@@ -68,7 +68,7 @@ func TestReadinessAndLiveness(t *testing.T) {
 		if out := c.Leader().Muster(ctx, "network", "create", "back"); out.Status != 0 {
 			t.Fatal(out.Err)
 		}
-		c.CreateService("web", 2, aPod(c), published(8080), inNetworks("back"), func(s *clusterpb.ServiceSpec) {
+		c.CreateService("web", 2, asPod(c), withPublishedPort(8080), inNetworks("back"), func(s *clusterpb.ServiceSpec) {
 			pod.Main(s.Task).Health = &clusterpb.HealthCheck{Test: []string{"CMD-SHELL", "alive"}, Interval: seconds(1)}
 		})
 		c.Eventually("both tasks to serve", func() bool { return len(c.Serving("web")) == 2 })
@@ -110,11 +110,11 @@ func TestReadinessAndLiveness(t *testing.T) {
 	})
 }
 
-// TestRolloutWaitsForReadiness: tasks that never become ready replace nothing.
+// TestRolloutWaitsForReadiness checks that new tasks that never become ready do not replace old ones.
 func TestRolloutWaitsForReadiness(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
 		c.Script("cold", executortest.Behaviour{Failing: "ready", Output: "no database"})
-		c.CreateService("web", 2, aPod(c), func(s *clusterpb.ServiceSpec) {
+		c.CreateService("web", 2, asPod(c), func(s *clusterpb.ServiceSpec) {
 			s.Update = &clusterpb.UpdateConfig{Order: clusterpb.UpdateConfig_ORDER_START_FIRST, ProgressDeadline: seconds(10)}
 		})
 		c.Eventually("both tasks to serve", func() bool { return len(c.Serving("web")) == 2 })
@@ -129,11 +129,11 @@ func TestRolloutWaitsForReadiness(t *testing.T) {
 	})
 }
 
-// TestReadinessIsRestated checks that managers receive a readiness change that a daemon saved but
-// could not report before it crashed.
-func TestReadinessIsRestated(t *testing.T) {
+// TestReadinessIsReportedAfterDaemonCrash checks that managers receive a readiness change that a
+// daemon saved but could not report before it crashed.
+func TestReadinessIsReportedAfterDaemonCrash(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
-		c.CreateService("web", 1, aPod(c), func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Readiness.Interval = seconds(0.2) })
+		c.CreateService("web", 1, asPod(c), func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Readiness.Interval = seconds(0.2) })
 		c.Eventually("the task to serve", func() bool { return len(c.Serving("web")) == 1 })
 		worker, id := c.Nodes["w1"], c.Serving("web")[0].GetId()
 		worker.Runtime.Change(id, executortest.Behaviour{Failing: "ready"})

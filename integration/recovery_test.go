@@ -36,7 +36,7 @@ func (o operator) archive() string {
 // restore restores an archive on a host and returns the output.
 func (o operator) restore(name, archive, options, want string) string {
 	o.T().Helper()
-	out := o.enter(name, archive, "swarm restore - "+options, 0, want)
+	out := o.runWithInput(name, archive, "swarm restore - "+options, 0, want)
 	status, err := o.Nodes[name].Local().GetStatus(o.T().Context(), &nodepb.GetStatusRequest{})
 	if err != nil {
 		o.T().Fatal(err)
@@ -95,7 +95,7 @@ func TestRecover(t *testing.T) {
 		c.PowerOff(m2)
 		c.PowerOff(m3)
 		m1.Readdress(netip.MustParseAddr("198.51.100.77")) // too far to move automatically
-		o.enter("m1", "", "swarm recover --dry-run", 0, `(?s)m2 .*manager +unreachable.*w1 .*worker +reachable.*Any later write is lost.*Nothing was changed`)
+		o.runWithInput("m1", "", "swarm recover --dry-run", 0, `(?s)m2 .*manager +unreachable.*w1 .*worker +reachable.*Any later write is lost.*Nothing was changed`)
 		o.run(m1, "swarm recover --advertise-addr 203.0.113.1", 2, "not assigned to an interface of this host")
 		o.run(m1, "swarm health", 1, "quorum")
 		o.run(m1, "swarm recover", 0, "continues with node "+m1.ID)
@@ -123,9 +123,9 @@ func TestRecover(t *testing.T) {
 	})
 }
 
-// TestFormerManagersAreNotHeard checks that a recovered manager rejects former managers. Without a
-// leader it would otherwise accept any manager with a certificate.
-func TestFormerManagersAreNotHeard(t *testing.T) {
+// TestRecoveredManagerRejectsFormerManagers checks that a recovered manager rejects former managers.
+// Without a leader it would otherwise accept any manager with a certificate.
+func TestRecoveredManagerRejectsFormerManagers(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		o, m1, m2, w1 := operator{c}, c.Nodes["m1"], c.Nodes["m2"], c.Nodes["w1"]
 		former, err := m2.Credentials()
@@ -159,17 +159,17 @@ func TestFormerManagersAreNotHeard(t *testing.T) {
 		o.run(m1, "node rm --force m2", 0, "")
 		c.Restart(m2)
 		c.Eventually("m2 to halt", func() bool { return c.StateOn(m2) == nil })
-		o.restartsAs("m2", "error")
+		o.restartAndExpectState("m2", "error")
 		o.run(m2, "swarm recover --force", 1, `recovered without it at 2000-`)
 		o.run(m2, "swarm leave --force", 0, "")
-		if err := m2.Join(ctx, byWorker(c)); err != nil {
+		if err := m2.Join(ctx, workerJoinRequest(c)); err != nil {
 			c.T().Error(err)
 		}
 	})
 }
 
-// TestRemovedManagerIsNotRecovered covers a manager that was removed while powered off. To it the
-// other managers appear lost, but recovering it would create a second cluster.
+// TestRemovedManagerIsNotRecovered covers a manager that was removed while powered off. From its point
+// of view the other managers are lost, but recovering it would create a second cluster.
 func TestRemovedManagerIsNotRecovered(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3}, func(_ context.Context, c *cluster.Cluster) {
 		o, m3 := operator{c}, c.Nodes["m3"]
@@ -182,7 +182,7 @@ func TestRemovedManagerIsNotRecovered(t *testing.T) {
 	})
 }
 
-func TestRemovedNodeSaysSo(t *testing.T) {
+func TestRemovedNodeReportsItsRemoval(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(_ context.Context, c *cluster.Cluster) {
 		o := operator{c}
 		c.PowerOff(c.Nodes["m3"])
@@ -193,9 +193,9 @@ func TestRemovedNodeSaysSo(t *testing.T) {
 		c.Restart(c.Nodes["w2"])
 		time.Sleep(5 * time.Second)
 		for _, name := range []string{"m3", "w1", "w2"} {
-			o.enter(name, "", "info", 0, `(?s)Swarm: error.*removed`)
+			o.runWithInput(name, "", "info", 0, `(?s)Swarm: error.*removed`)
 		}
-		o.enter("m2", "", "info", 0, "Swarm: active")
+		o.runWithInput("m2", "", "info", 0, "Swarm: active")
 	})
 }
 
@@ -203,7 +203,7 @@ func TestRecoverWithAShorterLog(t *testing.T) {
 	cfg := cluster.Config{Managers: 5, Workers: 2, Spec: &clusterpb.ClusterSpec{Autolock: true}}
 	cluster.Run(t, cfg, func(_ context.Context, c *cluster.Cluster) {
 		o, m1, m2 := operator{c}, c.Nodes["m1"], c.Nodes["m2"]
-		key := o.enter("m1", "", "swarm unlock-key -q", 0, "")
+		key := o.runWithInput("m1", "", "swarm unlock-key -q", 0, "")
 		c.PowerOff(m1)
 		o.run(m2, "node rm --force w2", 0, "")
 		o.run(m2, "service create --name late v1", 0, "")
@@ -212,14 +212,14 @@ func TestRecoverWithAShorterLog(t *testing.T) {
 			c.Destroy(c.Nodes[name])
 		}
 		c.Restart(m1)
-		c.Isolate(m2) // or it would replicate its log while still leader
+		c.Isolate(m2) // otherwise it would replicate its log while still leader
 		time.Sleep(time.Second)
 		c.Heal(m2)
 		o.run(m1, "swarm recover", 1, "swarm unlock")
-		o.enter("m1", key, "swarm unlock", 0, "")
+		o.runWithInput("m1", key, "swarm unlock", 0, "")
 
 		o.run(m2, "swarm recover --dry-run", 0, "Any later write is lost")
-		preview := o.enter("m1", "", "swarm recover --dry-run", 1,
+		preview := o.runWithInput("m1", "", "swarm recover --dry-run", 1,
 			`(?s)w2 .*is removed: \w+ knows.*There were later writes.* service create .*name=late.*removed: 1 of late\..*manager m2 has a longer log`)
 		if strings.Contains(preview, " audit ") {
 			c.T().Errorf("the preview lists audit records among the lost events:\n%s", preview)
@@ -230,8 +230,8 @@ func TestRecoverWithAShorterLog(t *testing.T) {
 		if _, back := c.State().Node(c.Nodes["w2"].ID); back || c.Service("late") != nil {
 			c.T().Errorf("w2 exists = %v, lost service = %v; want both gone", back, c.Service("late"))
 		}
-		o.restartsAs("m1", "locked")
-		o.enter("m1", key, "swarm unlock", 0, "")
+		o.restartAndExpectState("m1", "locked")
+		o.runWithInput("m1", key, "swarm unlock", 0, "")
 	})
 }
 
@@ -243,21 +243,21 @@ func TestRestore(t *testing.T) {
 		o, m1, w3, i1, i2 := operator{c}, c.Nodes["m1"], c.Nodes["w3"], c.Nodes["i1"], c.Nodes["i2"]
 		o.run(m1, "node update --availability pause w3", 0, "")
 		undisturbed := o.serve(2, "w1", "w2", "i2")
-		archive, key := o.archive(), o.enter("m1", "", "swarm unlock-key -q", 0, "")
+		archive, key := o.archive(), o.runWithInput("m1", "", "swarm unlock-key -q", 0, "")
 
-		newKey := o.enter("m1", "", "swarm unlock-key -q --rotate", 0, "")
+		newKey := o.runWithInput("m1", "", "swarm unlock-key -q --rotate", 0, "")
 		o.run(m1, "node rm --force w3", 0, "")
-		if err := i2.Join(ctx, byWorker(c)); err != nil {
+		if err := i2.Join(ctx, workerJoinRequest(c)); err != nil {
 			c.T().Fatal(err)
 		}
 		o.run(m1, "service create --name late --replicas 3 v1", 0, "")
 
-		o.enter("w1", archive, "swarm restore -", 1, "is already part of cluster")
-		o.enter("i1", archive, "swarm restore -", 1, "the cluster still works, with manager m1")
+		o.runWithInput("w1", archive, "swarm restore -", 1, "is already part of cluster")
+		o.runWithInput("i1", archive, "swarm restore -", 1, "the cluster still works, with manager m1")
 		c.PowerOff(m1)
-		o.enter("i1", archive, "swarm restore --dry-run -", 0,
+		o.runWithInput("i1", archive, "swarm restore --dry-run -", 0,
 			`(?s)m1 .*unreachable.*i2 .*joined later.*w1 .*has seen later writes.*w3 .*is removed.*3 of late.*Nothing was changed`)
-		o.enter("i1", "", "info", 0, "Swarm: inactive")
+		o.runWithInput("i1", "", "info", 0, "Swarm: inactive")
 
 		// The second pass simulates a crash: nodes have followed a manager that is gone.
 		for range 2 {
@@ -271,11 +271,11 @@ func TestRestore(t *testing.T) {
 		if _, back := c.State().Node(w3.ID); back || len(c.Serving("web")) != 2 {
 			c.T().Errorf("w3 exists = %v, serving tasks = %v; want w3 gone and 2 tasks", back, c.Serving("web"))
 		}
-		o.restartsAs("i1", "locked")
-		o.enter("i1", key, "swarm unlock", 0, "")
+		o.restartAndExpectState("i1", "locked")
+		o.runWithInput("i1", key, "swarm unlock", 0, "")
 
 		c.Restart(m1)
-		o.enter("m1", newKey, "swarm unlock", 0, "")
+		o.runWithInput("m1", newKey, "swarm unlock", 0, "")
 		o.awaitVoters("i1", "m1")
 		undisturbed()
 
@@ -285,7 +285,7 @@ func TestRestore(t *testing.T) {
 	})
 }
 
-// TestRestoreAfterAYear restores onto a new disk in the manager's host. Every certificate has
+// TestRestoreAfterAYear restores on the manager's host after its disk was replaced. Every certificate has
 // expired.
 func TestRestoreAfterAYear(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
@@ -304,7 +304,7 @@ func TestRestoreAfterAYear(t *testing.T) {
 		if spec := n.GetSpec(); spec.GetLabels()["rack"] != "7" || spec.GetAvailability() != clusterpb.NodeSpec_AVAILABILITY_DRAIN {
 			c.T().Errorf("the new manager has %v, want the spec of the node that it replaces", spec)
 		}
-		if err := w1.Join(ctx, byWorker(c)); err != nil {
+		if err := w1.Join(ctx, workerJoinRequest(c)); err != nil {
 			c.T().Fatal(err)
 		}
 		o.awaitSessions(time.Minute, "w1")
@@ -312,7 +312,7 @@ func TestRestoreAfterAYear(t *testing.T) {
 	})
 }
 
-func TestRestoreOfACopyOrOfGarbage(t *testing.T) {
+func TestIsolatedRestoreAndInvalidArchives(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1}, func(_ context.Context, c *cluster.Cluster) {
 		o, i1 := operator{c}, c.Nodes["i1"]
 		undisturbed := o.serve(1, "w1", "i1")
@@ -320,13 +320,13 @@ func TestRestoreOfACopyOrOfGarbage(t *testing.T) {
 		flipped := []byte(archive)
 		flipped[len(flipped)/2] ^= 1
 		for _, bad := range []string{"", "PK\x03\x04 something else entirely", archive[:len(archive)-1], archive[:len(archive)/2], string(flipped), archive + "x"} {
-			o.enter("i1", bad, "swarm restore --force -", 2, `^muster: .*(not a backup|corrupt or truncated).*\n$`)
-			o.enter("i1", "", "info", 0, "Swarm: inactive")
+			o.runWithInput("i1", bad, "swarm restore --force -", 2, `^muster: .*(not a backup|corrupt or truncated).*\n$`)
+			o.runWithInput("i1", "", "info", 0, "Swarm: inactive")
 		}
 
-		o.enter("i1", archive, "swarm restore --isolated --availability active -", 2, "is always drained")
+		o.runWithInput("i1", archive, "swarm restore --isolated --availability active -", 2, "is always drained")
 		o.restore("i1", archive, "--isolated", "an isolated copy")
-		o.enter("i1", "", "node ls --format {{.Hostname}},{{.Availability}}", 0, `^i1,Drain\n$`)
+		o.runWithInput("i1", "", "node ls --format {{.Hostname}},{{.Availability}}", 0, `^i1,Drain\n$`)
 		o.run(i1, "service rm web", 0, "web")
 		undisturbed()
 		o.run(i1, "swarm leave --force", 0, "")
@@ -334,9 +334,9 @@ func TestRestoreOfACopyOrOfGarbage(t *testing.T) {
 	})
 }
 
-// TestCopyHasTheLastState covers a host that halted as a copy of the only manager, which is then
+// TestRestoreFromBackupOfHaltedClone covers a host that halted as a copy of the only manager, which is then
 // lost.
-func TestCopyHasTheLastState(t *testing.T) {
+func TestRestoreFromBackupOfHaltedClone(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1}, func(_ context.Context, c *cluster.Cluster) {
 		o, m1, i1 := operator{c}, c.Nodes["m1"], c.Nodes["i1"]
 		undisturbed := o.serve(1, "w1")
@@ -344,10 +344,10 @@ func TestCopyHasTheLastState(t *testing.T) {
 		c.Restart(m1)
 		c.Restart(i1)
 		c.Destroy(m1)
-		o.enter("i1", "", "swarm recover", 1, "has a copy of its state directory.*swarm backup --stale")
+		o.runWithInput("i1", "", "swarm recover", 1, "has a copy of its state directory.*swarm backup --stale")
 		key := filepath.Join(c.T().TempDir(), "key")
 		o.run(i1, "swarm backup keygen "+key, 0, "")
-		file := o.enter("i1", "", "swarm backup --stale -R "+key+".pub -", 0, "not confirmed by a quorum")
+		file := o.runWithInput("i1", "", "swarm backup --stale -R "+key+".pub -", 0, "not confirmed by a quorum")
 		o.run(i1, "swarm leave --force", 0, "")
 		o.restore("i1", file, "-i "+key, "Restored the cluster")
 		o.awaitSessions(2*time.Second, "w1")

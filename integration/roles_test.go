@@ -23,7 +23,7 @@ import (
 // operator runs commands that change the set of managers and checks the results.
 type operator struct{ *cluster.Cluster }
 
-// run runs a command and checks that it exits with status and prints text.
+// run runs a command and checks its exit status, and that its output contains the given text.
 func (o operator) run(on *cluster.Node, line string, status int, text string) {
 	o.T().Helper()
 	if got := on.Muster(o.T().Context(), strings.Fields(line)...); got.Status != status || !strings.Contains(got.Out+got.Err, text) {
@@ -83,14 +83,15 @@ func TestPromoteAndDemote(t *testing.T) {
 			o.run(w2, "node update --role manager m1", 0, "m1")
 			o.awaitVoters("m1", "w2")
 		}
-		if n := started(c); n != 3 || len(c.Serving("web")) != 3 {
+		if n := containerStarts(c); n != 3 || len(c.Serving("web")) != 3 {
 			t.Errorf("%d containers were started and %d are serving, want only the original three", n, len(c.Serving("web")))
 		}
 	})
 }
 
-// TestQuorumIsKept: a manager that died a moment ago does not count.
-func TestQuorumIsKept(t *testing.T) {
+// TestRoleChangesPreserveQuorum checks that a manager that has just died does not count toward the
+// quorum when a role change is validated.
+func TestRoleChangesPreserveQuorum(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3}, func(_ context.Context, c *cluster.Cluster) {
 		o, m1, m2, m3 := operator{c}, c.Nodes["m1"], c.Nodes["m2"], c.Nodes["m3"]
 		const advice = `not a quorum: first bring back m3, or run "muster node demote m3"`
@@ -173,7 +174,7 @@ func TestDeadManagers(t *testing.T) {
 	})
 }
 
-func TestHealth(t *testing.T) {
+func TestSwarmHealthCommand(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
 		o, m1, m2, m3 := operator{c}, c.Nodes["m1"], c.Nodes["m2"], c.Nodes["m3"]
 		o.run(m2, "swarm health", 0, "1 more may fail.\nThe cluster is healthy.")

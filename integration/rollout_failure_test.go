@@ -14,13 +14,13 @@ import (
 
 // The failure modes of image v2.
 func crashes() executortest.Behaviour {
-	b := slow()
+	b := slowImage()
 	b.ExitAfter, b.Exit = 300*time.Millisecond, exit(1)
 	return b
 }
 
 func neverHealthy() executortest.Behaviour {
-	b := slow()
+	b := slowImage()
 	b.HealthyAfter = time.Hour * 24
 	b.Health = &clusterpb.HealthCheck{Test: []string{"CMD", "true"}, Interval: seconds(1), Retries: 2}
 	return b
@@ -33,23 +33,23 @@ func TestFailedUpdatePauses(t *testing.T) {
 	for name, b := range map[string]executortest.Behaviour{"crashes": crashes(), "unhealthy": neverHealthy(), "stuck": neverReady()} {
 		t.Run(name, func(t *testing.T) {
 			cfg := &clusterpb.UpdateConfig{ProgressDeadline: seconds(30), Monitor: seconds(1)}
-			roll(t, 4, cfg, func(r *rollout) {
+			withRollout(t, 4, cfg, func(r *rollout) {
 				r.Script("v2", b)
 				r.update()
 				r.Within(time.Minute, "the update to pause", func() bool { return r.state() == paused })
 				time.Sleep(10 * time.Minute)
-				if got := r.images(); got["v1"] != 3 || r.state() != paused || len(r.v2()) != 1 {
-					t.Errorf("tasks by image %v, state %v, new tasks by slot %v; want 3 of v1, paused, and one slot with new tasks", got, r.state(), r.v2())
+				if got := r.images(); got["v1"] != 3 || r.state() != paused || len(r.v2TasksPerSlot()) != 1 {
+					t.Errorf("tasks by image %v, state %v, new tasks by slot %v; want 3 of v1, paused, and one slot with new tasks", got, r.state(), r.v2TasksPerSlot())
 				}
 				if msg := r.Service("web").GetUpdate().GetMessage(); msg == "" {
 					t.Error("the paused update has no message")
 				}
 				// An update to a working image continues from there.
-				r.Script("v3", slow())
+				r.Script("v3", slowImage())
 				r.UpdateService("web", func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "v3" })
-				r.reach(completed)
-				r.serve(map[string]int{"v3": 4})
-				if got := r.least(); got < 2 {
+				r.awaitState(completed)
+				r.expectServing(map[string]int{"v3": 4})
+				if got := r.minServing(); got < 2 {
 					t.Errorf("only %d slots served at a time", got)
 				}
 			})
@@ -67,12 +67,12 @@ func TestFailedUpdateRollsBack(t *testing.T) {
 					FailureAction: clusterpb.UpdateConfig_FAILURE_ACTION_ROLLBACK, ProgressDeadline: seconds(30),
 					Parallelism: proto.Uint32(2), Order: order, Monitor: seconds(1),
 				}
-				roll(t, 5, cfg, func(r *rollout) {
+				withRollout(t, 5, cfg, func(r *rollout) {
 					r.Script("v2", b)
 					before := ids(r.Serving("web"))
 					r.update()
-					r.reach(rollbackCompleted)
-					r.serve(map[string]int{"v1": 5})
+					r.awaitState(rollbackCompleted)
+					r.expectServing(map[string]int{"v1": 5})
 					want := 3
 					if order == clusterpb.UpdateConfig_ORDER_START_FIRST {
 						want = 5
@@ -80,7 +80,7 @@ func TestFailedUpdateRollsBack(t *testing.T) {
 							t.Error("old tasks were replaced although no new task stayed up")
 						}
 					}
-					if got := r.least(); got < want {
+					if got := r.minServing(); got < want {
 						t.Errorf("only %d slots served at a time, want %d", got, want)
 					}
 					if got := pod.Main(r.Service("web").GetSpec().GetTask()).GetImage(); got != "v1" {
@@ -92,15 +92,15 @@ func TestFailedUpdateRollsBack(t *testing.T) {
 	}
 }
 
-// TestFailedUpdateGoesOn checks that a failed update covers all slots if the failure action is
+// TestFailedUpdateContinues checks that a failed update covers all slots if the failure action is
 // continue.
-func TestFailedUpdateGoesOn(t *testing.T) {
+func TestFailedUpdateContinues(t *testing.T) {
 	cfg := &clusterpb.UpdateConfig{FailureAction: clusterpb.UpdateConfig_FAILURE_ACTION_CONTINUE, Monitor: seconds(1)}
-	roll(t, 4, cfg, func(r *rollout) {
+	withRollout(t, 4, cfg, func(r *rollout) {
 		r.Script("v2", crashes())
 		r.update()
-		r.reach(completed)
-		if got := r.v2(); len(got) != 4 {
+		r.awaitState(completed)
+		if got := r.v2TasksPerSlot(); len(got) != 4 {
 			t.Errorf("new tasks by slot: %v", got)
 		}
 		failed := 0
@@ -119,7 +119,7 @@ func TestFailedUpdateGoesOn(t *testing.T) {
 func TestMaxFailureRatio(t *testing.T) {
 	for bad, want := range map[int]clusterpb.UpdateStatus_State{1: completed, 2: paused} {
 		t.Run(want.String(), func(t *testing.T) {
-			roll(t, 4, &clusterpb.UpdateConfig{MaxFailureRatio: 0.25, Monitor: seconds(2)}, func(r *rollout) {
+			withRollout(t, 4, &clusterpb.UpdateConfig{MaxFailureRatio: 0.25, Monitor: seconds(2)}, func(r *rollout) {
 				seen := 0
 				r.update()
 				// The first ones crash once; their replacements do not.
@@ -133,7 +133,7 @@ func TestMaxFailureRatio(t *testing.T) {
 						}
 					}
 				}
-				r.reach(want)
+				r.awaitState(want)
 			})
 		})
 	}
@@ -143,20 +143,20 @@ func TestMaxFailureRatio(t *testing.T) {
 func TestMonitor(t *testing.T) {
 	for monitor, want := range map[float64]clusterpb.UpdateStatus_State{5: paused, 1: completed} {
 		t.Run(want.String(), func(t *testing.T) {
-			roll(t, 2, &clusterpb.UpdateConfig{Monitor: seconds(monitor)}, func(r *rollout) {
-				b := slow()
+			withRollout(t, 2, &clusterpb.UpdateConfig{Monitor: seconds(monitor)}, func(r *rollout) {
+				b := slowImage()
 				b.ExitAfter, b.Exit = 3*time.Second, exit(1)
 				r.Script("v2", b)
 				r.update()
-				r.reach(want)
+				r.awaitState(want)
 			})
 		})
 	}
 }
 
-// TestLostNodeIsNoFailure checks that the update continues on the remaining nodes.
-func TestLostNodeIsNoFailure(t *testing.T) {
-	roll(t, 6, &clusterpb.UpdateConfig{Monitor: seconds(5)}, func(r *rollout) {
+// TestLostNodeDoesNotFailUpdate checks that the update continues on the remaining nodes.
+func TestLostNodeDoesNotFailUpdate(t *testing.T) {
+	withRollout(t, 6, &clusterpb.UpdateConfig{Monitor: seconds(5)}, func(r *rollout) {
 		r.update()
 		r.Eventually("two slots", func() bool { return r.images()["v2"] == 2 })
 		for _, task := range r.Serving("web") {
@@ -165,18 +165,18 @@ func TestLostNodeIsNoFailure(t *testing.T) {
 				break
 			}
 		}
-		r.reach(completed)
-		r.serve(map[string]int{"v2": 6})
+		r.awaitState(completed)
+		r.expectServing(map[string]int{"v2": 6})
 	})
 }
 
 // TestCanary runs two canaries next to the old tasks and waits for approval.
 func TestCanary(t *testing.T) {
 	manual := &clusterpb.UpdateConfig{Canary: 2, Monitor: seconds(2), Parallelism: proto.Uint32(0)}
-	roll(t, 4, manual, func(r *rollout) {
+	withRollout(t, 4, manual, func(r *rollout) {
 		before := ids(r.Serving("web"))
 		r.update()
-		r.reach(atCanary)
+		r.awaitState(atCanary)
 		leader := r.Leader()
 		r.Crash(leader)
 		time.Sleep(10 * time.Minute)
@@ -185,35 +185,35 @@ func TestCanary(t *testing.T) {
 			t.Errorf("serving tasks while the canaries wait = %v, want the 4 original tasks and 2 of v2", got)
 		}
 		r.control(controlpb.ControlRolloutRequest_ACTION_PROMOTE)
-		r.reach(completed)
-		r.serve(map[string]int{"v2": 4})
-		if got := r.v2(); got[1]+got[2]+got[3]+got[4] != 4 {
+		r.awaitState(completed)
+		r.expectServing(map[string]int{"v2": 4})
+		if got := r.v2TasksPerSlot(); got[1]+got[2]+got[3]+got[4] != 4 {
 			t.Errorf("new tasks by slot: %v", got)
 		}
 	})
 }
 
-// TestCanaryPromotesItself covers the automatic promotion policy.
-func TestCanaryPromotesItself(t *testing.T) {
+// TestCanaryIsPromotedAutomatically covers the automatic promotion policy.
+func TestCanaryIsPromotedAutomatically(t *testing.T) {
 	auto := &clusterpb.UpdateConfig{Canary: 2, Promote: clusterpb.UpdateConfig_PROMOTE_AUTO, Monitor: seconds(2)}
-	roll(t, 4, auto, func(r *rollout) {
+	withRollout(t, 4, auto, func(r *rollout) {
 		r.update()
-		r.reach(completed)
-		r.serve(map[string]int{"v2": 4})
+		r.awaitState(completed)
+		r.expectServing(map[string]int{"v2": 4})
 	})
 }
 
-// TestBadCanaryIsTakenBack checks that a failed canary is rolled back without replacing any old
+// TestFailedCanaryIsRolledBack checks that a failed canary is rolled back without replacing any old
 // task.
-func TestBadCanaryIsTakenBack(t *testing.T) {
+func TestFailedCanaryIsRolledBack(t *testing.T) {
 	for name, b := range map[string]executortest.Behaviour{"crashes": crashes(), "unhealthy": neverHealthy()} {
 		t.Run(name, func(t *testing.T) {
-			roll(t, 4, &clusterpb.UpdateConfig{Canary: 2, Monitor: seconds(2)}, func(r *rollout) {
+			withRollout(t, 4, &clusterpb.UpdateConfig{Canary: 2, Monitor: seconds(2)}, func(r *rollout) {
 				r.Script("v2", b)
 				before := ids(r.Serving("web"))
 				r.update()
-				r.reach(rollbackCompleted)
-				r.serve(map[string]int{"v1": 4})
+				r.awaitState(rollbackCompleted)
+				r.expectServing(map[string]int{"v1": 4})
 				if !contains(ids(r.Serving("web")), before...) {
 					t.Error("old tasks were replaced")
 				}

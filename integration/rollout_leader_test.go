@@ -15,7 +15,7 @@ import (
 // kills is the number of leader crashes during a rollout.
 const kills = 10
 
-// killLeaders kills the leader at ten random points on the rollout's way to the state end. Half of
+// killLeaders kills the leader at ten random points before the rollout reaches the given final state. Half of
 // the kills come right after a log entry is written, before the followers have received it.
 func (r *rollout) killLeaders(random *rand.Rand, end clusterpb.UpdateStatus_State) {
 	r.t.Helper()
@@ -54,15 +54,15 @@ func TestUpdateSurvivesKillingTheLeader(t *testing.T) {
 	for name, tt := range tests {
 		for _, seed := range seeds(t, 3) {
 			t.Run(fmt.Sprintf("%s, seed %d", name, seed), func(t *testing.T) {
-				roll(t, 12, tt.cfg, func(r *rollout) {
+				withRollout(t, 12, tt.cfg, func(r *rollout) {
 					r.update()
 					r.killLeaders(random(seed, 1), completed)
-					r.reach(completed)
-					r.serve(map[string]int{"v2": 12})
-					if diff := cmp.Diff(once(12), r.v2()); diff != "" {
+					r.awaitState(completed)
+					r.expectServing(map[string]int{"v2": 12})
+					if diff := cmp.Diff(oncePerSlot(12), r.v2TasksPerSlot()); diff != "" {
 						t.Errorf("new tasks by slot, want one each as without leader kills (-want +got):\n%s", diff)
 					}
-					if got := r.least(); got < tt.least {
+					if got := r.minServing(); got < tt.least {
 						t.Errorf("only %d slots served at a time, want %d", got, tt.least)
 					}
 				})
@@ -79,19 +79,19 @@ func TestRollbackSurvivesKillingTheLeader(t *testing.T) {
 				FailureAction: clusterpb.UpdateConfig_FAILURE_ACTION_ROLLBACK,
 				Order:         clusterpb.UpdateConfig_ORDER_STOP_FIRST, Monitor: seconds(2),
 			}
-			roll(t, 8, cfg, func(r *rollout) {
+			withRollout(t, 8, cfg, func(r *rollout) {
 				r.update()
 				r.Eventually("five slots", func() bool { return r.images()["v2"] == 5 })
-				bad := slow()
+				bad := slowImage()
 				bad.ExitAfter, bad.Exit = time.Second, exit(1)
 				r.Script("v2", bad)
 				r.killLeaders(random(seed, 1), rollbackCompleted)
-				r.reach(rollbackCompleted)
-				r.serve(map[string]int{"v1": 8})
-				if got := r.least(); got < 6 { // one slot of each direction
+				r.awaitState(rollbackCompleted)
+				r.expectServing(map[string]int{"v1": 8})
+				if got := r.minServing(); got < 6 { // the update and the rollback may each take one slot down
 					t.Errorf("only %d slots served at a time, want 6", got)
 				}
-				if v2 := r.v2(); len(v2) > 7 {
+				if v2 := r.v2TasksPerSlot(); len(v2) > 7 {
 					t.Errorf("%d slots got a new task although the sixth failed: %v", len(v2), v2)
 				}
 			})
@@ -104,15 +104,15 @@ func TestCanarySurvivesKillingTheLeader(t *testing.T) {
 	for _, seed := range seeds(t, 3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			cfg := &clusterpb.UpdateConfig{Canary: 3, Promote: clusterpb.UpdateConfig_PROMOTE_AUTO, Monitor: seconds(2)}
-			roll(t, 8, cfg, func(r *rollout) {
+			withRollout(t, 8, cfg, func(r *rollout) {
 				r.update()
 				r.killLeaders(random(seed, 1), completed)
-				r.reach(completed)
-				r.serve(map[string]int{"v2": 8})
-				if diff := cmp.Diff(once(8), r.v2()); diff != "" {
+				r.awaitState(completed)
+				r.expectServing(map[string]int{"v2": 8})
+				if diff := cmp.Diff(oncePerSlot(8), r.v2TasksPerSlot()); diff != "" {
 					t.Errorf("new tasks by slot (-want +got):\n%s", diff)
 				}
-				if got := r.least(); got < 7 {
+				if got := r.minServing(); got < 7 {
 					t.Errorf("only %d slots served at a time, want 7", got)
 				}
 			})

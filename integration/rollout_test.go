@@ -28,8 +28,8 @@ const (
 	atCanary          = clusterpb.UpdateStatus_STATE_CANARY
 )
 
-// slow returns the behavior of an image that is slow to prepare, start and stop.
-func slow() executortest.Behaviour {
+// slowImage returns the behavior of an image that is slow to prepare, start and stop.
+func slowImage() executortest.Behaviour {
 	return executortest.Behaviour{PrepareDelay: 300 * time.Millisecond, StartDelay: 200 * time.Millisecond, StopDelay: 400 * time.Millisecond}
 }
 
@@ -42,12 +42,12 @@ type rollout struct {
 	started  uint64 // state index at which the service had converged
 }
 
-// roll runs the service and then f.
-func roll(t *testing.T, replicas uint32, cfg *clusterpb.UpdateConfig, f func(r *rollout), edit ...func(*clusterpb.ServiceSpec)) {
+// withRollout starts a cluster with the service web, and then calls f.
+func withRollout(t *testing.T, replicas uint32, cfg *clusterpb.UpdateConfig, f func(r *rollout), edit ...func(*clusterpb.ServiceSpec)) {
 	t.Helper()
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(ctx context.Context, c *cluster.Cluster) {
-		c.Script("v1", slow())
-		c.Script("v2", slow())
+		c.Script("v1", slowImage())
+		c.Script("v2", slowImage())
 		c.CreateService("web", replicas, func(s *clusterpb.ServiceSpec) {
 			s.Update = cfg
 			s.Rollback = proto.CloneOf(cfg)
@@ -78,8 +78,8 @@ func (r *rollout) state() clusterpb.UpdateStatus_State {
 	return r.Service("web").GetUpdate().GetState()
 }
 
-// reach waits until the rollout is in a state.
-func (r *rollout) reach(want clusterpb.UpdateStatus_State) {
+// awaitState waits until the rollout is in a state.
+func (r *rollout) awaitState(want clusterpb.UpdateStatus_State) {
 	r.t.Helper()
 	r.Within(30*time.Minute, "the rollout to be "+want.String(), func() bool { return r.state() == want })
 }
@@ -101,9 +101,9 @@ func (r *rollout) images() map[string]int {
 	return n
 }
 
-// serve fails the test unless the given number of tasks per image serve, and still do a minute
+// expectServing fails the test unless the given number of tasks per image serve, and still do a minute
 // later.
-func (r *rollout) serve(want map[string]int) {
+func (r *rollout) expectServing(want map[string]int) {
 	r.t.Helper()
 	r.Eventually(fmt.Sprintf("%v to serve", want), func() bool { return cmp.Equal(want, r.images()) })
 	time.Sleep(time.Minute)
@@ -112,8 +112,8 @@ func (r *rollout) serve(want map[string]int) {
 	}
 }
 
-// v2 returns how many tasks of image v2 each slot ever had.
-func (r *rollout) v2() map[uint32]int {
+// v2TasksPerSlot returns how many tasks of image v2 each slot ever had.
+func (r *rollout) v2TasksPerSlot() map[uint32]int {
 	n, seen := make(map[uint32]int), make(map[string]bool)
 	for s := range r.History() {
 		for t := range s.Tasks() {
@@ -126,8 +126,8 @@ func (r *rollout) v2() map[uint32]int {
 	return n
 }
 
-// least returns the lowest number of serving slots since the service converged.
-func (r *rollout) least() int {
+// minServing returns the lowest number of serving slots since the service converged.
+func (r *rollout) minServing() int {
 	least := r.replicas
 	for s := range r.History() {
 		if s.Index < r.started {
@@ -144,8 +144,8 @@ func (r *rollout) least() int {
 	return least
 }
 
-// once returns the expected counts for one v2 task in each slot.
-func once(slots int) map[uint32]int {
+// oncePerSlot returns the expected counts for one v2 task in each slot.
+func oncePerSlot(slots int) map[uint32]int {
 	n := make(map[uint32]int)
 	for i := range slots {
 		n[uint32(i+1)] = 1
@@ -174,14 +174,14 @@ func TestUpdate(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			roll(t, 6, tt.cfg, func(r *rollout) {
+			withRollout(t, 6, tt.cfg, func(r *rollout) {
 				r.update()
-				r.reach(completed)
-				r.serve(map[string]int{"v2": 6})
-				if diff := cmp.Diff(once(6), r.v2()); diff != "" {
+				r.awaitState(completed)
+				r.expectServing(map[string]int{"v2": 6})
+				if diff := cmp.Diff(oncePerSlot(6), r.v2TasksPerSlot()); diff != "" {
 					t.Errorf("new tasks by slot (-want +got):\n%s", diff)
 				}
-				if got := r.least(); got < tt.least {
+				if got := r.minServing(); got < tt.least {
 					t.Errorf("only %d slots served at a time, want %d", got, tt.least)
 				}
 			})
@@ -189,9 +189,10 @@ func TestUpdate(t *testing.T) {
 	}
 }
 
-// TestUnchangedSlotsStay checks that changes that do not affect tasks replace none of them.
-func TestUnchangedSlotsStay(t *testing.T) {
-	roll(t, 4, &clusterpb.UpdateConfig{}, func(r *rollout) {
+// TestUpdateWithoutTaskChangesReplacesNoTasks checks that changes that do not affect tasks replace
+// none of them.
+func TestUpdateWithoutTaskChangesReplacesNoTasks(t *testing.T) {
+	withRollout(t, 4, &clusterpb.UpdateConfig{}, func(r *rollout) {
 		before := ids(r.Serving("web"))
 		r.UpdateService("web", func(s *clusterpb.ServiceSpec) { s.Labels = map[string]string{"team": "a"} })
 		time.Sleep(time.Minute)
@@ -209,17 +210,17 @@ func TestUnchangedSlotsStay(t *testing.T) {
 	})
 }
 
-// TestNewUpdateReplacesAnother checks that a second update supersedes the first. Only slots with
+// TestSecondUpdateSupersedesFirst checks that a second update supersedes the first. Only slots with
 // tasks of the second spec count as updated.
-func TestNewUpdateReplacesAnother(t *testing.T) {
-	roll(t, 6, &clusterpb.UpdateConfig{Delay: seconds(5)}, func(r *rollout) {
-		r.Script("v3", slow())
+func TestSecondUpdateSupersedesFirst(t *testing.T) {
+	withRollout(t, 6, &clusterpb.UpdateConfig{Delay: seconds(5)}, func(r *rollout) {
+		r.Script("v3", slowImage())
 		r.update()
 		r.Eventually("half the update", func() bool { return r.images()["v2"] == 3 })
 		r.UpdateService("web", func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "v3" })
-		r.reach(completed)
-		r.serve(map[string]int{"v3": 6})
-		if got := r.least(); got < 4 { // one slot of each rollout
+		r.awaitState(completed)
+		r.expectServing(map[string]int{"v3": 6})
+		if got := r.minServing(); got < 4 { // each rollout may take one slot down
 			t.Errorf("only %d slots served at a time", got)
 		}
 	})
@@ -227,7 +228,7 @@ func TestNewUpdateReplacesAnother(t *testing.T) {
 
 // TestPauseAndResume checks that a paused rollout stays paused until it is resumed.
 func TestPauseAndResume(t *testing.T) {
-	roll(t, 6, &clusterpb.UpdateConfig{Delay: seconds(5)}, func(r *rollout) {
+	withRollout(t, 6, &clusterpb.UpdateConfig{Delay: seconds(5)}, func(r *rollout) {
 		r.update()
 		r.Eventually("two slots", func() bool { return r.images()["v2"] == 2 })
 		r.control(controlpb.ControlRolloutRequest_ACTION_PAUSE)
@@ -241,9 +242,9 @@ func TestPauseAndResume(t *testing.T) {
 			t.Errorf("tasks while paused (-before +after):\n%s", diff)
 		}
 		r.control(controlpb.ControlRolloutRequest_ACTION_RESUME)
-		r.reach(completed)
-		r.serve(map[string]int{"v2": 6})
-		if diff := cmp.Diff(once(6), r.v2()); diff != "" {
+		r.awaitState(completed)
+		r.expectServing(map[string]int{"v2": 6})
+		if diff := cmp.Diff(oncePerSlot(6), r.v2TasksPerSlot()); diff != "" {
 			t.Errorf("new tasks by slot (-want +got):\n%s", diff)
 		}
 	})
@@ -252,8 +253,8 @@ func TestPauseAndResume(t *testing.T) {
 // TestResumeAfterALongPause checks that a task created before the pause does not miss its progress
 // deadline.
 func TestResumeAfterALongPause(t *testing.T) {
-	roll(t, 2, &clusterpb.UpdateConfig{ProgressDeadline: seconds(60), Monitor: seconds(1)}, func(r *rollout) {
-		late := slow()
+	withRollout(t, 2, &clusterpb.UpdateConfig{ProgressDeadline: seconds(60), Monitor: seconds(1)}, func(r *rollout) {
+		late := slowImage()
 		late.PrepareDelay = 10*time.Minute + 30*time.Second
 		r.Script("v2", late)
 		r.update()
@@ -261,35 +262,35 @@ func TestResumeAfterALongPause(t *testing.T) {
 			return slices.ContainsFunc(r.Tasks("web"), func(t *clusterpb.Task) bool { return t.GetStatus().GetState() == lifecycle.Preparing })
 		})
 		r.control(controlpb.ControlRolloutRequest_ACTION_PAUSE)
-		r.Script("v2", slow()) // for later tasks
+		r.Script("v2", slowImage()) // for later tasks
 		time.Sleep(10 * time.Minute)
 		r.control(controlpb.ControlRolloutRequest_ACTION_RESUME)
-		r.reach(completed)
-		r.serve(map[string]int{"v2": 2})
+		r.awaitState(completed)
+		r.expectServing(map[string]int{"v2": 2})
 	})
 }
 
 // TestRollbackByTheUser rolls back to the previous spec and to an older one.
 func TestRollbackByTheUser(t *testing.T) {
-	roll(t, 4, &clusterpb.UpdateConfig{}, func(r *rollout) {
-		r.Script("v3", slow())
+	withRollout(t, 4, &clusterpb.UpdateConfig{}, func(r *rollout) {
+		r.Script("v3", slowImage())
 		back := func(to uint64) {
 			t.Helper()
 			if _, err := services(r.Control()).RollbackService(r.ctx, &controlpb.RollbackServiceRequest{Service: "web", To: to}); err != nil {
 				t.Fatal(err)
 			}
-			r.reach(rollbackCompleted)
+			r.awaitState(rollbackCompleted)
 		}
 		r.update()
-		r.reach(completed)
+		r.awaitState(completed)
 		back(0)
-		r.serve(map[string]int{"v1": 4})
+		r.expectServing(map[string]int{"v1": 4})
 		r.UpdateService("web", func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "v3" })
-		r.reach(completed)
+		r.awaitState(completed)
 		for _, h := range r.Service("web").GetHistory() {
 			if pod.Main(h.GetSpec().GetTask()).GetImage() == "v2" {
 				back(h.GetNumber())
-				r.serve(map[string]int{"v2": 4})
+				r.expectServing(map[string]int{"v2": 4})
 				return
 			}
 		}

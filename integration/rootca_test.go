@@ -114,7 +114,7 @@ func TestRootRotationUnderFaults(t *testing.T) {
 		c.PowerOff(w1)
 		c.PowerOff(w2)
 		swarmOn(ctx, c, m, "ca", "--rotate", "--detach")
-		if err := i1.Join(ctx, byWorker(c)); err != nil {
+		if err := i1.Join(ctx, workerJoinRequest(c)); err != nil {
 			c.T().Fatal(err)
 		}
 		time.Sleep(5 * time.Second)
@@ -140,7 +140,7 @@ func TestRootRotationUnderFaults(t *testing.T) {
 		if i2.DialRaft(ctx, m, abandoned) {
 			t.Error("the abandoned root is still accepted")
 		}
-		if err := i2.Join(ctx, byWorker(c)); !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "rotated") {
+		if err := i2.Join(ctx, workerJoinRequest(c)); !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "rotated") {
 			t.Errorf("join with the old token: %v, want permission denied", err)
 		}
 		if err := i2.Join(ctx, &nodepb.JoinClusterRequest{Token: strings.TrimSpace(swarmOn(ctx, c, m, "join-token", "-q", "worker").Out)}); err != nil {
@@ -185,11 +185,11 @@ func TestRejoinAfterAYear(t *testing.T) {
 		if out := m1.Muster(ctx, "node", "rm", "--force", "w2"); out.Status != 0 {
 			c.T().Fatal(out)
 		}
-		if err := w2.Join(ctx, byWorker(c)); !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "no longer part") {
+		if err := w2.Join(ctx, workerJoinRequest(c)); !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "no longer part") {
 			t.Errorf("join of the removed node: %v, want permission denied", err)
 		}
 		id := w1.ID
-		if err := w1.Join(ctx, byWorker(c)); err != nil || w1.ID != id {
+		if err := w1.Join(ctx, workerJoinRequest(c)); err != nil || w1.ID != id {
 			c.T().Fatalf("%s rejoined as %s, want the same ID: %v", id, w1.ID, err)
 		}
 		c.Within(10*time.Second, "the rotation to finish", func() bool { return c.State().Cluster().GetRootRotation() == nil })

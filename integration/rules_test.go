@@ -15,9 +15,9 @@ const (
 	maxTypeMethods = 25
 )
 
-// larger lists the exceptions to the size limits, each with its maximum and reason. A maximum may
+// sizeExceptions lists the exceptions to the size limits, each with its maximum and reason. A maximum may
 // be lowered, but never raised for a feature.
-var larger = map[string]exception{
+var sizeExceptions = map[string]exception{
 	"integration/cluster.Cluster":         {38, "is the API for writing scenarios"},
 	"integration/nodes.Node":              {34, "is the API for writing scenarios"},
 	"manager/orchestrator/update.planner": {36, "has one read-only method for each decision of a rollout"},
@@ -31,13 +31,13 @@ type exception struct {
 	reason string
 }
 
-func TestRulesSize(t *testing.T) {
+func TestFileAndTypeSizeLimits(t *testing.T) {
 	pkgs := load(t)
 	used := make(map[string]bool)
 	check := func(sizes []source.Size, limit int, of string) {
 		for _, s := range sizes {
 			allowed := limit
-			if e, ok := larger[s.What]; ok && s.N > limit {
+			if e, ok := sizeExceptions[s.What]; ok && s.N > limit {
 				used[s.What], allowed = true, e.max
 			}
 			if s.N > allowed {
@@ -48,7 +48,7 @@ func TestRulesSize(t *testing.T) {
 	check(source.FileLines(pkgs, false), maxFileLines, "lines")
 	check(source.FileLines(pkgs, true), maxFileLines, "lines")
 	check(source.TypeMethods(pkgs), maxTypeMethods, "methods")
-	for what, e := range larger {
+	for what, e := range sizeExceptions {
 		if !used[what] {
 			t.Errorf("%s is now within the limits: remove its exception (%q) from 'larger'", what, e.reason)
 		}

@@ -20,10 +20,10 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// scheduled turns a service into a single-task job with the given schedule.
-func scheduled(times string) func(*clusterpb.ServiceSpec) {
+// withSchedule turns a service into a single-task job with the given schedule.
+func withSchedule(times string) func(*clusterpb.ServiceSpec) {
 	return func(s *clusterpb.ServiceSpec) {
-		aJob(1, 0)(s)
+		asJob(1, 0)(s)
 		pod.Main(s.Task).Image = "tick"
 		s.Job = &clusterpb.JobPolicy{Schedule: times, Overlap: clusterpb.JobPolicy_OVERLAP_QUEUE, History: spec.MaxRunHistory}
 	}
@@ -36,7 +36,7 @@ func TestScheduleSurvivesLosingLeaders(t *testing.T) {
 	const period = 30 * time.Second
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
 		c.Script("tick", executortest.Behaviour{ExitAfter: time.Second})
-		due := c.CreateService("tick", 0, scheduled("@every 30s")).GetCreatedAt().AsTime().Truncate(period)
+		due := c.CreateService("tick", 0, withSchedule("@every 30s")).GetCreatedAt().AsTime().Truncate(period)
 		deaths := []time.Duration{-10 * time.Second, -time.Millisecond, 0, time.Millisecond, 500 * time.Millisecond}
 		for i, death := range deaths {
 			due = due.Add(period)
@@ -57,7 +57,7 @@ func TestScheduleSurvivesLosingLeaders(t *testing.T) {
 				t.Errorf("got run %v, want it scheduled for %v and at most %v late", run, due, allowed)
 			}
 		}
-		if n := started(c); n != len(deaths) {
+		if n := containerStarts(c); n != len(deaths) {
 			t.Errorf("%d containers were started for %d scheduled runs", n, len(deaths))
 		}
 	})
@@ -68,7 +68,7 @@ func TestScheduleSurvivesLosingLeaders(t *testing.T) {
 func TestManualRun(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		c.Script("tick", executortest.Behaviour{ExitAfter: time.Second})
-		c.CreateService("tick", 0, scheduled("@yearly"), func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Args = []string{"usual"} })
+		c.CreateService("tick", 0, withSchedule("@yearly"), func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Args = []string{"usual"} })
 		run := func(request string, args ...string) (uint64, error) {
 			r, err := services(c.Control()).RunService(call.WithRequestID(ctx, request), &controlpb.RunServiceRequest{Service: "tick", Args: args})
 			return r.GetRun(), err

@@ -21,7 +21,7 @@ import (
 const needsAdmin = "^permission denied: .* needs the role admin"
 
 // connectUser creates a user and connects to the leader with its token.
-func connectUser(ctx context.Context, c *cluster.Cluster, name, role string) person {
+func connectUser(ctx context.Context, c *cluster.Cluster, name, role string) userConn {
 	return dialAs(c, c.Leader(), certificateOf(c.T(), addUser(ctx, c, name, role)))
 }
 
@@ -30,7 +30,8 @@ func stackLabel(name string) string {
 	return `labels{key:"com.docker.stack.namespace" value:"` + name + `"}`
 }
 
-// TestCollidingNamesAreRejected: stack a waits for objects with names that belong to stack a_b.
+// TestCollidingNamesAreRejected has services of stack a refer to missing objects whose names could
+// also belong to stack a_b. Others must not be able to create objects with those names.
 func TestCollidingNamesAreRejected(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
 		ci, boss := connectUser(ctx, c, "ci-a", "deployer,stack=a"), connectUser(ctx, c, "boss", "admin")
@@ -83,16 +84,16 @@ func TestTasksDoNotStartWithAVolumeOutOfScope(t *testing.T) {
 			ci.expect(ctx, line, `^permission denied: volume "a_data" .* covers it`)
 		}
 		time.Sleep(2 * time.Second)
-		before := started(c)
+		before := containerStarts(c)
 		time.Sleep(time.Minute)
-		if n := started(c) - before; n > 0 {
+		if n := containerStarts(c) - before; n > 0 {
 			t.Errorf("%d containers started with the volume of stack b", n)
 		}
 		ci.expect(ctx, `Why kind:KIND_SERVICE name:"a_crash"`, "volume a_data is outside the scope")
 		ci.expect(ctx, `ScaleService service:"a_crash" replicas:0`, succeeds)
 
 		runOnM1(ctx, c, "volume update --label-add com.docker.stack.namespace=a a_data")
-		c.Eventually("the job to run again", func() bool { return started(c) > before })
+		c.Eventually("the job to run again", func() bool { return containerStarts(c) > before })
 	})
 }
 
@@ -157,10 +158,11 @@ func TestDryRunsFailLikeRealCalls(t *testing.T) {
 		"RebalanceService": {`service:"a_lent"`, `service:"none"`},
 		"FinalizeUpgrade":  {""},
 	}
-	// Only root calls these, on a socket. Their dry run returns the rejection in its preview: see TestRecover and TestRestore.
+	// Only root calls these, on a socket. Their dry run returns the rejection in its preview: see
+	// TestRecover and TestRestore.
 	local := []string{"Recover"}
 	dryRunField := make(map[string]string)
-	methods(func(name string, _ call.Rule) {
+	forEachMethod(func(name string, _ call.Rule) {
 		for _, field := range []protoreflect.Name{"plan", "dry_run"} {
 			if call.Describe(name).Input().Fields().ByName(field) != nil && !slices.Contains(local, path.Base(name)) {
 				dryRunField[path.Base(name)] = string(field)
@@ -181,7 +183,7 @@ func TestDryRunsFailLikeRealCalls(t *testing.T) {
 		boss.expect(ctx, `Apply stack:"a" objects{services{`+web("", "")+`}}`, succeeds)
 		runOnM1(ctx, c, "volume create lent", "service create -d --name a_lent --label com.docker.stack.namespace=a --mount source=lent,target=/d nginx")
 		time.Sleep(10 * time.Second)
-		compare := func(p person, method, request string) {
+		compare := func(p userConn, method, request string) {
 			dry := readToEnd(p.open(ctx, method+" "+dryRunField[method]+":true "+request))
 			actual := readToEnd(p.open(ctx, method+" "+request))
 			if dry != actual || strings.HasSuffix(actual, "EOF") {

@@ -9,11 +9,11 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestMachineShutsDown checks that a host's tasks serve elsewhere before they stop, and that the
+// TestHostShutdownMovesTasksFirst checks that a host's tasks serve elsewhere before they stop, and that the
 // next boot needs no operator action.
-func TestMachineShutsDown(t *testing.T) {
+func TestHostShutdownMovesTasksFirst(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(_ context.Context, c *cluster.Cluster) {
-		six(c)
+		runSixReplicas(c)
 		w1 := c.Nodes["w1"]
 		least := 6
 		done := make(chan error, 1)
@@ -54,9 +54,9 @@ func TestMachineShutsDown(t *testing.T) {
 	})
 }
 
-// TestOnlyMachineShutsDown covers a host whose tasks cannot move anywhere. They are stopped without
+// TestShutdownOfSoleHost covers a host whose tasks cannot move anywhere. They are stopped without
 // waiting and come back with the host.
-func TestOnlyMachineShutsDown(t *testing.T) {
+func TestShutdownOfSoleHost(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 0, Mixed: true}, func(_ context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 2)
 		c.Eventually("two tasks", func() bool { return len(c.Serving("web")) == 2 })

@@ -102,8 +102,8 @@ func TestSpecIsReadAsItWasWritten(t *testing.T) {
 	})
 }
 
-// TestMovedTag moves a tag to different content while a service runs.
-func TestMovedTag(t *testing.T) {
+// TestImageTagMovesWhileServiceRuns moves a tag to different content while a service runs.
+func TestImageTagMovesWhileServiceRuns(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		c.Registry.MoveTag("v1", "v1@old")
 		written := cluster.Spec("web", 2)

@@ -16,12 +16,12 @@ func TestExternalVolumeLeavesStack(t *testing.T) {
 		"together with a prune": {web + external},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withData(t, 1, func(o dataOwner) {
-				o.enter("m1", web+db+"\nvolumes: {data: {}}", "stack deploy -c - s", 0, "")
+			withData(t, 1, func(o volumeOperator) {
+				o.runWithInput("m1", web+db+"\nvolumes: {data: {}}", "stack deploy -c - s", 0, "")
 				home := o.Node(o.Serving("s_db")[0].GetNodeId()).Name
 				o.write(home, "s_data")
 				for _, file := range files {
-					o.enter("m1", file, "stack deploy --prune -c - s", 0, "")
+					o.runWithInput("m1", file, "stack deploy --prune -c - s", 0, "")
 				}
 				o.do("stack rm --volumes s")
 				time.Sleep(time.Minute)

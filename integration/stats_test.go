@@ -11,9 +11,9 @@ import (
 	"github.com/muster/muster/integration/cluster"
 )
 
-// TestStatsStreamOutlivesTheQuorum checks that a stream shows new tasks, continues without a leader
+// TestStatsStreamSurvivesQuorumLoss checks that a stream shows new tasks, continues without a leader
 // and does not repeat its warning with every table.
-func TestStatsStreamOutlivesTheQuorum(t *testing.T) {
+func TestStatsStreamSurvivesQuorumLoss(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.Config{Managers: 2, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		streaming, interrupt := context.WithCancel(ctx)
@@ -24,7 +24,7 @@ func TestStatsStreamOutlivesTheQuorum(t *testing.T) {
 
 		cluster.SetUsage(c, "web", cluster.Usage{MemoryBytes: 1 << 20})
 		c.CreateService("web", 1)
-		time.Sleep(4 * time.Second) // until between two tables
+		time.Sleep(4 * time.Second) // stop between two tables
 		c.Crash(c.Nodes["m2"])
 		time.Sleep(5 * time.Second)
 		cluster.SetUsage(c, "web", cluster.Usage{MemoryBytes: 2 << 20})

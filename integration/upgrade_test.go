@@ -16,8 +16,8 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// runUpgrade runs "swarm upgrade" on m1 and restarts the daemons that request it, calling stopped
-// in between. It returns their names in order.
+// runUpgrade runs "swarm upgrade" on m1 and restarts each daemon that requests a restart. It calls the
+// stopped callback while the daemon is down. It returns the nodes' names in restart order.
 func runUpgrade(ctx context.Context, c *cluster.Cluster, stopped func(*cluster.Node) (start bool), args ...string) (out cluster.Output, order []string) {
 	done := make(chan cluster.Output)
 	go func() {
@@ -115,28 +115,28 @@ func TestUpgradeStopsAndContinues(t *testing.T) {
 	})
 }
 
-// TestNodesSealOnlyOnceTheFormatAllows checks that a node does not seal its disk before the upgrade
+// TestDisksAreNotSealedBeforeUpgradeIsFinalized checks that a node does not seal its disk before the upgrade
 // is finalized. Otherwise it could not be downgraded.
-func TestNodesSealOnlyOnceTheFormatAllows(t *testing.T) {
+func TestDisksAreNotSealedBeforeUpgradeIsFinalized(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Idle: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		o, m1, i1, i2 := operator{c}, c.Nodes["m1"], c.Nodes["i1"], c.Nodes["i2"]
 		c.StopGracefully(m1)
 		cluster.FoundedWithFormat(m1, format.First)
 		c.Restart(m1)
-		if err := errors.Join(i1.Join(ctx, byWorker(c)), i2.Join(ctx, &nodepb.JoinClusterRequest{Token: c.Tokens.Manager})); err != nil {
+		if err := errors.Join(i1.Join(ctx, workerJoinRequest(c)), i2.Join(ctx, &nodepb.JoinClusterRequest{Token: c.Tokens.Manager})); err != nil {
 			t.Fatal(err)
 		}
 		if cluster.HasDataKey(i1) || cluster.HasDataKey(i2) {
 			t.Error("a node encrypted its disk too early")
 		}
-		o.restartsAs("i1", "active")
+		o.restartAndExpectState("i1", "active")
 		o.run(m1, "swarm update --autolock", 1, "finalize")
 		o.run(m1, "swarm upgrade --finalize", 0, fmt.Sprint("from state format 1 to ", format.Newest))
 		c.Eventually("both nodes to encrypt their disks", func() bool { return cluster.HasDataKey(i1) && cluster.HasDataKey(i2) })
 		o.run(m1, "swarm update --autolock", 0, "SWMKEY")
-		o.restartsAs("i1", "active")
-		key := o.enter("m1", "", "swarm unlock-key -q", 0, "")
-		o.restartsAs("i2", "locked")
-		o.enter("i2", key, "swarm unlock", 0, "^$")
+		o.restartAndExpectState("i1", "active")
+		key := o.runWithInput("m1", "", "swarm unlock-key -q", 0, "")
+		o.restartAndExpectState("i2", "locked")
+		o.runWithInput("i2", key, "swarm unlock", 0, "^$")
 	})
 }

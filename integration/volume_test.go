@@ -75,9 +75,9 @@ func (d *database) move() *clusterpb.VolumeMove {
 	return v.GetMove()
 }
 
-// settled waits for the move to finish. It checks that a single node has the volume, all written
+// awaitMove waits for the move to finish. It checks that a single node has the volume, all written
 // data and the task. It returns that node and the other worker.
-func (d *database) settled() (home, other *cluster.Node) {
+func (d *database) awaitMove() (home, other *cluster.Node) {
 	d.T().Helper()
 	d.Within(5*time.Minute, "the move to finish", func() bool { return !volume.Moving(d.move()) })
 	home, other = d.Node(d.move().GetTarget()), d.Node(d.move().GetSource())
@@ -103,8 +103,8 @@ func nodeIn(s *state.State, n *cluster.Node) *clusterpb.Node {
 	return found
 }
 
-// TestVolumeMoveSurvives crashes each participant in each phase of a move.
-func TestVolumeMoveSurvives(t *testing.T) {
+// TestVolumeMoveSurvivesCrashes crashes each participant in each phase of a move.
+func TestVolumeMoveSurvivesCrashes(t *testing.T) {
 	for _, victim := range []string{"leader", "source", "target"} {
 		t.Run(victim, func(t *testing.T) {
 			t.Parallel()
@@ -128,7 +128,7 @@ func TestVolumeMoveSurvives(t *testing.T) {
 						d.Eventually("the service to serve without the target node", func() bool { return len(d.Serving("db")) == 1 })
 					}
 					d.Restart(dies)
-					home, other = d.settled()
+					home, other = d.awaitMove()
 					t.Logf("died in %v: %v %s", phase, d.move().GetPhase(), d.move().GetErr())
 					if victim == "leader" && d.move().GetPhase() != volume.Done {
 						t.Errorf("the leader's death in phase %v aborted the move: %v", phase, d.move())
@@ -146,16 +146,16 @@ func TestVolumeMoveSurvives(t *testing.T) {
 	}
 }
 
-// TestVolumeMoveIsGivenUp checks that a move is aborted on timeout or by the user, and that it has
+// TestVolumeMoveIsAborted checks that a move is aborted on timeout or by the user, and that it has
 // exclusive use of the volume while it runs.
-func TestVolumeMoveIsGivenUp(t *testing.T) {
+func TestVolumeMoveIsAborted(t *testing.T) {
 	withDatabase(t, 1, func(t *testing.T, d *database) {
 		t.Helper()
 		cluster.SetDiskDelay(d.Nodes["w2"], 5*time.Second)
 		if out := d.muster(1, "", "volume move data --to w2 --max-downtime 3s"); !strings.Contains(out.Err, "longer than the maximum downtime of 3s") {
 			t.Error(out.Err)
 		}
-		d.settled()
+		d.awaitMove()
 		before := ids(d.Serving("db"))
 		d.muster(0, "", "volume move -d data --to w2")
 		time.Sleep(time.Second)
@@ -168,7 +168,7 @@ func TestVolumeMoveIsGivenUp(t *testing.T) {
 			t.Errorf("fetch of the volume by a third node: %v, want failed precondition", err)
 		}
 		d.muster(0, "", "volume move --cancel data")
-		if home, _ := d.settled(); home.Name != "w1" || !slices.Equal(ids(d.Serving("db")), before) {
+		if home, _ := d.awaitMove(); home.Name != "w1" || !slices.Equal(ids(d.Serving("db")), before) {
 			t.Errorf("after the cancellation, tasks %q serve on %s; want %q on w1", ids(d.Serving("db")), home.Name, before)
 		}
 	})
@@ -184,7 +184,7 @@ func (d *database) fetchAs(n *cluster.Node) error {
 		return err
 	}
 	defer conn.Close()
-	return ask(d.ctx, conn, nodepb.VolumeDataService_FetchVolume_FullMethodName,
+	return callMethod(d.ctx, conn, nodepb.VolumeDataService_FetchVolume_FullMethodName,
 		&nodepb.FetchVolumeRequest{Name: "data", MoveId: d.move().GetId(), Pass: nodepb.FetchVolumeRequest_PASS_BASE})
 }
 
@@ -229,9 +229,9 @@ func TestVolumeBackupAndRestore(t *testing.T) {
 	})
 }
 
-// TestRestoreDropsNoData checks that data in the first message is rejected, not dropped. An archive
-// without its first entries would still look valid.
-func TestRestoreDropsNoData(t *testing.T) {
+// TestVolumeRestoreRejectsDataInFirstMessage checks that data in the first message is rejected, not
+// dropped. An archive without its first entries would still look valid.
+func TestVolumeRestoreRejectsDataInFirstMessage(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		stream, err := controlpb.NewVolumeServiceClient(c.On(c.Leader())).RestoreVolume(ctx)
 		if err == nil {

@@ -9,9 +9,9 @@ import (
 	"github.com/muster/muster/integration/cluster"
 )
 
-// TestWhyWhileTheClusterFallsApart checks that "why" responds in time, however little of the
+// TestWhyRespondsInDegradedCluster checks that "why" responds in time, however little of the
 // cluster is left.
-func TestWhyWhileTheClusterFallsApart(t *testing.T) {
+func TestWhyRespondsInDegradedCluster(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		m1, m2, m3, w1 := c.Nodes["m1"], c.Nodes["m2"], c.Nodes["m3"], c.Nodes["w1"]
 		says := func(on *cluster.Node, command, want string) {
@@ -34,7 +34,7 @@ func TestWhyWhileTheClusterFallsApart(t *testing.T) {
 		says(m3, "service why web", "stopped: ") // waits for the election
 		c.PowerOff(m2)
 		const noQuorum = "no quorum: m3 reaches 1 of 3 managers and needs 2; missing: m1, m2\n"
-		time.Sleep(time.Second) // a leader's lease
+		time.Sleep(time.Second) // wait for the leader's lease to expire
 		says(m3, "service why web", noQuorum)
 		says(m3, "task why unheard-of", noQuorum)
 		c.PowerOff(m3)

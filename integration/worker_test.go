@@ -21,8 +21,8 @@ import (
 // to schedule and start them.
 const lossTime = 3500 * time.Millisecond
 
-// running returns the IDs of a service's serving tasks on a node.
-func running(c *cluster.Cluster, service string, n *cluster.Node) (list []string) {
+// servingTaskIDs returns the IDs of a service's serving tasks on a node.
+func servingTaskIDs(c *cluster.Cluster, service string, n *cluster.Node) (list []string) {
 	for _, t := range c.Serving(service) {
 		if t.GetNodeId() == n.ID {
 			list = append(list, t.GetId())
@@ -32,12 +32,12 @@ func running(c *cluster.Cluster, service string, n *cluster.Node) (list []string
 	return list
 }
 
-// six runs six replicas on w1, w2 and w3 and returns the tasks on w1 and those
+// runSixReplicas runs six replicas on w1, w2 and w3 and returns the tasks on w1 and those
 // elsewhere.
-func six(c *cluster.Cluster) (here, elsewhere []string) {
+func runSixReplicas(c *cluster.Cluster) (here, elsewhere []string) {
 	c.CreateService("web", 6)
 	c.Eventually("six tasks", func() bool { return len(c.Serving("web")) == 6 })
-	here = running(c, "web", c.Nodes["w1"])
+	here = servingTaskIDs(c, "web", c.Nodes["w1"])
 	for _, id := range ids(c.Serving("web")) {
 		if !slices.Contains(here, id) {
 			elsewhere = append(elsewhere, id)
@@ -46,24 +46,24 @@ func six(c *cluster.Cluster) (here, elsewhere []string) {
 	return here, elsewhere
 }
 
-// TestLostNodeIsReplaced powers a host off.
-func TestLostNodeIsReplaced(t *testing.T) {
+// TestTasksOfLostNodeAreReplaced powers a host off.
+func TestTasksOfLostNodeAreReplaced(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(_ context.Context, c *cluster.Cluster) {
-		_, elsewhere := six(c)
+		_, elsewhere := runSixReplicas(c)
 		time.Sleep(time.Minute)
 		w1 := c.Nodes["w1"]
 		c.PowerOff(w1)
 		took := c.Within(lossTime, "six tasks elsewhere", func() bool {
-			return len(c.Serving("web")) == 6 && len(running(c, "web", w1)) == 0
+			return len(c.Serving("web")) == 6 && len(servingTaskIDs(c, "web", w1)) == 0
 		})
 		t.Logf("replaced after %v", took)
 		if !contains(ids(c.Serving("web")), elsewhere...) {
 			t.Error("tasks of other nodes were restarted")
 		}
-		starts := started(c)
+		starts := containerStarts(c)
 		c.Restart(w1)
 		time.Sleep(time.Minute)
-		if got := started(c); got != starts {
+		if got := containerStarts(c); got != starts {
 			t.Errorf("%d containers were started when the node came back", got-starts)
 		}
 		if list := w1.Runtime.Running(); len(list) != 0 {
@@ -76,12 +76,12 @@ func TestLostNodeIsReplaced(t *testing.T) {
 // replaced ones when it reconnects.
 func TestPartitionedNode(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(_ context.Context, c *cluster.Cluster) {
-		here, elsewhere := six(c)
+		here, elsewhere := runSixReplicas(c)
 		time.Sleep(time.Minute)
 		w1 := c.Nodes["w1"]
 		c.Isolate(w1)
 		c.Within(lossTime, "six tasks elsewhere", func() bool {
-			return len(c.Serving("web")) == 6 && len(running(c, "web", w1)) == 0
+			return len(c.Serving("web")) == 6 && len(servingTaskIDs(c, "web", w1)) == 0
 		})
 		time.Sleep(10 * time.Minute)
 		if diff := cmp.Diff(here, w1.Runtime.Running()); diff != "" {
@@ -103,7 +103,7 @@ func TestPartitionedNode(t *testing.T) {
 // TestShortPartition checks that a node that reconnects within its lease keeps its tasks.
 func TestShortPartition(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(_ context.Context, c *cluster.Cluster) {
-		six(c)
+		runSixReplicas(c)
 		before := ids(c.Serving("web"))
 		for _, n := range c.Nodes {
 			time.Sleep(10 * time.Second)
@@ -129,7 +129,7 @@ func TestDaemonRestartKeepsTasks(t *testing.T) {
 			cluster.Run(t, cluster.Config{Managers: 3, Workers: 3, Mixed: true}, func(_ context.Context, c *cluster.Cluster) {
 				c.CreateService("web", 12)
 				c.Eventually("twelve tasks", func() bool { return len(c.Serving("web")) == 12 })
-				before, starts := ids(c.Serving("web")), started(c)
+				before, starts := ids(c.Serving("web")), containerStarts(c)
 				for _, n := range c.Nodes {
 					time.Sleep(20 * time.Second)
 					stop(c, n)
@@ -140,7 +140,7 @@ func TestDaemonRestartKeepsTasks(t *testing.T) {
 				if diff := cmp.Diff(before, ids(c.Serving("web"))); diff != "" {
 					t.Errorf("tasks after the restarts (-want +got):\n%s", diff)
 				}
-				if got := started(c); got != starts {
+				if got := containerStarts(c); got != starts {
 					t.Errorf("%d containers were started", got-starts)
 				}
 			})
@@ -148,11 +148,11 @@ func TestDaemonRestartKeepsTasks(t *testing.T) {
 	}
 }
 
-// TestAnnouncedStopIsWaitedFor checks that a daemon that disconnected gracefully may be down for
+// TestGracefulStopGetsGracePeriod checks that a daemon that disconnected gracefully may be down for
 // longer than a lease.
-func TestAnnouncedStopIsWaitedFor(t *testing.T) {
+func TestGracefulStopGetsGracePeriod(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 3}, func(ctx context.Context, c *cluster.Cluster) {
-		six(c)
+		runSixReplicas(c)
 		before := ids(c.Serving("web"))
 		w1 := c.Nodes["w1"]
 		c.StopGracefully(w1)
@@ -166,18 +166,18 @@ func TestAnnouncedStopIsWaitedFor(t *testing.T) {
 		}
 		c.StopGracefully(w1)
 		c.Within(31*time.Second, "the tasks to be replaced", func() bool {
-			return len(c.Serving("web")) == 6 && len(running(c, "web", w1)) == 0
+			return len(c.Serving("web")) == 6 && len(servingTaskIDs(c, "web", w1)) == 0
 		})
 	})
 }
 
-// TestAnnouncedStopOfTheLeader checks that no task moves for 30 s after a graceful stop, even if
+// TestGracefulStopOfLeaderGetsGracePeriod checks that no task moves for 30 s after a graceful stop, even if
 // the leader and another node stop concurrently.
-func TestAnnouncedStopOfTheLeader(t *testing.T) {
+func TestGracefulStopOfLeaderGetsGracePeriod(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1, Mixed: true}, func(_ context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 8)
 		c.Eventually("eight tasks", func() bool { return len(c.Serving("web")) == 8 })
-		before, starts := ids(c.Serving("web")), started(c)
+		before, starts := ids(c.Serving("web")), containerStarts(c)
 		for range 3 {
 			var stopped sync.WaitGroup
 			away := []*cluster.Node{c.Leader(), c.Nodes["w1"]}
@@ -194,7 +194,7 @@ func TestAnnouncedStopOfTheLeader(t *testing.T) {
 		if diff := cmp.Diff(before, ids(c.Serving("web"))); diff != "" {
 			t.Errorf("tasks after announced stops of leaders (-want +got):\n%s", diff)
 		}
-		if got := started(c); got != starts {
+		if got := containerStarts(c); got != starts {
 			t.Errorf("%d containers were started", got-starts)
 		}
 	})

@@ -46,9 +46,9 @@ func report(b *testing.B, name string, took []time.Duration) {
 	b.ReportMetric(median(took).Seconds(), name)
 }
 
-// gone waits until no node runs nginx or its shim, so that teardown does not affect the next
+// awaitTeardown waits until no node runs nginx or its shim, so that teardown does not affect the next
 // measurement.
-func gone(b *testing.B, c *fleet.Fleet) {
+func awaitTeardown(b *testing.B, c *fleet.Fleet) {
 	b.Helper()
 	c.Eventually("the containers to be gone", fleet.Converge, func() error {
 		for node, pids := range c.PIDs(nginx) {
@@ -81,7 +81,7 @@ func BenchmarkThirtyReplicas(b *testing.B) {
 	for i := range rounds {
 		if i > 0 {
 			first.MustMuster("service", "rm", "web")
-			gone(b, c)
+			awaitTeardown(b, c)
 		}
 		created = append(created, timed(func() { first.MustMuster(create...) }))
 	}
@@ -116,12 +116,12 @@ func BenchmarkHundredOnOne(b *testing.B) {
 	c := fleet.Start(b, 1, 1)
 	c.Load(pack.Nginx("nginx:latest"))
 	first := c.Nodes[0]
-	loadAlone(b, first, pack.Nginx("nginx:latest"))
+	loadPlainImage(b, first, pack.Nginx("nginx:latest"))
 	contenders := []struct {
 		name  string
 		start func() (took time.Duration, remove func())
 		took  []time.Duration
-		use   busy
+		use   cpuUsage
 	}{
 		{name: "muster", start: func() (time.Duration, func()) {
 			took := timed(func() {
@@ -129,20 +129,20 @@ func BenchmarkHundredOnOne(b *testing.B) {
 			})
 			return took, func() { first.MustMuster("service", "rm", "many") }
 		}},
-		{name: "containerd", start: func() (time.Duration, func()) { return containerdAlone(b, first, n) }},
-		{name: "containerd+seccomp", start: func() (time.Duration, func()) { return containerdAlone(b, first, n, filtered) }},
+		{name: "containerd", start: func() (time.Duration, func()) { return startPlainContainers(b, first, n) }},
+		{name: "containerd+seccomp", start: func() (time.Duration, func()) { return startPlainContainers(b, first, n, withSeccomp) }},
 	}
 	for range rounds {
 		for i := range contenders {
 			one := &contenders[i]
 			var remove func()
-			one.use.use(b, first, func() {
+			one.use.measure(b, first, func() {
 				var took time.Duration
 				took, remove = one.start()
 				one.took = append(one.took, took)
 			})
 			remove()
-			gone(b, c)
+			awaitTeardown(b, c)
 		}
 	}
 	ours := median(contenders[0].took)
@@ -155,18 +155,18 @@ func BenchmarkHundredOnOne(b *testing.B) {
 	}
 }
 
-// filtered adds moby's seccomp profile, as Docker's containers have.
-func filtered(_ context.Context, _ oci.Client, _ *containers.Container, s *oci.Spec) (err error) {
+// withSeccomp adds moby's seccomp profile, as Docker's containers have.
+func withSeccomp(_ context.Context, _ oci.Client, _ *containers.Container, s *oci.Spec) (err error) {
 	s.Linux.Seccomp, err = seccomp.GetDefaultProfile(s)
 	return err
 }
 
-// alone is the containerd namespace for containers that muster does not run. The daemon stops
+// plainNamespace is the containerd namespace for containers that muster does not run. The daemon stops
 // unknown containers in its own namespace.
-const alone = "alone"
+const plainNamespace = "alone"
 
-// loadAlone imports an image into containerd for containers that muster does not run.
-func loadAlone(b *testing.B, node *nodes.Node, image pack.Image) {
+// loadPlainImage imports an image into containerd for containers that muster does not run.
+func loadPlainImage(b *testing.B, node *nodes.Node, image pack.Image) {
 	b.Helper()
 	path, err := pack.Debian(b.Context(), pack.DefaultCache(), image)
 	if err != nil {
@@ -197,12 +197,12 @@ func containerdOf(b *testing.B, node *nodes.Node) (*client.Client, context.Conte
 	if err != nil {
 		b.Fatal(err)
 	}
-	return cl, namespaces.WithNamespace(context.Background(), alone)
+	return cl, namespaces.WithNamespace(context.Background(), plainNamespace)
 }
 
-// containerdAlone starts n containers with plain containerd, at the concurrency that performs best
-// here. remove deletes them, including any that failed to start.
-func containerdAlone(b *testing.B, node *nodes.Node, n int, opts ...oci.SpecOpts) (took time.Duration, remove func()) {
+// startPlainContainers starts n containers with plain containerd, at the concurrency that performs best
+// here. The returned function deletes them, including any that failed to start.
+func startPlainContainers(b *testing.B, node *nodes.Node, n int, opts ...oci.SpecOpts) (took time.Duration, remove func()) {
 	b.Helper()
 	cl, ctx := containerdOf(b, node)
 	image, err := cl.GetImage(ctx, "docker.io/library/nginx:latest")
@@ -241,13 +241,13 @@ func containerdAlone(b *testing.B, node *nodes.Node, n int, opts ...oci.SpecOpts
 	return took, func() {
 		defer cl.Close()
 		for container := range made {
-			removeAlone(ctx, b, container)
+			removePlainContainer(ctx, b, container)
 		}
 	}
 }
 
-// removeAlone removes a container, and its task if it has one.
-func removeAlone(ctx context.Context, b *testing.B, container client.Container) {
+// removePlainContainer removes a container, and its task if it has one.
+func removePlainContainer(ctx context.Context, b *testing.B, container client.Container) {
 	b.Helper()
 	task, err := container.Task(ctx, nil)
 	if err == nil {
@@ -303,7 +303,7 @@ func taskAddr(b *testing.B, c *fleet.Fleet, node *nodes.Node) string {
 
 var perSecond = regexp.MustCompile(`Requests/sec:\s+([0-9.]+)`)
 
-// wrk returns the requests per second of eight connections for two seconds.
+// wrk runs wrk with eight connections for two seconds, and returns the requests per second.
 func wrk(b *testing.B, from *nodes.Node, header, url string) float64 {
 	b.Helper()
 	out, err := from.Output(b.Context(), "wrk", "-t1", "-c8", "-d2s", "-H", header, url)
@@ -329,7 +329,7 @@ func BenchmarkIdleMemory(b *testing.B) {
 	first := c.Nodes[0]
 	first.MustMuster("service", "create", "-q", "--replicas", "9", "--name", "web", "-p", "8111:80", "--update-monitor", "0s", "nginx:latest")
 	first.MustMuster("service", "rm", "web")
-	gone(b, c)
+	awaitTeardown(b, c)
 	// Let memory use stabilize, as an operator would see it.
 	time.Sleep(20 * time.Second)
 	for name, args := range map[string][]string{"muster": {"daemon"}, "containerd": nil} {

@@ -8,12 +8,12 @@ import (
 	"github.com/muster/muster/integration/nodes"
 )
 
-// busy is the host's CPU usage in core-seconds. The remainder of all is shims, runc, tasks and the
-// kernel.
-type busy struct{ all, daemon, logger, containerd float64 }
+// cpuUsage is the host's CPU usage in core-seconds. The field all is the total, which also includes
+// shims, runc, tasks and the kernel.
+type cpuUsage struct{ all, daemon, logger, containerd float64 }
 
-// busyNow returns the CPU usage since boot.
-func busyNow(b *testing.B, node *nodes.Node) (s busy) {
+// cpuUsageNow returns the CPU usage since boot.
+func cpuUsageNow(b *testing.B, node *nodes.Node) (s cpuUsage) {
 	b.Helper()
 	fs, err := procfs.NewDefaultFS()
 	if err != nil {
@@ -45,12 +45,12 @@ func busyNow(b *testing.B, node *nodes.Node) (s busy) {
 	return s
 }
 
-// use adds the CPU usage during f to s.
-func (s *busy) use(b *testing.B, node *nodes.Node, f func()) {
+// measure adds the CPU usage during f to s.
+func (s *cpuUsage) measure(b *testing.B, node *nodes.Node, f func()) {
 	b.Helper()
-	before := busyNow(b, node)
+	before := cpuUsageNow(b, node)
 	f()
-	after := busyNow(b, node)
+	after := cpuUsageNow(b, node)
 	s.all += after.all - before.all
 	s.daemon += after.daemon - before.daemon
 	s.logger += after.logger - before.logger
@@ -58,7 +58,7 @@ func (s *busy) use(b *testing.B, node *nodes.Node, f func()) {
 }
 
 // log logs the breakdown of CPU time per round.
-func (s *busy) log(b *testing.B, name string) {
+func (s *cpuUsage) log(b *testing.B, name string) {
 	b.Helper()
 	b.Logf("%s: %.2f CPU seconds per round: daemon %.2f, logger %.2f, containerd %.2f, others %.2f", name,
 		s.all/rounds, s.daemon/rounds, s.logger/rounds, s.containerd/rounds, (s.all-s.daemon-s.logger-s.containerd)/rounds)

@@ -20,7 +20,7 @@ import (
 
 // BenchmarkDockerLists measures the Engine API with 1,000 services, each with a pending task:
 // requests per second, the daemon's memory before and after 10,000 more requests, and "docker
-// service ls" against "muster service ls". Uncached is the cost of a list after a cluster change.
+// service ls" against "muster service ls". The uncached figure is the cost of a list after a cluster change.
 func BenchmarkDockerLists(b *testing.B) {
 	manager := fleet.Start(b, 1, 1).Nodes[0]
 	socket := filepath.Join(manager.RunDir(), "docker.sock")

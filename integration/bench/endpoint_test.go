@@ -31,7 +31,7 @@ import (
 )
 
 const (
-	manyServices = 10_000 // of three tasks each
+	manyServices = 10_000 // each has three tasks
 	realNodes    = 3      // each has a kernel, a resolver and one task
 	otherNodes   = 100    // these have the other tasks and exist only in the state
 )
@@ -171,7 +171,7 @@ func (l *leader) await(nodes int) {
 	}
 }
 
-// resolver is a feed whose tasks have their network namespaces in a directory.
+// resolver is a DNS feed that finds the tasks' network namespaces in a directory.
 type resolver struct {
 	*dns.Feed
 

@@ -26,21 +26,21 @@ func BenchmarkDrain(b *testing.B) {
 	netns := filepath.Join(b.TempDir(), "node")
 	newNetns(b, netns)
 	addr := func(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 88, 0, byte(10 + i)}) }
-	fill(b, netns, flows, func(i int) netip.Addr { return addr(i % tasks) })
+	fillConntrack(b, netns, flows, func(i int) netip.Addr { return addr(i % tasks) })
 	for _, asking := range []int{1, tasks} {
 		plane := ingress.New(ingress.Config{Netns: netns})
-		before := used(b)
-		answers, longest := ask(b, plane, asking, run, addr)
-		share := 100 * (used(b) - before).Seconds() / run.Seconds()
+		before := processCPUTime(b)
+		answers, longest := pollConnections(b, plane, asking, run, addr)
+		share := 100 * (processCPUTime(b) - before).Seconds() / run.Seconds()
 		b.Logf("%d tasks, %d connections: %.1f %% of a core, %d responses, max latency %v", asking, flows, share, answers, longest)
 		b.ReportMetric(share, fmt.Sprintf("%%-of-a-core-%d", asking))
 		b.ReportMetric(longest.Seconds(), fmt.Sprintf("s-longest-%d", asking))
 	}
 }
 
-// ask has the given number of tasks poll their connection counts for the duration run, at the rate
-// of a draining task.
-func ask(b *testing.B, plane *ingress.Plane, tasks int, run time.Duration, addr func(int) netip.Addr) (answers int, longest time.Duration) {
+// pollConnections has the given number of tasks poll their connection counts at the rate of a draining
+// task. The run parameter is the total duration.
+func pollConnections(b *testing.B, plane *ingress.Plane, tasks int, run time.Duration, addr func(int) netip.Addr) (answers int, longest time.Duration) {
 	b.Helper()
 	ctx, cancel := context.WithTimeout(b.Context(), run)
 	defer cancel()
@@ -72,8 +72,8 @@ func ask(b *testing.B, plane *ingress.Plane, tasks int, run time.Duration, addr 
 	return answers, longest
 }
 
-// fill adds the given number of established connections to the servers to conntrack.
-func fill(b *testing.B, netns string, flows int, server func(int) netip.Addr) {
+// fillConntrack adds conntrack entries for the given number of established connections to the servers.
+func fillConntrack(b *testing.B, netns string, flows int, server func(int) netip.Addr) {
 	b.Helper()
 	ns, err := os.Open(netns)
 	if err != nil {
@@ -97,8 +97,8 @@ func fill(b *testing.B, netns string, flows int, server func(int) netip.Addr) {
 	}
 }
 
-// used returns this process's CPU time.
-func used(b *testing.B) time.Duration {
+// processCPUTime returns this process's CPU time.
+func processCPUTime(b *testing.B) time.Duration {
 	b.Helper()
 	var u unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {

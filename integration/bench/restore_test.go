@@ -41,8 +41,8 @@ func BenchmarkRestore(b *testing.B) {
 	}).Seconds(), "first-write-s")
 }
 
-// largeCluster returns a state with 1,000 services of 100 running tasks, on 100 nodes at unused
-// addresses close to near.
+// largeCluster returns a state with 1,000 services of 100 running tasks, on 100 nodes. The nodes have
+// unused addresses close to the given address.
 func largeCluster(b *testing.B, near netip.Addr) *state.State {
 	b.Helper()
 	addr := func(i int) string { a := near.As4(); a[3] = byte(150 + i); return netip.AddrFrom4(a).String() }

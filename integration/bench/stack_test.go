@@ -59,11 +59,11 @@ func BenchmarkStackDeploy(b *testing.B) {
 				"--network", "plain", "--config", "plain", "--update-monitor", "1ms", "nginx")
 		}))
 		n.MustMuster("service", "rm", "plain")
-		gone(b, c)
+		awaitTeardown(b, c)
 		deployed = append(deployed, deploy("revision 1: 35 created"))
 		unchanged = append(unchanged, deploy("revision 1: nothing changed"))
 		n.MustMuster("stack", "rm", "app")
-		gone(b, c)
+		awaitTeardown(b, c)
 	}
 	report(b, "create-s", created)
 	report(b, "deploy-s", deployed)

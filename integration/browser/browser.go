@@ -18,9 +18,9 @@ import (
 	"github.com/muster/muster/integration/nodes"
 )
 
-// patience is the timeout of each call and each wait. It is generous because the browser shares two
+// waitTimeout is the timeout of each call and each wait. It is generous because the browser shares two
 // cores with several clusters.
-const patience = 90 * time.Second
+const waitTimeout = 90 * time.Second
 
 type params = map[string]any
 
@@ -36,7 +36,7 @@ type Browser struct {
 func Start(t testing.TB, in *nodes.Namespace) *Browser {
 	t.Helper()
 	// Chromium aborts its requests when the host gains an address.
-	nodes.Eventually(t, "the link-local address", patience, func() error {
+	nodes.Eventually(t, "the link-local address", waitTimeout, func() error {
 		addrs, err := in.Output(t.Context(), "ip", "address", "show", "tentative")
 		if addrs != "" {
 			return errors.New(addrs)
@@ -45,7 +45,7 @@ func Start(t testing.TB, in *nodes.Namespace) *Browser {
 	})
 	home := t.TempDir()
 	ctx, kill := context.WithCancel(context.Background())
-	// In a PID namespace, its children exit with it.
+	// Chromium runs in a PID namespace, so that its children exit with it.
 	cmd := in.Command(ctx, "chromium", "--headless", "--no-sandbox", "--remote-debugging-pipe", "--user-data-dir="+home,
 		"--ignore-certificate-errors", "--no-proxy-server", "--no-first-run", "--disable-gpu", "--disable-extensions",
 		"--disable-background-networking", "--disable-component-update", "--disable-dev-shm-usage", "--no-startup-window")
@@ -105,7 +105,7 @@ func (b *Browser) must(err error) {
 }
 
 func (b *Browser) call(method string, with params, result any) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	answer, err := b.client.Call(ctx, b.tab, method, with)
 	if err != nil {
@@ -139,10 +139,10 @@ func (b *Browser) Eval(script string) any {
 	return value
 }
 
-// Await waits until a page has loaded in which the condition, a script, holds.
+// Await waits until a page has loaded and the JavaScript expression condition is true in it.
 func (b *Browser) Await(condition string) {
 	b.t.Helper()
-	nodes.Eventually(b.t, condition, patience, func() error {
+	nodes.Eventually(b.t, condition, waitTimeout, func() error {
 		page, err := b.eval(`document.readyState === "complete" && (` + condition + `) ? null : location + "\n" + document.body.innerText`)
 		if page != nil {
 			return fmt.Errorf("current page: %s", page)

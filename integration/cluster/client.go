@@ -22,10 +22,10 @@ import (
 )
 
 const (
-	// clientPatience limits how long a client keeps retrying.
-	clientPatience = 60 * time.Second
-	// clientPause is the delay between retries.
-	clientPause = 100 * time.Millisecond
+	// clientRetryTimeout limits how long a client keeps retrying.
+	clientRetryTimeout = 60 * time.Second
+	// clientRetryDelay is the delay between retries.
+	clientRetryDelay = 100 * time.Millisecond
 	// attemptTimeout limits one attempt.
 	attemptTimeout = 15 * time.Second
 	// changeTimeout limits bootstrap, join and leave, which wait for other nodes.
@@ -34,23 +34,23 @@ const (
 
 // On returns a connection to one node's local socket, without retries.
 func (c *Cluster) On(n *Node) grpc.ClientConnInterface {
-	return user{c, n, attemptTimeout}
+	return nodeConn{c, n, attemptTimeout}
 }
 
 // Control returns a connection that behaves like the CLI's. It uses any reachable manager, retries
 // while none can respond, and gives each write a request ID so that it is applied only once.
 func (c *Cluster) Control() grpc.ClientConnInterface {
-	return patient{c}
+	return retryingConn{c}
 }
 
-// user is a connection to one node.
-type user struct {
+// nodeConn is a connection to one node.
+type nodeConn struct {
 	cluster *Cluster
 	node    *Node
 	limit   time.Duration // timeout of one call
 }
 
-func (u user) dial() (*grpc.ClientConn, error) {
+func (u nodeConn) dial() (*grpc.ClientConn, error) {
 	n := u.node
 	outside := u.cluster.network.host(n.Name, n.addr) // outlives the daemon
 	return grpc.NewClient("passthrough:"+socketOf(n.Name), append(rpcerror.DialOptions(),
@@ -60,7 +60,7 @@ func (u user) dial() (*grpc.ClientConn, error) {
 }
 
 // Invoke implements grpc.ClientConnInterface.
-func (u user) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+func (u nodeConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	conn, err := u.dial()
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func (u user) Invoke(ctx context.Context, method string, args, reply any, opts .
 }
 
 // NewStream implements grpc.ClientConnInterface. The connection ends with ctx.
-func (u user) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+func (u nodeConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	conn, err := u.dial()
 	if err != nil {
 		return nil, err
@@ -81,11 +81,11 @@ func (u user) NewStream(ctx context.Context, desc *grpc.StreamDesc, method strin
 	return conn.NewStream(ctx, desc, method, opts...)
 }
 
-// patient is a connection that retries.
-type patient struct{ cluster *Cluster }
+// retryingConn is a connection that retries.
+type retryingConn struct{ cluster *Cluster }
 
 // Invoke implements grpc.ClientConnInterface.
-func (p patient) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+func (p retryingConn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	md, _ := metadata.FromOutgoingContext(ctx)
 	if len(md.Get(call.RequestIDKey)) == 0 {
 		ctx = call.WithRequestID(ctx, id.New())
@@ -93,10 +93,10 @@ func (p patient) Invoke(ctx context.Context, method string, args, reply any, opt
 	start := time.Now()
 	for {
 		err := p.once(ctx, method, args, reply, opts...)
-		if !errdefs.IsUnavailable(err) && !errdefs.IsDeadlineExceeded(err) && !call.IsOnWorker(err) || time.Since(start) > clientPatience {
+		if !errdefs.IsUnavailable(err) && !errdefs.IsDeadlineExceeded(err) && !call.IsOnWorker(err) || time.Since(start) > clientRetryTimeout {
 			return err
 		}
-		if !wait.Sleep(ctx, clientPause) {
+		if !wait.Sleep(ctx, clientRetryDelay) {
 			return ctx.Err()
 		}
 		if m, ok := reply.(proto.Message); ok {
@@ -105,25 +105,25 @@ func (p patient) Invoke(ctx context.Context, method string, args, reply any, opt
 	}
 }
 
-func (p patient) once(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+func (p retryingConn) once(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	n, err := p.pick()
 	if err != nil {
 		return err
 	}
-	return user{p.cluster, n, attemptTimeout}.Invoke(ctx, method, args, reply, opts...)
+	return nodeConn{p.cluster, n, attemptTimeout}.Invoke(ctx, method, args, reply, opts...)
 }
 
 // NewStream implements grpc.ClientConnInterface.
-func (p patient) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+func (p retryingConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	n, err := p.pick()
 	if err != nil {
 		return nil, err
 	}
-	return user{p.cluster, n, attemptTimeout}.NewStream(ctx, desc, method, opts...)
+	return nodeConn{p.cluster, n, attemptTimeout}.NewStream(ctx, desc, method, opts...)
 }
 
 // pick returns any manager that is up.
-func (p patient) pick() (*Node, error) {
+func (p retryingConn) pick() (*Node, error) {
 	c := p.cluster
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -24,13 +24,13 @@ const controlPort = spec.DefaultControlPort
 
 // Config describes a cluster.
 type Config struct {
-	// Managers m1, m2, … run a worker too, as every manager does, but are
-	// drained unless Mixed is set.
+	// Managers is the number of managers: m1, m2, and so on. Like every manager, they also run a worker,
+	// but they are drained unless Mixed is set.
 	Managers int
-	// Workers w1, w2, … have only the worker role.
+	// Workers is the number of nodes with only the worker role: w1, w2, and so on.
 	Workers int
 	Mixed   bool
-	// Idle i1, i2, … are in no cluster; see [Node.Join].
+	// Idle is the number of hosts that are not in a cluster: i1, i2, and so on; see [Node.Join].
 	Idle int
 	// Spec of the cluster; may be nil.
 	Spec *clusterpb.ClusterSpec
@@ -39,14 +39,14 @@ type Config struct {
 	// Devices lists the devices of each node, by node name. Each list is sorted.
 	Devices map[string][]string
 	// KeepStats makes nodes keep a history of task resource usage, as real nodes do. Without it they
-	// measure only on request, so that fake days pass faster.
+	// measure only on request, so that tests that cover days on the fake clock run faster.
 	KeepStats bool
 	// Faults enables [Node.Faults] and [Cluster.Invariants].
 	Faults bool
 	// LogBytes makes managers compact their logs to that size. [Cluster.History] then starts at the
 	// last snapshot.
 	LogBytes int
-	// KeepLogs fills Node.Log.
+	// KeepLogs records each daemon's log in Node.Log.
 	KeepLogs bool
 	// Seed seeds the harness's own random choices, such as the manager that a client uses.
 	Seed uint64
@@ -69,7 +69,7 @@ type Cluster struct {
 	network *network
 	// Registry serves all images.
 	Registry *Registry
-	// Invariants are checked on request.
+	// Invariants checks the invariants when a test calls it.
 	Invariants *Invariants
 
 	mu       sync.Mutex
@@ -180,13 +180,13 @@ func (c *Cluster) begin() {
 func (c *Cluster) end() {
 	c.t.Helper()
 	for _, n := range c.Nodes {
-		if n.manages() && !c.Up(n) {
+		if n.isManager() && !c.Up(n) {
 			c.Restart(n)
 		}
 	}
 	c.Heal()
 	c.Leader()
-	history := c.witness()
+	history := c.referenceLog()
 	var all sync.WaitGroup
 	for _, n := range c.Nodes {
 		all.Go(func() { c.StopGracefully(n) })

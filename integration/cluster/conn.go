@@ -23,8 +23,8 @@ type end struct {
 	reading deadline
 	writing deadline
 
-	// closed is closed when this end is closed. gone is closed once the other end is notified. over
-	// is the other end's gone.
+	// The channel closed signals that this end was closed. The channel gone signals that the other end
+	// was notified of that. The channel over is the other end's gone channel.
 	closed     chan struct{}
 	close      func()
 	gone, over chan struct{}
@@ -107,7 +107,7 @@ func (e *end) Read(b []byte) (int, error) {
 func (e *end) awaitArrival() error {
 	for {
 		var due <-chan time.Time
-		apart, moved := e.network.apart(e.remote.name, e.local.name)
+		apart, moved := e.network.partitioned(e.remote.name, e.local.name)
 		if wait := time.Until(e.rest.at); wait > 0 {
 			due = time.After(wait)
 		} else if !apart {
@@ -178,7 +178,7 @@ func (e *end) Close() error {
 	defer e.network.mu.Unlock()
 	switch {
 	case !e.network.conns[e]: // already closed
-	case e.network.apartLocked(e.local.name, e.remote.name):
+	case e.network.partitionedLocked(e.local.name, e.remote.name):
 		e.left = true
 	default:
 		delete(e.network.conns, e)

@@ -8,18 +8,18 @@ import (
 	"time"
 )
 
-// TestNoReaderWaitsOnceAWriteHasFailed checks a property of TCP that gRPC relies on.
-func TestNoReaderWaitsOnceAWriteHasFailed(t *testing.T) {
+// TestReadDoesNotBlockAfterFailedWrite checks a property of TCP that gRPC relies on.
+func TestReadDoesNotBlockAfterFailedWrite(t *testing.T) {
 	for name, c := range map[string]struct {
 		harm func(n *network, client, server *end)
 		want string
 	}{
-		"bytes are under way": {func(_ *network, _, server *end) { _ = server.Close() }, "bye"},
-		"bytes are behind a cut": {func(n *network, _, server *end) {
+		"data in flight": {func(_ *network, _, server *end) { _ = server.Close() }, "bye"},
+		"data blocked by a partition": {func(n *network, _, server *end) {
 			_ = server.Close()
 			n.isolate("b", true)
 		}, "bye"},
-		"its own end is closed": {func(_ *network, client, _ *end) { _ = client.Close() }, ""},
+		"local end closed": {func(_ *network, client, _ *end) { _ = client.Close() }, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

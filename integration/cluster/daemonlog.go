@@ -45,12 +45,12 @@ func (l *life) logger() *slog.Logger {
 }
 
 // panicWatch reads a daemon's log, and records every recovered panic as a violated invariant.
-// A panic that is not recovered ends the test binary, and one in a controller ends the daemon.
+// A panic that is not recovered ends the test binary, and a panic in a controller stops the daemon.
 type panicWatch struct{ node *Node }
 
 // Write checks one line.
 func (w panicWatch) Write(line []byte) (int, error) {
-	// The signs of a recover in muster, net/http, fmt and log/slog, and of any runtime error.
+	// These strings mark a panic recovered by muster, net/http, fmt or log/slog, or a runtime error.
 	for _, sign := range []string{"panicked", "panic serving", "(PANIC=", "!PANIC", "runtime error:", "runtime/panic.go"} {
 		if bytes.Contains(line, []byte(sign)) {
 			v := w.node.cluster.Invariants

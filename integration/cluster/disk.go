@@ -18,10 +18,10 @@ const (
 	lastVoteCandidate = "LastVoteCand"
 )
 
-// survives returns a copy of a disk's current contents, for a killed manager to restart from. The
+// cloneDisk returns a copy of a disk's current contents, for a killed manager to restart from. The
 // killed instance keeps using the original while its goroutines exit. It must be disconnected
 // before the copy is made, so that everything it has sent to other nodes is reflected in the copy.
-func survives(m *raftstore.Memory) (*raftstore.Memory, error) {
+func cloneDisk(m *raftstore.Memory) (*raftstore.Memory, error) {
 	next := raftstore.NewMemory()
 	next.Snapshots = m.Snapshots // a snapshot that finishes later contains only committed entries
 	for _, key := range []string{currentTerm, lastVoteTerm} {

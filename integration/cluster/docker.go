@@ -52,13 +52,13 @@ func (h halfCloser) CloseWrite() error {
 }
 
 // DescribeMachine implements LocalService.
-func (a *answers) DescribeMachine(ctx context.Context, _ *nodepb.DescribeMachineRequest) (*nodepb.DescribeMachineResponse, error) {
-	d, err := a.life.describeMachine(ctx, describe.Given{Hostname: a.life.of.Name, Version: "test", Generic: a.life.of.offer()})
+func (a *localService) DescribeMachine(ctx context.Context, _ *nodepb.DescribeMachineRequest) (*nodepb.DescribeMachineResponse, error) {
+	d, err := a.life.describeMachine(ctx, describe.Given{Hostname: a.life.of.Name, Version: "test", Generic: a.life.of.genericResources()})
 	return &nodepb.DescribeMachineResponse{Description: d, OperatingSystem: "Test Linux", StateDir: "/var/lib/muster", CgroupVersion: 2}, err
 }
 
 // CheckLogin implements LocalService. Every registry accepts the password "secret".
-func (*answers) CheckLogin(_ context.Context, r *nodepb.CheckLoginRequest) (*nodepb.CheckLoginResponse, error) {
+func (*localService) CheckLogin(_ context.Context, r *nodepb.CheckLoginRequest) (*nodepb.CheckLoginResponse, error) {
 	login, err := credential.Parse(r.GetRegistryAuth())
 	if err == nil && login.Password != "secret" {
 		err = errdefs.ErrUnauthenticated

@@ -8,9 +8,9 @@ import (
 
 // Condition describes the faults of a node. The zero value is a healthy node.
 type Condition struct {
-	// DiskStalls: writes of raft's log, term and vote do not return.
+	// DiskStalls makes writes of raft's log, term and vote block.
 	DiskStalls bool
-	// DiskFails: writes of raft's log fail, as on a full disk.
+	// DiskFails makes writes of raft's log fail, as on a full disk.
 	DiskFails bool
 	// DiskDelay is how long each write takes.
 	DiskDelay time.Duration
@@ -23,11 +23,11 @@ type Condition struct {
 	// lost. Duplication is the fraction of requests that are delivered again, up to a second later.
 	Loss, Duplication float64
 
-	// Timeslice starves the daemon of CPU: it only runs at multiples of this duration. Its
-	// disk writes, and all bytes that it sends or receives, also to and from itself, wait for
-	// the next one. Its timers still fire on time, since a test has only one clock.
+	// Timeslice starves the daemon of CPU: it only runs at multiples of this duration. Its disk writes,
+	// and all bytes that it sends or receives, also to and from itself, wait for the next multiple. Its
+	// timers still fire on time, since a test has only one clock.
 	Timeslice time.Duration
-	// StartDelay is the longest time that each loop of a leader takes to start in a new term.
+	// StartDelay is the maximum random delay before each of a leader's loops starts in a new term.
 	StartDelay time.Duration
 
 	// ClockOffset shifts the timestamps that the node puts on commands. Its timers, controllers and

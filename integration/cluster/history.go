@@ -23,17 +23,17 @@ import (
 )
 
 // History replays the cluster's committed log and yields every state, oldest first.
-func (c *Cluster) History() iter.Seq[*state.State] { return c.witness().history() }
+func (c *Cluster) History() iter.Seq[*state.State] { return c.referenceLog().history() }
 
-// witness is the log of the manager with the highest applied index.
-type witness struct {
+// referenceLog is the log of the manager with the highest applied index.
+type referenceLog struct {
 	disk *raftstore.Memory
 	upTo uint64 // last index known to be committed
 }
 
-func (n witness) history() iter.Seq[*state.State] {
+func (n referenceLog) history() iter.Seq[*state.State] {
 	return func(yield func(*state.State) bool) {
-		s, err := beginning(n.disk)
+		s, err := initialState(n.disk)
 		if err != nil || !yield(s) {
 			return
 		}
@@ -54,9 +54,9 @@ func (n witness) history() iter.Seq[*state.State] {
 	}
 }
 
-// beginning returns the state before the first entry of a log. It is empty unless a new cluster was
+// initialState returns the state before the first entry of a log. It is empty unless a new cluster was
 // forced, which replaces the log with a snapshot.
-func beginning(m *raftstore.Memory) (*state.State, error) {
+func initialState(m *raftstore.Memory) (*state.State, error) {
 	metas, err := m.Snapshots.List()
 	if err != nil || len(metas) == 0 {
 		return state.NewState(), err
@@ -71,12 +71,13 @@ func beginning(m *raftstore.Memory) (*state.State, error) {
 
 var errStop = errors.New("stop")
 
-// witness requires a running manager.
-func (c *Cluster) witness() (w witness) {
+// referenceLog returns the log of the manager with the highest applied index. At least one manager
+// must be running.
+func (c *Cluster) referenceLog() (w referenceLog) {
 	c.t.Helper()
 	for _, n := range c.Nodes {
 		if s := c.StateOn(n); s != nil && (w.disk == nil || s.Index > w.upTo) {
-			w = witness{n.disk, s.Index}
+			w = referenceLog{n.disk, s.Index}
 		}
 	}
 	if w.disk == nil {
@@ -85,8 +86,8 @@ func (c *Cluster) witness() (w witness) {
 	return w
 }
 
-// CorruptLog replaces text with a string of the same length in the log of a manager that is down.
-// The manager then restarts with a state that differs from the other managers'.
+// CorruptLog replaces a string in the log of a manager that is down. The replacement must have the
+// same length. The manager then restarts with a state that differs from the other managers'.
 func CorruptLog(n *Node, text, with string) {
 	n.cluster.must(eachEntry(n.disk, func(l *raft.Log) error {
 		changed := *l
@@ -96,7 +97,7 @@ func CorruptLog(n *Node, text, with string) {
 }
 
 // check verifies the invariants in every state.
-func (c *Cluster) check(w witness) {
+func (c *Cluster) check(w referenceLog) {
 	c.t.Helper()
 	checked := newChecker()
 	for s := range w.history() {
@@ -137,16 +138,16 @@ func (c *checker) next(now *state.State) (problems []string) {
 			c.drained[n.GetId()] = true
 		}
 	}
-	problems = append(append(problems, ports(now)...), addresses(now)...)
+	problems = append(append(problems, portConflicts(now)...), addressViolations(now)...)
 	slots := make(map[string]string)
 	for t := range now.Tasks() {
 		if old, ok := before.Task(t.GetId()); ok {
-			problems = append(problems, onward(old, t)...)
+			problems = append(problems, backwardTransitions(old, t)...)
 		}
 		if lifecycle.Ended(t.GetStatus().GetState()) {
 			continue
 		}
-		if !c.alone(t) {
+		if !c.mustBeOnlyTaskInSlot(t) {
 			continue
 		}
 		key := fmt.Sprintf("%s.%d", t.GetServiceId(), t.GetSlot())
@@ -158,9 +159,9 @@ func (c *checker) next(now *state.State) (problems []string) {
 	return problems
 }
 
-// addresses reports addresses that are assigned to more than one task or service, and tasks that
+// addressViolations reports addresses that are assigned to more than one task or service, and tasks that
 // are missing from their networks.
-func addresses(s *state.State) (problems []string) {
+func addressViolations(s *state.State) (problems []string) {
 	owners := make(map[string]string)
 	claim := func(who string, attachments []*clusterpb.Attachment) {
 		for _, a := range networks.Addresses(attachments) {
@@ -186,7 +187,7 @@ func addresses(s *state.State) (problems []string) {
 			n, _ := s.Network(a.GetNetworkId())
 			isNamed := func(asked *clusterpb.AttachmentSpec) bool { return asked.GetNetwork() == n.GetSpec().GetName() }
 			if a.GetNetworkId() == networks.Ingress || slices.ContainsFunc(t.GetSpec().GetNetworks(), isNamed) {
-				in++ // other networks were joined automatically
+				in++ // networks that were joined automatically do not count
 			}
 		}
 		if networks.Instead(t.GetSpec()) != "" {
@@ -199,8 +200,8 @@ func addresses(s *state.State) (problems []string) {
 	return problems
 }
 
-// ports reports ports that two services both publish.
-func ports(s *state.State) (problems []string) {
+// portConflicts reports ports that two services both publish.
+func portConflicts(s *state.State) (problems []string) {
 	published := make(map[port.Key]string)
 	for svc := range s.Services() {
 		for _, p := range svc.GetPorts() {
@@ -217,8 +218,8 @@ func ports(s *state.State) (problems []string) {
 	return problems
 }
 
-// onward reports backward transitions of a task.
-func onward(old, t *clusterpb.Task) (problems []string) {
+// backwardTransitions reports backward transitions of a task.
+func backwardTransitions(old, t *clusterpb.Task) (problems []string) {
 	from, to := old.GetStatus().GetState(), t.GetStatus().GetState()
 	if to < from || lifecycle.Ended(from) && to != from {
 		problems = append(problems, fmt.Sprintf("task %s was %s and became %s", t.GetId(), lifecycle.Name(from), lifecycle.Name(to)))
@@ -232,9 +233,9 @@ func onward(old, t *clusterpb.Task) (problems []string) {
 	return problems
 }
 
-// alone reports whether t must be the only task desired to run in its slot. That is the case if its
-// service exists and stops a task before starting its replacement.
-func (c *checker) alone(t *clusterpb.Task) bool {
+// mustBeOnlyTaskInSlot reports whether t must be the only task desired to run in its slot. That is the
+// case if its service exists and stops a task before starting its replacement.
+func (c *checker) mustBeOnlyTaskInSlot(t *clusterpb.Task) bool {
 	svc, ok := c.before.Service(t.GetServiceId())
 	if !ok || !lifecycle.Wanted(t) || t.GetCanary() {
 		return false

@@ -39,7 +39,8 @@ type imageStore struct {
 	images []*controlpb.LocalImage // ordered by name
 }
 
-// put points name at the digest content, or at a digest derived from the name if content is empty.
+// put stores an image under name. The content parameter is its digest; if it is empty, the digest is
+// derived from the name.
 func (s *imageStore) put(name, content string) *clusterpb.NodeImage {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,11 +10,11 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// journal provides the logs of a node's tasks: each task logged one line, a minute ago.
-type journal struct{ node *Node }
+// fakeLogs provides the logs of a node's tasks: each task logged one line, a minute ago.
+type fakeLogs struct{ node *Node }
 
 // Read implements worker.Logs.
-func (j journal) Read(_ context.Context, taskID string, o *logspb.LogOptions, emit func(*logspb.LogMessage) error) error {
+func (j fakeLogs) Read(_ context.Context, taskID string, o *logspb.LogOptions, emit func(*logspb.LogMessage) error) error {
 	at := time.Now().Add(-time.Minute)
 	line := []byte("hello from " + j.node.Name + "\n")
 	pattern, err := loggrep.Compile(o.GetGrep())

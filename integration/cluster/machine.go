@@ -49,7 +49,7 @@ func (l *life) machine(applied, named func(index uint64)) (*node.Machine, error)
 		Traffic:  n.Kernel.traffic,
 		Volumes:  kept,
 		Disk:     diskusage.Server{Volumes: kept, StateDir: n.dir},
-		Logs:     journal{n},
+		Logs:     fakeLogs{n},
 		Describe: l.describeMachine,
 		Troubles: trouble.New(slog.New(slog.DiscardHandler), trouble.Check{Name: "log drivers", Look: l.checkLogDrivers, Warning: true}),
 		Run:      untilDone,
@@ -64,7 +64,7 @@ func (l *life) checkLogDrivers(context.Context) error {
 	return nil
 }
 
-// describeMachine reports ample resources.
+// describeMachine returns a node description with ample resources.
 func (l *life) describeMachine(_ context.Context, g describe.Given) (*clusterpb.NodeDescription, error) {
 	return &clusterpb.NodeDescription{
 		Hostname: g.Hostname, Version: g.Version, Labels: g.Labels, Devices: l.of.cluster.cfg.Devices[g.Hostname],
@@ -99,19 +99,19 @@ func (p *plane) Set(w *ingress.Want) {
 // Run implements node.Plane: the fake kernel needs no loop.
 func (*plane) Run(ctx context.Context) error { return untilDone(ctx) }
 
-// silence is a fake membership gossip that reports nothing, so a node's session is the only
+// fakeGossip is a fake membership gossip that reports nothing, so a node's session is the only
 // liveness signal. It stores the keys that it is given.
-type silence struct{ node *Node }
+type fakeGossip struct{ node *Node }
 
-var _ node.Gossip = silence{}
+var _ node.Gossip = fakeGossip{}
 
 func (n *Node) gossip(c gossip.Config) (node.Gossip, error) {
-	s := silence{n}
+	s := fakeGossip{n}
 	return s, s.SetKeys(c.Keys)
 }
 
 // Run implements node.Gossip.
-func (s silence) Run(ctx context.Context) error {
+func (s fakeGossip) Run(ctx context.Context) error {
 	if s.node.GossipPortTaken.Load() {
 		return errors.New("listen for gossip: address already in use")
 	}
@@ -119,7 +119,7 @@ func (s silence) Run(ctx context.Context) error {
 }
 
 // SetKeys implements node.Gossip.
-func (s silence) SetKeys(keys [][]byte) error {
+func (s fakeGossip) SetKeys(keys [][]byte) error {
 	s.node.cluster.mu.Lock()
 	defer s.node.cluster.mu.Unlock()
 	s.node.gossipKeys = keys
@@ -127,18 +127,18 @@ func (s silence) SetKeys(keys [][]byte) error {
 }
 
 // View implements node.Gossip.
-func (silence) View() map[string]gossip.Member { return nil }
+func (fakeGossip) View() map[string]gossip.Member { return nil }
 
 // Changed implements node.Gossip.
-func (silence) Changed() <-chan struct{} { return nil }
+func (fakeGossip) Changed() <-chan struct{} { return nil }
 
-// content is a peer service that has no blobs.
-type content struct {
+// emptyPeerService is a peer service that has no blobs.
+type emptyPeerService struct {
 	nodepb.UnimplementedPeerServiceServer
 }
 
 // FetchBlob implements nodepb.PeerServiceServer.
-func (content) FetchBlob(r *nodepb.FetchBlobRequest, _ nodepb.PeerService_FetchBlobServer) error {
+func (emptyPeerService) FetchBlob(r *nodepb.FetchBlobRequest, _ nodepb.PeerService_FetchBlobServer) error {
 	return fmt.Errorf("blob %s: %w", r.GetDigest(), errdefs.ErrNotFound)
 }
 

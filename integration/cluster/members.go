@@ -38,7 +38,7 @@ func (c *Cluster) Node(id string) *Node {
 // Local returns a client of the node's daemon, like the one that the init, join and leave commands
 // use.
 func (n *Node) Local() nodepb.LocalServiceClient {
-	return nodepb.NewLocalServiceClient(user{n.cluster, n, changeTimeout})
+	return nodepb.NewLocalServiceClient(nodeConn{n.cluster, n, changeTimeout})
 }
 
 // Found bootstraps a cluster with the node as its first manager. Other nodes use that cluster's
@@ -75,7 +75,8 @@ func (n *Node) Leave(ctx context.Context, force bool) error {
 	return err
 }
 
-// ImageUsers queries, as the node's daemon does, why an image must be kept. The daemon must be up.
+// ImageUsers queries the users of an image from the managers, as the node's daemon does before it
+// removes the image. The daemon must be up.
 func ImageUsers(ctx context.Context, n *Node, r *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error) {
 	return node.ImageUsers(ctx, n.current().node, r)
 }
@@ -117,7 +118,7 @@ func (n *Node) Near(other ingress.Nearby) {
 	w := n.cluster.network
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.nears[n.Name] = append(w.nears[n.Name], other)
+	w.hostNetworks[n.Name] = append(w.hostNetworks[n.Name], other)
 }
 
 // Connect opens a connection to another node's control port with the given credentials, or

@@ -40,16 +40,15 @@ type usageChange struct {
 	at time.Time
 }
 
-// Set sets the usage, from now on, of the task with that ID or of each task of the service with
-// that name.
+// Set sets the resource usage of tasks from now on. serviceOrTask is a task ID, or a service name to
+// select all tasks of that service.
 func (m *Meter) Set(serviceOrTask string, u Usage) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.changes = append(m.changes, usageChange{u, serviceOrTask, time.Now()})
 }
 
-// total returns the rates of a task summed over the seconds since it was created, and
-// its memory now.
+// total returns a task's cumulative CPU and network usage since it was created, and its current memory usage.
 func (m *Meter) total(t *clusterpb.Task) (sum Usage) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

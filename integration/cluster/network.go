@@ -26,14 +26,14 @@ var errReset = errors.New("connection reset by peer")
 
 // network connects nodes, which are identified by name. A node can always reach itself.
 type network struct {
-	mu      sync.Mutex
-	names   map[netip.Addr]string
-	cut     map[string]bool // nodes isolated from all others
-	uplinks map[string]uplink
-	moved   chan struct{} // closed when cut or uplinks change
-	ports   map[string]*listener
-	conns   map[*end]bool
-	nears   map[string][]ingress.Nearby // additional host networks of each node
+	mu           sync.Mutex
+	names        map[netip.Addr]string
+	cut          map[string]bool // nodes isolated from all others
+	uplinks      map[string]uplink
+	moved        chan struct{} // closed when the cut or uplinks field changes
+	ports        map[string]*listener
+	conns        map[*end]bool
+	hostNetworks map[string][]ingress.Nearby // additional host networks of each node
 }
 
 // uplink describes the faults applied to the bytes that a node sends to others.
@@ -46,7 +46,7 @@ type uplink struct {
 func newNetwork() *network {
 	return &network{
 		names: make(map[netip.Addr]string), cut: make(map[string]bool), uplinks: make(map[string]uplink), moved: make(chan struct{}),
-		ports: make(map[string]*listener), conns: make(map[*end]bool), nears: make(map[string][]ingress.Nearby),
+		ports: make(map[string]*listener), conns: make(map[*end]bool), hostNetworks: make(map[string][]ingress.Nearby),
 	}
 }
 
@@ -61,7 +61,7 @@ func (n *network) rewire(change func()) {
 	n.moved = make(chan struct{})
 	var late []*end
 	for e := range n.conns {
-		if e.left && !n.apartLocked(e.local.name, e.remote.name) {
+		if e.left && !n.partitionedLocked(e.local.name, e.remote.name) {
 			late = append(late, e)
 			delete(n.conns, e)
 		}
@@ -72,15 +72,15 @@ func (n *network) rewire(change func()) {
 	}
 }
 
-// apart reports whether traffic from one node to another is blocked, and returns a channel that is
+// partitioned reports whether traffic from one node to another is blocked, and returns a channel that is
 // closed when that may have changed.
-func (n *network) apart(from, to string) (bool, <-chan struct{}) {
+func (n *network) partitioned(from, to string) (bool, <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.apartLocked(from, to), n.moved
+	return n.partitionedLocked(from, to), n.moved
 }
 
-func (n *network) apartLocked(from, to string) bool {
+func (n *network) partitionedLocked(from, to string) bool {
 	return from != to && (n.cut[from] || n.cut[to] || slices.Contains(n.uplinks[from].unreached, to))
 }
 
@@ -107,10 +107,10 @@ func (n *network) reset(name string) {
 	}
 }
 
-// pass waits until traffic can flow from a to b, or until quit or dead is closed.
-func (n *network) pass(a, b string, quit, dead <-chan struct{}) error {
+// awaitConnectivity waits until traffic can flow from a to b, or until the quit or dead channel is closed.
+func (n *network) awaitConnectivity(a, b string, quit, dead <-chan struct{}) error {
 	for {
-		apart, moved := n.apart(a, b)
+		apart, moved := n.partitioned(a, b)
 		if !apart {
 			return nil
 		}
@@ -169,7 +169,7 @@ func (h *host) kill() {
 func (n *network) near(name string) []ingress.Nearby {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return slices.Clone(n.nears[name])
+	return slices.Clone(n.hostNetworks[name])
 }
 
 // Host implements node.Network.
@@ -285,7 +285,7 @@ func (h *host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 // dial connects to a port of the named node.
 func (h *host) dial(ctx context.Context, name, addr string) (net.Conn, error) {
 	n := h.network
-	if n.pass(h.name, name, ctx.Done(), h.dead) != nil || n.pass(name, h.name, ctx.Done(), h.dead) != nil {
+	if n.awaitConnectivity(h.name, name, ctx.Done(), h.dead) != nil || n.awaitConnectivity(name, h.name, ctx.Done(), h.dead) != nil {
 		return nil, fmt.Errorf("dial %s: no answer: %w", addr, errdefs.ErrUnavailable)
 	}
 	n.mu.Lock()

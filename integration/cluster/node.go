@@ -63,11 +63,11 @@ type life struct {
 	host *host
 	node *node.Node
 	stop context.CancelFunc
-	// asked is true if a stop was requested; guarded by Cluster.mu.
-	asked bool
+	// stopRequested is true if a stop was requested; guarded by Cluster.mu.
+	stopRequested bool
 }
 
-func (n *Node) manages() bool {
+func (n *Node) isManager() bool {
 	n.cluster.mu.Lock()
 	defer n.cluster.mu.Unlock()
 	return n.roleLocked() == role.Manager
@@ -105,12 +105,12 @@ func (n *Node) take() *life {
 	l := n.life
 	if l != nil {
 		n.role = n.roleLocked()
-		n.life, l.asked = nil, true
+		n.life, l.stopRequested = nil, true
 	}
 	return l
 }
 
-// store is the node's member of the replicated store; nil while there is none.
+// store returns the node's raft store, or nil if it is not running one.
 func (n *Node) store() *raftstore.Store {
 	if l := n.current(); l != nil {
 		return l.node.Store()
@@ -139,16 +139,16 @@ func (n *Node) start() error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return l.node.Run(ctx) })
 	g.Go(func() error {
-		return l.node.ServeLocal(ctx, socket, &answers{Local: node.Local{Node: l.node}, life: l})
+		return l.node.ServeLocal(ctx, socket, &localService{Local: node.Local{Node: l.node}, life: l})
 	})
 	g.Go(func() error { return engine.Run(ctx) })
 	go func() {
 		defer close(ended)
 		err := g.Wait()
 		n.cluster.mu.Lock()
-		asked := l.asked
+		stopRequested := l.stopRequested
 		n.cluster.mu.Unlock()
-		if err != nil || !asked {
+		if err != nil || !stopRequested {
 			n.cluster.t.Errorf("the daemon of %s exited: %v", n.Name, err)
 		}
 	}()
@@ -160,15 +160,15 @@ func (n *Node) start() error {
 	}
 }
 
-// answers implements the requests from local users that a daemon handles itself.
-type answers struct {
+// localService implements the requests from local users that a daemon handles itself.
+type localService struct {
 	imageStore
 	node.Local
 	life *life
 }
 
-// offer returns the generic resources that the daemon is configured to offer.
-func (n *Node) offer() []*clusterpb.GenericResource {
+// genericResources returns the generic resources that the daemon is configured to offer.
+func (n *Node) genericResources() []*clusterpb.GenericResource {
 	offer, err := resource.ParseOffer(n.cluster.cfg.Generic[n.Name])
 	n.cluster.must(err)
 	return offer
@@ -178,14 +178,14 @@ func (n *Node) offer() []*clusterpb.GenericResource {
 func (l *life) config() node.Config {
 	n := l.of
 	return node.Config{
-		Name: n.Name, Version: n.Program.get().GetVersion(), Installed: &n.Program, Generic: n.offer(), StateDir: n.dir, Memory: n.disk,
+		Name: n.Name, Version: n.Program.get().GetVersion(), Installed: &n.Program, Generic: n.genericResources(), StateDir: n.dir, Memory: n.disk,
 		Raft:       l.raftConfig(),
 		Network:    l.host,
 		GossipPort: gossipPort,
 		Gossip:     n.gossip,
 		Machine:    l.machine,
 		KeepStats:  n.cluster.cfg.KeepStats,
-		Content:    content{},
+		Content:    emptyPeerService{},
 		Images:     n.cluster.Registry,
 		Log:        l.logger(),
 	}

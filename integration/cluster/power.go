@@ -38,15 +38,15 @@ func (c *Cluster) Crash(n *Node) {
 	}
 	l.host.kill()
 	n.Faults.writing.Lock()
-	disk, err := survives(n.disk)
+	disk, err := cloneDisk(n.disk)
 	n.Faults.writing.Unlock()
 	c.must(err)
 	n.disk = disk
 	l.stop()
 }
 
-// CrashAtEntry kills a manager's daemon as soon as its log has grown by further entries, committed
-// or not, or after limit.
+// CrashAtEntry kills a manager's daemon as soon as its log has grown by the given number of entries,
+// committed or not. It kills the daemon anyway when the time limit expires.
 func (c *Cluster) CrashAtEntry(n *Node, further uint64, limit time.Duration) {
 	c.t.Helper()
 	first, _ := n.disk.Log.LastIndex() // never fails
@@ -58,7 +58,7 @@ func (c *Cluster) CrashAtEntry(n *Node, further uint64, limit time.Duration) {
 	c.Crash(n)
 }
 
-// CrashWhen kills a node's daemon as soon as a manager has a state that satisfies is, before
+// CrashWhen kills a node's daemon as soon as a manager's state satisfies the predicate, before
 // another node can act on that state. After a minute it kills the daemon anyway.
 func CrashWhen(n *Node, is func(*state.State) bool) {
 	c := n.cluster
@@ -113,13 +113,13 @@ func (n *Node) CopyFrom(original *Node) {
 	c.StopGracefully(n)
 	n.Wipe()
 	c.must(os.CopyFS(n.dir, os.DirFS(original.dir)))
-	disk, err := survives(original.disk)
+	disk, err := cloneDisk(original.disk)
 	c.must(err)
 	n.disk = disk
 }
 
-// ShutDown turns a host off as "systemctl poweroff" does. The error lists the tasks that remained
-// after limit.
+// ShutDown turns a host off as "systemctl poweroff" does. The error lists the tasks that remained when
+// the time limit expired.
 func (n *Node) ShutDown(limit time.Duration) error {
 	c := n.cluster
 	c.t.Helper()

@@ -98,7 +98,8 @@ func (f *Faults) chance() float64 {
 	return c.rand.Float64()
 }
 
-// deliver sends a request unless it is lost, and perhaps its duplicate, which may be nil.
+// deliver sends a request, unless it is randomly dropped. It may also call duplicate, if that is not
+// nil, to send the request again.
 func (t faultyTransport) deliver(send, duplicate func() error) error {
 	c, _ := t.life.of.Faults.get()
 	chance := t.life.of.Faults.chance

@@ -31,7 +31,8 @@ var (
 	_ executor.Prober   = (*runtime)(nil)
 )
 
-// alive blocks until ctx is done and then fails if the daemon was killed.
+// alive returns nil if the daemon has not been killed. Otherwise it blocks until ctx is done, and
+// returns an error.
 func (r *runtime) alive(ctx context.Context) error {
 	select {
 	case <-r.dead:

@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// patience is the timeout of Eventually, and glance is its polling interval.
-	patience = 5 * time.Minute
-	glance   = 5 * time.Millisecond
+	// eventuallyTimeout is the timeout of Eventually, and pollInterval is its polling interval.
+	eventuallyTimeout = 5 * time.Minute
+	pollInterval      = 5 * time.Millisecond
 )
 
 // Eventually fails the test unless ok becomes true within five fake minutes.
 func (c *Cluster) Eventually(what string, ok func() bool) {
 	c.t.Helper()
-	c.Within(patience, what, ok)
+	c.Within(eventuallyTimeout, what, ok)
 }
 
 // Within is like Eventually with a custom timeout. It returns how long it waited.
@@ -33,7 +33,7 @@ func (c *Cluster) Within(limit time.Duration, what string, ok func() bool) time.
 		if time.Since(start) > limit {
 			c.t.Fatalf("waited %v for %s:\n%s", limit, what, c.describe())
 		}
-		time.Sleep(glance)
+		time.Sleep(pollInterval)
 	}
 	return time.Since(start)
 }
@@ -76,7 +76,7 @@ func (c *Cluster) leads() *Node {
 // Others returns all managers except n.
 func (c *Cluster) Others(n *Node) (others []*Node) {
 	for _, o := range c.Nodes {
-		if o != n && o.manages() {
+		if o != n && o.isManager() {
 			others = append(others, o)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 // TestMakeDemo runs the demo as a new user would, then checks for leftovers.
 func TestMakeDemo(t *testing.T) {
 	needs.Root(t, "network namespaces")
-	before := world(t)
+	before := hostState(t)
 	out := makeTarget(t, "demo")
 	for _, want := range []string{
 		"All three replicas responded.", "Three replicas are running again", "make demo-down", "$ muster service create",
@@ -27,18 +27,18 @@ func TestMakeDemo(t *testing.T) {
 			t.Errorf("the demo output does not contain %q", want)
 		}
 	}
-	tryAll(t, out)
+	runSuggestedCommands(t, out)
 	makeTarget(t, "demo-down")
 	for name, was := range before {
-		if is := world(t)[name]; is != was {
+		if is := hostState(t)[name]; is != was {
 			t.Errorf("%s before:\n%s\nand after:\n%s", name, was, is)
 		}
 	}
 }
 
-// tryAll runs the commands that the demo suggests, as if pasted, and checks that they print the
+// runSuggestedCommands runs the commands that the demo suggests, as if pasted, and checks that they print the
 // join token.
-func tryAll(t *testing.T, out string) {
+func runSuggestedCommands(t *testing.T, out string) {
 	t.Helper()
 	_, told, _ := strings.Cut(out, "Explore it as root:\n")
 	lines, _, found := strings.Cut(told, "Stop it with:")
@@ -67,8 +67,8 @@ func makeTarget(t *testing.T, target string) string {
 	return string(out)
 }
 
-// world captures the host state that a demo could leave behind.
-func world(t *testing.T) map[string]string {
+// hostState captures the host state that a demo could leave behind.
+func hostState(t *testing.T) map[string]string {
 	t.Helper()
 	w := make(map[string]string)
 	for name, command := range map[string][]string{

@@ -19,13 +19,13 @@ import (
 
 const (
 	directory = "/var/lib/muster-demo"
-	// replicasBack limits the wait for the lost node's replica to be replaced.
-	replicasBack = 30 * time.Second
+	// replaceTimeout limits the wait for the lost node's replica to be replaced.
+	replaceTimeout = 30 * time.Second
 )
 
 func main() {
-	t := &stage{}
-	if err := t.play(os.Args[1:]); err != nil {
+	t := &runner{}
+	if err := t.runSubcommand(os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, "demo:", err)
 		os.Exit(1)
 	}
@@ -33,24 +33,24 @@ func main() {
 
 func config() nodes.Config { return nodes.Config{Nodes: 3, Number: 0, Dir: directory, Keep: true} }
 
-// play runs the subcommand given in args.
-func (t *stage) play(args []string) (err error) {
-	defer t.curtain(&err)
+// runSubcommand runs the subcommand given in args.
+func (t *runner) runSubcommand(args []string) (err error) {
+	defer t.finish(&err)
 	switch {
 	case len(args) == 1 && args[0] == "up":
 		return t.up()
 	case len(args) == 1 && args[0] == "down":
 		return t.down()
-	case len(args) == 2 && switches[args[0]] != nil:
-		return t.operate(args[1], switches[args[0]])
+	case len(args) == 2 && nodeOperations[args[0]] != nil:
+		return t.operate(args[1], nodeOperations[args[0]])
 	}
 	return errors.New("usage: demo up|down, or demo start|stop|kill NODE")
 }
 
-// switches are the operations on a node of a running demo.
-var switches = map[string]func(*nodes.Node){"start": (*nodes.Node).Start, "stop": (*nodes.Node).Stop, "kill": (*nodes.Node).Kill}
+// nodeOperations are the operations on a node of a running demo.
+var nodeOperations = map[string]func(*nodes.Node){"start": (*nodes.Node).Start, "stop": (*nodes.Node).Stop, "kill": (*nodes.Node).Kill}
 
-func (t *stage) operate(name string, do func(*nodes.Node)) error {
+func (t *runner) operate(name string, do func(*nodes.Node)) error {
 	rack, err := nodes.Attach(t, config())
 	if errors.Is(err, fs.ErrNotExist) {
 		return errors.New(`no demo is running: "make demo" starts one`)
@@ -66,7 +66,7 @@ func (t *stage) operate(name string, do func(*nodes.Node)) error {
 	return nil
 }
 
-func (t *stage) down() error {
+func (t *runner) down() error {
 	rack, err := nodes.Attach(t, config())
 	if errors.Is(err, fs.ErrNotExist) {
 		fmt.Println("No demo is running.")
@@ -82,39 +82,39 @@ func (t *stage) down() error {
 	return nil
 }
 
-func (t *stage) up() error {
+func (t *runner) up() error {
 	if rack, err := nodes.Attach(t, config()); err == nil {
-		t.say("Removing an earlier demo.")
+		t.printHeading("Removing an earlier demo.")
 		if err := rack.Close(); err != nil {
 			return err
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	t.say("Building an nginx image from this distribution's packages.")
+	t.printHeading("Building an nginx image from this distribution's packages.")
 	image, err := pack.Debian(context.Background(), pack.DefaultCache(), pack.Nginx("nginx:latest"))
 	if err != nil {
 		return err
 	}
-	t.say("Starting three nodes: network namespaces with a daemon and a containerd each.")
+	t.printHeading("Starting three nodes: network namespaces with a daemon and a containerd each.")
 	rack := nodes.Build(t, config())
 	rack.Start()
-	t.found(rack)
+	t.bootstrap(rack)
 	t.serve(rack, image)
-	t.lose(rack)
-	t.farewell(rack)
+	t.killLastNode(rack)
+	t.printNextSteps(rack)
 	return nil
 }
 
-// found bootstraps a cluster in which all three nodes are managers.
-func (t *stage) found(rack *nodes.Rack) {
+// bootstrap bootstraps a cluster in which all three nodes are managers.
+func (t *runner) bootstrap(rack *nodes.Rack) {
 	first := rack.Nodes[0]
 	t.run(first, "swarm", "init", "--advertise-addr", first.Addr.String())
 	token := strings.TrimSpace(first.MustMuster("swarm", "join-token", "-q", "manager"))
 	for _, n := range rack.Nodes[1:] {
 		t.run(n, "swarm", "join", "--token", token, "--advertise-addr", n.Addr.String(), first.Addr.String()+":2377")
 	}
-	rack.Eventually("all nodes to be ready", replicasBack, func() error {
+	rack.Eventually("all nodes to be ready", replaceTimeout, func() error {
 		if out := first.MustMuster("node", "ls", "--format", "{{.Status}}"); strings.Count(out, "Ready") != len(rack.Nodes) {
 			return fmt.Errorf("node states: %s", strings.Join(strings.Fields(out), ", "))
 		}
@@ -124,20 +124,20 @@ func (t *stage) found(rack *nodes.Rack) {
 }
 
 // serve creates the service and sends requests to it through every node.
-func (t *stage) serve(rack *nodes.Rack, image string) {
+func (t *runner) serve(rack *nodes.Rack, image string) {
 	first := rack.Nodes[0]
-	t.say("The image is loaded on one node; the other nodes fetch it from there.")
+	t.printHeading("The image is loaded on one node; the other nodes fetch it from there.")
 	t.run(first, "image", "load", "-i", image)
 	t.run(first, "service", "create", "--replicas", "3", "--name", "web-server", "-p", "8111:80", "nginx:latest")
 	t.run(first, "service", "ps", "web-server")
-	t.ask(rack, rack.Nodes)
+	t.sendRequests(rack, rack.Nodes)
 }
 
-// ask sends requests through the nodes and prints which replica responded and which client address
+// sendRequests sends requests through the nodes and prints which replica responded and which client address
 // it saw.
-func (t *stage) ask(rack *nodes.Rack, through []*nodes.Node) {
+func (t *runner) sendRequests(rack *nodes.Rack, through []*nodes.Node) {
 	client := rack.Clients[0]
-	t.say(fmt.Sprintf("Requests from a client at %s. Each response shows the replica and the source address it saw:", client.Addr))
+	t.printHeading(fmt.Sprintf("Requests from a client at %s. Each response shows the replica and the source address it saw:", client.Addr))
 	seen := make(map[string]bool)
 	for _, n := range through {
 		for range 3 {
@@ -160,14 +160,14 @@ func (t *stage) ask(rack *nodes.Rack, through []*nodes.Node) {
 	fmt.Println("  All three replicas responded.")
 }
 
-// lose powers off the last node and waits for its replica to run on another node.
-func (t *stage) lose(rack *nodes.Rack) {
+// killLastNode powers off the last node and waits for its replica to run on another node.
+func (t *runner) killLastNode(rack *nodes.Rack) {
 	last := rack.Nodes[len(rack.Nodes)-1]
 	rest := rack.Nodes[:len(rack.Nodes)-1]
-	t.say("Powering off " + last.Name + ".")
+	t.printHeading("Powering off " + last.Name + ".")
 	began := time.Now()
 	last.Kill()
-	rack.Eventually("three replicas on the other nodes", replicasBack, func() error {
+	rack.Eventually("three replicas on the other nodes", replaceTimeout, func() error {
 		out := rest[0].MustMuster("service", "ps", "--filter", "desired-state=running", "--format", "{{.Node}} {{.CurrentState}}", "web-server")
 		lines := slices.Collect(strings.Lines(out))
 		up := slices.DeleteFunc(slices.Clone(lines), func(l string) bool {
@@ -181,10 +181,10 @@ func (t *stage) lose(rack *nodes.Rack) {
 	fmt.Printf("  Three replicas are running again after %.1f s.\n", time.Since(began).Seconds())
 	t.run(rest[0], "node", "ls")
 	t.run(rest[0], "service", "ps", "web-server")
-	t.ask(rack, rest)
+	t.sendRequests(rack, rest)
 }
 
-func (t *stage) farewell(rack *nodes.Rack) {
+func (t *runner) printNextSteps(rack *nodes.Rack) {
 	first := rack.Nodes[0]
 	fmt.Printf(`
 The cluster is still running. Explore it as root:

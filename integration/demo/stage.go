@@ -8,46 +8,46 @@ import (
 	"github.com/muster/muster/integration/nodes"
 )
 
-// stage implements the harness's test interface for a standalone program.
-type stage struct {
+// runner implements the harness's test interface for a standalone program.
+type runner struct {
 	failed   bool
 	cleanups []func()
 }
 
-var _ nodes.T = (*stage)(nil)
+var _ nodes.T = (*runner)(nil)
 
 // failure is the panic value of Fatalf.
 type failure struct{ text string }
 
 // Helper implements nodes.T.
-func (t *stage) Helper() {}
+func (t *runner) Helper() {}
 
 // Name implements nodes.T.
-func (t *stage) Name() string { return "demo" }
+func (t *runner) Name() string { return "demo" }
 
 // Logf implements nodes.T.
-func (t *stage) Logf(format string, args ...any) { fmt.Printf(format+"\n", args...) }
+func (t *runner) Logf(format string, args ...any) { fmt.Printf(format+"\n", args...) }
 
 // Fatalf implements nodes.T.
-func (t *stage) Fatalf(format string, args ...any) {
+func (t *runner) Fatalf(format string, args ...any) {
 	t.failed = true
 	panic(failure{fmt.Sprintf(format, args...)})
 }
 
 // Errorf implements nodes.T.
-func (t *stage) Errorf(format string, args ...any) {
+func (t *runner) Errorf(format string, args ...any) {
 	t.failed = true
 	t.Logf(format, args...)
 }
 
 // Failed implements nodes.T.
-func (t *stage) Failed() bool { return t.failed }
+func (t *runner) Failed() bool { return t.failed }
 
 // Cleanup implements nodes.T.
-func (t *stage) Cleanup(f func()) { t.cleanups = append(t.cleanups, f) }
+func (t *runner) Cleanup(f func()) { t.cleanups = append(t.cleanups, f) }
 
-// curtain runs the cleanups and converts a Fatalf panic into the error.
-func (t *stage) curtain(err *error) {
+// finish runs the cleanups and converts a Fatalf panic into the error.
+func (t *runner) finish(err *error) {
 	if p := recover(); p != nil {
 		f, ours := p.(failure)
 		if !ours {
@@ -60,11 +60,11 @@ func (t *stage) curtain(err *error) {
 	}
 }
 
-// say prints a heading for the next step.
-func (t *stage) say(what string) { fmt.Printf("\n# %s\n", what) }
+// printHeading prints a heading for the next step.
+func (t *runner) printHeading(what string) { fmt.Printf("\n# %s\n", what) }
 
 // run runs a client command on a node and prints the command and its output.
-func (t *stage) run(n *nodes.Node, args ...string) {
+func (t *runner) run(n *nodes.Node, args ...string) {
 	fmt.Printf("\n%s$ muster %s\n", n.Name, strings.Join(args, " "))
 	fmt.Print(n.MustMuster(args...))
 }

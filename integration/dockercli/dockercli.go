@@ -70,7 +70,7 @@ func (c Client) Run(t testing.TB, program string, args ...string) string {
 	return string(out)
 }
 
-// Must is Run for docker itself.
+// Must is like Run, with docker as the program.
 func (c Client) Must(t testing.TB, args ...string) string {
 	t.Helper()
 	return c.Run(t, "docker", args...)

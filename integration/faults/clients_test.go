@@ -25,12 +25,12 @@ import (
 )
 
 const (
-	// attemptLimit is a client's timeout for one manager, and retryPause is the delay before it
+	// attemptTimeout is a client's timeout for one manager, and retryPause is the delay before it
 	// retries.
-	attemptLimit = 1500 * time.Millisecond
-	retryPause   = 200 * time.Millisecond
-	// patience limits the total duration of a call, including faults and recovery.
-	patience = time.Minute
+	attemptTimeout = 1500 * time.Millisecond
+	retryPause     = 200 * time.Millisecond
+	// callTimeout limits the total duration of a call, including faults and recovery.
+	callTimeout = time.Minute
 )
 
 // clients calls the daemons' sockets and records the responses. Each call has its own goroutine, so
@@ -74,8 +74,8 @@ func (cs *clients) close() {
 	}
 }
 
-// start starts a random write. Once acknowledged, it is read back from suspect, the node most
-// likely to have missed it.
+// start starts a random write. Once the write is acknowledged, it is read back from the suspect node,
+// which is the node most likely to have missed it.
 func (cs *clients) start(ctx context.Context, r *rand.Rand, suspect *cluster.Node) {
 	op := pick(r, []operation{{object: register, verb: write}, {object: register, verb: swap}, {object: counter, verb: increment}})
 	own := fork(r)
@@ -91,7 +91,7 @@ func (cs *clients) start(ctx context.Context, r *rand.Rand, suspect *cluster.Nod
 
 // read queries one node, without retries.
 func (cs *clients) read(ctx context.Context, n *cluster.Node, object string) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, attemptLimit)
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	end := cs.histories[object].begin()
 	resp, err := controlpb.NewServiceServiceClient(cs.conns[n]).GetService(ctx, &controlpb.GetServiceRequest{Service: object})
@@ -134,7 +134,7 @@ func (cs *clients) write(ctx context.Context, r *rand.Rand, op operation) error 
 	})
 	switch op.refused = errdefs.IsConflict(err); {
 	case op.refused && op.verb != swap:
-		return nil // lost too many races: it must have no effect, so omit it
+		return nil // too many conflicts; the write must have no effect, so omit it from the history
 	case err != nil && !op.refused:
 		return err
 	}
@@ -147,10 +147,10 @@ func (cs *clients) write(ctx context.Context, r *rand.Rand, op operation) error 
 func (cs *clients) retry(ctx context.Context, r *rand.Rand, ask func(context.Context, *cluster.Node) error) error {
 	ctx = call.WithRequestID(ctx, id.New())
 	for began := time.Now(); ; time.Sleep(retryPause) {
-		attempt, cancel := context.WithTimeout(ctx, attemptLimit)
+		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 		err := ask(attempt, pickWhere(r, cs.nodes, func(n *cluster.Node) bool { return cs.cluster.StateOn(n) != nil }))
 		cancel()
-		if !transient(err) || time.Since(began) > patience {
+		if !transient(err) || time.Since(began) > callTimeout {
 			return err
 		}
 	}

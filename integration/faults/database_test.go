@@ -29,7 +29,7 @@ var (
 
 // database models a database server in every container of the cluster, and a client with a
 // session to each of them. Like a real server, each reads its file once and then appends at
-// the offset that it has in memory, so two on one volume overwrite each other's rows.
+// the offset that it has in memory, so two servers on one volume overwrite each other's rows.
 type database struct {
 	nodes []*cluster.Node
 
@@ -37,7 +37,7 @@ type database struct {
 	servers map[string]*server // by container ID
 	// acknowledged counts the commits. The rows are numbered from 0.
 	acknowledged uint64
-	violations   map[error]error // the first of each kind
+	violations   map[error]error // the first violation of each kind
 }
 
 type server struct {

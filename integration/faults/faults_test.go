@@ -49,13 +49,13 @@ var faults = []fault{
 	{"very short terms", func(s step) { shortTerms(s) }},
 
 	{"isolation", func(s step) { s.Isolate(s.node) }},
-	{"nothing gets out", func(s step) { cut(s.node, s.nodes...) }},
-	{"nothing gets in", func(s step) {
+	{"outbound traffic dropped", func(s step) { cut(s.node, s.nodes...) }},
+	{"inbound traffic dropped", func(s step) {
 		for _, n := range s.nodes {
 			cut(n, s.node)
 		}
 	}},
-	{"one link cut one way", func(s step) {
+	{"one-way partition of one link", func(s step) {
 		cut(s.node, pickWhere(s.rand, s.nodes, func(n *cluster.Node) bool { return n != s.node }))
 	}},
 	{"connections reset", func(s step) { s.node.Faults.ResetConnections() }},

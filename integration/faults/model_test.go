@@ -74,8 +74,8 @@ func (h *history) begin() (end func(operation)) {
 	}
 }
 
-// check verifies that the operations are linearizable, and starts a new history from final. No call
-// may be in flight.
+// check verifies that the operations are linearizable, and starts a new history whose initial value is
+// final. No call may be in flight.
 func (h *history) check(final uint64) error {
 	initial, operations := h.initial, h.operations
 	h.initial, h.operations = final, nil

@@ -15,12 +15,12 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// TestCallsDuringAnOutage follows single calls through chosen faults.
+// TestCallsDuringAnOutage checks the outcome of individual calls during specific faults.
 func TestCallsDuringAnOutage(t *testing.T) {
 	withTrial(t, cluster.Config{Managers: 3}, func(tr *trial) {
 		r := rand.New(rand.NewPCG(1, 0))
-		for _, story := range []func(*trial){deposedLeaderShowsNothing, callMovesToTheNewLeader, staleReadsNeedNoQuorum, unknownOutcomeIsSafeToRetry} {
-			story(tr)
+		for _, scenario := range []func(*trial){deposedLeaderServesNoStaleReads, callMovesToTheNewLeader, staleReadsNeedNoQuorum, unknownOutcomeIsSafeToRetry} {
+			scenario(tr)
 			tr.repair(tr.nodes...)
 			if err := tr.clients.write(tr.ctx, r, operation{object: register, verb: write}); err != nil {
 				tr.T().Fatal(err)
@@ -40,7 +40,7 @@ func (tr *trial) restartCounter(n *cluster.Node) error {
 }
 
 // A leader that is stuck in a write is partitioned. It still acts as the leader for a while.
-func deposedLeaderShowsNothing(tr *trial) {
+func deposedLeaderServesNoStaleReads(tr *trial) {
 	old := tr.Leader()
 	stall(step{node: old})
 	tr.clients.calls.Go(func() { _ = tr.restartCounter(old) })
@@ -61,7 +61,7 @@ func deposedLeaderShowsNothing(tr *trial) {
 func callMovesToTheNewLeader(tr *trial) {
 	old := tr.Leader()
 	asked := tr.Others(old)[0]
-	if err := tr.restartCounter(asked); err != nil { // so that they are connected
+	if err := tr.restartCounter(asked); err != nil { // connects the follower to the leader
 		tr.T().Fatal(err)
 	}
 	tr.Isolate(old)
@@ -80,7 +80,7 @@ func (tr *trial) muster(n *cluster.Node, line string) cluster.Output {
 func staleReadsNeedNoQuorum(tr *trial) {
 	alone := tr.Others(tr.Leader())[0]
 	tr.Isolate(alone)
-	time.Sleep(time.Second) // it has given up on the leader
+	time.Sleep(time.Second) // until the node detects the loss of the leader
 	if got := tr.muster(alone, "service ls"); got.Status == 0 || !strings.Contains(got.Err, "--stale") {
 		tr.T().Errorf("service ls: %+v", got)
 	}

@@ -21,8 +21,8 @@ import (
 const (
 	// checkpointTime is how long a server keeps committing after the stop signal.
 	checkpointTime = 3 * time.Second
-	// absence is long enough for a node to be declared down.
-	absence = 8 * time.Second
+	// nodeDownDelay is long enough for a node to be declared down.
+	nodeDownDelay = 8 * time.Second
 
 	databaseStack = `services:
   %s:
@@ -38,8 +38,8 @@ volumes: {data: {}}
 type stateful struct {
 	*trial
 	db       *database
-	home     *cluster.Node // has the volume
-	service  string        // its name in the stack
+	home     *cluster.Node // the node that has the volume
+	service  string        // the database's service name in the stack
 	revision int
 }
 
@@ -65,7 +65,7 @@ func (s *stateful) name() string { return "s_" + s.service }
 
 // muster runs a command on a manager that is up. During faults it may fail.
 func (s *stateful) muster(line string) error {
-	ctx, cancel := context.WithTimeout(s.ctx, 2*attemptLimit)
+	ctx, cancel := context.WithTimeout(s.ctx, 2*attemptTimeout)
 	defer cancel()
 	i := slices.IndexFunc(s.nodes, func(n *cluster.Node) bool { return s.StateOn(n) != nil })
 	if i < 0 {
@@ -122,7 +122,7 @@ func (s *stateful) faults() []fault {
 	away := func(leave func(*cluster.Node)) func(step) {
 		return func(st step) {
 			leave(s.home)
-			time.Sleep(upTo(st.rand, 2*absence))
+			time.Sleep(upTo(st.rand, 2*nodeDownDelay))
 		}
 	}
 	return []fault{
@@ -131,7 +131,7 @@ func (s *stateful) faults() []fault {
 		{"database: power loss", away(s.PowerOff)},
 		{"database: update while its node is down", func(step) {
 			s.Crash(s.home)
-			time.Sleep(absence)
+			time.Sleep(nodeDownDelay)
 			_ = s.muster("service update -d --force " + s.name())
 			s.repair(s.home)
 		}},
@@ -155,8 +155,9 @@ func (s *stateful) faults() []fault {
 	}
 }
 
-// rejoin removes the database's node from a repaired cluster, with its container running or after
-// it has left, and joins it again. No command abandons the data, so the database must wait.
+// rejoin removes the database's node from a repaired cluster and joins it again. With leaveFirst, the
+// node leaves before it is removed. Otherwise its container is still running. No command abandons the
+// data, so the database must wait.
 func (s *stateful) rejoin(leaveFirst bool) error {
 	s.notef("%s: removal and rejoin (leaves first: %t)", s.home.Name, leaveFirst)
 	id := s.home.ID
@@ -174,7 +175,7 @@ func (s *stateful) rejoin(leaveFirst bool) error {
 			return err
 		}
 	}
-	time.Sleep(absence)
+	time.Sleep(nodeDownDelay)
 	if !leaveFirst {
 		s.Restart(s.home)
 		if err := s.home.Leave(s.ctx, true); err != nil {
@@ -206,7 +207,7 @@ func TestSchedulesWithDatabase(t *testing.T) {
 	}
 }
 
-// run deals two steps against the database and one general fault to each schedule.
+// run runs schedules that each consist of two database faults and one general fault.
 func (s *stateful) run(r *rand.Rand) error {
 	// The database needs its workers, and the model treats every container as a server.
 	general := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return f.name == "membership change" || f.name == "scaling" })

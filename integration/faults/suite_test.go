@@ -1,4 +1,4 @@
-// The post-quantum key exchange is most of a handshake under the race detector.
+// The post-quantum key exchange takes most of the time of a handshake under the race detector.
 //go:debug tlsmlkem=0
 
 package faults
@@ -20,7 +20,7 @@ import (
 const schedulesPerCluster = 10
 
 // TestSchedules runs MUSTER_SCHEDULES schedules, rounded up to whole clusters. The first
-// cluster has the seed MUSTER_TEST_SEED, and each draws the seed of the next.
+// cluster has the seed MUSTER_TEST_SEED, and each cluster generates the seed of the next.
 func TestSchedules(t *testing.T) {
 	seed, want := setting(t, "MUSTER_TEST_SEED", rand.Uint64N(1e9)), setting(t, "MUSTER_SCHEDULES", 2*schedulesPerCluster)
 	t.Logf("SEED=%d SCHEDULES=%d", seed, want)

@@ -49,7 +49,7 @@ func shortTerms(s step) (ended int) {
 func (tr *trial) openSessions(ctx context.Context, from, to *cluster.Node) {
 	credentials, err := from.Credentials()
 	if err != nil {
-		return // it is replacing them
+		return // the node is replacing its credentials
 	}
 	conn, err := from.Connect(to, credentials)
 	if err != nil {

@@ -20,8 +20,8 @@ const (
 	writesPerStep    = 3
 	// workload is the service whose tasks have to run in the end.
 	workload = "web"
-	// recovery limits how long a repaired cluster may take to recover fully.
-	recovery = time.Minute
+	// recoveryTimeout limits how long a repaired cluster may take to recover fully.
+	recoveryTimeout = time.Minute
 )
 
 // trial is a cluster that runs a series of fault schedules.
@@ -110,10 +110,11 @@ func (tr *trial) repair(nodes ...*cluster.Node) {
 	}
 }
 
-// await polls lacks until it returns nil or the recovery time expires, and returns its last result.
+// await polls the given function until it returns nil or recoveryTimeout expires. It returns the
+// function's last result.
 func (tr *trial) await(lacks func() error) error {
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
-		if err := lacks(); err == nil || time.Since(began) > recovery {
+		if err := lacks(); err == nil || time.Since(began) > recoveryTimeout {
 			return err
 		}
 	}

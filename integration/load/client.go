@@ -37,8 +37,8 @@ func (c *client) get(address string) error {
 	deadline := time.Now().Add(c.cfg.Timeout)
 	if kept := c.kept[u.Host]; kept != nil {
 		delete(c.kept, u.Host)
-		err := c.ask(kept, u, deadline)
-		if !goodbye(err) {
+		err := c.roundTrip(kept, u, deadline)
+		if !closedBeforeResponse(err) {
 			return err
 		}
 		c.closed.Add(1)
@@ -49,21 +49,21 @@ func (c *client) get(address string) error {
 	if err != nil {
 		return err
 	}
-	return c.ask(&conn{made, bufio.NewReader(made)}, u, deadline)
+	return c.roundTrip(&conn{made, bufio.NewReader(made)}, u, deadline)
 }
 
-// errUnanswered wraps an error that ended a connection before the first byte of a response.
-var errUnanswered = errors.New("no answer")
+// errNoResponse wraps an error that ended a connection before the first byte of a response.
+var errNoResponse = errors.New("no answer")
 
-// goodbye reports whether the server closed the connection before responding. This appears as an
+// closedBeforeResponse reports whether the server closed the connection before responding. This appears as an
 // immediate EOF, or as a reset if the server had already closed it.
-func goodbye(err error) bool {
-	return errors.Is(err, errUnanswered) &&
+func closedBeforeResponse(err error) bool {
+	return errors.Is(err, errNoResponse) &&
 		(errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE))
 }
 
-// ask sends one request over the connection, then keeps or closes it.
-func (c *client) ask(over *conn, u *url.URL, deadline time.Time) error {
+// roundTrip sends one request over the connection, then keeps or closes it.
+func (c *client) roundTrip(over *conn, u *url.URL, deadline time.Time) error {
 	keep := false
 	defer func() {
 		if keep {
@@ -81,10 +81,10 @@ func (c *client) ask(over *conn, u *url.URL, deadline time.Time) error {
 	}
 	request := "GET " + u.RequestURI() + " HTTP/1.1\r\nHost: " + u.Host + "\r\nConnection: " + mode + "\r\n\r\n"
 	if _, err := io.Copy(over, strings.NewReader(request)); err != nil {
-		return fmt.Errorf("%w: %w", errUnanswered, err)
+		return fmt.Errorf("%w: %w", errNoResponse, err)
 	}
 	if _, err := over.answers.Peek(1); err != nil {
-		return fmt.Errorf("%w: %w", errUnanswered, err)
+		return fmt.Errorf("%w: %w", errNoResponse, err)
 	}
 	answer, err := http.ReadResponse(over.answers, nil)
 	if err != nil {

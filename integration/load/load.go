@@ -54,8 +54,8 @@ func (r Result) String() string {
 		r.Requests, r.Elapsed.Round(time.Millisecond), float64(r.Requests)/r.Elapsed.Seconds(), r.Slowest.Round(time.Millisecond), r.Closed, r.Failures, r.Examples)
 }
 
-// examples is the number of failure messages to keep.
-const examples = 5
+// maxExamples is the number of failure messages to keep.
+const maxExamples = 5
 
 // Generator is a running load generator.
 type Generator struct {
@@ -136,7 +136,7 @@ func (g *Generator) fail(what string) {
 	g.failures.Add(1)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if len(g.said) < examples {
+	if len(g.said) < maxExamples {
 		g.said = append(g.said, what)
 	}
 }

@@ -45,7 +45,7 @@ func TestCountsEveryFailure(t *testing.T) {
 	}
 }
 
-func TestRefusedIsAFailure(t *testing.T) {
+func TestRefusedConnectionIsAFailure(t *testing.T) {
 	s := httptest.NewServer(http.NotFoundHandler())
 	s.Close()
 	g := Start(Config{URLs: []string{s.URL}, Pause: time.Millisecond})

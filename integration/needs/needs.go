@@ -34,8 +34,8 @@ func Programs(t testing.TB, names ...string) {
 }
 
 // Runtime returns the directory of the containerd, shim and runc that "make build" builds. It skips
-// the test if these or the binaries in more have not been built, or if the test is not running as
-// root.
+// the test if these binaries or the additional named ones have not been built, or if the test is not
+// running as root.
 func Runtime(t testing.TB, more ...string) string {
 	t.Helper()
 	Root(t, "containerd")

@@ -23,7 +23,7 @@ type claim struct {
 	lock   *os.File
 }
 
-// claimAny claims the first number that is neither in use nor kept.
+// claimAny claims the first number that is neither in use nor reserved for a rack that was left running.
 func claimAny() (*claim, error) {
 	for n := 1; n <= maxNumber; n++ {
 		c, err := claimNumber(n)

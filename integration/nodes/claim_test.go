@@ -11,23 +11,23 @@ import (
 	"testing"
 )
 
-// program is a T for use outside a test. It records errors and cleanups.
-type program struct {
+// fakeT is a T for use outside a test. It records errors and cleanups.
+type fakeT struct {
 	name    string
 	errors  []string
 	cleanup []func()
 }
 
-func (p *program) Helper()                   {}
-func (p *program) Name() string              { return p.name }
-func (p *program) Logf(string, ...any)       {}
-func (p *program) Failed() bool              { return len(p.errors) > 0 }
-func (p *program) Cleanup(f func())          { p.cleanup = append(p.cleanup, f) }
-func (p *program) Errorf(f string, a ...any) { p.errors = append(p.errors, fmt.Sprintf(f, a...)) }
-func (p *program) Fatalf(f string, a ...any) { panic(fmt.Sprintf(f, a...)) }
+func (p *fakeT) Helper()                   {}
+func (p *fakeT) Name() string              { return p.name }
+func (p *fakeT) Logf(string, ...any)       {}
+func (p *fakeT) Failed() bool              { return len(p.errors) > 0 }
+func (p *fakeT) Cleanup(f func())          { p.cleanup = append(p.cleanup, f) }
+func (p *fakeT) Errorf(f string, a ...any) { p.errors = append(p.errors, fmt.Sprintf(f, a...)) }
+func (p *fakeT) Fatalf(f string, a ...any) { panic(fmt.Sprintf(f, a...)) }
 
-// remains lists the leftovers of the numbered rack on this host.
-func remains(t *testing.T, number int) []string {
+// rackLeftovers lists the leftovers of the numbered rack on this host.
+func rackLeftovers(t *testing.T, number int) []string {
 	t.Helper()
 	var found []string
 	for _, pattern := range []string{
@@ -45,7 +45,7 @@ func remains(t *testing.T, number int) []string {
 	return found
 }
 
-func quiet(number int, keep bool) Config {
+func idleConfig(number int, keep bool) Config {
 	return Config{
 		Nodes: 1, Number: number, Keep: keep,
 		Command: func(*Node) []string { return []string{"busybox", "sleep", "1000"} },
@@ -54,18 +54,18 @@ func quiet(number int, keep bool) Config {
 }
 
 func TestRackLeavesNothing(t *testing.T) {
-	if why := unable(); why != "" {
+	if why := missingPrerequisite(); why != "" {
 		t.Skip(why)
 	}
-	p := &program{name: t.Name()}
-	r := Build(p, Config{Nodes: 1, Command: quiet(0, false).Command, Ready: quiet(0, false).Ready})
+	p := &fakeT{name: t.Name()}
+	r := Build(p, Config{Nodes: 1, Command: idleConfig(0, false).Command, Ready: idleConfig(0, false).Ready})
 	r.Start()
 	number := r.claim.number
-	if len(remains(t, number)) < 4 {
-		t.Fatalf("the rack has only the resources %q, want at least 4", remains(t, number))
+	if len(rackLeftovers(t, number)) < 4 {
+		t.Fatalf("the rack has only the resources %q, want at least 4", rackLeftovers(t, number))
 	}
 	p.cleanup[0]()
-	if found := remains(t, number); len(found) > 0 || p.Failed() {
+	if found := rackLeftovers(t, number); len(found) > 0 || p.Failed() {
 		t.Errorf("rack resources remain after cleanup: %q; errors: %q", found, p.errors)
 	}
 }
@@ -73,19 +73,19 @@ func TestRackLeavesNothing(t *testing.T) {
 // TestKeptRack builds a rack that outlives its process, as the demo does, and then attaches to it,
 // as the demo's teardown does.
 func TestKeptRack(t *testing.T) {
-	if why := unable(); why != "" {
+	if why := missingPrerequisite(); why != "" {
 		t.Skip(why)
 	}
 	const number = 251 // never taken by default
-	r := Build(&program{name: t.Name()}, quiet(number, true))
+	r := Build(&fakeT{name: t.Name()}, idleConfig(number, true))
 	r.Start()
 	r.claim.release() // as when the process exits
 
-	again, err := Attach(&program{name: t.Name()}, quiet(number, true))
+	again, err := Attach(&fakeT{name: t.Name()}, idleConfig(number, true))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Attach(&program{name: t.Name()}, quiet(number, true)); err == nil {
+	if _, err := Attach(&fakeT{name: t.Name()}, idleConfig(number, true)); err == nil {
 		t.Error("Attach succeeded while another process has the rack, want an error")
 	}
 	if _, err := again.Nodes[0].Process("busybox", "sleep"); err != nil {
@@ -94,17 +94,17 @@ func TestKeptRack(t *testing.T) {
 	if err := again.Close(); err != nil {
 		t.Error(err)
 	}
-	if found := remains(t, number); len(found) > 0 {
+	if found := rackLeftovers(t, number); len(found) > 0 {
 		t.Errorf("rack resources remain after cleanup: %q", found)
 	}
-	if _, err := Attach(&program{name: t.Name()}, quiet(number, true)); !errors.Is(err, os.ErrNotExist) {
+	if _, err := Attach(&fakeT{name: t.Name()}, idleConfig(number, true)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("Attach to a missing rack: %v, want os.ErrNotExist", err)
 	}
 }
 
-// contained starts a process that belongs to a rack only through a child cgroup, like the rack's
+// startInChildCgroup starts a process that belongs to a rack only through a child cgroup, like the rack's
 // containers.
-func contained(t *testing.T, r *Rack) {
+func startInChildCgroup(t *testing.T, r *Rack) {
 	t.Helper()
 	container := exec.Command("busybox", "sleep", "1000")
 	if err := container.Start(); err != nil {
@@ -125,18 +125,18 @@ func contained(t *testing.T, r *Rack) {
 	t.Fatal(err)
 }
 
-func TestSweep(t *testing.T) {
-	if why := unable(); why != "" {
+func TestAbandonedRackIsCleanedUp(t *testing.T) {
+	if why := missingPrerequisite(); why != "" {
 		t.Skip(why)
 	}
 	const number = 252
-	dead := Build(&program{name: t.Name()}, quiet(number, false))
+	dead := Build(&fakeT{name: t.Name()}, idleConfig(number, false))
 	dead.Start()
-	contained(t, dead)
+	startInChildCgroup(t, dead)
 	dead.claim.release() // as when the process dies
 
-	p := &program{name: t.Name()}
-	r := Build(p, quiet(number, false))
+	p := &fakeT{name: t.Name()}
+	r := Build(p, idleConfig(number, false))
 	if dead.Nodes[0].Dir == r.Nodes[0].Dir {
 		t.Error("the new rack reuses the directory of the dead rack")
 	}
@@ -147,7 +147,7 @@ func TestSweep(t *testing.T) {
 		t.Errorf("processes of the dead rack remain: %s", left)
 	}
 	p.cleanup[0]()
-	if found := remains(t, number); len(found) > 0 || p.Failed() {
+	if found := rackLeftovers(t, number); len(found) > 0 || p.Failed() {
 		t.Errorf("rack resources remain after cleanup: %q; errors: %q", found, p.errors)
 	}
 }

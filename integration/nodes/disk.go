@@ -78,8 +78,8 @@ func (d *Disk) ballast() string { return filepath.Join(d.point, "ballast") }
 // Wipe erases the disk of a node that is powered off.
 func (d *Disk) Wipe() error { return os.Remove(d.image) }
 
-// wake thaws the disk if it is frozen, so that processes blocked on it can be killed.
-func (d *Disk) wake() error {
+// thawIfFrozen thaws the disk if it is frozen, so that processes blocked on it can be killed.
+func (d *Disk) thawIfFrozen() error {
 	if is, err := d.mounted(); !is {
 		return err
 	}
@@ -89,9 +89,9 @@ func (d *Disk) wake() error {
 	return nil
 }
 
-// released waits until the kernel has released an unmounted disk. Until then, its state differs
+// awaitRelease waits until the kernel has released an unmounted disk. Until then, its state differs
 // from the state after a reboot.
-func (d *Disk) released() error {
+func (d *Disk) awaitRelease() error {
 	return poll("the disk "+d.image+" to be released", diskTimeout, func() error {
 		files, err := filepath.Glob("/sys/block/loop*/loop/backing_file")
 		if err != nil {

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sleeper builds a rack of one node with a disk and an idle daemon.
-func sleeper(t *testing.T) (r *Rack, n *Node) {
+// idleRackWithDisk builds a rack of one node with a disk and an idle daemon.
+func idleRackWithDisk(t *testing.T) (r *Rack, n *Node) {
 	t.Helper()
 	r = Build(t, Config{
 		Nodes: 1, Spare: 1, Disk: 16 << 20,
@@ -25,10 +25,10 @@ func sleeper(t *testing.T) (r *Rack, n *Node) {
 	return r, r.Nodes[0]
 }
 
-// TestDiskStandsStill checks that a writer blocks, and cannot exit, until the disk is thawed or the
+// TestFrozenDiskBlocksWriters checks that a writer blocks, and cannot exit, until the disk is thawed or the
 // node is powered off. Data on the disk survives both.
-func TestDiskStandsStill(t *testing.T) {
-	r, n := sleeper(t)
+func TestFrozenDiskBlocksWriters(t *testing.T) {
+	r, n := idleRackWithDisk(t)
 	write := func(ctx context.Context, name string) error {
 		_, err := n.Output(ctx, "sh", "-c", "echo "+name+" >"+filepath.Join(n.StateDir(), name))
 		return err
@@ -38,7 +38,7 @@ func TestDiskStandsStill(t *testing.T) {
 	}
 	written := make(chan error, 1)
 	go func() { written <- write(t.Context(), "during") }()
-	r.Eventually("the writer to block", 5*time.Second, func() error { return waits(n) })
+	r.Eventually("the writer to block", 5*time.Second, func() error { return checkBlockedOnDisk(n) })
 	if err := n.Disk.Thaw(); err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func TestDiskStandsStill(t *testing.T) {
 		t.Fatal(err)
 	}
 	go func() { written <- write(t.Context(), "late") }()
-	r.Eventually("the writer to block", 5*time.Second, func() error { return waits(n) })
+	r.Eventually("the writer to block", 5*time.Second, func() error { return checkBlockedOnDisk(n) })
 	n.Kill()
 	if err := <-written; err == nil {
 		t.Error("the blocked write succeeded after power-off, want an error")
@@ -74,8 +74,8 @@ func TestDiskStandsStill(t *testing.T) {
 	}
 }
 
-// waits returns nil if a process on the node is in uninterruptible sleep.
-func waits(n *Node) error {
+// checkBlockedOnDisk returns nil if a process on the node is in uninterruptible sleep.
+func checkBlockedOnDisk(n *Node) error {
 	all, err := n.Processes()
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func waits(n *Node) error {
 
 // TestDiskIsFull checks that writes fail until space is freed, and that other nodes are unaffected.
 func TestDiskIsFull(t *testing.T) {
-	r, n := sleeper(t)
+	r, n := idleRackWithDisk(t)
 	file := filepath.Join(n.StateDir(), "file")
 	if err := n.Disk.Fill(); err != nil {
 		t.Fatal(err)

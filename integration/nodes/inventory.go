@@ -42,8 +42,9 @@ func (inv Inventory) OfTasks() (found Inventory) {
 	return found
 }
 
-// Beyond lists the kinds of resources of which inv has more than other. It compares only counts,
-// because rules, routes and elements refer to the cluster's nodes and differ when those are new.
+// Beyond lists the kinds of resources that are more numerous in inv than in the other inventory. It
+// compares only counts, because rules, routes and elements refer to the cluster's nodes and differ
+// when those are new.
 func (inv Inventory) Beyond(other Inventory) (more Inventory) {
 	count := func(inv Inventory) map[string]int {
 		n := make(map[string]int)
@@ -153,7 +154,7 @@ func (n *Node) network(ctx context.Context) (Inventory, error) {
 			return nil, err
 		}
 		for line := range strings.Lines(out) {
-			if text := identity(q.what, line); text != "" {
+			if text := stripVolatile(q.what, line); text != "" {
 				inv = append(inv, q.what+" "+text)
 			}
 		}
@@ -166,11 +167,11 @@ func (n *Node) network(ctx context.Context) (Inventory, error) {
 	return append(inv, rules...), err
 }
 
-// identity returns a line of ip(8) output without the volatile parts: indexes, lifetimes and
+// stripVolatile returns a line of ip(8) output without the volatile parts: indexes, lifetimes and
 // carrier state. It returns "" for entries that the kernel adds automatically shortly after a link
 // comes up or while forwarding is enabled: multicast and anycast routes, and the uplink's
 // link-local address.
-func identity(what, line string) string {
+func stripVolatile(what, line string) string {
 	fields := strings.Fields(strings.ReplaceAll(line, `\`, " "))
 	switch {
 	case len(fields) < 2 || slices.Contains(fields, "multicast") || slices.Contains(fields, "anycast"):

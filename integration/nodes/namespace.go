@@ -77,8 +77,8 @@ func (n *Namespace) Do(f func() error) error {
 	return err
 }
 
-// enter locks the goroutine to its thread and moves the thread into the namespace, until the first
-// call of leave.
+// enter locks the goroutine to its thread and moves the thread into the namespace, until the returned
+// function is first called.
 func (n *Namespace) enter() (leave func() error, err error) {
 	there, err := os.Open(n.Path())
 	if err != nil {
@@ -117,7 +117,7 @@ func (n *Namespace) DialFrom(ctx context.Context, local net.Addr, network, addr 
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = leave() }() // if no socket was created; report the dial error instead
+	defer func() { _ = leave() }() // needed if no socket was created; the dial error takes precedence
 	// The thread is released as soon as the socket is created. A goroutine that waits on a locked
 	// thread is slow to wake on a busy host.
 	d := net.Dialer{LocalAddr: local, Control: func(string, string, syscall.RawConn) error { return leave() }}

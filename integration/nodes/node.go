@@ -94,8 +94,8 @@ func (n *Node) containerdSocket() string {
 	return filepath.Join(n.RunDir(), "containerd", "containerd.sock")
 }
 
-// answers returns nil when the daemon accepts connections.
-func (n *Node) answers() error {
+// checkListening returns nil when the daemon accepts connections.
+func (n *Node) checkListening() error {
 	conn, err := net.DialTimeout("unix", n.Socket(), time.Second)
 	if err != nil {
 		return err
@@ -116,7 +116,7 @@ func (n *Node) boot() error {
 	if err := n.Disk.mount(); err != nil {
 		return err
 	}
-	if err := systemdOf(n).is("running"); err != nil {
+	if err := systemdOf(n).setState("running"); err != nil {
 		return err
 	}
 	base, err := n.inventory()
@@ -155,7 +155,7 @@ func (n *Node) start() error {
 		return fmt.Errorf("start %s: %w", n.Name, err)
 	}
 	ended := make(chan error, 1)
-	go func() { ended <- cmd.Wait() }() // ends with the process, which destroy kills at the latest
+	go func() { ended <- cmd.Wait() }() // returns when the process exits, at the latest when destroy kills it
 
 	return poll(n.Name+" to be up", startTimeout, func() error {
 		select {
@@ -273,8 +273,7 @@ func (n *Node) Muster(args ...string) Result {
 	return res
 }
 
-// MustMuster is Muster that fails the test unless the command exits with 0;
-// it returns stdout.
+// MustMuster is like Muster, but fails the test unless the command exits with 0. It returns stdout.
 func (n *Node) MustMuster(args ...string) string {
 	n.rack.t.Helper()
 	res := n.Muster(args...)

@@ -42,7 +42,7 @@ func (n *Node) destroy() error {
 	if _, err := killOnce(n.Processes); err != nil {
 		return err
 	}
-	if err := n.Disk.wake(); err != nil {
+	if err := n.Disk.thawIfFrozen(); err != nil {
 		return err
 	}
 	err := killAll("the processes of "+n.Name, n.Processes)
@@ -50,7 +50,7 @@ func (n *Node) destroy() error {
 		return err
 	}
 	var errs []error
-	errs = append(errs, unmountBelow(n.Dir), removeCgroups(n.Cgroup()), n.Disk.released())
+	errs = append(errs, unmountBelow(n.Dir), removeCgroups(n.Cgroup()), n.Disk.awaitRelease())
 	for _, s := range sockets {
 		if err := os.Remove(s); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			errs = append(errs, err)
@@ -93,8 +93,8 @@ func (r *Rack) Split(nodes ...*Node) {
 	}
 }
 
-// shimSockets finds the sockets of the node's shims, which are not below its
-// directory when that is too deep for them.
+// shimSockets finds the sockets of the node's shims. They are outside the node's directory if its path
+// is too long for a socket address.
 func (n *Node) shimSockets() []string {
 	var sockets []string
 	//nolint:errcheck // a directory that vanishes holds no shim any more

@@ -30,7 +30,7 @@ type Config struct {
 	// Dir is the parent of the nodes' directories; by default a new temporary directory. Keep it
 	// below 25 characters, because containerd rejects a socket directory longer than 42.
 	Dir string
-	// Bin is where muster, containerd, its shim and runc are; default the repository's bin.
+	// Bin is the directory of muster, containerd, its shim and runc; by default the repository's bin.
 	Bin string
 	// Keep leaves the rack running when the test or program ends; see Attach.
 	Keep bool
@@ -48,7 +48,7 @@ type Config struct {
 
 // Rack is a switch with nodes and clients.
 type Rack struct {
-	// Nodes and Clients are numbered from 1 in names and addresses, from 0 here.
+	// Nodes and Clients are numbered from 1 in names and addresses, so Nodes[0] is node1.
 	Nodes   []*Node
 	Clients []*Client
 	// Spare hosts are connected like nodes and numbered after them, but are not started with them.
@@ -72,7 +72,7 @@ func New(t T, n int) *Rack {
 // Build is like New with a full configuration.
 func Build(t T, config Config) *Rack {
 	t.Helper()
-	if why := unable(); why != "" {
+	if why := missingPrerequisite(); why != "" {
 		if s, ok := t.(skipper); ok {
 			s.Skipf("cannot build a rack on this host: %s", why)
 		}
@@ -85,7 +85,7 @@ func Build(t T, config Config) *Rack {
 	return r
 }
 
-// Attach takes over the rack of that number that an earlier process kept. It
+// Attach takes over the rack with the configured number, which an earlier process left running. It
 // returns ErrNotExist when there is none.
 func Attach(t T, config Config) (*Rack, error) {
 	claim, err := claimNumber(config.Number)
@@ -150,7 +150,7 @@ func newRack(t T, config Config, c *claim) *Rack {
 		config.Command = (*Node).daemonCommand
 	}
 	if config.Ready == nil {
-		config.Ready = (*Node).answers
+		config.Ready = (*Node).checkListening
 	}
 	if config.Nodes == 0 {
 		config.Nodes = 3
@@ -183,7 +183,7 @@ func (r *Rack) fill(nodes, clients int) {
 func (r *Rack) find() {
 	count := func(kind string) int {
 		n := 0
-		for r.standing(fmt.Sprintf("%s%d", kind, n+1)) {
+		for r.hostExists(fmt.Sprintf("%s%d", kind, n+1)) {
 			n++
 		}
 		return n
@@ -191,8 +191,8 @@ func (r *Rack) find() {
 	r.fill(count("n"), count("c"))
 }
 
-// standing reports whether a host of that name exists, even if it is powered off.
-func (r *Rack) standing(name string) bool {
+// hostExists reports whether a host of that name exists, even if it is powered off.
+func (r *Rack) hostExists(name string) bool {
 	ns := r.namespace(name)
 	_, err := os.Stat(filepath.Join(r.Dir, name))
 	return err == nil || ns.exists()
@@ -290,7 +290,7 @@ func (r *Rack) addr6(host int) netip.Addr {
 	return netip.AddrFrom16([16]byte{0: 0xfd, 1: 0x77, 7: byte(r.claim.number), 15: byte(host)})
 }
 
-// prefix is addr with the length of the rack's network.
+// prefix returns addr with the prefix length of the rack's network.
 func prefix(addr netip.Addr) netip.Prefix {
 	if addr.Is4() {
 		return netip.PrefixFrom(addr, 24)
@@ -305,8 +305,8 @@ func (r *Rack) namespace(name string) Namespace {
 // cgroup is the parent of the nodes' cgroups.
 func (r *Rack) cgroup() string { return fmt.Sprintf("/mn%d", r.claim.number) }
 
-// unable returns the reason why this host cannot run a rack, or "" if it can.
-func unable() string {
+// missingPrerequisite returns the reason why this host cannot run a rack, or "" if it can.
+func missingPrerequisite() string {
 	if os.Getuid() != 0 {
 		return "it needs root"
 	}

@@ -33,7 +33,7 @@ func httpd(t *testing.T, n int) *Rack {
 	return r
 }
 
-// reaches returns an error unless from gets n's name from n.
+// reaches requests n's web server from a namespace. It returns an error unless the response is n's name.
 func reaches(from *Namespace, n *Node) error {
 	for _, host := range []string{n.Addr.String(), "[" + n.Addr6.String() + "]"} {
 		got, err := from.Get("http://" + host + "/name")
@@ -47,8 +47,8 @@ func reaches(from *Namespace, n *Node) error {
 	return nil
 }
 
-// silent fails the test unless connecting from a namespace to n times out.
-func silent(t *testing.T, from *Namespace, n *Node) {
+// expectTimeout fails the test unless connecting from a namespace to n times out.
+func expectTimeout(t *testing.T, from *Namespace, n *Node) {
 	t.Helper()
 	err := from.Do(func() error {
 		conn, err := net.DialTimeout("tcp", net.JoinHostPort(n.Addr.String(), "80"), 300*time.Millisecond)
@@ -82,7 +82,7 @@ func TestIsolateAndHeal(t *testing.T) {
 	r := httpd(t, 2)
 	n, client := r.Nodes[0], &r.Clients[0].Namespace
 	n.Isolate()
-	silent(t, client, n)
+	expectTimeout(t, client, n)
 	if err := reaches(client, r.Nodes[1]); err != nil {
 		t.Errorf("the other node is unreachable: %v", err)
 	}
@@ -95,8 +95,8 @@ func TestSplit(t *testing.T) {
 	a, b, c := r.Nodes[0], r.Nodes[1], r.Nodes[2]
 	r.Split(a, b)
 	r.Eventually("the nodes within the partition to reach each other", 5*time.Second, func() error { return reaches(&a.Namespace, b) })
-	silent(t, &c.Namespace, a)
-	silent(t, &r.Clients[0].Namespace, b)
+	expectTimeout(t, &c.Namespace, a)
+	expectTimeout(t, &r.Clients[0].Namespace, b)
 	a.Heal()
 	b.Heal()
 	r.Eventually("the partition to heal", 5*time.Second, func() error {
@@ -107,7 +107,7 @@ func TestSplit(t *testing.T) {
 func TestStopAndStart(t *testing.T) {
 	r := httpd(t, 1)
 	n := r.Nodes[0]
-	onlyDaemon(n)
+	awaitOnlyDaemon(n)
 	n.KillDaemon()
 	if left := n.Leftovers(); len(left) > 0 {
 		t.Errorf("resources remain after the daemon was killed: %s", left)
@@ -124,9 +124,9 @@ func TestStopAndStart(t *testing.T) {
 func TestKill(t *testing.T) {
 	r := httpd(t, 2)
 	n, client := r.Nodes[0], &r.Clients[0].Namespace
-	clutter(t, n)
+	createResources(t, n)
 	n.Kill()
-	silent(t, client, n)
+	expectTimeout(t, client, n)
 	if left := n.Leftovers(); len(left) > 0 {
 		t.Errorf("resources remain after the node was killed: %s", left)
 	}
@@ -135,12 +135,12 @@ func TestKill(t *testing.T) {
 	}
 	n.Start()
 	r.Eventually("the node to be reachable again", 5*time.Second, func() error { return reaches(client, n) })
-	onlyDaemon(n)
+	awaitOnlyDaemon(n)
 }
 
-// onlyDaemon waits until the node has only its boot-time resources and its daemon. The web server
+// awaitOnlyDaemon waits until the node has only its boot-time resources and its daemon. The web server
 // also has a short-lived process for each request.
-func onlyDaemon(n *Node) {
+func awaitOnlyDaemon(n *Node) {
 	n.rack.t.Helper()
 	n.rack.Eventually("only the daemon to remain", 5*time.Second, func() error {
 		if left := n.Leftovers().String(); left != "process busybox" {
@@ -150,9 +150,9 @@ func onlyDaemon(n *Node) {
 	})
 }
 
-// clutter gives n a mount, a cgroup with a process in its own namespace, a link, a route, a rule
+// createResources gives n a mount, a cgroup with a process in its own namespace, a link, a route, a rule
 // and nftables objects. It checks that each is listed.
-func clutter(t *testing.T, n *Node) {
+func createResources(t *testing.T, n *Node) {
 	t.Helper()
 	script := fmt.Sprintf(`set -e
 mkdir -p %[1]s/tmpfs && mount -t tmpfs muster-test %[1]s/tmpfs

@@ -17,8 +17,8 @@ type systemd string
 
 func systemdOf(n *Node) systemd { return systemd(filepath.Join(n.Dir, "systemd")) }
 
-// is sets the state that systemctl reports.
-func (s systemd) is(state string) error {
+// setState sets the state that systemctl reports.
+func (s systemd) setState(state string) error {
 	if err := os.MkdirAll(string(s), 0o700); err != nil {
 		return err
 	}
@@ -32,7 +32,7 @@ func (s systemd) is(state string) error {
 // Shutdown switches the node off as "systemctl poweroff" does. Start boots it.
 func (n *Node) Shutdown() {
 	n.rack.t.Helper()
-	err := systemdOf(n).is("stopping")
+	err := systemdOf(n).setState("stopping")
 	if err == nil {
 		err = n.signalDaemon(unix.SIGTERM, shutdownTimeout)
 	}

@@ -25,20 +25,20 @@ type skipper interface {
 }
 
 // The initial and maximum polling intervals.
-const pollEvery, pollAtLeastEvery = 20 * time.Millisecond, 300 * time.Millisecond
+const minPollInterval, maxPollInterval = 20 * time.Millisecond, 300 * time.Millisecond
 
-// pause returns the polling interval, which grows with the time waited. Most polls start a client,
+// pollInterval returns the polling interval, which grows with the time waited. Most polls start a client,
 // which takes CPU from the operation being awaited. A benchmark measures the wait, so it keeps
 // polling at the initial rate.
-func pause(t T, waited time.Duration) time.Duration {
+func pollInterval(t T, waited time.Duration) time.Duration {
 	if _, measures := t.(interface{ ReportMetric(float64, string) }); measures {
-		return pollEvery
+		return minPollInterval
 	}
-	return min(max(waited/4, pollEvery), pollAtLeastEvery)
+	return min(max(waited/4, minPollInterval), maxPollInterval)
 }
 
-// Eventually calls f until it returns nil. After timeout it fails the test with the description
-// what and f's last error.
+// Eventually calls f until it returns nil. After the timeout, it fails the test with the given
+// description and f's last error.
 func Eventually(t T, what string, timeout time.Duration, f func() error) {
 	t.Helper()
 	start := time.Now()
@@ -50,7 +50,7 @@ func Eventually(t T, what string, timeout time.Duration, f func() error) {
 		if time.Since(start) > timeout {
 			t.Fatalf("waited %s for %s: %v", timeout, what, err)
 		}
-		time.Sleep(pause(t, time.Since(start)))
+		time.Sleep(pollInterval(t, time.Since(start)))
 	}
 }
 
@@ -65,6 +65,6 @@ func poll(what string, timeout time.Duration, f func() error) error {
 		if time.Now().After(deadline) {
 			return fmt.Errorf("waited %s for %s: %w", timeout, what, err)
 		}
-		time.Sleep(pollEvery)
+		time.Sleep(minPollInterval)
 	}
 }

@@ -16,10 +16,10 @@ import (
 	"github.com/muster/muster/internal/wait"
 )
 
-// unpack extracts the image's packages and their dependencies into the directory root. Downloads
-// are cached in debs.
+// unpack extracts the image's packages and their dependencies into the directory root. Downloads are
+// cached in the directory debs.
 func unpack(ctx context.Context, debs, root string, image Image) error {
-	if err := merged(root); err != nil {
+	if err := linkMergedUsr(root); err != nil {
 		return err
 	}
 	files, err := download(ctx, debs, image.Packages)
@@ -37,9 +37,9 @@ func unpack(ctx context.Context, debs, root string, image Image) error {
 	return nil
 }
 
-// merged creates /bin, /lib and so on in root as links into /usr, as on an installed system.
+// linkMergedUsr creates /bin, /lib and so on in root as links into /usr, as on an installed system.
 // Packages may use either path.
-func merged(root string) error {
+func linkMergedUsr(root string) error {
 	dirs := []string{"bin", "sbin", "lib"}
 	if archHas64() {
 		dirs = append(dirs, "lib64")
@@ -139,8 +139,8 @@ func debsOf(dir, list string) ([]string, error) {
 	return files, nil
 }
 
-// unwanted lists the parts of packages that no container reads.
-func unwanted() []string {
+// excludedPaths lists the parts of packages that no container reads.
+func excludedPaths() []string {
 	return []string{
 		"./usr/share/doc", "./usr/share/man", "./usr/share/info", "./usr/share/locale",
 		"./usr/share/lintian", "./usr/share/bash-completion", "./usr/share/debconf", "./usr/share/perl5",
@@ -151,7 +151,7 @@ func unwanted() []string {
 // extract unpacks one package into root, following the existing directory links.
 func extract(ctx context.Context, deb, root string) error {
 	args := []string{"--extract", "--directory", root, "--numeric-owner", "--same-permissions", "--keep-directory-symlink"}
-	for _, path := range unwanted() {
+	for _, path := range excludedPaths() {
 		args = append(args, "--exclude="+path)
 	}
 	tar := exec.CommandContext(ctx, "tar", args...)

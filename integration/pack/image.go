@@ -52,7 +52,7 @@ type File struct {
 	Mode fs.FileMode
 	// Content is the content of a file or the target of a symbolic link.
 	Content string
-	// UID and GID own it.
+	// UID and GID are the file's owner and group.
 	UID, GID int
 }
 

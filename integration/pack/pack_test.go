@@ -66,7 +66,7 @@ func TestDebian(t *testing.T) {
 		"postgres": {Postgres("postgres:latest"), []string{"sh", "-c", "/usr/lib/postgresql/*/bin/postgres --version"}, "postgres (PostgreSQL) "},
 		"shell":    {Busybox("busybox:latest"), []string{"sh", "-c", "echo one two | wc -w"}, "2"},
 		"users":    {Redis("redis:latest"), []string{"stat", "-c", "%U %u", "/data"}, "redis 900"},
-		"shell beside coreutils": {
+		"shell together with coreutils": {
 			Nginx("nginx:latest"),
 			[]string{"sh", "-c", "readlink -f /bin/sh /bin/ls /usr/bin/wget"},
 			"/usr/bin/dash\n/usr/bin/ls\n/usr/bin/busybox",
@@ -107,7 +107,7 @@ func TestDebian(t *testing.T) {
 	}
 }
 
-func TestSameBytes(t *testing.T) {
+func TestImagesAreReproducible(t *testing.T) {
 	needsRoot(t)
 	read := func(cache string) []byte {
 		path, err := Debian(t.Context(), cache, Busybox("busybox:latest"))

@@ -33,7 +33,8 @@ func Program(ctx context.Context, cacheDir, ref, goPackage string) (string, erro
 	return Executable(cacheDir, ref, binary)
 }
 
-// Executable is [Program] for a static binary that is already built. It must be the only file in its directory.
+// Executable is [Program] for a static binary that is already built. It must be the only file in its
+// directory.
 func Executable(cacheDir, ref, binary string) (string, error) {
 	sum, err := digest(binary)
 	if err != nil {

@@ -54,7 +54,8 @@ func All(t testing.TB) []Release {
 	return all
 }
 
-// Numbered returns the releases that have a state format. The older one is migrated, and has tests of its own.
+// Numbered returns the releases that have a state format. The older one is migrated, and has tests of
+// its own.
 func Numbered(t testing.TB) []Release {
 	t.Helper()
 	return slices.DeleteFunc(All(t), func(r Release) bool { return r.Format == 0 })
@@ -67,8 +68,9 @@ func Newest(t testing.TB) Release {
 	return all[len(all)-1]
 }
 
-// Binary returns the path of the muster binary of the release whose commit id starts with commit.
-// The first call builds it from git history. Without that history the test fails: a skip would hide a broken upgrade.
+// Binary returns the path of the muster binary of the release whose commit id starts with commit. The
+// first call builds it from git history. Without that history the test fails: a skip would hide a
+// broken upgrade.
 func Binary(t testing.TB, commit string) string {
 	t.Helper()
 	var stderr strings.Builder

@@ -31,15 +31,15 @@ type exchange struct {
 	answer   []byte
 }
 
-func (s story) api(ts *testscript.TestScript, _ bool, args []string) { s.exchange(ts, args) }
+func (s scenario) api(ts *testscript.TestScript, _ bool, args []string) { s.exchange(ts, args) }
 
-func (s story) record(ts *testscript.TestScript, _ bool, args []string) {
+func (s scenario) record(ts *testscript.TestScript, _ bool, args []string) {
 	s.recorded.WriteString(s.exchange(ts, args).transcript())
 }
 
 var headerArg = regexp.MustCompile(`^([A-Z][A-Za-z-]*):(.*)$`)
 
-func (s story) exchange(ts *testscript.TestScript, args []string) *exchange {
+func (s scenario) exchange(ts *testscript.TestScript, args []string) *exchange {
 	e := &exchange{node: "m1", header: make(http.Header)}
 	if name, ok := strings.CutPrefix(args[0], "@"); ok {
 		e.node, args = name, args[1:]
@@ -73,7 +73,7 @@ func (s story) exchange(ts *testscript.TestScript, args []string) *exchange {
 }
 
 // send sends the request on a new connection and reads the entire response.
-func (s story) send(ts *testscript.TestScript, e *exchange) {
+func (s scenario) send(ts *testscript.TestScript, e *exchange) {
 	body, input := e.body, ""
 	if e.header.Get("Upgrade") != "" {
 		var first json.RawMessage

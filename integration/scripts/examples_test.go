@@ -85,7 +85,7 @@ func runBlocks(t *testing.T, blocks []block) {
 	if len(blocks) == 0 {
 		return
 	}
-	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2, Idle: 3, Mixed: true, Generic: offered(), Devices: installed()}, func(ctx context.Context, c *cluster.Cluster) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2, Idle: 3, Mixed: true, Generic: genericResources(), Devices: nodeDevices()}, func(ctx context.Context, c *cluster.Cluster) {
 		for _, n := range c.Nodes {
 			n.Runtime.Script("app:broken", executortest.Behaviour{ExitAfter: time.Second, Exit: executor.Exit{Code: 1}})
 			n.Runtime.Script("import:1.0", executortest.Behaviour{ExitAfter: time.Second})
@@ -189,7 +189,7 @@ func (b block) check(t *testing.T) {
 		}
 		switch words[0] {
 		case "muster":
-			if err := parses(words[1:]); err != nil {
+			if err := validateCommand(words[1:]); err != nil {
 				t.Errorf("%s: %v", e.at, err)
 			}
 		case "make":
@@ -202,8 +202,8 @@ func (b block) check(t *testing.T) {
 	}
 }
 
-// parses validates a command line without running it.
-func parses(args []string) error {
+// validateCommand validates a command line without running it.
+func validateCommand(args []string) error {
 	env := &command.Env{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard}
 	root := cli.Root(env, daemon.NewCommand("test"))
 	root.InitDefaultCompletionCmd()
@@ -215,7 +215,7 @@ func parses(args []string) error {
 		if err := cmd.Flags().Set(f.Name, value); !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		return nil // the reader supplies that file
+		return nil // the user is expected to supply that file
 	})
 	if err != nil {
 		return err
@@ -234,8 +234,8 @@ type reader struct {
 // redirection splits any line into a command, "<", ">" or nothing, and a file.
 var redirection = regexp.MustCompile(`^(.*?)(?: ([<>]) ([\w.]+))?$`)
 
-// joins matches a printed join command.
-var joins = regexp.MustCompile(`(?m)^ *muster (swarm join --token \S+ \S+)$`)
+// joinCommandPattern matches a printed join command.
+var joinCommandPattern = regexp.MustCompile(`(?m)^ *muster (swarm join --token \S+ \S+)$`)
 
 func (r *reader) try(t *testing.T, b block) {
 	t.Helper()
@@ -269,10 +269,10 @@ func (r *reader) try(t *testing.T, b block) {
 		if got.Status != e.status {
 			t.Fatalf("%s: exit status %d, want %d:\n%s", e.at, got.Status, e.status, text)
 		}
-		if len(e.output) > 0 && !shows(e.output).MatchString(text) {
+		if len(e.output) > 0 && !outputPattern(e.output).MatchString(text) {
 			t.Fatalf("%s: the page shows\n%s\nbut the command printed\n%s", e.at, strings.Join(e.output, "\n"), text)
 		}
-		if m := joins.FindStringSubmatch(text); m != nil {
+		if m := joinCommandPattern.FindStringSubmatch(text); m != nil {
 			r.join = strings.Fields(m[1])
 		}
 	}
@@ -289,8 +289,8 @@ func (e example) piped() (line, input string) {
 
 var spaces = regexp.MustCompile(` +`)
 
-// shows returns a regexp that matches the output shown on a page.
-func shows(lines []string) *regexp.Regexp {
+// outputPattern returns a regexp that matches the output shown on a page.
+func outputPattern(lines []string) *regexp.Regexp {
 	pattern := `^`
 	for _, line := range lines {
 		if line == "…" {

@@ -25,11 +25,11 @@ func TestScripts(t *testing.T) {
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(file, ".txtar"), func(t *testing.T) {
 			t.Parallel()
-			cfg := cluster.Config{Managers: 1, Workers: 2, Idle: 1, Mixed: true, Generic: offered(), Devices: installed()}
+			cfg := cluster.Config{Managers: 1, Workers: 2, Idle: 1, Mixed: true, Generic: genericResources(), Devices: nodeDevices()}
 			cfg.KeepStats = file == "stats.txtar"
 			cluster.Run(t, cfg, func(ctx context.Context, c *cluster.Cluster) {
-				s := story{ctx, c, new(strings.Builder)}
-				testscript.RunT(inline{c.T()}, testscript.Params{Files: []string{file}, Cmds: s.commands()})
+				s := scenario{ctx, c, new(strings.Builder)}
+				testscript.RunT(inlineT{c.T()}, testscript.Params{Files: []string{file}, Cmds: s.commands()})
 				if s.recorded.Len() > 0 {
 					goldentest.Compare(c.T(), strings.TrimSuffix(file, ".txtar")+".golden", s.recorded.String())
 				}
@@ -38,13 +38,13 @@ func TestScripts(t *testing.T) {
 	}
 }
 
-// offered returns the workers' generic resources.
-func offered() map[string][]string {
+// genericResources returns the workers' generic resources.
+func genericResources() map[string][]string {
 	return map[string][]string{"w1": {"gpu=2"}, "w2": {"ssd=disk1", "ssd=disk2", "nvidia.com/gpu=GPU-a", "nvidia.com/gpu=GPU-b"}}
 }
 
-// installed returns the nodes' devices.
-func installed() map[string][]string {
+// nodeDevices returns the nodes' devices.
+func nodeDevices() map[string][]string {
 	return map[string][]string{
 		"m1": {"/dev/fuse", "/dev/net/tun"},
 		"w1": {"/dev/fuse", "/dev/kvm", "/dev/net/tun"},
@@ -52,35 +52,35 @@ func installed() map[string][]string {
 	}
 }
 
-// inline is a test whose subtests run immediately and inline, because a fake-time bubble does not
+// inlineT is a test whose subtests run immediately and inline, because a fake-time bubble does not
 // support subtests.
-type inline struct{ *testing.T }
+type inlineT struct{ *testing.T }
 
 // Parallel implements testscript.T.
-func (inline) Parallel() {}
+func (inlineT) Parallel() {}
 
 // Run implements testscript.T.
-func (t inline) Run(_ string, f func(testscript.T)) { f(t) }
+func (t inlineT) Run(_ string, f func(testscript.T)) { f(t) }
 
 // Verbose implements testscript.T.
-func (inline) Verbose() bool { return testing.Verbose() }
+func (inlineT) Verbose() bool { return testing.Verbose() }
 
-// story is the state that a script's commands act on.
-type story struct {
+// scenario is the state that a script's commands act on.
+type scenario struct {
 	ctx     context.Context
 	cluster *cluster.Cluster
 	// recorded are the exchanges with the Engine API that go into the golden file.
 	recorded *strings.Builder
 }
 
-// verb is a script command. The fails argument of do means that the command must fail.
+// verb is a script command. The boolean argument of its function is true if the command must fail.
 type verb struct {
 	usage string
 	least int // minimum number of arguments
 	do    func(ts *testscript.TestScript, fails bool, args []string)
 }
 
-func (s story) commands() map[string]func(*testscript.TestScript, bool, []string) {
+func (s scenario) commands() map[string]func(*testscript.TestScript, bool, []string) {
 	commands := make(map[string]func(*testscript.TestScript, bool, []string))
 	for name, v := range map[string]verb{
 		"muster": {"muster [@NODE] STATUS ARGS... [< FILE]", 2, s.muster},
@@ -105,7 +105,7 @@ func (s story) commands() map[string]func(*testscript.TestScript, bool, []string
 }
 
 // machine returns the host with the given name.
-func (s story) machine(ts *testscript.TestScript, name string) *cluster.Node {
+func (s scenario) machine(ts *testscript.TestScript, name string) *cluster.Node {
 	n := s.cluster.Nodes[name]
 	if n == nil {
 		ts.Fatalf("unknown node %s", name)
@@ -113,7 +113,7 @@ func (s story) machine(ts *testscript.TestScript, name string) *cluster.Node {
 	return n
 }
 
-func (s story) muster(ts *testscript.TestScript, _ bool, args []string) {
+func (s scenario) muster(ts *testscript.TestScript, _ bool, args []string) {
 	on := s.machine(ts, "m1")
 	if name, ok := strings.CutPrefix(args[0], "@"); ok {
 		on, args = s.machine(ts, name), args[1:]
@@ -128,7 +128,7 @@ func (s story) muster(ts *testscript.TestScript, _ bool, args []string) {
 }
 
 // run runs a command and checks its exit status.
-func (s story) run(ts *testscript.TestScript, on *cluster.Node, want int, input string, args ...string) {
+func (s scenario) run(ts *testscript.TestScript, on *cluster.Node, want int, input string, args ...string) {
 	s.cluster.WorkDir = ts.MkAbs(".")
 	s.cluster.Environment = map[string]string{"DOCKER_CONFIG": ts.MkAbs("docker")}
 	r := on.MusterWith(s.ctx, input, args...)
@@ -142,7 +142,7 @@ func (s story) run(ts *testscript.TestScript, on *cluster.Node, want int, input 
 }
 
 // join joins a host to the cluster with the token in a file.
-func (s story) join(ts *testscript.TestScript, fails bool, args []string) {
+func (s scenario) join(ts *testscript.TestScript, fails bool, args []string) {
 	want := 0
 	if fails {
 		want = 1
@@ -152,7 +152,7 @@ func (s story) join(ts *testscript.TestScript, fails bool, args []string) {
 }
 
 // image sets the behavior of an image's tasks.
-func (s story) image(ts *testscript.TestScript, _ bool, args []string) {
+func (s scenario) image(ts *testscript.TestScript, _ bool, args []string) {
 	var b executortest.Behaviour
 	for _, arg := range args[1:] {
 		key, value, _ := strings.Cut(arg, "=")
@@ -179,7 +179,7 @@ func (s story) image(ts *testscript.TestScript, _ bool, args []string) {
 }
 
 // use sets the resource usage of each task of a service.
-func (s story) use(ts *testscript.TestScript, _ bool, args []string) {
+func (s scenario) use(ts *testscript.TestScript, _ bool, args []string) {
 	n := make([]float64, len(args))
 	for i, arg := range args[1:] {
 		var err error
@@ -189,17 +189,17 @@ func (s story) use(ts *testscript.TestScript, _ bool, args []string) {
 	cluster.SetUsage(s.cluster, args[0], cluster.Usage{Cores: n[0], MemoryBytes: uint64(n[1]) << 20, Sent: n[2]})
 }
 
-func (s story) pass(ts *testscript.TestScript, _ bool, args []string) {
+func (s scenario) pass(ts *testscript.TestScript, _ bool, args []string) {
 	d, err := time.ParseDuration(args[0])
 	ts.Check(err)
 	time.Sleep(d)
 }
 
 // crash powers a host off.
-func (s story) crash(ts *testscript.TestScript, _ bool, args []string) {
+func (s scenario) crash(ts *testscript.TestScript, _ bool, args []string) {
 	s.cluster.PowerOff(s.machine(ts, args[0]))
 }
 
-func (s story) boot(ts *testscript.TestScript, _ bool, args []string) {
+func (s scenario) boot(ts *testscript.TestScript, _ bool, args []string) {
 	s.cluster.Restart(s.machine(ts, args[0]))
 }

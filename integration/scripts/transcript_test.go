@@ -18,8 +18,8 @@ import (
 func (e *exchange) transcript() string {
 	everywhere := map[string]bool{"Api-Version": true, "Content-Length": true, "Date": true, "Docker-Experimental": true, "Ostype": true, "Server": true}
 	return masked(fmt.Sprintf("> %s %s @%s\n%s%s< %d\n%s%s\n",
-		e.method, e.target, e.node, headerLines(e.header, nil), readable(e.header, []byte(e.body), settled),
-		e.status, headerLines(e.answered, everywhere), readable(e.answered, e.answer, settled)))
+		e.method, e.target, e.node, headerLines(e.header, nil), readable(e.header, []byte(e.body), sortObjectLists),
+		e.status, headerLines(e.answered, everywhere), readable(e.answered, e.answer, sortObjectLists)))
 }
 
 // masks hide values that differ between runs. The fake clock runs in the year 2000, so a zero time
@@ -45,17 +45,17 @@ func masked(s string) string {
 	return s
 }
 
-// settled sorts the lists of objects in v, which come in the order of their random ids.
-func settled(v any) {
+// sortObjectLists sorts the lists of objects in v, which come in the order of their random ids.
+func sortObjectLists(v any) {
 	switch v := v.(type) {
 	case map[string]any:
 		for _, field := range v {
-			settled(field)
+			sortObjectLists(field)
 		}
 	case []any:
 		objects := false
 		for _, element := range v {
-			settled(element)
+			sortObjectLists(element)
 			_, objects = element.(map[string]any)
 		}
 		if objects {
@@ -70,7 +70,8 @@ func headerLines(h http.Header, without map[string]bool) string {
 	return strings.ReplaceAll(b.String(), "\r", "")
 }
 
-// readable returns a body as lines of text. edit, which may be nil, sees each JSON value first.
+// readable returns a body as lines of text. If edit is not nil, it is called on each JSON value before
+// formatting.
 func readable(h http.Header, body []byte, edit func(any)) string {
 	var b strings.Builder
 	values, isJSON := jsonValues(body)

@@ -59,21 +59,21 @@ func listing(t *testing.T, dir string) string {
 	return out.String()
 }
 
-func same(t *testing.T, got, want string) {
+func assertSame(t *testing.T, got, want string) {
 	t.Helper()
 	if got, want := listing(t, got), listing(t, want); got != want {
 		t.Errorf("the copy is\n%s\nthe original\n%s", got, want)
 	}
 }
 
-func written(t *testing.T, write func(io.Writer, string, time.Time) error, dir string, since time.Time) *bytes.Buffer {
+func writeArchive(t *testing.T, write func(io.Writer, string, time.Time) error, dir string, since time.Time) *bytes.Buffer {
 	t.Helper()
 	var b bytes.Buffer
 	must(t, write(&b, dir, since))
 	return &b
 }
 
-func TestEverythingIsKept(t *testing.T) {
+func TestRoundTripPreservesContentAndMetadata(t *testing.T) {
 	needs.Root(t, "owners, devices and trusted attributes")
 	needs.Programs(t, "tar")
 	from, to := t.TempDir(), t.TempDir()
@@ -89,8 +89,8 @@ func TestEverythingIsKept(t *testing.T) {
 		unix.Mkfifo(at("fifo"), 0o640), unix.Mknod(at("null"), unix.S_IFCHR|0o600, int(unix.Mkdev(1, 3))),
 		os.Chown(from, 900, 900), os.Chmod(from, 0o710),
 	)
-	must(t, Extract(t.Context(), written(t, Write, from, time.Time{}), to, ""))
-	same(t, to, from)
+	must(t, Extract(t.Context(), writeArchive(t, Write, from, time.Time{}), to, ""))
+	assertSame(t, to, from)
 	var sparse unix.Stat_t
 	if must(t, unix.Stat(filepath.Join(to, "sparse"), &sparse)); sparse.Blocks*512 >= 1<<19 {
 		t.Errorf("the sparse file takes %d blocks", sparse.Blocks)
@@ -99,11 +99,11 @@ func TestEverythingIsKept(t *testing.T) {
 	// Archives are compatible with GNU tar in both directions.
 	theirs, back := t.TempDir(), t.TempDir()
 	unpack := exec.Command("tar", "-x", "--xattrs", "--xattrs-include=*", "-C", theirs)
-	unpack.Stdin = written(t, Write, from, time.Time{})
+	unpack.Stdin = writeArchive(t, Write, from, time.Time{})
 	must(t, unpack.Run())
 	packed, err := exec.Command("tar", "-c", "--sparse", "--xattrs", "-C", theirs, ".").Output()
 	must(t, err, Extract(t.Context(), bytes.NewReader(packed), back, ""))
-	same(t, back, from)
+	assertSame(t, back, from)
 }
 
 func archiveOf(t *testing.T, entries ...tar.Header) *bytes.Buffer {
@@ -118,7 +118,7 @@ func archiveOf(t *testing.T, entries ...tar.Header) *bytes.Buffer {
 	return &b
 }
 
-func TestHostileArchivesStayInside(t *testing.T) {
+func TestHostileArchivesCannotEscape(t *testing.T) {
 	soft := func(name, to string) tar.Header {
 		return tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: to}
 	}
@@ -128,20 +128,20 @@ func TestHostileArchivesStayInside(t *testing.T) {
 		entries []tar.Header
 		want    string // part of the error; empty for a harmless archive
 	}{
-		"dots":                       {[]tar.Header{{Name: "a/../../outside/new"}}, "escapes the volume"},
-		"an absolute name":           {[]tar.Header{{Name: "/proc/new"}}, "escapes the volume"},
-		"a file through a link":      {[]tar.Header{soft("l", "../outside"), {Name: "l/new"}}, `"l" is not a directory`},
-		"a directory over a link":    {[]tar.Header{soft("l", "../outside"), {Name: "l/"}}, `"l" is not a directory`},
-		"a link over a directory":    {[]tar.Header{{Name: "d/"}, soft("d", "../outside"), {Name: "d/new"}}, "is a directory"},
-		"a link as the root":         {[]tar.Header{soft(".", "outside"), {Name: "new"}}, "is a directory"},
-		"a file over a link":         {[]tar.Header{soft("l", "../outside/secret"), {Name: "l"}}, ""},
-		"a hard link out":            {[]tar.Header{hard("h", "../outside/secret")}, "not in the archive"},
-		"a hard link through a link": {[]tar.Header{soft("l", "../outside"), hard("h", "l/secret")}, "not in the archive"},
-		"a hard link to a link":      {[]tar.Header{soft("l", "../outside/secret"), hard("h", "l")}, ""},
-		"a stamp that is a path":     {[]tar.Header{stamped("../outside/secret")}, "not in the archive"},
-		"a stamp that is a link":     {[]tar.Header{stamped("link")}, "not in the archive"},
-		"an unknown type":            {[]tar.Header{{Typeflag: 'Z', Name: "z"}}, "not supported"},
-		"no entries":                 {nil, "an empty one"},
+		"dot-dot traversal":              {[]tar.Header{{Name: "a/../../outside/new"}}, "escapes the volume"},
+		"an absolute name":               {[]tar.Header{{Name: "/proc/new"}}, "escapes the volume"},
+		"a file through a link":          {[]tar.Header{soft("l", "../outside"), {Name: "l/new"}}, `"l" is not a directory`},
+		"a directory over a link":        {[]tar.Header{soft("l", "../outside"), {Name: "l/"}}, `"l" is not a directory`},
+		"a link over a directory":        {[]tar.Header{{Name: "d/"}, soft("d", "../outside"), {Name: "d/new"}}, "is a directory"},
+		"a link as the root":             {[]tar.Header{soft(".", "outside"), {Name: "new"}}, "is a directory"},
+		"a file over a link":             {[]tar.Header{soft("l", "../outside/secret"), {Name: "l"}}, ""},
+		"a hard link to an outside file": {[]tar.Header{hard("h", "../outside/secret")}, "not in the archive"},
+		"a hard link through a link":     {[]tar.Header{soft("l", "../outside"), hard("h", "l/secret")}, "not in the archive"},
+		"a hard link to a link":          {[]tar.Header{soft("l", "../outside/secret"), hard("h", "l")}, ""},
+		"a stamp that is a path":         {[]tar.Header{stamped("../outside/secret")}, "not in the archive"},
+		"a stamp that is a link":         {[]tar.Header{stamped("link")}, "not in the archive"},
+		"an unknown type":                {[]tar.Header{{Typeflag: 'Z', Name: "z"}}, "not supported"},
+		"no entries":                     {nil, "an empty one"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			top := t.TempDir()
@@ -158,8 +158,8 @@ func TestHostileArchivesStayInside(t *testing.T) {
 	}
 }
 
-func TestEndlessHoleCanBeCancelled(t *testing.T) {
-	// Package tar does not write the records of sparse files under their own names.
+func TestHugeSparseEntryCanBeCanceled(t *testing.T) {
+	// Package tar does not write sparse-file PAX records, so write them under a placeholder prefix.
 	disguised := archiveOf(t, tar.Header{Name: "hole", PAXRecords: map[string]string{
 		"XXX.sparse.size": "1000000000000000000", "XXX.sparse.numblocks": "1", "XXX.sparse.map": "0,0",
 	}})
@@ -170,12 +170,12 @@ func TestEndlessHoleCanBeCancelled(t *testing.T) {
 	}
 }
 
-// TestTornArchivesAreRefused checks that truncated archives are rejected, even if they end between
+// TestTruncatedArchivesAreRejected checks that truncated archives are rejected, even if they end between
 // two entries.
-func TestTornArchivesAreRefused(t *testing.T) {
+func TestTruncatedArchivesAreRejected(t *testing.T) {
 	from := t.TempDir()
 	must(t, put(from, "a", "1"), put(from, "b", strings.Repeat("2", 1024)))
-	whole := written(t, Write, from, time.Time{}).Bytes()
+	whole := writeArchive(t, Write, from, time.Time{}).Bytes()
 	for n := 0; n < len(whole); n += 256 {
 		if Extract(t.Context(), bytes.NewReader(whole[:n]), t.TempDir(), "") == nil {
 			t.Errorf("an archive truncated to %d of %d bytes was accepted", n, len(whole))
@@ -183,9 +183,9 @@ func TestTornArchivesAreRefused(t *testing.T) {
 	}
 }
 
-// tick returns a time that is after all past changes and not after any future change, according to
+// nextClockTick returns a time that is after all past changes and not after any future change, according to
 // the file system's coarse clock.
-func tick(t *testing.T) time.Time {
+func nextClockTick(t *testing.T) time.Time {
 	t.Helper()
 	dir, now := t.TempDir(), time.Now()
 	for {
@@ -203,26 +203,26 @@ func TestTwoPasses(t *testing.T) {
 	long := time.Unix(1, 0)
 	must(t, put(from, "a/f", "unchanged a"), put(from, "b/f", "unchanged b"), os.Link(at("a/f"), at("hard")),
 		put(from, "gone", "x"), put(from, "sly", "before"), os.Chtimes(at("sly"), long, long))
-	since := tick(t)
-	must(t, Extract(t.Context(), written(t, WriteBase, from, since), base, ""))
+	since := nextClockTick(t)
+	must(t, Extract(t.Context(), writeArchive(t, WriteBase, from, since), base, ""))
 
 	// Directories change places, and a file keeps its size and modification time.
 	must(t, os.Rename(at("a"), at("c")), os.Rename(at("b"), at("a")), os.Remove(at("gone")), put(from, "new", "new"),
 		put(from, "sly", "after!"), os.Chtimes(at("sly"), long, long))
-	if err := Extract(t.Context(), written(t, Write, from, since.Add(time.Hour)), t.TempDir(), t.TempDir()); !errors.Is(err, ErrNoBase) {
+	if err := Extract(t.Context(), writeArchive(t, Write, from, since.Add(time.Hour)), t.TempDir(), t.TempDir()); !errors.Is(err, ErrNoBase) {
 		t.Errorf("without a first pass: %v", err)
 	}
-	delta := written(t, Write, from, since)
+	delta := writeArchive(t, Write, from, since)
 	if strings.Contains(delta.String(), "unchanged") {
 		t.Error("the second pass contains a file that is unchanged since the first")
 	}
 	must(t, Extract(t.Context(), delta, to, base), os.RemoveAll(base))
-	same(t, to, from)
+	assertSame(t, to, from)
 }
 
-// TestWalkFollowsNoLinkThatAppears simulates a container that replaces a directory with a symlink
+// TestWalkDoesNotFollowSwappedInSymlink simulates a container that replaces a directory with a symlink
 // during the walk.
-func TestWalkFollowsNoLinkThatAppears(t *testing.T) {
+func TestWalkDoesNotFollowSwappedInSymlink(t *testing.T) {
 	dir, outside := t.TempDir(), t.TempDir()
 	must(t, put(dir, "d/own", ""), put(outside, "secret", ""))
 	var seen []string

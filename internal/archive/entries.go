@@ -28,8 +28,8 @@ const holeSize = 64 << 10
 type UnpackOptions struct {
 	// KeepOwners preserves the file owners recorded in the archive.
 	KeepOwners bool
-	// Confine is set for an archive that may be hostile. It is the only name that the archive may
-	// write to or below, or "." for any name. Setuid and setgid bits are then dropped.
+	// Confine restricts an archive that may be hostile. The archive may write only to this name or below
+	// it; "." allows any name. If Confine is set, setuid and setgid bits are dropped.
 	Confine string
 }
 
@@ -37,8 +37,8 @@ func within(name, dir string) bool {
 	return dir == "." || name == dir || strings.HasPrefix(name, dir+"/")
 }
 
-// allowed returns the cleaned form of an archive name, or an error if the name is not allowed.
-func (o UnpackOptions) allowed(name string) (string, error) {
+// checkName returns the cleaned form of an archive name, or an error if the name is not allowed.
+func (o UnpackOptions) checkName(name string) (string, error) {
 	clean := path.Clean(name)
 	if !filepath.IsLocal(clean) || !within(clean, cmp.Or(o.Confine, ".")) {
 		return "", fmt.Errorf("%s is outside the path being copied", text.Quote(name))
@@ -48,7 +48,7 @@ func (o UnpackOptions) allowed(name string) (string, error) {
 
 // eachEntry calls add for each entry of an archive, and reads r to EOF.
 func eachEntry(r io.Reader, add func(h *tar.Header, content io.Reader) error) error {
-	in := tar.NewReader(unending{r})
+	in := tar.NewReader(eofAsError{r})
 	for count := 0; ; count++ {
 		h, err := in.Next()
 		switch {
@@ -68,11 +68,11 @@ func eachEntry(r io.Reader, add func(h *tar.Header, content io.Reader) error) er
 	}
 }
 
-// unending turns EOF into an error. Package tar would treat EOF between two entries as the end of
+// eofAsError turns EOF into an error. Package tar would treat EOF between two entries as the end of
 // the archive, but a complete archive has an end marker before EOF.
-type unending struct{ io.Reader }
+type eofAsError struct{ io.Reader }
 
-func (r unending) Read(p []byte) (int, error) {
+func (r eofAsError) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
 	if errors.Is(err, io.EOF) {
 		err = errTruncated
@@ -80,7 +80,8 @@ func (r unending) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// writeSparse fills an empty file. buf has holeSize bytes.
+// writeSparse writes content to an empty file, leaving holes for all-zero blocks. buf must have
+// holeSize bytes.
 func writeSparse(ctx context.Context, f *os.File, size int64, content io.Reader, buf []byte) error {
 	for offset := int64(0); offset < size; offset += holeSize {
 		// A sparse entry can yield exabytes of zeros without a read from the archive.

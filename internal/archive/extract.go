@@ -25,14 +25,14 @@ var ErrNoBase = errors.New("its content is not in the archive")
 
 const (
 	// maxDirMemory limits the memory used to track directories, in bytes: about two million typical
-	// directories. dirMemory is the cost of each, excluding its strings.
+	// directories. bytesPerDir is the cost of one directory, excluding its strings.
 	maxDirMemory = 1 << 30
-	dirMemory    = 400
+	bytesPerDir  = 400
 )
 
-// Extract extracts an archive into dir and reads r to EOF. dir must be empty and inaccessible to
-// other processes, and must be discarded after an error. base is the directory, on the same file
-// system, into which a WriteBase archive was extracted, or "".
+// Extract extracts an archive into dir and reads r to EOF. dir must be empty and inaccessible to other
+// processes, and must be discarded after an error. base is "", or the directory into which a WriteBase
+// archive was extracted. It must be on the same file system as dir.
 //
 // Nothing outside dir is modified. Entries are created only in directories that this call created,
 // and a directory is never replaced, so no path goes through a link.
@@ -46,7 +46,7 @@ func Extract(ctx context.Context, r io.Reader, dir, base string) error {
 
 type extractor struct {
 	root, base string
-	dirs       map[string]*tar.Header // directories created so far; nil if one has no entry
+	dirs       map[string]*tar.Header // directories created so far; nil for a directory without an archive entry
 	memory     int
 	buf        []byte
 }
@@ -62,7 +62,7 @@ func (x *extractor) add(ctx context.Context, h *tar.Header, content io.Reader) e
 		if err := x.mkdirAll(name); err != nil {
 			return err
 		}
-		return x.remember(name, h)
+		return x.recordDir(name, h)
 	}
 	if err := x.mkdirAll(path.Dir(name)); err != nil {
 		return err
@@ -95,11 +95,11 @@ func (x *extractor) mkdirAll(name string) error {
 	if err != nil {
 		return err
 	}
-	x.memory += dirMemory + len(name)
-	return x.remember(strings.Clone(name), nil)
+	x.memory += bytesPerDir + len(name)
+	return x.recordDir(strings.Clone(name), nil)
 }
 
-func (x *extractor) remember(name string, h *tar.Header) error {
+func (x *extractor) recordDir(name string, h *tar.Header) error {
 	x.dirs[name] = h
 	if h != nil {
 		x.memory += len(h.Name) + len(h.Linkname)

@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/internal/thread"
 )
 
-// IDRange is the UID and GID mapping of a user namespace: its IDs from 0 map to Size host IDs from
-// First. The zero value is the host's own namespace.
+// IDRange is the UID and GID mapping of a user namespace: the IDs 0 to Size-1 map to the host IDs that
+// start at First. The zero value is the host's own namespace.
 type IDRange struct{ First, Size int }
 
 // nobody is the ID that the kernel shows for an unmapped ID.

@@ -136,7 +136,7 @@ const maxPortableName = 4095
 // directories. It checks each path element, because os.Root follows links that stay in the root but
 // leave Confine.
 func (u portableUnpacker) openParent(name string, create bool) (parent *os.Root, clean string, err error) {
-	if clean, err = u.allowed(name); err != nil {
+	if clean, err = u.checkName(name); err != nil {
 		return nil, "", err
 	}
 	if len(clean) > maxPortableName {

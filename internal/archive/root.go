@@ -24,8 +24,9 @@ type Root struct {
 // Close closes Dir.
 func (r Root) Close() error { return r.Dir.Close() }
 
-// inRoot also rejects the magic links in /proc, which jump to a descriptor's target.
-const inRoot = unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS
+// resolveInRoot confines path resolution to the root. It also rejects the magic links in /proc, which
+// jump to a descriptor's target.
+const resolveInRoot = unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS
 
 // openPath returns an O_PATH descriptor, which does not open a device or block on a FIFO.
 func openPath(dir int, name string, flags, resolve uint64) (fd int, err error) {
@@ -41,12 +42,12 @@ func openPath(dir int, name string, flags, resolve uint64) (fd int, err error) {
 
 func (r Root) open(path string, follow bool) (fd int, err error) {
 	if follow {
-		return openPath(int(r.Dir.Fd()), path, 0, inRoot)
+		return openPath(int(r.Dir.Fd()), path, 0, resolveInRoot)
 	}
-	return openPath(int(r.Dir.Fd()), path, unix.O_NOFOLLOW, inRoot)
+	return openPath(int(r.Dir.Fd()), path, unix.O_NOFOLLOW, resolveInRoot)
 }
 
-// Stat describes the file at path. With follow, it describes the target of a symbolic link.
+// Stat describes the file at path. If follow is true, it describes the target of a symbolic link.
 func (r Root) Stat(path string, follow bool) (fs.FileInfo, error) {
 	fd, err := r.open(path, follow)
 	if err != nil {
@@ -64,14 +65,14 @@ func (r Root) ReadFile(path string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	defer unix.Close(fd)
-	info, err := os.Stat(handle(fd))
+	info, err := os.Stat(procFDPath(fd))
 	if err != nil {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() || info.Size() > limit || isKernelFile(fd) {
 		return nil, fmt.Errorf("it is not a regular file of at most %d bytes", limit)
 	}
-	f, err := os.Open(handle(fd))
+	f, err := os.Open(procFDPath(fd))
 	if err != nil {
 		return nil, err
 	}
@@ -99,9 +100,9 @@ func isKernelFile(fd int) bool {
 // any number. A file that is no longer tracked is written again under its next name.
 const maxLinked = 16 << 10
 
-// Pack writes the file or directory at path as an archive in which it is called name.
-// With follow, a symbolic link at path itself is followed; no other one is. Sockets,
-// extended attributes, /proc and /sys are left out.
+// Pack writes the file or directory at path as an archive whose top-level entry has the given name. If
+// follow is true and path itself is a symbolic link, that link is followed. Other links are never
+// followed. Sockets, extended attributes, /proc and /sys are left out.
 func (r Root) Pack(w io.Writer, path, name string, follow bool) error {
 	fd, err := r.open(path, follow)
 	if err != nil {
@@ -128,7 +129,7 @@ func (r Root) Pack(w io.Writer, path, name string, follow bool) error {
 			h.Typeflag, h.Linkname, h.Size = tar.TypeLink, first, 0
 		}
 		if name == "." {
-			anchor(h)
+			prefixDotSlash(h)
 		}
 		return out.put(h, e)
 	})
@@ -138,9 +139,9 @@ func (r Root) Pack(w io.Writer, path, name string, follow bool) error {
 	return out.tar.Close()
 }
 
-// anchor prefixes the names in h with "./", as tar(1) does for the contents of a directory. "docker
+// prefixDotSlash prefixes the names in h with "./", as tar(1) does for the contents of a directory. "docker
 // cp" renames that directory by replacing the dot.
-func anchor(h *tar.Header) {
+func prefixDotSlash(h *tar.Header) {
 	if h.Name != "." && h.Name != "./" {
 		h.Name = "./" + h.Name
 	}

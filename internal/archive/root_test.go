@@ -24,7 +24,7 @@ func rootAt(t *testing.T, dir string) Root {
 	return Root{Dir: f}
 }
 
-func unchanged(t *testing.T, dir, before string) {
+func assertUnchanged(t *testing.T, dir, before string) {
 	t.Helper()
 	if now := listing(t, dir); now != before {
 		t.Errorf("the directory changed from\n%s\nto\n%s", before, now)
@@ -37,23 +37,23 @@ func TestPackAndUnpack(t *testing.T) {
 		os.Chmod(from+"/a/sub", 0o710), os.Symlink("/a", from+"/link"))
 	var b bytes.Buffer
 	must(t, rootAt(t, from).Pack(&b, "link", "b", true), rootAt(t, to).Unpack(t.Context(), &b, "/", UnpackOptions{Confine: "b"}))
-	same(t, to+"/b", from+"/a")
+	assertSame(t, to+"/b", from+"/a")
 }
 
-func TestConfinedArchivesTouchNothingElse(t *testing.T) {
+func TestConfinedUnpackRejectsOtherPaths(t *testing.T) {
 	link := func(kind byte, name, to string) tar.Header {
 		return tar.Header{Typeflag: kind, Name: name, Linkname: to}
 	}
 	for name, entries := range map[string][]tar.Header{
-		"a sibling":                 {{Name: "other/file"}},
-		"a sibling by dots":         {{Name: "copy/../other/file"}},
-		"a name that begins alike":  {{Name: "copy2"}},
-		"an absolute name":          {{Name: "/other/file"}},
-		"through the top as a link": {link(tar.TypeSymlink, "copy", "other"), {Name: "copy/file"}},
-		"through a link":            {link(tar.TypeSymlink, "copy/l", "../other"), {Name: "copy/l/file"}},
-		"a directory over a link":   {link(tar.TypeSymlink, "copy/l", "../other"), {Typeflag: tar.TypeDir, Name: "copy/l", Mode: 0o777}},
-		"a hard link":               {link(tar.TypeLink, "copy/h", "other/file")},
-		"a hard link by a link":     {link(tar.TypeSymlink, "copy/l", "../other"), link(tar.TypeLink, "copy/h", "copy/l/file")},
+		"a sibling":                     {{Name: "other/file"}},
+		"a sibling through dot-dot":     {{Name: "copy/../other/file"}},
+		"a name with the same prefix":   {{Name: "copy2"}},
+		"an absolute name":              {{Name: "/other/file"}},
+		"top directory is a symlink":    {link(tar.TypeSymlink, "copy", "other"), {Name: "copy/file"}},
+		"through a link":                {link(tar.TypeSymlink, "copy/l", "../other"), {Name: "copy/l/file"}},
+		"a directory over a link":       {link(tar.TypeSymlink, "copy/l", "../other"), {Typeflag: tar.TypeDir, Name: "copy/l", Mode: 0o777}},
+		"a hard link":                   {link(tar.TypeLink, "copy/h", "other/file")},
+		"a hard link through a symlink": {link(tar.TypeSymlink, "copy/l", "../other"), link(tar.TypeLink, "copy/h", "copy/l/file")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -62,17 +62,17 @@ func TestConfinedArchivesTouchNothingElse(t *testing.T) {
 			if err := rootAt(t, dir).Unpack(t.Context(), archiveOf(t, entries...), "/", UnpackOptions{Confine: "copy"}); err == nil {
 				t.Error("Unpack succeeded, want an error")
 			}
-			unchanged(t, dir+"/other", before)
+			assertUnchanged(t, dir+"/other", before)
 			must(t, os.RemoveAll(dir+"/copy"))
 			if err := UnpackPortable(t.Context(), archiveOf(t, entries...), dir, UnpackOptions{Confine: "copy"}); err == nil {
 				t.Error("UnpackPortable did not reject it")
 			}
-			unchanged(t, dir+"/other", before)
+			assertUnchanged(t, dir+"/other", before)
 		})
 	}
 }
 
-func TestConfinedArchivesGrantNothing(t *testing.T) {
+func TestConfinedUnpackDropsSetuidAndDevices(t *testing.T) {
 	dir := t.TempDir()
 	in := archiveOf(t, tar.Header{Name: "sh", Mode: 0o6777}, tar.Header{Typeflag: tar.TypeBlock, Name: "disk", Mode: 0o666, Devmajor: 8})
 	must(t, rootAt(t, dir).Unpack(t.Context(), in, "/", UnpackOptions{Confine: "."}))
@@ -83,7 +83,7 @@ func TestConfinedArchivesGrantNothing(t *testing.T) {
 	}
 }
 
-func TestBrokenCopyLeavesTheOldFile(t *testing.T) {
+func TestFailedUnpackKeepsOldFile(t *testing.T) {
 	from, to := t.TempDir(), t.TempDir()
 	must(t, put(from, "file", strings.Repeat("new", 1e5)), put(to, "file", "old"))
 	var b bytes.Buffer
@@ -97,7 +97,7 @@ func TestBrokenCopyLeavesTheOldFile(t *testing.T) {
 
 // A container swaps a directory with a symlink to the node's files during copies in both directions
 // (CVE-2018-15664).
-func TestRootHoldsAgainstRenames(t *testing.T) {
+func TestConcurrentRenamesCannotEscapeRoot(t *testing.T) {
 	outside := t.TempDir()
 	must(t, put(outside, "file", "the node's secret"))
 	before := listing(t, outside)
@@ -127,18 +127,18 @@ func TestRootHoldsAgainstRenames(t *testing.T) {
 		if got := read.String(); strings.Contains(got, "secret") || !strings.Contains(got, "harmless") {
 			t.Errorf("the wrong file was read via %s", way)
 		}
-		unchanged(t, outside, before)
+		assertUnchanged(t, outside, before)
 	}
 }
 
-func TestUnpackFollowsNoPlantedLink(t *testing.T) {
+func TestUnpackDoesNotFollowExistingSymlink(t *testing.T) {
 	dir := t.TempDir()
 	must(t, put(dir, "etc/passwd", "root"), os.Mkdir(dir+"/tmp", 0o777), os.Symlink("/etc", dir+"/tmp/conf"))
 	before := listing(t, dir+"/etc")
 	if err := rootAt(t, dir).Unpack(t.Context(), archiveOf(t, tar.Header{Name: "conf/passwd"}), "/tmp", UnpackOptions{}); err == nil {
 		t.Error("Unpack succeeded, want an error")
 	}
-	unchanged(t, dir+"/etc", before)
+	assertUnchanged(t, dir+"/etc", before)
 }
 
 func TestReadFileOpensOnlyOrdinaryFiles(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Unpack adds the files of an archive to a directory, and reads in to EOF. Each file appears
+// Unpack adds the files of an archive to a directory, and reads the input to EOF. Each file appears
 // atomically. Existing directories keep their attributes, and a file and a directory never replace
 // each other. Devices and extended attributes are omitted. Symbolic links below dir are not
 // followed, because any process may have created them.
@@ -37,10 +37,10 @@ type unpacker struct {
 	UnpackOptions
 	ids IDRange
 	top int // the destination directory
-	// filling holds the new directories above the current entry. Their attributes are set when the
+	// pendingDirs holds the new directories above the current entry. Their attributes are set when the
 	// archive leaves them, because they may be read-only and new entries change their times.
-	filling []newDir
-	buf     []byte
+	pendingDirs []newDir
+	buf         []byte
 }
 
 type newDir struct {
@@ -50,7 +50,7 @@ type newDir struct {
 }
 
 func (u *unpacker) add(ctx context.Context, h *tar.Header, content io.Reader) error {
-	name, err := u.allowed(h.Name)
+	name, err := u.checkName(h.Name)
 	if err != nil || h.Typeflag == tar.TypeChar || h.Typeflag == tar.TypeBlock {
 		return err
 	}
@@ -86,7 +86,7 @@ func (u *unpacker) addDir(name string, h *tar.Header) error {
 	if !made {
 		return unix.Close(fd)
 	}
-	u.filling = append(u.filling, newDir{fd, name, &tar.Header{Mode: h.Mode, Uid: h.Uid, Gid: h.Gid, ModTime: h.ModTime}})
+	u.pendingDirs = append(u.pendingDirs, newDir{fd, name, &tar.Header{Mode: h.Mode, Uid: h.Uid, Gid: h.Gid, ModTime: h.ModTime}})
 	return nil
 }
 
@@ -118,11 +118,11 @@ func (u *unpacker) ensureDir(name string, mode uint32) (fd int, made bool, err e
 	return fd, true, err
 }
 
-// leaveDirs finishes the new directories that next is not in.
+// leaveDirs sets the attributes of the pending directories that do not contain the next entry.
 func (u *unpacker) leaveDirs(next string) (err error) {
-	for n := len(u.filling) - 1; n >= 0 && !within(next, u.filling[n].name); n-- {
-		d := u.filling[n]
-		u.filling = u.filling[:n]
+	for n := len(u.pendingDirs) - 1; n >= 0 && !within(next, u.pendingDirs[n].name); n-- {
+		d := u.pendingDirs[n]
+		u.pendingDirs = u.pendingDirs[:n]
 		err = cmp.Or(err, u.setAttributes(d.fd, d.header), unix.Close(d.fd))
 	}
 	return err
@@ -157,7 +157,7 @@ func (u *unpacker) create(ctx context.Context, parent int, name string, h *tar.H
 }
 
 func (u *unpacker) link(first string, parent int, name string) error {
-	first, err := u.allowed(first)
+	first, err := u.checkName(first)
 	if err != nil {
 		return err
 	}
@@ -202,5 +202,5 @@ func (u *unpacker) setAttributes(fd int, h *tar.Header) error {
 	if u.Confine != "" {
 		mode &^= unix.S_ISUID | unix.S_ISGID
 	}
-	return cmp.Or(unix.Chmod(handle(fd), mode), os.Chtimes(handle(fd), h.ModTime, h.ModTime))
+	return cmp.Or(unix.Chmod(procFDPath(fd), mode), os.Chtimes(procFDPath(fd), h.ModTime, h.ModTime))
 }

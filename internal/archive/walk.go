@@ -22,8 +22,8 @@ type entry struct {
 	stat unix.Stat_t
 }
 
-// handle returns a path that refers to the open file itself, even if it is a symbolic link.
-func handle(fd int) string { return "/proc/self/fd/" + strconv.Itoa(fd) }
+// procFDPath returns a path that refers to the open file itself, even if it is a symbolic link.
+func procFDPath(fd int) string { return "/proc/self/fd/" + strconv.Itoa(fd) }
 
 func (e *entry) kind() uint32 { return e.stat.Mode & unix.S_IFMT }
 
@@ -78,7 +78,7 @@ func walkFrom(fd int, name string, visit func(*entry) error) error {
 const batchSize = 256
 
 func walkChildren(fd int, name string, visit func(*entry) error) error {
-	dir, err := os.Open(handle(fd))
+	dir, err := os.Open(procFDPath(fd))
 	if err == nil {
 		defer dir.Close()
 	}

@@ -16,8 +16,9 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// Write writes dir as an archive. If since is zero, the archive is an ordinary one. Otherwise,
-// files that have not changed since then are written as references to the output of WriteBase.
+// Write writes dir as an archive. If the since parameter is zero, it writes an ordinary archive.
+// Otherwise, files that have not changed since that time are written as references to the output of
+// WriteBase.
 func Write(w io.Writer, dir string, since time.Time) error {
 	out := newWriter(w)
 	return out.all(dir, func(e *entry) error {
@@ -70,8 +71,8 @@ func newWriter(w io.Writer) *writer {
 	return &writer{tar: tar.NewWriter(w), names: make(map[string]string), buf: make([]byte, maxXattr)}
 }
 
-// all writes the end marker only if every entry was written, so that a partial archive cannot be
-// mistaken for a complete one.
+// all visits every entry of dir. It writes the end marker only if every entry was written, so that a
+// partial archive cannot be mistaken for a complete one.
 func (w *writer) all(dir string, visit func(*entry) error) error {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
@@ -132,7 +133,7 @@ func (w *writer) header(e *entry) (h *tar.Header, err error) {
 // xattrs returns the extended attributes of an entry as PAX records.
 func (w *writer) xattrs(e *entry) (map[string]string, error) {
 	records := make(map[string]string)
-	n, err := unix.Listxattr(handle(e.fd), w.buf)
+	n, err := unix.Listxattr(procFDPath(e.fd), w.buf)
 	if errors.Is(err, unix.ENOTSUP) {
 		return records, nil
 	}
@@ -143,10 +144,10 @@ func (w *writer) xattrs(e *entry) (map[string]string, error) {
 		if name == "" || name == selinuxLabel {
 			continue
 		}
-		switch n, err := unix.Getxattr(handle(e.fd), name, w.buf); {
+		switch n, err := unix.Getxattr(procFDPath(e.fd), name, w.buf); {
 		case err == nil:
 			records[xattrRecord+name] = string(w.buf[:n])
-		case !errors.Is(err, unix.ENODATA): // removed meanwhile
+		case !errors.Is(err, unix.ENODATA): // ENODATA: the attribute was removed after it was listed
 			return nil, fmt.Errorf("read attribute %s: %w", text.Quote(name), err)
 		}
 	}
@@ -159,7 +160,7 @@ func (w *writer) put(h *tar.Header, e *entry) error {
 	if err := w.tar.WriteHeader(h); err != nil || h.Size == 0 {
 		return err
 	}
-	f, err := os.Open(handle(e.fd))
+	f, err := os.Open(procFDPath(e.fd))
 	if err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ func TestFailedWriteLeavesTheOldFile(t *testing.T) {
 	}
 }
 
-func TestCreateReplacesNothing(t *testing.T) {
+func TestCreateDoesNotOverwrite(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "file")
 	err := atomicfile.CreateFunc(path, func(io.Writer) error { // another writer wins the race

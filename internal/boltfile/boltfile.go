@@ -19,10 +19,9 @@ import (
 // lockTimeout is how long to wait for another daemon to unlock a file.
 const lockTimeout = 2 * time.Second
 
-// Open checks the file at path and opens it, or creates one. Errors are those
-// of [Explain].
+// Open checks and opens the file at path, or creates it if it is missing. Errors are classified by [Explain].
 func Open(path string) (*bbolt.DB, error) {
-	if err := readThrough(path); err != nil {
+	if err := checkFile(path); err != nil {
 		return nil, Explain(path, err)
 	}
 	// The freelist is rebuilt by a scan at startup instead of being written with every change.
@@ -33,10 +32,10 @@ func Open(path string) (*bbolt.DB, error) {
 	return db, nil
 }
 
-// readThrough checks the file at path before it is used. An empty or missing file is valid. Bolt
+// checkFile checks the file at path before it is used. An empty or missing file is valid. Bolt
 // trusts its memory mapping, so a missing or corrupt page would crash the process, in a goroutine
 // where we cannot recover.
-func readThrough(path string) (err error) {
+func checkFile(path string) (err error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && info.Size() == 0) {
 		return nil // a new file
@@ -64,7 +63,7 @@ func readThrough(path string) (err error) {
 		}
 		defer file.Close()
 		pageSize := int64(db.Info().PageSize)
-		pages := tree{file: file, pageSize: uint64(pageSize), seen: make([]bool, tx.Size()/pageSize)}
+		pages := pageChecker{file: file, pageSize: uint64(pageSize), seen: make([]bool, tx.Size()/pageSize)}
 		return pages.check(uint64(tx.Cursor().Bucket().Root()), nil, nil)
 	})
 }

@@ -13,8 +13,8 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// file returns the path of a file with one key in it.
-func file(t *testing.T) string {
+// newTestFile returns the path of a file with one key in it.
+func newTestFile(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "x.db")
 	db, err := Open(path)
@@ -34,7 +34,7 @@ func file(t *testing.T) string {
 	return path
 }
 
-func TestOpenTellsDamage(t *testing.T) {
+func TestOpenDetectsCorruption(t *testing.T) {
 	page := os.Getpagesize()
 	garble := func(from, to int) func([]byte) []byte {
 		return func(b []byte) []byte {
@@ -49,16 +49,16 @@ func TestOpenTellsDamage(t *testing.T) {
 		change  func([]byte) []byte
 		damaged bool
 	}{
-		"whole":                       {slices.Clone[[]byte], false},
-		"empty, as after a full disk": {cut(0), false},
-		"cut off in the first page":   {cut(100), true},
-		"cut off later":               {cut(2 * page), true},
-		"garbled head":                {garble(0, 2*page), true},
-		"garbled pages":               {garble(2*page, 1<<30), true},
+		"whole":                          {slices.Clone[[]byte], false},
+		"empty, as after a full disk":    {cut(0), false},
+		"truncated in the first page":    {cut(100), true},
+		"truncated after the meta pages": {cut(2 * page), true},
+		"corrupt meta pages":             {garble(0, 2*page), true},
+		"corrupt data pages":             {garble(2*page, 1<<30), true},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			path := file(t)
+			path := newTestFile(t)
 			content, err := os.ReadFile(path)
 			if err != nil {
 				t.Fatal(err)
@@ -80,8 +80,8 @@ func TestOpenTellsDamage(t *testing.T) {
 	}
 }
 
-func TestOpenTellsOtherTrouble(t *testing.T) {
-	path := file(t)
+func TestOpenDistinguishesOtherErrorsFromCorruption(t *testing.T) {
+	path := newTestFile(t)
 	db, err := Open(path)
 	if err != nil {
 		t.Fatal(err)

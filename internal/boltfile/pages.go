@@ -19,9 +19,9 @@ const (
 	bucketFlag   = 1
 )
 
-// tree checks the pages of a file. Bolt's own check is unsuitable: it follows references without
+// pageChecker checks the pages of a file. Bolt's own check is unsuitable: it follows references without
 // validating them, so one flipped bit can make it crash or exhaust memory.
-type tree struct {
+type pageChecker struct {
 	file     io.ReaderAt
 	pageSize uint64
 	seen     []bool // by page id
@@ -29,7 +29,7 @@ type tree struct {
 
 // check checks a page and its descendants. Its keys must be at least low, and less than high unless
 // high is nil.
-func (t *tree) check(id uint64, low, high []byte) error {
+func (t *pageChecker) check(id uint64, low, high []byte) error {
 	page, err := t.read(id)
 	if err == nil {
 		err = t.checkElements(page, low, high)
@@ -41,7 +41,7 @@ func (t *tree) check(id uint64, low, high []byte) error {
 }
 
 // read returns a page together with its overflow pages.
-func (t *tree) read(id uint64) ([]byte, error) {
+func (t *pageChecker) read(id uint64) ([]byte, error) {
 	if id >= uint64(len(t.seen)) {
 		return nil, errors.New("it is beyond the end of the file")
 	}
@@ -64,7 +64,7 @@ func (t *tree) read(id uint64) ([]byte, error) {
 	return page, err
 }
 
-func (t *tree) checkElements(page, low, high []byte) error {
+func (t *pageChecker) checkElements(page, low, high []byte) error {
 	elements, err := parsePage(page)
 	if err != nil {
 		return err
@@ -89,7 +89,7 @@ func (t *tree) checkElements(page, low, high []byte) error {
 	return nil
 }
 
-func (t *tree) checkBucket(value []byte) error {
+func (t *pageChecker) checkBucket(value []byte) error {
 	if len(value) < bucketHeader {
 		return errors.New("a bucket is truncated")
 	}

@@ -10,8 +10,8 @@ import (
 // maxSize is the maximum payload of one message.
 const maxSize = 256 << 10
 
-// Send calls write and passes its output to send, one message at a time. send may retain its
-// argument.
+// Send splits the output of the write callback into messages, and passes each to the send callback.
+// That callback may retain its argument.
 func Send(send func(data []byte) error, write func(io.Writer) error) error {
 	w := bufio.NewWriterSize(Writer(send), maxSize)
 	if err := write(w); err != nil {
@@ -28,7 +28,8 @@ func Copy(send func(data []byte) error, r io.Reader) error {
 	})
 }
 
-// Writer sends each write immediately. The function may retain its argument.
+// Writer adapts a send function to io.Writer. It sends each write immediately. The function may retain
+// its argument.
 type Writer func([]byte) error
 
 func (send Writer) Write(p []byte) (n int, err error) {
@@ -41,7 +42,7 @@ func (send Writer) Write(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// Message has a piece of the stream.
+// Message is a message that carries one chunk of the stream.
 type Message interface{ GetData() []byte }
 
 // Receive returns a reader of the data in the messages that recv returns. Reading ends with the

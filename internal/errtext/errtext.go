@@ -12,17 +12,17 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// invalid is an invalid argument error whose message has no kind suffix.
-type invalid struct{ error }
+// invalidError is an invalid argument error whose message has no kind suffix.
+type invalidError struct{ error }
 
 // Is makes the error match errdefs.ErrInvalidArgument.
-func (invalid) Is(target error) bool { return target == errdefs.ErrInvalidArgument }
+func (invalidError) Is(target error) bool { return target == errdefs.ErrInvalidArgument }
 
 // Unwrap returns the cause.
-func (e invalid) Unwrap() error { return e.error }
+func (e invalidError) Unwrap() error { return e.error }
 
 // Invalidf returns an error that matches errdefs.ErrInvalidArgument and has exactly the given message.
-func Invalidf(format string, args ...any) error { return invalid{fmt.Errorf(format, args...)} }
+func Invalidf(format string, args ...any) error { return invalidError{fmt.Errorf(format, args...)} }
 
 // Line returns the message of err as one printable line, without error kind names that only repeat
 // the rest of the message.
@@ -37,11 +37,11 @@ func Line(err error) string {
 	if doing, ok := strings.CutSuffix(s, ": "+context.Canceled.Error()); ok {
 		return doing + ": interrupted"
 	}
-	if missing.MatchString(s) {
+	if notFoundPattern.MatchString(s) {
 		s = strings.TrimSuffix(s, ": "+errdefs.ErrNotFound.Error())
 	}
 	return s
 }
 
-// missing matches a message that already states that something was not found.
-var missing = regexp.MustCompile(`((^|: )no [a-z ]+ ("[^"]*"|\S+)| has no .+): not found$`)
+// notFoundPattern matches a message that already states that something was not found.
+var notFoundPattern = regexp.MustCompile(`((^|: )no [a-z ]+ ("[^"]*"|\S+)| has no .+): not found$`)

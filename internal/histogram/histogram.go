@@ -28,7 +28,7 @@ type Histogram struct {
 	counts Counts
 }
 
-// Since records an operation that started at began and ends now.
+// Since records the time elapsed since the given start time.
 func (h *Histogram) Since(began time.Time) {
 	took := time.Since(began)
 	h.mu.Lock()

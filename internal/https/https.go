@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// maxAnswer limits the response header and the response body, in bytes each.
-const maxAnswer = 256 << 10
+// maxResponseBytes is the size limit for a response header, and separately for a response body.
+const maxResponseBytes = 256 << 10
 
 // Dial opens a connection; nil selects the host's network.
 type Dial func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -24,11 +24,11 @@ func NewClient(ca []byte, dial Dial, timeout time.Duration) *http.Client {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if len(ca) > 0 {
 		config.RootCAs = x509.NewCertPool()
-		config.RootCAs.AppendCertsFromPEM(ca) // if there are none, no server is trusted
+		config.RootCAs.AppendCertsFromPEM(ca) // if ca has no valid certificate, no server is trusted
 	}
 	return &http.Client{Timeout: timeout, Transport: transport{&http.Transport{
 		Proxy: http.ProxyFromEnvironment, DialContext: dial, DisableKeepAlives: true,
-		TLSClientConfig: config, TLSHandshakeTimeout: timeout, MaxResponseHeaderBytes: maxAnswer,
+		TLSClientConfig: config, TLSHandshakeTimeout: timeout, MaxResponseHeaderBytes: maxResponseBytes,
 	}}}
 }
 
@@ -46,6 +46,6 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	response.Body = http.MaxBytesReader(nil, response.Body, maxAnswer)
+	response.Body = http.MaxBytesReader(nil, response.Body, maxResponseBytes)
 	return response, nil
 }

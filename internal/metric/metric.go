@@ -1,5 +1,6 @@
-// Package metric exports values that are stored elsewhere to Prometheus. A family is declared where
-// its values are read, at each scrape, so a series disappears with the object that it describes.
+// Package metric exports Prometheus metrics without storing their values. Each scrape declares the
+// metric families and reads their current values, so a series disappears with the object that it
+// describes.
 package metric
 
 import (
@@ -8,8 +9,8 @@ import (
 	"github.com/muster/muster/internal/histogram"
 )
 
-// MaxObjects is how many services, and how many tasks, have series of their own in
-// one scrape.
+// MaxObjects is the maximum number of services that get their own series in one scrape. The same limit
+// applies to tasks.
 const MaxObjects = 1000
 
 // Collector is a prometheus.Collector whose families may differ from scrape to scrape.
@@ -25,7 +26,7 @@ func (c Collector) Collect(out chan<- prometheus.Metric) { c(out) }
 // Out receives the series of one scrape.
 type Out chan<- prometheus.Metric
 
-// Family is the series of one name.
+// Family is a metric family: all series that share a metric name.
 type Family struct {
 	out  Out
 	desc *prometheus.Desc

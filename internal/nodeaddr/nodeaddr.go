@@ -1,5 +1,5 @@
 // Package nodeaddr decides which IP addresses a node may use. The daemon applies these rules
-// to the flags of init, join and move, and the leader to the nodes that join and register.
+// to the flags of init, join and move, and the leader applies them to the nodes that join and register.
 package nodeaddr
 
 import (

@@ -18,7 +18,7 @@ type Failures struct {
 	failed map[string]int
 }
 
-// NewFailures allows each source limit failures in a period.
+// NewFailures returns a Failures that allows each source the given number of failures per period.
 func NewFailures(limit int, period time.Duration) *Failures {
 	return &Failures{limit: limit, period: period, failed: make(map[string]int)}
 }

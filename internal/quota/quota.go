@@ -21,8 +21,8 @@ func New(total, each int) *Quota {
 	return &Quota{total: total, each: each, source: make(map[string]int)}
 }
 
-// Take acquires one unit for a source, unless a limit is reached. release frees the unit and is
-// idempotent.
+// Take acquires one unit for a source, unless a limit is reached. The returned function frees the unit
+// and is idempotent.
 func (q *Quota) Take(source string) (release func(), ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -31,10 +31,10 @@ func (q *Quota) Take(source string) (release func(), ok bool) {
 	}
 	q.sum++
 	q.source[source]++
-	return sync.OnceFunc(func() { q.give(source) }), true
+	return sync.OnceFunc(func() { q.releaseUnit(source) }), true
 }
 
-func (q *Quota) give(source string) {
+func (q *Quota) releaseUnit(source string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.sum--

@@ -9,12 +9,12 @@ import (
 // Every is how long repeats of a message are suppressed.
 const Every = 10 * time.Second
 
-// maxDistinct is the number of distinct messages allowed per Every, so that a client that varies its
-// messages cannot flood the log either.
+// maxDistinct is the number of distinct messages allowed per interval (see Every), so that a client
+// that varies its messages cannot flood the log either.
 const maxDistinct = 1000
 
-// Filter passes a repeated message once per Every. Its zero value is ready to use, and it is safe
-// for concurrent use.
+// Filter passes a repeated message once per interval (see Every). Its zero value is ready to use, and
+// it is safe for concurrent use.
 type Filter struct {
 	mu   sync.Mutex
 	seen map[string]*lastLogged

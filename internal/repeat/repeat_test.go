@@ -24,9 +24,9 @@ func TestPass(t *testing.T) {
 	})
 }
 
-// TestPassOfMadeUpThings checks that the number of lines is capped regardless of the number of
+// TestDistinctMessagesAreCapped checks that the number of lines is capped regardless of the number of
 // keys.
-func TestPassOfMadeUpThings(t *testing.T) {
+func TestDistinctMessagesAreCapped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var f Filter
 		for round := range 2 {

@@ -25,8 +25,8 @@ import (
 )
 
 const (
-	// maxAnswer limits one response, in bytes: a page has up to 1,000 keys of 1 KiB.
-	maxAnswer = 4 << 20
+	// maxResponseBytes limits one response, in bytes: a page has up to 1,000 keys of 1 KiB.
+	maxResponseBytes = 4 << 20
 	// maxPages and maxObjects limit a listing.
 	maxPages, maxObjects = 1000, 100_000
 )
@@ -117,10 +117,10 @@ func (b Bucket) do(ctx context.Context, method, key string, query url.Values, bo
 		return nil, fmt.Errorf("ask %s: %w", request.URL.Host, err)
 	}
 	defer response.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(response.Body, maxAnswer))
+	answer, err := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
 	if response.StatusCode/100 != 2 {
 		r := &responseError{host: request.URL.Host, status: response.StatusCode}
-		_ = xml.Unmarshal(answer, r) // a proxy uses another format; the status is then enough
+		_ = xml.Unmarshal(answer, r) // a proxy uses another format; the status code is then sufficient
 		return nil, r
 	}
 	if err != nil {
@@ -131,7 +131,7 @@ func (b Bucket) do(ctx context.Context, method, key string, query url.Values, bo
 
 func (b Bucket) sign(request *http.Request, body []byte) error {
 	if request.Method == http.MethodPut {
-		sum := md5.Sum(body) //nolint:gosec // buckets with Object Lock ask for it
+		sum := md5.Sum(body) //nolint:gosec // buckets with Object Lock require it
 		request.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
 	}
 	sum := sha256.Sum256(body)

@@ -70,26 +70,26 @@ func TestListFollowsPages(t *testing.T) {
 	}
 }
 
-func answering(status int, body string) Bucket {
+func bucketWithResponse(status int, body string) Bucket {
 	return Bucket{Endpoint: "http://host", Name: "bucket", Transport: server(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(status)
 		fmt.Fprint(w, body)
 	})}
 }
 
-func TestBadAnswers(t *testing.T) {
+func TestBadResponses(t *testing.T) {
 	const endless = `<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>x</NextContinuationToken></ListBucketResult>`
 	for want, b := range map[string]Bucket{
-		"host returned HTTP status 403: AccessDenied: Go away": answering(403, "<Error><Code>AccessDenied</Code><Message>Go\naway</Message></Error>"),
-		"host returned HTTP status 307":                        answering(307, "elsewhere"),
-		"not an S3 listing":                                    answering(200, "<html></html>"),
-		"more than":                                            answering(200, endless),
+		"host returned HTTP status 403: AccessDenied: Go away": bucketWithResponse(403, "<Error><Code>AccessDenied</Code><Message>Go\naway</Message></Error>"),
+		"host returned HTTP status 307":                        bucketWithResponse(307, "elsewhere"),
+		"not an S3 listing":                                    bucketWithResponse(200, "<html></html>"),
+		"more than":                                            bucketWithResponse(200, endless),
 	} {
 		if _, err := b.List(t.Context(), ""); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
-	if err := answering(404, "<Error><Code>NoSuchKey</Code></Error>").Delete(t.Context(), "a"); err != nil {
+	if err := bucketWithResponse(404, "<Error><Code>NoSuchKey</Code></Error>").Delete(t.Context(), "a"); err != nil {
 		t.Errorf("deleting a missing object: %v", err)
 	}
 }

@@ -1,8 +1,9 @@
 // Package seal encrypts and authenticates the data that a node stores on disk: records with
 // XChaCha20-Poly1305, and streams in the age format (https://age-encryption.org/v1).
 //
-// All data is sealed for a place, such as the key of a database record, and can be opened only with
-// that place. All errors about the data read are of kind DataLoss.
+// All data is bound to a place: a string that identifies where it is stored, such as the key of a
+// database record. The data can be opened only with the same place. All errors about the data read are
+// of kind DataLoss.
 package seal
 
 import (
@@ -16,8 +17,8 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 )
 
-// A record consists of the marker, the key ID, the nonce, and the ciphertext with its tag. The
-// nonce is random, because raft writes an index more than once, and is long enough never to repeat.
+// A record consists of the marker, the key ID, the nonce, and the ciphertext with its tag. The nonce
+// is random, because raft can write the same index more than once. It is long enough never to repeat.
 const (
 	// marker cannot start valid msgpack, so a muster version without sealing cannot mistake a sealed
 	// log entry for a plaintext one.

@@ -40,7 +40,7 @@ func openStream(r *seal.Keyring, place string, sealed []byte) ([]byte, *seal.Key
 	return data, used, err
 }
 
-func TestOpensOnlyUnchangedAndInItsPlace(t *testing.T) {
+func TestOpenRejectsModifiedOrMovedData(t *testing.T) {
 	secret := []byte("a secret")
 	long := bytes.Repeat(secret, 20_000)
 	for name, tt := range map[string]struct {

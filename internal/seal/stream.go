@@ -11,8 +11,8 @@ import (
 
 const (
 	streamMagic = "age-encryption.org/"
-	// stanzaType names the one recipient of a stream. The stanza's body is age's file
-	// key as a record, which binds the whole stream to its place.
+	// stanzaType names the one recipient of a stream. The stanza's body is age's file key, sealed as a
+	// record. This binds the whole stream to its place.
 	stanzaType = "muster-data-key"
 )
 
@@ -42,13 +42,13 @@ func (r *Keyring) OpenStream(place string, from io.ReaderAt, size int64) (*io.Se
 	id := &identity{keys: r, place: place}
 	content, size, err := age.DecryptReaderAt(from, size, id)
 	if err != nil {
-		return nil, nil, explain(err)
+		return nil, nil, mapStreamError(err)
 	}
-	return io.NewSectionReader(explained{content}, 0, size), id.used, nil
+	return io.NewSectionReader(errorMappingReader{content}, 0, size), id.used, nil
 }
 
-// explain converts age's errors about a stream to ErrDamaged.
-func explain(err error) error {
+// mapStreamError converts age's errors about a stream to ErrDamaged.
+func mapStreamError(err error) error {
 	_, system := errors.AsType[*fs.PathError](err)
 	if system || errors.Is(err, ErrUnknownKey) || errors.Is(err, ErrDamaged) {
 		return err
@@ -56,13 +56,13 @@ func explain(err error) error {
 	return fmt.Errorf("%w (%s)", ErrDamaged, err.Error())
 }
 
-type explained struct{ io.ReaderAt }
+type errorMappingReader struct{ io.ReaderAt }
 
 // ReadAt implements io.ReaderAt.
-func (e explained) ReadAt(p []byte, off int64) (int, error) {
+func (e errorMappingReader) ReadAt(p []byte, off int64) (int, error) {
 	n, err := e.ReaderAt.ReadAt(p, off)
 	if err != nil && !errors.Is(err, io.EOF) {
-		err = explain(err)
+		err = mapStreamError(err)
 	}
 	return n, err
 }

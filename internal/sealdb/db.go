@@ -63,7 +63,7 @@ func openFile(path string, keys *seal.Keyring) (*file, error) {
 // verify finds the file's key, and checks that every record can be opened and none is missing.
 func (f *file) verify(bolt *bbolt.Tx, keys *seal.Keyring) (err error) {
 	if name, _ := bolt.Cursor().First(); name == nil {
-		if bolt.ID() > 1 && keys.AdmitClear() != nil { // a new file has the id 1
+		if bolt.ID() > 1 && keys.AdmitClear() != nil { // a new file has transaction ID 1
 			return errors.New("it has lost all records")
 		}
 		f.key = keys.Current()
@@ -90,13 +90,13 @@ func (f *file) verify(bolt *bbolt.Tx, keys *seal.Keyring) (err error) {
 // Close closes the file.
 func (db *DB) Close() error { return db.file.Load().bolt.Close() }
 
-// View runs do in a read-only transaction.
+// View calls a function in a read-only transaction.
 func (db *DB) View(do func(*Tx) error) error { return db.transact((*bbolt.DB).View, do) }
 
-// Update runs do in a read-write transaction, and returns once it is on disk.
+// Update calls a function in a read-write transaction, and returns once the transaction is on disk.
 func (db *DB) Update(do func(*Tx) error) error { return db.transact((*bbolt.DB).Update, do) }
 
-// Batch is like Update, but shares one sync with concurrent calls. It may call do repeatedly.
+// Batch is like Update, but shares one sync with concurrent calls. It may call the function more than once.
 func (db *DB) Batch(do func(*Tx) error) error { return db.transact((*bbolt.DB).Batch, do) }
 
 // transact retries if Reseal replaced the file before the transaction began.

@@ -25,8 +25,8 @@ func must(t testing.TB, errs ...error) {
 	}
 }
 
-// filled returns a database with enough records for a branch page.
-func filled(t testing.TB, keys *seal.Keyring) *DB {
+// newFilledDB returns a database with enough records for a branch page.
+func newFilledDB(t testing.TB, keys *seal.Keyring) *DB {
 	t.Helper()
 	db, err := Open(filepath.Join(t.TempDir(), "x.db"), keys)
 	must(t, err)
@@ -58,7 +58,7 @@ func content(path string, keys *seal.Keyring) (map[string]string, error) {
 
 func TestResealLeavesNoClearTextAndLosesNoWrite(t *testing.T) {
 	keys, key := new(seal.Keyring), seal.NewKey()
-	db := filled(t, keys)
+	db := newFilledDB(t, keys)
 	must(t, db.Update(func(tx *Tx) error { return tx.DeleteRange("b", "1", "7") }))
 	if raw, _ := os.ReadFile(db.path); bytes.Count(raw, []byte("secret")) <= 100 {
 		t.Fatal("precondition failed: the free pages contain no plaintext")
@@ -89,7 +89,7 @@ func TestResealLeavesNoClearTextAndLosesNoWrite(t *testing.T) {
 
 func TestFailedResealKeepsTheFile(t *testing.T) {
 	keys := new(seal.Keyring)
-	db := filled(t, keys)
+	db := newFilledDB(t, keys)
 	keys.Set(seal.NewKey(), nil)
 	must(t, os.Symlink("/dev/full", db.draft()))
 	if err := db.Reseal(); err == nil || errdefs.IsDataLoss(err) {
@@ -108,7 +108,7 @@ func TestTamperingIsRefused(t *testing.T) {
 		"it has 8 records of 9":              func(b *bbolt.Bucket) error { return b.Delete([]byte("7")) },
 		"it should be encrypted":             func(b *bbolt.Bucket) error { return b.Tx().DeleteBucket([]byte(manifestBucket)) },
 	} {
-		db := filled(t, keys)
+		db := newFilledDB(t, keys)
 		must(t, db.file.Load().bolt.Update(func(tx *bbolt.Tx) error { return tamper(tx.Bucket([]byte("b"))) }), db.Close())
 		if _, err := content(db.path, keys); !errdefs.IsDataLoss(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
@@ -120,7 +120,7 @@ func TestTamperingIsRefused(t *testing.T) {
 // treats a damaged meta page as an incomplete write.
 func FuzzFlippedByte(f *testing.F) {
 	keys, page := seal.NewKeyring(seal.NewKey()), os.Getpagesize()
-	db := filled(f, keys)
+	db := newFilledDB(f, keys)
 	must(f, db.Close())
 	whole, err := os.ReadFile(db.path)
 	must(f, err)

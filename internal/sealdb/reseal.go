@@ -38,7 +38,7 @@ func (db *DB) Reseal() error {
 
 func (db *DB) draft() string { return db.path + ".resealing" }
 
-// replace replaces the file with a copy of from.
+// replace replaces the file with a copy of the records in the given transaction.
 func (db *DB) replace(from *Tx) error {
 	defer os.Remove(db.draft()) // exists only after a failure
 	next, err := openFile(db.draft(), db.keys)

@@ -104,7 +104,7 @@ func (tx *Tx) ForEach(bucket string, f func(key string, value []byte) error) err
 	})
 }
 
-// walk is ForEach for all buckets but the manifest.
+// walk is like ForEach, but covers all buckets except the manifest.
 func (tx *Tx) walk(f func(bucket, key string, value []byte) error) error {
 	return tx.bolt.ForEach(func(name []byte, _ *bbolt.Bucket) error {
 		bucket := string(name)

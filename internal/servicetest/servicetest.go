@@ -20,8 +20,8 @@ import (
 var Start = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
 // ParseTasks parses "SLOT:STATE@SPECVERSION" words. A trailing "!" marks a task whose desired state
-// became shutdown before it exited, "." a task whose desired state became shutdown after it exited,
-// and "c" a canary. Each task is newer than the previous ones.
+// became shutdown before it exited. A trailing "." marks a task whose desired state became shutdown
+// after it exited. A trailing "c" marks a canary. Each task is newer than the previous ones.
 func ParseTasks(t *testing.T, s string) (tasks []*clusterpb.Task) {
 	t.Helper()
 	for i, word := range strings.Fields(s) {

@@ -94,8 +94,8 @@ func (m Map[V]) Values() []V {
 	return values
 }
 
-// With returns a map with the entries of put added and then the keys in remove deleted. It returns
-// m itself if both are empty.
+// With returns a copy of m with the given entries added and then the given keys removed. It returns m
+// itself if there is nothing to add or remove.
 func (m Map[V]) With(put map[string]V, remove ...string) Map[V] {
 	if len(put)+len(remove) == 0 {
 		return m

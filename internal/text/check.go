@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// MaxAsked limits a string in a request, in bytes. Linux accepts no longer argument or environment
-// variable (MAX_ARG_STRLEN).
+// MaxAsked is the maximum length of a string in a request, in bytes. It equals Linux's limit for one
+// argument or environment variable (MAX_ARG_STRLEN).
 const MaxAsked = 128 << 10
 
 // MaxWord is the maximum length of a process argument or environment variable, in bytes: MaxAsked
@@ -49,11 +49,11 @@ func checkString(p place, s string) error {
 	default:
 		return nil
 	}
-	return fmt.Errorf("%s %s: %s: %w", name(p.field), Quote(s), why, errdefs.ErrInvalidArgument)
+	return fmt.Errorf("%s %s: %s: %w", displayName(p.field), Quote(s), why, errdefs.ErrInvalidArgument)
 }
 
-// CheckLine rejects s unless it is a single line of printable characters. what names the value in
-// the error.
+// CheckLine rejects s unless it is a single line of printable characters. The first argument is the
+// value's name in the error message.
 func CheckLine(what, s string) error {
 	if !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool { return r == '\n' || r == '\t' || isControl(r) }) {
 		return fmt.Errorf("%s %s: use one line without control characters: %w", what, Quote(s), errdefs.ErrInvalidArgument)
@@ -61,8 +61,8 @@ func CheckLine(what, s string) error {
 	return nil
 }
 
-// name returns the user-facing name of a field.
-func name(fd protoreflect.FieldDescriptor) string {
+// displayName returns the user-facing name of a field.
+func displayName(fd protoreflect.FieldDescriptor) string {
 	return strings.ReplaceAll(string(fd.Name()), "_", " ")
 }
 
@@ -100,20 +100,20 @@ func checkValues(m protoreflect.Message) (err error) {
 }
 
 func checkValue(fd protoreflect.FieldDescriptor, v protoreflect.Value) error {
-	if err := fault(fd, v); err != nil || fd.Kind() != protoreflect.MessageKind {
+	if err := checkRange(fd, v); err != nil || fd.Kind() != protoreflect.MessageKind {
 		return err
 	}
 	return checkValues(v.Message())
 }
 
-// fault returns an error if v is an unknown enum value or an invalid time or duration, and nil
+// checkRange returns an error if v is an unknown enum value or an invalid time or duration, and nil
 // otherwise.
-func fault(fd protoreflect.FieldDescriptor, v protoreflect.Value) error {
+func checkRange(fd protoreflect.FieldDescriptor, v protoreflect.Value) error {
 	switch fd.Kind() {
 	case protoreflect.EnumKind:
 		if words := fd.Enum().Values(); words.ByNumber(v.Enum()) == nil {
 			return fmt.Errorf("%s %d: this version supports %d to %d: %w",
-				name(fd), v.Enum(), words.Get(0).Number(), words.Get(words.Len()-1).Number(), errdefs.ErrInvalidArgument)
+				displayName(fd), v.Enum(), words.Get(0).Number(), words.Get(words.Len()-1).Number(), errdefs.ErrInvalidArgument)
 		}
 	case protoreflect.MessageKind:
 		valid := func() error { return nil }
@@ -124,7 +124,7 @@ func fault(fd protoreflect.FieldDescriptor, v protoreflect.Value) error {
 			valid = m.CheckValid
 		}
 		if err := valid(); err != nil {
-			return fmt.Errorf("%s: %w: %w", name(fd), err, errdefs.ErrInvalidArgument)
+			return fmt.Errorf("%s: %w: %w", displayName(fd), err, errdefs.ErrInvalidArgument)
 		}
 	default: // nothing to check
 	}

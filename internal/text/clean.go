@@ -9,26 +9,27 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// MaxObserved limits an observed string, in bytes.
+// MaxObserved is the maximum length, in bytes, of a string that is observed rather than requested,
+// such as a task's output.
 const MaxObserved = 4 << 10
 
-// cut is the suffix of a truncated string.
-const cut = "…"
+// ellipsis is the suffix of a truncated string.
+const ellipsis = "…"
 
 // Clean returns s as valid UTF-8 of at most limit bytes, in whole characters. Invalid bytes and
 // terminal control characters become U+FFFD. Line breaks of any style and tabs are preserved.
 func Clean(s string, limit int) string {
 	if len(s) > limit {
-		s = s[:max(0, limit-len(cut))]
+		s = s[:max(0, limit-len(ellipsis))]
 		for i := 0; i < utf8.UTFMax && len(s) > 0; i++ { // drop a character that the truncation split
 			if r, size := utf8.DecodeLastRuneInString(s); r != utf8.RuneError || size != 1 {
 				break
 			}
 			s = s[:len(s)-1]
 		}
-		s += cut
+		s += ellipsis
 	}
-	if clean(s) {
+	if isClean(s) {
 		return s
 	}
 	s = strings.ReplaceAll(strings.ReplaceAll(s, "\r\n", "\n"), "\r", "\n")
@@ -44,7 +45,7 @@ func Clean(s string, limit int) string {
 	return s
 }
 
-func clean(s string) bool { return utf8.ValidString(s) && !strings.ContainsFunc(s, isControl) }
+func isClean(s string) bool { return utf8.ValidString(s) && !strings.ContainsFunc(s, isControl) }
 
 // isControl reports whether a terminal interprets r instead of displaying it: control characters, and
 // characters that change the text direction (Unicode Standard Annex 9, section 2).
@@ -52,18 +53,18 @@ func isControl(r rune) bool {
 	return unicode.IsControl(r) && r != '\n' && r != '\t' || unicode.Is(unicode.Bidi_Control, r)
 }
 
-// CleanMessage cleans all strings in m, at any depth, to MaxObserved bytes each. It drops fields
-// and enum values that are unknown to this version, and invalid times. It writes only to fields
-// that must change.
+// CleanMessage applies Clean to all strings in m, at any depth, with a limit of MaxObserved bytes. It
+// drops fields and enum values that are unknown to this version, and invalid times. It writes only to
+// fields that must change.
 func CleanMessage(m proto.Message) {
 	dropUnknown(m.ProtoReflect())
-	walk(m.ProtoReflect(), func(_ place, s string) (string, error) { //nolint:errcheck // it refuses nothing
+	walk(m.ProtoReflect(), func(_ place, s string) (string, error) { //nolint:errcheck // the callback never fails
 		return Clean(s, MaxObserved), nil
 	})
 }
 
-// Each calls f for each string in m, at any depth. key reports whether the string is a map key of
-// the field. Each stops at the first error from f and returns it.
+// Each calls f for each string in m, at any depth. The key argument of f is true if the string is a
+// map key of the field. Each stops at the first error from f and returns it.
 func Each(m proto.Message, f func(field protoreflect.FieldDescriptor, key bool, s string) error) error {
 	return walk(m.ProtoReflect(), func(p place, s string) (string, error) { return s, f(p.field, p.key, s) })
 }
@@ -84,15 +85,15 @@ func walk(m protoreflect.Message, f func(place, string) (string, error)) (err er
 		case fd.IsList():
 			err = walkList(fd, v.List(), f)
 		default:
-			err = one(fd, v, f, func(v protoreflect.Value) { m.Set(fd, v) })
+			err = walkValue(fd, v, f, func(v protoreflect.Value) { m.Set(fd, v) })
 		}
 		return err == nil
 	})
 	return err
 }
 
-// one walks a single value.
-func one(fd protoreflect.FieldDescriptor, v protoreflect.Value, f func(place, string) (string, error), set func(protoreflect.Value)) error {
+// walkValue walks a single value.
+func walkValue(fd protoreflect.FieldDescriptor, v protoreflect.Value, f func(place, string) (string, error), set func(protoreflect.Value)) error {
 	switch fd.Kind() {
 	case protoreflect.MessageKind, protoreflect.GroupKind:
 		return walk(v.Message(), f)
@@ -112,7 +113,7 @@ func walkList(fd protoreflect.FieldDescriptor, list protoreflect.List, f func(pl
 		return nil
 	}
 	for i := range list.Len() {
-		if err := one(fd, list.Get(i), f, func(v protoreflect.Value) { list.Set(i, v) }); err != nil {
+		if err := walkValue(fd, list.Get(i), f, func(v protoreflect.Value) { list.Set(i, v) }); err != nil {
 			return err
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// List joins the first items, up to most, and counts the rest: "a, b and 3 more".
+// List joins the first items, up to the given maximum, and counts the rest: "a, b and 3 more".
 func List(items []string, most int) string {
 	if more := len(items) - most; more > 0 {
 		return fmt.Sprintf("%s and %d more", strings.Join(items[:most], ", "), more)

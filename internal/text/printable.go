@@ -10,12 +10,12 @@ import (
 // reported by nodes and containers is displayed on users' terminals and must not be able to control
 // them.
 func Printable(s string) string {
-	if !strings.ContainsFunc(s, hidden) {
+	if !strings.ContainsFunc(s, isNonprintable) {
 		return s
 	}
 	var b strings.Builder
 	for _, r := range s {
-		if hidden(r) {
+		if isNonprintable(r) {
 			quoted := strconv.QuoteRune(r)
 			b.WriteString(quoted[1 : len(quoted)-1])
 		} else {
@@ -25,5 +25,5 @@ func Printable(s string) string {
 	return b.String()
 }
 
-// hidden reports whether r is nonprintable. Unicode spaces count as printable.
-func hidden(r rune) bool { return !unicode.IsPrint(r) && !unicode.Is(unicode.Zs, r) }
+// isNonprintable reports whether r is nonprintable. Unicode spaces count as printable.
+func isNonprintable(r rune) bool { return !unicode.IsPrint(r) && !unicode.Is(unicode.Zs, r) }

@@ -27,24 +27,24 @@ func TestClean(t *testing.T) {
 		limit int
 		want  string
 	}{
-		"plain":                         {"all is well", 100, "all is well"},
-		"umlauts and signs":             {"größe 30 µs, 温度", 100, "größe 30 µs, 温度"},
-		"lines and tabs":                {"a\tb\nc\n", 100, "a\tb\nc\n"},
-		"lines of other systems":        {"a\r\nb\rc", 100, "a\nb\nc"},
-		"not UTF-8":                     {"\xff\xfe", 100, "\ufffd\ufffd"},
-		"a terminal's orders":           {"\x1b[31mred\x07", 100, "\ufffd[31mred\ufffd"},
-		"of eight bits":                 {"\u009b31m", 100, "\ufffd31m"},
-		"NUL and DEL":                   {"a\x00b\x7f", 100, "a\ufffdb\ufffd"},
-		"text turned around":            {"exe.\u202etxt", 100, "exe.\ufffdtxt"},
-		"cut":                           {strings.Repeat("x", 200), 10, "xxxxxxx…"},
-		"cut inside of a character":     {"aéééééé", 8, "aéé…"},
-		"cut inside of a longer one":    {"a😀😀😀", 10, "a😀…"},
-		"cut, and no character before":  {strings.Repeat("\xff", 20), 10, "\ufffd\ufffd…"},
-		"longer by what is replaced":    {"\x00\x00\x00\x00", 6, "\ufffd…"},
-		"just as long":                  {"abcdef", 6, "abcdef"},
-		"nothing":                       {"", 6, ""},
-		"no room":                       {"abcdef", 3, "…"},
-		"a sign of replacement, itself": {"a\ufffdb", 100, "a\ufffdb"},
+		"plain":                              {"all is well", 100, "all is well"},
+		"non-ASCII characters":               {"größe 30 µs, 温度", 100, "größe 30 µs, 温度"},
+		"lines and tabs":                     {"a\tb\nc\n", 100, "a\tb\nc\n"},
+		"CRLF and CR line endings":           {"a\r\nb\rc", 100, "a\nb\nc"},
+		"not UTF-8":                          {"\xff\xfe", 100, "\ufffd\ufffd"},
+		"terminal escape sequences":          {"\x1b[31mred\x07", 100, "\ufffd[31mred\ufffd"},
+		"8-bit control character":            {"\u009b31m", 100, "\ufffd31m"},
+		"NUL and DEL":                        {"a\x00b\x7f", 100, "a\ufffdb\ufffd"},
+		"right-to-left override":             {"exe.\u202etxt", 100, "exe.\ufffdtxt"},
+		"truncated":                          {strings.Repeat("x", 200), 10, "xxxxxxx…"},
+		"limit inside a two-byte character":  {"aéééééé", 8, "aéé…"},
+		"limit inside a four-byte character": {"a😀😀😀", 10, "a😀…"},
+		"truncated invalid UTF-8":            {strings.Repeat("\xff", 20), 10, "\ufffd\ufffd…"},
+		"replacements exceed the limit":      {"\x00\x00\x00\x00", 6, "\ufffd…"},
+		"exactly at the limit":               {"abcdef", 6, "abcdef"},
+		"empty":                              {"", 6, ""},
+		"limit fits only the ellipsis":       {"abcdef", 3, "…"},
+		"replacement character in the input": {"a\ufffdb", 100, "a\ufffdb"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -63,7 +63,7 @@ func FuzzClean(f *testing.F) {
 	f.Add("\xff\x1b[31mé\r\n", 5)
 	f.Fuzz(func(t *testing.T, s string, limit int) {
 		limit = 3 + (limit%5000+5000)%5000
-		if got := Clean(s, limit); !clean(got) || len(got) > limit {
+		if got := Clean(s, limit); !isClean(got) || len(got) > limit {
 			t.Errorf("%q becomes %q within %d", s, got, limit)
 		}
 	})
@@ -115,8 +115,8 @@ func fill(m protoreflect.Message, s string, depth int) (any bool) {
 	return any
 }
 
-// TestEveryTextOfEveryMessage checks that any message can be marshaled after cleaning.
-func TestEveryTextOfEveryMessage(t *testing.T) {
+// TestEveryMessageMarshalsAfterCleaning checks that any message can be marshaled after cleaning.
+func TestEveryMessageMarshalsAfterCleaning(t *testing.T) {
 	for _, md := range messages(t) {
 		m := dynamicpb.NewMessage(md)
 		if !fill(m, "x\xff\x1b", 4) {
@@ -138,7 +138,7 @@ func TestEveryTextOfEveryMessage(t *testing.T) {
 	}
 }
 
-func TestCleanMessageKeepsTheRest(t *testing.T) {
+func TestCleanMessageKeepsValidFields(t *testing.T) {
 	got := &clusterpb.NodeDescription{
 		Hostname: "n\x1b1", Labels: map[string]string{"a": "1", "b\x00": "2", "c": "\xff"}, Troubles: []string{"well", "\x07"},
 		Resources: &clusterpb.Resources{NanoCpus: 5},
@@ -166,16 +166,16 @@ func TestCheck(t *testing.T) {
 		m    proto.Message
 		want string
 	}{
-		"well":             {container(&clusterpb.ContainerSpec{Env: []string{"A=\x1b[0m\nline"}}), ""},
-		"NUL":              {container(&clusterpb.ContainerSpec{Env: []string{"OK=1", "A=\x00"}}), `env "A=\x00": has a NUL character`},
-		"a key":            {&clusterpb.NodeSpec{Labels: map[string]string{"\xff": "1"}}, `labels "\xff": is not valid UTF-8`},
-		"too long":         {container(&clusterpb.ContainerSpec{Args: []string{strings.Repeat("x", MaxAsked+1)}}), `args "` + strings.Repeat("x", 64) + `"…: has 131073 bytes, at most 131072 are allowed`},
-		"an unknown word":  {&clusterpb.ServiceSpec{Ports: []*clusterpb.Port{{Mode: 77}}}, "mode 77: this version supports 0 to 2"},
-		"another":          {&clusterpb.NodeSpec{Availability: -1}, "availability -1: this version supports 0 to 3"},
-		"a field of later": {container(withUnknown(&clusterpb.ContainerSpec{})), "ContainerSpec has 4 bytes of fields that are unknown to this version"},
-		"in an entry":      {withUnknown(&clusterpb.NodeSpec{}), "NodeSpec has 4 bytes"},
-		"a duration":       {&clusterpb.ServiceSpec{Update: &clusterpb.UpdateConfig{Delay: &durationpb.Duration{Seconds: 1 << 60}}}, "delay: "},
-		"another duration": {&clusterpb.ServiceSpec{Update: &clusterpb.UpdateConfig{Delay: &durationpb.Duration{Seconds: 1, Nanos: -1}}}, "delay: "},
+		"valid":                             {container(&clusterpb.ContainerSpec{Env: []string{"A=\x1b[0m\nline"}}), ""},
+		"NUL":                               {container(&clusterpb.ContainerSpec{Env: []string{"OK=1", "A=\x00"}}), `env "A=\x00": has a NUL character`},
+		"invalid UTF-8 in a map key":        {&clusterpb.NodeSpec{Labels: map[string]string{"\xff": "1"}}, `labels "\xff": is not valid UTF-8`},
+		"too long":                          {container(&clusterpb.ContainerSpec{Args: []string{strings.Repeat("x", MaxAsked+1)}}), `args "` + strings.Repeat("x", 64) + `"…: has 131073 bytes, at most 131072 are allowed`},
+		"unknown enum value":                {&clusterpb.ServiceSpec{Ports: []*clusterpb.Port{{Mode: 77}}}, "mode 77: this version supports 0 to 2"},
+		"negative enum value":               {&clusterpb.NodeSpec{Availability: -1}, "availability -1: this version supports 0 to 3"},
+		"unknown field in a nested message": {container(withUnknown(&clusterpb.ContainerSpec{})), "ContainerSpec has 4 bytes of fields that are unknown to this version"},
+		"unknown field at the top level":    {withUnknown(&clusterpb.NodeSpec{}), "NodeSpec has 4 bytes"},
+		"duration out of range":             {&clusterpb.ServiceSpec{Update: &clusterpb.UpdateConfig{Delay: &durationpb.Duration{Seconds: 1 << 60}}}, "delay: "},
+		"duration with mixed signs":         {&clusterpb.ServiceSpec{Update: &clusterpb.UpdateConfig{Delay: &durationpb.Duration{Seconds: 1, Nanos: -1}}}, "delay: "},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -212,9 +212,9 @@ func TestCleanMessageDropsUnknownFields(t *testing.T) {
 	}
 }
 
-// TestCleanMessageDropsWhatCannotBeShown covers invalid timestamps, which cannot be converted to a
+// TestCleanMessageDropsInvalidTimesAndEnums covers invalid timestamps, which cannot be converted to a
 // time or to JSON, and unknown enum values.
-func TestCleanMessageDropsWhatCannotBeShown(t *testing.T) {
+func TestCleanMessageDropsInvalidTimesAndEnums(t *testing.T) {
 	const later = 99 // an enum value from a later version
 	m := &clusterpb.TaskStatus{
 		State: clusterpb.TaskState_TASK_STATE_RUNNING, At: &timestamppb.Timestamp{Seconds: 1 << 62},

@@ -22,12 +22,12 @@ func checkKnown(m protoreflect.Message) error {
 // them. It also clears values that it could not display: unknown enum values, and times and
 // durations out of range.
 func dropUnknown(m protoreflect.Message) {
-	eachMessage(m, func(m protoreflect.Message) error { //nolint:errcheck // it refuses nothing
+	eachMessage(m, func(m protoreflect.Message) error { //nolint:errcheck // the callback never fails
 		if len(m.GetUnknown()) > 0 {
 			m.SetUnknown(nil)
 		}
 		m.Range(func(fd protoreflect.FieldDescriptor, v protoreflect.Value) bool {
-			if !fd.IsMap() && !fd.IsList() && fault(fd, v) != nil {
+			if !fd.IsMap() && !fd.IsList() && checkRange(fd, v) != nil {
 				m.Clear(fd)
 			}
 			return true

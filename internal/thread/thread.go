@@ -17,8 +17,8 @@ func Disposable(f func() error) error {
 			done <- f()
 			return
 		}
-		// The main thread never exits, and /proc/self describes it. While it is locked here, the next
-		// goroutine gets another thread.
+		// The main thread never exits, and /proc/self describes it. Keep it locked here, so that the next
+		// goroutine runs on another thread.
 		defer runtime.UnlockOSThread()
 		done <- Disposable(f)
 	}()

@@ -39,8 +39,9 @@ func (b *Backoff) Next() time.Duration { return b.delays.NextBackOff() }
 // Reset restarts the sequence at the first delay.
 func (b *Backoff) Reset() { b.delays.Reset() }
 
-// Retry calls f until it succeeds or returns a Permanent error. It returns f's last error if the
-// next attempt would start after timeout, where 0 is unlimited, and ctx's cause if ctx is done.
+// Retry calls f until it succeeds or returns a Permanent error. It returns f's last error if the next
+// attempt would start after the timeout; a timeout of 0 means no limit. If ctx is done, it returns
+// ctx's cause.
 func Retry[T any](ctx context.Context, b *Backoff, timeout time.Duration, f func() (T, error)) (T, error) {
 	return backoff.Retry(ctx, f, backoff.WithBackOff(&b.delays), backoff.WithMaxElapsedTime(timeout))
 }
@@ -48,8 +49,8 @@ func Retry[T any](ctx context.Context, b *Backoff, timeout time.Duration, f func
 // Permanent wraps err so that Retry returns it without another attempt.
 func Permanent(err error) error { return backoff.Permanent(err) }
 
-// Delay returns the delay before an attempt: first for attempt 1, doubled for each later attempt,
-// and at most limit. It is a pure function, so planners may use it.
+// Delay returns the delay before an attempt. The first parameter is the delay before attempt 1. The
+// delay doubles for each later attempt, up to limit. It is a pure function, so planners may use it.
 func Delay(first, limit time.Duration, attempt uint32) time.Duration {
 	doublings := max(attempt, 1) - 1
 	if first > limit>>doublings {
@@ -58,8 +59,8 @@ func Delay(first, limit time.Duration, attempt uint32) time.Duration {
 	return first << doublings
 }
 
-// Double returns twice the previous delay, but at most limit and at least first, which takes
-// precedence. It serves callers that store or adjust the delay themselves.
+// Double returns twice the previous delay, clamped to the range [first, limit]. The lower bound takes
+// precedence. Double is for callers that store or adjust the delay themselves.
 func Double(previous, first, limit time.Duration) time.Duration {
 	return max(min(2*previous, limit), first)
 }

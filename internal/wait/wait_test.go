@@ -17,12 +17,12 @@ func TestSleep(t *testing.T) {
 		d, timeout, elapsed time.Duration
 		want                bool
 	}{
-		"completes":        {time.Second, time.Minute, time.Second, true},
-		"interrupted":      {time.Minute, time.Second, time.Second, false},
-		"already done":     {time.Second, 0, 0, false},
-		"negative":         {-time.Second, time.Minute, 0, true},
-		"zero, but done":   {0, 0, 0, false},
-		"zero, still live": {0, time.Minute, 0, true},
+		"completes":                       {time.Second, time.Minute, time.Second, true},
+		"interrupted":                     {time.Minute, time.Second, time.Second, false},
+		"context already canceled":        {time.Second, 0, 0, false},
+		"negative":                        {-time.Second, time.Minute, 0, true},
+		"zero duration, canceled context": {0, 0, 0, false},
+		"zero duration, live context":     {0, time.Minute, 0, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), c.timeout)

@@ -24,7 +24,8 @@ type Fleet struct {
 	t nodes.T
 }
 
-// Start creates a cluster of n nodes. The first of them, up to the count managers, are managers.
+// Start creates a cluster of n nodes. The managers parameter is the number of managers, which are the
+// first nodes.
 func Start(t nodes.T, n, managers int, flags ...string) *Fleet {
 	t.Helper()
 	return Make(nodes.Build(t, nodes.Config{Nodes: n, Clients: 2, Flags: flags}), t, managers)
@@ -33,8 +34,8 @@ func Start(t nodes.T, n, managers int, flags ...string) *Fleet {
 // Of returns the fleet of a rack whose cluster already exists or is created by the caller.
 func Of(rack *nodes.Rack, t nodes.T) *Fleet { return &Fleet{Rack: rack, t: t} }
 
-// Make starts the nodes of a rack and forms a cluster. The first nodes, up to the count managers,
-// are managers.
+// Make starts the nodes of a rack and forms a cluster. The managers parameter is the number of
+// managers, which are the first nodes.
 func Make(rack *nodes.Rack, t nodes.T, managers int) *Fleet {
 	t.Helper()
 	f := Of(rack, t)
@@ -77,8 +78,8 @@ type Task struct {
 	ID, Name, Image, Node, DesiredState, CurrentState, Error string
 }
 
-// Running returns the service's tasks whose current and desired state is running, as reported by
-// the node from.
+// Running returns the service's tasks whose current and desired state is running, as reported by the
+// given node.
 func (f *Fleet) Running(from *nodes.Node, service string) (tasks []Task) {
 	f.t.Helper()
 	out := from.MustMuster("service", "ps", "--no-trunc", "--filter", "desired-state=running", "--format", "json", service)

@@ -19,8 +19,9 @@ type Traffic struct {
 	t nodes.T
 }
 
-// Request starts sending requests to address, :PORT/PATH, through the nodes. single and kept
-// specify the number of clients and their rate.
+// Request starts sending requests through the nodes. The address has the form :PORT/PATH. The two
+// configurations set the number of clients and their rate: single for one connection per request, and
+// kept for keep-alive connections.
 func (f *Fleet) Request(through []*nodes.Node, address string, single, kept load.Config) *Traffic {
 	var urls []string
 	for _, n := range through {
@@ -31,10 +32,10 @@ func (f *Fleet) Request(through []*nodes.Node, address string, single, kept load
 	return f.Generate(single, kept)
 }
 
-// Generate starts the load that single and kept specify, using their dialers.
+// Generate starts one load generator for each of the two configurations, using their dialers.
 func (f *Fleet) Generate(single, kept load.Config) *Traffic {
-	const patience = 10 * time.Second
-	single.Timeout, kept.Timeout, kept.KeepAlive = patience, patience, true
+	const requestTimeout = 10 * time.Second
+	single.Timeout, kept.Timeout, kept.KeepAlive = requestTimeout, requestTimeout, true
 	return &Traffic{
 		Single: load.Start(single), Kept: load.Start(kept),
 		Connections: uint64(kept.Clients * len(kept.URLs)), t: f.t,

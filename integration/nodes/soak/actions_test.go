@@ -21,7 +21,7 @@ import (
 // action is an operation or fault applied to a node.
 type action struct {
 	name string
-	// planned actions lose no request.
+	// planned is true for an action that must not cause any request to fail.
 	planned bool
 	// on chooses the node. If nil, a random node is used.
 	on func(s *soak) *nodes.Node
@@ -44,8 +44,8 @@ func plannedActions() []action {
 			s.manager(n).MustMuster("service", "scale", fmt.Sprintf("web=%d", s.replicas))
 		}},
 		{name: "preempt a task on", planned: true, do: preempt},
-		{name: "rebalance after a drain of", planned: true, on: (*soak).stateless, do: rebalance},
-		{name: "drain", planned: true, on: (*soak).stateless, do: func(s *soak, n *nodes.Node) {
+		{name: "rebalance after a drain of", planned: true, on: (*soak).nodeWithoutDatabase, do: rebalance},
+		{name: "drain", planned: true, on: (*soak).nodeWithoutDatabase, do: func(s *soak, n *nodes.Node) {
 			by := s.manager(n)
 			by.MustMuster("node", "update", "--availability", "drain", "--wait", n.Name)
 			by.MustMuster("node", "update", "--availability", "active", n.Name)
@@ -84,7 +84,7 @@ func network(s *soak, n *nodes.Node) {
 	by.MustMuster(slices.Concat([]string{"network", "create"}, flags, []string{name})...)
 	by.MustMuster("service", "create", "-q", "--name", "side", "--network", name, "--stop-grace-period", "1s", "busybox:latest", "httpd", "-f", "-p", "80")
 	by.MustMuster("service", "update", "-q", "--network-add", name, "ledger")
-	s.Eventually("service side to respond by name", whole, func() error {
+	s.Eventually("service side to respond by name", recoveryTimeout, func() error {
 		return s.fromLedger(func(from *nodes.Namespace) error {
 			addrs, rcode, err := fleet.LookUp(from, "side")
 			if err != nil || len(addrs) != 1 {
@@ -101,7 +101,7 @@ func network(s *soak, n *nodes.Node) {
 	})
 	by.MustMuster("service", "update", "-q", "--network-rm", name, "ledger")
 	by.MustMuster("service", "rm", "side")
-	s.Eventually("the network to be removable", whole, func() error {
+	s.Eventually("the network to be removable", recoveryTimeout, func() error {
 		if r := by.Muster("network", "rm", name); r.Exit != 0 {
 			return errors.New(r.Stderr)
 		}
@@ -135,8 +135,8 @@ func faults() []action {
 			n.Heal()
 			next.Heal()
 		}},
-		{name: "make deaf", do: func(s *soak, n *nodes.Node) { s.oneWay(n, "input") }},
-		{name: "make dumb", do: func(s *soak, n *nodes.Node) { s.oneWay(n, "output") }},
+		{name: "make deaf", do: func(s *soak, n *nodes.Node) { s.dropTraffic(n, "input") }},
+		{name: "make dumb", do: func(s *soak, n *nodes.Node) { s.dropTraffic(n, "output") }},
 		{name: "flush the tables of", do: func(s *soak, n *nodes.Node) { s.sh(n, "nft flush ruleset") }},
 		{name: "flush the routes of", do: func(s *soak, n *nodes.Node) { s.sh(n, "ip route flush dev mu0; ip neigh flush dev mu0 nud permanent") }},
 		{name: "take the tunnel of", do: func(s *soak, n *nodes.Node) { s.sh(n, "ip link del mu0") }},
@@ -213,7 +213,7 @@ func clone(s *soak, n *nodes.Node) {
 		s.t.Errorf("tasks changed from %v to %v", before, now)
 	}
 	s.spare.Kill()
-	if err := os.Remove(s.spare.LogFile()); err != nil { // its next run is a different copy
+	if err := os.Remove(s.spare.LogFile()); err != nil { // the next clone must start with an empty log
 		s.t.Fatal(err)
 	}
 }
@@ -240,7 +240,7 @@ func (s *soak) role(n *nodes.Node) string {
 	return "worker"
 }
 
-// other is the node after n.
+// other returns the node after n.
 func (s *soak) other(n *nodes.Node) *nodes.Node {
 	for i, m := range s.Nodes {
 		if m == n {
@@ -250,7 +250,7 @@ func (s *soak) other(n *nodes.Node) *nodes.Node {
 	return s.Nodes[0]
 }
 
-// manager is the first manager after n.
+// manager returns the first manager after n.
 func (s *soak) manager(n *nodes.Node) *nodes.Node {
 	for n = s.other(n); s.role(n) != "manager"; {
 		n = s.other(n)
@@ -272,8 +272,8 @@ func (s *soak) sh(n *nodes.Node, command string) {
 	}
 }
 
-// oneWay drops a node's incoming or outgoing traffic.
-func (s *soak) oneWay(n *nodes.Node, hook string) {
+// dropTraffic drops a node's incoming or outgoing traffic.
+func (s *soak) dropTraffic(n *nodes.Node, hook string) {
 	s.t.Helper()
 	s.sh(n, fmt.Sprintf("nft 'table inet deaf { chain c { type filter hook %s priority -300; meta iifname \"lo\" accept; meta oifname \"lo\" accept; drop; }; }'", hook))
 	s.pause(time.Second, 12*time.Second)

@@ -32,12 +32,12 @@ func churn(s *soak, n *nodes.Node) {
 		}
 	}
 	by.MustMuster("node", "update", "--availability", "active", n.Name)
-	s.whole()
+	s.awaitRecovery()
 	for service := range strings.FieldsSeq(by.MustMuster("service", "ls", "--filter", "label=churn", "--format", "{{.Name}}")) {
-		s.Eventually("the name of "+service+" to resolve to its tasks", whole, func() error { return namesItsTasks(s, by, service) })
+		s.Eventually("the name of "+service+" to resolve to its tasks", recoveryTimeout, func() error { return checkTaskDNS(s, by, service) })
 		by.MustMuster("service", "rm", service)
 	}
-	s.Eventually("the networks to be removable", whole, func() error {
+	s.Eventually("the networks to be removable", recoveryTimeout, func() error {
 		by.MustMuster("network", "prune", "--force", "--filter", "label=churn")
 		if left := by.MustMuster("network", "ls", "--quiet", "--filter", "label=churn"); left != "" {
 			return errors.New(left)
@@ -74,8 +74,8 @@ func changeAnything(s *soak, by, n *nodes.Node) bool {
 	return r.Exit == 0
 }
 
-// namesItsTasks checks that a task resolves a service to the tasks that the managers list.
-func namesItsTasks(s *soak, by *nodes.Node, service string) error {
+// checkTaskDNS checks that a task resolves a service to the tasks that the managers list.
+func checkTaskDNS(s *soak, by *nodes.Node, service string) error {
 	want := strings.Fields(by.MustMuster("network", "inspect", "--verbose", "--format",
 		fmt.Sprintf(`{{range (index .Services %q).Tasks}}{{println .EndpointIP}}{{end}}`, service), "back"))
 	return s.fromLedger(func(from *nodes.Namespace) error {

@@ -57,9 +57,9 @@ func (l *commitLog) count() int {
 	return l.total
 }
 
-// write inserts rows until stop is called. One client keeps its session through the node
-// of the data, so it continues to use a server that is being replaced. The other one
-// connects for each row, through each node in turn, so it reaches the replacement.
+// write inserts rows until stop is called. One client keeps its session through the node that has the
+// data, so it continues to use a server that is being replaced. The other one connects for each row,
+// through each node in turn, so it reaches the replacement.
 func (d *database) write() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	wait := func(delay time.Duration) bool {

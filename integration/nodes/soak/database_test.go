@@ -60,7 +60,7 @@ func checkedPostgres() pack.Image {
 // without constraints or sharing options.
 type database struct {
 	s *soak
-	// node has the data.
+	// node is the node that has the data.
 	node *nodes.Node
 	// name is the service's name in the compose file.
 	name    string
@@ -86,10 +86,10 @@ func (d *database) deploy(by *nodes.Node) {
 }
 
 // initialize waits for a server on an empty volume and creates the table. No other
-// code creates it, so a server that later starts on an empty volume has none.
+// code creates it, so a server that later starts on an empty volume has no table.
 func (d *database) initialize() {
 	d.s.t.Helper()
-	d.s.Eventually("the new database to accept a table", whole, func() error {
+	d.s.Eventually("the new database to accept a table", recoveryTimeout, func() error {
 		_, err := d.query(d.s.Nodes[0], "create table if not exists commits (id bigint primary key)")
 		return err
 	})
@@ -113,8 +113,8 @@ func (d *database) copies() []*nodes.Node {
 	})
 }
 
-// settled returns nil if the service's current version is the only running server.
-func (d *database) settled() error {
+// checkSingleServer returns nil if the service's current version is the only running server.
+func (d *database) checkSingleServer() error {
 	d.checkDisks()
 	tasks := d.s.Running(d.s.Nodes[0], d.service())
 	servers := d.s.PIDs("postgres -c")
@@ -150,8 +150,8 @@ func (d *database) verify() {
 	d.s.t.Helper()
 	acknowledged := d.commits.snapshot()
 	var stored []string
-	d.s.Eventually("the database to list its rows", whole, func() (err error) {
-		if err = d.settled(); err == nil {
+	d.s.Eventually("the database to list its rows", recoveryTimeout, func() (err error) {
+		if err = d.checkSingleServer(); err == nil {
 			stored, err = d.query(d.node, "select id from commits")
 		}
 		return err

@@ -10,19 +10,19 @@ import (
 	"github.com/muster/muster/integration/nodes/fleet"
 )
 
-// told is the time limit for a node to be reported as unwell.
-const told = 30 * time.Second
+// reportTimeout is the time limit for a node to be reported as unhealthy.
+const reportTimeout = 30 * time.Second
 
 // freezeDisk freezes a node's disk. No task may be lost and no command may fail, even on that node.
 func freezeDisk(s *soak, n *nodes.Node) {
-	stays := s.stay(func(fleet.Task) bool { return true })
+	stays := s.expectTasksKept(func(fleet.Task) bool { return true })
 	s.must(n.Disk.Freeze())
 	if s.role(n) == "manager" {
 		n.MustMuster("service", "update", "-d", "-q", "--label-add", "frozen="+n.Name, "ledger")
 	}
 	s.pause(0, 10*time.Second)
 	if s.rand.IntN(2) == 0 {
-		s.unwell(n, func() error { return nil })
+		s.awaitDiskProblem(n, func() error { return nil })
 	}
 	stays()
 	s.must(n.Disk.Thaw())
@@ -31,12 +31,12 @@ func freezeDisk(s *soak, n *nodes.Node) {
 // fillDisk fills a node's disk. No other node may lose a task. A manager that cannot persist its
 // vote exits, and systemd restarts it.
 func fillDisk(s *soak, n *nodes.Node) {
-	stays := s.stay(func(t fleet.Task) bool { return t.Node != n.Name })
+	stays := s.expectTasksKept(func(t fleet.Task) bool { return t.Node != n.Name })
 	s.must(n.Disk.Fill())
 	s.pause(0, 10*time.Second)
 	_, ended := n.Process("muster", "daemon")
 	if ended == nil && s.rand.IntN(2) == 0 {
-		s.unwell(n, n.Disk.Fill) // a wiped node frees some space once it has its images
+		s.awaitDiskProblem(n, n.Disk.Fill) // a wiped node frees some space once it has its images
 	}
 	stays()
 	s.must(n.Disk.Free())
@@ -46,11 +46,11 @@ func fillDisk(s *soak, n *nodes.Node) {
 	}
 }
 
-// unwell waits until another node reports that n cannot write to its disk. It calls keep to
-// maintain the fault.
-func (s *soak) unwell(n *nodes.Node, keep func() error) {
+// awaitDiskProblem waits until another node reports that n cannot write to its disk. It calls the keep
+// callback while it waits, to maintain the fault.
+func (s *soak) awaitDiskProblem(n *nodes.Node, keep func() error) {
 	s.t.Helper()
-	s.Eventually(n.Name+" to be unwell", told, func() error {
+	s.Eventually(n.Name+" to be unwell", reportTimeout, func() error {
 		s.must(keep())
 		r := s.manager(n).Muster("node", "ls")
 		if !strings.Contains(r.Stdout, " Unwell ") || !strings.Contains(r.Stderr, n.Name+": state directory: ") {
@@ -60,9 +60,9 @@ func (s *soak) unwell(n *nodes.Node, keep func() error) {
 	})
 }
 
-// stay records the tasks that match fits. The returned function fails the test unless they are
-// still running.
-func (s *soak) stay(fits func(fleet.Task) bool) (check func()) {
+// expectTasksKept records the tasks that match the predicate. The returned function fails the test
+// unless they are still running.
+func (s *soak) expectTasksKept(fits func(fleet.Task) bool) (check func()) {
 	s.t.Helper()
 	tasks := slices.DeleteFunc(s.Running(s.Nodes[0], "web"), func(t fleet.Task) bool { return !fits(t) })
 	return func() {
@@ -77,13 +77,13 @@ func (s *soak) stay(fits func(fleet.Task) bool) (check func()) {
 }
 
 // leader returns the leader.
-func (s *soak) leader() *nodes.Node { return s.leading(true) }
+func (s *soak) leader() *nodes.Node { return s.pickManager(true) }
 
 // follower returns a random follower.
-func (s *soak) follower() *nodes.Node { return s.leading(false) }
+func (s *soak) follower() *nodes.Node { return s.pickManager(false) }
 
-// leading returns the leader if leads is true, else a random follower.
-func (s *soak) leading(leads bool) *nodes.Node {
+// pickManager returns the leader if leads is true, else a random follower.
+func (s *soak) pickManager(leads bool) *nodes.Node {
 	s.t.Helper()
 	name := strings.TrimSpace(s.Nodes[0].MustMuster("node", "ls", "--format", `{{if eq .ManagerStatus "Leader"}}{{.Hostname}}{{end}}`))
 	of := slices.DeleteFunc(slices.Clone(s.Nodes[:managers]), func(n *nodes.Node) bool { return (n.Name == name) != leads })

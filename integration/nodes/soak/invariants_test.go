@@ -11,26 +11,26 @@ import (
 	"github.com/muster/muster/integration/nodes/fleet"
 )
 
-// whole waits until the cluster has fully recovered.
-func (s *soak) whole() {
+// awaitRecovery waits until the cluster has fully recovered.
+func (s *soak) awaitRecovery() {
 	s.t.Helper()
 	for what, holds := range map[string]func() error{
-		"every node to be ready":                   s.ready,
-		"the replicas to answer through all nodes": s.answers,
-		"the global service to be on each node":    jobs{s}.everywhere,
-		"the scheduled job to run once a time":     jobs{s}.ticks,
-		"each task to run once":                    s.once,
-		"the replicas to be found by name":         s.found,
-		"the database to run once":                 s.db.settled,
-		"every node to find nothing wrong":         s.well,
+		"every node to be ready":                   s.checkNodesReady,
+		"the replicas to answer through all nodes": s.checkReplicasRespond,
+		"the global service to be on each node":    jobs{s}.checkGlobalService,
+		"the job to run once per scheduled time":   jobs{s}.checkScheduledRuns,
+		"each task to run once":                    s.checkProcesses,
+		"the replicas to be found by name":         s.checkServiceDiscovery,
+		"exactly one database server to run":       s.db.checkSingleServer,
+		"node doctor to pass on every node":        s.checkDoctor,
 	} {
-		s.Eventually(what, whole, holds)
+		s.Eventually(what, recoveryTimeout, holds)
 	}
-	s.Eventually("every node to be ready", whole, s.ready)
+	s.Eventually("every node to be ready", recoveryTimeout, s.checkNodesReady)
 }
 
-// ready returns nil if every manager reports every node as ready.
-func (s *soak) ready() error {
+// checkNodesReady returns nil if every manager reports every node as ready.
+func (s *soak) checkNodesReady() error {
 	for _, n := range s.Nodes[:managers] {
 		r := n.Muster("node", "ls", "--format", "{{.Hostname}} {{.Status}}")
 		if have := strings.Count(r.Stdout, " Ready\n"); r.Exit != 0 || have != members || strings.Count(r.Stdout, "\n") != members {
@@ -40,8 +40,8 @@ func (s *soak) ready() error {
 	return nil
 }
 
-// answers returns nil if exactly the expected replicas respond through every node.
-func (s *soak) answers() error {
+// checkReplicasRespond returns nil if exactly the expected replicas respond through every node.
+func (s *soak) checkReplicasRespond() error {
 	for _, n := range s.Nodes {
 		answers, err := fleet.Ask(&s.Clients[0].Namespace, fmt.Sprintf("http://%s:%d/whoami", n.Addr, port), 3*s.replicas)
 		if err != nil {
@@ -54,9 +54,9 @@ func (s *soak) answers() error {
 	return nil
 }
 
-// found returns nil if another service resolves exactly the expected replicas by name, and reaches
-// them all through the VIP.
-func (s *soak) found() error {
+// checkServiceDiscovery returns nil if another service resolves exactly the expected replicas by name,
+// and reaches them all through the VIP.
+func (s *soak) checkServiceDiscovery() error {
 	return s.fromLedger(func(from *nodes.Namespace) error {
 		tasks, rcode, err := fleet.LookUp(from, "tasks.web")
 		if err != nil || len(tasks) != s.replicas {
@@ -84,8 +84,8 @@ func (s *soak) fromLedger(f func(from *nodes.Namespace) error) error {
 	return errors.New("the ledger service is not running")
 }
 
-// once returns nil if the nodes run exactly the expected processes.
-func (s *soak) once() error {
+// checkProcesses returns nil if the nodes run exactly the expected processes.
+func (s *soak) checkProcesses() error {
 	for command, want := range map[string]int{"nginx: master": s.replicas, "sleep 1000000": 1} {
 		have := 0
 		pids := s.PIDs(command)
@@ -112,8 +112,8 @@ func (s *soak) noPanic() {
 	}
 }
 
-// well returns nil if "node doctor" passes on every node.
-func (s *soak) well() error {
+// checkDoctor returns nil if "node doctor" passes on every node.
+func (s *soak) checkDoctor() error {
 	for _, n := range s.Nodes {
 		if r := n.Muster("node", "doctor"); r.Exit != 0 {
 			return fmt.Errorf("node doctor on %s failed: %s%s", n.Name, r.Stdout, r.Stderr)

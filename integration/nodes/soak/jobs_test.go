@@ -21,8 +21,8 @@ func (s jobs) create() {
 		"--overlap", "replace", "--run-history", "20", "--restart-delay", "0s", "busybox:latest", "true")
 }
 
-// everywhere returns nil if each node runs one process of the global service.
-func (s jobs) everywhere() error {
+// checkGlobalService returns nil if each node runs one process of the global service.
+func (s jobs) checkGlobalService() error {
 	pids := s.PIDs("sleep 7000000")
 	for _, n := range s.Nodes {
 		if len(pids[n.Name]) != 1 {
@@ -32,9 +32,9 @@ func (s jobs) everywhere() error {
 	return nil
 }
 
-// ticks returns nil if a scheduled run completed recently and no scheduled time has two runs. The
-// history is longer than any wait.
-func (s jobs) ticks() error {
+// checkScheduledRuns returns nil if a scheduled run completed recently and no scheduled time has two
+// runs. The history is longer than any wait.
+func (s jobs) checkScheduledRuns() error {
 	r := s.Nodes[0].Muster("service", "runs", "--format", "{{.ScheduledAt}} {{.State}}", "tick")
 	seen, lately := make(map[string]bool), false
 	for line := range strings.Lines(r.Stdout) {
@@ -66,7 +66,7 @@ func dependentJob(s *soak, n *nodes.Node) {
 	}
 	by.MustMuster("service", "create", "-d", "--name", "batch", "--mode", "replicated-job", "--replicas", "3", "--max-concurrent", "2",
 		"--depends-on", "agent", "--restart-condition", "none", "busybox:latest", "true")
-	s.Eventually("the job to report its paused dependency", whole, func() error {
+	s.Eventually("the job to report its paused dependency", recoveryTimeout, func() error {
 		if out := by.MustMuster("service", "ps", "--no-trunc", "batch"); !strings.Contains(out, "waiting for agent to be started: it is paused") {
 			return errors.New(out)
 		}

@@ -19,8 +19,8 @@ type writer struct {
 	tried, acknowledged int
 }
 
-// write runs every writer through a manager, preferring unharmed ones, until the returned function
-// is called.
+// write runs every writer until the returned function is called. It prefers managers that the current
+// fault does not affect.
 func (s *soak) write(harmed *nodes.Node) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -55,8 +55,8 @@ func (s *soak) writeOne(w *writer, n *nodes.Node) {
 	}
 }
 
-// kept fails the test unless every manager has the acknowledged writes.
-func (s *soak) kept() {
+// checkAcknowledgedWrites fails the test unless every manager has the acknowledged writes.
+func (s *soak) checkAcknowledgedWrites() {
 	s.t.Helper()
 	for _, n := range s.Nodes[:managers] {
 		for _, w := range s.writes {
@@ -71,8 +71,8 @@ func (s *soak) kept() {
 	}
 }
 
-// written returns a human-readable summary.
-func (s *soak) written() string {
+// writeSummary returns a human-readable summary.
+func (s *soak) writeSummary() string {
 	var all []string
 	for _, w := range s.writes {
 		all = append(all, fmt.Sprintf("%d of %d", w.acknowledged, w.tried))

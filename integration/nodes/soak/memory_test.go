@@ -11,9 +11,9 @@ import (
 // growth limits the daemons' memory at the end, relative to the second quarter of the run. While
 // they warm up, it may grow by 50%.
 const (
-	growth   = 1.10
-	warmth   = 1.50
-	warmedUp = 20 * time.Minute
+	growth       = 1.10
+	warmUpGrowth = 1.50
+	warmUpTime   = 20 * time.Minute
 )
 
 // memory records the daemons' total memory after each action, in bytes.
@@ -36,12 +36,12 @@ func (m *memory) sample(t *testing.T, all []*nodes.Node) {
 	m.samples = append(m.samples, sum)
 }
 
-// flat compares the second quarter of the run with the last.
-func (m *memory) flat(t *testing.T, length time.Duration) {
+// checkGrowth compares the second quarter of the run with the last.
+func (m *memory) checkGrowth(t *testing.T, length time.Duration) {
 	t.Helper()
 	most := growth
-	if length < warmedUp {
-		most = warmth
+	if length < warmUpTime {
+		most = warmUpGrowth
 	}
 	quarter := len(m.samples) / 4
 	if quarter == 0 {

@@ -16,11 +16,11 @@ func preempt(s *soak, n *nodes.Node) {
 		by.MustMuster("service", "create", "-q", "--name", name, "--priority", strconv.Itoa(priority), "--constraint", "node.hostname=="+n.Name,
 			"--publish", "mode=host,published=8222,target=80", "--update-monitor", "0s", "--stop-grace-period", "1s", "busybox:latest", "httpd", "-f", "-p", "80")
 	}
-	if told := by.MustMuster("service", "ps", "--no-trunc", "modest"); strings.Count(told, "preempted by urgent") != 1 {
-		s.t.Errorf("want one task preempted:\n%s", told)
+	if reportTimeout := by.MustMuster("service", "ps", "--no-trunc", "modest"); strings.Count(reportTimeout, "preempted by urgent") != 1 {
+		s.t.Errorf("want one task preempted:\n%s", reportTimeout)
 	}
 	by.MustMuster("service", "rm", "urgent")
-	s.Eventually("the preempted service to run again", whole, func() error {
+	s.Eventually("the preempted service to run again", recoveryTimeout, func() error {
 		if running := len(s.Running(by, "modest")); running != 1 {
 			return fmt.Errorf("%d tasks are running, want 1", running)
 		}
@@ -34,7 +34,7 @@ func rebalance(s *soak, n *nodes.Node) {
 	by := s.manager(n)
 	by.MustMuster("node", "update", "--availability", "drain", "--wait", n.Name)
 	by.MustMuster("node", "update", "--availability", "active", n.Name)
-	s.whole() // only tasks that serve are moved
+	s.awaitRecovery() // only tasks that serve are moved
 	by.MustMuster("service", "rebalance", "-q", "web")
 	copies := make(map[string]int)
 	for _, t := range s.Running(by, "web") {

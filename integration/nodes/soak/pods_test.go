@@ -24,8 +24,8 @@ func interruptPod(s *soak, n *nodes.Node) {
 		n.KillDaemon()
 		n.Start()
 	}
-	by.MustMuster("service", "wait", "-q", "--timeout", whole.String(), "pod")
-	s.Eventually("the sidecar to exit", whole, func() error {
+	by.MustMuster("service", "wait", "-q", "--timeout", recoveryTimeout.String(), "pod")
+	s.Eventually("the sidecar to exit", recoveryTimeout, func() error {
 		if left := s.PIDs("httpd -f -p 81")[n.Name]; len(left) > 0 {
 			return fmt.Errorf("processes %v are still running", left)
 		}

@@ -21,9 +21,9 @@ import (
 const (
 	members  = 5
 	managers = 3
-	// whole is the time limit for a cluster to recover fully from a fault.
-	whole = 2 * time.Minute
-	port  = 8111
+	// recoveryTimeout is the time limit for a cluster to recover fully from a fault.
+	recoveryTimeout = 2 * time.Minute
+	port            = 8111
 )
 
 // soak is a cluster under test.
@@ -43,9 +43,9 @@ type soak struct {
 	memory   memory
 }
 
-// TestSoak lasts MUSTER_SOAK, by default 6 minutes, and repeats the random
-// choices of an earlier run by its MUSTER_SEED.
-// MUSTER_HARM is a regular expression that limits it to actions of such names.
+// TestSoak runs for the duration in MUSTER_SOAK, by default 6 minutes. Set MUSTER_SEED to repeat the
+// random choices of an earlier run. Set MUSTER_HARM to a regular expression to run only the actions
+// whose names match.
 func TestSoak(t *testing.T) {
 	length, err := time.ParseDuration(cmp.Or(os.Getenv("MUSTER_SOAK"), "6m"))
 	if err != nil {
@@ -73,9 +73,9 @@ func TestSoak(t *testing.T) {
 		s.try(left[0])
 		left = left[1:]
 	}
-	s.leaveNothing()
+	s.checkNoLeftovers()
 	s.noPanic()
-	s.memory.flat(t, length)
+	s.memory.checkGrowth(t, length)
 }
 
 // shuffled returns the actions whose names match, in random order.
@@ -113,7 +113,7 @@ func (s *soak) serve() {
 	for i := range 2 {
 		s.writes = append(s.writes, &writer{key: fmt.Sprintf("writer%d", i)})
 	}
-	s.whole()
+	s.awaitRecovery()
 }
 
 // try performs an action under load and waits until the cluster has recovered.
@@ -134,13 +134,13 @@ func (s *soak) try(a action) {
 	}
 	a.do(s, n)
 	did := time.Since(began)
-	s.whole()
+	s.awaitRecovery()
 	stop()
 	if traffic != nil {
 		traffic.None()
 	}
-	s.kept()
-	s.Eventually("the database to acknowledge a commit", whole, func() error {
+	s.checkAcknowledgedWrites()
+	s.Eventually("the database to acknowledge a commit", recoveryTimeout, func() error {
 		if s.db.commits.count() == committed {
 			return errors.New("no commit since the action started")
 		}
@@ -149,23 +149,23 @@ func (s *soak) try(a action) {
 	stopCommits()
 	s.db.verify()
 	s.t.Logf("%s %s: %s, recovered after %s; %s; %d rows committed", a.name, n.Name, did.Round(10*time.Millisecond),
-		time.Since(began).Round(10*time.Millisecond), s.written(), s.db.commits.count())
+		time.Since(began).Round(10*time.Millisecond), s.writeSummary(), s.db.commits.count())
 	s.memory.sample(s.t, s.Nodes)
 }
 
-// leaveNothing removes the services and their network, and checks for leftovers.
-func (s *soak) leaveNothing() {
+// checkNoLeftovers removes the services and their network, and checks for leftovers.
+func (s *soak) checkNoLeftovers() {
 	s.t.Helper()
 	s.Nodes[0].MustMuster("service", "rm", "web", "ledger", "agent", "tick")
 	s.Nodes[0].MustMuster("stack", "rm", "--volumes", databaseStack)
-	s.Eventually("the network to be removable", whole, func() error {
+	s.Eventually("the network to be removable", recoveryTimeout, func() error {
 		if r := s.Nodes[0].Muster("network", "rm", "back"); r.Exit != 0 {
 			return errors.New(r.Stderr)
 		}
 		return nil
 	})
 	for _, n := range s.Nodes {
-		s.Eventually("the services to be cleaned up on "+n.Name, whole, func() error {
+		s.Eventually("the services to be cleaned up on "+n.Name, recoveryTimeout, func() error {
 			now := n.Inventory()
 			if left := slices.Concat(now.Minus(s.bare[n]).OfTasks(), now.Beyond(s.bare[n])); len(left) > 0 {
 				return fmt.Errorf("resources remain:\n%s", left)

@@ -58,9 +58,9 @@ func databaseActions() []action {
 	return actions
 }
 
-// stateless returns a node that a drain can empty. The database keeps running on a drained
+// nodeWithoutDatabase returns a node that a drain can empty. The database keeps running on a drained
 // node, because no other node can take it.
-func (s *soak) stateless() *nodes.Node {
+func (s *soak) nodeWithoutDatabase() *nodes.Node {
 	others := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *nodes.Node) bool { return n == s.db.node })
 	return others[s.rand.IntN(len(others))]
 }
@@ -68,7 +68,7 @@ func (s *soak) stateless() *nodes.Node {
 func moveDatabase(s *soak, n *nodes.Node) {
 	to := s.other(n)
 	s.manager(n).MustMuster("volume", "move", databaseVolume, "--to", to.Name)
-	s.Eventually("the old copy to be removed", whole, func() error {
+	s.Eventually("the old copy to be removed", recoveryTimeout, func() error {
 		if copies := s.db.copies(); len(copies) != 1 {
 			return fmt.Errorf("%d nodes have a copy, want 1", len(copies))
 		}
@@ -108,7 +108,7 @@ func (d *database) mustNameVolume(on *nodes.Node, args ...string) {
 // volume and its node.
 func (d *database) mustWait(by *nodes.Node) {
 	d.s.t.Helper()
-	d.s.Eventually("the database to wait for its volume", whole, func() error {
+	d.s.Eventually("the database to wait for its volume", recoveryTimeout, func() error {
 		d.checkDisks()
 		r := by.Muster("service", "why", d.service())
 		if !strings.Contains(r.Stdout, databaseVolume) || !strings.Contains(r.Stdout, d.node.Name) || len(d.s.Running(by, d.service())) > 0 {

@@ -24,9 +24,9 @@ import (
 	"github.com/muster/muster/raftstore/storage"
 )
 
-// foundingOn reads the cluster's bootstrap entry from the disk of a manager without autolock, as
+// readBootstrapEntry reads the cluster's bootstrap entry from the disk of a manager without autolock, as
 // root on that host can.
-func foundingOn(manager *nodes.Node) (founded *raftpb.CreateCluster, err error) {
+func readBootstrapEntry(manager *nodes.Node) (founded *raftpb.CreateCluster, err error) {
 	keys := keystore.New(filepath.Join(manager.StateDir(), "identity"))
 	if _, err := keys.Load(""); err != nil {
 		return nil, err
@@ -59,8 +59,8 @@ func copyOfLog(manager *nodes.Node, keys *keystore.Store) (*storage.Log, error) 
 	return storage.OpenLog(path, &keys.Keys)
 }
 
-// grepDisk reports which needles occur, raw or in base64, in which files of a node's state
-// directory or log.
+// grepDisk searches a node's state directory and log for each needle, raw and in base64. It returns
+// the matches with their files.
 func grepDisk(t *testing.T, n *nodes.Node, needles map[string]string) (found []string) {
 	t.Helper()
 	grep := func(path string, d fs.DirEntry, err error) error {
@@ -73,7 +73,7 @@ func grepDisk(t *testing.T, n *nodes.Node, needles map[string]string) (found []s
 				found = append(found, name+" in "+d.Name())
 			}
 		}
-		if errors.Is(err, fs.ErrNotExist) { // the daemon is running
+		if errors.Is(err, fs.ErrNotExist) { // the running daemon may delete files
 			return nil
 		}
 		return err
@@ -100,7 +100,7 @@ func TestEncryptionAtRest(t *testing.T) {
 			t.Fatalf("%s: %v, %+v", args, err, res)
 		}
 	}
-	founded, err := foundingOn(manager)
+	founded, err := readBootstrapEntry(manager)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,7 +117,7 @@ func TestEncryptionAtRest(t *testing.T) {
 		"private key": "PRIVATE KEY", "unlock key": "SWMKEY", "data key": `{"keys":[`,
 	}
 
-	t.Run("only the node's own keys are in clear", func(t *testing.T) {
+	t.Run("only the node's own keys are in plaintext", func(t *testing.T) {
 		if snapshots, _ := filepath.Glob(filepath.Join(manager.StateDir(), "raft/snapshots/*/state.bin")); len(snapshots) == 0 {
 			t.Error("there is no snapshot to search")
 		}
@@ -128,7 +128,7 @@ func TestEncryptionAtRest(t *testing.T) {
 		}
 	})
 	var key string
-	t.Run("with autolock nothing is", func(t *testing.T) {
+	t.Run("with autolock nothing is in plaintext", func(t *testing.T) {
 		manager.MustMuster("swarm", "update", "--autolock")
 		key = manager.MustMuster("swarm", "unlock-key", "--rotate", "-q")
 		if found := grepDisk(t, manager, needles); found != nil {
@@ -141,7 +141,7 @@ func TestEncryptionAtRest(t *testing.T) {
 	}
 	t.Run("unlock", func(t *testing.T) {
 		restart()
-		refused(t, manager, []string{"service", "ls"}, "this manager is locked")
+		expectRejected(t, manager, []string{"service", "ls"}, "this manager is locked")
 		feed(key, "swarm", "unlock")
 		c.AwaitRunning("app", 2)
 		if now := fmt.Sprint(c.PIDs("sleep")); now != pids {

@@ -54,7 +54,7 @@ func buildExamples(t *testing.T) string {
 	dir := t.TempDir()
 	err = os.WriteFile(filepath.Join(dir, "main.go"), []byte(main+"}\n"), 0o644)
 	// The copy of go.mod pins the same dependencies, so the build needs no download.
-	_, buildErr := atTop(`cp go.mod go.sum "$1"; cd "$1"
+	_, buildErr := runAtRepoRoot(`cp go.mod go.sum "$1"; cd "$1"
 		go mod edit -module example.com/deploy -require github.com/muster/muster@v0.0.0 -replace "github.com/muster/muster=$OLDPWD"
 		go build -ldflags '-s -w'`, dir)
 	if err := errors.Join(err, buildErr); err != nil {

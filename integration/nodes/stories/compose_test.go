@@ -28,8 +28,9 @@ import (
 
 type serviceSpec = clusterpb.ServiceSpec
 
-// composeDifferences are the keys that muster stack deploy treats differently from docker
-// stack deploy, the services that have them, and how to erase the difference from a spec.
+// composeDifferences lists the keys that "muster stack deploy" treats differently from "docker stack
+// deploy". Each entry has the services that use the key, and a function that erases the difference
+// from a spec.
 var composeDifferences = []struct {
 	key, services string
 	erase         func(*serviceSpec)
@@ -79,7 +80,7 @@ func TestComposeSideBySide(t *testing.T) {
 		t.Fatalf("services (-docker +muster):\n%s", diff)
 	}
 	for name, s := range ours {
-		if a, b := erased(theirs[name], ""), erased(s, ""); !sameService(a, b) {
+		if a, b := withoutKnownDifferences(theirs[name], ""), withoutKnownDifferences(s, ""); !sameService(a, b) {
 			t.Errorf("%s (-docker +muster):\n%s", name, cmp.Diff(a, b, protocmp.Transform()))
 		}
 	}
@@ -95,7 +96,7 @@ func TestComposeSideBySide(t *testing.T) {
 			t.Errorf("docs/reference/compose.md does not list the difference in %s", d.key)
 		}
 		for name := range strings.FieldsSeq(d.services) {
-			if sameService(erased(theirs[name], d.key), erased(ours[name], d.key)) {
+			if sameService(withoutKnownDifferences(theirs[name], d.key), withoutKnownDifferences(ours[name], d.key)) {
 				t.Errorf("%s does not differ in %s", name, d.key)
 			}
 		}
@@ -130,9 +131,9 @@ func specsOn(t *testing.T, n *nodes.Node) map[string]*serviceSpec {
 	return specs
 }
 
-// erased returns a copy of s without its known differences, keeping only the one for the key
-// except.
-func erased(s *serviceSpec, except string) *serviceSpec {
+// withoutKnownDifferences returns a copy of s with its known differences erased. The except parameter
+// names one key whose difference is kept.
+func withoutKnownDifferences(s *serviceSpec, except string) *serviceSpec {
 	s = proto.CloneOf(s)
 	c := pod.Main(s.GetTask())
 	c.Image = strings.TrimSuffix(c.GetImage(), ":latest") // docker spells out the default tag

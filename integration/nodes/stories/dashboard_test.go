@@ -66,7 +66,7 @@ func TestDashboardInABrowser(t *testing.T) {
 	manager.MustMuster("service", "create", "-d", "--name", "far", "--constraint", "node.role==worker", "--hostname", "far-away", "busybox:latest", "sleep", "1d")
 	c.AwaitRunning("far", 1)
 	openShell(b, home, c.Running(manager, "far")[0])
-	b.Type("seq 200000; echo $(hostname) $((6*7))\r") // more than may be in flight
+	b.Type("seq 200000; echo $(hostname) $((6*7))\r") // more output than may be in flight
 	b.AwaitText("#terminal", "far-away 42")
 	b.Screenshots("shell")
 	b.Type(`s=$(stty size); echo $((1+1))go; while [ "$s" = "$(stty size)" ]; do sleep 0.1; done; exit 3` + "\r")

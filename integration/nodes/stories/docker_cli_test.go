@@ -19,7 +19,8 @@ import (
 	"github.com/muster/muster/internal/goldentest"
 )
 
-// dockerGroups are the groups of which every command must have a row.
+// dockerGroups lists the docker command groups that are covered completely: each of their commands
+// must have a row.
 var dockerGroups = []string{"config", "network", "node", "secret", "service", "stack", "swarm", "volume"}
 
 // dockerRow tests one command of the docker CLI for docs/reference/docker-cli.md.
@@ -32,7 +33,7 @@ type dockerRow struct {
 	want string
 	// refused means that the script is a single command, which must fail with status 501.
 	refused bool
-	// instead replaces "works" in the table where that would overstate it.
+	// instead is the table entry for a command for which "works" would be an overstatement.
 	instead string
 }
 
@@ -64,7 +65,7 @@ func TestDockerCLI(t *testing.T) {
 func (r dockerRow) run(t *testing.T, rack dockerRack) string {
 	t.Helper()
 	if r.refused {
-		operation, _, _ := strings.Cut(refusal(t, rack, r.script), " is not supported")
+		operation, _, _ := strings.Cut(rejectionReason(t, rack, r.script), " is not supported")
 		return "fails, because `" + operation + "` [returns 501](engine-api.md#operations)"
 	}
 	if out := runScript(t, rack.client, r.script); !regexp.MustCompile(r.want).MatchString(out) {
@@ -78,9 +79,9 @@ func runScript(t *testing.T, c dockercli.Client, script string) string {
 	return c.Run(t, "sh", "-euc", `. "$TESTDATA/rows.sh"`+"\n"+script)
 }
 
-// refusal returns the reason that the command prints. docker does not show the HTTP status, so a
+// rejectionReason returns the reason that the command prints. docker does not show the HTTP status, so a
 // proxy records it.
-func refusal(t *testing.T, rack dockerRack, command string) string {
+func rejectionReason(t *testing.T, rack dockerRack, command string) string {
 	t.Helper()
 	var status atomic.Int64
 	proxy := httptest.NewServer(&httputil.ReverseProxy{

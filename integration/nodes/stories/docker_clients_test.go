@@ -21,8 +21,8 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-// clientsStory is a cluster with the service web, which tools watch.
-type clientsStory struct {
+// clientsScenario is a cluster with the service web, which tools watch.
+type clientsScenario struct {
 	dockerRack
 	fleet *fleet.Fleet
 }
@@ -35,7 +35,7 @@ type view func(t *testing.T) ([]string, error)
 // rolling update, and that the Go and Python SDKs can manage services.
 func TestDockerClients(t *testing.T) {
 	t.Parallel()
-	s := clientsStory{dockerRack: newDockerRack(t)}
+	s := clientsScenario{dockerRack: newDockerRack(t)}
 	s.fleet = fleet.Make(s.Rack, t, 1)
 	login(t, s.client.Dir, s.registry)
 	runScript(t, s.client, `
@@ -52,7 +52,7 @@ func TestDockerClients(t *testing.T) {
 	views := map[string]view{"Traefik's requests": s.replayTraefik, "Portainer's requests": s.replayPortainer, "visualizer's requests": s.replayVisualizer}
 	for name, sees := range map[string]view{"traefik": s.askTraefik, "prometheus": s.askPrometheus} {
 		t.Run("deploy "+name, func(t *testing.T) {
-			s.deploy(t, name, installed(t, name))
+			s.deploy(t, name, findProgram(t, name))
 			views[name] = sees
 		})
 	}
@@ -69,7 +69,7 @@ func TestDockerClients(t *testing.T) {
 		s.client.Must(t, "service", "update", "-d", "--update-delay", "1h", "--with-registry-auth", "--image", s.registry+"/app:2", "web")
 		s.awaitViews(t, views, "1", "2")
 	})
-	t.Run("after it, and a restart of the daemon whose socket they have mounted", func(t *testing.T) {
+	t.Run("after the update and a daemon restart", func(t *testing.T) {
 		s.Nodes[0].Stop()
 		s.Nodes[0].Start()
 		s.fleet.AwaitReady(2)
@@ -79,8 +79,8 @@ func TestDockerClients(t *testing.T) {
 	t.Run("shepherd follows a tag", s.replayShepherd)
 }
 
-// installed finds a program where tools/setup-clients puts it, or else in PATH.
-func installed(t *testing.T, program string) string {
+// findProgram finds a program where tools/setup-clients puts it, or else in PATH.
+func findProgram(t *testing.T, program string) string {
 	t.Helper()
 	for _, name := range []string{filepath.Join(checkout.Dir(), ".cache", program, "bin", program), program} {
 		if path, err := exec.LookPath(name); err == nil {
@@ -93,7 +93,7 @@ func installed(t *testing.T, program string) string {
 
 // deploy deploys a recipe. Tests cannot pull its images, so the host's binary of the same name runs
 // instead, with the host's libraries. Without a program, the services only sleep.
-func (s clientsStory) deploy(t *testing.T, name, program string) {
+func (s clientsScenario) deploy(t *testing.T, name, program string) {
 	t.Helper()
 	standIn := "image: " + s.registry + "/app:1\n    entrypoint: [sh, -c, sleep 1d]"
 	volumes := "    volumes:\n"
@@ -114,7 +114,7 @@ func (s clientsStory) deploy(t *testing.T, name, program string) {
 
 // awaitViews waits until the replicas have these versions and every tool sees exactly them. The
 // tools are polled throughout, so they also see the intermediate states.
-func (s clientsStory) awaitViews(t *testing.T, views map[string]view, versions ...string) {
+func (s clientsScenario) awaitViews(t *testing.T, views map[string]view, versions ...string) {
 	t.Helper()
 	pending := maps.Clone(views)
 	nodes.Eventually(t, fmt.Sprint("all clients to see the versions ", versions), fleet.Converge, func() error {
@@ -130,14 +130,14 @@ func (s clientsStory) awaitViews(t *testing.T, views map[string]view, versions .
 			wrong = errors.Join(wrong, fmt.Errorf("%s: got %q, want the running replicas %q", name, got, want), err)
 		}
 		if wrong != nil {
-			time.Sleep(200 * time.Millisecond) // a round is many requests
+			time.Sleep(200 * time.Millisecond) // each round makes many requests
 		}
 		return wrong
 	})
 }
 
-// replicas is the view of muster's own client, and the versions in it; both sorted.
-func (s clientsStory) replicas() (seen, versions []string) {
+// replicas returns the replicas that muster's own client reports, and their versions. Both lists are sorted.
+func (s clientsScenario) replicas() (seen, versions []string) {
 	for _, task := range s.fleet.Running(s.Nodes[0], "web") {
 		seen, versions = append(seen, id.Short(task.ID)+" "+appVersion(task.Image)), append(versions, appVersion(task.Image))
 	}
@@ -154,7 +154,7 @@ func appVersion(ref string) string {
 }
 
 // askTraefik sends enough requests for Traefik's round robin to reach all its servers.
-func (s clientsStory) askTraefik(*testing.T) (seen []string, _ error) {
+func (s clientsScenario) askTraefik(*testing.T) (seen []string, _ error) {
 	for range 6 {
 		answer, err := s.Clients[0].Get("http://" + s.Nodes[1].Addr.String())
 		if err != nil {
@@ -169,7 +169,7 @@ func (s clientsStory) askTraefik(*testing.T) (seen []string, _ error) {
 
 // askPrometheus returns the targets scraped by the tasks role, provided that the services and nodes
 // roles have found their targets too.
-func (s clientsStory) askPrometheus(*testing.T) (seen []string, _ error) {
+func (s clientsScenario) askPrometheus(*testing.T) (seen []string, _ error) {
 	query := fmt.Sprintf(`app_version{job="tasks",service="web",node=~"node[12]"}
 		and on() app_version{job="services",service="web"}
 		and on() up{job="nodes",node="node1",role="manager",instance="%s:9100"}

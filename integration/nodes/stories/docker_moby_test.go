@@ -18,7 +18,7 @@ import (
 
 // goClient checks behavior that Go clients rely on and the docker command does not show: version
 // negotiation, error kinds and stream framing.
-func (s clientsStory) goClient(t *testing.T) {
+func (s clientsScenario) goClient(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), fleet.Converge)
 	defer cancel()
 	api := mobyClient(t, dockerSocket(s.Nodes[0]))
@@ -54,7 +54,7 @@ func (s clientsStory) goClient(t *testing.T) {
 		{"a name that is taken", errdefs.IsConflict, try(api.ServiceCreate(ctx, create)).err},
 		{"an unknown task", errdefs.IsNotFound, try(api.TaskInspect(ctx, "nothing", client.TaskInspectOptions{})).err},
 		{"an unknown filter", errdefs.IsInvalidArgument, try(api.NodeList(ctx, client.NodeListOptions{Filters: client.Filters{}.Add("size", "9")})).err},
-		{"asking a worker", errdefs.IsUnavailable, try(mobyClient(t, dockerSocket(s.Nodes[1])).NodeList(ctx, client.NodeListOptions{})).err},
+		{"a request to a worker", errdefs.IsUnavailable, try(mobyClient(t, dockerSocket(s.Nodes[1])).NodeList(ctx, client.NodeListOptions{})).err},
 	} {
 		if !c.is(c.err) {
 			t.Errorf("%s returned the wrong kind of error: %v", c.what, c.err)
@@ -97,8 +97,8 @@ func (o outcome[T]) must(t *testing.T) T {
 	return o.value
 }
 
-// theOne returns the only item that matches.
-func theOne[T any](t *testing.T, list []T, matches func(T) bool) T {
+// onlyMatch returns the only item that matches.
+func onlyMatch[T any](t *testing.T, list []T, matches func(T) bool) T {
 	t.Helper()
 	i := slices.IndexFunc(list, matches)
 	if i < 0 || slices.ContainsFunc(list[i+1:], matches) {

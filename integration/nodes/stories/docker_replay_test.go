@@ -25,15 +25,15 @@ const serviceNameLabel = "com.docker.swarm.service.name"
 
 // replayTraefik follows pkg/provider/docker/pswarm.go of traefik/traefik, and calls
 // the addresses that it finds.
-func (s clientsStory) replayTraefik(t *testing.T) (seen []string, _ error) {
+func (s clientsScenario) replayTraefik(t *testing.T) (seen []string, _ error) {
 	t.Helper()
 	ctx, api := t.Context(), mobyClient(t, dockerSocket(s.Nodes[0]))
 	services := try(api.ServiceList(ctx, client.ServiceListOptions{})).must(t).Items
 	try(api.ServerVersion(ctx, client.ServerVersionOptions{})).must(t)
 	networks := try(api.NetworkList(ctx, client.NetworkListOptions{Filters: client.Filters{}.Add("scope", "swarm")})).must(t).Items
-	proxy := theOne(t, networks, func(n network.Summary) bool { return n.Name == "proxy" })
-	web := theOne(t, services, func(s swarm.Service) bool { return s.Spec.Labels["traefik.enable"] == "true" })
-	virtual := theOne(t, web.Endpoint.VirtualIPs, func(v swarm.EndpointVirtualIP) bool { return v.NetworkID == proxy.ID })
+	proxy := onlyMatch(t, networks, func(n network.Summary) bool { return n.Name == "proxy" })
+	web := onlyMatch(t, services, func(s swarm.Service) bool { return s.Spec.Labels["traefik.enable"] == "true" })
+	virtual := onlyMatch(t, web.Endpoint.VirtualIPs, func(v swarm.EndpointVirtualIP) bool { return v.NetworkID == proxy.ID })
 	if e := web.Spec.EndpointSpec; e == nil || e.Mode != swarm.ResolutionModeVIP {
 		t.Fatalf("endpoint spec = %+v, want mode vip; otherwise Traefik ignores the virtual IP", e)
 	}
@@ -47,7 +47,7 @@ func (s clientsStory) replayTraefik(t *testing.T) (seen []string, _ error) {
 			t.Fatalf("slot %d is attached to %+v, want only the proxy network", task.Slot, task.NetworksAttachments)
 		}
 		addr := try(api.NodeInspect(ctx, task.NodeID, client.NodeInspectOptions{})).must(t).Node.Status.Addr
-		inside := nodes.NamespaceOfTask(theOne(t, s.Nodes, func(n *nodes.Node) bool { return n.Addr.String() == addr }), task.ID)
+		inside := nodes.NamespaceOfTask(onlyMatch(t, s.Nodes, func(n *nodes.Node) bool { return n.Addr.String() == addr }), task.ID)
 		if _, err := inside.Get("http://" + virtual.Addr.Addr().String()); err != nil {
 			return seen, err
 		}
@@ -62,16 +62,16 @@ func (s clientsStory) replayTraefik(t *testing.T) (seen []string, _ error) {
 
 // agentOn returns the id of the task of Portainer's agent on the node, and a client of
 // the socket that is mounted into it.
-func (s clientsStory) agentOn(t *testing.T, n *nodes.Node) (string, *client.Client) {
+func (s clientsScenario) agentOn(t *testing.T, n *nodes.Node) (string, *client.Client) {
 	t.Helper()
 	filters := client.Filters{}.Add("service", "portainer_agent").Add("node", n.Name)
 	tasks := try(mobyClient(t, dockerSocket(s.Nodes[0])).TaskList(t.Context(), client.TaskListOptions{Filters: filters})).must(t).Items
-	task := theOne(t, tasks, func(task swarm.Task) bool { return task.Status.State == swarm.TaskStateRunning })
+	task := onlyMatch(t, tasks, func(task swarm.Task) bool { return task.Status.State == swarm.TaskStateRunning })
 	return task.ID, mobyClient(t, fmt.Sprintf("/proc/%d/root/var/run/docker.sock", task.Status.ContainerStatus.PID))
 }
 
 // replayAgents follows docker/docker.go of portainer/agent, on each node.
-func (s clientsStory) replayAgents(t *testing.T) {
+func (s clientsScenario) replayAgents(t *testing.T) {
 	ctx := t.Context()
 	for i, n := range s.Nodes {
 		task, api := s.agentOn(t, n)
@@ -101,15 +101,15 @@ func (s clientsStory) replayAgents(t *testing.T) {
 
 // replayPortainer follows pkg/snapshot/docker.go of portainer/portainer. The agents forward its
 // requests to a manager, or to every node and merge the responses.
-func (s clientsStory) replayPortainer(t *testing.T) (seen []string, _ error) {
+func (s clientsScenario) replayPortainer(t *testing.T) (seen []string, _ error) {
 	t.Helper()
 	ctx := t.Context()
 	_, manager := s.agentOn(t, s.Nodes[0])
 	info := try(manager.Info(ctx, client.InfoOptions{})).must(t).Info
-	theOne(t, try(manager.ServiceList(ctx, client.ServiceListOptions{})).must(t).Items, func(s swarm.Service) bool {
+	onlyMatch(t, try(manager.ServiceList(ctx, client.ServiceListOptions{})).must(t).Items, func(s swarm.Service) bool {
 		return s.Spec.Labels["com.docker.stack.namespace"] == "portainer" && s.Spec.Mode.Global != nil
 	})
-	self := theOne(t, try(manager.NodeList(ctx, client.NodeListOptions{})).must(t).Items, func(n swarm.Node) bool { return n.ID == info.Swarm.NodeID })
+	self := onlyMatch(t, try(manager.NodeList(ctx, client.NodeListOptions{})).must(t).Items, func(n swarm.Node) bool { return n.ID == info.Swarm.NodeID })
 	version := try(manager.ServerVersion(ctx, client.ServerVersionOptions{})).must(t).Version
 	if has := self.Description.Resources; info.NCPU == 0 || has.NanoCPUs != int64(info.NCPU)*1e9 || has.MemoryBytes != info.MemTotal || version != info.ServerVersion {
 		t.Fatalf("the node has %+v and version %s, but its info is %+v", has, version, info)
@@ -117,7 +117,7 @@ func (s clientsStory) replayPortainer(t *testing.T) (seen []string, _ error) {
 	for _, n := range s.Nodes {
 		_, api := s.agentOn(t, n)
 		try(api.VolumeList(ctx, client.VolumeListOptions{})).must(t)
-		theOne(t, try(api.NetworkList(ctx, client.NetworkListOptions{})).must(t).Items, func(n network.Summary) bool { return n.Name == "portainer_default" })
+		onlyMatch(t, try(api.NetworkList(ctx, client.NetworkListOptions{})).must(t).Items, func(n network.Summary) bool { return n.Name == "portainer_default" })
 		if len(try(api.ImageList(ctx, client.ImageListOptions{})).must(t).Items) == 0 {
 			t.Fatalf("%s lists no image", n.Name)
 		}
@@ -137,7 +137,7 @@ func (s clientsStory) replayPortainer(t *testing.T) (seen []string, _ error) {
 }
 
 // replayVisualizer follows src/data-provider.js of dockersamples/docker-swarm-visualizer.
-func (s clientsStory) replayVisualizer(t *testing.T) (seen []string, _ error) {
+func (s clientsScenario) replayVisualizer(t *testing.T) (seen []string, _ error) {
 	t.Helper()
 	machines := listUnversioned[swarm.Node](t, s.Nodes[0], "/nodes")
 	services := listUnversioned[swarm.Service](t, s.Nodes[0], "/services")
@@ -145,14 +145,14 @@ func (s clientsStory) replayVisualizer(t *testing.T) (seen []string, _ error) {
 		if task.DesiredState != swarm.TaskStateRunning {
 			continue
 		}
-		service := theOne(t, services, func(s swarm.Service) bool { return s.ID == task.ServiceID })
+		service := onlyMatch(t, services, func(s swarm.Service) bool { return s.ID == task.ServiceID })
 		if service.Spec.Name != "web" {
 			continue
 		}
 		if task.Status.State != swarm.TaskStateRunning {
 			return seen, fmt.Errorf("task %s is %s", task.ID, task.Status.State)
 		}
-		on := theOne(t, machines, func(n swarm.Node) bool { return n.ID == task.NodeID })
+		on := onlyMatch(t, machines, func(n swarm.Node) bool { return n.ID == task.NodeID })
 		d := on.Description
 		shown := []string{d.Hostname, d.Platform.OS, d.Platform.Architecture, string(on.Spec.Role), string(on.Status.State), task.Status.ContainerStatus.ContainerID}
 		if slices.Contains(shown, "") || d.Resources.MemoryBytes == 0 || task.UpdatedAt.Before(service.CreatedAt) {
@@ -178,7 +178,7 @@ func listUnversioned[T any](t *testing.T, n *nodes.Node, path string) (list []T)
 
 // replayShepherd follows the script of containrrr/shepherd, which updates each service
 // to its own tag and compares the image with the previous one.
-func (s clientsStory) replayShepherd(t *testing.T) {
+func (s clientsScenario) replayShepherd(t *testing.T) {
 	const round = `
 		expr "$(docker version -f '{{.Server.Version}}')" '>' 17.05 >&2
 		image() { docker service inspect $name -f "{{.$1.TaskTemplate.ContainerSpec.Image}}"; }

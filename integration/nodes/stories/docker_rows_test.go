@@ -47,7 +47,8 @@ var swarmRows = []dockerRow{
 		echo "$PASSWORD" | docker login -u $LOGIN --password-stdin $REGISTRY`},
 }
 
-// fileRows leave a secret or config named "kept", whose content is "a KIND".
+// fileRows returns the rows for secrets or configs. They leave behind an object named "kept", whose
+// content is "a KIND".
 func fileRows(kind string) []dockerRow {
 	row := func(verb, script string) dockerRow {
 		return dockerRow{command: kind + " " + verb, script: strings.ReplaceAll(script, "KIND", kind)}

@@ -16,10 +16,10 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestEncrypted has a task call a task on another node over an encrypted network. Calls succeed,
-// even after WireGuard is killed and while the daemon is down, and no plain text appears on the
-// wire.
-func TestEncrypted(t *testing.T) {
+// TestEncryptedNetworkOnRealNodes has a task call a task on another node over an encrypted network.
+// Calls succeed, even after WireGuard is killed and while the daemon is down, and no plain text
+// appears on the wire.
+func TestEncryptedNetworkOnRealNodes(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	first, second := c.Nodes[0], c.Nodes[1]
@@ -34,7 +34,7 @@ func TestEncrypted(t *testing.T) {
 		addr, _, _ := strings.Cut(first.MustMuster("service", "inspect", "-f", "{{range .Endpoint.VirtualIPs}}{{.Addr}}{{end}}", network), "/")
 		return "http://" + net.JoinHostPort(addr, "80") + "/whoami"
 	}
-	var task *nodes.Namespace // of network safe, on the first node
+	var task *nodes.Namespace // a task in the network "safe", on the first node
 	c.Eventually("a task of the first node to reach the service of its network", fleet.Converge, func() error {
 		for _, pid := range c.PIDs("nginx: master")[first.Name] {
 			ns := nodes.NamespaceOf(pid)

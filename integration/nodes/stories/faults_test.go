@@ -43,7 +43,7 @@ func TestPartitionsAndLeaders(t *testing.T) {
 		})
 	})
 
-	t.Run("losing the leader stops no command", func(t *testing.T) {
+	t.Run("commands succeed after the leader is lost", func(t *testing.T) {
 		leader := leaderOf(t, c)
 		others := slices.DeleteFunc(slices.Clone(c.Nodes[:3]), func(n *nodes.Node) bool { return n == leader })
 		leader.KillDaemon()

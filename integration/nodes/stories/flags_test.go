@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// probe is a shell command and its expected output in a task, first after "service create" flags
-// and then after "service update" flags.
+// probe is a shell command that runs in a task. It has "service create" flags with the output expected
+// after them, and "service update" flags with the output expected after those.
 type probe struct{ command, create, created, update, updated string }
 
 func probes() []probe {

@@ -26,7 +26,8 @@ type goldenContents struct {
 	// Running is the number of running tasks by service, and Responses the response body by published port.
 	Running   map[string]int
 	Responses map[string]string
-	// State is in the state directories and in the backup, Nodes only in the state directories.
+	// The State queries apply to the state directories and to the backup. The Nodes queries apply only to
+	// the state directories.
 	State, Nodes []goldenQuery
 }
 
@@ -57,7 +58,7 @@ func TestGolden(t *testing.T) {
 			c := fleet.Of(goldenRack(t, binAt(t, contents.Stopped.Add(time.Minute))), t)
 			manager, worker, spare := c.Nodes[0], c.Nodes[1], c.Spare[0]
 			for _, n := range c.Nodes {
-				mustAtTop(t, `tar --extract --xattrs --xattrs-include='*' --numeric-owner --file "$1" -C "$2"`, release.Golden(n.Name+".tar.gz"), n.StateDir())
+				mustRunAtRepoRoot(t, `tar --extract --xattrs --xattrs-include='*' --numeric-owner --file "$1" -C "$2"`, release.Golden(n.Name+".tar.gz"), n.StateDir())
 			}
 			c.Start()
 			unlock := manager.MusterCommand(t.Context(), "swarm", "unlock")
@@ -118,7 +119,8 @@ func binAt(t *testing.T, now time.Time) string {
 	return dir
 }
 
-// awaitServing waits until every node serves the contents of the secret, the configs and the volume, and all tasks run.
+// awaitServing waits until every node serves the contents of the secret, the configs and the volume,
+// and all tasks run.
 func awaitServing(c *fleet.Fleet, contents goldenContents) {
 	for port, want := range contents.Responses {
 		for _, n := range c.Nodes {
@@ -142,7 +144,7 @@ func checkContexts(t *testing.T, release releases.Release, from *nodes.Node) {
 	t.Helper()
 	dir := t.TempDir()
 	// git does not keep the mode, and muster rejects a credential that others can read.
-	mustAtTop(t, `install -m 600 "$1"/* "$2"`, release.Golden("contexts"), dir)
+	mustRunAtRepoRoot(t, `install -m 600 "$1"/* "$2"`, release.Golden("contexts"), dir)
 	for _, step := range []struct{ args, want string }{
 		{"context show", "certificate"},
 		{"auth whoami", "alice"},
@@ -158,7 +160,8 @@ func checkContexts(t *testing.T, release releases.Release, from *nodes.Node) {
 	}
 }
 
-// replay runs the recorded commands. Their output may have gained fields and lines, but must not have lost any.
+// replay runs the recorded commands. Their output may have gained fields and lines, but must not have
+// lost any.
 func replay(t *testing.T, source string, n *nodes.Node, queries []goldenQuery) {
 	t.Helper()
 	for _, q := range queries {

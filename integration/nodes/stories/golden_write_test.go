@@ -118,7 +118,8 @@ const (
 		info --format {{.Swarm.Cluster|json}}`
 )
 
-// TestWriteGolden is "make golden": the binary of the newest release writes the files that [TestGolden] opens.
+// TestWriteGolden is "make golden": the binary of the newest release writes the files that
+// [TestGolden] opens.
 func TestWriteGolden(t *testing.T) {
 	if os.Getenv("MUSTER_WRITE_GOLDEN") != "1" {
 		t.Skip(`not a test: "make golden" runs it once for each release`)
@@ -173,7 +174,7 @@ func TestWriteGolden(t *testing.T) {
 	manager.Stop()
 	for _, n := range c.Nodes {
 		n.Kill()
-		mustAtTop(t, `tar --create --gzip --sparse --xattrs --numeric-owner --file "$1" -C "$2" .`, filepath.Join(out, n.Name+".tar.gz"), n.StateDir())
+		mustRunAtRepoRoot(t, `tar --create --gzip --sparse --xattrs --numeric-owner --file "$1" -C "$2" .`, filepath.Join(out, n.Name+".tar.gz"), n.StateDir())
 	}
 	contents.Stopped = time.Now().UTC()
 	data, err := json.MarshalIndent(contents, "", " ")
@@ -192,7 +193,7 @@ func TestWriteGolden(t *testing.T) {
 func goldenImage(t *testing.T) string {
 	t.Helper()
 	binary := filepath.Join(t.TempDir(), "server")
-	mustAtTop(t, `gcc -Os -s -static -nostdlib -fno-stack-protector -Wl,-z,noseparate-code -o "$1" integration/nodes/stories/testdata/golden-server.c`, binary)
+	mustRunAtRepoRoot(t, `gcc -Os -s -static -nostdlib -fno-stack-protector -Wl,-z,noseparate-code -o "$1" integration/nodes/stories/testdata/golden-server.c`, binary)
 	archive, err := pack.Executable(t.TempDir(), "server:1", binary)
 	if err != nil {
 		t.Fatal(err)

@@ -10,9 +10,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestIPv6Alone checks a cluster of hosts without IPv4 addresses. Services have IPv6 ports,
+// TestIPv6OnlyCluster checks a cluster of hosts without IPv4 addresses. Services have IPv6 ports,
 // networks, names and addresses.
-func TestIPv6Alone(t *testing.T) {
+func TestIPv6OnlyCluster(t *testing.T) {
 	t.Parallel()
 	rack := nodes.Build(t, nodes.Config{Nodes: 2})
 	for _, n := range rack.Nodes {

@@ -7,13 +7,13 @@ import (
 	"github.com/muster/muster/integration/nodes/fleet"
 )
 
-// TestLeavingDropsNothing has a worker and a manager leave while other nodes forward requests to
+// TestLeavingNodesDropNoRequests has a worker and a manager leave while other nodes forward requests to
 // their tasks.
-func TestLeavingDropsNothing(t *testing.T) {
+func TestLeavingNodesDropNoRequests(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 4, 3)
 	first := c.Nodes[0]
-	slow(t, c)
+	loadSlowServer(t, c)
 	first.MustMuster("service", "create", "-q", "--replicas", "4", "--name", "slow", "-p", "8112:8080", "--env", "START_DELAY=0s",
 		"--health-http", "8080/health", "--health-start-interval", "200ms", "--health-start-period", "10s", "--drain-timeout", "5s", "slow:latest")
 	tr := startTraffic(c, c.Nodes[:2], ":8112/")

@@ -257,7 +257,7 @@ func TestWriteFirstReleaseGolden(t *testing.T) {
 	manager.Stop()
 	dir := filepath.Join(checkout.Dir(), "integration/releases/testdata/c45c217a")
 	for role, n := range map[string]*nodes.Node{"manager": manager, "worker": worker} {
-		mustAtTop(t, `mkdir -p "$1"; tar -czf "$1/$2.tar.gz" -C "$3" --exclude=containerd --exclude=tasks .`, dir, role, n.StateDir())
+		mustRunAtRepoRoot(t, `mkdir -p "$1"; tar -czf "$1/$2.tar.gz" -C "$3" --exclude=containerd --exclude=tasks .`, dir, role, n.StateDir())
 	}
 	for _, name := range slices.Sorted(maps.Keys(printed)) {
 		if err := os.WriteFile(filepath.Join(dir, name+".txt"), []byte(printed[name]+"\n"), 0o644); err != nil {

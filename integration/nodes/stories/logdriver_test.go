@@ -62,7 +62,7 @@ func TestLogDrivers(t *testing.T) {
 	})
 
 	t.Log("no line is lost across the outage and a daemon crash")
-	log := &counted{t: t, lines: receiveSyslog(t, worker, " "+worker.Name+" count - count - ")}
+	log := &numberedLog{t: t, lines: receiveSyslog(t, worker, " "+worker.Name+" count - count - ")}
 	log.await(20)
 	worker.KillDaemon()
 	worker.Start()

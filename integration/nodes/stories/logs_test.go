@@ -14,9 +14,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestLogsGoOn follows a task's logs while its node's daemon and then its containerd are killed. No
-// line may be lost or duplicated.
-func TestLogsGoOn(t *testing.T) {
+// TestLogFollowSurvivesDaemonAndContainerdCrashes follows a task's logs while its node's daemon and
+// then its containerd are killed. No line may be lost or duplicated.
+func TestLogFollowSurvivesDaemonAndContainerdCrashes(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	first, worker := c.Nodes[0], c.Nodes[1]
@@ -26,7 +26,7 @@ func TestLogsGoOn(t *testing.T) {
 
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	log := &counted{t: t, lines: follow(ctx, t, first, "count")}
+	log := &numberedLog{t: t, lines: follow(ctx, t, first, "count")}
 	for _, harm := range []func(){
 		func() {
 			worker.KillDaemon()
@@ -92,15 +92,15 @@ func follow(ctx context.Context, t *testing.T, from *nodes.Node, service string)
 	return lines
 }
 
-// counted is a log whose lines count up from 1.
-type counted struct {
+// numberedLog is a log whose lines count up from 1.
+type numberedLog struct {
 	t     *testing.T
 	lines <-chan string
 	last  int
 }
 
 // await reads n lines, which must be consecutive.
-func (c *counted) await(n int) {
+func (c *numberedLog) await(n int) {
 	c.t.Helper()
 	timeout := time.After(fleet.Converge)
 	for range n {

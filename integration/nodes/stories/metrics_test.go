@@ -59,7 +59,7 @@ func TestStatsAndMetrics(t *testing.T) {
 			t.Errorf("%+v", r)
 		}
 	})
-	t.Run("every part counts", func(t *testing.T) {
+	t.Run("every component exports metrics", func(t *testing.T) {
 		p.await(t, "sum(up) == 2", "muster_dispatcher_sessions == 2", "sum(muster_node_ready) == 2",
 			"muster_raft_commit_index > 0", "muster_raft_fsync_duration_seconds_sum > 0", "muster_scheduling_delay_seconds_sum > 0",
 			"muster_mesh_sync_duration_seconds_sum > 0", `muster_dns_queries_total{result="cluster"} > 0`,
@@ -72,7 +72,7 @@ func TestStatsAndMetrics(t *testing.T) {
 		lintMetrics(t, manager)
 		lintMetrics(t, worker)
 	})
-	t.Run("the documents name the metrics that exist", func(t *testing.T) {
+	t.Run("documented metrics match exported metrics", func(t *testing.T) {
 		name, page := regexp.MustCompile(`\bmuster_\w+`), document(t, "guides/monitoring.md")
 		p.await(t, name.FindAllString(document(t, "monitoring/alerts.yml")+document(t, "monitoring/grafana.json"), -1)...)
 		for _, family := range name.FindAllString(page, -1) {
@@ -102,7 +102,7 @@ func TestStatsAndMetrics(t *testing.T) {
 			}
 		}
 	})
-	t.Run("a stopped daemon costs a warning, and its successor measures on", func(t *testing.T) {
+	t.Run("a stopped daemon causes a warning and stats resume after restart", func(t *testing.T) {
 		worker.Stop()
 		if r := manager.Muster("stats", "--no-stream"); r.Exit != 0 || !strings.Contains(r.Stderr, "the tasks of node node2 are omitted") {
 			t.Errorf("%+v", r)

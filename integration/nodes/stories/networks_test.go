@@ -41,14 +41,14 @@ func TestNetworks(t *testing.T) {
 		return tasks
 	}
 	web, app, db := create("web", "front"), create("app", "front"), create("db", "back")
-	var called []string
+	var vips []string
 	for s := range strings.FieldsSeq(first.MustMuster("service", "inspect", "-f", "{{range .Endpoint.VirtualIPs}}{{.Addr}} {{end}}", "web")) {
-		called = append(called, net.JoinHostPort(netip.MustParsePrefix(s).Addr().String(), "80"))
+		vips = append(vips, net.JoinHostPort(netip.MustParsePrefix(s).Addr().String(), "80"))
 	}
-	if len(called) != 2 {
-		t.Fatalf("web has the addresses %v, want one IPv4 and one IPv6 address", called)
+	if len(vips) != 2 {
+		t.Fatalf("web has the addresses %v, want one IPv4 and one IPv6 address", vips)
 	}
-	for _, at := range called {
+	for _, at := range vips {
 		url := fmt.Sprintf("http://%s/whoami", at)
 		for _, from := range slices.Concat(web, app) {
 			c.Eventually(url+" to return responses from both tasks", fleet.Converge, func() error {

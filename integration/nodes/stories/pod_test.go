@@ -12,9 +12,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestPod: an init container, a sidecar and the main container share a directory and the
-// network, each has its own secrets, limits and logs, and the daemon and containerd are
-// killed while the pod starts, runs and stops. Readiness closes and opens its port.
+// TestPod runs an init container, a sidecar and a main container that share a directory and the
+// network. Each has its own secrets, limits and logs. The daemon and containerd are killed while the
+// pod starts, runs and stops. The readiness check closes and opens the pod's port.
 func TestPod(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 1, 1)

@@ -18,7 +18,7 @@ func TestPublishedPorts(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	first, client := c.Nodes[0], &c.Clients[0].Namespace
-	slow(t, c)
+	loadSlowServer(t, c)
 	create := func(name, publish string) {
 		t.Helper()
 		first.MustMuster("service", "create", "-q", "--replicas", "2", "--name", name, "-p", publish,
@@ -62,7 +62,7 @@ func TestPublishedPorts(t *testing.T) {
 		}
 		answers(t, "udp", func(*nodes.Node) (string, error) { return askUDP(&first.Namespace, "127.0.0.1:5300") }, first, "node1", "node2")
 	})
-	t.Run("a port of the cluster's choice", func(t *testing.T) {
+	t.Run("automatically assigned port", func(t *testing.T) {
 		create("auto", "8080")
 		out := first.MustMuster("service", "ls", "--filter", "name=auto", "--format", "{{.Ports}}")
 		m := regexp.MustCompile(`^\*:(\d+)->8080/tcp\n$`).FindStringSubmatch(out)
@@ -77,7 +77,7 @@ func TestPublishedPorts(t *testing.T) {
 			answers(t, "auto", web(port), n, "node1", "node2")
 		}
 	})
-	t.Run("on the nodes that run it", func(t *testing.T) {
+	t.Run("host mode", func(t *testing.T) {
 		create("host", "mode=host,target=8080,published=8200")
 		for _, n := range c.Nodes {
 			answers(t, "host", web(8200), n, n.Name)
@@ -104,7 +104,7 @@ func TestPublishedPorts(t *testing.T) {
 			return nil
 		})
 	})
-	t.Run("into a network made anew", func(t *testing.T) {
+	t.Run("recreated ingress network", func(t *testing.T) {
 		first.MustMuster("service", "rm", "udp", "auto", "host")
 		rm := first.MusterCommand(t.Context(), "network", "rm", "ingress")
 		rm.Stdin = strings.NewReader("y\n")

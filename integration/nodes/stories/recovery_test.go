@@ -17,7 +17,7 @@ func TestRestoreAndRecoverUnderLoad(t *testing.T) {
 	t.Parallel()
 	c := fleet.Make(nodes.Build(t, nodes.Config{Nodes: 3, Spare: 1, Clients: 2}), t, 1)
 	first, second, fresh := c.Nodes[0], c.Nodes[1], c.Spare[0]
-	slow(t, c)
+	loadSlowServer(t, c)
 	first.MustMuster("node", "update", "--availability", "drain", first.Name)
 	first.MustMuster("service", "create", "-q", "--replicas", "2", "--name", "slow", "-p", "8112:8080", "--env", "START_DELAY=0s", "slow:latest")
 	before := fleet.IDs(c.Running(first, "slow"))

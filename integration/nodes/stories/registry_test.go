@@ -26,9 +26,9 @@ import (
 
 const user, password = "tester", "pa:ss word"
 
-// TestRegistry pulls from a registry that requires a login. Under its own name it uses the client's
-// login. As a mirror of another registry it uses the nodes' login, because the other registry's
-// login must not go to a mirror.
+// TestRegistry pulls from a registry that requires a login. Pulls by the registry's own name use the
+// client's login. When it is a mirror of another registry, pulls use the nodes' login, because the
+// other registry's login must not go to a mirror.
 func TestRegistry(t *testing.T) {
 	t.Parallel()
 	certs := t.TempDir()
@@ -37,18 +37,18 @@ func TestRegistry(t *testing.T) {
 	at := host.Addr.String() + ":5000"
 	serveRegistry(t, host, at)
 	push(t, host, packed(t, pack.Nginx("nginx:latest")), at+"/team/nginx:latest")
-	hosts(t, certs, at, at, "")
-	hosts(t, certs, "mirrored.example", at, "")
+	configureRegistryHost(t, certs, at, at, "")
+	configureRegistryHost(t, certs, "mirrored.example", at, "")
 	logins := t.TempDir()
 	login(t, logins, at, "mirrored.example")
 
 	for _, image := range []string{at + "/team/nginx:latest", "mirrored.example/team/nginx:latest"} {
 		t.Run(image, func(t *testing.T) {
 			create := []string{"service", "create", "-q", "--replicas", "2", "--name", "web", "-p", "8111:80", image}
-			refused(t, first, create, image, "--with-registry-auth")
+			expectRejected(t, first, create, image, "--with-registry-auth")
 			if strings.HasPrefix(image, "mirrored") {
-				refused(t, first, slices.Insert(slices.Clone(create), 2, "--with-registry-auth"), image)
-				hosts(t, certs, "mirrored.example", at, "[host.\"http://"+at+"\".header]\n  authorization = \"Basic "+auth()+"\"\n")
+				expectRejected(t, first, slices.Insert(slices.Clone(create), 2, "--with-registry-auth"), image)
+				configureRegistryHost(t, certs, "mirrored.example", at, "[host.\"http://"+at+"\".header]\n  authorization = \"Basic "+auth()+"\"\n")
 			}
 			cmd := first.MusterCommand(t.Context(), append([]string{"service", "create", "--with-registry-auth"}, create[2:]...)...)
 			cmd.Env = append(cmd.Env, "DOCKER_CONFIG="+logins)
@@ -130,9 +130,9 @@ func push(t *testing.T, host *nodes.Client, image v1.Image, ref string) {
 	}
 }
 
-// hosts configures the nodes to pull a registry name's images from addr. more is appended to the
-// configuration.
-func hosts(t *testing.T, dir, of, addr, more string) {
+// configureRegistryHost configures the nodes to pull a registry name's images from addr. The last
+// argument is appended to the configuration.
+func configureRegistryHost(t *testing.T, dir, of, addr, more string) {
 	t.Helper()
 	text := fmt.Sprintf("[host.\"http://%s\"]\n  capabilities = [\"pull\", \"resolve\"]\n%s", addr, more)
 	writeHosts(t, dir, of, text)

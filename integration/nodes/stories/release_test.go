@@ -20,8 +20,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// atTop runs a shell script at the repository root, and returns its combined output.
-func atTop(script string, args ...string) (string, error) {
+// runAtRepoRoot runs a shell script at the repository root, and returns its combined output.
+func runAtRepoRoot(script string, args ...string) (string, error) {
 	cmd := exec.Command("bash", append([]string{"-euo", "pipefail", "-c", script, "bash"}, args...)...)
 	cmd.Dir = checkout.Dir()
 	out, err := cmd.CombinedOutput()
@@ -31,9 +31,9 @@ func atTop(script string, args ...string) (string, error) {
 	return string(out), err
 }
 
-func mustAtTop(t *testing.T, script string, args ...string) string {
+func mustRunAtRepoRoot(t *testing.T, script string, args ...string) string {
 	t.Helper()
-	out, err := atTop(script, args...)
+	out, err := runAtRepoRoot(script, args...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func packRelease(t *testing.T, packages string) (dir, sums string) {
 	t.Helper()
 	needs.Runtime(t, "muster", "muster-init", "tools/manual", "tools/sbom")
 	dir = t.TempDir()
-	return dir, mustAtTop(t, `SOURCE_DATE_EPOCH=1700000000 PACKAGES=$1 tools/release/pack 1.2.0-rc.1 "$2" "$3=bin"`, packages, dir, runtime.GOARCH)
+	return dir, mustRunAtRepoRoot(t, `SOURCE_DATE_EPOCH=1700000000 PACKAGES=$1 tools/release/pack 1.2.0-rc.1 "$2" "$3=bin"`, packages, dir, runtime.GOARCH)
 }
 
 func TestInstallScript(t *testing.T) {
@@ -81,12 +81,12 @@ func TestInstallScript(t *testing.T) {
 			`curl -s $URL/install.sh | sh`:                                "with --from",
 			`curl -s $URL/install.sh | head -c -8 | sh -s -- --from $URL`: "end of file",
 		} {
-			out, err := atTop(setting+script, server.URL, root)
+			out, err := runAtRepoRoot(setting+script, server.URL, root)
 			if left, _ := os.ReadDir(root); err == nil || !strings.Contains(out, want) || len(left) > 0 {
 				t.Errorf("%s installed %v and printed %q, want it to fail with %q", script, left, out, want)
 			}
 		}
-		mustAtTop(t, setting+strings.TrimSpace(installBlock(t, "From a web server"))+` --prefix /opt/m
+		mustRunAtRepoRoot(t, setting+strings.TrimSpace(installBlock(t, "From a web server"))+` --prefix /opt/m
 			cmp bin/muster "$DESTDIR/opt/m/bin/muster"
 			grep -x 'ExecStart=/opt/m/bin/muster daemon' "$DESTDIR/etc/systemd/system/muster.service"`, server.URL, root)
 	})
@@ -121,7 +121,7 @@ func TestPackages(t *testing.T) {
 func TestClientArchives(t *testing.T) {
 	needs.Programs(t, "zip", "unzip")
 	needs.Runtime(t, "tools/sbom")
-	mustAtTop(t, `for run in 1 2; do
+	mustRunAtRepoRoot(t, `for run in 1 2; do
 			cp bin/tools/sbom "$1/muster"; cp bin/tools/sbom "$1/muster.exe"
 			SOURCE_DATE_EPOCH=1700000000 tools/release/pack 1.2.0 "$1/$run" darwin-arm64="$1" windows-amd64="$1"
 		done
@@ -135,7 +135,7 @@ func TestClientArchives(t *testing.T) {
 
 func TestVersionNumbers(t *testing.T) {
 	needs.Programs(t, "git")
-	got := mustAtTop(t, `version=$PWD/tools/release/version; cd "$1"; unset "${!GIT_@}"; export GIT_CONFIG_GLOBAL=/dev/null
+	got := mustRunAtRepoRoot(t, `version=$PWD/tools/release/version; cd "$1"; unset "${!GIT_@}"; export GIT_CONFIG_GLOBAL=/dev/null
 		commit() { echo more >>file; git add file; git -c user.name=a -c user.email=a@example.com commit -qm more; }
 		for step in : 'git init -q; commit' 'git tag v1.2.9-rc.1' commit 'git tag v1.2.9' 'echo >file' commit; do
 			eval "$step"; "$version"
@@ -170,7 +170,7 @@ func bootSystemd(t *testing.T, dist string) *bootedMachine {
 		t.Fatal(err)
 	}
 	dir := m.rack.Nodes[0].Dir
-	mustAtTop(t, `mkdir "$1"; cp -r "$2" "$1/dist"; cp "$3" "$1/nginx.tar"; cp "$4" "$1/next"`, dir+"/var", dist, image, nextProgram(t))
+	mustRunAtRepoRoot(t, `mkdir "$1"; cp -r "$2" "$1/dist"; cp "$3" "$1/nginx.tar"; cp "$4" "$1/next"`, dir+"/var", dist, image, nextProgram(t))
 	t.Cleanup(func() {
 		if log, _ := os.ReadFile(dir + "/var/log/services"); t.Failed() {
 			t.Logf("the daemon's log:\n%s", log)

@@ -20,7 +20,7 @@ func TestRolesChangeUnderLoad(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 3, 1)
 	first, second, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
-	slow(t, c)
+	loadSlowServer(t, c)
 	first.MustMuster("service", "create", "-q", "--replicas", "3", "--name", "slow", "-p", "8112:8080", "--env", "START_DELAY=0s", "slow:latest")
 	before := fleet.IDs(c.Running(first, "slow"))
 	tr := startTraffic(c, c.Nodes, ":8112/")
@@ -84,7 +84,7 @@ func TestManagersAreLostOneByOne(t *testing.T) {
 
 	second.Start()
 	second.MustMuster("swarm", "leave", "--force")
-	refused(t, second, []string{"swarm", "join", "--token", old, "--advertise-addr", second.Addr.String(), first.Addr.String()}, "it was rotated")
+	expectRejected(t, second, []string{"swarm", "join", "--token", old, "--advertise-addr", second.Addr.String(), first.Addr.String()}, "it was rotated")
 	c.Join(second, "worker")
 
 	identity := func(n *nodes.Node) string { return filepath.Join(n.StateDir(), "identity") }
@@ -94,7 +94,7 @@ func TestManagersAreLostOneByOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	spare.Start()
-	refused(t, spare, []string{"node", "ls"}, "this host has a copy of its state directory")
+	expectRejected(t, spare, []string{"node", "ls"}, "this host has a copy of its state directory")
 	spare.MustMuster("swarm", "leave", "--force")
 	c.AwaitReady(2)
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// slow loads the slow server's image.
-func slow(t *testing.T, c *fleet.Fleet) {
+// loadSlowServer loads the slow server's image.
+func loadSlowServer(t *testing.T, c *fleet.Fleet) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -25,10 +25,10 @@ func slow(t *testing.T, c *fleet.Fleet) {
 	c.LoadFile(path)
 }
 
-func TestSlowServersDropNothing(t *testing.T) {
+func TestRolloutOfSlowServersDropsNoRequests(t *testing.T) {
 	c := fleet.Start(t, 3, 1)
 	first := c.Nodes[0]
-	slow(t, c)
+	loadSlowServer(t, c)
 	first.MustMuster("service", "create", "-q", "--replicas", "3", "--name", "slow", "-p", "8112:8080", "--env", "VERSION=1",
 		"--health-http", "8080/health", "--health-start-interval", "200ms", "--health-interval", "1s", "--health-start-period", "10s",
 		"--health-retries", "1", "--update-monitor", "1s", "--drain-timeout", "5s", "slow:latest")
@@ -57,7 +57,7 @@ func TestSlowServersDropNothing(t *testing.T) {
 			t.Errorf("responding versions = %v, want %v", got, want)
 		}
 	}
-	during(t, startTraffic(c, c.Nodes, ":8112/"), []step{
+	runUnderLoad(t, startTraffic(c, c.Nodes, ":8112/"), []step{
 		{"stop-first", 3, func() { update(0, "--env-add", "VERSION=2"); expect("2") }},
 		{"start-first, two at a time", 3, func() {
 			update(0, "--update-order", "start-first", "--update-parallelism", "2", "--env-add", "VERSION=3")
@@ -78,7 +78,7 @@ func TestSlowServersDropNothing(t *testing.T) {
 			first.MustMuster("service", "rollback", "-q", "slow")
 			expect("3")
 		}},
-		{"too slow for the time given", 3, func() {
+		{"the client times out", 3, func() {
 			res := first.Muster("service", "update", "-q", "--timeout", "1s", "--env-add", "VERSION=6", "slow")
 			if res.Exit != 5 {
 				t.Errorf("exit %d, want 5: %s", res.Exit, res.Stderr)

@@ -7,9 +7,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestShutdownsDropNothing reboots hosts one by one, including the leader's, while other nodes
+// TestHostShutdownsDropNoRequests reboots hosts one by one, including the leader's, while other nodes
 // forward requests to their tasks.
-func TestShutdownsDropNothing(t *testing.T) {
+func TestHostShutdownsDropNoRequests(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 3, 3)
 	c.Load(pack.Nginx("nginx:latest"))

@@ -36,7 +36,7 @@ networks:
     driver: bridge
 `
 
-// quickRollouts shortens each rollout's monitor period.
+// quickRollouts is a compose file that shortens each rollout's monitor period.
 const quickRollouts = `services:
   reverse_proxy:
     deploy: {update_config: {monitor: 1ms}}
@@ -48,7 +48,8 @@ const proxyConf = `server {
   location = /edition { return 200 %s; }
 }`
 
-// confined mounts a directory and a single file, for a non-root user in a user namespace.
+// confined is a compose file that mounts a directory and a single file, for a non-root user in a user
+// namespace.
 const confined = `services:
   probe:
     image: nginx:latest

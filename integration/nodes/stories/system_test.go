@@ -12,9 +12,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestEventsAndDisks checks that a manager reports the events and disk usage of real containers on
+// TestEventsDiskUsageAndPrune checks that a manager reports the events and disk usage of real containers on
 // another node, and prunes images on both nodes.
-func TestEventsAndDisks(t *testing.T) {
+func TestEventsDiskUsageAndPrune(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	m, w := c.Nodes[0], c.Nodes[1]

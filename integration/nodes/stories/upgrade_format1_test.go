@@ -17,12 +17,13 @@ import (
 func format1Program(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	mustAtTop(t, `git archive 47a45955 | tar -x -C "$1"; make -C "$1" bin/muster VERSION=47a45955`, dir)
+	mustRunAtRepoRoot(t, `git archive 47a45955 | tar -x -C "$1"; make -C "$1" bin/muster VERSION=47a45955`, dir)
 	return filepath.Join(dir, "bin/muster")
 }
 
-// TestUpgradeFromFormat1 covers the paths that no release needs: daemons that cannot restart themselves,
-// and the encryption of a state directory that was written in clear text.
+// TestUpgradeFromFormat1 covers the upgrade paths that no upgrade between releases exercises: daemons
+// that cannot restart themselves, and the encryption of a state directory that was written in clear
+// text.
 func TestUpgradeFromFormat1(t *testing.T) {
 	needs.Long(t)
 	current := filepath.Join(needs.Runtime(t, "muster"), "muster")

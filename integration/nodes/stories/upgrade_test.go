@@ -23,7 +23,7 @@ import (
 const nextVersion = "99.0.0"
 
 var linkNext = sync.OnceValues(func() (string, error) {
-	return atTop(`go build -ldflags "-s -w -X main.version=$1" -o .cache/next/muster ./cmd/muster`, nextVersion)
+	return runAtRepoRoot(`go build -ldflags "-s -w -X main.version=$1" -o .cache/next/muster ./cmd/muster`, nextVersion)
 })
 
 // nextProgram builds this source with a different version number and returns the binary's path.
@@ -51,7 +51,7 @@ func serveUnderLoad(t *testing.T, program string, workers int) (*fleet.Fleet, *f
 
 func awaitVersion(t *testing.T, c *fleet.Fleet, program string, on ...*nodes.Node) {
 	t.Helper()
-	version := mustAtTop(t, `"$1" --version | cut -d' ' -f3`, program)
+	version := mustRunAtRepoRoot(t, `"$1" --version | cut -d' ' -f3`, program)
 	c.Eventually("nodes to run "+version, fleet.Converge, func() error {
 		out := c.Nodes[0].Muster("node", "ls", "--format", "{{.ManagerStatus}} {{.Hostname}} {{.Status}} {{.Availability}} {{.EngineVersion}}").Stdout
 		for _, n := range on {
@@ -70,8 +70,8 @@ func failsWith(t *testing.T, r nodes.Result, text string) {
 	}
 }
 
-// TestUpgradeDropsNothing runs behind the firewall of docs/guides/install.md.
-func TestUpgradeDropsNothing(t *testing.T) {
+// TestUpgradeDropsNoRequests runs behind the firewall of docs/guides/install.md.
+func TestUpgradeDropsNoRequests(t *testing.T) {
 	t.Parallel()
 	bin := needs.Runtime(t, "muster")
 	next := nextProgram(t)

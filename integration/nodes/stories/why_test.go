@@ -30,10 +30,10 @@ import (
 
 // breakage is a real fault injected into a cluster, with the expected output of "why".
 type breakage struct {
-	name        string
-	stage, mend func() error // mend may be nil
-	ask         string       // the command to run on the first node
-	// first is a pattern for the first line; then is a pattern for the rest.
+	name           string
+	inject, repair func() error // repair may be nil
+	ask            string       // the command to run on the first node
+	// Patterns for the first line of the output and for the remaining lines.
 	first, then string
 }
 
@@ -48,8 +48,8 @@ func TestWhy(t *testing.T) {
 	private, empty := c.Clients[0].Addr.String()+":5000", c.Clients[0].Addr.String()+":5001"
 	serveRegistry(t, c.Clients[0], private)
 	serveEmptyRegistry(t, c.Clients[0], empty)
-	hosts(t, certs, private, private, "")
-	hosts(t, certs, empty, empty, "")
+	configureRegistryHost(t, certs, private, private, "")
+	configureRegistryHost(t, certs, empty, empty, "")
 
 	// sh runs a script on a node. In the script, "create" and "update" are the service subcommands.
 	sh := func(on *nodes.Node, script string) func() error {
@@ -144,23 +144,23 @@ func TestWhy(t *testing.T) {
 	}
 	awaitWhy(t, n4, 0, breakage{ask: "node why self", first: `^ok: node4`})
 	for _, round := range rounds {
-		staged := make([]error, len(round))
+		injected := make([]error, len(round))
 		for i, b := range round {
-			staged[i] = b.stage()
+			injected[i] = b.inject()
 		}
 		for i, b := range round {
 			t.Run(b.name, func(t *testing.T) {
-				if err := staged[i]; errors.Is(err, errors.ErrUnsupported) {
+				if err := injected[i]; errors.Is(err, errors.ErrUnsupported) {
 					t.Skip(err)
 				} else if err != nil {
 					t.Fatal(err)
 				}
 				awaitWhy(t, n1, 6, b)
 			})
-			if b.mend == nil {
+			if b.repair == nil {
 				continue
 			}
-			if err := b.mend(); err != nil {
+			if err := b.repair(); err != nil {
 				t.Errorf("repair %s: %v", b.name, err)
 			}
 		}
@@ -226,7 +226,7 @@ func expireCertificate(n, manager *nodes.Node) error {
 	if err != nil {
 		return err
 	}
-	founded, err := foundingOn(manager)
+	founded, err := readBootstrapEntry(manager)
 	if err != nil {
 		return err
 	}

@@ -9,10 +9,10 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestOneTaskAlone checks that a task on the host network listens on the node's addresses, that a
-// task without a network reaches nothing, and that a running task can be connected to a network and
-// disconnected.
-func TestOneTaskAlone(t *testing.T) {
+// TestTaskNetworkModesAndConnect checks that a task on the host network listens on the node's
+// addresses, that a task without a network reaches nothing, and that a running task can be connected
+// to a network and disconnected.
+func TestTaskNetworkModesAndConnect(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	first, second := c.Nodes[0], c.Nodes[1]

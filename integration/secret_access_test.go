@@ -14,9 +14,9 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// TestSecretsAreForNodesWithTheirTasks checks that a node can fetch a secret only while one of its
+// TestNodeCanFetchOnlySecretsOfItsTasks checks that a node can fetch a secret only while one of its
 // tasks uses it, and only that task's revision.
-func TestSecretsAreForNodesWithTheirTasks(t *testing.T) {
+func TestNodeCanFetchOnlySecretsOfItsTasks(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		files := controlpb.NewFileServiceClient(c.Control())
 		put := func(content string, noRoll bool) {
@@ -82,9 +82,9 @@ func TestSecretsAreForNodesWithTheirTasks(t *testing.T) {
 	})
 }
 
-// TestVolumeSecretIsForItsNodeAlone checks that only the volume's node can fetch its secret, and
+// TestOnlyVolumeNodeCanFetchVolumeSecret checks that only the volume's node can fetch its secret, and
 // only while a task there uses the volume.
-func TestVolumeSecretIsForItsNodeAlone(t *testing.T) {
+func TestOnlyVolumeNodeCanFetchVolumeSecret(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		d := &database{Cluster: c, ctx: ctx}
 		d.muster(0, "s3cret", "secret create key -")

@@ -19,17 +19,17 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// insideStory has a user on one manager and tasks on another. The third is the initial leader.
-type insideStory struct {
+// accessScenario has a user on one manager and tasks on another. The third is the initial leader.
+type accessScenario struct {
 	*fleet.Fleet
 	user, host *nodes.Node
 }
 
-// TestInside runs every container access command against tasks on another node.
-func TestInside(t *testing.T) {
+// TestContainerAccess runs every container access command against tasks on another node.
+func TestContainerAccess(t *testing.T) {
 	t.Parallel()
 	f := fleet.Start(t, 3, 3)
-	s := insideStory{f, f.Nodes[1], f.Nodes[2]}
+	s := accessScenario{f, f.Nodes[1], f.Nodes[2]}
 	f.Load(pack.Busybox("busybox:latest"), s.user)
 	f.Load(pack.Busybox("tools:latest"), s.user)
 	for dir := s.host.RunDir(); strings.HasPrefix(dir, os.TempDir()+"/"); dir = filepath.Dir(dir) { // for --userns
@@ -192,7 +192,7 @@ func TestInside(t *testing.T) {
 }
 
 // run runs a script as the user, in an empty directory. Its combined output must match pattern.
-func (s insideStory) run(t *testing.T, script, pattern string) {
+func (s accessScenario) run(t *testing.T, script, pattern string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), fleet.Converge)
 	defer cancel()
@@ -205,7 +205,7 @@ func (s insideStory) run(t *testing.T, script, pattern string) {
 	}
 }
 
-func (s insideStory) awaitGone(t *testing.T, command string) {
+func (s accessScenario) awaitGone(t *testing.T, command string) {
 	t.Helper()
 	nodes.Eventually(t, command+" to exit", time.Minute, func() error {
 		processes, err := s.host.Processes()

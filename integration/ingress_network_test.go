@@ -14,10 +14,10 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// TestPublishedPortsLeadElsewhere recreates the ingress network while services run. Every node
+// TestPublishedPortsUseRecreatedIngressNetwork recreates the ingress network while services run. Every node
 // routes through the new network, across a leader change and daemon restarts. A task with an
 // address in the old network keeps it until the task is replaced.
-func TestPublishedPortsLeadElsewhere(t *testing.T) {
+func TestPublishedPortsUseRecreatedIngressNetwork(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		old, next := netip.MustParsePrefix("10.128.0.0/16"), netip.MustParsePrefix("10.11.0.0/16")
 		publish := func(ports ...*clusterpb.Port) func(*clusterpb.ServiceSpec) {

@@ -98,10 +98,10 @@ var optional = map[string]string{
 	"SetAutoscaleRequest.policy":            "autoscaling is switched off",
 }
 
-// requests calls f with the name and an empty request of each method that takes a single request.
-func requests(t *testing.T, f func(method string, rule call.Rule, empty protoreflect.Message)) {
+// forEachRequest calls f with the name and an empty request of each method that takes a single request.
+func forEachRequest(t *testing.T, f func(method string, rule call.Rule, empty protoreflect.Message)) {
 	t.Helper()
-	methods(func(name string, rule call.Rule) {
+	forEachMethod(func(name string, rule call.Rule) {
 		service, method, _ := strings.Cut(strings.TrimPrefix(name, "/"), "/")
 		d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(service + "." + method))
 		if err != nil {
@@ -124,11 +124,11 @@ func isRequired(fd protoreflect.FieldDescriptor) bool {
 	return required
 }
 
-// TestEveryFieldOfARequestIsRequiredOrNot checks that each request field is explicitly required or
+// TestEveryRequestFieldIsRequiredOrOptional checks that each request field is explicitly required or
 // optional. Numbers and booleans are exempt because their zero value is meaningful.
-func TestEveryFieldOfARequestIsRequiredOrNot(t *testing.T) {
+func TestEveryRequestFieldIsRequiredOrOptional(t *testing.T) {
 	unused := maps.Clone(optional)
-	requests(t, func(_ string, _ call.Rule, empty protoreflect.Message) {
+	forEachRequest(t, func(_ string, _ call.Rule, empty protoreflect.Message) {
 		for i := range empty.Descriptor().Fields().Len() {
 			fd := empty.Descriptor().Fields().Get(i)
 			switch fd.Kind() {
@@ -154,8 +154,8 @@ func TestEveryFieldOfARequestIsRequiredOrNot(t *testing.T) {
 	}
 }
 
-// filled returns a request with all required fields set.
-func filled(empty protoreflect.Message) protoreflect.Message {
+// withRequiredFields returns a request with all required fields set.
+func withRequiredFields(empty protoreflect.Message) protoreflect.Message {
 	m := empty.New()
 	for i := range m.Descriptor().Fields().Len() {
 		if fd := m.Descriptor().Fields().Get(i); isRequired(fd) {
@@ -165,7 +165,7 @@ func filled(empty protoreflect.Message) protoreflect.Message {
 	return m
 }
 
-// set sets a field, or appends one element to a list. String and bytes fields get text.
+// set sets a field, or appends one element to a list. String and bytes fields are set to the given text.
 func set(m protoreflect.Message, fd protoreflect.FieldDescriptor, text string) {
 	var v protoreflect.Value
 	switch fd.Kind() {
@@ -186,15 +186,15 @@ func set(m protoreflect.Message, fd protoreflect.FieldDescriptor, text string) {
 	m.Set(fd, v)
 }
 
-// faulty returns invalid requests, keyed by part of the expected error message.
-func faulty(empty protoreflect.Message) map[string]protoreflect.Message {
+// invalidRequests returns invalid requests, keyed by part of the expected error message.
+func invalidRequests(empty protoreflect.Message) map[string]protoreflect.Message {
 	bad := make(map[string]protoreflect.Message)
 	for i := range empty.Descriptor().Fields().Len() {
 		fd := empty.Descriptor().Fields().Get(i)
 		if !isRequired(fd) {
 			continue
 		}
-		m, why := filled(empty), strings.ReplaceAll(string(fd.Name()), "_", " ")+" is required"
+		m, why := withRequiredFields(empty), strings.ReplaceAll(string(fd.Name()), "_", " ")+" is required"
 		m.Clear(fd)
 		if fd.IsList() {
 			set(m, fd, "")
@@ -203,8 +203,8 @@ func faulty(empty protoreflect.Message) map[string]protoreflect.Message {
 		bad[why] = m
 	}
 	within(empty.Descriptor(), nil, func(path []protoreflect.FieldDescriptor, fd protoreflect.FieldDescriptor) {
-		m := filled(empty)
-		in := reach(m, path)
+		m := withRequiredFields(empty)
+		in := createPath(m, path)
 		if fd == nil {
 			in.SetUnknown(protoreflect.RawFields{0xf8, 0xff, 0x01, 0x01}) // field 4095 is 1
 			bad[string(in.Descriptor().Name())+" has 4 bytes of fields"] = m
@@ -236,8 +236,8 @@ func within(d protoreflect.MessageDescriptor, path []protoreflect.FieldDescripto
 	}
 }
 
-// reach creates the messages along path and returns the last one.
-func reach(m protoreflect.Message, path []protoreflect.FieldDescriptor) protoreflect.Message {
+// createPath creates the messages along path and returns the last one.
+func createPath(m protoreflect.Message, path []protoreflect.FieldDescriptor) protoreflect.Message {
 	for _, fd := range path {
 		if fd.IsList() {
 			m = m.Mutable(fd).List().AppendMutable().Message()
@@ -248,8 +248,8 @@ func reach(m protoreflect.Message, path []protoreflect.FieldDescriptor) protoref
 	return m
 }
 
-// ask calls any method that takes a single request.
-func ask(ctx context.Context, conn grpc.ClientConnInterface, method string, request proto.Message) error {
+// callMethod calls any method that takes a single request.
+func callMethod(ctx context.Context, conn grpc.ClientConnInterface, method string, request proto.Message) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method)
@@ -261,16 +261,16 @@ func ask(ctx context.Context, conn grpc.ClientConnInterface, method string, requ
 	return stream.RecvMsg(&emptypb.Empty{})
 }
 
-// TestRequestsThatAreNotWhole checks that every method rejects malformed requests from any caller.
+// TestMalformedRequestsAreRejected checks that every method rejects malformed requests from any caller.
 // The error names the missing or unknown field, and the request has no effect.
-func TestRequestsThatAreNotWhole(t *testing.T) {
+func TestMalformedRequestsAreRejected(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)
 		c.Eventually("a task", func() bool { return len(c.Serving("web")) == 1 })
 		w1, m1 := c.Nodes["w1"], c.Nodes["m1"]
 		before := c.State()
 		asked := 0
-		requests(t, func(method string, rule call.Rule, empty protoreflect.Message) {
+		forEachRequest(t, func(method string, rule call.Rule, empty protoreflect.Message) {
 			conn := c.On(m1)
 			if rule.Callers&call.Local == 0 {
 				by, to := w1, m1
@@ -291,9 +291,9 @@ func TestRequestsThatAreNotWhole(t *testing.T) {
 				defer dialed.Close()
 				conn = dialed
 			}
-			for why, request := range faulty(empty) {
+			for why, request := range invalidRequests(empty) {
 				asked++
-				if err := ask(ctx, conn, method, request.Interface()); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), why) {
+				if err := callMethod(ctx, conn, method, request.Interface()); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), why) {
 					t.Errorf("%s: %v, want invalid argument with %q", method, err, why)
 				}
 			}

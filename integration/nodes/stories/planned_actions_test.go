@@ -17,9 +17,9 @@ import (
 // keptPerSingle is the required number of keep-alive requests per single-connection request.
 const keptPerSingle = 2.5
 
-// least returns the minimum number of single-connection requests per step: MUSTER_REQUESTS, or 0
-// for as many as time allows.
-func least() uint64 {
+// minRequests returns the minimum number of single-connection requests per step. It is
+// MUSTER_REQUESTS, or 0 for no minimum.
+func minRequests() uint64 {
 	n, err := strconv.ParseUint(os.Getenv("MUSTER_REQUESTS"), 10, 64)
 	if err != nil {
 		return 0
@@ -38,7 +38,7 @@ type step struct {
 // set, there are enough clients that the host's speed, not response latency, determines the
 // duration.
 func clients() (single, kept load.Config) {
-	if least() > 0 {
+	if minRequests() > 0 {
 		// With this ratio both finish their requests at about the same time.
 		return load.Config{Clients: 128}, load.Config{Clients: 80}
 	}
@@ -51,18 +51,18 @@ func startTraffic(c *fleet.Fleet, through []*nodes.Node, address string) *fleet.
 	return c.Request(through, address, single, kept)
 }
 
-// during runs the steps in order, each as a subtest, while a service is under load and other work
+// runUnderLoad runs the steps in order, each as a subtest, while a service is under load and other work
 // keeps every core busy. Each step repeats until enough requests have been made.
-func during(t *testing.T, tr *fleet.Traffic, steps []step) {
+func runUnderLoad(t *testing.T, tr *fleet.Traffic, steps []step) {
 	t.Helper()
-	contend(t)
+	saturateCPUs(t)
 	for _, s := range steps {
 		t.Run(s.name, func(t *testing.T) {
 			single, kept, times := tr.Single.SoFar(), tr.Kept.SoFar(), uint64(0)
 			for enough := false; !enough; times++ {
 				s.do()
 				one, more := tr.Single.SoFar(), tr.Kept.SoFar()
-				enough = t.Failed() || one.Requests-single.Requests >= least() && float64(more.Requests-kept.Requests) >= keptPerSingle*float64(least())
+				enough = t.Failed() || one.Requests-single.Requests >= minRequests() && float64(more.Requests-kept.Requests) >= keptPerSingle*float64(minRequests())
 			}
 			one, more := tr.Single.SoFar(), tr.Kept.SoFar()
 			failed := one.Failures - single.Failures + more.Failures - kept.Failures
@@ -80,8 +80,8 @@ func during(t *testing.T, tr *fleet.Traffic, steps []step) {
 	tr.None()
 }
 
-// contend keeps the machine's cores busy until the test ends.
-func contend(t *testing.T) {
+// saturateCPUs keeps the machine's cores busy until the test ends.
+func saturateCPUs(t *testing.T) {
 	t.Helper()
 	for range 4 {
 		spin := exec.CommandContext(t.Context(), "sh", "-c", "while :; do :; done")
@@ -96,8 +96,8 @@ func contend(t *testing.T) {
 	}
 }
 
-// checked gives a web server a health check that passes soon after it starts.
-var checked = []string{"--health-http", "80", "--health-start-interval", "200ms", "--health-start-period", "10s"}
+// healthCheckFlags gives a web server a health check that passes soon after it starts.
+var healthCheckFlags = []string{"--health-http", "80", "--health-start-interval", "200ms", "--health-start-period", "10s"}
 
 // TestPlannedActionsDropNothing checks that no planned action on a service or node loses a request,
 // with or without a health check.
@@ -109,10 +109,10 @@ func TestPlannedActionsDropNothing(t *testing.T) {
 		flags []string
 		steps func(t *testing.T, c *fleet.Fleet) []step
 	}{
-		{"checked", checked, planned},
+		{"checked", healthCheckFlags, plannedActions},
 		{"unchecked", nil, func(t *testing.T, c *fleet.Fleet) []step {
 			t.Helper()
-			return planned(t, c)[2:] // daemon restarts do not depend on health checks
+			return plannedActions(t, c)[2:] // daemon restarts do not depend on health checks
 		}},
 	} {
 		t.Run(check.name, func(t *testing.T) {
@@ -121,14 +121,14 @@ func TestPlannedActionsDropNothing(t *testing.T) {
 				"service", "create", "-q", "--replicas", "4", "--name", "web", "-p", "8111:80",
 				"--update-monitor", "0s", "--rollback-monitor", "0s", "--drain-timeout", "5s",
 			}, check.flags...), "nginx:latest")...)
-			during(t, startTraffic(c, c.Nodes, ":8111/quiet"), check.steps(t, c))
+			runUnderLoad(t, startTraffic(c, c.Nodes, ":8111/quiet"), check.steps(t, c))
 			first.MustMuster("service", "rm", "web")
 		})
 	}
 }
 
-// planned are the actions on a service "web" of four replicas.
-func planned(t *testing.T, c *fleet.Fleet) []step {
+// plannedActions returns the actions on a service "web" of four replicas.
+func plannedActions(t *testing.T, c *fleet.Fleet) []step {
 	t.Helper()
 	first, version := c.Nodes[0], 0
 	update := func(args ...string) func() {

@@ -65,7 +65,7 @@ func TestThreeReplicasOnThreeNodes(t *testing.T) {
 			return answersEverywhere(c, c.Nodes, 8111, 3)
 		})
 	}
-	t.Run("all answer", func(t *testing.T) { everywhere(t) })
+	t.Run("all replicas respond", func(t *testing.T) { everywhere(t) })
 	t.Run("ipv6", func(t *testing.T) {
 		for _, node := range c.Nodes {
 			answers, err := fleet.Ask(&c.Clients[0].Namespace, fmt.Sprintf("http://[%s]:8111/whoami", node.Addr6), 9)
@@ -88,7 +88,7 @@ func TestThreeReplicasOnThreeNodes(t *testing.T) {
 		})
 		everywhere(t)
 	})
-	t.Run("a killed containerd harms nothing", func(t *testing.T) {
+	t.Run("tasks survive a killed containerd", func(t *testing.T) {
 		before := c.Running(first, "web-server")
 		pids := c.PIDs("nginx: master")
 		for _, node := range c.Nodes {
@@ -99,9 +99,9 @@ func TestThreeReplicasOnThreeNodes(t *testing.T) {
 		c.AwaitRunning("web-server", 4)
 		first.MustMuster("service", "scale", "-d", "web-server=3")
 		c.AwaitRunning("web-server", 3)
-		untouched(t, c, before, pids)
+		checkNotReplaced(t, c, before, pids)
 	})
-	t.Run("a killed daemon harms nothing", func(t *testing.T) {
+	t.Run("tasks survive a killed daemon", func(t *testing.T) {
 		before := c.Running(first, "web-server")
 		pids := c.PIDs("nginx: master")
 		for _, node := range c.Nodes {
@@ -113,17 +113,17 @@ func TestThreeReplicasOnThreeNodes(t *testing.T) {
 			c.AwaitReady(3)
 		}
 		everywhere(t)
-		untouched(t, c, before, pids)
+		checkNotReplaced(t, c, before, pids)
 	})
-	t.Run("a stopped daemon harms nothing", func(t *testing.T) {
+	t.Run("tasks survive a stopped daemon", func(t *testing.T) {
 		before := c.Running(first, "web-server")
 		pids := c.PIDs("nginx: master")
 		c.Nodes[2].Stop()
 		c.Nodes[2].Start()
 		everywhere(t)
-		untouched(t, c, before, pids)
+		checkNotReplaced(t, c, before, pids)
 	})
-	t.Run("a dead node is replaced", func(t *testing.T) {
+	t.Run("tasks of a dead node are replaced", func(t *testing.T) {
 		last := c.Nodes[2]
 		before := c.Running(first, "web-server")
 		last.Kill()
@@ -170,8 +170,8 @@ func TestThreeReplicasOnThreeNodes(t *testing.T) {
 	})
 }
 
-// untouched fails the test if any task or process was replaced.
-func untouched(t *testing.T, c *fleet.Fleet, before []fleet.Task, pids map[string][]int) {
+// checkNotReplaced fails the test if any task or process was replaced.
+func checkNotReplaced(t *testing.T, c *fleet.Fleet, before []fleet.Task, pids map[string][]int) {
 	t.Helper()
 	if now := c.Running(c.Nodes[0], "web-server"); !slices.Equal(fleet.IDs(before), fleet.IDs(now)) {
 		t.Errorf("tasks were replaced: %v became %v", before, now)

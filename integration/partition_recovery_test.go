@@ -10,9 +10,9 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// TestHealedManagerDisturbsNobody checks that a manager returning from a partition does not depose
+// TestReconnectedManagerDoesNotDeposeLeader checks that a manager returning from a partition does not depose
 // the leader through the elections it ran while isolated, and delays no write.
-func TestHealedManagerDisturbsNobody(t *testing.T) {
+func TestReconnectedManagerDoesNotDeposeLeader(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		leader := c.Leader()
 		cut := c.Others(leader)[0]

@@ -35,15 +35,15 @@ func TestAcknowledgedWritesAreKept(t *testing.T) {
 				}
 				done := make(chan struct{})
 				go func() { all.Wait(); close(done) }()
-				trouble(c, random(seed, 99), done)
+				disruptLeaders(c, random(seed, 99), done)
 				w.check(ctx)
 			})
 		})
 	}
 }
 
-// trouble kills, partitions and replaces leaders until done is closed.
-func trouble(c *cluster.Cluster, r *rand.Rand, done <-chan struct{}) {
+// disruptLeaders kills, partitions and replaces leaders until done is closed.
+func disruptLeaders(c *cluster.Cluster, r *rand.Rand, done <-chan struct{}) {
 	for {
 		select {
 		case <-done:
@@ -110,7 +110,7 @@ func (w *writers) scale(ctx context.Context, client int, seed uint64) {
 		case !ok && !in.write:
 			continue
 		case !ok:
-			back = 1 << 62 // it may be applied at any later time
+			back = 1 << 62 // the write may be applied at any later time
 		}
 		w.mu.Lock()
 		w.history = append(w.history, porcupine.Operation{
@@ -118,7 +118,7 @@ func (w *writers) scale(ctx context.Context, client int, seed uint64) {
 		})
 		w.mu.Unlock()
 		if !ok {
-			return // a client does one thing at a time
+			return // a client has at most one operation in flight
 		}
 	}
 }
@@ -220,7 +220,7 @@ func TestEveryRestartCounts(t *testing.T) {
 				}
 				done := make(chan struct{})
 				go func() { all.Wait(); close(done) }()
-				trouble(c, random(seed, 99), done)
+				disruptLeaders(c, random(seed, 99), done)
 				if got := c.Service("web").GetRestarts(); got != 60 {
 					t.Errorf("restarted %d times, want 60", got)
 				}

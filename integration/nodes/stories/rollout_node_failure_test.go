@@ -12,10 +12,10 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestDeathsDuringARolloutDropNothing powers off a node during a rollout, and then the leader.
+// TestNodeFailuresDuringRolloutDropNoRequests powers off a node during a rollout, and then the leader.
 // Neither runs any task, so none of 100,000 requests may fail, by VIP or by task DNS.
-// TestNamesOfDeadNodes covers calls to tasks that die with their node.
-func TestDeathsDuringARolloutDropNothing(t *testing.T) {
+// TestServiceDiscoveryAfterNodeFailure covers calls to tasks that die with their node.
+func TestNodeFailuresDuringRolloutDropNoRequests(t *testing.T) {
 	t.Parallel()
 	const requests = 100_000
 	c := fleet.Start(t, 5, 3)
@@ -27,7 +27,7 @@ func TestDeathsDuringARolloutDropNothing(t *testing.T) {
 	first.MustMuster(slices.Concat([]string{
 		"service", "create", "-q", "--name", "web", "--network", "back", "--replicas", "3", "--constraint", "node.role==worker",
 		"--update-monitor", "0s", "--update-delay", "1s", "--drain-timeout", "2s",
-	}, checked, []string{"nginx:latest"})...)
+	}, healthCheckFlags, []string{"nginx:latest"})...)
 	from := caller{workers[0], c.Running(first, "app")[0].ID}
 	var traffic []*fleet.Traffic
 	for _, name := range []string{"web", "tasks.web"} {

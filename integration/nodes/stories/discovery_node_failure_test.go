@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	// lost is the time until a node is declared lost. lostLeader is longer: an election comes first,
+	// nodeLossTime is the time until a node is declared lost. leaderLossTime is longer: an election comes first,
 	// and the new leader gives each node two leases to find it.
-	lost, lostLeader = 3 * time.Second, 8 * time.Second
+	nodeLossTime, leaderLossTime = 3 * time.Second, 8 * time.Second
 	// slack allows for a busy host.
 	slack = 5 * time.Second
 )
 
-// TestNamesOfDeadNodes kills a node, and then the leader. Only calls to its tasks may fail, and
-// only until it is declared lost. After that, neither task DNS nor the VIP routes to it. DNS
+// TestServiceDiscoveryAfterNodeFailure kills a node, and then the leader. Only calls to its tasks may
+// fail, and only until it is declared lost. After that, neither task DNS nor the VIP routes to it. DNS
 // lookups must succeed throughout.
-func TestNamesOfDeadNodes(t *testing.T) {
+func TestServiceDiscoveryAfterNodeFailure(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 3, 3)
 	last := c.Nodes[2] // the surviving node
@@ -46,7 +46,7 @@ func TestNamesOfDeadNodes(t *testing.T) {
 		name   string
 		node   *nodes.Node
 		within time.Duration
-	}{{"a node", follower, lost + slack}, {"the leader", leader, lostLeader + slack}} {
+	}{{"a node", follower, nodeLossTime + slack}, {"the leader", leader, leaderLossTime + slack}} {
 		t.Run(dies.name, func(t *testing.T) {
 			var gone []string // addresses of its tasks
 			for line := range strings.Lines(last.MustMuster("network", "inspect", "--verbose", "--format",
@@ -59,7 +59,7 @@ func TestNamesOfDeadNodes(t *testing.T) {
 				t.Fatalf("no task of web runs on %s", dies.node.Name)
 			}
 			stop := from.keepCalling("web", "tasks.web")
-			time.Sleep(time.Second) // calls before it
+			time.Sleep(time.Second) // record calls before the failure
 			died := time.Now()
 			dies.node.Kill()
 			c.Eventually("tasks.web to resolve to three live tasks", fleet.Converge, func() error {
@@ -69,8 +69,8 @@ func TestNamesOfDeadNodes(t *testing.T) {
 				}
 				return err
 			})
-			time.Sleep(time.Until(died.Add(dies.within + time.Second))) // calls after it
-			judge(t, stop(), gone, died, dies.within)
+			time.Sleep(time.Until(died.Add(dies.within + time.Second))) // record calls after the failure
+			checkFailedCalls(t, stop(), gone, died, dies.within)
 		})
 		if dies.node != leader {
 			dies.node.Start()
@@ -79,9 +79,10 @@ func TestNamesOfDeadNodes(t *testing.T) {
 	}
 }
 
-// judge reports calls that should not have failed. gone lists the task addresses of a node that was
-// killed at died and must be declared lost in the time within.
-func judge(t *testing.T, calls []called, gone []string, died time.Time, within time.Duration) {
+// checkFailedCalls reports calls that should not have failed. The parameters describe a killed node:
+// gone lists its task addresses, died is when it was killed, and within is the time limit for
+// declaring it lost.
+func checkFailedCalls(t *testing.T, calls []callRecord, gone []string, died time.Time, within time.Duration) {
 	t.Helper()
 	failed, late := 0, 0
 	var healed time.Duration // start of the last failed call
@@ -98,7 +99,7 @@ func judge(t *testing.T, calls []called, gone []string, died time.Time, within t
 		switch {
 		case call.addr == "":
 			t.Errorf("%s after the node failure: %s did not resolve: %v", after, call.name, call.err)
-		case after < -patience || after > within:
+		case after < -callTimeout || after > within:
 			t.Errorf("%s after the node failure: %s did not respond at %s: %v", after, call.name, call.addr, call.err)
 		case call.name == "tasks.web" && !slices.Contains(gone, call.addr):
 			t.Errorf("%s after the node failure: a live task did not respond at %s: %v", after, call.addr, call.err)

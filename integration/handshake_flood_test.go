@@ -11,10 +11,10 @@ import (
 	"github.com/muster/muster/integration/cluster"
 )
 
-// TestFloodCostsNodesNothing checks that a node can connect while unauthenticated clients at many
+// TestNodesConnectDuringHandshakeFlood checks that a node can connect while unauthenticated clients at many
 // addresses occupy all their handshake slots. An address that keeps failing is blocked without
 // affecting others.
-func TestFloodCostsNodesNothing(t *testing.T) {
+func TestNodesConnectDuringHandshakeFlood(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 9}, func(ctx context.Context, c *cluster.Cluster) {
 		m1, w1, i1, i9 := c.Nodes["m1"], c.Nodes["w1"], c.Nodes["i1"], c.Nodes["i9"]
 		served := func(n *cluster.Node) bool {

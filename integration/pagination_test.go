@@ -12,9 +12,9 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// TestPagesAcrossManagers checks that a listing started on one manager continues on another, and
+// TestPaginationAcrossManagers checks that a listing started on one manager continues on another, and
 // that the API rejects an invalid page token.
-func TestPagesAcrossManagers(t *testing.T) {
+func TestPaginationAcrossManagers(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3}, func(ctx context.Context, c *cluster.Cluster) {
 		for i := range 5 {
 			c.CreateService(fmt.Sprint("web", i), 1)

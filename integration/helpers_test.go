@@ -35,8 +35,8 @@ func contains(have []string, want ...string) bool {
 	return true
 }
 
-// started returns the total number of container starts.
-func started(c *cluster.Cluster) (n int) {
+// containerStarts returns the total number of container starts.
+func containerStarts(c *cluster.Cluster) (n int) {
 	for _, node := range c.Nodes {
 		n += node.Runtime.Count("Start", "")
 	}

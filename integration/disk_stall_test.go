@@ -23,11 +23,11 @@ func TestFollowerWhoseDiskHangs(t *testing.T) {
 				t.Errorf("a write through %s took %s, want at most 1s", n.Name, time.Since(began))
 			}
 			time.Sleep(2 * time.Second)
-			o.enter(n.Name, "", "swarm health", 1, follower.Name+".*it cannot write its log: this manager's disk has not completed a write")
+			o.runWithInput(n.Name, "", "swarm health", 1, follower.Name+".*it cannot write its log: this manager's disk has not completed a write")
 		}
 		time.Sleep(time.Minute)
 		o.run(follower, "network create late", 0, "")
-		o.enter(leader.Name, "", "swarm health --format {{.FailureTolerance}}", 1, `^0\n`)
+		o.runWithInput(leader.Name, "", "swarm health --format {{.FailureTolerance}}", 1, `^0\n`)
 		if c.Leader() != leader {
 			t.Errorf("%s lost leadership", leader.Name)
 		}

@@ -9,9 +9,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestWebReachesDB checks that the remedies in docs/guides/networks.md work when web cannot
+// TestNetworkGuideRemedies checks that the remedies in docs/guides/networks.md work when web cannot
 // reach db, on two nodes and as seen from inside the tasks.
-func TestWebReachesDB(t *testing.T) {
+func TestNetworkGuideRemedies(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	first, second := c.Nodes[0], c.Nodes[1]

@@ -9,16 +9,16 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestPlannedActionsDropNothingByName checks that planned actions lose no request that a task sends
+// TestPlannedActionsDropNoRequestsByServiceName checks that planned actions lose no request that a task sends
 // by name to a service without a published port, in both VIP and DNSRR modes.
-func TestPlannedActionsDropNothingByName(t *testing.T) {
+func TestPlannedActionsDropNoRequestsByServiceName(t *testing.T) {
 	c := fleet.Start(t, 3, 3)
 	first := c.Nodes[0]
 	c.Load(pack.Nginx("nginx:latest"))
 	first.MustMuster("network", "create", "back")
 	first.MustMuster("service", "create", "-q", "--name", "app", "--network", "back", "--constraint", "node.hostname=="+first.Name, "nginx:latest")
 	from := caller{first, c.Running(first, "app")[0].ID}
-	for mode, flags := range map[string][]string{"vip": checked, "dnsrr": nil} {
+	for mode, flags := range map[string][]string{"vip": healthCheckFlags, "dnsrr": nil} {
 		t.Run(mode, func(t *testing.T) {
 			first.MustMuster(slices.Concat([]string{
 				"service", "create", "-q", "--replicas", "4", "--name", "web", "--network", "back", "--endpoint-mode", mode,
@@ -28,11 +28,11 @@ func TestPlannedActionsDropNothingByName(t *testing.T) {
 			for _, cfg := range []*load.Config{&single, &kept} {
 				cfg.URLs, cfg.Dial = []string{"http://192.0.2.1/quiet"}, from.dialer("web")
 			}
-			steps := planned(t, c)
+			steps := plannedActions(t, c)
 			if flags == nil {
 				steps = steps[2:] // daemon restarts do not depend on health checks
 			}
-			during(t, c.Generate(single, kept), steps)
+			runUnderLoad(t, c.Generate(single, kept), steps)
 			first.MustMuster("service", "rm", "web")
 		})
 	}

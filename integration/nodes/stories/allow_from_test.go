@@ -10,9 +10,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestDBAllowsApp checks on two nodes that only allowed services in the network can reach db. An
-// update allows another service, and app's connection survives it.
-func TestDBAllowsApp(t *testing.T) {
+// TestAllowFromRestrictsCallers checks on two nodes that only allowed services in the network can
+// reach db. An update allows another service, and app's connection survives it.
+func TestAllowFromRestrictsCallers(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	first, second := c.Nodes[0], c.Nodes[1]

@@ -20,8 +20,8 @@ import (
 // that was signaled to stop, despite slow kernels and resolvers.
 func TestCallsByNameDuringAnUpdate(t *testing.T) {
 	for name, mode := range map[string]clusterpb.ServiceSpec_EndpointMode{
-		"by an address of its own": clusterpb.ServiceSpec_ENDPOINT_MODE_VIP,
-		"by its tasks' addresses":  clusterpb.ServiceSpec_ENDPOINT_MODE_DNSRR,
+		"VIP":             clusterpb.ServiceSpec_ENDPOINT_MODE_VIP,
+		"DNS round robin": clusterpb.ServiceSpec_ENDPOINT_MODE_DNSRR,
 	} {
 		t.Run(name, func(t *testing.T) {
 			cluster.Run(t, cluster.Config{Managers: 1, Workers: 3}, func(ctx context.Context, c *cluster.Cluster) {
@@ -29,8 +29,8 @@ func TestCallsByNameDuringAnUpdate(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				c.Script("v1", slow())
-				c.Script("v2", slow())
+				c.Script("v1", slowImage())
+				c.Script("v2", slowImage())
 				inBack := func(s *clusterpb.ServiceSpec) {
 					s.EndpointMode, s.Task.Networks = mode, []*clusterpb.AttachmentSpec{{Network: "back"}}
 				}
@@ -49,7 +49,7 @@ func TestCallsByNameDuringAnUpdate(t *testing.T) {
 				c.UpdateService("db", func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "v2" })
 				callAll(t, c, "db", func() bool { return c.Service("db").GetUpdate().GetState() == completed })
 				scale(ctx, t, c, "db", 2)
-				availability(ctx, t, c, "w1", clusterpb.NodeSpec_AVAILABILITY_DRAIN)
+				setAvailability(ctx, t, c, "w1", clusterpb.NodeSpec_AVAILABILITY_DRAIN)
 				until := time.Now().Add(time.Minute)
 				callAll(t, c, "db", func() bool { return time.Now().After(until) })
 
@@ -66,7 +66,7 @@ func TestCallsByNameDuringAnUpdate(t *testing.T) {
 	}
 }
 
-// callAll has each task of app call a service repeatedly until over returns true.
+// callAll has each task of app call a service repeatedly until the over callback returns true.
 func callAll(t *testing.T, c *cluster.Cluster, service string, over func() bool) {
 	t.Helper()
 	calls := 0

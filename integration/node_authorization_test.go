@@ -30,9 +30,9 @@ func issue(t *testing.T, c *cluster.Cluster, nodeID string, role clusterpb.NodeR
 	return made
 }
 
-// TestCertificateOfNoNode checks that a certificate alone does not authorize a node. The cluster
-// state determines membership and role, on every manager's port and for every method.
-func TestCertificateOfNoNode(t *testing.T) {
+// TestCertificateAloneDoesNotAuthorizeNode checks that a certificate alone does not authorize a node.
+// The cluster state determines membership and role, on every manager's port and for every method.
+func TestCertificateAloneDoesNotAuthorizeNode(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		w1 := c.Nodes["w1"]
 		ghost := issue(t, c, "ghost", clusterpb.NodeRole_NODE_ROLE_MANAGER)
@@ -47,7 +47,7 @@ func TestCertificateOfNoNode(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				methods(func(name string, rule call.Rule) {
+				forEachMethod(func(name string, rule call.Rule) {
 					if !rule.Leader || as == former && rule.Callers&call.Worker != 0 {
 						return
 					}
@@ -69,9 +69,9 @@ func TestCertificateOfNoNode(t *testing.T) {
 	})
 }
 
-// TestCallsUnderWayOfARemovedNode checks that a removed node's in-flight calls are terminated on
+// TestInFlightCallsOfRemovedNodeAreTerminated checks that a removed node's in-flight calls are terminated on
 // every manager.
-func TestCallsUnderWayOfARemovedNode(t *testing.T) {
+func TestInFlightCallsOfRemovedNodeAreTerminated(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 4, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)
 		gone := c.Others(c.Leader())[0]
@@ -117,30 +117,30 @@ func TestCallsUnderWayOfARemovedNode(t *testing.T) {
 	})
 }
 
-// TestJoinFromTheNetworkOfTasks checks that a host inside the task subnet cannot join, because it
+// TestJoinFromTaskSubnetIsRejected checks that a host inside the task subnet cannot join, because it
 // would lose its route to its neighbors. The rejected join leaves no node behind.
-func TestJoinFromTheNetworkOfTasks(t *testing.T) {
+func TestJoinFromTaskSubnetIsRejected(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Idle: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		in, beside := c.Nodes["i1"], c.Nodes["i2"]
 		in.Near(ingress.Nearby{Prefix: netip.MustParsePrefix("10.128.4.0/22"), Device: "eth1", Own: true})
 		beside.Near(ingress.Nearby{Prefix: netip.MustParsePrefix("10.0.0.0/8"), Device: "tun0"})
 		before := len(nodesOf(c))
-		err := in.Join(ctx, byWorker(c))
+		err := in.Join(ctx, workerJoinRequest(c))
 		if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "10.128.4.0/22 (eth1) overlaps with the tasks' 10.128.0.0/16") {
 			t.Errorf("join with an overlapping subnet: %v, want failed precondition", err)
 		}
 		if got := len(nodesOf(c)); got != before {
 			t.Errorf("the cluster has %d nodes, want %d as before", got, before)
 		}
-		if err := beside.Join(ctx, byWorker(c)); err != nil {
+		if err := beside.Join(ctx, workerJoinRequest(c)); err != nil {
 			t.Errorf("join with a wider route: %v", err)
 		}
 	})
 }
 
-// TestRequestIDOfAnotherCall checks that a request ID is bound to its request and caller. A
+// TestRequestIDIsBoundToRequestAndCaller checks that a request ID is bound to its request and caller. A
 // different call with the same ID does not get the first call's response.
-func TestRequestIDOfAnotherCall(t *testing.T) {
+func TestRequestIDIsBoundToRequestAndCaller(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3}, func(ctx context.Context, c *cluster.Cluster) {
 		own, err := c.Nodes["m2"].Credentials()
 		if err != nil {
@@ -177,9 +177,9 @@ func TestRequestIDOfAnotherCall(t *testing.T) {
 	})
 }
 
-// TestContentIsForNodes checks that a worker rejects a removed node regardless of its certificate,
+// TestWorkerRejectsRemovedNode checks that a worker rejects a removed node regardless of its certificate,
 // even after a restart with no manager reachable.
-func TestContentIsForNodes(t *testing.T) {
+func TestWorkerRejectsRemovedNode(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 3}, func(ctx context.Context, c *cluster.Cluster) {
 		m1, w1, w2, w3 := c.Nodes["m1"], c.Nodes["w1"], c.Nodes["w2"], c.Nodes["w3"]
 		fetch := func(by *cluster.Node, as *mtls.Credentials) error {
@@ -188,7 +188,7 @@ func TestContentIsForNodes(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer conn.Close()
-			return ask(ctx, conn, "/node.v1.PeerService/FetchBlob", &nodepb.FetchBlobRequest{Digest: "sha256:none"})
+			return callMethod(ctx, conn, "/node.v1.PeerService/FetchBlob", &nodepb.FetchBlobRequest{Digest: "sha256:none"})
 		}
 		member, err := w3.Credentials()
 		if err != nil {

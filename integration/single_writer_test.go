@@ -146,7 +146,7 @@ func TestWaitForWriterIsExplained(t *testing.T) {
 	})
 }
 
-// The storage is reachable from both nodes, so no worker can see the overlap.
+// The storage is reachable from both nodes, so neither worker could detect two writers.
 func TestDrainStopsSingleWriterFirst(t *testing.T) {
 	for name, mount := range map[string]string{
 		"bind":        "type=bind,source=/mnt/shared,target=/d",

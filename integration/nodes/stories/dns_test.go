@@ -83,9 +83,9 @@ func resolvers(t *testing.T, n *nodes.Node) (pids []int) {
 	return pids
 }
 
-// TestLookUps checks that a task resolves external names and its node, even while the daemon and
+// TestExternalDNSLookups checks that a task resolves external names and its node, even while the daemon and
 // the resolver are killed and while both are upgraded.
-func TestLookUps(t *testing.T) {
+func TestExternalDNSLookups(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 1, 1)
 	node := c.Nodes[0]

@@ -12,8 +12,8 @@ const faultHeader = "| fault | guarantee | tests |\n"
 
 var testName = regexp.MustCompile("`(Test\\w+)`")
 
-// TestFaults checks that every guarantee in FAULTS.md names an existing test.
-func TestFaults(t *testing.T) {
+// TestFaultGuaranteesNameExistingTests checks that every guarantee in FAULTS.md names an existing test.
+func TestFaultGuaranteesNameExistingTests(t *testing.T) {
 	page, err := os.ReadFile("FAULTS.md")
 	if err != nil {
 		t.Fatal(err)

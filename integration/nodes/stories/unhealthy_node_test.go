@@ -14,9 +14,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestUnwellNode checks that an unhealthy node reports its condition, gets no new tasks, keeps its
-// existing tasks and becomes ready again automatically.
-func TestUnwellNode(t *testing.T) {
+// TestUnhealthyNodeGetsNoNewTasks checks that an unhealthy node reports its condition, gets no new
+// tasks, keeps its existing tasks and becomes ready again automatically.
+func TestUnhealthyNodeGetsNoNewTasks(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	first, other := c.Nodes[0], c.Nodes[1]

@@ -26,9 +26,9 @@ func readdress(t *testing.T, node *nodes.Node, addr netip.Addr) {
 	node.Addr = addr
 }
 
-// TestMachineGetsAnotherAddress checks that a manager whose daemon starts at a new address can
+// TestHostAddressChange checks that a manager whose daemon starts at a new address can
 // announce it. Its tasks keep running and respond through every node again.
-func TestMachineGetsAnotherAddress(t *testing.T) {
+func TestHostAddressChange(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 3, 3)
 	c.Load(pack.Nginx("nginx:latest"))

@@ -56,12 +56,12 @@ func (c caller) connect(ctx context.Context, addr string) (net.Conn, error) {
 	return conn, nil
 }
 
-// patience is the call timeout, far longer than a successful call takes.
-const patience = time.Second
+// callTimeout is the call timeout, far longer than a successful call takes.
+const callTimeout = time.Second
 
 // get requests /whoami from an address and returns the response body.
 func (c caller) get(addr string) (answer string, err error) {
-	client := &http.Client{Timeout: patience, Transport: &http.Transport{
+	client := &http.Client{Timeout: callTimeout, Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return c.connect(ctx, addr) },
 	}}
@@ -74,17 +74,17 @@ func (c caller) get(addr string) (answer string, err error) {
 	return strings.TrimSpace(string(body)), err
 }
 
-// called records a call by name: its start time, address and error.
-type called struct {
+// callRecord records a call by name: its start time, address and error.
+type callRecord struct {
 	name, addr string
 	at         time.Time
 	err        error
 }
 
 // keepCalling calls each name repeatedly until stop is called.
-func (c caller) keepCalling(names ...string) (stop func() []called) {
+func (c caller) keepCalling(names ...string) (stop func() []callRecord) {
 	var mu sync.Mutex
-	var all []called
+	var all []callRecord
 	var calling sync.WaitGroup
 	end := make(chan struct{})
 	for _, name := range names {
@@ -95,7 +95,7 @@ func (c caller) keepCalling(names ...string) (stop func() []called) {
 					return
 				case <-time.After(5 * time.Millisecond):
 				}
-				one := called{name: name, at: time.Now()}
+				one := callRecord{name: name, at: time.Now()}
 				if one.addr, one.err = c.find(name); one.err == nil {
 					_, one.err = c.get(one.addr)
 				}
@@ -105,7 +105,7 @@ func (c caller) keepCalling(names ...string) (stop func() []called) {
 			}
 		})
 	}
-	return func() []called {
+	return func() []callRecord {
 		close(end)
 		calling.Wait()
 		return all

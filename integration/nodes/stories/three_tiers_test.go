@@ -15,9 +15,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// application returns an image that serves one page on port 8080. The page increments a counter in
+// applicationImage returns an image that serves one page on port 8080. The page increments a counter in
 // redis at "cache", queries PostgreSQL at "db" and prints HOSTNAME COUNT SUM.
-func application() pack.Image {
+func applicationImage() pack.Image {
 	image := pack.Redis("application:latest")
 	image.Packages = append(image.Packages, "postgresql-client", "busybox-static")
 	image.Files = append(image.Files,
@@ -30,8 +30,8 @@ echo "$(hostname) $(redis-cli -h cache incr visits) $(/usr/lib/postgresql/*/bin/
 	return image
 }
 
-// front returns an nginx image that proxies every request to the service "app".
-func front() pack.Image {
+// proxyImage returns an nginx image that proxies every request to the service "app".
+func proxyImage() pack.Image {
 	image := pack.Nginx("front:latest")
 	for i, f := range image.Files {
 		if f.Path == "/etc/nginx/nginx.conf" {
@@ -43,12 +43,12 @@ func front() pack.Image {
 }
 
 // TestThreeTiers covers the main use case for networks. nginx reaches the application, and the
-// application reaches redis and PostgreSQL, all by name. Nothing reaches past its tier.
+// application reaches redis and PostgreSQL, all by name. nginx must not reach the databases.
 func TestThreeTiers(t *testing.T) {
 	t.Parallel()
 	c := fleet.Start(t, 2, 1)
 	first, second := c.Nodes[0], c.Nodes[1]
-	for _, image := range []pack.Image{front(), application(), pack.Redis("redis:latest"), pack.Postgres("postgres:latest")} {
+	for _, image := range []pack.Image{proxyImage(), applicationImage(), pack.Redis("redis:latest"), pack.Postgres("postgres:latest")} {
 		c.Load(image)
 	}
 	for _, args := range [][]string{

@@ -16,9 +16,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// TestNodeThatStandsStill checks that a node is not marked Down, and so keeps its tasks, when its
+// TestStalledNodeIsNotMarkedDown checks that a node is not marked Down, and so keeps its tasks, when its
 // containerd hangs during a leader change or its disk hangs while tasks are assigned.
-func TestNodeThatStandsStill(t *testing.T) {
+func TestStalledNodeIsNotMarkedDown(t *testing.T) {
 	t.Parallel()
 	c := fleet.Make(nodes.Build(t, nodes.Config{Nodes: 4, Disk: 1 << 30}), t, 3)
 	first, worker := c.Nodes[0], c.Nodes[3]

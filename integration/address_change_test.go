@@ -16,8 +16,8 @@ import (
 
 var elsewhere = netip.MustParseAddr("192.0.2.77")
 
-// moves gives a node a new address and has it announce the move.
-func moves(ctx context.Context, t *testing.T, n *cluster.Node, r *nodepb.MoveNodeRequest) {
+// changeAddress gives a node a new address and has it announce the move.
+func changeAddress(ctx context.Context, t *testing.T, n *cluster.Node, r *nodepb.MoveNodeRequest) {
 	t.Helper()
 	n.Readdress(elsewhere)
 	resp, err := n.Local().MoveNode(ctx, r)
@@ -26,8 +26,8 @@ func moves(ctx context.Context, t *testing.T, n *cluster.Node, r *nodepb.MoveNod
 	}
 }
 
-// known waits until the node is ready at its address and no manager uses the old one.
-func known(c *cluster.Cluster, n *cluster.Node) {
+// awaitNodeAddress waits until the node is ready at its address and no manager uses the old one.
+func awaitNodeAddress(c *cluster.Cluster, n *cluster.Node) {
 	c.Eventually(n.Name+" to be ready at "+n.ControlAddr(), func() bool {
 		s, _ := c.State().Node(n.ID)
 		if s.GetStatus().GetState() != clusterpb.NodeStatus_STATE_READY || s.GetDescription().GetControlAddr() != n.ControlAddr() {
@@ -37,13 +37,13 @@ func known(c *cluster.Cluster, n *cluster.Node) {
 	})
 }
 
-// TestNodeMoves checks that a host with a new address keeps its node identity, tasks, vote and
+// TestNodeChangesAddress checks that a host with a new address keeps its node identity, tasks, vote and
 // leadership.
-func TestNodeMoves(t *testing.T) {
+func TestNodeChangesAddress(t *testing.T) {
 	for name, which := range map[string]func(*cluster.Cluster) *cluster.Node{
 		"a worker":     func(c *cluster.Cluster) *cluster.Node { return c.Nodes["w1"] },
 		"the leader":   func(c *cluster.Cluster) *cluster.Node { return c.Leader() },
-		"who follows":  follower,
+		"a follower":   follower,
 		"one, in vain": func(c *cluster.Cluster) *cluster.Node { return c.Nodes["w2"] },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -57,9 +57,9 @@ func TestNodeMoves(t *testing.T) {
 						t.Errorf("move to an address that the host does not have: %v, want invalid argument", err)
 					}
 				} else {
-					moves(ctx, t, n, &nodepb.MoveNodeRequest{})
+					changeAddress(ctx, t, n, &nodepb.MoveNodeRequest{})
 				}
-				known(c, n)
+				awaitNodeAddress(c, n)
 				scale(ctx, t, c, "web", 3)
 				c.Eventually("three tasks", func() bool { return len(c.Serving("web")) == 3 })
 				if !contains(ids(c.Serving("web")), before...) {
@@ -67,7 +67,7 @@ func TestNodeMoves(t *testing.T) {
 				}
 				c.Crash(n)
 				c.Restart(n)
-				known(c, n)
+				awaitNodeAddress(c, n)
 				c.Eventually("three voters", func() bool { return voters(ctx, t, c) == 3 })
 			})
 		})
@@ -83,29 +83,29 @@ func follower(c *cluster.Cluster) *cluster.Node {
 	return nil
 }
 
-// TestOnlyManagerMoves checks that workers can be given the new address, without which they can
-// reach no manager.
-func TestOnlyManagerMoves(t *testing.T) {
+// TestSoleManagerChangesAddress checks that workers can be given the only manager's new address.
+// Without it they cannot reach any manager.
+func TestSoleManagerChangesAddress(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		c.CreateService("web", 1)
 		c.Eventually("a task", func() bool { return len(c.Serving("web")) == 1 })
 		m1, w1 := c.Nodes["m1"], c.Nodes["w1"]
-		moves(ctx, t, m1, &nodepb.MoveNodeRequest{})
-		known(c, m1)
+		changeAddress(ctx, t, m1, &nodepb.MoveNodeRequest{})
+		awaitNodeAddress(c, m1)
 		if _, err := w1.Local().MoveNode(ctx, &nodepb.MoveNodeRequest{RemoteAddr: m1.ControlAddr()}); err != nil {
 			t.Fatal(err)
 		}
-		known(c, w1)
+		awaitNodeAddress(c, w1)
 		c.Crash(w1)
 		c.Restart(w1)
-		known(c, w1)
+		awaitNodeAddress(c, w1)
 		scale(ctx, t, c, "web", 2)
 		c.Eventually("two tasks", func() bool { return len(c.Serving("web")) == 2 })
 	})
 }
 
-// TestMoveOfWhoIsInNoCluster checks that a move fails on a node that is not in a cluster.
-func TestMoveOfWhoIsInNoCluster(t *testing.T) {
+// TestMoveFailsOutsideACluster checks that a move fails on a node that is not in a cluster.
+func TestMoveFailsOutsideACluster(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		if _, err := c.Nodes["i1"].Local().MoveNode(ctx, &nodepb.MoveNodeRequest{}); !errdefs.IsFailedPrecondition(err) {
 			t.Errorf("move of a node outside any cluster: %v, want failed precondition", err)
@@ -118,14 +118,14 @@ func TestNodeAnnouncesItsNewAddress(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 3}, func(ctx context.Context, c *cluster.Cluster) {
 		m3 := c.Nodes["m3"]
 		m3.Readdress(elsewhere)
-		known(c, m3)
+		awaitNodeAddress(c, m3)
 		c.Eventually("three voters", func() bool { return voters(ctx, t, c) == 3 })
 	})
 }
 
-// TestCopyOfANodeHalts checks that a cloned node neither becomes leader nor replaces the original,
+// TestClonedNodeHalts checks that a cloned node neither becomes leader nor replaces the original,
 // and that it can leave without removing the original.
-func TestCopyOfANodeHalts(t *testing.T) {
+func TestClonedNodeHalts(t *testing.T) {
 	const refusal = "this host has a copy of its state directory"
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		o, m1, clone := operator{c}, c.Nodes["m1"], c.Nodes["i1"]
@@ -138,19 +138,19 @@ func TestCopyOfANodeHalts(t *testing.T) {
 		leave := func(original *cluster.Node) {
 			o.run(clone, "swarm leave", 1, refusal)
 			o.run(clone, "swarm leave --force", 0, "")
-			known(c, original)
+			awaitNodeAddress(c, original)
 		}
 		for _, original := range []*cluster.Node{m1, c.Nodes["w1"]} {
 			begin(original, original, clone)
 			o.run(clone, "service create -d nginx", 1, refusal)
 			o.run(m1, "events --since 1h --until 0s", 0, "node copied "+original.ID[:8])
 			c.StopGracefully(original)
-			o.restartsAs(clone.Name, "error")
+			o.restartAndExpectState(clone.Name, "error")
 			c.Restart(original)
 			leave(original)
 
-			// A clone that starts while the original is down detects it at its next check, or on a
-			// request.
+			// A clone that starts while the original is down detects the original later: at its next check, or
+			// on a request.
 			begin(original, clone, original)
 			time.Sleep(16 * time.Second)
 			o.run(clone, "service create -d nginx", 1, refusal)

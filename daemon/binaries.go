@@ -42,8 +42,8 @@ func initBinary(cfg Config) (string, error) {
 	return filepath.Abs(path)
 }
 
-// binaryDirs returns the directories of the binaries that are built with muster: muster's own
-// directory and the install location.
+// binaryDirs returns the directories to search for the binaries that are built with muster: the
+// directory of the muster binary, and the install location.
 func binaryDirs() ([]string, error) {
 	self, err := os.Executable()
 	if err != nil {

@@ -249,7 +249,7 @@ func (c *Config) Complete() (err error) {
 			return err
 		}
 	}
-	// A unix socket's path has at most 107 bytes; the longest is our containerd's.
+	// A unix socket path is limited to 107 bytes. The managed containerd has the longest path.
 	if n := len(filepath.Join(c.RunDir, "containerd", "containerd.sock.ttrpc")); n > 107 {
 		return fmt.Errorf("--run-dir %s is too long by %d characters for the sockets in it: %w", c.RunDir, n-107, errdefs.ErrInvalidArgument)
 	}
@@ -317,7 +317,7 @@ func (c *Config) Logger() *slog.Logger {
 // Socket returns the path of the daemon's API socket.
 func (c *Config) Socket() string { return filepath.Join(c.RunDir, "muster.sock") }
 
-// listenAddress parses the [IP]:PORT value of a flag. The error suggests the usual port.
+// listenAddress parses the [IP]:PORT value of a flag. The error message suggests usual as the port.
 func listenAddress(flag, value string, usual int) (netip.AddrPort, error) {
 	written := value
 	if strings.HasPrefix(written, ":") {

@@ -70,7 +70,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 	refused := func(ctx context.Context, who call.Principal, server, why string) {
 		node.Refuse(ctx, n, who, server, why)
 	}
-	web, err := listenDashboard(cfg, refused, log) //nolint:contextcheck // each request has its own
+	web, err := listenDashboard(cfg, refused, log) //nolint:contextcheck // each request has its own context
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ var _ node.Network = tcp{}
 func (tcp) Host() (address.Host, error) { return address.ThisHost() }
 
 // Listen implements node.Network.
-func (tcp) Listen(addr string) (net.Listener, error) { return net.Listen("tcp", addr) } //nolint:noctx // it waits for nothing
+func (tcp) Listen(addr string) (net.Listener, error) { return net.Listen("tcp", addr) } //nolint:noctx // Listen does not block
 
 // Dial implements node.Network.
 func (tcp) Dial(ctx context.Context, addr string) (net.Conn, error) {

@@ -51,8 +51,8 @@ type webDashboard struct {
 	closeConn func() error
 }
 
-// listenDashboard opens the dashboard's port, if one is configured. The dashboard is a
-// client of the daemon's socket, like a command.
+// listenDashboard opens the dashboard's port, if one is configured. Like the CLI, the dashboard is a
+// client of the daemon's socket.
 func listenDashboard(cfg Config, refused audit.Refuser, log *slog.Logger) (d webDashboard, err error) {
 	addr, err := cfg.Dashboard.address()
 	if err != nil || !addr.IsValid() {

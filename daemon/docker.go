@@ -19,7 +19,7 @@ import (
 type DockerConfig struct {
 	// Link is an optional second path for that socket.
 	Link string
-	// Addr is [IP]:PORT; empty disables TCP. It requires a certificate in TLS.
+	// Addr is [IP]:PORT; empty disables TCP. If it is set, the TLS field must specify a certificate.
 	Addr string
 	TLS  dockerapi.TLS
 }
@@ -52,8 +52,8 @@ func (c *DockerConfig) address() (addr netip.AddrPort, err error) {
 
 func (c *Config) dockerSocket() string { return filepath.Join(c.RunDir, "docker.sock") }
 
-// newDockerAPI opens the port of the Engine API, if one is configured. The API is a client
-// of the daemon's socket, like a command.
+// newDockerAPI opens the port of the Engine API, if one is configured. Like the CLI, the API server is
+// a client of the daemon's socket.
 func newDockerAPI(cfg Config, sock *socket, log *slog.Logger) (dockerapi.Server, error) {
 	server := dockerapi.Server{
 		Socket: sock, Log: log.With("part", "dockerapi"),

@@ -43,13 +43,13 @@ func listenDocker(ctx context.Context, cfg Config, log *slog.Logger) (*socket, e
 	return s, nil
 }
 
-// resume reuses held if it is an earlier daemon's listener for the same path.
+// resume reuses the file held if it is an earlier daemon's listener for the same path.
 func (s *socket) resume(ctx context.Context, held *os.File) error {
 	name, _ := unix.Getsockname(int(held.Fd())) // nil if it is not a socket
 	if addr, ok := name.(*unix.SockaddrUnix); !ok || addr.Name != s.path {
 		return errors.New("the inherited file descriptor is not this socket")
 	}
-	if err := os.Rename(s.parked, s.path); err != nil && !errors.Is(err, fs.ErrNotExist) { // not parked after a crash
+	if err := os.Rename(s.parked, s.path); err != nil && !errors.Is(err, fs.ErrNotExist) { // a crashed daemon did not park its socket
 		return err
 	}
 	if hasNoListener(ctx, s.path) {

@@ -24,9 +24,10 @@ func lock(f *os.File) error {
 	}
 }
 
-// lockDir creates the directory for --kind-dir and locks it against other daemons until the returned
-// file is closed or this process exits for any reason. The lock is on the directory itself, because
-// any file in it may be removed. It returns ErrFailedPrecondition if another daemon holds the lock.
+// lockDir creates a directory and locks it against other daemons. kind names the directory's flag, as
+// in --state-dir. The lock lasts until the returned file is closed or this process exits for any
+// reason. It is on the directory itself, because any file in it may be removed. lockDir returns
+// ErrFailedPrecondition if another daemon holds the lock.
 func lockDir(kind, dir string, mode os.FileMode) (*os.File, error) {
 	if err := os.MkdirAll(dir, mode); err != nil {
 		return nil, fmt.Errorf("create %s directory: %w", kind, err)

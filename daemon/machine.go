@@ -83,7 +83,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 	}, nil
 }
 
-// newPlane creates the node's data plane, which calls applied after each reconciliation.
+// newPlane creates the node's data plane, which calls the applied callback after each reconciliation.
 func (r *runtime) newPlane(applied func(index uint64)) *ingress.Plane {
 	return ingress.New(ingress.Config{
 		TaskDir: r.cfg.netnsDir(), Applied: applied, Wake: r.wake, Log: r.log.With("part", "ingress"),

@@ -38,9 +38,9 @@ func newNames(cfg Config, named func(index uint64), log *slog.Logger) names {
 
 func resolverSocket(cfg Config) string { return filepath.Join(cfg.RunDir, "resolver", "resolver.sock") }
 
-// newResolver creates the child process that serves DNS for tasks. Its downtime is limited to the
-// startup time of a process. Another version takes over without losing a query, once succeed
-// returns.
+// newResolver creates the child process that serves DNS for tasks. If the process exits, DNS is down
+// only while a new process starts. A process of another version takes over without losing a query. The
+// takeover is complete when the succeed callback returns.
 func newResolver(cfg Config, succeed func(ctx context.Context, pid int) error, log *slog.Logger) (*supervise.Child, error) {
 	self, err := os.Executable()
 	if err != nil {

@@ -85,9 +85,9 @@ func newRuntime(cfg Config, sock, dockerSock *socket, peers images.Fetcher, fetc
 	return r, nil
 }
 
-// newLogger creates the child process that writes the logs of all tasks. It is this binary with
-// another subcommand, so that there is only one binary. It runs as long as there are containers, so
-// it also keeps open the file that holds returns.
+// newLogger creates the child process that writes the logs of all tasks. It is this binary with another
+// subcommand, so that there is only one binary. The logger runs as long as there are containers, so it
+// also keeps a file open for the daemon. The holds callback returns that file.
 func newLogger(cfg Config, holds func() (*os.File, error), log *slog.Logger) (*supervise.Child, error) {
 	self, err := os.Executable()
 	if err != nil {

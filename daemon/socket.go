@@ -21,8 +21,8 @@ const lookPeriod = time.Second
 // the socket and reacquires the directory lock. Only root can open it.
 type socket struct {
 	path string
-	// parked, if set, is the path to which Close moves the socket for the next daemon. Clients then
-	// fail immediately instead of waiting on a listener that is kept open.
+	// parked is an optional path. Close moves the socket file there, and the next daemon moves it back.
+	// In between, clients fail immediately instead of waiting on a listener that is kept open.
 	parked string
 	log    *slog.Logger
 
@@ -75,7 +75,7 @@ func (s *socket) open() error {
 	return nil
 }
 
-// keep recreates this socket and the sockets in beside whenever they go missing, until ctx is done.
+// keep recreates this socket and the other given sockets whenever they go missing, until ctx is done.
 // It fails if another daemon has taken over the run directory.
 func (s *socket) keep(ctx context.Context, beside ...*socket) error {
 	tick := time.NewTicker(lookPeriod)
@@ -135,7 +135,7 @@ func (s *socket) again() error {
 	return s.open()
 }
 
-// isSameFile reports whether path still refers to the same file as made.
+// isSameFile reports whether path still refers to the file with the given info.
 func isSameFile(path string, made os.FileInfo) bool {
 	now, err := os.Stat(path)
 	return err == nil && os.SameFile(now, made)

@@ -42,7 +42,7 @@ func TestWireguardEnds(t *testing.T) {
 				t.Fatal("WireGuard did not start")
 			}
 		}
-		for range 3 { // the last is received after the first is handled
+		for range 3 { // the last value is received only after the first was handled
 			select {
 			case e.needed <- false:
 			case <-time.After(10 * time.Second):

@@ -49,7 +49,7 @@ func checkDataPathAddr(nodes iter.Seq[*clusterpb.Node], nodeID, addr string) err
 	if addr == "" {
 		return nil
 	}
-	a, _ := netip.ParseAddr(addr) // the rule rejects the zero value
+	a, _ := netip.ParseAddr(addr) // a parse error gives the zero value, which the check rejects
 	if err := nodeaddr.CheckAmong(nodes, nodeID, a); err != nil {
 		return fmt.Errorf("data-path address %q of node %s: %w: %w", addr, nodeID, err, errdefs.ErrFailedPrecondition)
 	}

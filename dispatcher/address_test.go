@@ -19,7 +19,7 @@ import (
 // the mesh, regardless of when the node reports it.
 func TestNodeThatIsNowhere(t *testing.T) {
 	tests := map[string]struct {
-		addr, says string // empty says: accepted
+		addr, says string // says is the expected error; empty if accepted
 	}{
 		"its own":             {"192.0.2.1", ""},
 		"none yet":            {"", ""},
@@ -81,7 +81,7 @@ func TestNodeWithAnothersKey(t *testing.T) {
 	key := func(b byte, size int) []byte { return bytes.Repeat([]byte{b}, size) }
 	for name, tt := range map[string]struct {
 		key  []byte
-		says string // empty: accepted
+		says string // the expected error; empty if accepted
 	}{
 		"its own":   {key(1, 32), ""},
 		"none":      {nil, ""},

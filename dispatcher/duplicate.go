@@ -20,9 +20,9 @@ const (
 	rivalReturn = 2500 * time.Millisecond
 )
 
-// checkDuplicate returns an error if a live daemon other than by uses this node's identity. A host
-// with a copy of the node's state directory is rejected while the original is alive. Otherwise each
-// would take the session from the other and report the other's tasks as gone.
+// checkDuplicate returns an error if this node's identity is in use by a live daemon other than the
+// calling one. A host with a copy of the node's state directory is rejected while the original is
+// alive. Otherwise each would take the session from the other and report the other's tasks as gone.
 func (t *term) checkDuplicate(ctx context.Context, nodeID string, by daemon) error {
 	rival := t.findDuplicate(ctx, nodeID, by)
 	if rival == nil || !rival.answers(ctx) {

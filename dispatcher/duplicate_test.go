@@ -51,7 +51,7 @@ func TestOneNodeTwoMachines(t *testing.T) {
 		// first is the first daemon's behavior: it "lives", is "silent", "comes" a second later, or is
 		// "gone".
 		first    string
-		instance string // of the second daemon
+		instance string // instance ID of the second daemon
 		admitted bool
 	}{
 		"a copy while the node lives":         {first: "lives", instance: second},

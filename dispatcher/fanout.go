@@ -11,8 +11,8 @@ import (
 // wait for.
 type due struct{ tasks, shared, lowWater bool }
 
-// sendAssignments sends the changes since base and returns the new base. base is nil on the first
-// call.
+// sendAssignments sends the changes relative to the set base, and returns the new base. base is nil on
+// the first call.
 func (t *term) sendAssignments(str stream, s *session, base *plan.Set) (*plan.Set, error) {
 	d := s.takeDue()
 	if d == (due{}) {
@@ -44,7 +44,8 @@ func (t *term) nextSet(nodeID string, base *plan.Set, d due) *plan.Set {
 	return base
 }
 
-// message returns the assignments that update base to next, and reports whether anything changed.
+// message returns the assignments that update a node from one set to the next, and reports whether
+// anything changed.
 func message(base, next *plan.Set) (a *dispatchpb.Assignments, changed bool) {
 	if base == nil {
 		return next.Full(), true
@@ -61,8 +62,8 @@ func (s *session) takeDue() due {
 	return d
 }
 
-// decide completes the work in progress and reports whether a must be sent: either it contains a
-// change, or it carries a low-water mark that a task leaving the mesh waits for.
+// decide completes the work in progress and reports whether the assignments must be sent. They must if
+// they contain a change, or a low-water mark that a task leaving the mesh waits for.
 func (s *session) decide(a *dispatchpb.Assignments, leaving []uint64, changed, lowWaterDue bool) (send bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -19,7 +19,7 @@ import (
 // dispatchpb.Register).
 type daemon struct{ addr, instance string }
 
-// connected returns the status of a node with description d whose daemon, by, has a session.
+// connected returns the status of a node that has a session, given its description and its daemon.
 func connected(d *clusterpb.NodeDescription, by daemon, now time.Time) *clusterpb.NodeStatus {
 	s := &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_READY, Since: timestamppb.New(now), Addr: by.addr, Instance: by.instance}
 	s.Message = joinMessages(d.GetWarnings())

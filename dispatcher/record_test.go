@@ -238,7 +238,7 @@ func TestNoSessionBeginsInATermThatIsOver(t *testing.T) {
 func TestLeaderForgivesWhatItMissed(t *testing.T) {
 	tests := map[string]struct {
 		late time.Duration
-		down bool // n1, last heartbeat 3.5 periods ago
+		down bool // whether n1 is down; its last heartbeat was 3.5 periods ago
 	}{
 		"it was on time":            {0, true},
 		"it was late within reason": {400 * time.Millisecond, true},

@@ -26,8 +26,8 @@ type Config struct {
 	Leader func() string
 	// Self is the ID of this manager's own node, which it never declares down.
 	Self string
-	// LastLeader returns when this manager last had contact with a leader, or was the leader,
-	// before the current term. It returns the zero time if that was before its start.
+	// LastLeader returns when this manager last had contact with a leader, or was the leader, before
+	// the current term. It returns the zero time if neither has happened since the manager started.
 	LastLeader func() time.Time
 	Log        *slog.Logger
 }
@@ -49,7 +49,7 @@ func New(cfg Config) *Server { return &Server{cfg: cfg} }
 // the raft barrier: State must contain everything that earlier leaders committed. After
 // cancellation it returns nil once all sessions have closed.
 func (s *Server) Lead(ctx context.Context) error {
-	changes := s.cfg.Store.Subscribe() // before the term reads its first state
+	changes := s.cfg.Store.Subscribe() // subscribe before the term reads its first state
 	defer changes.Close()
 	g, ctx := errgroup.WithContext(ctx)
 	t := newTerm(ctx, s.cfg)
@@ -65,7 +65,7 @@ func (s *Server) Lead(ctx context.Context) error {
 	s.mu.Lock()
 	s.term = nil
 	s.mu.Unlock()
-	t.close() // before the wait: a session may have just obtained the term
+	t.close() // close before waiting, because a session may have just obtained the term
 	t.sessions.Wait()
 	return err
 }

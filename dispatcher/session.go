@@ -39,8 +39,8 @@ type session struct {
 	due due // the plan may have changes for this node
 	// working is set while the sender computes or sends the changes.
 	working bool
-	// sent is the index of the last assignments sent, acked the highest index
-	// the node acknowledged in this session.
+	// sent is the index of the last assignments sent. acked is the highest index that the node
+	// acknowledged in this session.
 	sent, acked uint64
 	// awaited are the desired indexes of tasks that wait for the low-water mark.
 	awaited []uint64
@@ -188,7 +188,7 @@ func (t *term) awaitRegister(in <-chan *dispatchpb.SessionRequest, ended <-chan 
 	defer timeout.Stop()
 	select {
 	case <-t.done:
-		return nil, nil //nolint:nilnil // no register is what the caller asks about
+		return nil, nil //nolint:nilnil // nil means that the term has ended
 	case err := <-ended:
 		if err == nil {
 			err = fmt.Errorf("the node ended its session before it registered: %w", errdefs.ErrFailedPrecondition)
@@ -228,7 +228,7 @@ func receive(str stream, in chan<- *dispatchpb.SessionRequest) error {
 // later heartbeats are processed in time.
 func (t *term) handle(s *session, msg *dispatchpb.SessionRequest) {
 	if s.format != format.Of(t.cfg.Store.State().Cluster()) {
-		s.kick() // it registers again, with the fields missing from the old format
+		s.kick() // the state format changed: register again, with the fields that the old format omits
 	}
 	// Any message shows that the node is alive.
 	t.nodes.heard(s.nodeID)
@@ -256,7 +256,7 @@ func (t *term) handle(s *session, msg *dispatchpb.SessionRequest) {
 // describe handles an updated node description.
 func (t *term) describe(s *session, d *clusterpb.NodeDescription) {
 	if err := t.checkDescription(s.nodeID, d); err != nil {
-		s.kick() // it gets the error when it registers again
+		s.kick() // the node gets the error when it registers again
 		return
 	}
 	if n, ok := t.cfg.Store.State().Node(s.nodeID); ok {

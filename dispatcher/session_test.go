@@ -297,7 +297,7 @@ func TestTroublesOfANode(t *testing.T) {
 			{[]string{"a"}, nil, clusterpb.NodeStatus_STATE_UNWELL, "a", false},
 		} {
 			before, _ := c.store.State().Node("n1")
-			time.Sleep(time.Second) // of the fake clock
+			time.Sleep(time.Second) // advances the fake clock
 			d := &clusterpb.NodeDescription{Hostname: "n1", Troubles: step.troubles, Warnings: step.warnings}
 			w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Description{Description: d}})
 			synctest.Wait()
@@ -326,7 +326,7 @@ func TestNodeThatDoesNotRead(t *testing.T) {
 		w.register("n1")
 		c.until("the registration", func() bool { return c.state("n1") == clusterpb.NodeStatus_STATE_READY })
 		spec := &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: "web", Env: []string{"A=" + strings.Repeat("x", 4096)}}}}
-		for i := range 500 { // 2 MiB, more than any window
+		for i := range 500 { // 2 MiB, more than any flow control window
 			id := fmt.Sprintf("t%d", i)
 			c.propose(
 				state.CreateTask(&clusterpb.Task{Id: id, ServiceId: "s", Slot: uint32(i + 1), Desired: lifecycle.Running, Spec: spec}),

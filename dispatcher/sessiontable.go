@@ -168,7 +168,8 @@ func (r *sessionTable) tick(now time.Time) time.Duration {
 	return r.leases.Tick(now)
 }
 
-// spread wakes the sessions affected by a new plan of st, and updates the leases.
+// spread wakes the sessions that a plan step affects, and updates the leases. st is the state that the
+// plan was built from.
 func (r *sessionTable) spread(s plan.Step, st *state.State) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -194,9 +195,9 @@ func (r *sessionTable) spread(s plan.Step, st *state.State) {
 	}
 }
 
-// expired returns the nodes to declare down, how long each was silent, and when the next
-// lease can end. It handles the expired leases that do not mean that a node is down: those of
-// excused nodes, and the leader's own.
+// expired returns the nodes to mark down, how long they were silent, and the earliest time at which
+// another lease can expire. Two kinds of expired lease do not mean that a node is down, and are handled
+// here: the leases of excused nodes, and the lease of the leader's own node.
 func (r *sessionTable) expired(now time.Time) (ids []string, silence time.Duration, next time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -24,8 +24,8 @@ const (
 	maxBatch = 500
 	// maxBatchBytes keeps log entries small where statuses carry long outputs.
 	maxBatchBytes = 512 << 10
-	// maxStatus is the maximum size of a task status in bytes, plus maxStatusPort for each of the
-	// task's ports.
+	// maxStatus is the maximum size of a task status in bytes. Each of the task's ports raises the
+	// limit by maxStatusPort.
 	maxStatus, maxStatusPort = 64 << 10, 32
 )
 
@@ -39,7 +39,7 @@ type statusQueue struct {
 	mu    sync.Mutex
 	tasks map[reportKey]*clusterpb.TaskStatus
 	nodes map[string]*nodeUpdate
-	// upTo is the sequence up to which a session's reports are queued.
+	// upTo maps each session to the highest sequence number of its queued reports.
 	upTo map[*session]uint64
 	// spent holds the token buckets that are not full.
 	spent map[string]*writeLimiter
@@ -57,8 +57,8 @@ type taken struct {
 	changes []*raftpb.Change
 	upTo    map[*session]uint64
 	written []chan struct{}
-	// held lists the nodes with rate-limited updates still in the queue. again is the time until the
-	// first of them may be committed.
+	// held lists the nodes with rate-limited updates still in the queue. The again field is the time
+	// until the first of these updates may be committed.
 	held  map[string]struct{}
 	again time.Duration
 }
@@ -134,7 +134,7 @@ func (q *statusQueue) leave(s *session) {
 }
 
 // drop discards the rate-limited updates of nodes that are about to be marked down, because those
-// updates are older.
+// updates predate the down status.
 func (q *statusQueue) drop(ids []string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -217,8 +217,9 @@ func advancesStatus(t *clusterpb.Task, nodeID string, status *clusterpb.TaskStat
 	return t.GetNodeId() == nodeID && lifecycle.Reportable(status.GetState()) && lifecycle.Advances(t.GetStatus().GetState(), status.GetState())
 }
 
-// bounded returns status, or only its state and time with an error message if it is too large.
-// Managers keep the status for as long as they keep the task.
+// bounded returns status if it is within the size limit. Otherwise it returns only the state and the
+// time, with an error message. The limit exists because managers keep the status for as long as they
+// keep the task.
 func bounded(t *clusterpb.Task, status *clusterpb.TaskStatus) *clusterpb.TaskStatus {
 	size, limit := proto.Size(status), maxStatus+maxStatusPort*len(t.GetPorts())
 	if size <= limit {

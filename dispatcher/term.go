@@ -24,7 +24,7 @@ type term struct {
 	statuses *statusQueue
 	nodes    *sessionTable
 
-	// sessions counts the goroutines of sessions. None is added once closed.
+	// sessions counts the goroutines of sessions. None is added after the term is closed.
 	sessions sync.WaitGroup
 	mu       sync.Mutex
 	closed   bool

@@ -90,8 +90,8 @@ func (h Host) advertised(s string, port uint16) (netip.AddrPort, error) {
 	return netip.AddrPortFrom(addr, port), err
 }
 
-// invalid converts an address rule violation to an InvalidArgument. It returns nil if violation is
-// nil.
+// invalid converts the violation of an address rule to an InvalidArgument error. It returns nil if
+// violation is nil.
 func invalid(addr netip.Addr, violation error) error {
 	if violation == nil {
 		return nil
@@ -121,7 +121,7 @@ func splitPort(s string, fallback uint16) (name string, port uint16, err error) 
 	}
 	name, p, err := net.SplitHostPort(s)
 	if err != nil {
-		return s, fallback, nil //nolint:nilerr // no port in it
+		return s, fallback, nil //nolint:nilerr // s has no port
 	}
 	n, err := strconv.ParseUint(p, 10, 16)
 	if err != nil || n == 0 {
@@ -163,9 +163,9 @@ func (h Host) has(a netip.Addr) bool {
 // be detected for a node behind a router or with a separate data path address.
 func (h Host) Lost(s Settings) bool { return s.Advertise.Addr() == s.DataPath && !h.has(s.DataPath) }
 
-// Successor returns the address that has replaced a lost address: the host's only address in the
-// same network. Any other address may belong to a bridge or a VPN, which are all that remain while
-// a link is down.
+// Successor returns the address that has replaced a lost address: the host's only address in the same
+// network. Addresses in other networks are ignored, because they may belong to a bridge or a VPN. While
+// a link is down, only such addresses remain.
 func (h Host) Successor(s Settings) (netip.Addr, bool) {
 	own, _ := h.InUse()
 	var found []netip.Addr
@@ -218,7 +218,7 @@ func (h Host) Resolve(advertise, listen, dataPath string) (s Settings, err error
 	if s.Listen, err = h.listening(listen); err != nil {
 		return s, fmt.Errorf("--listen-addr: %w", err)
 	}
-	if advertise == "" && h.has(s.Listen.Addr()) { // the only address at which the node responds
+	if advertise == "" && h.has(s.Listen.Addr()) { // the node is reachable only at its listen address
 		advertise = s.ListenHost()
 	}
 	if s.Advertise, err = h.advertised(advertise, s.Listen.Port()); err != nil {

@@ -25,7 +25,8 @@ type Settings struct {
 	DataPath netip.Addr `json:"data_path"`
 	// Managers are the control addresses known when the node joined.
 	Managers []string `json:"managers,omitempty"`
-	// Copy is set once another host has authenticated as this node at Advertise.
+	// Copy marks this host as a copy of the node. It is set once another host has authenticated as this
+	// node at the Advertise address.
 	Copy bool `json:"copy,omitempty"`
 }
 

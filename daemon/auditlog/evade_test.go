@@ -35,7 +35,7 @@ func TestFloodOfAUserPushesOutNoEarlierRecord(t *testing.T) {
 			defer start(t, l)()
 			add := func(user, recordID string) {
 				r := &auditpb.Record{Time: timestamppb.Now(), Id: recordID, Call: &callpb.Attribution{User: user}, Error: strings.Repeat("x", each)}
-				if name == copies { // from a node that forges users
+				if name == copies { // simulate a node that forges user names
 					r.CopiedAt, r.Node, r.Call.User = r.GetTime(), user, recordID
 				}
 				l.add(name, r)
@@ -78,7 +78,7 @@ func TestCallThatIsCutOffIsRecordedBeyondTheLimitOfRefusals(t *testing.T) {
 	}
 }
 
-// relayed is a call that its handler does not read.
+// relayed is a server stream for a call whose handler does not read the request.
 type relayed struct {
 	grpc.ServerStream
 	t *testing.T

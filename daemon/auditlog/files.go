@@ -82,7 +82,8 @@ func (f files) fill(lines [][]byte) (written int, err error) {
 	return bytes.Count(data[start:max(n, start)], []byte{'\n'}), errors.Join(err, file.Sync(), file.Close())
 }
 
-// open returns the newest file if it has space for room more bytes, and otherwise a new file.
+// open returns the newest file if that file has space for the given number of bytes. Otherwise it
+// creates a new file.
 func (f files) open(room int) (file *os.File, size int64, err error) {
 	numbers, err := f.list()
 	if err != nil {
@@ -128,8 +129,8 @@ func (f files) trim(numbers []uint64, size int64) error {
 	return nil
 }
 
-// tail finds the nth last record that matches, and returns it and its position. Both are nil
-// if there are fewer.
+// tail returns the nth matching record from the end, and its position. Both are nil if fewer than n
+// records match.
 func (f files) tail(ctx context.Context, n uint32, match func(*auditpb.Record) bool) (*auditpb.Position, *auditpb.Record, error) {
 	numbers, err := f.list()
 	if err != nil {

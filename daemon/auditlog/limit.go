@@ -15,7 +15,7 @@ const limitPeriod = time.Minute
 // limit rate-limits the records that each caller adds to a series, and counts the dropped records.
 type limit struct {
 	// each is the number of records allowed per caller and period. callers is the number of callers
-	// tracked separately; all additional callers share one limit.
+	// that are tracked separately. All additional callers share one limit.
 	each, callers int
 
 	mu     sync.Mutex

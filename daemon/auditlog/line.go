@@ -10,7 +10,8 @@ import (
 	auditpb "github.com/muster/muster/proto/audit/v1"
 )
 
-// maxLine exceeds the size in bytes of any record that has passed through audit.Bound.
+// maxLine is the maximum line size in bytes. Every record that has passed through audit.Bound is
+// smaller.
 const maxLine = 512 << 10
 
 // encode returns a record as one line of JSON.

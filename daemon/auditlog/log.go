@@ -108,7 +108,8 @@ func (l *Log) Applying(ctx context.Context) func([]*auditpb.Record) {
 			l.log.WarnContext(ctx, "the audit log may contain duplicate records", "err", err)
 		}
 		l.mu.Lock()
-		// A record from a clock that was ahead would make all entries of the next cluster look old.
+		// If the last record has a timestamp in the future, all entries of the next cluster would look
+		// old.
 		if s.applied = cmp.Or(s.applied, last); committed(s.applied).After(time.Now()) {
 			s.applied = nil
 		}
@@ -167,7 +168,7 @@ func (l *Log) enqueue(s *series, line []byte) {
 	l.taken++
 }
 
-// gap returns a gap record for the records that were lost since from.
+// gap returns a gap record for the records that were lost since the given time.
 func (l *Log) gap(from time.Time, lost uint64, why string) *auditpb.Record {
 	return &auditpb.Record{Time: timestamppb.New(from), Id: id.New(), Node: l.node, Result: audit.Gap, Lost: lost, Error: why}
 }
@@ -242,7 +243,7 @@ func (l *Log) writeGap(ctx context.Context, s *series) (ok bool) {
 	lost := s.lost
 	if lost > 0 {
 		why := fmt.Sprintf("the disk was full or too slow for %s until %s", s.files.name, time.Now().UTC().Format(time.RFC3339))
-		line, _ := encode(l.gap(s.lostAt, lost, why)) // contains no external input
+		line, _ := encode(l.gap(s.lostAt, lost, why)) // cannot fail: the record contains no external input
 		l.enqueue(s, line)
 		s.lost = 0
 	}

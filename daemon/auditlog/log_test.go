@@ -95,7 +95,7 @@ func TestReplayAddsOnlyWhatWasTorn(t *testing.T) {
 func TestPagesMergeTheSeries(t *testing.T) {
 	l := newLog(t.TempDir(), MinSize)
 	defer start(t, l)()
-	const n = 60 // in several pages and files
+	const n = 60 // enough for several pages and files
 	for i := range n {
 		r := change(0, i)[0]
 		r.Error = strings.Repeat("x", 40<<10)

@@ -95,7 +95,7 @@ type scanner struct {
 	warnings       []string
 }
 
-// start reads the first record at a position, which is nil for the oldest.
+// start reads the first record at a position. A nil position means the oldest record.
 func (sc *scanner) start(at *auditpb.Position) (err error) {
 	if sc.later, err = sc.files.list(); err != nil || len(sc.later) == 0 {
 		return err
@@ -106,7 +106,7 @@ func (sc *scanner) start(at *auditpb.Position) (err error) {
 	} else if at.GetFile() > 0 {
 		sc.warnRemoved(at.GetFile())
 	}
-	sc.later = sc.later[i%len(sc.later):] // past the newest: the directory was emptied
+	sc.later = sc.later[i%len(sc.later):] // wrap around if the cursor is past the newest file: the directory was emptied
 	if err := sc.open(); err != nil {
 		return err
 	}

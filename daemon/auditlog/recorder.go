@@ -51,7 +51,7 @@ func NewRecorder(log *Log, cluster Cluster) *Recorder {
 	}}
 }
 
-// Start writes the log until stop is called, which waits at most 2 s for the disk.
+// Start writes the log in the background until stop is called. stop waits at most 2 s for the disk.
 func (r *Recorder) Start(ctx context.Context) (stop func()) {
 	counting, stopCounting := context.WithCancel(context.WithoutCancel(ctx))
 	writing, stopWriting := context.WithCancel(context.WithoutCancel(ctx))
@@ -163,12 +163,12 @@ func seriesOf(p call.Principal, result string, started bool) string {
 	switch known := isKnown(p); {
 	case !known && result != audit.OK:
 		return strangers
-	case !known, p.Kind == call.Worker: // an unknown caller has joined with a token
+	case !known, p.Kind == call.Worker: // an unknown caller succeeded, so it joined with a token
 		return workers
 	case result == audit.OK, started:
 		return calls
 	case result == audit.Unknown && p.Kind != call.Manager:
-		return calls // else a caller that disconnects immediately could act unrecorded past the refusals limit
+		return calls // otherwise a caller could evade the log by exceeding the refusals limit and disconnecting early
 	}
 	return refusals
 }

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// maxExit exceeds the size of a session's last message, in bytes.
+	// maxExit is an upper bound on the size of a session's last message, in bytes.
 	maxExit = 1 << 10
 	// requestTimeout is how long a rejection is delayed to wait for the request message.
 	requestTimeout = 100 * time.Millisecond
@@ -37,12 +37,12 @@ func (r *Recorder) Stream(in grpc.ServerStream, method string, serve func(grpc.S
 	s := &stream{RecordedStream: call.RecordedStream{ServerStream: in}, recorder: r, method: method}
 	if rule.Audited {
 		d := call.Describe(method)
-		// A call for the leader is checked on the leader, and a session responds once its process is
-		// running.
+		// Use the first response as the start of a call for the leader, which only the leader checks,
+		// and of a session, which responds once its process is running.
 		s.startsOnSend, s.startsOnRecv = d.IsStreamingServer(), d.IsStreamingClient() && !rule.Leader && !s.isSession()
 	}
 	err := serve(s)
-	inLog := rule.Leader && s.Recorded() // a worker may have served any other call
+	inLog := rule.Leader && s.Recorded() // ignore the trailer on other calls: a worker may have set it
 	if o := s.end(err); err != nil || !inLog || o.stream != "" {
 		r.record(ctx, o)
 	}
@@ -54,8 +54,8 @@ type stream struct {
 	call.RecordedStream
 	recorder *Recorder
 	method   string
-	// These select the message that proves the call has passed all checks: the first message sent, or
-	// the second message that the handler tries to receive.
+	// These fields select the event that proves that the call has passed all checks. With startsOnSend
+	// it is the handler's first send. With startsOnRecv it is the handler's second receive.
 	startsOnSend, startsOnRecv bool
 
 	mu    sync.Mutex
@@ -63,7 +63,7 @@ type stream struct {
 	asked bool   // RecvMsg was called
 	ended bool
 	first []byte // the request; nil until received
-	last  []byte // the newest response of a session, if it may be the exit
+	last  []byte // the latest response of a session, if it may contain the exit code
 }
 
 func (s *stream) isSession() bool {
@@ -119,7 +119,7 @@ func (s *stream) start() {
 	}
 }
 
-// end returns the outcome of the call. A goroutine of its handler may still try to receive.
+// end returns the outcome of the call. A goroutine of the call's handler may still call RecvMsg.
 func (s *stream) end(err error) outcome {
 	s.mu.Lock()
 	defer s.mu.Unlock()

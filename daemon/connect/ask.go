@@ -46,8 +46,8 @@ func (c Connector) AskAny(ctx context.Context, managers func() []string, call fu
 	}
 }
 
-// ask sends a call to the first manager that it reaches. Unavailable means that no manager was
-// reached, that the manager had no leader, or that it took so long that another manager should be
+// ask sends a call to the first manager that it reaches. It returns Unavailable if no manager was
+// reached, if the manager had no leader, or if the call took so long that another manager should be
 // tried.
 func (c Connector) ask(ctx context.Context, managers []string, call func(context.Context, *grpc.ClientConn) error) error {
 	conn, addr, err := c.Reach(ctx, managers)

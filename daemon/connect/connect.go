@@ -30,8 +30,8 @@ type Connector struct {
 	Renewed func() <-chan struct{}
 }
 
-// To returns a connection to the control port at addr, whose node must match want. It dials on the
-// first call. Calls return errdefs errors.
+// To returns a connection to the control port at addr. The node at that address must match want. The
+// connection is dialed on the first call, and its calls return errdefs errors.
 func (c Connector) To(addr string, want mtls.Peer) (*grpc.ClientConn, error) {
 	return c.client(addr, want, rpcerror.DialOptions()...)
 }

@@ -55,9 +55,9 @@ func (redialing) ResolveNow(resolver.ResolveNowOptions) {}
 // Close implements resolver.Resolver.
 func (r redialing) Close() { close(r) }
 
-// raftConn is an outgoing raft stream that dials again after a renewal. Raft sends one
-// request at a time, and sets a deadline before each: at that moment nothing is in
-// flight. Only Close is called by another goroutine.
+// raftConn is an outgoing raft stream that redials after a certificate renewal. It does so in
+// SetDeadline, when no request is in flight: raft sends one request at a time and sets a deadline
+// before each. Only Close is called by another goroutine.
 type raftConn struct {
 	net.Conn
 	dial    func(context.Context) (net.Conn, <-chan struct{}, error)

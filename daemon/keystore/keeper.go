@@ -27,8 +27,8 @@ type Keeper struct {
 	news    chan struct{} // closed after the next attempt; nil if there are no waiters
 }
 
-// Run applies the policy, if it is known, immediately and on each receive from changed, until ctx
-// is done.
+// Run applies the policy immediately and again whenever the changed channel is signaled, until ctx is
+// done. It skips an attempt if the policy is not known yet.
 func (k *Keeper) Run(ctx context.Context, changed <-chan struct{}, policy func() (p Policy, known bool)) {
 	retry := wait.Jittered(500*time.Millisecond, time.Minute)
 	for ctx.Err() == nil {

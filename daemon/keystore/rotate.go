@@ -17,10 +17,10 @@ type Policy struct {
 	Seal bool
 	// UnlockKey locks the keys; empty for none.
 	UnlockKey string
-	// Version is the version of the cluster secrets that contain UnlockKey. A version older than the
-	// previous one is ignored, because a manager sees all past keys again while it replays its log.
-	// On a worker it is 0, which resets the stored version: a cluster restored from a backup may
-	// promote the worker with an older version.
+	// Version is the version of the cluster secrets that contain UnlockKey. A policy with a lower
+	// version than the previous policy is ignored, because a manager sees all past keys again while it
+	// replays its log. On a worker, Version is 0, which resets the stored version. The reset is needed
+	// because a cluster restored from a backup may promote the worker with a lower version.
 	Version uint64
 }
 

@@ -42,7 +42,7 @@ func New(dir string) *Store { return &Store{dir: dir} }
 
 func (s *Store) path() string { return filepath.Join(s.dir, fileName) }
 
-// lockOf returns nil for "".
+// lockOf parses an unlock key. It returns nil for an empty string.
 func lockOf(unlockKey string) (lock *seal.Key, err error) {
 	if unlockKey != "" {
 		secret, err := unlockkey.Parse(unlockKey)
@@ -105,7 +105,7 @@ func (s *Store) Load(unlockKey string) (*mtls.Credentials, error) {
 func (s *Store) loadKeys(lock *seal.Key) error {
 	data, err := os.ReadFile(s.path())
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // state format 1; otherwise its files will fail to open
+		return nil // normal in state format 1; in later formats, opening the sealed files fails
 	}
 	if err != nil {
 		return fmt.Errorf("read the data key: %w", err)
@@ -121,7 +121,7 @@ func (s *Store) loadKeys(lock *seal.Key) error {
 	return nil
 }
 
-// Explain names the cause and the remedy if err is due to a missing key file.
+// Explain adds the cause and the remedy to err if err is due to a missing key file.
 func (s *Store) Explain(err error) error {
 	if errors.Is(err, seal.ErrUnknownKey) && s.Keys.Current() == nil {
 		return s.lostKeyError("the data key " + s.path() + " is missing, and this node's state is encrypted with it")

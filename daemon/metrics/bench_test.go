@@ -34,7 +34,7 @@ func BenchmarkScrape500Tasks(b *testing.B) {
 		var took time.Duration
 		before := processorTime()
 		for range scrapes {
-			time.Sleep(time.Second) // or the last measurements are reused
+			time.Sleep(time.Second) // otherwise the last measurements are reused
 			began := time.Now()
 			body, err := e.scrape(token, nil)
 			took += time.Since(began)
@@ -69,8 +69,8 @@ func processorTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// busyNode returns a sampler of tasks that are each a process in real cgroups and in a
-// network namespace of its own.
+// busyNode returns a sampler for a set of tasks. Each task is a process with real cgroups and its own
+// network namespace.
 func busyNode(b *testing.B) *stats.Sampler {
 	b.Helper()
 	needs.Root(b, "cgroups")

@@ -33,7 +33,7 @@ func write(t testing.TB, content string) (path string) {
 	return path
 }
 
-// endpoint is the server of a worker.
+// endpoint is the metrics server of a worker.
 type endpoint struct {
 	*Server
 	cluster *mtlstest.CA

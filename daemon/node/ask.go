@@ -48,7 +48,8 @@ func (m *member) otherManagers() []string {
 	return others
 }
 
-// inventoryTimeout limits a request to the managers. It blocks a user, or a task, which is retried.
+// inventoryTimeout is the timeout for a request to the managers. Either a user or a task waits for the
+// request. A task is retried after a timeout.
 const inventoryTimeout = 5 * time.Second
 
 // ImageUsers queries the managers for the objects that still need an image on this node. Outside a
@@ -56,7 +57,7 @@ const inventoryTimeout = 5 * time.Second
 func ImageUsers(ctx context.Context, n *Node, r *dispatchpb.FindImageUsersRequest) (users *dispatchpb.FindImageUsersResponse, err error) {
 	m := n.member.Load()
 	if m == nil {
-		return nil, n.halted.err() // the zero message means that nothing needs it
+		return nil, n.halted.err() // the nil response means that the image is unused
 	}
 	err = queryInventory(ctx, m, inventoryTimeout, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
 		users, err = c.FindImageUsers(ctx, r)
@@ -74,7 +75,7 @@ func FetchFile(ctx context.Context, n *Node, r *dispatchpb.FetchFileRequest) (go
 	}
 	limit := inventoryTimeout
 	if r.GetTaskId() != "" {
-		limit += 2 * file.DriverTimeout // one manager gets half of the time
+		limit += 2 * file.DriverTimeout // doubled, because each manager gets only half of the time
 	}
 	err = queryInventory(ctx, m, limit, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
 		got, err = c.FetchFile(ctx, r)

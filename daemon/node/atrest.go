@@ -77,7 +77,7 @@ func (g *stateGuard) run(ctx context.Context) error {
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		if finding := g.watcher.Run(ctx); finding != "" {
-			go g.halt(ctx, finding) // halt waits for this goroutine
+			go g.halt(ctx, finding) // in a new goroutine, because halt waits for this one
 		}
 	})
 	g.keeper.Run(ctx, changes.C, func() (keystore.Policy, bool) {
@@ -173,7 +173,7 @@ func (h *halted) refuse(ctx context.Context) error {
 		backuppb.StaleBackupService_CreateStaleBackup_FullMethodName:
 		return nil
 	case recoverypb.RecoveryService_Recover_FullMethodName:
-		if err := h.err(); err != nil && !call.IsLocked(err) { // the error's advice could destroy the last copy of the state
+		if err := h.err(); err != nil && !call.IsLocked(err) { // following the error's advice could destroy the last copy of the state
 			return fmt.Errorf(`%w; if it has the latest cluster state, first save it with "muster swarm backup --stale", for "muster swarm restore"`, err)
 		}
 	}

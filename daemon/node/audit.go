@@ -17,7 +17,7 @@ func newRecorder(n *Node) *auditlog.Recorder {
 	return auditlog.NewRecorder(log, auditCluster{n})
 }
 
-// Refuse is [auditlog.Recorder.Refuse] for the log of n.
+// Refuse calls [auditlog.Recorder.Refuse] on the audit log of n.
 func Refuse(ctx context.Context, n *Node, who call.Principal, server, why string) {
 	n.audit.Refuse(ctx, who, server, why)
 }

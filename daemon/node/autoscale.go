@@ -13,8 +13,8 @@ import (
 	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
 )
 
-// Wake notifies the managers that this node has waiting connections to services, so that services
-// without replicas get one. Unavailable means that no manager could be notified.
+// Wake notifies the managers that connections to the given services are waiting on this node. Services
+// without replicas then get a replica. Unavailable means that no manager could be notified.
 func Wake(ctx context.Context, n *Node, serviceIDs []string) error {
 	m := n.member.Load()
 	if m == nil {

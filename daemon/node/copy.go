@@ -66,8 +66,9 @@ func rejectCopy(ctx context.Context, n *Node, s address.Settings, credentials *m
 	return copyRefusal(s, credentials.Identity)
 }
 
-// haltCopy stops a member whose original was unavailable at startup, and reports whether it halted.
-// It checks again after closing the port, because a router may forward the address to this host.
+// haltCopy halts a member that is a copy, if the original was unavailable at startup and responds now.
+// It reports whether the member halted. It checks again after closing the control port, because a
+// router may forward the node's address to this host.
 func haltCopy(ctx context.Context, m *member) bool {
 	n := m.node
 	end, err := n.begin(ctx)

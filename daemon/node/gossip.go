@@ -118,7 +118,7 @@ func (g *gossiper) run(ctx context.Context) error {
 		g.note(nil, nil)
 		err := g.gossip(ctx, s)
 		if ctx.Err() != nil {
-			return nil //nolint:nilerr // it was to end
+			return nil //nolint:nilerr // cancellation is not an error
 		}
 		if time.Since(began) > gossipRetry {
 			retry.Reset()

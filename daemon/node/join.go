@@ -73,8 +73,8 @@ func probe(network Network, s address.Settings) error {
 	return port.Close()
 }
 
-// undoJoin removes a node from the cluster that was issued a certificate but then failed to become
-// a member.
+// undoJoin removes this node from the cluster after it was issued a certificate but failed to become a
+// member.
 func (n *Node) undoJoin(ctx context.Context, manager string, credentials *mtls.Credentials) {
 	ctx = context.WithoutCancel(ctx)
 	err := connectAs(n, credentials).Forget(ctx, func() []string { return []string{manager} })

@@ -80,7 +80,7 @@ func volumeWarnings(n *Node) ([]string, error) {
 		return volume.LeftBehind(hostname, names, nil), nil
 	}
 	warnings := volume.LeftBehind(hostname, names, volumeUsers(m, hostname))
-	if m.store != nil && isOnlyMember(m.store) { // the cluster ends, so no service is left waiting
+	if m.store != nil && isOnlyMember(m.store) { // the cluster ceases to exist, so no service will wait for the volumes
 		return warnings, nil
 	}
 	settings, _ := m.gossip.last()
@@ -104,7 +104,7 @@ func volumeUsers(m *member, hostname string) map[string][]string {
 
 // prepareLeave prepares the cluster for this node's departure.
 func (n *Node) prepareLeave(ctx context.Context, m *member, force bool) error {
-	if originalResponds(ctx, n, m.settings, m.holder.Current()) { // a copy that has not halted yet
+	if originalResponds(ctx, n, m.settings, m.holder.Current()) { // this host is a copy that has not halted yet
 		if !force {
 			return copyRefusal(m.settings, m.identity())
 		}

@@ -67,8 +67,8 @@ func (n socket) principal(ctx context.Context) (call.Principal, error) {
 		return p, err
 	}
 	p.Addr = call.UserAddr(ctx) // a unix socket's peer address is meaningless
-	// Every call passes through here. Wait out a restart, so that no call sees the node as outside a
-	// cluster.
+	// Every call passes through here. Wait for a member restart to finish, so that the node never
+	// appears to be outside a cluster.
 	m, err := n.member.Await(ctx)
 	if err != nil {
 		return p, err

@@ -122,7 +122,7 @@ func (m *member) assemble(ctx context.Context) (run func(context.Context) error,
 	}
 	if m.isManager() {
 		err = m.assembleManager(ctx)
-	} else { // it may have been demoted
+	} else { // wipe the raft state, in case the node was demoted
 		store := m.node.cfg.raft("")
 		err = store.Wipe()
 	}
@@ -208,9 +208,9 @@ func (m *member) run(ctx context.Context) error {
 	base, _ := errgroup.WithContext(inner)
 	g, gctx := errgroup.WithContext(ctx)
 	// Register these before the listener runs, because it reads the registrations.
-	calls, server := m.listener.For(listen.ProtocolGRPC), controlPort{m}.server(nodeLimits())        //nolint:contextcheck // each call has its own
-	asked, strangers := m.listener.ForStrangers(), controlPort{m}.server(unauthenticatedLimits())    //nolint:contextcheck // each call has its own
-	known, users := m.listener.ForUsers(controlPort{m}.users()), controlPort{m}.server(userLimits()) //nolint:contextcheck // each call has its own
+	calls, server := m.listener.For(listen.ProtocolGRPC), controlPort{m}.server(nodeLimits())        //nolint:contextcheck // each call has its own context
+	asked, strangers := m.listener.ForStrangers(), controlPort{m}.server(unauthenticatedLimits())    //nolint:contextcheck // each call has its own context
+	known, users := m.listener.ForUsers(controlPort{m}.users()), controlPort{m}.server(userLimits()) //nolint:contextcheck // each call has its own context
 	base.Go(func() error { return m.listener.Run(inner) })
 	if m.manager != nil {
 		base.Go(func() error { return m.listener.Watch(inner, controlPort{m}.checkPeer) })

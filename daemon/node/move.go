@@ -109,7 +109,7 @@ func settle(ctx context.Context, n *Node, s address.Settings, credentials *mtls.
 const (
 	// addressPeriod is how often a node checks that it still has its address.
 	addressPeriod = 15 * time.Second
-	// moveRetry is the delay after a failed move, which restarts the member twice.
+	// moveRetry is the delay before retrying a failed move. Each failed move restarts the member twice.
 	moveRetry = 10 * time.Minute
 	// probeTimeout limits each request to another host before a move.
 	probeTimeout = 2 * time.Second
@@ -157,8 +157,8 @@ func (w *addressWatch) successor(m *member) (none netip.Addr) {
 	return next
 }
 
-// canAnnounce reports whether there is a leader to notify. Without one, a manager's move would
-// block its socket just when an operator needs it.
+// canAnnounce reports whether there is a leader to notify of a move. Without a leader, moving a manager
+// would block its local socket just when an operator needs it.
 func canAnnounce(ctx context.Context, m *member) bool {
 	if m.store == nil || m.store.IsLeader() {
 		return true

@@ -61,8 +61,9 @@ func New(cfg Config) *Node {
 	return n
 }
 
-// Run resumes the membership stored in the state directory and maintains the current membership
-// until ctx is done. Containers keep running. It fails if the node can no longer run as its member.
+// Run resumes the membership stored in the state directory and maintains the current membership until
+// ctx is done. Containers keep running afterward. Run returns an error if the node can no longer run
+// its member.
 func (n *Node) Run(ctx context.Context) error {
 	defer n.audit.Start(ctx)()
 	if err := n.resume(ctx); err != nil {
@@ -212,8 +213,8 @@ func (n *Node) become(ctx context.Context, s address.Settings, credentials *mtls
 	if m, err = n.startMember(context.WithoutCancel(ctx), s, credentials, from.founding); err != nil {
 		return err
 	}
-	// Register before a manager gets its vote: the quorum must not depend on a node that may be wiped
-	// again.
+	// Wait for registration before a new manager becomes a voter. The quorum must not depend on a node
+	// whose state may be wiped again.
 	if from.restore == nil {
 		if err := m.awaitRegistration(context.WithoutCancel(ctx)); err != nil {
 			return err

@@ -54,8 +54,8 @@ func (m controlPort) recoveryPeerRole(nodeID string, kind call.Callers) (call.Ca
 	return m.effectiveRole(nodeID, kind)
 }
 
-// roleFuncFor returns the effective-role function for a protocol. For gRPC it is the most permissive one
-// that any method uses.
+// roleFuncFor returns the effective-role function for a protocol. For gRPC it returns the most
+// permissive function that any method uses.
 func (m controlPort) roleFuncFor(protocol string) mtls.Standing {
 	if protocol == listen.ProtocolRaft && m.manager != nil {
 		return m.roles.raftStanding
@@ -82,8 +82,8 @@ func (m controlPort) checkPeer(cs tls.ConnectionState) error {
 	if credentialID, ok := mtls.UserKey(cs); ok {
 		return m.users().Valid(credentialID)
 	}
-	// When its root is replaced, a gRPC connection may finish its in-flight calls, and the gate
-	// rejects new calls. Raft has no gate.
+	// After the peer's root CA is replaced, a gRPC connection may finish its in-flight calls, because
+	// the gate rejects new calls. Raft connections have no gate.
 	if cs.NegotiatedProtocol == listen.ProtocolRaft {
 		if err := m.holder.Current().CheckRoot(cs.PeerCertificates); err != nil {
 			return err

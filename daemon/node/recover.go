@@ -107,7 +107,7 @@ func recoveredSettings(ctx context.Context, m *member, req *recoverypb.RecoverRe
 	to := &nodepb.MoveNodeRequest{AdvertiseAddr: req.GetAdvertiseAddr(), ListenAddr: req.GetListenAddr(), DataPathAddr: req.GetDataPathAddr()}
 	if to.GetAdvertiseAddr() == "" && !h.Lost(m.settings) {
 		to.AdvertiseAddr, to.DataPathAddr = m.settings.Advertise.String(), cmp.Or(to.GetDataPathAddr(), m.settings.DataPath.String())
-		if to.GetListenAddr() != "" { // its port is advertised
+		if to.GetListenAddr() != "" { // omit the port, so that the new listen port is advertised
 			to.AdvertiseAddr = m.settings.Advertise.Addr().String()
 		}
 	}
@@ -169,7 +169,7 @@ type mode interface {
 // preview plans a recovery. It returns an error if the plan is rejected, unless the mode overrides
 // that.
 func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case, dial recovery.Dial, how mode) (recovery.Plan, error) {
-	if ctx.Err() != nil { // the missing responses prove nothing about the nodes
+	if ctx.Err() != nil { // nodes that did not respond to a canceled survey may still be up
 		return recovery.Plan{}, context.Cause(ctx)
 	}
 	plan, err := recovery.Decide(st, c)
@@ -223,8 +223,8 @@ func awaitRestored(ctx context.Context, m *member) {
 	m.awaitRouting(ctx)
 }
 
-// recorded returns the state on this node's disk, for a stale backup. A halted manager has no other
-// way to export it.
+// recorded reads the state from this node's disk, for a stale backup. A halted manager has no other way
+// to export its state.
 func (r recoverer) recorded(ctx context.Context) (*state.State, error) {
 	n := r.node
 	if store := n.Store(); store != nil {
@@ -271,7 +271,8 @@ func (r recoverer) Restore(stream recoverypb.RecoveryService_RestoreServer) erro
 	if err := cmp.Or(text.Check(opts), r.node.checkNotMember()); err != nil {
 		return err
 	}
-	// Read before begin, so that a slow client cannot keep the daemon from stopping.
+	// Read the archive before calling begin, so that a slow client cannot keep the daemon from
+	// stopping.
 	var archive bytes.Buffer
 	head, _, err := backup.ReadHead(io.TeeReader(chunk.Receive(stream.Recv), &archive))
 	if err != nil {
@@ -302,7 +303,8 @@ func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Re
 	if err != nil {
 		return nil, fmt.Errorf("issue this node's certificate from the root CA in the backup: %w", err)
 	}
-	// Survey concurrently: dead nodes take as long to time out as a large state takes to read.
+	// Survey the nodes while the state is read: waiting for dead nodes takes as long as reading a large
+	// state.
 	var surveying sync.WaitGroup
 	dial := connectAs(n, credentials).Node
 	if !c.Isolated {

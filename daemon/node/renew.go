@@ -36,7 +36,7 @@ func (m *member) requestCertificate(ctx context.Context, csr []byte) (resp *capb
 		if m.manager == nil {
 			return nil, cmp.Or(skew, errors.New("managers accept only a valid certificate"))
 		}
-		if skew != nil { // unauthenticated, so it must not lock a manager out
+		if skew != nil { // only log it: an unauthenticated response must not lock a manager out
 			m.log.ErrorContext(ctx, "this manager's certificate is not valid according to its clock", "err", skew)
 		}
 		return m.manager.Reissue(ctx, csr)

@@ -23,7 +23,7 @@ const roleRetryMin, roleRetryMax = time.Second, 30 * time.Second
 // determines the role. See manager/membership/DESIGN.md.
 type roleFollower struct {
 	member *member
-	news   wait.Signal // signaled when told changes
+	news   wait.Signal // signaled when the told field changes
 	told   atomic.Pointer[dispatchpb.Settings]
 	// refusal is the error from the last vote request.
 	refusal atomic.Pointer[string]
@@ -91,8 +91,8 @@ func (f *roleFollower) warnings() []string {
 }
 
 // raftStanding is like the manager's RaftStanding, but a nonvoting member accepts raft traffic only
-// from current managers. With its empty log it would otherwise elect a former manager that still
-// counts on this node's old vote. Managers from before a recovery are also rejected.
+// from current managers. Its log is empty, so it would otherwise vote for a former manager that still
+// lists this node as a voter. Managers from before a recovery are also rejected.
 func (f *roleFollower) raftStanding(nodeID string, kind call.Callers) (call.Callers, error) {
 	store, managers := f.member.store, f.told.Load().GetManagerIds()
 	votes := slices.ContainsFunc(store.Members(), func(m raftstore.Member) bool { return m.Voter && m.ID == store.ID() })

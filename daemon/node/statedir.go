@@ -31,8 +31,8 @@ func (c *Config) raft(nodeID string) raftstore.Config {
 	return r
 }
 
-// unfinishedFile returns the path of a marker that exists from before a new member has any state
-// until it has its credentials.
+// unfinishedFile returns the path of a marker file. The marker is created before a new member has any
+// state, and removed once the member has its credentials.
 func (c *Config) unfinishedFile() string { return filepath.Join(c.StateDir, "unfinished") }
 
 func (c *Config) unmarkUnfinished() error { return os.RemoveAll(c.unfinishedFile()) }
@@ -54,12 +54,12 @@ func (c *Config) prepare(from origin) error {
 // because the state may be the only copy.
 func (c *Config) checkNoOrphanedState() error {
 	if _, err := os.Stat(c.unfinishedFile()); err == nil {
-		return nil // it never had an identity
+		return nil // the unfinished member never had an identity
 	}
 	settings := filepath.Join(c.StateDir, address.SettingsFile)
 	for _, path := range []string{settings, c.raftDir()} {
 		if _, err := os.Stat(path); err != nil {
-			return nil //nolint:nilerr // no manager was here
+			return nil //nolint:nilerr // the directory has no manager state
 		}
 	}
 	return fmt.Errorf("%s is missing, but %s contains manager state: restore it, or remove %s to start again without that state: %w",

@@ -75,7 +75,7 @@ func (s *survivor) epoch() uint64 {
 	return epoch
 }
 
-// recovery is [worker.Config.Recovery].
+// recovery implements [worker.Config.Recovery].
 func (s *survivor) recovery() (epoch uint64, managers []string) {
 	return s.epoch(), s.notice.Load().Managers
 }

@@ -39,13 +39,12 @@ type Config struct {
 	// Local is the address of this node's own manager, tried first; "" when it
 	// has none.
 	Local string
-	// Dial opens a connection to a manager. It must not wait for it to be up
-	// longer than ctx allows. Keepalive is set by the caller; see
-	// KeepaliveParams.
+	// Dial opens a connection to a manager. It must stop waiting for the manager when ctx is done. The
+	// caller must configure keepalive; see KeepaliveParams.
 	Dial    func(ctx context.Context, addr string) (*grpc.ClientConn, error)
 	Handler Handler
-	// Superseded is signaled when the managers have been replaced. The session closes and Managers
-	// are tried immediately. It may be nil.
+	// Superseded is signaled when the managers have been replaced. The agent then closes its session
+	// and immediately tries the addresses from Managers. It may be nil.
 	Superseded <-chan struct{}
 	// Refused is called with the error whenever a manager denies this node a session, for example
 	// because the node was removed. It may be nil.
@@ -53,8 +52,8 @@ type Config struct {
 	// Failed is called with the error of every attempt to register that fails, except for
 	// redirects. It may be nil.
 	Failed func(error)
-	// Registered is set if the node has had a session in an earlier run of its daemon. It may
-	// have tasks then, so its stop is announced even if this run never had a session.
+	// Registered is set if the node had a session in an earlier run of its daemon. Such a node may have
+	// tasks, so the agent sends a Goodbye on shutdown even if this run never had a session.
 	Registered bool
 	Log        *slog.Logger
 

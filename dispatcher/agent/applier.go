@@ -25,7 +25,7 @@ type applier struct {
 type taken struct {
 	assignments *dispatchpb.Assignments // nil only probes whether the applier is idle
 	failed      chan<- error
-	over        <-chan struct{} // closed with the session; the next one resends everything
+	over        <-chan struct{} // closed when the session ends; the next session resends everything
 }
 
 func newApplier(h Handler) *applier { return &applier{handler: h, work: make(chan taken)} }
@@ -61,7 +61,7 @@ type backlog struct {
 	applier *applier
 	queue   []*dispatchpb.Assignments
 	overrun bool       // the queue overflowed and was discarded
-	failed  chan error // buffered for every error the applier may still send
+	failed  chan error // has room for every error that the applier may still send
 	over    chan struct{}
 }
 

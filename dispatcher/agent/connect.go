@@ -33,7 +33,7 @@ type line struct {
 
 type client = grpc.BidiStreamingClient[dispatchpb.SessionRequest, dispatchpb.SessionResponse]
 
-// dial opens a stream to a manager, reusing conn if it is not nil. The line outlives ctx, so that a
+// dial opens a stream to a manager, reusing conn if it is not nil. The stream outlives ctx, so that a
 // Goodbye can still be sent.
 func dial(ctx context.Context, cfg Config, addr string, conn *grpc.ClientConn) (*line, error) {
 	own, end := context.WithCancel(context.WithoutCancel(ctx))
@@ -78,8 +78,8 @@ type connection struct {
 	idle    *idle
 }
 
-// run registers, exchanges messages until either side ends the session, and closes the line.
-// registered is called once the manager has accepted the session.
+// run registers, exchanges messages until either side ends the session, and closes the stream. It calls
+// the registered callback once the manager has accepted the session.
 func (c *connection) run(ctx context.Context, registered func()) error {
 	defer c.close()
 	reg, err := c.register(ctx)
@@ -112,8 +112,8 @@ func (c *connection) run(ctx context.Context, registered func()) error {
 	return err
 }
 
-// register sends the node's registration and returns the manager's response. No Goodbye is needed
-// before that, so canceling ctx closes the line.
+// register sends the node's registration and returns the manager's response. An unregistered node does
+// not need to send a Goodbye, so canceling ctx closes the stream.
 func (c *connection) register(ctx context.Context) (*dispatchpb.Registered, error) {
 	limit := answerTimeout
 	if c.reused {

@@ -15,8 +15,8 @@ import (
 // tried twice in that time, no matter which of them are unreachable.
 const retryMin, retryMax = 100 * time.Millisecond, 2 * time.Second
 
-// Run keeps a session open until ctx is done. It returns nil then, after the
-// stop of a node that ever had a session is recorded, or announcing it has timed out.
+// Run keeps a session open until ctx is done, and then returns nil. If the node has ever had a session,
+// Run first waits until a manager has recorded its Goodbye, or until a timeout.
 func Run(ctx context.Context, cfg Config) error {
 	t := newApplier(cfg.Handler)
 	var taking sync.WaitGroup
@@ -53,8 +53,9 @@ func Run(ctx context.Context, cfg Config) error {
 const (
 	// farewellTimeout limits how long a stopping daemon searches for a manager to record its Goodbye.
 	farewellTimeout = 2 * time.Second
-	// electionTimeout replaces it once a manager has responded with a redirect. It exceeds
-	// lease.Outage: after a longer election the new leader assumes that a silent node stopped.
+	// electionTimeout replaces farewellTimeout once a manager has responded with a redirect. It exceeds
+	// lease.Outage, because after a longer election the new leader assumes that a silent node has
+	// stopped.
 	electionTimeout = 5 * time.Second
 )
 
@@ -84,7 +85,7 @@ func disconnect(ctx context.Context, f *finder) {
 // others.
 func order(local, silent string, managers []string) []string {
 	others := slices.Clone(managers)
-	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] }) //nolint:gosec // spreads load, hides nothing
+	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] }) //nolint:gosec // load balancing, not security-sensitive
 	if i := slices.Index(others, silent); i >= 0 {
 		others = append(slices.Delete(others, i, i+1), silent)
 	}

@@ -20,7 +20,7 @@ func TestFindsTheLeader(t *testing.T) {
 		managers map[string]*manager
 		edit     func(*agent.Config)
 		known    []string
-		want     string // dialed; the last one has the session
+		want     string // the managers dialed, in order; the last one has the session
 	}{
 		"the local one first": {
 			map[string]*manager{"m1": {}, "m2": {}, "m3": {}}, local("m2"), []string{"m1", "m2", "m3"}, "m2",
@@ -146,7 +146,7 @@ func TestBacksOff(t *testing.T) {
 // TestManagersThatAreGone makes connections to six of seven managers hang. The node must retry the
 // remaining one often enough to register within two leases of its becoming leader.
 func TestManagersThatAreGone(t *testing.T) {
-	for range 10 { // orders are random
+	for range 10 { // the order is random
 		play(t, func(s *scene) {
 			m1 := &manager{session: redirects("").session}
 			down := s.manager("m1", m1)
@@ -186,7 +186,7 @@ func TestRedirectLoopsCostLittle(t *testing.T) {
 		defer s.manager("m2", redirects("m1"))()
 		defer s.run(nil, "m1", "m2")()
 		time.Sleep(time.Minute)
-		// A round is at most three connections from each of the two.
+		// Each round opens at most three connections, starting from each of the two managers.
 		if n := len(strings.Fields(s.dials())); n > 60*6 {
 			t.Errorf("%d connections in a minute", n)
 		}

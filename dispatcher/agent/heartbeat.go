@@ -9,9 +9,9 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// echoPeriods heartbeats without a message from the manager mean that it is gone. Heartbeats
-// are counted, not seconds: a worker that was starved of CPU has not read its messages, and
-// a new session would cost it more CPU than the one it has.
+// echoPeriods is the number of heartbeats without a message from the manager after which the manager is
+// considered gone. The limit counts heartbeats instead of seconds, because a worker that was starved of
+// CPU has not read its messages yet. A new session would cost it more CPU than keeping the current one.
 const echoPeriods = 3
 
 // heartbeater exchanges heartbeats, so that each side of a session can detect that the other is
@@ -21,7 +21,7 @@ type heartbeater struct {
 	period time.Duration
 	beat   *time.Ticker
 	heard  time.Time
-	missed int // heartbeats sent since heard
+	missed int // heartbeats sent since the last message was received
 	owed   int // heartbeats that were not echoed yet
 }
 

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestSuspendedWorkerKeepsItsSession: the manager's responses are still unread when it resumes.
+// TestSuspendedWorkerKeepsItsSession resumes a worker that has not read the manager's responses yet.
 func TestSuspendedWorkerKeepsItsSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newHeartbeater(new(sender), time.Second)

@@ -35,7 +35,7 @@ func (i *idle) take(addr string) *grpc.ClientConn {
 	return conn
 }
 
-// clear closes all connections, in the background: that takes seconds if a manager is gone.
+// clear closes all connections in the background, because closing takes seconds if a manager is gone.
 func (i *idle) clear() {
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -31,7 +31,7 @@ var errNoManager = errors.New("no known manager address")
 func (f *finder) round(ctx context.Context) (ok bool, err error) {
 	dialing, settle := context.WithCancel(ctx)
 	defer settle()
-	cfg := f.cfg // an attempt may outlast the round, and farewell changes f.cfg
+	cfg := f.cfg // copy: an attempt may outlast the round, and disconnect changes f.cfg
 	connect := func(ctx context.Context, addr string) (*line, error) {
 		return dial(ctx, cfg, addr, f.idle.take(addr))
 	}
@@ -47,8 +47,8 @@ func (f *finder) round(ctx context.Context) (ok bool, err error) {
 	return false, err
 }
 
-// follow runs a session with the manager that was reached, following its redirects. ok reports
-// whether a manager accepted the session; settled is called when one does.
+// follow runs a session with the manager that was reached, following its redirects. ok reports whether
+// a manager accepted the session. The settled callback is called when that happens.
 func (f *finder) follow(ctx context.Context, a Attempt[*line], settled func()) (ok bool, err error) {
 	for asked := 1; ; asked++ {
 		if err = a.Err; err == nil {

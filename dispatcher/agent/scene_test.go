@@ -29,7 +29,7 @@ type scene struct {
 
 	mu     sync.Mutex
 	dialed []string
-	at     []time.Duration // of each dial, since the start of the scene
+	at     []time.Duration // time of each dial, since the start of the scene
 	start  time.Time
 }
 
@@ -100,7 +100,7 @@ type manager struct {
 	sessions int
 	beats    int
 	heard    []*dispatchpb.SessionRequest
-	out      chan *dispatchpb.SessionResponse // of the last session
+	out      chan *dispatchpb.SessionResponse // outgoing messages of the last session
 }
 
 // manager serves m at addr until the test ends or the returned function is called.

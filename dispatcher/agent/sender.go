@@ -23,7 +23,7 @@ type sender struct {
 
 	mu    sync.Mutex
 	queue []*dispatchpb.SessionRequest
-	last  bool // nothing follows the queue
+	last  bool // close the sending side once the queue is empty
 }
 
 func newSender(stream client, log *slog.Logger) *sender {

@@ -102,8 +102,8 @@ func TestSilentManagerIsLeft(t *testing.T) {
 		"nobody answers the registration": {
 			&manager{session: func(str stream) error { <-str.Context().Done(); return nil }}, nil, nil, 5 * time.Second,
 		},
-		// Writes block here, as with a full buffer of the kernel, and gRPC gives
-		// such a connection 5 s more to close.
+		// Writes block here, as they do when the kernel buffer is full. gRPC gives such a connection an
+		// additional 5 s to close.
 		"no bytes pass any more": {
 			&manager{}, nil, func(s *scene) { s.network.Stall("n1", "m1") }, (4 + 5) * time.Second,
 		},
@@ -255,7 +255,7 @@ func TestSessionBeginsAnew(t *testing.T) {
 		m1       *manager
 		handler  func(*dispatchertest.Worker) agent.Handler
 		say      *dispatchpb.SessionResponse
-		sessions int // at m1, a second later
+		sessions int // sessions opened at m1 within a second
 		accepted int // accepted sessions among them
 	}{
 		"nothing goes wrong":                {&manager{}, nil, nil, 1, 1},

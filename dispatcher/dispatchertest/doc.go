@@ -1,4 +1,3 @@
-// Package dispatchertest connects managers and workers inside one test
-// process: real gRPC over links in memory that can stall and break, under
-// testing/synctest.
+// Package dispatchertest connects managers and workers inside one test process, under testing/synctest.
+// It uses real gRPC over in-memory links that can stall and break.
 package dispatchertest

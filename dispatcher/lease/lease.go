@@ -14,20 +14,20 @@ const (
 	// GoodbyeGrace is how long a node that announced a restart of its daemon
 	// keeps its tasks.
 	GoodbyeGrace = 30 * time.Second
-	// termLeases is the number of leases that a new leader grants to nodes that have not connected
-	// yet. They must first detect that the old leader is gone.
+	// termLeases is how many lease durations a new leader waits for nodes that have not connected yet.
+	// They must first detect that the old leader is gone.
 	termLeases = 2
 	// suspicion is the remaining lease of a node whose stream broke, once gossip also suspects it.
 	suspicion = time.Second
 )
 
-// lease is how long a node may stay silent.
+// lease records how long a node may stay silent.
 type lease struct {
 	until time.Time
 	// left is when the node disconnected gracefully, or zero.
 	left time.Time
-	// excused is the end of an outage during which the node could not have announced a
-	// stop. It is zero if there was no outage, or the node has shown since that it runs.
+	// excused is the end time of an outage during which the node could not have announced a stop. It is
+	// zero if there was no outage, or if the node has since been seen running.
 	excused time.Time
 	// connected is set while the node has a session.
 	connected bool
@@ -55,7 +55,7 @@ func New(nodes iter.Seq[*clusterpb.Node], period time.Duration, now time.Time) *
 			away := max(0, now.Sub(n.GetStatus().GetSince().AsTime()))
 			left := now.Add(-away)
 			l.nodes[n.GetId()] = &lease{until: later(left.Add(GoodbyeGrace), grace), left: left}
-		default: // down already, or joined and never connected: no lease to lose
+		default: // already down, or never connected: the node has no lease
 		}
 	}
 	return l

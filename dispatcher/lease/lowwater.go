@@ -9,10 +9,10 @@ import (
 // disconnect. Its kernel continues to forward with the old rules.
 const goodbyeCounts = 10 * time.Second
 
-// LowWaterMark returns the lowest index that the kernels of all live nodes have applied, or index
-// if there are no such nodes. held returns the known index of a connected node. A node without a
-// session counts until its lease expires, because its kernel continues to forward. A killed node
-// therefore holds the mark back only until then.
+// LowWaterMark returns the lowest index that the kernels of all live nodes have applied. If there are
+// no live nodes, it returns the index argument. The held callback returns the known index of a
+// connected node. A node without a session counts until its lease expires, because its kernel continues
+// to forward. A killed node therefore holds the mark back only until then.
 func (l *Table) LowWaterMark(index uint64, now time.Time, held func(id string) (uint64, bool)) uint64 {
 	mark := index
 	for id, n := range l.nodes {
@@ -29,8 +29,8 @@ func (l *Table) LowWaterMark(index uint64, now time.Time, held func(id string) (
 	return mark
 }
 
-// Owes reports whether a rise of the low-water mark from told, the last mark sent to a node, to
-// mark reaches one of the awaited indexes.
+// Owes reports whether a node must be sent the current low-water mark. told is the last mark sent to
+// the node. The result is true if an awaited index is greater than told and at most mark.
 func Owes(awaited []uint64, told, mark uint64) bool {
 	return slices.ContainsFunc(awaited, func(index uint64) bool { return told < index && index <= mark })
 }

@@ -2,8 +2,8 @@ package lease
 
 import "time"
 
-// Outage is how long the cluster has to be without a working leader before a node may have
-// stopped unannounced. A stopping daemon waits longer than this for an election.
+// Outage is the time without a working leader after which a node may have stopped without being able to
+// announce it. A stopping daemon waits longer than this for an election.
 const Outage = 3 * time.Second
 
 // Excuse records that an outage ends now. A node that stays silent may have been stopped on purpose

@@ -18,18 +18,19 @@ type leader struct {
 	// heardSelf and heardAny are the times of the last message from its own worker, and from
 	// any worker.
 	heardSelf, heardAny time.Time
-	// rejected is set from a rejected registration of its own worker until the next message.
+	// rejected is set when the registration of its own worker is rejected, and cleared by that worker's
+	// next message.
 	rejected bool
-	// recovered is when the nodes have had time to reconnect after its last stall.
+	// recovered is the end of the period in which nodes may reconnect after the leader's last stall.
 	recovered time.Time
 }
 
 func (s *leader) recovers(now time.Time) bool { return now.Before(s.recovered) }
 
-// SetLeader names the leader's own node, at the start of its term. The lease of that node is
+// SetLeader sets the ID of the leader's own node, at the start of a term. The lease of that node is
 // longer, and its expiry does not mean that the node is down.
 func (l *Table) SetLeader(id string, now time.Time) {
-	// Its worker needs as long as any other to find the new leader.
+	// The leader's own worker needs as long as any other worker to find the new leader.
 	l.leader = leader{id: id, ticked: now, heardSelf: now.Add(l.Silence())}
 	if n := l.nodes[id]; n != nil {
 		n.until = later(n.until, now.Add(ownLease))

@@ -11,9 +11,9 @@ import (
 func TestLeaderRulesOutItsOwnStall(t *testing.T) {
 	const never = 100
 	tests := map[string]struct {
-		suspended  [2]float64 // seconds during which nothing runs
+		suspended  [2]float64 // start and end of a leader suspension, in seconds
 		selfSilent float64    // no heartbeat from the leader's own worker before this second
-		othersToo  bool       // nor from any other worker
+		othersToo  bool       // the other workers are also silent until then
 		suspected  float64    // gossip suspects the node at this second, unless it is 0
 		want       float64
 	}{

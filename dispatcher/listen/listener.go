@@ -35,8 +35,8 @@ const (
 	acceptRetry = 50 * time.Millisecond
 )
 
-// Listener splits one listener by protocol. Call For for each protocol, then
-// Run.
+// Listener splits one listener by protocol. Call [Listener.For] once per protocol, and then
+// [Listener.Run].
 type Listener struct {
 	// IsNode reports whether an IP address belongs to a cluster node. A flood from other addresses
 	// does not use up the nodes' quota. Set it before Run; nil matches no address.
@@ -69,8 +69,8 @@ func New(inner net.Listener, config *tls.Config, log *slog.Logger) *Listener {
 	}
 }
 
-// For returns the listener of one protocol. Its connections are *tls.Conn
-// whose handshake is done. Call it before Run, once for each protocol.
+// For returns the listener for one protocol. Its connections are of type *tls.Conn and have completed
+// the handshake. Call it before Run, once for each protocol.
 func (l *Listener) For(protocol string) net.Listener {
 	if _, ok := l.byALPN[protocol]; ok {
 		panic(fmt.Sprintf("listen: protocol %q is registered twice", protocol))

@@ -172,7 +172,7 @@ func TestRaftIsForManagers(t *testing.T) {
 	p := serve(t, ca)
 	tests := map[string]struct {
 		client *mtls.Credentials
-		want   string // error; "" when greeted
+		want   string // expected error; "" if the connection succeeds
 	}{
 		"manager": {ca.Issue("m2", mtlstest.Manager), ""},
 		"worker":  {ca.Issue("w1", mtlstest.Worker), "bad certificate"},

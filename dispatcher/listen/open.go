@@ -40,9 +40,9 @@ func (o *open) add(conn *closing, state tls.ConnectionState) {
 	})
 }
 
-// Watch closes the connections of nodes that stands rejects, within two periods, until ctx is done.
-// Calls in progress therefore end when the node loses the right to connect. stands receives the TLS
-// handshake state.
+// Watch checks the open connections of nodes until ctx is done. It passes each connection's TLS state
+// to the stands callback, and closes the connection within two periods if the callback returns an
+// error. Calls in progress therefore end when the node loses the right to connect.
 func (l *Listener) Watch(ctx context.Context, stands func(tls.ConnectionState) error) error {
 	tick := time.NewTicker(watchPeriod)
 	defer tick.Stop()

@@ -55,9 +55,9 @@ type rejectionLoggingStream struct {
 // RecvMsg implements grpc.ServerStream.
 func (s rejectionLoggingStream) RecvMsg(m any) error { return s.noted(s.ServerStream.RecvMsg(m)) }
 
-// isRefusal reports whether an error is a rejection worth logging. It excludes invalid requests
-// from users, including those that managers forward: they are typing errors. A daemon never
-// originates an invalid request.
+// isRefusal reports whether an error is a rejection worth logging. Invalid requests from users are
+// typos and are not logged, even if a manager forwards them. A daemon never originates an invalid
+// request.
 func isRefusal(code codes.Code, peer call.Callers) bool {
 	switch code {
 	case codes.PermissionDenied, codes.Unauthenticated:

@@ -101,8 +101,8 @@ func newCredentials(key crypto.Signer, chain, roots []*x509.Certificate) (*Crede
 	for _, cert := range chain {
 		c.Certificate.Certificate = append(c.Certificate.Certificate, cert.Raw)
 	}
-	// Verify at issue time, so that an expired certificate still loads and can be reported as
-	// expired.
+	// Verify the chain as of its issue time, so that an expired certificate still loads and can be
+	// reported as expired.
 	if err := verifyChain(c.roots, chain, issuedAt(leaf), x509.ExtKeyUsageAny, ""); err != nil {
 		return nil, fmt.Errorf("the certificate of node %s is not signed by the accompanying root certificate: %w", id.NodeID, err)
 	}

@@ -13,10 +13,10 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// Standing returns a node's effective role in the cluster. It overrides the certificate, which has
-// the role at the time of issue. kind is the role that the node calls with. The result is the role
-// that it may call with: one kind, plus call.Reader if that was granted. A PermissionDenied error
-// explains why the node is not a cluster member.
+// Standing returns a node's effective role in the cluster. The effective role overrides the role in the
+// certificate, which dates from the time of issue. kind is the role that the caller presents. The
+// result is the role that the caller is allowed: one kind, plus call.Reader if that was granted. A
+// PermissionDenied error explains why the node is not a cluster member.
 type Standing func(nodeID string, kind call.Callers) (call.Callers, error)
 
 // Gate identifies the caller and admits a call if the method's rule allows that caller (package
@@ -130,9 +130,9 @@ func (g Gate) enter(ctx context.Context, method string, now time.Time) (context.
 	return call.NewContext(call.Strip(ctx), peer), permit(rule, method, peer, may)
 }
 
-// enterForwarded is enter for a call that a manager forwarded.
+// enterForwarded is like enter, for a call that a manager forwarded.
 func (g Gate) enterForwarded(ctx context.Context, by call.Principal, method string, rule call.Rule, now time.Time) (context.Context, error) {
-	if by.Kind != call.Manager { // no longer trusted, but not the real caller either
+	if by.Kind != call.Manager { // the forwarder was demoted: do not trust it, and do not treat it as the caller
 		return nil, fmt.Errorf("node %s is no longer a manager: try another manager: %w", by.NodeID, errdefs.ErrUnavailable)
 	}
 	caller, err := call.Forwarded(ctx)

@@ -31,15 +31,15 @@ const (
 	joinRetry       = 250 * time.Millisecond
 )
 
-// Join uses a join token to get a certificate from the manager at addr (HOST or HOST:PORT). It
-// waits 10 s for a manager and 30 s for a leader. It changes nothing on this node, so the caller
-// must save the result. answer has the other cluster information that the manager returned. opts
-// are added to the dial options.
+// Join uses a join token to get a certificate from the manager at addr (HOST or HOST:PORT). It waits 10
+// s for a manager and 30 s for a leader. It changes nothing on this node, so the caller must save the
+// result. The second result has the other cluster information that the manager returned. opts are added
+// to the dial options.
 func Join(ctx context.Context, addr, token string, opts ...grpc.DialOption) (c *Credentials, answer *capb.IssueNodeCertificateResponse, err error) {
 	return join(ctx, addr, token, nil, opts)
 }
 
-// Rejoin is Join for a node whose credentials have expired. The node keeps its ID and role.
+// Rejoin is like Join, for a node whose credentials have expired. The node keeps its ID and role.
 func Rejoin(ctx context.Context, addr, token string, former *Credentials, opts ...grpc.DialOption) (*Credentials, error) {
 	c, _, err := join(ctx, addr, token, former, opts)
 	return c, err
@@ -111,7 +111,7 @@ func fetchRoot(ctx context.Context, addr string, opts []grpc.DialOption) (*capb.
 	cc, err := dialJoin(addr, &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		NextProtos:         []string{"h2"},
-		InsecureSkipVerify: true, //nolint:gosec // the token tells the root, not the connection
+		InsecureSkipVerify: true, //nolint:gosec // the root is verified against the token instead
 	}, opts)
 	if err != nil {
 		return nil, explainUnreachable(addr, err)
@@ -181,7 +181,7 @@ func requestCertificate(ctx context.Context, addr string, rootPEM []byte, req *c
 }
 
 // pinnedTLS accepts a manager whose certificate is signed by the pinned root. The cluster ID is not
-// known yet, so the manager's is accepted. Verification errors are passed to refuse.
+// known yet, so any cluster ID is accepted. Verification errors are passed to the refuse callback.
 func pinnedTLS(rootPEM []byte, refuse func(error)) (*tls.Config, error) {
 	roots, err := ParseCertificates(rootPEM)
 	if err != nil {

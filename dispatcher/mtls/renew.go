@@ -47,12 +47,12 @@ type Renewer struct {
 // Run renews until ctx is done. A failed renewal is retried with a backoff of 5 s to 1 h. It is
 // only logged, because the node is healthy while its certificate is valid.
 func (r *Renewer) Run(ctx context.Context, log *slog.Logger) error {
-	at := r.next(rand.Float64()) //nolint:gosec // spreads load, hides nothing
+	at := r.next(rand.Float64()) //nolint:gosec // jitter, not security-sensitive
 	var retry time.Duration
 	for r.wait(ctx, at) {
 		if err := r.renew(ctx); err != nil {
 			if ctx.Err() != nil {
-				return nil //nolint:nilerr // it was told to end
+				return nil //nolint:nilerr // cancellation is not an error
 			}
 			retry = wait.Double(retry, minRenewRetry, r.longestRetry())
 			at = time.Now().Add(retry)
@@ -60,7 +60,7 @@ func (r *Renewer) Run(ctx context.Context, log *slog.Logger) error {
 			continue
 		}
 		retry = 0
-		at = r.next(rand.Float64()) //nolint:gosec // spreads load, hides nothing
+		at = r.next(rand.Float64()) //nolint:gosec // jitter, not security-sensitive
 		// If a manager issues certificates that are already old, renew no more often than after a
 		// failure.
 		if soonest := time.Now().Add(minRenewRetry); at.Before(soonest) {
@@ -74,7 +74,7 @@ func (r *Renewer) Run(ctx context.Context, log *slog.Logger) error {
 }
 
 // longestRetry returns the maximum backoff after a failure. The backoff never extends past the
-// expiry, after which a worker needs an operator.
+// certificate's expiry, because a worker with an expired certificate needs an operator's help.
 func (r *Renewer) longestRetry() time.Duration {
 	c, limit := r.Holder.Current(), maxRenewRetry
 	if r.outdated() || !r.valid() && c.Identity.Role == clusterpb.NodeRole_NODE_ROLE_MANAGER {
@@ -113,9 +113,9 @@ func (r *Renewer) valid() bool { return r.Holder.Current().Check(time.Now()) == 
 
 func (r *Renewer) outdated() bool { return r.Wanted != nil && !r.Wanted.metBy(r.Holder.Current()) }
 
-// renewAt returns when to renew a certificate: between 50% and 80% of its lifetime, chosen by
-// random in [0,1), so that nodes that joined together do not renew together. The lifetime starts at
-// the issue time, not at the backdated notBefore.
+// renewAt returns when to renew a certificate: between 50% and 80% of its lifetime. The argument
+// random, in [0,1), selects the point, so that nodes that joined together do not renew together. The
+// lifetime starts at the issue time, not at the backdated notBefore.
 func renewAt(notBefore, notAfter time.Time, random float64) time.Time {
 	made := notBefore.Add(Backdate)
 	if !made.Before(notAfter) {

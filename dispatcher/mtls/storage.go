@@ -26,7 +26,7 @@ func Load(dir string) (*Credentials, error) {
 	return LoadWith(dir, func(data []byte) ([]byte, error) { return data, nil })
 }
 
-// LoadWith is Load for a file written by SaveWith. It returns errors from decode unchanged.
+// LoadWith is like Load, for a file written by SaveWith. It returns errors from decode unchanged.
 func LoadWith(dir string, decode func([]byte) ([]byte, error)) (*Credentials, error) {
 	path := filepath.Join(dir, fileName)
 	data, err := os.ReadFile(path)
@@ -53,7 +53,7 @@ func (c *Credentials) Save(dir string) error {
 	return c.SaveWith(dir, func(data []byte) []byte { return data })
 }
 
-// SaveWith is Save that passes the file's content through encode, to encrypt it.
+// SaveWith is like Save, but passes the file's content through encode, to encrypt it.
 func (c *Credentials) SaveWith(dir string, encode func([]byte) []byte) error {
 	data, err := c.marshal()
 	if err != nil {

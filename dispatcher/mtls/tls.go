@@ -53,7 +53,7 @@ func (s Server) verify(cs tls.ConnectionState) error {
 		return errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(
 			"peer requested no protocol, it must be one of %q", slices.Sorted(maps.Keys(s.Protocols))))
 	}
-	if _, ok := UserKey(cs); ok { // the gate checks it: unlike TLS, it can return a reason
+	if _, ok := UserKey(cs); ok { // the gate checks user keys, because unlike TLS it can return a reason
 		return s.allow(cs.NegotiatedProtocol, call.Person, "a user")
 	}
 	if len(cs.PeerCertificates) > 0 {
@@ -105,9 +105,9 @@ func (s Server) allow(protocol string, kind call.Callers, who string) error {
 // Peer specifies the node that a client expects at the other end. The zero value accepts any node
 // of the cluster.
 type Peer struct {
-	// Role the peer must have, unless unspecified.
+	// Role is the role that the peer must have. If it is unspecified, any role is accepted.
 	Role clusterpb.NodeRole
-	// NodeID the peer must have, unless empty.
+	// NodeID is the ID that the peer must have. If it is empty, any node is accepted.
 	NodeID string
 }
 
@@ -132,8 +132,8 @@ func ClientTLS(credentials func() *Credentials, want Peer, protocol string) *tls
 			}
 			return &c.Certificate, nil
 		},
-		// The library would verify the address dialed, against fixed roots.
-		// VerifyConnection verifies the node, against the current ones.
+		// crypto/tls would verify the dialed address against fixed roots. VerifyConnection instead
+		// verifies the node's identity against the current roots.
 		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection verifies
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			c := credentials()

@@ -55,12 +55,12 @@ func shake(t *testing.T, server, client *tls.Config) (state tls.ConnectionState,
 
 func TestWhoMayConnect(t *testing.T) {
 	ca, foreign := mtlstest.New(t, "c1"), mtlstest.New(t, "c2")
-	impostor := mtlstest.New(t, "c1") // same name, other key
+	impostor := mtlstest.New(t, "c1") // same cluster ID, different key
 	expired := time.Now().Add(-time.Minute)
 	protocols := map[string]call.Callers{"h2": call.Anyone, "raft": call.Manager}
 
 	tests := map[string]struct {
-		server, client         *mtls.Credentials // no client: anonymous
+		server, client         *mtls.Credentials // a nil client is anonymous
 		want                   mtls.Peer
 		protocol               string
 		serverSays, clientSays string // "" on success
@@ -145,7 +145,7 @@ func TestNoOldTLS(t *testing.T) {
 	says(t, "server", err, "unsupported versions")
 }
 
-// TestRenewalNeedsNoRestart changes the credentials under settings in use.
+// TestRenewalNeedsNoRestart replaces the credentials while the TLS configurations are in use.
 func TestRenewalNeedsNoRestart(t *testing.T) {
 	ca := mtlstest.New(t, "c1")
 	m, w := mtlstest.Holding(ca.Issue("m1", mtlstest.Manager)), mtlstest.Holding(ca.Issue("n1", mtlstest.Worker))

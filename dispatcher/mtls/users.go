@@ -15,7 +15,7 @@ type Users interface {
 	// Authenticate returns p with the user and the cluster that its credential belongs to. It returns
 	// an error if the credential is not valid.
 	Authenticate(ctx context.Context, p call.Principal) (call.Principal, error)
-	// Unary and Stream serve a call as far as the user's roles allow.
+	// Unary and Stream serve a call if the user's roles allow it.
 	Unary(ctx context.Context, rule call.Rule, request any, handler grpc.UnaryHandler) (any, error)
 	Stream(in grpc.ServerStream, rule call.Rule, handler func(grpc.ServerStream) error) error
 }

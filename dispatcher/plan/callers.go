@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// guard sets the callers that may reach a service's tasks in the network of s: the service itself
-// and its allow list. Without a policy, everything in the network may.
+// guard sets the callers that may reach a service's tasks in the network of s: the service itself and
+// its allow list. Without a policy, every caller in the network is allowed.
 func guard(v View, svc *clusterpb.Service, s *dispatchpb.MeshService) {
 	n, ok := v.Network(s.GetNetworkId())
 	if !ok || !spec.IsGuarded(svc.GetSpec(), n.GetSpec()) {

@@ -37,7 +37,7 @@ func TestCanaries(t *testing.T) {
 		return edited(svc, func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = "web:3" })
 	}
 	tests := map[string]struct {
-		canaries uint32 // of two replicas
+		canaries uint32 // number of canaries; the service has two replicas
 		then     func(*clusterpb.Service) *raftpb.Change
 		want     string // tasks in the mesh
 	}{

@@ -17,13 +17,13 @@ import (
 // claim is one service's binding of one published port.
 type claim struct {
 	port *dispatchpb.MeshPort
-	// declared is set if the service currently publishes the port, and unset if only tasks of an
-	// earlier version do.
+	// declared is true if the service currently publishes the port. It is false if only tasks of an
+	// earlier version publish it.
 	declared bool
 }
 
-// nextClaims returns the claims by service and by port after the given services may have changed.
-// It returns the existing maps if no claim changed.
+// nextClaims returns the claims, indexed by service and by port, recomputed for the services that may
+// have changed. It returns the existing maps if no claim changed.
 func (m *mesh) nextClaims(v View, changed map[string]struct{}) (byService, byPort sharded.Map[[]claim]) {
 	news := make(map[string][]claim)
 	ports := make(map[string][]claim)

@@ -25,7 +25,7 @@ func TestMeshPorts(t *testing.T) {
 	node := func(s clusterpb.NodeStatus_State) *raftpb.Change { return nodeIs("n1", s) }
 	sick := &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_UNHEALTHY}
 	tests := map[string]struct {
-		declared, own []*clusterpb.Port // of the service and of the task
+		declared, own []*clusterpb.Port // ports of the service, and of the task
 		addrs         []string
 		then          []*raftpb.Change
 		want          string
@@ -86,7 +86,7 @@ func TestLimitsOfPorts(t *testing.T) {
 		t.Errorf("unexpected ports after the update: %v", a.GetPorts())
 	}
 
-	// An older task keeps the port until it stops, for the same clients.
+	// An older task keeps the port, with the same allow list, until it stops.
 	w.apply(slices.Concat(addNode("n1"), []*raftpb.Change{
 		state.CreateTask(&clusterpb.Task{Id: "a", ServiceId: "web", Desired: lifecycle.Running, Ports: svc.GetPorts()}),
 		state.AssignTask("a", "n1", attached("10.0.0.1")), taskIs("a", lifecycle.Running),

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// copies is the number of nodes that store an image that may not be in any registry.
+	// copies is the number of nodes that must store a loaded image, which may not be in any registry.
 	copies = 2
 	// maxFetches is the maximum number of images that a node is ordered to fetch at a time. More
 	// follow once it has those.
@@ -96,14 +96,15 @@ func (s *stock) take(node *clusterpb.Node, img *clusterpb.NodeImage, n *named) {
 	}
 }
 
-// saysMore prefers names with a tag, then the lowest.
+// saysMore reports whether image name a is preferred to b. Names with a tag come first, then the name
+// that sorts first.
 func saysMore(a, b string) bool {
 	_, inA := nameAndDigest(a)
 	_, inB := nameAndDigest(b)
 	return cmp.Or(cmp.Compare(inA, inB), cmp.Compare(a, b)) < 0
 }
 
-// keeps returns which of its images a node has to keep.
+// keeps returns the images that a node must keep.
 func keeps(node *clusterpb.Node, stocks map[string]*stock) *dispatchpb.ImageOrders {
 	o := &dispatchpb.ImageOrders{}
 	for _, img := range node.GetImages() {

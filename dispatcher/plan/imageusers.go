@@ -43,7 +43,8 @@ func GivenElsewhere(v View, nodeID, digest string) bool {
 	return elsewhere
 }
 
-// NamedImages returns a set that contains the digest of every image with ImageUsers.
+// NamedImages returns a set that contains the digest of every image for which [ImageUsers] returns a
+// service.
 func NamedImages(v View) map[string]bool {
 	services := make(map[string]struct{})
 	for t := range v.Tasks() {

@@ -24,7 +24,7 @@ func (s *Set) Full() *dispatchpb.Assignments {
 	}
 }
 
-// Since returns the message that updates a node from old to s, and reports whether anything
+// Since returns the message that updates a node from the old set to s, and reports whether anything
 // changed.
 func (s *Set) Since(old *Set) (a *dispatchpb.Assignments, changed bool) {
 	a = &dispatchpb.Assignments{Index: s.index, Base: old.index, Settings: s.settings}
@@ -75,7 +75,7 @@ func (s *Set) assignments(ids iter.Seq[string]) (list []*dispatchpb.TaskAssignme
 }
 
 // sameOrders reports whether a and b are the same assignment. It ignores the status that the node
-// itself reported, but not that the managers orphaned the task.
+// itself reported. It does detect that the managers marked the task as orphaned.
 func sameOrders(a, b *clusterpb.Task) bool {
 	return a == b || (a.GetDesired() == b.GetDesired() && a.GetDesiredIndex() == b.GetDesiredIndex() &&
 		sameAttachments(a.GetAttachments(), b.GetAttachments()) && isOrphaned(a) == isOrphaned(b))

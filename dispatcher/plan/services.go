@@ -17,8 +17,8 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// nextServices returns the services after some may have changed. It returns the existing map if
-// none did.
+// nextServices returns the mesh's services, recomputed for the services that may have changed. It
+// returns the existing map if none did.
 func (m *mesh) nextServices(v View, changed map[string]struct{}) sharded.Map[[]*dispatchpb.MeshService] {
 	news := make(map[string][]*dispatchpb.MeshService)
 	for id := range m.withCalled(v, changed) {

@@ -12,7 +12,7 @@ type Set struct {
 	nodeID string
 	mesh   *mesh
 	tasks  *ownTasks
-	// sources lists, by task, the nodes from which the images that are still needed can be fetched.
+	// sources maps each task that still needs images to the nodes from which they can be fetched.
 	sources  map[string][]*dispatchpb.ImageSource
 	images   *dispatchpb.ImageOrders
 	settings *dispatchpb.Settings
@@ -37,7 +37,7 @@ func (p *Plan) Set(nodeID string) *Set {
 	return p.set(nodeID, tasks)
 }
 
-// Refresh updates old to this plan, for a node whose tasks have not changed.
+// Refresh updates an older set to this plan, for a node whose tasks have not changed.
 func (p *Plan) Refresh(old *Set) *Set { return p.set(old.nodeID, old.tasks) }
 
 func (p *Plan) set(nodeID string, tasks *ownTasks) *Set {
@@ -48,8 +48,8 @@ func (p *Plan) set(nodeID string, tasks *ownTasks) *Set {
 	return s
 }
 
-// At returns the same content at the index of the last message sent to the node. The next delta
-// must use that index as its base.
+// At returns a set with the same content and the given index, which is the index of the last message
+// sent to the node. The next delta must use that index as its base.
 func (s *Set) At(index uint64) *Set {
 	if s.index == index {
 		return s

@@ -126,7 +126,7 @@ func nameAndDigest(ref string) (name, digest string) {
 	return r.Name(), r.Digest.String()
 }
 
-// commonDigest returns the digest most holders have; on a tie the lowest.
+// commonDigest returns the digest that most holders have. On a tie, it returns the lowest digest.
 func commonDigest(holders []holder) (best string) {
 	count := make(map[string]int)
 	for _, h := range holders {

@@ -17,7 +17,7 @@ const (
 	// unspecified marks an error without a reason, so that the receiver does not infer one from its text.
 	unspecified = "UNSPECIFIED"
 	subjectKey  = "subject"
-	// maxReason and maxSubject are in bytes. ErrorInfo specifies the former.
+	// maxReason and maxSubject are size limits in bytes. maxReason is specified by ErrorInfo.
 	maxReason  = 63
 	maxSubject = 400
 )

@@ -59,7 +59,7 @@ func TestThereAndBack(t *testing.T) {
 
 func TestNothingToTranslate(t *testing.T) {
 	for _, err := range []error{nil, io.EOF} {
-		if got := rpcerror.FromWire(err); got != err { //nolint:errorlint // identity is the point
+		if got := rpcerror.FromWire(err); got != err { //nolint:errorlint // it must be the identical error
 			t.Errorf("FromWire(%v) = %v", err, got)
 		}
 	}

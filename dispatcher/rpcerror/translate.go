@@ -16,17 +16,17 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// conflict is the gRPC code for ErrConflict: the change must be retried on the current state.
-// errgrpc has no dedicated code for it, and recognizes it on the receiving side only if the message
-// ends with the word.
+// conflict is the gRPC code for ErrConflict: the change must be retried on the current state. errgrpc
+// has no dedicated code for it, and recognizes it on the receiving side only if the message ends with
+// "conflict".
 const conflict = codes.Aborted
 
 // maxMessage limits an error message, in bytes. The message travels in two headers, once in base64
 // with the details, and gRPC implementations may limit all headers to 8 KiB.
 const maxMessage = 3 << 10
 
-// ToWire turns a handler's error into a status of the matching code whose
-// message is the error's text, on one line. Every status has an ErrorInfo, even without a reason.
+// ToWire converts a handler's error into a status with the matching code. The message is the error's
+// text on one line. Every status has an ErrorInfo, even if the error has no reason.
 func ToWire(err error) error {
 	if err == nil {
 		return nil
@@ -65,7 +65,8 @@ func FromWire(err error) error {
 	return call.WithSubject(native(s.Code(), message, marked), reason, subject)
 }
 
-// native returns the error of the kind for a code. The message of a marked status never affects the kind.
+// native returns an error of the errdefs kind that matches a gRPC code. marked is set if the status has
+// an ErrorInfo. In that case the message never affects the kind.
 func native(code codes.Code, message string, marked bool) error {
 	if !marked && code == codes.Unavailable && strings.HasSuffix(message, refused) {
 		code = codes.PermissionDenied // a retry would not help
@@ -74,7 +75,7 @@ func native(code codes.Code, message string, marked bool) error {
 	switch {
 	case code == conflict:
 		return errdefs.ErrConflict.WithMessage(message)
-	case marked && code == codes.FailedPrecondition && !errdefs.IsFailedPrecondition(err): // errgrpc reads the last words
+	case marked && code == codes.FailedPrecondition && !errdefs.IsFailedPrecondition(err): // errgrpc inferred the kind from the end of the message
 		return errdefs.ErrFailedPrecondition.WithMessage(message)
 	}
 	return err

@@ -17,8 +17,8 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// adapt makes an upgraded request mean what the old one did. An update is merged into the
-// stored spec and made conditional on its version.
+// adapt adjusts an upgraded request so that it has the same effect as the old request. An update is
+// merged into the stored spec, and is made conditional on the version of that spec.
 func adapt(ctx context.Context, conn *grpc.ClientConn, request proto.Message, old protoreflect.Message) error {
 	switch r := request.(type) {
 	case *controlpb.CreateServiceRequest:
@@ -47,8 +47,8 @@ func adapt(ctx context.Context, conn *grpc.ClientConn, request proto.Message, ol
 		return mergeSpec(&r.Spec, stored.GetCluster())
 	case *controlpb.RollbackServiceRequest:
 		svc, err := getService(ctx, conn, r.GetService())
-		// By default the old release returns to the previous spec, even after a mere change of
-		// scale. The current API still decides if that spec was rolled back.
+		// By default the old release rolls back to the previous spec, even if only the scale changed.
+		// If that spec was itself rolled back, the choice is left to the current API.
 		if n := len(svc.GetHistory()); n > 0 && svc.GetHistory()[n-1].GetOutcome() != clusterpb.SpecRecord_OUTCOME_ROLLED_BACK {
 			r.To = cmp.Or(r.GetTo(), svc.GetHistory()[n-1].GetNumber())
 		}
@@ -69,7 +69,8 @@ func getService(ctx context.Context, conn *grpc.ClientConn, name string) (*clust
 	return response.GetService(), err
 }
 
-// mergeSpec replaces the spec that the old client sent by its merge into the spec of a stored object.
+// mergeSpec merges the spec that the old client sent into the spec of a stored object, and replaces
+// *spec with the result.
 func mergeSpec[S proto.Message](spec *S, object proto.Message) error {
 	sent := (*spec).ProtoReflect()
 	if !sent.IsValid() {
@@ -89,7 +90,7 @@ func mergeSpec[S proto.Message](spec *S, object proto.Message) error {
 type follower struct {
 	tasks    map[string]*clusterpb.Task
 	progress []*clusterpb.SlotUpdate
-	// history is that of the service at version.
+	// history is the service's history as of the version field.
 	history []*clusterpb.SpecRecord
 	version uint64
 }
@@ -107,7 +108,7 @@ func (f *follower) apply(change *controlpb.FollowServiceResponse) {
 	f.progress = rollout.Merge(f.progress, change.GetProgress(), change.GetDropped())
 }
 
-// fill adds to a change everything that it omits.
+// fill adds the omitted parts of the state to a change.
 func (f *follower) fill(ctx context.Context, conn *grpc.ClientConn, change *controlpb.FollowServiceResponse) error {
 	change.Tasks = slices.SortedFunc(maps.Values(f.tasks), func(a, b *clusterpb.Task) int { return cmp.Compare(a.GetId(), b.GetId()) })
 	svc := change.GetService()
@@ -116,7 +117,7 @@ func (f *follower) fill(ctx context.Context, conn *grpc.ClientConn, change *cont
 	}
 	if svc.GetVersion() != f.version {
 		full, err := getService(ctx, conn, svc.GetId())
-		if err != nil && status.Code(err) != codes.NotFound { // the stream reports a removal
+		if err != nil && status.Code(err) != codes.NotFound { // if the service was removed, the stream reports that
 			return err
 		}
 		f.history, f.version = full.GetHistory(), svc.GetVersion()

@@ -10,8 +10,9 @@ import (
 	"github.com/muster/muster/internal/atomicfile"
 )
 
-// adoptChildren hands the logger and the containerd of an old daemon to worker/supervise, which
-// replaces them as children of another version. Their pid files have moved and gained two fields.
+// adoptChildren passes the logger and containerd processes of an old daemon to worker/supervise, which
+// replaces them like any child process of another version. Since the old release, the PID files have
+// moved and gained two fields.
 func adoptChildren(stateDir, runDir string) error {
 	for _, name := range []string{"logger.pid", "containerd/containerd.pid"} {
 		old := filepath.Join(runDir, name)

@@ -15,16 +15,16 @@ import (
 	replicapb "github.com/muster/muster/proto/replica/v1"
 )
 
-// errOldPeer is the error about a node that has not been upgraded.
+// errOldPeer is the error for a peer that has not been upgraded.
 var errOldPeer = errdefs.ErrFailedPrecondition.WithMessage(
 	"the node runs release " + release + ", which cannot be mixed with later ones: upgrade it")
 
 // Fence separates a migrated node from daemons of the old release. They use the same protocol
 // names with other encodings, so an exchange of log entries would corrupt both sides.
 type Fence struct {
-	// Active is [IsMigrated]. An inactive fence changes nothing.
+	// Active is the result of [IsMigrated]. An inactive fence has no effect.
 	Active bool
-	// Connect returns a gRPC connection to a node, whose errors are of errdefs' kinds.
+	// Connect returns a gRPC connection to a node. Its calls return errdefs errors.
 	Connect func(nodeID, addr string) (*grpc.ClientConn, error)
 	Log     *slog.Logger
 }
@@ -32,7 +32,8 @@ type Fence struct {
 // RaftDialer opens a raft connection to a manager.
 type RaftDialer = func(ctx context.Context, nodeID, addr string) (net.Conn, error)
 
-// Dialer returns a dialer that first calls a method which the old release does not have.
+// Dialer returns a dialer that rejects old managers. It detects them by first calling a method that the
+// old release does not have.
 func (f Fence) Dialer(dial RaftDialer) RaftDialer {
 	if !f.Active {
 		return dial
@@ -66,7 +67,7 @@ type fencedListener struct {
 	log *slog.Logger
 }
 
-// Accept recognizes an old manager by the TLS server name: later ones send the ID of the node.
+// Accept recognizes an old manager by the TLS server name, which later releases set to the node ID.
 func (l fencedListener) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.Listener.Accept()

@@ -21,7 +21,7 @@ import (
 // scalar translates a value that is not a message.
 func scalar(from, to protoreflect.FieldDescriptor, v protoreflect.Value, up bool) protoreflect.Value {
 	switch from.FullName() {
-	case "cluster.v1.ContainerSpec.env": // the old release has no templates: braces are text
+	case "cluster.v1.ContainerSpec.env": // the old release has no templates, so braces are literal
 		text, replacement := "{{", `{{"{{"}}`
 		if !up {
 			text, replacement = replacement, text
@@ -94,8 +94,8 @@ func complete(m proto.Message) {
 	}
 }
 
-// nameImages names the image whose platforms were moved out of a spec. The old release
-// wrote the digest into the spec, where it stays.
+// nameImages fills in the image name of each entry whose platforms were moved out of the spec. The old
+// release wrote the digest into the spec, and it stays there.
 func nameImages(images []*clusterpb.ResolvedImage, spec *clusterpb.TaskSpec) {
 	for _, i := range images {
 		i.Image = pod.Main(spec).GetImage()

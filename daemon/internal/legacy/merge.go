@@ -9,16 +9,16 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// merge is a three-way merge of a spec. It applies to stored the differences between seen,
-// which is the part of stored that the old client can read, and sent, which that client wrote
-// back. Fields that only stored has are kept.
+// merge performs a three-way merge of a spec. stored is the complete spec, seen is the part of it that
+// the old client can read, and sent is the spec that the client wrote back. merge applies the
+// differences between seen and sent to stored. Fields that exist only in stored are kept.
 func merge(stored, seen, sent protoreflect.Message) error {
 	fields := stored.Descriptor().Fields()
 	for i := range fields.Len() {
 		var err error
 		switch f := fields.Get(i); {
 		case seen.Has(f) == sent.Has(f) && seen.Get(f).Equal(sent.Get(f)):
-		case f.Name() == "containers" && seen.Has(f) && sent.Has(f): // the others follow the main one
+		case f.Name() == "containers" && seen.Has(f) && sent.Has(f): // merge only the main container, which is first
 			err = merge(values(stored, f)[0].Message(), values(seen, f)[0].Message(), values(sent, f)[0].Message())
 		case f.IsList():
 			err = mergeList(stored, f, values(seen, f), values(sent, f))
@@ -39,9 +39,9 @@ func merge(stored, seen, sent protoreflect.Message) error {
 	return nil
 }
 
-// mergeList keeps the stored form of each element that the client returned unchanged. It
-// rejects a change to an element with hidden fields, such as a port with an allow list:
-// that cannot be distinguished from replacing the element.
+// mergeList keeps the stored form of each element that the client returned unchanged. It rejects a
+// change to an element with hidden fields, such as a port with an allow list, because editing such an
+// element cannot be distinguished from replacing it.
 func mergeList(stored protoreflect.Message, f protoreflect.FieldDescriptor, seen, sent []protoreflect.Value) error {
 	before, merged := values(stored, f), stored.NewField(f).List()
 	for _, v := range sent {

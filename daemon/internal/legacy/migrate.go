@@ -15,10 +15,11 @@ import (
 
 // Names in the state directory.
 const (
-	// lockName is the old daemon's lock file. After a migration it is a directory, on which
-	// that daemon fails before it reads anything.
+	// lockName is the old daemon's lock file. A migration replaces it with a directory, so that an old
+	// daemon fails before it reads any state.
 	lockName = "daemon.lock"
-	// backupName contains the original directories, and stagingName the unfinished new ones.
+	// backupName is the directory for the original parts. stagingName is the directory in which the new
+	// parts are written.
 	backupName, stagingName = release, release + ".tmp"
 )
 
@@ -31,8 +32,9 @@ type part struct {
 func parts() []part { return []part{{"raft", readRaft}, {"worker", readWorker}} }
 
 // Migrate converts a state directory of the old release, and keeps the original files in a
-// subdirectory. Other directories cost a few stat calls. It can be interrupted at any point and
-// called again. If the directory is damaged, nothing is changed. The caller must hold its lock.
+// subdirectory. For any other state directory it only makes a few stat calls. It can be interrupted at
+// any point and called again. If the directory is damaged, nothing is changed. The caller must hold the
+// directory's lock.
 func Migrate(stateDir, runDir string, log *slog.Logger) error {
 	return migration{dir: stateDir, rename: renameDurably, log: log}.run(runDir)
 }
@@ -63,7 +65,8 @@ func (m migration) run(runDir string) error {
 	return adoptChildren(m.dir, runDir)
 }
 
-// checkStopped fails if an old daemon is running. Its lock does not exclude a current daemon.
+// checkStopped fails if an old daemon is running. The old daemon's lock does not keep a current daemon
+// from starting.
 func checkStopped(lock string) error {
 	f, err := os.Open(lock)
 	if err != nil {

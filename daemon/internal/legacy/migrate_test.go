@@ -250,7 +250,8 @@ func runStore(t *testing.T, c raftstore.Config) (store *raftstore.Store, stop fu
 	return store, func() { cancel(); check(t, <-done) }
 }
 
-// oldLog describes the disk of an old manager. Its last entry may be of a later term.
+// oldLog describes the raft log of an old manager. Its last entry may have a later term than the
+// others.
 type oldLog struct{ snapshot, last, lastTerm uint64 }
 
 func (o oldLog) write(t *testing.T, h history, members raft.Configuration) string {

@@ -19,7 +19,7 @@ import (
 // The layout of a migrated log; DESIGN.md explains it.
 const (
 	baseIndex = 1 << 32 // above every old index
-	firstTerm = 1 << 52 // above every rank
+	firstTerm = 1 << 52 // above every term that ranks an old log
 )
 
 // oldRaft is the content of a raft directory of the old release.
@@ -29,8 +29,9 @@ type oldRaft struct {
 	lastIndex, lastTerm uint64
 }
 
-// readRaft returns a function that writes the migrated form of a raft directory, or nil if the
-// old release did not write the directory. A damaged directory of that release gives both results.
+// readRaft returns a function that writes the migrated form of a raft directory, or nil if the old
+// release did not write the directory. If a directory of that release is damaged, it returns both a
+// function and an error.
 func readRaft(dir string) (write func(dir string) error, err error) {
 	path := filepath.Join(dir, "raft.db")
 	if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
@@ -55,8 +56,8 @@ func readRaft(dir string) (write func(dir string) error, err error) {
 	return old.write, err
 }
 
-// replayRaft applies the log to the newest usable snapshot, like raft. With an error, the
-// result is non-nil if the part that was readable is the old release's.
+// replayRaft applies the log to the newest usable snapshot, as raft does. On error, the result is still
+// non-nil if the readable part was written by the old release.
 func replayRaft(log raft.LogStore, snapshots raft.SnapshotStore) (found *oldRaft, err error) {
 	metas, listErr := snapshots.List()
 	last, lastErr := log.LastIndex()
@@ -86,7 +87,8 @@ func replayRaft(log raft.LogStore, snapshots raft.SnapshotStore) (found *oldRaft
 	return found, err
 }
 
-// areSubnets recognizes the old release: later ones use the field of the ingress subnets for other values.
+// areSubnets reports whether the values are subnets. That identifies the old release, because later
+// releases use the ingress subnets field for other values.
 func areSubnets(subnets []string) bool {
 	if len(subnets) == 0 {
 		return false
@@ -145,8 +147,9 @@ func decodeMembers(data []byte) (members raft.Configuration, err error) {
 	return raft.DecodeConfiguration(data), nil
 }
 
-// write creates a raft directory with an empty snapshot and two uncommitted entries: the
-// members and the state. Their term ranks the old log as an election would have.
+// write creates a raft directory with an empty snapshot and two uncommitted entries: the members and
+// the state. The term of the entries is derived from the old log, so that the migrated logs rank in an
+// election as the old logs would have.
 func (o *oldRaft) write(dir string) (err error) {
 	if o.lastTerm >= firstTerm/baseIndex {
 		return fmt.Errorf("the raft log ends in term %d, which is out of range", o.lastTerm)

@@ -30,7 +30,7 @@ type replica struct {
 	nodes    map[string]*clusterpb.Node
 	services map[string]*clusterpb.Service
 	tasks    map[string]*clusterpb.Task
-	// holders has, for each address, the ID of the task that was assigned it last.
+	// holders maps each address to the ID of the task that it was last assigned to.
 	holders map[string]string
 	// requests are the requests that were applied, oldest first; applied has their IDs.
 	requests []*raftpb.AppliedRequest
@@ -46,7 +46,7 @@ func newReplica() *replica {
 	}
 }
 
-// put writes to a table of the replica, revocably. The zero value deletes the key.
+// put writes to a table of the replica in a way that can be undone. A zero value deletes the key.
 func put[T comparable](r *replica, table map[string]T, key string, value T) {
 	write := func(v T) {
 		if table[key] = v; v == *new(T) {

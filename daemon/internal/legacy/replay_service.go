@@ -41,7 +41,8 @@ func putService(r *replica, next *clusterpb.Service) error {
 	return nil
 }
 
-// respec returns old with the spec of next. An old spec includes Images and Restarts.
+// respec returns the service old, updated to the spec of the service next. In the old release, the spec
+// includes Images and Restarts.
 func respec(r *replica, old, next *clusterpb.Service) (*clusterpb.Service, error) {
 	ports, err := publishPorts(r, old, next)
 	if err != nil {
@@ -77,7 +78,7 @@ func respec(r *replica, old, next *clusterpb.Service) (*clusterpb.Service, error
 	return svc, nil
 }
 
-// publishPorts chooses the ports that the spec of next leaves open, and rejects conflicts.
+// publishPorts allocates the published ports that the new spec does not specify, and rejects conflicts.
 // The error is stored in the status of a rollback.
 func publishPorts(r *replica, old, next *clusterpb.Service) (ports []*clusterpb.Port, err error) {
 	if len(next.GetSpec().GetPorts()) == 0 {
@@ -117,7 +118,8 @@ func publishPorts(r *replica, old, next *clusterpb.Service) (ports []*clusterpb.
 	return ports, nil
 }
 
-// portOwners returns the names of the other services that publish each port in any mode, and in ingress mode.
+// portOwners maps each port to the name of the other service that publishes it. owners covers all
+// publish modes, and meshed covers only ingress mode.
 func portOwners(r *replica, except string) (owners, meshed map[port.Key]string) {
 	owners, meshed = make(map[port.Key]string), make(map[port.Key]string)
 	for _, svc := range sorted(r.services) {
@@ -132,7 +134,8 @@ func portOwners(r *replica, except string) (owners, meshed map[port.Key]string) 
 	return owners, meshed
 }
 
-// choosePort returns the first preferred port with the target of p, else the lowest free one, else 0.
+// choosePort returns the first preferred port with the same target as p. If there is none, it returns
+// the lowest free port, or 0 if no port is free.
 func choosePort(p *clusterpb.Port, preferred []*clusterpb.Port, taken map[port.Key]bool, owners map[port.Key]string) uint32 {
 	for _, q := range preferred {
 		if port.IsMeshed(q) && q.GetTarget() == p.GetTarget() && port.Protocol(q) == port.Protocol(p) && !taken[port.Of(q)] {

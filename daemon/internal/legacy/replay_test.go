@@ -56,7 +56,7 @@ func migrated(r *replica) *state.State {
 	return must(state.ReadSnapshot(bytes.NewReader(must(r.snapshot(baseIndex + 2)))))
 }
 
-// stateAt is the migrated form of the old state machine's own result.
+// stateAt returns the old state machine's own snapshot at index, in migrated form.
 func (h history) stateAt(index uint64) *state.State {
 	return migrated(must(readSnapshot(bytes.NewReader(h.Snapshots[index]))))
 }
@@ -127,7 +127,7 @@ func TestEveryOldFieldIsTranslated(t *testing.T) {
 		}
 	}
 	for name, current := range pairs {
-		skip := map[protoreflect.Name][]protoreflect.Name{ // the fields that other code than translate handles
+		skip := map[protoreflect.Name][]protoreflect.Name{ // fields that are handled outside translate
 			"CreateServiceRequest": {"no_resolve_image", "force_update"}, "UpdateServiceRequest": {"no_resolve_image", "force_update", "platforms"},
 			"GetJoinTokenRequest": {"rotate"}, "GetClusterResponse": {"ingress_subnets"}, "UpdateClusterResponse": {"ingress_subnets"},
 		}[name.Name()]

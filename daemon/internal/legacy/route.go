@@ -16,7 +16,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// route is a method of the old release and the method of the same name that replaced it.
+// route pairs a method of the old release with the current method of the same name that replaced it.
 type route struct{ old, current protoreflect.MethodDescriptor }
 
 // routeOf returns the route of a method that only the old release has.
@@ -42,7 +42,7 @@ func successor(name string) protoreflect.MethodDescriptor {
 	return nil
 }
 
-// serve answers one call of the old client by calls on conn.
+// serve handles one call from the old client by calling the current API on conn.
 func (r route) serve(ctx context.Context, conn *grpc.ClientConn, in grpc.ServerStream) error {
 	if r.old.IsStreamingClient() {
 		return r.upload(ctx, conn, in)

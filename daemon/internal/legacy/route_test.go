@@ -41,12 +41,13 @@ func encodeOld(name protoreflect.FullName, text string) []byte {
 	return must(proto.Marshal(parseOld(name, text)))
 }
 
-// OldCall returns the request, parsed from text, and an empty response of a method of the old ControlService.
+// OldCall returns a request and an empty response for a method of the old ControlService. The request
+// is parsed from text format.
 func OldCall(method, text string) (request, response *dynamicpb.Message) {
 	return parseOld(protoreflect.FullName("control.v1."+method+"Request"), text), newOld(protoreflect.FullName("control.v1." + method + "Response"))
 }
 
-// Get is get, for the external tests.
+// Get exports get for the external tests.
 var Get = get
 
 func TestEveryOldMethodIsServed(t *testing.T) {

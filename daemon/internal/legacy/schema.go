@@ -16,8 +16,8 @@ import (
 //go:embed schema.binpb
 var descriptorSet string
 
-// schema is the old release's protobuf schema. It is parsed on first use, and never
-// registered globally: its names are those of the current schema.
+// schema is the old release's protobuf schema. It is parsed on first use. It is never registered
+// globally, because its names conflict with the current schema.
 var schema = sync.OnceValue(func() *protoregistry.Files {
 	var set descriptorpb.FileDescriptorSet
 	if err := proto.Unmarshal([]byte(descriptorSet), &set); err != nil {

@@ -17,10 +17,10 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// NewServer is grpc.NewServer for a server that also serves the routes of the old release.
-// Each such call becomes calls of the current API on the same server, over an in-memory
-// connection with the caller's identity. They pass through the interceptors of opts, which
-// must include an unknown service handler.
+// NewServer is like grpc.NewServer, but the server also serves the routes of the old release. It
+// translates each such call into calls of the current API on the same server. These calls use an
+// in-memory connection with the caller's identity, and pass through the interceptors in opts. opts must
+// include an unknown service handler.
 func NewServer(creds credentials.TransportCredentials, opts ...grpc.ServerOption) *grpc.Server {
 	var server *grpc.Server
 	intercept := func(srv any, in grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
@@ -57,7 +57,8 @@ func serveLoopback(server *grpc.Server, in grpc.ServerStream, r route) error {
 	return r.serve(ctx, conn, in)
 }
 
-// oldStatus encodes an error for the old client, which recognizes a conflict by the last word.
+// oldStatus encodes an error for the old client, which recognizes a conflict by the last word of the
+// message.
 func oldStatus(err error) error {
 	s := status.Convert(rpcerror.ToWire(err))
 	if s.Code() == codes.Aborted {

@@ -75,7 +75,7 @@ func (r *replica) snapshot(index uint64) ([]byte, error) {
 	if r.cluster == nil || r.secrets == nil {
 		return nil, errors.New("the raft state contains no cluster")
 	}
-	// Format 3 keeps out the managers that cannot apply a snapshot in a log entry.
+	// Format 3 excludes managers that cannot apply a log entry that contains a snapshot.
 	cluster := clone(r.cluster)
 	cluster.Format = format.Third
 	items := []*raftpb.SnapshotItem{
@@ -144,7 +144,7 @@ func finishTask(old *clusterpb.Task) *clusterpb.Task {
 	return t
 }
 
-// finishStatus marks the container of a task that has ended. Workers do that for running ones.
+// finishStatus sets the container state of a finished task. Workers report it for running tasks.
 func finishStatus(s *clusterpb.TaskStatus) {
 	if c := pod.MainStatus(s); c != nil && lifecycle.Ended(s.GetState()) {
 		if c.State, c.FinishedAt = pod.Stopped, s.GetAt(); lifecycle.EndedByItself(s.GetState()) {

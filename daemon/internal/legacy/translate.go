@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// move is a field that has another path in the current schema. A path that passes through
-// a list means its first element.
+// move describes a field that has a different path in the current schema. A path that passes through a
+// list refers to the list's first element.
 type move struct{ old, current string }
 
 // movesOf lists the moved fields of an old message. All other fields are matched by name.
@@ -86,7 +86,7 @@ func translate(dst, src protoreflect.Message, up bool) {
 	}
 }
 
-// copyField copies one field. A list becomes a singular field by its first element.
+// copyField copies one field. When it copies a list to a singular field, it uses the first element.
 func copyField(dst protoreflect.Message, into protoreflect.FieldDescriptor, src protoreflect.Message, field protoreflect.FieldDescriptor, up bool) {
 	if field.IsMap() { // all maps of the old schema contain strings
 		for key, v := range src.Get(field).Map().Range {
@@ -120,8 +120,8 @@ func values(m protoreflect.Message, field protoreflect.FieldDescriptor) (all []p
 	return all
 }
 
-// find returns the last field of a dotted path and the message that has it, which is empty
-// if the path is not populated.
+// find returns the last field of a dotted path and the message that contains that field. The message is
+// empty if the path is not populated.
 func find(m protoreflect.Message, path string) (protoreflect.Message, protoreflect.FieldDescriptor) {
 	name, rest, nested := strings.Cut(path, ".")
 	field := m.Descriptor().Fields().ByName(protoreflect.Name(name))
@@ -134,7 +134,7 @@ func find(m protoreflect.Message, path string) (protoreflect.Message, protorefle
 	return find(values(m, field)[0].Message(), rest)
 }
 
-// create is find, but populates the messages on the path.
+// create is like find, but populates the messages on the path.
 func create(m protoreflect.Message, path string) (protoreflect.Message, protoreflect.FieldDescriptor) {
 	name, rest, nested := strings.Cut(path, ".")
 	field := m.Descriptor().Fields().ByName(protoreflect.Name(name))

@@ -22,7 +22,7 @@ type oldWorker struct {
 	statuses    map[string]*clusterpb.TaskStatus
 }
 
-// readWorker is readRaft for the worker's directory.
+// readWorker is like readRaft, for the worker's directory.
 func readWorker(dir string) (write func(dir string) error, err error) {
 	path := filepath.Join(dir, workerFile)
 	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {

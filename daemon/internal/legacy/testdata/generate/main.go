@@ -31,7 +31,7 @@ func pick[T any](of ...T) T { return of[random.IntN(len(of))] }
 
 func name(prefix string, n int) string { return fmt.Sprint(prefix, random.IntN(n)) }
 
-// version is usually the current one.
+// version usually returns v, the current version, and sometimes 0 or 1.
 func version(v uint64) uint64 { return pick(v, v, v, v, v, v, v, v, 0, 1) }
 
 func spec(old *pb.ServiceSpec) *pb.ServiceSpec {

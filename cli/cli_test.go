@@ -89,7 +89,7 @@ func TestCompletion(t *testing.T) {
 	}
 }
 
-// full is a standard output on a disk that is full.
+// full is a writer that fails as if the disk were full.
 type full struct{}
 
 func (full) Write([]byte) (int, error) { return 0, syscall.ENOSPC }

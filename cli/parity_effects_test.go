@@ -10,7 +10,8 @@ import (
 // tests in service/edit only show that a setting reaches the spec.
 type effects map[string]bool
 
-// readEffects reads effects.tsv: a file, a test in it, and flags without -add and -rm.
+// readEffects reads effects.tsv. Each line lists a file, a test in that file, and the flags that the
+// test covers, without their -add and -rm suffixes.
 func readEffects(t *testing.T) effects {
 	t.Helper()
 	e := make(effects)

@@ -164,7 +164,7 @@ type source struct {
 	lines []string
 }
 
-// readTests returns the sources, starting with those closest to real command lines.
+// readTests returns the test sources. The sources that most resemble real command lines come first.
 func readTests(t *testing.T) (all []source) {
 	t.Helper()
 	for _, pattern := range []string{
@@ -191,8 +191,8 @@ var (
 	scriptCommand = regexp.MustCompile(`^muster (@\w+ )?[^2@]`) // status 2 is a usage error
 )
 
-// executed returns the lines of a file that a test runs. Prose, comments of scripts and
-// examples that need real machines prove nothing.
+// executed returns the lines of a file that a test executes. It skips prose, script comments, and
+// examples that need real hosts, because they do not show that a flag is tested.
 func executed(path, content string) (lines []string) {
 	inExample := false
 	for line := range strings.SplitSeq(content, "\n") {
@@ -216,7 +216,7 @@ func (p *parity) usedBy(command, name, short string) string {
 	words := strings.Fields(command)
 	for _, s := range p.tests {
 		for _, line := range s.lines {
-			// The expression is too slow for every line.
+			// Filter first, because the regular expression is too slow to run on every line.
 			likely := strings.Contains(line, "--"+name) || short != "" && strings.Contains(line, "-"+short)
 			if likely && flag.MatchString(line) && p.runs(s, line, words) {
 				return s.path

@@ -48,8 +48,8 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	root.AddCommand(more...)
 	root.Version = env.Version
 	root.SilenceErrors, root.SilenceUsage = true, true
-	// "service create --host NAME:IP" has Docker's meaning, so the global
-	// flag of that name is read before the command's own flags are.
+	// Parse global flags before the command's own flags. "service create" has its own --host NAME:IP,
+	// as in Docker, which has the same name as the global --host.
 	root.TraverseChildren = true
 	root.SetIn(env.In)
 	root.SetOut(env.Out)
@@ -128,7 +128,7 @@ func checkArgs(args []string) error {
 func Run(ctx context.Context, env *command.Env, args []string, more ...*cobra.Command) int {
 	out := &command.Output{Writer: env.Out}
 	env.Out = out
-	root := Root(env, more...) //nolint:contextcheck // commands get theirs from ExecuteContext
+	root := Root(env, more...) //nolint:contextcheck // commands get their context from ExecuteContext
 	root.SetArgs(args)
 	err := checkArgs(args)
 	if err == nil {

@@ -36,7 +36,7 @@ type Config struct {
 	Identity string
 	// Timeout limits the wait for a daemon's first response. Zero means 5 s, or a minute for ssh.
 	Timeout time.Duration
-	// Version is sent to the daemon, which includes it in the error for a method that it lacks.
+	// Version is the client's version. The daemon includes it in the error for an unknown method.
 	Version string
 	// Notices receives one line when a call has waited for a leader for 2 s. Nil discards it.
 	Notices io.Writer

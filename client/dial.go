@@ -34,9 +34,10 @@ func timeoutOf(to endpoint.Endpoint) time.Duration {
 	return dialTimeout
 }
 
-// DialContext connects to one of the daemons of c, whichever context cfg selects, or returns the reason
-// that it cannot. gRPC alone would dial lazily and report only "unavailable". Unlike [Connect], it
-// accepts a context without a credential, as a login needs. Most programs should use [Connect].
+// DialContext connects to one of the daemons of c, ignoring the context that cfg selects. It dials
+// immediately and returns the cause of a failure; gRPC alone would dial lazily and report only
+// "unavailable". Unlike [Connect], it accepts a context without a credential, which a login needs.
+// Most programs should use [Connect].
 func DialContext(ctx context.Context, cfg Config, c contexts.Context) (*grpc.ClientConn, error) {
 	to := c.Hosts[0]
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(cfg.Timeout, timeoutOf(to)))
@@ -89,8 +90,8 @@ func connectSSH(ctx context.Context, cfg Config, to endpoint.Endpoint) (*grpc.Cl
 	return conn, nil
 }
 
-// NewConn returns a connection to a daemon's socket that dials on first use, for a server that may
-// start before the daemon. Calls behave as on a [Client].
+// NewConn returns a connection to a daemon's socket. It dials on first use, so it suits a server that
+// may start before the daemon. Calls behave as on a [Client].
 func NewConn(dial func(context.Context) (net.Conn, error)) (*grpc.ClientConn, error) {
 	return socketClient(io.Discard, dial)
 }

@@ -17,14 +17,15 @@ import (
 const (
 	// eventsQuiet is how long an interruption goes unreported. An election finishes within that time.
 	eventsQuiet = 3 * time.Second
-	// eventsRetryLimit limits the wait for a leader, unless the stream is open-ended and has started.
+	// eventsRetryLimit limits the wait for a leader. It does not apply to an open-ended stream that
+	// has already started.
 	eventsRetryLimit = 30 * time.Second
 )
 
-// FollowEvents passes the responses to a request to each until the stream is complete, ctx is done or
-// each fails. A broken stream is resumed at its cursor, so no event is skipped or repeated.
-// interrupted, which may be nil, is called once per interruption that lasts longer than an
-// election.
+// FollowEvents streams the events that request selects and calls the each callback for every
+// response. It returns when the stream is complete, ctx is done or the callback fails. A broken
+// stream is resumed at its cursor, so no event is skipped or repeated. The interrupted callback,
+// which may be nil, is called once per interruption that lasts longer than an election.
 func FollowEvents(
 	ctx context.Context, api eventspb.EventServiceClient, request *eventspb.WatchEventsRequest,
 	each func(*eventspb.WatchEventsResponse) error, interrupted func(error),
@@ -60,7 +61,7 @@ type eventReader struct {
 	each    func(*eventspb.WatchEventsResponse) error
 }
 
-// read reads one stream to its end. broken means that a new stream can resume from there.
+// read reads one stream to its end. If broken is true, the stream broke and can be resumed.
 func (f *eventReader) read(ctx context.Context) (answered, broken bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -49,8 +49,9 @@ func stateOf(hosts ...[]endpoint.Endpoint) (s resolver.State) {
 	return s
 }
 
-// observe removes a host that had no leader from the address list until the next host fails.
-// In-flight calls on its connection continue. from is nil if no host was reached.
+// observe updates the address list after a call fails. A host that had no leader is left out of the
+// list until the next host fails. In-flight calls on its connection continue. The from address is nil
+// if no host was reached.
 func (f failover) observe(method string, from net.Addr, err error) {
 	if !errdefs.IsUnavailable(err) || len(f.hosts) == 1 {
 		return

@@ -73,9 +73,9 @@ func (d ImageDescription) Steps() (steps []dockerimage.HistoryResponseItem) {
 	return steps
 }
 
-// LoadImage sends an archive to a node, until ctx is done. progress returns the node's progress
-// reports, and io.EOF once the images are loaded. After any other error, a Read of in may still be
-// in progress.
+// LoadImage sends an archive to a node, until ctx is done. Each call of the returned function yields
+// the node's next progress report, or io.EOF once the images are loaded. After any other error, a
+// Read on the input may still be in progress.
 func LoadImage(ctx context.Context, node controlpb.ImageServiceClient, in io.Reader) (progress func() (*controlpb.ImageProgress, error), err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	stream, err := node.LoadImage(ctx)
@@ -114,7 +114,7 @@ func PushNotice(ctx context.Context, node controlpb.ImageServiceClient, pushed *
 }
 
 // FindImages returns the images of a node that match the shell pattern in args, if there is one. It
-// applies those filters of [filter.Images] that have no Match.
+// also applies the filters of [filter.Images] whose Match is nil.
 func FindImages(ctx context.Context, node controlpb.ImageServiceClient, args []string, f filter.Values, now time.Time) ([]*controlpb.LocalImage, error) {
 	return filter.SelectImages(func() ([]*controlpb.LocalImage, error) { return ListImages(ctx, node) }, args, f, now)
 }

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// logsRetryLimit limits how long following continues without a manager.
+	// logsRetryLimit is how long FollowLogs retries while no manager is reachable.
 	logsRetryLimit = 30 * time.Second
 	// logsIdleTimeout is the idle timeout of a log stream. Managers send a message every second.
 	logsIdleTimeout = 10 * time.Second
@@ -33,10 +33,10 @@ var errIdle = errors.New("no data received from the managers for " + logsIdleTim
 // TaskLookup reads a task by its ID.
 type TaskLookup func(ctx context.Context, id string) (*clusterpb.Task, error)
 
-// FollowLogs passes the responses to a log request to each, until the logs end, ctx is done or each
-// fails. With the Follow option, it resumes at another manager after the last message that it received.
-// It reports a gap in a response that has only a warning. lookup lets it detect the tasks that were
-// removed during an interruption, and may be nil.
+// FollowLogs streams the logs that request selects and calls the each callback for every response. It returns
+// when the logs end, ctx is done or the callback fails. With the Follow option, it resumes on another manager
+// after the last message that it received. A gap is reported as a response that contains only a warning. The
+// lookup function, which may be nil, is used to detect tasks that were removed during an interruption.
 func FollowLogs(
 	ctx context.Context, api controlpb.LogServiceClient, request *controlpb.SubscribeLogsRequest, lookup TaskLookup,
 	each func(*controlpb.SubscribeLogsResponse) error,
@@ -68,7 +68,8 @@ func FollowLogs(
 	}
 }
 
-// resumeAfter updates o to request the lines after last. It reports whether any such lines are possible.
+// resumeAfter updates o to request only lines newer than the given time. It returns false if the
+// requested time range is already complete.
 func resumeAfter(o *logspb.LogOptions, last time.Time) bool {
 	since := last.Add(1)
 	o.Since, o.Tail = timestamppb.New(since), -1
@@ -99,7 +100,7 @@ func (r *logReader) read(ctx context.Context) error {
 		if response, err = stream.Recv(); errors.Is(err, io.EOF) {
 			return nil
 		}
-		idle.Stop() // each may block, for example on a pager
+		idle.Stop() // the callback may block, for example on a pager
 		if err == nil && first && r.lookup != nil {
 			err = r.warn(RemovedTasksWarning(ctx, r.lookup, r.active))
 		}
@@ -132,8 +133,8 @@ func (r *logReader) warn(text string) error {
 	return r.each(&controlpb.SubscribeLogsResponse{Warning: text})
 }
 
-// RemovedTasksWarning returns a warning about those of the tasks that no longer exist, because their
-// last log lines may not have arrived. It returns "" if all exist.
+// RemovedTasksWarning returns a warning that lists the tasks that no longer exist, because their last
+// log lines may not have arrived. It returns "" if all exist.
 func RemovedTasksWarning(ctx context.Context, lookup TaskLookup, tasks []string) string {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()

@@ -9,7 +9,8 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// CreateService creates a service. If its name is a [RandomName] and taken, it tries others.
+// CreateService creates a service. If the name came from [RandomName] and is already taken, it
+// retries with other random names.
 func CreateService(
 	ctx context.Context, services controlpb.ServiceServiceClient, request *controlpb.CreateServiceRequest, randomName bool,
 ) (*controlpb.CreateServiceResponse, error) {
@@ -38,5 +39,5 @@ func RandomName() string {
 		"oak", "orchid", "osprey", "otter", "owl", "panda", "pine", "plover", "poplar", "poppy", "puffin", "quail",
 		"raven", "robin", "rowan", "seal", "sorrel", "stork", "swan", "tern", "thrush", "viper", "willow", "wren",
 	}
-	return adjectives[rand.IntN(len(adjectives))] + "-" + nouns[rand.IntN(len(nouns))] //nolint:gosec // a name is no secret
+	return adjectives[rand.IntN(len(adjectives))] + "-" + nouns[rand.IntN(len(nouns))] //nolint:gosec // not security-sensitive
 }

@@ -18,8 +18,8 @@ import (
 
 const createMethod = "/control.v1.ServiceService/CreateService"
 
-// attempts calls a method that is unavailable for the first failures calls,
-// and returns the request id of each and how long all of it took.
+// attempts calls a method that fails the given number of times before it succeeds. It returns the
+// request ID of each attempt and the total time.
 func attempts(ctx context.Context, method string, failures int, err error, told *strings.Builder) (ids []string, took time.Duration, last error) {
 	start := time.Now()
 	invoke := func(ctx context.Context, _ string, _, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {

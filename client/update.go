@@ -17,8 +17,8 @@ const (
 	maxPause      = 500 * time.Millisecond
 )
 
-// Update reads an object and writes the modified version. If write reports a conflict with another
-// change, Update retries on the newer object, for which the user's flags have the same meaning.
+// Update reads an object and writes the modified version. If write reports a conflict with a concurrent
+// change, Update reads the object again and retries. The user's flags mean the same for the newer version.
 func Update[T any](ctx context.Context, read func() (T, error), write func(T) error) error {
 	pauses := wait.Jittered(firstConflict, maxPause)
 	for tries := 1; ; tries++ {

@@ -27,8 +27,8 @@ type series struct {
 
 type seriesKey struct{}
 
-// Repeatable returns a context that makes a command idempotent: when it runs again with the
-// $MUSTER_RETRY that its error printed, none of its changes is applied twice.
+// Repeatable returns a context that makes a command idempotent. The command's error prints a value
+// for $MUSTER_RETRY. If the command is rerun with that value, none of its changes is applied twice.
 // Do not use it for servers, whose writes are unrelated to each other.
 func Repeatable(ctx context.Context, cfg Config) (context.Context, error) {
 	s := &series{id: cmp.Or(cfg.getenv(retryVariable), id.New())}
@@ -68,8 +68,8 @@ func (o *outcome) explain(ctx context.Context, err error) error {
 	s, repeatable := ctx.Value(seriesKey{}).(*series)
 	switch {
 	case repeatable && call.ReasonOf(err) == call.ReasonRequestIDReused:
-		// An update is built from the object's current state, so the request differs after it has been
-		// applied.
+		// The rerun sent a different request under the same ID. An update is built from the object's
+		// current state, which the first run has already changed.
 		return fmt.Errorf("nothing was repeated: the cluster has already handled the command identified by %s=%s: %w", retryVariable, s.id, errdefs.ErrAlreadyExists)
 	case o.unknown && (errdefs.IsPermissionDenied(err) || call.IsOnWorker(err)):
 		// The caller has since lost its permissions or its role, possibly through this write.

@@ -81,7 +81,7 @@ func (m *merger) handleBatch(n batch) error {
 func (m *merger) relist(ctx context.Context, stops map[string]context.CancelFunc, start func(*source)) {
 	nodes, err := m.nodes(ctx)
 	if err != nil {
-		return // the sources report the failure
+		return // each source reports the failure itself
 	}
 	for nodeID, stop := range stops {
 		if _, listed := nodes.GetNames()[nodeID]; !listed {

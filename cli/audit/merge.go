@@ -33,7 +33,7 @@ type merger struct {
 	warn    func(string)
 
 	sources      []*source
-	seen, former map[string]bool // ids
+	seen, former map[string]bool // record IDs in the current and the previous dedup window
 }
 
 // source is the log of one node.
@@ -114,8 +114,8 @@ func (m *merger) printWarnings(s *source) {
 	}
 }
 
-// showLast prints the last n merged records. The nodes send more: the last n records of each of
-// their series.
+// showLast prints the last n merged records. The nodes send more than n, because each node sends the
+// last n records of each series of its log files.
 func (m *merger) showLast(ctx context.Context, n int) error {
 	var last []*auditpb.Record
 	err := m.each(ctx, func(r *auditpb.Record) error {

@@ -36,7 +36,7 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 		Pretty:  pretty,
 	}.Command(env, &cobra.Command{Use: "inspect [OPTIONS]", Short: "Show the provider and the roles of its groups", Args: command.NoArgs})
 	inspect := cmd.RunE
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return inspect(cmd, []string{"provider"}) } // there is only one
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return inspect(cmd, []string{"provider"}) } // a cluster has only one provider
 	return cmd
 }
 

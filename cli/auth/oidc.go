@@ -150,8 +150,8 @@ func index(o *clusterpb.OIDC, g *clusterpb.GroupGrant) int {
 	return slices.IndexFunc(o.GetGroups(), func(other *clusterpb.GroupGrant) bool { return proto.Equal(other, g) })
 }
 
-// update replaces the cluster's provider, which may be nil, with the result of edit, and prints
-// done.
+// update replaces the cluster's provider, which may be nil, with the result of calling edit. It then
+// prints the message in done.
 func update(ctx context.Context, env *command.Env, done string, edit func(*clusterpb.OIDC) (*clusterpb.OIDC, error)) error {
 	cluster, err := command.Client(env, controlpb.NewClusterServiceClient)()
 	if err != nil {

@@ -24,7 +24,7 @@ import (
 	backuppb "github.com/muster/muster/proto/backup/v1"
 )
 
-// client runs the commands in a directory with the key pair "key", against a server.
+// terminal runs commands against a server, in a directory that contains the key pair "key".
 type terminal struct{ *command.Env }
 
 func newClient(t testing.TB, s backuppb.BackupServiceServer) terminal {
@@ -58,8 +58,8 @@ func (c terminal) run(ctx context.Context, line string) (string, error) {
 	return out.String(), err
 }
 
-// breaking sends half an archive on the first call and returns the result of end. Later calls get a
-// complete archive.
+// breaking is a fake server. On the first call, it sends half an archive and then returns the error
+// from its end function. Later calls get a complete archive.
 type breaking struct {
 	backuppb.UnimplementedBackupServiceServer
 	end   func(context.Context) error

@@ -20,7 +20,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// fixed is a store that only has a state.
+// fixed is a fake store that only implements State.
 type fixed struct {
 	once.Store
 	state *state.State
@@ -61,8 +61,8 @@ func large(b *testing.B) *state.State {
 	return s
 }
 
-// BenchmarkBackup runs "swarm backup" of 100,000 tasks against the leader's handler, from the
-// request to the synced file. The difference between the two is the cost of scrypt.
+// BenchmarkBackup runs "swarm backup" of 100,000 tasks against the leader's handler, from the request
+// to the synced file. The difference between the two sub-benchmarks is the cost of scrypt.
 func BenchmarkBackup(b *testing.B) {
 	c := newClient(b, &api.Server{Store: fixed{state: large(b)}, Taker: api.Taker{Log: slog.New(slog.DiscardHandler)}})
 	for _, with := range [][2]string{{"key", "-R key.pub"}, {"passphrase", "--passphrase-file -"}} {

@@ -12,7 +12,8 @@ import (
 	"google.golang.org/grpc"
 )
 
-// slow is a recipient and a connection that each take a second. The connection then fails.
+// slow is both an age recipient and a gRPC connection. Wrap and NewStream each take a second, and
+// NewStream then fails.
 type slow struct{ grpc.ClientConnInterface }
 
 var errSlow = errors.New("no archive")

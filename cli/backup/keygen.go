@@ -46,7 +46,7 @@ func runKeygen(env *command.Env, name string) error {
 		return err
 	}
 	if err := create(name+".pub", "%s\n", key.Recipient()); err != nil {
-		// Remove the private key, or it could be mistaken for the pair of another public key.
+		// Remove the private key, so that nobody assumes that it belongs to another public key.
 		return errors.Join(err, os.Remove(backupfile.Path(env, name)))
 	}
 	fmt.Fprintln(env.Out, key.Recipient())

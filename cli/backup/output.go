@@ -64,8 +64,8 @@ func (o output) write(content func(io.Writer) error) error {
 	return writeError(o.name, err)
 }
 
-// writeError returns err with the user's file name in place of the temporary file's. It returns nil
-// if err is nil.
+// writeError replaces the temporary file's name in err with the name that the user gave. It returns
+// nil if err is nil.
 func writeError(name string, err error) error {
 	if err == nil {
 		return nil

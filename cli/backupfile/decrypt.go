@@ -20,8 +20,8 @@ import (
 
 const (
 	ageMagic = "age-encryption.org/"
-	// maxWorkFactor limits the scrypt memory that a file can require to 1 GiB. age writes a factor of
-	// 18.
+	// maxWorkFactor is the highest scrypt work factor accepted, which limits memory use to 1 GiB. age
+	// writes files with a factor of 18.
 	maxWorkFactor = 20
 )
 
@@ -31,8 +31,8 @@ type Decryption struct {
 	passphraseFile string
 }
 
-// AddFlags defines --identity-file and --passphrase-file. age calls the first --identity, but that
-// is a global flag in muster.
+// AddFlags defines --identity-file and --passphrase-file. --identity-file is age's --identity,
+// renamed because muster already has a global flag with that name.
 func (d *Decryption) AddFlags(set *pflag.FlagSet) {
 	flags.Repeatable(flags.Var(set, "identity-file", "i", "file with the age private key that decrypts the backup", fileName, flags.Append(&d.identityFiles)))
 	flags.Var(set, "passphrase-file", "", "file with the passphrase of the backup, or - for standard input", fileName, flags.Into(&d.passphraseFile))

@@ -38,8 +38,9 @@ func flagHint(cmd *cobra.Command, arg string) (hint string) {
 	return hint
 }
 
-// FileOrCommand requires one file argument for a command that also has subcommands. A word that
-// resembles a subcommand, or is one of the commonly guessed verbs, is not treated as a file name.
+// FileOrCommand requires one file argument for a command that also has subcommands. An argument is
+// not treated as a file name if it resembles a subcommand or is listed in guessed. guessed holds
+// verbs that users are likely to try.
 func FileOrCommand(guessed ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 || strings.ContainsAny(args[0], "./") {
@@ -127,8 +128,8 @@ func unknown(cmd *cobra.Command, name string) error {
 	return Misusef("unknown command %q%s; see %q", cmd.CommandPath()+" "+name, hint, cmd.CommandPath()+" --help")
 }
 
-// suggestions returns the commands that name may have meant. Known Docker commands get no fuzzy
-// matches.
+// suggestions returns the commands that the user may have meant by name. A known Docker command is
+// not a typo, so it gets no fuzzy matches.
 func suggestions(cmd *cobra.Command, name string) []string {
 	if path, ok := short[name]; ok && !cmd.HasParent() {
 		return []string{path}
@@ -140,7 +141,7 @@ func suggestions(cmd *cobra.Command, name string) []string {
 	if same := findInSubcommands(cmd, name); len(same) > 0 {
 		return same
 	}
-	// Any two two-letter words are within the edit distance, but "ls" is not a typo for "rm".
+	// All two-letter words are within maxEditDistance of each other, but "ls" is not a typo for "rm".
 	return slices.DeleteFunc(near, func(c string) bool {
 		return len(c) <= maxEditDistance && !strings.ContainsAny(c, strings.ToLower(name))
 	})

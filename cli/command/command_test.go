@@ -83,7 +83,7 @@ func TestFlagError(t *testing.T) {
 			t.Errorf("%s: %v, want %q as a misuse", arg, err, want)
 		}
 	}
-	if err := errors.New("x"); Misused("muster", err) != err { //nolint:errorlint // the very same
+	if err := errors.New("x"); Misused("muster", err) != err { //nolint:errorlint // must be the same error value
 		t.Error("an error of another kind was changed")
 	}
 }

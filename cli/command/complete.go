@@ -43,7 +43,7 @@ func Complete(env *Env, most int, list func(context.Context, *Env) ([]string, er
 	}
 }
 
-// CompleteFlag offers words as the values of a flag.
+// CompleteFlag registers a fixed list of words as the completions of a flag.
 func CompleteFlag(cmd *cobra.Command, flag string, words ...string) {
 	if err := cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)); err != nil {
 		panic(err) // the command has no such flag

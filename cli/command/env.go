@@ -75,8 +75,8 @@ func (e *Env) AtTerminal() bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// Agreed lists the objects that a command affects, prompts for confirmation and reports whether the
-// user answered yes.
+// Agreed lists the objects that a command affects and prompts for confirmation. It reports whether
+// the user answered yes.
 func (e *Env) Agreed(ctx context.Context, what string, names []string, question string) bool {
 	fmt.Fprintln(e.Err, what)
 	for _, name := range names {
@@ -103,7 +103,7 @@ func (e *Env) Confirmed(ctx context.Context, question string) bool {
 	}
 }
 
-// fallbackWidth is the fallback for a terminal that reports no size, such as a serial console.
+// fallbackWidth is the width assumed for a terminal that reports no size, such as a serial console.
 const fallbackWidth = 80
 
 // NewEnv returns the environment of a process with the given streams. Call closeConn when the

@@ -13,8 +13,8 @@ import (
 // opposed to a typo.
 const notImplemented = "this Docker feature is not implemented yet"
 
-// gaps maps unimplemented Docker commands, without the binary name, to an alternative, or to "" if
-// there is none.
+// gaps maps each unimplemented Docker command to an alternative, or to "" if there is none. The keys
+// omit the binary name.
 var gaps = map[string]string{
 	"build":         buildHint,
 	"builder":       buildHint,
@@ -76,8 +76,8 @@ var flagGaps = map[string][]string{
 // shortGaps lists the one-letter forms of unimplemented Docker flags.
 var shortGaps = map[string]string{"": "cDl", "image ls": "a", "image pull": "a", "restart": "st"}
 
-// flagReasons holds additional explanations, keyed by command and flag, for unimplemented flags for
-// which users would look for an alternative.
+// flagReasons holds additional explanations for the unimplemented flags whose users are likely to
+// need an alternative. It is keyed by command and flag.
 var flagReasons = map[string]string{
 	" -c":                           "use --context",
 	"network connect --driver-opt":  "no driver has per-task options",
@@ -134,7 +134,7 @@ var dockerRunFlags = map[string]string{
 // windowsFlags lists the Docker flags that apply only to Windows containers.
 var windowsFlags = []string{"credential-spec", "isolation"}
 
-// notImplementedMessage returns the notImplemented message, followed by more if it is not empty.
+// notImplementedMessage returns the notImplemented message. A non-empty argument is appended to it.
 func notImplementedMessage(more string) string {
 	if more == "" {
 		return notImplemented

@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// Report prints err for the user, one line per error. It prints nothing for an interrupt, which the
-// user caused, or for an error with an empty message, which only carries an exit status.
+// Report prints err for the user, one line per error. It prints nothing for an interrupt, because the user
+// caused it. It also prints nothing for an error with an empty message, which only carries an exit status.
 func Report(w io.Writer, err error) {
 	for _, e := range flatten(err) {
 		if e.Error() == "" || e.Error() == context.Canceled.Error() {
@@ -40,8 +40,8 @@ func flatten(err error) []error {
 	return all
 }
 
-// Text returns the message of err as one printable line, without error kind names that only repeat
-// the rest of the message.
+// Text returns the message of err as one printable line. It omits the name of an error kind, such as
+// "not found", if the rest of the message already implies it.
 func Text(err error) string { return errtext.Line(err) }
 
 // Printable returns s with nonprintable characters escaped as in Go strings: \n, \x1b. Text

@@ -70,7 +70,7 @@ func (o exportOptions) check() error {
 	return nil
 }
 
-// writeNew opens the file first, so that no token is created if the file cannot be written.
+// writeNew opens the file before it calls write, so that no token is created if the file cannot be written.
 func writeNew(env *command.Env, path string, write func(io.Writer) error) error {
 	if path == "-" {
 		return write(env.Out)
@@ -101,7 +101,7 @@ func (o exportOptions) export(ctx context.Context, env *command.Env, name string
 	return err
 }
 
-// find returns the stored context, or creates a new one.
+// find returns the stored context. With --user or --oidc, it builds a new context instead.
 func (o exportOptions) find(ctx context.Context, env *command.Env, name string) (c contexts.Context, _ error) {
 	if o.user == "" && !o.oidc {
 		return env.Contexts().Get(name)

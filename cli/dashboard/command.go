@@ -26,7 +26,8 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// defaultAddr is fixed, so that the URL of a page also works on a colleague's host.
+// defaultAddr has a fixed port, so that a page's URL can be shared with a colleague who runs the same
+// command.
 const defaultAddr = "127.0.0.1:2378"
 
 type options struct {

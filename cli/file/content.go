@@ -30,7 +30,7 @@ func (g group) read(path string) ([]byte, error) {
 	return content, nil
 }
 
-// completeContent offers the arguments NAME and FILE. Only the second is a file.
+// completeContent completes the arguments NAME and FILE. Only FILE is completed as a file name.
 func completeContent(names cobra.CompletionFunc) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) == 1 {

@@ -27,7 +27,7 @@ const (
 	config = clusterpb.FileKind_FILE_KIND_CONFIG
 )
 
-// managers have the secrets key and db, and a config.
+// managers is a fake API server with one config and two secrets, "key" and "db".
 type managers struct {
 	controlpb.UnimplementedFileServiceServer
 

@@ -37,7 +37,7 @@ func (g group) runUpdate(ctx context.Context, name, path string, noRoll bool) er
 	if err != nil {
 		return err
 	}
-	// The name may be an ID, which is also a valid name.
+	// The argument may be an ID. IDs are valid names, so they pass this validation too.
 	if err := spec.ValidateFile(&clusterpb.FileSpec{Kind: g.kind, Name: name}, content); err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (g group) runUpdate(ctx context.Context, name, path string, noRoll bool) er
 	fmt.Fprintln(g.env.Out, name)
 	present := file.Present(r.GetFile().GetFile()).GetNumber()
 	var rolling []string
-	earlier := make(map[string]bool) // services with tasks on an earlier revision; those entries come first
+	earlier := make(map[string]bool) // services with tasks on an earlier revision, which are listed first
 	for _, u := range r.GetFile().GetUsers() {
 		if u.GetRevision() != present {
 			earlier[u.GetServiceId()] = true

@@ -20,7 +20,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// commandWidth is how much of the command of a step is shown, as in Docker.
+// commandWidth is the number of characters shown of each build step's command, as in Docker.
 const commandWidth = 45
 
 func newHistoryCommand(env *command.Env) *cobra.Command {

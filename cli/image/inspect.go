@@ -35,7 +35,7 @@ type details struct {
 	Platforms             []string
 }
 
-// Id is how Docker's templates spell ID.
+// Id returns ID. Docker templates use this spelling.
 func (d details) Id() string { return d.ID }
 
 func inspect(ctx context.Context, node controlpb.ImageServiceClient, name string) (details, error) {

@@ -55,7 +55,7 @@ func runPull(ctx context.Context, env *command.Env, opts pullOptions) error {
 		return r.GetProgress(), err
 	})
 	if err != nil {
-		return err // it names the image
+		return err // the error already names the image
 	}
 	for _, i := range images {
 		fmt.Fprintln(env.Out, i.GetName())

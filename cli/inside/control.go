@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// forEachTask sets up cmd to run do on each named task in turn. It prints the name of each task for
-// which do succeeds.
+// forEachTask sets up cmd to call the do function for each task argument in turn. It prints the
+// task's name after each successful call.
 func forEachTask(env *command.Env, cmd *cobra.Command, do func(context.Context, target) error) *cobra.Command {
 	cmd.Long += "\n\n" + taskHelp
 	cmd.Args, cmd.ValidArgsFunction = command.MinArgs(1), command.Complete(env, 0, command.TargetNames)

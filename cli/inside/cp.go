@@ -49,8 +49,8 @@ func newCopyCommand(env *command.Env) *cobra.Command {
 // location is an argument of cp. A local path has no target.
 type location struct{ target, path string }
 
-// parseLocation reads [TARGET[:CONTAINER]:]PATH. A colon after a slash is part of the path, and so
-// is a Windows drive letter. A local path is returned with forward slashes.
+// parseLocation parses [TARGET[:CONTAINER]:]PATH. A colon is part of the path if it follows a slash
+// or a Windows drive letter. A local path is returned with forward slashes.
 func parseLocation(arg string) location {
 	head, _, _ := strings.Cut(arg, "/")
 	at := strings.LastIndex(head, ":")
@@ -101,7 +101,8 @@ func runCopy(ctx context.Context, env *command.Env, src, dst location, opts copy
 	return in.n, err
 }
 
-// destination is the destination of a copy: name inside dir, or the contents of dir if name is ".".
+// destination is where a copy is written: dir/name. If name is ".", the source's contents are copied
+// directly into dir.
 type destination struct{ dir, name string }
 
 // locate applies the rules of "docker cp", which are those of "cp -a".

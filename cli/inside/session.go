@@ -20,7 +20,7 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
-// controlTimeout limits forwarding a signal or a terminal size.
+// controlTimeout is the timeout for forwarding a signal or a terminal resize.
 const controlTimeout = 5 * time.Second
 
 // session connects this process's streams, terminal and signals to a process in a task.

@@ -51,7 +51,7 @@ func makeRaw(env *command.Env) (restore func(), err error) {
 	if err != nil {
 		return nil, fmt.Errorf("set up the terminal: %w", err)
 	}
-	// On Windows, this stops a line feed from also returning the cursor. Elsewhere it returns nil.
+	// On Windows, this stops a line feed from implying a carriage return. Elsewhere it returns nil.
 	output, _ := mobyterm.SetRawTerminalOutput(os.Stdout.Fd())
 	return func() {
 		_ = term.Restore(fd, before)

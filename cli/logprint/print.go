@@ -55,13 +55,13 @@ type Printer struct {
 	// Printing lists the tasks that may still produce logs, as last reported by the managers.
 	Printing []string
 
-	width int // of the widest prefix so far, to align messages
+	width int // width of the widest prefix so far, to align messages
 	// origins caches the prefix name of each stream.
 	origins map[stream]string
 	// current is the stream of the last message. open is set while its line is unterminated.
 	current stream
 	open    bool
-	pending []byte // for the writer of current
+	pending []byte // output buffered for the current stream
 }
 
 type stream struct {
@@ -102,8 +102,8 @@ func (p *Printer) printResponse(ctx context.Context, r *controlpb.SubscribeLogsR
 	return p.Print(ctx, r.GetMessages()...)
 }
 
-// WarnOfGone warns about those of the given tasks that no longer exist, because their last log
-// lines may not have arrived.
+// WarnOfGone prints a warning if any of the tasks no longer exist, because their last log lines may
+// not have arrived.
 func (p *Printer) WarnOfGone(ctx context.Context, tasks []string) {
 	if warning := client.RemovedTasksWarning(ctx, p.Lookup, tasks); warning != "" {
 		p.Warn(warning)
@@ -120,9 +120,9 @@ func (p *Printer) Warn(text string) {
 	fmt.Fprintf(p.Err, "muster: warning: %s\n", command.Printable(text))
 }
 
-// Print writes messages in as few writes as their order allows. A partial line is continued without
-// a prefix by its next fragment, unless another stream intervenes. Print fails if the output has no
-// reader any more.
+// Print writes messages in order, with as few writes as possible. The next fragment of a partial line
+// is appended without a prefix, unless output from another stream came in between. Print fails if the
+// reader of the output has closed it.
 func (p *Printer) Print(ctx context.Context, messages ...*logspb.LogMessage) error {
 	for _, m := range messages {
 		if at := m.GetAt().AsTime(); at.After(p.Last) {
@@ -153,7 +153,7 @@ func (p *Printer) Print(ctx context.Context, messages ...*logspb.LogMessage) err
 	return p.flush()
 }
 
-// verbatim reports whether the output is the container's own bytes.
+// verbatim reports whether the container's output is printed unmodified.
 func (p *Printer) verbatim() bool { return p.Single && !p.Timestamps && !p.Details }
 
 func (p *Printer) flush() error {
@@ -223,7 +223,7 @@ func (p *Printer) details(m *logspb.LogMessage) string {
 	return strings.Join(pairs, ",")
 }
 
-// from is SERVICE.SLOT.TASK[/CONTAINER]@NODE.
+// from returns the origin of a message: SERVICE.SLOT.TASK[/CONTAINER]@NODE.
 func (p *Printer) from(ctx context.Context, m *logspb.LogMessage) string {
 	t, ok := p.Tasks[m.GetTaskId()]
 	if !ok {
@@ -232,7 +232,7 @@ func (p *Printer) from(ctx context.Context, m *logspb.LogMessage) string {
 		}
 		var err error
 		if t, err = p.Lookup(ctx, m.GetTaskId()); err != nil {
-			t = nil // it may be gone by now
+			t = nil // the task may have been removed
 		}
 		p.Tasks[m.GetTaskId()] = t
 	}

@@ -126,7 +126,7 @@ func TestTimesLineUp(t *testing.T) {
 	}
 }
 
-// closed is a standard output that cannot be written.
+// closed is a writer that fails like a closed file.
 type closed struct{}
 
 func (closed) Write([]byte) (int, error) { return 0, os.ErrClosed }

@@ -7,7 +7,7 @@ import (
 	"github.com/muster/muster/convert/flags"
 )
 
-// TimeKind returns the flag kind that [flags.ParseTime] parses, using the clock of env.
+// TimeKind returns a flag kind that parses times with [flags.ParseTime], using the clock of env.
 func TimeKind(env *command.Env) flags.Kind[*timestamppb.Timestamp] {
 	return flags.Kind[*timestamppb.Timestamp]{Name: "time", Parse: func(s string) (*timestamppb.Timestamp, error) {
 		t, err := flags.ParseTime(s, env.Now())

@@ -7,8 +7,8 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// Copy prints the logs. When following, it resumes at another manager from the point where a lost
-// manager stopped.
+// Copy prints the logs. If the manager is lost while following, Copy resumes from the same position
+// on another manager.
 func Copy(ctx context.Context, api controlpb.LogServiceClient, printer *logprint.Printer, request *controlpb.SubscribeLogsRequest) error {
 	return printer.Follow(ctx, api, request)
 }

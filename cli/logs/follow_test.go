@@ -19,8 +19,8 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// silentLogs accepts every call. On the first, it sends one line after each delay in after. Then it
-// hangs, like a stopped daemon.
+// silentLogs is a fake that accepts every call and then hangs, like a stopped daemon. On the first
+// call only, it first sends one line for each delay in its after field.
 type silentLogs struct {
 	after []time.Duration
 	calls int

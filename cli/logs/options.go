@@ -18,7 +18,7 @@ import (
 type options struct {
 	logprint.Options
 	target string
-	part   logspb.LogOptions // of each container's log
+	part   logspb.LogOptions // selects the part of each container's log to show
 }
 
 func (o *options) define(env *command.Env, fs *pflag.FlagSet) {

@@ -19,8 +19,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// selection is the set of log sources: services with their current and future tasks or, without
-// services, only the tasks.
+// selection is the set of log sources. It is either a set of services, including their future tasks,
+// or a fixed set of tasks.
 type selection struct {
 	conn     grpc.ClientConnInterface
 	services []*clusterpb.Service
@@ -78,8 +78,8 @@ func (s *selection) resolve(ctx context.Context) (err error) {
 	return err
 }
 
-// checkContainer rejects a container name that no selected service or task has. what names the flag
-// or argument that the user gave.
+// checkContainer rejects a container name that no selected service or task has. The what parameter
+// names the flag or argument for the error message.
 func (s *selection) checkContainer(what, name string) error {
 	names := make(map[string]bool)
 	add := func(spec *clusterpb.TaskSpec) {

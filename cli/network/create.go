@@ -91,7 +91,7 @@ func runCreate(ctx context.Context, env *command.Env, s *clusterpb.NetworkSpec, 
 }
 
 var (
-	// driver parses a driver name into whether the network is local.
+	// driver parses a network driver name. The result is true for a node-local network.
 	driver = flags.Kind[bool]{Name: "string", Parse: func(s string) (bool, error) {
 		switch s {
 		case docker.DriverOverlay, docker.DriverBridge:
@@ -104,7 +104,7 @@ var (
 		return false, command.Misusef("must be overlay or bridge")
 	}}
 	scope = flags.OneOf([]string{docker.ScopeSwarm, docker.ScopeLocal}, map[string]string{docker.ScopeSwarm: docker.ScopeSwarm, docker.ScopeLocal: docker.ScopeLocal})
-	// There is only one IPAM driver, but scripts specify it.
+	// There is only one IPAM driver. The flag exists because scripts specify it.
 	ipamDriver = flags.OneOf([]string{"default"}, map[string]string{"default": "default"})
 )
 
@@ -127,9 +127,9 @@ type subnets struct {
 	reserved         []reserved
 }
 
-// reserved is an address that a flag keeps free.
+// reserved is an address that a flag excludes from allocation.
 type reserved struct {
-	flag, value string // as they were given
+	flag, value string // as given on the command line
 	name        string
 	addr        netip.Addr
 }

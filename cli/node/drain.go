@@ -40,7 +40,7 @@ func waitEmpty(
 		if err == nil && look%reasonPollCount == 0 {
 			waits, err = pendingReason(ctx, tasks, names, left)
 		}
-		if err != nil && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) { // the manager's clock may be ahead
+		if err != nil && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) { // the deadline may expire on the manager first
 			return fmt.Errorf("list the tasks left: %w", err)
 		}
 		if text := progressOf(len(left), waits); err == nil && text != told {

@@ -45,8 +45,8 @@ func newListCommand(env *command.Env) *cobra.Command {
 	})
 }
 
-// statusMessages returns each node's status message: why it is not ready, or which problem it has despite
-// being ready.
+// statusMessages returns each node's status message. A message explains why the node is not ready, or
+// describes a problem on a ready node.
 func statusMessages(nodes []*controlpb.NodeView) (lines []string) {
 	for _, v := range nodes {
 		if message := v.GetNode().GetStatus().GetMessage(); message != "" {
@@ -58,8 +58,8 @@ func statusMessages(nodes []*controlpb.NodeView) (lines []string) {
 
 func hostname(n *clusterpb.Node) string { return n.GetDescription().GetHostname() }
 
-// listTable defines the list's columns. They match Docker's, because scripts count them. Gossip is
-// a node's state as seen by the other nodes, as opposed to the managers.
+// listTable defines the list's columns. They match Docker's, because scripts select columns by
+// position. Gossip is a node's state as seen by the other nodes rather than by the managers.
 func listTable() render.Table {
 	return render.Table{
 		{Field: "ID", Header: "ID", Cell: `{{.ID}}{{if eq (print .Self) "true"}} *{{end}}`},

@@ -161,7 +161,7 @@ func TestDoctorTellsDifferences(t *testing.T) {
 	}
 }
 
-// TestListSaysWhy checks that the reason for each one-word state is printed below the list.
+// TestListSaysWhy checks that the reason for a node's state is printed below the list.
 func TestListSaysWhy(t *testing.T) {
 	_, d := serve(t)
 	if r := d.Run(t, "node", "ls"); r.Err != "alpha: well\nbeta: well\n" {

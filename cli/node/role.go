@@ -24,7 +24,7 @@ import (
 const (
 	// roleTimeout is the default wait for a role change.
 	roleTimeout = 2 * time.Minute
-	// rolePoll is the polling interval, and roleProgressDelay the delay before progress is reported.
+	// rolePoll is the polling interval. roleProgressDelay is the delay before progress is reported.
 	rolePoll          = 100 * time.Millisecond
 	roleProgressDelay = 3 * time.Second
 )
@@ -93,8 +93,8 @@ func (c roleChange) run(ctx context.Context, names []string) error {
 	return noun.ForEach(targets, func(v *controlpb.NodeView) error { return c.change(ctx, v.GetNode()) })
 }
 
-// priority orders the nodes. Unreachable managers come first, because the quorum has already lost them.
-// The node that the client is connected to comes last.
+// priority returns a node's position in the order of role changes. Unreachable managers come first, because
+// they already do not count toward the quorum. The node that the client is connected to comes last.
 func (c roleChange) priority(v *controlpb.NodeView) int {
 	switch {
 	case v.GetNode().GetId() == c.self:

@@ -22,8 +22,8 @@ import (
 
 type updateOptions struct {
 	node         string
-	availability clusterpb.NodeSpec_Availability // unspecified: unchanged
-	role         clusterpb.NodeRole              // likewise
+	availability clusterpb.NodeSpec_Availability // unspecified means unchanged
+	role         clusterpb.NodeRole              // unspecified means unchanged
 	labelAdd     [][2]string
 	labelRemove  []string
 	taints       []constraint.Taint

@@ -11,7 +11,8 @@ import (
 	"github.com/muster/muster/proto/file"
 )
 
-// WarnIfMounted warns about the services that mount a secret which the cluster itself now uses.
+// WarnIfMounted prints a warning if any service mounts the secret. It is for a secret that the
+// cluster itself now uses.
 func WarnIfMounted(ctx context.Context, env *command.Env, secret string) {
 	files, err := command.Client(env, controlpb.NewFileServiceClient)()
 	var r *controlpb.GetFileResponse

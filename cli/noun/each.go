@@ -2,7 +2,7 @@ package noun
 
 import "errors"
 
-// ForEach calls do for each target. It continues after a failure and returns all errors joined.
+// ForEach calls the do function for each target. It continues after a failure and returns all errors joined.
 func ForEach[T any](targets []T, do func(T) error) error {
 	var errs []error
 	for _, t := range targets {

@@ -26,7 +26,7 @@ type Inspect[C, T any] struct {
 	Pretty func(w io.Writer, t T, now time.Time)
 }
 
-// Command completes cmd, which already has its names, help text and arguments.
+// Command finishes setting up cmd, which must already have its names, help text and arguments.
 func (i Inspect[C, T]) Command(env *command.Env, cmd *cobra.Command) *cobra.Command {
 	var (
 		format string

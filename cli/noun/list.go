@@ -22,8 +22,8 @@ type List[C, T any] struct {
 	Table func() render.Table
 	// Filters are the keys of --filter. The flag is defined only if there are any.
 	Filters []filter.Filter[T]
-	// Find returns the objects that the arguments name. A list that it returns
-	// together with an error is shown before the error, even an empty one.
+	// Find returns the objects that the arguments name. If it returns both a non-nil list and an
+	// error, the list is printed before the error, even if it is empty.
 	Find func(ctx context.Context, client C, args []string, filters filter.Values) ([]T, error)
 	// Compare orders the objects; nil leaves them as they were found.
 	Compare func(a, b T) int
@@ -33,8 +33,8 @@ type List[C, T any] struct {
 	Notes func([]T) []string
 }
 
-// Command completes cmd, which already has its names, help text, arguments and any flags of its
-// own.
+// Command finishes setting up cmd, which must already have its names, help text, arguments and any
+// flags of its own.
 func (l List[C, T]) Command(env *command.Env, cmd *cobra.Command) *cobra.Command {
 	var (
 		filters filter.Values

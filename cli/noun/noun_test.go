@@ -113,7 +113,7 @@ func TestFilterHelp(t *testing.T) {
 	}
 }
 
-// TestListShowsWhatThereIs distinguishes a partial list from no list.
+// TestListShowsWhatThereIs checks that a list returned with an error is printed, unless it is nil.
 func TestListShowsWhatThereIs(t *testing.T) {
 	broken := errors.New("broken")
 	for want, found := range map[string][]fruit{"": nil, "ID        NAME\n": {}, "ID        NAME\na1        apple\n": {{ID: "a1", Name: "apple"}}} {
@@ -176,7 +176,7 @@ func TestConnectionThatCannotBeMade(t *testing.T) {
 	refused := errors.New("refused")
 	env := new(command.Env)
 	cmd := Remove[orchard]{Connect: func() (orchard, error) { return nil, refused }}.Command(env, &cobra.Command{Use: "rm"})
-	if _, err := run(t, cmd, env, "pear", "apple"); err != refused { //nolint:errorlint // once, not once a name
+	if _, err := run(t, cmd, env, "pear", "apple"); err != refused { //nolint:errorlint // one error, not one per name
 		t.Errorf("error = %v, want %v once", err, refused)
 	}
 }

@@ -17,8 +17,8 @@ type Remove[C any] struct {
 	Remove func(ctx context.Context, client C, name string) ([]string, error)
 }
 
-// Command completes cmd, which already has its names, help text, arguments and any flags of its
-// own.
+// Command finishes setting up cmd, which must already have its names, help text, arguments and any
+// flags of its own.
 func (r Remove[C]) Command(env *command.Env, cmd *cobra.Command) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		client, err := r.Connect()

@@ -14,8 +14,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// maxFollowed is how many services are followed concurrently. Each needs a stream, and a connection
-// between managers carries 1,000 streams for all clients.
+// maxFollowed is how many services are followed concurrently. Each needs a stream, and all clients
+// share the limit of 1,000 streams on a connection between managers.
 const maxFollowed = 200
 
 // errDependency ends the wait for a service that might never start.
@@ -83,7 +83,8 @@ func (b *board) follow(ctx context.Context, api clients, i int, t Target, wait W
 	return err
 }
 
-// joinByExitStatus joins errors, not all of them nil, under the lowest of their exit statuses.
+// joinByExitStatus joins errors and gives the result the lowest of their exit statuses. At least one
+// error must be non-nil.
 func joinByExitStatus(errs []error) error {
 	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
 	slices.SortStableFunc(errs, func(a, b error) int { return command.ExitStatus(a) - command.ExitStatus(b) })

@@ -16,7 +16,7 @@ import (
 type board struct {
 	mu     sync.Mutex
 	w      io.Writer
-	screen *screen // nil unless it is redrawn in place
+	screen *screen // nil unless output is redrawn in place
 	panels []panel
 	below  strings.Builder // text written while the screen was in use
 }
@@ -36,7 +36,8 @@ func newBoard(env *command.Env, services int, quiet bool) *board {
 	return b
 }
 
-// Write prints text atomically. On a screen it appears when the board is closed.
+// Write prints text atomically. If output is redrawn in place, the text is buffered until the board
+// is closed.
 func (b *board) Write(text []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -76,13 +77,13 @@ func (b *board) drawer(i int, v view) drawer {
 	})
 }
 
-// arrange returns at most room lines. Headlines take priority over slots, and unfinished services
+// arrange returns at most maxRows lines. Headlines take priority over slots, and unfinished services
 // over finished ones.
 func arrange(panels []panel, maxRows int) (lines []string) {
 	shown := slices.DeleteFunc(slices.Clone(panels), func(p panel) bool { return p.headline == "" })
 	total := len(shown)
 	if total > maxRows {
-		maxRows-- // for the count of the rest
+		maxRows-- // reserve a row for the number of omitted services
 		shown = slices.DeleteFunc(shown, func(p panel) bool { return p.finished })
 		shown = shown[:min(len(shown), maxRows)]
 	}

@@ -80,10 +80,10 @@ func (v view) lines(r converge.Report, limit int) []string {
 	return out
 }
 
-// drawer shows reports as they come.
+// drawer displays reports as they arrive.
 type drawer interface{ draw(converge.Report) }
 
-// quietDrawer is --quiet.
+// quietDrawer discards reports. It implements --quiet.
 type quietDrawer struct{}
 
 func (quietDrawer) draw(converge.Report) {}
@@ -96,8 +96,8 @@ type screen struct {
 	last []string
 }
 
-// usableRows is how many lines fit on a screen. What is above its first row can no
-// longer be redrawn, and the cursor takes the last one.
+// usableRows returns how many lines can be redrawn on a screen. Lines that have scrolled off the top
+// cannot be redrawn, and the cursor occupies the last row.
 func usableRows(rows int) int {
 	if rows <= 0 {
 		rows = maxLines + 3
@@ -111,7 +111,7 @@ func (s *screen) fit(r converge.Report, columns, rows int) []string {
 	lines := s.lines(r, max(0, min(maxLines, maxRows-2))) // leave room for the headline and the "more" line
 	lines = lines[:min(len(lines), maxRows)]
 	for i, line := range lines {
-		// A wrapped line would make the cursor-up count wrong.
+		// Truncate the line: if it wrapped, the next redraw would move the cursor up too few rows.
 		lines[i] = human.Ellipsis(line, columns)
 	}
 	return lines

@@ -33,7 +33,7 @@ func TestLines(t *testing.T) {
 	}
 }
 
-// TestCount checks that old tasks, which serve until their turn, are counted separately from
+// TestCount checks that old tasks, which serve until they are replaced, are counted separately from
 // current tasks. Stopping tasks count as neither.
 func TestCount(t *testing.T) {
 	for name, tt := range map[string]struct {

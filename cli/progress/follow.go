@@ -33,8 +33,8 @@ type Options struct {
 	ExitStatus bool
 }
 
-// Follow waits until svc, as returned by the command's call, has converged. An error carries the
-// exit status that indicates how the rollout ended.
+// Follow waits until svc has converged. svc is the service as returned by the command's API call. An
+// error carries the exit status that indicates how the rollout ended.
 func Follow(ctx context.Context, env *command.Env, svc *clusterpb.Service, opts Options) error {
 	conn, err := env.Control()
 	if err != nil {

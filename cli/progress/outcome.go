@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// tailLines of a failed task's logs are shown.
+	// tailLines is how many log lines of a failed task are shown.
 	tailLines = 10
 	// maxDeferred is how many pending slots are listed one by one.
 	maxDeferred = 5
@@ -84,7 +84,7 @@ func (f *follower) outcome(ctx context.Context) error {
 	return fmt.Errorf("service %s was removed while waiting for it", f.name)
 }
 
-// warnDeferred reports the slots that still have no node, also with --quiet.
+// warnDeferred reports the slots that still have no node, even with --quiet.
 func (f *follower) warnDeferred() {
 	slots := deferred(f.report)
 	for _, s := range slots[:min(len(slots), maxDeferred)] {
@@ -117,8 +117,8 @@ func convergedMessage(r converge.Report) string {
 	}
 }
 
-// rollbackHint describes how to roll back from the paused rollout. A paused rollback has no earlier
-// spec that is known to work.
+// rollbackHint describes how to roll back a paused rollout. If the paused rollout is itself a
+// rollback, there is no earlier spec that is known to work.
 func (f *follower) rollbackHint() string {
 	if rollout.IsRollback(f.report.Phase) {
 		return fmt.Sprintf(", or choose a spec from \"muster service history %s\" for \"muster service rollback --to\"", f.name)
@@ -126,7 +126,7 @@ func (f *follower) rollbackHint() string {
 	return fmt.Sprintf(" or roll back with \"muster service rollback %s\"", f.name)
 }
 
-// interrupted returns the error for Ctrl-C. The requested change continues.
+// interrupted returns the error for Ctrl-C. The cluster still applies the requested change.
 func (f *follower) interrupted() error {
 	return &command.StatusError{Status: command.ExitInterrupted, Err: fmt.Errorf(
 		"interrupted: service %s keeps converging in the background; see \"muster service ps %s\"", f.name, f.name)}

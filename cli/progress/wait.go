@@ -10,7 +10,7 @@ import (
 
 // Wait holds the flags that control whether and how a command waits for services.
 type Wait struct {
-	// Detach does not wait at all.
+	// Detach is set if the command returns without waiting.
 	Detach bool
 	// Quiet and Timeout are as in Options.
 	Quiet   bool

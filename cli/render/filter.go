@@ -17,7 +17,8 @@ func FilterFlag(fs *pflag.FlagSet, note string, allowed ...string) filter.Values
 	return filterFlag(fs, "f", "show", allowed, note)
 }
 
-// PruneFlag is FilterFlag for a command that removes the matching objects. There, -f is --force.
+// PruneFlag is like FilterFlag for prune commands. It defines no -f shorthand, because -f means
+// --force there.
 func PruneFlag(fs *pflag.FlagSet, allowed ...string) filter.Values {
 	return filterFlag(fs, "", "remove", allowed, "")
 }

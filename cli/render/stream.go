@@ -6,8 +6,8 @@ import (
 )
 
 // Stream returns a function that formats each object of a stream as one line, as JSON or with a
-// template. A missing map key is empty, because the objects differ. A field that sample does not
-// have is rejected immediately, because the first object may take hours to arrive.
+// template. A missing map key prints as empty, because the objects have different keys. The template
+// is checked against sample immediately, because the first object may take hours to arrive.
 func Stream(format string, sample any) (line func(any) (string, error), err error) {
 	if format == "json" {
 		format = "{{json .}}"

@@ -137,7 +137,7 @@ func (t Table) layout(format string) (text string, header bool) {
 	return strings.Join(cells, "\t"), true
 }
 
-// raw is the template of a row as "field: value" lines, with a blank one below.
+// raw returns the template that prints a row as "field: value" lines, followed by a blank line.
 func (t Table) raw() string {
 	var b strings.Builder
 	for _, c := range t {

@@ -63,8 +63,8 @@ func marshal(v any, indent string) ([]byte, error) {
 	return []byte(b.String()), err
 }
 
-// CheckInspect reports a --format that Inspect would reject for any objects, before any call is
-// made. words lists the format names that the command supports.
+// CheckInspect returns an error for a --format that Inspect would reject regardless of the objects.
+// Use it before any API call. The words parameter lists the format names that the command supports.
 func CheckInspect(format, words string) error {
 	if format == "json" {
 		return nil
@@ -76,8 +76,8 @@ func CheckInspect(format, words string) error {
 	return err
 }
 
-// Inspect writes objects as "inspect" does: an indented JSON array, or one
-// line each by a template or, for "json", as compact JSON.
+// Inspect writes objects as "inspect" does. The default is an indented JSON array. With a template or
+// "json" (compact JSON), it writes one line per object.
 func Inspect(w io.Writer, format string, objects []any) error {
 	if format == "" {
 		if objects == nil {

@@ -11,8 +11,8 @@ import (
 // word matches a --format that is a single word without any template action.
 var word = regexp.MustCompile(`^[a-zA-Z]+$`)
 
-// checkWord rejects a single-word --format, which would be printed literally for each object. known
-// lists the supported format names.
+// checkWord rejects a single-word --format, which would be printed literally for each object. The
+// known parameter lists the supported format names.
 func checkWord(format, known string) error {
 	if !word.MatchString(format) {
 		return nil

@@ -111,8 +111,8 @@ func newSpec(ctx context.Context, env *command.Env, opts createOptions) (*cluste
 	return s, nil
 }
 
-// resolveImages selects which images to resolve. If the user names an image, all are resolved,
-// because its tag may have moved. Otherwise only images that are new to the service are.
+// resolveImages selects which images to resolve. If the user names an image, all images are resolved,
+// because the tag may have moved. Otherwise only images that are new to the service are resolved.
 func resolveImages(named, never bool) controlpb.ResolveImages {
 	switch {
 	case never:

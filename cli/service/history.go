@@ -89,8 +89,8 @@ type entry struct {
 }
 
 // entries returns the service's earlier specs, oldest first, followed by the current spec, which is
-// not in its history yet. A spec that started no rollout has no outcome. An unfinished rollout, or
-// the latest one, shows its current state.
+// not in its history yet. A spec that started no rollout has no outcome. For the latest rollout and
+// for an unfinished one, the outcome is the rollout's current state.
 func entries(svc *clusterpb.Service) (list []entry) {
 	for _, r := range append(slices.Clip(svc.GetHistory()), rollout.Present(svc)) {
 		e := entry{SpecRecord: r}

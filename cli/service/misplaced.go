@@ -8,9 +8,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// misplacedFlagWarning returns a warning if a "service create" option follows IMAGE, where the
-// command starts. The option is passed to the container, which may be intended. It returns "" if
-// there is no such option.
+// misplacedFlagWarning returns a warning if a "service create" option follows IMAGE, or "" if none does.
+// Arguments after IMAGE are passed to the container. That may be intended, so it is not an error.
 func misplacedFlagWarning(fs *pflag.FlagSet, args []string) string {
 	if len(args) == 0 {
 		return ""

@@ -14,7 +14,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// networks has the network back, whose id is b1.
+// networks is a fake with one network, which has the name "back" and the ID "b1".
 type networks struct {
 	controlpb.UnimplementedNetworkServiceServer
 }

@@ -67,7 +67,7 @@ func runRollback(ctx context.Context, env *command.Env, opts rollbackOptions) er
 }
 
 func target(number uint64) string {
-	if number == 0 { // the response with the number was lost
+	if number == 0 { // the response that contained the number was lost
 		return "an earlier spec"
 	}
 	return fmt.Sprintf("number %d", number)

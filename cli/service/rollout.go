@@ -94,7 +94,7 @@ func runRollout(ctx context.Context, env *command.Env, opts rolloutOptions) erro
 		if err != nil {
 			return err
 		}
-		// A restart, or a start from zero, does not depend on how the last rollout ended.
+		// A restart, or resuming a service that was paused to zero, ignores how the last rollout ended.
 		if opts.action == controlpb.ControlRolloutRequest_ACTION_RESTART || before.GetPausedToZero() {
 			goal.Before = before
 		}

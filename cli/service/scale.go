@@ -57,7 +57,7 @@ func runScale(ctx context.Context, env *command.Env, opts scaleOptions) error {
 	err = noun.ForEach(opts.targets, func(t scaleTarget) error {
 		response, err := services.ScaleService(ctx, &controlpb.ScaleServiceRequest{Service: t.service, Replicas: t.replicas})
 		if errdefs.IsNotFound(err) {
-			return err // it names the service
+			return err // the error already names the service
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", t.service, err)

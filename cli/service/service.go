@@ -55,8 +55,8 @@ func awaitGoal(ctx context.Context, env *command.Env, o progress.Wait, svc *clus
 	return progress.Follow(ctx, env, svc, progress.Options{Goal: goal, Quiet: o.Quiet, Timeout: o.Timeout})
 }
 
-// runToAwait returns the number of the run to wait for after a command changed a job from before to
-// svc, or 0 for none. Scheduled runs do not count, because the command did not start them.
+// runToAwait returns the number of the job run to wait for, or 0 for none. before and svc are the job before
+// and after the command's change. Scheduled runs do not count, because the command did not start them.
 func runToAwait(before, svc *clusterpb.Service) uint64 {
 	if svc.GetPausedToZero() {
 		return 0

@@ -18,7 +18,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// manager has one service and rejects writes with the errors in refuse.
+// manager is a fake with one service. It fails writes with the errors in its refuse field.
 type manager struct {
 	controlpb.UnimplementedServiceServiceServer
 

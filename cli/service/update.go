@@ -111,7 +111,7 @@ func runUpdate(ctx context.Context, env *command.Env, opts updateOptions) error 
 		}
 		return err
 	}
-	if opts.ifVersion != 0 { // an explicit version must not be retried on a newer one
+	if opts.ifVersion != 0 { // with --if-version, a conflict must not be retried
 		err = client.UpdateOnce(read, write)
 	} else {
 		err = client.Update(ctx, read, write)
@@ -140,7 +140,7 @@ func resolveNetworkNames(ctx context.Context, networks controlpb.NetworkServiceC
 	return nil
 }
 
-// updateRequest applies the flags to the spec of before.
+// updateRequest builds the request by applying the flags to the service's existing spec.
 func updateRequest(ctx context.Context, env *command.Env, before *clusterpb.Service, opts updateOptions) (*controlpb.UpdateServiceRequest, error) {
 	s := proto.CloneOf(before.GetSpec())
 	opts.edits.Apply(s)

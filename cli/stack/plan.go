@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// maxListed is how many slots or objects one line names.
+// maxListed is the maximum number of slots or objects listed on one line.
 const maxListed = 10
 
 // actions holds the sign and verbs for each action that a write can apply to an object.

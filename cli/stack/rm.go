@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// removeTimeout is far more than tasks take to drain and stop by default.
+	// removeTimeout is much longer than the default time for tasks to drain and stop.
 	removeTimeout = 15 * time.Minute
 	// removePoll is the polling interval while a stack is being removed.
 	removePoll = 200 * time.Millisecond

@@ -45,8 +45,8 @@ func composeFlags(env *command.Env, fs *pflag.FlagSet) *compose.Options {
 	return opts
 }
 
-// choice defines a flag that accepts one of words. Each word selects the value at the same index.
-// The first is the default.
+// choice defines a flag that accepts one of the strings in words. Each word selects the element of
+// values at the same index. The first word is the default.
 func choice[T any](cmd *cobra.Command, into *T, name, usage string, words []string, values ...T) {
 	byWord := make(map[string]T)
 	for i, word := range words {
@@ -129,8 +129,8 @@ func escapingLinks(f *clusterpb.DeclaredFile) (links []string) {
 	return links
 }
 
-// explainBuild adds that muster does not build images, if err concerns the image of a service with
-// a build section. built maps services to those images.
+// explainBuild adds a hint to err that muster does not build images. It does so only if err is about the
+// image of a service with a build section. The built parameter maps those services to their images.
 func explainBuild(err error, built map[string]string) error {
 	if call.ReasonOf(err) == call.ReasonImageUnresolved && slices.Contains(slices.Collect(maps.Values(built)), call.SubjectOf(err)) {
 		return fmt.Errorf(`muster does not build images: %w`, err)

@@ -24,7 +24,7 @@ type query struct {
 	// nodes lists the cluster's nodes, or only this node if local is set.
 	nodes []*clusterpb.Node
 	local bool
-	// A task is selected if it matches any of these, or if all are empty.
+	// A task is selected if it matches any of these lists, or if all three are empty.
 	nodeIDs, serviceIDs, taskIDs []string
 	// taskHosts are the IDs of the nodes that have the tasks in taskIDs. serviceHosts are the IDs of
 	// the nodes that run tasks of serviceIDs.
@@ -71,8 +71,8 @@ func (q *query) locateServices(ctx context.Context) error {
 	return nil
 }
 
-// mayHaveTasks reports whether a node that was not named must be queried. Nodes retain exited tasks
-// that managers have already deleted.
+// mayHaveTasks reports whether a node must be queried even though the user did not name it. Nodes
+// retain exited tasks that managers have already deleted.
 func (q *query) mayHaveTasks(nodeID string) bool {
 	return len(q.nodeIDs)+len(q.serviceIDs)+len(q.taskIDs) == 0 || q.ended && len(q.serviceIDs) > 0 ||
 		slices.Contains(q.serviceHosts, nodeID) || slices.Contains(q.taskHosts, nodeID)
@@ -89,8 +89,8 @@ func (q *query) refreshNodes(ctx context.Context) {
 	_, _ = q.listNodes(ctx), q.locateServices(ctx)
 }
 
-// first is like collect, but waits a second for the rates of tasks that were never measured before.
-// It fails if no node responds.
+// first is like collect, for the first query. If a task has never been measured, it waits a second so
+// that the task's rates are available. It fails if no node responds.
 func (q *query) first(ctx context.Context) (result, error) {
 	if err := q.locateServices(ctx); err != nil {
 		return result{}, err

@@ -31,8 +31,8 @@ func newQuery(ctx context.Context, env *command.Env, args []string) (*query, err
 	return q, noun.ForEach(args, func(name string) error { return q.add(ctx, env, name) })
 }
 
-// add selects a service, else a node, else a task. A node name takes precedence over a service ID
-// prefix.
+// add resolves name as a service, a node or a task, in that order, and selects it. A node name takes
+// precedence over a service ID prefix.
 func (q *query) add(ctx context.Context, env *command.Env, name string) error {
 	isNode := name == command.Self ||
 		slices.ContainsFunc(q.nodes, func(n *clusterpb.Node) bool { return n.GetDescription().GetHostname() == name })

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// refreshPeriod is the interval between two tables of a stream.
+	// refreshPeriod is how often the table is refreshed when streaming.
 	refreshPeriod = 2 * time.Second
 	clearScreen   = "\x1b[H\x1b[J"
 )
@@ -53,7 +53,7 @@ this node, so it works on a worker and without a leader.`,
 	return cmd
 }
 
-// span is a duration that a node's history can cover.
+// span is the flag kind for a duration of stats history. It must be within a node's retention period.
 var span = flags.Kind[time.Duration]{Name: "duration", Parse: func(s string) (time.Duration, error) {
 	d, err := time.ParseDuration(s)
 	if err != nil || d < usage.Period || d > usage.Retention {
@@ -104,8 +104,8 @@ func (o options) run(ctx context.Context, env *command.Env, args []string) error
 	return currentTable.Write(env.Out, o.format, currentRows(first.tasks, o.noTrunc))
 }
 
-// stream prints a, and then new results until ctx is done. On a terminal each table replaces the
-// previous one.
+// stream prints the initial result, and then new results until ctx is done. On a terminal each table
+// replaces the previous one.
 func (o options) stream(ctx context.Context, env *command.Env, q *query, a result) error {
 	redraws := env.Width > 0 && env.Screen != nil && (o.format == "" || strings.HasPrefix(o.format, "table"))
 	var shown []string // the warnings that are still visible
@@ -131,7 +131,7 @@ func (o options) stream(ctx context.Context, env *command.Env, q *query, a resul
 	return ctx.Err()
 }
 
-// warn prints the warnings that are not in shown, and returns all warnings.
+// warn prints the warnings that have not been shown yet, and returns all warnings.
 func (a result) warn(env *command.Env, shown []string) (all []string) {
 	for _, err := range a.warnings {
 		text := command.Text(err)

@@ -37,7 +37,7 @@ func dataPathAddr() flags.Kind[string] {
 	}}
 }
 
-// dataPathPort is 0 for the default, or a port that no other service has.
+// dataPathPort returns the flag kind for the data path port: 1024 to 49151, or 0 for the default.
 func dataPathPort() flags.Kind[uint32] {
 	return flags.Kind[uint32]{Name: "port", Parse: func(s string) (uint32, error) {
 		n, err := strconv.ParseUint(s, 10, 32)

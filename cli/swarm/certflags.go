@@ -51,7 +51,7 @@ func (s *settings) addTLSSANFlag(fs *pflag.FlagSet) {
 		}))
 }
 
-// externalCA reads Docker's description of an external CA; "" is none.
+// externalCA returns the flag kind for Docker's external CA syntax. An empty value means no external CA.
 func externalCA(readFile func(path string) ([]byte, error)) flags.Kind[[]*clusterpb.ExternalCA] {
 	return flags.Kind[[]*clusterpb.ExternalCA]{Name: "external-ca", Parse: func(s string) ([]*clusterpb.ExternalCA, error) {
 		if s == "" {

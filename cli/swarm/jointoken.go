@@ -64,8 +64,8 @@ func runJoinToken(ctx context.Context, env *command.Env, opts joinTokenOptions) 
 	return nil
 }
 
-// joinToken returns the token of a role, a new one if rotate, and the address
-// of a manager to join.
+// joinToken returns the join token for a role and the address of a manager to join. If rotate is set,
+// it rotates the token first.
 func joinToken(ctx context.Context, cluster controlpb.ClusterServiceClient, role clusterpb.NodeRole, rotate bool) (token, addr string, err error) {
 	if rotate {
 		r, err := cluster.RotateJoinToken(ctx, &controlpb.RotateJoinTokenRequest{Role: role})

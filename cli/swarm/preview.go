@@ -95,8 +95,8 @@ func nameOf(r *recoverypb.NodeReport) string {
 	return cmp.Or(r.GetNode().GetHostname(), r.GetNode().GetId())
 }
 
-// outcome summarizes a recovery's effect on the cluster, without the details that vary between
-// surveys of the nodes.
+// outcome summarizes a recovery's effect on the cluster. It omits details that can change each time
+// the nodes are queried.
 func outcome(p *recoverypb.Preview) []string {
 	lines := []string{lossSummary(p), p.GetRefusal()}
 	for _, r := range p.GetNodes() {

@@ -20,8 +20,8 @@ type recoveryOptions struct {
 	dryRun, force, yes          bool
 }
 
-// addFlags defines the flags. Its arguments are help text: the defaults of the advertise and listen
-// addresses, and when --force is needed.
+// addFlags defines the flags. The string arguments are inserted into help text. advertise and listen
+// describe the default addresses, and forced describes when --force is needed.
 func (o *recoveryOptions) addFlags(fs *pflag.FlagSet, advertise, listen, forced string) {
 	flags.Var(fs, "advertise-addr", "", "address advertised to other nodes (default "+advertise+")", nodeAddr(), flags.Into(&o.advertise))
 	flags.Var(fs, "listen-addr", "", "address to listen on (default "+listen+")", nodeAddr(), flags.Into(&o.listen))
@@ -55,7 +55,7 @@ func (o *recoveryOptions) run(ctx context.Context, env *command.Env, question st
 	case !env.Confirmed(ctx, question):
 		return false, errors.New("not confirmed: nothing was changed")
 	}
-	// The nodes are queried again, because any amount of time may have passed.
+	// The nodes are queried again, because the preview may be out of date by now.
 	final, err := call(false)
 	if err != nil || slices.Equal(outcome(final), outcome(preview)) {
 		return err == nil, err

@@ -41,7 +41,7 @@ func (r rotation) read(ctx context.Context) (*clusterpb.Cluster, error) {
 func (r rotation) start(ctx context.Context, opts *caOptions) error {
 	return client.Update(ctx, func() (*clusterpb.Cluster, error) { return r.read(ctx) }, func(c *clusterpb.Cluster) error {
 		s := cmp.Or(proto.CloneOf(c.GetSpec()), new(clusterpb.ClusterSpec))
-		s.ExternalCas = nil // the new root uses those from the command line
+		s.ExternalCas = nil // the new root uses only the external CAs from the command line
 		opts.settings.apply(s)
 		_, err := r.cluster.RotateRootCA(ctx, &controlpb.RotateRootCARequest{Version: c.GetVersion(), Spec: s, CaCert: opts.cert, CaKey: opts.key})
 		return err
@@ -89,7 +89,7 @@ func progressOf(c *clusterpb.Cluster, views []*controlpb.NodeView) rotationProgr
 		switch name := lifecycle.NodeName(n); {
 		case rootca.UpToDate(c, n):
 		case lifecycle.Connected(n) && len(n.GetDescription().GetTrustedRoots()) == 0:
-			// Only managers have to be upgraded before the state format allows a rotation.
+			// A worker may be too old: the state format for rotations only requires upgraded managers.
 			p.behind = append(p.behind, name+" (version too old: upgrade it)")
 		case lifecycle.Connected(n):
 			p.behind = append(p.behind, name)
@@ -107,7 +107,7 @@ type rotationProgress struct {
 	// rotating is set during the first step, in which the cluster still uses the old root.
 	rotating bool
 	nodes    int
-	// behind and down name the connected and the disconnected nodes that have not completed the step.
+	// behind lists the connected nodes that have not completed the step. down lists the disconnected ones.
 	behind, down []string
 }
 

@@ -83,7 +83,7 @@ func runPrune(ctx context.Context, env *command.Env, o pruneOptions) error {
 	return remove(ctx, env, chosen, o.all)
 }
 
-// checkPermission returns the error of [remove] for a user who may not prune.
+// checkPermission returns the same error that [remove] would return if the user may not prune.
 func checkPermission(ctx context.Context, env *command.Env, items []*systempb.Item) error {
 	client, err := command.Client(env, accesspb.NewUserServiceClient)()
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/proto/port"
 )
 
-// listedNodes is how many nodes a warning names.
+// listedNodes is the maximum number of nodes listed in a warning.
 const listedNodes = 5
 
 // portConflicts returns a warning for each task port on which a host process also listens.

@@ -23,12 +23,12 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// Select converts a command's arguments to a task request. A request returned with an error covers
-// the arguments that were found. A nil request means none was found.
+// Select converts a command's arguments to a task request. If only some arguments are found, it
+// returns a request for those together with an error. If none is found, the request is nil.
 type Select func(ctx context.Context, conn grpc.ClientConnInterface, args []string) (*controlpb.ListTasksRequest, error)
 
-// Command completes cmd, which already has its names, help text and arguments, so that it lists the
-// tasks selected by its arguments.
+// Command finishes setting up cmd to list the tasks selected by its arguments. cmd must already have
+// its names, help text and arguments.
 func Command(env *command.Env, cmd *cobra.Command, which Select) *cobra.Command {
 	var (
 		opts      options
@@ -64,7 +64,7 @@ func Command(env *command.Env, cmd *cobra.Command, which Select) *cobra.Command 
 	}.Command(env, cmd)
 }
 
-// options control how tasks are shown. A zero names shows IDs.
+// options control how tasks are shown. If the names field is zero, IDs are shown.
 type options struct {
 	names   Names
 	noTrunc bool

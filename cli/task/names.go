@@ -43,7 +43,7 @@ func (n Names) Node(node string) string {
 	return id.Short(node)
 }
 
-// Task is SERVICE.SLOT, or SERVICE.NODE of a global service.
+// Task returns a task's display name: SERVICE.SLOT, or SERVICE.NODE for a global service.
 func (n Names) Task(t *clusterpb.Task) string {
 	service := t.GetServiceName()
 	if !n.resolve || service == "" {

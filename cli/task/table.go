@@ -31,7 +31,7 @@ func table(pods bool) render.Table {
 	}
 }
 
-// errorWidth is how much of an error a list shows.
+// errorWidth is the number of characters of an error that a list shows.
 const errorWidth = 40
 
 // rows returns the rows for sorted tasks. The older tasks of a slot are marked as its history.

@@ -78,8 +78,9 @@ bbbbbbbbbbbbbbbbbbbbbbbbb svc.2 n2 docker.io/library/nginx:1.29@sha256:` + strin
 	}
 }
 
-// TestErrorIsToldOnce checks that the error is not duplicated. A restart delay's reason is the
-// previous task's error, and the reason for not restarting already includes the task's own error.
+// TestErrorIsToldOnce checks that a task's error is not shown twice. This could happen in two ways:
+// the reason for a restart delay is the previous task's error, and the reason for not restarting
+// already includes the task's own error.
 func TestErrorIsToldOnce(t *testing.T) {
 	const waited, gaveUp = `exit status 1 (restarts after 5s)`, `exit status 1 (not restarted: used up all 3 restart attempts)`
 	for _, tt := range []struct {

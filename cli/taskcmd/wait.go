@@ -41,7 +41,8 @@ func NewWaitCommand(env *command.Env) *cobra.Command {
 	var timeout time.Duration
 	flags.Var(cmd.Flags(), "timeout", "", "maximum time to wait; 0 waits as long as the tasks are running", flags.Limit, flags.Into(&timeout))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		// No deadline: the server would see it too, and might end the call first.
+		// Use a timer, not a deadline: gRPC would send a deadline to the server, which might end the
+		// call first.
 		ctx, cancel := context.WithCancelCause(cmd.Context())
 		defer cancel(nil)
 		if timeout > 0 {
@@ -100,7 +101,7 @@ func await(ctx context.Context, env *command.Env, conn grpc.ClientConnInterface,
 	err := client.FollowEvents(ctx, eventspb.NewEventServiceClient(conn), request, func(r *eventspb.WatchEventsResponse) error {
 		if events := r.GetEvents(); len(events) > 0 {
 			end = &taskResult{events[0].GetAttributes()[event.ExitCode], events[0].GetReason()}
-		} else if r.GetGap() != nil { // its exit may be among the dropped events
+		} else if r.GetGap() != nil { // the exit event may be among the dropped events
 			now, err := find(ctx, conn, t.GetId())
 			if err != nil {
 				return err

@@ -75,7 +75,7 @@ func (u *upgrader) drain(ctx context.Context, n *clusterpb.Node) error {
 
 func (u *upgrader) restart(ctx context.Context, s step) error {
 	n := s.node
-	// The drain took time, in which another manager may have failed.
+	// Check again, because another manager may have failed during the drain.
 	var health *quorumpb.GetHealthResponse
 	if err := u.await(ctx, n, func(ctx context.Context) (err error) {
 		health, err = u.checkManagers(ctx)
@@ -101,8 +101,8 @@ func (u *upgrader) restart(ctx context.Context, s step) error {
 	})
 }
 
-// watch waits until one instance of the new daemon has been ready, and the managers healthy, for
-// the --monitor duration.
+// watch waits until, for the entire --monitor duration, the upgraded daemon has been ready without
+// restarting and the managers have been healthy.
 func (u *upgrader) watch(ctx context.Context, n *clusterpb.Node) error {
 	var instance string
 	var since time.Time

@@ -21,7 +21,8 @@ import (
 // parallelChecks is how many nodes are checked concurrently.
 const parallelChecks = 16
 
-// compareUpgradeOrder sorts nodes in upgrade order: a partly upgraded node, workers, followers, the leader.
+// compareUpgradeOrder sorts nodes in upgrade order: first a partly upgraded node, then workers, then
+// followers, and the leader last.
 func compareUpgradeOrder(a, b *controlpb.NodeView) int {
 	rank := func(v *controlpb.NodeView) int {
 		n := v.GetNode()

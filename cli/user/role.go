@@ -72,7 +72,8 @@ func newGrantCommand(env *command.Env, verb, short string, add func(*accesspb.Up
 	}
 }
 
-// offline is the client of commands about the roles themselves, which are built in.
+// offline is a Connect function that connects to nothing. Roles are built in, so listing and
+// inspecting them needs no cluster.
 func offline() (struct{}, error) { return struct{}{}, nil }
 
 func newRoleListCommand(env *command.Env) *cobra.Command {

@@ -47,7 +47,7 @@ func newTokenCreateCommand(env *command.Env) *cobra.Command {
 	return cmd
 }
 
-// credentialFlags returns the request that the flags of a new credential fill in.
+// credentialFlags defines the flags for a new credential, and returns the request that they populate.
 func credentialFlags(cmd *cobra.Command, kind clusterpb.Credential_Kind) *accesspb.AddCredentialRequest {
 	request := &accesspb.AddCredentialRequest{Kind: kind, Ttl: durationpb.New(access.DefaultTTL)}
 	ttl := flags.Var(cmd.Flags(), "ttl", "", "validity period of the credential", flags.AtLeast(time.Second), flags.Into(&request.Ttl))

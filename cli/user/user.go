@@ -79,8 +79,8 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 	}
 }
 
-// forEach returns a command function that calls do for each argument and prints the arguments that
-// succeeded.
+// forEach returns a command function that calls the do function for each argument. It prints each
+// argument for which the call succeeded.
 func forEach(env *command.Env, do func(ctx context.Context, users client, name string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		users, err := connect(env)()

@@ -8,7 +8,8 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// watch polls a volume until see returns done. The interval starts short and grows to one second.
+// watch polls a volume until the see callback reports that it is done. The interval starts short and
+// grows to one second.
 func watch(ctx context.Context, volumes controlpb.VolumeServiceClient, name string, see func(*controlpb.VolumeView) (done bool, err error)) error {
 	delays := wait.Exact(50*time.Millisecond, time.Second).WithFactor(1.25)
 	for {

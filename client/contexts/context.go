@@ -49,8 +49,8 @@ type Credential struct {
 	Expires time.Time `json:"expires,omitzero"`
 }
 
-// Parse reads a valid context from JSON, or from JSON in base64, which some CI systems
-// need to mask a variable. Errors never quote a credential.
+// Parse parses and validates a context in JSON or base64-encoded JSON. Some CI systems can mask a
+// variable only if it is base64. Errors never quote a credential.
 func Parse(data []byte) (c Context, _ error) {
 	if len(data) > MaxSize {
 		return c, fmt.Errorf("a context must not be larger than %d KiB", MaxSize>>10)

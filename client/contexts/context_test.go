@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/proto/userkey"
 )
 
-// files returns context files, each mapped to a substring of its expected error, and the token they
-// contain.
+// files returns the contents of context files, each mapped to a substring of its expected error. It
+// also returns the token that they contain.
 func files(t testing.TB) (_ map[string]string, token string) {
 	t.Helper()
 	cert, key, _, err := userkey.NewCertificate("alice", time.Now().Add(time.Hour))

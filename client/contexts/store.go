@@ -165,7 +165,7 @@ func (s Store) Remove(name string) error {
 func (s Store) Current() (string, error) {
 	// A service account's HOME often belongs to another user or is not a directory.
 	if _, err := os.Stat(s.dir); err != nil {
-		return Default, nil //nolint:nilerr // no store that this user could have written
+		return Default, nil //nolint:nilerr // this user has no store
 	}
 	name, err := os.ReadFile(filepath.Join(s.dir, currentFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -32,19 +32,20 @@ const (
 // Report is a human-readable summary of a view of a service.
 type Report struct {
 	Verdict Verdict
-	// Running of Desired slots run the desired spec.
+	// Desired is the desired number of slots. Running is how many of them run the desired spec.
 	Running, Desired int
 	// Global is set if the slots are nodes: there is one per eligible node.
 	Global bool
-	// Job is set if the service is a job. Completed of Desired slots have then completed, and Running
-	// slots are in progress.
+	// Job is set if the service is a job. For a job, Completed counts the completed slots and Running
+	// counts the slots in progress.
 	Job       bool
 	Completed int
 	// Pending is set if the run has not started: it waits for its scheduled time or its turn.
 	Pending bool
 	// Idle is set if no task is desired, so there is no progress to show. Message gives the reason.
 	Idle bool
-	// Before is how many of the other slots serve with a task from before the change.
+	// Before is the number of slots, not counted in Running, that still serve with a task from before
+	// the change.
 	Before int
 	// Phase is the state of the rollout, and Message is its status message.
 	Phase   clusterpb.UpdateStatus_State

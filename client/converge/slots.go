@@ -66,10 +66,10 @@ func deferredTask(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(
 	return nil
 }
 
-// slotNumbers returns the numbers of the relevant slots, sorted. These are the slots with a task
-// that managers either have not requested to stop or have given up on, whatever their numbers after
-// a scale-down. If there are fewer than replicas, it adds slots with non-terminal tasks, then the
-// lowest unused numbers.
+// slotNumbers returns the numbers of the relevant slots, sorted. The numbers need not be contiguous
+// after a scale-down. A slot is relevant if it has a task that should run, or if managers have given
+// up restarting its task. If that yields fewer slots than replicas, it adds slots with non-terminal
+// tasks, then the lowest unused numbers.
 func slotNumbers(replicas int, bySlot map[uint32][]*clusterpb.Task) (list []uint32) {
 	var rest []uint32
 	for number, tasks := range bySlot {
@@ -154,7 +154,7 @@ func lastFailure(tasks []*clusterpb.Task, t *clusterpb.Task) (last *clusterpb.Ta
 	return last
 }
 
-// reason describes why t is not running, or its current activity, and why its predecessor failed.
+// reason describes why t is not running, or its current activity. It adds why the previous task failed.
 func reason(t, died *clusterpb.Task, now time.Time) string {
 	status := t.GetStatus()
 	text := cmp.Or(status.GetErr(), status.GetMessage())

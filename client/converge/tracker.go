@@ -41,18 +41,18 @@ func After(svc *clusterpb.Service) Goal {
 }
 
 // RouteLimit is how long to wait for the nodes to route to the current tasks. A stopping task waits
-// for them just as long.
+// the same time for the nodes to update their routes.
 const RouteLimit = 5 * time.Second
 
 // Tracker evaluates successive views of a service.
 type Tracker struct {
 	goal Goal
 
-	// running are the ids of the tasks that ran in all slots in the last
-	// view, and since is when that set was first seen.
+	// running holds the IDs of the tasks in the last view, if every slot was running. since is when
+	// that set of tasks was first seen.
 	running string
 	since   time.Time
-	// unrouted is the time since which only the nodes' routing has been pending.
+	// unrouted is when the wait for the nodes' routing began, after everything else was done.
 	unrouted time.Time
 }
 
@@ -90,7 +90,7 @@ func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report
 			continue
 		}
 		if s.Deferred || r.Global && s.Before && !s.Done && rollout.IsOver(r.Phase) {
-			done++ // it is updated once it has a node, or its node is back
+			done++ // updated later, when the slot gets a node or its node returns
 		}
 		if s.Done {
 			done++
@@ -130,7 +130,7 @@ func (t *Tracker) awaitRouting(r Report, routed bool, now time.Time) Report {
 
 // evaluate returns the verdict. full is set if no slot needs more waiting.
 func (t *Tracker) evaluate(svc *clusterpb.Service, full, gaveUp bool, ids string, now time.Time) (Verdict, time.Duration) {
-	var state rollout.State // none
+	var state rollout.State // the zero value means no rollout
 	if !t.rolloutPredatesCommand(svc) {
 		state = svc.GetUpdate().GetState()
 	}
@@ -138,8 +138,7 @@ func (t *Tracker) evaluate(svc *clusterpb.Service, full, gaveUp bool, ids string
 	case rollout.TakesSlots(state):
 		return Waiting, 0
 	case rollout.AwaitsPromotion(state):
-		// Canaries are promoted automatically, unless the service has no replicas to run them
-		// alongside.
+		// Automatic promotion applies only if the service has at least one replica.
 		automatic := svc.GetSpec().GetUpdate().GetPromote() == clusterpb.UpdateConfig_PROMOTE_AUTO && svc.GetSpec().GetReplicated().GetReplicas() > 0
 		if svc.GetUpdate().GetPromoted() || automatic {
 			return Waiting, 0

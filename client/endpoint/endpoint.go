@@ -74,7 +74,7 @@ func isPort(s string) bool {
 // Network returns the scheme.
 func (e Endpoint) Network() string { return e.Scheme }
 
-// String is the form users write.
+// String returns the endpoint as SCHEME://ADDR.
 func (e Endpoint) String() string { return e.Scheme + "://" + e.Addr }
 
 // MarshalText implements [encoding.TextMarshaler].

@@ -5,11 +5,12 @@ package filter
 // Filter is a key of --filter for objects of type T.
 type Filter[T any] struct {
 	Key string
-	// Begins notes in the help text that values match as prefixes.
+	// Begins is set if values match as prefixes. It only affects the help text.
 	Begins bool
 	// Check rejects invalid values. If nil, all values are accepted.
 	Check func(Values) error
-	// Match reports whether an object is shown; nil leaves it to List.Find.
+	// Match reports whether an object passes the filter. If Match is nil, the code that lists the
+	// objects must apply the filter.
 	Match func(Values, T) bool
 }
 

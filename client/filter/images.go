@@ -10,7 +10,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// Images returns Docker's image filters for the fields in this list.
+// Images returns Docker's filters for an image list.
 func Images(now func() time.Time) []Filter[*controlpb.LocalImage] {
 	return []Filter[*controlpb.LocalImage]{
 		{Key: "before"}, // before and since are relative to a listed image: see SelectImages
@@ -57,8 +57,8 @@ func timeFilter(f Values, all []*controlpb.LocalImage, now time.Time) (within fu
 	}, nil
 }
 
-// SelectImages lists the images that match the shell pattern in args, if there is one. It applies
-// those filters of [Images] that have no Match. An invalid pattern is rejected before list is called.
+// SelectImages lists the images that match the shell pattern in args, if there is one. It also applies the
+// filters of [Images] whose Match is nil. An invalid pattern is rejected before list is called.
 func SelectImages(list func() ([]*controlpb.LocalImage, error), args []string, f Values, now time.Time) ([]*controlpb.LocalImage, error) {
 	if len(args) > 0 {
 		if err := checkPattern(args[0]); err != nil {

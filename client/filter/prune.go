@@ -24,7 +24,7 @@ func Prune(f Values, now time.Time) (fits func(labels map[string]string, created
 	}, nil
 }
 
-// Until reads the times of the filter until.
+// Until parses the values of the "until" filter.
 func Until(f Values, now time.Time) (list []time.Time, err error) {
 	for _, v := range f["until"] {
 		t, err := flags.ParseTime(v, now)

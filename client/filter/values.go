@@ -13,18 +13,19 @@ import (
 // keys with AND.
 type Values map[string][]string
 
-// Match reports whether have is one of the values of key, or key is not used.
+// Match reports whether the object's value, have, equals one of the values given for key. It returns
+// true if key was not given.
 func (f Values) Match(key, have string) bool {
 	return f.match(key, func(want string) bool { return have == want })
 }
 
-// MatchPrefix is like Match, but each value matches as a prefix of have.
+// MatchPrefix is like Match, but each filter value matches as a prefix.
 func (f Values) MatchPrefix(key, have string) bool {
 	return f.match(key, func(want string) bool { return strings.HasPrefix(have, want) })
 }
 
-// MatchPattern is like Match, but each value is a regular expression that may match anywhere in
-// have. An invalid expression matches nothing: see CheckPattern.
+// MatchPattern is like Match, but each filter value is an unanchored regular expression. An invalid
+// expression matches nothing: see CheckPattern.
 func (f Values) MatchPattern(key, have string) bool {
 	return f.match(key, func(want string) bool {
 		ok, err := regexp.MatchString(want, have)

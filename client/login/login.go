@@ -25,7 +25,7 @@ import (
 const (
 	// helperTimeout limits a credential helper, which may query a keychain.
 	helperTimeout = 30 * time.Second
-	// maxOutput limits how much of a helper's output is read, and maxReason how much of it is shown.
+	// maxOutput limits how much of a helper's output is read. maxReason limits how much of it is shown.
 	maxOutput = 1 << 20
 	maxReason = 200
 )
@@ -80,7 +80,7 @@ func For(ctx context.Context, getenv func(string) string, name string, warn func
 	return a.header(host)
 }
 
-// Add gives each container of a service the login [For] its image.
+// Add sets the registry credentials of each container of a service, using [For] on its image.
 func Add(ctx context.Context, getenv func(string) string, s *clusterpb.ServiceSpec, warn func(string)) (err error) {
 	for _, c := range s.GetTask().GetContainers() {
 		if c.RegistryAuth, err = For(ctx, getenv, c.GetImage(), warn); err != nil {
@@ -106,8 +106,8 @@ func directory(getenv func(string) string) string {
 	return filepath.Join(home, ".docker")
 }
 
-// find returns the login for a registry, or nil. It uses Docker's order: the registry's own helper,
-// the common store, the file.
+// find returns the login for a registry, or nil. It uses Docker's order: the registry's credential
+// helper, then the default credential store, then config.json itself.
 func (c config) find(ctx context.Context, host string) (*auth, error) {
 	key := host
 	if host == "docker.io" {

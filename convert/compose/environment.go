@@ -23,8 +23,8 @@ func setEnvironment(p *project, c *clusterpb.ContainerSpec, v value) {
 	})
 }
 
-// readEnvironment returns base with the env_file and environment of v, sorted. It calls fail
-// for each env file that it cannot read.
+// readEnvironment returns the variables in base merged with the env_file and environment keys of v,
+// sorted. It calls the fail callback for each env file that it cannot read.
 func readEnvironment(p *project, base []string, v value, fail func(item value, err error)) []string {
 	written := make(types.Mapping)
 	for _, pair := range v.Get("environment").Pairs() {
@@ -35,7 +35,7 @@ func readEnvironment(p *project, base []string, v value, fail func(item value, e
 		}
 	}
 	env := types.NewMapping(base)
-	maps.Copy(env, written) // files may refer to these
+	maps.Copy(env, written) // env files may refer to these variables
 	for _, item := range v.Get("env_file").Items() {
 		fromFile, err := readEnvFile(p, item, env)
 		if err != nil {

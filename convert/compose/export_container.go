@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-// container returns the keys that a service and a pre_start step have in common. x is the extension
-// mapping inside out.
+// container returns the keys that a service and a pre_start step have in common. It also returns x,
+// the x-muster mapping, which is already nested in the first result.
 func (e *exporter) container(c *clusterpb.ContainerSpec, limits *clusterpb.Resources) (out, x mapping) {
 	x = mapping{"readiness": encode(c.GetReadiness()), "cpuset_mems": limits.GetCpusetMems()}
 	out = mapping{
@@ -155,7 +155,7 @@ func (e *exporter) volumeMount(m *clusterpb.VolumeMount) mapping {
 	return out
 }
 
-// beyond returns the entries of all that are missing or different in base.
+// beyond returns the entries of the first map that are missing from base or have a different value there.
 func beyond(all, base map[string]string) map[string]string {
 	all = maps.Clone(all)
 	maps.DeleteFunc(all, func(key, s string) bool {

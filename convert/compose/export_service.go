@@ -49,7 +49,8 @@ func (e *exporter) service(declared *clusterpb.DeclaredService) mapping {
 	return out
 }
 
-// deploy returns the "deploy" section and adds the settings that have no key there to x.
+// deploy returns the "deploy" section. Settings that have no key in that section are added to x, the
+// x-muster mapping.
 func (e *exporter) deploy(s *clusterpb.ServiceSpec, x mapping) mapping {
 	t := s.GetTask()
 	limits, reserved, placement := t.GetLimits(), t.GetReservations(), t.GetPlacement()

@@ -51,7 +51,8 @@ func byName[S interface{ GetName() string }, T interface{ GetSpec() S }](list []
 	slices.SortStableFunc(list, func(a, b T) int { return cmp.Compare(a.GetSpec().GetName(), b.GetSpec().GetName()) })
 }
 
-// TestExportRoundTrips also fails for a new field of a spec until a file can set it.
+// TestExportRoundTrips also checks that the examples set every spec field. A new field fails the test
+// until a compose file can set it.
 func TestExportRoundTrips(t *testing.T) {
 	tried := map[protoreflect.FullName]bool{
 		"cluster.v1.ContainerSpec.registry_auth": true, // never exported

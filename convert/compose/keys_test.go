@@ -111,8 +111,8 @@ func TestKeysHaveTheirEffect(t *testing.T) {
 	}
 }
 
-// variations modifies the tree for the duration of each iteration. Each occurrence of the key is
-// first removed and then set to another value.
+// variations returns an iterator that modifies the tree before each iteration. It first removes each
+// occurrence of the key, then sets it to another value, and finally restores it.
 func variations(tree any, path []string) func(yield func() bool) {
 	return func(yield func() bool) {
 		key := path[len(path)-1]

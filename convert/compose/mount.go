@@ -65,7 +65,7 @@ func readMount(p *project, v value) *clusterpb.Mount {
 func refuseOptions(mount value, what string, groups ...string) {
 	for _, group := range groups {
 		for _, option := range mount.Get(group).Entries() {
-			if option.Key() != "selinux" { // volumes accept ":z" too
+			if option.Key() != "selinux" { // volume mounts also accept the SELinux option ":z"
 				option.Errorf("does not apply to %s: remove it", what)
 			}
 		}

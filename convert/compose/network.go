@@ -29,7 +29,7 @@ func declareNetworks(p *project) (networks []*clusterpb.NetworkSpec) {
 }
 
 func readNetwork(p *project, v value) *clusterpb.NetworkSpec {
-	// Accept bridge too: the intent is that services reach each other, wherever they run.
+	// Also accept bridge: the author wants the services to reach each other, on whichever nodes they run.
 	get(v.Get("driver"), oneOf(docker.DriverOverlay, docker.DriverBridge))
 	n := &clusterpb.NetworkSpec{
 		Name:       p.objectName(v),

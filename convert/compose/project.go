@@ -60,7 +60,8 @@ func (p *project) serviceName(key string) string {
 	return key
 }
 
-// declaration returns the entry of a top-level section that ref refers to by key.
+// declaration returns the entry with the given key in a top-level section. ref is the value that
+// refers to it.
 func (p *project) declaration(section, key string, ref value) value {
 	all := p.Root().Get(section)
 	if !all.Has(key) && (section != "networks" || key != defaultNetwork) {

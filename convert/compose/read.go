@@ -104,8 +104,8 @@ func sortedValues[T any](m map[string]T) (values []T) {
 	return values
 }
 
-// orNil returns nil for an empty message. The two are equivalent, but the difference would count as
-// a change.
+// orNil returns nil for an empty message. Nil and empty mean the same, but switching between them
+// would count as a spec change.
 func orNil[M proto.Message](m M) (none M) {
 	if proto.Size(m) == 0 {
 		return none

@@ -103,7 +103,8 @@ func addRequest(c *clusterpb.ContainerSpec, v value) {
 	request := flags.GPURequest{Devices: v.Get("device_ids").Texts()}
 	if driver := cmp.Or(v.Get("driver").Text(), "nvidia"); driver != "cdi" {
 		for _, capability := range v.Get("capabilities").Items() {
-			// All but "gpu" are components of NVIDIA's driver, which CDI always provides in full.
+			// Capabilities other than "gpu" name components of NVIDIA's driver. CDI always provides
+			// all of them.
 			get(capability, oneOf("gpu", "compute", "utility", "video", "graphics", "display"))
 		}
 		which := "device=" + strings.Join(request.Devices, ",")

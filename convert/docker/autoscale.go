@@ -23,7 +23,7 @@ type Autoscale struct {
 	Measurements []Measurement `json:",omitempty"`
 }
 
-// ExternalMetric is a query to a Prometheus server, and how much of its result one replica handles.
+// ExternalMetric is a Prometheus query, and the target value of its result per replica.
 type ExternalMetric struct {
 	Server, Query string
 	Target        float64

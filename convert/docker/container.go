@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// ContainerSpec describes a container. DrainTimeout is how long open connections may continue
-// before the stop signal. It never contains a registry credential.
+// ContainerSpec describes a container. It never contains a registry credential. DrainTimeout is how
+// long open connections may continue before the stop signal.
 type ContainerSpec struct {
 	swarm.ContainerSpec
 	Confinement

@@ -24,8 +24,8 @@ func meta(o interface {
 	}
 }
 
-// word is the name of an enum value as Docker writes it, "stop-first" for
-// ORDER_STOP_FIRST; "" when it is unset.
+// word returns the name of an enum value as Docker writes it, such as "stop-first" for
+// ORDER_STOP_FIRST. It returns "" for an unset value.
 func word[T ~string](value fmt.Stringer, prefix string) T {
 	name := strings.TrimPrefix(value.String(), prefix)
 	if name == "UNSPECIFIED" {

@@ -59,14 +59,13 @@ func FileOf(r *controlpb.GetFileResponse) File {
 // TemplateDriver is Docker's name for the only template driver of secrets and configs.
 const TemplateDriver = "golang"
 
-// SecretReference is a secret that a container has. Revision is the one that new
-// tasks get.
+// SecretReference is a secret that a container mounts. Revision is the revision that new tasks get.
 type SecretReference struct {
 	swarm.SecretReference
 	Revision uint64 `json:",omitempty"`
 }
 
-// ConfigReference is a config that a container has, like SecretReference.
+// ConfigReference is like SecretReference, for a config.
 type ConfigReference struct {
 	swarm.ConfigReference
 	Revision uint64 `json:",omitempty"`

@@ -60,8 +60,8 @@ type ContainerState struct {
 	FinishedAt      *time.Time `json:",omitempty"`
 }
 
-// PodsOf returns the tasks that managers want to run and the newest of each slot, in
-// order of slots.
+// PodsOf returns a Pod for each task that should be running and for the newest task of each slot,
+// ordered by slot.
 func PodsOf(tasks []*clusterpb.Task) (out []Pod) {
 	tasks = slices.SortedFunc(slices.Values(tasks), func(a, b *clusterpb.Task) int {
 		return cmp.Or(cmp.Compare(a.GetSlot(), b.GetSlot()), lifecycle.NewestFirst(a, b))

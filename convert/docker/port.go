@@ -21,8 +21,8 @@ type EndpointSpec struct {
 	Ports []PortConfig         `json:",omitempty"`
 }
 
-// PortConfig is a published port. HostIP is empty for all addresses of the nodes,
-// Allow for all clients.
+// PortConfig is a published port. An empty HostIP means all addresses of the nodes. An empty Allow
+// means all clients.
 type PortConfig struct {
 	swarm.PortConfig
 	HostIP string   `json:",omitempty"`

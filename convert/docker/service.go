@@ -104,7 +104,7 @@ func ServiceSpecOf(
 	return out
 }
 
-// mode has one of its fields set.
+// mode returns the service mode in Docker's format, with one field set.
 func mode(s *clusterpb.ServiceSpec) (m swarm.ServiceMode) {
 	n := uint64(spec.Replicas(s))
 	switch kind := s.GetMode().(type) {
@@ -121,7 +121,7 @@ func mode(s *clusterpb.ServiceSpec) (m swarm.ServiceMode) {
 	return m
 }
 
-// endpointSpec always has the mode, as Docker's.
+// endpointSpec returns the endpoint spec. Its Mode is always set, as in Docker.
 func endpointSpec(s *clusterpb.ServiceSpec) EndpointSpec {
 	return EndpointSpec{
 		Mode:  cmp.Or(word[swarm.ResolutionMode](s.GetEndpointMode(), "ENDPOINT_MODE_"), swarm.ResolutionModeVIP),

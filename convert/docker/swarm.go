@@ -77,7 +77,7 @@ func caConfig(s *clusterpb.ClusterSpec) swarm.CAConfig {
 }
 
 // NodeTLSInfo returns a node's trust root and certificate issuer. A node that reports no roots has
-// not seen a rotation.
+// not seen a CA rotation, so the cluster's root is used.
 func NodeTLSInfo(c *clusterpb.Cluster, n *clusterpb.Node) swarm.TLSInfo {
 	if roots := n.GetDescription().GetTrustedRoots(); len(roots) > 0 {
 		return tlsInfo(roots)
@@ -85,8 +85,8 @@ func NodeTLSInfo(c *clusterpb.Cluster, n *clusterpb.Node) swarm.TLSInfo {
 	return tlsInfo(c.GetRootCa())
 }
 
-// tlsInfo describes trusted roots as Docker does: during a rotation the old one is the
-// root, and the new one the issuer.
+// tlsInfo describes trusted roots as Docker does. During a rotation, the old root is shown as the
+// trust root and the new root as the issuer.
 func tlsInfo(rootsPEM []byte) (info swarm.TLSInfo) {
 	for block, rest := pem.Decode(rootsPEM); block != nil; block, rest = pem.Decode(rest) {
 		if info.TrustRoot == "" {

@@ -26,7 +26,7 @@ type Task struct {
 	SizeRw *int64 `json:",omitempty"`
 }
 
-// TaskOf returns t in Docker's shape. networks are the cluster's, by id.
+// TaskOf returns t in Docker's shape. The networks map holds the cluster's networks by ID.
 func TaskOf(t *clusterpb.Task, networks map[string]*clusterpb.Network) Task {
 	out := Task{
 		Task: swarm.Task{

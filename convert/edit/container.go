@@ -30,7 +30,7 @@ func (e *Edits) service() {
 	if !e.update { // the mode cannot change later, as in Docker
 		const kinds = "service mode: replicated (--replicas tasks), global (one task on each eligible node), replicated-job or global-job (the same, but tasks run to completion)"
 		e.setDefault(e.grouped(flags.Var(e.fs, "mode", "", kinds, mode, func(set func(*Spec)) {
-			e.first = append(e.first, set) // the others depend on it
+			e.first = append(e.first, set) // applied first, because other flags depend on the mode
 		})), "replicated")
 	}
 	concurrent := scalarFlag(e, "max-concurrent", "", "number of replicated-job tasks to run concurrently; 0 runs all remaining tasks", flags.Count, func(s *Spec, n uint32) {

@@ -219,7 +219,7 @@ func TestJob(t *testing.T) {
 	}
 }
 
-// full is a spec with something in every list.
+// full returns a spec in which every list is non-empty.
 func full(t *testing.T) *clusterpb.ServiceSpec {
 	t.Helper()
 	e, err := flagsOf(t, false, strings.Fields(`-p 80:80 -p 80:80/udp -l a=1 --container-label c=1 -e A=1 -e B=2 --group g

@@ -20,7 +20,7 @@ type Spec = clusterpb.ServiceSpec
 // effect in any order.
 type Edits struct {
 	fs     *pflag.FlagSet
-	update bool // the flags of update, not of create
+	update bool // true for "service update", false for "service create"
 	lookup flags.Lookup
 	group  string // help heading for the flags being defined
 
@@ -35,8 +35,8 @@ func ForCreate(fs *pflag.FlagSet, lookup flags.Lookup) *Edits {
 	return newEdits(fs, lookup, false)
 }
 
-// ForUpdate defines the flags of "service update" on fs: the same, but lists
-// have a flag to add to them and one to remove from them.
+// ForUpdate defines the flags of "service update" on fs. They are the same as for ForCreate, except
+// that each list has an -add and an -rm flag.
 func ForUpdate(fs *pflag.FlagSet, lookup flags.Lookup) *Edits {
 	return newEdits(fs, lookup, true)
 }
@@ -87,8 +87,8 @@ func (e *Edits) Apply(s *Spec) {
 	unset.restore(s)
 }
 
-// Missing returns an error if the last Apply did not find an item to remove, in the cases where
-// Docker rejects that. For most lists Docker does not.
+// Missing returns an error if the last Apply did not find an item to remove. It covers only the lists
+// for which Docker reports this; Docker ignores it for most lists.
 func (e *Edits) Missing() error {
 	return cmp.Or(e.missing...)
 }

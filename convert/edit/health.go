@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// checkFlags finds flags of a health or readiness check that cannot be used together.
-// off is the flag that turns the check off.
+// checkFlags rejects conflicting flags of a health or readiness check. The off parameter names the
+// flag that disables the check.
 func checkFlags(fs *pflag.FlagSet, check, off string) error {
 	given := func(endings ...string) []string {
 		return slices.DeleteFunc(endings, func(ending string) bool { return !fs.Changed(check + "-" + ending) })

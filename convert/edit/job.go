@@ -21,7 +21,7 @@ var (
 
 // jobs defines when a job runs, and how long its runs are kept.
 func jobs(e *Edits) {
-	// An empty variable in a script must not create a job that runs immediately.
+	// Create rejects an empty schedule: an unset variable in a script must not start a job immediately.
 	kind, more := flags.Name, "implies --mode replicated-job"
 	if e.update {
 		kind, more = flags.Text, `"" removes the schedule`

@@ -56,7 +56,7 @@ func auxContainerFlags(e *Edits, role clusterpb.ContainerSpec_Role, l list) {
 }
 
 // parseAuxContainer parses the long form of an init container or sidecar. Its keys are the flags of
-// "service create". They are applied to a separate spec, so each has the same meaning as there.
+// "service create". They are applied to a separate spec, so each key means the same as that flag.
 func parseAuxContainer(text string, role clusterpb.ContainerSpec_Role, lookup flags.Lookup) (*clusterpb.ContainerSpec, error) {
 	reader := csv.NewReader(strings.NewReader(text))
 	reader.LazyQuotes = true // for args=sh -c "..."

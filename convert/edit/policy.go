@@ -24,7 +24,7 @@ func (e *Edits) restart() {
 	known := conditions.Parse
 	conditions.Parse = func(s string) (clusterpb.RestartPolicy_Condition, error) {
 		c, err := known(s)
-		if err != nil && (s == "always" || s == "unless-stopped") { // of Compose and docker run
+		if err != nil && (s == "always" || s == "unless-stopped") { // values from Compose and "docker run"
 			err = fmt.Errorf("%w; use any instead of %s", err, s)
 		}
 		return c, err

@@ -14,7 +14,7 @@ import (
 
 // The kinds of values that control a container's privileges and its use of host resources.
 var (
-	// Device is PATH[:TARGET][:PERMISSIONS], or VENDOR/CLASS=NAME of CDI.
+	// Device is PATH[:TARGET][:PERMISSIONS], or a CDI name: VENDOR/CLASS=NAME.
 	Device = Kind[*clusterpb.Device]{"device", parseDevice}
 	// SecurityOpt is KEY=VALUE as in Docker's --security-opt. For seccomp the value is the profile
 	// itself. The value is empty if it selects the default behavior.

@@ -23,7 +23,7 @@ var (
 	Signal = Kind[string]{"string", parseSignal}
 	// Ulimit is NAME=SOFT[:HARD].
 	Ulimit = Kind[*clusterpb.Ulimit]{"ulimit", parseUlimit}
-	// ExtraHost is NAME:IP; the value is the line "IP NAME".
+	// ExtraHost is NAME:IP. It is parsed to the hosts file line "IP NAME".
 	ExtraHost = Kind[string]{"host:ip", parseExtraHost}
 	// HTTPCheck is PORT[/PATH].
 	HTTPCheck = Kind[string]{"port/path", parseHTTPCheck}

@@ -24,7 +24,7 @@ type GPURequest struct {
 const gpusForm = "must be a count, all or device=NAME[,NAME], optionally with driver=VENDOR, such as 2,driver=amd"
 
 func parseGPUs(s string) (GPURequest, error) {
-	// Docker needs quotes around a list. Without them, a word belongs to the key before it.
+	// Docker requires quotes around a list. Here, an unquoted item continues the preceding key's list.
 	values, key := make(map[string][]string), "count"
 	for word := range strings.SplitSeq(strings.ReplaceAll(s, `"`, ""), ",") {
 		if k, v, ok := strings.Cut(word, "="); ok {

@@ -9,7 +9,7 @@ import (
 	"github.com/muster/muster/internal/errtext"
 )
 
-// Kind is a kind of value.
+// Kind describes a type of flag value: how to parse it, and its name in help text.
 type Kind[T any] struct {
 	// Name is the value's placeholder in help text.
 	Name string
@@ -105,7 +105,7 @@ func OneOf[T any](names []string, values map[string]T) Kind[T] {
 	}}
 }
 
-// or joins names as a sentence does.
+// or joins names as "a, b or c".
 func or(names []string) string {
 	if len(names) < 2 {
 		return strings.Join(names, "")

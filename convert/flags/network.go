@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Attachment is a network for the tasks of a service, in Docker's short form
-// NETWORK or its long form name=NETWORK,alias=NAME…, with the service's address there.
+// Attachment is a network for the tasks of a service, in Docker's short form NETWORK or its long form
+// name=NETWORK,alias=NAME…. The long form can also set the service's address in that network.
 var Attachment = Kind[*clusterpb.AttachmentSpec]{"network", parseAttachment}
 
 // Caller is a client that may call a service: SERVICE, NETWORK or CIDR, and :PORT[/PROTOCOL].

@@ -17,7 +17,7 @@ var (
 	Constraint = Kind[string]{"constraint", asWritten("constraint", constraint.Parse)}
 	// Spread is spread=node.labels.X or spread=engine.labels.X. The value is the part after spread=.
 	Spread = Kind[string]{"pref", parseSpread}
-	// Taint is KEY[=VALUE]:EFFECT, Toleration KEY[=VALUE][:EFFECT].
+	// Taint is KEY[=VALUE]:EFFECT. Toleration is KEY[=VALUE][:EFFECT].
 	Taint      = Kind[constraint.Taint]{"taint", checked("taint", constraint.ParseTaint)}
 	Toleration = Kind[string]{"toleration", asWritten("toleration", constraint.ParseToleration)}
 	// Affinity is CONDITION[,weight=N].
@@ -34,8 +34,8 @@ func parseSpread(s string) (string, error) {
 	return key, nil
 }
 
-// checked wraps a parser whose errors name the value. It strips that prefix, because a flag's error
-// already has it.
+// checked wraps a parser whose errors start by quoting the value. It strips that prefix, because a
+// flag error already quotes the value.
 func checked[T any](what string, parse func(string) (T, error)) func(string) (T, error) {
 	return func(s string) (T, error) {
 		t, err := parse(s)

@@ -131,8 +131,7 @@ func parseShortPorts(s string) ([]*clusterpb.Port, error) {
 	return list, nil
 }
 
-// parsePublished returns the ports of a published range that maps to the targets from first to
-// last.
+// parsePublished parses a published port range and maps it to the target range [first, last].
 func parsePublished(protocol clusterpb.Port_Protocol, published, target string, first, last uint32) ([]*clusterpb.Port, error) {
 	low, high, err := parseRange(published)
 	switch {
@@ -146,8 +145,8 @@ func parsePublished(protocol clusterpb.Port_Protocol, published, target string, 
 	return ports(protocol, first, last-first+1, low, high-low+1), nil
 }
 
-// ports pairs a range of targets with a range of published ports. The published range has the same
-// length, or any length if there is one target, or is empty.
+// ports pairs a range of target ports with a range of n published ports. n is either 0 or the number
+// of targets. With a single target, n may be any number.
 func ports(protocol clusterpb.Port_Protocol, target, targets, published, n uint32) []*clusterpb.Port {
 	list := make([]*clusterpb.Port, max(targets, n))
 	for i := range list {

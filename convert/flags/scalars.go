@@ -38,7 +38,7 @@ var (
 	Bytes = Kind[int64]{"bytes", parseBytes}
 	// Size is like Bytes, but has no minimum.
 	Size = Kind[int64]{"bytes", parseSize}
-	// CPUs are billionths of a core.
+	// CPUs is a decimal number of cores, parsed to billionths of a core.
 	CPUs = Kind[int64]{"decimal", parseCPUs}
 	// Words is a command line, split as a shell does.
 	Words = Kind[[]string]{"command", parseWords}

@@ -47,16 +47,16 @@ func TaskState(t *clusterpb.Task, now time.Time) string {
 	return s
 }
 
-// TaskError explains why the task is not running. For a failed task it adds what happened to its slot,
-// such as that no attempt is left. For a preempted task it adds the cause of the preemption.
+// TaskError explains why the task is not running. For a failed task it adds what happened to its slot, for
+// example that no restart attempts are left. For a preempted task it adds the cause of the preemption.
 func TaskError(t *clusterpb.Task) string {
 	text := t.GetStatus().GetErr()
 	if t.GetStatus().GetUnready() && !t.GetStatus().GetPaused() {
 		text = cmp.Or(t.GetStatus().GetMessage(), text)
 	}
 	text = strings.Join(strings.Fields(text), " ")
-	// For a task that should still run, the desired reason only records its wait for another task to
-	// exit.
+	// The desired reason is omitted for a task that should still run, because it only records that
+	// the task waits for another one to exit.
 	explained := t.GetDesired() <= lifecycle.Running || t.GetStatus().GetState() < lifecycle.Failed && t.GetPreemptedBy() == ""
 	if reason := t.GetDesiredReason(); !explained && reason != "" {
 		if !strings.HasPrefix(reason, text) {

@@ -17,8 +17,8 @@ import (
 	"github.com/muster/muster/internal/diff"
 )
 
-// Change is one field that differs. An empty From means that it is added, an
-// empty To that it is removed.
+// Change is one field that differs. An empty From means that the field was added. An empty To means
+// that it was removed.
 type Change struct {
 	// Field is its path: "TaskTemplate.ContainerSpec.Image".
 	Field    string

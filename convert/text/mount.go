@@ -47,7 +47,7 @@ func mountText(m mount.Mount) string {
 	}
 	var line strings.Builder
 	w := csv.NewWriter(&line) // quotes fields that contain a comma
-	_ = w.Write(parts)        // to memory
+	_ = w.Write(parts)        // writing to memory cannot fail
 	w.Flush()
 	return strings.TrimSuffix(line.String(), "\n")
 }

@@ -193,7 +193,7 @@ func (p layout) placement(v *docker.Placement) {
 
 func (p layout) updateConfig(name string, u *docker.UpdateConfig) {
 	if u == nil {
-		return // it is a job
+		return // jobs have no update config
 	}
 	p.section(name)
 	if *u.Parallelism == 0 {

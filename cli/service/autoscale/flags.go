@@ -71,7 +71,7 @@ func define[T any](fs *pflag.FlagSet, e *edits, name, usage string, kind flags.K
 	return flags.Var(fs, name, "", usage, kind, func(v T) { *e = append(*e, func(p *policy) { edit(p, v) }) })
 }
 
-// metric returns the policy's external metric, which it adds if there is none.
+// metric returns the policy's external metric, creating it if it is unset.
 func metric(p *policy) *clusterpb.ExternalMetric {
 	if p.GetMetric() == nil {
 		p.Metric = new(clusterpb.ExternalMetric)

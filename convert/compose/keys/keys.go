@@ -14,8 +14,8 @@ type Verdict string
 const (
 	// Works marks a key that affects the deployment.
 	Works Verdict = "supported"
-	// Accepted marks a key that requests nothing from a cluster, or only behavior that always
-	// applies.
+	// Accepted marks a key that is allowed but changes nothing. It either does not concern a cluster,
+	// or requests behavior that always applies.
 	Accepted Verdict = "accepted"
 	// Refused marks a key that is rejected with an error.
 	Refused Verdict = "rejected"
@@ -26,7 +26,7 @@ type Row struct {
 	// Keys are paths, in which "*" is any name and "[]" any item of a list.
 	Keys    []string
 	Verdict Verdict
-	// Except is the value, if any, with which a rejected key is accepted.
+	// Except, if set, is the one value for which a rejected key is accepted.
 	Except string
 	// Note explains how the keys work, or why they do not and what to use instead.
 	Note string

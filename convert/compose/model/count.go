@@ -23,8 +23,8 @@ func (m *Model) checkObjectCount() error {
 	return nil
 }
 
-// count returns the number of entries in a top-level section that are certain to become objects. An
-// entry with one of the optional keys might not, and neither might an entry that a later file resets.
+// count returns the number of entries in a top-level section that are certain to become objects. It skips
+// entries that have one of the keys listed in optional, and entries that a later file may reset.
 func (s *sources) count(section string, optional ...string) (n int) {
 	excluded := make(map[string]bool)
 	for _, all := range get(section, s.roots...) {

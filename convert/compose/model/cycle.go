@@ -6,7 +6,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// maxDepth limits the nesting of YAML values. The time to merge a file grows faster than its depth.
+// maxDepth limits the nesting of YAML values, because merge time grows faster than linearly with depth.
 const maxDepth = 100
 
 // refuseAliasCycles reports each alias that appears inside its own anchor. compose-go takes minutes

@@ -29,14 +29,14 @@ type EnvFile struct {
 	InvalidLine int
 }
 
-// assignment matches a comment or an assignment of a file that compose-go has accepted. The
-// groups are the name, a quoted value, the rest of its line, and an unquoted value.
+// assignment matches a comment or an assignment in an env file that compose-go has accepted. The
+// groups are the name, a quoted value, the text after the closing quote, and an unquoted value.
 var assignment = regexp.MustCompile(`#.*|(?:export\s+)?([^\s=:#]+)[^\S\n]*[=:][^\S\n]*` +
 	`(?:((?s:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'))(.*)|(.*))`)
 
-// ReadEnvFile parses the file at path and refers to it as name in errors. Values can refer to the
-// variables from lookup and to earlier lines. It warns, with remedy, about each value that loses
-// text.
+// ReadEnvFile parses the file at path. Errors use name as the file name. Values can refer to the
+// variables from lookup and to earlier lines. It warns about each value that loses text during
+// parsing, and appends remedy to the warning.
 func (m *Model) ReadEnvFile(path, name string, lookup dotenv.LookupFn, remedy string) (EnvFile, error) {
 	content, err := ReadFile(path)
 	if err != nil {
@@ -122,9 +122,9 @@ func (m *Model) addVariables(environment types.Mapping, paths []string) error {
 	return nil
 }
 
-// checkIncludedEnvFiles adds warnings for the env files of included projects, which compose-go
-// reads itself. dir is the project directory of docs, and parents are the documents that include
-// docs.
+// checkIncludedEnvFiles adds warnings for the env files of included projects, which compose-go reads
+// itself. docs are the documents to check, dir is their project directory, and parents are the
+// documents that include them.
 func (m *Model) checkIncludedEnvFiles(docs, parents []node, dir string, environment types.Mapping) {
 	for _, doc := range docs {
 		if slices.Contains(parents, doc) {

@@ -42,7 +42,7 @@ type Model struct {
 // model can be built. Other problems are collected for [Model.Err], so that they are reported
 // together with the problems that the caller finds.
 func Load(ctx context.Context, o Options) (*Model, error) {
-	// compose-go writes to the global logger, which containerd's package controls too.
+	// compose-go logs to the global logger, whose level containerd's log package can set.
 	if err := log.SetLevel("fatal"); err != nil {
 		return nil, err
 	}
@@ -96,8 +96,8 @@ func (m *Model) merge(ctx context.Context, variables substitutions, more ...func
 	return loader.LoadModelWithContext(ctx, m.details, append(more, func(o *loader.Options) {
 		name := cmp.Or(m.options.Name, filepath.Base(m.details.WorkingDir))
 		o.SetProjectName(cmp.Or(loader.NormalizeProjectName(name), "stack"), m.options.Name != "")
-		o.ResolvePaths = false     // a relative bind differs from an absolute one
-		o.SkipNormalization = true // it adds keys that the user has not written
+		o.ResolvePaths = false     // relative and absolute binds are handled differently
+		o.SkipNormalization = true // normalization adds keys that the user has not written
 		o.SkipInterpolation = m.options.SkipInterpolation
 		o.Interpolate.Substitute = variables.substitute
 	})...)

@@ -31,7 +31,7 @@ func (m *Model) selectProfiles() {
 	}
 }
 
-// filesOf returns the section and key of each secret and config that user refers to.
+// filesOf returns the section and key of each secret and config that the given value refers to.
 func filesOf(user Value) (files [][2]string) {
 	for _, section := range []string{"secrets", "configs"} {
 		for _, ref := range user.Get(section).Items() {

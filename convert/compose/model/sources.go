@@ -132,7 +132,7 @@ func (s *sources) find(v Value) []node {
 	return get(v.key, s.find(*v.parent)...)
 }
 
-// withBases appends services to all, each followed by the services that it extends.
+// withBases appends each service to the list, followed by the services that it extends.
 func (s *sources) withBases(all, services []node) []node {
 	for _, service := range services {
 		if slices.Contains(all, service) {
@@ -152,8 +152,9 @@ func (s *sources) withBases(all, services []node) []node {
 	return all
 }
 
-// closestMatch picks the source item of raw. Merging changes an item's index and the long syntax
-// changes its form, so it picks the item with the most matching words and the fewest other words.
+// closestMatch returns the source item that a merged list item came from. The match is approximate,
+// because merging changes an item's index and expands its short syntax. It picks the item with the
+// most words in common with raw and the fewest other words.
 func (s *sources) closestMatch(items []node, raw any) (best []node) {
 	var wanted []string
 	mapScalars(raw, func(scalar any) any {

@@ -14,7 +14,7 @@ import (
 type Value struct {
 	model  *Model
 	parent *Value
-	key    string // in the parent, unless isItem
+	key    string // key in the parent mapping, unless isItem is set
 	isItem bool
 	raw    any
 }

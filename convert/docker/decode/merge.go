@@ -5,8 +5,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// merge applies the difference between base and next to dst, field by field. All three have the
-// same type. Afterwards dst shares values with next.
+// merge applies the difference between base and next to dst, field by field. All three must have the
+// same type. Values are not copied, so dst aliases parts of next afterwards.
 func merge(dst, base, next protoreflect.Message) {
 	fields := dst.Descriptor().Fields()
 	for i := range fields.Len() {

@@ -67,7 +67,7 @@ func enum[E interface {
 	return unspecified
 }
 
-// count narrows one of Docker's 64-bit numbers.
+// count converts one of Docker's 64-bit numbers to uint32.
 func count[N int | int64 | uint64](r *reader, field string, n N) uint32 {
 	if n < 0 || uint64(n) > math.MaxUint32 {
 		r.refuse(field, "%d is negative or too large", n)

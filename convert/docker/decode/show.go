@@ -43,14 +43,14 @@ func ShowService(s *clusterpb.Service, networks Networks, defaults bool) swarm.S
 	if ours.JobStatus != nil {
 		out.JobStatus = &ours.JobStatus.JobStatus
 	}
-	// Docker clears the rollout status on the next update. Its CLI treats "completed" as the result
-	// of its own change, and would not wait for the replicas of a scale.
+	// Docker clears the rollout status on the next update, so hide a finished rollout after a later change.
+	// Otherwise Docker's CLI would take "completed" as the result of a scale, and not wait for replicas.
 	if u := s.GetUpdate(); !rollout.IsOver(u.GetState()) || u.GetVersion() >= s.GetVersion() {
 		out.UpdateStatus = ours.UpdateStatus
 	}
-	// A paused rollout stays paused after a scale. If it were hidden, the CLI would wait forever for
-	// every task to be up to date. Instead it fails with this message, which must not blame the
-	// scale.
+	// A paused rollout stays paused after a scale. If the status were hidden, Docker's CLI would wait
+	// forever for every task to be up to date. With the status shown, the CLI fails and prints this
+	// message, so the message must make clear that the scale succeeded.
 	if u := s.GetUpdate(); rollout.IsPaused(u.GetState()) && u.GetVersion() < s.GetVersion() {
 		out.UpdateStatus.Message = "the last change was applied, but an earlier rollout is still paused: " + u.GetMessage()
 	}
@@ -63,13 +63,13 @@ func ShowTask(t *clusterpb.Task, networks Networks) swarm.Task {
 	out := ours.Task
 	out.Name, out.Spec = "", plainTaskSpec(ours.Spec, t.GetSpec(), false)
 	networks.useIDs(out.Spec.Networks)
-	// The CLI's progress display counts global tasks by node, and a job's slots from 0.
+	// The progress display of Docker's CLI identifies global tasks by node, and numbers job slots from 0.
 	out.NodeID = cmp.Or(out.NodeID, t.GetSlotNodeId())
 	if t.GetRun() > 0 && out.Slot > 0 {
 		out.Slot--
 	}
-	// Every task is in the ingress network. Proxies and Prometheus would mistake an ingress address
-	// for a reachable one.
+	// Every task is in the ingress network. Hide that attachment unless the task publishes an ingress
+	// port, because proxies and Prometheus would mistake its address for a reachable one.
 	if !slices.ContainsFunc(t.GetPorts(), port.IsMeshed) {
 		out.NetworksAttachments = slices.DeleteFunc(out.NetworksAttachments, func(a swarm.NetworkAttachment) bool {
 			return a.Network.ID == network.Ingress

@@ -30,7 +30,7 @@ func UpdateService(old *clusterpb.Service, s ServiceSpec, minor int) (*controlpb
 	if sent.GetName() == "" {
 		sent.Name = read.GetName()
 	}
-	// Clients that do not read the counter first send 0.
+	// A client that has not read the ForceUpdate counter sends 0.
 	restarts := s.TaskTemplate.ForceUpdate
 	request := &controlpb.UpdateServiceRequest{
 		Service: old.GetId(), Version: old.GetVersion(), AllowUnresolved: true,
@@ -49,7 +49,7 @@ func UpdateService(old *clusterpb.Service, s ServiceSpec, minor int) (*controlpb
 		// Docker's nodes pull a tag for each new task, and deploy tools rely on that.
 		request.Resolve = controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS
 	}
-	// Platforms that the client merely sent back do not describe an image that is still unresolved.
+	// Ignore platforms that the client merely echoed, because they do not describe an unresolved image.
 	if ref.IsPinned() || !slices.Equal(orZero(s.TaskTemplate.Placement).Platforms, shown.TaskTemplate.Placement.Platforms) {
 		request.Platforms = platforms(s)
 	}
@@ -60,8 +60,8 @@ func UpdateService(old *clusterpb.Service, s ServiceSpec, minor int) (*controlpb
 	return request, r.warnings, nil
 }
 
-// isSpellingOf reports whether ref equals other as Docker's Go client sends it back: without
-// docker.io, and with the default tag.
+// isSpellingOf reports whether ref is the same image reference as other, in the form that Docker's Go
+// client sends back: without docker.io, and with the default tag.
 func isSpellingOf(ref image.Ref, other string) bool {
 	o, err := image.Parse(other)
 	return err == nil && ref.Name() == o.Name() && ref.Digest == o.Digest
@@ -97,8 +97,8 @@ func dropNewerFields(t *swarm.TaskSpec, minor int) {
 	}
 }
 
-// mergeSpec returns old with the difference between read and sent applied. It consumes read and
-// sent.
+// mergeSpec applies a client's changes to old and returns the result. The changes are the difference between
+// the spec that the client read and the spec that it sent. The caller must not reuse either of those two.
 func mergeSpec(old, read, sent *clusterpb.ServiceSpec) *clusterpb.ServiceSpec {
 	out := proto.CloneOf(old)
 	main := pod.Main(out.GetTask())
@@ -116,9 +116,9 @@ func mergeSpec(old, read, sent *clusterpb.ServiceSpec) *clusterpb.ServiceSpec {
 	return out
 }
 
-// keepPortAccess preserves each port's access restrictions. A new or renumbered port inherits them
-// from a restricted port with which it shares a number. The client cannot see the restriction, and
-// its edit must not open the target to everyone.
+// keepPortAccess preserves each port's access restrictions. A new or renumbered port inherits the
+// restrictions of an old port that has the same target or published port. The client cannot see the
+// restrictions, and its edit must not open the target to everyone.
 func keepPortAccess(next, old []*clusterpb.Port) {
 	if slices.ContainsFunc(next, isRestricted) {
 		return // the list was not replaced

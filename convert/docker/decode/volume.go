@@ -16,7 +16,7 @@ import (
 // ShowVolume returns v as Docker shows a cluster volume.
 func ShowVolume(v *controlpb.VolumeView) mobyvolume.Volume {
 	out := docker.VolumeOf(v).Volume
-	// "docker volume ls --cluster" derives its status from these two.
+	// "docker volume ls --cluster" derives its status from the two fields set below.
 	for _, holder := range v.GetHolders() {
 		out.ClusterVolume.Info = &mobyvolume.Info{VolumeID: out.Name}
 		if v.GetTasks() > 0 {

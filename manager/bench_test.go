@@ -58,7 +58,7 @@ func hollowCluster(b *testing.B, nodes int) (store *raftstore.Store, stop func()
 	store = storetest.New(b)
 	mustPropose(b, store, state.CreateCluster(&raftpb.CreateCluster{Id: "c", GossipKeys: [][]byte{[]byte("a"), []byte("b")}}), storetest.Ingress("10.0.0.0/16"))
 	log, network := slog.New(slog.DiscardHandler), dispatchertest.NewNetwork()
-	d := dispatcher.New(dispatcher.Config{Store: store, Leader: (&director{election: store}).elsewhere, Log: log})
+	d := dispatcher.New(dispatcher.Config{Store: store, Leader: (&director{election: store}).remoteLeaderAddr, Log: log})
 	ctx, cancel := context.WithCancel(b.Context())
 	var g errgroup.Group
 	g.Go(func() error { return control.Run(ctx, store, log, controllers()...) })

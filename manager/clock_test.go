@@ -23,7 +23,7 @@ type twoLeaders struct {
 	leads []*control.Controller
 }
 
-func ledByAClockThatWasAhead(t *testing.T) *twoLeaders {
+func newClusterWithFastClock(t *testing.T) *twoLeaders {
 	t.Helper()
 	w := &twoLeaders{World: controltest.New(t), t: t, leads: controllers()}
 	w.Now = time.Now().Add(24 * time.Hour)
@@ -33,8 +33,8 @@ func ledByAClockThatWasAhead(t *testing.T) *twoLeaders {
 	return w
 }
 
-// comeRight switches to a new leader with a correct clock.
-func (w *twoLeaders) comeRight() {
+// correctClock switches to a new leader with a correct clock.
+func (w *twoLeaders) correctClock() {
 	w.leads = controllers()
 	w.Now = time.Now()
 }
@@ -82,7 +82,7 @@ func (w *twoLeaders) serving() map[string]*clusterpb.Task {
 // TestRestartAfterClockCorrection checks that a pending restart waits for the restart delay and
 // no longer.
 func TestRestartAfterClockCorrection(t *testing.T) {
-	w := ledByAClockThatWasAhead(t)
+	w := newClusterWithFastClock(t)
 	w.Put("web", func(s *clusterpb.ServiceSpec) {
 		s.Task.Restart = &clusterpb.RestartPolicy{Delay: durationpb.New(5 * time.Second)}
 	})
@@ -92,7 +92,7 @@ func TestRestartAfterClockCorrection(t *testing.T) {
 	if len(w.serving()) > 0 {
 		t.Fatal("the task restarted without a delay")
 	}
-	w.comeRight()
+	w.correctClock()
 	w.work()
 	if len(w.serving()) > 0 {
 		t.Error("the task restarted immediately, want it restarted after the delay")
@@ -102,7 +102,7 @@ func TestRestartAfterClockCorrection(t *testing.T) {
 
 // TestRolloutAfterClockCorrection checks that a rollout continues and completes.
 func TestRolloutAfterClockCorrection(t *testing.T) {
-	w := ledByAClockThatWasAhead(t)
+	w := newClusterWithFastClock(t)
 	edit := func(image string) func(*clusterpb.ServiceSpec) {
 		return func(s *clusterpb.ServiceSpec) {
 			s.Task.Containers = []*clusterpb.ContainerSpec{{Image: image}}
@@ -114,7 +114,7 @@ func TestRolloutAfterClockCorrection(t *testing.T) {
 	w.work()
 	w.Put("web", edit("v2"))
 	w.work()
-	w.comeRight()
+	w.correctClock()
 	w.within(time.Minute, "the rollout is not over", func() bool {
 		return w.Service("web").GetUpdate().GetState() == clusterpb.UpdateStatus_STATE_COMPLETED
 	})
@@ -122,23 +122,23 @@ func TestRolloutAfterClockCorrection(t *testing.T) {
 
 // TestGossipKeysAfterClockCorrection checks that the keys are still rotated within twelve hours.
 func TestGossipKeysAfterClockCorrection(t *testing.T) {
-	w := ledByAClockThatWasAhead(t)
+	w := newClusterWithFastClock(t)
 	w.work()
 	first := w.State.Secrets().GetVersion()
-	w.comeRight()
+	w.correctClock()
 	w.within(12*time.Hour, "the keys are the same", func() bool { return w.State.Secrets().GetVersion() != first })
 }
 
 // TestLostNodeAfterClockCorrection checks that the tasks of a down node are abandoned after a
 // day.
 func TestLostNodeAfterClockCorrection(t *testing.T) {
-	w := ledByAClockThatWasAhead(t)
+	w := newClusterWithFastClock(t)
 	w.Put("web", func(*clusterpb.ServiceSpec) {})
 	w.work()
 	lost := w.serving()["v1"]
 	w.SetNode(lost.GetNodeId(), clusterpb.NodeStatus_STATE_DOWN)
 	w.work()
-	w.comeRight()
+	w.correctClock()
 	w.within(24*time.Hour, "the task of the lost node is awaited", func() bool {
 		got, ok := w.State.Task(lost.GetId())
 		return !ok || lifecycle.Ended(got.GetStatus().GetState())

@@ -98,7 +98,7 @@ func (d *director) route(ctx context.Context) (*grpc.ClientConn, error) {
 	if d.election.IsLeader() {
 		return d.inside, nil
 	}
-	addr := d.elsewhere()
+	addr := d.remoteLeaderAddr()
 	switch {
 	case addr == "":
 		return nil, errElecting
@@ -108,9 +108,9 @@ func (d *director) route(ctx context.Context) (*grpc.ClientConn, error) {
 	return d.leader.to(addr)
 }
 
-// elsewhere returns the leader's control address if another manager is the leader, or "". It also
+// remoteLeaderAddr returns the leader's control address if another manager is the leader, or "". It also
 // returns "" while this manager is elected but not yet acting as the leader.
-func (d *director) elsewhere() string {
+func (d *director) remoteLeaderAddr() string {
 	id, addr := d.election.Leader()
 	if id == d.election.ID() {
 		return ""
@@ -132,8 +132,8 @@ func (d *director) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-look.C:
-			if addr := d.elsewhere(); addr != "" || d.election.IsLeader() {
-				d.leader.leave(addr)
+			if addr := d.remoteLeaderAddr(); addr != "" || d.election.IsLeader() {
+				d.leader.closeUnless(addr)
 			}
 		}
 	}
@@ -158,8 +158,8 @@ func (l *leaderConn) to(addr string) (*grpc.ClientConn, error) {
 	return conn, err
 }
 
-// leave closes the connection unless it is to addr.
-func (l *leaderConn) leave(addr string) {
+// closeUnless closes the connection unless it is to addr.
+func (l *leaderConn) closeUnless(addr string) {
 	l.mu.Lock()
 	old := l.conn
 	if old == nil || l.addr == addr {

@@ -18,34 +18,34 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// vote is manager m1's view of the leadership.
-type vote struct {
+// fakeElection is manager m1's view of the leadership.
+type fakeElection struct {
 	mu       sync.Mutex
 	leads    bool
 	id, addr string
 	deposed  error // the result of VerifyLeader
 }
 
-func (v *vote) VerifyLeader(context.Context) error { return v.deposed }
+func (v *fakeElection) VerifyLeader(context.Context) error { return v.deposed }
 
-func (*vote) State() *state.State { return state.NewState() }
+func (*fakeElection) State() *state.State { return state.NewState() }
 
-func (*vote) ID() string { return "m1" }
+func (*fakeElection) ID() string { return "m1" }
 
-func (v *vote) IsLeader() bool {
+func (v *fakeElection) IsLeader() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.leads
 }
 
-func (v *vote) Leader() (id, addr string) {
+func (v *fakeElection) Leader() (id, addr string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.id, v.addr
 }
 
-// turns sets the elected leader to id. The parameter leads sets whether m1 acts as the leader.
-func (v *vote) turns(id string, leads bool) {
+// setLeader sets the elected leader to id. The parameter leads sets whether m1 acts as the leader.
+func (v *fakeElection) setLeader(id string, leads bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.id, v.addr, v.leads = id, "", leads
@@ -54,8 +54,8 @@ func (v *vote) turns(id string, leads bool) {
 	}
 }
 
-// directing returns the director of m1, initially with no known leader.
-func directing(t *testing.T) (*director, *vote) {
+// newTestDirector returns the director of m1, initially with no known leader.
+func newTestDirector(t *testing.T) (*director, *fakeElection) {
 	t.Helper()
 	dial := func(addr string) (*grpc.ClientConn, error) {
 		conn, err := grpc.NewClient("passthrough:"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -68,7 +68,7 @@ func directing(t *testing.T) (*director, *vote) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	v := new(vote)
+	v := new(fakeElection)
 	return &director{election: v, inside: inside, leader: leaderConn{dial: dial}}, v
 }
 
@@ -105,8 +105,8 @@ func TestDirect(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				d, v := directing(t)
-				v.turns(tt.elected, tt.leads)
+				d, v := newTestDirector(t)
+				v.setLeader(tt.elected, tt.leads)
 				ctx := t.Context()
 				if tt.forwarded {
 					ctx = forwarded(ctx, t)
@@ -130,13 +130,13 @@ func TestDirect(t *testing.T) {
 // TestDirectWaitsForTheElection checks that a call waits briefly for a leader to be elected.
 func TestDirectWaitsForTheElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, v := directing(t)
-		v.turns("m1", false)
-		time.AfterFunc(300*time.Millisecond, func() { v.turns("m1", true) })
+		d, v := newTestDirector(t)
+		v.setLeader("m1", false)
+		time.AfterFunc(300*time.Millisecond, func() { v.setLeader("m1", true) })
 		if conn, err := d.direct(t.Context()); err != nil || conn != d.inside {
 			t.Errorf("got %v", err)
 		}
-		v.turns("", false)
+		v.setLeader("", false)
 		ctx, cancel := context.WithTimeout(t.Context(), electionPeriod)
 		defer cancel()
 		if _, err := d.direct(ctx); err == nil || ctx.Err() == nil {
@@ -145,12 +145,12 @@ func TestDirectWaitsForTheElection(t *testing.T) {
 	})
 }
 
-// TestCallsToFormerLeaderAreAborted checks that calls to a former leader are cut off as soon as there is a new
-// leader, and not before.
+// TestCallsToFormerLeaderAreAborted checks that calls to a former leader are cut off as soon as there
+// is a new leader, and not before.
 func TestCallsToFormerLeaderAreAborted(t *testing.T) {
 	for _, next := range []string{"m1", "m3"} {
 		synctest.Test(t, func(t *testing.T) {
-			d, v := directing(t)
+			d, v := newTestDirector(t)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			ended := make(chan error, 1)
@@ -161,7 +161,7 @@ func TestCallsToFormerLeaderAreAborted(t *testing.T) {
 				synctest.Wait()
 				return conn.GetState() != connectivity.Shutdown
 			}
-			v.turns("m2", false)
+			v.setLeader("m2", false)
 			conn, err := d.direct(ctx)
 			if err != nil {
 				t.Fatal(err)
@@ -169,15 +169,15 @@ func TestCallsToFormerLeaderAreAborted(t *testing.T) {
 			if !kept(conn) {
 				t.Error("the connection to the current leader was closed")
 			}
-			v.turns("", false)
+			v.setLeader("", false)
 			if !kept(conn) {
 				t.Error("the connection was closed while there is no leader; the old leader may still respond")
 			}
-			v.turns("m1", false)
+			v.setLeader("m1", false)
 			if !kept(conn) {
 				t.Error("the connection was closed before this manager started acting as the leader")
 			}
-			v.turns(next, next == "m1")
+			v.setLeader(next, next == "m1")
 			if kept(conn) {
 				t.Errorf("%s is the leader, but the connection to m2 is still open", next)
 			}
@@ -191,10 +191,10 @@ func TestCallsToFormerLeaderAreAborted(t *testing.T) {
 
 func TestDeposedLeaderServesNoCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, v := directing(t)
-		v.turns("m1", true)
+		d, v := newTestDirector(t)
+		v.setLeader("m1", true)
 		v.deposed = errdefs.ErrUnavailable
-		time.AfterFunc(300*time.Millisecond, func() { v.turns("m2", false) })
+		time.AfterFunc(300*time.Millisecond, func() { v.setLeader("m2", false) })
 		if conn, err := d.direct(t.Context()); err != nil || conn == d.inside {
 			t.Errorf("the call did not go to the new leader: %v", err)
 		}

@@ -96,7 +96,7 @@ func New(cfg Config) (*Manager, error) {
 	m := &Manager{cfg: cfg, director: director{election: cfg.Store, leader: leaderConn{dial: cfg.Dial}}}
 	m.dispatcher = dispatcher.New(dispatcher.Config{
 		Store:  cfg.Store,
-		Leader: m.director.elsewhere,
+		Leader: m.director.remoteLeaderAddr,
 		Self:   cfg.Store.ID(),
 		Log:    cfg.Log.With("part", "dispatcher"),
 

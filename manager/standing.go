@@ -15,7 +15,7 @@ import (
 // accepts the role that an unknown node presents and leaves the decision to the leader.
 func (m *Manager) Standing(nodeID string, kind call.Callers) (call.Callers, error) {
 	leads := m.cfg.Store.IsLeader() // read first, so that the state includes all earlier entries
-	return standing(m.cfg.Store.State(), leads, nodeID, kind)
+	return effectiveRole(m.cfg.Store.State(), leads, nodeID, kind)
 }
 
 // SurvivorStanding is like Standing for calls from a manager that is recovering the cluster. A
@@ -25,10 +25,10 @@ func (m *Manager) SurvivorStanding(nodeID string, kind call.Callers) (call.Calle
 	if kind != call.Manager {
 		return m.Standing(nodeID, kind)
 	}
-	return standing(m.cfg.Store.State(), false, nodeID, kind)
+	return effectiveRole(m.cfg.Store.State(), false, nodeID, kind)
 }
 
-func standing(st *state.State, leads bool, nodeID string, kind call.Callers) (call.Callers, error) {
+func effectiveRole(st *state.State, leads bool, nodeID string, kind call.Callers) (call.Callers, error) {
 	if removed(st, nodeID) {
 		return 0, call.ErrRemoved(nodeID)
 	}

@@ -44,7 +44,7 @@ func New() *Allocator { return new(Allocator) }
 // On starts a pass over a state.
 func (a *Allocator) On(s *state.State) *Pass {
 	if a.last == nil {
-		a.last = lastGiven(s)
+		a.last = lastAssigned(s)
 	}
 	maps.DeleteFunc(a.last, func(id string, _ netip.Addr) bool {
 		_, exists := s.Network(id)

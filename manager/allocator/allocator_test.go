@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// remedy is the suffix of the error for a full network.
-const remedy = "; recreate it with a larger subnet (--subnet, or networks.default.ipam.config for a stack's default network)"
+// fullNetworkHint is the suffix of the error for a full network.
+const fullNetworkHint = "; recreate it with a larger subnet (--subnet, or networks.default.ipam.config for a stack's default network)"
 
 // task creates a task with the first address in the ingress network, and the second, if any, in the
 // network "front".
@@ -28,8 +28,8 @@ func task(id string, addrs ...string) *raftpb.Change {
 	return state.CreateTask(&clusterpb.Task{Id: id, ServiceId: "s", Desired: lifecycle.Running, Attachments: in})
 }
 
-// in returns a task that needs addresses in these networks.
-func in(networks ...string) *clusterpb.Task {
+// taskInNetworks returns a task that needs addresses in these networks.
+func taskInNetworks(networks ...string) *clusterpb.Task {
 	return &clusterpb.Task{Spec: &clusterpb.TaskSpec{Networks: storetest.Networks(networks...)}}
 }
 
@@ -72,13 +72,13 @@ func TestAttach(t *testing.T) {
 			"10.0.0.0/29",
 			"10.1.0.0/30",
 			[]*raftpb.Change{task("a", "10.0.0.2", "10.1.0.2")},
-			[]string{"network front has no address left: all 1 of 10.1.0.0/30 are in use" + remedy},
+			[]string{"network front has no address left: all 1 of 10.1.0.0/30 are in use" + fullNetworkHint},
 		},
 		"exhausted by this pass": {
 			"10.0.0.0/30 fd00::/64",
 			"10.1.0.0/29",
 			nil,
-			[]string{"ingress[10.0.0.2 fd00::2] x1[10.1.0.2]", "network ingress has no address left: all 1 of 10.0.0.0/30 and fd00::/64 are in use" + remedy},
+			[]string{"ingress[10.0.0.2 fd00::2] x1[10.1.0.2]", "network ingress has no address left: all 1 of 10.0.0.0/30 and fd00::/64 are in use" + fullNetworkHint},
 		},
 	}
 	for name, tt := range tests {
@@ -88,7 +88,7 @@ func TestAttach(t *testing.T) {
 			}, tt.tasks...)
 			pass := New().On(storetest.State(t, changes...))
 			for i, want := range tt.want {
-				if got := text(pass.Attach(in("front"))); got != want {
+				if got := text(pass.Attach(taskInNetworks("front"))); got != want {
 					t.Errorf("%d: took %s, want %s", i+1, got, want)
 				}
 			}
@@ -102,23 +102,23 @@ func TestFailedAttachAllocatesNothing(t *testing.T) {
 	pass := New().On(storetest.State(t, storetest.Ingress("10.0.0.0/29"), storetest.Network("x1", "front", "10.1.0.0/29"),
 		storetest.Network("x2", "full", "10.2.0.0/31")))
 	for network, want := range map[string]string{
-		"full": "network full has no address left: all 0 of 10.2.0.0/31 are in use" + remedy,
+		"full": "network full has no address left: all 0 of 10.2.0.0/31 are in use" + fullNetworkHint,
 		"back": "network back was removed",
 	} {
-		if got := text(pass.Attach(in("front", network))); got != want {
+		if got := text(pass.Attach(taskInNetworks("front", network))); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
-	if got, want := text(pass.Attach(in("front"))), "ingress[10.0.0.2] x1[10.1.0.2]"; got != want {
+	if got, want := text(pass.Attach(taskInNetworks("front"))), "ingress[10.0.0.2] x1[10.1.0.2]"; got != want {
 		t.Errorf("took %s, want %s", got, want)
 	}
-	if got := text(New().On(state.NewState()).Attach(in())); got != "" {
+	if got := text(New().On(state.NewState()).Attach(taskInNetworks())); got != "" {
 		t.Errorf("attached to %s although no network exists", got)
 	}
 }
 
-// TestReleasedAddressIsNotReusedImmediately checks that a released address is not reused immediately, by the same leader or
-// the next.
+// TestReleasedAddressIsNotReusedImmediately checks that a released address is not reused immediately,
+// by the same leader or the next.
 func TestReleasedAddressIsNotReusedImmediately(t *testing.T) {
 	s := storetest.State(t, storetest.Ingress("10.0.0.0/28"))
 	leader := New()
@@ -126,7 +126,7 @@ func TestReleasedAddressIsNotReusedImmediately(t *testing.T) {
 		if i == 2 {
 			leader = New()
 		}
-		got, err := leader.On(s).Attach(in())
+		got, err := leader.On(s).Attach(taskInNetworks())
 		if err != nil || got[0].GetAddresses()[0] != want {
 			t.Fatalf("%d: %v, %v, want %s", i, got, err, want)
 		}

@@ -38,7 +38,7 @@ func BenchmarkAttach(b *testing.B) {
 	leader := New()
 	leader.On(s)
 	for b.Loop() {
-		if _, err := leader.On(s).Attach(in("net7")); err != nil {
+		if _, err := leader.On(s).Attach(taskInNetworks("net7")); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// lastGiven recovers the last address that the previous leader assigned in each network. That is the
+// lastAssigned recovers the last address that the previous leader assigned in each network. That is the
 // address of the newest task in the network.
-func lastGiven(s *state.State) map[string]netip.Addr {
+func lastAssigned(s *state.State) map[string]netip.Addr {
 	last, newest := make(map[string]netip.Addr), make(map[string]*clusterpb.Task)
 	for t := range s.Tasks() {
 		for _, a := range t.GetAttachments() {

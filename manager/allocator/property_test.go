@@ -36,8 +36,8 @@ func (w *world) id() string {
 	return fmt.Sprintf("x%04d", w.made)
 }
 
-// some draws a random ID from the objects in all. It returns "" if there are none.
-func some[T interface{ GetId() string }](t *rapid.T, all func(func(T) bool)) string {
+// drawID draws a random ID from the objects in all. It returns "" if there are none.
+func drawID[T interface{ GetId() string }](t *rapid.T, all func(func(T) bool)) string {
 	ids := []string{""}
 	for v := range all {
 		ids = append(ids, v.GetId())
@@ -69,7 +69,7 @@ func (w *world) createNetwork(t *rapid.T) {
 
 // putService creates a service in some networks, or changes the networks of an existing one.
 func (w *world) putService(t *rapid.T) {
-	svc, ok := w.state.Service(some(t, w.state.Services()))
+	svc, ok := w.state.Service(drawID(t, w.state.Services()))
 	if !ok || rapid.Bool().Draw(t, "new") {
 		id := w.id()
 		svc = &clusterpb.Service{Id: id, Spec: &clusterpb.ServiceSpec{Name: "s" + id}}
@@ -82,7 +82,7 @@ func (w *world) putService(t *rapid.T) {
 }
 
 func (w *world) createTasks(t *rapid.T) {
-	if svc, ok := w.state.Service(some(t, w.state.Services())); ok {
+	if svc, ok := w.state.Service(drawID(t, w.state.Services())); ok {
 		for range rapid.IntRange(1, 4).Draw(t, "tasks") {
 			_ = w.try(state.CreateTask(&clusterpb.Task{Id: w.id(), ServiceId: svc.GetId(), Spec: svc.GetSpec().GetTask(), Desired: lifecycle.Running}))
 		}
@@ -161,7 +161,7 @@ func (w *world) check(t *rapid.T) {
 					t.Fatalf("%s and %s have %s", other, who, addr)
 				}
 				holders[addr] = who
-				if why := mayNotHave(n, i, addr); why != "" {
+				if why := whyUnassignable(n, i, addr); why != "" {
 					t.Fatalf("%s has %s: %s", who, addr, why)
 				}
 			}
@@ -177,9 +177,9 @@ func (w *world) check(t *rapid.T) {
 	}
 }
 
-// mayNotHave returns the reason why an address of the ith subnet must not be assigned, according to
+// whyUnassignable returns the reason why an address of the ith subnet must not be assigned, according to
 // the documented rules for networks.
-func mayNotHave(n *clusterpb.Network, i int, text string) string {
+func whyUnassignable(n *clusterpb.Network, i int, text string) string {
 	addr, subnet := netip.MustParseAddr(text), netip.MustParsePrefix(n.GetSubnets()[i])
 	switch {
 	case !subnet.Contains(addr):
@@ -206,18 +206,18 @@ func TestAddressesProperty(t *testing.T) {
 			t.Fatal(err)
 		}
 		end := func(t *rapid.T) {
-			_ = w.try(state.ObserveTask(some(t, w.state.Tasks()), &clusterpb.TaskStatus{State: lifecycle.Failed}))
+			_ = w.try(state.ObserveTask(drawID(t, w.state.Tasks()), &clusterpb.TaskStatus{State: lifecycle.Failed}))
 		}
 		t.Repeat(map[string]func(*rapid.T){
 			"create a network":  w.createNetwork,
-			"remove a network":  func(t *rapid.T) { _ = w.try(state.DeleteNetwork(some(t, w.state.Networks()))) },
+			"remove a network":  func(t *rapid.T) { _ = w.try(state.DeleteNetwork(drawID(t, w.state.Networks()))) },
 			"put a service":     w.putService,
-			"remove a service":  func(t *rapid.T) { _ = w.try(state.DeleteService(some(t, w.state.Services()))) },
+			"remove a service":  func(t *rapid.T) { _ = w.try(state.DeleteService(drawID(t, w.state.Services()))) },
 			"create tasks":      w.createTasks,
 			"schedule":          w.schedule,
 			"end a task":        end,
 			"end another":       end,
-			"forget a task":     func(t *rapid.T) { _ = w.try(state.DeleteTask(some(t, w.state.Tasks()))) },
+			"forget a task":     func(t *rapid.T) { _ = w.try(state.DeleteTask(drawID(t, w.state.Tasks()))) },
 			"change the leader": func(*rapid.T) { w.leader = New() },
 			"":                  w.check,
 		})

@@ -22,11 +22,11 @@ const hidden = "(hidden)"
 var (
 	// token matches an IPv6 address, or else a name or an IPv4 address.
 	token = regexp.MustCompile(`([0-9a-f]{1,4}:){7}[0-9a-f]{1,4}|[0-9a-f][0-9a-f:]*::[0-9a-f:]*[0-9a-f]|[A-Za-z0-9]([\w.-]*\w)?`)
-	// introduction matches a trailing word, such as "service ", that introduces the name of an object.
-	introduction = regexp.MustCompile(`\b(services?|tasks?|volumes?|networks?|secret|config|stack) "?$`)
-	// vocabulary matches words that occur in muster's messages but could also be object names. Such a
-	// word is treated as a name only if it follows a match of introduction.
-	vocabulary = regexp.MustCompile(`^(an?|on|in|cpu|data|default|disk|health|host|image|job|logs?|manager|memory|muster|network|node|port|registry|service|task|update|volume|worker)$`)
+	// nameIntroducer matches a trailing word, such as "service ", that introduces the name of an object.
+	nameIntroducer = regexp.MustCompile(`\b(services?|tasks?|volumes?|networks?|secret|config|stack) "?$`)
+	// commonWords matches words that occur in muster's messages but could also be object names. Such a
+	// word is treated as a name only if it follows a match of nameIntroducer.
+	commonWords = regexp.MustCompile(`^(an?|on|in|cpu|data|default|disk|health|host|image|job|logs?|manager|memory|muster|network|node|port|registry|service|task|update|volume|worker)$`)
 )
 
 // censor replaces the names and addresses of objects that a user may not read.
@@ -60,8 +60,8 @@ func (c censor) hides(before, word string, about *eventspb.Event) bool {
 	if addr, err := netip.ParseAddr(word); err == nil {
 		return c.hidesAddress(addr)
 	}
-	introduced, preemptor := introduction.MatchString(before), strings.HasSuffix(before, "preempted by ")
-	if vocabulary.MatchString(word) && !introduced && !preemptor {
+	introduced, preemptor := nameIntroducer.MatchString(before), strings.HasSuffix(before, "preempted by ")
+	if commonWords.MatchString(word) && !introduced && !preemptor {
 		return false
 	}
 	service, _, _ := strings.Cut(word, ".") // a task is SERVICE.SLOT

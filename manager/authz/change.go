@@ -31,7 +31,7 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 	if name := change.GetRemoveVolume().GetName(); name != "" { // removal deletes the labels of a volume that exists only on nodes
 		return s.volume(p, name)
 	}
-	return each(outcome.Touched, func(ref state.Ref) error {
+	return checkEach(outcome.Touched, func(ref state.Ref) error {
 		switch ref.Kind {
 		case state.KindService:
 			return d.service(ref.ID)
@@ -62,9 +62,9 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 // sides.
 type diff struct{ before, after *Scope }
 
-// both returns the versions of an object before and after the change, and checks the permission for
+// checkVersions returns the versions of an object before and after the change, and checks the permission for
 // each. A version that does not exist is nil.
-func both[T any](d diff, p access.Permission, get func(*state.State, string) (*T, bool), key string, object func(*T) access.Object) (old, next *T, err error) {
+func checkVersions[T any](d diff, p access.Permission, get func(*state.State, string) (*T, bool), key string, object func(*T) access.Object) (old, next *T, err error) {
 	old, _ = get(d.before.st, key)
 	next, _ = get(d.after.st, key)
 	for _, version := range []*T{old, next} {
@@ -76,7 +76,7 @@ func both[T any](d diff, p access.Permission, get func(*state.State, string) (*T
 }
 
 func (d diff) service(serviceID string) error {
-	old, next, err := both(d, access.UpdateService, (*state.State).Service, serviceID, serviceObject)
+	old, next, err := checkVersions(d, access.UpdateService, (*state.State).Service, serviceID, serviceObject)
 	if err != nil || next == nil {
 		return err
 	}
@@ -84,18 +84,18 @@ func (d diff) service(serviceID string) error {
 	switch err := d.after.adminOnly(o, access.ServiceSetting(old, next)); {
 	case err != nil:
 		return err
-	case !runsTheSame(old, next):
-		return cmp.Or(d.after.code(o, old.GetSpec().GetTask(), next.GetSpec().GetTask()), d.after.fallback(next), d.after.fallbackReferences(old, next))
+	case !runsSameCode(old, next):
+		return cmp.Or(d.after.checkCode(o, old.GetSpec().GetTask(), next.GetSpec().GetTask()), d.after.checkFallback(next), d.after.fallbackReferences(old, next))
 	case startsTasks(old, next):
-		return cmp.Or(d.after.start(next), d.after.fallbackReferences(old, next))
+		return cmp.Or(d.after.checkStart(next), d.after.fallbackReferences(old, next))
 	}
 	return nil
 }
 
-// runsTheSame reports whether a change only scales, restarts or pauses a service. Any other spec field
+// runsSameCode reports whether a change only scales, restarts or pauses a service. Any other spec field
 // can affect the code that the service runs: labels are used in templates, and ports let clients
 // connect.
-func runsTheSame(old, next *clusterpb.Service) bool {
+func runsSameCode(old, next *clusterpb.Service) bool {
 	newArgs := slices.ContainsFunc(job.All(next.GetJob()), func(run *clusterpb.JobRun) bool {
 		return len(run.GetArgs()) > 0 && run.GetNumber() > old.GetJob().GetLastNumber()
 	})
@@ -111,8 +111,8 @@ func onlyScales(old, next *clusterpb.ServiceSpec) bool {
 
 func (d diff) task(taskID string) error {
 	object := func(t *clusterpb.Task) access.Object { return taskObject(d.before.st, t) }
-	old, next, err := both(d, access.UpdateService, (*state.State).Task, taskID, object)
-	return cmp.Or(err, each(next.GetAttachments(), func(a *clusterpb.Attachment) error {
+	old, next, err := checkVersions(d, access.UpdateService, (*state.State).Task, taskID, object)
+	return cmp.Or(err, checkEach(next.GetAttachments(), func(a *clusterpb.Attachment) error {
 		if contains(old.GetAttachments(), a) {
 			return nil
 		}
@@ -121,7 +121,7 @@ func (d diff) task(taskID string) error {
 }
 
 func (d diff) file(fileID string) error {
-	old, next, err := both(d, access.UpdateFile, (*state.State).File, fileID, fileObject)
+	old, next, err := checkVersions(d, access.UpdateFile, (*state.State).File, fileID, fileObject)
 	newContent := file.Present(old).GetNumber() != file.Present(next).GetNumber()
 	switch {
 	case old != nil && !newContent && equal(old.GetSpec(), next.GetSpec()):
@@ -135,7 +135,7 @@ func (d diff) file(fileID string) error {
 }
 
 func (d diff) network(networkID string) error {
-	old, next, err := both(d, access.CreateNetwork, (*state.State).Network, networkID, networkObject)
+	old, next, err := checkVersions(d, access.CreateNetwork, (*state.State).Network, networkID, networkObject)
 	if equal(old.GetSpec(), next.GetSpec()) && old.GetRemoved() == next.GetRemoved() {
 		return nil // only an address was allocated to a service
 	}
@@ -152,7 +152,7 @@ func (d diff) volume(name string) error {
 		return v, v != nil
 	}
 	object := func(v *clusterpb.Volume) access.Object { return volumeObject(v.GetSpec()) }
-	old, next, err := both(d, access.UpdateVolume, get, name, object)
+	old, next, err := checkVersions(d, access.UpdateVolume, get, name, object)
 	if err != nil || old != nil || next == nil {
 		return err
 	}
@@ -164,6 +164,6 @@ func (d diff) volume(name string) error {
 
 func (d diff) node(nodeID string) error {
 	object := func(n *clusterpb.Node) access.Object { return access.Object{Kind: event.Node, Name: n.GetId()} }
-	old, next, err := both(d, access.UpdateNode, (*state.State).Node, nodeID, object)
+	old, next, err := checkVersions(d, access.UpdateNode, (*state.State).Node, nodeID, object)
 	return cmp.Or(err, access.CheckAdmin(d.after.user, access.NodeSetting(old, next)))
 }

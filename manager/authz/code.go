@@ -18,39 +18,39 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// code checks that the user may choose the code that runs in the tasks of service o. Such a user gains
+// checkCode checks that the user may choose the code that runs in the tasks of service o. Such a user gains
 // the tasks' privileges, secrets, configs and volumes. The parameter was is the current spec, or nil.
 // Networks that it already has are not checked again, which lets an admin share a network.
-func (s *Scope) code(o access.Object, was, next *clusterpb.TaskSpec) error {
+func (s *Scope) checkCode(o access.Object, was, next *clusterpb.TaskSpec) error {
 	if err := s.adminOnly(o, cmp.Or(privilege(s.st, o.Name, was), privilege(s.st, o.Name, next))); err != nil {
 		return err
 	}
 	return cmp.Or(
-		each(next.GetNetworks(), func(a *clusterpb.AttachmentSpec) error {
+		checkEach(next.GetNetworks(), func(a *clusterpb.AttachmentSpec) error {
 			if a.GetNetwork() == network.None || contains(was.GetNetworks(), a) {
 				return nil
 			}
 			return s.network(access.UseNetwork, a.GetNetwork())
 		}),
-		each(next.GetContainers(), func(c *clusterpb.ContainerSpec) error {
-			return each(c.GetFiles(), func(f *clusterpb.FileReference) error { return s.file(access.UseFile, f.GetKind(), f.GetName()) })
+		checkEach(next.GetContainers(), func(c *clusterpb.ContainerSpec) error {
+			return checkEach(c.GetFiles(), func(f *clusterpb.FileReference) error { return s.file(access.UseFile, f.GetKind(), f.GetName()) })
 		}),
-		each(claims.Volumes(o.Name, next), func(v *clusterpb.VolumeSpec) error { return s.mount(v, contains(claims.Volumes(o.Name, was), v)) }),
+		checkEach(claims.Volumes(o.Name, next), func(v *clusterpb.VolumeSpec) error { return s.checkMount(v, contains(claims.Volumes(o.Name, was), v)) }),
 	)
 }
 
-// fallback rejects a rollout that would restore privileges if it failed. The user can make it fail,
+// checkFallback rejects a rollout that would restore privileges if it failed. The user can make it fail,
 // and the automatic rollback is not subject to authorization.
-func (s *Scope) fallback(svc *clusterpb.Service) error {
+func (s *Scope) checkFallback(svc *clusterpb.Service) error {
 	if what := privilege(s.st, svc.GetSpec().GetName(), claims.Fallback(svc)); what != "" {
 		return s.adminOnly(serviceObject(svc), what+" in the spec that a failed update rolls back to")
 	}
 	return nil
 }
 
-// mount checks that the user may mount v, one of the volumes that claims.Volumes returns. kept is set
+// checkMount checks that the user may mount v, one of the volumes that claims.Volumes returns. kept is set
 // if the current spec already has the same mount.
-func (s *Scope) mount(v *clusterpb.VolumeSpec, kept bool) error {
+func (s *Scope) checkMount(v *clusterpb.VolumeSpec, kept bool) error {
 	existing := volumeapi.Named(s.st, v.GetName())
 	if !kept && !maps.Equal(v.GetOptions(), existing.GetSpec().GetOptions()) {
 		if err := s.adminOnly(volumeObject(v), access.VolumeSetting(v)); err != nil {
@@ -60,7 +60,7 @@ func (s *Scope) mount(v *clusterpb.VolumeSpec, kept bool) error {
 	if v.GetName() == "" {
 		return nil // an anonymous volume
 	}
-	err := each(existingVolumes(s.st, v.GetName()), func(name string) error {
+	err := checkEach(existingVolumes(s.st, v.GetName()), func(name string) error {
 		return s.check(access.UseVolume, volumeObject(volumeapi.Named(s.st, name).GetSpec()))
 	})
 	switch {
@@ -69,7 +69,7 @@ func (s *Scope) mount(v *clusterpb.VolumeSpec, kept bool) error {
 	case existing == nil:
 		return s.newVolume(v)
 	}
-	return s.sharing(v.GetName())
+	return s.checkSharing(v.GetName())
 }
 
 // newVolume checks that the user may create a volume. It must not be a volume that another user's
@@ -77,7 +77,7 @@ func (s *Scope) mount(v *clusterpb.VolumeSpec, kept bool) error {
 func (s *Scope) newVolume(v *clusterpb.VolumeSpec) error {
 	o := volumeObject(v)
 	o.Unclaimed = true
-	return cmp.Or(s.check(access.UseVolume, o), s.sharing(v.GetName()), each(mounters(s.st, v.GetName()), func(m mounter) error {
+	return cmp.Or(s.check(access.UseVolume, o), s.checkSharing(v.GetName()), checkEach(mounters(s.st, v.GetName()), func(m mounter) error {
 		if err := s.check(access.UpdateService, serviceObject(m.service)); err != nil {
 			return fmt.Errorf("another service mounts volume %s: %w", text.Quote(v.GetName()), err)
 		}
@@ -85,10 +85,10 @@ func (s *Scope) newVolume(v *clusterpb.VolumeSpec) error {
 	}))
 }
 
-// sharing rejects a volume that a privileged service mounts, because that service trusts its
+// checkSharing rejects a volume that a privileged service mounts, because that service trusts its
 // content.
-func (s *Scope) sharing(pattern string) error {
-	return each(mounters(s.st, pattern), func(m mounter) error {
+func (s *Scope) checkSharing(pattern string) error {
+	return checkEach(mounters(s.st, pattern), func(m mounter) error {
 		name := m.service.GetSpec().GetName()
 		if privilege(s.st, name, m.task) == "" {
 			return nil

@@ -95,41 +95,41 @@ func hasLeader(store *raftstore.Store) bool {
 	return id != ""
 }
 
-// admitted is a call that has passed the permission check for its method.
-type admitted struct {
+// admittedCall is a call that has passed the permission check for its method.
+type admittedCall struct {
 	store      *raftstore.Store
 	user       *clusterpb.User
 	rule       call.Rule
 	permission access.Permission
-	// handedOn is set if the role check is left to the leader, because this manager's state may be
+	// checkedByLeader is set if the role check is left to the leader, because this manager's state may be
 	// stale.
-	handedOn bool
-	// inspected is set if this manager checks the objects that the call affects.
-	inspected bool
+	checkedByLeader bool
+	// checkObjects is set if this manager checks the objects that the call affects.
+	checkObjects bool
 }
 
-func (g Guard) admit(ctx context.Context, rule call.Rule) (c admitted, err error) {
-	c = admitted{store: g.Store(), rule: rule, permission: access.Permission(rule.Permission), handedOn: g.Forwards && rule.Leader}
+func (g Guard) admit(ctx context.Context, rule call.Rule) (c admittedCall, err error) {
+	c = admittedCall{store: g.Store(), rule: rule, permission: access.Permission(rule.Permission), checkedByLeader: g.Forwards && rule.Leader}
 	if c.store == nil {
 		return c, errNoManager
 	}
-	if c.user, err = owner(c.store.State(), call.From(ctx).CredentialID); err != nil || c.handedOn {
+	if c.user, err = owner(c.store.State(), call.From(ctx).CredentialID); err != nil || c.checkedByLeader {
 		return c, err
 	}
 	// A partitioned manager receives no revocations. It still serves reads, for diagnosis.
 	if (rule.Write || c.permission == access.ExecService) && !hasLeader(c.store) {
 		return c, errNoLeader
 	}
-	c.inspected = !access.IsAdmin(c.user)
+	c.checkObjects = !access.IsAdmin(c.user)
 	return c, access.Check(c.user, c.permission)
 }
 
-func (c admitted) on(st *state.State) *Scope { return NewScope(st, c.user) }
+func (c admittedCall) on(st *state.State) *Scope { return NewScope(st, c.user) }
 
 // checkRequest authorizes a request before its handler runs. It ignores NotFound for unary leader
 // methods, whose handlers report it themselves or recognize a retried removal. Other calls fail with
 // NotFound, because a node may still have an object that this manager has deleted.
-func (c admitted) checkRequest(request proto.Message) error {
+func (c admittedCall) checkRequest(request proto.Message) error {
 	err := c.on(c.store.State()).Request(c.permission, request)
 	if errdefs.IsNotFound(err) && c.rule.Leader && !c.rule.Stream {
 		return nil
@@ -138,7 +138,7 @@ func (c admitted) checkRequest(request proto.Message) error {
 }
 
 // recheck rejects a request whose names now resolve to objects out of scope.
-func (c admitted) recheck(st *state.State, request proto.Message) error {
+func (c admittedCall) recheck(st *state.State, request proto.Message) error {
 	if err := c.on(st).Request(c.permission, request); errdefs.IsPermissionDenied(err) {
 		return err
 	}
@@ -151,7 +151,7 @@ func (g Guard) Unary(ctx context.Context, rule call.Rule, request any, handler g
 	if err != nil {
 		return nil, err
 	}
-	if !c.inspected {
+	if !c.checkObjects {
 		return handler(ctx, request)
 	}
 	asked, _ := request.(proto.Message)

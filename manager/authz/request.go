@@ -56,8 +56,8 @@ func (s *Scope) serviceRequest(p access.Permission, request proto.Message) error
 			return err
 		}
 		return errors.Join(
-			each(r.GetServiceIds(), func(ref string) error { return s.service(p, ref) }),
-			each(r.GetTaskIds(), func(ref string) error { return s.container(p, ref) }),
+			checkEach(r.GetServiceIds(), func(ref string) error { return s.service(p, ref) }),
+			checkEach(r.GetTaskIds(), func(ref string) error { return s.container(p, ref) }),
 		)
 	case *whypb.WhyRequest:
 		switch r.GetKind() {
@@ -85,7 +85,7 @@ func (s *Scope) containerRequest(p access.Permission, request proto.Message) err
 		return nil // the node accepts them only from the session's owner
 	case *insidepb.FindContainerRequest:
 		name, _, _ := strings.Cut(r.GetTarget(), ":")
-		return each(lookup.Tasks(s.st, name), func(t *clusterpb.Task) error { return s.check(p, taskObject(s.st, t)) })
+		return checkEach(lookup.Tasks(s.st, name), func(t *clusterpb.Task) error { return s.check(p, taskObject(s.st, t)) })
 	case *insidepb.FindImageRequest:
 		return access.CheckAdmin(s.user, debug)
 	case *insidepb.OpenSessionRequest:
@@ -116,11 +116,11 @@ func (s *Scope) objectRequest(p access.Permission, request proto.Message) error 
 	case *controlpb.CreateFileRequest, *controlpb.CreateNetworkRequest, *controlpb.CreateVolumeRequest:
 		return nil // the change and the response are checked
 	case *controlpb.ApplyRequest: // its plan compares against existing volumes, whoever owns them
-		return cmp.Or(s.check(p, access.Stack(r.GetStack())), each(r.GetObjects().GetVolumes(), func(v *clusterpb.DeclaredVolume) error {
+		return cmp.Or(s.check(p, access.Stack(r.GetStack())), checkEach(r.GetObjects().GetVolumes(), func(v *clusterpb.DeclaredVolume) error {
 			return ifExists(s.volume(p, v.GetSpec().GetName()))
 		}))
 	case *controlpb.MoveVolumesRequest:
-		return each(r.GetNames(), func(name string) error { return s.volume(p, name) })
+		return checkEach(r.GetNames(), func(name string) error { return s.volume(p, name) })
 	case *controlpb.RestoreVolumeRequest:
 		if volumeapi.Named(s.st, r.GetName()) == nil {
 			return s.newVolume(&clusterpb.VolumeSpec{Name: r.GetName()})

@@ -90,12 +90,12 @@ func SeesEvent(u *clusterpb.User, e *eventspb.Event) bool {
 	case event.Task:
 		o.Kind, o.Name = event.Service, e.GetServiceName()
 	}
-	return reads(u, o)
+	return mayRead(u, o)
 }
 
-// reads reports whether user u may read object o. Only admins may read the kinds that scopes do not
+// mayRead reports whether user u may read object o. Only admins may read the kinds that scopes do not
 // cover.
-func reads(u *clusterpb.User, o access.Object) bool {
+func mayRead(u *clusterpb.User, o access.Object) bool {
 	switch o.Kind {
 	case event.Service:
 		return access.Allows(u, access.ReadService, o)
@@ -116,7 +116,7 @@ type filter struct{ *Scope }
 
 func (f filter) scoped() bool { return !access.AllowsAll(f.user, access.ReadService) }
 
-func (f filter) sees(o access.Object) bool { return reads(f.user, o) }
+func (f filter) sees(o access.Object) bool { return mayRead(f.user, o) }
 
 func (f filter) seesTask(t *clusterpb.Task) bool { return f.sees(taskObject(f.st, t)) }
 

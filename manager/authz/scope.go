@@ -83,7 +83,7 @@ func (s *Scope) serviceCode(ref string) error {
 	if err != nil {
 		return err
 	}
-	return s.code(serviceObject(svc), svc.GetSpec().GetTask(), svc.GetSpec().GetTask())
+	return s.checkCode(serviceObject(svc), svc.GetSpec().GetTask(), svc.GetSpec().GetTask())
 }
 
 func (s *Scope) task(p access.Permission, ref string) error {
@@ -102,7 +102,7 @@ func (s *Scope) container(p access.Permission, containerID string) error {
 		return err
 	}
 	// Check the task, not its service: it may have an older spec, or a manually connected network.
-	return cmp.Or(s.code(o, t.GetSpec(), t.GetSpec()), each(t.GetAttachments(), func(a *clusterpb.Attachment) error {
+	return cmp.Or(s.checkCode(o, t.GetSpec(), t.GetSpec()), checkEach(t.GetAttachments(), func(a *clusterpb.Attachment) error {
 		n, _ := s.st.Network(a.GetNetworkId())
 		if isCommon(n) {
 			return nil // this network is shared by all users
@@ -145,7 +145,7 @@ func (s *Scope) volume(p access.Permission, name string) error {
 	if err := s.check(p, volumeObject(v.GetSpec())); err != nil || p != access.UseVolume {
 		return err
 	}
-	return cmp.Or(s.adminOnly(volumeObject(v.GetSpec()), volumePrivilege(s.st, name)), s.sharing(name))
+	return cmp.Or(s.adminOnly(volumeObject(v.GetSpec()), volumePrivilege(s.st, name)), s.checkSharing(name))
 }
 
 func serviceObject(svc *clusterpb.Service) access.Object {
@@ -171,9 +171,9 @@ func taskObject(st *state.State, t *clusterpb.Task) access.Object {
 	return access.Object{Kind: event.Service, Name: t.GetServiceName(), Labels: t.GetServiceLabels()}
 }
 
-// each calls check for all items and returns one error. PermissionDenied takes precedence, because
+// checkEach calls check for all items and returns one error. PermissionDenied takes precedence, because
 // callers may ignore other errors.
-func each[T any](items []T, check func(T) error) (first error) {
+func checkEach[T any](items []T, check func(T) error) (first error) {
 	for _, item := range items {
 		err := check(item)
 		if errdefs.IsPermissionDenied(err) {

@@ -23,8 +23,8 @@ func (d diff) stack(name string) error {
 	next, _ := state.Stack(d.after.st, name)
 	was, is := lastRevision(old).GetObjects(), lastRevision(next).GetObjects()
 	return cmp.Or(
-		each(is.GetServices(), func(s *clusterpb.DeclaredService) error { return d.declaredService(was, s) }),
-		each(is.GetVolumes(), func(v *clusterpb.DeclaredVolume) error { return d.declaredVolume(was, v) }),
+		checkEach(is.GetServices(), func(s *clusterpb.DeclaredService) error { return d.declaredService(was, s) }),
+		checkEach(is.GetVolumes(), func(v *clusterpb.DeclaredVolume) error { return d.declaredVolume(was, v) }),
 	)
 }
 
@@ -49,7 +49,7 @@ func (d diff) declaredService(before *clusterpb.ObjectSet, declared *clusterpb.D
 		return nil
 	}
 	o := serviceObject(next)
-	return cmp.Or(d.after.adminOnly(o, access.ServiceSetting(old, next)), d.after.code(o, old.GetSpec().GetTask(), next.GetSpec().GetTask()))
+	return cmp.Or(d.after.adminOnly(o, access.ServiceSetting(old, next)), d.after.checkCode(o, old.GetSpec().GetTask(), next.GetSpec().GetTask()))
 }
 
 func asService(s *clusterpb.DeclaredService) *clusterpb.Service {

@@ -26,13 +26,13 @@ func startsTasks(old, next *clusterpb.Service) bool {
 		policy != nil && !equal(policy, old.GetAutoscale().GetPolicy())
 }
 
-// start checks a change that starts tasks without changing their code. After the spec was authorized,
+// checkStart checks a change that starts tasks without changing their code. After the spec was authorized,
 // its volumes may have left the user's scope, and a secret may have become a cluster credential.
-func (s *Scope) start(svc *clusterpb.Service) error {
+func (s *Scope) checkStart(svc *clusterpb.Service) error {
 	o, task := serviceObject(svc), svc.GetSpec().GetTask()
 	return cmp.Or(
 		s.adminOnly(o, mountedCredential(s.st, task)),
-		each(claims.Volumes(o.Name, task), func(v *clusterpb.VolumeSpec) error { return s.mount(v, true) }),
+		checkEach(claims.Volumes(o.Name, task), func(v *clusterpb.VolumeSpec) error { return s.checkMount(v, true) }),
 	)
 }
 
@@ -41,12 +41,12 @@ func (s *Scope) start(svc *clusterpb.Service) error {
 func (s *Scope) fallbackReferences(old, next *clusterpb.Service) error {
 	name := next.GetSpec().GetName()
 	kept := slices.Concat(claims.References(name, old.GetSpec().GetTask()), claims.References(name, claims.Fallback(old)))
-	return ifExists(each(claims.References(name, claims.Fallback(next)), func(o access.Object) error {
+	return ifExists(checkEach(claims.References(name, claims.Fallback(next)), func(o access.Object) error {
 		switch {
 		case claims.Contains(kept, o):
 			return nil
 		case o.Kind == event.Volume:
-			return s.mount(&clusterpb.VolumeSpec{Name: o.Name}, true)
+			return s.checkMount(&clusterpb.VolumeSpec{Name: o.Name}, true)
 		case o.Kind == event.Network:
 			return s.network(access.UseNetwork, o.Name)
 		case o.Kind == event.Secret:

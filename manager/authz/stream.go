@@ -29,7 +29,7 @@ func (g Guard) Stream(in grpc.ServerStream, rule call.Rule, handler func(grpc.Se
 	if rule.Stream { // excludes forwarded unary writes, which may revoke their own credential
 		go func() { end(c.watch(ctx)) }()
 	}
-	err = handler(&stream{ServerStream: in, admitted: c, end: end, ctx: event.WithVisible(ctx, func(e *eventspb.Event) bool {
+	err = handler(&stream{ServerStream: in, admittedCall: c, end: end, ctx: event.WithVisible(ctx, func(e *eventspb.Event) bool {
 		return filter{c.on(c.store.State())}.seesEvent(e)
 	})})
 	if ctx.Err() != nil && in.Context().Err() == nil {
@@ -40,7 +40,7 @@ func (g Guard) Stream(in grpc.ServerStream, rule call.Rule, handler func(grpc.Se
 
 // watch returns when ctx is done, the credential is no longer valid, or the user has lost a role
 // that they had when the call started.
-func (c admitted) watch(ctx context.Context) error {
+func (c admittedCall) watch(ctx context.Context) error {
 	credentialID := call.From(ctx).CredentialID
 	changes := c.store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindUser && r.ID == c.user.GetName() })
 	defer changes.Close()
@@ -50,7 +50,7 @@ func (c admitted) watch(ctx context.Context) error {
 			return err
 		}
 		for _, g := range c.user.GetGrants() {
-			if !c.handedOn && !access.HasGrant(u.GetGrants(), g) {
+			if !c.checkedByLeader && !access.HasGrant(u.GetGrants(), g) {
 				return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("user %s has lost the role %s", u.GetName(), access.FormatGrant(g)))
 			}
 		}
@@ -68,7 +68,7 @@ func (c admitted) watch(ctx context.Context) error {
 // handler may treat a failed receive as a client disconnect.
 type stream struct {
 	grpc.ServerStream
-	admitted
+	admittedCall
 	ctx context.Context //nolint:containedctx // this is how gRPC lets a stream's context be replaced
 	end context.CancelCauseFunc
 
@@ -82,16 +82,16 @@ func (s *stream) Context() context.Context { return s.ctx }
 
 // RecvMsg implements grpc.ServerStream.
 func (s *stream) RecvMsg(m any) error {
-	if err := s.ServerStream.RecvMsg(m); err != nil || !s.inspected {
+	if err := s.ServerStream.RecvMsg(m); err != nil || !s.checkObjects {
 		return err
 	}
-	return s.endOn(s.check(m))
+	return s.cancelOnError(s.check(m))
 }
 
 // SendMsg implements grpc.ServerStream.
 func (s *stream) SendMsg(m any) error {
-	if s.inspected {
-		if err := s.endOn(cmp.Or(s.check(nil), s.on(s.store.State()).Response(m))); err != nil {
+	if s.checkObjects {
+		if err := s.cancelOnError(cmp.Or(s.check(nil), s.on(s.store.State()).Response(m))); err != nil {
 			return err
 		}
 	}
@@ -116,8 +116,8 @@ func (s *stream) check(received any) error {
 	return s.recheck(st, s.request)
 }
 
-// endOn cancels the call if err is not nil, and returns the cause of the cancellation.
-func (s *stream) endOn(err error) error {
+// cancelOnError cancels the call if err is not nil, and returns the cause of the cancellation.
+func (s *stream) cancelOnError(err error) error {
 	if err != nil {
 		s.end(err)
 	}

@@ -101,7 +101,7 @@ func (a *Autoscaler) Lead(term context.Context) error {
 	defer sub.Close()
 	defer a.forget()
 	for svc := range a.cfg.Store.State().Services() {
-		a.follow(term, svc.GetId())
+		a.syncLoop(term, svc.GetId())
 	}
 	for {
 		select {
@@ -111,7 +111,7 @@ func (a *Autoscaler) Lead(term context.Context) error {
 		}
 		for ref := range sub.Take() {
 			if ref.Kind == state.KindService {
-				a.follow(term, ref.ID)
+				a.syncLoop(term, ref.ID)
 			} else if _, ok := a.cfg.Store.State().Node(ref.ID); !ok {
 				a.nodes.drop(func(id string) bool { return id == ref.ID })
 			}
@@ -127,8 +127,8 @@ func (a *Autoscaler) forget() {
 	clear(a.loops)
 }
 
-// follow starts, replaces or stops the loop of a service that may have changed.
-func (a *Autoscaler) follow(ctx context.Context, id string) {
+// syncLoop starts, replaces or stops the loop of a service that may have changed.
+func (a *Autoscaler) syncLoop(ctx context.Context, id string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	svc, _ := a.cfg.Store.State().Service(id)

@@ -32,25 +32,25 @@ func decide(svc *clusterpb.Service, c choice, before history, now time.Time) (ch
 	h := append(slices.Clip(before), recommendation{now, c.replicas})
 	switch {
 	case len(before) == 0: // another leader may have just scaled
-		c = c.but(current, "waiting for a second measurement")
+		c = c.withReplicas(current, "waiting for a second measurement")
 	case c.replicas > current:
 		lowest, _ := h.span(now.Add(-up))
-		c = c.but(max(current, lowest), "held back by the up window of %s", up)
+		c = c.withReplicas(max(current, lowest), "held back by the up window of %s", up)
 		step := cmp.Or(p.GetUpStep(), max(current, minUpStep))
-		c = c.but(current+min(c.replicas-current, step), "at most %d more at a time", step)
+		c = c.withReplicas(current+min(c.replicas-current, step), "at most %d more at a time", step)
 	case !rollout.IsOver(svc.GetUpdate().GetState()):
-		c = c.but(current, "no replica is removed until the rollout is over")
+		c = c.withReplicas(current, "no replica is removed until the rollout is over")
 	default:
 		_, highest := h.span(now.Add(-down))
-		c = c.but(min(current, highest), "held back by the down window of %s", down)
+		c = c.withReplicas(min(current, highest), "held back by the down window of %s", down)
 		step := cmp.Or(p.GetDownStep(), current)
-		c = c.but(current-min(current-c.replicas, step), "at most %d fewer at a time", step)
+		c = c.withReplicas(current-min(current-c.replicas, step), "at most %d fewer at a time", step)
 	}
-	return c, h[max(0, h.inForce(now.Add(-max(up, down)))):]
+	return c, h[max(0, h.indexAt(now.Add(-max(up, down)))):]
 }
 
-// inForce returns the index of the last recommendation made at or before t, or -1.
-func (h history) inForce(t time.Time) int {
+// indexAt returns the index of the last recommendation made at or before t, or -1.
+func (h history) indexAt(t time.Time) int {
 	for i, r := range slices.Backward(h) {
 		if !r.at.After(t) {
 			return i
@@ -62,7 +62,7 @@ func (h history) inForce(t time.Time) int {
 // span returns the lowest and highest recommendations since a time. If the history does not reach
 // back that far, it returns the widest possible range.
 func (h history) span(since time.Time) (lowest, highest uint32) {
-	first := h.inForce(since)
+	first := h.indexAt(since)
 	if first < 0 {
 		return 0, math.MaxUint32
 	}

@@ -15,8 +15,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// maxAnswer is the maximum size of a server's response, in bytes.
-const maxAnswer = 1 << 20
+// maxResponseSize is the maximum size of a server's response, in bytes.
+const maxResponseSize = 1 << 20
 
 // query returns the current value of a metric, using an instant query:
 // https://prometheus.io/docs/prometheus/latest/querying/api/#instant-queries
@@ -39,7 +39,7 @@ func query(ctx context.Context, client *http.Client, m *clusterpb.ExternalMetric
 		Status, Error string
 		Data          result
 	}
-	err = json.NewDecoder(io.LimitReader(response.Body, maxAnswer)).Decode(&answer)
+	err = json.NewDecoder(io.LimitReader(response.Body, maxResponseSize)).Decode(&answer)
 	switch {
 	case answer.Error != "":
 		return 0, fmt.Errorf("%s rejected the query: %q", u.Host, text.Clean(answer.Error, 200))

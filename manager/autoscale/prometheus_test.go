@@ -27,7 +27,7 @@ func TestQuery(t *testing.T) {
 		{200, success("scalar", `[1.5,"+Inf"]`), "not a number"},
 		{200, success("scalar", `[1.5,"-1"]`), "not a number"},
 		{200, success("matrix", `[]`), "not a scalar or an instant vector"},
-		{200, strings.Repeat(" ", maxAnswer) + success("scalar", `[1.5,"1"]`), "at most 1 MiB"},
+		{200, strings.Repeat(" ", maxResponseSize) + success("scalar", `[1.5,"1"]`), "at most 1 MiB"},
 		{200, "<html>", "not a Prometheus result"},
 		{400, `{"status":"error","errorType":"bad_data","error":"parse\nerror"}`, `rejected the query: "parse\nerror"`},
 		{502, "<html>", "HTTP status 502"},

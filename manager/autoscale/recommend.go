@@ -15,8 +15,8 @@ type choice struct {
 	reason   string
 }
 
-// but returns c with the given replica count. If the count differs, it appends the reason.
-func (c choice) but(replicas uint32, format string, args ...any) choice {
+// withReplicas returns c with the given replica count. If the count differs, it appends the reason.
+func (c choice) withReplicas(replicas uint32, format string, args ...any) choice {
 	if replicas == c.replicas {
 		return c
 	}
@@ -44,7 +44,7 @@ func recommend(svc *clusterpb.Service, l load) (c choice, measured []*autoscalep
 	onDemand := autoscale.OnDemand(svc)
 	switch {
 	case p.GetMin() > 0:
-		c = c.but(max(c.replicas, p.GetMin()), "the minimum is %d", p.GetMin())
+		c = c.withReplicas(max(c.replicas, p.GetMin()), "the minimum is %d", p.GetMin())
 	case demanded:
 	case !onDemand && p.GetMetric() == nil: // possible after a rollback to a spec without ports
 		c = choice{1, "nothing would start it again from zero"}
@@ -56,9 +56,9 @@ func recommend(svc *clusterpb.Service, l load) (c choice, measured []*autoscalep
 	case l.idle > 0 && l.idle == l.ready+l.unready:
 		c = choice{0, "it gets no connections"}
 	default:
-		c = c.but(1, "one replica is kept until it is confirmed idle")
+		c = c.withReplicas(1, "one replica is kept until it is confirmed idle")
 	}
-	return c.but(min(c.replicas, p.GetMax()), "the maximum is %d", p.GetMax()), measured
+	return c.withReplicas(min(c.replicas, p.GetMax()), "the maximum is %d", p.GetMax()), measured
 }
 
 // isDemand reports whether a measurement keeps a service from scaling to zero. An idle process still

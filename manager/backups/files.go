@@ -17,9 +17,9 @@ import (
 const (
 	// nameTime is ISO 8601's basic format, which has no colon and sorts as text.
 	nameTime = "20060102T150405Z"
-	// skew is the tolerated clock skew: a backup timestamped this far in the future still counts as
+	// maxSkew is the tolerated clock skew: a backup timestamped this far in the future still counts as
 	// current.
-	skew = time.Minute
+	maxSkew = time.Minute
 )
 
 // file is a file at a destination. Its size is in bytes.
@@ -35,15 +35,15 @@ func nameOf(clusterID string, at time.Time, index uint64) string {
 	return fmt.Sprintf("%s%s-%d.age", prefixOf(clusterID), at.UTC().Format(nameTime), index)
 }
 
-// parsed is a backup file name and the fields parsed from it.
-type parsed struct {
+// parsedName is a backup file name and the fields parsed from it.
+type parsedName struct {
 	name  string
 	at    time.Time
 	index uint64
 }
 
 // parse accepts only the exact names that nameOf returns for the cluster.
-func parse(clusterID, name string) (p parsed, ours bool) {
+func parse(clusterID, name string) (p parsedName, ours bool) {
 	at, index, _ := strings.Cut(strings.TrimSuffix(strings.TrimPrefix(name, prefixOf(clusterID)), ".age"), "-")
 	p.name = name
 	p.at, _ = time.Parse(nameTime, at) // a parse error is caught by the name comparison below
@@ -51,27 +51,27 @@ func parse(clusterID, name string) (p parsed, ours bool) {
 	return p, nameOf(clusterID, p.at, p.index) == name
 }
 
-func (p parsed) compare(other parsed) int {
+func (p parsedName) compare(other parsedName) int {
 	return cmp.Or(p.at.Compare(other.at), cmp.Compare(p.index, other.index))
 }
 
-// current returns a backup that was taken under the current schedule, at or after the last due time. A
+// currentBackup returns a backup that was taken under the current schedule, at or after the last due time. A
 // backup from before a recovery does not count, because it may contain discarded writes.
-func current(files []file, st *state.State, now time.Time) (file, bool) {
+func currentBackup(files []file, st *state.State, now time.Time) (file, bool) {
 	b := st.Cluster().GetBackups()
 	first := max(b.GetVersion(), st.Cluster().GetRecovery().GetEpoch())
 	for _, f := range files {
 		p, ours := parse(st.Cluster().GetId(), f.name)
-		if ours && first <= p.index && p.index <= st.Index && p.at.Sub(now) < skew && backup.DueAfter(b.GetSpec(), p.at).After(now) {
+		if ours && first <= p.index && p.index <= st.Index && p.at.Sub(now) < maxSkew && backup.DueAfter(b.GetSpec(), p.at).After(now) {
 			return f, true
 		}
 	}
 	return file{}, false
 }
 
-// keepOf returns the number of backups to retain, or 0 for all. The first backup after a recovery
+// retentionCount returns the number of backups to retain, or 0 for all. The first backup after a recovery
 // deletes none: if the wrong backup was restored, the right one must still exist.
-func keepOf(c *clusterpb.Cluster) uint32 {
+func retentionCount(c *clusterpb.Cluster) uint32 {
 	b, epoch := c.GetBackups(), c.GetRecovery().GetEpoch()
 	if last, _ := parse(c.GetId(), b.GetLastSuccess().GetName()); cmp.Or(last.index, b.GetVersion()) < epoch {
 		return 0
@@ -85,7 +85,7 @@ func keepOf(c *clusterpb.Cluster) uint32 {
 // from before a recovery may still take backups of an older state.
 func expired(files []file, clusterID, latest string, keep uint32) (names []string) {
 	newest, _ := parse(clusterID, latest)
-	var older []parsed
+	var older []parsedName
 	for _, f := range files {
 		name, isDraft := atomicfile.CutDraft(f.name)
 		switch p, ours := parse(clusterID, name); {
@@ -96,7 +96,7 @@ func expired(files []file, clusterID, latest string, keep uint32) (names []strin
 			older = append(older, p)
 		}
 	}
-	slices.SortFunc(older, parsed.compare)
+	slices.SortFunc(older, parsedName.compare)
 	for older = slices.Compact(older); len(older) > 0 && uint32(len(older)) >= keep; older = older[1:] {
 		names = append(names, older[0].name)
 	}

@@ -89,12 +89,12 @@ func TestFirstBackupAfterARecovery(t *testing.T) {
 	if out.Err != nil {
 		t.Fatal(out.Err)
 	}
-	if _, found := current([]file{givenUp}, st, now); found || keepOf(st.Cluster()) != 0 {
-		t.Errorf("a backup of discarded writes is current: %v; %d files are kept, want all", found, keepOf(st.Cluster()))
+	if _, found := currentBackup([]file{givenUp}, st, now); found || retentionCount(st.Cluster()) != 0 {
+		t.Errorf("a backup of discarded writes is current: %v; %d files are kept, want all", found, retentionCount(st.Cluster()))
 	}
 	first := file{name: nameOf("c1", now, epoch)}
 	st = storetest.Apply(t, st, state.RecordBackup(st.Cluster().GetBackups().GetVersion(), &clusterpb.BackupAttempt{At: timestamppb.New(now), Name: first.name}))
-	if _, found := current([]file{first}, st, now); !found || keepOf(st.Cluster()) != 1 {
-		t.Errorf("the first backup is current: %v; %d files are kept after it, want 1", found, keepOf(st.Cluster()))
+	if _, found := currentBackup([]file{first}, st, now); !found || retentionCount(st.Cluster()) != 1 {
+		t.Errorf("the first backup is current: %v; %d files are kept after it, want 1", found, retentionCount(st.Cluster()))
 	}
 }

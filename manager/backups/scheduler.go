@@ -25,8 +25,8 @@ import (
 const (
 	// longestSleep is the maximum duration of one wait, because timers ignore steps of the wall clock.
 	longestSleep = time.Minute
-	// storePause is the delay after a raft failure. A leader without a quorum soon steps down.
-	storePause = 5 * time.Second
+	// storeRetryDelay is the delay after a raft failure. A leader without a quorum soon steps down.
+	storeRetryDelay = 5 * time.Second
 	// maxErr is the maximum length of an error message in the state, in bytes.
 	maxErr = 1 << 10
 )
@@ -108,7 +108,7 @@ func (s *Scheduler) follow(ctx context.Context, version uint64) {
 		if delay <= 0 {
 			if err := s.attempt(ctx, version); err != nil && ctx.Err() == nil {
 				s.cfg.Log.Warn("could not take or record a scheduled backup", "err", err)
-				delay = storePause
+				delay = storeRetryDelay
 			}
 		}
 		wait.Sleep(ctx, min(delay, longestSleep))

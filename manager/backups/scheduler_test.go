@@ -118,7 +118,7 @@ func (s *scene) fail(method string, how fault) {
 	s.faults = map[string]fault{method: how}
 }
 
-func (s *scene) mend() { s.fail("", 0) }
+func (s *scene) clearFault() { s.fail("", 0) }
 
 func (s *scene) propose(changes ...*raftpb.Change) {
 	s.Helper()
@@ -195,7 +195,7 @@ func TestFailuresBackOffAndDeleteNothing(t *testing.T) {
 		s.expect(2, 2, 1, "store the backup: s3 returned HTTP status 403")
 		s.pass((10 + 20 + 40) * time.Second)
 		s.expect(2, 2, 4, "403")
-		s.mend()
+		s.clearFault()
 		s.pass(80 * time.Second)
 		s.expect(3, 1, 0, "")
 	})
@@ -216,7 +216,7 @@ func TestNewLeaderAdoptsAnUnrecordedFile(t *testing.T) {
 		s.pass(4 * time.Minute)
 		s.resign()
 		s.pass(5 * time.Minute)
-		s.mend()
+		s.clearFault()
 		s.lead()
 		s.pass(time.Second)
 		s.expect(3, 3, 0, "")
@@ -230,7 +230,7 @@ func TestHangingServer(t *testing.T) {
 		s.pass(requestTimeout)
 		s.expect(1, 1, 1, "the server did not respond within 1m0s")
 		s.schedule(0)
-		s.mend()
+		s.clearFault()
 		s.schedule(0) // does not wait for the hanging attempt
 		s.expect(3, 3, 0, "")
 	})
@@ -247,7 +247,7 @@ func TestRetentionFails(t *testing.T) {
 			s.schedule(1)
 			s.pass(30 * time.Second)
 			s.expect(2, 2, 3, why)
-			s.mend()
+			s.clearFault()
 			s.pass(40 * time.Second)
 			s.expect(2, 1, 0, "")
 		})

@@ -24,7 +24,7 @@ func (s *Scheduler) take(ctx context.Context, st *state.State) (file, error) {
 	// The backup proceeds if listing fails, for example with a write-only key.
 	listed, listErr := to.list(ctx, prefixOf(clusterID))
 	lastFailure := file{b.GetLastFailure().GetName(), b.GetLastFailure().GetSizeBytes()}
-	stored, found := current(append(listed, lastFailure), st, now)
+	stored, found := currentBackup(append(listed, lastFailure), st, now)
 	if !found {
 		data, err := s.encode(ctx, st, now)
 		if err != nil {
@@ -38,7 +38,7 @@ func (s *Scheduler) take(ctx context.Context, st *state.State) (file, error) {
 	if listErr != nil && b.GetSpec().GetKeep() > 0 {
 		return stored, fmt.Errorf("the backup is stored, but the older ones cannot be listed: %w", listErr)
 	}
-	for _, name := range expired(listed, clusterID, stored.name, keepOf(st.Cluster())) {
+	for _, name := range expired(listed, clusterID, stored.name, retentionCount(st.Cluster())) {
 		if err := to.remove(ctx, name); err != nil {
 			return stored, fmt.Errorf("the backup is stored, but the older %s cannot be deleted: %w", name, err)
 		}

@@ -85,7 +85,7 @@ func (a Authority) Issue(ctx context.Context, nodeID string, role clusterpb.Node
 	}
 	chain, err := a.Sign(ctx, csr, nodeID, role)
 	if err != nil {
-		return nil, final(err)
+		return nil, nonRetryable(err)
 	}
 	return mtls.NewCredentials(key, chain, rootca.Trusted(a.cluster))
 }

@@ -49,7 +49,7 @@ func (a Authority) Configure(ctx context.Context, s *clusterpb.ClusterSpec) (*cl
 	if slices.Equal(old.GetTlsSans(), s.GetTlsSans()) && slices.EqualFunc(old.GetExternalCas(), s.GetExternalCas(), same) {
 		return s, nil
 	}
-	return s, a.try(ctx)
+	return s, a.issueTestCertificate(ctx)
 }
 
 // assignRoots normalizes the root certificate of each external CA in s. It must be one of the given
@@ -83,16 +83,16 @@ func withSpec(c *clusterpb.Cluster, s *clusterpb.ClusterSpec) *clusterpb.Cluster
 	return c
 }
 
-// try issues a certificate for a throwaway key, and checks that it verifies against each trusted
-// root.
-func (a Authority) try(ctx context.Context) error {
+// issueTestCertificate issues a certificate for a throwaway key, and checks that it verifies against
+// each trusted root.
+func (a Authority) issueTestCertificate(ctx context.Context) error {
 	_, csr, err := mtls.NewRequest()
 	if err != nil {
 		return err
 	}
 	chainPEM, err := a.Sign(ctx, csr, "trial", clusterpb.NodeRole_NODE_ROLE_MANAGER)
 	if err != nil {
-		return final(err)
+		return nonRetryable(err)
 	}
 	chain, err := mtls.ParseCertificates(chainPEM)
 	if err != nil {
@@ -110,9 +110,9 @@ func (a Authority) try(ctx context.Context) error {
 	return nil
 }
 
-// final converts an Unavailable error from an external CA to FailedPrecondition. Otherwise clients
+// nonRetryable converts an Unavailable error from an external CA to FailedPrecondition. Otherwise clients
 // would retry, as they do when there is no leader.
-func final(err error) error {
+func nonRetryable(err error) error {
 	if errdefs.IsUnavailable(err) {
 		return errdefs.ErrFailedPrecondition.WithMessage(err.Error())
 	}

@@ -27,8 +27,8 @@ const (
 	// externalTimeout is the total timeout for trying all external CAs. It must fit in the 10 s of a
 	// join.
 	externalTimeout = 8 * time.Second
-	// maxAnswer is the maximum size of an external CA's response, in bytes.
-	maxAnswer = 64 << 10
+	// maxResponseSize is the maximum size of an external CA's response, in bytes.
+	maxResponseSize = 64 << 10
 	// crossSignProfile is the cfssl profile that signs a new root, as in Docker Swarm.
 	crossSignProfile = "CA"
 )
@@ -114,17 +114,17 @@ func (c Client) post(ctx context.Context, url string, r root, request signReques
 		return nil, err
 	}
 	defer resp.Body.Close()
-	return readAnswer(resp.StatusCode, resp.Body)
+	return readResponse(resp.StatusCode, resp.Body)
 }
 
-// readAnswer returns the certificate in a cfssl response.
-func readAnswer(status int, body io.Reader) (*x509.Certificate, error) {
+// readResponse returns the certificate in a cfssl response.
+func readResponse(status int, body io.Reader) (*x509.Certificate, error) {
 	var answer struct {
 		Success bool
 		Result  struct{ Certificate string }
 		Errors  []struct{ Message string }
 	}
-	err := json.NewDecoder(io.LimitReader(body, maxAnswer)).Decode(&answer)
+	err := json.NewDecoder(io.LimitReader(body, maxResponseSize)).Decode(&answer)
 	switch {
 	case len(answer.Errors) > 0:
 		return nil, fmt.Errorf("request rejected: %s", text.Quote(answer.Errors[0].Message))

@@ -78,7 +78,7 @@ func TestExternalCAsAreTriedFirst(t *testing.T) {
 
 func TestRootWithoutItsKey(t *testing.T) {
 	cert, key := newRoot(t)
-	s := rotated(t, founded(t), signedBy(fakeCFSSL(t, must(parseRoot(cert, key)), unchanged)), cert, nil)
+	s := rotated(t, newClusterState(t), signedBy(fakeCFSSL(t, must(parseRoot(cert, key)), unchanged)), cert, nil)
 	a := authorityIn(s)
 	life := time.Until(must(a.Issue(t.Context(), "n1", worker)).NotAfter())
 	if len(s.Secrets().GetRootCaKey()) > 0 {
@@ -106,7 +106,7 @@ func FuzzAnswer(f *testing.F) {
 	f.Add(`{"errors":[{"message":"two\nlines"}]}`)
 	f.Add("404 page not found")
 	f.Fuzz(func(t *testing.T, body string) {
-		if cert, err := readAnswer(http.StatusOK, strings.NewReader(body)); (cert == nil) == (err == nil) || err != nil && strings.Contains(err.Error(), "\n") {
+		if cert, err := readResponse(http.StatusOK, strings.NewReader(body)); (cert == nil) == (err == nil) || err != nil && strings.Contains(err.Error(), "\n") {
 			t.Errorf("readAnswer = %v, %v", cert, err)
 		}
 	})

@@ -59,9 +59,9 @@ func (a Authority) Rotate(ctx context.Context, s *clusterpb.ClusterSpec, certPEM
 	a.cluster = withSpec(rotating, s)
 	a.secrets = &clusterpb.ClusterSecrets{RootCaKey: a.secrets.GetRootCaKey(), NextRootCaKey: keyPEM}
 	if a.cluster.RootRotation.CrossSigned, err = a.crossSign(ctx, next); err != nil {
-		return nil, final(err)
+		return nil, nonRetryable(err)
 	}
-	if err := a.try(ctx); err != nil {
+	if err := a.issueTestCertificate(ctx); err != nil {
 		return nil, err
 	}
 	return state.StartRootRotation(&raftpb.StartRootRotation{

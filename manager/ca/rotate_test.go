@@ -42,7 +42,7 @@ func keyOf(seed byte) crypto.Signer {
 
 func unchanged(*x509.Certificate) {}
 
-func founded(t *testing.T) *state.State {
+func newClusterState(t *testing.T) *state.State {
 	t.Helper()
 	cert, key := newRoot(t)
 	return storetest.State(t, state.CreateCluster(&raftpb.CreateCluster{Id: "c1", RootCa: cert, RootCaKey: key, Format: format.Newest}))
@@ -90,7 +90,7 @@ func TestInvalidRootsAreRejected(t *testing.T) {
 }
 
 func TestRotationToGivenRoots(t *testing.T) {
-	s := founded(t)
+	s := newClusterState(t)
 	first, firstKey := s.Cluster().GetRootCa(), s.Secrets().GetRootCaKey()
 	for i, seed := range []byte{1, 1, 2} { // new subject and key; same again; new key only
 		cert, key := foreignRoot(keyOf(seed), unchanged)
@@ -120,7 +120,7 @@ func TestRotationToGivenRoots(t *testing.T) {
 // TestRotationWaitsForEveryNode checks that a rotation waits for every node, even if the leader
 // proposes to finish it.
 func TestRotationWaitsForEveryNode(t *testing.T) {
-	s := rotated(t, storetest.Apply(t, founded(t), state.PutNode(&raftpb.PutNode{Id: "n1"})), nil, nil, nil)
+	s := rotated(t, storetest.Apply(t, newClusterState(t), state.PutNode(&raftpb.PutNode{Id: "n1"})), nil, nil, nil)
 	if changes, _ := Controller().Plan(s, "", time.Now()); len(changes) > 0 || s.Cluster().GetRootRotation() == nil {
 		t.Fatal("the rotation did not wait for every node")
 	}

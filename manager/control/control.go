@@ -66,13 +66,13 @@ func Run(ctx context.Context, store Store, log *slog.Logger, controllers ...*Con
 			return nil
 		case <-time.After(untilDue(loops)):
 		case <-sub.C:
-			notice(loops, store, sub)
+			queueChangedKeys(loops, store, sub)
 		}
 	}
 }
 
-// notice queues the keys that the pending changes affect.
-func notice(loops []*loop, store Store, sub *raftstore.Subscription) {
+// queueChangedKeys queues the keys that the pending changes affect.
+func queueChangedKeys(loops []*loop, store Store, sub *raftstore.Subscription) {
 	refs := sub.Take()
 	st := store.State()
 	for ref := range refs {

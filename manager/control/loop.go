@@ -26,10 +26,10 @@ const (
 	// proposeTimeout limits the wait for one commit.
 	proposeTimeout = 30 * time.Second
 
-	// After a slow plan, the key is not planned again for restFactor times the plan's duration, so
+	// After a slow plan, the key is not planned again for cooldownFactor times the plan's duration, so
 	// that no controller saturates a CPU.
-	restFactor = 3
-	longPlan   = 2 * time.Millisecond
+	cooldownFactor = 3
+	longPlan       = 2 * time.Millisecond
 )
 
 // loop is the running state of one controller.
@@ -69,7 +69,7 @@ func (l *loop) turn(ctx context.Context) error {
 			return err
 		}
 		if took := time.Since(began); took > longPlan {
-			l.workQueue.pause(key, time.Now().Add(restFactor*took))
+			l.workQueue.pause(key, time.Now().Add(cooldownFactor*took))
 		}
 		if again > 0 {
 			l.workQueue.add(key, began.Add(again))

@@ -19,8 +19,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// askTimeout limits a query to one manager.
-const askTimeout = 3 * time.Second
+// queryTimeout limits a query to one manager.
+const queryTimeout = 3 * time.Second
 
 // Watcher checks one manager for divergence, and serves DigestService to the other managers.
 type Watcher struct {
@@ -91,7 +91,7 @@ func (w *Watcher) compare(ctx context.Context) digest.Verdict {
 	complete := own[now.Index] != nil
 	for _, m := range voters {
 		if m.ID != w.Store.ID() {
-			others[m.ID] = w.ask(ctx, m)
+			others[m.ID] = w.queryDigests(ctx, m)
 			complete = complete && others[m.ID][now.Index] != nil
 		}
 	}
@@ -102,14 +102,14 @@ func (w *Watcher) compare(ctx context.Context) digest.Verdict {
 	return v
 }
 
-// ask returns a manager's digests, or nil if it does not respond or runs a different version.
-func (w *Watcher) ask(ctx context.Context, m raftstore.Member) digest.Set {
+// queryDigests returns a manager's digests, or nil if it does not respond or runs a different version.
+func (w *Watcher) queryDigests(ctx context.Context, m raftstore.Member) digest.Set {
 	conn, err := w.Dial(m.ID, m.Addr)
 	if err != nil {
 		return nil
 	}
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	r, err := replicapb.NewDigestServiceClient(conn).ListDigests(ctx, &replicapb.ListDigestsRequest{})
 	if err != nil || r.GetVersion() != w.Version {

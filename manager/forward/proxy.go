@@ -63,11 +63,11 @@ func proxy(ctx context.Context, in grpc.ServerStream, conn *grpc.ClientConn, met
 	if err == nil {
 		err = pipe(in, out)
 	}
-	return cutOff(in, err, usually)
+	return unavailableIfAborted(in, err, usually)
 }
 
-// cutOff converts a cancellation that the caller did not request to Unavailable.
-func cutOff(in grpc.ServerStream, err error, usually string) error {
+// unavailableIfAborted converts a cancellation that the caller did not request to Unavailable.
+func unavailableIfAborted(in grpc.ServerStream, err error, usually string) error {
 	if status.Code(err) == codes.Canceled && in.Context().Err() == nil {
 		message := fmt.Sprintf("the call was interrupted, which usually happens when %s: %s", usually, status.Convert(err).Message())
 		return rpcerror.ToWire(errdefs.ErrUnavailable.WithMessage(message))

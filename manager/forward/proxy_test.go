@@ -81,11 +81,11 @@ func serveWith(t *testing.T, register func(*grpc.Server), dial []grpc.DialOption
 // root is the local user on a manager.
 var root = call.Principal{Kind: call.Local, NodeID: "m2", ClusterID: "c", Addr: "192.0.2.1:5"}
 
-// manages is a manager that forwards calls.
-var manages = call.Principal{Kind: call.Manager, NodeID: "m2", ClusterID: "c", Expires: time.Unix(1<<40, 0)}
+// managerPeer is a manager that forwards calls.
+var managerPeer = call.Principal{Kind: call.Manager, NodeID: "m2", ClusterID: "c", Expires: time.Unix(1<<40, 0)}
 
-// front starts a server that forwards a peer's calls.
-func front(t *testing.T, peer call.Principal, next Director) *grpc.ClientConn {
+// startForwarder starts a server that forwards a peer's calls.
+func startForwarder(t *testing.T, peer call.Principal, next Director) *grpc.ClientConn {
 	t.Helper()
 	gate := mtls.Gate{Peer: func(context.Context) (call.Principal, error) { return peer, nil }}
 	return serve(t, func(*grpc.Server) {},
@@ -98,23 +98,23 @@ func to(conn *grpc.ClientConn) Director {
 	return func(context.Context) (*grpc.ClientConn, error) { return conn, nil }
 }
 
-// inside starts the internal server, which only the forwarding servers can reach.
-func inside(t *testing.T, l *leader) *grpc.ClientConn {
+// startInternalServer starts the internal server, which only the forwarding servers can reach.
+func startInternalServer(t *testing.T, l *leader) *grpc.ClientConn {
 	t.Helper()
 	return serve(t, func(s *grpc.Server) { controlpb.RegisterServiceServiceServer(s, l) },
 		mtls.Gate{Peer: call.Forwarded}.ServerOptions()...)
 }
 
-// through returns a client whose calls pass through two forwarding servers: first the user's own
+// clientViaTwoHops returns a client whose calls pass through two forwarding servers: first the user's own
 // node, then the leader.
-func through(t *testing.T, l *leader, who call.Principal) controlpb.ServiceServiceClient {
+func clientViaTwoHops(t *testing.T, l *leader, who call.Principal) controlpb.ServiceServiceClient {
 	t.Helper()
-	return controlpb.NewServiceServiceClient(front(t, who, to(front(t, manages, to(inside(t, l))))))
+	return controlpb.NewServiceServiceClient(startForwarder(t, who, to(startForwarder(t, managerPeer, to(startInternalServer(t, l))))))
 }
 
 func TestForwardsResponsesErrorsAndCaller(t *testing.T) {
 	l := &leader{}
-	client := through(t, l, root)
+	client := clientViaTwoHops(t, l, root)
 
 	name := strings.Repeat("x", 100<<10) // larger than any buffer on the path
 	resp, err := client.GetService(t.Context(), &controlpb.GetServiceRequest{Service: name})
@@ -132,7 +132,7 @@ func TestForwardsResponsesErrorsAndCaller(t *testing.T) {
 }
 
 func TestForwardsStreams(t *testing.T) {
-	client := through(t, &leader{}, root)
+	client := clientViaTwoHops(t, &leader{}, root)
 	stream, err := client.FollowService(t.Context(), &controlpb.FollowServiceRequest{Service: "web"})
 	if err != nil {
 		t.Fatal(err)
@@ -154,7 +154,7 @@ func TestForwardsStreams(t *testing.T) {
 }
 
 func TestCallerDisconnectEndsStream(t *testing.T) {
-	client := through(t, &leader{}, root)
+	client := clientViaTwoHops(t, &leader{}, root)
 	ctx, cancel := context.WithCancel(t.Context())
 	stream, err := client.FollowService(ctx, &controlpb.FollowServiceRequest{Service: "endless"})
 	if err != nil {
@@ -174,7 +174,7 @@ func TestCallerDisconnectEndsStream(t *testing.T) {
 }
 
 func TestNoLeaderIsAnError(t *testing.T) {
-	conn := front(t, root, func(context.Context) (*grpc.ClientConn, error) {
+	conn := startForwarder(t, root, func(context.Context) (*grpc.ClientConn, error) {
 		return nil, status.Error(codes.Unavailable, errdefs.ErrUnavailable.Error())
 	})
 	_, err := controlpb.NewNodeServiceClient(conn).ListNodes(t.Context(), &controlpb.ListNodesRequest{})
@@ -186,8 +186,8 @@ func TestNoLeaderIsAnError(t *testing.T) {
 // TestAbortedCallIsUnavailable checks that in-flight calls fail as unavailable when the manager closes
 // its connection to the old leader, so that clients retry them.
 func TestAbortedCallIsUnavailable(t *testing.T) {
-	next := inside(t, &leader{})
-	conn := front(t, root, to(next))
+	next := startInternalServer(t, &leader{})
+	conn := startForwarder(t, root, to(next))
 	client := controlpb.NewServiceServiceClient(conn)
 	stream, err := client.FollowService(t.Context(), &controlpb.FollowServiceRequest{Service: "endless"})
 	if err != nil {
@@ -213,7 +213,7 @@ func TestAbortedCallIsUnavailable(t *testing.T) {
 // TestOnlyLeaderMethodsAreForwarded checks that node-local methods are not forwarded. The
 // response would describe the wrong node.
 func TestOnlyLeaderMethodsAreForwarded(t *testing.T) {
-	conn := front(t, root, func(context.Context) (*grpc.ClientConn, error) {
+	conn := startForwarder(t, root, func(context.Context) (*grpc.ClientConn, error) {
 		t.Error("handed on")
 		return nil, errdefs.ErrUnavailable
 	})
@@ -232,11 +232,11 @@ func TestClaimedIdentityIsNotForwarded(t *testing.T) {
 		t.Fatal(err)
 	}
 	worker := call.Principal{Kind: call.Worker, NodeID: "w1", ClusterID: "c", Expires: time.Unix(1<<40, 0)}
-	if _, err := through(t, l, worker).GetService(claim, &controlpb.GetServiceRequest{Service: "web"}); err == nil || len(l.callers) > 0 {
+	if _, err := clientViaTwoHops(t, l, worker).GetService(claim, &controlpb.GetServiceRequest{Service: "web"}); err == nil || len(l.callers) > 0 {
 		t.Errorf("a worker that claims to be root: %v, the leader saw %v", err, l.callers)
 	}
 	other := call.Principal{Kind: call.Local, NodeID: "m3", ClusterID: "c"}
-	if _, err := through(t, l, other).GetService(claim, &controlpb.GetServiceRequest{Service: "web"}); err != nil || l.callers[0] != other {
+	if _, err := clientViaTwoHops(t, l, other).GetService(claim, &controlpb.GetServiceRequest{Service: "web"}); err != nil || l.callers[0] != other {
 		t.Errorf("a root that claims to be another: %v, the leader saw %v", err, l.callers)
 	}
 }

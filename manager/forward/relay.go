@@ -19,8 +19,8 @@ import (
 const (
 	// connectTimeout is the timeout for connecting to a node. A dead host does not respond at all.
 	connectTimeout = 3 * time.Second
-	// answerTimeout is the timeout for unary calls. A hung node may still respond to pings.
-	answerTimeout = time.Minute
+	// responseTimeout is the timeout for unary calls. A hung node may still respond to pings.
+	responseTimeout = time.Minute
 )
 
 // Relay routes a call to its target node ([call.To]). The leader is not involved, so such a call
@@ -52,7 +52,7 @@ func (r Relay) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 		}
 		if !rule.Stream {
 			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, answerTimeout)
+			ctx, cancel = context.WithTimeout(ctx, responseTimeout)
 			defer cancel()
 		}
 		switch target := call.Target(ctx); {

@@ -19,9 +19,9 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// relaying starts the server of a node that peer calls. It responds to every call with an error
+// startRelay starts the server of a node that peer calls. It responds to every call with an error
 // that names the node and the caller.
-func relaying(t *testing.T, self string, peer call.Principal, dial func(string, string) (*grpc.ClientConn, error)) *grpc.ClientConn {
+func startRelay(t *testing.T, self string, peer call.Principal, dial func(string, string) (*grpc.ClientConn, error)) *grpc.ClientConn {
 	t.Helper()
 	answer := func(_ any, s grpc.ServerStream) error {
 		if self == "wedged" {
@@ -45,7 +45,7 @@ func relaying(t *testing.T, self string, peer call.Principal, dial func(string, 
 }
 
 func TestRelay(t *testing.T) {
-	user := manages
+	user := managerPeer
 	user.NodeID = "laptop"
 	for target, want := range map[string]string{
 		"":         "m2 answers manager laptop",
@@ -58,9 +58,9 @@ func TestRelay(t *testing.T) {
 		"refusing": "node refusing: connection refused",
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w1 := relaying(t, "w1", manages, nil)
-			there := map[string]*grpc.ClientConn{"w1": w1, "w2": w1, "wedged": relaying(t, "wedged", manages, nil)}
-			m2 := relaying(t, "m2", user, func(id, addr string) (*grpc.ClientConn, error) {
+			w1 := startRelay(t, "w1", managerPeer, nil)
+			there := map[string]*grpc.ClientConn{"w1": w1, "w2": w1, "wedged": startRelay(t, "wedged", managerPeer, nil)}
+			m2 := startRelay(t, "m2", user, func(id, addr string) (*grpc.ClientConn, error) {
 				if conn := there[id]; conn != nil {
 					return conn, nil
 				}

@@ -39,7 +39,7 @@ func replay(ctx context.Context, in grpc.ServerStream, conn *grpc.ClientConn, me
 	}
 	var trailer metadata.MD
 	ask := func(conn *grpc.ClientConn) error {
-		return cutOff(in, conn.Invoke(outgoing, method, &request, &response, grpc.ForceCodecV2(Codec()), grpc.Trailer(&trailer)), leaderChanged)
+		return unavailableIfAborted(in, conn.Invoke(outgoing, method, &request, &response, grpc.ForceCodecV2(Codec()), grpc.Trailer(&trailer)), leaderChanged)
 	}
 	if err = ask(conn); status.Code(err) == codes.Unavailable {
 		if next := successor(ctx, conn); next != nil {

@@ -14,9 +14,9 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// minUse is the minimum lifetime of a connection to a manager that reports no leader. Without it, every
-// retry during an election would cause a new handshake.
-const minUse = 3 * time.Second
+// minConnLifetime is the minimum lifetime of a connection to a manager that reports no leader. Without
+// it, every retry during an election would cause a new handshake.
+const minConnLifetime = 3 * time.Second
 
 // Uplink forwards calls from a worker's socket to a manager, over one connection that is opened on
 // first use. They arrive with the worker's identity, so the managers authorize them.
@@ -50,7 +50,7 @@ func (u *Uplink) Handler(rest grpc.StreamHandler) grpc.StreamHandler {
 		case errdefs.IsPermissionDenied(err):
 			return rest(srv, in)
 		case ctx.Err() == nil && (errdefs.IsUnavailable(err) || errdefs.IsCanceled(err)):
-			if conn.GetState() != connectivity.Ready || u.age() >= minUse {
+			if conn.GetState() != connectivity.Ready || u.age() >= minConnLifetime {
 				u.drop(conn) // try another manager next time
 			}
 			return call.WithReason(errdefs.ErrUnavailable.WithMessage(err.Error()), call.ReasonOf(err))

@@ -15,10 +15,10 @@ import (
 const (
 	// period is how long a key is used for encryption.
 	period = 12 * time.Hour
-	// hurried is used instead of period while a removed node still has a key. Sessions deliver the next
+	// urgentPeriod is used instead of period while a removed node still has a key. Sessions deliver the next
 	// key to the other nodes in milliseconds. A node without a session cannot gossip until it gets the
 	// key.
-	hurried = time.Second
+	urgentPeriod = time.Second
 	// size is the key size in bytes, which selects AES-256.
 	size = 32
 	// onlyKey is the controller's only key: there is one set of secrets.
@@ -63,7 +63,7 @@ func plan(secrets *clusterpb.ClusterSecrets, now time.Time, newKey func() []byte
 	}
 	life := period
 	if secrets.GetGossipRotationsDue() > 0 {
-		life = hurried
+		life = urgentPeriod
 	}
 	if left := secrets.GetGossipKeysAt().AsTime().Add(life).Sub(now); left > 0 {
 		return nil, left

@@ -39,7 +39,7 @@ func Assess(st *state.State, e judge.Evidence, now time.Time) *quorumpb.GetHealt
 	for _, id := range ids {
 		m := a.describe(id)
 		h.Managers = append(h.Managers, m)
-		if a.works(m) {
+		if a.canCommit(m) {
 			working++
 		}
 	}

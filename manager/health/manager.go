@@ -48,13 +48,13 @@ func (a *assessment) describe(id string) *quorumpb.Manager {
 	return m
 }
 
-// works reports whether the manager could currently help commit a write.
-func (a *assessment) works(m *quorumpb.Manager) bool {
-	return m.GetVoter() && m.GetReachable() && m.GetReplica().GetDiskError() == "" && m.GetLag() <= maxLag && !a.cutOff(m)
+// canCommit reports whether the manager could currently help commit a write.
+func (a *assessment) canCommit(m *quorumpb.Manager) bool {
+	return m.GetVoter() && m.GetReachable() && m.GetReplica().GetDiskError() == "" && m.GetLag() <= maxLag && !a.isPartitioned(m)
 }
 
-// cutOff reports whether m is a voter that does not follow the current leader.
-func (a *assessment) cutOff(m *quorumpb.Manager) bool {
+// isPartitioned reports whether m is a voter that does not follow the current leader.
+func (a *assessment) isPartitioned(m *quorumpb.Manager) bool {
 	return a.leader != "" && m.GetVoter() && m.GetReplica() != nil && m.GetReplica().GetLeaderId() != a.leader
 }
 
@@ -110,7 +110,7 @@ func (a *assessment) checkReplica(m *quorumpb.Manager) {
 		a.warnf(quorumpb.Problem_CHECK_DISK, id, "a write to its log takes %s: give the state directory a faster disk", latency.Round(time.Millisecond))
 	}
 	switch {
-	case a.cutOff(m):
+	case a.isPartitioned(m):
 		a.failf(quorumpb.Problem_CHECK_LAG, id, "it does not follow the leader: check that %s reaches %s", a.name(a.leader), m.GetAddr())
 	case m.GetVoter() && m.GetLag() > maxLag:
 		a.failf(quorumpb.Problem_CHECK_LAG, id, "it is %d entries behind the leader: if that does not shrink, check its disk and network", m.GetLag())

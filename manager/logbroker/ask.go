@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// ask tracks the sent and unsent log requests for one node.
-type ask struct {
+// nodeRequests tracks the sent and unsent log requests for one node.
+type nodeRequests struct {
 	// node is the display name for warnings. It remains available after the node is removed.
 	node string
 	// first lists the tasks that were not requested yet and use the client's tail and since options.
@@ -26,26 +26,26 @@ type ask struct {
 	first, later []string
 	// pending holds the expected responses whose streams have not started yet, oldest first. The field
 	// at is the time of the last request.
-	pending []*answer
+	pending []*nodeResponse
 	at      time.Time
 	// open holds the responses with an open stream.
-	open []*answer
+	open []*nodeResponse
 	// warned is set once the client has been warned that the node is unreachable.
 	warned bool
 }
 
-// answer is a node's expected or ongoing response for some of its tasks.
-type answer struct {
+// nodeResponse is a node's expected or ongoing response for some of its tasks.
+type nodeResponse struct {
 	tasks []string
 	lines *logmerge.Source
 	asked time.Time
 }
 
-// silent drops the requests that a node does not respond to in time, and returns warnings for them.
+// expireRequests drops the requests that a node does not respond to in time, and returns warnings for them.
 // In follow mode, an open stream may stay silent indefinitely.
-func (s *subscription) silent(a *ask, now time.Time) (warnings []string) {
+func (s *subscription) expireRequests(a *nodeRequests, now time.Time) (warnings []string) {
 	follow := s.req.GetOptions().GetFollow()
-	if len(a.pending) > 0 && now.Sub(a.at) >= answerTimeout {
+	if len(a.pending) > 0 && now.Sub(a.at) >= responseTimeout {
 		var tasks []string
 		for _, p := range a.pending {
 			tasks = append(tasks, p.tasks...)
@@ -60,10 +60,10 @@ func (s *subscription) silent(a *ask, now time.Time) (warnings []string) {
 	if follow {
 		return warnings
 	}
-	a.open = slices.DeleteFunc(a.open, func(o *answer) bool {
-		silent := o.lines.Silent(now, answerTimeout)
+	a.open = slices.DeleteFunc(a.open, func(o *nodeResponse) bool {
+		silent := o.lines.Silent(now, responseTimeout)
 		if silent {
-			warnings = append(warnings, fmt.Sprintf("%s has sent nothing for %s: logs of %s may be incomplete", a.node, answerTimeout, count(o.tasks)))
+			warnings = append(warnings, fmt.Sprintf("%s has sent nothing for %s: logs of %s may be incomplete", a.node, responseTimeout, count(o.tasks)))
 			o.lines.Drop()
 		}
 		return silent
@@ -71,20 +71,20 @@ func (s *subscription) silent(a *ask, now time.Time) (warnings []string) {
 	return warnings
 }
 
-// ask sends the queued requests to the nodes. It returns warnings about nodes that are unreachable
+// sendRequests sends the queued requests to the nodes. It returns warnings about nodes that are unreachable
 // or do not respond.
-func (s *subscription) ask(now time.Time) (warnings []string) {
+func (s *subscription) sendRequests(now time.Time) (warnings []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, service := range slices.Sorted(maps.Keys(s.unkept)) {
-		if !s.unkept[service] {
-			s.unkept[service] = true
+	for _, service := range slices.Sorted(maps.Keys(s.noLogsWarned)) {
+		if !s.noLogsWarned[service] {
+			s.noLogsWarned[service] = true
 			warnings = append(warnings, "no logs are kept for tasks of "+service+": their log driver is none")
 		}
 	}
 	for _, nodeID := range slices.Sorted(maps.Keys(s.asks)) {
 		a := s.asks[nodeID]
-		warnings = append(warnings, s.silent(a, now)...)
+		warnings = append(warnings, s.expireRequests(a, now)...)
 		missing := append(s.send(nodeID, a, &a.first, false, now), s.send(nodeID, a, &a.later, true, now)...)
 		if len(missing) > 0 && !a.warned {
 			a.warned = true
@@ -96,7 +96,7 @@ func (s *subscription) ask(now time.Time) (warnings []string) {
 
 // send requests the logs of the listed tasks from a node, and returns the tasks if the request
 // could not be sent. In follow mode they stay in the list for a retry.
-func (s *subscription) send(nodeID string, a *ask, list *[]string, later bool, now time.Time) (missing []string) {
+func (s *subscription) send(nodeID string, a *nodeRequests, list *[]string, later bool, now time.Time) (missing []string) {
 	if len(*list) == 0 {
 		return nil
 	}
@@ -108,7 +108,7 @@ func (s *subscription) send(nodeID string, a *ask, list *[]string, later bool, n
 		return tasks
 	}
 	*list, a.at, a.warned = nil, now, false
-	a.pending = append(a.pending, &answer{tasks: tasks, lines: s.merge.Join(), asked: now})
+	a.pending = append(a.pending, &nodeResponse{tasks: tasks, lines: s.merge.Join(), asked: now})
 	return nil
 }
 
@@ -141,9 +141,9 @@ func (s *subscription) resume(tasks []string) (since time.Time, ok bool) {
 	return since, len(tasks) > 0
 }
 
-// called returns the display name of a node. It omits the ID of a removed node, which would mean
+// nodeDisplayName returns the display name of a node. It omits the ID of a removed node, which would mean
 // nothing to users.
-func called(st *state.State, nodeID string) string {
+func nodeDisplayName(st *state.State, nodeID string) string {
 	n, ok := st.Node(nodeID)
 	if !ok {
 		return "a node that was removed"

@@ -43,23 +43,23 @@ func (n *nodes) SubscribeLogs(nodeID string, sub *dispatchpb.LogSubscription) er
 	return nil
 }
 
-// took returns the requests since its last call.
-func (n *nodes) took() string {
+// takeRequests returns the requests since its last call.
+func (n *nodes) takeRequests() string {
 	text := strings.Join(n.asked, ", ")
 	n.asked = nil
 	return text
 }
 
-// talk is a subscription to the last 5 lines of each task of service web. Tasks a and b are on n1.
-// Task c is on n2, whose hostname is two.
-type talk struct {
+// subscriptionFixture is a subscription to the last 5 lines of each task of service web. Tasks a and b
+// are on n1. Task c is on n2, whose hostname is two.
+type subscriptionFixture struct {
 	*subscription
 	*nodes
 	st  *state.State
 	now time.Time
 }
 
-func begin(t *testing.T, follow bool, away ...string) *talk {
+func newSubscriptionFixture(t *testing.T, follow bool, away ...string) *subscriptionFixture {
 	t.Helper()
 	st := storetest.State(t,
 		state.PutNode(&raftpb.PutNode{Id: "n1", Role: clusterpb.NodeRole_NODE_ROLE_WORKER}),
@@ -76,42 +76,42 @@ func begin(t *testing.T, follow bool, away ...string) *talk {
 	req := &controlpb.SubscribeLogsRequest{ServiceIds: []string{"web"}, Options: &logspb.LogOptions{Follow: follow, Tail: 5}}
 	s := newSubscription("s", req, n)
 	s.add(st, false)
-	return &talk{s, n, st, time.Unix(1000, 0)}
+	return &subscriptionFixture{s, n, st, time.Unix(1000, 0)}
 }
 
 // later advances the clock, sends any due requests and returns the warnings.
-func (k *talk) later(d time.Duration) string {
+func (k *subscriptionFixture) later(d time.Duration) string {
 	k.now = k.now.Add(d)
-	return strings.Join(k.ask(k.now), "; ")
+	return strings.Join(k.sendRequests(k.now), "; ")
 }
 
-func (k *talk) isFinished() bool { return k.finished(k.now, k.now) }
+func (k *subscriptionFixture) isFinished() bool { return k.finished(k.now, k.now) }
 
 func TestOneRequestPerNode(t *testing.T) {
-	k := begin(t, true)
-	if w, asked := k.later(0), k.took(); w != "" || asked != "n1:a+b tail 5, n2:c tail 5" {
+	k := newSubscriptionFixture(t, true)
+	if w, asked := k.later(0), k.takeRequests(); w != "" || asked != "n1:a+b tail 5, n2:c tail 5" {
 		t.Errorf("warnings %q, requests %q", w, asked)
 	}
-	if w, asked := k.later(time.Second), k.took(); w != "" || asked != "" {
+	if w, asked := k.later(time.Second), k.takeRequests(); w != "" || asked != "" {
 		t.Errorf("second poll: warnings %q, requests %q; want none", w, asked)
 	}
 	// Task d is assigned to a node later. All logs of a new task are requested.
 	k.st = storetest.Apply(t, k.st, state.AssignTask("d", "n2", nil))
 	k.add(k.st, true)
-	if w, asked := k.later(time.Second), k.took(); w != "" || asked != "n2:d tail -1" {
+	if w, asked := k.later(time.Second), k.takeRequests(); w != "" || asked != "n2:d tail -1" {
 		t.Errorf("new task: warnings %q, requests %q", w, asked)
 	}
 }
 
 func TestPodLogsAreRequestedAfterNodeReportsIt(t *testing.T) {
-	k := begin(t, true)
+	k := newSubscriptionFixture(t, true)
 	k.later(0)
-	k.took()
+	k.takeRequests()
 	after := func(change *raftpb.Change, want string) {
 		t.Helper()
 		k.st = storetest.Apply(t, k.st, change)
 		k.add(k.st, true)
-		if w, asked := k.later(time.Second), k.took(); w != "" || asked != want {
+		if w, asked := k.later(time.Second), k.takeRequests(); w != "" || asked != want {
 			t.Errorf("warnings %q; requests %q, want %q", w, asked, want)
 		}
 	}
@@ -120,19 +120,19 @@ func TestPodLogsAreRequestedAfterNodeReportsIt(t *testing.T) {
 	after(state.ObserveTask("e", &clusterpb.TaskStatus{State: lifecycle.Accepted}), "n1:e tail -1")
 }
 
-// TestLogDriverNoneIsSkippedWithWarning checks that no logs are requested for tasks with log driver none, and that the
-// client is warned once per service.
+// TestLogDriverNoneIsSkippedWithWarning checks that no logs are requested for tasks with log driver
+// none, and that the client is warned once per service.
 func TestLogDriverNoneIsSkippedWithWarning(t *testing.T) {
-	k := begin(t, true)
+	k := newSubscriptionFixture(t, true)
 	k.later(0)
-	k.took()
+	k.takeRequests()
 	for _, id := range []string{"e", "f"} {
 		k.st = storetest.Apply(t, k.st, state.CreateTask(&clusterpb.Task{
 			Id: id, NodeId: "n1", ServiceId: "web", ServiceName: "web", Spec: &clusterpb.TaskSpec{Log: &clusterpb.LogDriver{Name: "none"}},
 		}))
 		k.add(k.st, true)
 		want := map[string]string{"e": "no logs are kept for tasks of web: their log driver is none"}[id]
-		if w, asked := k.later(time.Second), k.took(); w != want || asked != "" {
+		if w, asked := k.later(time.Second), k.takeRequests(); w != want || asked != "" {
 			t.Errorf("task %s: warnings %q, want %q; requests %q", id, w, want, asked)
 		}
 	}
@@ -142,18 +142,18 @@ func TestDisconnectedNodeCausesOneWarning(t *testing.T) {
 	const warning = "node two is not connected: logs of task c are missing"
 	for name, follow := range map[string]bool{"following": true, "not following": false} {
 		t.Run(name, func(t *testing.T) {
-			k := begin(t, follow, "n2")
+			k := newSubscriptionFixture(t, follow, "n2")
 			if w := k.later(0); w != warning {
 				t.Errorf("warned %q, want %q", w, warning)
 			}
-			k.took()
+			k.takeRequests()
 			if w := k.later(time.Second); w != "" {
 				t.Errorf("warned again: %q", w)
 			}
 			k.away = nil
 			want := map[bool]string{true: "n2:c tail 5", false: ""}[follow]
 			k.later(time.Second)
-			if asked := k.took(); asked != want {
+			if asked := k.takeRequests(); asked != want {
 				t.Errorf("requests after the node reconnected = %q, want %q", asked, want)
 			}
 		})
@@ -163,7 +163,7 @@ func TestDisconnectedNodeCausesOneWarning(t *testing.T) {
 // TestWarningsUseHostnames checks that warnings use hostnames, even for removed nodes. An ID that is
 // no longer listed anywhere is useless to the user.
 func TestWarningsUseHostnames(t *testing.T) {
-	k := begin(t, false)
+	k := newSubscriptionFixture(t, false)
 	k.later(0)
 	stream, _ := k.open("n2")
 	k.closed("n2", stream, false)
@@ -171,7 +171,7 @@ func TestWarningsUseHostnames(t *testing.T) {
 		t.Errorf("warned %q", warning)
 	}
 
-	k = begin(t, true)
+	k = newSubscriptionFixture(t, true)
 	k.st = storetest.Apply(t, k.st, state.DeleteNode("n2", nil))
 	k.away = map[string]bool{"n2": true}
 	if w := k.later(0); w != "node two is not connected: logs of task c are missing" {
@@ -179,31 +179,31 @@ func TestWarningsUseHostnames(t *testing.T) {
 	}
 	again := newSubscription("again", k.req, k.nodes)
 	again.add(k.st, false)
-	if w := strings.Join(again.ask(k.now), "; "); w != "a node that was removed is not connected: logs of task c are missing" {
+	if w := strings.Join(again.sendRequests(k.now), "; "); w != "a node that was removed is not connected: logs of task c are missing" {
 		t.Errorf("unexpected warning for a node removed earlier: %q", w)
 	}
 }
 
 func TestUnresponsiveNode(t *testing.T) {
 	const warning = "node n1 does not respond: logs of 2 tasks (a, b) are missing; node two does not respond: logs of task c are missing"
-	k := begin(t, true)
+	k := newSubscriptionFixture(t, true)
 	k.later(0)
-	k.took()
-	if w := k.later(answerTimeout - time.Millisecond); w != "" {
+	k.takeRequests()
+	if w := k.later(responseTimeout - time.Millisecond); w != "" {
 		t.Errorf("warning before the timeout: %q", w)
 	}
 	if w := k.later(time.Millisecond); w != warning {
 		t.Errorf("warned %q, want %q", w, warning)
 	}
-	if asked := k.took(); asked != "n1:a+b tail -1, n2:c tail -1" {
+	if asked := k.takeRequests(); asked != "n1:a+b tail -1, n2:c tail -1" {
 		t.Errorf("repeated requests = %q, want all missing logs", asked)
 	}
-	k = begin(t, false)
+	k = newSubscriptionFixture(t, false)
 	k.later(0)
 	if k.isFinished() {
 		t.Error("the subscription finished right after sending requests to nodes")
 	}
-	if k.later(answerTimeout); !k.isFinished() {
+	if k.later(responseTimeout); !k.isFinished() {
 		t.Error("a non-following subscription still waits for unresponsive nodes after the timeout")
 	}
 }
@@ -221,7 +221,7 @@ func TestBrokenStreamIsResumed(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			k := begin(t, true)
+			k := newSubscriptionFixture(t, true)
 			k.later(0)
 			stream, ok := k.open("n1")
 			if !ok {
@@ -231,8 +231,8 @@ func TestBrokenStreamIsResumed(t *testing.T) {
 				t.Fatal(err)
 			}
 			k.closed("n1", stream, false)
-			k.took()
-			if w, asked := k.later(time.Second), k.took(); w != "" || asked != tt.want {
+			k.takeRequests()
+			if w, asked := k.later(time.Second), k.takeRequests(); w != "" || asked != tt.want {
 				t.Errorf("warnings %q, requests %q, want %q", w, asked, tt.want)
 			}
 		})
@@ -241,7 +241,7 @@ func TestBrokenStreamIsResumed(t *testing.T) {
 
 // Resuming a broken stream never fetches lines from before the client's own "since".
 func TestResumeRespectsSinceOption(t *testing.T) {
-	k := begin(t, true)
+	k := newSubscriptionFixture(t, true)
 	k.req.Options.Since = timestamppb.New(time.Unix(50, 0))
 	k.later(0)
 	stream, _ := k.open("n1")
@@ -251,16 +251,16 @@ func TestResumeRespectsSinceOption(t *testing.T) {
 		}
 	}
 	k.closed("n1", stream, false)
-	k.took()
+	k.takeRequests()
 	k.later(time.Second)
-	if asked := k.took(); asked != "n1:a+b tail -1 since 50" {
+	if asked := k.takeRequests(); asked != "n1:a+b tail -1 since 50" {
 		t.Errorf("unexpected requests %q", asked)
 	}
 }
 
 func TestDuplicateLinesAreDropped(t *testing.T) {
-	k := begin(t, true)
-	put := func(lines ...*logspb.LogMessage) string { return text(k.fresh("n1", lines)) }
+	k := newSubscriptionFixture(t, true)
+	put := func(lines ...*logspb.LogMessage) string { return text(k.newLines("n1", lines)) }
 	k.later(0)
 	stream, _ := k.open("n1")
 	if got := put(line("a", 1), line("c", 1), line("b", 1), line("a", 2)); got != "a1 b1 a2" {
@@ -277,7 +277,7 @@ func TestDuplicateLinesAreDropped(t *testing.T) {
 
 // A client that does not follow gets a warning, because a broken stream is not resumed.
 func TestBrokenStreamWithoutFollowWarns(t *testing.T) {
-	k := begin(t, false)
+	k := newSubscriptionFixture(t, false)
 	k.later(0)
 	one, _ := k.open("n1")
 	two, _ := k.open("n2")
@@ -294,7 +294,7 @@ func TestBrokenStreamWithoutFollowWarns(t *testing.T) {
 }
 
 func TestPublishRequiresPendingRequest(t *testing.T) {
-	k := begin(t, true)
+	k := newSubscriptionFixture(t, true)
 	if _, ok := k.open("n1"); ok {
 		t.Error("a node can publish before receiving a request")
 	}
@@ -310,13 +310,13 @@ func TestPublishRequiresPendingRequest(t *testing.T) {
 }
 
 func TestCloseNotifiesAllRequestedNodes(t *testing.T) {
-	k := begin(t, true, "n2")
+	k := newSubscriptionFixture(t, true, "n2")
 	k.later(0)
-	k.took()
+	k.takeRequests()
 	k.away = nil
 	k.close()
-	if told := k.took(); told != "n1:close, n2:close" {
-		t.Errorf("unexpected notifications %q", told)
+	if got := k.takeRequests(); got != "n1:close, n2:close" {
+		t.Errorf("unexpected notifications %q", got)
 	}
 	select {
 	case <-k.done:
@@ -326,11 +326,11 @@ func TestCloseNotifiesAllRequestedNodes(t *testing.T) {
 }
 
 func TestSearchingNodeDoesNotTimeOutEarly(t *testing.T) {
-	play(t, func(s *scene) {
+	withBroker(t, func(s *scene) {
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{TaskIds: []string{"a"}, Options: &logspb.LogOptions{Tail: -1, Grep: "a"}})
 		stream := s.publish("n1")
 		for _, req := range []*logspb.PublishLogsRequest{{Searching: true}, {Searching: true}, {Messages: []*logspb.LogMessage{line("a", 1)}}} {
-			time.Sleep(answerTimeout - time.Second)
+			time.Sleep(responseTimeout - time.Second)
 			if err := stream.Send(req); err != nil {
 				s.t.Fatal(err)
 			}
@@ -343,10 +343,10 @@ func TestSearchingNodeDoesNotTimeOutEarly(t *testing.T) {
 }
 
 func TestEndlessSearchTimesOut(t *testing.T) {
-	play(t, func(s *scene) {
+	withBroker(t, func(s *scene) {
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{TaskIds: []string{"a"}, Options: &logspb.LogOptions{Tail: -1, Grep: "a"}})
 		stream := s.publish("n1")
-		for began := time.Now(); time.Since(began) < searchTimeout+2*answerTimeout; time.Sleep(answerTimeout / 2) {
+		for began := time.Now(); time.Since(began) < searchTimeout+2*responseTimeout; time.Sleep(responseTimeout / 2) {
 			_ = stream.Send(&logspb.PublishLogsRequest{Searching: true})
 		}
 		if _, warnings, ended, _ := r.view(); warnings == "" || !ended {

@@ -157,7 +157,7 @@ func (b *Broker) PublishLogs(stream grpc.ClientStreamingServer[logspb.PublishLog
 }
 
 // receive forwards a node's messages until the end of its stream.
-func receive(ctx context.Context, s *subscription, nodeID string, a *answer, req *logspb.PublishLogsRequest, recv func() (*logspb.PublishLogsRequest, error)) error {
+func receive(ctx context.Context, s *subscription, nodeID string, a *nodeResponse, req *logspb.PublishLogsRequest, recv func() (*logspb.PublishLogsRequest, error)) error {
 	for {
 		if err := s.put(ctx, nodeID, a, req); err != nil {
 			return err

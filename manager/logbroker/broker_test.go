@@ -81,15 +81,15 @@ func (s *scene) sub(nodeID string) *dispatchpb.LogSubscription {
 	return s.subs[nodeID]
 }
 
-// heard returns the requests sent to nodes so far.
-func (s *scene) heard() string {
+// sentRequests returns the requests sent to nodes so far.
+func (s *scene) sentRequests() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return strings.Join(s.asked, " ")
 }
 
-// play calls f with service web: tasks a on n1, b on n2.
-func play(t *testing.T, f func(*scene)) {
+// withBroker calls f with service web: tasks a on n1, b on n2.
+func withBroker(t *testing.T, f func(*scene)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := &scene{t: t, store: storetest.New(t), network: dispatchertest.NewNetwork(), away: map[string]bool{}, subs: map[string]*dispatchpb.LogSubscription{}}
@@ -221,9 +221,9 @@ func finish(t *testing.T, stream logspb.LogsService_PublishLogsClient) {
 }
 
 func TestReadsAllAndEnds(t *testing.T) {
-	play(t, func(s *scene) {
+	withBroker(t, func(s *scene) {
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{ServiceIds: []string{"web"}, Options: &logspb.LogOptions{Tail: 9}})
-		if got := s.heard(); got != "n1:a n2:b" {
+		if got := s.sentRequests(); got != "n1:a n2:b" {
 			t.Fatalf("unexpected requests %q", got)
 		}
 		if sub := s.sub("n1"); sub.GetOptions().GetTail() != 9 || sub.GetOptions().GetFollow() {
@@ -240,14 +240,14 @@ func TestReadsAllAndEnds(t *testing.T) {
 		if lines != "a1 b2 a3 b4" || warnings != "" || !ended || err != nil {
 			t.Errorf("lines %q, warnings %q, finished %v, error %v", lines, warnings, ended, err)
 		}
-		if got := s.heard(); got != "n1:a n2:b n1:close n2:close" {
+		if got := s.sentRequests(); got != "n1:a n2:b n1:close n2:close" {
 			t.Errorf("unexpected requests %q", got)
 		}
 	})
 }
 
 func TestWarnsAboutUnreachableNodes(t *testing.T) {
-	play(t, func(s *scene) {
+	withBroker(t, func(s *scene) {
 		s.setAway("n2", true)
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{ServiceIds: []string{"web"}})
 		// n1 received the request and never responds.
@@ -261,7 +261,7 @@ func TestWarnsAboutUnreachableNodes(t *testing.T) {
 }
 
 func TestFollowsNewTasks(t *testing.T) {
-	play(t, func(s *scene) {
+	withBroker(t, func(s *scene) {
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{ServiceIds: []string{"web"}, Options: &logspb.LogOptions{Follow: true, Tail: 1}})
 		finish(t, s.publish("n1", line("a", 1))) // a exited
 		s.task("c", "n1")
@@ -277,7 +277,7 @@ func TestFollowsNewTasks(t *testing.T) {
 		}
 		r.stop()
 		time.Sleep(time.Second)
-		if got := s.heard(); !strings.HasSuffix(got, "n1:close n2:close") {
+		if got := s.sentRequests(); !strings.HasSuffix(got, "n1:close n2:close") {
 			t.Errorf("requests = %q, want a close for n1 and n2", got)
 		}
 	})
@@ -286,7 +286,7 @@ func TestFollowsNewTasks(t *testing.T) {
 // TestFollowSurvivesALostNode breaks a stream midway. The logs are requested again from that point,
 // and duplicate lines are dropped.
 func TestFollowSurvivesALostNode(t *testing.T) {
-	play(t, func(s *scene) {
+	withBroker(t, func(s *scene) {
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{TaskIds: []string{"b"}, Options: &logspb.LogOptions{Follow: true, Tail: 5}})
 		s.publish("n2", line("b", 1), line("b", 2))
 		s.setAway("n2", true)
@@ -313,7 +313,7 @@ func TestSlowClientAppliesBackpressure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSubscription("s", &controlpb.SubscribeLogsRequest{TaskIds: []string{"a"}}, nil)
 		s.tasks["a"] = origin{nodeID: "n1"}
-		a := &answer{lines: s.merge.Join()}
+		a := &nodeResponse{lines: s.merge.Join()}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		sent := 0
@@ -331,7 +331,7 @@ func TestSlowClientAppliesBackpressure(t *testing.T) {
 }
 
 func TestInvalidRequestsAreRejected(t *testing.T) {
-	play(t, func(s *scene) {
+	withBroker(t, func(s *scene) {
 		for name, tt := range map[string]struct {
 			req  *controlpb.SubscribeLogsRequest
 			want func(error) bool
@@ -364,8 +364,8 @@ func TestInvalidRequestsAreRejected(t *testing.T) {
 		if lines, _, _, _ := r.view(); lines != "" {
 			t.Errorf("read %q", lines)
 		}
-		if s.heard() != "n1:a" {
-			t.Errorf("unexpected requests %q", s.heard())
+		if s.sentRequests() != "n1:a" {
+			t.Errorf("unexpected requests %q", s.sentRequests())
 		}
 	})
 }
@@ -373,7 +373,7 @@ func TestInvalidRequestsAreRejected(t *testing.T) {
 // Order is preserved when one node starts late with a large batch. No line is sent until the other
 // node has sent a line or finished.
 func TestLinesOfNodesAreMerged(t *testing.T) {
-	play(t, func(s *scene) {
+	withBroker(t, func(s *scene) {
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{ServiceIds: []string{"web"}, Options: &logspb.LogOptions{Tail: -1}})
 		var want []string
 		var a, b []*logspb.LogMessage
@@ -401,7 +401,7 @@ func TestLinesOfNodesAreMerged(t *testing.T) {
 
 // A node that stops sending midway is named in a warning, and the remaining lines are shown.
 func TestStalledNodeCausesWarning(t *testing.T) {
-	play(t, func(s *scene) {
+	withBroker(t, func(s *scene) {
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{ServiceIds: []string{"web"}, Options: &logspb.LogOptions{Tail: -1}})
 		s.publish("n1", line("a", 1))
 		finish(t, s.publish("n2", line("b", 2), line("b", 3)))
@@ -444,7 +444,7 @@ func TestFollowingEnds(t *testing.T) {
 		}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			play(t, func(s *scene) {
+			withBroker(t, func(s *scene) {
 				r := s.subscribe(tt.req)
 				tt.then(s)
 				time.Sleep(8 * time.Second)
@@ -459,7 +459,7 @@ func TestFollowingEnds(t *testing.T) {
 // The client receives the set of tasks that are producing logs, so that it can report whose lines
 // may be missing if this manager is lost.
 func TestClientReceivesActiveTasks(t *testing.T) {
-	play(t, func(s *scene) {
+	withBroker(t, func(s *scene) {
 		r := s.subscribe(&controlpb.SubscribeLogsRequest{ServiceIds: []string{"web"}, Options: &logspb.LogOptions{Follow: true}})
 		for _, id := range []string{"n1", "n2"} {
 			s.publish(id)

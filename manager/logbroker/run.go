@@ -24,16 +24,16 @@ func (send sender) warn(text string) error {
 // done. It sends a keepalive message every second.
 func (s *subscription) run(ctx context.Context, store Store, changes *raftstore.Subscription, send sender) error {
 	defer s.close()
-	again := time.NewTicker(askPeriod)
+	again := time.NewTicker(retryPeriod)
 	defer again.Stop()
 
 	s.add(store.State(), false)
-	if err := send(&controlpb.SubscribeLogsResponse{Printing: s.printing(store.State())}); err != nil {
+	if err := send(&controlpb.SubscribeLogsResponse{Printing: s.activeTasksUpdate(store.State())}); err != nil {
 		return err
 	}
 	var overSince time.Time
 	for {
-		if !s.over(store.State(), time.Now()) {
+		if !s.logsEnded(store.State(), time.Now()) {
 			overSince = time.Time{}
 		} else if overSince.IsZero() {
 			overSince = time.Now()
@@ -63,7 +63,7 @@ func (s *subscription) run(ctx context.Context, store Store, changes *raftstore.
 			if !store.IsLeader() {
 				return fmt.Errorf("the leader has changed; retry: %w", errdefs.ErrUnavailable)
 			}
-			if err := send(&controlpb.SubscribeLogsResponse{Printing: s.printing(store.State())}); err != nil {
+			if err := send(&controlpb.SubscribeLogsResponse{Printing: s.activeTasksUpdate(store.State())}); err != nil {
 				return err
 			}
 		}
@@ -73,7 +73,7 @@ func (s *subscription) run(ctx context.Context, store Store, changes *raftstore.
 // pass sends the queued requests to the nodes and the available lines to the client. It returns the
 // time until more lines may be ready without a new event, or 0 if more are ready now.
 func (s *subscription) pass(send sender) (wait time.Duration, err error) {
-	for _, text := range s.ask(time.Now()) {
+	for _, text := range s.sendRequests(time.Now()) {
 		if err := send.warn(text); err != nil {
 			return 0, err
 		}
@@ -99,9 +99,9 @@ func (s *subscription) drain(send sender) error {
 	}
 }
 
-// over reports whether no more requested lines can be written: the client is not following, the
+// logsEnded reports whether no more requested lines can be written: the client is not following, the
 // until time has passed, or no task is running or will run.
-func (s *subscription) over(st *state.State, now time.Time) bool {
+func (s *subscription) logsEnded(st *state.State, now time.Time) bool {
 	o := s.req.GetOptions()
 	if !o.GetFollow() || o.GetUntil() != nil && now.After(o.GetUntil().AsTime()) {
 		return true
@@ -112,19 +112,19 @@ func (s *subscription) over(st *state.State, now time.Time) bool {
 		}
 	}
 	for _, id := range s.req.GetTaskIds() {
-		if prints(st, id) {
+		if isActive(st, id) {
 			return false
 		}
 	}
-	return len(s.printers(st)) == 0
+	return len(s.activeTasks(st)) == 0
 }
 
-// printers returns the requested tasks that may still write logs.
-func (s *subscription) printers(st *state.State) (ids []string) {
+// activeTasks returns the requested tasks that may still write logs.
+func (s *subscription) activeTasks(st *state.State) (ids []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id := range s.tasks {
-		if prints(st, id) {
+		if isActive(st, id) {
 			ids = append(ids, id)
 		}
 	}
@@ -132,18 +132,18 @@ func (s *subscription) printers(st *state.State) (ids []string) {
 	return ids
 }
 
-// printing returns a message for the client with the tasks that may still write logs, or nil if that
+// activeTasksUpdate returns a message for the client with the tasks that may still write logs, or nil if that
 // list is unchanged.
-func (s *subscription) printing(st *state.State) *controlpb.Printing {
-	ids := s.printers(st)
-	if slices.Equal(ids, s.told) {
+func (s *subscription) activeTasksUpdate(st *state.State) *controlpb.Printing {
+	ids := s.activeTasks(st)
+	if slices.Equal(ids, s.lastActive) {
 		return nil
 	}
-	s.told = ids
+	s.lastActive = ids
 	return &controlpb.Printing{TaskIds: ids}
 }
 
-func prints(st *state.State, id string) bool {
+func isActive(st *state.State, id string) bool {
 	t, ok := st.Task(id)
 	return ok && !lifecycle.Ended(t.GetStatus().GetState())
 }
@@ -162,5 +162,5 @@ func (s *subscription) finished(now, since time.Time) bool {
 	if left == 0 && s.merge.Done() {
 		return true
 	}
-	return s.req.GetOptions().GetFollow() && now.Sub(since) >= linger && s.merge.Quiet(now, linger)
+	return s.req.GetOptions().GetFollow() && now.Sub(since) >= drainTimeout && s.merge.Quiet(now, drainTimeout)
 }

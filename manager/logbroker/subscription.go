@@ -25,12 +25,12 @@ const (
 	// window is how long a line waits in follow mode for earlier lines from other nodes. It exceeds a
 	// node's own delay plus the transit time.
 	window = 300 * time.Millisecond
-	// linger is how long to wait for lines once no task writes logs anymore.
-	linger = 2 * time.Second
-	// askPeriod is the retry interval for unreachable nodes in follow mode.
-	askPeriod = time.Second
-	// answerTimeout limits the wait for a node's response.
-	answerTimeout = 5 * time.Second
+	// drainTimeout is how long to wait for lines once no task writes logs anymore.
+	drainTimeout = 2 * time.Second
+	// retryPeriod is the retry interval for unreachable nodes in follow mode.
+	retryPeriod = time.Second
+	// responseTimeout limits the wait for a node's response.
+	responseTimeout = 5 * time.Second
 	// searchTimeout limits the wait for a node that reports that it is still searching.
 	searchTimeout = 2 * time.Minute
 )
@@ -41,22 +41,22 @@ type subscription struct {
 	req   *controlpb.SubscribeLogsRequest
 	nodes Nodes
 	merge *logmerge.Merge
-	// told is the last list of active tasks that was sent to the client.
-	told []string
+	// lastActive is the last list of active tasks that was sent to the client.
+	lastActive []string
 	// warnings are for the client.
 	warnings chan string
 	done     chan struct{} // closed when the client is gone
 	end      func()
 
 	mu   sync.Mutex
-	asks map[string]*ask // by node
+	asks map[string]*nodeRequests // by node
 	// These maps are keyed by task ID. tasks holds the task's node and service. last holds the time of
 	// its latest line. known holds the time up to which lines are duplicates because a stream broke.
 	tasks       map[string]origin
 	last, known map[string]time.Time
-	// unkept has an entry for each service whose tasks store no logs, by service name. The value is
+	// noLogsWarned has an entry for each service whose tasks store no logs, by service name. The value is
 	// true once the client has been warned.
-	unkept map[string]bool
+	noLogsWarned map[string]bool
 }
 
 // origin is the source of a task's lines, according to the cluster state.
@@ -71,14 +71,14 @@ func newSubscription(id string, req *controlpb.SubscribeLogsRequest, nodes Nodes
 	return &subscription{
 		id: id, req: req, nodes: nodes, merge: merge, warnings: make(chan string, 1),
 		done: done, end: sync.OnceFunc(func() { close(done); merge.Stop() }),
-		asks: make(map[string]*ask), tasks: make(map[string]origin), last: make(map[string]time.Time), known: make(map[string]time.Time),
-		unkept: make(map[string]bool),
+		asks: make(map[string]*nodeRequests), tasks: make(map[string]origin), last: make(map[string]time.Time), known: make(map[string]time.Time),
+		noLogsWarned: make(map[string]bool),
 	}
 }
 
 // open records that a node has opened a stream, and returns the matching pending response. ok is
 // false if the node has no pending request.
-func (s *subscription) open(nodeID string) (a *answer, ok bool) {
+func (s *subscription) open(nodeID string) (a *nodeResponse, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	of := s.asks[nodeID]
@@ -91,12 +91,12 @@ func (s *subscription) open(nodeID string) (a *answer, ok bool) {
 }
 
 // closed records that a stream ended. In follow mode, a broken stream is requested again.
-func (s *subscription) closed(nodeID string, a *answer, whole bool) {
+func (s *subscription) closed(nodeID string, a *nodeResponse, whole bool) {
 	follow := s.req.GetOptions().GetFollow()
 	s.mu.Lock()
 	of := s.asks[nodeID]
 	known := slices.Contains(of.open, a) // false if it timed out
-	of.open = slices.DeleteFunc(of.open, func(o *answer) bool { return o == a })
+	of.open = slices.DeleteFunc(of.open, func(o *nodeResponse) bool { return o == a })
 	if known && !whole && follow {
 		of.later, of.warned = append(of.later, a.tasks...), false
 		for _, id := range a.tasks {
@@ -121,23 +121,23 @@ func (s *subscription) warn(text string) {
 
 // put forwards the lines that a node published, and blocks on a slow client. A node may publish
 // only for its own tasks.
-func (s *subscription) put(ctx context.Context, nodeID string, a *answer, req *logspb.PublishLogsRequest) error {
+func (s *subscription) put(ctx context.Context, nodeID string, a *nodeResponse, req *logspb.PublishLogsRequest) error {
 	if req.GetErr() != "" {
 		s.warn(req.GetErr())
 	}
 	if req.GetSearching() && s.req.GetOptions().GetGrep() != "" && time.Since(a.asked) < searchTimeout {
 		a.lines.Searching()
 	}
-	err := a.lines.Put(ctx, s.fresh(nodeID, req.GetMessages())...)
+	err := a.lines.Put(ctx, s.newLines(nodeID, req.GetMessages())...)
 	if errors.Is(err, logmerge.ErrDropped) {
 		return fmt.Errorf("log subscription %s has ended: %w", s.id, errdefs.ErrNotFound)
 	}
 	return err
 }
 
-// fresh returns the lines that belong to the node's own tasks and that the client has not received
+// newLines returns the lines that belong to the node's own tasks and that the client has not received
 // yet.
-func (s *subscription) fresh(nodeID string, messages []*logspb.LogMessage) (lines []*logspb.LogMessage) {
+func (s *subscription) newLines(nodeID string, messages []*logspb.LogMessage) (lines []*logspb.LogMessage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range messages {
@@ -168,7 +168,7 @@ func (s *subscription) add(st *state.State, following bool) {
 			return
 		}
 		if !spec.KeepsLogs(t.GetSpec()) {
-			s.unkept[t.GetServiceName()] = s.unkept[t.GetServiceName()] // keep the warned flag
+			s.noLogsWarned[t.GetServiceName()] = s.noLogsWarned[t.GetServiceName()] // keep the warned flag
 			return
 		}
 		if pod.Several(t.GetSpec()) && t.GetStatus().GetState() < lifecycle.Accepted {
@@ -177,7 +177,7 @@ func (s *subscription) add(st *state.State, following bool) {
 		s.tasks[t.GetId()] = origin{t.GetNodeId(), t.GetServiceId()}
 		a := s.asks[t.GetNodeId()]
 		if a == nil {
-			a = &ask{node: called(st, t.GetNodeId())}
+			a = &nodeRequests{node: nodeDisplayName(st, t.GetNodeId())}
 			s.asks[t.GetNodeId()] = a
 		}
 		if following {

@@ -134,7 +134,7 @@ func (s *Server) Drain(ctx context.Context, _ *memberpb.DrainRequest) (*memberpb
 			return nil, err
 		}
 	}
-	if err := s.makeAvailable(ctx, n, clusterpb.NodeSpec_AVAILABILITY_DRAIN); err != nil {
+	if err := s.setAvailability(ctx, n, clusterpb.NodeSpec_AVAILABILITY_DRAIN); err != nil {
 		return nil, err
 	}
 	resp := &memberpb.DrainResponse{}
@@ -146,9 +146,9 @@ func (s *Server) Drain(ctx context.Context, _ *memberpb.DrainRequest) (*memberpb
 	return resp, nil
 }
 
-// introduction is the period after a node's certificate is issued during which the node may set its
+// introduceWindow is the period after a node's certificate is issued during which the node may set its
 // initial availability. It is enough for a join to complete.
-const introduction = 5 * time.Minute
+const introduceWindow = 5 * time.Minute
 
 // Introduce sets the initial availability that the caller was configured with. Later, only
 // administrators may change it.
@@ -158,14 +158,14 @@ func (s *Server) Introduce(ctx context.Context, r *memberpb.IntroduceRequest) (*
 		return nil, err
 	}
 	// Abs: a leader whose clock was ahead may have set a creation time in the future.
-	if known := s.Store.State().Time.Sub(n.GetCreatedAt().AsTime()).Abs(); known > introduction && n.GetSpec().GetAvailability() != r.GetAvailability() {
+	if known := s.Store.State().Time.Sub(n.GetCreatedAt().AsTime()).Abs(); known > introduceWindow && n.GetSpec().GetAvailability() != r.GetAvailability() {
 		return nil, fmt.Errorf("node %s has been part of the cluster for a while: change its availability with \"muster node update\": %w",
 			n.GetId(), errdefs.ErrPermissionDenied)
 	}
-	return &memberpb.IntroduceResponse{}, s.makeAvailable(ctx, n, r.GetAvailability())
+	return &memberpb.IntroduceResponse{}, s.setAvailability(ctx, n, r.GetAvailability())
 }
 
-func (s *Server) makeAvailable(ctx context.Context, n *clusterpb.Node, to clusterpb.NodeSpec_Availability) error {
+func (s *Server) setAvailability(ctx context.Context, n *clusterpb.Node, to clusterpb.NodeSpec_Availability) error {
 	if n.GetSpec().GetAvailability() == to {
 		return nil
 	}

@@ -84,8 +84,8 @@ func (m *member) Forget(ctx context.Context, requestID string, n *clusterpb.Node
 	return m.store.Propose(ctx, state.DeleteNode(n.GetId(), nil))
 }
 
-// by returns the context of a call from a node.
-func by(t *testing.T, nodeID string) context.Context {
+// callerContext returns the context of a call from a node.
+func callerContext(t *testing.T, nodeID string) context.Context {
 	t.Helper()
 	return call.NewContext(t.Context(), call.Principal{Kind: call.Worker, NodeID: nodeID})
 }
@@ -152,7 +152,7 @@ func TestAddManagerRejectsUnsupportedFormat(t *testing.T) {
 	m := serverFor(t, manager)
 	m.store.state = storetest.State(t,
 		state.CreateCluster(&raftpb.CreateCluster{Id: "c", Format: 2}), state.PutNode(&raftpb.PutNode{Id: "n1", Role: manager}))
-	_, err := m.AddManager(by(t, "n1"), &memberpb.AddManagerRequest{Addr: "192.0.2.9:2377"})
+	_, err := m.AddManager(callerContext(t, "n1"), &memberpb.AddManagerRequest{Addr: "192.0.2.9:2377"})
 	if !errdefs.IsFailedPrecondition(err) || len(m.store.voters) > 0 {
 		t.Errorf("%v; voters are %v", err, m.store.voters)
 	}
@@ -161,7 +161,7 @@ func TestAddManagerRejectsUnsupportedFormat(t *testing.T) {
 func TestAddManagerAddsVoterAndRecordsAddress(t *testing.T) {
 	m := serverFor(t, manager)
 	for range 2 { // a retry after a lost response
-		if _, err := m.AddManager(by(t, "n1"), &memberpb.AddManagerRequest{Addr: "192.0.2.9:2377"}); err != nil {
+		if _, err := m.AddManager(callerContext(t, "n1"), &memberpb.AddManagerRequest{Addr: "192.0.2.9:2377"}); err != nil {
 			t.Fatal(err)
 		}
 		if want := map[string]string{"n1": "192.0.2.9:2377"}; !maps.Equal(m.store.voters, want) {
@@ -200,7 +200,7 @@ func TestAddManagerRejectsUnusableNode(t *testing.T) {
 			if tt.dial != nil {
 				m.Dial = tt.dial
 			}
-			if _, err := m.AddManager(by(t, "n1"), &memberpb.AddManagerRequest{Addr: tt.addr}); !tt.is(err) {
+			if _, err := m.AddManager(callerContext(t, "n1"), &memberpb.AddManagerRequest{Addr: tt.addr}); !tt.is(err) {
 				t.Errorf("error %v", err)
 			}
 			if len(m.store.voters) > 0 || m.store.proposals > 0 {
@@ -219,7 +219,7 @@ func TestAddManagerTimesOutOnUnresponsiveNode(t *testing.T) {
 			return nil, context.Cause(ctx)
 		}
 		start := time.Now()
-		_, err := m.AddManager(by(t, "n1"), &memberpb.AddManagerRequest{Addr: "192.0.2.9:2377"})
+		_, err := m.AddManager(callerContext(t, "n1"), &memberpb.AddManagerRequest{Addr: "192.0.2.9:2377"})
 		if !errdefs.IsFailedPrecondition(err) || time.Since(start) != reachTimeout {
 			t.Errorf("after %s: %v", time.Since(start), err)
 		}
@@ -237,7 +237,7 @@ func TestFailedAddVoterKeepsAddress(t *testing.T) {
 			return context.Cause(ctx)
 		}
 		start := time.Now()
-		_, err := m.AddManager(by(t, "n1"), &memberpb.AddManagerRequest{Addr: "192.0.2.9:2377"})
+		_, err := m.AddManager(callerContext(t, "n1"), &memberpb.AddManagerRequest{Addr: "192.0.2.9:2377"})
 		if !errdefs.IsUnavailable(err) || time.Since(start) != joinTimeout {
 			t.Errorf("after %s: %v", time.Since(start), err)
 		}
@@ -257,7 +257,7 @@ func TestIntroduceSetsOnlyAvailability(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := serverFor(t, role)
 			for _, to := range []clusterpb.NodeSpec_Availability{pause, drain, active} {
-				if _, err := m.Introduce(by(t, "n1"), &memberpb.IntroduceRequest{Availability: to}); err != nil {
+				if _, err := m.Introduce(callerContext(t, "n1"), &memberpb.IntroduceRequest{Availability: to}); err != nil {
 					t.Fatal(err)
 				}
 				n := m.store.node()
@@ -265,7 +265,7 @@ func TestIntroduceSetsOnlyAvailability(t *testing.T) {
 					t.Errorf("after Introduce with availability %s: unexpected node %v", to, n)
 				}
 				before := m.store.proposals
-				if _, err := m.Introduce(by(t, "n1"), &memberpb.IntroduceRequest{Availability: to}); err != nil || m.store.proposals != before {
+				if _, err := m.Introduce(callerContext(t, "n1"), &memberpb.IntroduceRequest{Availability: to}); err != nil || m.store.proposals != before {
 					t.Errorf("repeated Introduce: %d commands, %v; want 0 and nil", m.store.proposals-before, err)
 				}
 			}
@@ -276,7 +276,7 @@ func TestIntroduceSetsOnlyAvailability(t *testing.T) {
 // The CA registers a node without a spec.
 func TestIntroduceNodeWithoutSpec(t *testing.T) {
 	m := serverFor(t, worker)
-	if _, err := m.Introduce(by(t, "n2"), &memberpb.IntroduceRequest{Availability: clusterpb.NodeSpec_AVAILABILITY_DRAIN}); err != nil {
+	if _, err := m.Introduce(callerContext(t, "n2"), &memberpb.IntroduceRequest{Availability: clusterpb.NodeSpec_AVAILABILITY_DRAIN}); err != nil {
 		t.Fatal(err)
 	}
 	if n, _ := m.store.state.Node("n2"); n.GetSpec().GetAvailability() != clusterpb.NodeSpec_AVAILABILITY_DRAIN {
@@ -298,7 +298,7 @@ func TestDrainCountsCallersRunningTasks(t *testing.T) {
 		}))
 	}
 	for _, want := range []uint32{2, 1, 0} {
-		resp, err := m.Drain(by(t, "n1"), &memberpb.DrainRequest{})
+		resp, err := m.Drain(callerContext(t, "n1"), &memberpb.DrainRequest{})
 		if err != nil || resp.GetTasks() != want || m.store.node().GetSpec().GetAvailability() != clusterpb.NodeSpec_AVAILABILITY_DRAIN {
 			t.Errorf("%d tasks run on a node that is %s, %v; want %d", resp.GetTasks(), m.store.node().GetSpec().GetAvailability(), err, want)
 		}
@@ -316,7 +316,7 @@ func TestDrainCountsCallersRunningTasks(t *testing.T) {
 func TestLeaveIsIdempotent(t *testing.T) {
 	m := serverFor(t, worker)
 	for range 2 {
-		if _, err := m.Leave(by(t, "n1"), &memberpb.LeaveRequest{}); err != nil {
+		if _, err := m.Leave(callerContext(t, "n1"), &memberpb.LeaveRequest{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -331,7 +331,7 @@ func TestLeaveIsIdempotent(t *testing.T) {
 func TestLeaveReportsRemovalError(t *testing.T) {
 	m := serverFor(t, manager)
 	m.stays = fmt.Errorf("the quorum would be lost: %w", errdefs.ErrFailedPrecondition)
-	if _, err := m.Leave(by(t, "n1"), &memberpb.LeaveRequest{}); !errdefs.IsFailedPrecondition(err) {
+	if _, err := m.Leave(callerContext(t, "n1"), &memberpb.LeaveRequest{}); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("error %v", err)
 	}
 }
@@ -352,7 +352,7 @@ func TestDrainFailsIfLeaveWouldFail(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := serverFor(t, tt.role)
 			m.store.removable = tt.removable
-			_, err := m.Drain(by(t, "n1"), &memberpb.DrainRequest{})
+			_, err := m.Drain(callerContext(t, "n1"), &memberpb.DrainRequest{})
 			if errdefs.IsFailedPrecondition(err) != tt.refused || !tt.refused && err != nil {
 				t.Errorf("error %v", err)
 			}
@@ -373,7 +373,7 @@ func TestCallsRequireClusterMembership(t *testing.T) {
 		leaves bool
 	}{
 		"without a certificate": {t.Context(), errdefs.IsPermissionDenied, false},
-		"removed node":          {by(t, "n9"), errdefs.IsNotFound, true},
+		"removed node":          {callerContext(t, "n9"), errdefs.IsNotFound, true},
 	}
 	for name, tt := range tests {
 		m := serverFor(t, manager)
@@ -399,7 +399,7 @@ func TestCallsReportFailedProposals(t *testing.T) {
 		t.Run(method, func(t *testing.T) {
 			m := serverFor(t, manager)
 			m.store.propose = fmt.Errorf("not the leader: %w", errdefs.ErrUnavailable)
-			if err := m.calls()[method](by(t, "n1")); !errdefs.IsUnavailable(err) {
+			if err := m.calls()[method](callerContext(t, "n1")); !errdefs.IsUnavailable(err) {
 				t.Errorf("error %v", err)
 			}
 		})
@@ -417,7 +417,7 @@ func testIntroductionIsOver(t *testing.T, later time.Duration) {
 	t.Helper()
 	m := serverFor(t, worker)
 	drained := clusterpb.NodeSpec_AVAILABILITY_DRAIN
-	if _, err := m.Introduce(by(t, "n1"), &memberpb.IntroduceRequest{Availability: drained}); err != nil {
+	if _, err := m.Introduce(callerContext(t, "n1"), &memberpb.IntroduceRequest{Availability: drained}); err != nil {
 		t.Fatal(err)
 	}
 	n := m.store.node()
@@ -425,11 +425,11 @@ func testIntroductionIsOver(t *testing.T, later time.Duration) {
 	m.store.state = storetest.ApplyAt(t, m.store.state, n.GetCreatedAt().AsTime().Add(later), state.ObserveNode(&raftpb.ObserveNode{
 		Id: "n1", Description: &clusterpb.NodeDescription{Hostname: "alpha"},
 	}))
-	_, err := m.Introduce(by(t, "n1"), &memberpb.IntroduceRequest{Availability: clusterpb.NodeSpec_AVAILABILITY_ACTIVE})
+	_, err := m.Introduce(callerContext(t, "n1"), &memberpb.IntroduceRequest{Availability: clusterpb.NodeSpec_AVAILABILITY_ACTIVE})
 	if !errdefs.IsPermissionDenied(err) || m.store.node().GetSpec().GetAvailability() != drained {
 		t.Errorf("got %v with node spec %v, want permission denied and the node still drained", err, m.store.node().GetSpec())
 	}
-	if _, err := m.Introduce(by(t, "n1"), &memberpb.IntroduceRequest{Availability: drained}); err != nil {
+	if _, err := m.Introduce(callerContext(t, "n1"), &memberpb.IntroduceRequest{Availability: drained}); err != nil {
 		t.Errorf("Introduce with the current availability: %v, want nil", err)
 	}
 }

@@ -78,7 +78,7 @@ func (v view) towardsDesired(n *clusterpb.Node) *step {
 	member := slices.ContainsFunc(v.members, func(m raftstore.Member) bool { return m.ID == n.GetId() })
 	switch {
 	case n.GetId() == v.leader && want == role.Worker:
-		if successors := v.staying(); len(successors) > 0 {
+		if successors := v.remainingVoters(); len(successors) > 0 {
 			return &step{node: n, reason: "the leader is demoted and transfers leadership", successors: successors}
 		}
 		// This follows concurrent demotions, or a recovery from this manager.
@@ -93,8 +93,8 @@ func (v view) towardsDesired(n *clusterpb.Node) *step {
 	return nil
 }
 
-// staying returns the voters that are not being demoted.
-func (v view) staying() (ids []string) {
+// remainingVoters returns the voters that are not being demoted.
+func (v view) remainingVoters() (ids []string) {
 	for _, m := range v.members {
 		if n, _ := v.state.Node(m.ID); m.Voter && role.Desired(n) == role.Manager {
 			ids = append(ids, m.ID)
@@ -115,7 +115,7 @@ func (v view) cleanUp(dead *clusterpb.Node) *step {
 		proto.Merge(demoted.GetSpec(), &clusterpb.NodeSpec{Labels: map[string]string{role.SpareLabel: role.SpareValue}})
 		return write(dead, "a dead manager is replaced by a spare", demoted, put(spare, role.Worker, role.Manager))
 	}
-	if voters := v.staying(); len(voters) > minVoters && slices.Contains(voters, dead.GetId()) {
+	if voters := v.remainingVoters(); len(voters) > minVoters && slices.Contains(voters, dead.GetId()) {
 		return &step{node: dead, reason: "a dead manager loses its vote", removeVote: true}
 	}
 	return nil

@@ -132,7 +132,7 @@ func TestAddManagerRejectsConcurrentlyDemotedNode(t *testing.T) {
 	m.Dial = func(ctx context.Context, _ string) (net.Conn, error) {
 		return conn{closed: func() {}}, m.store.Propose(ctx, state.PutNode(put(m.store.node(), manager, worker)))
 	}
-	if err := m.calls()["add manager"](by(t, "n1")); !errdefs.IsPermissionDenied(err) || len(m.store.voters) > 0 {
+	if err := m.calls()["add manager"](callerContext(t, "n1")); !errdefs.IsPermissionDenied(err) || len(m.store.voters) > 0 {
 		t.Errorf("got %v with voters %v, want permission denied and no voters", err, m.store.voters)
 	}
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// awaited is how long a worker may take to connect after it gets its certificate. It normally connects
+// connectTimeout is how long a worker may take to connect after it gets its certificate. It normally connects
 // immediately. A cluster is limited to about 32,000 nodes, and without this timeout anyone with the
 // join token could exhaust that limit.
-const awaited = time.Hour
+const connectTimeout = time.Hour
 
 // Controller returns the controller that deletes workers that never connected. The parameter since is
 // the time at which this manager became the leader. The keys are node IDs.
@@ -40,7 +40,7 @@ func Controller(since time.Time) *control.Controller {
 			if at := n.GetCreatedAt().AsTime(); at.After(since) && !at.After(now) {
 				from = at
 			}
-			if left := from.Add(awaited).Sub(now); left > 0 {
+			if left := from.Add(connectTimeout).Sub(now); left > 0 {
 				return nil, left
 			}
 			return []*raftpb.Change{state.ForgetNode(s, id, now)}, 0

@@ -28,8 +28,8 @@ func compareLogs(a, b *recoverypb.ProbeResponse) int {
 	return cmp.Or(cmp.Compare(a.GetEpoch(), b.GetEpoch()), cmp.Compare(a.GetTerm(), b.GetTerm()), cmp.Compare(a.GetIndex(), b.GetIndex()))
 }
 
-// judge determines which data is lost, and whether there is a better option than this recovery.
-func (p *planner) judge() {
+// assess determines which data is lost, and whether there is a better option than this recovery.
+func (p *planner) assess() {
 	var managers []Finding // responding and not outdated; longest log first
 	for _, f := range p.Found {
 		counts := p.removals[f.Node.GetId()] == "" || f.Answer.GetHasLeader()
@@ -39,18 +39,18 @@ func (p *planner) judge() {
 	}
 	slices.SortStableFunc(managers, func(a, b Finding) int { return compareLogs(b.Answer, a.Answer) })
 	if p.Own == nil {
-		p.judgeRestore(managers)
+		p.assessRestore(managers)
 	} else {
-		p.judgeRecover(managers)
+		p.assessRecover(managers)
 	}
 	if p.Preview.GetRefusal() != "" {
 		p.Preview.Refusal += ", or add --force to continue anyway"
 	}
 }
 
-func (p *planner) judgeRestore(managers []Finding) {
+func (p *planner) assessRestore(managers []Finding) {
 	if len(managers) == 0 {
-		if n := p.refuser(); n != nil {
+		if n := p.rejectingNode(); n != nil {
 			p.Preview.Refusal = fmt.Sprintf("%s does not trust the CA of this backup, which was probably rotated since: restore a later backup", nameOf(n))
 		}
 		return
@@ -65,9 +65,9 @@ func (p *planner) judgeRestore(managers []Finding) {
 	}
 }
 
-// refuser returns a node that is up and rejects the recovering manager, or nil. That node will not
+// rejectingNode returns a node that is up and rejects the recovering manager, or nil. That node will not
 // follow this manager, and may be part of a working cluster.
-func (p *planner) refuser() *clusterpb.FormerNode {
+func (p *planner) rejectingNode() *clusterpb.FormerNode {
 	for _, f := range p.Found {
 		if errdefs.IsPermissionDenied(f.Err) && !call.IsUnknownMethod(f.Err) && p.removals[f.Node.GetId()] == "" {
 			return f.Node
@@ -78,7 +78,7 @@ func (p *planner) refuser() *clusterpb.FormerNode {
 
 func hasLeader(f Finding) bool { return f.Answer.GetHasLeader() }
 
-func (p *planner) judgeRecover(managers []Finding) {
+func (p *planner) assessRecover(managers []Finding) {
 	voters, answering := 0, 0
 	for _, m := range p.Members {
 		if m.Voter {
@@ -104,7 +104,7 @@ func (p *planner) judgeRecover(managers []Finding) {
 		p.Preview.Refusal = `the cluster has a quorum: remove lost managers with "muster node rm --force"`
 	case p.Longest != nil:
 		p.Preview.Refusal = fmt.Sprintf(`manager %s has a longer log than this one: run "muster swarm recover" there`, nameOf(p.Longest))
-	case p.refuser() != nil:
-		p.Preview.Refusal = fmt.Sprintf(`%s rejects this manager, which was probably removed or demoted: see "muster node ls" on another one`, nameOf(p.refuser()))
+	case p.rejectingNode() != nil:
+		p.Preview.Refusal = fmt.Sprintf(`%s rejects this manager, which was probably removed or demoted: see "muster node ls" on another one`, nameOf(p.rejectingNode()))
 	}
 }

@@ -75,7 +75,7 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 	p.add(state.PauseVolumesOn(st, p.nodesWhere(func(nodeID string) bool { return p.removals[nodeID] != "" && !c.Isolated })...)...)
 	pending := p.planNodes()
 	p.warnOfVolumes()
-	p.judge()
+	p.assess()
 	p.add(
 		state.RaiseFormat(format.Second, []string{c.Self}),
 		state.CancelVolumeOrders(),
@@ -111,10 +111,10 @@ func (p *planner) add(changes ...*raftpb.Change) { p.Plan.Changes = append(p.Pla
 const (
 	// maxIndex leaves room for all future epochs and entries.
 	maxIndex = 1 << 62
-	// unseen is a margin for log entries beyond the highest index that any node reports.
-	unseen = 1_000_000
-	// credible is how far a reported index, read as a timestamp, may be ahead of the clock.
-	credible = 365 * 24 * time.Hour
+	// indexMargin is a margin for log entries beyond the highest index that any node reports.
+	indexMargin = 1_000_000
+	// maxIndexLead is how far a reported index, read as a timestamp, may be ahead of the clock.
+	maxIndexLead = 365 * 24 * time.Hour
 )
 
 // epochAfter returns a log index that is higher than any index ever used. The current time in
@@ -124,11 +124,11 @@ func epochAfter(kept uint64, found []Finding, now time.Time) uint64 {
 	micros := func(t time.Time) uint64 { return uint64(max(t.UnixMicro(), 0)) }
 	highest := kept
 	for _, f := range found {
-		if told := max(f.Answer.GetIndex(), f.Answer.GetEpoch()); told < micros(now.Add(credible)) {
+		if told := max(f.Answer.GetIndex(), f.Answer.GetEpoch()); told < micros(now.Add(maxIndexLead)) {
 			highest = max(highest, told)
 		}
 	}
-	return max(micros(now), highest+unseen)
+	return max(micros(now), highest+indexMargin)
 }
 
 // removalsOf returns the reason for each node's removal, by ID. Some nodes may be unknown to the

@@ -23,8 +23,8 @@ const (
 	callTimeout = 2 * time.Second
 	// eventsTimeout limits the time that a manager takes to read its log.
 	eventsTimeout = 15 * time.Second
-	// atOnce is the number of nodes that are called concurrently.
-	atOnce = 256
+	// maxConcurrentCalls is the number of nodes that are called concurrently.
+	maxConcurrentCalls = 256
 	// MaxEvents is how many lost events a preview shows.
 	MaxEvents = 20
 )
@@ -106,7 +106,7 @@ func LostEvents(ctx context.Context, dial Dial, manager *clusterpb.FormerNode, a
 func callAll(ctx context.Context, dial Dial, nodes []*clusterpb.FormerNode, call func(context.Context, int, recoverypb.SurvivorServiceClient) error) []error {
 	errs := make([]error, len(nodes))
 	var g errgroup.Group
-	g.SetLimit(atOnce)
+	g.SetLimit(maxConcurrentCalls)
 	for i, n := range nodes {
 		g.Go(func() error {
 			errs[i] = callOne(ctx, dial, n, callTimeout, func(ctx context.Context, c recoverypb.SurvivorServiceClient) error { return call(ctx, i, c) })

@@ -95,11 +95,11 @@ func (r *Resolver) logClaims(ctx context.Context, s *state.State, name, pinned s
 }
 
 func (r *Resolver) resolve(ctx context.Context, s *state.State, name string, ref image.Ref, auth string) (content, error) {
-	held := holding(s, ref.Name())
+	held := findHolders(s, ref.Name())
 	if held.loaded != nil {
 		return heldContent(held.loaded), nil
 	}
-	found, err := r.ask(ctx, ref, auth)
+	found, err := r.queryRegistry(ctx, ref, auth)
 	if err == nil {
 		return found, nil
 	}
@@ -145,10 +145,10 @@ type holders struct {
 	copies map[string]bool
 }
 
-// holding collects the images that managers store under a name. Every node runs the resolved image,
+// findHolders collects the images that managers store under a name. Every node runs the resolved image,
 // so a worker, which may be compromised, must not choose it. If managers disagree, the most recent
 // tag wins. The digest breaks ties, so that every manager returns the same result.
-func holding(s *state.State, name string) (h holders) {
+func findHolders(s *state.State, name string) (h holders) {
 	h.copies = make(map[string]bool)
 	for n := range s.Nodes() {
 		for _, i := range n.GetImages() {
@@ -221,8 +221,8 @@ func kindOf(refusal *image.Refusal) error {
 	return errdefs.ErrFailedPrecondition
 }
 
-// ask queries the registry.
-func (r *Resolver) ask(ctx context.Context, ref image.Ref, auth string) (content, error) {
+// queryRegistry queries the registry.
+func (r *Resolver) queryRegistry(ctx context.Context, ref image.Ref, auth string) (content, error) {
 	timeout := r.Timeout
 	if timeout == 0 {
 		timeout = DefaultTimeout

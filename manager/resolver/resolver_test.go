@@ -78,13 +78,13 @@ func write(t *testing.T, ref string, image v1.Image) v1.Hash {
 
 func login(text string) string { return base64.URLEncoding.EncodeToString([]byte(text)) }
 
-// holds returns a state in which a manager has an image.
-func holds(t *testing.T, image string, digest v1.Hash, loaded bool) *state.State {
+// stateWithImage returns a state in which a manager has an image.
+func stateWithImage(t *testing.T, image string, digest v1.Hash, loaded bool) *state.State {
 	t.Helper()
-	return holdsAs(t, clusterpb.NodeRole_NODE_ROLE_MANAGER, image, digest, loaded)
+	return stateWithImageOn(t, clusterpb.NodeRole_NODE_ROLE_MANAGER, image, digest, loaded)
 }
 
-func holdsAs(t *testing.T, role clusterpb.NodeRole, image string, digest v1.Hash, loaded bool) *state.State {
+func stateWithImageOn(t *testing.T, role clusterpb.NodeRole, image string, digest v1.Hash, loaded bool) *state.State {
 	t.Helper()
 	return storetest.State(t,
 		state.CreateCluster(&raftpb.CreateCluster{Id: "c"}),
@@ -104,7 +104,7 @@ func TestResolve(t *testing.T) {
 	right := login(`{"username": "user", "password": "secret"}`)
 	// usedAs returns a state in which only a worker has the image, and services have pinned it.
 	usedAs := func(digests ...v1.Hash) *state.State {
-		s := holdsAs(t, clusterpb.NodeRole_NODE_ROLE_WORKER, image, loaded, true)
+		s := stateWithImageOn(t, clusterpb.NodeRole_NODE_ROLE_WORKER, image, loaded, true)
 		for i, digest := range digests {
 			id := fmt.Sprint("s", i)
 			s = storetest.Apply(t, s, state.PutService(&raftpb.PutService{
@@ -124,14 +124,14 @@ func TestResolve(t *testing.T) {
 		kind        func(error) bool
 	}{
 		"from the registry":                {nothing, image, right, here.String(), nil},
-		"loaded image before the registry": {holds(t, image, loaded, true), image, right, loaded.String(), nil},
-		"registry before a pulled copy":    {holds(t, image, loaded, false), image, right, here.String(), nil},
-		"pulled copy, no login":            {holds(t, image, loaded, false), image, "", "requires a login", errdefs.IsFailedPrecondition},
+		"loaded image before the registry": {stateWithImage(t, image, loaded, true), image, right, loaded.String(), nil},
+		"registry before a pulled copy":    {stateWithImage(t, image, loaded, false), image, right, here.String(), nil},
+		"pulled copy, no login":            {stateWithImage(t, image, loaded, false), image, "", "requires a login", errdefs.IsFailedPrecondition},
 		"a worker's image is ignored": {
-			holdsAs(t, clusterpb.NodeRole_NODE_ROLE_WORKER, image, loaded, true), image, right, here.String(), nil,
+			stateWithImageOn(t, clusterpb.NodeRole_NODE_ROLE_WORKER, image, loaded, true), image, right, here.String(), nil,
 		},
 		"only a worker has the image": {
-			holdsAs(t, clusterpb.NodeRole_NODE_ROLE_WORKER, image, loaded, true), image, "", "only worker alpha has an image of that name", errdefs.IsFailedPrecondition,
+			stateWithImageOn(t, clusterpb.NodeRole_NODE_ROLE_WORKER, image, loaded, true), image, "", "only worker alpha has an image of that name", errdefs.IsFailedPrecondition,
 		},
 		"manager is gone, services use the image":     {usedAs(loaded, loaded), image, "", loaded.String(), nil},
 		"worker's digest differs from the one in use": {usedAs(here), image, "", "only worker alpha", errdefs.IsFailedPrecondition},

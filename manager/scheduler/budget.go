@@ -70,9 +70,9 @@ func (p *preemption) affordable(tasks []*clusterpb.Task) (within []*clusterpb.Ta
 	return within
 }
 
-// protected returns a message if a preemption budget prevents a task of the group from preempting on a
-// node. The message names that budget. Otherwise it returns "".
-func (p *preemption) protected(g *group, h *host) string {
+// describeBudgetLimit returns a message if a preemption budget prevents a task of the group from
+// preempting on a node. The message names that budget. Otherwise it returns "".
+func (p *preemption) describeBudgetLimit(g *group, h *host) string {
 	victims, _ := blockingTasks(g, h, p.candidatesOn(h, g.priority-1))
 	within := p.affordable(victims)
 	for _, v := range victims {

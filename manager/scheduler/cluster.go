@@ -49,8 +49,8 @@ type host struct {
 	stopping []*clusterpb.Task
 }
 
-// survey builds the snapshot in one pass over all nodes and tasks.
-func survey(s *state.State, groups []*group, now time.Time) *cluster {
+// newCluster builds the snapshot in one pass over all nodes and tasks.
+func newCluster(s *state.State, groups []*group, now time.Time) *cluster {
 	c := &cluster{
 		byID: make(map[string]*host), copies: make(map[string]map[*host]int), task: s.Task, service: s.Service, volume: s.Volume, failureLimit: failureLimit,
 	}

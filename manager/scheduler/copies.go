@@ -52,7 +52,7 @@ func (c *cluster) currentCopy(t *clusterpb.Task, name string, copies []*clusterp
 	})
 	perNode := len(writtenBy(func(*clusterpb.Task) bool { return true })) > 1
 	if perNode && !writes(t, nil, name) {
-		if usable := keep(copies, func(cp *clusterpb.VolumeCopy) bool { return g.refuses(c.byID[cp.GetNodeId()]) == "" }); len(usable) > 0 {
+		if usable := keep(copies, func(cp *clusterpb.VolumeCopy) bool { return g.rejectionReason(c.byID[cp.GetNodeId()]) == "" }); len(usable) > 0 {
 			return usable[0]
 		}
 	}
@@ -105,10 +105,10 @@ func (c *cluster) unwrittenCopies(name string, v *clusterpb.Volume) (hosts []*ho
 	return hosts, external
 }
 
-// besideReaders returns a node that can take the task and on which one of its volumes is already being
+// nodeWithReaders returns a node that can take the task and on which one of its volumes is already being
 // read, or nil. It is used when the volumes have no data yet, so that the readers see the data that the
 // task writes.
-func (g *group) besideReaders(t *clusterpb.Task, c *cluster) *host {
+func (g *group) nodeWithReaders(t *clusterpb.Task, c *cluster) *host {
 	for _, name := range spec.VolumesOf(t, nil) {
 		if !c.follows(t, name) {
 			continue
@@ -122,7 +122,7 @@ func (g *group) besideReaders(t *clusterpb.Task, c *cluster) *host {
 			}
 		}
 		for _, h := range append(hosts, unwritten...) {
-			if !external && g.refuses(h) == "" {
+			if !external && g.rejectionReason(h) == "" {
 				return h
 			}
 		}

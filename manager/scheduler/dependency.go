@@ -24,7 +24,7 @@ func unblocked(s *state.State, groups []*group, now time.Time) (ready []*group, 
 		var replacements []*clusterpb.Task
 		for _, t := range g.tasks {
 			if dependency.Gates(t, s.Task) {
-				changes = append(changes, g.postpone(t, why, now)...)
+				changes = append(changes, g.recordPendingReason(t, why, now)...)
 			} else {
 				replacements = append(replacements, t)
 			}
@@ -32,8 +32,8 @@ func unblocked(s *state.State, groups []*group, now time.Time) (ready []*group, 
 		if g.tasks = replacements; len(replacements) > 0 {
 			ready = append(ready, g)
 		}
-		if g.unsettled {
-			again = settle
+		if g.reasonDeferred {
+			again = reasonInterval
 		}
 	}
 	return ready, changes, again

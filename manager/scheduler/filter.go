@@ -34,14 +34,16 @@ func filters() []filter {
 	return []filter{ready, cpu, memory, generic, constraints, taints, platform, hasDevices, topology, currentData, hostPorts, maxPerNode}
 }
 
-// refuses runs all filters and returns the first rejection.
-func (g *group) refuses(h *host) reason { return g.first(h, filters()...) }
+// rejectionReason runs all filters and returns the first rejection.
+func (g *group) rejectionReason(h *host) reason { return g.first(h, filters()...) }
 
-// lacks runs the filters whose result changes as tasks are placed.
-func (g *group) lacks(h *host) reason { return g.first(h, cpu, memory, generic, hostPorts, maxPerNode) }
+// capacityShortfall runs the filters whose result changes as tasks are placed.
+func (g *group) capacityShortfall(h *host) reason {
+	return g.first(h, cpu, memory, generic, hostPorts, maxPerNode)
+}
 
-// mismatches runs the filters whose result does not change as tasks are placed.
-func (g *group) mismatches(h *host) reason {
+// staticMismatch runs the filters whose result does not change as tasks are placed.
+func (g *group) staticMismatch(h *host) reason {
 	return g.first(h, ready, suitable)
 }
 
@@ -87,14 +89,14 @@ func memory(g *group, h *host) reason {
 // generic checks that the task's generic resource reservations fit.
 func generic(g *group, h *host) reason {
 	if lacks := h.stock.Lacks(pod.Reservations(g.spec).GetGeneric()); len(lacks) > 0 {
-		return lacking(lacks[0].GetKind())
+		return insufficient(lacks[0].GetKind())
 	}
 	return ""
 }
 
-// lacking returns the reason for an insufficient generic resource. A kind cannot contain format
+// insufficient returns the reason for an insufficient generic resource. A kind cannot contain format
 // directives (see proto/resource).
-func lacking(kind string) reason { return reason("insufficient " + kind + " on %s") }
+func insufficient(kind string) reason { return reason("insufficient " + kind + " on %s") }
 
 // constraints checks that the node satisfies all placement constraints.
 func constraints(g *group, h *host) reason {

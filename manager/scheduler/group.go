@@ -32,7 +32,7 @@ type group struct {
 	volumes     []*clusterpb.Volume // volumes with a required or preferred topology
 	superseded  []string            // IDs of the nodes with a superseded copy of a volume
 
-	copies   map[*host]int // wanted tasks of the service, shared by its groups; set by survey
+	copies   map[*host]int // wanted tasks of the service, shared by its groups; set by newCluster
 	failures map[*host]int // recent failures of this spec
 
 	tree *branch
@@ -40,9 +40,9 @@ type group struct {
 	refused map[reason]int
 	// unplaced are the tasks that no node took.
 	unplaced []*unplaced
-	// unsettled is set if an update of a pending reason was deferred because the last one is too
+	// reasonDeferred is set if an update of a pending reason was deferred because the last one is too
 	// recent.
-	unsettled bool
+	reasonDeferred bool
 }
 
 // unplaced is a task that currently fits on no node.
@@ -75,9 +75,9 @@ type groupKey struct {
 	superseded string
 }
 
-// waiting returns the tasks without a node in groups, ordered by priority and then
+// pendingGroups returns the tasks without a node in groups, ordered by priority and then
 // by their oldest task.
-func waiting(s *state.State) []*group {
+func pendingGroups(s *state.State) []*group {
 	byKey := make(map[groupKey]*group)
 	var groups []*group
 	for t := range s.UnassignedTasks() {
@@ -142,9 +142,9 @@ func newGroup(t *clusterpb.Task) *group {
 	return g
 }
 
-// pull returns the total weight of the affinities that a node satisfies. A weight of 1 offsets one task
-// of the service on that node.
-func (g *group) pull(h *host) (sum int) {
+// affinityWeight returns the total weight of the affinities that a node satisfies. A weight of 1
+// offsets one task of the service on that node.
+func (g *group) affinityWeight(h *host) (sum int) {
 	for _, a := range g.affinities {
 		if a.metBy(h) {
 			sum += a.Weight
@@ -163,17 +163,17 @@ func (g *group) choose(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 		return h, waits
 	}
 	if t.GetSlotNodeId() == "" {
-		if h = g.besideReaders(t, c); h != nil {
+		if h = g.nodeWithReaders(t, c); h != nil {
 			return h, ""
 		}
 		if g.tree == nil {
-			g.judge(c)
+			g.filterNodes(c)
 		}
 		return g.pick(t, c), ""
 	}
 	why := notReady // the node is gone, so the slot is about to be removed
 	if h = c.byID[t.GetSlotNodeId()]; h != nil {
-		why = g.refuses(h)
+		why = g.rejectionReason(h)
 	}
 	if why == "" || g.inherit(t, c) != nil {
 		return h, ""
@@ -181,10 +181,10 @@ func (g *group) choose(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	return h, g.explain(map[reason]int{why: 1})
 }
 
-// judge runs the filters on every node and builds the preference tree from the nodes that pass.
-func (g *group) judge(c *cluster) {
-	g.tree = c.arrange(g, func(h *host) bool {
-		why := g.refuses(h)
+// filterNodes runs the filters on every node and builds the preference tree from the nodes that pass.
+func (g *group) filterNodes(c *cluster) {
+	g.tree = c.buildTree(g, func(h *host) bool {
+		why := g.rejectionReason(h)
 		if why != "" {
 			g.refused[why]++
 		}
@@ -201,7 +201,7 @@ func (g *group) pick(t *clusterpb.Task, c *cluster) *host {
 			return g.inherit(t, c)
 		}
 		// Other groups may have used this node's capacity since it was filtered.
-		why := g.lacks(s.host)
+		why := g.capacityShortfall(s.host)
 		if why == "" {
 			return s.host
 		}
@@ -222,11 +222,11 @@ func (g *group) inherit(t *clusterpb.Task, c *cluster) *host {
 		return nil
 	}
 	h := c.byID[old.GetNodeId()]
-	if h == nil || g.mismatches(h) != "" {
+	if h == nil || g.staticMismatch(h) != "" {
 		return nil
 	}
 	h.release(old)
-	if g.lacks(h) == "" {
+	if g.capacityShortfall(h) == "" {
 		h.stopping = slices.DeleteFunc(h.stopping, func(s *clusterpb.Task) bool { return s == old })
 		return h // t takes over the reservations of old
 	}

@@ -28,7 +28,7 @@ func (c *cluster) home(t *clusterpb.Task) (at *host, why string) {
 	first := ""
 	for _, name := range names {
 		v, _ := c.volume(name)
-		if why := c.denial(t, node, v); why != "" {
+		if why := c.volumeBlocked(t, node, v); why != "" {
 			return nil, why
 		}
 		if !c.follows(t, name) && !volume.Moving(v.GetMove()) {
@@ -98,23 +98,23 @@ func hostname(h *host) string { return lifecycle.NodeName(h.node) }
 // wait, the second result is the reason.
 func (g *group) atHome(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	if h, waits = c.home(t); h != nil {
-		waits = g.comesHome(t, h, c)
+		waits = g.checkHomeNode(t, h, c)
 	}
 	return h, waits
 }
 
-// comesHome returns the reason why a task cannot be placed on the node with its volumes, or "". The
+// checkHomeNode returns the reason why a task cannot be placed on the node with its volumes, or "". The
 // task can reuse its predecessor's reservations there, because it waits for the predecessor to
 // exit.
-func (g *group) comesHome(t *clusterpb.Task, h *host, c *cluster) string {
-	why := g.refuses(h)
-	if why == "" || why != notReady && g.mismatches(h) == "" && g.inherit(t, c) == h {
+func (g *group) checkHomeNode(t *clusterpb.Task, h *host, c *cluster) string {
+	why := g.rejectionReason(h)
+	if why == "" || why != notReady && g.staticMismatch(h) == "" && g.inherit(t, c) == h {
 		return ""
 	}
 	if why == notReady {
-		return g.describeHome(t, h) + ", which " + unready(h.node)
+		return g.describeHome(t, h) + ", which " + describeUnready(h.node)
 	}
-	return g.describeHome(t, h) + ": " + g.words(why, h)
+	return g.describeHome(t, h) + ": " + g.describeReason(why, h)
 }
 
 func (g *group) describeHome(t *clusterpb.Task, h *host) string {

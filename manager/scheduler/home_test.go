@@ -24,8 +24,8 @@ func mounting(names ...string) *clusterpb.TaskSpec {
 	return &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{c}}
 }
 
-// TestTasksArePlacedWithTheirVolumes checks that a task is placed on the node with the written copy of its volume,
-// or stays pending.
+// TestTasksArePlacedWithTheirVolumes checks that a task is placed on the node with the written copy of
+// its volume, or stays pending.
 func TestTasksArePlacedWithTheirVolumes(t *testing.T) {
 	tests := map[string]struct {
 		nodes    string

@@ -47,7 +47,7 @@ type domain struct {
 
 // site is a node's state during a rebalance.
 type site struct {
-	seat
+	candidate
 	domains []*domain         // enclosing domains, widest first
 	movable []*clusterpb.Task // by slot
 	open    bool              // it can take a task
@@ -55,12 +55,12 @@ type site struct {
 
 func newBalance(s *state.State, svc *clusterpb.Service, now time.Time) *balance {
 	g := newGroup(slot.Current(svc).Task("", slot.Slot{}, now))
-	c := survey(s, []*group{g}, now)
+	c := newCluster(s, []*group{g}, now)
 	b := &balance{group: g, domains: []*domain{{within: make(map[string]*domain)}}}
 	movable := c.movable(svc, slot.Group(s.TasksOf(svc.GetId())))
 	for _, h := range c.hosts {
-		at := &site{seat: *c.seat(g, h), domains: b.domainsOf(h), movable: movable[h]}
-		at.open = !at.failing && g.refuses(h) == ""
+		at := &site{candidate: *c.newCandidate(g, h), domains: b.domainsOf(h), movable: movable[h]}
+		at.open = !at.failing && g.rejectionReason(h) == ""
 		for _, d := range at.domains {
 			d.copies += at.copies
 		}
@@ -113,7 +113,7 @@ func (s *site) compare(o *site, taken int) int {
 			return order
 		}
 	}
-	return cmp.Or(cmp.Compare(s.copies-s.pull-taken, o.copies-o.pull), cmp.Compare(s.host.tasks-taken, o.host.tasks))
+	return cmp.Or(cmp.Compare(s.copies-s.affinityWeight-taken, o.copies-o.affinityWeight), cmp.Compare(s.host.tasks-taken, o.host.tasks))
 }
 
 // next returns the source and destination of the next move, or nil. A node above the service's
@@ -173,7 +173,7 @@ func (b *balance) count(s *site, copies int) {
 	for _, d := range s.domains {
 		d.copies += copies
 	}
-	s.open = !s.failing && b.group.refuses(s.host) == ""
+	s.open = !s.failing && b.group.rejectionReason(s.host) == ""
 }
 
 // destination returns the node that a rebalance chose for the task. If the task does not fit there, it
@@ -185,7 +185,7 @@ func (g *group) destination(t *clusterpb.Task, c *cluster) (h *host, waits strin
 	}
 	why := notReady
 	if h = c.byID[t.GetMoveTo()]; h != nil {
-		why = g.refuses(h)
+		why = g.rejectionReason(h)
 	}
 	if why == "" {
 		return h, ""

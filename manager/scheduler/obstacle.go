@@ -32,7 +32,7 @@ func ObstacleOf(s *state.State, t *clusterpb.Task, now time.Time) Obstacle {
 	g := newGroup(t)
 	g.volumes, _ = withTopology(s, t)
 	g.superseded = supersededOn(s, t)
-	c := survey(s, []*group{g}, now)
+	c := newCluster(s, []*group{g}, now)
 	home, waits := g.atHome(t, c)
 	if home == nil && waits != "" {
 		return Obstacle{Cause: whypb.Cause_CAUSE_VOLUME_UNAVAILABLE, Text: waits}
@@ -48,7 +48,7 @@ func ObstacleOf(s *state.State, t *clusterpb.Task, now time.Time) Obstacle {
 	})
 	o := Obstacle{Cause: whypb.Cause_CAUSE_NO_NODE_AVAILABLE, Text: waits}
 	for _, h := range hosts {
-		o.Nodes = append(o.Nodes, &controlpb.NodeVerdict{NodeId: h.node.GetId(), Hostname: hostname(h), Why: g.objections(h)})
+		o.Nodes = append(o.Nodes, &controlpb.NodeVerdict{NodeId: h.node.GetId(), Hostname: hostname(h), Why: g.rejectionReasons(h)})
 	}
 	if waits != "" {
 		o.Cause = whypb.Cause_CAUSE_VOLUME_ELSEWHERE
@@ -61,7 +61,7 @@ func ObstacleOf(s *state.State, t *clusterpb.Task, now time.Time) Obstacle {
 // distance ranks how far a node is from accepting a task of the group, and returns the cause. A
 // node that is only unavailable ranks closer than a full node.
 func distance(g *group, h *host) (int, whypb.Cause) {
-	switch lacks := g.lacks(h); {
+	switch lacks := g.capacityShortfall(h); {
 	case suitable(g, h) != "":
 		return 4, whypb.Cause_CAUSE_NO_NODE_FITS
 	case lacks == portInUse:

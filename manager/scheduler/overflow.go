@@ -36,7 +36,7 @@ func (c *cluster) overflow(s *state.State, g *group, free *allocator.Pass, now t
 		}
 	}
 	changes := c.place(&relaxed, free, now)
-	g.unplaced, g.unsettled = slices.Concat(others, relaxed.unplaced), relaxed.unsettled
+	g.unplaced, g.reasonDeferred = slices.Concat(others, relaxed.unplaced), relaxed.reasonDeferred
 	return changes
 }
 

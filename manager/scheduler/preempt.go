@@ -13,9 +13,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// nobody is a priority ceiling below every priority. It allows no victims, so only capacity that is
+// noVictims is a priority ceiling below every priority. It allows no victims, so only capacity that is
 // already being freed counts.
-const nobody = math.MinInt32
+const noVictims = math.MinInt32
 
 // preemption frees capacity by stopping tasks of a lower priority. It is recreated for each pass
 // and reads a node's tasks lazily.
@@ -24,7 +24,7 @@ type preemption struct {
 	cluster *cluster
 	// priorities are the service priorities in use, lowest first.
 	priorities []int32
-	candidates map[*host][]candidate
+	candidates map[*host][]victimCandidate
 	budgets    map[string]int // remaining budget by service
 }
 
@@ -35,7 +35,7 @@ func newPreemption(s *state.State, c *cluster) *preemption {
 	}
 	return &preemption{
 		state: s, cluster: c, priorities: slices.Sorted(maps.Keys(priorities)),
-		candidates: make(map[*host][]candidate), budgets: make(map[string]int),
+		candidates: make(map[*host][]victimCandidate), budgets: make(map[string]int),
 	}
 }
 
@@ -63,8 +63,8 @@ func (p *preemption) makeRoom(level []*group, free *allocator.Pass) (changes []*
 	if lower == 0 {
 		return nil
 	}
-	p.renew(level)
-	ceilings := append([]int32{nobody}, p.priorities[:lower]...)
+	p.renewNominations(level)
+	ceilings := append([]int32{noVictims}, p.priorities[:lower]...)
 	for _, g := range level {
 		var unbound []*unplaced
 		for _, u := range g.unplaced {
@@ -79,15 +79,15 @@ func (p *preemption) makeRoom(level []*group, free *allocator.Pass) (changes []*
 			}
 		}
 		if len(unbound) > 0 {
-			changes = append(changes, p.anywhere(g, unbound, ceilings, free)...)
+			changes = append(changes, p.preemptOnAnyNode(g, unbound, ceilings, free)...)
 		}
 	}
 	return changes
 }
 
-// renew repeats the nominations of earlier passes whose victims are still stopping. It runs first, so
-// that no task uses capacity that was freed for another.
-func (p *preemption) renew(level []*group) {
+// renewNominations repeats the nominations of earlier passes whose victims are still stopping. It runs
+// first, so that no task uses capacity that was freed for another.
+func (p *preemption) renewNominations(level []*group) {
 	made := make(map[string]*host) // by ID of the preempting task
 	for _, h := range p.cluster.hosts {
 		for _, t := range h.stopping {
@@ -96,24 +96,24 @@ func (p *preemption) renew(level []*group) {
 	}
 	for _, g := range level {
 		for _, u := range g.unplaced {
-			if h := made[u.task.GetId()]; h != nil && p.fits(g, h, nobody) {
+			if h := made[u.task.GetId()]; h != nil && p.fits(g, h, noVictims) {
 				u.nominate(g, h)
 			}
 		}
 	}
 }
 
-// anywhere preempts for tasks that may run on any node. Victims of one priority are exhausted
+// preemptOnAnyNode preempts for tasks that may run on any node. Victims of one priority are exhausted
 // cluster-wide before the next priority is considered. Among nodes with victims, the normal
 // placement order applies.
-func (p *preemption) anywhere(g *group, tasks []*unplaced, ceilings []int32, free *allocator.Pass) (changes []*raftpb.Change) {
+func (p *preemption) preemptOnAnyNode(g *group, tasks []*unplaced, ceilings []int32, free *allocator.Pass) (changes []*raftpb.Change) {
 	hosts := p.cluster.hosts
 	if !slices.ContainsFunc(hosts, func(h *host) bool { return p.fits(g, h, g.priority-1) }) {
 		ceilings = nil // an unschedulable task costs one scan of the nodes, not one per priority
 	}
 	for _, ceiling := range ceilings {
 		fits := func(h *host) bool { return p.fits(g, h, ceiling) }
-		g.tree = p.cluster.arrange(g, func(*host) bool { return true })
+		g.tree = p.cluster.buildTree(g, func(*host) bool { return true })
 		for h := g.tree.next(fits); h != nil; h = g.tree.next(fits) {
 			changes = append(changes, p.preempt(g, tasks[0], h, free)...)
 			if tasks = tasks[1:]; len(tasks) == 0 {
@@ -157,7 +157,7 @@ func (u *unplaced) nominate(g *group, h *host) {
 // nodes.
 func (p *preemption) blameBudget(g *group, hosts []*host, tasks ...*unplaced) {
 	for _, h := range hosts {
-		if why := p.protected(g, h); why != "" {
+		if why := p.describeBudgetLimit(g, h); why != "" {
 			for _, u := range tasks {
 				u.why += "; " + why
 			}

@@ -15,19 +15,19 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// everything is the scheduler's only key: placements depend on each other.
-const everything = "tasks"
+// onlyKey is the scheduler's only key: placements depend on each other.
+const onlyKey = "tasks"
 
-// settle is the minimum interval between two writes of a task's pending reason. Reasons include
+// reasonInterval is the minimum interval between two writes of a task's pending reason. Reasons include
 // node counts, which fluctuate.
-const settle = 5 * time.Second
+const reasonInterval = 5 * time.Second
 
 // Controller returns the scheduler.
 func Controller() *control.Controller {
 	addresses := allocator.New()
 	return &control.Controller{
 		Name:   "scheduler",
-		Keys:   func(*state.State) []string { return []string{everything} },
+		Keys:   func(*state.State) []string { return []string{onlyKey} },
 		KeysOf: keysOf,
 		Plan: func(s *state.State, _ string, now time.Time) ([]*raftpb.Change, time.Duration) {
 			return plan(s, addresses, now)
@@ -46,18 +46,18 @@ func keysOf(s *state.State, ref state.Ref) []string {
 		}
 	}
 	for range s.UnassignedTasks() {
-		return []string{everything}
+		return []string{onlyKey}
 	}
 	return nil
 }
 
 // plan places every task that waits for a node, one priority after the other.
 func plan(s *state.State, addresses *allocator.Allocator, now time.Time) (changes []*raftpb.Change, again time.Duration) {
-	groups, changes, again := unblocked(s, waiting(s), now)
+	groups, changes, again := unblocked(s, pendingGroups(s), now)
 	if len(groups) == 0 {
 		return changes, again
 	}
-	c, free := survey(s, groups, now), addresses.On(s)
+	c, free := newCluster(s, groups, now), addresses.On(s)
 	p := newPreemption(s, c)
 	for _, level := range byPriority(groups) {
 		p.holdForRetries(level[0].priority)
@@ -69,10 +69,10 @@ func plan(s *state.State, addresses *allocator.Allocator, now time.Time) (change
 	}
 	for _, g := range groups {
 		for _, u := range g.unplaced {
-			changes = append(changes, g.postpone(u.task, u.why, now)...)
+			changes = append(changes, g.recordPendingReason(u.task, u.why, now)...)
 		}
-		if g.unsettled {
-			again = settle
+		if g.reasonDeferred {
+			again = reasonInterval
 		}
 	}
 	return changes, again
@@ -88,19 +88,19 @@ func (c *cluster) place(g *group, free *allocator.Pass, now time.Time) (changes 
 		}
 		switch {
 		case h == nil && waits != "": // not waiting for capacity
-			changes = append(changes, g.postpone(t, waits, now)...)
+			changes = append(changes, g.recordPendingReason(t, waits, now)...)
 			continue
 		case h == nil || waits != "":
 			g.unplaced = append(g.unplaced, &unplaced{task: t, only: h, why: waits})
 			continue
 		}
 		if why := c.unstoppedWriter(t, h); why != "" {
-			changes = append(changes, g.postpone(t, why, now)...)
+			changes = append(changes, g.recordPendingReason(t, why, now)...)
 			continue
 		}
 		attachments, err := free.Attach(t)
 		if err != nil {
-			changes = append(changes, g.postpone(t, err.Error(), now)...)
+			changes = append(changes, g.recordPendingReason(t, err.Error(), now)...)
 			continue
 		}
 		assigned := state.AssignTask(t.GetId(), h.node.GetId(), attachments)
@@ -116,16 +116,16 @@ func (c *cluster) place(g *group, free *allocator.Pass, now time.Time) (changes 
 	return changes
 }
 
-// postpone records why a task is pending, unless the reason is unchanged or the previous one was
+// recordPendingReason records why a task is pending, unless the reason is unchanged or the previous one was
 // written too recently.
-func (g *group) postpone(t *clusterpb.Task, reason string, now time.Time) []*raftpb.Change {
+func (g *group) recordPendingReason(t *clusterpb.Task, reason string, now time.Time) []*raftpb.Change {
 	status := t.GetStatus()
 	if status.GetState() == lifecycle.Pending {
 		if status.GetErr() == reason {
 			return nil
 		}
-		if now.Sub(status.GetAt().AsTime()) < settle {
-			g.unsettled = true
+		if now.Sub(status.GetAt().AsTime()) < reasonInterval {
+			g.reasonDeferred = true
 			return nil
 		}
 	}

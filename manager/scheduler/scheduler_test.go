@@ -309,8 +309,8 @@ func TestPendingReasonWritesAreRateLimited(t *testing.T) {
 		t.Errorf("the reason was rewritten immediately: %s", placement(w, "web"))
 	}
 	due, ok := w.Due()
-	if !ok || due.Sub(w.Now) > settle {
-		t.Fatalf("due %v, %v, want within %s", due, ok, settle)
+	if !ok || due.Sub(w.Now) > reasonInterval {
+		t.Fatalf("due %v, %v, want within %s", due, ok, reasonInterval)
 	}
 	w.Now = due
 	w.Turn(Controller())
@@ -344,8 +344,8 @@ func TestHeldTaskInheritsPredecessorReservations(t *testing.T) {
 	}
 }
 
-// TestHeldTaskInheritsNothingFromExitedPredecessor checks that resources released by a predecessor may go to another
-// task.
+// TestHeldTaskInheritsNothingFromExitedPredecessor checks that resources released by a predecessor may
+// go to another task.
 func TestHeldTaskInheritsNothingFromExitedPredecessor(t *testing.T) {
 	for name, tt := range map[string]struct {
 		spec *clusterpb.TaskSpec
@@ -414,8 +414,8 @@ func TestGenericResourcesAreExclusive(t *testing.T) {
 	check("next:u1 three:u2")
 }
 
-// TestAffinityCountsTasksPlacedInSamePass checks that tasks placed earlier in a pass count toward the affinities of
-// later ones.
+// TestAffinityCountsTasksPlacedInSamePass checks that tasks placed earlier in a pass count toward the
+// affinities of later ones.
 func TestAffinityCountsTasksPlacedInSamePass(t *testing.T) {
 	w := controltest.New(t)
 	addNodes(t, w, "a b c")

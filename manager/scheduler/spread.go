@@ -9,32 +9,32 @@ import (
 	"github.com/muster/muster/proto/constraint"
 )
 
-// seat is a node that passed the filters for one group, with the values that rank it.
-type seat struct {
-	host    *host
-	copies  int
-	pull    int // affinity weight, subtracted from copies
-	failing bool
+// candidate is a node that passed the filters for one group, with the values that rank it.
+type candidate struct {
+	host           *host
+	copies         int
+	affinityWeight int // subtracted from copies
+	failing        bool
 }
 
-func (c *cluster) seat(g *group, h *host) *seat {
-	return &seat{host: h, copies: g.copies[h], pull: g.pull(h), failing: g.failures[h] >= c.failureLimit}
+func (c *cluster) newCandidate(g *group, h *host) *candidate {
+	return &candidate{host: h, copies: g.copies[h], affinityWeight: g.affinityWeight(h), failing: g.failures[h] >= c.failureLimit}
 }
 
-// standing returns the sort key of a node within its branch, most significant field first. Lower is
+// sortKey returns the sort key of a node within its branch, most significant field first. Lower is
 // better. This is Swarm's order, except that the affinity weight is subtracted from the service's task
 // count. verdict.go renders it as text.
-func (s *seat) standing() [3]int {
+func (s *candidate) sortKey() [3]int {
 	failing := 0
 	if s.failing {
 		failing = 1
 	}
-	return [...]int{failing, s.copies - s.pull, s.host.tasks}
+	return [...]int{failing, s.copies - s.affinityWeight, s.host.tasks}
 }
 
 // before compares by sort key. The node ID breaks ties, so that every leader makes the same choice.
-func (s *seat) before(o *seat) bool { //nolint:unused // called by bestHeap, which the linter does not detect
-	own, other := s.standing(), o.standing()
+func (s *candidate) before(o *candidate) bool { //nolint:unused // called by bestHeap, which the linter does not detect
+	own, other := s.sortKey(), o.sortKey()
 	return cmp.Or(slices.Compare(own[:], other[:]), cmp.Compare(s.host.node.GetId(), o.host.node.GetId())) < 0
 }
 
@@ -56,26 +56,26 @@ func (p *bestHeap[T]) Pop() any {
 // the spread preferences down to its level. An inner branch has a child for each value of the next
 // preference, and a leaf has the eligible nodes. Nodes without the label form their own branch.
 type branch struct {
-	value    string
-	copies   int // tasks of the service on all nodes below, including ineligible ones
-	inner    bool
-	byValue  map[string]*branch
-	children bestHeap[*branch] // children that may have eligible nodes left
-	seats    bestHeap[*seat]
+	value      string
+	copies     int // tasks of the service on all nodes below, including ineligible ones
+	inner      bool
+	byValue    map[string]*branch
+	children   bestHeap[*branch] // children that may have eligible nodes left
+	candidates bestHeap[*candidate]
 }
 
-// arrange builds the preference tree. A node is eligible if admit returns true for it.
-func (c *cluster) arrange(g *group, admit func(*host) bool) *branch {
+// buildTree builds the preference tree. A node is eligible if admit returns true for it.
+func (c *cluster) buildTree(g *group, admit func(*host) bool) *branch {
 	keys := g.spec.GetPlacement().GetSpread()
 	tree := newBranch("", len(keys) > 0)
 	for _, h := range c.hosts {
-		var s *seat
+		var s *candidate
 		if admit(h) {
-			s = c.seat(g, h)
+			s = c.newCandidate(g, h)
 		}
 		tree.add(h, g.copies[h], s, keys)
 	}
-	tree.settle()
+	tree.initHeaps()
 	return tree
 }
 
@@ -94,11 +94,11 @@ func (b *branch) before(o *branch) bool { //nolint:unused // called by bestHeap,
 
 // add adds a node's task count to the branches that match its values for keys. If s is not nil, it also
 // adds the node as eligible.
-func (b *branch) add(h *host, copies int, s *seat, keys []string) {
+func (b *branch) add(h *host, copies int, s *candidate, keys []string) {
 	b.copies += copies
 	if !b.inner {
 		if s != nil {
-			b.seats = append(b.seats, s)
+			b.candidates = append(b.candidates, s)
 		}
 		return
 	}
@@ -111,24 +111,24 @@ func (b *branch) add(h *host, copies int, s *seat, keys []string) {
 	child.add(h, copies, s, keys[1:])
 }
 
-// settle initializes the heaps after all nodes are added.
-func (b *branch) settle() {
+// initHeaps initializes the heaps after all nodes are added.
+func (b *branch) initHeaps() {
 	for _, child := range b.byValue {
-		child.settle()
+		child.initHeaps()
 	}
 	b.children = slices.Collect(maps.Values(b.byValue))
 	heap.Init(&b.children)
-	heap.Init(&b.seats)
+	heap.Init(&b.candidates)
 }
 
 // best returns the best eligible node, or nil if none is left. At each preference level it takes the
 // branch with the fewest tasks of the service that still has eligible nodes.
-func (b *branch) best() *seat {
+func (b *branch) best() *candidate {
 	if !b.inner {
-		if len(b.seats) == 0 {
+		if len(b.candidates) == 0 {
 			return nil
 		}
-		return b.seats[0]
+		return b.candidates[0]
 	}
 	for len(b.children) > 0 {
 		if s := b.children[0].best(); s != nil {
@@ -157,7 +157,7 @@ func (b *branch) drop() {
 	for b.inner {
 		b = b.children[0]
 	}
-	heap.Pop(&b.seats)
+	heap.Pop(&b.candidates)
 }
 
 // placed records that a task was placed on h. That is the best eligible node, unless the task inherited
@@ -172,8 +172,8 @@ func (b *branch) placed(h *host) {
 func (b *branch) take() {
 	b.copies++
 	if !b.inner {
-		b.seats[0].copies++
-		heap.Fix(&b.seats, 0)
+		b.candidates[0].copies++
+		heap.Fix(&b.candidates, 0)
 		return
 	}
 	b.children[0].take()

@@ -30,18 +30,18 @@ func Explain(s *state.State, svc *clusterpb.Service, now time.Time) []*controlpb
 	g.priority = svc.GetSpec().GetPriority()
 	g.volumes, _ = withTopology(s, next)
 	g.superseded = supersededOn(s, next)
-	c := survey(s, []*group{g}, now)
+	c := newCluster(s, []*group{g}, now)
 	p := newPreemption(s, c)
 	verdicts := make(map[*host]*controlpb.NodeVerdict, len(c.hosts))
 	for _, h := range c.hosts {
-		verdicts[h] = &controlpb.NodeVerdict{NodeId: h.node.GetId(), Hostname: h.node.GetDescription().GetHostname(), Why: append(g.objections(h), p.prospects(g, h)...)}
+		verdicts[h] = &controlpb.NodeVerdict{NodeId: h.node.GetId(), Hostname: h.node.GetDescription().GetHostname(), Why: append(g.rejectionReasons(h), p.describePreemption(g, h)...)}
 	}
 	for t := range s.TasksOf(svc.GetId()) {
 		if h := c.byID[t.GetNodeId()]; h != nil && lifecycle.Wanted(t) {
 			verdicts[h].Tasks = append(verdicts[h].Tasks, pod.ShortName(t))
 		}
 	}
-	g.judge(c)
+	g.filterNodes(c)
 	home, waits := c.home(next)
 	waits = cmp.Or(dependency.Unmet(svc.GetSpec(), s), waits)
 	if svc.GetPausedToZero() {
@@ -81,19 +81,19 @@ func Explain(s *state.State, svc *clusterpb.Service, now time.Time) []*controlpb
 	return list
 }
 
-// objections returns the rejection reason of every filter that a node fails.
-func (g *group) objections(h *host) (list []string) {
+// rejectionReasons returns the rejection reason of every filter that a node fails.
+func (g *group) rejectionReasons(h *host) (list []string) {
 	for _, refuses := range filters() {
 		if why := refuses(g, h); why != "" {
-			list = append(list, g.words(why, h))
+			list = append(list, g.describeReason(why, h))
 		}
 	}
 	return list
 }
 
-// prospects describes what preemption could achieve on a node without capacity.
-func (p *preemption) prospects(g *group, h *host) []string {
-	if g.mismatches(h) != "" || g.lacks(h) == "" {
+// describePreemption describes what preemption could achieve on a node without capacity.
+func (p *preemption) describePreemption(g *group, h *host) []string {
+	if g.staticMismatch(h) != "" || g.capacityShortfall(h) == "" {
 		return nil
 	}
 	if victims, _ := p.victims(g, h, g.priority-1); len(victims) > 0 {
@@ -103,19 +103,19 @@ func (p *preemption) prospects(g *group, h *host) []string {
 		}
 		return []string{"could preempt " + strings.Join(names, ", ")}
 	}
-	if why := p.protected(g, h); why != "" {
+	if why := p.describeBudgetLimit(g, h); why != "" {
 		return []string{why}
 	}
 	return nil
 }
 
-// words renders a reason for a single node, with the actual numbers. The text can be stored in a task's
-// status, which package update compares, so the wording must stay stable.
-func (g *group) words(why reason, h *host) string {
+// describeReason renders a reason for a single node, with the actual numbers. The text can be stored in
+// a task's status, which package update compares, so the wording must stay stable.
+func (g *group) describeReason(why reason, h *host) string {
 	want := pod.Reservations(g.spec)
 	switch why {
 	case notReady:
-		return unready(h.node)
+		return describeUnready(h.node)
 	case noCPU:
 		return fmt.Sprintf("%g cores wanted, %g free", cores(want.GetNanoCpus()), cores(h.cpus))
 	case noMemory:
@@ -123,9 +123,9 @@ func (g *group) words(why reason, h *host) string {
 	case badCondition:
 		return g.broken.Error()
 	case notMatching:
-		return unmet(g.constraints, h.node)
+		return describeUnmet(g.constraints, h.node)
 	case tainted:
-		return each(constraint.Repelling(h.taints, g.tolerated), func(t constraint.Taint) string {
+		return joinTexts(constraint.Repelling(h.taints, g.tolerated), func(t constraint.Taint) string {
 			return fmt.Sprintf("has the taint %s, which the service does not tolerate", t)
 		})
 	case badPlatform:
@@ -139,16 +139,16 @@ func (g *group) words(why reason, h *host) string {
 		return "has no device " + strings.Join(device.Missing(g.spec, h.node), ", ")
 	case portInUse:
 		taken := slices.DeleteFunc(slices.Clone(g.ports), func(p port.Key) bool { return h.ports[p] == 0 })
-		return each(taken, func(p port.Key) string { return fmt.Sprintf("port %s is in use", p) })
+		return joinTexts(taken, func(p port.Key) string { return fmt.Sprintf("port %s is in use", p) })
 	case tooMany:
 		return fmt.Sprintf("%s of the service, no more are allowed", tasks(g.copies[h]))
 	}
-	return each(h.stock.Lacks(want.GetGeneric()), func(r *clusterpb.GenericResource) string {
+	return joinTexts(h.stock.Lacks(want.GetGeneric()), func(r *clusterpb.GenericResource) string {
 		return fmt.Sprintf("%d %s wanted, %d free", r.GetAmount(), r.GetKind(), max(0, h.stock.Free(r.GetKind())))
 	})
 }
 
-func each[T any](list []T, say func(T) string) string {
+func joinTexts[T any](list []T, say func(T) string) string {
 	texts := make([]string, len(list))
 	for i, v := range list {
 		texts[i] = say(v)
@@ -156,8 +156,8 @@ func each[T any](list []T, say func(T) string) string {
 	return strings.Join(texts, "; ")
 }
 
-// unready describes why a node accepts no new tasks.
-func unready(n *clusterpb.Node) string {
+// describeUnready describes why a node accepts no new tasks.
+func describeUnready(n *clusterpb.Node) string {
 	switch n.GetSpec().GetAvailability() {
 	case clusterpb.NodeSpec_AVAILABILITY_DRAIN:
 		return "is drained"
@@ -172,16 +172,16 @@ func unready(n *clusterpb.Node) string {
 	return text
 }
 
-// unmet lists the unsatisfied constraints with the node's actual values.
-func unmet(list []constraint.Constraint, n *clusterpb.Node) string {
+// describeUnmet lists the unsatisfied constraints with the node's actual values.
+func describeUnmet(list []constraint.Constraint, n *clusterpb.Node) string {
 	list = slices.DeleteFunc(slices.Clone(list), func(c constraint.Constraint) bool { return c.Match(n) })
-	return each(list, func(c constraint.Constraint) string {
+	return joinTexts(list, func(c constraint.Constraint) string {
 		return fmt.Sprintf("%s does not hold: it is %q", c, constraint.Attribute(n, c.Key))
 	})
 }
 
 // compare describes why a node ranks below the best one. The text is only displayed.
-func (g *group) compare(s, first *seat) string {
+func (g *group) compare(s, first *candidate) string {
 	if s == first {
 		return "takes the next task"
 	}
@@ -194,12 +194,12 @@ func (g *group) compare(s, first *seat) string {
 		}
 		at = own
 	}
-	own, other := s.standing(), first.standing()
+	own, other := s.sortKey(), first.sortKey()
 	switch {
 	case own[0] != other[0]:
 		return prefix + "the service keeps failing on this node"
-	case own[1] != other[1] && s.pull != first.pull:
-		return fmt.Sprintf("%sruns %s of the service and has affinity weight %d, versus %s and weight %d", prefix, tasks(s.copies), s.pull, tasks(first.copies), first.pull)
+	case own[1] != other[1] && s.affinityWeight != first.affinityWeight:
+		return fmt.Sprintf("%sruns %s of the service and has affinity weight %d, versus %s and weight %d", prefix, tasks(s.copies), s.affinityWeight, tasks(first.copies), first.affinityWeight)
 	case own[1] != other[1]:
 		return fmt.Sprintf("%sruns %s of the service, versus %d", prefix, tasks(s.copies), first.copies)
 	case own[2] != other[2]:

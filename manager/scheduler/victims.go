@@ -8,8 +8,8 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// candidate is a wanted task on a node.
-type candidate struct {
+// victimCandidate is a wanted task on a node.
+type victimCandidate struct {
 	task     *clusterpb.Task
 	priority int32
 }
@@ -22,10 +22,10 @@ func (p *preemption) candidatesOn(h *host, ceiling int32) (tasks []*clusterpb.Ta
 	if !known {
 		for t := range p.state.TasksOn(h.node.GetId()) {
 			if lifecycle.Wanted(t) {
-				all = append(all, candidate{t, priorityOf(p.state, t)})
+				all = append(all, victimCandidate{t, priorityOf(p.state, t)})
 			}
 		}
-		slices.SortFunc(all, func(a, b candidate) int {
+		slices.SortFunc(all, func(a, b victimCandidate) int {
 			return cmp.Or(cmp.Compare(a.priority, b.priority), cmp.Compare(cost(a.task), cost(b.task)), lifecycle.NewestFirst(a.task, b.task))
 		})
 		p.candidates[h] = all
@@ -57,13 +57,13 @@ func (p *preemption) fits(g *group, h *host, ceiling int32) bool {
 func blockingTasks(g *group, h *host, tasks []*clusterpb.Task) (victims []*clusterpb.Task, ok bool) {
 	defer h.without(h.stopping)()
 	restore := h.without(tasks)
-	if g.refuses(h) != "" {
+	if g.rejectionReason(h) != "" {
 		restore()
 		return nil, false
 	}
 	for _, t := range slices.Backward(tasks) {
 		h.hold(t)
-		if g.lacks(h) != "" {
+		if g.capacityShortfall(h) != "" {
 			h.release(t)
 			victims = append(victims, t)
 		}
@@ -77,7 +77,7 @@ func blockingTasks(g *group, h *host, tasks []*clusterpb.Task) (victims []*clust
 // evict counts a task as stopping for the rest of the pass.
 func (p *preemption) evict(t *clusterpb.Task, h *host) {
 	p.budgets[t.GetServiceId()] = p.budget(t.GetServiceId()) - cost(t)
-	p.candidates[h] = slices.DeleteFunc(p.candidates[h], func(c candidate) bool { return c.task == t })
+	p.candidates[h] = slices.DeleteFunc(p.candidates[h], func(c victimCandidate) bool { return c.task == t })
 	h.stopping = append(h.stopping, t)
 	h.tasks--
 	if copies := p.cluster.copies[t.GetServiceId()]; copies != nil {

@@ -103,9 +103,9 @@ func (u volumeUse) handsOver(name string, next *clusterpb.Task) bool {
 	return next.GetHold() && next.GetPredecessor() == u.task.GetId() && held != nil && !volume.IsExternal(held.GetSpec())
 }
 
-// denial returns the reason why a task currently cannot use a volume on any node, or "". The parameter
+// volumeBlocked returns the reason why a task currently cannot use a volume on any node, or "". The parameter
 // on is the node of a global task, or nil.
-func (c *cluster) denial(t *clusterpb.Task, on *clusterpb.Node, v *clusterpb.Volume) string {
+func (c *cluster) volumeBlocked(t *clusterpb.Task, on *clusterpb.Node, v *clusterpb.Volume) string {
 	name, sharing := v.GetId(), v.GetPolicy().GetSharing()
 	if v.GetRemoved() {
 		return fmt.Sprintf("volume %s is being removed: %s", name, c.holders(name))
@@ -142,5 +142,5 @@ func (c *cluster) mayBeLost(v *clusterpb.Volume) bool {
 // the task's volumes.
 func Objections(s *state.State, svc *clusterpb.Service, n *clusterpb.Node, now time.Time) []string {
 	g := newGroup(slot.Current(svc).Task("", slot.Slot{}, now))
-	return g.objections(survey(s, []*group{g}, now).byID[n.GetId()])
+	return g.rejectionReasons(newCluster(s, []*group{g}, now).byID[n.GetId()])
 }

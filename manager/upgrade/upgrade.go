@@ -19,9 +19,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// askTimeout is the timeout for querying one manager. The manager has to run its installed binary to
+// queryTimeout is the timeout for querying one manager. The manager has to run its installed binary to
 // respond.
-const askTimeout = 20 * time.Second
+const queryTimeout = 20 * time.Second
 
 // Store is the part of the replicated store that the server uses.
 type Store interface {
@@ -40,7 +40,7 @@ func AskOver(dial func(id, addr string) (*grpc.ClientConn, error)) Ask {
 			return nil, err
 		}
 		defer conn.Close()
-		ctx, cancel := context.WithTimeout(ctx, askTimeout)
+		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
 		return upgradepb.NewProgramServiceClient(conn).GetProgram(ctx, &upgradepb.GetProgramRequest{})
 	}

@@ -20,14 +20,14 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// everything is the controller's only key: few volumes move or drain at a time.
-const everything = "volumes"
+// onlyKey is the controller's only key: few volumes move or drain at a time.
+const onlyKey = "volumes"
 
 // Controller returns the controller of volumes.
 func Controller() *control.Controller {
 	return &control.Controller{
 		Name:   "volumes",
-		Keys:   func(*state.State) []string { return []string{everything} },
+		Keys:   func(*state.State) []string { return []string{onlyKey} },
 		KeysOf: keysOf,
 		Plan:   plan,
 	}
@@ -41,7 +41,7 @@ func keysOf(s *state.State, ref state.Ref) []string {
 			return nil
 		}
 	}
-	return []string{everything}
+	return []string{onlyKey}
 }
 
 func plan(s *state.State, _ string, now time.Time) (changes []*raftpb.Change, again time.Duration) {

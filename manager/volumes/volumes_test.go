@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// holds returns a node's volume report: the named volumes and the transfers of move "m".
-func holds(node, names string, transfers map[string]*clusterpb.VolumeTransfer) *raftpb.Change {
+// volumeReport returns a node's volume report: the named volumes and the transfers of move "m".
+func volumeReport(node, names string, transfers map[string]*clusterpb.VolumeTransfer) *raftpb.Change {
 	list := new(raftpb.NodeVolumes)
 	for name := range strings.FieldsSeq(names) {
 		list.Volumes = append(list.Volumes, &clusterpb.NodeVolume{Spec: &clusterpb.VolumeSpec{Name: name}})
@@ -37,9 +37,9 @@ func TestPhases(t *testing.T) {
 		return func(w *controltest.World) { w.SetNode(node, clusterpb.NodeStatus_STATE_DOWN) }
 	}
 	finished := func(moveID, names string, x, y phase) event {
-		return apply(holds("b", names, map[string]*clusterpb.VolumeTransfer{"x": {MoveId: moveID, Finished: x}, "y": {MoveId: moveID, Finished: y}}))
+		return apply(volumeReport("b", names, map[string]*clusterpb.VolumeTransfer{"x": {MoveId: moveID, Finished: x}, "y": {MoveId: moveID, Finished: y}}))
 	}
-	full := apply(holds("b", "", map[string]*clusterpb.VolumeTransfer{"y": {MoveId: "m", Err: "no space"}}))
+	full := apply(volumeReport("b", "", map[string]*clusterpb.VolumeTransfer{"y": {MoveId: "m", Err: "no space"}}))
 	late := func(w *controltest.World) { w.Now = w.Now.Add(time.Hour) }
 	for name, tt := range map[string]struct {
 		from  phase
@@ -64,14 +64,14 @@ func TestPhases(t *testing.T) {
 		"installed, not yet listed":        {volume.Switching, finished("m", "x", volume.Switching, volume.Switching), volume.Switching},
 		"installed":                        {volume.Switching, finished("m", "x y", volume.Switching, volume.Switching), volume.Cleaning},
 		"cleaning waits for a down source": {volume.Cleaning, down("a"), volume.Cleaning},
-		"the old copy is removed":          {volume.Cleaning, apply(holds("a", "", nil)), volume.Done},
+		"the old copy is removed":          {volume.Cleaning, apply(volumeReport("a", "", nil)), volume.Done},
 		"cleaning skips a removed source":  {volume.Cleaning, apply(state.DeleteNode("a", nil)), volume.Done},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := controltest.New(t)
 			w.AddNode("a")
 			w.AddNode("b")
-			w.Apply(holds("a", "x y", nil), state.StartVolumeMove([]string{"x", "y"}, &clusterpb.VolumeMove{Id: "m", Source: "a", Target: "b", MaxDowntime: durationpb.New(time.Minute)}))
+			w.Apply(volumeReport("a", "x y", nil), state.StartVolumeMove([]string{"x", "y"}, &clusterpb.VolumeMove{Id: "m", Source: "a", Target: "b", MaxDowntime: durationpb.New(time.Minute)}))
 			for p := volume.Copying; p < tt.from; p++ {
 				w.Apply(state.AdvanceVolumeMove(&clusterpb.VolumeMove{Id: "m", Phase: p}, p+1, ""))
 			}

@@ -33,8 +33,8 @@ const (
 	// minRetry is the initial backoff when a reported address could not be verified. It doubles up to
 	// period.
 	minRetry = time.Second
-	// atOnce is the number of nodes verified concurrently.
-	atOnce = 16
+	// maxConcurrent is the number of nodes verified concurrently.
+	maxConcurrent = 16
 )
 
 // Store is the part of the replicated store that this package uses.
@@ -92,7 +92,7 @@ func Run(ctx context.Context, cfg Config) error {
 			sub.Take()
 		case <-time.After(delay):
 		case f := <-back:
-			cfg.note(ctx, visits[f.id], f)
+			cfg.recordResult(ctx, visits[f.id], f)
 		}
 	}
 }
@@ -126,7 +126,7 @@ func next(st *state.State, visits map[string]*visit, now time.Time) (due []*clus
 		case v.going:
 		case v.next.After(now):
 			delay = min(delay, v.next.Sub(now))
-		case busy < atOnce:
+		case busy < maxConcurrent:
 			busy++
 			v.named, v.instance, v.going = named, n.GetStatus().GetInstance(), true
 			due = append(due, n)
@@ -158,7 +158,7 @@ func (c Config) visit(ctx context.Context, n *clusterpb.Node) (at []string) {
 	named := Named(n.GetDescription())
 	is := make([]bool, len(named))
 	for i, addr := range named {
-		all.Go(func() { is[i] = c.answers(ctx, n.GetId(), net.JoinHostPort(addr, port)) })
+		all.Go(func() { is[i] = c.isReachableAt(ctx, n.GetId(), net.JoinHostPort(addr, port)) })
 	}
 	all.Wait()
 	for i, addr := range named {
@@ -169,8 +169,8 @@ func (c Config) visit(ctx context.Context, n *clusterpb.Node) (at []string) {
 	return at
 }
 
-// answers reports whether the node with that ID accepts a connection at addr.
-func (c Config) answers(ctx context.Context, id, addr string) bool {
+// isReachableAt reports whether the node with that ID accepts a connection at addr.
+func (c Config) isReachableAt(ctx context.Context, id, addr string) bool {
 	conn, err := c.Node(id, addr)
 	if err != nil {
 		return false
@@ -188,8 +188,8 @@ func (c Config) answers(ctx context.Context, id, addr string) bool {
 	}
 }
 
-// note stores a node's verified addresses and schedules the next verification.
-func (c Config) note(ctx context.Context, v *visit, f found) {
+// recordResult stores a node's verified addresses and schedules the next verification.
+func (c Config) recordResult(ctx context.Context, v *visit, f found) {
 	v.going = false
 	v.pause = wait.Double(v.pause, minRetry, period)
 	if slices.Equal(f.addrs, v.named) {

@@ -21,8 +21,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// machines records which node serves each control address with its own certificate.
-type machines struct {
+// fakeHosts records which node serves each control address with its own certificate.
+type fakeHosts struct {
 	*controltest.Store
 
 	port *bufconn.Listener
@@ -30,10 +30,10 @@ type machines struct {
 }
 
 // run runs address verification in a synctest bubble with nodes n1 and n2.
-func run(t *testing.T, at map[string]string, f func(*machines)) {
+func run(t *testing.T, at map[string]string, f func(*fakeHosts)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		m := &machines{Store: controltest.NewStore(), port: bufconn.Listen(1 << 16)}
+		m := &fakeHosts{Store: controltest.NewStore(), port: bufconn.Listen(1 << 16)}
 		for addr, id := range at {
 			m.at.Store(addr, id)
 		}
@@ -54,7 +54,7 @@ func run(t *testing.T, at map[string]string, f func(*machines)) {
 }
 
 // node connects to addr. The connection fails unless the node there has the given ID.
-func (m *machines) node(id, addr string) (*grpc.ClientConn, error) {
+func (m *fakeHosts) node(id, addr string) (*grpc.ClientConn, error) {
 	return grpc.NewClient("passthrough:"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 			if there, _ := m.at.Load(addr); there != id {
@@ -64,7 +64,7 @@ func (m *machines) node(id, addr string) (*grpc.ClientConn, error) {
 		}))
 }
 
-func (m *machines) says(t *testing.T, id, dataAddr string, addrs ...string) {
+func (m *fakeHosts) reportAddresses(t *testing.T, id, dataAddr string, addrs ...string) {
 	t.Helper()
 	err := m.Propose(t.Context(), state.PutNode(&raftpb.PutNode{Id: id, Version: m.version(id)}), state.ObserveNode(&raftpb.ObserveNode{
 		Id: id, Status: &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_READY},
@@ -75,12 +75,12 @@ func (m *machines) says(t *testing.T, id, dataAddr string, addrs ...string) {
 	}
 }
 
-func (m *machines) version(id string) uint64 {
+func (m *fakeHosts) version(id string) uint64 {
 	n, _ := m.State().Node(id)
 	return n.GetVersion()
 }
 
-func (m *machines) expect(t *testing.T, id string, want ...string) {
+func (m *fakeHosts) expect(t *testing.T, id string, want ...string) {
 	t.Helper()
 	if n, _ := m.State().Node(id); !slices.Equal(n.GetFound(), want) {
 		t.Errorf("%s is at %q, want %q", id, n.GetFound(), want)
@@ -90,16 +90,16 @@ func (m *machines) expect(t *testing.T, id string, want ...string) {
 // TestNodeCannotClaimForeignAddress checks that a node cannot claim the address of another node or of an
 // external host.
 func TestNodeCannotClaimForeignAddress(t *testing.T) {
-	run(t, map[string]string{"192.0.2.1:2377": "n1", "[2001:db8::1]:2377": "n1", "192.0.2.2:2377": "n2"}, func(m *machines) {
-		m.says(t, "n1", "192.0.2.1", "2001:db8::1", "192.0.2.2", "203.0.113.9")
-		m.says(t, "n2", "192.0.2.2")
+	run(t, map[string]string{"192.0.2.1:2377": "n1", "[2001:db8::1]:2377": "n1", "192.0.2.2:2377": "n2"}, func(m *fakeHosts) {
+		m.reportAddresses(t, "n1", "192.0.2.1", "2001:db8::1", "192.0.2.2", "203.0.113.9")
+		m.reportAddresses(t, "n2", "192.0.2.2")
 		time.Sleep(timeout + time.Second)
 		m.expect(t, "n1", "192.0.2.1", "2001:db8::1")
 		m.expect(t, "n2", "192.0.2.2")
 
 		// An address moves, as with keepalived.
 		m.at.Store("192.0.2.100:2377", "n2")
-		m.says(t, "n2", "192.0.2.2", "192.0.2.100")
+		m.reportAddresses(t, "n2", "192.0.2.2", "192.0.2.100")
 		synctest.Wait()
 		m.expect(t, "n2", "192.0.2.100", "192.0.2.2")
 	})
@@ -108,8 +108,8 @@ func TestNodeCannotClaimForeignAddress(t *testing.T) {
 // TestAddressesAreVerifiedAgain checks that a failed address is retried soon and a verified address is
 // eventually rechecked.
 func TestAddressesAreVerifiedAgain(t *testing.T) {
-	run(t, map[string]string{}, func(m *machines) {
-		m.says(t, "n1", "192.0.2.1")
+	run(t, map[string]string{}, func(m *fakeHosts) {
+		m.reportAddresses(t, "n1", "192.0.2.1")
 		time.Sleep(timeout + time.Second/2)
 		m.expect(t, "n1")
 		m.at.Store("192.0.2.1:2377", "n1")

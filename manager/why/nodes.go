@@ -39,8 +39,8 @@ type Nodes struct {
 	Credentials func() *mtls.Credentials
 }
 
-// ask requests a self-diagnosis from a node.
-func (n Nodes) ask(ctx context.Context, nodeID, addr string, question *whypb.ExamineRequest) judge.Report {
+// query requests a self-diagnosis from a node.
+func (n Nodes) query(ctx context.Context, nodeID, addr string, question *whypb.ExamineRequest) judge.Report {
 	if nodeID != n.Self {
 		if failure := n.reach(ctx, mtls.Peer{NodeID: nodeID}, addr); failure != nil {
 			return judge.Report{Failure: failure}

@@ -51,7 +51,7 @@ func (m *Manager) Why(ctx context.Context, r *whypb.WhyRequest) (*whypb.WhyRespo
 	if err != nil {
 		return nil, err
 	}
-	e.Reports = m.askAll(ctx, st, c.Questions(e))
+	e.Reports = m.queryAll(ctx, st, c.Questions(e))
 	return c.Answer(e), ctx.Err()
 }
 
@@ -70,7 +70,7 @@ func (m *Manager) Survey(ctx context.Context) (*state.State, judge.Evidence, err
 			questions[n.GetId()] = &whypb.ExamineRequest{}
 		}
 	}
-	e.Reports = m.askAll(ctx, st, questions)
+	e.Reports = m.queryAll(ctx, st, questions)
 	return st, e, ctx.Err()
 }
 
@@ -88,8 +88,8 @@ func (m *Manager) begin(ctx context.Context) (*state.State, judge.Evidence, erro
 	return st, e, err
 }
 
-// askAll queries the nodes, keyed by ID, concurrently.
-func (m *Manager) askAll(ctx context.Context, st *state.State, questions map[string]*whypb.ExamineRequest) map[string]judge.Report {
+// queryAll queries the nodes, keyed by ID, concurrently.
+func (m *Manager) queryAll(ctx context.Context, st *state.State, questions map[string]*whypb.ExamineRequest) map[string]judge.Report {
 	reports := make(map[string]judge.Report)
 	var (
 		mu     sync.Mutex
@@ -97,7 +97,7 @@ func (m *Manager) askAll(ctx context.Context, st *state.State, questions map[str
 	)
 	for id, question := range questions {
 		asking.Go(func() {
-			report := m.Nodes.ask(ctx, id, m.addrOf(st, id), question)
+			report := m.Nodes.query(ctx, id, m.addrOf(st, id), question)
 			mu.Lock()
 			defer mu.Unlock()
 			reports[id] = report
@@ -117,7 +117,7 @@ func (m *Manager) catchUp(ctx context.Context) {
 	for ctx.Err() == nil && !m.Store.IsLeader() {
 		if id, addr := m.Store.Leader(); id != "" && index == 0 {
 			once, done := context.WithTimeout(ctx, leaderTimeout)
-			index = m.Nodes.ask(once, id, addr, &whypb.ExamineRequest{}).Answer.GetLeaderIndex()
+			index = m.Nodes.query(once, id, addr, &whypb.ExamineRequest{}).Answer.GetLeaderIndex()
 			done()
 		}
 		if index > 0 && m.Store.State().Index >= index {

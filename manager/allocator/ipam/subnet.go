@@ -28,7 +28,7 @@ func FreeSubnet(pools []*clusterpb.AddrPool, taken, avoid []netip.Prefix) (netip
 			return netip.Prefix{}, fmt.Errorf("cannot allocate /%d subnets from %q: %w", bits, p.GetPrefix(), errdefs.ErrInvalidArgument)
 		}
 		pool = pool.Masked()
-		if subnet := cut(pool, bits, within(pool, used)); subnet.IsValid() {
+		if subnet := lowestFreeSubnet(pool, bits, overlapping(pool, used)); subnet.IsValid() {
 			return subnet, nil
 		}
 		all = append(all, pool)
@@ -54,9 +54,9 @@ func ForIngress(pools []*clusterpb.AddrPool) (sized []*clusterpb.AddrPool) {
 	return sized
 }
 
-// cut returns the lowest subnet of pool that does not overlap any prefix in used, or the zero Prefix.
-// The prefixes are sorted by first address, so one pass is enough.
-func cut(pool netip.Prefix, bits int, used []netip.Prefix) netip.Prefix {
+// lowestFreeSubnet returns the lowest subnet of pool that does not overlap any prefix in used, or the
+// zero Prefix. The prefixes are sorted by first address, so one pass is enough.
+func lowestFreeSubnet(pool netip.Prefix, bits int, used []netip.Prefix) netip.Prefix {
 	candidate := netip.PrefixFrom(pool.Addr(), bits)
 	for _, u := range used {
 		if !u.Overlaps(candidate) {
@@ -70,7 +70,7 @@ func cut(pool netip.Prefix, bits int, used []netip.Prefix) netip.Prefix {
 		if u.Bits() < candidate.Bits() {
 			behind = u
 		}
-		next := last(behind).Next()
+		next := lastAddr(behind).Next()
 		if !next.IsValid() || !pool.Contains(next) {
 			return netip.Prefix{}
 		}
@@ -79,8 +79,8 @@ func cut(pool netip.Prefix, bits int, used []netip.Prefix) netip.Prefix {
 	return candidate
 }
 
-// within returns the prefixes that overlap pool, sorted by first address.
-func within(pool netip.Prefix, list []netip.Prefix) (in []netip.Prefix) {
+// overlapping returns the prefixes that overlap pool, sorted by first address.
+func overlapping(pool netip.Prefix, list []netip.Prefix) (in []netip.Prefix) {
 	for _, p := range list {
 		if p.Overlaps(pool) {
 			in = append(in, p.Masked())
@@ -108,8 +108,8 @@ func describe(pools []*clusterpb.AddrPool) string {
 	return strings.Join(texts, " and ")
 }
 
-// last returns the highest address of p.
-func last(p netip.Prefix) netip.Addr {
+// lastAddr returns the highest address of p.
+func lastAddr(p netip.Prefix) netip.Addr {
 	b := p.Masked().Addr().AsSlice()
 	for i := p.Bits(); i < len(b)*8; i++ {
 		b[i/8] |= 0x80 >> (i % 8)

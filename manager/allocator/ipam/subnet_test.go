@@ -83,7 +83,7 @@ func TestFreeSubnetProperty(t *testing.T) {
 		}
 		free := 0
 		for n := range 1 << (bits - 20) {
-			if within(netip.PrefixFrom(offset(pool.Addr(), uint32(n)<<(32-bits)), bits), taken) == nil {
+			if overlapping(netip.PrefixFrom(offset(pool.Addr(), uint32(n)<<(32-bits)), bits), taken) == nil {
 				free++
 			}
 		}
@@ -95,7 +95,7 @@ func TestFreeSubnetProperty(t *testing.T) {
 				}
 				return
 			}
-			if within(subnet, taken) != nil || subnet != subnet.Masked() || !pool.Contains(subnet.Addr()) {
+			if overlapping(subnet, taken) != nil || subnet != subnet.Masked() || !pool.Contains(subnet.Addr()) {
 				t.Fatalf("subnet %s overlaps %v or is not a valid subnet of the pool", subnet, taken)
 			}
 			taken = append(taken, subnet)

@@ -32,7 +32,7 @@ func (g Gate) Blocked(t *clusterpb.Task) string {
 		}
 		for _, name := range g.names(t) {
 			v := g.volume(name)
-			if v == nil || !Overlap(declared.GetName(), name) || adopted(svc, v) {
+			if v == nil || !Overlap(declared.GetName(), name) || isAdopted(svc, v) {
 				continue
 			}
 			claim := access.Object{Kind: event.Volume, Name: name, Labels: declared.GetLabels(), Unclaimed: true}
@@ -61,10 +61,10 @@ func (g Gate) names(t *clusterpb.Task) []string {
 	return names
 }
 
-// adopted reports whether a volume has no labels and is older than the service's last rollout. An
+// isAdopted reports whether a volume has no labels and is older than the service's last rollout. An
 // example is a restored backup that a stack uses unchanged. Only an admin can have started such a
 // rollout.
-func adopted(svc *clusterpb.Service, v *clusterpb.Volume) bool {
+func isAdopted(svc *clusterpb.Service, v *clusterpb.Volume) bool {
 	rolledOut := cmp.Or(svc.GetUpdate().GetStartedAt(), svc.GetCreatedAt())
 	return len(v.GetSpec().GetLabels()) == 0 && !v.GetCreatedAt().AsTime().After(rolledOut.AsTime())
 }

@@ -97,12 +97,13 @@ func overcommitted(tasks []*clusterpb.Task, have *clusterpb.Resources) (gone []*
 			gone = append(gone, t)
 		}
 	}
-	return append(gone, deprived(tasks, gone, have)...)
+	return append(gone, missingGenericResources(tasks, gone, have)...)
 }
 
-// deprived returns the tasks whose generic resources the node no longer has, or has given to an older
-// task. The parameter going lists the tasks that are already being evicted, which are skipped.
-func deprived(tasks, going []*clusterpb.Task, have *clusterpb.Resources) (gone []*clusterpb.Task) {
+// missingGenericResources returns the tasks whose generic resources the node no longer has, or has
+// given to an older task. The parameter going lists the tasks that are already being evicted, which are
+// skipped.
+func missingGenericResources(tasks, going []*clusterpb.Task, have *clusterpb.Resources) (gone []*clusterpb.Task) {
 	stock := resource.NewStock(have.GetGeneric())
 	for _, t := range slices.Backward(slices.SortedFunc(slices.Values(tasks), lifecycle.NewestFirst)) {
 		switch {

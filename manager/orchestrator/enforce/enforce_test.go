@@ -16,8 +16,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// tell lists the tasks as SLOT@NODE, with ! if their desired state is shutdown or later.
-func tell(w *controltest.World) string {
+// listTasks lists the tasks as SLOT@NODE, with ! if their desired state is shutdown or later.
+func listTasks(w *controltest.World) string {
 	var out []string
 	for _, s := range slot.Group(w.State.TasksOf("web")) {
 		for _, t := range slices.Backward(s.Tasks) {
@@ -49,17 +49,17 @@ func TestResources(t *testing.T) {
 		w.Settle(fill.Controller(w.ID), Controller(w.ID), scheduler.Controller())
 	}
 	controllers()
-	if got, want := tell(w), "1@a 2@a 3@a"; got != want {
+	if got, want := listTasks(w), "1@a 2@a 3@a"; got != want {
 		t.Fatalf("placed %s, want %s", got, want)
 	}
 	memory(20)
 	w.AddNode("b")
 	controllers()
-	if got, want := strings.Count(tell(w), "!"), 1; got != want {
-		t.Errorf("tasks %s, want one stopped", tell(w))
+	if got, want := strings.Count(listTasks(w), "!"), 1; got != want {
+		t.Errorf("tasks %s, want one stopped", listTasks(w))
 	}
-	if !strings.Contains(tell(w), "@b") {
-		t.Errorf("tasks %s, want one on b", tell(w))
+	if !strings.Contains(listTasks(w), "@b") {
+		t.Errorf("tasks %s, want one on b", listTasks(w))
 	}
 }
 
@@ -81,7 +81,7 @@ func TestGenericResources(t *testing.T) {
 	settle := func(want string) {
 		t.Helper()
 		w.Settle(fill.Controller(w.ID), Controller(w.ID), scheduler.Controller())
-		if got := tell(w); got != want {
+		if got := listTasks(w); got != want {
 			t.Errorf("tasks %s, want %s", got, want)
 		}
 	}

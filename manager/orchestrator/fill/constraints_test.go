@@ -21,8 +21,8 @@ func inZone(zone string) func(*clusterpb.Node) {
 	return func(n *clusterpb.Node) { n.Spec.Labels = map[string]string{"zone": zone} }
 }
 
-// whereabouts lists the tasks as SLOT@NODE, with ! if their desired state is shutdown or later.
-func whereabouts(w *controltest.World) string {
+// listTasks lists the tasks as SLOT@NODE, with ! if their desired state is shutdown or later.
+func listTasks(w *controltest.World) string {
 	var out []string
 	for _, s := range slot.Group(w.State.TasksOf("web")) {
 		for _, t := range slices.Backward(s.Tasks) {
@@ -49,7 +49,7 @@ func TestConstraints(t *testing.T) {
 			w.Settle(Controller(w.ID), scheduler.Controller())
 		}
 		settle()
-		if got := whereabouts(w); got != "1@a" {
+		if got := listTasks(w); got != "1@a" {
 			t.Fatalf("placed %s, want 1@a", got)
 		}
 		return w, settle
@@ -63,7 +63,7 @@ func TestConstraints(t *testing.T) {
 		relabel(w, "b", "x")
 		relabel(w, "a", "z")
 		settle()
-		if got := whereabouts(w); got != "1@a! 1@b" {
+		if got := listTasks(w); got != "1@a! 1@b" {
 			t.Errorf("tasks %s, want it moved to b", got)
 		}
 	})
@@ -71,7 +71,7 @@ func TestConstraints(t *testing.T) {
 		w, settle := setup(t)
 		relabel(w, "a", "z")
 		settle()
-		if got := whereabouts(w); got != "1@a! 1@" {
+		if got := listTasks(w); got != "1@a! 1@" {
 			t.Errorf("tasks %s, want a waiting one", got)
 		}
 	})
@@ -80,7 +80,7 @@ func TestConstraints(t *testing.T) {
 		expect := func(want string) {
 			t.Helper()
 			settle()
-			if got := whereabouts(w); got != want {
+			if got := listTasks(w); got != want {
 				t.Fatalf("tasks %s, want %s", got, want)
 			}
 		}
@@ -101,12 +101,12 @@ func TestConstraints(t *testing.T) {
 		w.Unready(slices.Collect(w.State.TasksOf("web"))[0])
 		relabel(w, "a", "z")
 		settle()
-		if got := whereabouts(w); got != "1@a 1@" {
+		if got := listTasks(w); got != "1@a 1@" {
 			t.Fatalf("tasks %s, want it kept", got)
 		}
 		relabel(w, "b", "x")
 		settle()
-		if got := whereabouts(w); got != "1@a! 1@b" {
+		if got := listTasks(w); got != "1@a! 1@b" {
 			t.Errorf("tasks %s, want it moved to b", got)
 		}
 	})
@@ -116,7 +116,7 @@ func TestConstraints(t *testing.T) {
 			n.Labels, n.Availability = nil, clusterpb.NodeSpec_AVAILABILITY_PAUSE
 		})
 		settle()
-		if got := whereabouts(w); got != "1@a" {
+		if got := listTasks(w); got != "1@a" {
 			t.Errorf("tasks %s, want it left alone", got)
 		}
 	})
@@ -126,7 +126,7 @@ func TestConstraints(t *testing.T) {
 			s.Task.Placement = &clusterpb.Placement{Constraints: []string{"node.labels.zone==y"}}
 		})
 		settle()
-		if got := whereabouts(w); got != "1@a" {
+		if got := listTasks(w); got != "1@a" {
 			t.Errorf("tasks %s, want it left to the updater", got)
 		}
 	})
@@ -140,7 +140,7 @@ func TestConstraints(t *testing.T) {
 		relabel(w, "b", "x")
 		relabel(w, "a", "z")
 		settle()
-		if got := whereabouts(w); got != "1@a! 1@b" {
+		if got := listTasks(w); got != "1@a! 1@b" {
 			t.Errorf("tasks %s, want the old one stopped only", got)
 		}
 	})

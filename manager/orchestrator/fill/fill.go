@@ -62,7 +62,7 @@ func (p planner) plan(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
 		return append(changes, p.run(tasks, slots, missing)...)
 	}
 	for _, s := range slots {
-		changes = append(changes, retire(s, p.settle(s))...)
+		changes = append(changes, retire(s, p.reconcileSlot(s))...)
 	}
 	for _, s := range missing {
 		changes = append(changes, state.CreateTask(s.From.Task(p.id(), s.Slot, p.now)))

@@ -25,7 +25,7 @@ func (p planner) run(tasks []*clusterpb.Task, slots []slot.Slot, missing []slot.
 			// A task may remain if its predecessor was lost with its node but completed anyway.
 			changes = append(changes, finish(s, "another task has completed")...)
 		case s.Begun(p.svc):
-			changes = append(changes, retire(s, p.settle(s))...)
+			changes = append(changes, retire(s, p.reconcileSlot(s))...)
 		default:
 			changes = append(changes, finish(s, "its run was replaced")...)
 			if n, isNode := p.nodes.Node(s.Node); !isNode || !slot.Rests(p.svc, n) {
@@ -33,7 +33,7 @@ func (p planner) run(tasks []*clusterpb.Task, slots []slot.Slot, missing []slot.
 			}
 		}
 	}
-	if !open || slices.ContainsFunc(tasks, p.lingers) {
+	if !open || slices.ContainsFunc(tasks, p.isFromEarlierRun) {
 		return changes
 	}
 	for _, s := range missing {
@@ -46,8 +46,8 @@ func (p planner) run(tasks []*clusterpb.Task, slots []slot.Slot, missing []slot.
 	return changes
 }
 
-// lingers reports whether the task belongs to an earlier run and may still be running.
-func (p planner) lingers(t *clusterpb.Task) bool {
+// isFromEarlierRun reports whether the task belongs to an earlier run and may still be running.
+func (p planner) isFromEarlierRun(t *clusterpb.Task) bool {
 	return !slot.InRun(t, p.svc) && !slot.Stopped(t, p.nodes.Node)
 }
 

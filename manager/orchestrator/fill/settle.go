@@ -13,11 +13,11 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// settle returns the changes that leave the slot with one desired task on a node that can run it,
+// reconcileSlot returns the changes that leave the slot with one desired task on a node that can run it,
 // or with two during a rollout.
-func (p planner) settle(s slot.Slot) (changes []*raftpb.Change) {
+func (p planner) reconcileSlot(s slot.Slot) (changes []*raftpb.Change) {
 	if n, is := p.nodes.Node(s.Node); is && slot.Rests(p.svc, n) {
-		return rest(s, n)
+		return planUnavailableNode(s, n)
 	}
 	var placed, leaving, stranded []*clusterpb.Task
 	for _, t := range s.Wanted() {
@@ -27,21 +27,21 @@ func (p planner) settle(s slot.Slot) (changes []*raftpb.Change) {
 		case lost != "":
 			// Desire shutdown, so that the task is stopped if the node returns.
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, lost))
-		case t.GetCanary() && p.leaves(t) != "":
-			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, p.leaves(t)))
+		case t.GetCanary() && p.reasonToLeave(t) != "":
+			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, p.reasonToLeave(t)))
 		case t.GetCanary():
 			// A canary runs next to the slot's own task; package update manages it.
-		case p.leaves(t) != "":
+		case p.reasonToLeave(t) != "":
 			leaving = append(leaving, t)
 		default:
 			placed = append(placed, t)
 		}
 	}
 	placed, recalled := p.withoutStandby(placed)
-	placed, extra := p.best(p.withoutMover(placed))
-	changes = slices.Concat(changes, recalled, extra, p.abandon(stranded, placed))
+	placed, extra := p.deduplicate(p.withoutRebalanceTask(placed))
+	changes = slices.Concat(changes, recalled, extra, p.stopStranded(stranded, placed))
 	if len(placed) > 0 {
-		return append(changes, p.letGo(leaving, placed)...)
+		return append(changes, p.stopLeaving(leaving, placed)...)
 	}
 	own := s.WithoutCanaries()
 	if len(own.Tasks) == 0 { // its own tasks were deleted
@@ -53,24 +53,24 @@ func (p planner) settle(s slot.Slot) (changes []*raftpb.Change) {
 	return append(changes, p.refill(own, leaving, stranded)...)
 }
 
-// withoutMover omits a task that a rebalance has started next to another task in the list. Package
+// withoutRebalanceTask omits a task that a rebalance has started next to another task in the list. Package
 // rebalance decides which of the two stays.
-func (p planner) withoutMover(tasks []*clusterpb.Task) []*clusterpb.Task {
+func (p planner) withoutRebalanceTask(tasks []*clusterpb.Task) []*clusterpb.Task {
 	if len(tasks) < 2 {
 		return tasks
 	}
 	return slices.DeleteFunc(tasks, func(t *clusterpb.Task) bool { return t.GetId() == p.svc.GetRebalance().GetTaskId() })
 }
 
-// leaves returns why the task has to leave a working node, or "".
-func (p planner) leaves(t *clusterpb.Task) string {
+// reasonToLeave returns why the task has to leave a working node, or "".
+func (p planner) reasonToLeave(t *clusterpb.Task) string {
 	return cmp.Or(slot.Drained(t, p.nodes.Node), slot.Expelled(t, p.svc, p.nodes.Node), slot.Misplaced(t, p.svc, p.nodes.Node))
 }
 
-// rest returns the changes for a global service's slot whose node takes no new tasks. Its tasks
-// cannot move. Tasks on a paused node are left alone, as in Docker. So are serving tasks on a down
-// node, which may only be partitioned.
-func rest(s slot.Slot, n *clusterpb.Node) (changes []*raftpb.Change) {
+// planUnavailableNode returns the changes for a global service's slot whose node takes no new tasks.
+// Its tasks cannot move. Tasks on a paused node are left alone, as in Docker. So are serving tasks on a
+// down node, which may only be partitioned.
+func planUnavailableNode(s slot.Slot, n *clusterpb.Node) (changes []*raftpb.Change) {
 	why := slot.Emptied(n)
 	for _, t := range s.Wanted() {
 		switch {
@@ -101,9 +101,9 @@ func retire(s slot.Slot, changes []*raftpb.Change) []*raftpb.Change {
 	return changes
 }
 
-// best keeps one task of each version and removes the duplicates. Duplicates exist only after a
+// deduplicate keeps one task of each version and removes the duplicates. Duplicates exist only after a
 // canceled drain, or after a proposal that was applied although it seemed to fail.
-func (p planner) best(tasks []*clusterpb.Task) (kept []*clusterpb.Task, changes []*raftpb.Change) {
+func (p planner) deduplicate(tasks []*clusterpb.Task) (kept []*clusterpb.Task, changes []*raftpb.Change) {
 	furthest := make(map[uint64]*clusterpb.Task)
 	for _, t := range slices.Backward(tasks) { // the oldest wins a tie
 		have, ok := furthest[p.version(t)]
@@ -134,10 +134,10 @@ func (p planner) version(t *clusterpb.Task) uint64 {
 	return p.svc.GetSpecVersion()
 }
 
-// letGo stops the tasks that have to leave their nodes. A task is stopped once another task is serving,
+// stopLeaving stops the tasks that have to leave their nodes. A task is stopped once another task is serving,
 // or immediately if it is not serving itself. An unready task may serve again, so it stays until
 // another task has a node. A host that is shutting down does not wait for an unschedulable replacement.
-func (p planner) letGo(leaving, placed []*clusterpb.Task) (changes []*raftpb.Change) {
+func (p planner) stopLeaving(leaving, placed []*clusterpb.Task) (changes []*raftpb.Change) {
 	serves := slices.ContainsFunc(placed, lifecycle.Serving)
 	noPlace := len(placed) > 0 && !slices.ContainsFunc(placed, func(t *clusterpb.Task) bool { return !slot.Unplaceable(t) })
 	assigned := slices.ContainsFunc(placed, hasNode)
@@ -147,7 +147,7 @@ func (p planner) letGo(leaving, placed []*clusterpb.Task) (changes []*raftpb.Cha
 		// A held replacement starts only after t has stopped.
 		awaited := slices.ContainsFunc(placed, func(next *clusterpb.Task) bool { return hasNode(next) && slot.StandsBy(next, t) })
 		if serves || !needed || awaited || stopsAtOnce || noPlace && slot.Stopping(t, p.nodes.Node) {
-			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, p.leaves(t)))
+			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, p.reasonToLeave(t)))
 		}
 	}
 	return changes
@@ -157,7 +157,7 @@ func (p planner) letGo(leaving, placed []*clusterpb.Task) (changes []*raftpb.Cha
 // own, not after the loss of a node.
 func (p planner) refill(s slot.Slot, leaving, stranded []*clusterpb.Task) []*raftpb.Change {
 	next, last := slot.TemplateFor(p.svc, s), s.Newest()
-	changes := p.letGo(leaving, nil)
+	changes := p.stopLeaving(leaving, nil)
 	if old := p.incumbent(leaving, stranded); old != nil {
 		t := next.Successor(p.id(), s, last, p.now)
 		t.Predecessor = old.GetId()

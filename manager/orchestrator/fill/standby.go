@@ -24,7 +24,7 @@ const returnGrace = 3 * time.Second
 // isStranded reports whether a started task is on a down node and could stay if the node returns.
 func (p planner) isStranded(t *clusterpb.Task) bool {
 	n, ok := p.nodes.Node(t.GetNodeId())
-	return ok && lifecycle.Down(n) && t.GetStatus().GetState() >= lifecycle.Starting && !t.GetCanary() && p.leaves(t) == ""
+	return ok && lifecycle.Down(n) && t.GetStatus().GetState() >= lifecycle.Starting && !t.GetCanary() && p.reasonToLeave(t) == ""
 }
 
 // incumbent returns the task that keeps running until its replacement is assigned, or nil.
@@ -40,8 +40,8 @@ func (p planner) incumbent(leaving, stranded []*clusterpb.Task) *clusterpb.Task 
 	return nil
 }
 
-// abandon stops the stranded tasks once another task of their slot has a node.
-func (p planner) abandon(stranded, placed []*clusterpb.Task) (changes []*raftpb.Change) {
+// stopStranded stops the stranded tasks once another task of their slot has a node.
+func (p planner) stopStranded(stranded, placed []*clusterpb.Task) (changes []*raftpb.Change) {
 	if !slices.ContainsFunc(placed, hasNode) {
 		return nil
 	}

@@ -30,7 +30,7 @@ func Controller() *control.Controller {
 			var again time.Duration
 			var changes []*raftpb.Change
 			for t := range s.TasksOf(id) {
-				change, wait := r.end(t)
+				change, wait := r.finalize(t)
 				if change != nil {
 					changes = append(changes, change)
 				}
@@ -40,7 +40,7 @@ func Controller() *control.Controller {
 			}
 			svc, _ := s.Service(id)
 			for _, sl := range slot.Group(s.TasksOf(id)) {
-				changes = append(changes, r.forget(sl, svc.GetJob())...)
+				changes = append(changes, r.pruneHistory(sl, svc.GetJob())...)
 			}
 			return changes, again
 		},
@@ -69,9 +69,9 @@ type reaper struct {
 	now   time.Time
 }
 
-// end returns the change that finalizes a task whose status no node will report. If it is too early for
+// finalize returns the change that finalizes a task whose status no node will report. If it is too early for
 // that, it returns the remaining delay.
-func (r reaper) end(t *clusterpb.Task) (*raftpb.Change, time.Duration) {
+func (r reaper) finalize(t *clusterpb.Task) (*raftpb.Change, time.Duration) {
 	stopped := slot.Stopped(t, r.nodes)
 	if t.GetDesired() >= lifecycle.Remove {
 		if stopped {
@@ -109,9 +109,9 @@ func (r reaper) observe(t *clusterpb.Task, to clusterpb.TaskState, err string) *
 	return state.ObserveTask(t.GetId(), status)
 }
 
-// forget deletes the exited tasks of a slot that exceed the limit. In a job the limit applies to
+// pruneHistory deletes the exited tasks of a slot that exceed the limit. In a job the limit applies to
 // each run, and tasks are deleted with their run.
-func (r reaper) forget(s slot.Slot, status *clusterpb.JobStatus) (changes []*raftpb.Change) {
+func (r reaper) pruneHistory(s slot.Slot, status *clusterpb.JobStatus) (changes []*raftpb.Change) {
 	seen := make(map[uint64]int) // by run
 	for _, t := range s.Tasks {
 		seen[t.GetRun()]++

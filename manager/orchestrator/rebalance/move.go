@@ -42,10 +42,10 @@ func (p planner) next() []*raftpb.Change {
 	if !rollout.IsOver(p.svc.GetUpdate().GetState()) {
 		return p.end(reasonServiceUpdated)
 	}
-	if why := dependency.Unmet(p.svc.GetSpec(), p.state); why != "" && !p.restarts() {
+	if why := dependency.Unmet(p.svc.GetSpec(), p.state); why != "" && !p.isRestart() {
 		return p.end("a new task would be " + why)
 	}
-	if p.restarts() {
+	if p.isRestart() {
 		old, ok := p.state.Task(p.status.GetRestart())
 		if !ok || !lifecycle.Wanted(old) {
 			return p.end("the task has already stopped")
@@ -60,8 +60,8 @@ func (p planner) next() []*raftpb.Change {
 	return p.replace(old, moves[0].GetToNodeId())
 }
 
-// restarts reports whether this rebalance is the restart of a single task.
-func (p planner) restarts() bool { return p.status.GetRestart() != "" }
+// isRestart reports whether this rebalance is the restart of a single task.
+func (p planner) isRestart() bool { return p.status.GetRestart() != "" }
 
 // replace starts replacing a task with one on the given node, or on any node if nodeID is "".
 func (p planner) replace(old *clusterpb.Task, nodeID string) []*raftpb.Change {
@@ -73,7 +73,7 @@ func (p planner) replace(old *clusterpb.Task, nodeID string) []*raftpb.Change {
 	t := slot.Current(p.svc).Successor(p.id(), s, old, p.now)
 	t.MoveTo, p.status.TaskId = nodeID, t.GetId()
 	// Write the status first, so that a partial commit never leaves an unmonitored task.
-	if slot.Overlaps(p.svc) && (!p.restarts() || mayShareNode(p.svc)) {
+	if slot.Overlaps(p.svc) && (!p.isRestart() || mayShareNode(p.svc)) {
 		return append(p.record(), state.CreateTask(t))
 	}
 	return append(p.record(), p.stop(old), state.CreateTask(slot.HoldBack(t)))
@@ -94,14 +94,14 @@ func mayShareNode(svc *clusterpb.Service) bool {
 func (p planner) watch(t *clusterpb.Task) (changes []*raftpb.Change, again time.Duration) {
 	old, ok := p.state.Task(t.GetPredecessor())
 	beside := ok && lifecycle.Wanted(old) // otherwise t already owns the slot
-	wait, failure := p.trial(t)
+	wait, failure := p.checkNewTask(t)
 	switch {
 	case failure != "":
 		if beside {
 			// Not kept as history: the restart policy would treat it as the slot's last attempt.
 			changes = append(changes, slot.Desire(t, lifecycle.Remove, "its move was abandoned"))
 		}
-		if !p.restarts() {
+		if !p.isRestart() {
 			failure = fmt.Sprintf("moving %s: %s", pod.ShortName(t), failure)
 		}
 		return append(changes, p.end(failure)...), 0
@@ -115,8 +115,8 @@ func (p planner) watch(t *clusterpb.Task) (changes []*raftpb.Change, again time.
 	return append(changes, p.record()...), 0
 }
 
-// trial returns the remaining monitor time of the new task, or the reason why it failed.
-func (p planner) trial(t *clusterpb.Task) (wait time.Duration, failure string) {
+// checkNewTask returns the remaining monitor time of the new task, or the reason why it failed.
+func (p planner) checkNewTask(t *clusterpb.Task) (wait time.Duration, failure string) {
 	cfg := p.svc.GetSpec().GetUpdate()
 	switch {
 	case t.GetSpecVersion() != p.svc.GetSpecVersion():
@@ -138,7 +138,7 @@ func (p planner) trial(t *clusterpb.Task) (wait time.Duration, failure string) {
 }
 
 func (p planner) stop(old *clusterpb.Task) *raftpb.Change {
-	if p.restarts() {
+	if p.isRestart() {
 		return slot.Desire(old, lifecycle.Shutdown, "restarted")
 	}
 	return slot.Desire(old, lifecycle.Shutdown, "moved to another node")

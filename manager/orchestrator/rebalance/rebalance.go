@@ -30,7 +30,7 @@ func Controller(id func() string) *control.Controller {
 		Plan: func(s *state.State, key string, now time.Time) ([]*raftpb.Change, time.Duration) {
 			svc, _ := s.Service(key)
 			if !rollout.IsRebalancing(svc) {
-				return relieve(s, svc, now)
+				return rebalanceIfOverLimit(s, svc, now)
 			}
 			p := planner{state: s, svc: svc, status: proto.CloneOf(svc.GetRebalance()), id: id, now: now}
 			if t, ok := s.Task(p.status.GetTaskId()); ok {
@@ -41,9 +41,9 @@ func Controller(id func() string) *control.Controller {
 	}
 }
 
-// relieve starts a rebalance of one task if a node exceeds the service's maximum and another node
-// has capacity.
-func relieve(s *state.State, svc *clusterpb.Service, now time.Time) ([]*raftpb.Change, time.Duration) {
+// rebalanceIfOverLimit starts a rebalance of one task if a node exceeds the service's maximum and
+// another node has capacity.
+func rebalanceIfOverLimit(s *state.State, svc *clusterpb.Service, now time.Time) ([]*raftpb.Change, time.Duration) {
 	limit := svc.GetSpec().GetTask().GetPlacement().GetMaxPerNode()
 	if limit == 0 || rollout.CheckRebalance(svc) != nil {
 		return nil, 0

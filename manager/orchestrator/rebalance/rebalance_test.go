@@ -33,7 +33,7 @@ func newScene(t *testing.T, edit func(*clusterpb.ServiceSpec)) scene {
 	return s
 }
 
-func asItIs(*clusterpb.ServiceSpec) {}
+func unchanged(*clusterpb.ServiceSpec) {}
 
 func (s scene) settle() {
 	s.Settle(fill.Controller(s.ID), restart.Controller(), Controller(s.ID), scheduler.Controller())
@@ -79,7 +79,7 @@ func (s scene) expect(want string) {
 }
 
 func TestMovesOneTaskPerMonitorPeriod(t *testing.T) {
-	s := newScene(t, asItIs)
+	s := newScene(t, unchanged)
 	s.expect("a a a a")
 	s.begin()
 	s.pass(spec.DefaultMonitor - time.Second)
@@ -117,7 +117,7 @@ func TestFailedMoveLeavesTheOldTask(t *testing.T) {
 		"not available":            func(s scene) { s.Turn(Controller(s.ID)); s.SetNode("b", clusterpb.NodeStatus_STATE_UNWELL) },
 	} {
 		t.Run(want, func(t *testing.T) {
-			s := newScene(t, asItIs)
+			s := newScene(t, unchanged)
 			s.begin()
 			harm(s)
 			s.expect("a a a a")
@@ -129,7 +129,7 @@ func TestFailedMoveLeavesTheOldTask(t *testing.T) {
 }
 
 func TestOldTaskFailsMeanwhile(t *testing.T) {
-	s := newScene(t, asItIs)
+	s := newScene(t, unchanged)
 	s.begin()
 	old, _ := s.State.Task(s.mover().GetPredecessor())
 	s.Observe(old, lifecycle.Failed)

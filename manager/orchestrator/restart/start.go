@@ -49,7 +49,7 @@ func start(t *clusterpb.Task, s lookup, now time.Time) (*raftpb.Change, time.Dur
 		return nil, 0
 	}
 	if wait := t.GetStartAfter().AsTime().Sub(now); t.GetStartAfter() != nil && wait > 0 {
-		return explain(t), wait
+		return restoreWaitReason(t), wait
 	}
 	if t.GetHold() {
 		if old, ok := s.Task(t.GetPredecessor()); ok && !slot.MayFollow(t, old, s.Node) {
@@ -59,9 +59,9 @@ func start(t *clusterpb.Task, s lookup, now time.Time) (*raftpb.Change, time.Dur
 	return slot.Desire(t, lifecycle.Running, ""), 0
 }
 
-// explain restores the wait reason in the status of a prepared task, because the worker's reports
+// restoreWaitReason restores the wait reason in the status of a prepared task, because the worker's reports
 // overwrote the reason set at creation.
-func explain(t *clusterpb.Task) *raftpb.Change {
+func restoreWaitReason(t *clusterpb.Task) *raftpb.Change {
 	if t.GetStatus().GetState() != lifecycle.Ready || t.GetDesiredReason() == "" || t.GetStatus().GetErr() != "" {
 		return nil
 	}

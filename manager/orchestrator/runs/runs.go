@@ -37,11 +37,11 @@ func plan(s *state.State, key string, now time.Time) ([]*raftpb.Change, time.Dur
 		return nil, 0
 	}
 	p := &planner{svc: svc, policy: svc.GetSpec().GetJob(), now: now, status: job.Clone(svc.GetJob())}
-	busy := p.judge(s) || job.Dequeue(p.status, now)
+	busy := p.updateCurrentRun(s) || job.Dequeue(p.status, now)
 	if job.IsScheduled(svc.GetSpec()) {
 		p.followSchedule(busy)
 	}
-	p.forget(s)
+	p.pruneRuns(s)
 	switch {
 	case proto.Equal(p.status, svc.GetJob()):
 		return nil, p.again
@@ -51,9 +51,9 @@ func plan(s *state.State, key string, now time.Time) ([]*raftpb.Change, time.Dur
 	return []*raftpb.Change{state.SetJobStatus(key, p.status)}, p.again
 }
 
-// judge records the state of the current run and reports whether it is active. A run that only
+// updateCurrentRun records the state of the current run and reports whether it is active. A run that only
 // waits for down nodes is not active: a dead node must not block the next run on all the others.
-func (p *planner) judge(s *state.State) (busy bool) {
+func (p *planner) updateCurrentRun(s *state.State) (busy bool) {
 	if !job.IsOpen(p.svc) {
 		return false
 	}
@@ -68,9 +68,9 @@ func (p *planner) judge(s *state.State) (busy bool) {
 	return slots.Active > 0
 }
 
-// forget drops the finished runs that exceed the history limit or the TTL. The last run stays while
+// pruneRuns drops the finished runs that exceed the history limit or the TTL. The last run stays while
 // other services depend on the job, because they use its outcome.
-func (p *planner) forget(s *state.State) {
+func (p *planner) pruneRuns(s *state.State) {
 	all, ttl := p.status.GetRuns(), p.policy.GetTtl().AsDuration()
 	ended := len(all)
 	if job.Current(p.status).GetState() == job.Running {

@@ -21,17 +21,17 @@ func TemplateFor(svc *clusterpb.Service, s Slot) Template {
 	own := s.WithoutCanaries()
 	// Use the serving task's spec: a task of an abandoned rollout may be newer.
 	if serving := own.Serving(); serving != nil {
-		return of(svc, serving)
+		return templateOf(svc, serving)
 	}
 	if rollout.IsRollback(state) && rollout.TakesSlots(state) {
 		return Current(svc)
 	}
 	for _, old := range own.Tasks {
 		if old.GetSpecVersion() != svc.GetSpecVersion() {
-			return of(svc, old)
+			return templateOf(svc, old)
 		}
 	}
-	return proved(svc)
+	return lastGoodTemplate(svc)
 }
 
 // TemplateForNew returns the template for the first task of a new slot, given the existing slots.
@@ -43,11 +43,11 @@ func TemplateForNew(svc *clusterpb.Service, slots []Slot) Template {
 	if rollout.IsOver(state) || rollout.IsRollback(state) || len(slots) == 0 && !rollout.IsHeld(svc) {
 		return Current(svc)
 	}
-	return proved(svc)
+	return lastGoodTemplate(svc)
 }
 
-// of returns the template from which the task was created.
-func of(svc *clusterpb.Service, t *clusterpb.Task) Template {
+// templateOf returns the template from which the task was created.
+func templateOf(svc *clusterpb.Service, t *clusterpb.Task) Template {
 	next := Current(svc)
 	if t.GetSpecVersion() == svc.GetSpecVersion() {
 		return next
@@ -58,9 +58,9 @@ func of(svc *clusterpb.Service, t *clusterpb.Task) Template {
 	return next
 }
 
-// proved returns the template of the last fully rolled out spec, or of the current spec if there is
+// lastGoodTemplate returns the template of the last fully rolled out spec, or of the current spec if there is
 // no earlier one.
-func proved(svc *clusterpb.Service) Template {
+func lastGoodTemplate(svc *clusterpb.Service) Template {
 	next := Current(svc)
 	r := rollout.Retreat(svc)
 	if r == nil {

@@ -8,9 +8,9 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// proven returns the service web with this history: version 1 was fully rolled out, version 5 was
+// serviceWithHistory returns the service web with this history: version 1 was fully rolled out, version 5 was
 // broken, and the current spec is the latest update.
-func proven(update *clusterpb.UpdateStatus, canary uint32) *clusterpb.Service {
+func serviceWithHistory(update *clusterpb.UpdateStatus, canary uint32) *clusterpb.Service {
 	svc := web(update, canary)
 	svc.SpecVersion = 9
 	first := &clusterpb.ServiceSpec{
@@ -34,17 +34,17 @@ func TestNewSlots(t *testing.T) {
 		slots []Slot
 		want  string
 	}{
-		"no rollout":                      {proven(nil, 0), some, "v2"},
-		"completed rollout":               {proven(is(clusterpb.UpdateStatus_STATE_COMPLETED), 0), some, "v2"},
-		"rollout in progress":             {proven(is(clusterpb.UpdateStatus_STATE_UPDATING), 0), some, "v1"},
-		"rollout in progress, no slots":   {proven(is(clusterpb.UpdateStatus_STATE_UPDATING), 0), nil, "v2"},
-		"paused":                          {proven(is(clusterpb.UpdateStatus_STATE_PAUSED), 0), some, "v1"},
-		"paused, no slots":                {proven(is(clusterpb.UpdateStatus_STATE_PAUSED), 0), nil, "v1"},
-		"canaries":                        {proven(is(clusterpb.UpdateStatus_STATE_CANARY), 1), some, "v1"},
-		"canaries, no slots":              {proven(is(clusterpb.UpdateStatus_STATE_CANARY), 1), nil, "v1"},
-		"canaries not started, no slots":  {proven(is(clusterpb.UpdateStatus_STATE_UPDATING), 1), nil, "v1"},
-		"a rollback":                      {proven(is(clusterpb.UpdateStatus_STATE_ROLLBACK_STARTED), 0), some, "v2"},
-		"a paused rollback":               {proven(is(clusterpb.UpdateStatus_STATE_ROLLBACK_PAUSED), 0), some, "v2"},
+		"no rollout":                      {serviceWithHistory(nil, 0), some, "v2"},
+		"completed rollout":               {serviceWithHistory(is(clusterpb.UpdateStatus_STATE_COMPLETED), 0), some, "v2"},
+		"rollout in progress":             {serviceWithHistory(is(clusterpb.UpdateStatus_STATE_UPDATING), 0), some, "v1"},
+		"rollout in progress, no slots":   {serviceWithHistory(is(clusterpb.UpdateStatus_STATE_UPDATING), 0), nil, "v2"},
+		"paused":                          {serviceWithHistory(is(clusterpb.UpdateStatus_STATE_PAUSED), 0), some, "v1"},
+		"paused, no slots":                {serviceWithHistory(is(clusterpb.UpdateStatus_STATE_PAUSED), 0), nil, "v1"},
+		"canaries":                        {serviceWithHistory(is(clusterpb.UpdateStatus_STATE_CANARY), 1), some, "v1"},
+		"canaries, no slots":              {serviceWithHistory(is(clusterpb.UpdateStatus_STATE_CANARY), 1), nil, "v1"},
+		"canaries not started, no slots":  {serviceWithHistory(is(clusterpb.UpdateStatus_STATE_UPDATING), 1), nil, "v1"},
+		"a rollback":                      {serviceWithHistory(is(clusterpb.UpdateStatus_STATE_ROLLBACK_STARTED), 0), some, "v2"},
+		"a paused rollback":               {serviceWithHistory(is(clusterpb.UpdateStatus_STATE_ROLLBACK_PAUSED), 0), some, "v2"},
 		"rollout without a previous spec": {web(is(clusterpb.UpdateStatus_STATE_PAUSED), 0), some, "v2"},
 	}
 	for name, tt := range tests {
@@ -89,7 +89,7 @@ func TestServingTaskMovesWithItsOwnSpec(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			got := TemplateFor(proven(&clusterpb.UpdateStatus{State: tt.state}, 0), Slot{Number: 1, Tasks: tt.tasks})
+			got := TemplateFor(serviceWithHistory(&clusterpb.UpdateStatus{State: tt.state}, 0), Slot{Number: 1, Tasks: tt.tasks})
 			if got.SpecVersion != tt.want {
 				t.Errorf("version %d, want %d", got.SpecVersion, tt.want)
 			}

@@ -62,7 +62,7 @@ func (t Template) Suits(n *clusterpb.Node) bool {
 	have, want := n.GetDescription().GetResources(), pod.Reservations(t.Spec)
 	large := have == nil || want.GetNanoCpus() <= have.GetNanoCpus() && want.GetMemoryBytes() <= have.GetMemoryBytes()
 	return large && len(resource.NewStock(have.GetGeneric()).Lacks(want.GetGeneric())) == 0 &&
-		len(device.Missing(t.Spec, n)) == 0 && len(expelling(n, t.Spec.GetPlacement())) == 0 && Fits(t.Spec.GetPlacement(), t.Images, n)
+		len(device.Missing(t.Spec, n)) == 0 && len(evictingTaints(n, t.Spec.GetPlacement())) == 0 && Fits(t.Spec.GetPlacement(), t.Images, n)
 }
 
 // Rests reports whether no task of the service should be started or replaced on the node for now:

@@ -59,9 +59,9 @@ func Expelled(t *clusterpb.Task, svc *clusterpb.Service, nodes Nodes) string {
 	if !ok || len(n.GetSpec().GetTaints()) == 0 {
 		return ""
 	}
-	expelled := expelling(n, svc.GetSpec().GetTask().GetPlacement())
+	expelled := evictingTaints(n, svc.GetSpec().GetTask().GetPlacement())
 	if len(expelled) > 0 && !rollout.IsOver(svc.GetUpdate().GetState()) {
-		expelled = expelling(n, t.GetSpec().GetPlacement())
+		expelled = evictingTaints(n, t.GetSpec().GetPlacement())
 	}
 	if len(expelled) == 0 {
 		return ""
@@ -84,8 +84,8 @@ func Misplaced(t *clusterpb.Task, svc *clusterpb.Service, nodes Nodes) string {
 	return "its node no longer meets its constraints"
 }
 
-// expelling returns the node's taints that evict tasks with placement p.
-func expelling(n *clusterpb.Node, p *clusterpb.Placement) []constraint.Taint {
+// evictingTaints returns the node's taints that evict tasks with placement p.
+func evictingTaints(n *clusterpb.Node, p *clusterpb.Placement) []constraint.Taint {
 	return constraint.Expelling(constraint.Taints(n), constraint.Tolerations(p))
 }
 
@@ -154,15 +154,15 @@ func Fits(p *clusterpb.Placement, images []*clusterpb.ResolvedImage, n *clusterp
 // RunsOn reports whether all images support the node's platform.
 func RunsOn(images []*clusterpb.ResolvedImage, n *clusterpb.Node) bool {
 	for _, i := range images {
-		if !oneOf(i.GetPlatforms(), n) {
+		if !matchesPlatform(i.GetPlatforms(), n) {
 			return false
 		}
 	}
 	return true
 }
 
-// oneOf reports whether the node matches one of the platforms. An empty list matches any node.
-func oneOf(platforms []*clusterpb.Platform, n *clusterpb.Node) bool {
+// matchesPlatform reports whether the node matches one of the platforms. An empty list matches any node.
+func matchesPlatform(platforms []*clusterpb.Platform, n *clusterpb.Node) bool {
 	if len(platforms) == 0 {
 		return true
 	}

@@ -57,7 +57,7 @@ func (d *Dates) OutOfDate(t *clusterpb.Task) bool {
 	}
 	n, ok := d.nodes(t.GetNodeId())
 	asked := d.svc.GetSpec().GetTask().GetPlacement()
-	return !ok || !Fits(asked, d.svc.GetImages(), n) || len(expelling(n, asked)) > 0
+	return !ok || !Fits(asked, d.svc.GetImages(), n) || len(evictingTaints(n, asked)) > 0
 }
 
 func compare(t *clusterpb.Task, svc *clusterpb.Service) difference {

@@ -15,14 +15,14 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// begin starts updating as many more slots as the parallelism allows.
-func (p *planner) begin() {
+// startSlots starts updating as many more slots as the parallelism allows.
+func (p *planner) startSlots() {
 	waiting := p.waiting()
 	if len(waiting) > 0 && p.unmet != "" {
 		p.status.Blocked = p.unmet // the new spec may need a migration that has not completed
 		return
 	}
-	room := p.room(len(waiting))
+	room := p.slotsToStart(len(waiting))
 	for _, s := range waiting[:min(room, len(waiting))] {
 		p.status.Progress = append(p.status.GetProgress(), &clusterpb.SlotUpdate{Slot: s.Number, NodeId: s.Node, StartedAt: timestamppb.New(p.now)})
 		p.changes = append(p.changes, p.replace(s)...)
@@ -30,13 +30,13 @@ func (p *planner) begin() {
 	rollout.Sort(p.status)
 }
 
-// room returns how many slots may be started now. All canaries start together. Otherwise it is the
+// slotsToStart returns how many slots may be started now. All canaries start together. Otherwise it is the
 // parallelism minus the slots that are unfinished or still in their delay.
-func (p *planner) room(waiting int) int {
+func (p *planner) slotsToStart(waiting int) int {
 	switch {
-	case p.canarying() && p.blueGreen():
+	case p.inCanaryPhase() && p.blueGreen():
 		return waiting // includes slots added by scaling
-	case p.canarying():
+	case p.inCanaryPhase():
 		return max(0, int(p.cfg.GetCanary())-len(p.status.GetProgress()))
 	}
 	limit := int(spec.Parallelism(p.cfg))
@@ -61,7 +61,7 @@ func (p *planner) room(waiting int) int {
 // replace gives a slot a task of the new spec, in the requested update order if that is possible.
 func (p *planner) replace(s slot.Slot) []*raftpb.Change {
 	old := p.outdated(s)
-	if p.present(s) != nil {
+	if p.upToDateTask(s) != nil {
 		return nil // the slot already has an up-to-date task
 	}
 	next := slot.Current(p.svc)
@@ -72,8 +72,8 @@ func (p *planner) replace(s slot.Slot) []*raftpb.Change {
 	}
 	t := next.Successor(p.id(), s, s.Newest(), p.now)
 	t.DesiredReason = priorObstacle(p.svc, s, p.nodes.Node)
-	if p.canarying() || kept != nil && p.startFirst() {
-		t.Canary = p.canarying()
+	if p.inCanaryPhase() || kept != nil && p.startFirst() {
+		t.Canary = p.inCanaryPhase()
 		return append(shutDown(without(old, kept)), state.CreateTask(t))
 	}
 	if last := s.LastToStop(p.nodes.Node); last != nil {
@@ -97,8 +97,8 @@ func shutDown(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
 	return changes
 }
 
-// dismiss stops the canaries of a rollout that was rolled back or superseded by another spec.
-func (p *planner) dismiss() {
+// stopStaleCanaries stops the canaries of a rollout that was rolled back or superseded by another spec.
+func (p *planner) stopStaleCanaries() {
 	for _, s := range p.slots {
 		for _, t := range s.Wanted() {
 			if t.GetCanary() && t.GetSpecVersion() != p.svc.GetSpecVersion() {
@@ -108,29 +108,29 @@ func (p *planner) dismiss() {
 	}
 }
 
-// release stops the outdated tasks in slots whose up-to-date task has passed its monitor period,
+// stopReplacedTasks stops the outdated tasks in slots whose up-to-date task has passed its monitor period,
 // unless that task is an unpromoted canary.
-func (p *planner) release() {
+func (p *planner) stopReplacedTasks() {
 	for _, s := range p.slots {
-		t := p.present(s)
-		if t == nil || !lifecycle.Serving(t) || t.GetCanary() && p.canarying() {
+		t := p.upToDateTask(s)
+		if t == nil || !lifecycle.Serving(t) || t.GetCanary() && p.inCanaryPhase() {
 			continue
 		}
 		old := p.outdated(s)
-		if len(old) > 0 && p.proved(s, t) {
+		if len(old) > 0 && p.passedMonitor(s, t) {
 			p.changes = append(p.changes, shutDown(old)...)
 		}
 	}
 }
 
-// proved reports whether the slot's serving task has passed its monitor period. The previous task keeps
-// running until then. If the new task fails, the slot is therefore not empty, and a rollback does not
-// need to start a task.
-func (p *planner) proved(s slot.Slot, t *clusterpb.Task) bool {
+// passedMonitor reports whether the slot's serving task has passed its monitor period. The previous
+// task keeps running until then. If the new task fails, the slot is therefore not empty, and a rollback
+// does not need to start a task.
+func (p *planner) passedMonitor(s slot.Slot, t *clusterpb.Task) bool {
 	if e := rollout.Progress(p.status, s.Number); e.GetDoneAt() != nil && !e.GetFailed() {
 		return true
 	}
-	if end := p.trialEnd(runningSince(t)); end.After(p.now) {
+	if end := p.monitorEnd(runningSince(t)); end.After(p.now) {
 		p.wake(end)
 		return false
 	}
@@ -163,14 +163,14 @@ func (p *planner) retry() {
 	for _, s := range p.slots {
 		begun := rollout.Progress(p.status, s.Number) != nil && len(p.outdated(s)) > 0
 		follows := over && s.Node != "" && p.dirty(s)
-		if !begun && !follows || p.present(s) != nil {
+		if !begun && !follows || p.upToDateTask(s) != nil {
 			continue
 		}
 		last := s.Newest()
 		if last.GetSpecVersion() == p.svc.GetSpecVersion() && lifecycle.EndedByItself(last.GetStatus().GetState()) {
 			for _, c := range restart.After(slot.Current(p.svc), s, p.id, p.now) {
 				if t := c.GetCreateTask().GetTask(); t != nil {
-					t.Canary = p.canarying()
+					t.Canary = p.inCanaryPhase()
 				}
 				p.changes = append(p.changes, c)
 			}

@@ -22,7 +22,7 @@ func TestCanaryWaitsToBePromoted(t *testing.T) {
 	if s.minServing < 5 {
 		t.Errorf("only %d slots served", s.minServing)
 	}
-	s.steer(promote)
+	s.changeStatus(promote)
 	s.run()
 	s.expect(completed, "5 v2", "update completed")
 	for task := range s.State.TasksOf("web") {
@@ -91,7 +91,7 @@ func TestBlueGreen(t *testing.T) {
 	s.image("v2")
 	s.run()
 	s.expect(canaryWaits, "4 v1, 4 v2", "")
-	s.steer(promote)
+	s.changeStatus(promote)
 	moved := s.Now
 	s.until(s.Now.Add(time.Hour), func() bool { return s.serving("v1") == 0 })
 	if s.Now != moved || s.minServing < 4 {

@@ -43,9 +43,9 @@ func TestScalingDuringCanaryPhase(t *testing.T) {
 		"scale up":                  {4, 0, func(s *story) { s.scale(9) }, canaryWaits, "9 v1, 2 v2", "2 canaries run and wait"},
 		"updated at zero replicas":  {0, 0, func(s *story) { s.scale(3) }, canaryWaits, "3 v1, 2 v2", "2 canaries run and wait"},
 		"updated and scaled":        {0, auto, func(s *story) { s.scale(3) }, completed, "3 v2", "update completed"},
-		"promoted at zero replicas": {0, 0, func(s *story) { s.steer(promote) }, completed, "", "update completed"},
+		"promoted at zero replicas": {0, 0, func(s *story) { s.changeStatus(promote) }, completed, "", "update completed"},
 		"promoted, then scaled": {0, 0, func(s *story) {
-			s.steer(promote)
+			s.changeStatus(promote)
 			rest(s)
 			s.scale(3)
 		}, completed, "3 v2", "update completed"},
@@ -58,19 +58,19 @@ func TestScalingDuringCanaryPhase(t *testing.T) {
 		}, rollbackCompleted, "3 v1", "rollback completed"},
 		"reverted manually at zero replicas": {0, 0, func(s *story) { s.image("v1") }, completed, "", "update completed"},
 		"paused at zero replicas": {0, 0, func(s *story) {
-			s.steer(pause)
+			s.changeStatus(pause)
 			rest(s)
 			s.scale(3)
 		}, paused, "3 v1", "paused by the user"},
 		"resumed at zero replicas": {0, 0, func(s *story) {
-			s.steer(pause)
+			s.changeStatus(pause)
 			rest(s)
-			s.steer(s.resume)
+			s.changeStatus(s.resume)
 		}, canaryWaits, "", empty},
 		"resumed": {4, 0, func(s *story) {
-			s.steer(pause)
+			s.changeStatus(pause)
 			rest(s)
-			s.steer(s.resume)
+			s.changeStatus(s.resume)
 		}, canaryWaits, "4 v1, 2 v2", "2 canaries run and wait"},
 		"canaries disabled": {4, 0, func(s *story) {
 			s.Put("web", func(spec *clusterpb.ServiceSpec) { spec.Update = &clusterpb.UpdateConfig{Monitor: seconds(600)} })

@@ -20,8 +20,8 @@ type taken struct {
 	free bool
 }
 
-// look updates w from the current service and slots.
-func (w *taken) look(svc *clusterpb.Service, slots []slot.Slot) {
+// refresh updates w from the current service and slots.
+func (w *taken) refresh(svc *clusterpb.Service, slots []slot.Slot) {
 	if w.version != svc.GetSpecVersion() {
 		*w = taken{version: svc.GetSpecVersion()}
 	}
@@ -38,7 +38,7 @@ func (w *taken) look(svc *clusterpb.Service, slots []slot.Slot) {
 // rollback targets a proven spec, so slots that are not serving need not wait for it.
 func (s *story) spread() string {
 	svc, slots := s.Service("web"), slot.Group(s.State.TasksOf("web"))
-	s.taken.look(svc, slots)
+	s.taken.refresh(svc, slots)
 	is := svc.GetUpdate().GetState()
 	if rollout.IsOver(is) || rollout.IsRollback(is) {
 		return ""
@@ -124,10 +124,10 @@ func TestUnstartedSlotsKeepTheirSpec(t *testing.T) {
 		want clusterpb.UpdateStatus_State
 	}{
 		"under way":                  {&clusterpb.UpdateConfig{Monitor: seconds(60)}, func(*story) {}, updating},
-		"paused":                     {&clusterpb.UpdateConfig{Monitor: seconds(60)}, func(s *story) { s.steer(pause) }, paused},
+		"paused":                     {&clusterpb.UpdateConfig{Monitor: seconds(60)}, func(s *story) { s.changeStatus(pause) }, paused},
 		"canaries waiting":           {&clusterpb.UpdateConfig{Canary: 1, Monitor: seconds(5)}, func(*story) {}, canaryWaits},
 		"blue-green waiting":         {&clusterpb.UpdateConfig{Canary: 6, Monitor: seconds(5)}, func(*story) {}, canaryWaits},
-		"paused in the canary phase": {&clusterpb.UpdateConfig{Canary: 1, Monitor: seconds(5)}, func(s *story) { s.steer(pause) }, paused},
+		"paused in the canary phase": {&clusterpb.UpdateConfig{Canary: 1, Monitor: seconds(5)}, func(s *story) { s.changeStatus(pause) }, paused},
 	}
 	for when, h := range held {
 		for what, disturb := range disturbances {
@@ -153,11 +153,11 @@ func TestUnstartedSlotsKeepTheirSpec(t *testing.T) {
 					t.Errorf("%d slots serve, want %d; the rollout is %v", got, want, s.status())
 				}
 				if when == "paused at canaries" || when == "paused" {
-					s.steer(s.resume)
+					s.changeStatus(s.resume)
 				}
 				s.run()
 				if s.status().GetState() == canaryWaits {
-					s.steer(promote)
+					s.changeStatus(promote)
 					s.run()
 				}
 				s.expect(completed, fmt.Sprintf("%d v2", want), "update completed")

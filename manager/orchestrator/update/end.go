@@ -16,7 +16,7 @@ import (
 // change. In the canary phase, the ratio is relative to the canaries.
 func (p *planner) tooManyFailures() bool {
 	failed, of := rollout.Failed(p.status), p.status.GetSlots()
-	if p.canarying() {
+	if p.inCanaryPhase() {
 		of = uint32(len(p.status.GetProgress()))
 	} else if p.cfg.GetFailureAction() == clusterpb.UpdateConfig_FAILURE_ACTION_CONTINUE {
 		return false
@@ -24,11 +24,11 @@ func (p *planner) tooManyFailures() bool {
 	return failed > 0 && float64(failed)/float64(max(of, 1)) > p.cfg.GetMaxFailureRatio()
 }
 
-// giveUp applies the configured failure action. Canaries are always rolled back; a rollback is
+// applyFailureAction applies the configured failure action. Canaries are always rolled back; a rollback is
 // never rolled back.
-func (p *planner) giveUp() {
+func (p *planner) applyFailureAction() {
 	why := p.firstFailure()
-	wanted := p.canarying() || p.cfg.GetFailureAction() == clusterpb.UpdateConfig_FAILURE_ACTION_ROLLBACK
+	wanted := p.inCanaryPhase() || p.cfg.GetFailureAction() == clusterpb.UpdateConfig_FAILURE_ACTION_ROLLBACK
 	if wanted && !rollout.IsRollback(p.status.GetState()) {
 		if p.back = rollout.Retreat(p.svc); p.back != nil {
 			p.status = rollout.TurnBack(p.status, why, p.now)
@@ -57,13 +57,13 @@ func (p *planner) firstFailure() string {
 
 // complete ends the rollout when it is over.
 func (p *planner) complete() {
-	if p.over() {
+	if p.isFinished() {
 		p.status = rollout.Complete(p.status, p.now)
 	}
 }
 
-// over reports whether every slot exists and is done, and old tasks remain only in failed slots.
-func (p *planner) over() bool {
+// isFinished reports whether every slot exists and is done, and old tasks remain only in failed slots.
+func (p *planner) isFinished() bool {
 	unfinished := func(e *clusterpb.SlotUpdate) bool { return e.GetDoneAt() == nil }
 	if slices.ContainsFunc(p.status.GetProgress(), unfinished) || len(p.waiting()) > 0 {
 		return false

@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// TestUnavailableNodesAreUpdatedOnReturn checks that a rollout does not wait for nodes that are down, paused or
-// drained. They get the new spec when they return.
+// TestUnavailableNodesAreUpdatedOnReturn checks that a rollout does not wait for nodes that are down,
+// paused or drained. They get the new spec when they return.
 func TestUnavailableNodesAreUpdatedOnReturn(t *testing.T) {
 	available := func(a clusterpb.NodeSpec_Availability) func(*story) {
 		return func(s *story) { s.EditNode("b", func(n *clusterpb.NodeSpec) { n.Availability = a }) }

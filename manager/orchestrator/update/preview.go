@@ -48,7 +48,7 @@ func Preview(svc, next *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.C
 		case runsAnew, !spec.IsJob(next.GetSpec()) && p.dirty(s):
 			action = Replace
 		}
-		t := shown(s)
+		t := representativeTask(s)
 		plan = append(plan, &controlpb.PlannedSlot{Slot: s.Number, Action: action, TaskId: t.GetId(), NodeId: cmp.Or(t.GetNodeId(), s.Node)})
 	}
 	for _, s := range missing {
@@ -58,8 +58,8 @@ func Preview(svc, next *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.C
 	return plan
 }
 
-// shown returns the task that represents a slot: the serving task, or else the newest.
-func shown(s slot.Slot) *clusterpb.Task {
+// representativeTask returns the task that represents a slot: the serving task, or else the newest.
+func representativeTask(s slot.Slot) *clusterpb.Task {
 	if t := s.Serving(); t != nil {
 		return t
 	}

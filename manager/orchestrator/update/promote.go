@@ -18,10 +18,10 @@ import (
 // therefore never routes to both.
 func (p *planner) promote() {
 	switch {
-	case !p.canarying():
+	case !p.inCanaryPhase():
 		p.status = proceed(p.status, p.hasCanaries())
-	case untried(p.svc, p.slots, p.dates):
-		p.status = await(p.status, "it has no replicas: canaries start once it is scaled up")
+	case canariesLackReplicas(p.svc, p.slots, p.dates):
+		p.status = setWaitMessage(p.status, "it has no replicas: canaries start once it is scaled up")
 	case !p.canariesProved():
 		if rollout.AwaitsPromotion(p.status.GetState()) { // a canary was lost with its node, or scaling needs more
 			p.status = rollout.Reconsider(p.status)
@@ -36,7 +36,7 @@ func (p *planner) promote() {
 		if p.blueGreen() {
 			text += "; they get no connections until then"
 		}
-		p.status = await(p.status, text)
+		p.status = setWaitMessage(p.status, text)
 	}
 }
 
@@ -55,17 +55,17 @@ func proceed(u *clusterpb.UpdateStatus, canaries bool) *clusterpb.UpdateStatus {
 	return u
 }
 
-// await sets the message that explains what the canaries currently wait for.
-func await(u *clusterpb.UpdateStatus, text string) *clusterpb.UpdateStatus {
+// setWaitMessage sets the message that explains what the canaries currently wait for.
+func setWaitMessage(u *clusterpb.UpdateStatus, text string) *clusterpb.UpdateStatus {
 	if rollout.AwaitsPromotion(u.GetState()) && u.GetMessage() == text {
 		return u
 	}
 	return rollout.Await(u, text)
 }
 
-// untried reports whether canaries cannot run because the service has no replicas, although the
+// canariesLackReplicas reports whether canaries cannot run because the service has no replicas, although the
 // spec would change its tasks if it had any.
-func untried(svc *clusterpb.Service, slots []slot.Slot, dates *slot.Dates) bool {
+func canariesLackReplicas(svc *clusterpb.Service, slots []slot.Slot, dates *slot.Dates) bool {
 	if svc.GetSpec().GetReplicated().GetReplicas() > 0 || len(slots) > 0 {
 		return false
 	}
@@ -75,7 +75,7 @@ func untried(svc *clusterpb.Service, slots []slot.Slot, dates *slot.Dates) bool 
 // canariesProved reports whether all canaries exist and have served for long enough.
 func (p *planner) canariesProved() bool {
 	begun, waiting := len(p.status.GetProgress()), len(p.waiting())
-	if begun == 0 || waiting > 0 && p.room(waiting) > 0 {
+	if begun == 0 || waiting > 0 && p.slotsToStart(waiting) > 0 {
 		return false
 	}
 	return !slices.ContainsFunc(p.status.GetProgress(), func(e *clusterpb.SlotUpdate) bool { return e.GetDoneAt() == nil })

@@ -42,7 +42,7 @@ func TestAnyInterleaving(t *testing.T) {
 			}
 		})
 		s.check = func() {
-			s.bounded(t)
+			s.checkLimits(t)
 			for _, why := range []string{s.spread(), s.unpromoted()} {
 				if why != "" {
 					t.Fatal(why)
@@ -54,13 +54,13 @@ func TestAnyInterleaving(t *testing.T) {
 			s.act(t)
 			s.note()
 		}
-		s.calm(t)
+		s.clearFaultsAndCheck(t)
 	})
 }
 
-// bounded checks that no slot has more than three wanted tasks besides a canary, and that no more
+// checkLimits checks that no slot has more than three wanted tasks besides a canary, and that no more
 // slots change than the parallelism allows.
-func (s *story) bounded(t *rapid.T) {
+func (s *story) checkLimits(t *rapid.T) {
 	for _, sl := range slot.Group(s.State.TasksOf("web")) {
 		own := 0
 		for _, task := range sl.Wanted() {
@@ -125,7 +125,7 @@ func (s *story) act(t *rapid.T) {
 			n.Availability = clusterpb.NodeSpec_Availability(rapid.IntRange(1, 3).Draw(t, "availability"))
 		})
 	case "steer":
-		s.press(t)
+		s.randomUserAction(t)
 	case "scale":
 		s.Put("web", func(spec *clusterpb.ServiceSpec) {
 			if spec.GetGlobal() != nil {
@@ -156,20 +156,20 @@ func (s *story) anyNode(t *rapid.T) string {
 	return rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "node")
 }
 
-// press pauses, resumes or promotes the rollout as a user would.
-func (s *story) press(t *rapid.T) {
+// randomUserAction pauses, resumes or promotes the rollout as a user would.
+func (s *story) randomUserAction(t *rapid.T) {
 	switch state := s.status().GetState(); {
 	case state == paused || state == rollbackPaused:
-		s.steer(s.resume)
+		s.changeStatus(s.resume)
 	case state == canaryWaits && rapid.Bool().Draw(t, "promote"):
-		s.steer(promote)
+		s.changeStatus(promote)
 	case state == updating || state == canaryWaits:
-		s.steer(func(u *clusterpb.UpdateStatus) { u.PausedFrom, u.State = u.GetState(), paused })
+		s.changeStatus(func(u *clusterpb.UpdateStatus) { u.PausedFrom, u.State = u.GetState(), paused })
 	}
 }
 
-// calm clears all faults and checks the final state.
-func (s *story) calm(t *rapid.T) {
+// clearFaultsAndCheck clears all faults and checks the final state.
+func (s *story) clearFaultsAndCheck(t *rapid.T) {
 	for _, n := range []string{"a", "b", "c"} {
 		s.SetNode(n, clusterpb.NodeStatus_STATE_READY)
 		s.EditNode(n, func(spec *clusterpb.NodeSpec) { spec.Availability = clusterpb.NodeSpec_AVAILABILITY_ACTIVE })
@@ -179,10 +179,10 @@ func (s *story) calm(t *rapid.T) {
 		s.Now = s.Now.Add(time.Second)
 		switch s.status().GetState() {
 		case paused, rollbackPaused:
-			s.steer(s.resume)
+			s.changeStatus(s.resume)
 			continue
 		case canaryWaits:
-			s.steer(promote)
+			s.changeStatus(promote)
 			continue
 		case completed, rollbackCompleted:
 		default:

@@ -67,14 +67,14 @@ var reports = map[string]struct {
 		2, canary(2, 0), func(s *story) {
 			s.image("v2")
 			s.minute()
-			s.steer(promote)
+			s.changeStatus(promote)
 		}, completed, "2 v2", "update completed",
 	},
 	"hashicorp/nomad#10882: a rollback uses canaries": {
 		3, canary(1, 0), func(s *story) {
 			s.image("v2")
 			s.minute()
-			s.steer(promote)
+			s.changeStatus(promote)
 			s.minute()
 			s.rollBack()
 		}, rollbackCompleted, "3 v1", "rollback completed",
@@ -106,7 +106,7 @@ var reports = map[string]struct {
 		3, &clusterpb.UpdateConfig{Monitor: seconds(30)}, func(s *story) {
 			s.image("v2")
 			s.until(s.Now.Add(10*time.Second), func() bool { return false })
-			s.steer(pause)
+			s.changeStatus(pause)
 			s.rollBack()
 			s.minute()
 		}, rollbackCompleted, "3 v1", "rollback completed",
@@ -115,7 +115,7 @@ var reports = map[string]struct {
 		3, &clusterpb.UpdateConfig{Monitor: seconds(30)}, func(s *story) {
 			s.image("v2")
 			s.until(s.Now.Add(10*time.Second), func() bool { return false })
-			s.steer(pause)
+			s.changeStatus(pause)
 			s.scale(6)
 		}, paused, "5 v1, 1 v2", "paused by the user",
 	},
@@ -138,7 +138,7 @@ var reports = map[string]struct {
 		3, canary(1, 0), func(s *story) {
 			s.image("v2")
 			s.minute()
-			s.steer(promote)
+			s.changeStatus(promote)
 			s.failing("v2")
 			s.rollBack()
 		}, rollbackCompleted, "3 v1", "rollback completed",

@@ -23,7 +23,7 @@ func TestResumeRetriesSlotsWithoutRestartsLeft(t *testing.T) {
 					t.Fatalf("the rollout is %v", got)
 				}
 				s.behave = nil // the fault has been fixed
-				s.steer(s.resume)
+				s.changeStatus(s.resume)
 				s.run()
 				s.expect(completed, "2 bad", "update completed")
 			})

@@ -119,7 +119,7 @@ func TestFailureActions(t *testing.T) {
 		s.until(s.Now.Add(time.Minute), func() bool { return s.status().GetState() == paused })
 		s.behave = nil
 		s.Now = s.Now.Add(time.Second)
-		s.steer(s.resume)
+		s.changeStatus(s.resume)
 		s.run()
 		s.expect(completed, "4 v2", "update completed")
 		for _, e := range s.status().GetProgress() {
@@ -134,7 +134,7 @@ func TestFailureActions(t *testing.T) {
 		s.failing("v2")
 		s.until(s.Now.Add(time.Minute), func() bool { return s.status().GetState() == paused })
 		s.Now = s.Now.Add(time.Second)
-		s.steer(s.resume)
+		s.changeStatus(s.resume)
 		s.run()
 		s.expect(paused, "3 v1", "slot 1")
 	})
@@ -236,8 +236,8 @@ func (s *story) failedSlots() (n int) {
 	return n
 }
 
-// TestFailureInFinishedSlotStopsRollout checks that a task that fails after its monitor period stops a running
-// rollout before the next slot is taken.
+// TestFailureInFinishedSlotStopsRollout checks that a task that fails after its monitor period stops a
+// running rollout before the next slot is taken.
 func TestFailureInFinishedSlotStopsRollout(t *testing.T) {
 	for name, delay := range map[string]int{"at once": 0, "with a delay between slots": 5} {
 		t.Run(name, func(t *testing.T) {
@@ -259,8 +259,8 @@ func TestFailureInFinishedSlotStopsRollout(t *testing.T) {
 	}
 }
 
-// TestRolloutWaitsForFinishedSlotOnLostNode checks that the rollout waits for a slot whose task was lost with its
-// node before it takes the next slot.
+// TestRolloutWaitsForFinishedSlotOnLostNode checks that the rollout waits for a slot whose task was
+// lost with its node before it takes the next slot.
 func TestRolloutWaitsForFinishedSlotOnLostNode(t *testing.T) {
 	s := start(t, 3, &clusterpb.UpdateConfig{Monitor: seconds(3)})
 	s.image("v2")
@@ -310,7 +310,7 @@ func TestDrainWhileARollbackIsPaused(t *testing.T) {
 	s.image("v2")
 	s.until(s.Now.Add(time.Hour), func() bool { return s.serving("v2") == 1 })
 	s.image("v1") // as a rollback does
-	s.steer(func(u *clusterpb.UpdateStatus) { u.State, u.PausedFrom = paused, updating })
+	s.changeStatus(func(u *clusterpb.UpdateStatus) { u.State, u.PausedFrom = paused, updating })
 	for task := range s.State.TasksOf("web") {
 		if lifecycle.Serving(task) && pod.Main(task.GetSpec()).GetImage() == "v1" {
 			s.EditNode(task.GetNodeId(), func(n *clusterpb.NodeSpec) { n.Availability = clusterpb.NodeSpec_AVAILABILITY_DRAIN })
@@ -333,7 +333,7 @@ func TestPauseAndResume(t *testing.T) {
 	s := start(t, 5, nil)
 	s.image("v2")
 	s.until(s.Now.Add(time.Hour), func() bool { return s.serving("v2") == 2 })
-	s.steer(func(u *clusterpb.UpdateStatus) { u.PausedFrom, u.State = u.GetState(), paused })
+	s.changeStatus(func(u *clusterpb.UpdateStatus) { u.PausedFrom, u.State = u.GetState(), paused })
 	s.run()
 	s.expect(paused, "3 v1, 2 v2", "")
 
@@ -353,7 +353,7 @@ func TestPauseAndResume(t *testing.T) {
 	s.run()
 	s.expect(paused, "4 v1, 2 v2", "")
 
-	s.steer(s.resume)
+	s.changeStatus(s.resume)
 	s.run()
 	s.expect(completed, "6 v2", "update completed")
 }

@@ -20,9 +20,9 @@ func (p *planner) outdated(s slot.Slot) (out []*clusterpb.Task) {
 	return out
 }
 
-// present returns the slot's wanted, up-to-date task, or nil. If there are two, it prefers the serving
+// upToDateTask returns the slot's wanted, up-to-date task, or nil. If there are two, it prefers the serving
 // one. It prefers a standby to the task on a down node.
-func (p *planner) present(s slot.Slot) (found *clusterpb.Task) {
+func (p *planner) upToDateTask(s slot.Slot) (found *clusterpb.Task) {
 	for _, t := range s.Wanted() {
 		if !p.dates.OutOfDate(t) && (found == nil || lifecycle.Serving(t) && slot.Lost(t, p.nodes.Node) == "") {
 			found = t
@@ -53,7 +53,7 @@ func (p *planner) givenUp(s slot.Slot) bool {
 // the user accepted, even if it is not restarted automatically. Such a slot is monitored like one that
 // the rollout started.
 func (p *planner) unproven(s slot.Slot) bool {
-	t := p.present(s)
+	t := p.upToDateTask(s)
 	if own := s.WithoutCanaries(); t == nil && len(s.Wanted()) == 0 && p.givenUp(s) {
 		t = own.Newest()
 	}
@@ -70,7 +70,7 @@ func (p *planner) waiting() (out []slot.Slot) {
 		case rollout.Progress(p.status, s.Number) != nil || !p.dirty(s) && !p.unproven(s):
 		case slices.ContainsFunc(withoutLost(s.Tasks, p.nodes.Node), lifecycle.Serving):
 			serving = append(serving, s)
-		case slices.ContainsFunc(s.Wanted(), slot.Unplaceable) && p.canarying():
+		case slices.ContainsFunc(s.Wanted(), slot.Unplaceable) && p.inCanaryPhase():
 			unplaced = append(unplaced, s)
 		default:
 			out = append(out, s)
@@ -79,8 +79,8 @@ func (p *planner) waiting() (out []slot.Slot) {
 	return slices.Concat(out, serving, unplaced)
 }
 
-// canarying reports whether the rollout is in its canary phase.
-func (p *planner) canarying() bool { return rollout.IsAtCanaries(p.next()) }
+// inCanaryPhase reports whether the rollout is in its canary phase.
+func (p *planner) inCanaryPhase() bool { return rollout.IsAtCanaries(p.next()) }
 
 // blueGreen reports whether the canaries cover all slots that the rollout changes.
 func (p *planner) blueGreen() bool { return rollout.IsBlueGreen(p.next()) }

@@ -206,8 +206,8 @@ func (s *story) failing(image string, slots ...uint32) {
 	}
 }
 
-// steer changes the rollout status as the control API does for pause, resume and promote.
-func (s *story) steer(change func(*clusterpb.UpdateStatus)) {
+// changeStatus changes the rollout status as the control API does for pause, resume and promote.
+func (s *story) changeStatus(change func(*clusterpb.UpdateStatus)) {
 	s.t.Helper()
 	status := proto.CloneOf(s.status())
 	change(status)

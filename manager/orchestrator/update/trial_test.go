@@ -62,8 +62,8 @@ func TestStartFirstKeepsAnUnreadyTask(t *testing.T) {
 	s.expect(completed, "1 v2", "")
 }
 
-// TestSupersededDuringMonitorPeriod checks that a slot never has more than two tasks, however often a rollout is
-// superseded.
+// TestSupersededDuringMonitorPeriod checks that a slot never has more than two tasks, however often a
+// rollout is superseded.
 func TestSupersededDuringMonitorPeriod(t *testing.T) {
 	s := start(t, 2, &clusterpb.UpdateConfig{Order: startFirst, Monitor: seconds(30)})
 	s.check = func() {

@@ -44,13 +44,13 @@ func stillUnplaced(t *clusterpb.Task) bool {
 	return !slices.ContainsFunc(causes(t.GetStatus().GetErr()), func(c string) bool { return !slices.Contains(before, c) })
 }
 
-// figures matches the node counts and amounts in a reason, which can change while the cause stays
+// numbersInReason matches the node counts and amounts in a reason, which can change while the cause stays
 // the same.
-var figures = regexp.MustCompile(`\b[0-9][0-9.]*( nodes?\b|[A-Za-z]*)`)
+var numbersInReason = regexp.MustCompile(`\b[0-9][0-9.]*( nodes?\b|[A-Za-z]*)`)
 
 // causes splits a scheduler reason into its parts, without their numbers.
 func causes(reason string) []string {
-	parts := strings.FieldsFunc(figures.ReplaceAllString(reason, ""), func(r rune) bool { return strings.ContainsRune("();", r) })
+	parts := strings.FieldsFunc(numbersInReason.ReplaceAllString(reason, ""), func(r rune) bool { return strings.ContainsRune("();", r) })
 	for i, part := range parts {
 		parts[i] = strings.TrimSpace(part)
 	}

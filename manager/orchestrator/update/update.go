@@ -17,9 +17,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// newsDelay is the maximum time after a leader change until every live node has reported its current
+// nodeReportDelay is the maximum time after a leader change until every live node has reported its current
 // status. It equals the time that the dispatcher waits for the nodes.
-const newsDelay = 6 * time.Second
+const nodeReportDelay = 6 * time.Second
 
 // maxStep is the maximum size, in bytes, of the slot progress in one write. A service may have more
 // slots than fit in one log entry, and all of them may change together.
@@ -109,40 +109,40 @@ func newPlanner(svc *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.Clus
 // matter in which step the previous leader stopped.
 func (p *planner) plan() {
 	p.status.Blocked = "" // begin sets it again if still blocked
-	p.dismiss()
+	p.stopStaleCanaries()
 	switch is := p.status.GetState(); {
 	case rollout.IsPaused(is):
-		p.release() // let the started slots finish
+		p.stopReplacedTasks() // let the started slots finish
 		return
 	case rollout.IsOver(is):
 		if rollout.Failed(p.status) > 0 || spec.IsGlobal(p.svc.GetSpec()) { // otherwise no old task is left
-			p.release()
+			p.stopReplacedTasks()
 			p.retry()
 		}
 		return
 	}
-	p.open()
+	p.countSlots()
 	p.watch()
 	if p.tooManyFailures() {
-		p.giveUp()
+		p.applyFailureAction()
 	} else {
 		p.promote()
 	}
 	if p.back != nil {
 		return // the next step belongs to the rollback
 	}
-	p.release()
+	p.stopReplacedTasks()
 	if rollout.IsUnderWay(p.status.GetState()) {
 		p.retry()
 	}
 	if rollout.TakesSlots(p.status.GetState()) {
-		p.begin()
+		p.startSlots()
 		p.complete()
 	}
 }
 
-// open counts the slots to change when the rollout has just started.
-func (p *planner) open() {
+// countSlots counts the slots to change when the rollout has just started.
+func (p *planner) countSlots() {
 	if p.status.GetSlots() > 0 || len(p.status.GetProgress()) > 0 {
 		return
 	}

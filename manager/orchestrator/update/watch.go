@@ -37,7 +37,7 @@ func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
 		p.fail(e, t, why)
 		return
 	}
-	t := p.present(s)
+	t := p.upToDateTask(s)
 	switch deferred := rollout.IsDeferred(e); {
 	case deferred && t.GetId() == e.GetTaskId() && t.GetNodeId() == "":
 		return
@@ -60,7 +60,7 @@ func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
 	if e.GetDoneAt() != nil {
 		return
 	}
-	if end := p.trialEnd(since); end.After(p.now) {
+	if end := p.monitorEnd(since); end.After(p.now) {
 		p.wake(end)
 		return
 	}
@@ -73,7 +73,7 @@ func (p *planner) failure(e *clusterpb.SlotUpdate, s slot.Slot) (*clusterpb.Task
 	for _, t := range slices.Backward(s.Tasks) {
 		switch {
 		case t.GetSpecVersion() != p.svc.GetSpecVersion():
-		case lifecycle.EndedByItself(t.GetStatus().GetState()) && p.counts(e, t):
+		case lifecycle.EndedByItself(t.GetStatus().GetState()) && p.exitedWhileMonitored(e, t):
 			return t, slot.Cause(t)
 		case lifecycle.Serving(t) && t.GetStatus().GetHealth().GetState() == clusterpb.HealthStatus_STATE_UNHEALTHY:
 			return t, "unhealthy"
@@ -84,25 +84,26 @@ func (p *planner) failure(e *clusterpb.SlotUpdate, s slot.Slot) (*clusterpb.Task
 	return nil, ""
 }
 
-// counts reports whether t exited while its slot was monitored. A slot is monitored from its start
-// until the rollout is over, because a failure in a finished slot must still stop the rollout.
-func (p *planner) counts(e *clusterpb.SlotUpdate, t *clusterpb.Task) bool {
-	began, ended := begun(p.status, e), t.GetStatus().GetAppliedAt().AsTime()
+// exitedWhileMonitored reports whether t exited while its slot was monitored. A slot is monitored from
+// its start until the rollout is over, because a failure in a finished slot must still stop the
+// rollout.
+func (p *planner) exitedWhileMonitored(e *clusterpb.SlotUpdate, t *clusterpb.Task) bool {
+	began, ended := slotStartTime(p.status, e), t.GetStatus().GetAppliedAt().AsTime()
 	return !t.GetCreatedAt().AsTime().Before(began) || ended.After(began)
 }
 
-// begun returns when the slot was started or last resumed.
-func begun(u *clusterpb.UpdateStatus, e *clusterpb.SlotUpdate) time.Time {
+// slotStartTime returns when the slot was started or last resumed.
+func slotStartTime(u *clusterpb.UpdateStatus, e *clusterpb.SlotUpdate) time.Time {
 	return latest(e.GetStartedAt().AsTime(), u.GetResumedAt().AsTime())
 }
 
-// trialEnd returns the time at which a task that has run since the given time counts as successful.
+// monitorEnd returns the time at which a task that has run since the given time counts as successful.
 // That is the end of its monitor period. If the task started before this leader took over, the time is
 // extended until the nodes have reported what happened while there was no leader.
-func (p *planner) trialEnd(since time.Time) time.Time {
+func (p *planner) monitorEnd(since time.Time) time.Time {
 	end := since.Add(spec.Monitor(p.cfg))
 	if since.Before(p.since) {
-		end = latest(end, p.since.Add(newsDelay))
+		end = latest(end, p.since.Add(nodeReportDelay))
 	}
 	return end
 }
@@ -111,7 +112,7 @@ func (p *planner) trialEnd(since time.Time) time.Time {
 // predecessor's stop time is added to the deadline.
 func (p *planner) checkDeadline(e *clusterpb.SlotUpdate, s slot.Slot) {
 	allowed := spec.ProgressDeadline(p.cfg)
-	since, t := begun(p.status, e), p.present(s)
+	since, t := slotStartTime(p.status, e), p.upToDateTask(s)
 	if t != nil {
 		since = latest(since, t.GetCreatedAt().AsTime(), t.GetDesiredAt().AsTime(), t.GetStartAfter().AsTime())
 		if t.GetDesired() == lifecycle.Ready && t.GetHold() {
@@ -122,11 +123,11 @@ func (p *planner) checkDeadline(e *clusterpb.SlotUpdate, s slot.Slot) {
 			allowed += spec.StopTime(old)
 		}
 	}
-	if end := latest(since.Add(allowed), p.since.Add(newsDelay)); end.After(p.now) {
+	if end := latest(since.Add(allowed), p.since.Add(nodeReportDelay)); end.After(p.now) {
 		p.wake(end)
 		return
 	}
-	p.fail(e, t, fmt.Sprintf("not running after %s: %s", allowed, stuck(t)))
+	p.fail(e, t, fmt.Sprintf("not running after %s: %s", allowed, describeStuck(t)))
 }
 
 func (p *planner) fail(e *clusterpb.SlotUpdate, t *clusterpb.Task, why string) {
@@ -137,8 +138,8 @@ func (p *planner) fail(e *clusterpb.SlotUpdate, t *clusterpb.Task, why string) {
 	e.DoneAt = timestamppb.New(p.now)
 }
 
-// stuck describes the state in which a task is stuck.
-func stuck(t *clusterpb.Task) string {
+// describeStuck describes the state in which a task is stuck.
+func describeStuck(t *clusterpb.Task) string {
 	if t == nil {
 		return "it has no task to run"
 	}

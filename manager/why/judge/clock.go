@@ -53,5 +53,5 @@ func ClockFinding(r Report, all map[string]Report) *whypb.Finding {
 	if skew < 0 {
 		way = "behind"
 	}
-	return &whypb.Finding{Cause: whypb.Cause_CAUSE_CLOCK_SKEW, Text: fmt.Sprintf("its clock is %s %s the cluster's", span(skew.Abs()), way)}
+	return &whypb.Finding{Cause: whypb.Cause_CAUSE_CLOCK_SKEW, Text: fmt.Sprintf("its clock is %s %s the cluster's", formatDuration(skew.Abs()), way)}
 }

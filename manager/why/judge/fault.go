@@ -42,8 +42,8 @@ func disables(cause whypb.Cause) bool {
 type fault struct {
 	finding
 
-	// said is the text of the first finding, as the node reported it.
-	said string
+	// firstText is the text of the first finding, as the node reported it.
+	firstText string
 	// peers are the names of the other nodes involved.
 	peers []string
 }
@@ -62,7 +62,7 @@ func ownFindings(a *whypb.ExamineResponse) (found []*whypb.Finding) {
 		found = append(found, f)
 	}
 	if left := validFor(a); left < 0 {
-		found = append(found, &whypb.Finding{Cause: whypb.Cause_CAUSE_CERTIFICATE_EXPIRED, Text: "its certificate expired " + span(-left) + " ago"})
+		found = append(found, &whypb.Finding{Cause: whypb.Cause_CAUSE_CERTIFICATE_EXPIRED, Text: "its certificate expired " + formatDuration(-left) + " ago"})
 	}
 	return found
 }
@@ -79,7 +79,7 @@ func summarize(st *state.State, node string, found []*whypb.Finding) (faults []f
 		byCause[f.GetCause()] = append(byCause[f.GetCause()], f)
 	}
 	for cause, alike := range byCause {
-		f := fault{finding: finding{cause: cause, node: node}, said: alike[0].GetText()}
+		f := fault{finding: finding{cause: cause, node: node}, firstText: alike[0].GetText()}
 		for _, one := range alike {
 			f.peers = append(f.peers, state.NodeName(st, one.GetPeerId()))
 		}
@@ -93,7 +93,7 @@ func summarize(st *state.State, node string, found []*whypb.Finding) (faults []f
 		case whypb.Cause_CAUSE_FORWARD_DROP:
 			f.text = node + " has a firewall that drops the packets of tasks"
 		default:
-			f.text = node + detail(f.said)
+			f.text = node + detail(f.firstText)
 		}
 		faults = append(faults, f)
 	}
@@ -117,7 +117,7 @@ func (c *chain) addFaults(faults []fault) (findings []finding) {
 		for faults = faults[1:]; len(faults) > 0 && faults[0].cause == first.cause; faults = faults[1:] {
 			others = append(others, faults[0].node)
 		}
-		c.addf(stageOf(first.cause), true, "%s: %s", first.node, first.said)
+		c.addf(stageOf(first.cause), true, "%s: %s", first.node, first.firstText)
 		if slices.Sort(others); len(others) > 0 {
 			c.addf(stageOf(first.cause), true, "also seen on %s", list(others))
 		}
@@ -136,7 +136,7 @@ func (c *chain) addIncomplete(node string, a *whypb.ExamineResponse) {
 
 func (c *chain) addCertificate(a *whypb.ExamineResponse) {
 	if left := validFor(a); left >= 0 {
-		c.addf("identity", false, "its certificate is valid for %s more", span(left))
+		c.addf("identity", false, "its certificate is valid for %s more", formatDuration(left))
 	}
 }
 

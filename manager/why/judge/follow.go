@@ -79,7 +79,7 @@ func (c *Case) followStart(t *clusterpb.Task, cause whypb.Cause) {
 		return
 	}
 	if lifecycle.Ended(status.GetState()) {
-		c.chain.addf("state", causes[cause].verdict == broken, "ended %s ago%s: %s", span(c.now.Sub(slot.EndedAt(t))), after(t), slot.Cause(t))
+		c.chain.addf("state", causes[cause].verdict == broken, "ended %s ago%s: %s", formatDuration(c.now.Sub(slot.EndedAt(t))), lifetimeSuffix(t), slot.Cause(t))
 	} else {
 		c.chain.addf("state", false, "%s", stateOf(t, c.now))
 	}
@@ -116,12 +116,12 @@ func (c *Case) followRestarts(f taskDiagnosis) {
 		if lifecycle.Ended(later.GetStatus().GetState()) && how == slot.Cause(later) {
 			how = "the same"
 		}
-		c.chain.addf("restarts", false, "on %s, ended %s ago%s: %s", state.NodeName(c.state, t.GetNodeId()), span(c.now.Sub(slot.EndedAt(t))), after(t), how)
+		c.chain.addf("restarts", false, "on %s, ended %s ago%s: %s", state.NodeName(c.state, t.GetNodeId()), formatDuration(c.now.Sub(slot.EndedAt(t))), lifetimeSuffix(t), how)
 		later = t
 	}
 	switch wait := f.task.GetStartAfter().AsTime().Sub(c.now); {
 	case f.task != f.witness && wait > 0:
-		c.chain.addf("restarts", false, "the next attempt starts in %s", span(wait))
+		c.chain.addf("restarts", false, "the next attempt starts in %s", formatDuration(wait))
 	case f.task != f.witness:
 		c.chain.addf("restarts", false, "the next attempt is %s", stateOf(f.task, c.now))
 	case lifecycle.GivenUp(f.task) && f.task.GetDesiredReason() != "":

@@ -46,7 +46,7 @@ func Node(st *state.State, n *clusterpb.Node, now time.Time) *Case {
 func statusOf(n *clusterpb.Node, now time.Time) string {
 	s := n.GetStatus()
 	word := strings.ToLower(strings.TrimPrefix(s.GetState().String(), "STATE_"))
-	return fmt.Sprintf("%s (for %s)%s", word, span(now.Sub(cmp.Or(s.GetSince(), n.GetCreatedAt()).AsTime())), detail(s.GetMessage()))
+	return fmt.Sprintf("%s (for %s)%s", word, formatDuration(now.Sub(cmp.Or(s.GetSince(), n.GetCreatedAt()).AsTime())), detail(s.GetMessage()))
 }
 
 // judgeNodes returns the faults of the relevant nodes. The first result has the root causes of the

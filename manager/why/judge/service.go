@@ -140,6 +140,6 @@ func (c *Case) rollout() []finding {
 		cause = whypb.Cause_CAUSE_ROLLING_OUT
 	}
 	text := cmp.Or(u.GetMessage(), rollout.Name(u.GetState())) + detail(u.GetBlocked())
-	c.chain.addf("rollout", rollout.IsPaused(u.GetState()), "started %s ago; %s", span(c.now.Sub(u.GetStartedAt().AsTime())), text)
+	c.chain.addf("rollout", rollout.IsPaused(u.GetState()), "started %s ago; %s", formatDuration(c.now.Sub(u.GetStartedAt().AsTime())), text)
 	return []finding{{cause: cause, text: c.service.GetSpec().GetName() + detail(text)}}
 }

@@ -54,7 +54,7 @@ func diagnoseTask(st *state.State, t *clusterpb.Task, now time.Time) taskDiagnos
 	f := taskDiagnosis{task: t, witness: t, finding: finding{node: state.NodeName(st, t.GetNodeId())}}
 	switch earlier := attemptsBefore(st, t); {
 	case lifecycle.EndedByItself(status.GetState()) && !lifecycle.Asked(t):
-		f.finding = ending(st, t)
+		f.finding = diagnoseExit(st, t)
 	case !lifecycle.Wanted(t):
 		f.cause, f.text = whypb.Cause_CAUSE_STOPPED, name+detail(cmp.Or(t.GetDesiredReason(), status.GetErr(), "it is no longer needed"))
 	case status.GetState() == lifecycle.Pending:
@@ -62,7 +62,7 @@ func diagnoseTask(st *state.State, t *clusterpb.Task, now time.Time) taskDiagnos
 	case status.GetState() == lifecycle.Ready && status.GetMessage() != "": // its node delays the start
 		f.cause, f.text = whypb.Cause_CAUSE_STARTING, name+" is "+stateOf(t, now)
 	case len(earlier) > 0 && !recovered(t, earlier, now):
-		f.finding, f.witness = ending(st, earlier[0]), earlier[0]
+		f.finding, f.witness = diagnoseExit(st, earlier[0]), earlier[0]
 	case t.GetAttempt() > 1 && slot.Uptime(t, now) < minProbation: // the failed predecessors are no longer in the history
 		f.cause, f.text = whypb.Cause_CAUSE_CRASH_LOOP, fmt.Sprintf("%s was restarted %d times in a row%s", name, t.GetAttempt(), detail(t.GetDesiredReason()))
 	case failing(pod.Health(status, culprit(t))):
@@ -70,7 +70,7 @@ func diagnoseTask(st *state.State, t *clusterpb.Task, now time.Time) taskDiagnos
 	case failing(pod.StatusAt(status, culprit(t)).GetReadiness()), lifecycle.Unready(t):
 		f.cause, f.text = whypb.Cause_CAUSE_NOT_READY, name+" gets no connections"+detail(status.GetMessage())
 	case lifecycle.Serving(t):
-		f.cause, f.text = whypb.Cause_CAUSE_NONE, fmt.Sprintf("%s has been running for %s", name, span(slot.Uptime(t, now)))
+		f.cause, f.text = whypb.Cause_CAUSE_NONE, fmt.Sprintf("%s has been running for %s", name, formatDuration(slot.Uptime(t, now)))
 	default:
 		f.cause, f.text = whypb.Cause_CAUSE_STARTING, name+" is "+stateOf(t, now)
 	}
@@ -81,7 +81,7 @@ func diagnoseTask(st *state.State, t *clusterpb.Task, now time.Time) taskDiagnos
 func stateOf(t *clusterpb.Task, now time.Time) string {
 	s := t.GetStatus()
 	since := cmp.Or(s.GetAppliedAt(), t.GetCreatedAt()).AsTime()
-	return fmt.Sprintf("%s (for %s)%s", lifecycle.Name(s.GetState()), span(now.Sub(since)), detail(cmp.Or(s.GetMessage(), s.GetErr())))
+	return fmt.Sprintf("%s (for %s)%s", lifecycle.Name(s.GetState()), formatDuration(now.Sub(since)), detail(cmp.Or(s.GetMessage(), s.GetErr())))
 }
 
 // diagnoseUnplaced diagnoses a task without a node.
@@ -118,27 +118,27 @@ func attemptsBefore(st *state.State, t *clusterpb.Task) (earlier []*clusterpb.Ta
 // check a crash loop would look healthy between crashes.
 func recovered(t *clusterpb.Task, earlier []*clusterpb.Task, now time.Time) bool {
 	probation := minProbation
-	if looping(earlier[0], len(earlier)) {
+	if isCrashLoop(earlier[0], len(earlier)) {
 		probation = min(max(probation, 2*lifetime(earlier[0])), maxProbation)
 	}
 	return slot.Uptime(t, now) >= probation
 }
 
-// looping reports whether an exited task is part of a crash loop rather than a series of isolated
+// isCrashLoop reports whether an exited task is part of a crash loop rather than a series of isolated
 // failures. inARow is the number of consecutive exits, including this one.
-func looping(t *clusterpb.Task, inARow int) bool { return inARow > 1 && lifetime(t) < maxProbation }
+func isCrashLoop(t *clusterpb.Task, inARow int) bool { return inARow > 1 && lifetime(t) < maxProbation }
 
-// ending diagnoses a task that exited on its own.
-func ending(st *state.State, t *clusterpb.Task) finding {
+// diagnoseExit diagnoses a task that exited on its own.
+func diagnoseExit(st *state.State, t *clusterpb.Task) finding {
 	inARow := 1 + max(int(t.GetAttempt()), len(attemptsBefore(st, t)))
 	f := finding{cause: causeOfEnd(t, inARow), text: taskName(st, t), node: state.NodeName(st, t.GetNodeId())}
 	switch f.cause {
 	case whypb.Cause_CAUSE_OUT_OF_MEMORY:
-		f.text += containerSuffix(t) + " was killed by the kernel after " + span(lifetime(t)) + memoryLimit(t)
+		f.text += containerSuffix(t) + " was killed by the kernel after " + formatDuration(lifetime(t)) + memoryLimit(t)
 	case whypb.Cause_CAUSE_UNHEALTHY:
 		f.text += containerSuffix(t) + " failed its health check" + lastResult(pod.Health(t.GetStatus(), culprit(t)))
 	default:
-		f.text += detail(slot.Cause(t)) + after(t)
+		f.text += detail(slot.Cause(t)) + lifetimeSuffix(t)
 	}
 	if inARow > 1 && f.cause != whypb.Cause_CAUSE_COMPLETED {
 		f.text += fmt.Sprintf(" (attempt %d)", inARow)
@@ -172,19 +172,19 @@ func causeOfEnd(t *clusterpb.Task, inARow int) whypb.Cause {
 		return whypb.Cause_CAUSE_CANNOT_START
 	case lifetime(t) < immediateExit && !ofJob && pod.At(t.GetSpec(), i).GetRole() != pod.Init:
 		return whypb.Cause_CAUSE_EXITS_AT_ONCE
-	case looping(t, inARow):
+	case isCrashLoop(t, inARow):
 		return whypb.Cause_CAUSE_CRASH_LOOP
 	}
 	return whypb.Cause_CAUSE_EXITED
 }
 
-// after returns a suffix such as " after 3s" with the process's lifetime, or "" if it never
+// lifetimeSuffix returns a suffix such as " after 3s" with the process's lifetime, or "" if it never
 // started.
-func after(t *clusterpb.Task) string {
+func lifetimeSuffix(t *clusterpb.Task) string {
 	if !started(t) {
 		return ""
 	}
-	return " after " + span(lifetime(t))
+	return " after " + formatDuration(lifetime(t))
 }
 
 func memoryLimit(t *clusterpb.Task) string {

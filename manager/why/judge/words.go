@@ -31,8 +31,8 @@ func taskName(st *state.State, t *clusterpb.Task) string {
 	return pod.ShortName(t)
 }
 
-// span formats a duration without insignificant digits.
-func span(d time.Duration) string {
+// formatDuration formats a duration without insignificant digits.
+func formatDuration(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {
 	case d >= 2*day:

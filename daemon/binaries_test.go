@@ -8,9 +8,9 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// TestPrograms checks the search order for binaries built with muster: --bin-dir, then next to
+// TestBinarySearchOrder checks the search order for binaries built with muster: --bin-dir, then next to
 // muster and in the install location, then PATH. The init binary is optional.
-func TestPrograms(t *testing.T) {
+func TestBinarySearchOrder(t *testing.T) {
 	dir, inPath := t.TempDir(), t.TempDir()
 	t.Setenv("PATH", inPath)
 	for _, cfg := range []Config{{}, {BinDir: dir}} {

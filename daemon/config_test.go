@@ -60,33 +60,33 @@ func TestBadConfig(t *testing.T) {
 		file string
 		want string
 	}{
-		"level":            {[]string{"--log-level", "loud"}, nil, "", `--log-level "loud": use debug, info, warn or error`},
-		"format":           {[]string{"--log-format", "xml"}, nil, "", `--log-format "xml"`},
-		"name":             {[]string{"--name", "a b"}, nil, "", `name "a b"`},
-		"label":            {[]string{"--label", "zone"}, nil, "", `--label "zone"`},
-		"cgroup":           {[]string{"--cgroup-parent", "muster"}, nil, "", `--cgroup-parent "muster"`},
-		"run dir too long": {[]string{"--run-dir", "/" + strings.Repeat("x", 100)}, nil, "", "too long by"},
-		"env":              {nil, map[string]string{"MUSTER_GOSSIP_PORT": "x"}, "", `environment MUSTER_GOSSIP_PORT: gossip-port "x"`},
-		"file value":       {nil, nil, "gossip-port: high", `gossip-port "high"`},
-		"file key":         {nil, nil, "gosip-port: 1", `unknown setting "gosip-port"`},
-		"file syntax":      {nil, nil, "a: [", "configuration file"},
-		"no log files":     {[]string{"--task-log-max-files", "0"}, nil, "", "--task-log-max-files 0: use 1 to 1000"},
-		"too many":         {[]string{"--task-log-max-files", "18446744073709551615"}, nil, "", "--task-log-max-files 18446744073709551615: use"},
-		"tiny log files":   {[]string{"--task-log-max-size", "65535"}, nil, "", "--task-log-max-size 65535: use 65536 to"},
-		"endless ones":     {[]string{"--task-log-max-size", "18446744073709551615"}, nil, "", "must be a size in bytes"},
-		"no state dir":     {[]string{"--state-dir", ""}, nil, "", "--state-dir is empty"},
-		"no run dir":       {nil, nil, "run-dir: ''", "--run-dir is empty"},
-		"no gossip port":   {[]string{"--gossip-port", "0"}, nil, "", "--gossip-port 0: use 1 to 65535"},
-		"a resource twice": {[]string{"--node-generic-resource", "gpu=1", "--node-generic-resource", "gpu=2"}, nil, "", "gpu is already defined"},
-		"label's name":     {[]string{"--label", "=x"}, nil, "", `--label "=x"`},
-		"nested":           {nil, nil, "label: {zone: a}", `"label": use a value or a list`},
-		"list of lists":    {nil, nil, "label: [[a=1]]", `"label": use a value or a list`},
-		"nothing in list":  {nil, nil, "label: [~]", `"label": use a value or a list`},
-		"a list in itself": {nil, nil, "label: &l [*l]", `"label": use a value or a list`},
-		"said twice":       {nil, nil, "name: a\nname: b", "already defined"},
-		"a file's file":    {nil, nil, "config: /x", `unknown setting "config"`},
-		"a file's help":    {nil, nil, "help: true", `unknown setting "help"`},
-		"not a mapping":    {nil, nil, "- name", "configuration file"},
+		"level":                   {[]string{"--log-level", "loud"}, nil, "", `--log-level "loud": use debug, info, warn or error`},
+		"format":                  {[]string{"--log-format", "xml"}, nil, "", `--log-format "xml"`},
+		"name":                    {[]string{"--name", "a b"}, nil, "", `name "a b"`},
+		"label":                   {[]string{"--label", "zone"}, nil, "", `--label "zone"`},
+		"cgroup":                  {[]string{"--cgroup-parent", "muster"}, nil, "", `--cgroup-parent "muster"`},
+		"run dir too long":        {[]string{"--run-dir", "/" + strings.Repeat("x", 100)}, nil, "", "too long by"},
+		"env":                     {nil, map[string]string{"MUSTER_GOSSIP_PORT": "x"}, "", `environment MUSTER_GOSSIP_PORT: gossip-port "x"`},
+		"file value":              {nil, nil, "gossip-port: high", `gossip-port "high"`},
+		"file key":                {nil, nil, "gosip-port: 1", `unknown setting "gosip-port"`},
+		"file syntax":             {nil, nil, "a: [", "configuration file"},
+		"no log files":            {[]string{"--task-log-max-files", "0"}, nil, "", "--task-log-max-files 0: use 1 to 1000"},
+		"too many log files":      {[]string{"--task-log-max-files", "18446744073709551615"}, nil, "", "--task-log-max-files 18446744073709551615: use"},
+		"tiny log files":          {[]string{"--task-log-max-size", "65535"}, nil, "", "--task-log-max-size 65535: use 65536 to"},
+		"log file size overflows": {[]string{"--task-log-max-size", "18446744073709551615"}, nil, "", "must be a size in bytes"},
+		"no state dir":            {[]string{"--state-dir", ""}, nil, "", "--state-dir is empty"},
+		"no run dir":              {nil, nil, "run-dir: ''", "--run-dir is empty"},
+		"no gossip port":          {[]string{"--gossip-port", "0"}, nil, "", "--gossip-port 0: use 1 to 65535"},
+		"duplicate resource":      {[]string{"--node-generic-resource", "gpu=1", "--node-generic-resource", "gpu=2"}, nil, "", "gpu is already defined"},
+		"empty label name":        {[]string{"--label", "=x"}, nil, "", `--label "=x"`},
+		"nested":                  {nil, nil, "label: {zone: a}", `"label": use a value or a list`},
+		"list of lists":           {nil, nil, "label: [[a=1]]", `"label": use a value or a list`},
+		"null in list":            {nil, nil, "label: [~]", `"label": use a value or a list`},
+		"recursive list":          {nil, nil, "label: &l [*l]", `"label": use a value or a list`},
+		"duplicate key":           {nil, nil, "name: a\nname: b", "already defined"},
+		"config key in file":      {nil, nil, "config: /x", `unknown setting "config"`},
+		"help key in file":        {nil, nil, "help: true", `unknown setting "help"`},
+		"not a mapping":           {nil, nil, "- name", "configuration file"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -97,7 +97,7 @@ func TestBadConfig(t *testing.T) {
 	}
 }
 
-func TestMissingFileMattersOnlyWhenAsked(t *testing.T) {
+func TestMissingFileFailsOnlyIfSpecified(t *testing.T) {
 	none := filepath.Join(t.TempDir(), "none.yaml")
 	for _, tt := range []struct {
 		def    string // the default file
@@ -123,7 +123,7 @@ func TestMissingFileMattersOnlyWhenAsked(t *testing.T) {
 }
 
 // Every option can be set in the environment, and so can the file.
-func TestFileIsNamedByFlagThenByEnvironment(t *testing.T) {
+func TestConfigFlagOverridesEnvironment(t *testing.T) {
 	other := write(t, "name: other\n")
 	c, err := parse(t, nil, map[string]string{"MUSTER_CONFIG": other}, "")
 	if err != nil || c.Name != "other" {
@@ -137,26 +137,26 @@ func TestFileIsNamedByFlagThenByEnvironment(t *testing.T) {
 
 // Values in the file are parsed like flag values: the literal text counts, not its YAML
 // interpretation.
-func TestValuesOfTheFile(t *testing.T) {
+func TestConfigFileValues(t *testing.T) {
 	tests := map[string]struct {
 		file string
 		want Config // differences from the default
 	}{
-		"text":                      {"name: web-1", Config{Name: "web-1"}},
-		"in quotes":                 {`name: "web-1"`, Config{Name: "web-1"}},
-		"a name of digits":          {"name: 0100", Config{Name: "0100"}},
-		"one like another number":   {"name: 0x10", Config{Name: "0x10"}},
-		"one like a fraction":       {"name: 1.10", Config{Name: "1.10"}},
-		"one like a date":           {"name: 2026-01-02", Config{Name: "2026-01-02"}},
-		"one like a truth":          {"name: true", Config{Name: "true"}},
-		"a number":                  {"name: n\ntask-log-max-size: 70000", Config{Name: "n", LogMaxSize: 70000}},
-		"an amount with a unit":     {"name: n\ntask-log-max-size: 64KiB", Config{Name: "n", LogMaxSize: 64 << 10}},
-		"one label":                 {"name: n\nlabel: a=1", Config{Name: "n", Labels: []string{"a=1"}}},
-		"several labels":            {"name: n\nlabel:\n- a=1\n- b=2", Config{Name: "n", Labels: []string{"a=1", "b=2"}}},
-		"the same as before":        {"name: &n n\ncontainerd: *n", Config{Name: "n", Containerd: "n"}},
-		"left empty":                {"name: n\ncontainerd:\nlabel: []", Config{Name: "n"}},
-		"a comment and nothing":     {"name: n # this one", Config{Name: "n"}},
-		"a directory below another": {"name: n\nstate-dir: /a/../b", Config{Name: "n", StateDir: "/b"}},
+		"text":                   {"name: web-1", Config{Name: "web-1"}},
+		"in quotes":              {`name: "web-1"`, Config{Name: "web-1"}},
+		"name of digits":         {"name: 0100", Config{Name: "0100"}},
+		"name like a hex number": {"name: 0x10", Config{Name: "0x10"}},
+		"name like a float":      {"name: 1.10", Config{Name: "1.10"}},
+		"name like a date":       {"name: 2026-01-02", Config{Name: "2026-01-02"}},
+		"name like a boolean":    {"name: true", Config{Name: "true"}},
+		"a number":               {"name: n\ntask-log-max-size: 70000", Config{Name: "n", LogMaxSize: 70000}},
+		"an amount with a unit":  {"name: n\ntask-log-max-size: 64KiB", Config{Name: "n", LogMaxSize: 64 << 10}},
+		"one label":              {"name: n\nlabel: a=1", Config{Name: "n", Labels: []string{"a=1"}}},
+		"several labels":         {"name: n\nlabel:\n- a=1\n- b=2", Config{Name: "n", Labels: []string{"a=1", "b=2"}}},
+		"YAML alias":             {"name: &n n\ncontainerd: *n", Config{Name: "n", Containerd: "n"}},
+		"left empty":             {"name: n\ncontainerd:\nlabel: []", Config{Name: "n"}},
+		"trailing comment":       {"name: n # this one", Config{Name: "n"}},
+		"path is cleaned":        {"name: n\nstate-dir: /a/../b", Config{Name: "n", StateDir: "/b"}},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -178,7 +178,7 @@ func TestValuesOfTheFile(t *testing.T) {
 }
 
 // Each flag has an equivalent environment variable and file setting.
-func TestEveryFlagIsAlsoAVariableAndASetting(t *testing.T) {
+func TestEveryFlagHasEnvVarAndFileSetting(t *testing.T) {
 	value := map[string]string{
 		"state-dir": "/s", "run-dir": "/r", "name": "n", "containerd": "/c", "bin-dir": "/b", "cgroup-parent": "/g", "registry-dir": "/h",
 		"metrics-addr": ":1", "metrics-token-file": "/t", "metrics-client-ca": "/a",
@@ -220,7 +220,7 @@ func TestLabelsAreSplitAtTheFirstEqualsSign(t *testing.T) {
 	}
 }
 
-func TestHold(t *testing.T) {
+func TestLockDir(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "state")
 	f, err := lockDir("state", dir, 0o700)
 	if err != nil {

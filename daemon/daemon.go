@@ -94,7 +94,7 @@ func runParts(ctx context.Context, cfg Config, version string, installed program
 		Images:     &resolver.Resolver{HostsDir: cfg.HostsDir, Log: log.With("part", "images")},
 		Log:        log,
 	})
-	ctx, stop := untilStop(ctx, n, log)
+	ctx, stop := withEvacuation(ctx, n, log)
 	defer stop()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return r.run(ctx) })

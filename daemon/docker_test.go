@@ -28,11 +28,11 @@ func TestDockerAddrNeedsMutualTLS(t *testing.T) {
 	}
 }
 
-func parkingSocket(dir string) *socket {
+func newParkingSocket(dir string) *socket {
 	return &socket{path: filepath.Join(dir, "s"), parked: filepath.Join(dir, "parked"), log: slog.New(slog.DiscardHandler)}
 }
 
-func succeed(t *testing.T, err error) {
+func mustSucceed(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -42,17 +42,17 @@ func succeed(t *testing.T, err error) {
 func TestLinkSocket(t *testing.T) {
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
-	ours := parkingSocket(dir)
-	succeed(t, ours.open())
+	ours := newParkingSocket(dir)
+	mustSucceed(t, ours.open())
 	defer ours.Close()
 	live, err := net.Listen("unix", at("live"))
-	succeed(t, err)
+	mustSucceed(t, err)
 	defer live.Close()
-	succeed(t, syscall.Mknod(at("dead"), syscall.S_IFSOCK|0o600, 0))
-	succeed(t, os.WriteFile(at("file"), nil, 0o600))
-	succeed(t, os.Symlink(at("gone"), at("dangling")))
-	succeed(t, os.Symlink(at("live"), at("to-live")))
-	succeed(t, os.Symlink(ours.path, at("to-ours")))
+	mustSucceed(t, syscall.Mknod(at("dead"), syscall.S_IFSOCK|0o600, 0))
+	mustSucceed(t, os.WriteFile(at("file"), nil, 0o600))
+	mustSucceed(t, os.Symlink(at("gone"), at("dangling")))
+	mustSucceed(t, os.Symlink(at("live"), at("to-live")))
+	mustSucceed(t, os.Symlink(ours.path, at("to-ours")))
 	for name, taken := range map[string]bool{
 		"new": true, "dead": true, "dangling": true, "to-ours": true, "s": true, "live": false, "to-live": false, "file": false,
 	} {
@@ -65,26 +65,26 @@ func TestLinkSocket(t *testing.T) {
 // A hard link stands in for the bind mount of a container.
 func TestResumeSocket(t *testing.T) {
 	dir := t.TempDir()
-	first, next, mounted := parkingSocket(dir), parkingSocket(dir), filepath.Join(dir, "mounted")
-	succeed(t, first.open())
-	succeed(t, os.Link(first.path, mounted))
+	first, next, mounted := newParkingSocket(dir), newParkingSocket(dir), filepath.Join(dir, "mounted")
+	mustSucceed(t, first.open())
+	mustSucceed(t, os.Link(first.path, mounted))
 	held, err := first.file()
-	succeed(t, err)
+	mustSucceed(t, err)
 	defer held.Close()
-	succeed(t, first.Close())
+	mustSucceed(t, first.Close())
 	if !hasNoListener(t.Context(), first.path) || hasNoListener(t.Context(), mounted) {
 		t.Error("without a daemon, host clients must fail and container clients must wait")
 	}
 	if next.resume(t.Context(), os.Stdin) == nil {
 		t.Fatal("resume accepted a file that is not the socket")
 	}
-	succeed(t, next.resume(t.Context(), held))
+	mustSucceed(t, next.resume(t.Context(), held))
 	if !isSameFile(mounted, next.made) {
 		t.Error("the container and the daemon have different sockets")
 	}
-	succeed(t, os.Remove(next.path))
-	succeed(t, next.Close())
-	if parkingSocket(dir).resume(t.Context(), held) == nil {
+	mustSucceed(t, os.Remove(next.path))
+	mustSucceed(t, next.Close())
+	if newParkingSocket(dir).resume(t.Context(), held) == nil {
 		t.Error("resume accepted a socket whose path is gone")
 	}
 }

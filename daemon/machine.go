@@ -28,7 +28,7 @@ import (
 // machine creates the host components that the node uses as a cluster member.
 func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, error) {
 	plane := r.newPlane(applied)
-	names, logs := newNames(r.cfg, named, r.log.With("part", "names")), newShipper(r.cfg, r.log)
+	names, logs := newResolverFeed(r.cfg, named, r.log.With("part", "names")), newShipper(r.cfg, r.log)
 	first, err := initBinary(r.cfg)
 	if err != nil {
 		return nil, err

@@ -16,20 +16,20 @@ import (
 // ResolverCommand is the hidden command that runs the DNS resolver for tasks.
 const ResolverCommand = "resolver"
 
-// names is the worker's interface to the DNS resolver for this node's tasks.
-type names struct {
+// resolverFeed is the worker's interface to the DNS resolver for this node's tasks.
+type resolverFeed struct {
 	*dns.Feed
 	tasks string // the directory of their network namespaces
 }
 
-var _ node.Names = names{}
+var _ node.Names = resolverFeed{}
 
 // Netns implements node.Names.
-func (n names) Netns(taskID string) string { return filepath.Join(n.tasks, taskID) }
+func (n resolverFeed) Netns(taskID string) string { return filepath.Join(n.tasks, taskID) }
 
-// newNames returns a feed for the resolver, which does not have to be running yet.
-func newNames(cfg Config, named func(index uint64), log *slog.Logger) names {
-	return names{tasks: cfg.netnsDir(), Feed: dns.NewFeed(dns.FeedConfig{
+// newResolverFeed returns a feed for the resolver, which does not have to be running yet.
+func newResolverFeed(cfg Config, named func(index uint64), log *slog.Logger) resolverFeed {
+	return resolverFeed{tasks: cfg.netnsDir(), Feed: dns.NewFeed(dns.FeedConfig{
 		Socket:  resolverSocket(cfg),
 		Applied: func(index uint64, _ map[string]string) { named(index) },
 		Log:     log,

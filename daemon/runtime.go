@@ -128,7 +128,7 @@ func (r *runtime) run(ctx context.Context) error {
 
 // runChildren keeps the logger and the DNS resolver running until ctx is done. They outlive the
 // daemon as long as there may be containers.
-func (r *runtime) runChildren(ctx context.Context, names names, logs *logship.Shipper) error {
+func (r *runtime) runChildren(ctx context.Context, names resolverFeed, logs *logship.Shipper) error {
 	logger, err := newLogger(r.cfg, r.dockerSock.file, r.log)
 	if err != nil {
 		return err

@@ -18,9 +18,9 @@ const (
 	systemdTimeout = 2 * time.Second
 )
 
-// untilStop returns a context that is canceled after ctx. If the host is shutting down,
+// withEvacuation returns a context that is canceled after ctx. If the host is shutting down,
 // cancellation waits until the tasks have moved off the node.
-func untilStop(ctx context.Context, n *node.Node, log *slog.Logger) (_ context.Context, stop func()) {
+func withEvacuation(ctx context.Context, n *node.Node, log *slog.Logger) (_ context.Context, stop func()) {
 	running, end := context.WithCancel(context.WithoutCancel(ctx))
 	watch := context.AfterFunc(ctx, func() {
 		defer end()

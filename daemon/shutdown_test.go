@@ -6,14 +6,14 @@ import (
 	"testing"
 )
 
-func TestMachineStops(t *testing.T) {
+func TestHostIsShuttingDown(t *testing.T) {
 	tests := map[string]struct {
 		systemctl string
 		want      bool
 	}{
-		"it runs":             {"echo running", false},
-		"it runs, not well":   {"echo degraded; exit 1", false},
-		"it shuts down":       {"echo stopping; exit 1", true},
+		"running":             {"echo running", false},
+		"degraded":            {"echo degraded; exit 1", false},
+		"stopping":            {"echo stopping; exit 1", true},
 		"systemd is offline":  {"echo offline; exit 1", false},
 		"systemctl fails":     {"echo 'Failed to connect to bus' >&2; exit 1", false},
 		"there is no systemd": {"", false},

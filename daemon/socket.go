@@ -14,8 +14,8 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// lookPeriod is how often the daemon checks that its socket still exists.
-const lookPeriod = time.Second
+// socketCheckPeriod is how often the daemon checks that its socket still exists.
+const socketCheckPeriod = time.Second
 
 // socket is a listener for local clients. If the run directory is emptied or removed, it recreates
 // the socket and reacquires the directory lock. Only root can open it.
@@ -78,7 +78,7 @@ func (s *socket) open() error {
 // keep recreates this socket and the other given sockets whenever they go missing, until ctx is done.
 // It fails if another daemon has taken over the run directory.
 func (s *socket) keep(ctx context.Context, beside ...*socket) error {
-	tick := time.NewTicker(lookPeriod)
+	tick := time.NewTicker(socketCheckPeriod)
 	defer tick.Stop()
 	for {
 		select {
@@ -86,27 +86,27 @@ func (s *socket) keep(ctx context.Context, beside ...*socket) error {
 			return nil
 		case <-tick.C:
 		}
-		if err := s.look(); errdefs.IsFailedPrecondition(err) {
+		if err := s.check(); errdefs.IsFailedPrecondition(err) {
 			return err
 		} else if err != nil {
 			continue
 		}
 		for _, other := range beside {
-			_ = other.look() // logged and retried
+			_ = other.check() // logged and retried
 		}
 	}
 }
 
-// look recreates the directory and the socket if they were removed or replaced. It returns
+// check recreates the directory and the socket if they were removed or replaced. It returns
 // ErrFailedPrecondition if another daemon has locked the directory.
-func (s *socket) look() error {
+func (s *socket) check() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed || isSameFile(s.path, s.made) {
 		return nil
 	}
 	before := s.lost
-	s.lost = s.again()
+	s.lost = s.recreate()
 	switch {
 	case s.lost == nil:
 		s.log.Warn("the run directory was emptied: recreated the socket", "socket", s.path)
@@ -116,7 +116,7 @@ func (s *socket) look() error {
 	return s.lost
 }
 
-func (s *socket) again() error {
+func (s *socket) recreate() error {
 	if s.dir == nil {
 		return s.open()
 	}

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// listening returns a socket that writes one byte to each connection, and its path. The directory
+// startSocket returns a socket that writes one byte to each connection, and its path. The directory
 // name is short because socket paths have a length limit.
-func listening(t *testing.T) (*socket, string) {
+func startSocket(t *testing.T) (*socket, string) {
 	t.Helper()
 	dir, err := os.MkdirTemp("/tmp", "sock-") //nolint:usetesting // the names of t.TempDir are too long for sockets
 	if err != nil {
@@ -53,8 +53,8 @@ func listening(t *testing.T) (*socket, string) {
 	return s, path
 }
 
-// ask connects and reads the byte.
-func ask(t *testing.T, path string) net.Conn {
+// dialSocket connects and reads the byte.
+func dialSocket(t *testing.T, path string) net.Conn {
 	t.Helper()
 	conn, err := net.Dial("unix", path)
 	if err != nil {
@@ -67,37 +67,37 @@ func ask(t *testing.T, path string) net.Conn {
 	return conn
 }
 
-// TestSocketIsThereAgain removes parts of the run directory under a running daemon. After the next
+// TestSocketIsRecreated removes parts of the run directory under a running daemon. After the next
 // check, clients must reach the daemon again, and no other daemon may acquire the directory.
-func TestSocketIsThereAgain(t *testing.T) {
+func TestSocketIsRecreated(t *testing.T) {
 	tests := map[string]func(dir string) error{
-		"nothing":                   func(string) error { return nil },
-		"the socket":                func(dir string) error { return os.Remove(filepath.Join(dir, "muster.sock")) },
-		"the directory":             os.RemoveAll,
-		"the directory's name":      func(dir string) error { return os.Rename(dir, dir+".old") },
-		"the socket, for a file":    func(dir string) error { return replace(filepath.Join(dir, "muster.sock")) },
-		"the socket and the note":   func(dir string) error { return removeAll(dir, "muster.sock", "daemon.pid") },
-		"the directory, for a file": replaceDir,
+		"nothing removed":             func(string) error { return nil },
+		"socket removed":              func(dir string) error { return os.Remove(filepath.Join(dir, "muster.sock")) },
+		"directory removed":           os.RemoveAll,
+		"directory renamed":           func(dir string) error { return os.Rename(dir, dir+".old") },
+		"socket replaced by a file":   func(dir string) error { return replace(filepath.Join(dir, "muster.sock")) },
+		"socket and PID file removed": func(dir string) error { return removeAll(dir, "muster.sock", "daemon.pid") },
+		"the directory, for a file":   replaceDir,
 	}
 	for name, harm := range tests {
 		t.Run(name, func(t *testing.T) {
-			s, path := listening(t)
-			old := ask(t, path)
+			s, path := startSocket(t)
+			old := dialSocket(t, path)
 			if err := harm(filepath.Dir(path)); err != nil {
 				t.Fatal(err)
 			}
 			if name == "the directory, for a file" {
-				if err := s.look(); err == nil || s.trouble(context.Background()) == nil {
+				if err := s.check(); err == nil || s.trouble(context.Background()) == nil {
 					t.Errorf("look = %v, trouble = %v, want the reason", err, s.trouble(context.Background()))
 				}
 				if err := os.Remove(filepath.Dir(path)); err != nil {
 					t.Fatal(err)
 				}
 			}
-			if err := s.look(); err != nil || s.trouble(context.Background()) != nil {
+			if err := s.check(); err != nil || s.trouble(context.Background()) != nil {
 				t.Fatalf("look = %v, trouble = %v", err, s.trouble(context.Background()))
 			}
-			ask(t, path)
+			dialSocket(t, path)
 			if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 				t.Errorf("socket mode = %v, %v, want 0600", info.Mode(), err)
 			}
@@ -111,10 +111,10 @@ func TestSocketIsThereAgain(t *testing.T) {
 	}
 }
 
-// TestRunDirectoryOfAnother checks that two daemons never share a run directory, even if it is
+// TestRunDirectoryIsNeverShared checks that two daemons never share a run directory, even if it is
 // removed under the first and the second wins the race to recreate it.
-func TestRunDirectoryOfAnother(t *testing.T) {
-	s, path := listening(t)
+func TestRunDirectoryIsNeverShared(t *testing.T) {
+	s, path := startSocket(t)
 	if err := os.RemoveAll(filepath.Dir(path)); err != nil {
 		t.Fatal(err)
 	}

@@ -24,7 +24,7 @@ const conflictPeriod = time.Minute
 const listenerPeriod = 2 * time.Second
 
 // checks returns the node's health checks.
-func (r *runtime) checks(plane *ingress.Plane, names names, x *containerd.Executor, logs *logship.Shipper) []trouble.Check {
+func (r *runtime) checks(plane *ingress.Plane, names resolverFeed, x *containerd.Executor, logs *logship.Shipper) []trouble.Check {
 	near := ingress.Neighbourhood{Plane: plane}
 	return []trouble.Check{
 		{Name: "containerd", Look: r.checkContainerd, Cause: whypb.Cause_CAUSE_CONTAINERD_HUNG},

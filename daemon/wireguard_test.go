@@ -20,8 +20,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestWireguardEnds checks that the process runs only while it is needed.
-func TestWireguardEnds(t *testing.T) {
+// TestWireguardRunsOnlyWhileNeeded checks that the process runs only while it is needed.
+func TestWireguardRunsOnlyWhileNeeded(t *testing.T) {
 	dir := t.TempDir()
 	e := newEncryption(Config{StateDir: dir, RunDir: filepath.Join(dir, "run")}, slog.New(slog.NewTextHandler(t.Output(), nil)))
 	ended := make(chan error, 1)

@@ -21,7 +21,7 @@ const maxDescription = 128 << 10
 // checkDescription rejects a node description that is too large or has an invalid address or key.
 // Other nodes would send the traffic for the node's tasks to that address.
 func (t *term) checkDescription(nodeID string, d *clusterpb.NodeDescription) error {
-	err := boundedDescription(d)
+	err := checkDescriptionLimits(d)
 	if err == nil {
 		err = checkDataPathAddr(t.cfg.Store.State().Nodes(), nodeID, d.GetDataAddr())
 	}
@@ -34,8 +34,8 @@ func (t *term) checkDescription(nodeID string, d *clusterpb.NodeDescription) err
 	return err
 }
 
-// boundedDescription rejects a description that exceeds the limits a real daemon stays within.
-func boundedDescription(d *clusterpb.NodeDescription) error {
+// checkDescriptionLimits rejects a description that exceeds the limits a real daemon stays within.
+func checkDescriptionLimits(d *clusterpb.NodeDescription) error {
 	if n := proto.Size(d); n > maxDescription {
 		return fmt.Errorf("the node description is %d KiB: the limit is %d, use fewer or shorter labels: %w",
 			n>>10, maxDescription>>10, errdefs.ErrInvalidArgument)

@@ -15,32 +15,32 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestNodeThatIsNowhere checks that an invalid data-path address, or another node's, never enters
+// TestDataPathAddressValidation checks that an invalid data-path address, or another node's, never enters
 // the mesh, regardless of when the node reports it.
-func TestNodeThatIsNowhere(t *testing.T) {
+func TestDataPathAddressValidation(t *testing.T) {
 	tests := map[string]struct {
 		addr, says string // says is the expected error; empty if accepted
 	}{
-		"its own":             {"192.0.2.1", ""},
-		"none yet":            {"", ""},
-		"of a node away":      {"192.0.2.3", ""},
-		"of another node":     {"192.0.2.2", "node n2 (two) already uses it and is connected"},
-		"the same, spelt out": {"::ffff:192.0.2.2", "node n2 (two) already uses it and is connected"},
-		"no address":          {"n1.example", "use an IP address"},
-		"a port":              {"192.0.2.1:4789", "use an IP address"},
-		"a zone":              {"fe80::1%eth0", "use an IP address"},
-		"loopback":            {"127.0.0.1", "other nodes cannot reach it"},
-		"unspecified":         {"::", "it is not routable"},
-		"multicast":           {"239.1.2.3", "it is not routable"},
-		"broadcast":           {"255.255.255.255", "it is not routable"},
+		"its own":                                 {"192.0.2.1", ""},
+		"none yet":                                {"", ""},
+		"address of a disconnected node":          {"192.0.2.3", ""},
+		"address of a connected node":             {"192.0.2.2", "node n2 (two) already uses it and is connected"},
+		"IPv4-mapped address of a connected node": {"::ffff:192.0.2.2", "node n2 (two) already uses it and is connected"},
+		"host name":                               {"n1.example", "use an IP address"},
+		"with a port":                             {"192.0.2.1:4789", "use an IP address"},
+		"with a zone":                             {"fe80::1%eth0", "use an IP address"},
+		"loopback":                                {"127.0.0.1", "other nodes cannot reach it"},
+		"unspecified":                             {"::", "it is not routable"},
+		"multicast":                               {"239.1.2.3", "it is not routable"},
+		"broadcast":                               {"255.255.255.255", "it is not routable"},
 	}
 	for name, tt := range tests {
 		for _, when := range []string{"at first", "later"} {
 			t.Run(name+" "+when, func(t *testing.T) {
 				run(t, func(c *cluster) {
-					c.propose(known("n1"), known("n2"), known("n3"), at("n2", "two", "192.0.2.2", clusterpb.NodeStatus_STATE_UNWELL),
+					c.propose(addNode("n1"), addNode("n2"), addNode("n3"), at("n2", "two", "192.0.2.2", clusterpb.NodeStatus_STATE_UNWELL),
 						at("n3", "three", "192.0.2.3", clusterpb.NodeStatus_STATE_DOWN))
-					w := c.speak("n1", "m1")
+					w := c.openSession("n1", "m1")
 					says := &clusterpb.NodeDescription{Hostname: "n1", DataAddr: tt.addr}
 					if when == "later" {
 						w.as("n1")
@@ -76,24 +76,24 @@ func at(id, hostname, addr string, s clusterpb.NodeStatus_State) *raftpb.Change 
 	})
 }
 
-// TestNodeWithAnothersKey checks that a node cannot use another node's WireGuard key.
-func TestNodeWithAnothersKey(t *testing.T) {
+// TestWireGuardKeyValidation checks that a node cannot use another node's WireGuard key.
+func TestWireGuardKeyValidation(t *testing.T) {
 	key := func(b byte, size int) []byte { return bytes.Repeat([]byte{b}, size) }
 	for name, tt := range map[string]struct {
 		key  []byte
 		says string // the expected error; empty if accepted
 	}{
-		"its own":   {key(1, 32), ""},
-		"none":      {nil, ""},
-		"another's": {key(2, 32), "node n2 (two) has it"},
-		"no key":    {key(3, 31), "31 bytes, not 32"},
+		"its own":            {key(1, 32), ""},
+		"none":               {nil, ""},
+		"another node's key": {key(2, 32), "node n2 (two) has it"},
+		"wrong length":       {key(3, 31), "31 bytes, not 32"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(c *cluster) {
-				c.propose(known("n1"), known("n2"), state.ObserveNode(&raftpb.ObserveNode{
+				c.propose(addNode("n1"), addNode("n2"), state.ObserveNode(&raftpb.ObserveNode{
 					Id: "n2", Description: &clusterpb.NodeDescription{Hostname: "two", WireguardKey: key(2, 32)},
 				}))
-				w := c.speak("n1", "m1")
+				w := c.openSession("n1", "m1")
 				w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{
 					Description: &clusterpb.NodeDescription{Hostname: "n1", WireguardKey: tt.key},
 				}}})

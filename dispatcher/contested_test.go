@@ -12,10 +12,10 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// TestContestedPortIsTold checks that the leader logs the node and port when a node's control port
+// TestControlPortConflictIsLogged checks that the leader logs the node and port when a node's control port
 // conflicts with a published port.
-func TestContestedPortIsTold(t *testing.T) {
-	tm := termOf(t, &fakeStore{st: storetest.State(t, state.PutService(&raftpb.PutService{Id: "s1", Spec: &clusterpb.ServiceSpec{
+func TestControlPortConflictIsLogged(t *testing.T) {
+	tm := newTestTerm(t, &fakeStore{st: storetest.State(t, state.PutService(&raftpb.PutService{Id: "s1", Spec: &clusterpb.ServiceSpec{
 		Name: "web", Ports: []*clusterpb.Port{{Target: 80, Published: 9000, Mode: clusterpb.Port_MODE_INGRESS}},
 	}}))})
 	var told bytes.Buffer

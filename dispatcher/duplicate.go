@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// rivalAnswer is how long the daemon with a node's session has to respond when another daemon
+	// duplicateProbeTimeout is how long the daemon with a node's session has to respond when another daemon
 	// connects with the same identity. A host that reconnects after a power loss waits this long.
-	rivalAnswer = time.Second
-	// rivalReturn is how long the session's previous daemon has to reconnect before a daemon at
+	duplicateProbeTimeout = time.Second
+	// reconnectGracePeriod is how long the session's previous daemon has to reconnect before a daemon at
 	// another address gets the session. A live daemon retries more often than this; see
 	// dispatcher/agent.
-	rivalReturn = 2500 * time.Millisecond
+	reconnectGracePeriod = 2500 * time.Millisecond
 )
 
 // checkDuplicate returns an error if this node's identity is in use by a live daemon other than the
@@ -41,7 +41,7 @@ func (t *term) findDuplicate(ctx context.Context, nodeID string, by daemon) *ses
 	was := n.GetStatus()
 	// A daemon that reconnects from the same address runs on the same host.
 	moved := was.GetInstance() != "" && was.GetInstance() != by.instance && call.Host(was.GetAddr()) != call.Host(by.addr)
-	ctx, cancel := context.WithTimeout(ctx, rivalReturn)
+	ctx, cancel := context.WithTimeout(ctx, reconnectGracePeriod)
 	defer cancel()
 	for {
 		s, arrived := t.nodes.session(nodeID)
@@ -68,7 +68,7 @@ func (s *session) answers(ctx context.Context) bool {
 	default:
 	}
 	s.post(func(o *outbox) { o.heartbeats++ })
-	timeout := time.NewTimer(rivalAnswer)
+	timeout := time.NewTimer(duplicateProbeTimeout)
 	defer timeout.Stop()
 	select {
 	case <-s.lives:

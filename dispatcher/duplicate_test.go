@@ -15,7 +15,7 @@ import (
 )
 
 // as registers the node with the given daemon instance ID.
-func (w *wire) as(instance string) {
+func (w *rawSession) as(instance string) {
 	w.t.Helper()
 	w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{
 		Description: &clusterpb.NodeDescription{Hostname: "n1"}, Instance: instance,
@@ -24,7 +24,7 @@ func (w *wire) as(instance string) {
 
 // live responds to the manager's heartbeats. The returned channel receives the error that ends the
 // session.
-func (w *wire) live(ctx context.Context) (ended <-chan error) {
+func (w *rawSession) live(ctx context.Context) (ended <-chan error) {
 	c := make(chan error, 1)
 	go func() {
 		for {
@@ -41,9 +41,9 @@ func (w *wire) live(ctx context.Context) (ended <-chan error) {
 	return c
 }
 
-// TestOneNodeTwoMachines checks that a daemon with a copy of a node's state directory cannot take
+// TestDuplicateNodeIdentity checks that a daemon with a copy of a node's state directory cannot take
 // the session from the live daemon, under any leader.
-func TestOneNodeTwoMachines(t *testing.T) {
+func TestDuplicateNodeIdentity(t *testing.T) {
 	const second = "second"
 	tests := map[string]struct {
 		// elsewhere means that the state records a daemon at another address.
@@ -54,17 +54,17 @@ func TestOneNodeTwoMachines(t *testing.T) {
 		instance string // instance ID of the second daemon
 		admitted bool
 	}{
-		"a copy while the node lives":         {first: "lives", instance: second},
-		"the node, back after a power-off":    {first: "silent", instance: second, admitted: true},
-		"the node's own daemon connects anew": {first: "lives", instance: "first", admitted: true},
-		"a copy is faster to a new leader":    {elsewhere: true, first: "comes", instance: second},
-		"the node moved to another address":   {elsewhere: true, first: "gone", instance: second, admitted: true},
-		"its daemon was killed and is back":   {first: "gone", instance: second, admitted: true},
+		"copy connects while the original is alive": {first: "lives", instance: second},
+		"node returns after a power loss":           {first: "silent", instance: second, admitted: true},
+		"same daemon reconnects":                    {first: "lives", instance: "first", admitted: true},
+		"copy reaches a new leader first":           {elsewhere: true, first: "comes", instance: second},
+		"the node moved to another address":         {elsewhere: true, first: "gone", instance: second, admitted: true},
+		"daemon restarts after being killed":        {first: "gone", instance: second, admitted: true},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(c *cluster) {
-				c.propose(known("n1"))
+				c.propose(addNode("n1"))
 				if tt.elsewhere {
 					c.propose(state.ObserveNode(&raftpb.ObserveNode{Id: "n1", Status: &clusterpb.NodeStatus{
 						State: clusterpb.NodeStatus_STATE_READY, Addr: "192.0.2.9:1", Instance: "first",
@@ -73,7 +73,7 @@ func TestOneNodeTwoMachines(t *testing.T) {
 				living, die := context.WithCancel(context.Background())
 				defer die()
 				come := func() {
-					w := c.speak("n1", "m1")
+					w := c.openSession("n1", "m1")
 					w.as("first")
 					if _, err := w.until(isRegistered); err != nil {
 						t.Errorf("the first: %v", err)
@@ -89,7 +89,7 @@ func TestOneNodeTwoMachines(t *testing.T) {
 				case "comes":
 					time.AfterFunc(time.Second, come)
 				}
-				w, start := c.speak("n1", "m1"), time.Now()
+				w, start := c.openSession("n1", "m1"), time.Now()
 				w.as(tt.instance)
 				_, err := w.until(isRegistered)
 				if tt.admitted && err != nil || !tt.admitted && !errdefs.IsFailedPrecondition(err) {

@@ -9,10 +9,10 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-func TestNewFieldsOfANodeWaitForTheFormat(t *testing.T) {
+func TestNewNodeFieldsRequireStateFormat(t *testing.T) {
 	run(t, func(c *cluster) {
-		register := func() (*wire, *clusterpb.NodeDescription) {
-			w := c.speak("n1", "m1")
+		register := func() (*rawSession, *clusterpb.NodeDescription) {
+			w := c.openSession("n1", "m1")
 			w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{
 				Description: &clusterpb.NodeDescription{Hostname: "one", RunsManager: true},
 			}}})
@@ -22,7 +22,7 @@ func TestNewFieldsOfANodeWaitForTheFormat(t *testing.T) {
 			n, _ := c.store.State().Node("n1")
 			return w, n.GetDescription()
 		}
-		c.propose(known("n1"))
+		c.propose(addNode("n1"))
 		w, d := register()
 		if d.GetHostname() != "one" || d.GetRunsManager() {
 			c.t.Errorf("description in format 1 = %v, want the hostname without RunsManager", d)

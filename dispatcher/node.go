@@ -43,17 +43,17 @@ func joinMessages(texts []string) string {
 
 // images returns an update that replaces a node's image list.
 func images(id string, list []*clusterpb.NodeImage) *raftpb.ObserveNode {
-	return &raftpb.ObserveNode{Id: id, Images: &raftpb.NodeImages{Images: fitting(list)}}
+	return &raftpb.ObserveNode{Id: id, Images: &raftpb.NodeImages{Images: truncateToFit(list)}}
 }
 
 // volumes returns an update that replaces a node's volume list.
 func volumes(id string, list []*clusterpb.NodeVolume) *raftpb.ObserveNode {
-	return &raftpb.ObserveNode{Id: id, Volumes: &raftpb.NodeVolumes{Volumes: fitting(list)}}
+	return &raftpb.ObserveNode{Id: id, Volumes: &raftpb.NodeVolumes{Volumes: truncateToFit(list)}}
 }
 
-// fitting truncates a list of images or volumes to fit in a log entry. An oversized entry would be
+// truncateToFit truncates a list of images or volumes to fit in a log entry. An oversized entry would be
 // rejected, and no item would be recorded.
-func fitting[T proto.Message](list []T) []T {
+func truncateToFit[T proto.Message](list []T) []T {
 	size := 0
 	for i, one := range list {
 		if size += proto.Size(one); size > maxBatchBytes {
@@ -63,8 +63,8 @@ func fitting[T proto.Message](list []T) []T {
 	return list
 }
 
-// described returns an update that replaces the description of the connected node n.
-func described(n *clusterpb.Node, d *clusterpb.NodeDescription, now time.Time) *raftpb.ObserveNode {
+// descriptionUpdate returns an update that replaces the description of the connected node n.
+func descriptionUpdate(n *clusterpb.Node, d *clusterpb.NodeDescription, now time.Time) *raftpb.ObserveNode {
 	was := n.GetStatus()
 	status := connected(d, daemon{was.GetAddr(), was.GetInstance()}, now)
 	if status.GetState() == was.GetState() {

@@ -28,11 +28,11 @@ func TestNodeWithVeryManyImages(t *testing.T) {
 	}
 }
 
-// TestNodeThatOffersNonsense checks that a node's generic resources are validated as its daemon
+// TestInvalidGenericResourcesAreRejected checks that a node's generic resources are validated as its daemon
 // would validate them.
-func TestNodeThatOffersNonsense(t *testing.T) {
+func TestInvalidGenericResourcesAreRejected(t *testing.T) {
 	offer := []*clusterpb.GenericResource{{Kind: "gpu", Names: []string{"a", "a"}}}
-	err := boundedDescription(&clusterpb.NodeDescription{Resources: &clusterpb.Resources{Generic: offer}})
+	err := checkDescriptionLimits(&clusterpb.NodeDescription{Resources: &clusterpb.Resources{Generic: offer}})
 	if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "gpu=a is given twice") {
 		t.Errorf("got %v", err)
 	}
@@ -42,13 +42,13 @@ func TestNodeThatOffersNonsense(t *testing.T) {
 // It would otherwise be written on every change.
 func TestNodeWithVeryManyLabels(t *testing.T) {
 	d := &clusterpb.NodeDescription{Hostname: "one", Labels: map[string]string{"zone": "a"}}
-	if err := boundedDescription(d); err != nil {
+	if err := checkDescriptionLimits(d); err != nil {
 		t.Error(err)
 	}
 	for i := range 10_000 {
 		d.Labels[fmt.Sprint("label", i)] = "a value of some length"
 	}
-	if err := boundedDescription(d); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "the limit is 128, use fewer or shorter labels") {
+	if err := checkDescriptionLimits(d); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "the limit is 128, use fewer or shorter labels") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/muster/muster/raftstore"
 )
 
-// maxPause limits how long changes are delayed under load.
-const maxPause = 20 * time.Millisecond
+// maxPlanDelay limits how long changes are delayed under load.
+const maxPlanDelay = 20 * time.Millisecond
 
 // planLoop computes a plan for each new state and wakes the affected sessions. When idle, it reacts
 // immediately. Under load, it sleeps for as long as the last round took, which batches changes and
@@ -30,7 +30,7 @@ func (t *term) planLoop(ctx context.Context, sub *raftstore.Subscription) error 
 			t.nodes.spread(step, st)
 		}
 		t.nodes.raiseLowWaterMark(t.plan.Load().Index())
-		if !wait.Sleep(ctx, min(time.Since(start), maxPause)) {
+		if !wait.Sleep(ctx, min(time.Since(start), maxPlanDelay)) {
 			return nil
 		}
 	}

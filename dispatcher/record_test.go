@@ -49,14 +49,14 @@ func (s *fakeStore) Propose(_ context.Context, changes ...*raftpb.Change) error 
 	return nil
 }
 
-func (s *fakeStore) triedTimes() int {
+func (s *fakeStore) attemptCount() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.tries
 }
 
-// termOf returns a term whose loops are not running.
-func termOf(t *testing.T, s *fakeStore) *term {
+// newTestTerm returns a term whose loops are not running.
+func newTestTerm(t *testing.T, s *fakeStore) *term {
 	t.Helper()
 	if s.st == nil {
 		s.st = stateOf(t)
@@ -66,16 +66,16 @@ func termOf(t *testing.T, s *fakeStore) *term {
 	return tm
 }
 
-func TestBatchThatIsRefusedHoldsNobodyUp(t *testing.T) {
+func TestRejectedBatchIsNotRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &fakeStore{propose: func([]*raftpb.Change) error { return fmt.Errorf("no such task: %w", errdefs.ErrNotFound) }}
-		if ok := termOf(t, s).record(t.Context(), []*raftpb.Change{taskIs("a", lifecycle.Running)}); !ok || s.tries != 1 {
+		if ok := newTestTerm(t, s).record(t.Context(), []*raftpb.Change{taskIs("a", lifecycle.Running)}); !ok || s.tries != 1 {
 			t.Errorf("record = %t after %d tries, want true after 1", ok, s.tries)
 		}
 	})
 }
 
-func TestBatchIsTriedUntilThereIsAQuorum(t *testing.T) {
+func TestBatchIsRetriedUntilQuorumReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		s := &fakeStore{propose: func([]*raftpb.Change) error {
@@ -84,20 +84,20 @@ func TestBatchIsTriedUntilThereIsAQuorum(t *testing.T) {
 			}
 			return nil
 		}}
-		ok := termOf(t, s).record(t.Context(), []*raftpb.Change{taskIs("b", lifecycle.Running)})
+		ok := newTestTerm(t, s).record(t.Context(), []*raftpb.Change{taskIs("b", lifecycle.Running)})
 		if d := time.Since(start); !ok || len(s.written) != 1 || d > 12*time.Second {
 			t.Errorf("record = %t with %d written after %s, want true with 1 within 12s", ok, len(s.written), d)
 		}
 	})
 }
 
-func TestTrialsEndWithTheTerm(t *testing.T) {
+func TestRetriesStopWhenTermEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &fakeStore{propose: func([]*raftpb.Change) error { return errdefs.ErrUnavailable }}
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		start := time.Now()
-		if ok := termOf(t, s).record(ctx, []*raftpb.Change{taskIs("a", lifecycle.Failed)}); ok || time.Since(start) > 3*time.Second {
+		if ok := newTestTerm(t, s).record(ctx, []*raftpb.Change{taskIs("a", lifecycle.Failed)}); ok || time.Since(start) > 3*time.Second {
 			t.Errorf("record = %t after %s, want false within 3s", ok, time.Since(start))
 		}
 	})
@@ -111,7 +111,7 @@ func TestReportIsRecordedOnceItIsWritten(t *testing.T) {
 		s.st = stateOf(t,
 			state.CreateTask(&clusterpb.Task{Id: "a", ServiceId: "web", Desired: lifecycle.Running, Spec: &clusterpb.TaskSpec{}}),
 			state.AssignTask("a", "n1", nil))
-		tm := termOf(t, s)
+		tm := newTestTerm(t, s)
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		wg.Go(func() { _ = tm.statusLoop(ctx) })
@@ -141,7 +141,7 @@ func TestReportIsRecordedOnceItIsWritten(t *testing.T) {
 }
 
 // Updates to a node within a short time merge into one change, with the latest value of each field.
-func TestNewsOfANodeAreGathered(t *testing.T) {
+func TestNodeUpdatesAreMerged(t *testing.T) {
 	q, now := newStatusQueue(), time.Unix(1000, 0)
 	first := q.putNode(isConnected("n1", "192.0.2.1:5", now))
 	q.putNode(images("n1", []*clusterpb.NodeImage{{Name: "web"}}))
@@ -165,7 +165,7 @@ func TestNewsOfANodeAreGathered(t *testing.T) {
 	}
 }
 
-func TestWhatARegistrationChanges(t *testing.T) {
+func TestRegistrationUpdatesNode(t *testing.T) {
 	desc := &clusterpb.NodeDescription{Hostname: "one"}
 	image := []*clusterpb.NodeImage{{Name: "web"}}
 	node := func(s clusterpb.NodeStatus_State) *clusterpb.Node {
@@ -176,12 +176,12 @@ func TestWhatARegistrationChanges(t *testing.T) {
 		reg  *dispatchpb.Register
 		news bool
 	}{
-		"nothing":             {node(clusterpb.NodeStatus_STATE_READY), &dispatchpb.Register{Description: desc, Images: image}, false},
-		"it was down":         {node(clusterpb.NodeStatus_STATE_DOWN), &dispatchpb.Register{Description: desc, Images: image}, true},
-		"it was away":         {node(clusterpb.NodeStatus_STATE_DISCONNECTED), &dispatchpb.Register{Description: desc, Images: image}, true},
-		"it is new":           {&clusterpb.Node{Id: "n1"}, &dispatchpb.Register{Description: desc, Images: image}, true},
-		"another name":        {node(clusterpb.NodeStatus_STATE_READY), &dispatchpb.Register{Description: &clusterpb.NodeDescription{Hostname: "two"}, Images: image}, true},
-		"its images are gone": {node(clusterpb.NodeStatus_STATE_READY), &dispatchpb.Register{Description: desc}, true},
+		"no change":             {node(clusterpb.NodeStatus_STATE_READY), &dispatchpb.Register{Description: desc, Images: image}, false},
+		"node was down":         {node(clusterpb.NodeStatus_STATE_DOWN), &dispatchpb.Register{Description: desc, Images: image}, true},
+		"node was disconnected": {node(clusterpb.NodeStatus_STATE_DISCONNECTED), &dispatchpb.Register{Description: desc, Images: image}, true},
+		"new node":              {&clusterpb.Node{Id: "n1"}, &dispatchpb.Register{Description: desc, Images: image}, true},
+		"host name changed":     {node(clusterpb.NodeStatus_STATE_READY), &dispatchpb.Register{Description: &clusterpb.NodeDescription{Hostname: "two"}, Images: image}, true},
+		"its images are gone":   {node(clusterpb.NodeStatus_STATE_READY), &dispatchpb.Register{Description: desc}, true},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -197,7 +197,7 @@ func TestWhatARegistrationChanges(t *testing.T) {
 }
 
 // A node whose registration cannot be written tries another manager.
-func TestRegistrationThatIsNotWrittenIsUnavailable(t *testing.T) {
+func TestUncommittedRegistrationReturnsUnavailable(t *testing.T) {
 	tests := map[string]struct {
 		during func(*term, context.CancelFunc)
 		after  time.Duration
@@ -210,7 +210,7 @@ func TestRegistrationThatIsNotWrittenIsUnavailable(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				tm, start := termOf(t, &fakeStore{}), time.Now()
+				tm, start := newTestTerm(t, &fakeStore{}), time.Now()
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				tt.during(tm, cancel)
@@ -223,8 +223,8 @@ func TestRegistrationThatIsNotWrittenIsUnavailable(t *testing.T) {
 	}
 }
 
-func TestNoSessionBeginsInATermThatIsOver(t *testing.T) {
-	tm := termOf(t, &fakeStore{})
+func TestNoNewSessionAfterTermEnds(t *testing.T) {
+	tm := newTestTerm(t, &fakeStore{})
 	if !tm.enter() {
 		t.Fatal("enter() = false in an open term, want true")
 	}
@@ -235,14 +235,14 @@ func TestNoSessionBeginsInATermThatIsOver(t *testing.T) {
 }
 
 // A leader whose process stalled has missed the heartbeats sent meanwhile.
-func TestLeaderForgivesWhatItMissed(t *testing.T) {
+func TestLeaderStallExtendsLeases(t *testing.T) {
 	tests := map[string]struct {
 		late time.Duration
 		down bool // whether n1 is down; its last heartbeat was 3.5 periods ago
 	}{
-		"it was on time":            {0, true},
-		"it was late within reason": {400 * time.Millisecond, true},
-		"it stood still":            {2 * time.Second, false},
+		"leader on time":       {0, true},
+		"leader slightly late": {400 * time.Millisecond, true},
+		"leader stalled":       {2 * time.Second, false},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -260,7 +260,7 @@ func TestLeaderForgivesWhatItMissed(t *testing.T) {
 	}
 }
 
-func TestLeasesAreLookedAtWithinALease(t *testing.T) {
+func TestNextLeaseCheckIsWithinOneLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newSessionTable(lease.New(stateOf(t).Nodes(), time.Second, time.Now()), newStatusQueue())
 		if _, _, next := r.expired(time.Now()); !next.Equal(time.Now().Add(3 * time.Second)) {

@@ -39,8 +39,8 @@ func (t *term) register(ctx context.Context, nodeID string, reg *dispatchpb.Regi
 	}
 }
 
-// mustBeCurrent rejects a node whose recovery epoch is newer than this manager's.
-func (t *term) mustBeCurrent(ctx context.Context, nodeID string, reg *dispatchpb.Register) error {
+// checkEpoch rejects a node whose recovery epoch is newer than this manager's.
+func (t *term) checkEpoch(ctx context.Context, nodeID string, reg *dispatchpb.Register) error {
 	if reg.GetEpoch() <= t.cfg.Store.State().Cluster().GetRecovery().GetEpoch() {
 		return nil
 	}
@@ -60,7 +60,7 @@ func (t *term) warnContested(ctx context.Context, n *clusterpb.Node, d *clusterp
 
 // registered returns the update that a node's registration causes, or nil if nothing changes.
 func registered(n *clusterpb.Node, reg *dispatchpb.Register, by daemon, now time.Time) *raftpb.ObserveNode {
-	status, held, kept := connected(reg.GetDescription(), by, now), fitting(reg.GetImages()), fitting(reg.GetVolumes())
+	status, held, kept := connected(reg.GetDescription(), by, now), truncateToFit(reg.GetImages()), truncateToFit(reg.GetVolumes())
 	if n.GetStatus().GetState() == status.GetState() && n.GetStatus().GetInstance() == by.instance &&
 		proto.Equal(n.GetDescription(), reg.GetDescription()) && sameImages(n.GetImages(), held) && sameVolumes(n.GetVolumes(), kept) {
 		return nil

@@ -58,7 +58,7 @@ func run(t *testing.T, f func(*cluster)) {
 				Leader: func() string { c.mu.Lock(); defer c.mu.Unlock(); return c.leader },
 			})
 			c.servers[addr] = srv
-			c.goOn(func(ctx context.Context) error {
+			c.runInBackground(func(ctx context.Context) error {
 				return c.network.Serve(ctx, addr, func(s *grpc.Server) { dispatchpb.RegisterDispatcherServiceServer(s, srv) })
 			})
 		}
@@ -67,8 +67,8 @@ func run(t *testing.T, f func(*cluster)) {
 	})
 }
 
-// goOn runs f until the test ends.
-func (c *cluster) goOn(f func(context.Context) error) (stop func()) {
+// runInBackground runs f until the test ends.
+func (c *cluster) runInBackground(f func(context.Context) error) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	c.stops = append(c.stops, cancel)
 	done := make(chan struct{})
@@ -85,7 +85,7 @@ func (c *cluster) lead(addr string) {
 	c.mu.Lock()
 	c.leader = addr
 	c.mu.Unlock()
-	c.deposed = c.goOn(c.servers[addr].Lead)
+	c.deposed = c.runInBackground(c.servers[addr].Lead)
 	synctest.Wait()
 }
 
@@ -105,13 +105,13 @@ func (c *cluster) propose(changes ...*raftpb.Change) {
 
 // join adds a node and runs its session. stop simulates its daemon exiting.
 func (c *cluster) join(id string) (w *dispatchertest.Worker, stop func()) {
-	c.propose(known(id))
+	c.propose(addNode(id))
 	return c.start(id)
 }
 
 func (c *cluster) start(id string) (w *dispatchertest.Worker, stop func()) {
 	w = dispatchertest.NewWorker(id)
-	stop = c.goOn(func(ctx context.Context) error {
+	stop = c.runInBackground(func(ctx context.Context) error {
 		return agent.Run(ctx, agent.Config{
 			Managers: func() []string { return []string{"m1", "m2"} }, Dial: c.network.Dialer(id),
 			Handler: w, Log: slog.New(slog.DiscardHandler),
@@ -143,8 +143,8 @@ func (c *cluster) down(id string) func() bool {
 	return func() bool { return c.state(id) == clusterpb.NodeStatus_STATE_DOWN }
 }
 
-// runs creates a running task on the node.
-func (c *cluster) runs(id, node string) {
+// addRunningTask creates a running task on the node.
+func (c *cluster) addRunningTask(id, node string) {
 	c.propose(
 		state.CreateTask(&clusterpb.Task{
 			Id: id, ServiceId: "web", Desired: lifecycle.Running, Spec: &clusterpb.TaskSpec{},
@@ -176,7 +176,7 @@ func TestLostNodeIsDownInThreeSeconds(t *testing.T) {
 	})
 }
 
-func TestBrokenStreamAloneIsNoVerdict(t *testing.T) {
+func TestBrokenStreamAloneDoesNotMarkNodeDown(t *testing.T) {
 	run(t, func(c *cluster) {
 		w, _ := c.join("n1")
 		for range 20 {
@@ -192,7 +192,7 @@ func TestBrokenStreamAloneIsNoVerdict(t *testing.T) {
 	})
 }
 
-func TestGossipSpeedsUpABrokenStream(t *testing.T) {
+func TestGossipShortensLeaseAfterBrokenStream(t *testing.T) {
 	run(t, func(c *cluster) {
 		_, _ = c.join("n1")
 		c.network.Stall("n1")
@@ -205,7 +205,7 @@ func TestGossipSpeedsUpABrokenStream(t *testing.T) {
 	})
 }
 
-func TestSuspicionOfALivingNodeAsksIt(t *testing.T) {
+func TestSuspectedLiveNodeIsProbed(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.join("n1")
 		for range 100 {
@@ -252,7 +252,7 @@ func TestQuickRestartEndsReady(t *testing.T) {
 	})
 }
 
-func TestNewLeaderLosesNobody(t *testing.T) {
+func TestNewLeaderMarksNoNodeDown(t *testing.T) {
 	run(t, func(c *cluster) {
 		w1, _ := c.join("n1")
 		c.join("n2")
@@ -270,7 +270,7 @@ func TestNewLeaderLosesNobody(t *testing.T) {
 	})
 }
 
-func TestLeadershipMovesAtOnce(t *testing.T) {
+func TestNodesFollowNewLeaderImmediately(t *testing.T) {
 	run(t, func(c *cluster) {
 		w, _ := c.join("n1")
 		c.depose()
@@ -281,7 +281,7 @@ func TestLeadershipMovesAtOnce(t *testing.T) {
 	})
 }
 
-func TestRemovedNodeIsTurnedAway(t *testing.T) {
+func TestRemovedNodeIsRejected(t *testing.T) {
 	run(t, func(c *cluster) {
 		w, _ := c.join("n1")
 		c.propose(state.DeleteNode("n1", nil))
@@ -324,7 +324,7 @@ func TestLowWaterMarkHandshake(t *testing.T) {
 		w1, _ := c.join("n1")
 		w2, _ := c.join("n2")
 		c.propose(state.PutService(&raftpb.PutService{Id: "web", Spec: &clusterpb.ServiceSpec{Name: "web", Task: &clusterpb.TaskSpec{}}}))
-		c.runs("a1", "n1")
+		c.addRunningTask("a1", "n1")
 
 		w2.Hold(true)
 		c.propose(state.SetDesired("a1", lifecycle.Shutdown, ""))
@@ -347,9 +347,9 @@ func TestLowWaterMarkHandshake(t *testing.T) {
 	})
 }
 
-// TestLowWaterMarkPassesQuietNodes checks that a change is not sent to unaffected nodes, and that
+// TestUnaffectedNodesDoNotDelayLowWaterMark checks that a change is not sent to unaffected nodes, and that
 // they do not hold back the low-water mark.
-func TestLowWaterMarkPassesQuietNodes(t *testing.T) {
+func TestUnaffectedNodesDoNotDelayLowWaterMark(t *testing.T) {
 	run(t, func(c *cluster) {
 		w1, _ := c.join("n1")
 		w2, _ := c.join("n2")
@@ -368,11 +368,11 @@ func TestLowWaterMarkPassesQuietNodes(t *testing.T) {
 	})
 }
 
-func TestDeadNodeHoldsTheLowWaterMarkForItsLeaseOnly(t *testing.T) {
+func TestDeadNodeDelaysLowWaterMarkUntilLeaseExpires(t *testing.T) {
 	run(t, func(c *cluster) {
 		w1, _ := c.join("n1")
 		c.join("n2")
-		c.runs("a1", "n1")
+		c.addRunningTask("a1", "n1")
 		c.network.Stall("n2")
 		c.propose(state.SetDesired("a1", lifecycle.Shutdown, ""))
 		task, _ := c.store.State().Task("a1")
@@ -388,7 +388,7 @@ func TestSlowNodeDelaysOnlyItself(t *testing.T) {
 	run(t, func(c *cluster) {
 		w1, _ := c.join("n1")
 		w2, _ := c.join("n2")
-		c.runs("a1", "n1")
+		c.addRunningTask("a1", "n1")
 		resume := w2.Slow()
 		slowBefore, before := len(w2.View().Messages), len(w1.View().Messages)
 		for i := range 50 {

@@ -91,7 +91,7 @@ func (t *term) serve(str stream, nodeID string) error {
 	case reg == nil:
 		return str.Send(redirect(t.cfg.Leader()))
 	}
-	if err := t.mustBeCurrent(ctx, nodeID, reg); err != nil {
+	if err := t.checkEpoch(ctx, nodeID, reg); err != nil {
 		return err
 	}
 	by := daemon{call.From(ctx).Addr, reg.GetInstance()}
@@ -160,8 +160,8 @@ func (t *term) awaitDisconnect(ctx context.Context, s *session) error {
 	return fmt.Errorf("record the graceful disconnect of node %s: another manager is the leader, or there is no quorum: %w", s.nodeID, errdefs.ErrUnavailable)
 }
 
-// farewell is how long a node has to read the final messages of a session.
-const farewell = time.Second
+// finalSendTimeout is how long a node has to read the final messages of a session.
+const finalSendTimeout = time.Second
 
 // awaitSender waits until the session is over. A send to a node that does not read blocks until the
 // stream closes, and returning closes it.
@@ -172,7 +172,7 @@ func (t *term) awaitSender(s *session, sent <-chan error) error {
 	case <-t.done:
 	case <-s.kicked:
 	}
-	grace := time.NewTimer(farewell)
+	grace := time.NewTimer(finalSendTimeout)
 	defer grace.Stop()
 	select {
 	case err := <-sent:
@@ -260,7 +260,7 @@ func (t *term) describe(s *session, d *clusterpb.NodeDescription) {
 		return
 	}
 	if n, ok := t.cfg.Store.State().Node(s.nodeID); ok {
-		t.statuses.putNode(described(n, d, time.Now()))
+		t.statuses.putNode(descriptionUpdate(n, d, time.Now()))
 	}
 	s.mu.Lock()
 	s.stopping = d.GetStopping()

@@ -19,14 +19,14 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// wire is a raw session stream, without the rules that an agent follows.
-type wire struct {
+// rawSession is a raw session stream, without the rules that an agent follows.
+type rawSession struct {
 	dispatchpb.DispatcherService_SessionClient
 	t *testing.T
 }
 
-// speak opens a session between the node and a manager. It is closed when the test ends.
-func (c *cluster) speak(id, addr string) *wire {
+// openSession opens a session between the node and a manager. It is closed when the test ends.
+func (c *cluster) openSession(id, addr string) *rawSession {
 	c.t.Helper()
 	conn, err := c.network.Dialer(id)(c.t.Context(), addr)
 	if err != nil {
@@ -38,17 +38,17 @@ func (c *cluster) speak(id, addr string) *wire {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	return &wire{str, c.t}
+	return &rawSession{str, c.t}
 }
 
-func (w *wire) say(msg *dispatchpb.SessionRequest) {
+func (w *rawSession) say(msg *dispatchpb.SessionRequest) {
 	w.t.Helper()
 	if err := w.Send(msg); err != nil && !errors.Is(err, io.EOF) {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *wire) register(hostname string, images ...string) {
+func (w *rawSession) register(hostname string, images ...string) {
 	w.t.Helper()
 	reg := &dispatchpb.Register{Description: &clusterpb.NodeDescription{Hostname: hostname}}
 	for _, name := range images {
@@ -57,13 +57,13 @@ func (w *wire) register(hostname string, images ...string) {
 	w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: reg}})
 }
 
-func (w *wire) beat() {
+func (w *rawSession) beat() {
 	w.t.Helper()
 	w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Heartbeat{Heartbeat: &dispatchpb.Heartbeat{}}})
 }
 
 // until reads until a message matches or the session ends.
-func (w *wire) until(is func(*dispatchpb.SessionResponse) bool) (*dispatchpb.SessionResponse, error) {
+func (w *rawSession) until(is func(*dispatchpb.SessionResponse) bool) (*dispatchpb.SessionResponse, error) {
 	for {
 		msg, err := w.Recv()
 		if err != nil || is(msg) {
@@ -73,39 +73,39 @@ func (w *wire) until(is func(*dispatchpb.SessionResponse) bool) (*dispatchpb.Ses
 }
 
 // ended returns why the session ended.
-func (w *wire) ended() error {
+func (w *rawSession) ended() error {
 	_, err := w.until(func(*dispatchpb.SessionResponse) bool { return false })
 	return err
 }
 
 func isRegistered(m *dispatchpb.SessionResponse) bool { return m.GetRegistered() != nil }
 
-func known(id string) *raftpb.Change {
+func addNode(id string) *raftpb.Change {
 	return state.PutNode(&raftpb.PutNode{Id: id, Spec: &clusterpb.NodeSpec{}, Role: clusterpb.NodeRole_NODE_ROLE_WORKER})
 }
 
-func TestHowSessionsAreRefused(t *testing.T) {
+func TestSessionRejections(t *testing.T) {
 	tests := map[string]struct {
 		node  string
-		begin func(*wire)
+		begin func(*rawSession)
 		after time.Duration // time until rejection
 		is    func(error) bool
 	}{
-		"it does not register first": {"n1", (*wire).beat, 0, errdefs.IsFailedPrecondition},
-		"it says nothing":            {"n1", func(*wire) {}, 5 * time.Second, errdefs.IsUnavailable},
-		"it ends before": {"n1", func(w *wire) {
+		"heartbeat before registration": {"n1", (*rawSession).beat, 0, errdefs.IsFailedPrecondition},
+		"no message":                    {"n1", func(*rawSession) {}, 5 * time.Second, errdefs.IsUnavailable},
+		"stream closed before registration": {"n1", func(w *rawSession) {
 			if err := w.CloseSend(); err != nil {
 				w.t.Error(err)
 			}
 		}, 0, errdefs.IsFailedPrecondition},
-		"it is not of the cluster": {"n9", func(w *wire) { w.register("n9") }, 0, errdefs.IsPermissionDenied},
-		"it registers twice":       {"n1", func(w *wire) { w.register("n1"); w.register("n1") }, 0, errdefs.IsUnavailable},
+		"unknown node":        {"n9", func(w *rawSession) { w.register("n9") }, 0, errdefs.IsPermissionDenied},
+		"second registration": {"n1", func(w *rawSession) { w.register("n1"); w.register("n1") }, 0, errdefs.IsUnavailable},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(c *cluster) {
-				c.propose(known("n1"))
-				w, start := c.speak(tt.node, "m1"), time.Now()
+				c.propose(addNode("n1"))
+				w, start := c.openSession(tt.node, "m1"), time.Now()
 				tt.begin(w)
 				if err := w.ended(); !tt.is(err) {
 					t.Errorf("error %v", err)
@@ -121,10 +121,10 @@ func TestHowSessionsAreRefused(t *testing.T) {
 	}
 }
 
-func TestManagerThatDoesNotLeadNamesTheLeader(t *testing.T) {
+func TestFollowerRedirectsToLeader(t *testing.T) {
 	run(t, func(c *cluster) {
-		c.propose(known("n1"))
-		msg, err := c.speak("n1", "m2").Recv()
+		c.propose(addNode("n1"))
+		msg, err := c.openSession("n1", "m2").Recv()
 		if err != nil || msg.GetRedirect().GetLeaderAddr() != "m1" {
 			t.Errorf("%v, %v, want a redirect to m1", msg, err)
 		}
@@ -132,10 +132,10 @@ func TestManagerThatDoesNotLeadNamesTheLeader(t *testing.T) {
 }
 
 // Losing leadership in the middle of a session redirects the node.
-func TestDeposedLeaderSendsItsNodesOn(t *testing.T) {
+func TestDeposedLeaderRedirectsNodes(t *testing.T) {
 	run(t, func(c *cluster) {
-		c.propose(known("n1"))
-		w := c.speak("n1", "m1")
+		c.propose(addNode("n1"))
+		w := c.openSession("n1", "m1")
 		w.register("n1")
 		if _, err := w.until(isRegistered); err != nil {
 			t.Fatal(err)
@@ -152,10 +152,10 @@ func TestDeposedLeaderSendsItsNodesOn(t *testing.T) {
 	})
 }
 
-func TestRegisteredNodeIsToldThePeriodOfTheCluster(t *testing.T) {
+func TestRegisteredNodeReceivesHeartbeatPeriod(t *testing.T) {
 	run(t, func(c *cluster) {
-		c.propose(known("n1"))
-		w := c.speak("n1", "m1")
+		c.propose(addNode("n1"))
+		w := c.openSession("n1", "m1")
 		w.register("n1")
 		msg, err := w.until(isRegistered)
 		if err != nil || msg.GetRegistered().GetHeartbeatPeriod().AsDuration() != time.Second || msg.GetRegistered().GetSessionId() == "" {
@@ -172,15 +172,15 @@ func TestRegisteredNodeIsToldThePeriodOfTheCluster(t *testing.T) {
 
 // A restarted daemon may reconnect before the leader notices that it was gone. The new session
 // wins, and closing the old one does not affect it.
-func TestNewSessionOfANodeReplacesTheOld(t *testing.T) {
+func TestNewSessionReplacesOldSession(t *testing.T) {
 	run(t, func(c *cluster) {
-		c.propose(known("n1"))
-		first := c.speak("n1", "m1")
+		c.propose(addNode("n1"))
+		first := c.openSession("n1", "m1")
 		first.register("n1")
 		if _, err := first.until(isRegistered); err != nil {
 			t.Fatal(err)
 		}
-		second := c.speak("n1", "m1")
+		second := c.openSession("n1", "m1")
 		second.register("n1")
 		if err := first.ended(); !errdefs.IsUnavailable(err) {
 			t.Errorf("the old session ended with %v", err)
@@ -199,9 +199,9 @@ func TestNewSessionOfANodeReplacesTheOld(t *testing.T) {
 }
 
 // Nodes reconnect often, so a registration is written to the log only if it changes something.
-func TestRegistrationIsWrittenDownWhenItIsNews(t *testing.T) {
+func TestRegistrationIsWrittenOnlyIfChanged(t *testing.T) {
 	run(t, func(c *cluster) {
-		c.propose(known("n1"))
+		c.propose(addNode("n1"))
 		for i, step := range []struct {
 			hostname string
 			images   []string
@@ -215,7 +215,7 @@ func TestRegistrationIsWrittenDownWhenItIsNews(t *testing.T) {
 			{"other", nil, false},
 		} {
 			before := c.store.State().Index
-			w := c.speak("n1", "m1")
+			w := c.openSession("n1", "m1")
 			w.register(step.hostname, step.images...)
 			if _, err := w.until(isRegistered); err != nil {
 				t.Fatal(err)
@@ -231,7 +231,7 @@ func TestRegistrationIsWrittenDownWhenItIsNews(t *testing.T) {
 	})
 }
 
-func TestImagesOfANodeAreWrittenDown(t *testing.T) {
+func TestNodeImagesAreStored(t *testing.T) {
 	run(t, func(c *cluster) {
 		w, _ := c.join("n1")
 		w.Say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Images{Images: &dispatchpb.ReportImages{
@@ -247,12 +247,12 @@ func TestImagesOfANodeAreWrittenDown(t *testing.T) {
 	})
 }
 
-// TestWhatANodeSaysIsData checks that a compromised node cannot inject control characters into
+// TestNodeMessagesAreSanitized checks that a compromised node cannot inject control characters into
 // users' terminals.
-func TestWhatANodeSaysIsData(t *testing.T) {
+func TestNodeMessagesAreSanitized(t *testing.T) {
 	run(t, func(c *cluster) {
-		c.propose(known("n1"))
-		w := c.speak("n1", "m1")
+		c.propose(addNode("n1"))
+		w := c.openSession("n1", "m1")
 		w.register("n1\x1b[2J", "web\x07")
 		if _, err := w.until(isRegistered); err != nil {
 			t.Fatal(err)
@@ -267,13 +267,13 @@ func TestWhatANodeSaysIsData(t *testing.T) {
 	})
 }
 
-// TestTroublesOfANode checks node conditions. A connected node that reports it cannot work, at
+// TestNodeConditions checks node conditions. A connected node that reports it cannot work, at
 // registration or later, is unwell with its own message. Warnings alone leave it ready. It keeps
 // its lease, and its Since time changes only with its state.
-func TestTroublesOfANode(t *testing.T) {
+func TestNodeConditions(t *testing.T) {
 	run(t, func(c *cluster) {
-		c.propose(known("n1"))
-		w := c.speak("n1", "m1")
+		c.propose(addNode("n1"))
+		w := c.openSession("n1", "m1")
 		w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{
 			Description: &clusterpb.NodeDescription{Hostname: "n1", Troubles: []string{"containerd: refused"}},
 		}}})
@@ -317,12 +317,12 @@ func TestTroublesOfANode(t *testing.T) {
 	})
 }
 
-// TestNodeThatDoesNotRead checks that a send that blocks forever delays neither the end of a term
-// nor the next term.
-func TestNodeThatDoesNotRead(t *testing.T) {
+// TestBlockedSendDoesNotDelayLeaderChange checks that a send that blocks forever delays neither the end
+// of a term nor the next term.
+func TestBlockedSendDoesNotDelayLeaderChange(t *testing.T) {
 	run(t, func(c *cluster) {
-		c.propose(known("n1"))
-		w := c.speak("n1", "m1")
+		c.propose(addNode("n1"))
+		w := c.openSession("n1", "m1")
 		w.register("n1")
 		c.until("the registration", func() bool { return c.state("n1") == clusterpb.NodeStatus_STATE_READY })
 		spec := &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: "web", Env: []string{"A=" + strings.Repeat("x", 4096)}}}}

@@ -52,8 +52,8 @@ type nodeUpdate struct {
 	held    bool          // delayed by the node's rate limit
 }
 
-// taken is a batch that was removed from the queue and is ready to commit.
-type taken struct {
+// statusBatch is a batch that was removed from the queue and is ready to commit.
+type statusBatch struct {
 	changes []*raftpb.Change
 	upTo    map[*session]uint64
 	written []chan struct{}
@@ -91,7 +91,7 @@ func (q *statusQueue) put(st *state.State, s *session, sequence uint64, reports 
 		key := reportKey{taskID: rep.GetTaskId(), nodeID: s.nodeID}
 		old, ok := q.tasks[key]
 		if !ok || lifecycle.Advances(old.GetState(), rep.GetStatus().GetState()) {
-			q.tasks[key] = bounded(task, rep.GetStatus())
+			q.tasks[key] = limitStatusSize(task, rep.GetStatus())
 		}
 	}
 	q.upTo[s] = max(q.upTo[s], sequence)
@@ -147,11 +147,11 @@ func (q *statusQueue) drop(ids []string) {
 
 // take removes and returns the updates that are ready to commit. st determines which tasks a node
 // may report on.
-func (q *statusQueue) take(st *state.State, now time.Time) taken {
+func (q *statusQueue) take(st *state.State, now time.Time) statusBatch {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	maps.DeleteFunc(q.spent, func(_ string, a *writeLimiter) bool { return a.full.Before(now) })
-	t := taken{upTo: make(map[*session]uint64), held: make(map[string]struct{})}
+	t := statusBatch{upTo: make(map[*session]uint64), held: make(map[string]struct{})}
 	bytes := make(map[string]int) // size of each node's updates
 	for key, status := range q.tasks {
 		task, ok := st.Task(key.taskID)
@@ -188,7 +188,7 @@ func (q *statusQueue) take(st *state.State, now time.Time) taken {
 }
 
 // hold reports whether a node's updates are rate-limited, and records that in t.
-func (q *statusQueue) hold(nodeID string, now time.Time, t *taken) bool {
+func (q *statusQueue) hold(nodeID string, now time.Time, t *statusBatch) bool {
 	a := q.spent[nodeID]
 	if a == nil {
 		return false
@@ -217,10 +217,10 @@ func advancesStatus(t *clusterpb.Task, nodeID string, status *clusterpb.TaskStat
 	return t.GetNodeId() == nodeID && lifecycle.Reportable(status.GetState()) && lifecycle.Advances(t.GetStatus().GetState(), status.GetState())
 }
 
-// bounded returns status if it is within the size limit. Otherwise it returns only the state and the
+// limitStatusSize returns status if it is within the size limit. Otherwise it returns only the state and the
 // time, with an error message. The limit exists because managers keep the status for as long as they
 // keep the task.
-func bounded(t *clusterpb.Task, status *clusterpb.TaskStatus) *clusterpb.TaskStatus {
+func limitStatusSize(t *clusterpb.Task, status *clusterpb.TaskStatus) *clusterpb.TaskStatus {
 	size, limit := proto.Size(status), maxStatus+maxStatusPort*len(t.GetPorts())
 	if size <= limit {
 		return status

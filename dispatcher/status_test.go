@@ -25,15 +25,15 @@ func TestTake(t *testing.T) {
 		state.AssignTask("a", "n1", nil), taskIs("a", lifecycle.Running), state.AssignTask("b", "n2", nil),
 	)
 	tests := map[string]struct{ reports, want string }{
-		"each its own":                     {"n1/a:failed n2/b:ready", "a:failed b:ready"},
-		"the newest counts":                {"n2/b:accepted n2/b:running n2/b:ready", "b:running"},
-		"an end is kept":                   {"n1/a:complete n1/a:failed", "a:complete"},
-		"behind what is known":             {"n1/a:starting", ""},
-		"that its node is lost":            {"n1/a:orphaned n2/b:remove", ""},
-		"of a task that is gone":           {"n1/z:running", ""},
-		"another's task":                   {"n2/a:failed", ""},
-		"another's task hides no report":   {"n1/b:failed n2/b:preparing", "b:preparing"},
-		"nor does it when it comes second": {"n2/b:preparing n1/b:failed", "b:preparing"},
+		"each node reports its own task":      {"n1/a:failed n2/b:ready", "a:failed b:ready"},
+		"most advanced state wins":            {"n2/b:accepted n2/b:running n2/b:ready", "b:running"},
+		"terminal state is kept":              {"n1/a:complete n1/a:failed", "a:complete"},
+		"state behind the stored state":       {"n1/a:starting", ""},
+		"states that nodes may not report":    {"n1/a:orphaned n2/b:remove", ""},
+		"unknown task":                        {"n1/z:running", ""},
+		"another node's task":                 {"n2/a:failed", ""},
+		"wrong node reports before the owner": {"n1/b:failed n2/b:preparing", "b:preparing"},
+		"wrong node reports after the owner":  {"n2/b:preparing n1/b:failed", "b:preparing"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -66,9 +66,9 @@ func TestTake(t *testing.T) {
 	}
 }
 
-// TestReportsOfNoTask checks that any number of reports for nonexistent tasks uses no memory while
-// a commit waits for the disk.
-func TestReportsOfNoTask(t *testing.T) {
+// TestReportsForUnknownTasksAreNotQueued checks that any number of reports for nonexistent tasks uses
+// no memory while a commit waits for the disk.
+func TestReportsForUnknownTasksAreNotQueued(t *testing.T) {
 	q, st := newStatusQueue(), stateOf(t)
 	s := newSession("n1", daemon{})
 	for i := range 10_000 {

@@ -38,7 +38,7 @@ func (c *cluster) leadWith(cfg dispatcher.Config) {
 	cfg.Leader, cfg.Log = func() string { return "" }, slog.New(slog.DiscardHandler)
 	srv := dispatcher.New(cfg)
 	c.servers["m3"] = srv
-	c.goOn(func(ctx context.Context) error {
+	c.runInBackground(func(ctx context.Context) error {
 		return c.network.Serve(ctx, "m3", func(s *grpc.Server) { dispatchpb.RegisterDispatcherServiceServer(s, srv) })
 	})
 	c.depose()
@@ -48,12 +48,12 @@ func (c *cluster) leadWith(cfg dispatcher.Config) {
 // TestTermEndsBeforeItsFirstPlan deposes the leader while sessions are connecting.
 func TestTermEndsBeforeItsFirstPlan(t *testing.T) {
 	run(t, func(c *cluster) {
-		var wires []*wire
+		var wires []*rawSession
 		c.leadWith(dispatcher.Config{Store: slowStore{Store: c.store, subscribe: time.Second}})
 		for i := range 20 {
 			id := fmt.Sprint("n", i)
-			c.propose(known(id))
-			w := c.speak(id, "m3")
+			c.propose(addNode(id))
+			w := c.openSession(id, "m3")
 			w.register(id)
 			wires = append(wires, w)
 		}
@@ -71,9 +71,9 @@ func TestTermEndsBeforeItsFirstPlan(t *testing.T) {
 // committed.
 func TestNodeDiesWhileItRegisters(t *testing.T) {
 	run(t, func(c *cluster) {
-		c.propose(known("n1"))
+		c.propose(addNode("n1"))
 		c.leadWith(dispatcher.Config{Store: slowStore{Store: c.store, propose: 100 * time.Millisecond}})
-		c.speak("n1", "m3").register("n1")
+		c.openSession("n1", "m3").register("n1")
 		time.Sleep(50 * time.Millisecond)
 		c.network.Break("n1")
 		c.until("the registration", func() bool { return c.state("n1") == clusterpb.NodeStatus_STATE_READY })
@@ -85,9 +85,9 @@ func TestNodeDiesWhileItRegisters(t *testing.T) {
 // stays silent.
 func TestLeaderNeverDeclaresItsOwnNodeDown(t *testing.T) {
 	run(t, func(c *cluster) {
-		c.propose(known("n1"))
+		c.propose(addNode("n1"))
 		c.leadWith(dispatcher.Config{Store: c.store, Self: "n1"})
-		c.speak("n1", "m3").register("n1")
+		c.openSession("n1", "m3").register("n1")
 		time.Sleep(time.Second)
 		c.network.Break("n1")
 		time.Sleep(time.Second)
@@ -100,7 +100,7 @@ func TestLeaderNeverDeclaresItsOwnNodeDown(t *testing.T) {
 		if s := c.state("n1"); s != clusterpb.NodeStatus_STATE_UNWELL {
 			t.Errorf("after 10 min the node is %v", s)
 		}
-		c.speak("n1", "m3").register("n1")
+		c.openSession("n1", "m3").register("n1")
 		c.until("n1 to be ready", func() bool { return c.state("n1") == clusterpb.NodeStatus_STATE_READY })
 	})
 }
@@ -111,7 +111,7 @@ func TestSilentNodeAfterAnElection(t *testing.T) {
 	for leaderless, want := range map[time.Duration]time.Duration{time.Second: 6 * time.Second, 4 * time.Second: 30 * time.Second} {
 		t.Run(leaderless.String(), func(t *testing.T) {
 			run(t, func(c *cluster) {
-				c.propose(known("n1"), at("n1", "one", "192.0.2.1", clusterpb.NodeStatus_STATE_READY))
+				c.propose(addNode("n1"), at("n1", "one", "192.0.2.1", clusterpb.NodeStatus_STATE_READY))
 				c.leadWith(dispatcher.Config{Store: c.store, LastLeader: func() time.Time { return time.Now().Add(-leaderless) }})
 				took := c.until("n1 to get no tasks", func() bool { return c.state("n1") != clusterpb.NodeStatus_STATE_READY })
 				if took.Round(time.Second) != 6*time.Second {
@@ -127,13 +127,13 @@ func TestSilentNodeAfterAnElection(t *testing.T) {
 	}
 }
 
-// TestLeaderTakesTheAddressOfADeadNode checks that the leader's own worker is rejected until the
+// TestLeaderReusesDeadNodeAddress checks that the leader's own worker is rejected until the
 // dead node is down, and that this does not count as a stall.
-func TestLeaderTakesTheAddressOfADeadNode(t *testing.T) {
+func TestLeaderReusesDeadNodeAddress(t *testing.T) {
 	run(t, func(c *cluster) {
-		c.propose(known("n1"), known("n2"), at("n2", "two", "192.0.2.2", clusterpb.NodeStatus_STATE_READY))
+		c.propose(addNode("n1"), addNode("n2"), at("n2", "two", "192.0.2.2", clusterpb.NodeStatus_STATE_READY))
 		c.leadWith(dispatcher.Config{Store: c.store, Self: "n1"})
-		w := c.speak("n1", "m3")
+		w := c.openSession("n1", "m3")
 		w.say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: &dispatchpb.Register{
 			Description: &clusterpb.NodeDescription{Hostname: "n1", DataAddr: "192.0.2.2"},
 		}}})
@@ -146,16 +146,16 @@ func TestLeaderTakesTheAddressOfADeadNode(t *testing.T) {
 	})
 }
 
-// TestLeadersWorkerReturnsWhileItIsMarkedUnwell reconnects the worker while the state still lists
+// TestLeaderWorkerReconnectsDuringUnwellWrite reconnects the worker while the state still lists
 // it as ready.
-func TestLeadersWorkerReturnsWhileItIsMarkedUnwell(t *testing.T) {
+func TestLeaderWorkerReconnectsDuringUnwellWrite(t *testing.T) {
 	run(t, func(c *cluster) {
-		c.propose(known("n1"))
+		c.propose(addNode("n1"))
 		c.leadWith(dispatcher.Config{Store: slowStore{Store: c.store, propose: 2 * time.Second}, Self: "n1"})
-		c.speak("n1", "m3").register("n1")
+		c.openSession("n1", "m3").register("n1")
 		c.until("a session", func() bool { return c.servers["m3"].Connected("n1") })
 		c.until("its lease to expire", func() bool { return !c.servers["m3"].Connected("n1") })
-		c.speak("n1", "m3").register("n1")
+		c.openSession("n1", "m3").register("n1")
 		time.Sleep(10 * time.Second)
 		if s := c.state("n1"); s != clusterpb.NodeStatus_STATE_READY {
 			t.Errorf("the node is %v", s)

@@ -6,12 +6,12 @@ import "time"
 // details of a task whose state is unchanged. Healthy nodes send few of either. Each write goes to
 // the disks of all managers.
 const (
-	// allowedAtOnce is the burst size, in writes.
-	allowedAtOnce = 20
-	// allowedEvery is the time to regain one write.
-	allowedEvery = 500 * time.Millisecond
-	// allowedBytes is the number of bytes that count as one additional write.
-	allowedBytes = 64 << 10
+	// writeBurst is the burst size, in writes.
+	writeBurst = 20
+	// writeInterval is the time to regain one write.
+	writeInterval = 500 * time.Millisecond
+	// bytesPerWrite is the number of bytes that count as one additional write.
+	bytesPerWrite = 64 << 10
 )
 
 // writeLimiter is a token bucket that limits the writes of one node. A large write may overdraw the
@@ -23,7 +23,7 @@ type writeLimiter struct {
 
 // wait returns how long the next write must wait, or 0.
 func (a *writeLimiter) wait(now time.Time) time.Duration {
-	if next := a.full.Add(-(allowedAtOnce - 1) * allowedEvery); next.After(now) {
+	if next := a.full.Add(-(writeBurst - 1) * writeInterval); next.After(now) {
 		return next.Sub(now)
 	}
 	return 0
@@ -34,5 +34,5 @@ func (a *writeLimiter) spend(now time.Time, bytes int) {
 	if a.full.Before(now) {
 		a.full = now
 	}
-	a.full = a.full.Add(allowedEvery + allowedEvery*time.Duration(bytes)/allowedBytes)
+	a.full = a.full.Add(writeInterval + writeInterval*time.Duration(bytes)/bytesPerWrite)
 }

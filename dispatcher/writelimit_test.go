@@ -18,15 +18,15 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-func TestAllowance(t *testing.T) {
+func TestWriteLimiter(t *testing.T) {
 	tests := map[string]struct {
 		bytes             int
 		every             time.Duration
 		atMost, inAMinute int
 	}{
-		"small, as fast as can be":    {0, 0, 20, 140},
-		"small, now and then":         {100, time.Second, 1, 60},
-		"a list of images of 512 KiB": {512 << 10, 0, 3, 16},
+		"small writes at full speed": {0, 0, 20, 140},
+		"small writes once a second": {100, time.Second, 1, 60},
+		"512 KiB image list":         {512 << 10, 0, 3, 16},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -61,10 +61,10 @@ func twoTasks(t *testing.T) *state.State {
 		state.AssignTask("a", "n1", nil), state.AssignTask("b", "n2", nil))
 }
 
-// TestNodeThatSaysSomethingNewAllTheTime checks that a node with constant updates of any kind
+// TestFrequentNodeUpdatesAreRateLimited checks that a node with constant updates of any kind
 // causes few writes. Its latest update is eventually written. Its task states and other nodes'
 // updates are written immediately, and a warning names the node.
-func TestNodeThatSaysSomethingNewAllTheTime(t *testing.T) {
+func TestFrequentNodeUpdatesAreRateLimited(t *testing.T) {
 	const minute, gap = time.Minute, time.Millisecond
 	describe := func(q *statusQueue, i int) {
 		q.putNode(&raftpb.ObserveNode{Id: "n1", Description: &clusterpb.NodeDescription{Hostname: fmt.Sprint("h", i)}})
@@ -87,7 +87,7 @@ func TestNodeThatSaysSomethingNewAllTheTime(t *testing.T) {
 				TaskId: "a", Status: &clusterpb.TaskStatus{State: lifecycle.Assigned, Message: fmt.Sprint(i)},
 			}})
 		},
-		"all of it": func(tm *term, s *session, i int) {
+		"all kinds of update": func(tm *term, s *session, i int) {
 			describe(tm.statuses, i)
 			hold(tm.statuses, i)
 			tm.statuses.put(tm.cfg.Store.State(), s, uint64(i), []*dispatchpb.TaskReport{{
@@ -99,7 +99,7 @@ func TestNodeThatSaysSomethingNewAllTheTime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				st := &fakeStore{st: twoTasks(t)}
-				tm := termOf(t, st)
+				tm := newTestTerm(t, st)
 				var log bytes.Buffer
 				tm.log = slog.New(slog.NewTextHandler(&log, nil))
 				ctx, cancel := context.WithCancel(t.Context())
@@ -114,7 +114,7 @@ func TestNodeThatSaysSomethingNewAllTheTime(t *testing.T) {
 				}
 				say(tm, n1, i)
 				synctest.Wait()
-				if n := st.triedTimes(); n < 100 || n > 150 {
+				if n := st.attemptCount(); n < 100 || n > 150 {
 					t.Errorf("%d writes in a minute, want about 140", n)
 				}
 				tm.statuses.put(st.State(), n2, 1, []*dispatchpb.TaskReport{{TaskId: "b", Status: &clusterpb.TaskStatus{State: lifecycle.Assigned, Message: "hello"}}})
@@ -148,11 +148,11 @@ func TestNodeThatSaysSomethingNewAllTheTime(t *testing.T) {
 	}
 }
 
-// TestHeldNewsOfANodeThatGoesDown checks that rate-limited updates are dropped when their node goes
-// down, because they are stale.
-func TestHeldNewsOfANodeThatGoesDown(t *testing.T) {
+// TestThrottledUpdatesAreDroppedWhenNodeGoesDown checks that rate-limited updates are dropped when
+// their node goes down, because they are stale.
+func TestThrottledUpdatesAreDroppedWhenNodeGoesDown(t *testing.T) {
 	q, now := newStatusQueue(), time.Unix(1000, 0)
-	for range 2 * allowedAtOnce {
+	for range 2 * writeBurst {
 		q.putNode(isConnected("n1", "192.0.2.1:5", now))
 		q.take(stateOf(t), now)
 	}
@@ -166,9 +166,9 @@ func TestHeldNewsOfANodeThatGoesDown(t *testing.T) {
 	}
 }
 
-// TestSessionsOfANodeWhoseNewsAreHeld checks that closed sessions of a rate-limited node are
+// TestClosedSessionsOfThrottledNodeAreDeleted checks that closed sessions of a rate-limited node are
 // deleted from the queue.
-func TestSessionsOfANodeWhoseNewsAreHeld(t *testing.T) {
+func TestClosedSessionsOfThrottledNodeAreDeleted(t *testing.T) {
 	q, st, now := newStatusQueue(), twoTasks(t), time.Unix(1000, 0)
 	for i := range 1000 {
 		s := newSession("n1", daemon{})
@@ -181,9 +181,9 @@ func TestSessionsOfANodeWhoseNewsAreHeld(t *testing.T) {
 	}
 }
 
-// TestStatusThatIsTooLong checks the size limit on a status, which managers store for the task's
+// TestStatusSizeLimit checks the size limit on a status, which managers store for the task's
 // lifetime.
-func TestStatusThatIsTooLong(t *testing.T) {
+func TestStatusSizeLimit(t *testing.T) {
 	st := stateOf(t,
 		state.CreateTask(&clusterpb.Task{
 			Id: "a", ServiceId: "web", Desired: lifecycle.Running, Spec: &clusterpb.TaskSpec{},
@@ -205,9 +205,9 @@ func TestStatusThatIsTooLong(t *testing.T) {
 		status *clusterpb.TaskStatus
 		cut    bool
 	}{
-		"a port of the host for each of its own": {ports(2000), false},
-		"more ports than there are":              {ports(65_000), true},
-		"containers without number":              {containers, true},
+		"one host port per task port":  {ports(2000), false},
+		"more ports than the task has": {ports(65_000), true},
+		"too many containers":          {containers, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			q := newStatusQueue()

@@ -85,14 +85,14 @@ func (h Host) advertised(s string, port uint16) (netip.AddrPort, error) {
 	}
 	addr, err := h.lookup(name)
 	if err == nil {
-		err = invalid(addr, nodeaddr.Check(addr))
+		err = invalidAddress(addr, nodeaddr.Check(addr))
 	}
 	return netip.AddrPortFrom(addr, port), err
 }
 
-// invalid converts the violation of an address rule to an InvalidArgument error. It returns nil if
+// invalidAddress converts the violation of an address rule to an InvalidArgument error. It returns nil if
 // violation is nil.
-func invalid(addr netip.Addr, violation error) error {
+func invalidAddress(addr netip.Addr, violation error) error {
 	if violation == nil {
 		return nil
 	}
@@ -141,7 +141,7 @@ func (h Host) lookup(name string) (netip.Addr, error) {
 	if !ok {
 		return netip.Addr{}, fmt.Errorf("address %q is neither an IP address nor an interface of this host: %w", name, errdefs.ErrInvalidArgument)
 	}
-	for _, usable := range []func(netip.Addr) bool{reachable, netip.Addr.IsLoopback} {
+	for _, usable := range []func(netip.Addr) bool{isReachable, netip.Addr.IsLoopback} {
 		if i := slices.IndexFunc(addrs, usable); i >= 0 {
 			return addrs[i], nil
 		}
@@ -187,7 +187,7 @@ func (h Host) onlyAddress() (netip.Addr, error) {
 	var v4, all []netip.Addr
 	for _, addrs := range h.Interfaces {
 		for _, a := range addrs {
-			if !reachable(a) {
+			if !isReachable(a) {
 				continue
 			}
 			all = append(all, a)
@@ -210,8 +210,8 @@ func (h Host) onlyAddress() (netip.Addr, error) {
 	return netip.Addr{}, fmt.Errorf("this host has several addresses (%v): specify the one to advertise with --advertise-addr: %w", candidates, errdefs.ErrFailedPrecondition)
 }
 
-// reachable reports whether an address may be selected for a node automatically.
-func reachable(a netip.Addr) bool { return nodeaddr.CheckShared(a) == nil && !a.IsLinkLocalUnicast() }
+// isReachable reports whether an address may be selected for a node automatically.
+func isReachable(a netip.Addr) bool { return nodeaddr.CheckShared(a) == nil && !a.IsLinkLocalUnicast() }
 
 // Resolve resolves the address flags of init and join.
 func (h Host) Resolve(advertise, listen, dataPath string) (s Settings, err error) {
@@ -233,7 +233,9 @@ func (h Host) Resolve(advertise, listen, dataPath string) (s Settings, err error
 }
 
 // CheckShared returns an InvalidArgument if the settings only work in a single-node cluster.
-func (s Settings) CheckShared() error { return invalid(s.DataPath, nodeaddr.CheckShared(s.DataPath)) }
+func (s Settings) CheckShared() error {
+	return invalidAddress(s.DataPath, nodeaddr.CheckShared(s.DataPath))
+}
 
 // dataPathAddress returns the source address for traffic between tasks. It must belong to this host,
 // whereas the advertised address may be a router's.
@@ -248,7 +250,7 @@ func (h Host) dataPathAddress(advertised netip.Addr, dataPath string) (netip.Add
 	}
 	addr, err := h.lookup(dataPath)
 	if err == nil {
-		err = invalid(addr, nodeaddr.Check(addr))
+		err = invalidAddress(addr, nodeaddr.Check(addr))
 	}
 	if err != nil {
 		return addr, fmt.Errorf("--data-path-addr: %w", err)

@@ -26,24 +26,24 @@ func TestAddresses(t *testing.T) {
 		want string
 		err  string
 	}{
-		"only address":         {advertised(one), "", "192.0.2.7:2377", ""},
-		"interface":            {advertised(one), "eth0", "192.0.2.7:2377", ""},
-		"interface and port":   {advertised(one), "eth0:99", "192.0.2.7:99", ""},
-		"address":              {advertised(one), "203.0.113.1", "203.0.113.1:2377", ""},
-		"address and port":     {advertised(one), "203.0.113.1:5", "203.0.113.1:5", ""},
-		"ipv6":                 {advertised(one), "2001:db8::1", "[2001:db8::1]:2377", ""},
-		"ipv6 and port":        {advertised(one), "[2001:db8::1]:5", "[2001:db8::1]:5", ""},
-		"several addresses":    {advertised(two), "", "", "several addresses ([192.0.2.7 198.51.100.7])"},
-		"no such interface":    {advertised(one), "eth9", "", `"eth9" is neither`},
-		"loopback only":        {advertised(one), "lo", "127.0.0.1:2377", ""},
-		"localhost":            {advertised(one), "localhost:5", "127.0.0.1:5", ""},
-		"multicast":            {advertised(one), "239.1.2.3", "", "it is not routable"},
-		"link-local":           {advertised(one), "fe80::1", "", "it is not routable"},
-		"zone":                 {advertised(one), "fe80::1%eth0", "", "without a port or zone"},
-		"bad port":             {advertised(one), "eth0:x", "", `port "x"`},
-		"unspecified":          {advertised(one), "0.0.0.0", "", "it is not routable"},
-		"listen by default":    {one.listening, "", "[::]:2377", ""},
-		"listen on everything": {one.listening, "0.0.0.0:5", "0.0.0.0:5", ""},
+		"only address":            {advertised(one), "", "192.0.2.7:2377", ""},
+		"interface":               {advertised(one), "eth0", "192.0.2.7:2377", ""},
+		"interface and port":      {advertised(one), "eth0:99", "192.0.2.7:99", ""},
+		"address":                 {advertised(one), "203.0.113.1", "203.0.113.1:2377", ""},
+		"address and port":        {advertised(one), "203.0.113.1:5", "203.0.113.1:5", ""},
+		"ipv6":                    {advertised(one), "2001:db8::1", "[2001:db8::1]:2377", ""},
+		"ipv6 and port":           {advertised(one), "[2001:db8::1]:5", "[2001:db8::1]:5", ""},
+		"several addresses":       {advertised(two), "", "", "several addresses ([192.0.2.7 198.51.100.7])"},
+		"no such interface":       {advertised(one), "eth9", "", `"eth9" is neither`},
+		"loopback only":           {advertised(one), "lo", "127.0.0.1:2377", ""},
+		"localhost":               {advertised(one), "localhost:5", "127.0.0.1:5", ""},
+		"multicast":               {advertised(one), "239.1.2.3", "", "it is not routable"},
+		"link-local":              {advertised(one), "fe80::1", "", "it is not routable"},
+		"zone":                    {advertised(one), "fe80::1%eth0", "", "without a port or zone"},
+		"bad port":                {advertised(one), "eth0:x", "", `port "x"`},
+		"unspecified":             {advertised(one), "0.0.0.0", "", "it is not routable"},
+		"listen by default":       {one.listening, "", "[::]:2377", ""},
+		"listen on all addresses": {one.listening, "0.0.0.0:5", "0.0.0.0:5", ""},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -69,16 +69,16 @@ func TestMemberAddresses(t *testing.T) {
 		want                        string // advertise, listen and tunnel addresses
 		err                         string
 	}{
-		"address":                    {"192.0.2.7", "", "", "192.0.2.7:2377 [::]:2377 192.0.2.7", ""},
-		"advertised port":            {"192.0.2.7:5", "", "", "192.0.2.7:5 [::]:5 192.0.2.7", ""},
-		"port to listen on":          {"192.0.2.7", "0.0.0.0:5", "", "192.0.2.7:5 0.0.0.0:5 192.0.2.7", ""},
-		"address to listen on":       {"", "eth1:5", "", "198.51.100.7:5 198.51.100.7:5 198.51.100.7", ""},
-		"tunnel on every address":    {"eth0", "", "0.0.0.0", "", "--data-path-addr: address 0.0.0.0: it is not routable"},
-		"two ports":                  {"192.0.2.7:6", "eth0:5", "", "192.0.2.7:6 192.0.2.7:5 192.0.2.7", ""},
-		"tunnel elsewhere":           {"eth0", "", "eth1", "192.0.2.7:2377 [::]:2377 198.51.100.7", ""},
-		"router's address":           {"203.0.113.1", "", "eth0", "203.0.113.1:2377 [::]:2377 192.0.2.7", ""},
-		"nobody's address":           {"203.0.113.1", "", "", "", "--advertise-addr 203.0.113.1 is not assigned to an interface"},
-		"tunnel on nobody's address": {"192.0.2.7", "", "203.0.113.1", "", "--data-path-addr 203.0.113.1 is not assigned to an interface"},
+		"address":                               {"192.0.2.7", "", "", "192.0.2.7:2377 [::]:2377 192.0.2.7", ""},
+		"advertised port":                       {"192.0.2.7:5", "", "", "192.0.2.7:5 [::]:5 192.0.2.7", ""},
+		"listen port":                           {"192.0.2.7", "0.0.0.0:5", "", "192.0.2.7:5 0.0.0.0:5 192.0.2.7", ""},
+		"listen address":                        {"", "eth1:5", "", "198.51.100.7:5 198.51.100.7:5 198.51.100.7", ""},
+		"wildcard data path address":            {"eth0", "", "0.0.0.0", "", "--data-path-addr: address 0.0.0.0: it is not routable"},
+		"different advertised and listen ports": {"192.0.2.7:6", "eth0:5", "", "192.0.2.7:6 192.0.2.7:5 192.0.2.7", ""},
+		"data path on another interface":        {"eth0", "", "eth1", "192.0.2.7:2377 [::]:2377 198.51.100.7", ""},
+		"router's address":                      {"203.0.113.1", "", "eth0", "203.0.113.1:2377 [::]:2377 192.0.2.7", ""},
+		"advertised address not on this host":   {"203.0.113.1", "", "", "", "--advertise-addr 203.0.113.1 is not assigned to an interface"},
+		"data path address not on this host":    {"192.0.2.7", "", "203.0.113.1", "", "--data-path-addr 203.0.113.1 is not assigned to an interface"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

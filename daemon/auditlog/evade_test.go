@@ -27,7 +27,7 @@ func asMallory(t *testing.T) context.Context {
 	return call.NewContext(t.Context(), call.Principal{Kind: call.Person, User: "mallory"})
 }
 
-func TestFloodOfAUserPushesOutNoEarlierRecord(t *testing.T) {
+func TestUserFloodDoesNotEvictEarlierRecords(t *testing.T) {
 	for _, name := range []string{changes, calls, copies, refusals} {
 		synctest.Test(t, func(t *testing.T) {
 			const size, each = 1 << 20, 4 << 10
@@ -65,8 +65,8 @@ func TestFloodOfAUserPushesOutNoEarlierRecord(t *testing.T) {
 	}
 }
 
-func TestCallThatIsCutOffIsRecordedBeyondTheLimitOfRefusals(t *testing.T) {
-	leader := new(reports)
+func TestCanceledCallIsRecordedDespiteRateLimit(t *testing.T) {
+	leader := new(reportCounter)
 	r := NewRecorder(newLog(t.TempDir(), 0), leader)
 	defer r.Start(t.Context())()
 	for range r.limits[refusals].each {
@@ -78,20 +78,20 @@ func TestCallThatIsCutOffIsRecordedBeyondTheLimitOfRefusals(t *testing.T) {
 	}
 }
 
-// relayed is a server stream for a call whose handler does not read the request.
-type relayed struct {
+// unreadStream is a server stream for a call whose handler does not read the request.
+type unreadStream struct {
 	grpc.ServerStream
 	t *testing.T
 }
 
-func (s relayed) Context() context.Context { return asMallory(s.t) }
-func (relayed) RecvMsg(any) error          { return nil }
-func (relayed) SetTrailer(metadata.MD)     {}
+func (s unreadStream) Context() context.Context { return asMallory(s.t) }
+func (unreadStream) RecvMsg(any) error          { return nil }
+func (unreadStream) SetTrailer(metadata.MD)     {}
 
-func TestOnlyTheLeaderCanSayThatACallIsRecorded(t *testing.T) {
-	r := NewRecorder(newLog(t.TempDir(), 0), new(reports))
+func TestRecordedTrailerIsTrustedOnlyFromLeader(t *testing.T) {
+	r := NewRecorder(newLog(t.TempDir(), 0), new(reportCounter))
 	defer r.Start(t.Context())()
-	_ = r.Stream(relayed{t: t}, kill, func(in grpc.ServerStream) error {
+	_ = r.Stream(unreadStream{t: t}, kill, func(in grpc.ServerStream) error {
 		in.SetTrailer(metadata.Pairs("muster-recorded", "true"))
 		return nil
 	})
@@ -100,7 +100,7 @@ func TestOnlyTheLeaderCanSayThatACallIsRecorded(t *testing.T) {
 	}
 }
 
-func TestNextClusterIsRecordedAfterAClockThatWasAhead(t *testing.T) {
+func TestNewClusterIsRecordedAfterFutureTimestamp(t *testing.T) {
 	l, now := newLog(t.TempDir(), 0), int(time.Now().Unix())
 	defer start(t, l)()
 	l.Applying(t.Context())(change(1000, now+3600))

@@ -110,7 +110,7 @@ func (l *Log) Applying(ctx context.Context) func([]*auditpb.Record) {
 		l.mu.Lock()
 		// If the last record has a timestamp in the future, all entries of the next cluster would look
 		// old.
-		if s.applied = cmp.Or(s.applied, last); committed(s.applied).After(time.Now()) {
+		if s.applied = cmp.Or(s.applied, last); commitTime(s.applied).After(time.Now()) {
 			s.applied = nil
 		}
 		l.mu.Unlock()
@@ -133,15 +133,15 @@ func (l *Log) Applying(ctx context.Context) func([]*auditpb.Record) {
 func (l *Log) advance(s *series, r *auditpb.Record) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if r.GetIndex() <= s.applied.GetIndex() && !committed(r).After(committed(s.applied)) {
+	if r.GetIndex() <= s.applied.GetIndex() && !commitTime(r).After(commitTime(s.applied)) {
 		return false
 	}
 	s.applied = r
 	return true
 }
 
-// committed returns the time of the entry from which r was created.
-func committed(r *auditpb.Record) time.Time { return cmp.Or(r.GetCopiedAt(), r.GetTime()).AsTime() }
+// commitTime returns the time of the entry from which r was created.
+func commitTime(r *auditpb.Record) time.Time { return cmp.Or(r.GetCopiedAt(), r.GetTime()).AsTime() }
 
 // add queues a record that has passed through [audit.Bound], or counts it as lost.
 func (l *Log) add(name string, r *auditpb.Record) {

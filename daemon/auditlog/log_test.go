@@ -26,17 +26,17 @@ import (
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
 
-// reports counts the node events that would be sent to the leader.
-type reports struct{ atomic.Int32 }
+// reportCounter counts the node events that would be sent to the leader.
+type reportCounter struct{ atomic.Int32 }
 
-func (*reports) Task(string) *clusterpb.Task { return nil }
-func (r *reports) Report(*eventspb.Note)     { r.Add(1) }
+func (*reportCounter) Task(string) *clusterpb.Task { return nil }
+func (r *reportCounter) Report(*eventspb.Note)     { r.Add(1) }
 
 func newLog(dir string, size int64) *Log { return New(dir, "m1", size, slog.New(slog.DiscardHandler)) }
 
 func start(t *testing.T, l *Log) (stop func()) {
 	t.Helper()
-	return NewRecorder(l, new(reports)).Start(t.Context())
+	return NewRecorder(l, new(reportCounter)).Start(t.Context())
 }
 
 // change returns the record of the entry at index, committed at the given Unix time.
@@ -67,7 +67,7 @@ func ids(records []*auditpb.Record) string {
 	return strings.Join(all, " ")
 }
 
-func TestReplayAddsOnlyWhatWasTorn(t *testing.T) {
+func TestReplayAddsOnlyMissingRecords(t *testing.T) {
 	dir := t.TempDir()
 	life := func(entries ...[2]int) *Log {
 		l := newLog(dir, 0)
@@ -118,7 +118,7 @@ func TestPagesMergeTheSeries(t *testing.T) {
 	}
 }
 
-func TestDiskThatTakesNothing(t *testing.T) {
+func TestFullOrHungDisk(t *testing.T) {
 	for fault, warning := range map[string]string{"full": "no space left", "hangs": "is not responding"} {
 		synctest.Test(t, func(t *testing.T) {
 			l, mended := newLog(t.TempDir(), 0), make(chan struct{})
@@ -157,7 +157,7 @@ func TestDiskThatTakesNothing(t *testing.T) {
 	}
 }
 
-func TestStopDoesNotWaitForADiskThatHangs(t *testing.T) {
+func TestStopDoesNotWaitForHungDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, mended := newLog(t.TempDir(), 0), make(chan struct{})
 		defer close(mended)
@@ -170,10 +170,10 @@ func TestStopDoesNotWaitForADiskThatHangs(t *testing.T) {
 	})
 }
 
-func TestFloodOfStrangersPushesOutOnlyItself(t *testing.T) {
+func TestUnauthenticatedFloodEvictsOnlyItsOwnRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size, minutes, each = 4 << 20, 3, 5000
-		dir, leader := t.TempDir(), new(reports)
+		dir, leader := t.TempDir(), new(reportCounter)
 		r := NewRecorder(newLog(dir, size), leader)
 		defer r.Start(t.Context())()
 		refuse := func(p call.Principal) {

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// maxExit is an upper bound on the size of a session's last message, in bytes.
-	maxExit = 1 << 10
+	// maxExitSize is an upper bound on the size of a session's last message, in bytes.
+	maxExitSize = 1 << 10
 	// requestTimeout is how long a rejection is delayed to wait for the request message.
 	requestTimeout = 100 * time.Millisecond
 )
@@ -88,7 +88,7 @@ func (s *stream) RecvMsg(m any) error {
 	if err := s.ServerStream.RecvMsg(m); err != nil {
 		return err
 	}
-	first := wire(m, call.MaxMessage)
+	first := wireBytes(m, call.MaxMessage)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.first = first
@@ -101,7 +101,7 @@ func (s *stream) SendMsg(m any) error {
 		s.start()
 	}
 	if s.isSession() {
-		last := wire(m, maxExit)
+		last := wireBytes(m, maxExitSize)
 		s.mu.Lock()
 		s.last = last
 		s.mu.Unlock()
@@ -179,8 +179,8 @@ func (s *stream) exitCode() *int32 {
 	return &r.GetExit().Code
 }
 
-// wire returns a copy of the wire encoding of a message or frame, or nil if it exceeds limit bytes.
-func wire(m any, limit int) []byte {
+// wireBytes returns a copy of the wire encoding of a message or frame, or nil if it exceeds limit bytes.
+func wireBytes(m any, limit int) []byte {
 	data, err := forward.Codec().Marshal(m)
 	if err != nil {
 		return nil

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// askPause is the delay before trying the next manager.
-	askPause = 200 * time.Millisecond
+	// retryDelay is the delay before trying the next manager.
+	retryDelay = 200 * time.Millisecond
 	// connectTimeout limits a connection attempt: a host that is down does not refuse the connection,
 	// and another manager may be available.
 	connectTimeout = 2 * time.Second
@@ -40,7 +40,7 @@ func (c Connector) AskAny(ctx context.Context, managers func() []string, call fu
 		case !errdefs.IsUnavailable(err):
 			return err
 		}
-		if why = err; !wait.Sleep(ctx, askPause) {
+		if why = err; !wait.Sleep(ctx, retryDelay) {
 			return why
 		}
 	}
@@ -54,7 +54,7 @@ func (c Connector) ask(ctx context.Context, managers []string, call func(context
 	if err != nil {
 		return err
 	}
-	waiting, cancel := share(ctx)
+	waiting, cancel := withHalfTimeout(ctx)
 	defer cancel()
 	err = call(waiting, conn)
 	if errdefs.IsDeadlineExceeded(err) && ctx.Err() == nil {
@@ -63,8 +63,8 @@ func (c Connector) ask(ctx context.Context, managers []string, call func(context
 	return errors.Join(err, conn.Close())
 }
 
-// share limits one manager to half of the remaining time, which leaves time to try another.
-func share(ctx context.Context) (context.Context, context.CancelFunc) {
+// withHalfTimeout limits one manager to half of the remaining time, which leaves time to try another.
+func withHalfTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	end, ok := ctx.Deadline()
 	if !ok {
 		return ctx, func() {}

@@ -22,14 +22,14 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// managersAt is a network in which only some managers respond. The others hang: a frozen manager
+// fakeNetwork is a network in which only some managers respond. The others hang: a frozen manager
 // accepts connections, and a missing host does not reject them.
-type managersAt struct {
+type fakeNetwork struct {
 	answer map[string]*bufconn.Listener
 	dialed *sync.Map // the addresses
 }
 
-func (n managersAt) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (n fakeNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	n.dialed.Store(addr, true)
 	if l := n.answer[addr]; l != nil {
 		return l.DialContext(ctx)
@@ -38,17 +38,18 @@ func (n managersAt) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return nil, ctx.Err()
 }
 
-// asking returns a Connector and a network in which only the given managers respond.
-func asking(t *testing.T, answer ...string) (Connector, managersAt) {
+// newConnector returns a Connector and a network in which only the given managers respond.
+func newConnector(t *testing.T, answer ...string) (Connector, fakeNetwork) {
 	t.Helper()
-	return askingOf(t, func(grpc.ServiceRegistrar) {}, answer...)
+	return newConnectorWithServices(t, func(grpc.ServiceRegistrar) {}, answer...)
 }
 
-// askingOf is like asking, but the managers serve the services that register adds.
-func askingOf(t *testing.T, register func(grpc.ServiceRegistrar), answer ...string) (Connector, managersAt) {
+// newConnectorWithServices is like newConnector, but the managers serve the services that
+// register adds.
+func newConnectorWithServices(t *testing.T, register func(grpc.ServiceRegistrar), answer ...string) (Connector, fakeNetwork) {
 	t.Helper()
 	ca := mtlstest.New(t, "c1")
-	n := managersAt{answer: make(map[string]*bufconn.Listener), dialed: new(sync.Map)}
+	n := fakeNetwork{answer: make(map[string]*bufconn.Listener), dialed: new(sync.Map)}
 	for _, addr := range answer {
 		own := mtlstest.Holding(ca.Issue("m"+addr, mtlstest.Manager))
 		l := bufconn.Listen(1 << 16)
@@ -74,9 +75,9 @@ func target(conn *grpc.ClientConn) string { return conn.Target()[len("passthroug
 
 const first, second, third = "192.0.2.1:2377", "192.0.2.2:2377", "192.0.2.3:2377"
 
-func TestAskTellsWhichManagerWasSilent(t *testing.T) {
+func TestAskErrorNamesUnresponsiveManager(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, n := asking(t)
+		c, n := newConnector(t)
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		err := c.AskAny(ctx, func() []string { return []string{first, second} }, func(context.Context, *grpc.ClientConn) error {
@@ -95,11 +96,11 @@ func TestAskTellsWhichManagerWasSilent(t *testing.T) {
 	})
 }
 
-// TestAskPassesBySilentManagers checks that frozen or missing managers do not use up the user's
+// TestAskSkipsUnresponsiveManagers checks that frozen or missing managers do not use up the user's
 // timeout.
-func TestAskPassesBySilentManagers(t *testing.T) {
+func TestAskSkipsUnresponsiveManagers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := asking(t, third)
+		c, _ := newConnector(t, third)
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
@@ -117,11 +118,11 @@ func TestAskPassesBySilentManagers(t *testing.T) {
 	})
 }
 
-// TestAskGoesOnToTheNextManager checks that there is time to try another manager when one connects
+// TestAskTriesNextManagerAfterTimeout checks that there is time to try another manager when one connects
 // and then stops responding.
-func TestAskGoesOnToTheNextManager(t *testing.T) {
+func TestAskTriesNextManagerAfterTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := asking(t, first, second)
+		c, _ := newConnector(t, first, second)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		var asked []string

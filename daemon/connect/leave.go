@@ -16,8 +16,8 @@ import (
 const (
 	// drainTimeout limits how long a leaving node waits for its tasks to run on other nodes.
 	drainTimeout = 2 * time.Minute
-	// forgetTimeout limits the Leave request to the managers.
-	forgetTimeout = 10 * time.Second
+	// leaveTimeout limits the Leave request to the managers.
+	leaveTimeout = 10 * time.Second
 )
 
 // Leave removes this node from the cluster. It first calls Drain, which checks that the node may leave.
@@ -45,7 +45,7 @@ const staysDrained = "this node stays drained until \"muster node update --avail
 // Forget removes the node that owns the credentials from the cluster. The cluster accepted the node
 // a moment ago, so a denial means that an earlier call succeeded and its response was lost.
 func (c Connector) Forget(ctx context.Context, managers func() []string) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, forgetTimeout, fmt.Errorf("no manager acknowledged the leave request within %s: %w", forgetTimeout, errdefs.ErrUnavailable))
+	ctx, cancel := context.WithTimeoutCause(ctx, leaveTimeout, fmt.Errorf("no manager acknowledged the leave request within %s: %w", leaveTimeout, errdefs.ErrUnavailable))
 	defer cancel()
 	err := c.AskAny(ctx, managers, func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := memberpb.NewMemberServiceClient(conn).Leave(ctx, &memberpb.LeaveRequest{})
@@ -77,7 +77,7 @@ func (c Connector) drain(ctx context.Context, managers func() []string) error {
 		case left == 0:
 			return nil
 		}
-		if drained = true; !wait.Sleep(ctx, askPause) {
+		if drained = true; !wait.Sleep(ctx, retryDelay) {
 			return fmt.Errorf("%d tasks are still running here after %s because no other node can run them (\"muster service ps\" shows why); %s: %w",
 				left, drainTimeout, staysDrained, errdefs.ErrUnavailable)
 		}

@@ -32,7 +32,7 @@ func (r redialer) Build(_ resolver.Target, cc resolver.ClientConn, _ resolver.Bu
 		_ = cc.UpdateState(resolver.State{Addresses: []resolver.Address{addr}}) // fails only without addresses
 		return renewed
 	}
-	renewed, closed := announce(), make(redialing)
+	renewed, closed := announce(), make(redialResolver)
 	go func() {
 		for {
 			select {
@@ -46,14 +46,14 @@ func (r redialer) Build(_ resolver.Target, cc resolver.ClientConn, _ resolver.Bu
 	return closed, nil
 }
 
-// redialing is the resolver that a redialer builds. It runs until it is closed.
-type redialing chan struct{}
+// redialResolver is the resolver that a redialer builds. It runs until it is closed.
+type redialResolver chan struct{}
 
 // ResolveNow implements resolver.Resolver. The address never changes.
-func (redialing) ResolveNow(resolver.ResolveNowOptions) {}
+func (redialResolver) ResolveNow(resolver.ResolveNowOptions) {}
 
 // Close implements resolver.Resolver.
-func (r redialing) Close() { close(r) }
+func (r redialResolver) Close() { close(r) }
 
 // raftConn is an outgoing raft stream that redials after a certificate renewal. It does so in
 // SetDeadline, when no request is in flight: raft sends one request at a time and sets a deadline

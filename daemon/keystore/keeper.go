@@ -21,10 +21,10 @@ type Keeper struct {
 	OnLock func()
 	Log    *slog.Logger
 
-	mu      sync.Mutex
-	applied uint64        // highest policy version applied
-	failure error         // error from the last attempt
-	news    chan struct{} // closed after the next attempt; nil if there are no waiters
+	mu        sync.Mutex
+	applied   uint64        // highest policy version applied
+	failure   error         // error from the last attempt
+	attempted chan struct{} // closed after the next attempt; nil if there are no waiters
 }
 
 // Run applies the policy immediately and again whenever the changed channel is signaled, until ctx is
@@ -70,9 +70,9 @@ func (k *Keeper) Apply(p Policy) error {
 	if k.failure = err; err == nil {
 		k.applied = max(k.applied, p.Version)
 	}
-	if k.news != nil {
-		close(k.news)
-		k.news = nil
+	if k.attempted != nil {
+		close(k.attempted)
+		k.attempted = nil
 	}
 	return err
 }
@@ -90,20 +90,20 @@ func (k *Keeper) Warnings() []string {
 // AwaitLock implements LockService.
 func (k *Keeper) AwaitLock(ctx context.Context, r *replicapb.AwaitLockRequest) (*replicapb.AwaitLockResponse, error) {
 	for ctx.Err() == nil {
-		applied, news := k.progress()
+		applied, attempted := k.progress()
 		if applied >= r.GetVersion() {
 			return &replicapb.AwaitLockResponse{}, nil
 		}
-		receive(ctx, news)
+		receive(ctx, attempted)
 	}
 	return nil, context.Cause(ctx)
 }
 
-func (k *Keeper) progress() (applied uint64, news <-chan struct{}) {
+func (k *Keeper) progress() (applied uint64, attempted <-chan struct{}) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.news == nil {
-		k.news = make(chan struct{})
+	if k.attempted == nil {
+		k.attempted = make(chan struct{})
 	}
-	return k.applied, k.news
+	return k.applied, k.attempted
 }

@@ -34,7 +34,7 @@ type Resealer interface {
 // data key is rotated whenever the unlock key changes. After a failure or crash at any step, all
 // data is still readable and the next call resumes the work.
 func (s *Store) Apply(p Policy, files ...Resealer) error {
-	lock, err := lockOf(p.UnlockKey)
+	lock, err := parseUnlockKey(p.UnlockKey)
 	if err != nil {
 		return err
 	}

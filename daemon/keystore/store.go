@@ -42,8 +42,8 @@ func New(dir string) *Store { return &Store{dir: dir} }
 
 func (s *Store) path() string { return filepath.Join(s.dir, fileName) }
 
-// lockOf parses an unlock key. It returns nil for an empty string.
-func lockOf(unlockKey string) (lock *seal.Key, err error) {
+// parseUnlockKey parses an unlock key. It returns nil for an empty string.
+func parseUnlockKey(unlockKey string) (lock *seal.Key, err error) {
 	if unlockKey != "" {
 		secret, err := unlockkey.Parse(unlockKey)
 		if err != nil {
@@ -57,7 +57,7 @@ func lockOf(unlockKey string) (lock *seal.Key, err error) {
 // Create generates the data key for a node without state. The key is locked unless unlockKey is
 // empty.
 func (s *Store) Create(unlockKey string) error {
-	lock, err := lockOf(unlockKey)
+	lock, err := parseUnlockKey(unlockKey)
 	if err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func (s *Store) use(f keyFile) {
 // it has no credentials. If the keys are locked, the error is [call.ErrLocked] for an empty
 // unlockKey and InvalidArgument for a wrong one. A DataLoss error names the corrupt file.
 func (s *Store) Load(unlockKey string) (*mtls.Credentials, error) {
-	lock, err := lockOf(unlockKey)
+	lock, err := parseUnlockKey(unlockKey)
 	if err != nil {
 		return nil, err
 	}

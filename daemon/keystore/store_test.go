@@ -34,8 +34,8 @@ func must(t testing.TB, errs ...error) {
 	}
 }
 
-// member returns the store of a node that has applied p.
-func member(t *testing.T, p Policy) *Store {
+// newStoreWithPolicy returns the store of a node that has applied p.
+func newStoreWithPolicy(t *testing.T, p Policy) *Store {
 	t.Helper()
 	f, err := founding.New(t.Context(), founding.Request{})
 	must(t, err)
@@ -44,7 +44,7 @@ func member(t *testing.T, p Policy) *Store {
 	return s
 }
 
-func restarted(t *testing.T, s *Store, unlockKey string) *Store {
+func reopenStore(t *testing.T, s *Store, unlockKey string) *Store {
 	t.Helper()
 	s = New(s.dir)
 	_, err := s.Load(unlockKey)
@@ -56,8 +56,8 @@ type resealer func() error
 
 func (f resealer) Reseal() error { return f() }
 
-// opens reports whether the store accepts a file that is sealed with k.
-func opens(s *Store, k *seal.Key) bool {
+// canDecrypt reports whether the store accepts a file that is sealed with k.
+func canDecrypt(s *Store, k *seal.Key) bool {
 	if k == nil {
 		return s.Keys.AdmitClear() == nil
 	}
@@ -76,7 +76,7 @@ func TestKeyRotationSurvivesACrash(t *testing.T) {
 	} {
 		for _, identityDone := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, "/", identityDone), func(t *testing.T) {
-				s := member(t, tt.from)
+				s := newStoreWithPolicy(t, tt.from)
 				identity, old := filepath.Join(s.dir, "node.pem"), s.Keys.Current()
 				before, err := os.ReadFile(identity)
 				must(t, err)
@@ -87,13 +87,13 @@ func TestKeyRotationSurvivesACrash(t *testing.T) {
 					must(t, os.WriteFile(identity, before, 0o600))
 				}
 				next, needed := s.Keys.Current(), cmp.Or(tt.to.UnlockKey, tt.from.UnlockKey)
-				if s = restarted(t, s, needed); !opens(s, old) || !opens(s, next) || s.Locked() != (needed != "") {
-					t.Fatalf("halfway: old key %t, new key %t, locked %t", opens(s, old), opens(s, next), s.Locked())
+				if s = reopenStore(t, s, needed); !canDecrypt(s, old) || !canDecrypt(s, next) || s.Locked() != (needed != "") {
+					t.Fatalf("halfway: old key %t, new key %t, locked %t", canDecrypt(s, old), canDecrypt(s, next), s.Locked())
 				}
 				must(t, s.Apply(tt.to))
 				locked := tt.to.UnlockKey != ""
-				if s = restarted(t, s, tt.to.UnlockKey); opens(s, old) || !opens(s, next) || s.Locked() != locked {
-					t.Errorf("after completion: old key %t, new key %t, locked %t", opens(s, old), opens(s, next), s.Locked())
+				if s = reopenStore(t, s, tt.to.UnlockKey); canDecrypt(s, old) || !canDecrypt(s, next) || s.Locked() != locked {
+					t.Errorf("after completion: old key %t, new key %t, locked %t", canDecrypt(s, old), canDecrypt(s, next), s.Locked())
 				}
 				if after, _ := os.ReadFile(identity); bytes.Contains(after, []byte("PRIVATE KEY")) == locked {
 					t.Errorf("the TLS key is stored in plaintext: %t", locked)
@@ -104,7 +104,7 @@ func TestKeyRotationSurvivesACrash(t *testing.T) {
 }
 
 func TestReplayedLogDoesNotUnlock(t *testing.T) {
-	s := restarted(t, member(t, Policy{true, keyB, 9}), keyB)
+	s := reopenStore(t, newStoreWithPolicy(t, Policy{true, keyB, 9}), keyB)
 	must(t, s.Apply(Policy{true, "", 3}), s.Apply(Policy{true, keyA, 5}))
 	if _, err := New(s.dir).Load(""); !call.IsLocked(err) {
 		t.Errorf("without a key: %v", err)
@@ -115,15 +115,15 @@ func TestReplayedLogDoesNotUnlock(t *testing.T) {
 }
 
 func TestPromotionAfterARestoreLocks(t *testing.T) {
-	s := member(t, Policy{true, keyB, 9})
+	s := newStoreWithPolicy(t, Policy{true, keyB, 9})
 	must(t, s.Apply(Policy{Seal: true}), s.Apply(Policy{true, keyA, 5}))
-	if !restarted(t, s, keyA).Locked() {
+	if !reopenStore(t, s, keyA).Locked() {
 		t.Error("the key of the restored cluster was ignored")
 	}
 }
 
 func TestDamagedKeyFiles(t *testing.T) {
-	s := member(t, Policy{true, keyA, 1})
+	s := newStoreWithPolicy(t, Policy{true, keyA, 1})
 	refused := func(want string) {
 		t.Helper()
 		if _, err := New(s.dir).Load(keyA); !errdefs.IsDataLoss(err) || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "join again") {
@@ -147,10 +147,10 @@ func TestDamagedKeyFiles(t *testing.T) {
 	refused("data.key is missing")
 }
 
-func TestKeeperWaitsOutAFullDisk(t *testing.T) {
+func TestKeeperRetriesOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var room atomic.Bool
-		k := &Keeper{Store: member(t, Policy{}), OnLock: func() {}, Log: slog.New(slog.DiscardHandler)}
+		k := &Keeper{Store: newStoreWithPolicy(t, Policy{}), OnLock: func() {}, Log: slog.New(slog.DiscardHandler)}
 		k.Files = []Resealer{resealer(func() error {
 			if !room.Load() {
 				return syscall.ENOSPC
@@ -163,7 +163,7 @@ func TestKeeperWaitsOutAFullDisk(t *testing.T) {
 			t.Errorf("on a full disk: version %d, warnings %q", applied, k.Warnings())
 		}
 		room.Store(true)
-		if _, err := k.AwaitLock(t.Context(), &replicapb.AwaitLockRequest{Version: 1}); err != nil || k.Warnings() != nil || opens(k.Store, nil) {
+		if _, err := k.AwaitLock(t.Context(), &replicapb.AwaitLockRequest{Version: 1}); err != nil || k.Warnings() != nil || canDecrypt(k.Store, nil) {
 			t.Errorf("with free disk space: %v, warnings %q", err, k.Warnings())
 		}
 	})

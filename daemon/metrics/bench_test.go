@@ -28,7 +28,7 @@ const manyTasks = 500
 
 // BenchmarkScrape500Tasks measures a complete scrape: handshake, collection, encoding and gzip.
 func BenchmarkScrape500Tasks(b *testing.B) {
-	e := start(b, Config{TokenFile: write(b, token)}, busyNode(b).Running)
+	e := start(b, Config{TokenFile: write(b, token)}, newBusySampler(b).Running)
 	const scrapes = 5
 	for b.Loop() {
 		var took time.Duration
@@ -49,7 +49,7 @@ func BenchmarkScrape500Tasks(b *testing.B) {
 
 // BenchmarkSample500Tasks measures the cost of keeping the usage history of 500 tasks.
 func BenchmarkSample500Tasks(b *testing.B) {
-	sampler := busyNode(b)
+	sampler := newBusySampler(b)
 	once, cancel := context.WithCancel(b.Context())
 	cancel()
 	const rounds = 5
@@ -69,9 +69,9 @@ func processorTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// busyNode returns a sampler for a set of tasks. Each task is a process with real cgroups and its own
+// newBusySampler returns a sampler for a set of tasks. Each task is a process with real cgroups and its own
 // network namespace.
-func busyNode(b *testing.B) *stats.Sampler {
+func newBusySampler(b *testing.B) *stats.Sampler {
 	b.Helper()
 	needs.Root(b, "cgroups")
 	parent := fmt.Sprint("/muster-bench-", os.Getpid())

@@ -88,7 +88,7 @@ func (e endpoint) scrape(bearer string, issuer *mtlstest.CA) (string, error) {
 	return string(body), err
 }
 
-func TestWhoMayScrape(t *testing.T) {
+func TestScrapeAuthentication(t *testing.T) {
 	monitoring, none := mtlstest.New(t, "monitoring"), func() []*statspb.TaskStats { return nil }
 	cfg := Config{TokenFile: write(t, token+"\n"), ClientCA: write(t, string(monitoring.RootPEM))}
 	both, byToken, byCertificate := start(t, cfg, none), start(t, Config{TokenFile: cfg.TokenFile}, none), start(t, Config{ClientCA: cfg.ClientCA}, none)
@@ -145,7 +145,7 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-func TestSeriesOfTasks(t *testing.T) {
+func TestTaskMetrics(t *testing.T) {
 	tasks := []*statspb.TaskStats{{
 		TaskId: "t", ServiceName: "web", Slot: 2, NodeName: "w1", LimitNanoCpus: 5e8, LimitMemoryBytes: 12,
 		Samples: []*statspb.Sample{{}, {

@@ -36,11 +36,11 @@ type stateGuard struct {
 	member  *member
 	keeper  keystore.Keeper
 	watcher divergence.Watcher // idle on workers
-	news    wait.Signal        // signaled when managers have sent settings
+	changed wait.Signal        // signaled when managers have sent settings
 }
 
 func newStateGuard(m *member, workerState keystore.Resealer) *stateGuard {
-	g := &stateGuard{member: m, news: wait.NewSignal()}
+	g := &stateGuard{member: m, changed: wait.NewSignal()}
 	g.keeper = keystore.Keeper{
 		Store: m.node.cfg.keys, Files: []keystore.Resealer{workerState}, OnLock: g.replaceTLSKey,
 		Log: m.log.With("part", "keys"),
@@ -66,7 +66,7 @@ func (g *stateGuard) warnings() []string {
 func (g *stateGuard) run(ctx context.Context) error {
 	store := g.member.store
 	if store == nil {
-		g.keeper.Run(ctx, g.news, func() (keystore.Policy, bool) {
+		g.keeper.Run(ctx, g.changed, func() (keystore.Policy, bool) {
 			told, _ := g.member.gossip.last()
 			return keystore.Policy{Seal: told.GetFormat() >= format.Second}, true
 		})

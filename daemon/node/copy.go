@@ -24,7 +24,7 @@ import (
 var errCopy = errdefs.ErrFailedPrecondition.WithMessage(
 	`this host has a copy of its state directory; run "muster swarm leave --force" here, which does not affect that node, and join with a token`)
 
-func copyRefusal(s address.Settings, id mtls.Identity) error {
+func copyError(s address.Settings, id mtls.Identity) error {
 	return fmt.Errorf("node %s is another host, at %s: %w", id.NodeID, s.Advertise, errCopy)
 }
 
@@ -63,7 +63,7 @@ func rejectCopy(ctx context.Context, n *Node, s address.Settings, credentials *m
 			n.log.WarnContext(ctx, "error while halting", "err", err)
 		}
 	}
-	return copyRefusal(s, credentials.Identity)
+	return copyError(s, credentials.Identity)
 }
 
 // haltCopy halts a member that is a copy, if the original was unavailable at startup and responds now.

@@ -18,8 +18,8 @@ import (
 // gossiper runs the membership gossip with the keys and peers sent by the managers, and reports
 // unresponsive nodes to this node's manager.
 type gossiper struct {
-	member *member
-	news   wait.Signal // signaled when the gossip keys change
+	member  *member
+	changed wait.Signal // signaled when the gossip keys change
 
 	mu       sync.Mutex
 	settings *dispatchpb.Settings
@@ -30,11 +30,11 @@ type gossiper struct {
 }
 
 func newGossiper(m *member) *gossiper {
-	return &gossiper{member: m, news: wait.NewSignal()}
+	return &gossiper{member: m, changed: wait.NewSignal()}
 }
 
-// heard stores the settings and peers sent by the managers. It does not block.
-func (g *gossiper) heard(s *dispatchpb.Settings, peers []*dispatchpb.Peer) {
+// update stores the settings and peers sent by the managers. It does not block.
+func (g *gossiper) update(s *dispatchpb.Settings, peers []*dispatchpb.Peer) {
 	seeds := make([]string, 0, len(peers))
 	for _, p := range peers {
 		if p.GetGossipAddr() != "" {
@@ -46,7 +46,7 @@ func (g *gossiper) heard(s *dispatchpb.Settings, peers []*dispatchpb.Peer) {
 	g.settings, g.seeds = s, seeds
 	g.mu.Unlock()
 	if changed {
-		g.news.Notify()
+		g.changed.Notify()
 	}
 }
 
@@ -107,7 +107,7 @@ func (g *gossiper) run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-g.news:
+		case <-g.changed:
 		case <-again:
 		}
 		s, _ := g.last()
@@ -171,7 +171,7 @@ func (g *gossiper) gossip(ctx context.Context, s *dispatchpb.Settings) error {
 			select {
 			case <-ctx.Done():
 				return nil
-			case <-g.news:
+			case <-g.changed:
 				s, _ := g.last()
 				if err := running.SetKeys(s.GetGossipKeys()); err != nil {
 					return errors.Join(errors.New("apply the cluster's gossip keys"), err)

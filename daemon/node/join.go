@@ -41,7 +41,7 @@ func (n *Node) join(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.
 	remote := address.WithPort(r.GetRemoteAddr())
 	s.Managers = []string{remote}
 	// Detect a port conflict before the cluster registers this node.
-	if err := probe(n.cfg.Network, s); err != nil {
+	if err := checkPortFree(n.cfg.Network, s); err != nil {
 		return nil, err
 	}
 	credentials, answer, err := mtls.Join(ctx, remote, r.GetToken(), grpc.WithContextDialer(n.cfg.Network.Dial))
@@ -64,8 +64,8 @@ func (n *Node) join(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.
 	return &nodepb.JoinClusterResponse{NodeId: id.NodeID, Role: id.Role}, nil
 }
 
-// probe checks that the control port is free.
-func probe(network Network, s address.Settings) error {
+// checkPortFree checks that the control port is free.
+func checkPortFree(network Network, s address.Settings) error {
 	port, err := network.Listen(s.Listen.String())
 	if err != nil {
 		return s.ExplainListen(err)

@@ -106,7 +106,7 @@ func volumeUsers(m *member, hostname string) map[string][]string {
 func (n *Node) prepareLeave(ctx context.Context, m *member, force bool) error {
 	if originalResponds(ctx, n, m.settings, m.holder.Current()) { // this host is a copy that has not halted yet
 		if !force {
-			return copyRefusal(m.settings, m.identity())
+			return copyError(m.settings, m.identity())
 		}
 		return nil
 	}

@@ -103,7 +103,7 @@ func (n socket) toCluster(srv any, stream grpc.ServerStream) error {
 	return handler(srv, stream)
 }
 
-func list(addrs []string) string {
+func formatAddrs(addrs []string) string {
 	if len(addrs) == 0 {
 		return "none known"
 	}
@@ -185,7 +185,7 @@ func (l *Local) Diagnose(ctx context.Context, _ *nodepb.DiagnoseRequest) (*nodep
 		return nil, call.WithReason(fmt.Errorf("this node is in no cluster: there is nothing to compare: %w", errdefs.ErrFailedPrecondition), call.ReasonNoCluster)
 	}
 	plane := m.machine.Plane
-	differences, findings, err := examiner(m).Diagnose(ctx)
+	differences, findings, err := diagnosisServer(m).Diagnose(ctx)
 	if err != nil {
 		return nil, err
 	}

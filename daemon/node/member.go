@@ -37,8 +37,8 @@ import (
 	"github.com/muster/muster/worker/stats"
 )
 
-// leadTimeout limits how long the first manager waits for its own election.
-const leadTimeout = 30 * time.Second
+// firstElectionTimeout limits how long the first manager waits for its own election.
+const firstElectionTimeout = 30 * time.Second
 
 // member holds the components that run only while this node is in a cluster.
 type member struct {
@@ -258,7 +258,7 @@ func (m *member) stop() error {
 
 // bootstrap initializes the empty store with the new cluster.
 func (m *member) bootstrap(ctx context.Context, f *founding.Founding) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, leadTimeout, fmt.Errorf("the new cluster has no leader after %s: %w", leadTimeout, errdefs.ErrUnavailable))
+	ctx, cancel := context.WithTimeoutCause(ctx, firstElectionTimeout, fmt.Errorf("the new cluster has no leader after %s: %w", firstElectionTimeout, errdefs.ErrUnavailable))
 	defer cancel()
 	if err := m.store.Bootstrap(ctx); err != nil {
 		return err

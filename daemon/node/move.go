@@ -31,7 +31,7 @@ func move(ctx context.Context, n *Node, r *nodepb.MoveNodeRequest) (*nodepb.Move
 		return nil, call.WithReason(fmt.Errorf("this node is in no cluster: it has no advertised address to change: %w", errdefs.ErrFailedPrecondition), call.ReasonNoCluster)
 	}
 	old := m.settings
-	next, err := moved(m, r)
+	next, err := settingsAfterMove(m, r)
 	if err != nil {
 		return nil, err
 	}
@@ -39,11 +39,11 @@ func move(ctx context.Context, n *Node, r *nodepb.MoveNodeRequest) (*nodepb.Move
 		return nil, err
 	}
 	if originalResponds(ctx, n, old, m.holder.Current()) {
-		return nil, copyRefusal(old, m.identity())
+		return nil, copyError(old, m.identity())
 	}
 	n.log.InfoContext(ctx, "changing this node's address", "from", old.Advertise, "to", next.Advertise, "data_path", next.DataPath)
 	again, err := n.restart(ctx, m, func(ctx context.Context) (*member, error) {
-		return settle(ctx, n, next, m.holder.Current())
+		return startAtNewAddress(ctx, n, next, m.holder.Current())
 	})
 	if err != nil {
 		return nil, fmt.Errorf("this node stays at %s: %w", old.Advertise, err)
@@ -63,8 +63,8 @@ func checkMove(m *member, next address.Settings, r *nodepb.MoveNodeRequest) erro
 	return nil
 }
 
-// moved returns the settings of the member at its new address.
-func moved(m *member, r *nodepb.MoveNodeRequest) (next address.Settings, err error) {
+// settingsAfterMove returns the settings of the member at its new address.
+func settingsAfterMove(m *member, r *nodepb.MoveNodeRequest) (next address.Settings, err error) {
 	h, err := m.node.cfg.Network.Host()
 	if err != nil {
 		return next, err
@@ -87,8 +87,8 @@ func moved(m *member, r *nodepb.MoveNodeRequest) (next address.Settings, err err
 	return next, nil
 }
 
-// settle starts the member at its new address and registers that address with the cluster.
-func settle(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) (*member, error) {
+// startAtNewAddress starts the member at its new address and registers that address with the cluster.
+func startAtNewAddress(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) (*member, error) {
 	m, err := n.startMember(ctx, s, credentials, nil)
 	if err != nil {
 		return nil, err
@@ -123,8 +123,8 @@ type addressWatch struct {
 	seen netip.Addr
 }
 
-// look moves the node if necessary and returns the delay until the next check.
-func (w *addressWatch) look(ctx context.Context) time.Duration {
+// check moves the node if necessary and returns the delay until the next check.
+func (w *addressWatch) check(ctx context.Context) time.Duration {
 	m, before := w.node.member.Load(), w.seen
 	if m != nil && originalResponds(ctx, w.node, m.settings, m.holder.Current()) {
 		w.seen = netip.Addr{}

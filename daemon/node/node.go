@@ -71,8 +71,8 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	close(n.resumed)
 	var err error
-	addresses, look := addressWatch{node: n}, time.NewTimer(addressPeriod)
-	defer look.Stop()
+	addresses, check := addressWatch{node: n}, time.NewTimer(addressPeriod)
+	defer check.Stop()
 	for err == nil && ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
@@ -81,8 +81,8 @@ func (n *Node) Run(ctx context.Context) error {
 			n.changeRole(ctx)
 		case <-n.superseded:
 			leaveRaftGroup(ctx, n)
-		case <-look.C:
-			look.Reset(addresses.look(ctx))
+		case <-check.C:
+			check.Reset(addresses.check(ctx))
 		}
 	}
 	n.changing <- struct{}{} // never released, so no new membership can start

@@ -74,7 +74,7 @@ func (r recoverer) recover(ctx context.Context, req *recoverypb.RecoverRequest) 
 	if err != nil {
 		return nil, err
 	}
-	c := caseOf(m.identity().NodeID, s)
+	c := recoveryCase(m.identity().NodeID, s)
 	c.Found = recovery.Survey(ctx, st, c.Self, m.connect.Node)
 	c.Own, c.Members = m.survivor.progress(), m.store.Members()
 	plan, err := r.preview(ctx, st, c, m.connect.Node, req)
@@ -112,15 +112,15 @@ func recoveredSettings(ctx context.Context, m *member, req *recoverypb.RecoverRe
 		}
 	}
 	if originalResponds(ctx, m.node, m.settings, m.holder.Current()) {
-		return address.Settings{}, copyRefusal(m.settings, m.identity())
+		return address.Settings{}, copyError(m.settings, m.identity())
 	}
-	s, err := moved(m, to)
+	s, err := settingsAfterMove(m, to)
 	if err != nil {
 		return s, err
 	}
 	s.Managers = []string{s.Advertise.String()}
 	if s.Listen.Port() != m.settings.Listen.Port() {
-		err = probe(m.node.cfg.Network, s)
+		err = checkPortFree(m.node.cfg.Network, s)
 	}
 	return s, err
 }
@@ -156,19 +156,19 @@ func (r recoverer) write(ctx context.Context, c recovery.Case, from *state.State
 	return err
 }
 
-func caseOf(self string, s address.Settings) recovery.Case {
+func recoveryCase(self string, s address.Settings) recovery.Case {
 	return recovery.Case{Self: self, Addr: s.Advertise.String(), DataAddr: s.DataPath.String(), Now: time.Now()}
 }
 
-// mode holds the options that both request types share.
-type mode interface {
+// recoveryOptions holds the options that both request types share.
+type recoveryOptions interface {
 	GetDryRun() bool
 	GetForce() bool
 }
 
 // preview plans a recovery. It returns an error if the plan is rejected, unless the mode overrides
 // that.
-func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case, dial recovery.Dial, how mode) (recovery.Plan, error) {
+func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case, dial recovery.Dial, how recoveryOptions) (recovery.Plan, error) {
 	if ctx.Err() != nil { // nodes that did not respond to a canceled survey may still be up
 		return recovery.Plan{}, context.Cause(ctx)
 	}
@@ -189,8 +189,8 @@ func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case
 
 // awaitRecovered makes the only manager the leader and waits until it accepts writes.
 func awaitRecovered(ctx context.Context, m *member) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, leadTimeout,
-		fmt.Errorf("the cluster is recovered, but has no leader after %s: %w", leadTimeout, errdefs.ErrUnavailable))
+	ctx, cancel := context.WithTimeoutCause(ctx, firstElectionTimeout,
+		fmt.Errorf("the cluster is recovered, but has no leader after %s: %w", firstElectionTimeout, errdefs.ErrUnavailable))
 	defer cancel()
 	if err := raftstore.Campaign(m.store); err != nil {
 		return err
@@ -297,7 +297,7 @@ func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Re
 	if err != nil {
 		return nil, err
 	}
-	c := caseOf(id.New(), s)
+	c := recoveryCase(id.New(), s)
 	c.Availability, c.Isolated = opts.GetAvailability(), opts.GetIsolated()
 	credentials, err := ca.AuthorityOf(head.Cluster(), head.Secrets()).Via(ca.Client{Dial: n.cfg.Network.Dial}).Issue(ctx, c.Self, role.Manager)
 	if err != nil {
@@ -351,5 +351,5 @@ func (r recoverer) restoredSettings(st *state.State, opts *recoverypb.RestoreOpt
 	for n := range st.Networks() {
 		subnets = append(subnets, network.Subnets(n)...)
 	}
-	return s, cmp.Or(h.MustBeApart(subnets), probe(r.node.cfg.Network, s))
+	return s, cmp.Or(h.MustBeApart(subnets), checkPortFree(r.node.cfg.Network, s))
 }

@@ -22,22 +22,22 @@ const roleRetryMin, roleRetryMax = time.Second, 30 * time.Second
 // session may be stale, so it only triggers a certificate request. The issued certificate
 // determines the role. See manager/membership/DESIGN.md.
 type roleFollower struct {
-	member *member
-	news   wait.Signal // signaled when the told field changes
-	told   atomic.Pointer[dispatchpb.Settings]
+	member  *member
+	changed wait.Signal // signaled when the told field changes
+	told    atomic.Pointer[dispatchpb.Settings]
 	// refusal is the error from the last vote request.
 	refusal atomic.Pointer[string]
 }
 
 func newRoleFollower(m *member) *roleFollower {
-	return &roleFollower{member: m, news: wait.NewSignal()}
+	return &roleFollower{member: m, changed: wait.NewSignal()}
 }
 
-// heard stores the settings sent by the managers. It does not block.
-func (f *roleFollower) heard(s *dispatchpb.Settings) {
+// update stores the settings sent by the managers. It does not block.
+func (f *roleFollower) update(s *dispatchpb.Settings) {
 	old := f.told.Swap(s)
 	if !slices.Equal(old.GetManagerIds(), s.GetManagerIds()) || !slices.Equal(old.GetVoterIds(), s.GetVoterIds()) {
-		f.news.Notify()
+		f.changed.Notify()
 	}
 }
 
@@ -56,7 +56,7 @@ func (f *roleFollower) run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 		case <-again:
-		case <-f.news:
+		case <-f.changed:
 			retry.Reset()
 		}
 	}

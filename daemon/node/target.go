@@ -51,7 +51,7 @@ func registerTargets(s grpc.ServiceRegistrar, m *member) {
 func route(m *member, kind error) grpc.StreamHandler {
 	relay := forward.Relay{Self: m.identity().NodeID, Inside: m.targets.Conn, Dial: m.connect.Relaying}
 	if m.manager == nil {
-		refusal := func() error { return call.ErrOnWorker(list(m.managers()), kind) }
+		refusal := func() error { return call.ErrOnWorker(formatAddrs(m.managers()), kind) }
 		relay.Find = func(string) (*clusterpb.Node, error) { return nil, refusal() }
 		return relay.Handler(func(any, grpc.ServerStream) error { return refusal() })
 	}
@@ -121,7 +121,7 @@ func containerServer(m *member) *containers.Server {
 // registerWhy registers the services behind the "why" commands and "swarm health".
 func registerWhy(s grpc.ServiceRegistrar, m *member) {
 	nodes := why.Nodes{
-		Self: m.identity().NodeID, Local: examiner(m), Client: m.connect.Node, Dial: m.node.cfg.Network.Dial, Credentials: m.holder.Current,
+		Self: m.identity().NodeID, Local: diagnosisServer(m), Client: m.connect.Node, Dial: m.node.cfg.Network.Dial, Credentials: m.holder.Current,
 	}
 	whypb.RegisterExamineServiceServer(s, nodes.Local)
 	if m.store != nil {
@@ -134,8 +134,8 @@ func registerWhy(s grpc.ServiceRegistrar, m *member) {
 	}
 }
 
-// examiner returns the server that diagnoses this node.
-func examiner(m *member) *examine.Server {
+// diagnosisServer returns the server that diagnoses this node.
+func diagnosisServer(m *member) *examine.Server {
 	s := &examine.Server{
 		Plane: m.machine.Plane, Names: m.machine.Names, Logs: m.machine.Logs, Failures: m.machine.Troubles.Failures, Conflicts: m.machine.Conflicts,
 		Expires: func() time.Time { return m.holder.Current().NotAfter() },

@@ -44,10 +44,10 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 		Troubles: m.machine.Troubles.Changed(),
 		Renewed:  m.holder.Renewed,
 		Heard: func(s *dispatchpb.Settings, peers []*dispatchpb.Peer) {
-			m.gossip.heard(s, peers)
+			m.gossip.update(s, peers)
 			m.wanted.Set(s)
-			m.roles.heard(s)
-			m.guard.news.Notify()
+			m.roles.update(s)
+			m.guard.changed.Notify()
 		},
 		Log: m.log.With("part", "worker"),
 	}

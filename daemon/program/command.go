@@ -20,16 +20,16 @@ import (
 const ValidateFlag = "validate"
 
 const (
-	// validated is read by other versions of muster, so it must never change.
-	validated      = "configuration OK: muster %s reads state formats up to %d\n"
-	inspectTimeout = 15 * time.Second
+	// validatedFormat is read by other versions of muster, so it must never change.
+	validatedFormat = "configuration OK: muster %s reads state formats up to %d\n"
+	inspectTimeout  = 15 * time.Second
 	// maxOutput is the number of bytes used from the installed binary's output.
 	maxOutput = 500
 )
 
 // Validated returns the line with which this binary reports its version and newest state format to
 // a running daemon.
-func Validated(version string) string { return fmt.Sprintf(validated, version, format.Newest) }
+func Validated(version string) string { return fmt.Sprintf(validatedFormat, version, format.Newest) }
 
 // command is the daemon's command line. The executable is looked up on each use, so that a changed
 // symbolic link resolves to the new version.
@@ -71,7 +71,7 @@ func (c command) Inspect(ctx context.Context) (*upgradepb.Program, error) {
 		return nil, fmt.Errorf("the installed %s failed: %w", c.args[0], err)
 	}
 	p := new(upgradepb.Program)
-	if _, err := fmt.Sscanf(firstLine(out), validated, &p.Version, &p.MaxFormat); err != nil {
+	if _, err := fmt.Sscanf(firstLine(out), validatedFormat, &p.Version, &p.MaxFormat); err != nil {
 		return nil, fmt.Errorf("the installed %s prints %s, not its version", c.args[0], text.Quote(firstLine(out)))
 	}
 	return p, nil

@@ -10,7 +10,7 @@ import (
 	upgradepb "github.com/muster/muster/proto/upgrade/v1"
 )
 
-func TestRestartsOnlyIntoAProgramThatWouldRun(t *testing.T) {
+func TestRestartRequiresValidBinary(t *testing.T) {
 	good := "echo " + Validated("2.0.0")
 	for _, tt := range []struct {
 		installed, version, refusal string

@@ -9,26 +9,26 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// maxBehind is the maximum number of assignments queued for a handler. For a node that is further
+// maxQueuedAssignments is the maximum number of assignments queued for a handler. For a node that is further
 // behind, it is better to resend the full set.
-const maxBehind = 16
+const maxQueuedAssignments = 16
 
 // applier passes assignments to the handler in order, from its own goroutine, which outlives
 // sessions. A handler that blocks on disk I/O must not keep the node from sending heartbeats or
 // from finding the next leader.
 type applier struct {
 	handler Handler
-	work    chan taken
+	work    chan applyRequest
 }
 
-// taken holds assignments and the channel for the handler's error.
-type taken struct {
+// applyRequest holds assignments and the channel for the handler's error.
+type applyRequest struct {
 	assignments *dispatchpb.Assignments // nil only probes whether the applier is idle
 	failed      chan<- error
 	over        <-chan struct{} // closed when the session ends; the next session resends everything
 }
 
-func newApplier(h Handler) *applier { return &applier{handler: h, work: make(chan taken)} }
+func newApplier(h Handler) *applier { return &applier{handler: h, work: make(chan applyRequest)} }
 
 // run applies assignments until ctx is done.
 func (t *applier) run(ctx context.Context) {
@@ -42,7 +42,7 @@ func (t *applier) run(ctx context.Context) {
 	}
 }
 
-func (t *applier) take(w taken) {
+func (t *applier) take(w applyRequest) {
 	select {
 	case <-w.over:
 		return
@@ -66,11 +66,11 @@ type backlog struct {
 }
 
 func newBacklog(t *applier) *backlog {
-	return &backlog{applier: t, failed: make(chan error, maxBehind+1), over: make(chan struct{})}
+	return &backlog{applier: t, failed: make(chan error, maxQueuedAssignments+1), over: make(chan struct{})}
 }
 
 func (b *backlog) put(a *dispatchpb.Assignments) {
-	if b.overrun = b.overrun || len(b.queue) >= maxBehind; b.overrun {
+	if b.overrun = b.overrun || len(b.queue) >= maxQueuedAssignments; b.overrun {
 		b.queue = nil
 		return
 	}
@@ -78,8 +78,8 @@ func (b *backlog) put(a *dispatchpb.Assignments) {
 }
 
 // next returns the next item and the channel to send it on. The channel is nil if there is no item.
-func (b *backlog) next() (work chan<- taken, w taken) {
-	w = taken{failed: b.failed, over: b.over}
+func (b *backlog) next() (work chan<- applyRequest, w applyRequest) {
+	w = applyRequest{failed: b.failed, over: b.over}
 	if len(b.queue) > 0 {
 		w.assignments = b.queue[0]
 	} else if !b.overrun {

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// stagger is how long a connection attempt may take before the next manager is tried in parallel
+// connectStagger is how long a connection attempt may take before the next manager is tried in parallel
 // (RFC 8305, section 5). An unreachable manager must not keep the node from a reachable one.
-const stagger = 250 * time.Millisecond
+const connectStagger = 250 * time.Millisecond
 
 // Attempt is the result of connecting to a manager.
 type Attempt[T any] struct {
@@ -43,7 +43,7 @@ func Beside[T any](ctx context.Context, addrs []string, connect func(ctx context
 			select {
 			case <-ctx.Done():
 				return
-			case <-time.After(stagger):
+			case <-time.After(connectStagger):
 			case a := <-attempts:
 				waiting--
 				if !yield(a) {

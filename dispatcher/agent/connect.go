@@ -18,12 +18,12 @@ const (
 	// connectTimeout limits a connection attempt. A dead host does not refuse connections, and there
 	// may be another manager to try before this node is considered lost.
 	connectTimeout = 1500 * time.Millisecond
-	// answerTimeout limits the time to register and receive the first response.
-	answerTimeout = 5 * time.Second
+	// registerTimeout limits the time to register and receive the first response.
+	registerTimeout = 5 * time.Second
 )
 
-// line is an open stream to a manager on which nothing has been sent yet.
-type line struct {
+// managerStream is an open stream to a manager on which nothing has been sent yet.
+type managerStream struct {
 	addr   string
 	conn   *grpc.ClientConn
 	reused bool // conn is from an earlier attempt
@@ -35,9 +35,9 @@ type client = grpc.BidiStreamingClient[dispatchpb.SessionRequest, dispatchpb.Ses
 
 // dial opens a stream to a manager, reusing conn if it is not nil. The stream outlives ctx, so that a
 // Goodbye can still be sent.
-func dial(ctx context.Context, cfg Config, addr string, conn *grpc.ClientConn) (*line, error) {
+func dial(ctx context.Context, cfg Config, addr string, conn *grpc.ClientConn) (*managerStream, error) {
 	own, end := context.WithCancel(context.WithoutCancel(ctx))
-	l := &line{addr: addr, conn: conn, reused: conn != nil, cancel: end}
+	l := &managerStream{addr: addr, conn: conn, reused: conn != nil, cancel: end}
 	waiting, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	stop := context.AfterFunc(waiting, l.cancel)
@@ -52,7 +52,7 @@ func dial(ctx context.Context, cfg Config, addr string, conn *grpc.ClientConn) (
 	return l, nil
 }
 
-func (l *line) open(ctx context.Context, cfg Config) (err error) {
+func (l *managerStream) open(ctx context.Context, cfg Config) (err error) {
 	if !l.reused {
 		if l.conn, err = cfg.Dial(ctx, l.addr); err != nil {
 			return err
@@ -62,7 +62,7 @@ func (l *line) open(ctx context.Context, cfg Config) (err error) {
 	return err
 }
 
-func (l *line) close() {
+func (l *managerStream) close() {
 	l.cancel()
 	if l.conn != nil {
 		_ = l.conn.Close() // an error would change nothing
@@ -71,11 +71,11 @@ func (l *line) close() {
 
 // connection is one session with one manager.
 type connection struct {
-	*line
+	*managerStream
 
 	cfg     Config
 	applier *applier
-	idle    *idle
+	idle    *idleConns
 }
 
 // run registers, exchanges messages until either side ends the session, and closes the stream. It calls
@@ -115,21 +115,21 @@ func (c *connection) run(ctx context.Context, registered func()) error {
 // register sends the node's registration and returns the manager's response. An unregistered node does
 // not need to send a Goodbye, so canceling ctx closes the stream.
 func (c *connection) register(ctx context.Context) (*dispatchpb.Registered, error) {
-	limit := answerTimeout
+	limit := registerTimeout
 	if c.reused {
 		limit = connectTimeout // the reused connection may be dead
 	}
 	waiting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	stop := context.AfterFunc(waiting, c.cancel)
-	reg, err := c.introduce(waiting)
+	reg, err := c.sendRegistration(waiting)
 	if !stop() {
 		err = fmt.Errorf("no response within %v: %w", limit, errdefs.ErrUnavailable)
 	}
 	return reg, err
 }
 
-func (c *connection) introduce(ctx context.Context) (*dispatchpb.Registered, error) {
+func (c *connection) sendRegistration(ctx context.Context) (*dispatchpb.Registered, error) {
 	reg, err := c.cfg.Handler.Register(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("describe the node: %w", err)

@@ -51,9 +51,9 @@ func Run(ctx context.Context, cfg Config) error {
 }
 
 const (
-	// farewellTimeout limits how long a stopping daemon searches for a manager to record its Goodbye.
-	farewellTimeout = 2 * time.Second
-	// electionTimeout replaces farewellTimeout once a manager has responded with a redirect. It exceeds
+	// disconnectTimeout limits how long a stopping daemon searches for a manager to record its Goodbye.
+	disconnectTimeout = 2 * time.Second
+	// electionTimeout replaces disconnectTimeout once a manager has responded with a redirect. It exceeds
 	// lease.Outage, because after a longer election the new leader assumes that a silent node has
 	// stopped.
 	electionTimeout = 5 * time.Second
@@ -65,7 +65,7 @@ const (
 func disconnect(ctx context.Context, f *finder) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	began, giveUp := time.Now(), time.AfterFunc(farewellTimeout, cancel)
+	began, giveUp := time.Now(), time.AfterFunc(disconnectTimeout, cancel)
 	defer giveUp.Stop()
 	removed := false
 	f.cfg.leaving = true

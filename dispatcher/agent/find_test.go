@@ -22,34 +22,34 @@ func TestFindsTheLeader(t *testing.T) {
 		known    []string
 		want     string // the managers dialed, in order; the last one has the session
 	}{
-		"the local one first": {
+		"local manager first": {
 			map[string]*manager{"m1": {}, "m2": {}, "m3": {}}, local("m2"), []string{"m1", "m2", "m3"}, "m2",
 		},
-		"the local one, though nobody names it": {
+		"local manager is not in the list": {
 			map[string]*manager{"m1": {}, "m2": {}}, local("m2"), []string{"m1"}, "m2",
 		},
-		"another when the local one is down": {
+		"local manager is down": {
 			map[string]*manager{"m1": {}}, local("m2"), []string{"m1", "m2"}, "m2 m1",
 		},
-		"where it is sent": {
-			map[string]*manager{"m1": redirects("m3"), "m3": {}}, nil, []string{"m1"}, "m1 m3",
+		"one redirect": {
+			map[string]*manager{"m1": redirectingManager("m3"), "m3": {}}, nil, []string{"m1"}, "m1 m3",
 		},
-		"twice": {
-			map[string]*manager{"m1": redirects("m2"), "m2": redirects("m3"), "m3": {}}, nil, []string{"m1"}, "m1 m2 m3",
+		"two redirects": {
+			map[string]*manager{"m1": redirectingManager("m2"), "m2": redirectingManager("m3"), "m3": {}}, nil, []string{"m1"}, "m1 m2 m3",
 		},
-		"another when sent to one that is down": {
-			map[string]*manager{"m1": redirects("m9"), "m2": {}}, local("m1"), []string{"m2"}, "m1 m9 m2",
+		"redirect to a manager that is down": {
+			map[string]*manager{"m1": redirectingManager("m9"), "m2": {}}, local("m1"), []string{"m2"}, "m1 m9 m2",
 		},
-		"another when there is no leader to name": {
-			map[string]*manager{"m1": redirects(""), "m2": {}}, local("m1"), []string{"m2"}, "m1 m2",
+		"redirect without a leader": {
+			map[string]*manager{"m1": redirectingManager(""), "m2": {}}, local("m1"), []string{"m2"}, "m1 m2",
 		},
-		"another when sent to itself": {
-			map[string]*manager{"m1": redirects("m1"), "m2": {}}, local("m1"), []string{"m2"}, "m1 m2",
+		"manager redirects to itself": {
+			map[string]*manager{"m1": redirectingManager("m1"), "m2": {}}, local("m1"), []string{"m2"}, "m1 m2",
 		},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			play(t, func(s *scene) {
+			runScene(t, func(s *scene) {
 				for addr, m := range tt.managers {
 					defer s.manager(addr, m)()
 				}
@@ -67,11 +67,11 @@ func TestFindsTheLeader(t *testing.T) {
 	}
 }
 
-// TestSentRoundInCircles checks that the node abandons a redirect loop after three requests. It
+// TestRedirectLoopIsAbandoned checks that the node abandons a redirect loop after three requests. It
 // reuses its connection for the second request to the first manager.
-func TestSentRoundInCircles(t *testing.T) {
-	play(t, func(s *scene) {
-		m1, m2, m3 := redirects("m2"), redirects("m1"), &manager{}
+func TestRedirectLoopIsAbandoned(t *testing.T) {
+	runScene(t, func(s *scene) {
+		m1, m2, m3 := redirectingManager("m2"), redirectingManager("m1"), &manager{}
 		defer s.manager("m1", m1)()
 		defer s.manager("m2", m2)()
 		defer s.manager("m3", m3)()
@@ -89,11 +89,11 @@ func TestSentRoundInCircles(t *testing.T) {
 	})
 }
 
-// TestManagersShareNewcomers checks that each node tries the managers in its own order.
-func TestManagersShareNewcomers(t *testing.T) {
+// TestNodesTryManagersInRandomOrder checks that each node tries the managers in its own order.
+func TestNodesTryManagersInRandomOrder(t *testing.T) {
 	first := make(map[string]bool)
 	for range 100 {
-		play(t, func(s *scene) {
+		runScene(t, func(s *scene) {
 			for _, addr := range []string{"m1", "m2", "m3"} {
 				defer s.manager(addr, &manager{})()
 			}
@@ -109,7 +109,7 @@ func TestManagersShareNewcomers(t *testing.T) {
 // TestBacksOff checks the backoff between rounds over managers that are down. It must stay below
 // the two leases (6 s) after which a new leader marks the node down.
 func TestBacksOff(t *testing.T) {
-	play(t, func(s *scene) {
+	runScene(t, func(s *scene) {
 		defer s.run(nil, "m1")()
 		time.Sleep(2 * time.Minute)
 		s.mu.Lock()
@@ -143,12 +143,12 @@ func TestBacksOff(t *testing.T) {
 	})
 }
 
-// TestManagersThatAreGone makes connections to six of seven managers hang. The node must retry the
-// remaining one often enough to register within two leases of its becoming leader.
-func TestManagersThatAreGone(t *testing.T) {
+// TestUnreachableManagersDoNotDelayRegistration makes connections to six of seven managers hang. The
+// node must retry the remaining one often enough to register within two leases of its becoming leader.
+func TestUnreachableManagersDoNotDelayRegistration(t *testing.T) {
 	for range 10 { // the order is random
-		play(t, func(s *scene) {
-			m1 := &manager{session: redirects("").session}
+		runScene(t, func(s *scene) {
+			m1 := &manager{session: redirectingManager("").session}
 			down := s.manager("m1", m1)
 			gone := []string{"m2", "m3", "m4", "m5", "m6", "m7"}
 			s.network.Stall("n1", gone...)
@@ -179,11 +179,11 @@ func TestManagersThatAreGone(t *testing.T) {
 	}
 }
 
-// TestRedirectLoopsCostLittle uses managers that redirect to each other forever.
-func TestRedirectLoopsCostLittle(t *testing.T) {
-	play(t, func(s *scene) {
-		defer s.manager("m1", redirects("m2"))()
-		defer s.manager("m2", redirects("m1"))()
+// TestRedirectLoopIsRateLimited uses managers that redirect to each other forever.
+func TestRedirectLoopIsRateLimited(t *testing.T) {
+	runScene(t, func(s *scene) {
+		defer s.manager("m1", redirectingManager("m2"))()
+		defer s.manager("m2", redirectingManager("m1"))()
 		defer s.run(nil, "m1", "m2")()
 		time.Sleep(time.Minute)
 		// Each round opens at most three connections, starting from each of the two managers.
@@ -198,7 +198,7 @@ func TestRedirectLoopsCostLittle(t *testing.T) {
 
 // TestDialFails checks that a Dial error is treated like a manager that is down.
 func TestDialFails(t *testing.T) {
-	play(t, func(s *scene) {
+	runScene(t, func(s *scene) {
 		m2 := &manager{}
 		defer s.manager("m2", m2)()
 		stop := s.run(func(c *agent.Config) {

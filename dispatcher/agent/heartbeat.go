@@ -9,10 +9,11 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// echoPeriods is the number of heartbeats without a message from the manager after which the manager is
-// considered gone. The limit counts heartbeats instead of seconds, because a worker that was starved of
-// CPU has not read its messages yet. A new session would cost it more CPU than keeping the current one.
-const echoPeriods = 3
+// maxMissedHeartbeats is the number of heartbeats without a message from the manager after which the
+// manager is considered gone. The limit counts heartbeats instead of seconds, because a worker that was
+// starved of CPU has not read its messages yet. A new session would cost it more CPU than keeping the
+// current one.
+const maxMissedHeartbeats = 3
 
 // heartbeater exchanges heartbeats, so that each side of a session can detect that the other is
 // alive.
@@ -34,7 +35,7 @@ func newHeartbeater(out *sender, period time.Duration) *heartbeater {
 
 // send sends a heartbeat, unless the manager has been silent for too long.
 func (p *heartbeater) send() error {
-	if p.missed >= echoPeriods {
+	if p.missed >= maxMissedHeartbeats {
 		return fmt.Errorf("no response for %v: %w", time.Since(p.heard).Round(time.Millisecond), errdefs.ErrUnavailable)
 	}
 	p.missed++
@@ -43,8 +44,8 @@ func (p *heartbeater) send() error {
 	return nil
 }
 
-// hear records that a message was received, and reports whether it was only a heartbeat.
-func (p *heartbeater) hear(msg *dispatchpb.SessionResponse) bool {
+// recordMessage records that a message was received, and reports whether it was only a heartbeat.
+func (p *heartbeater) recordMessage(msg *dispatchpb.SessionResponse) bool {
 	p.heard, p.missed = time.Now(), 0
 	if msg.GetHeartbeat() != nil {
 		if p.owed > 0 {

@@ -12,7 +12,7 @@ func TestSuspendedWorkerKeepsItsSession(t *testing.T) {
 		p := newHeartbeater(new(sender), time.Second)
 		defer p.beat.Stop()
 		time.Sleep(time.Minute)
-		for i := range echoPeriods {
+		for i := range maxMissedHeartbeats {
 			if err := p.send(); err != nil {
 				t.Fatalf("heartbeat %d: %v", i+1, err)
 			}

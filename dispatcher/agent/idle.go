@@ -6,15 +6,15 @@ import (
 	"google.golang.org/grpc"
 )
 
-// idle keeps the connections to responsive non-leaders open until a leader is found. Otherwise
+// idleConns keeps the connections to responsive non-leaders open until a leader is found. Otherwise
 // every node would do a TLS handshake with every manager several times a second, just when they are
 // busy electing a leader.
-type idle struct {
+type idleConns struct {
 	mu    sync.Mutex
 	conns map[string]*grpc.ClientConn // by address
 }
 
-func (i *idle) put(addr string, conn *grpc.ClientConn) {
+func (i *idleConns) put(addr string, conn *grpc.ClientConn) {
 	if old := i.take(addr); old != nil {
 		_ = old.Close()
 	}
@@ -27,7 +27,7 @@ func (i *idle) put(addr string, conn *grpc.ClientConn) {
 }
 
 // take returns nil if there is no connection to addr.
-func (i *idle) take(addr string) *grpc.ClientConn {
+func (i *idleConns) take(addr string) *grpc.ClientConn {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	conn := i.conns[addr]
@@ -36,7 +36,7 @@ func (i *idle) take(addr string) *grpc.ClientConn {
 }
 
 // clear closes all connections in the background, because closing takes seconds if a manager is gone.
-func (i *idle) clear() {
+func (i *idleConns) clear() {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	for _, conn := range i.conns {

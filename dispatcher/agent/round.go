@@ -16,7 +16,7 @@ const maxRedirects = 3
 type finder struct {
 	cfg     Config
 	applier *applier
-	idle    idle
+	idle    idleConns
 	// redirected, if set, is called for every redirect.
 	redirected func()
 
@@ -32,11 +32,11 @@ func (f *finder) round(ctx context.Context) (ok bool, err error) {
 	dialing, settle := context.WithCancel(ctx)
 	defer settle()
 	cfg := f.cfg // copy: an attempt may outlast the round, and disconnect changes f.cfg
-	connect := func(ctx context.Context, addr string) (*line, error) {
+	connect := func(ctx context.Context, addr string) (*managerStream, error) {
 		return dial(ctx, cfg, addr, f.idle.take(addr))
 	}
 	err = errNoManager
-	for a := range Beside(dialing, order(f.cfg.Local, f.silent, f.cfg.Managers()), connect, (*line).close) {
+	for a := range Beside(dialing, order(f.cfg.Local, f.silent, f.cfg.Managers()), connect, (*managerStream).close) {
 		if ok, err = f.follow(ctx, a, settle); ok {
 			return true, err // the managers may have changed
 		}
@@ -49,10 +49,10 @@ func (f *finder) round(ctx context.Context) (ok bool, err error) {
 
 // follow runs a session with the manager that was reached, following its redirects. ok reports whether
 // a manager accepted the session. The settled callback is called when that happens.
-func (f *finder) follow(ctx context.Context, a Attempt[*line], settled func()) (ok bool, err error) {
+func (f *finder) follow(ctx context.Context, a Attempt[*managerStream], settled func()) (ok bool, err error) {
 	for asked := 1; ; asked++ {
 		if err = a.Err; err == nil {
-			c := &connection{line: a.Conn, cfg: f.cfg, applier: f.applier, idle: &f.idle}
+			c := &connection{managerStream: a.Conn, cfg: f.cfg, applier: f.applier, idle: &f.idle}
 			err = c.run(ctx, func() {
 				ok = true
 				clear(f.told)

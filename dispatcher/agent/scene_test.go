@@ -33,7 +33,7 @@ type scene struct {
 	start  time.Time
 }
 
-func play(t *testing.T, f func(*scene)) {
+func runScene(t *testing.T, f func(*scene)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := &scene{t: t, network: dispatchertest.NewNetwork(), node: dispatchertest.NewWorker("n1"), start: time.Now()}
@@ -193,8 +193,8 @@ func (m *manager) saidGoodbye() bool {
 	return slices.ContainsFunc(heard, func(msg *dispatchpb.SessionRequest) bool { return msg.GetGoodbye() != nil })
 }
 
-// redirects returns a follower that redirects to leader.
-func redirects(leader string) *manager {
+// redirectingManager returns a follower that redirects to leader.
+func redirectingManager(leader string) *manager {
 	return &manager{session: func(str stream) error { return str.Send(redirect(leader)) }}
 }
 

@@ -12,18 +12,18 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// encodesNothing is a stream on which no message can be encoded.
-type encodesNothing struct{ grpc.ClientStream }
+// unencodableStream is a stream on which no message can be encoded.
+type unencodableStream struct{ grpc.ClientStream }
 
-func (encodesNothing) Context() context.Context { return context.Background() }
-func (encodesNothing) SendMsg(any) error        { panic("a message that could not be encoded was sent") }
+func (unencodableStream) Context() context.Context { return context.Background() }
+func (unencodableStream) SendMsg(any) error        { panic("a message that could not be encoded was sent") }
 
-// TestMessageThatCannotBeSent checks that the message is dropped and logged, and that the session
+// TestUnencodableMessageIsDropped checks that the message is dropped and logged, and that the session
 // continues.
-func TestMessageThatCannotBeSent(t *testing.T) {
+func TestUnencodableMessageIsDropped(t *testing.T) {
 	var log bytes.Buffer
 	s := &sender{log: slog.New(slog.NewTextHandler(&log, nil)), stream: &grpc.GenericClientStream[dispatchpb.SessionRequest, dispatchpb.SessionResponse]{
-		ClientStream: encodesNothing{},
+		ClientStream: unencodableStream{},
 	}}
 	if err := s.send(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Heartbeat{}}); err != nil {
 		t.Errorf("send = %v, want nil", err)

@@ -58,7 +58,7 @@ func (c *connection) runSession(ctx context.Context, out *sender, in <-chan *dis
 				return fmt.Errorf("manager %s: %w", c.addr, err)
 			}
 		case msg := <-in:
-			if p.hear(msg) {
+			if p.recordMessage(msg) {
 				continue
 			}
 			if err := c.take(msg, behind); err != nil {

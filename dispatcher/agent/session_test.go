@@ -19,7 +19,7 @@ import (
 )
 
 func TestMessagesReachTheHandler(t *testing.T) {
-	play(t, func(s *scene) {
+	runScene(t, func(s *scene) {
 		m1 := &manager{}
 		defer s.manager("m1", m1)()
 		defer s.run(nil, "m1")()
@@ -40,7 +40,7 @@ func TestMessagesReachTheHandler(t *testing.T) {
 
 // TestHeartbeats counts heartbeats over a minute.
 func TestHeartbeats(t *testing.T) {
-	play(t, func(s *scene) {
+	runScene(t, func(s *scene) {
 		m1 := &manager{}
 		defer s.manager("m1", m1)()
 		defer s.run(nil, "m1")()
@@ -88,32 +88,32 @@ func (l *list) get() []string {
 	return l.addrs
 }
 
-// TestSilentManagerIsLeft covers connections that die without an error.
-func TestSilentManagerIsLeft(t *testing.T) {
+// TestDisconnectsFromUnresponsiveManager covers connections that die without an error.
+func TestDisconnectsFromUnresponsiveManager(t *testing.T) {
 	tests := map[string]struct {
 		m1     *manager
 		before func(*scene) // runs before the node dials
 		after  func(*scene) // runs once the node has a session with m1
 		within time.Duration
 	}{
-		"no bytes pass before there is a connection": {
+		"link stalls before connecting": {
 			&manager{}, func(s *scene) { s.network.Stall("n1", "m1") }, nil, 1500 * time.Millisecond,
 		},
-		"nobody answers the registration": {
+		"no response to the registration": {
 			&manager{session: func(str stream) error { <-str.Context().Done(); return nil }}, nil, nil, 5 * time.Second,
 		},
 		// Writes block here, as they do when the kernel buffer is full. gRPC gives such a connection an
 		// additional 5 s to close.
-		"no bytes pass any more": {
+		"link stalls during the session": {
 			&manager{}, nil, func(s *scene) { s.network.Stall("n1", "m1") }, (4 + 5) * time.Second,
 		},
-		"it reads and does not answer": {
+		"heartbeats are not echoed": {
 			&manager{silent: true}, nil, nil, 4 * time.Second,
 		},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			play(t, func(s *scene) {
+			runScene(t, func(s *scene) {
 				m2, m3 := &manager{}, &manager{}
 				defer s.manager("m1", tt.m1)()
 				defer s.manager("m2", m2)()
@@ -181,10 +181,10 @@ func (r *resender) Recorded(sequence uint64) {
 	r.recorded = sequence
 }
 
-// TestUnrecordedIsSaidAgain checks that the handler is polled for outgoing messages at the start of
+// TestUnrecordedReportsAreResent checks that the handler is polled for outgoing messages at the start of
 // each session, without a wakeup.
-func TestUnrecordedIsSaidAgain(t *testing.T) {
-	play(t, func(s *scene) {
+func TestUnrecordedReportsAreResent(t *testing.T) {
+	runScene(t, func(s *scene) {
 		m1 := &manager{}
 		defer s.manager("m1", m1)()
 		node := &resender{Worker: s.node, due: make(chan struct{})}
@@ -213,35 +213,35 @@ func TestUnrecordedIsSaidAgain(t *testing.T) {
 	})
 }
 
-// refuser rejects the first n assignments.
-type refuser struct {
+// rejectingHandler rejects the first n assignments.
+type rejectingHandler struct {
 	*dispatchertest.Worker
 	n int
 }
 
-func (r *refuser) Assignments(a *dispatchpb.Assignments) error {
+func (r *rejectingHandler) Assignments(a *dispatchpb.Assignments) error {
 	if r.n--; r.n >= 0 {
 		return errdefs.ErrFailedPrecondition
 	}
 	return r.Worker.Assignments(a)
 }
 
-// failing fails the first n calls to Register.
-type failing struct {
+// failingHandler fails the first n calls to Register.
+type failingHandler struct {
 	*dispatchertest.Worker
 	n int
 }
 
-func (f *failing) Register(ctx context.Context) (*dispatchpb.Register, error) {
+func (f *failingHandler) Register(ctx context.Context) (*dispatchpb.Register, error) {
 	if f.n--; f.n >= 0 {
 		return nil, errors.New("no address")
 	}
 	return f.Worker.Register(ctx)
 }
 
-// TestSessionBeginsAnew checks that an error closes only the current session, and that the next one
+// TestSessionRestartsAfterError checks that an error closes only the current session, and that the next one
 // starts soon.
-func TestSessionBeginsAnew(t *testing.T) {
+func TestSessionRestartsAfterError(t *testing.T) {
 	empty := &dispatchpb.SessionResponse{}
 	first := func(answer *dispatchpb.SessionResponse) func(stream) error {
 		return func(str stream) error {
@@ -258,18 +258,18 @@ func TestSessionBeginsAnew(t *testing.T) {
 		sessions int // sessions opened at m1 within a second
 		accepted int // accepted sessions among them
 	}{
-		"nothing goes wrong":                {&manager{}, nil, nil, 1, 1},
-		"a message of no known kind":        {&manager{}, nil, empty, 1, 1},
-		"a second registration":             {&manager{}, nil, registered(), 1, 1},
-		"assignments that do not fit":       {&manager{}, func(w *dispatchertest.Worker) agent.Handler { return &refuser{w, 1} }, assignments(&dispatchpb.Assignments{Base: 9}), 2, 2},
-		"a node that cannot say who it is":  {&manager{}, func(w *dispatchertest.Worker) agent.Handler { return &failing{w, 1} }, nil, 1, 1},
-		"a leader that hands over":          {&manager{}, nil, redirect(""), 2, 2},
-		"a first answer of no known kind":   {&manager{session: first(empty)}, nil, nil, 4, 0},
-		"a first answer that is no welcome": {&manager{session: first(assignments(&dispatchpb.Assignments{Full: true}))}, nil, nil, 4, 0},
+		"nothing goes wrong":               {&manager{}, nil, nil, 1, 1},
+		"unknown message kind":             {&manager{}, nil, empty, 1, 1},
+		"second Registered message":        {&manager{}, nil, registered(), 1, 1},
+		"handler rejects assignments":      {&manager{}, func(w *dispatchertest.Worker) agent.Handler { return &rejectingHandler{w, 1} }, assignments(&dispatchpb.Assignments{Base: 9}), 2, 2},
+		"Register fails":                   {&manager{}, func(w *dispatchertest.Worker) agent.Handler { return &failingHandler{w, 1} }, nil, 1, 1},
+		"leader steps down":                {&manager{}, nil, redirect(""), 2, 2},
+		"first response of unknown kind":   {&manager{session: first(empty)}, nil, nil, 4, 0},
+		"first response is not Registered": {&manager{session: first(assignments(&dispatchpb.Assignments{Full: true}))}, nil, nil, 4, 0},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			play(t, func(s *scene) {
+			runScene(t, func(s *scene) {
 				defer s.manager("m1", tt.m1)()
 				defer s.run(func(c *agent.Config) {
 					if tt.handler != nil {
@@ -292,7 +292,7 @@ func TestSessionBeginsAnew(t *testing.T) {
 // TestNewLeaderIsFollowed checks that the node follows an outgoing leader's redirect, even to a
 // manager that is not in its list.
 func TestNewLeaderIsFollowed(t *testing.T) {
-	play(t, func(s *scene) {
+	runScene(t, func(s *scene) {
 		m1, m2 := &manager{}, &manager{}
 		defer s.manager("m1", m1)()
 		defer s.manager("m2", m2)()
@@ -305,10 +305,10 @@ func TestNewLeaderIsFollowed(t *testing.T) {
 	})
 }
 
-// TestReadsWhileItCannotSend checks that the node keeps receiving while flow control blocks its
+// TestReceivesWhileSendIsBlocked checks that the node keeps receiving while flow control blocks its
 // sends to a manager that does not read.
-func TestReadsWhileItCannotSend(t *testing.T) {
-	play(t, func(s *scene) {
+func TestReceivesWhileSendIsBlocked(t *testing.T) {
+	runScene(t, func(s *scene) {
 		deaf := &manager{session: func(str stream) error {
 			if _, err := str.Recv(); err != nil {
 				return err
@@ -337,10 +337,10 @@ func TestReadsWhileItCannotSend(t *testing.T) {
 	})
 }
 
-// TestBeatsWhileItsDiskHangs checks that a slow handler, such as one blocked on disk, stops neither
-// heartbeats nor the switch to the next leader.
-func TestBeatsWhileItsDiskHangs(t *testing.T) {
-	play(t, func(s *scene) {
+// TestHeartbeatsContinueWhileHandlerBlocks checks that a slow handler, such as one blocked on disk,
+// stops neither heartbeats nor the switch to the next leader.
+func TestHeartbeatsContinueWhileHandlerBlocks(t *testing.T) {
+	runScene(t, func(s *scene) {
 		m1, m2 := &manager{}, &manager{}
 		defer s.manager("m1", m1)()
 		defer s.manager("m2", m2)()
@@ -368,10 +368,10 @@ func TestBeatsWhileItsDiskHangs(t *testing.T) {
 	})
 }
 
-// TestNodeThatFellBehindBeginsAnew checks that a lagging node starts a new session once its disk
+// TestLaggingNodeStartsNewSession checks that a lagging node starts a new session once its disk
 // responds.
-func TestNodeThatFellBehindBeginsAnew(t *testing.T) {
-	play(t, func(s *scene) {
+func TestLaggingNodeStartsNewSession(t *testing.T) {
+	runScene(t, func(s *scene) {
 		m1 := &manager{}
 		defer s.manager("m1", m1)()
 		defer s.run(nil, "m1")()
@@ -395,16 +395,16 @@ func TestGoodbye(t *testing.T) {
 		said     bool
 		min, max time.Duration // bounds on the time to stop
 	}{
-		"heard at once": {&manager{}, false, true, 0, 0},
+		"recorded immediately": {&manager{}, false, true, 0, 0},
 		// One second for the session, and two to find a manager that records the disconnect.
-		"heard, and not recorded": {&manager{stubborn: true}, false, true, 3 * time.Second, 3 * time.Second},
+		"received but not recorded": {&manager{stubborn: true}, false, true, 3 * time.Second, 3 * time.Second},
 		// gRPC gives a connection whose writes block 5 s more to close.
-		"no bytes pass":       {&manager{}, true, false, time.Second, 8 * time.Second},
-		"nobody to say it to": {&manager{session: func(str stream) error { <-str.Context().Done(); return nil }}, false, false, 0, 0},
+		"stalled link": {&manager{}, true, false, time.Second, 8 * time.Second},
+		"no session":   {&manager{session: func(str stream) error { <-str.Context().Done(); return nil }}, false, false, 0, 0},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			play(t, func(s *scene) {
+			runScene(t, func(s *scene) {
 				defer s.manager("m1", tt.m1)()
 				stop := s.run(nil, "m1")
 				time.Sleep(100 * time.Millisecond)
@@ -419,8 +419,8 @@ func TestGoodbye(t *testing.T) {
 			})
 		})
 	}
-	t.Run("while it waits to try again", func(t *testing.T) {
-		play(t, func(s *scene) {
+	t.Run("during backoff", func(t *testing.T) {
+		runScene(t, func(s *scene) {
 			stop := s.run(nil, "m1")
 			time.Sleep(10 * time.Second)
 			if took := stop(); took > 0 {

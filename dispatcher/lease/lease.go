@@ -17,8 +17,8 @@ const (
 	// termLeases is how many lease durations a new leader waits for nodes that have not connected yet.
 	// They must first detect that the old leader is gone.
 	termLeases = 2
-	// suspicion is the remaining lease of a node whose stream broke, once gossip also suspects it.
-	suspicion = time.Second
+	// suspectedLease is the remaining lease of a node whose stream broke, once gossip also suspects it.
+	suspectedLease = time.Second
 )
 
 // lease records how long a node may stay silent.
@@ -92,7 +92,7 @@ func (l *Table) Heard(id string, now time.Time) {
 	n.until, l.leader.heardAny = now.Add(l.Silence()), now
 	switch {
 	case id == l.leader.id:
-		n.until, l.leader.heardSelf, l.leader.rejected = later(n.until, now.Add(ownLease)), now, false
+		n.until, l.leader.heardSelf, l.leader.rejected = later(n.until, now.Add(leaderNodeLease)), now, false
 	case l.leader.recovers(now): // the message may be stale and the session closed since
 		n.until = later(n.until, l.leader.recovered)
 	default:
@@ -133,7 +133,7 @@ func (l *Table) Suspect(id string, now time.Time) (connected bool) {
 		return false
 	}
 	n.excused = time.Time{} // a stopped daemon leaves gossip and is not suspected
-	if soon := now.Add(suspicion); soon.Before(n.until) {
+	if soon := now.Add(suspectedLease); soon.Before(n.until) {
 		n.until = soon
 	}
 	return false

@@ -19,17 +19,17 @@ func TestLeases(t *testing.T) {
 		story string // one event per second, then silence
 		want  float64
 	}{
-		"one heartbeat":                          {"h", 3},
-		"many heartbeats":                        {"hhhhh", 7},
-		"broken stream is not a verdict":         {"hb", 3},
-		"heartbeats of a broken stream are none": {"hbh", 3},
-		"back in time":                           {"hb.c", 6},
-		"planned restart":                        {"hgb", 31},
-		"planned restart, back and lost":         {"hgb...c", 9},
-		"suspect and broken":                     {"hbs", 3},
-		"suspect and broken early":               {"ht", 1.1},
-		"suspect but connected":                  {"hs", 3},
-		"suspect during a planned restart":       {"hgbs", 31},
+		"one heartbeat":                              {"h", 3},
+		"many heartbeats":                            {"hhhhh", 7},
+		"broken stream keeps the lease":              {"hb", 3},
+		"heartbeat after a broken stream is ignored": {"hbh", 3},
+		"reconnect before expiry":                    {"hb.c", 6},
+		"planned restart":                            {"hgb", 31},
+		"planned restart, reconnect, then silence":   {"hgb...c", 9},
+		"suspect and broken":                         {"hbs", 3},
+		"suspect and broken early":                   {"ht", 1.1},
+		"suspect but connected":                      {"hs", 3},
+		"suspect during a planned restart":           {"hgbs", 31},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -90,9 +90,9 @@ func TestNewTerm(t *testing.T) {
 	}
 }
 
-// TestAwayByAClockThatWasAhead checks that a node gets only the normal restart grace period after
-// disconnecting gracefully from a leader whose clock was ahead.
-func TestAwayByAClockThatWasAhead(t *testing.T) {
+// TestFutureDisconnectTimeDoesNotExtendGrace checks that a node gets only the normal restart grace
+// period after disconnecting gracefully from a leader whose clock was ahead.
+func TestFutureDisconnectTimeDoesNotExtendGrace(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	l := New(slices.Values([]*clusterpb.Node{{Id: "away", Status: &clusterpb.NodeStatus{
 		State: clusterpb.NodeStatus_STATE_DISCONNECTED, Since: timestamppb.New(now.Add(24 * time.Hour)),
@@ -100,9 +100,9 @@ func TestAwayByAClockThatWasAhead(t *testing.T) {
 	if ids, next := l.Expired(now); len(ids) > 0 || next.Sub(now) != GoodbyeGrace {
 		t.Errorf("expired %v with the next deadline in %v, want none and %v", ids, next.Sub(now), GoodbyeGrace)
 	}
-	now = now.Add(goodbyeCounts + 1)
+	now = now.Add(lowWaterGracePeriod + 1)
 	if mark := l.LowWaterMark(7, now, func(string) (uint64, bool) { return 0, false }); mark != 7 {
-		t.Errorf("after %v the low-water mark is %d, want 7", goodbyeCounts, mark)
+		t.Errorf("after %v the low-water mark is %d, want 7", lowWaterGracePeriod, mark)
 	}
 }
 
@@ -114,16 +114,16 @@ func TestExpired(t *testing.T) {
 		edit func(*Table)
 		want string // nodes lost by 3 s, and the time of the next check
 	}{
-		"nothing happens":             {func(*Table) {}, "[a b] 0"},
-		"one is heard":                {func(l *Table) { l.Heard("a", at(1)) }, "[b] 4"},
-		"one is forgotten":            {func(l *Table) { l.Forget("b") }, "[a] 0"},
-		"strangers do nothing":        {func(l *Table) { l.Heard("z", at(1)); l.Disconnect("z"); l.Goodbye("z", at(1)); l.Acknowledge("z", 1) }, "[a b] 0"},
-		"a stranger is suspected":     {func(l *Table) { l.Suspect("z", at(1)) }, "[a b] 0"},
-		"the leader stood still":      {func(l *Table) { l.Extend(2 * time.Second) }, "[] 5"},
-		"a longer period":             {func(l *Table) { l.SetPeriod(10 * time.Second) }, "[a b] 0"},
-		"a longer period, and heard":  {func(l *Table) { l.SetPeriod(10 * time.Second); l.Heard("a", at(1)) }, "[b] 31"},
-		"a shorter period, and heard": {func(l *Table) { l.SetPeriod(100 * time.Millisecond); l.Heard("a", at(2.8)) }, "[b] 3.1"},
-		"suspicion never lengthens":   {func(l *Table) { l.Disconnect("a"); l.Suspect("a", at(2.5)) }, "[a b] 0"},
+		"nothing happens":                  {func(*Table) {}, "[a b] 0"},
+		"heartbeat from one node":          {func(l *Table) { l.Heard("a", at(1)) }, "[b] 4"},
+		"one lease is deleted":             {func(l *Table) { l.Forget("b") }, "[a] 0"},
+		"events from an unknown node":      {func(l *Table) { l.Heard("z", at(1)); l.Disconnect("z"); l.Goodbye("z", at(1)); l.Acknowledge("z", 1) }, "[a b] 0"},
+		"unknown node is suspected":        {func(l *Table) { l.Suspect("z", at(1)) }, "[a b] 0"},
+		"leader stalled":                   {func(l *Table) { l.Extend(2 * time.Second) }, "[] 5"},
+		"a longer period":                  {func(l *Table) { l.SetPeriod(10 * time.Second) }, "[a b] 0"},
+		"longer period, then a heartbeat":  {func(l *Table) { l.SetPeriod(10 * time.Second); l.Heard("a", at(1)) }, "[b] 31"},
+		"shorter period, then a heartbeat": {func(l *Table) { l.SetPeriod(100 * time.Millisecond); l.Heard("a", at(2.8)) }, "[b] 3.1"},
+		"suspicion never extends a lease":  {func(l *Table) { l.Disconnect("a"); l.Suspect("a", at(2.5)) }, "[a b] 0"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -147,9 +147,9 @@ func TestExpired(t *testing.T) {
 	}
 }
 
-// TestSuspectSaysWhoIsConnected checks that Suspect reports whether the node is connected. If it
+// TestSuspectReportsWhetherNodeIsConnected checks that Suspect reports whether the node is connected. If it
 // is, the caller requests a heartbeat.
-func TestSuspectSaysWhoIsConnected(t *testing.T) {
+func TestSuspectReportsWhetherNodeIsConnected(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	l := New(slices.Values([]*clusterpb.Node(nil)), time.Second, now)
 	l.Connect("here", now)
@@ -187,13 +187,13 @@ func TestOwes(t *testing.T) {
 		told, mark uint64
 		want       bool
 	}{
-		"nothing is awaited":  {nil, 1, 100, false},
-		"it is reached":       {[]uint64{50}, 49, 50, true},
-		"not yet":             {[]uint64{50}, 40, 49, false},
-		"the node knows":      {[]uint64{50}, 50, 60, false},
-		"one of several":      {[]uint64{90, 50, 10}, 40, 60, true},
-		"none of several":     {[]uint64{90, 10}, 40, 60, false},
-		"a mark that is back": {[]uint64{50}, 60, 40, false},
+		"nothing is awaited":           {nil, 1, 100, false},
+		"awaited index is reached":     {[]uint64{50}, 49, 50, true},
+		"awaited index is not reached": {[]uint64{50}, 40, 49, false},
+		"mark was already sent":        {[]uint64{50}, 50, 60, false},
+		"one of several":               {[]uint64{90, 50, 10}, 40, 60, true},
+		"none of several":              {[]uint64{90, 10}, 40, 60, false},
+		"mark decreased":               {[]uint64{50}, 60, 40, false},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -213,13 +213,13 @@ func TestLowWaterMark(t *testing.T) {
 		held  []uint64 // per-session index of each connected node
 		want  uint64
 	}{
-		"nobody":                       {nil, nil, 100},
-		"the slowest counts":           {[]lease{{connected: true}, {connected: true}}, []uint64{90, 70}, 70},
-		"a broken one counts":          {[]lease{{connected: true}, {acked: 50}}, []uint64{90}, 50},
-		"one that just left counts":    {[]lease{{connected: true}, {acked: 50, left: now.Add(-9 * time.Second)}}, []uint64{90}, 50},
-		"one that left a while ago":    {[]lease{{connected: true}, {acked: 50, left: now.Add(-11 * time.Second)}}, []uint64{90}, 90},
-		"a new leader knows nothing":   {[]lease{{}}, nil, 0},
-		"all are where the leader is ": {[]lease{{connected: true}}, []uint64{100}, 100},
+		"nobody":                                  {nil, nil, 100},
+		"slowest node sets the mark":              {[]lease{{connected: true}, {connected: true}}, []uint64{90, 70}, 70},
+		"node with a broken stream counts":        {[]lease{{connected: true}, {acked: 50}}, []uint64{90}, 50},
+		"recently disconnected node counts":       {[]lease{{connected: true}, {acked: 50, left: now.Add(-9 * time.Second)}}, []uint64{90}, 50},
+		"node disconnected past the grace period": {[]lease{{connected: true}, {acked: 50, left: now.Add(-11 * time.Second)}}, []uint64{90}, 90},
+		"new leader without acknowledgments":      {[]lease{{}}, nil, 0},
+		"all nodes are up to date":                {[]lease{{connected: true}}, []uint64{100}, 100},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

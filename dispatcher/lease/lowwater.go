@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// goodbyeCounts is how long a node still counts toward the low-water mark after a graceful
+// lowWaterGracePeriod is how long a node still counts toward the low-water mark after a graceful
 // disconnect. Its kernel continues to forward with the old rules.
-const goodbyeCounts = 10 * time.Second
+const lowWaterGracePeriod = 10 * time.Second
 
 // LowWaterMark returns the lowest index that the kernels of all live nodes have applied. If there are
 // no live nodes, it returns the index argument. The held callback returns the known index of a
@@ -19,7 +19,7 @@ func (l *Table) LowWaterMark(index uint64, now time.Time, held func(id string) (
 		at, ok := held(id)
 		switch {
 		case ok:
-		case !n.left.IsZero() && now.Sub(n.left) > goodbyeCounts:
+		case !n.left.IsZero() && now.Sub(n.left) > lowWaterGracePeriod:
 			continue
 		default:
 			at = n.acked

@@ -5,9 +5,9 @@ import "time"
 const (
 	// TickPeriod is the longest interval at which the leader calls [Table.Tick].
 	TickPeriod = 250 * time.Millisecond
-	// ownLease is how long the leader's own worker may be silent before it counts as broken
+	// leaderNodeLease is how long the leader's own worker may be silent before it counts as broken
 	// rather than delayed.
-	ownLease = 30 * time.Second
+	leaderNodeLease = 30 * time.Second
 )
 
 // leader holds the evidence on whether the leader itself is running normally.
@@ -33,7 +33,7 @@ func (l *Table) SetLeader(id string, now time.Time) {
 	// The leader's own worker needs as long as any other worker to find the new leader.
 	l.leader = leader{id: id, ticked: now, heardSelf: now.Add(l.Silence())}
 	if n := l.nodes[id]; n != nil {
-		n.until = later(n.until, now.Add(ownLease))
+		n.until = later(n.until, now.Add(leaderNodeLease))
 	}
 }
 
@@ -75,7 +75,7 @@ func (l *Table) Tick(now time.Time) (stall time.Duration) {
 func (l *Table) receiveStall(now time.Time) time.Duration {
 	overdue := l.period * 3 / 2
 	silent := now.Sub(l.leader.heardSelf)
-	brokenProbe := l.leader.rejected || silent > ownLease && now.Sub(l.leader.heardAny) <= overdue
+	brokenProbe := l.leader.rejected || silent > leaderNodeLease && now.Sub(l.leader.heardAny) <= overdue
 	if l.leader.id == "" || silent <= overdue || brokenProbe {
 		return 0
 	}

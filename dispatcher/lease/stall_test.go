@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// TestLeaderRulesOutItsOwnStall simulates a node that stops responding at second 0. Each case
+// TestLeaderStallDelaysLeaseExpiry simulates a node that stops responding at second 0. Each case
 // describes the leader's process from then on, and when the node's lease expires.
-func TestLeaderRulesOutItsOwnStall(t *testing.T) {
+func TestLeaderStallDelaysLeaseExpiry(t *testing.T) {
 	const never = 100
 	tests := map[string]struct {
 		suspended  [2]float64 // start and end of a leader suspension, in seconds
@@ -19,7 +19,7 @@ func TestLeaderRulesOutItsOwnStall(t *testing.T) {
 	}{
 		"no stall":                             {want: 3},
 		"no stall, and gossip suspects it":     {suspected: 0.5, want: 1.5},
-		"a hiccup is credited":                 {suspended: [2]float64{1, 1.5}, want: 3.25},
+		"short stall extends the lease":        {suspended: [2]float64{1, 1.5}, want: 3.25},
 		"suspended until just before expiry":   {suspended: [2]float64{0.25, 2.75}, want: 8.75},
 		"gossip is ignored after a stall":      {suspended: [2]float64{0.25, 2.75}, suspected: 3, want: 8.75},
 		"suspended for longer than an outage":  {suspended: [2]float64{0.25, 20}, want: 50},

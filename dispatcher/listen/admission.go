@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// maxHandshakes and maxHandshakesEach limit concurrent handshakes, in total and per address. Each
+	// maxHandshakes and maxHandshakesPerAddr limit concurrent handshakes, in total and per address. Each
 	// handshake holds a connection and memory for an unauthenticated peer. Node addresses have a
 	// separate quota of the same size.
-	maxHandshakes, maxHandshakesEach = 512, 64
+	maxHandshakes, maxHandshakesPerAddr = 512, 64
 
 	// maxUnproven limits the failed or unauthenticated handshakes per address in each unprovenPeriod.
 	// Each one costs a signature.
@@ -26,8 +26,8 @@ type admission struct {
 
 func newAdmission() admission {
 	return admission{
-		nodes:    quota.New(maxHandshakes, maxHandshakesEach),
-		others:   quota.New(maxHandshakes, maxHandshakesEach),
+		nodes:    quota.New(maxHandshakes, maxHandshakesPerAddr),
+		others:   quota.New(maxHandshakes, maxHandshakesPerAddr),
 		unproven: quota.NewFailures(maxUnproven, unprovenPeriod),
 	}
 }

@@ -13,8 +13,8 @@ const (
 	lingerBytes = 64 << 10
 )
 
-// closing is a connection that runs callbacks when it is closed.
-type closing struct {
+// trackedConn is a connection that runs callbacks when it is closed.
+type trackedConn struct {
 	net.Conn
 	// refused is set if the handshake failed after the peer presented a certificate.
 	refused bool
@@ -24,7 +24,7 @@ type closing struct {
 }
 
 // then registers f to be called when the connection is closed.
-func (c *closing) then(f func()) {
+func (c *trackedConn) then(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.onOver = append(c.onOver, f)
@@ -33,14 +33,14 @@ func (c *closing) then(f func()) {
 // linger discards incoming data until the peer disconnects or lingerTime passes. In TLS 1.3, a
 // client writes before it receives the rejection of its certificate. Closing would respond to that
 // write with a reset, and the client would report a broken pipe instead of the rejection.
-func (c *closing) linger() {
+func (c *trackedConn) linger() {
 	if c.SetReadDeadline(time.Now().Add(lingerTime)) == nil {
 		_, _ = io.CopyN(io.Discard, c.Conn, lingerBytes) // the result is irrelevant
 	}
 }
 
 // Close implements net.Conn.
-func (c *closing) Close() error {
+func (c *trackedConn) Close() error {
 	c.mu.Lock()
 	over := c.onOver
 	c.onOver = nil

@@ -27,9 +27,9 @@ const (
 	// the connection.
 	handshakeTimeout = 5 * time.Second
 
-	// maxStrangers and maxStrangersEach limit concurrent connections from peers without a
+	// maxAnonymous and maxAnonymousPerAddr limit concurrent connections from peers without a
 	// certificate, in total and per address.
-	maxStrangers, maxStrangersEach = 128, 16
+	maxAnonymous, maxAnonymousPerAddr = 128, 16
 
 	// acceptRetry is the delay after the system ran out of file descriptors.
 	acceptRetry = 50 * time.Millisecond
@@ -53,7 +53,7 @@ type Listener struct {
 
 	admission admission
 	anonymous *quota.Quota
-	open      *open
+	open      *openConns
 	// refusals rate-limits the logging of rejections per address, because any client can cause them.
 	refusals repeat.Filter
 }
@@ -64,8 +64,8 @@ func New(inner net.Listener, config *tls.Config, log *slog.Logger) *Listener {
 	return &Listener{
 		inner: inner, config: config, log: log, byALPN: make(map[string]*protocolListener),
 		admission: newAdmission(),
-		anonymous: quota.New(maxStrangers, maxStrangersEach),
-		open:      newOpen(),
+		anonymous: quota.New(maxAnonymous, maxAnonymousPerAddr),
+		open:      newOpenConns(),
 	}
 }
 
@@ -142,13 +142,13 @@ func (l *Listener) Run(ctx context.Context) error {
 		}
 		handshakes.Go(func() {
 			defer release()
-			l.serve(ctx, &closing{Conn: conn})
+			l.serve(ctx, &trackedConn{Conn: conn})
 		})
 	}
 }
 
 // serve hands a connection to its protocol's server, or rejects it.
-func (l *Listener) serve(ctx context.Context, conn *closing) {
+func (l *Listener) serve(ctx context.Context, conn *trackedConn) {
 	err := l.handOver(ctx, conn)
 	if err == nil {
 		return
@@ -171,7 +171,7 @@ func (l *Listener) logRejection(ctx context.Context, level slog.Level, conn net.
 
 // handOver identifies the peer and the protocol, and passes the connection to that protocol's
 // server.
-func (l *Listener) handOver(ctx context.Context, conn *closing) error {
+func (l *Listener) handOver(ctx context.Context, conn *trackedConn) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, handshakeTimeout,
 		fmt.Errorf("no handshake within %s", handshakeTimeout))
 	defer cancel()
@@ -183,7 +183,7 @@ func (l *Listener) handOver(ctx context.Context, conn *closing) error {
 		conn.refused = len(secure.ConnectionState().PeerCertificates) > 0
 		return fmt.Errorf("handshake: %w", err)
 	}
-	p, protocol, err := l.partOf(ctx, secure.ConnectionState(), conn)
+	p, protocol, err := l.listenerFor(ctx, secure.ConnectionState(), conn)
 	if err != nil {
 		return err
 	}
@@ -198,8 +198,8 @@ func (l *Listener) handOver(ctx context.Context, conn *closing) error {
 	}
 }
 
-// partOf returns the listener that serves a connection.
-func (l *Listener) partOf(ctx context.Context, state tls.ConnectionState, conn *closing) (p *protocolListener, protocol string, err error) {
+// listenerFor returns the listener that serves a connection.
+func (l *Listener) listenerFor(ctx context.Context, state tls.ConnectionState, conn *trackedConn) (p *protocolListener, protocol string, err error) {
 	protocol = state.NegotiatedProtocol
 	credentialID, hasKey := mtls.UserKey(state)
 	if hasKey && l.users != nil {

@@ -102,7 +102,7 @@ func greet(l net.Listener) error {
 	}
 }
 
-func TestGRPCKnowsItsCallers(t *testing.T) {
+func TestGRPCIdentifiesCallers(t *testing.T) {
 	ca := mtlstest.New(t, "c1")
 	p := serve(t, ca)
 	node := func(c *mtls.Credentials) credentials.TransportCredentials {
@@ -147,9 +147,9 @@ func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", addr)
 }
 
-// TestRefusedPeerLearnsWhy checks that a rejected peer can keep writing, because gRPC writes
+// TestRejectedPeerReceivesReason checks that a rejected peer can keep writing, because gRPC writes
 // several times before it reads the reason.
-func TestRefusedPeerLearnsWhy(t *testing.T) {
+func TestRejectedPeerReceivesReason(t *testing.T) {
 	ca := mtlstest.New(t, "c1")
 	worker := mtlstest.Holding(ca.Issue("w1", mtlstest.Worker))
 	conn, err := tls.Dial("tcp", serve(t, ca).addr, mtls.ClientTLS(worker.Current, mtls.AnyManager(), listen.ProtocolRaft))
@@ -167,7 +167,7 @@ func TestRefusedPeerLearnsWhy(t *testing.T) {
 	}
 }
 
-func TestRaftIsForManagers(t *testing.T) {
+func TestRaftAcceptsOnlyManagers(t *testing.T) {
 	ca := mtlstest.New(t, "c1")
 	p := serve(t, ca)
 	tests := map[string]struct {
@@ -194,8 +194,8 @@ func TestRaftIsForManagers(t *testing.T) {
 	}
 }
 
-// TestRaftFindsWhomItLooksFor checks that the dialer rejects a different manager at the address.
-func TestRaftFindsWhomItLooksFor(t *testing.T) {
+// TestDialRaftVerifiesNodeID checks that the dialer rejects a different manager at the address.
+func TestDialRaftVerifiesNodeID(t *testing.T) {
 	ca := mtlstest.New(t, "c1")
 	p := serve(t, ca)
 	for id, found := range map[string]bool{"m1": true, "m7": false} {
@@ -243,9 +243,9 @@ func TestProtocolsNotServed(t *testing.T) {
 	}
 }
 
-// TestStalledClientsHoldNobodyUp keeps idle connections open on a fake clock while other clients
+// TestStalledClientsDoNotBlockOthers keeps idle connections open on a fake clock while other clients
 // are served.
-func TestStalledClientsHoldNobodyUp(t *testing.T) {
+func TestStalledClientsDoNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ca := mtlstest.New(t, "c1")
 		inner := bufconn.Listen(1 << 16)

@@ -11,27 +11,27 @@ import (
 // read its last messages, such as the permission to leave.
 const watchPeriod = time.Second
 
-// open tracks the connections that were handed over and are not yet closed.
-type open struct {
+// openConns tracks the connections that were handed over and are not yet closed.
+type openConns struct {
 	mu    sync.Mutex
-	conns map[*closing]*opened
+	conns map[*trackedConn]*openConn
 }
 
-// opened is an open connection.
-type opened struct {
+// openConn is an open connection.
+type openConn struct {
 	state tls.ConnectionState
 	// refused is set if the connection failed the last check.
 	refused bool
 }
 
-func newOpen() *open { return &open{conns: make(map[*closing]*opened)} }
+func newOpenConns() *openConns { return &openConns{conns: make(map[*trackedConn]*openConn)} }
 
-func (o *open) add(conn *closing, state tls.ConnectionState) {
+func (o *openConns) add(conn *trackedConn, state tls.ConnectionState) {
 	if len(state.PeerCertificates) == 0 {
 		return // anonymous connections are short-lived; see quota
 	}
 	o.mu.Lock()
-	o.conns[conn] = &opened{state: state}
+	o.conns[conn] = &openConn{state: state}
 	o.mu.Unlock()
 	conn.then(func() {
 		o.mu.Lock()
@@ -60,10 +60,10 @@ func (l *Listener) Watch(ctx context.Context, stands func(tls.ConnectionState) e
 }
 
 // expelled returns the connections that failed two consecutive checks, with their errors.
-func (o *open) expelled(stands func(tls.ConnectionState) error) map[*closing]error {
+func (o *openConns) expelled(stands func(tls.ConnectionState) error) map[*trackedConn]error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	ended := make(map[*closing]error)
+	ended := make(map[*trackedConn]error)
 	for conn, c := range o.conns {
 		err := stands(c.state)
 		if err != nil && c.refused {

@@ -18,9 +18,9 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// portOfStrangers starts a control port that sends each client its class, "node" or "stranger"
+// startQuotaPort starts a control port that sends each client its class, "node" or "stranger"
 // (unauthenticated), and keeps the connection open.
-func portOfStrangers(t *testing.T, ca *mtlstest.CA) (addr string) {
+func startQuotaPort(t *testing.T, ca *mtlstest.CA) (addr string) {
 	t.Helper()
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -58,8 +58,8 @@ func portOfStrangers(t *testing.T, ca *mtlstest.CA) (addr string) {
 	return inner.Addr().String()
 }
 
-// visit opens a connection from an address and returns the class that the server assigned to it.
-func visit(t *testing.T, from, to string, config *tls.Config) (conn net.Conn, served string) {
+// dialFrom opens a connection from an address and returns the class that the server assigned to it.
+func dialFrom(t *testing.T, from, to string, config *tls.Config) (conn net.Conn, served string) {
 	t.Helper()
 	d := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}, Timeout: 5 * time.Second}
 	raw, err := d.Dial("tcp", to)
@@ -77,33 +77,33 @@ func visit(t *testing.T, from, to string, config *tls.Config) (conn net.Conn, se
 	return conn, string(said[:n])
 }
 
-// TestStrangersAreFew checks that unauthenticated clients cannot use up the connections of nodes,
-// or of unauthenticated clients at other addresses.
-func TestStrangersAreFew(t *testing.T) {
+// TestUnauthenticatedConnectionsAreLimited checks that unauthenticated clients cannot use up the
+// connections of nodes, or of unauthenticated clients at other addresses.
+func TestUnauthenticatedConnectionsAreLimited(t *testing.T) {
 	ca := mtlstest.New(t, "c1")
-	addr := portOfStrangers(t, ca)
+	addr := startQuotaPort(t, ca)
 	unknown := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{listen.ProtocolGRPC}}
 	known := mtls.ClientTLS(mtlstest.Holding(ca.Issue("w1", mtlstest.Worker)).Current, mtls.AnyManager(), listen.ProtocolGRPC)
 	var open []net.Conn
 	for i := range 16 {
-		conn, served := visit(t, "127.0.0.2", addr, unknown)
+		conn, served := dialFrom(t, "127.0.0.2", addr, unknown)
 		if served != "stranger" {
 			t.Fatalf("unauthenticated client %d was served as %q", i, served)
 		}
 		open = append(open, conn)
 	}
-	if _, served := visit(t, "127.0.0.2", addr, unknown); served != "" {
+	if _, served := dialFrom(t, "127.0.0.2", addr, unknown); served != "" {
 		t.Errorf("an unauthenticated client over the per-address limit was served as %q, want it rejected", served)
 	}
-	if _, served := visit(t, "127.0.0.3", addr, unknown); served != "stranger" {
+	if _, served := dialFrom(t, "127.0.0.3", addr, unknown); served != "stranger" {
 		t.Errorf("an unauthenticated client from another address was served as %q", served)
 	}
-	if _, served := visit(t, "127.0.0.2", addr, known); served != "node" {
+	if _, served := dialFrom(t, "127.0.0.2", addr, known); served != "node" {
 		t.Errorf("a node from the limited address was served as %q", served)
 	}
 	_ = open[0].Close()
 	for deadline := time.Now().Add(5 * time.Second); ; { // the server must first read the EOF
-		if _, served := visit(t, "127.0.0.2", addr, unknown); served == "stranger" {
+		if _, served := dialFrom(t, "127.0.0.2", addr, unknown); served == "stranger" {
 			break
 		}
 		if time.Now().After(deadline) {
@@ -112,38 +112,38 @@ func TestStrangersAreFew(t *testing.T) {
 	}
 }
 
-// lines collects log output.
-type lines struct {
+// logBuffer collects log output.
+type logBuffer struct {
 	mu  sync.Mutex
 	log strings.Builder
 }
 
-func (l *lines) Write(p []byte) (int, error) {
+func (l *logBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.log.Write(p)
 }
 
-func (l *lines) String() string {
+func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.log.String()
 }
 
-// TestRefusalsAreToldSeldom checks that a repeatedly rejected client does not flood the log.
-func TestRefusalsAreToldSeldom(t *testing.T) {
+// TestRejectionLoggingIsRateLimited checks that a repeatedly rejected client does not flood the log.
+func TestRejectionLoggingIsRateLimited(t *testing.T) {
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	var log lines
+	var log logBuffer
 	config := mtls.Server{Credentials: mtlstest.Holding(mtlstest.New(t, "c1").Issue("m1", mtlstest.Manager)).Current}.TLS()
 	l := listen.New(inner, config, slog.New(slog.NewTextHandler(&log, nil)))
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- l.Run(ctx) }()
 	for i := range 100 {
-		conn, _ := visit(t, fmt.Sprint("127.0.0.", 2+i%2), inner.Addr().String(), nil)
+		conn, _ := dialFrom(t, fmt.Sprint("127.0.0.", 2+i%2), inner.Addr().String(), nil)
 		_, _ = fmt.Fprint(conn, "GET / HTTP/1.1\r\n\r\n")
 		_, _ = io.Copy(io.Discard, conn) // until the server rejects it
 		_ = conn.Close()
@@ -163,12 +163,12 @@ func TestRefusalsAreToldSeldom(t *testing.T) {
 // addresses.
 func TestHalfOpenHandshakes(t *testing.T) {
 	ca := mtlstest.New(t, "c1")
-	addr := portOfStrangers(t, ca)
+	addr := startQuotaPort(t, ca)
 	for range 600 { // more than the global limit
-		visit(t, "127.0.0.2", addr, nil)
+		dialFrom(t, "127.0.0.2", addr, nil)
 	}
 	known := mtls.ClientTLS(mtlstest.Holding(ca.Issue("w1", mtlstest.Worker)).Current, mtls.AnyManager(), listen.ProtocolGRPC)
-	if _, served := visit(t, "127.0.0.3", addr, known); served != "node" {
+	if _, served := dialFrom(t, "127.0.0.3", addr, known); served != "node" {
 		t.Errorf("a node from another address was served as %q", served)
 	}
 }

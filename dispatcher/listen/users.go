@@ -29,7 +29,7 @@ func (l *Listener) ForUsers(known mtls.Users) net.Listener {
 }
 
 // admit reports whether a connection is a user's, and counts it.
-func (u *users) admit(ctx context.Context, credentialID string, conn *closing) (bool, error) {
+func (u *users) admit(ctx context.Context, credentialID string, conn *trackedConn) (bool, error) {
 	name, valid := u.name(ctx, credentialID)
 	if !valid {
 		return false, nil

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-func TestSkewIsNamed(t *testing.T) {
+func TestClockSkewIsReported(t *testing.T) {
 	leader := timestamppb.Now()
 	for skew, want := range map[time.Duration]string{
 		time.Hour: "<nil>", -time.Hour: "<nil>", 3 * time.Hour: "3h0m0s ahead of the leader's", -61 * time.Minute: "1h1m0s behind the leader's",

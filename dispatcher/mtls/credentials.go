@@ -27,7 +27,7 @@ type Credentials struct {
 
 	chain    []*x509.Certificate
 	roots    *x509.CertPool
-	verified *verified
+	verified *verifiedCache
 }
 
 // Holder gives every part of the daemon the node's current credentials. The
@@ -96,7 +96,7 @@ func newCredentials(key crypto.Signer, chain, roots []*x509.Certificate) (*Crede
 		RootPEM:     marshalCertificates(roots),
 		chain:       chain,
 		roots:       Pool(roots...),
-		verified:    new(verified),
+		verified:    new(verifiedCache),
 	}
 	for _, cert := range chain {
 		c.Certificate.Certificate = append(c.Certificate.Certificate, cert.Raw)
@@ -146,13 +146,13 @@ func issuedAt(cert *x509.Certificate) time.Time {
 	return cert.NotBefore.Add(min(Backdate+time.Minute, cert.NotAfter.Sub(cert.NotBefore)))
 }
 
-// needed returns the leaf and one cross-signed root. No node is more than one rotation behind, and
+// trimChain returns the leaf and one cross-signed root. No node is more than one rotation behind, and
 // an unauthenticated client must not make a node verify a long chain.
-func needed(chain []*x509.Certificate) []*x509.Certificate { return chain[:min(len(chain), 2)] }
+func trimChain(chain []*x509.Certificate) []*x509.Certificate { return chain[:min(len(chain), 2)] }
 
 func verifyChain(roots *x509.CertPool, chain []*x509.Certificate, now time.Time, usage x509.ExtKeyUsage, name string) error {
 	if usage == x509.ExtKeyUsageClientAuth {
-		chain = needed(chain)
+		chain = trimChain(chain)
 	}
 	_, err := chain[0].Verify(x509.VerifyOptions{
 		Roots:         roots,

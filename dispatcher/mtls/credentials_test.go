@@ -61,13 +61,13 @@ func TestLoadExplainsDamage(t *testing.T) {
 		want    string
 	}{
 		"empty":              {nil, "start with a private key"},
-		"cut in the key":     {whole[:endOfKey/2], "start with a private key"},
+		"truncated key":      {whole[:endOfKey/2], "start with a private key"},
 		"key only":           {whole[:endOfKey], "not PEM, or truncated"},
 		"root missing":       {whole[:root], "root certificate are required"},
-		"cut in the root":    {whole[:len(whole)-30], "not PEM, or truncated"},
+		"truncated root":     {whole[:len(whole)-30], "not PEM, or truncated"},
 		"zeros at the end":   {append(bytes.Clone(whole), make([]byte, 512)...), "not PEM, or truncated"},
-		"key of another":     {append(bytes.Clone(second[:bytes.Index(second, []byte("-----BEGIN CERT"))]), whole[endOfKey:]...), "does not match the private key"},
-		"root of another":    {append(bytes.Clone(whole[:root]), foreign[bytes.LastIndex(foreign, []byte("-----BEGIN CERT")):]...), "not signed by the accompanying root"},
+		"mismatched key":     {append(bytes.Clone(second[:bytes.Index(second, []byte("-----BEGIN CERT"))]), whole[endOfKey:]...), "does not match the private key"},
+		"mismatched root":    {append(bytes.Clone(whole[:root]), foreign[bytes.LastIndex(foreign, []byte("-----BEGIN CERT")):]...), "not signed by the accompanying root"},
 		"certificates first": {whole[endOfKey:], "start with a private key"},
 	}
 	for name, tt := range tests {
@@ -112,9 +112,9 @@ func TestCheck(t *testing.T) {
 		at   time.Time
 		want string
 	}{
-		"now":        {now, ""},
-		"expired":    {now.Add(2 * time.Hour), "certificate of node n1 expired on 20"},
-		"clock back": {now.Add(-24 * time.Hour), "correct the clock"},
+		"now":             {now, ""},
+		"expired":         {now.Add(2 * time.Hour), "certificate of node n1 expired on 20"},
+		"clock is behind": {now.Add(-24 * time.Hour), "correct the clock"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -30,7 +30,7 @@ func (c *Credentials) ProveFormer(csrPEM []byte) (*capb.FormerIdentity, error) {
 	if err != nil {
 		return nil, fmt.Errorf("sign with the node's key: %w", err)
 	}
-	return &capb.FormerIdentity{CertificatePem: marshalCertificates(needed(c.chain)), Signature: signature}, nil
+	return &capb.FormerIdentity{CertificatePem: marshalCertificates(trimChain(c.chain)), Signature: signature}, nil
 }
 
 // VerifyFormer verifies the proof for this request and returns the signer's identity. The

@@ -48,19 +48,21 @@ type Auditor interface {
 	Stream(in grpc.ServerStream, method string, serve func(grpc.ServerStream) error) error
 }
 
-// unaudited keeps no record.
-type unaudited struct{}
+// noopAuditor keeps no record.
+type noopAuditor struct{}
 
-func (unaudited) Unary(_ context.Context, _ string, _ any, serve func() error) error { return serve() }
+func (noopAuditor) Unary(_ context.Context, _ string, _ any, serve func() error) error {
+	return serve()
+}
 
-func (unaudited) Stream(in grpc.ServerStream, _ string, serve func(grpc.ServerStream) error) error {
+func (noopAuditor) Stream(in grpc.ServerStream, _ string, serve func(grpc.ServerStream) error) error {
 	return serve(in)
 }
 
 // ServerOptions returns the options that pass every call of a server through the gate.
 func (g Gate) ServerOptions() []grpc.ServerOption {
 	if g.Auditor == nil {
-		g.Auditor = unaudited{}
+		g.Auditor = noopAuditor{}
 	}
 	return []grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(g.enterUnary, g.authorizeUnary),

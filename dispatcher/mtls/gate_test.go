@@ -58,41 +58,41 @@ func TestGate(t *testing.T) {
 		method string
 		want   string // "" when allowed
 	}{
-		"anyone: anonymous":      {nobody, getRootCA, ""},
-		"anyone: local":          {local, getRootCA, ""},
-		"anyone: worker":         {node(t, "w1", worker, now), getRootCA, ""},
-		"users: local":           {local, listNodes, ""},
-		"users: manager":         {node(t, "m1", manager, now), listNodes, ""},
-		"users: worker":          {node(t, "w1", worker, now), listNodes, "is for managers, the local socket and workers with read access, not for worker w1"},
-		"readers: granted":       {node(t, "reader", worker, now), listNodes, ""},
-		"readers: no more":       {node(t, "reader", worker, now), addManager, "not for worker reader"},
-		"users: anonymous":       {nobody, listNodes, "not for a caller without a certificate"},
-		"nodes: worker":          {node(t, "w1", worker, now), session, ""},
-		"nodes: local":           {local, session, "is for workers and managers, not for a caller on the local socket"},
-		"managers: worker":       {node(t, "w1", worker, now), addManager, "is for managers, not for worker w1"},
-		"managers: manager":      {node(t, "m1", manager, now), addManager, ""},
-		"root: local":            {local, loadImage, ""},
-		"root: manager":          {node(t, "m1", manager, now), loadImage, "is for the local socket, not for manager m1"},
-		"no rule":                {node(t, "m1", manager, now), "/ca.v1.CAService/Other", "is for nobody"},
-		"no such service":        {local, "/x", "is for nobody"},
-		"no name":                {local, "", "is for nobody"},
-		"a service":              {local, "/ca.v1.CAService", "is for nobody"},
-		"demoted":                {node(t, "demoted", manager, now), listNodes, "not for worker demoted"},
-		"demoted, as a worker":   {node(t, "demoted", manager, now), session, ""},
-		"removed":                {node(t, "gone", worker, now), getRootCA, "node gone was removed"},
-		"expired while open":     {node(t, "w1", worker, now.Add(-48*time.Hour)), getRootCA, "w1 expired on"},
-		"a foreign certificate":  {withCertificate(t, &x509.Certificate{}), getRootCA, "is not a muster node certificate"},
-		"no connection is known": {t.Context(), listNodes, "not for a caller without a certificate"},
+		"anyone: anonymous":            {nobody, getRootCA, ""},
+		"anyone: local":                {local, getRootCA, ""},
+		"anyone: worker":               {node(t, "w1", worker, now), getRootCA, ""},
+		"users: local":                 {local, listNodes, ""},
+		"users: manager":               {node(t, "m1", manager, now), listNodes, ""},
+		"users: worker":                {node(t, "w1", worker, now), listNodes, "is for managers, the local socket and workers with read access, not for worker w1"},
+		"readers: granted":             {node(t, "reader", worker, now), listNodes, ""},
+		"readers: manager-only method": {node(t, "reader", worker, now), addManager, "not for worker reader"},
+		"users: anonymous":             {nobody, listNodes, "not for a caller without a certificate"},
+		"nodes: worker":                {node(t, "w1", worker, now), session, ""},
+		"nodes: local":                 {local, session, "is for workers and managers, not for a caller on the local socket"},
+		"managers: worker":             {node(t, "w1", worker, now), addManager, "is for managers, not for worker w1"},
+		"managers: manager":            {node(t, "m1", manager, now), addManager, ""},
+		"root: local":                  {local, loadImage, ""},
+		"root: manager":                {node(t, "m1", manager, now), loadImage, "is for the local socket, not for manager m1"},
+		"no rule":                      {node(t, "m1", manager, now), "/ca.v1.CAService/Other", "is for nobody"},
+		"no such service":              {local, "/x", "is for nobody"},
+		"no name":                      {local, "", "is for nobody"},
+		"a service":                    {local, "/ca.v1.CAService", "is for nobody"},
+		"demoted":                      {node(t, "demoted", manager, now), listNodes, "not for worker demoted"},
+		"demoted, as a worker":         {node(t, "demoted", manager, now), session, ""},
+		"removed":                      {node(t, "gone", worker, now), getRootCA, "node gone was removed"},
+		"expired while open":           {node(t, "w1", worker, now.Add(-48*time.Hour)), getRootCA, "w1 expired on"},
+		"a foreign certificate":        {withCertificate(t, &x509.Certificate{}), getRootCA, "is not a muster node certificate"},
+		"no peer in the context":       {t.Context(), listNodes, "not for a caller without a certificate"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			_, err := gate().enter(tt.caller, tt.method, now)
-			refused(t, err, tt.want)
+			checkRejection(t, err, tt.want)
 		})
 	}
 }
 
-func refused(t *testing.T, err error, want string) {
+func checkRejection(t *testing.T, err error, want string) {
 	t.Helper()
 	switch {
 	case want == "" && err != nil:
@@ -102,8 +102,8 @@ func refused(t *testing.T, err error, want string) {
 	}
 }
 
-// TestHandlersLearnWhoCalls checks that unary and streaming handlers receive the caller's identity.
-func TestHandlersLearnWhoCalls(t *testing.T) {
+// TestHandlersReceiveCallerIdentity checks that unary and streaming handlers receive the caller's identity.
+func TestHandlersReceiveCallerIdentity(t *testing.T) {
 	made := time.Now().Truncate(time.Second)
 	w1 := principal("w1", call.Worker, made)
 	tests := map[string]struct {
@@ -128,8 +128,8 @@ func TestHandlersLearnWhoCalls(t *testing.T) {
 	}
 }
 
-// TestHandedOn covers forwarded calls, whose metadata names another caller.
-func TestHandedOn(t *testing.T) {
+// TestForwardedCalls covers forwarded calls, whose metadata names another caller.
+func TestForwardedCalls(t *testing.T) {
 	now := time.Now().UTC().Truncate(time.Second)
 	later := now.Add(time.Hour)
 	claim := func(p call.Principal) []string {
@@ -155,35 +155,35 @@ func TestHandedOn(t *testing.T) {
 		want   call.Principal // the handler's caller, unless rejected
 		refuse string
 	}{
-		"a manager for its root":          {m1, listNodes, claim(root), root, ""},
-		"a manager for a worker":          {m1, drain, claim(w2), w2, ""},
-		"a manager for a joining node":    {m1, getRootCA, claim(call.Principal{Kind: call.Anonymous}), call.Principal{Kind: call.Anonymous}, ""},
-		"for who may not":                 {m1, listNodes, claim(w2), call.Principal{}, "is for managers, the local socket and workers with read access, not for worker w2"},
-		"for who may not, though it may":  {m1, addManager, claim(w2), call.Principal{}, "is for managers, not for worker w2"},
-		"for who was removed":             {m1, drain, claim(gone), call.Principal{}, "node gone was removed"},
-		"for the root of a removed node":  {m1, listNodes, claim(goneRoot), call.Principal{}, "node gone was removed"},
-		"for who has expired":             {m1, drain, claim(expired), call.Principal{}, "w2 expired on"},
-		"for who is of another cluster":   {m1, drain, claim(foreign), call.Principal{}, "belongs to another cluster"},
-		"for two":                         {m1, drain, append(claim(w2), claim(root)...), call.Principal{}, "has 2 principals"},
-		"for nonsense":                    {m1, drain, []string{"\xff\xff"}, call.Principal{}, "forwarded by manager m1: principal"},
-		"for nobody":                      {m1, drain, []string{""}, call.Principal{}, "has no identity"},
-		"for too long a name":             {m1, drain, []string{strings.Repeat("x", 1<<20)}, call.Principal{}, "at most 1024 are allowed"},
-		"what the node itself answers":    {m1, session, claim(w2), principal("m1", call.Manager, now), ""},
-		"a worker claims to be root":      {w1, listNodes, claim(root), call.Principal{}, "not for worker w1"},
-		"a worker claims another's name":  {w1, drain, claim(w2), principal("w1", call.Worker, now), ""},
-		"a worker claims it twice":        {w1, drain, append(claim(w2), claim(w2)...), principal("w1", call.Worker, now), ""},
-		"root claims another's name":      {withInfo(t, LocalInfo{}), listNodes, claim(w2), call.Principal{Kind: call.Local}, ""},
-		"nobody claims to be a manager":   {withInfo(t, credentials.TLSInfo{}), listNodes, claim(root), call.Principal{}, "not for a caller without a certificate"},
-		"a removed manager hands on":      {node(t, "gone", manager, now), listNodes, claim(root), call.Principal{}, "node gone was removed"},
-		"an expired manager hands on":     {node(t, "m1", manager, now.Add(-48*time.Hour)), listNodes, claim(root), call.Principal{}, "m1 expired on"},
-		"a method that there is not":      {m1, "/control.v1.NodeService/Other", claim(root), call.Principal{}, "is for nobody"},
-		"a manager hands on its own call": {m1, listNodes, claim(principal("m1", call.Manager, now)), principal("m1", call.Manager, now), ""},
+		"manager forwards for local root":           {m1, listNodes, claim(root), root, ""},
+		"manager forwards for a worker":             {m1, drain, claim(w2), w2, ""},
+		"manager forwards for a joining node":       {m1, getRootCA, claim(call.Principal{Kind: call.Anonymous}), call.Principal{Kind: call.Anonymous}, ""},
+		"unauthorized caller":                       {m1, listNodes, claim(w2), call.Principal{}, "is for managers, the local socket and workers with read access, not for worker w2"},
+		"unauthorized caller, authorized forwarder": {m1, addManager, claim(w2), call.Principal{}, "is for managers, not for worker w2"},
+		"removed caller":                            {m1, drain, claim(gone), call.Principal{}, "node gone was removed"},
+		"root on a removed node":                    {m1, listNodes, claim(goneRoot), call.Principal{}, "node gone was removed"},
+		"expired caller":                            {m1, drain, claim(expired), call.Principal{}, "w2 expired on"},
+		"caller from another cluster":               {m1, drain, claim(foreign), call.Principal{}, "belongs to another cluster"},
+		"two principals":                            {m1, drain, append(claim(w2), claim(root)...), call.Principal{}, "has 2 principals"},
+		"malformed principal":                       {m1, drain, []string{"\xff\xff"}, call.Principal{}, "forwarded by manager m1: principal"},
+		"empty principal":                           {m1, drain, []string{""}, call.Principal{}, "has no identity"},
+		"oversized principal":                       {m1, drain, []string{strings.Repeat("x", 1<<20)}, call.Principal{}, "at most 1024 are allowed"},
+		"method that is never forwarded":            {m1, session, claim(w2), principal("m1", call.Manager, now), ""},
+		"a worker claims to be root":                {w1, listNodes, claim(root), call.Principal{}, "not for worker w1"},
+		"worker claims to be another node":          {w1, drain, claim(w2), principal("w1", call.Worker, now), ""},
+		"worker claims two principals":              {w1, drain, append(claim(w2), claim(w2)...), principal("w1", call.Worker, now), ""},
+		"root claims to be another node":            {withInfo(t, LocalInfo{}), listNodes, claim(w2), call.Principal{Kind: call.Local}, ""},
+		"anonymous caller claims to be root":        {withInfo(t, credentials.TLSInfo{}), listNodes, claim(root), call.Principal{}, "not for a caller without a certificate"},
+		"removed forwarder":                         {node(t, "gone", manager, now), listNodes, claim(root), call.Principal{}, "node gone was removed"},
+		"expired forwarder":                         {node(t, "m1", manager, now.Add(-48*time.Hour)), listNodes, claim(root), call.Principal{}, "m1 expired on"},
+		"unknown method":                            {m1, "/control.v1.NodeService/Other", claim(root), call.Principal{}, "is for nobody"},
+		"manager forwards its own call":             {m1, listNodes, claim(principal("m1", call.Manager, now)), principal("m1", call.Manager, now), ""},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			ctx := metadata.NewIncomingContext(tt.peer, metadata.MD{principalKey: tt.claims, "other": {"kept"}})
 			ctx, err := gate().enter(ctx, tt.method, now)
-			refused(t, err, tt.refuse)
+			checkRejection(t, err, tt.refuse)
 			if err != nil {
 				return
 			}
@@ -201,9 +201,9 @@ func TestHandedOn(t *testing.T) {
 	}
 }
 
-// TestHandedOnByADemotedManager checks that a worker's drain request does not drain the node that
+// TestCallForwardedByDemotedManager checks that a worker's drain request does not drain the node that
 // forwarded it.
-func TestHandedOnByADemotedManager(t *testing.T) {
+func TestCallForwardedByDemotedManager(t *testing.T) {
 	now := time.Now()
 	out, err := call.Forward(call.NewContext(t.Context(), principal("w1", call.Worker, now)))
 	if err != nil {

@@ -48,14 +48,16 @@ func RoleName(r clusterpb.NodeRole) string {
 func (id Identity) Subject() pkix.Name {
 	return pkix.Name{
 		CommonName:         id.NodeID,
-		OrganizationalUnit: []string{unit(id.Role)},
+		OrganizationalUnit: []string{organizationalUnit(id.Role)},
 		Organization:       []string{id.ClusterID},
 	}
 }
 
 // DNSNames returns the names that the identity's certificate is valid for: the node ID, the name
 // shared by all nodes with its role, and the name shared by all nodes.
-func (id Identity) DNSNames() []string { return []string{id.NodeID, unit(id.Role), anyNode} }
+func (id Identity) DNSNames() []string {
+	return []string{id.NodeID, organizationalUnit(id.Role), anyNode}
+}
 
 // Names returns the DNSNames and, for a manager, the cluster's additional names.
 func (id Identity) Names(tlsSANs []string) []string {
@@ -76,7 +78,7 @@ func NamesOf(cert *x509.Certificate) []string {
 
 func sortedSet(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
 
-func unit(r clusterpb.NodeRole) string {
+func organizationalUnit(r clusterpb.NodeRole) string {
 	if r == clusterpb.NodeRole_NODE_ROLE_MANAGER {
 		return managerUnit
 	}

@@ -116,7 +116,7 @@ func TestJoin(t *testing.T) {
 	}
 }
 
-func TestJoinExplains(t *testing.T) {
+func TestJoinErrors(t *testing.T) {
 	ca, other, impostor := mtlstest.New(t, "c1"), mtlstest.New(t, "c2"), mtlstest.New(t, "c1")
 	secret := jointoken.NewSecret()
 	m := &manager{ca: ca, secret: secret}
@@ -144,7 +144,7 @@ func TestJoinExplains(t *testing.T) {
 		"truncated token":   {addr, good[:20], errdefs.IsInvalidArgument, "truncated"},
 		"other cluster":     {addr, token(t, other, secret), errdefs.IsPermissionDenied, "this join token belongs to a different cluster than the manager at " + addr},
 		"wrong secret":      {addr, token(t, ca, jointoken.NewSecret()), errdefs.IsPermissionDenied, "wrong secret"},
-		"dead address":      {dead(t), good, errdefs.IsUnavailable, "connection refused; check the address"},
+		"dead address":      {unusedAddr(t), good, errdefs.IsUnavailable, "connection refused; check the address"},
 		"no address":        {"", good, errdefs.IsInvalidArgument, `"" is not HOST or HOST:PORT`},
 		"malformed":         {"10.0.0.1:2377:1", good, errdefs.IsInvalidArgument, `"10.0.0.1:2377:1" is not HOST or HOST:PORT`},
 		"plain web server":  {strings.TrimPrefix(web.URL, "http://"), good, errdefs.IsUnavailable, "the remote endpoint is not a muster node"},
@@ -172,8 +172,8 @@ func TestJoinExplains(t *testing.T) {
 	}
 }
 
-// TestJoinIsBounded connects to a listener that never responds.
-func TestJoinIsBounded(t *testing.T) {
+// TestJoinTimesOut connects to a listener that never responds.
+func TestJoinTimesOut(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -188,8 +188,8 @@ func TestJoinIsBounded(t *testing.T) {
 	}
 }
 
-// dead returns an address with no listener.
-func dead(t *testing.T) string {
+// unusedAddr returns an address with no listener.
+func unusedAddr(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -41,13 +41,13 @@ func PeerPrincipal(ctx context.Context) (call.Principal, error) {
 		caller.Kind = call.Local
 	case credentials.TLSInfo:
 		if len(info.State.PeerCertificates) > 0 {
-			return ofCertificate(caller, info.State.PeerCertificates[0])
+			return principalFromCertificate(caller, info.State.PeerCertificates[0])
 		}
 	}
 	return caller, nil
 }
 
-func ofCertificate(caller call.Principal, cert *x509.Certificate) (call.Principal, error) {
+func principalFromCertificate(caller call.Principal, cert *x509.Certificate) (call.Principal, error) {
 	if userkey.IsUser(cert) {
 		caller.Kind, caller.CredentialID = call.Person, userkey.ID(cert)
 		return caller, nil

@@ -68,8 +68,8 @@ func (i *issuer) issue(_ context.Context, csrPEM []byte) (*capb.IssueNodeCertifi
 
 const lifetime = 90 * 24 * time.Hour
 
-// rig is a renewer of a worker n1 that runs on a fake clock.
-type rig struct {
+// renewerFixture is a renewer of a worker n1 that runs on a fake clock.
+type renewerFixture struct {
 	t       *testing.T
 	holder  *mtls.Holder
 	issuer  *issuer
@@ -77,8 +77,8 @@ type rig struct {
 	soon    chan<- struct{}
 }
 
-// renewing calls f while a renewer runs.
-func renewing(t *testing.T, f func(g *rig)) {
+// withRenewer calls f while a renewer runs.
+func withRenewer(t *testing.T, f func(g *renewerFixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		ca := mtlstest.New(t, "c1")
@@ -90,7 +90,7 @@ func renewing(t *testing.T, f func(g *rig)) {
 		done := make(chan error, 1)
 		go func() { done <- r.Run(ctx, slog.New(slog.NewTextHandler(&i.log, nil))) }()
 		synctest.Wait()
-		f(&rig{t: t, holder: h, issuer: i, renewer: r, soon: soon})
+		f(&renewerFixture{t: t, holder: h, issuer: i, renewer: r, soon: soon})
 		cancel()
 		if err := <-done; err != nil {
 			t.Errorf("Run = %v", err)
@@ -99,7 +99,7 @@ func renewing(t *testing.T, f func(g *rig)) {
 }
 
 func TestRenewsInTime(t *testing.T) {
-	renewing(t, func(g *rig) {
+	withRenewer(t, func(g *renewerFixture) {
 		start := time.Now()
 		time.Sleep(lifetime/2 - time.Minute)
 		synctest.Wait()
@@ -125,7 +125,7 @@ func TestRenewsInTime(t *testing.T) {
 }
 
 func TestRetriesWithBackOff(t *testing.T) {
-	renewing(t, func(g *rig) {
+	withRenewer(t, func(g *renewerFixture) {
 		old := g.holder.Current()
 		g.issuer.set(func() { g.issuer.err = errors.New("no manager") })
 		g.soon <- struct{}{}
@@ -156,7 +156,7 @@ func TestRetriesWithBackOff(t *testing.T) {
 // TestRenewsAtTheLastMoment covers managers that return just before expiry, after weeks of
 // downtime.
 func TestRenewsAtTheLastMoment(t *testing.T) {
-	renewing(t, func(g *rig) {
+	withRenewer(t, func(g *renewerFixture) {
 		old := g.holder.Current()
 		g.issuer.set(func() { g.issuer.err = errors.New("no manager") })
 		time.Sleep(lifetime - 15*time.Second)
@@ -170,7 +170,7 @@ func TestRenewsAtTheLastMoment(t *testing.T) {
 
 // TestExpiredManagerKeepsTrying covers a manager whose external CA starts a day later.
 func TestExpiredManagerKeepsTrying(t *testing.T) {
-	renewing(t, func(g *rig) {
+	withRenewer(t, func(g *renewerFixture) {
 		g.issuer.set(func() { g.issuer.role, g.issuer.err = mtlstest.Manager, errors.New("no external CA") })
 		g.holder.Set(g.issuer.ca.IssueUntil("n1", mtlstest.Manager, time.Now().Add(time.Minute)))
 		time.Sleep(24 * time.Hour)
@@ -183,7 +183,7 @@ func TestExpiredManagerKeepsTrying(t *testing.T) {
 }
 
 func TestRenewsWhenTheRoleChanges(t *testing.T) {
-	renewing(t, func(g *rig) {
+	withRenewer(t, func(g *renewerFixture) {
 		var told []clusterpb.NodeRole
 		g.renewer.RoleChanged = func(role clusterpb.NodeRole) { told = append(told, role) }
 		for _, role := range []clusterpb.NodeRole{mtlstest.Worker, mtlstest.Manager, mtlstest.Manager, mtlstest.Worker} {
@@ -200,8 +200,8 @@ func TestRenewsWhenTheRoleChanges(t *testing.T) {
 	})
 }
 
-func TestRefusesAnothersCertificate(t *testing.T) {
-	renewing(t, func(g *rig) {
+func TestRejectsCertificateForAnotherNode(t *testing.T) {
+	withRenewer(t, func(g *renewerFixture) {
 		old := g.holder.Current()
 		g.issuer.set(func() { g.issuer.node = "n2" })
 		g.soon <- struct{}{}
@@ -212,10 +212,10 @@ func TestRefusesAnothersCertificate(t *testing.T) {
 	})
 }
 
-// TestUsesOnlyWhatIsSaved checks that unsaved credentials are not used. A restart must find the
+// TestUnsavedCredentialsAreNotUsed checks that unsaved credentials are not used. A restart must find the
 // role that was in effect.
-func TestUsesOnlyWhatIsSaved(t *testing.T) {
-	renewing(t, func(g *rig) {
+func TestUnsavedCredentialsAreNotUsed(t *testing.T) {
+	withRenewer(t, func(g *renewerFixture) {
 		old := g.holder.Current()
 		g.renewer.Save = func(*mtls.Credentials) error { return fmt.Errorf("disk full") }
 		g.soon <- struct{}{}
@@ -228,7 +228,7 @@ func TestUsesOnlyWhatIsSaved(t *testing.T) {
 
 // TestExpiryIsExplained checks that the node keeps retrying and logs the remedy.
 func TestExpiryIsExplained(t *testing.T) {
-	renewing(t, func(g *rig) {
+	withRenewer(t, func(g *renewerFixture) {
 		g.issuer.set(func() { g.issuer.err = errors.New("no manager") })
 		time.Sleep(lifetime + 2*time.Hour)
 		synctest.Wait()

@@ -11,7 +11,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-func TestAcceptHoldsTheAnswerAgainstTheCertificate(t *testing.T) {
+func TestAcceptChecksResponseAgainstCertificate(t *testing.T) {
 	ca := mtlstest.New(t, "c1")
 	key, _, err := mtls.NewRequest()
 	if err != nil {
@@ -24,10 +24,10 @@ func TestAcceptHoldsTheAnswerAgainstTheCertificate(t *testing.T) {
 		expires time.Time
 		want    string
 	}{
-		"as told":    {"n1", mtlstest.Worker, in, ""},
-		"other node": {"n2", mtlstest.Worker, in, "the response specifies"},
-		"other role": {"n1", mtlstest.Manager, in, "the response specifies"},
-		"expired":    {"n1", mtlstest.Worker, ago, "expired on"},
+		"matching response": {"n1", mtlstest.Worker, in, ""},
+		"other node":        {"n2", mtlstest.Worker, in, "the response specifies"},
+		"other role":        {"n1", mtlstest.Manager, in, "the response specifies"},
+		"expired":           {"n1", mtlstest.Worker, ago, "expired on"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -150,7 +150,7 @@ func serverName(want Peer) string {
 	if want.NodeID != "" {
 		return want.NodeID
 	}
-	return unit(cmp.Or(want.Role, clusterpb.NodeRole_NODE_ROLE_MANAGER))
+	return organizationalUnit(cmp.Or(want.Role, clusterpb.NodeRole_NODE_ROLE_MANAGER))
 }
 
 func verifyServer(c *Credentials, want Peer, cs tls.ConnectionState) error {

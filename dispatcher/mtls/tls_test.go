@@ -14,9 +14,9 @@ import (
 	"github.com/muster/muster/proto/call"
 )
 
-// shake performs a handshake and returns each side's error. A client sees the server's rejection
+// handshake performs a handshake and returns each side's error. A client sees the server's rejection
 // only when it reads.
-func shake(t *testing.T, server, client *tls.Config) (state tls.ConnectionState, serverErr, clientErr error) {
+func handshake(t *testing.T, server, client *tls.Config) (state tls.ConnectionState, serverErr, clientErr error) {
 	t.Helper()
 	// Over TCP: with net.Pipe both sides could block writing an alert.
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -53,7 +53,7 @@ func shake(t *testing.T, server, client *tls.Config) (state tls.ConnectionState,
 	return state, <-done, clientErr
 }
 
-func TestWhoMayConnect(t *testing.T) {
+func TestHandshakeAuthorization(t *testing.T) {
 	ca, foreign := mtlstest.New(t, "c1"), mtlstest.New(t, "c2")
 	impostor := mtlstest.New(t, "c1") // same cluster ID, different key
 	expired := time.Now().Add(-time.Minute)
@@ -89,9 +89,9 @@ func TestWhoMayConnect(t *testing.T) {
 				Protocols:   protocols,
 				Standing:    func(string) mtls.Standing { return standing },
 			}
-			_, serverErr, clientErr := shake(t, server.TLS(), clientTLS(tt.client, tt.want, tt.protocol))
-			says(t, "server", serverErr, tt.serverSays)
-			says(t, "client", clientErr, tt.clientSays)
+			_, serverErr, clientErr := handshake(t, server.TLS(), clientTLS(tt.client, tt.want, tt.protocol))
+			checkError(t, "server", serverErr, tt.serverSays)
+			checkError(t, "client", clientErr, tt.clientSays)
 		})
 	}
 }
@@ -107,8 +107,8 @@ func standing(id string, kind call.Callers) (call.Callers, error) {
 	return kind, nil
 }
 
-// TestServerTrustsNoForeignClient has clients that do not verify the server.
-func TestServerTrustsNoForeignClient(t *testing.T) {
+// TestServerRejectsForeignClients has clients that do not verify the server.
+func TestServerRejectsForeignClients(t *testing.T) {
 	ca, foreign, impostor := mtlstest.New(t, "c1"), mtlstest.New(t, "c2"), mtlstest.New(t, "c1")
 	server := mtls.Server{
 		Credentials: mtlstest.Holding(ca.Issue("m1", mtlstest.Manager)).Current,
@@ -124,12 +124,12 @@ func TestServerTrustsNoForeignClient(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			_, err, _ := shake(t, server.TLS(), &tls.Config{
+			_, err, _ := handshake(t, server.TLS(), &tls.Config{
 				NextProtos:         []string{"h2"},
 				Certificates:       []tls.Certificate{tt.client.Certificate},
 				InsecureSkipVerify: true,
 			})
-			says(t, "server", err, tt.want)
+			checkError(t, "server", err, tt.want)
 		})
 	}
 }
@@ -141,8 +141,8 @@ func TestNoOldTLS(t *testing.T) {
 	}
 	old := clientTLS(nil, mtls.Peer{}, "h2")
 	old.MinVersion, old.MaxVersion = tls.VersionTLS12, tls.VersionTLS12
-	_, err, _ := shake(t, server.TLS(), old)
-	says(t, "server", err, "unsupported versions")
+	_, err, _ := handshake(t, server.TLS(), old)
+	checkError(t, "server", err, "unsupported versions")
 }
 
 // TestRenewalNeedsNoRestart replaces the credentials while the TLS configurations are in use.
@@ -154,7 +154,7 @@ func TestRenewalNeedsNoRestart(t *testing.T) {
 
 	for _, next := range []*mtls.Credentials{ca.Issue("n1", mtlstest.Worker), ca.Issue("n1", mtlstest.Manager)} {
 		w.Set(next)
-		state, serverErr, clientErr := shake(t, server, client)
+		state, serverErr, clientErr := handshake(t, server, client)
 		if err := errors.Join(serverErr, clientErr); err != nil {
 			t.Fatal(err)
 		}
@@ -165,11 +165,11 @@ func TestRenewalNeedsNoRestart(t *testing.T) {
 	// A new root on both sides is picked up too.
 	other := mtlstest.New(t, "c1")
 	m.Set(other.Issue("m1", mtlstest.Manager))
-	if _, _, err := shake(t, server, client); err == nil {
+	if _, _, err := handshake(t, server, client); err == nil {
 		t.Error("client accepts a root it does not know yet")
 	}
 	w.Set(other.Issue("n1", mtlstest.Worker))
-	_, serverErr, clientErr := shake(t, server, client)
+	_, serverErr, clientErr := handshake(t, server, client)
 	if err := errors.Join(serverErr, clientErr); err != nil {
 		t.Error(err)
 	}
@@ -178,8 +178,8 @@ func TestRenewalNeedsNoRestart(t *testing.T) {
 func TestWithoutCredentials(t *testing.T) {
 	none := new(mtls.Holder)
 	server := mtls.Server{Credentials: none.Current, Protocols: map[string]call.Callers{"h2": call.Anyone}}
-	_, err, _ := shake(t, server.TLS(), clientTLS(nil, mtls.Peer{}, "h2"))
-	says(t, "server", err, "it is not part of a cluster")
+	_, err, _ := handshake(t, server.TLS(), clientTLS(nil, mtls.Peer{}, "h2"))
+	checkError(t, "server", err, "it is not part of a cluster")
 }
 
 // clientTLS returns a client config. Without credentials it is anonymous and skips verification.
@@ -194,7 +194,7 @@ func clientTLS(c *mtls.Credentials, want mtls.Peer, protocol string) *tls.Config
 	return config
 }
 
-func says(t *testing.T, who string, err error, want string) {
+func checkError(t *testing.T, who string, err error, want string) {
 	t.Helper()
 	switch {
 	case want == "" && err != nil:

@@ -17,21 +17,21 @@ import (
 // maxVerified limits the number of cached verified certificates.
 const maxVerified = 1 << 15
 
-// verified caches the certificates that chain to the node's roots, so that the check on each call
+// verifiedCache caches the certificates that chain to the node's roots, so that the check on each call
 // needs no signature verification.
-type verified struct {
+type verifiedCache struct {
 	mu    sync.Mutex
 	certs map[[sha256.Size]byte]bool
 }
 
-func (v *verified) has(cert *x509.Certificate) bool {
+func (v *verifiedCache) has(cert *x509.Certificate) bool {
 	sum := sha256.Sum256(cert.Raw)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.certs[sum]
 }
 
-func (v *verified) add(cert *x509.Certificate) {
+func (v *verifiedCache) add(cert *x509.Certificate) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.certs == nil || len(v.certs) >= maxVerified {

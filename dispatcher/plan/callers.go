@@ -10,9 +10,9 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// guard sets the callers that may reach a service's tasks in the network of s: the service itself and
-// its allow list. Without a policy, every caller in the network is allowed.
-func guard(v View, svc *clusterpb.Service, s *dispatchpb.MeshService) {
+// setAllowedCallers sets the callers that may reach a service's tasks in the network of s: the service
+// itself and its allow list. Without a policy, every caller in the network is allowed.
+func setAllowedCallers(v View, svc *clusterpb.Service, s *dispatchpb.MeshService) {
 	n, ok := v.Network(s.GetNetworkId())
 	if !ok || !spec.IsGuarded(svc.GetSpec(), n.GetSpec()) {
 		return
@@ -48,7 +48,7 @@ func prefixesOf(v View, svc *clusterpb.Service, c *clusterpb.Caller, n *clusterp
 
 // addressesIn returns the sorted addresses of all of a service's tasks in a network.
 func addressesIn(v View, svc *clusterpb.Service, n *clusterpb.Network) (prefixes []string) {
-	for _, in := range present(v, svc.GetId()) {
+	for _, in := range activeAttachments(v, svc.GetId()) {
 		for _, text := range in.GetAddresses() {
 			if a, err := netip.ParseAddr(text); err == nil && in.GetNetworkId() == n.GetId() {
 				prefixes = append(prefixes, netip.PrefixFrom(a, a.BitLen()).String())
@@ -59,9 +59,9 @@ func addressesIn(v View, svc *clusterpb.Service, n *clusterpb.Network) (prefixes
 	return prefixes
 }
 
-// withCalled extends the set of changed services with the services that list them as callers, by
+// withCallees extends the set of changed services with the services that list them as callers, by
 // their current or previous name.
-func (m *mesh) withCalled(v View, changed map[string]struct{}) map[string]struct{} {
+func (m *mesh) withCallees(v View, changed map[string]struct{}) map[string]struct{} {
 	all := changed
 	add := func(name string) {
 		for s := range v.ServicesCalledBy(name) {

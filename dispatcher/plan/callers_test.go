@@ -66,23 +66,23 @@ func TestCallers(t *testing.T) {
 		changes func() []*raftpb.Change
 		want    string
 	}{
-		{"nobody is said to", func() []*raftpb.Change {
+		{"no allow list", func() []*raftpb.Change {
 			return slices.Concat([]*raftpb.Change{put("db", nil, "x1", "x2")}, task("a", "db", "x1=10.1.0.1", "x2=10.2.0.1"))
 		}, "x1 all, x2 all"},
-		{"a service that is to come", func() []*raftpb.Change { return change(allow(&clusterpb.Caller{From: "App"})) }, "x1 10.1.0.1/32, x2 10.2.0.1/32"},
-		{"it comes, without a task", func() []*raftpb.Change { return []*raftpb.Change{put("app", nil, "x1")} }, ""},
-		{"its task comes, and serves nobody", func() []*raftpb.Change { return task("b", "app", "x1=10.1.0.2") }, "x1 10.1.0.1/32 10.1.0.2/32"},
-		{"another", func() []*raftpb.Change { return task("c", "app", "x1=10.1.0.3") }, "x1 10.1.0.1/32 10.1.0.2/32+10.1.0.3/32"},
-		{"one ends", func() []*raftpb.Change { return []*raftpb.Change{taskIs("b", lifecycle.Failed)} }, "x1 10.1.0.1/32 10.1.0.3/32"},
-		{"a task of somebody else", func() []*raftpb.Change {
+		{"allowed service does not exist yet", func() []*raftpb.Change { return change(allow(&clusterpb.Caller{From: "App"})) }, "x1 10.1.0.1/32, x2 10.2.0.1/32"},
+		{"allowed service is created without tasks", func() []*raftpb.Change { return []*raftpb.Change{put("app", nil, "x1")} }, ""},
+		{"first task of the allowed service", func() []*raftpb.Change { return task("b", "app", "x1=10.1.0.2") }, "x1 10.1.0.1/32 10.1.0.2/32"},
+		{"second task of the allowed service", func() []*raftpb.Change { return task("c", "app", "x1=10.1.0.3") }, "x1 10.1.0.1/32 10.1.0.2/32+10.1.0.3/32"},
+		{"one task fails", func() []*raftpb.Change { return []*raftpb.Change{taskIs("b", lifecycle.Failed)} }, "x1 10.1.0.1/32 10.1.0.3/32"},
+		{"task of another service", func() []*raftpb.Change {
 			return slices.Concat([]*raftpb.Change{put("web", nil, "x1")}, task("d", "web", "x1=10.1.0.4"))
 		}, ""},
-		{"it is removed", func() []*raftpb.Change { return []*raftpb.Change{state.DeleteService("app")} }, "x1 10.1.0.1/32"},
+		{"allowed service is removed", func() []*raftpb.Change { return []*raftpb.Change{state.DeleteService("app")} }, "x1 10.1.0.1/32"},
 		{"a network, a port and a prefix", func() []*raftpb.Change {
 			return change(allow(&clusterpb.Caller{From: "x2"}, &clusterpb.Caller{From: "web", Port: 80, Protocol: 1}, &clusterpb.Caller{From: "10.1.9.0/24"}))
 		}, "x1 10.1.0.1/32 10.1.0.4/32:80/1 10.1.9.0/24, x2 10.2.0.1/32 10.2.0.0/16 10.1.9.0/24"},
-		{"nobody is said to again", func() []*raftpb.Change { return change(allow()) }, "x1 all, x2 all"},
-		{"in a network that denies", func() []*raftpb.Change {
+		{"allow list is cleared", func() []*raftpb.Change { return change(allow()) }, "x1 all, x2 all"},
+		{"default-deny network", func() []*raftpb.Change {
 			return change(func(s *clusterpb.ServiceSpec) { s.Task.Networks = networks("x3") })
 		}, "x3"},
 	} {

@@ -41,16 +41,16 @@ func TestCanaries(t *testing.T) {
 		then     func(*clusterpb.Service) *raftpb.Change
 		want     string // tasks in the mesh
 	}{
-		"one":             {1, nil, "new1 old1 old2"},
-		"one, promoted":   {1, promotion, "new1 old2"},
-		"one, taken back": {1, back, "old1 old2"},
-		"one, overtaken":  {1, overtaken, "old1 old2"},
-		"all":             {2, nil, "old1 old2"},
-		"all, promoted":   {2, promotion, "new1 new2"},
-		"all, taken back": {2, back, "old1 old2"},
-		"all, overtaken":  {2, overtaken, "old1 old2"},
-		"all, scaled":     {2, scaled, "old1 old2"},
-		"more than all":   {5, nil, "old1 old2"},
+		"one":                         {1, nil, "new1 old1 old2"},
+		"one, promoted":               {1, promotion, "new1 old2"},
+		"one, rolled back":            {1, back, "old1 old2"},
+		"one, superseded":             {1, overtaken, "old1 old2"},
+		"all":                         {2, nil, "old1 old2"},
+		"all, promoted":               {2, promotion, "new1 new2"},
+		"all, rolled back":            {2, back, "old1 old2"},
+		"all, superseded":             {2, overtaken, "old1 old2"},
+		"all, scaled":                 {2, scaled, "old1 old2"},
+		"more canaries than replicas": {5, nil, "old1 old2"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -110,7 +110,7 @@ func claimsOf(v View, serviceID string) []claim {
 			c.declared, c.port.OnDemand = true, autoscale.OnDemand(svc)
 		}
 	}
-	for t := range taking(v, svc, serviceID) {
+	for t := range servingTasks(v, svc, serviceID) {
 		addresses := network.Answering(t.GetAttachments())
 		if len(addresses) == 0 {
 			continue

@@ -30,19 +30,19 @@ func TestMeshPorts(t *testing.T) {
 		then          []*raftpb.Change
 		want          string
 	}{
-		"tcp":                       {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, []string{"10.0.0.1"}, nil, "80/tcp=8080"},
-		"no protocol is tcp":        {[]*clusterpb.Port{unnamed}, []*clusterpb.Port{unnamed}, []string{"10.0.0.1"}, nil, "80/tcp=8080"},
-		"tcp and udp of one number": {[]*clusterpb.Port{udp, tcp}, []*clusterpb.Port{tcp, udp}, []string{"10.0.0.1"}, nil, "80/tcp=8080 80/udp=53"},
-		"host ports are the node's": {[]*clusterpb.Port{host}, []*clusterpb.Port{host}, []string{"10.0.0.1"}, nil, ""},
-		"no number yet":             {nil, []*clusterpb.Port{open}, []string{"10.0.0.1"}, nil, ""},
-		"of an earlier version":     {nil, []*clusterpb.Port{tcp}, []string{"10.0.0.1"}, nil, "80/tcp=8080"},
-		"of a later version":        {[]*clusterpb.Port{tcp}, nil, []string{"10.0.0.1"}, nil, "80/tcp="},
-		"a task without an address": {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, nil, nil, "80/tcp="},
-		"on a node that is away":    {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, []string{"10.0.0.1"}, []*raftpb.Change{node(clusterpb.NodeStatus_STATE_DISCONNECTED)}, "80/tcp=8080"},
-		"on a node that is down":    {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, []string{"10.0.0.1"}, []*raftpb.Change{node(clusterpb.NodeStatus_STATE_DOWN)}, "80/tcp="},
-		"unhealthy":                 {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, []string{"10.0.0.1"}, []*raftpb.Change{state.ObserveTask("a", &clusterpb.TaskStatus{State: lifecycle.Running, Health: sick})}, "80/tcp="},
-		"ended":                     {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, []string{"10.0.0.1"}, []*raftpb.Change{taskIs("a", lifecycle.Failed)}, "80/tcp="},
-		"to stop":                   {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, []string{"10.0.0.1"}, []*raftpb.Change{state.SetDesired("a", lifecycle.Shutdown, "")}, "80/tcp="},
+		"tcp":                        {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, []string{"10.0.0.1"}, nil, "80/tcp=8080"},
+		"protocol defaults to tcp":   {[]*clusterpb.Port{unnamed}, []*clusterpb.Port{unnamed}, []string{"10.0.0.1"}, nil, "80/tcp=8080"},
+		"same port for tcp and udp":  {[]*clusterpb.Port{udp, tcp}, []*clusterpb.Port{tcp, udp}, []string{"10.0.0.1"}, nil, "80/tcp=8080 80/udp=53"},
+		"host-mode port is excluded": {[]*clusterpb.Port{host}, []*clusterpb.Port{host}, []string{"10.0.0.1"}, nil, ""},
+		"port not allocated yet":     {nil, []*clusterpb.Port{open}, []string{"10.0.0.1"}, nil, ""},
+		"port only in the task":      {nil, []*clusterpb.Port{tcp}, []string{"10.0.0.1"}, nil, "80/tcp=8080"},
+		"port only in the service":   {[]*clusterpb.Port{tcp}, nil, []string{"10.0.0.1"}, nil, "80/tcp="},
+		"a task without an address":  {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, nil, nil, "80/tcp="},
+		"on a disconnected node":     {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, []string{"10.0.0.1"}, []*raftpb.Change{node(clusterpb.NodeStatus_STATE_DISCONNECTED)}, "80/tcp=8080"},
+		"on a node that is down":     {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, []string{"10.0.0.1"}, []*raftpb.Change{node(clusterpb.NodeStatus_STATE_DOWN)}, "80/tcp="},
+		"unhealthy":                  {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, []string{"10.0.0.1"}, []*raftpb.Change{state.ObserveTask("a", &clusterpb.TaskStatus{State: lifecycle.Running, Health: sick})}, "80/tcp="},
+		"ended":                      {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, []string{"10.0.0.1"}, []*raftpb.Change{taskIs("a", lifecycle.Failed)}, "80/tcp="},
+		"stopping task":              {[]*clusterpb.Port{tcp}, []*clusterpb.Port{tcp}, []string{"10.0.0.1"}, []*raftpb.Change{state.SetDesired("a", lifecycle.Shutdown, "")}, "80/tcp="},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -66,9 +66,9 @@ func TestMeshPorts(t *testing.T) {
 	}
 }
 
-// TestLimitsOfPorts checks that nodes receive a port's allow list, and an update when only the list
+// TestPortAllowLists checks that nodes receive a port's allow list, and an update when only the list
 // changes.
-func TestLimitsOfPorts(t *testing.T) {
+func TestPortAllowLists(t *testing.T) {
 	put := func(version uint64, allow ...string) *raftpb.Change {
 		return state.PutService(&raftpb.PutService{Id: "web", Version: version, Spec: &clusterpb.ServiceSpec{Name: "web", Task: &clusterpb.TaskSpec{}, Ports: []*clusterpb.Port{
 			{Protocol: clusterpb.Port_PROTOCOL_TCP, Published: 80, Target: 80, HostIp: "10.0.0.5", Allow: allow},

@@ -20,8 +20,8 @@ type dirty struct {
 	images, settings bool
 }
 
-// everything marks all parts dirty, for the first plan.
-func everything(v View) dirty {
+// allDirty marks all parts dirty, for the first plan.
+func allDirty(v View) dirty {
 	d := dirty{nodes: map[string]struct{}{}, peers: map[string]struct{}{}, services: map[string]struct{}{}, images: true, settings: true}
 	for n := range v.Nodes() {
 		d.nodes[n.GetId()], d.peers[n.GetId()] = struct{}{}, struct{}{}

@@ -26,8 +26,8 @@ type imagePlacement struct {
 	byNode map[string]*dispatchpb.ImageOrders
 }
 
-// stock is the cluster's inventory of one image digest.
-type stock struct {
+// imageInventory is the cluster's inventory of one image digest.
+type imageInventory struct {
 	name     string            // the best name; tagged if possible
 	loaded   bool              // it came from an archive
 	loadedOn []string          // nodes that a user supplied it to, even if they are down
@@ -36,11 +36,11 @@ type stock struct {
 }
 
 // next returns the placement for the nodes in v. It returns u if nothing changed.
-func (u *imagePlacement) next(v View, n *named) *imagePlacement {
+func (u *imagePlacement) next(v View, n *referencedImages) *imagePlacement {
 	stocks := takeInventory(v, n)
 	orders := make(map[string]*dispatchpb.ImageOrders)
 	for node := range v.Nodes() {
-		orders[node.GetId()] = keeps(node, stocks)
+		orders[node.GetId()] = imagesToKeep(node, stocks)
 	}
 	for _, digest := range slices.Sorted(maps.Keys(stocks)) {
 		spread(v, digest, stocks[digest], orders)
@@ -67,13 +67,13 @@ func (u *imagePlacement) of(nodeID string) *dispatchpb.ImageOrders {
 	return &dispatchpb.ImageOrders{}
 }
 
-func takeInventory(v View, n *named) map[string]*stock {
-	stocks := make(map[string]*stock)
+func takeInventory(v View, n *referencedImages) map[string]*imageInventory {
+	stocks := make(map[string]*imageInventory)
 	for node := range v.Nodes() {
 		for _, img := range node.GetImages() {
 			s := stocks[img.GetDigest()]
 			if s == nil {
-				s = &stock{name: img.GetName()}
+				s = &imageInventory{name: img.GetName()}
 				stocks[img.GetDigest()] = s
 			}
 			s.take(node, img, n)
@@ -82,8 +82,8 @@ func takeInventory(v View, n *named) map[string]*stock {
 	return stocks
 }
 
-func (s *stock) take(node *clusterpb.Node, img *clusterpb.NodeImage, n *named) {
-	if saysMore(img.GetName(), s.name) {
+func (s *imageInventory) take(node *clusterpb.Node, img *clusterpb.NodeImage, n *referencedImages) {
+	if isBetterName(img.GetName(), s.name) {
 		s.name = img.GetName()
 	}
 	s.named = s.named || n.has(img.GetName(), img.GetDigest())
@@ -96,16 +96,16 @@ func (s *stock) take(node *clusterpb.Node, img *clusterpb.NodeImage, n *named) {
 	}
 }
 
-// saysMore reports whether image name a is preferred to b. Names with a tag come first, then the name
+// isBetterName reports whether image name a is preferred to b. Names with a tag come first, then the name
 // that sorts first.
-func saysMore(a, b string) bool {
+func isBetterName(a, b string) bool {
 	_, inA := nameAndDigest(a)
 	_, inB := nameAndDigest(b)
 	return cmp.Or(cmp.Compare(inA, inB), cmp.Compare(a, b)) < 0
 }
 
-// keeps returns the images that a node must keep.
-func keeps(node *clusterpb.Node, stocks map[string]*stock) *dispatchpb.ImageOrders {
+// imagesToKeep returns the images that a node must keep.
+func imagesToKeep(node *clusterpb.Node, stocks map[string]*imageInventory) *dispatchpb.ImageOrders {
 	o := &dispatchpb.ImageOrders{}
 	for _, img := range node.GetImages() {
 		s := stocks[img.GetDigest()]
@@ -121,7 +121,7 @@ func keeps(node *clusterpb.Node, stocks map[string]*stock) *dispatchpb.ImageOrde
 
 // spread orders nodes to fetch a loaded image until it has enough copies. The choice of nodes is
 // derived from the digest, so it is stable across states.
-func spread(v View, digest string, s *stock, orders map[string]*dispatchpb.ImageOrders) {
+func spread(v View, digest string, s *imageInventory, orders map[string]*dispatchpb.ImageOrders) {
 	if !s.loaded || (!s.named && len(s.loadedOn) == 0) || len(s.holders) >= copies {
 		return
 	}
@@ -132,7 +132,7 @@ func spread(v View, digest string, s *stock, orders map[string]*dispatchpb.Image
 	}
 	var able []*clusterpb.Node
 	for node := range v.Nodes() {
-		if s.suits(node) && len(orders[node.GetId()].GetFetch()) < maxFetches {
+		if s.canReplicateTo(node) && len(orders[node.GetId()].GetFetch()) < maxFetches {
 			able = append(able, node)
 		}
 	}
@@ -149,7 +149,7 @@ func spread(v View, digest string, s *stock, orders map[string]*dispatchpb.Image
 }
 
 // addrs returns the addresses from which the image can be fetched.
-func (s *stock) addrs() (addrs []string) {
+func (s *imageInventory) addrs() (addrs []string) {
 	for _, h := range s.holders {
 		if addr := h.GetDescription().GetControlAddr(); lifecycle.Connected(h) && addr != "" {
 			addrs = append(addrs, addr)
@@ -158,9 +158,9 @@ func (s *stock) addrs() (addrs []string) {
 	return addrs
 }
 
-// suits reports whether a node should get a copy: it is healthy, has no copy, and has the same
+// canReplicateTo reports whether a node should get a copy: it is healthy, has no copy, and has the same
 // platform as a node that stores the image.
-func (s *stock) suits(node *clusterpb.Node) bool {
+func (s *imageInventory) canReplicateTo(node *clusterpb.Node) bool {
 	if !lifecycle.Well(node) || slices.Contains(s.holders, node) {
 		return false
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// has returns the change that reports a node's images. Each is written as NAME=DIGEST and its
+// reportImages returns the change that reports a node's images. Each is written as NAME=DIGEST and its
 // origin: loaded, copy (of a loaded image) or pulled.
-func has(id string, images ...string) *raftpb.Change {
+func reportImages(id string, images ...string) *raftpb.Change {
 	list := &raftpb.NodeImages{}
 	for _, img := range images {
 		what, how, _ := strings.Cut(img, " ")
@@ -29,7 +29,7 @@ func has(id string, images ...string) *raftpb.Change {
 	return state.ObserveNode(&raftpb.ObserveNode{Id: id, Images: list})
 }
 
-func machine(id, architecture string) *raftpb.Change {
+func setArchitecture(id, architecture string) *raftpb.Change {
 	return state.ObserveNode(&raftpb.ObserveNode{Id: id, Description: &clusterpb.NodeDescription{
 		Hostname: id, DataAddr: "192.0.2.1", ControlAddr: id + ":2377", Platform: &clusterpb.Platform{Os: "linux", Architecture: architecture},
 	}})
@@ -46,8 +46,8 @@ func service(id, digest string, history ...string) *clusterpb.Service {
 	return svc
 }
 
-// TestUpkeep checks which images each node must fetch and keep.
-func TestUpkeep(t *testing.T) {
+// TestImagePlacement checks which images each node must fetch and keep.
+func TestImagePlacement(t *testing.T) {
 	const (
 		tag  = "docker.io/library/web:1"
 		one  = tag + "=" + digest1
@@ -59,27 +59,27 @@ func TestUpkeep(t *testing.T) {
 		named   []string // digests that a service references
 		want    string   // NODE+ to fetch, NODE= to keep
 	}{
-		"nothing":                            {},
-		"loaded on one node":                 {[]*raftpb.Change{has("n1", one+" loaded")}, nil, "n3+"},
-		"and copied":                         {[]*raftpb.Change{has("n1", one+" loaded"), has("n2", one+" copy")}, nil, "n2="},
-		"its node is down":                   {[]*raftpb.Change{has("n1", one+" loaded"), has("n2", one+" copy"), nodeIs("n1", down)}, nil, "n2= n3+"},
-		"its node restarts":                  {[]*raftpb.Change{has("n1", one+" loaded"), has("n2", one+" copy"), nodeIs("n1", away)}, nil, "n2="},
-		"only node is away":                  {[]*raftpb.Change{has("n1", one+" loaded"), nodeIs("n1", away)}, nil, ""},
-		"a copy nobody names":                {[]*raftpb.Change{has("n2", one+" copy")}, nil, ""},
-		"a copy that a service names":        {[]*raftpb.Change{has("n2", one+" copy")}, []string{digest1}, "n1+ n2="},
-		"what a tag stood for":               {[]*raftpb.Change{has("n1", kept+" copy")}, []string{digest1}, "n1= n3+"},
-		"loaded twice":                       {[]*raftpb.Change{has("n1", one+" loaded"), has("n2", one+" loaded")}, nil, "n1= n2="},
-		"pulled, and a service names it":     {[]*raftpb.Change{has("n1", one+" pulled")}, []string{digest1}, "n1="},
-		"pulled, and nobody names it":        {[]*raftpb.Change{has("n1", one+" pulled")}, nil, ""},
-		"named by its tag":                   {[]*raftpb.Change{has("n1", one+" pulled")}, []string{""}, "n1="},
-		"no other machine like it":           {[]*raftpb.Change{has("n1", one+" loaded"), machine("n2", "arm64"), machine("n3", "arm64")}, nil, ""},
-		"one other machine like it":          {[]*raftpb.Change{has("n1", one+" loaded"), machine("n2", "arm64")}, nil, "n3+"},
-		"a node that is not well is no help": {[]*raftpb.Change{has("n1", one+" loaded"), nodeIs("n2", clusterpb.NodeStatus_STATE_UNWELL)}, nil, "n3+"},
+		"nothing":                               {},
+		"loaded on one node":                    {[]*raftpb.Change{reportImages("n1", one+" loaded")}, nil, "n3+"},
+		"loaded and copied":                     {[]*raftpb.Change{reportImages("n1", one+" loaded"), reportImages("n2", one+" copy")}, nil, "n2="},
+		"its node is down":                      {[]*raftpb.Change{reportImages("n1", one+" loaded"), reportImages("n2", one+" copy"), nodeIs("n1", down)}, nil, "n2= n3+"},
+		"its node restarts":                     {[]*raftpb.Change{reportImages("n1", one+" loaded"), reportImages("n2", one+" copy"), nodeIs("n1", away)}, nil, "n2="},
+		"only holder is disconnected":           {[]*raftpb.Change{reportImages("n1", one+" loaded"), nodeIs("n1", away)}, nil, ""},
+		"unreferenced copy":                     {[]*raftpb.Change{reportImages("n2", one+" copy")}, nil, ""},
+		"referenced copy":                       {[]*raftpb.Change{reportImages("n2", one+" copy")}, []string{digest1}, "n1+ n2="},
+		"untagged copy referenced by digest":    {[]*raftpb.Change{reportImages("n1", kept+" copy")}, []string{digest1}, "n1= n3+"},
+		"loaded twice":                          {[]*raftpb.Change{reportImages("n1", one+" loaded"), reportImages("n2", one+" loaded")}, nil, "n1= n2="},
+		"pulled and referenced":                 {[]*raftpb.Change{reportImages("n1", one+" pulled")}, []string{digest1}, "n1="},
+		"pulled and unreferenced":               {[]*raftpb.Change{reportImages("n1", one+" pulled")}, nil, ""},
+		"referenced by tag":                     {[]*raftpb.Change{reportImages("n1", one+" pulled")}, []string{""}, "n1="},
+		"no other node with the same platform":  {[]*raftpb.Change{reportImages("n1", one+" loaded"), setArchitecture("n2", "arm64"), setArchitecture("n3", "arm64")}, nil, ""},
+		"one other node with the same platform": {[]*raftpb.Change{reportImages("n1", one+" loaded"), setArchitecture("n2", "arm64")}, nil, "n3+"},
+		"unwell node gets no copy":              {[]*raftpb.Change{reportImages("n1", one+" loaded"), nodeIs("n2", clusterpb.NodeStatus_STATE_UNWELL)}, nil, "n3+"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, slices.Concat(addNode("n1"), addNode("n2"), addNode("n3"), []*raftpb.Change{machine("n1", "amd64"), machine("n2", "amd64"), machine("n3", "amd64")}, tt.changes)...)
-			n := &named{count: map[string]int{}}
+			w := newWorld(t, slices.Concat(addNode("n1"), addNode("n2"), addNode("n3"), []*raftpb.Change{setArchitecture("n1", "amd64"), setArchitecture("n2", "amd64"), setArchitecture("n3", "amd64")}, tt.changes)...)
+			n := &referencedImages{count: map[string]int{}}
 			for _, digest := range tt.named {
 				if n.count[digest]++; digest == "" {
 					n.count[tag]++
@@ -108,14 +108,14 @@ func TestUpkeep(t *testing.T) {
 	}
 }
 
-// TestUpkeepIsBounded checks that a node fetches a limited number of images at a time.
-func TestUpkeepIsBounded(t *testing.T) {
+// TestImageFetchesAreLimited checks that a node fetches a limited number of images at a time.
+func TestImageFetchesAreLimited(t *testing.T) {
 	var list []string
 	for i := range 100 {
 		list = append(list, fmt.Sprintf("docker.io/library/web:%d=sha256:%064d loaded", i, i))
 	}
-	w := newWorld(t, slices.Concat(addNode("n1"), addNode("n2"), []*raftpb.Change{machine("n1", "amd64"), machine("n2", "amd64"), has("n1", list...)})...)
-	if n := len((*imagePlacement)(nil).next(w.st, &named{}).of("n2").GetFetch()); n != maxFetches {
+	w := newWorld(t, slices.Concat(addNode("n1"), addNode("n2"), []*raftpb.Change{setArchitecture("n1", "amd64"), setArchitecture("n2", "amd64"), reportImages("n1", list...)})...)
+	if n := len((*imagePlacement)(nil).next(w.st, &referencedImages{}).of("n2").GetFetch()); n != maxFetches {
 		t.Errorf("%d at a time, want %d", n, maxFetches)
 	}
 }
@@ -133,8 +133,8 @@ func (s services) Service(id string) (*clusterpb.Service, bool) {
 
 func (s services) Services() iter.Seq[*clusterpb.Service] { return maps.Values(s.byID) }
 
-// TestNamed tracks the images that services and their histories reference.
-func TestNamed(t *testing.T) {
+// TestReferencedImages tracks the images that services and their histories reference.
+func TestReferencedImages(t *testing.T) {
 	w := newWorld(t)
 	v := services{View: w.st, byID: map[string]*clusterpb.Service{"a": service("a", digest2, digest1), "b": service("b", digest1)}}
 	changed := func(ids ...string) map[string]struct{} {
@@ -144,7 +144,7 @@ func TestNamed(t *testing.T) {
 		}
 		return set
 	}
-	n := (&named{}).next(v, changed("a", "b"))
+	n := (&referencedImages{}).next(v, changed("a", "b"))
 	if !n.has("", digest1) || !n.has("", digest2) {
 		t.Errorf("named %v", n.count)
 	}
@@ -170,7 +170,7 @@ func TestImageOrdersAreSent(t *testing.T) {
 			t.Errorf("%s: a full set without orders: %v", id, a)
 		}
 	}
-	w.apply(has("n1", "docker.io/library/web:1="+digest1+" loaded"))
+	w.apply(reportImages("n1", "docker.io/library/web:1="+digest1+" loaded"))
 	if !w.step.All {
 		t.Error("step.All = false, want true")
 	}
@@ -180,7 +180,7 @@ func TestImageOrdersAreSent(t *testing.T) {
 	if a := w.send("n1"); a != nil {
 		t.Errorf("n1 is sent %v", a)
 	}
-	w.apply(has("n2", "docker.io/library/web:1="+digest1+" copy"))
+	w.apply(reportImages("n2", "docker.io/library/web:1="+digest1+" copy"))
 	if a := w.send("n2"); a.GetImageOrders() == nil || len(a.GetImageOrders().GetFetch()) != 0 || len(a.GetImageOrders().GetKeep()) != 1 {
 		t.Errorf("n2 was sent %v, want an order to keep the fetched image", a)
 	}

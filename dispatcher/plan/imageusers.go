@@ -17,7 +17,7 @@ func ImageUsers(v View, digest string, names []string) (users []string) {
 		called[svc.GetId()] = svc.GetSpec().GetName()
 	}
 	for id, name := range called {
-		if slices.ContainsFunc(namedBy(v, id), func(n string) bool { return n == digest || slices.Contains(names, n) }) {
+		if slices.ContainsFunc(imagesReferencedBy(v, id), func(n string) bool { return n == digest || slices.Contains(names, n) }) {
 			users = append(users, name)
 		}
 	}
@@ -53,7 +53,7 @@ func NamedImages(v View) map[string]bool {
 	for svc := range v.Services() {
 		services[svc.GetId()] = struct{}{}
 	}
-	n := new(named).next(v, services)
+	n := new(referencedImages).next(v, services)
 	digests := make(map[string]bool)
 	for digest := range n.count { // includes images that no node has reported yet
 		digests[digest] = true

@@ -20,12 +20,12 @@ func TestImageUsers(t *testing.T) {
 		names  []string
 		want   []string
 	}{
-		"by content, also of a history":    {digest1, nil, []string{"a", "b"}},
-		"what one runs":                    {digest2, nil, []string{"a"}},
-		"by a name that was not resolved":  {"", []string{"docker.io/library/db:1", web}, []string{"u"}},
-		"both":                             {digest2, []string{web}, []string{"a", "u"}},
-		"a tag that is pinned is no name":  {"", []string{"docker.io/library/web:2"}, nil},
-		"nothing is asked, nothing is had": {"", nil, nil},
+		"by digest, including history":      {digest1, nil, []string{"a", "b"}},
+		"digest of the current spec":        {digest2, nil, []string{"a"}},
+		"by unresolved name":                {"", []string{"docker.io/library/db:1", web}, []string{"u"}},
+		"both":                              {digest2, []string{web}, []string{"a", "u"}},
+		"pinned tag does not match by name": {"", []string{"docker.io/library/web:2"}, nil},
+		"empty query":                       {"", nil, nil},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -43,13 +43,13 @@ func TestGivenElsewhere(t *testing.T) {
 		changes []*raftpb.Change
 		want    bool
 	}{
-		"nobody reported it":    {nil, false},
-		"loaded here":           {[]*raftpb.Change{has("n1", one+" loaded")}, false},
-		"a copy, not reported":  {[]*raftpb.Change{has("n2", one+" loaded")}, true},
-		"a copy":                {[]*raftpb.Change{has("n1", one+" copy"), has("n2", one+" loaded")}, true},
-		"loaded on both":        {[]*raftpb.Change{has("n1", one+" loaded"), has("n2", one+" loaded")}, false},
-		"pulled there":          {[]*raftpb.Change{has("n2", one+" pulled")}, false},
-		"its other node is off": {[]*raftpb.Change{has("n1", one+" copy"), has("n2", one+" loaded"), nodeIs("n2", clusterpb.NodeStatus_STATE_DOWN)}, true},
+		"nobody reported it":            {nil, false},
+		"loaded here":                   {[]*raftpb.Change{reportImages("n1", one+" loaded")}, false},
+		"a copy, not reported":          {[]*raftpb.Change{reportImages("n2", one+" loaded")}, true},
+		"a copy":                        {[]*raftpb.Change{reportImages("n1", one+" copy"), reportImages("n2", one+" loaded")}, true},
+		"loaded on both":                {[]*raftpb.Change{reportImages("n1", one+" loaded"), reportImages("n2", one+" loaded")}, false},
+		"pulled on another node":        {[]*raftpb.Change{reportImages("n2", one+" pulled")}, false},
+		"loaded on a node that is down": {[]*raftpb.Change{reportImages("n1", one+" copy"), reportImages("n2", one+" loaded"), nodeIs("n2", clusterpb.NodeStatus_STATE_DOWN)}, true},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -19,7 +19,7 @@ func (s *Set) Full() *dispatchpb.Assignments {
 	return &dispatchpb.Assignments{
 		Index: s.index, Full: true, Settings: s.settings,
 		Tasks: s.assignments(maps.Keys(s.tasks.byID)),
-		Peers: others(d.peers, s.nodeID),
+		Peers: peersExcept(d.peers, s.nodeID),
 		Ports: d.ports, Services: d.services, ImageOrders: s.images,
 	}
 }
@@ -32,7 +32,7 @@ func (s *Set) Since(old *Set) (a *dispatchpb.Assignments, changed bool) {
 		a.Tasks, a.GoneTasks = s.tasksSince(old)
 	}
 	d := s.mesh.since(old.mesh)
-	a.Peers, a.GonePeers = others(d.peers, s.nodeID), d.gonePeers
+	a.Peers, a.GonePeers = peersExcept(d.peers, s.nodeID), d.gonePeers
 	if slices.Contains(a.GetGonePeers(), s.nodeID) {
 		a.GonePeers = slices.DeleteFunc(slices.Clone(a.GetGonePeers()), func(id string) bool { return id == s.nodeID })
 	}
@@ -53,7 +53,7 @@ func (s *Set) tasksSince(old *Set) (news []*dispatchpb.TaskAssignment, gone []st
 	var ids []string
 	for id, t := range s.tasks.byID {
 		o := old.tasks.byID[id]
-		if o == nil || !sameOrders(o, t) || (isUnprepared(t) && !sameSources(old.sources[id], s.sources[id])) {
+		if o == nil || !sameAssignment(o, t) || (isUnprepared(t) && !sameSources(old.sources[id], s.sources[id])) {
 			ids = append(ids, id)
 		}
 	}
@@ -74,9 +74,9 @@ func (s *Set) assignments(ids iter.Seq[string]) (list []*dispatchpb.TaskAssignme
 	return list
 }
 
-// sameOrders reports whether a and b are the same assignment. It ignores the status that the node
+// sameAssignment reports whether a and b are the same assignment. It ignores the status that the node
 // itself reported. It does detect that the managers marked the task as orphaned.
-func sameOrders(a, b *clusterpb.Task) bool {
+func sameAssignment(a, b *clusterpb.Task) bool {
 	return a == b || (a.GetDesired() == b.GetDesired() && a.GetDesiredIndex() == b.GetDesiredIndex() &&
 		sameAttachments(a.GetAttachments(), b.GetAttachments()) && isOrphaned(a) == isOrphaned(b))
 }
@@ -87,8 +87,8 @@ func sameAttachments(a, b []*clusterpb.Attachment) bool {
 
 func isOrphaned(t *clusterpb.Task) bool { return t.GetStatus().GetState() == lifecycle.Orphaned }
 
-// others returns peers without self.
-func others(peers []*dispatchpb.Peer, self string) []*dispatchpb.Peer {
+// peersExcept returns peers without self.
+func peersExcept(peers []*dispatchpb.Peer, self string) []*dispatchpb.Peer {
 	i, ok := slices.BinarySearchFunc(peers, self, func(p *dispatchpb.Peer, id string) int {
 		return cmp.Compare(p.GetId(), id)
 	})

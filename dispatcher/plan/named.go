@@ -9,29 +9,31 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// named is the set of images that services, their histories and tasks reference: digests, or full
+// referencedImages is the set of images that services, their histories and tasks reference: digests, or full
 // names for unresolved images. It is immutable.
-type named struct {
+type referencedImages struct {
 	byService map[string][]string
 	count     map[string]int // number of referencing services
 }
 
 // has reports whether the digest or the name is referenced.
-func (n *named) has(name, digest string) bool { return n.count[digest] > 0 || n.count[name] > 0 }
+func (n *referencedImages) has(name, digest string) bool {
+	return n.count[digest] > 0 || n.count[name] > 0
+}
 
 // next returns the referenced images after the given services changed. It returns n if their
 // references are unchanged.
-func (n *named) next(v View, services map[string]struct{}) *named {
+func (n *referencedImages) next(v View, services map[string]struct{}) *referencedImages {
 	news := make(map[string][]string)
 	for id := range services {
-		if now := namedBy(v, id); !slices.Equal(now, n.byService[id]) {
+		if now := imagesReferencedBy(v, id); !slices.Equal(now, n.byService[id]) {
 			news[id] = now
 		}
 	}
 	if len(news) == 0 {
 		return n
 	}
-	next := &named{byService: maps.Clone(n.byService), count: maps.Clone(n.count)}
+	next := &referencedImages{byService: maps.Clone(n.byService), count: maps.Clone(n.count)}
 	if next.byService == nil {
 		next.byService, next.count = make(map[string][]string), make(map[string]int)
 	}
@@ -41,7 +43,7 @@ func (n *named) next(v View, services map[string]struct{}) *named {
 	return next
 }
 
-func (n *named) replace(id string, now []string) {
+func (n *referencedImages) replace(id string, now []string) {
 	for _, what := range n.byService[id] {
 		if n.count[what]--; n.count[what] == 0 {
 			delete(n.count, what)
@@ -56,8 +58,8 @@ func (n *named) replace(id string, now []string) {
 	}
 }
 
-// namedBy returns the images that a service references, sorted.
-func namedBy(v View, id string) []string {
+// imagesReferencedBy returns the images that a service references, sorted.
+func imagesReferencedBy(v View, id string) []string {
 	refs := make(map[string]struct{})
 	add := func(spec *clusterpb.TaskSpec, resolved []*clusterpb.ResolvedImage) {
 		for name := range pod.Images(spec) {

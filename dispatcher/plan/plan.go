@@ -15,7 +15,7 @@ type Plan struct {
 	view           View
 	mesh           *mesh
 	sources        *sources
-	named          *named
+	named          *referencedImages
 	imagePlacement *imagePlacement
 	// settings are the same for every node, except for self_index.
 	settings *dispatchpb.Settings
@@ -23,8 +23,8 @@ type Plan struct {
 
 // First builds the plan for the state v at index from scratch.
 func First(v View, index uint64) *Plan {
-	p := &Plan{mesh: emptyMesh(), named: &named{}}
-	return p.next(v, index, everything(v)).Plan
+	p := &Plan{mesh: emptyMesh(), named: &referencedImages{}}
+	return p.next(v, index, allDirty(v)).Plan
 }
 
 // Index returns the log index of the plan's state.

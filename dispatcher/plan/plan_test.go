@@ -208,22 +208,22 @@ func TestAssignments(t *testing.T) {
 		changes []*raftpb.Change
 		want    string
 	}{
-		{"at first everything", nil, " | n2[] n3[] | "},
+		{"initial full set", nil, " | n2[] n3[] | "},
 		{"a service without tasks has its port", []*raftpb.Change{addService("web", 8111)}, " |  | 8111="},
-		{"an unassigned task is no news", []*raftpb.Change{addTask("a", "web", 8111), addTask("b", "web", 8111)}, "nothing"},
-		{"an own task", []*raftpb.Change{state.AssignTask("a", "n1", storetest.Attached("10.0.0.1"))}, "a:running |  | "},
-		{"another's task is an address", []*raftpb.Change{state.AssignTask("b", "n2", storetest.Attached("10.0.0.2"))}, " | n2[10.0.0.2] | "},
-		{"own reports come back to nobody", []*raftpb.Change{taskIs("a", lifecycle.Starting)}, "nothing"},
+		{"an unassigned task changes nothing", []*raftpb.Change{addTask("a", "web", 8111), addTask("b", "web", 8111)}, "nothing"},
+		{"a task on this node", []*raftpb.Change{state.AssignTask("a", "n1", storetest.Attached("10.0.0.1"))}, "a:running |  | "},
+		{"a task on another node adds only its address", []*raftpb.Change{state.AssignTask("b", "n2", storetest.Attached("10.0.0.2"))}, " | n2[10.0.0.2] | "},
+		{"the node's own reports are not sent back", []*raftpb.Change{taskIs("a", lifecycle.Starting)}, "nothing"},
 		{"running tasks take connections", []*raftpb.Change{taskIs("a", lifecycle.Running), taskIs("b", lifecycle.Running)}, " |  | 8111=a+b"},
-		{"unhealthy ones do not", []*raftpb.Change{state.ObserveTask("b", &clusterpb.TaskStatus{
+		{"an unhealthy task takes no connections", []*raftpb.Change{state.ObserveTask("b", &clusterpb.TaskStatus{
 			State: lifecycle.Running, Health: &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_UNHEALTHY},
 		})}, " |  | 8111=a"},
 		{"healthy again", []*raftpb.Change{taskIs("b", lifecycle.Running)}, " |  | 8111=a+b"},
-		{"to stop is to leave the mesh", []*raftpb.Change{state.SetDesired("a", lifecycle.Shutdown, "")}, "a:shutdown |  | 8111=b"},
+		{"a stopping task leaves the mesh", []*raftpb.Change{state.SetDesired("a", lifecycle.Shutdown, "")}, "a:shutdown |  | 8111=b"},
 		{"an ended task stays listed", []*raftpb.Change{taskIs("a", lifecycle.Shutdown)}, "nothing"},
-		{"until it is deleted", []*raftpb.Change{state.DeleteTask("a")}, "-a |  | "},
+		{"a deleted task is removed", []*raftpb.Change{state.DeleteTask("a")}, "-a |  | "},
 		{"a node that is down", []*raftpb.Change{nodeIs("n2", clusterpb.NodeStatus_STATE_DOWN)}, " | -n2 | 8111="},
-		{"and back", []*raftpb.Change{nodeIs("n2", clusterpb.NodeStatus_STATE_READY)}, " | n2[10.0.0.2] | 8111=b"},
+		{"the node is ready again", []*raftpb.Change{nodeIs("n2", clusterpb.NodeStatus_STATE_READY)}, " | n2[10.0.0.2] | 8111=b"},
 		{"disconnected is not down", []*raftpb.Change{nodeIs("n2", clusterpb.NodeStatus_STATE_DISCONNECTED)}, "nothing"},
 		{"a removed service keeps its running tasks' port", []*raftpb.Change{state.DeleteService("web")}, "nothing"},
 		{"a removed node", []*raftpb.Change{state.DeleteNode("n2", nil)}, " | -n2 | -8111"},
@@ -270,7 +270,7 @@ func TestTwoNetworks(t *testing.T) {
 	}
 }
 
-func TestPortChangesHands(t *testing.T) {
+func TestPortMovesBetweenServices(t *testing.T) {
 	w := newWorld(t, slices.Concat(addNode("n1"), []*raftpb.Change{
 		addService("a-old", 80), addTask("a", "a-old", 80), state.AssignTask("a", "n1", storetest.Attached("10.0.0.1")), taskIs("a", lifecycle.Running),
 	})...)

@@ -21,7 +21,7 @@ import (
 // returns the existing map if none did.
 func (m *mesh) nextServices(v View, changed map[string]struct{}) sharded.Map[[]*dispatchpb.MeshService] {
 	news := make(map[string][]*dispatchpb.MeshService)
-	for id := range m.withCalled(v, changed) {
+	for id := range m.withCallees(v, changed) {
 		old := m.services.Get(id)
 		// Unchanged entries keep their pointers, so that only real changes are sent.
 		now := keepServices(old, servicesOf(v, id))
@@ -59,7 +59,7 @@ func servicesOf(v View, id string) []*dispatchpb.MeshService {
 		if found[networkID] == nil {
 			n, _ := v.Network(networkID)
 			found[networkID] = &dispatchpb.MeshService{
-				ServiceId: id, NetworkId: networkID, Name: svc.GetSpec().GetName(), Aliases: aliases(), Ports: listening(svc.GetPorts()),
+				ServiceId: id, NetworkId: networkID, Name: svc.GetSpec().GetName(), Aliases: aliases(), Ports: listeningPorts(svc.GetPorts()),
 				Local: n.GetSpec().GetLocal(), OnDemand: autoscale.OnDemand(svc), Stack: stack.Of(svc.GetSpec()),
 			}
 		}
@@ -70,10 +70,10 @@ func servicesOf(v View, id string) []*dispatchpb.MeshService {
 			in(n.GetId(), a.GetAliases)
 		}
 	}
-	for t, a := range present(v, id) {
+	for t, a := range activeAttachments(v, id) {
 		in(a.GetNetworkId(), func() []string { return aliasesIn(v, t, a.GetNetworkId()) })
 	}
-	for t := range taking(v, svc, id) {
+	for t := range servingTasks(v, svc, id) {
 		for _, a := range network.Own(t.GetAttachments()) {
 			if len(a.GetAddresses()) == 0 {
 				continue
@@ -100,7 +100,7 @@ func servicesOf(v View, id string) []*dispatchpb.MeshService {
 		}
 	}
 	for _, s := range found {
-		guard(v, svc, s)
+		setAllowedCallers(v, svc, s)
 	}
 	return slices.SortedFunc(maps.Values(found), compareServices)
 }
@@ -116,9 +116,9 @@ func aliasesIn(v View, t *clusterpb.Task, networkID string) []string {
 	return nil
 }
 
-// listening returns the ports that a service's tasks are known to listen on: the targets of its
+// listeningPorts returns the ports that a service's tasks are known to listen on: the targets of its
 // published ports.
-func listening(published []*clusterpb.Port) (ports []*dispatchpb.ServicePort) {
+func listeningPorts(published []*clusterpb.Port) (ports []*dispatchpb.ServicePort) {
 	for _, p := range published {
 		ports = append(ports, &dispatchpb.ServicePort{Protocol: port.Protocol(p), Target: p.GetTarget()})
 	}

@@ -62,13 +62,13 @@ func serviceText(s *dispatchpb.MeshService) string {
 	return text + "=" + strings.Join(tasks, "+")
 }
 
-// virtual is a view in which services have VIPs.
-type virtual struct {
+// viewWithVIPs is a view in which services have VIPs.
+type viewWithVIPs struct {
 	View
 	list []*clusterpb.Attachment
 }
 
-func (v virtual) Service(id string) (*clusterpb.Service, bool) {
+func (v viewWithVIPs) Service(id string) (*clusterpb.Service, bool) {
 	svc, ok := v.View.Service(id)
 	if ok {
 		svc = proto.CloneOf(svc)
@@ -95,21 +95,21 @@ func TestMeshServices(t *testing.T) {
 		then     func(*world)
 		want     string
 	}{
-		"by its name":                    {[]string{"x1"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, nil, "x1=a10.1.0.1"},
-		"by further names":               {[]string{"x1/sql"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, nil, "x1/sql=a10.1.0.1"},
-		"by an address of its own":       {[]string{"x1"}, attached("10.0.0.1", "x1=10.1.0.1"), attached("", "x1=10.1.0.9")[1:], nil, "x1@10.1.0.9=a10.1.0.1"},
-		"in two networks":                {[]string{"x2", "x1/sql"}, attached("10.0.0.1", "x1=10.1.0.1", "x2=10.2.0.1"), nil, nil, "x1/sql=a10.1.0.1 x2=a10.2.0.1"},
-		"IPv6 alone":                     {[]string{"x1"}, attached("fd00::1", "x1=fd01::1"), nil, nil, "x1=afd01::1"},
-		"no task is there":               {[]string{"x1"}, attached("10.0.0.1"), nil, nil, "x1="},
-		"a task without an address":      {[]string{"x1"}, attached("10.0.0.1", "x1"), nil, nil, "x1="},
-		"none but of published ports":    {nil, attached("10.0.0.1"), nil, nil, ""},
-		"unhealthy":                      {[]string{"x1"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, then(state.ObserveTask("a", &clusterpb.TaskStatus{State: lifecycle.Running, Health: sick})), "x1="},
-		"to stop":                        {[]string{"x1"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, then(state.SetDesired("a", lifecycle.Shutdown, "")), "x1="},
-		"its node is down":               {[]string{"x1"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, then(nodeIs("n1", clusterpb.NodeStatus_STATE_DOWN)), "x1="},
-		"the spec moved on":              {[]string{"x1/sql"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, moved("x2"), "x1/sql=a10.1.0.1 x2="},
-		"it moved on, and has addresses": {[]string{"x1"}, attached("10.0.0.1"), attached("", "x1=10.1.0.9")[1:], moved("x2"), "x1@10.1.0.9= x2="},
-		"to stop, and the spec moved on": {[]string{"x1"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, func(w *world) { moved("x2")(w); w.apply(state.SetDesired("a", lifecycle.Shutdown, "")) }, "x1= x2="},
-		"removed":                        {[]string{"x1"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, then(state.DeleteService("db")), ""},
+		"name only":                            {[]string{"x1"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, nil, "x1=a10.1.0.1"},
+		"with an alias":                        {[]string{"x1/sql"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, nil, "x1/sql=a10.1.0.1"},
+		"with a VIP":                           {[]string{"x1"}, attached("10.0.0.1", "x1=10.1.0.1"), attached("", "x1=10.1.0.9")[1:], nil, "x1@10.1.0.9=a10.1.0.1"},
+		"in two networks":                      {[]string{"x2", "x1/sql"}, attached("10.0.0.1", "x1=10.1.0.1", "x2=10.2.0.1"), nil, nil, "x1/sql=a10.1.0.1 x2=a10.2.0.1"},
+		"IPv6 alone":                           {[]string{"x1"}, attached("fd00::1", "x1=fd01::1"), nil, nil, "x1=afd01::1"},
+		"no task in the network":               {[]string{"x1"}, attached("10.0.0.1"), nil, nil, "x1="},
+		"a task without an address":            {[]string{"x1"}, attached("10.0.0.1", "x1"), nil, nil, "x1="},
+		"only the ingress network":             {nil, attached("10.0.0.1"), nil, nil, ""},
+		"unhealthy":                            {[]string{"x1"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, then(state.ObserveTask("a", &clusterpb.TaskStatus{State: lifecycle.Running, Health: sick})), "x1="},
+		"stopping task":                        {[]string{"x1"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, then(state.SetDesired("a", lifecycle.Shutdown, "")), "x1="},
+		"its node is down":                     {[]string{"x1"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, then(nodeIs("n1", clusterpb.NodeStatus_STATE_DOWN)), "x1="},
+		"spec changed networks":                {[]string{"x1/sql"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, moved("x2"), "x1/sql=a10.1.0.1 x2="},
+		"spec changed networks, VIP remains":   {[]string{"x1"}, attached("10.0.0.1"), attached("", "x1=10.1.0.9")[1:], moved("x2"), "x1@10.1.0.9= x2="},
+		"stopping task, spec changed networks": {[]string{"x1"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, func(w *world) { moved("x2")(w); w.apply(state.SetDesired("a", lifecycle.Shutdown, "")) }, "x1= x2="},
+		"removed":                              {[]string{"x1"}, attached("10.0.0.1", "x1=10.1.0.1"), nil, then(state.DeleteService("db")), ""},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -124,7 +124,7 @@ func TestMeshServices(t *testing.T) {
 				tt.then(w)
 			}
 			var got []string
-			for _, s := range servicesOf(virtual{w.st, tt.virtual}, "db") {
+			for _, s := range servicesOf(viewWithVIPs{w.st, tt.virtual}, "db") {
 				got = append(got, serviceText(s))
 				if s.GetServiceId() != "db" || s.GetName() != "db" {
 					t.Errorf("service %v, want db", s)
@@ -140,7 +140,7 @@ func TestMeshServices(t *testing.T) {
 // TestServicePorts checks the listening ports reported for a service.
 func TestServicePorts(t *testing.T) {
 	tcp, udp := clusterpb.Port_PROTOCOL_TCP, clusterpb.Port_PROTOCOL_UDP
-	got := listening([]*clusterpb.Port{
+	got := listeningPorts([]*clusterpb.Port{
 		{Protocol: udp, Published: 53, Target: 53},
 		{Published: 81, Target: 80},
 		{Protocol: tcp, Published: 80, Target: 80},
@@ -155,8 +155,8 @@ func TestServicePorts(t *testing.T) {
 	}
 }
 
-// TestServiceNews checks that a node receives only the changes.
-func TestServiceNews(t *testing.T) {
+// TestServiceDeltas checks that a node receives only the changes.
+func TestServiceDeltas(t *testing.T) {
 	spec := func(on ...string) *clusterpb.ServiceSpec {
 		return &clusterpb.ServiceSpec{EndpointMode: clusterpb.ServiceSpec_ENDPOINT_MODE_DNSRR, Task: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: "db"}}, Networks: networks(on...)}}
 	}
@@ -175,7 +175,7 @@ func TestServiceNews(t *testing.T) {
 		want   string
 	}{
 		{"services", func() []*raftpb.Change { return []*raftpb.Change{put("db", "x1", "x2"), put("web", "x2")} }, "db x1=, db x2=, web x2="},
-		{"an endpoint in one of two", func() []*raftpb.Change {
+		{"an endpoint in one of two networks", func() []*raftpb.Change {
 			return []*raftpb.Change{
 				state.CreateTask(&clusterpb.Task{Id: "a", ServiceId: "db", Desired: lifecycle.Running, Spec: spec("x1").GetTask()}),
 				state.AssignTask("a", "n2", attached("10.0.0.1", "x1=10.1.0.1")), taskIs("a", lifecycle.Running),
@@ -184,11 +184,11 @@ func TestServiceNews(t *testing.T) {
 		{"a report that changes nothing", func() []*raftpb.Change {
 			return []*raftpb.Change{state.ObserveTask("a", &clusterpb.TaskStatus{State: lifecycle.Running, Message: "hm"})}
 		}, ""},
-		{"one network less", func() []*raftpb.Change {
+		{"network removed", func() []*raftpb.Change {
 			db, _ := w.st.Service("db")
 			return []*raftpb.Change{edited(db, func(s *clusterpb.ServiceSpec) { s.Task.Networks = networks("x1") })}
 		}, "-db x2"},
-		{"one service less", func() []*raftpb.Change { return []*raftpb.Change{state.DeleteService("web")} }, "-web x2"},
+		{"service removed", func() []*raftpb.Change { return []*raftpb.Change{state.DeleteService("web")} }, "-web x2"},
 	}
 	for _, s := range steps {
 		w.apply(s.change()...)

@@ -15,8 +15,8 @@ const (
 	digest2 = "sha256:2222222222222222222222222222222222222222222222222222222222222222"
 )
 
-// holds returns a ready node with images, written NAME=DIGEST.
-func holds(id string, images ...string) *clusterpb.Node {
+// nodeWithImages returns a ready node with images, written NAME=DIGEST.
+func nodeWithImages(id string, images ...string) *clusterpb.Node {
 	n := &clusterpb.Node{
 		Id: id, Status: &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_READY},
 		Description: &clusterpb.NodeDescription{ControlAddr: id + ":2377"},
@@ -31,27 +31,27 @@ func holds(id string, images ...string) *clusterpb.Node {
 // TestLookup checks the image sources given to node n1.
 func TestLookup(t *testing.T) {
 	const web, db = "docker.io/library/web:latest", "docker.io/library/db:1"
-	away := holds("n4", web+"="+digest1)
+	away := nodeWithImages("n4", web+"="+digest1)
 	away.Status.State = clusterpb.NodeStatus_STATE_DISCONNECTED
-	unknown := holds("n5", web+"="+digest1)
+	unknown := nodeWithImages("n5", web+"="+digest1)
 	unknown.Description.ControlAddr = ""
 	tests := map[string]struct {
 		ref   string
 		nodes []*clusterpb.Node
 		want  string // DIGEST's first digit and the nodes
 	}{
-		"nobody has it":             {"web", []*clusterpb.Node{holds("n2", db+"="+digest1)}, ""},
-		"by its short name":         {"web", []*clusterpb.Node{holds("n2", web+"="+digest1)}, "1 n2"},
-		"by its full name":          {web, []*clusterpb.Node{holds("n2", web+"="+digest1)}, "1 n2"},
-		"another tag":               {"web:2", []*clusterpb.Node{holds("n2", web+"="+digest1)}, ""},
-		"by digest":                 {"web@" + digest1, []*clusterpb.Node{holds("n2", web+"="+digest1), holds("n3", web+"="+digest2)}, "1 n2"},
-		"by digest, whatever name":  {"web:9@" + digest1, []*clusterpb.Node{holds("n2", db+"="+digest1)}, "1 n2"},
-		"the node itself is none":   {"web", []*clusterpb.Node{holds("n1", web+"="+digest1)}, ""},
-		"twice on one node":         {"web@" + digest1, []*clusterpb.Node{holds("n2", web+"="+digest1, db+"="+digest1)}, "1 n2"},
-		"what most have":            {"web", []*clusterpb.Node{holds("n2", web+"="+digest1), holds("n3", web+"="+digest2), holds("n6", web+"="+digest2)}, "2 n3 n6"},
-		"as many have each":         {"web", []*clusterpb.Node{holds("n2", web+"="+digest2), holds("n3", web+"="+digest1)}, "1 n3"},
-		"nodes that do not answer":  {"web", []*clusterpb.Node{away, unknown}, ""},
-		"a name that means nothing": {"WEB", []*clusterpb.Node{holds("n2", "WEB="+digest1)}, "1 n2"},
+		"nobody has it":                  {"web", []*clusterpb.Node{nodeWithImages("n2", db+"="+digest1)}, ""},
+		"by its short name":              {"web", []*clusterpb.Node{nodeWithImages("n2", web+"="+digest1)}, "1 n2"},
+		"by its full name":               {web, []*clusterpb.Node{nodeWithImages("n2", web+"="+digest1)}, "1 n2"},
+		"another tag":                    {"web:2", []*clusterpb.Node{nodeWithImages("n2", web+"="+digest1)}, ""},
+		"by digest":                      {"web@" + digest1, []*clusterpb.Node{nodeWithImages("n2", web+"="+digest1), nodeWithImages("n3", web+"="+digest2)}, "1 n2"},
+		"by digest under another name":   {"web:9@" + digest1, []*clusterpb.Node{nodeWithImages("n2", db+"="+digest1)}, "1 n2"},
+		"the node is not its own source": {"web", []*clusterpb.Node{nodeWithImages("n1", web+"="+digest1)}, ""},
+		"twice on one node":              {"web@" + digest1, []*clusterpb.Node{nodeWithImages("n2", web+"="+digest1, db+"="+digest1)}, "1 n2"},
+		"most common digest wins":        {"web", []*clusterpb.Node{nodeWithImages("n2", web+"="+digest1), nodeWithImages("n3", web+"="+digest2), nodeWithImages("n6", web+"="+digest2)}, "2 n3 n6"},
+		"lowest digest wins a tie":       {"web", []*clusterpb.Node{nodeWithImages("n2", web+"="+digest2), nodeWithImages("n3", web+"="+digest1)}, "1 n3"},
+		"nodes that are not ready":       {"web", []*clusterpb.Node{away, unknown}, ""},
+		"unparsable reference":           {"WEB", []*clusterpb.Node{nodeWithImages("n2", "WEB="+digest1)}, "1 n2"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -74,12 +74,12 @@ func TestLookup(t *testing.T) {
 	}
 }
 
-// TestLookupSpreads checks that when many nodes have an image and many need it, each gets a few
-// sources in its own order.
-func TestLookupSpreads(t *testing.T) {
+// TestLookupSpreadsLoadOverSources checks that when many nodes have an image and many need it, each
+// gets a few sources in its own order.
+func TestLookupSpreadsLoadOverSources(t *testing.T) {
 	var nodes []*clusterpb.Node
 	for i := range 20 {
-		nodes = append(nodes, holds(fmt.Sprint("holder", i), "docker.io/library/web:latest="+digest1))
+		nodes = append(nodes, nodeWithImages(fmt.Sprint("holder", i), "docker.io/library/web:latest="+digest1))
 	}
 	s := newSources(slices.Values(nodes))
 	first := make(map[string]int)
@@ -103,11 +103,11 @@ func TestLookupSpreads(t *testing.T) {
 	}
 }
 
-// TestSourcesOfTasks checks that only tasks that still need their images get sources, one per
+// TestTaskImageSources checks that only tasks that still need their images get sources, one per
 // image.
-func TestSourcesOfTasks(t *testing.T) {
+func TestTaskImageSources(t *testing.T) {
 	s := newSources(slices.Values([]*clusterpb.Node{
-		holds("n2", "docker.io/library/web:latest="+digest1, "docker.io/library/log:latest="+digest2),
+		nodeWithImages("n2", "docker.io/library/web:latest="+digest1, "docker.io/library/log:latest="+digest2),
 	}))
 	task := func(state, desired clusterpb.TaskState, images ...string) *clusterpb.Task {
 		spec := &clusterpb.TaskSpec{}
@@ -120,15 +120,15 @@ func TestSourcesOfTasks(t *testing.T) {
 		task *clusterpb.Task
 		want string
 	}{
-		"assigned":            {task(lifecycle.Assigned, lifecycle.Running, "web"), "web"},
-		"preparing":           {task(lifecycle.Preparing, lifecycle.Running, "web"), "web"},
-		"prepared":            {task(lifecycle.Ready, lifecycle.Running, "web"), ""},
-		"not wanted any more": {task(lifecycle.Preparing, lifecycle.Shutdown, "web"), ""},
-		"an image nobody has": {task(lifecycle.Assigned, lifecycle.Running, "db"), ""},
-		"several containers":  {task(lifecycle.Assigned, lifecycle.Running, "web", "db", "log"), "web log"},
-		"two of the same":     {task(lifecycle.Assigned, lifecycle.Running, "web", "web"), "web"},
-		"without a container": {task(lifecycle.Assigned, lifecycle.Running), ""},
-		"never observed at all": {&clusterpb.Task{
+		"assigned":                           {task(lifecycle.Assigned, lifecycle.Running, "web"), "web"},
+		"preparing":                          {task(lifecycle.Preparing, lifecycle.Running, "web"), "web"},
+		"prepared":                           {task(lifecycle.Ready, lifecycle.Running, "web"), ""},
+		"stopping task":                      {task(lifecycle.Preparing, lifecycle.Shutdown, "web"), ""},
+		"an image nobody has":                {task(lifecycle.Assigned, lifecycle.Running, "db"), ""},
+		"several containers":                 {task(lifecycle.Assigned, lifecycle.Running, "web", "db", "log"), "web log"},
+		"two containers with the same image": {task(lifecycle.Assigned, lifecycle.Running, "web", "web"), "web"},
+		"without a container":                {task(lifecycle.Assigned, lifecycle.Running), ""},
+		"no status": {&clusterpb.Task{
 			Desired: lifecycle.Running, Spec: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: "web"}}},
 		}, "web"},
 	}

@@ -52,21 +52,21 @@ func TestStep(t *testing.T) {
 		change *raftpb.Change
 		want   string
 	}{
-		"a report that changes no mesh": {state.ObserveTask("a", &clusterpb.TaskStatus{State: lifecycle.Running, Message: "hm"}), "n1"},
-		"a task that ended":             {taskIs("a", lifecycle.Failed), "n1 all"},
-		"a task to stop":                {state.SetDesired("b", lifecycle.Shutdown, ""), "n2 all"},
-		"a task nobody has":             {addTask("c", "web", 80), ""},
-		"another service":               {addService("db", 81), "all"},
-		"the same service":              {edited(web, func(*clusterpb.ServiceSpec) {}), ""},
-		"a node's images":               {images("n3"), "n3 all"},
-		"a node's address":              {elsewhere("n3"), "n3 all"},
-		"a node that is as it was":      {nodeIs("n3", clusterpb.NodeStatus_STATE_READY), ""},
-		"a node that is away":           {nodeIs("n3", clusterpb.NodeStatus_STATE_DISCONNECTED), "n3 all"},
-		"a node that is down":           {nodeIs("n2", clusterpb.NodeStatus_STATE_DOWN), "n2 all -n2"},
-		"a node that is gone":           {state.DeleteNode("n3", nil), "n3 all -n3"},
-		"gossip keys":                   {state.RotateGossipKeys(w.st.Secrets().GetVersion(), [][]byte{{1}}), "all"},
-		"a cluster that is as it was":   {cluster(func(*clusterpb.ClusterSpec) {}), ""},
-		"another heartbeat period":      {cluster(func(c *clusterpb.ClusterSpec) { c.HeartbeatPeriod = durationpb.New(time.Minute) }), "all"},
+		"a report that does not affect the mesh": {state.ObserveTask("a", &clusterpb.TaskStatus{State: lifecycle.Running, Message: "hm"}), "n1"},
+		"a task that ended":                      {taskIs("a", lifecycle.Failed), "n1 all"},
+		"a stopping task":                        {state.SetDesired("b", lifecycle.Shutdown, ""), "n2 all"},
+		"an unassigned task":                     {addTask("c", "web", 80), ""},
+		"another service":                        {addService("db", 81), "all"},
+		"an unchanged service":                   {edited(web, func(*clusterpb.ServiceSpec) {}), ""},
+		"a node's images":                        {images("n3"), "n3 all"},
+		"a node's address":                       {elsewhere("n3"), "n3 all"},
+		"an unchanged node":                      {nodeIs("n3", clusterpb.NodeStatus_STATE_READY), ""},
+		"a disconnected node":                    {nodeIs("n3", clusterpb.NodeStatus_STATE_DISCONNECTED), "n3 all"},
+		"a node that is down":                    {nodeIs("n2", clusterpb.NodeStatus_STATE_DOWN), "n2 all -n2"},
+		"a removed node":                         {state.DeleteNode("n3", nil), "n3 all -n3"},
+		"gossip keys":                            {state.RotateGossipKeys(w.st.Secrets().GetVersion(), [][]byte{{1}}), "all"},
+		"an unchanged cluster spec":              {cluster(func(*clusterpb.ClusterSpec) {}), ""},
+		"another heartbeat period":               {cluster(func(c *clusterpb.ClusterSpec) { c.HeartbeatPeriod = durationpb.New(time.Minute) }), "all"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// taking yields a service's tasks that may receive new connections over any route, in ID order. svc
+// servingTasks yields a service's tasks that may receive new connections over any route, in ID order. svc
 // is nil if the service was removed and its tasks are stopping.
-func taking(v View, svc *clusterpb.Service, id string) iter.Seq[*clusterpb.Task] {
+func servingTasks(v View, svc *clusterpb.Service, id string) iter.Seq[*clusterpb.Task] {
 	return func(yield func(*clusterpb.Task) bool) {
 		for t := range v.TasksOf(id) {
 			n, _ := v.Node(t.GetNodeId())
@@ -22,9 +22,9 @@ func taking(v View, svc *clusterpb.Service, id string) iter.Seq[*clusterpb.Task]
 	}
 }
 
-// present yields the attachments of a service's unfinished tasks to user-defined networks, in ID
+// activeAttachments yields the attachments of a service's unfinished tasks to user-defined networks, in ID
 // order. A task that is not a load-balancing target can still make and receive calls.
-func present(v View, id string) iter.Seq2[*clusterpb.Task, *clusterpb.Attachment] {
+func activeAttachments(v View, id string) iter.Seq2[*clusterpb.Task, *clusterpb.Attachment] {
 	return func(yield func(*clusterpb.Task, *clusterpb.Attachment) bool) {
 		for t := range v.TasksOf(id) {
 			if lifecycle.Ended(t.GetStatus().GetState()) {

@@ -143,7 +143,7 @@ func TestTextDoesNotChangeTheKind(t *testing.T) {
 	checkRoutes(t, currentRoutes, errdefs.ErrFailedPrecondition.WithMessage("open a: not modified"), "", "")
 }
 
-func TestRejectedCertificateOfAForwarder(t *testing.T) {
+func TestRejectedForwarderCertificateIsPermissionDenied(t *testing.T) {
 	if err := (hop{}).call(t, status.Error(codes.Unavailable, "remote error: tls: bad certificate")); !errdefs.IsPermissionDenied(err) {
 		t.Errorf("got %v, want PermissionDenied", err)
 	}

@@ -21,7 +21,7 @@ import (
 	capb "github.com/muster/muster/proto/ca/v1"
 )
 
-func TestThereAndBack(t *testing.T) {
+func TestErrorRoundTrip(t *testing.T) {
 	tests := map[string]struct {
 		err  error
 		is   func(error) bool
@@ -103,19 +103,19 @@ func TestConnectionErrorsArePlain(t *testing.T) {
 	}
 }
 
-// refusing fails every call with its own error message.
-type refusing struct {
+// failingServer fails every call with its own error message.
+type failingServer struct {
 	capb.UnimplementedCAServiceServer
 }
 
-func (refusing) GetRootCA(context.Context, *capb.GetRootCARequest) (*capb.GetRootCAResponse, error) {
+func (failingServer) GetRootCA(context.Context, *capb.GetRootCARequest) (*capb.GetRootCAResponse, error) {
 	return nil, errdefs.ErrUnavailable.WithMessage("this node is no manager")
 }
 
 func TestOverAConnection(t *testing.T) {
 	l := bufconn.Listen(1 << 16)
 	srv := grpc.NewServer(rpcerror.ServerOptions()...)
-	capb.RegisterCAServiceServer(srv, refusing{})
+	capb.RegisterCAServiceServer(srv, failingServer{})
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(l) }()
 	t.Cleanup(func() {

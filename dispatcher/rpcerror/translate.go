@@ -36,8 +36,8 @@ func ToWire(err error) error {
 	if errdefs.IsConflict(err) {
 		code = conflict
 	}
-	message := text.Clean(oneLine(plain(s.Message())), maxMessage)
-	if code == codes.Unavailable && message == refused { // the next hop rejected this node
+	message := text.Clean(oneLine(stripFraming(s.Message())), maxMessage)
+	if code == codes.Unavailable && message == certificateRejected { // the next hop rejected this node
 		code = codes.PermissionDenied
 	}
 	s = status.New(code, message) // without errgrpc's details
@@ -57,18 +57,18 @@ func FromWire(err error) error {
 	if !ok {
 		return err // never left this process: already native
 	}
-	message := text.Clean(oneLine(plain(s.Message())), maxMessage)
+	message := text.Clean(oneLine(stripFraming(s.Message())), maxMessage)
 	if s.Code() == codes.Unimplemented && unknownMethod.MatchString(message) {
 		message = "the remote daemon runs a different version: " + message
 	}
 	reason, subject, marked := reasonOf(s)
-	return call.WithSubject(native(s.Code(), message, marked), reason, subject)
+	return call.WithSubject(toErrdefs(s.Code(), message, marked), reason, subject)
 }
 
-// native returns an error of the errdefs kind that matches a gRPC code. marked is set if the status has
+// toErrdefs returns an error of the errdefs kind that matches a gRPC code. marked is set if the status has
 // an ErrorInfo. In that case the message never affects the kind.
-func native(code codes.Code, message string, marked bool) error {
-	if !marked && code == codes.Unavailable && strings.HasSuffix(message, refused) {
+func toErrdefs(code codes.Code, message string, marked bool) error {
+	if !marked && code == codes.Unavailable && strings.HasSuffix(message, certificateRejected) {
 		code = codes.PermissionDenied // a retry would not help
 	}
 	err := errgrpc.ToNative(status.Error(code, message))
@@ -84,9 +84,9 @@ func native(code codes.Code, message string, marked bool) error {
 // unknownMethod matches gRPC's message for a missing service or method.
 var unknownMethod = regexp.MustCompile(`^(unknown (service|method) |method \w+ not implemented$)`)
 
-// refused is the message for a client whose certificate was rejected. TLS does not report the
+// certificateRejected is the message for a client whose certificate was rejected. TLS does not report the
 // specific cause.
-const refused = "the other side refused this node's certificate: it has expired, belongs to another cluster or to a removed node, or may not use this port"
+const certificateRejected = "the other side refused this node's certificate: it has expired, belongs to another cluster or to a removed node, or may not use this port"
 
 // statusText matches the prefix of a status that is formatted inside another error.
 var statusText = regexp.MustCompile(`rpc error: code = \w+ desc = `)
@@ -96,8 +96,8 @@ var statusText = regexp.MustCompile(`rpc error: code = \w+ desc = `)
 var framing = regexp.MustCompile(`^(transport: |Error while dialing: |` +
 	`authentication handshake failed: |error reading server preface: |tls: failed to verify certificate: |name resolver error: )`)
 
-// plain strips gRPC's framing from the cause of a failed connection.
-func plain(message string) string {
+// stripFraming strips gRPC's framing from the cause of a failed connection.
+func stripFraming(message string) string {
 	const quoted = `connection error: desc = "`
 	message = statusText.ReplaceAllString(message, "")
 	for {
@@ -122,7 +122,7 @@ func plain(message string) string {
 		strings.HasSuffix(message, "first record does not look like a TLS handshake"):
 		return "the remote endpoint is not a muster node"
 	case strings.HasSuffix(message, "remote error: tls: bad certificate"):
-		return refused
+		return certificateRejected
 	}
 	return message
 }

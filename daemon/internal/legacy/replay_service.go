@@ -27,7 +27,7 @@ func putService(r *replica, next *clusterpb.Service) error {
 			return errRejected
 		}
 	}
-	svc, err := respec(r, cmp.Or(old, &clusterpb.Service{Id: id, CreatedAt: r.now}), next)
+	svc, err := withNewSpec(r, cmp.Or(old, &clusterpb.Service{Id: id, CreatedAt: r.now}), next)
 	if err != nil {
 		return err
 	}
@@ -41,9 +41,9 @@ func putService(r *replica, next *clusterpb.Service) error {
 	return nil
 }
 
-// respec returns the service old, updated to the spec of the service next. In the old release, the spec
+// withNewSpec returns the service old, updated to the spec of the service next. In the old release, the spec
 // includes Images and Restarts.
-func respec(r *replica, old, next *clusterpb.Service) (*clusterpb.Service, error) {
+func withNewSpec(r *replica, old, next *clusterpb.Service) (*clusterpb.Service, error) {
 	ports, err := publishPorts(r, old, next)
 	if err != nil {
 		return nil, err
@@ -166,7 +166,7 @@ func setUpdateStatus(r *replica, u *raftpb.SetUpdateStatus) error {
 	}
 	svc := clone(old)
 	if svc.Update = status; u.GetSpec() != nil {
-		if back, err := respec(r, svc, &clusterpb.Service{Spec: u.GetSpec(), Images: u.GetImages(), Restarts: u.GetRestarts()}); err == nil {
+		if back, err := withNewSpec(r, svc, &clusterpb.Service{Spec: u.GetSpec(), Images: u.GetImages(), Restarts: u.GetRestarts()}); err == nil {
 			svc = back
 		} else {
 			status.PausedFrom, status.State, status.Message = status.GetState(), clusterpb.UpdateStatus_STATE_PAUSED, "cannot roll back: "+err.Error()

@@ -46,17 +46,17 @@ func readWorker(dir string) (write func(dir string) error, err error) {
 func (o oldWorker) read(tx *sealdb.Tx) error {
 	a := o.assignments
 	return errors.Join(
-		each(tx, "tasks", func(_ string, t *clusterpb.Task) {
+		upgradeBucket(tx, "tasks", func(_ string, t *clusterpb.Task) {
 			a.Tasks = append(a.Tasks, &dispatchpb.TaskAssignment{Task: finishTask(t)})
 		}),
-		each(tx, "statuses", func(id string, s *clusterpb.TaskStatus) { finishStatus(s); o.statuses[id] = s }),
-		each(tx, "peers", func(_ string, p *dispatchpb.Peer) { a.Peers = append(a.Peers, p) }),
-		each(tx, "ports", func(_ string, p *dispatchpb.MeshPort) { a.Ports = append(a.Ports, p) }),
+		upgradeBucket(tx, "statuses", func(id string, s *clusterpb.TaskStatus) { finishStatus(s); o.statuses[id] = s }),
+		upgradeBucket(tx, "peers", func(_ string, p *dispatchpb.Peer) { a.Peers = append(a.Peers, p) }),
+		upgradeBucket(tx, "ports", func(_ string, p *dispatchpb.MeshPort) { a.Ports = append(a.Ports, p) }),
 	)
 }
 
-// each upgrades every value of a bucket.
-func each[T any, M interface {
+// upgradeBucket upgrades every value of a bucket.
+func upgradeBucket[T any, M interface {
 	*T
 	proto.Message
 }](tx *sealdb.Tx, bucket string, use func(key string, m M)) error {

@@ -15,11 +15,11 @@ import (
 	"github.com/muster/muster/cli/command"
 )
 
-// everything visits a command and all its subcommands.
-func everything(cmd *cobra.Command, visit func(*cobra.Command)) {
+// walkCommands visits a command and all its subcommands.
+func walkCommands(cmd *cobra.Command, visit func(*cobra.Command)) {
 	visit(cmd)
 	for _, c := range cmd.Commands() {
-		everything(c, visit)
+		walkCommands(c, visit)
 	}
 }
 
@@ -33,7 +33,7 @@ func testEnv(out, err *bytes.Buffer) *command.Env {
 func TestEveryCommandAndFlagIsDescribed(t *testing.T) {
 	root := cli.Root(testEnv(new(bytes.Buffer), new(bytes.Buffer)))
 	n := 0
-	everything(root, func(cmd *cobra.Command) {
+	walkCommands(root, func(cmd *cobra.Command) {
 		n++
 		if cmd.Short == "" || strings.HasSuffix(cmd.Short, ".") {
 			t.Errorf("%s: short help %q, want a phrase", cmd.CommandPath(), cmd.Short)
@@ -66,7 +66,7 @@ func TestExitStatusesAreDocumented(t *testing.T) {
 	}
 }
 
-func TestMoreCommands(t *testing.T) {
+func TestRunAcceptsExtraCommands(t *testing.T) {
 	var out, stderr bytes.Buffer
 	ran := false
 	daemon := &cobra.Command{Use: "daemon", RunE: func(*cobra.Command, []string) error { ran = true; return nil }}
@@ -89,17 +89,17 @@ func TestCompletion(t *testing.T) {
 	}
 }
 
-// full is a writer that fails as if the disk were full.
-type full struct{}
+// fullDiskWriter is a writer that fails as if the disk were full.
+type fullDiskWriter struct{}
 
-func (full) Write([]byte) (int, error) { return 0, syscall.ENOSPC }
+func (fullDiskWriter) Write([]byte) (int, error) { return 0, syscall.ENOSPC }
 
 // A command fails if its output cannot be written, even if everything else succeeded.
-func TestOutputThatCannotBeWritten(t *testing.T) {
+func TestUnwritableOutputFailsCommand(t *testing.T) {
 	for _, args := range [][]string{{"help"}, {"--version"}, {"service", "create", "--help"}, {"completion", "bash"}} {
 		var stderr bytes.Buffer
 		env := testEnv(nil, &stderr)
-		env.Out = full{}
+		env.Out = fullDiskWriter{}
 		if status := cli.Run(t.Context(), env, args); status != command.ExitFailure || !strings.Contains(stderr.String(), "no space left on device") {
 			t.Errorf("%v: status %d and %q", args, status, stderr.String())
 		}

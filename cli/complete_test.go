@@ -13,9 +13,9 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// TestCompletionOfWords requests completions as shell scripts do, on a host where the daemon is not
+// TestStaticCompletions requests completions as shell scripts do, on a host where the daemon is not
 // running.
-func TestCompletionOfWords(t *testing.T) {
+func TestStaticCompletions(t *testing.T) {
 	const noFiles, files = ":4", ":0"
 	tests := map[string]string{
 		"node update --availability ": "active pause drain " + noFiles,
@@ -33,19 +33,19 @@ func TestCompletionOfWords(t *testing.T) {
 	}
 }
 
-// leaderless simulates managers without a leader.
-type leaderless struct {
+// leaderlessManagers simulates managers without a leader.
+type leaderlessManagers struct {
 	controlpb.UnimplementedNodeServiceServer
 }
 
 // ListNodes always fails as unavailable.
-func (leaderless) ListNodes(context.Context, *controlpb.ListNodesRequest) (*controlpb.ListNodesResponse, error) {
+func (leaderlessManagers) ListNodes(context.Context, *controlpb.ListNodesRequest) (*controlpb.ListNodesResponse, error) {
 	return nil, errdefs.ErrUnavailable.WithMessage("no leader")
 }
 
 // TestCompletionDoesNotWait requests completions from unavailable managers.
 func TestCompletionDoesNotWait(t *testing.T) {
-	c := clitest.Serve(t, func(r grpc.ServiceRegistrar) { controlpb.RegisterNodeServiceServer(r, leaderless{}) })
+	c := clitest.Serve(t, func(r grpc.ServiceRegistrar) { controlpb.RegisterNodeServiceServer(r, leaderlessManagers{}) })
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	r := c.Run(t, "__complete", "node", "rm", "")

@@ -10,9 +10,9 @@ import (
 	"github.com/muster/muster/cli/command"
 )
 
-// TestGaps checks that commands and flags listed as unimplemented are absent, and that their error
-// differs from the error for a typo.
-func TestGaps(t *testing.T) {
+// TestUnimplementedDockerCommands checks that commands and flags listed as unimplemented are absent, and
+// that their error differs from the error for a typo.
+func TestUnimplementedDockerCommands(t *testing.T) {
 	commands, flags := command.Gaps()
 	for _, c := range commands {
 		words := strings.Fields(c)

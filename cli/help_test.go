@@ -34,8 +34,8 @@ func TestHelpOfServiceCreate(t *testing.T) {
 	}
 }
 
-func TestHelpKeepsTheWidth(t *testing.T) {
-	everything(cli.Root(testEnv(new(bytes.Buffer), new(bytes.Buffer))), func(cmd *cobra.Command) {
+func TestHelpFitsTerminalWidth(t *testing.T) {
+	walkCommands(cli.Root(testEnv(new(bytes.Buffer), new(bytes.Buffer))), func(cmd *cobra.Command) {
 		if cmd.Name() == "help" || within(cmd, "completion") {
 			return // cobra's own texts
 		}
@@ -52,10 +52,10 @@ func within(cmd *cobra.Command, name string) bool {
 	return cmd != nil && (cmd.Name() == name || within(cmd.Parent(), name))
 }
 
-// TestHelpTellsDefaultsInOneStyle checks that defaults appear as "(default X)" at the end of the
+// TestHelpShowsDefaultsConsistently checks that defaults appear as "(default X)" at the end of the
 // text.
-func TestHelpTellsDefaultsInOneStyle(t *testing.T) {
-	everything(cli.Root(testEnv(new(bytes.Buffer), new(bytes.Buffer))), func(cmd *cobra.Command) {
+func TestHelpShowsDefaultsConsistently(t *testing.T) {
+	walkCommands(cli.Root(testEnv(new(bytes.Buffer), new(bytes.Buffer))), func(cmd *cobra.Command) {
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 			before, _, _ := strings.Cut(f.Usage, "(default ")
 			if strings.Contains(before, "default") {
@@ -65,11 +65,11 @@ func TestHelpTellsDefaultsInOneStyle(t *testing.T) {
 	})
 }
 
-// TestHelpOfWhoWaits checks that a command with a timeout documents its exit statuses, because a
-// wait has several possible outcomes.
-func TestHelpOfWhoWaits(t *testing.T) {
+// TestCommandsWithTimeoutDocumentExitStatus checks that a command with a timeout documents its exit
+// statuses, because a wait has several possible outcomes.
+func TestCommandsWithTimeoutDocumentExitStatus(t *testing.T) {
 	waits := 0
-	everything(cli.Root(testEnv(new(bytes.Buffer), new(bytes.Buffer))), func(cmd *cobra.Command) {
+	walkCommands(cli.Root(testEnv(new(bytes.Buffer), new(bytes.Buffer))), func(cmd *cobra.Command) {
 		if cmd.Flags().Lookup("timeout") == nil {
 			return
 		}
@@ -86,7 +86,7 @@ func TestHelpOfWhoWaits(t *testing.T) {
 
 // Only commands that wait for a rollout document the rollout exit statuses. Commands that take
 // options show [OPTIONS] in their usage.
-func TestHelpOfRolloutVerbs(t *testing.T) {
+func TestRolloutCommandHelp(t *testing.T) {
 	for verb, waits := range map[string]bool{"pause": false, "resume": true, "promote": true, "restart": true} {
 		r := clitest.Nobody().Run(t, "service", verb, "--help")
 		if strings.Contains(r.Out, "rolled back") != waits || !strings.Contains(r.Out, verb+" [OPTIONS] SERVICE") {

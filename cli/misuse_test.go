@@ -11,9 +11,9 @@ import (
 // token is a well-formed join token.
 var token = "MSTR-1-" + strings.Repeat("a", 50) + "-" + strings.Repeat("b", 25)
 
-// misuses maps command lines to their usage errors. Each must be detected before any RPC, because
+// usageErrors maps command lines to their usage errors. Each must be detected before any RPC, because
 // no daemon is running.
-var misuses = map[string]string{
+var usageErrors = map[string]string{
 	"service create":                                       `"muster service create" requires at least 1 argument`,
 	"service create --replicas -1 nginx":                   `--replicas "-1": must be an integer`,
 	"service scale web=4294967296":                         `a whole number of replicas from 0 to 65533`,
@@ -204,7 +204,7 @@ var misuses = map[string]string{
 	"ps":                               `did you mean "muster node ps" or "muster service ps" or "muster stack ps"?`,
 }
 
-func TestArgumentsAreText(t *testing.T) {
+func TestArgumentsMustBeUTF8(t *testing.T) {
 	for _, args := range [][]string{
 		{"service", "create", "-e", "A=\xff", "busybox"},
 		{"service", "create", "--entrypoint", "A\xff", "busybox"},
@@ -219,8 +219,8 @@ func TestArgumentsAreText(t *testing.T) {
 	}
 }
 
-func TestMisuse(t *testing.T) {
-	for line, want := range misuses {
+func TestUsageErrors(t *testing.T) {
+	for line, want := range usageErrors {
 		t.Run(line, func(t *testing.T) {
 			r := clitest.Nobody().Run(t, strings.Fields(line)...)
 			if r.Status != command.ExitMisuse || r.Out != "" {

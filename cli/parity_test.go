@@ -180,7 +180,7 @@ func readTests(t *testing.T) (all []source) {
 			case "parity_test.go", "misuse_test.go", "gaps_test.go":
 				continue // these also use unsupported flags
 			}
-			all = append(all, source{path, executed(path, readText(t, path))})
+			all = append(all, source{path, executedLines(path, readText(t, path))})
 		}
 	}
 	return all
@@ -191,9 +191,9 @@ var (
 	scriptCommand = regexp.MustCompile(`^muster (@\w+ )?[^2@]`) // status 2 is a usage error
 )
 
-// executed returns the lines of a file that a test executes. It skips prose, script comments, and
+// executedLines returns the lines of a file that a test executes. It skips prose, script comments, and
 // examples that need real hosts, because they do not show that a flag is tested.
-func executed(path, content string) (lines []string) {
+func executedLines(path, content string) (lines []string) {
 	inExample := false
 	for line := range strings.SplitSeq(content, "\n") {
 		if kind, isFence := strings.CutPrefix(line, "```"); isFence {

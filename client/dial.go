@@ -114,7 +114,7 @@ const targetScheme = "passthrough"
 func newClient(notices io.Writer, transport ...grpc.DialOption) (*grpc.ClientConn, error) {
 	options := []grpc.DialOption{
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(call.MaxMessage)),
-		grpc.WithChainUnaryInterceptor(identify(), retryUnavailable(notices)),
+		grpc.WithChainUnaryInterceptor(assignRequestIDs(), retryUnavailable(notices)),
 	}
 	// Error translation is innermost, so that the interceptors above receive errdefs errors.
 	conn, err := grpc.NewClient(targetScheme+":///localhost", slices.Concat(options, transport, rpcerror.DialOptions())...)

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// eventsQuiet is how long an interruption goes unreported. An election finishes within that time.
-	eventsQuiet = 3 * time.Second
+	// eventsNoticeDelay is how long an interruption goes unreported. An election finishes within that time.
+	eventsNoticeDelay = 3 * time.Second
 	// eventsRetryLimit limits the wait for a leader. It does not apply to an open-ended stream that
 	// has already started.
 	eventsRetryLimit = 30 * time.Second
@@ -45,7 +45,7 @@ func FollowEvents(
 		if !endless && time.Since(brokenAt) >= eventsRetryLimit {
 			return fmt.Errorf("no manager was available within %s: %w", eventsRetryLimit, err)
 		}
-		if !told && interrupted != nil && time.Since(brokenAt) >= eventsQuiet {
+		if !told && interrupted != nil && time.Since(brokenAt) >= eventsNoticeDelay {
 			told = true
 			interrupted(err)
 		}

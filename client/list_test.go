@@ -12,8 +12,8 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// paged returns two pages of one object each for every list request.
-type paged struct {
+// pagedAPI returns two pages of one object each for every list request.
+type pagedAPI struct {
 	controlpb.NodeServiceClient
 	controlpb.ServiceServiceClient
 	controlpb.TaskServiceClient
@@ -27,28 +27,28 @@ func id(token string) (id, next string) {
 	return "after " + token, ""
 }
 
-func (paged) ListNodes(_ context.Context, r *controlpb.ListNodesRequest, _ ...grpc.CallOption) (*controlpb.ListNodesResponse, error) {
+func (pagedAPI) ListNodes(_ context.Context, r *controlpb.ListNodesRequest, _ ...grpc.CallOption) (*controlpb.ListNodesResponse, error) {
 	id, next := id(r.GetPageToken())
 	return &controlpb.ListNodesResponse{Nodes: []*controlpb.NodeView{{Node: &clusterpb.Node{Id: id}}}, NextPageToken: next}, nil
 }
 
-func (paged) ListServices(_ context.Context, r *controlpb.ListServicesRequest, _ ...grpc.CallOption) (*controlpb.ListServicesResponse, error) {
+func (pagedAPI) ListServices(_ context.Context, r *controlpb.ListServicesRequest, _ ...grpc.CallOption) (*controlpb.ListServicesResponse, error) {
 	id, next := id(r.GetPageToken())
 	return &controlpb.ListServicesResponse{Services: []*controlpb.ServiceView{{Service: &clusterpb.Service{Id: id}}}, NextPageToken: next}, nil
 }
 
-func (paged) ListTasks(_ context.Context, r *controlpb.ListTasksRequest, _ ...grpc.CallOption) (*controlpb.ListTasksResponse, error) {
+func (pagedAPI) ListTasks(_ context.Context, r *controlpb.ListTasksRequest, _ ...grpc.CallOption) (*controlpb.ListTasksResponse, error) {
 	id, next := id(r.GetPageToken())
 	return &controlpb.ListTasksResponse{Tasks: []*clusterpb.Task{{Id: id, ServiceId: r.GetServiceIds()[0]}}, NextPageToken: next}, nil
 }
 
-func (paged) ListImages(_ context.Context, r *controlpb.ListImagesRequest, _ ...grpc.CallOption) (*controlpb.ListImagesResponse, error) {
+func (pagedAPI) ListImages(_ context.Context, r *controlpb.ListImagesRequest, _ ...grpc.CallOption) (*controlpb.ListImagesResponse, error) {
 	id, next := id(r.GetPageToken())
 	return &controlpb.ListImagesResponse{Images: []*controlpb.LocalImage{{Name: id}}, NextPageToken: next}, nil
 }
 
-// TestListsAreWhole checks that a list includes all pages.
-func TestListsAreWhole(t *testing.T) {
+// TestListsIncludeAllPages checks that a list includes all pages.
+func TestListsIncludeAllPages(t *testing.T) {
 	var got []string
 	check := func(err error) {
 		t.Helper()
@@ -56,22 +56,22 @@ func TestListsAreWhole(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	nodes, err := client.ListNodes(t.Context(), paged{})
+	nodes, err := client.ListNodes(t.Context(), pagedAPI{})
 	check(err)
 	for _, n := range nodes {
 		got = append(got, "node "+n.GetNode().GetId())
 	}
-	services, err := client.ListServices(t.Context(), paged{})
+	services, err := client.ListServices(t.Context(), pagedAPI{})
 	check(err)
 	for _, s := range services {
 		got = append(got, "service "+s.GetService().GetId())
 	}
-	tasks, err := client.ListTasks(t.Context(), paged{}, &controlpb.ListTasksRequest{ServiceIds: []string{"web"}})
+	tasks, err := client.ListTasks(t.Context(), pagedAPI{}, &controlpb.ListTasksRequest{ServiceIds: []string{"web"}})
 	check(err)
 	for _, x := range tasks {
 		got = append(got, "task "+x.GetId()+" of "+x.GetServiceId())
 	}
-	images, err := client.ListImages(t.Context(), paged{})
+	images, err := client.ListImages(t.Context(), pagedAPI{})
 	check(err)
 	for _, i := range images {
 		got = append(got, "image "+i.GetName())

@@ -10,7 +10,7 @@ import (
 )
 
 // The requested range may already be complete when a manager is lost.
-func TestResumeEndsAtUntil(t *testing.T) {
+func TestResumeStopsAtUntilTime(t *testing.T) {
 	at := time.Unix(100, 0)
 	for until, want := range map[time.Duration]bool{0: false, 1: true, time.Second: true} {
 		o := &logspb.LogOptions{Until: timestamppb.New(at.Add(until))}

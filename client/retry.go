@@ -18,13 +18,13 @@ const (
 	// retryLimit limits how long a command waits for a leader. An election takes about a second; an
 	// outage longer than this limit needs an operator.
 	retryLimit = 30 * time.Second
-	// retryQuiet is how long a command waits before it prints a notice.
-	retryQuiet = 2 * time.Second
+	// retryNoticeDelay is how long a command waits before it prints a notice.
+	retryNoticeDelay = 2 * time.Second
 )
 
-// identify assigns a request ID to every write that the leader handles, so that a retry after a
+// assignRequestIDs assigns a request ID to every write that the leader handles, so that a retry after a
 // lost response is applied only once.
-func identify() grpc.UnaryClientInterceptor {
+func assignRequestIDs() grpc.UnaryClientInterceptor {
 	return func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 		if rule, _ := call.Lookup(method); rule.Leader && rule.Write {
 			ctx = call.WithRequestID(ctx, requestID(ctx))
@@ -64,7 +64,7 @@ func AwaitLeader(ctx context.Context, w io.Writer, ask func() error) error {
 			}
 			return err
 		}
-		if !told && waited >= retryQuiet {
+		if !told && waited >= retryNoticeDelay {
 			told = true
 			fmt.Fprintf(w, "muster: waiting up to %s for a leader (%s)\n", retryLimit, errtext.Line(err))
 		}

@@ -30,13 +30,13 @@ func attempts(ctx context.Context, method string, failures int, err error, told 
 		}
 		return nil
 	}
-	last = identify()(ctx, method, nil, nil, nil, func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, opts ...grpc.CallOption) error {
+	last = assignRequestIDs()(ctx, method, nil, nil, nil, func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, opts ...grpc.CallOption) error {
 		return retryUnavailable(told)(ctx, method, req, reply, cc, invoke, opts...)
 	})
 	return ids, time.Since(start), last
 }
 
-func TestWriteIsRepeatedWithTheSameID(t *testing.T) {
+func TestWriteIsRetriedWithSameRequestID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var told strings.Builder
 		ids, took, err := attempts(t.Context(), createMethod, 3, errdefs.ErrUnavailable, &told)
@@ -54,14 +54,14 @@ func TestWriteIsRepeatedWithTheSameID(t *testing.T) {
 	})
 }
 
-func TestReadHasNoID(t *testing.T) {
+func TestReadHasNoRequestID(t *testing.T) {
 	ids, _, err := attempts(t.Context(), "/control.v1.ServiceService/GetService", 0, nil, new(strings.Builder))
 	if err != nil || ids[0] != "" {
 		t.Errorf("a read has the request id %q: %v", ids[0], err)
 	}
 }
 
-func TestRetryIsBoundedAndTold(t *testing.T) {
+func TestRetryTimesOutAndPrintsNotice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var told strings.Builder
 		_, took, err := attempts(t.Context(), createMethod, 1<<30, errdefs.ErrUnavailable.WithMessage("no leader"), &told)
@@ -74,7 +74,7 @@ func TestRetryIsBoundedAndTold(t *testing.T) {
 	})
 }
 
-func TestRetryEndsWithTheContext(t *testing.T) {
+func TestRetryStopsWhenContextIsDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
@@ -85,14 +85,14 @@ func TestRetryEndsWithTheContext(t *testing.T) {
 	})
 }
 
-func TestWhatIsNotRetried(t *testing.T) {
+func TestNonRetryableCalls(t *testing.T) {
 	tests := map[string]struct {
 		method string
 		err    error
 	}{
-		"another error":   {createMethod, errdefs.ErrNotFound},
-		"the local node":  {"/node.v1.LocalService/InitCluster", errdefs.ErrUnavailable},
-		"another service": {"/logs.v1.LogsService/X", errdefs.ErrUnavailable},
+		"error other than unavailable": {createMethod, errdefs.ErrNotFound},
+		"local node API":               {"/node.v1.LocalService/InitCluster", errdefs.ErrUnavailable},
+		"unrelated gRPC service":       {"/logs.v1.LogsService/X", errdefs.ErrUnavailable},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -104,7 +104,7 @@ func TestWhatIsNotRetried(t *testing.T) {
 	}
 }
 
-func TestOutcomeOfAWriteIsTold(t *testing.T) {
+func TestErrorReportsWriteOutcome(t *testing.T) {
 	for want, answer := range map[string]error{"changed nothing": call.ErrNoLeader(), "it is unknown whether": errdefs.ErrUnavailable} {
 		synctest.Test(t, func(t *testing.T) {
 			_, _, err := attempts(t.Context(), createMethod, 1<<30, answer, new(strings.Builder))

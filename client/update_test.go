@@ -16,11 +16,11 @@ func TestUpdate(t *testing.T) {
 		writes   int
 		want     error
 	}{
-		"at once":          {[]error{nil}, 1, nil},
-		"after a conflict": {[]error{errdefs.ErrConflict, nil}, 2, nil},
-		"never":            {[]error{errdefs.ErrConflict}, maxConflicts, errdefs.ErrConflict},
-		"another error":    {[]error{lasting}, 1, lasting},
-		"after many":       {append(slices.Repeat([]error{errdefs.ErrConflict}, 12), nil), 13, nil},
+		"first attempt succeeds":      {[]error{nil}, 1, nil},
+		"after a conflict":            {[]error{errdefs.ErrConflict, nil}, 2, nil},
+		"never":                       {[]error{errdefs.ErrConflict}, maxConflicts, errdefs.ErrConflict},
+		"error other than a conflict": {[]error{lasting}, 1, lasting},
+		"after many conflicts":        {append(slices.Repeat([]error{errdefs.ErrConflict}, 12), nil), 13, nil},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 
 // A deadline propagated to the managers would close the stream there first, with an error that does
 // not distinguish the timeout from a failure.
-func TestTheStreamHasNoDeadline(t *testing.T) {
+func TestWaitDoesNotPropagateDeadline(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	services := &deadlineServices{}

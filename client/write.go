@@ -18,36 +18,36 @@ import (
 // command retries.
 const retryVariable = "MUSTER_RETRY"
 
-// series generates the request IDs for one command's writes: the command's ID plus a sequence
+// requestIDSequence generates the request IDs for one command's writes: the command's ID plus a sequence
 // number. A command that is rerun with the same ID repeats the same requests.
-type series struct {
+type requestIDSequence struct {
 	id     string
 	writes atomic.Uint64
 }
 
-type seriesKey struct{}
+type requestIDSequenceKey struct{}
 
 // Repeatable returns a context that makes a command idempotent. The command's error prints a value
 // for $MUSTER_RETRY. If the command is rerun with that value, none of its changes is applied twice.
 // Do not use it for servers, whose writes are unrelated to each other.
 func Repeatable(ctx context.Context, cfg Config) (context.Context, error) {
-	s := &series{id: cmp.Or(cfg.getenv(retryVariable), id.New())}
+	s := &requestIDSequence{id: cmp.Or(cfg.getenv(retryVariable), id.New())}
 	if !id.Valid(s.id) {
 		return nil, errtext.Invalidf("%s is %s: it must be the ID that a command printed when its outcome was unknown", retryVariable, text.Quote(s.id))
 	}
-	return context.WithValue(ctx, seriesKey{}, s), nil
+	return context.WithValue(ctx, requestIDSequenceKey{}, s), nil
 }
 
 // requestID returns the id of the next write.
 func requestID(ctx context.Context) string {
-	if s, ok := ctx.Value(seriesKey{}).(*series); ok {
+	if s, ok := ctx.Value(requestIDSequenceKey{}).(*requestIDSequence); ok {
 		return fmt.Sprintf("%s.%d", s.id, s.writes.Add(1))
 	}
 	return id.New()
 }
 
-// unanswered reports whether a call ended without a result from the leader.
-func unanswered(err error) bool {
+// isUnanswered reports whether a call ended without a result from the leader.
+func isUnanswered(err error) bool {
 	return errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err) || errdefs.IsCanceled(err)
 }
 
@@ -59,13 +59,13 @@ type outcome struct {
 
 // note records the result of an attempt and returns it.
 func (o *outcome) note(err error) error {
-	o.unknown = o.unknown || unanswered(err) && !call.IsNoLeader(err)
+	o.unknown = o.unknown || isUnanswered(err) && !call.IsNoLeader(err)
 	return err
 }
 
 // explain adds the outcome of the write to the final error.
 func (o *outcome) explain(ctx context.Context, err error) error {
-	s, repeatable := ctx.Value(seriesKey{}).(*series)
+	s, repeatable := ctx.Value(requestIDSequenceKey{}).(*requestIDSequence)
 	switch {
 	case repeatable && call.ReasonOf(err) == call.ReasonRequestIDReused:
 		// The rerun sent a different request under the same ID. An update is built from the object's
@@ -73,7 +73,7 @@ func (o *outcome) explain(ctx context.Context, err error) error {
 		return fmt.Errorf("nothing was repeated: the cluster has already handled the command identified by %s=%s: %w", retryVariable, s.id, errdefs.ErrAlreadyExists)
 	case o.unknown && (errdefs.IsPermissionDenied(err) || call.IsOnWorker(err)):
 		// The caller has since lost its permissions or its role, possibly through this write.
-	case !unanswered(err):
+	case !isUnanswered(err):
 		return err
 	case !o.unknown:
 		return fmt.Errorf("this attempt changed nothing: %w", err)

@@ -8,7 +8,7 @@ import (
 	callpb "github.com/muster/muster/proto/call/v1"
 )
 
-func TestRecordsAreTextFromOutside(t *testing.T) {
+func TestRecordsAreSanitized(t *testing.T) {
 	const evil = "x\n\x1b[2J\u202e, user=root"
 	for _, format := range []string{"", "json", "{{.User}} {{.Request}} {{.Objects}} {{.Error}}"} {
 		text, err := formatter(format)

@@ -24,10 +24,10 @@ import (
 	backuppb "github.com/muster/muster/proto/backup/v1"
 )
 
-// terminal runs commands against a server, in a directory that contains the key pair "key".
-type terminal struct{ *command.Env }
+// commandRunner runs commands against a server, in a directory that contains the key pair "key".
+type commandRunner struct{ *command.Env }
 
-func newClient(t testing.TB, s backuppb.BackupServiceServer) terminal {
+func newClient(t testing.TB, s backuppb.BackupServiceServer) commandRunner {
 	t.Helper()
 	l, server := bufconn.Listen(1<<20), grpc.NewServer()
 	backuppb.RegisterBackupServiceServer(server, s)
@@ -41,14 +41,14 @@ func newClient(t testing.TB, s backuppb.BackupServiceServer) terminal {
 	env, _ := command.NewEnv(strings.NewReader(""), os.Stdout, os.Stderr, "test")
 	env.Dir, env.Width, env.Err = t.TempDir(), 0, io.Discard
 	env.Control = func() (grpc.ClientConnInterface, error) { return conn, nil }
-	c := terminal{env}
+	c := commandRunner{env}
 	if _, err := c.run(t.Context(), "keygen key"); err != nil {
 		t.Fatal(err)
 	}
 	return c
 }
 
-func (c terminal) run(ctx context.Context, line string) (string, error) {
+func (c commandRunner) run(ctx context.Context, line string) (string, error) {
 	var out strings.Builder
 	c.Out = &out
 	cmd := backup.New(c.Env)
@@ -58,15 +58,15 @@ func (c terminal) run(ctx context.Context, line string) (string, error) {
 	return out.String(), err
 }
 
-// breaking is a fake server. On the first call, it sends half an archive and then returns the error
+// truncatingServer is a fake server. On the first call, it sends half an archive and then returns the error
 // from its end function. Later calls get a complete archive.
-type breaking struct {
+type truncatingServer struct {
 	backuppb.UnimplementedBackupServiceServer
 	end   func(context.Context) error
 	asked atomic.Bool
 }
 
-func (b *breaking) CreateBackup(_ *backuppb.CreateBackupRequest, out backuppb.BackupService_CreateBackupServer) error {
+func (b *truncatingServer) CreateBackup(_ *backuppb.CreateBackupRequest, out backuppb.BackupService_CreateBackupServer) error {
 	var data bytes.Buffer
 	if err := archive.Write(&data, archive.Manifest{ClusterID: "c1"}, func(io.Writer) error { return nil }); err != nil {
 		return err
@@ -85,7 +85,7 @@ func TestBrokenStream(t *testing.T) {
 		"has sent no backup data": func(ctx context.Context) error { <-ctx.Done(); return nil },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c := newClient(t, &breaking{end: end})
+			c := newClient(t, &truncatingServer{end: end})
 			path := filepath.Join(c.Dir, "file")
 			if err := os.WriteFile(path, []byte("the last backup"), 0o600); err != nil {
 				t.Fatal(err)
@@ -102,8 +102,8 @@ func TestBrokenStream(t *testing.T) {
 	}
 }
 
-func TestNeverToATerminal(t *testing.T) {
-	c := newClient(t, &breaking{})
+func TestBackupToTerminalIsRejected(t *testing.T) {
+	c := newClient(t, &truncatingServer{})
 	c.Width = 80
 	if out, err := c.run(t.Context(), "-R key.pub -"); out != "" || command.ExitStatus(err) != 2 {
 		t.Errorf("got %q, %v", out, err)

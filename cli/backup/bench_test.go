@@ -20,17 +20,17 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// fixed is a fake store that only implements State.
-type fixed struct {
+// stateOnlyStore is a fake store that only implements State.
+type stateOnlyStore struct {
 	once.Store
 	state *state.State
 }
 
-func (f fixed) State() *state.State { return f.state }
+func (f stateOnlyStore) State() *state.State { return f.state }
 
-// large returns 1,000 services of 100 running tasks on 1,000 nodes. IDs are random, so the state
+// largeState returns 1,000 services of 100 running tasks on 1,000 nodes. IDs are random, so the state
 // compresses no better than a real one.
-func large(b *testing.B) *state.State {
+func largeState(b *testing.B) *state.State {
 	b.Helper()
 	nodes := make([]string, 1000)
 	changes := []*raftpb.Change{state.CreateCluster(&raftpb.CreateCluster{Id: id.New()}), storetest.Ingress("10.0.0.0/8")}
@@ -64,7 +64,7 @@ func large(b *testing.B) *state.State {
 // BenchmarkBackup runs "swarm backup" of 100,000 tasks against the leader's handler, from the request
 // to the synced file. The difference between the two sub-benchmarks is the cost of scrypt.
 func BenchmarkBackup(b *testing.B) {
-	c := newClient(b, &api.Server{Store: fixed{state: large(b)}, Taker: api.Taker{Log: slog.New(slog.DiscardHandler)}})
+	c := newClient(b, &api.Server{Store: stateOnlyStore{state: largeState(b)}, Taker: api.Taker{Log: slog.New(slog.DiscardHandler)}})
 	for _, with := range [][2]string{{"key", "-R key.pub"}, {"passphrase", "--passphrase-file -"}} {
 		b.Run(with[0], func(b *testing.B) {
 			for b.Loop() {

@@ -122,7 +122,7 @@ func unknown(cmd *cobra.Command, name string) error {
 	hint := ""
 	if near := suggestions(cmd, name); len(near) > 0 {
 		hint = fmt.Sprintf(`, did you mean "%s"?`, strings.Join(near, `" or "`))
-	} else if missing, ok := gap(cmd, name); ok {
+	} else if missing, ok := unimplementedCommandMessage(cmd, name); ok {
 		hint = ": " + missing
 	}
 	return Misusef("unknown command %q%s; see %q", cmd.CommandPath()+" "+name, hint, cmd.CommandPath()+" --help")
@@ -134,7 +134,7 @@ func suggestions(cmd *cobra.Command, name string) []string {
 	if path, ok := short[name]; ok && !cmd.HasParent() {
 		return []string{path}
 	}
-	if _, ok := gap(cmd, name); ok {
+	if _, ok := unimplementedCommandMessage(cmd, name); ok {
 		return nil
 	}
 	near := cmd.SuggestionsFor(name) // must come first: listing the commands sorts them

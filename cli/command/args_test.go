@@ -51,11 +51,11 @@ func TestGroup(t *testing.T) {
 		err    string
 		output string // a substring
 	}{
-		"alone it helps":     {nil, "", "Manage things"},
-		"a command":          {[]string{"create"}, "", ""},
-		"one misspelt":       {[]string{"craete"}, `unknown command "thing craete", did you mean "create"?; see "thing --help"`, ""},
-		"one that is nearer": {[]string{"l"}, `unknown command "thing l", did you mean "ls" or "logs"?; see "thing --help"`, ""},
-		"one far away":       {[]string{"xylophone"}, `unknown command "thing xylophone"; see "thing --help"`, ""},
+		"no arguments prints help": {nil, "", "Manage things"},
+		"known command":            {[]string{"create"}, "", ""},
+		"misspelled command":       {[]string{"craete"}, `unknown command "thing craete", did you mean "create"?; see "thing --help"`, ""},
+		"prefix of two commands":   {[]string{"l"}, `unknown command "thing l", did you mean "ls" or "logs"?; see "thing --help"`, ""},
+		"no similar command":       {[]string{"xylophone"}, `unknown command "thing xylophone"; see "thing --help"`, ""},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -66,7 +66,7 @@ func TestGroup(t *testing.T) {
 			group.SetArgs(append([]string{}, tt.args...))
 			err := group.Execute()
 			if tt.err == "" && err != nil || tt.err != "" && (err == nil || err.Error() != tt.err || ExitStatus(err) != ExitMisuse) {
-				t.Errorf("error %v, want %q as a misuse", err, tt.err)
+				t.Errorf("error %v, want %q as a usage error", err, tt.err)
 			}
 			if !strings.Contains(out.String(), tt.output) || tt.err != "" && out.Len() > 0 {
 				t.Errorf("output %q, want %q", out.String(), tt.output)
@@ -87,13 +87,13 @@ func TestCompletion(t *testing.T) {
 		toComplete string
 		want       []string
 	}{
-		"all, each once":          {0, names, nil, "", []string{"db", "web", "worker"}},
-		"what was begun":          {0, names, nil, "w", []string{"web", "worker"}},
-		"not what is there":       {0, names, []string{"web"}, "w", []string{"worker"}},
-		"the last that may be":    {2, names, []string{"web"}, "", []string{"db", "worker"}},
-		"no more than may be":     {1, names, []string{"web"}, "", nil},
-		"no daemon, no names":     {0, away, nil, "", nil},
-		"words that are the same": {0, Words("yes", "no"), nil, "y", []string{"yes"}},
+		"all names, deduplicated":   {0, names, nil, "", []string{"db", "web", "worker"}},
+		"prefix":                    {0, names, nil, "w", []string{"web", "worker"}},
+		"skips names already given": {0, names, []string{"web"}, "w", []string{"worker"}},
+		"last allowed argument":     {2, names, []string{"web"}, "", []string{"db", "worker"}},
+		"argument limit reached":    {1, names, []string{"web"}, "", nil},
+		"daemon unreachable":        {0, away, nil, "", nil},
+		"static word list":          {0, Words("yes", "no"), nil, "y", []string{"yes"}},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -108,7 +108,7 @@ func TestCompletion(t *testing.T) {
 }
 
 // Tab completion times out if the daemon hangs.
-func TestCompletionIsGivenUpSoon(t *testing.T) {
+func TestCompletionTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		env, cmd, start := &Env{}, &cobra.Command{}, time.Now()
 		cmd.SetContext(t.Context())

@@ -16,15 +16,15 @@ func TestExitStatus(t *testing.T) {
 		err  error
 		want int
 	}{
-		"success":              {nil, ExitOK},
-		"failure":              {errors.New("x"), ExitFailure},
-		"not found":            {errdefs.ErrNotFound, ExitFailure},
-		"misuse":               {Misusef("x"), ExitMisuse},
-		"wrapped misuse":       {fmt.Errorf("a: %w", Misusef("x")), ExitMisuse},
-		"refused by a manager": {fmt.Errorf("x: %w", errdefs.ErrInvalidArgument), ExitMisuse},
-		"rolled back":          {&StatusError{ExitRolledBack, errors.New("x")}, ExitRolledBack},
-		"one of several":       {errors.Join(errors.New("x"), &StatusError{ExitPaused, errors.New("y")}), ExitPaused},
-		"interrupted":          {fmt.Errorf("x: %w", context.Canceled), ExitInterrupted},
+		"success":               {nil, ExitOK},
+		"failure":               {errors.New("x"), ExitFailure},
+		"not found":             {errdefs.ErrNotFound, ExitFailure},
+		"usage error":           {Misusef("x"), ExitMisuse},
+		"wrapped usage error":   {fmt.Errorf("a: %w", Misusef("x")), ExitMisuse},
+		"rejected by a manager": {fmt.Errorf("x: %w", errdefs.ErrInvalidArgument), ExitMisuse},
+		"rolled back":           {&StatusError{ExitRolledBack, errors.New("x")}, ExitRolledBack},
+		"joined errors":         {errors.Join(errors.New("x"), &StatusError{ExitPaused, errors.New("y")}), ExitPaused},
+		"interrupted":           {fmt.Errorf("x: %w", context.Canceled), ExitInterrupted},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -40,20 +40,20 @@ func TestReport(t *testing.T) {
 		err  error
 		want string
 	}{
-		"plain":              {errors.New("x"), "muster: x\n"},
-		"several targets":    {errors.Join(errors.New("a"), errors.Join(errors.New("b"), errors.New("c"))), "muster: a\nmuster: b\nmuster: c\n"},
-		"one target":         {errors.Join(errors.New("a")), "muster: a\n"},
-		"lines":              {errors.New("a\n  b"), "muster: a b\n"},
-		"kind behind":        {fmt.Errorf("port 80 is taken: %w", errdefs.ErrFailedPrecondition), "muster: port 80 is taken\n"},
-		"kind before":        {fmt.Errorf("%w: port 80 is taken", errdefs.ErrInvalidArgument), "muster: port 80 is taken\n"},
-		"kind that tells":    {fmt.Errorf("service web: %w", errdefs.ErrNotFound), "muster: service web: not found\n"},
-		"not there":          {fmt.Errorf("no service %q: %w", "a b", errdefs.ErrNotFound), "muster: no service \"a b\"\n"},
-		"nor of a kind":      {fmt.Errorf("logs: no service or task named web: %w", errdefs.ErrNotFound), "muster: logs: no service or task named web\n"},
-		"no, but of another": {fmt.Errorf("no use: service web: %w", errdefs.ErrNotFound), "muster: no use: service web: not found\n"},
-		"conflict":           {fmt.Errorf("web has changed; look at it again: %w", errdefs.ErrConflict), "muster: web has changed; look at it again\n"},
-		"nothing left":       {fmt.Errorf("no host port is free: %w", errdefs.ErrResourceExhausted), "muster: no host port is free\n"},
-		"interrupted within": {fmt.Errorf("list nodes: %w", context.Canceled), "muster: list nodes: interrupted\n"},
-		"interrupted":        {&StatusError{ExitInterrupted, context.Canceled}, ""},
+		"plain":                              {errors.New("x"), "muster: x\n"},
+		"several targets":                    {errors.Join(errors.New("a"), errors.Join(errors.New("b"), errors.New("c"))), "muster: a\nmuster: b\nmuster: c\n"},
+		"one target":                         {errors.Join(errors.New("a")), "muster: a\n"},
+		"lines":                              {errors.New("a\n  b"), "muster: a b\n"},
+		"kind suffix is dropped":             {fmt.Errorf("port 80 is taken: %w", errdefs.ErrFailedPrecondition), "muster: port 80 is taken\n"},
+		"kind prefix is dropped":             {fmt.Errorf("%w: port 80 is taken", errdefs.ErrInvalidArgument), "muster: port 80 is taken\n"},
+		"informative kind is kept":           {fmt.Errorf("service web: %w", errdefs.ErrNotFound), "muster: service web: not found\n"},
+		"redundant not found is dropped":     {fmt.Errorf("no service %q: %w", "a b", errdefs.ErrNotFound), "muster: no service \"a b\"\n"},
+		"redundant not found after a prefix": {fmt.Errorf("logs: no service or task named web: %w", errdefs.ErrNotFound), "muster: logs: no service or task named web\n"},
+		"unrelated no keeps not found":       {fmt.Errorf("no use: service web: %w", errdefs.ErrNotFound), "muster: no use: service web: not found\n"},
+		"conflict":                           {fmt.Errorf("web has changed; look at it again: %w", errdefs.ErrConflict), "muster: web has changed; look at it again\n"},
+		"resource exhausted":                 {fmt.Errorf("no host port is free: %w", errdefs.ErrResourceExhausted), "muster: no host port is free\n"},
+		"wrapped cancellation":               {fmt.Errorf("list nodes: %w", context.Canceled), "muster: list nodes: interrupted\n"},
+		"interrupted":                        {&StatusError{ExitInterrupted, context.Canceled}, ""},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -80,7 +80,7 @@ func TestFlagError(t *testing.T) {
 	for arg, want := range tests {
 		err := Misused("muster", fs.Parse([]string{arg}))
 		if err == nil || err.Error() != want || ExitStatus(err) != ExitMisuse {
-			t.Errorf("%s: %v, want %q as a misuse", arg, err, want)
+			t.Errorf("%s: %v, want %q as a usage error", arg, err, want)
 		}
 	}
 	if err := errors.New("x"); Misused("muster", err) != err { //nolint:errorlint // must be the same error value

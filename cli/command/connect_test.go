@@ -92,7 +92,7 @@ func listen(t *testing.T, network, addr string) net.Listener {
 	return l
 }
 
-func TestErrorsOfTheWireHaveKinds(t *testing.T) {
+func TestRPCErrorsMapToErrdefs(t *testing.T) {
 	path := filepath.Join(shortDir(t), "s")
 	serve(t, listen(t, "unix", path))
 	conn, err := testEnv(t, "unix://"+path).Control()
@@ -105,7 +105,7 @@ func TestErrorsOfTheWireHaveKinds(t *testing.T) {
 	}
 }
 
-func TestDaemonThatCannotBeReached(t *testing.T) {
+func TestUnreachableDaemon(t *testing.T) {
 	dir := shortDir(t)
 	stale := filepath.Join(dir, "stale")
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: stale, Net: "unix"})
@@ -127,10 +127,10 @@ func TestDaemonThatCannotBeReached(t *testing.T) {
 		t.Fatal(err)
 	}
 	tests := map[string]struct{ host, want string }{
-		"not there": {"unix://" + dir + "/nope", `is it running? start it with "systemctl start muster" or "muster daemon"`},
-		"stale":     {"unix://" + stale, `is it running? start it with "systemctl start muster" or "muster daemon"`},
-		"hung":      {"unix://" + hung, "no response within 5s"},
-		"refused":   {"tcp://" + closed.Addr().String(), "connection refused"},
+		"missing socket": {"unix://" + dir + "/nope", `is it running? start it with "systemctl start muster" or "muster daemon"`},
+		"stale":          {"unix://" + stale, `is it running? start it with "systemctl start muster" or "muster daemon"`},
+		"hung":           {"unix://" + hung, "no response within 5s"},
+		"refused":        {"tcp://" + closed.Addr().String(), "connection refused"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -178,13 +178,13 @@ func TestTCPHost(t *testing.T) {
 		identity *mtls.Credentials // nil: none on disk
 		want     string
 	}{
-		"manager":             {manager, ca.Issue("w2", mtlstest.Worker), ""},
-		"no identity":         {manager, nil, "requires a node certificate, and"},
-		"expired":             {manager, ca.IssueUntil("w2", mtlstest.Worker, time.Now().Add(-time.Minute)), "expired"},
-		"of another cluster":  {manager, mtlstest.New(t, "other").Issue("w2", mtlstest.Worker), "cannot reach the muster daemon"},
-		"removed node":        {manager, ca.Issue("removed", mtlstest.Worker), "refused this node's certificate"},
-		"worker is no server": {worker, ca.Issue("w2", mtlstest.Worker), "cannot reach the muster daemon"},
-		"impostor":            {"tcp://" + plain.Addr().String(), ca.Issue("w2", mtlstest.Worker), "cannot reach the muster daemon"},
+		"manager":                        {manager, ca.Issue("w2", mtlstest.Worker), ""},
+		"no identity":                    {manager, nil, "requires a node certificate, and"},
+		"expired":                        {manager, ca.IssueUntil("w2", mtlstest.Worker, time.Now().Add(-time.Minute)), "expired"},
+		"certificate of another cluster": {manager, mtlstest.New(t, "other").Issue("w2", mtlstest.Worker), "cannot reach the muster daemon"},
+		"removed node":                   {manager, ca.Issue("removed", mtlstest.Worker), "refused this node's certificate"},
+		"server is a worker":             {worker, ca.Issue("w2", mtlstest.Worker), "cannot reach the muster daemon"},
+		"impostor":                       {"tcp://" + plain.Addr().String(), ca.Issue("w2", mtlstest.Worker), "cannot reach the muster daemon"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -206,7 +206,7 @@ func TestTCPHost(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, err := controlpb.NewServiceServiceClient(conn).GetService(t.Context(), &controlpb.GetServiceRequest{}); !errdefs.IsNotFound(err) {
-				t.Errorf("error = %v, want an answer", err)
+				t.Errorf("error = %v, want a response", err)
 			}
 			if _, err := env.Local(); ExitStatus(err) != ExitMisuse {
 				t.Errorf("Local for a remote host: %v, want a usage error", err)
@@ -215,9 +215,9 @@ func TestTCPHost(t *testing.T) {
 	}
 }
 
-// TestLongAnswer requests a response above gRPC's default size limit, like the task list of a large
+// TestLargeResponse requests a response above gRPC's default size limit, like the task list of a large
 // cluster.
-func TestLongAnswer(t *testing.T) {
+func TestLargeResponse(t *testing.T) {
 	path := filepath.Join(shortDir(t), "s")
 	serve(t, listen(t, "unix", path), grpc.Creds(insecure.NewCredentials()))
 	conn, err := testEnv(t, "unix://"+path).Control()

@@ -18,7 +18,7 @@ func TestTerminalWithoutASize(t *testing.T) {
 	}
 }
 
-func TestRedraws(t *testing.T) {
+func TestSupportsRedraw(t *testing.T) {
 	for kind, want := range map[string]bool{"": false, "dumb": false, "xterm-256color": true, "linux": true} {
 		if got := supportsRedraw(kind); got != want {
 			t.Errorf("TERM=%q: redrawn %v, want %v", kind, got, want)

@@ -13,9 +13,9 @@ import (
 // opposed to a typo.
 const notImplemented = "this Docker feature is not implemented yet"
 
-// gaps maps each unimplemented Docker command to an alternative, or to "" if there is none. The keys
-// omit the binary name.
-var gaps = map[string]string{
+// unimplementedCommands maps each unimplemented Docker command to an alternative, or to "" if there is
+// none. The keys omit the binary name.
+var unimplementedCommands = map[string]string{
 	"build":         buildHint,
 	"builder":       buildHint,
 	"buildx":        buildHint,
@@ -51,8 +51,8 @@ const (
 // short maps Docker's short forms that are not muster commands to their equivalents.
 var short = map[string]string{"images": "muster image ls", "rmi": "muster image rm"}
 
-// flagGaps lists unimplemented Docker flags by command path, without the binary name.
-var flagGaps = map[string][]string{
+// unimplementedFlags lists unimplemented Docker flags by command path, without the binary name.
+var unimplementedFlags = map[string][]string{
 	"": {"config", "debug", "log-level", "tls", "tlscacert", "tlscert", "tlskey", "tlsverify"},
 
 	"service create": {
@@ -73,8 +73,8 @@ var flagGaps = map[string][]string{
 	"image rm":        {"no-prune", "platform"},
 }
 
-// shortGaps lists the one-letter forms of unimplemented Docker flags.
-var shortGaps = map[string]string{"": "cDl", "image ls": "a", "image pull": "a", "restart": "st"}
+// unimplementedShorthands lists the one-letter forms of unimplemented Docker flags.
+var unimplementedShorthands = map[string]string{"": "cDl", "image ls": "a", "image pull": "a", "restart": "st"}
 
 // flagReasons holds additional explanations for the unimplemented flags whose users are likely to
 // need an alternative. It is keyed by command and flag.
@@ -97,24 +97,24 @@ func trimBinaryName(path string) string {
 	return rest
 }
 
-// gap reports whether name is an unimplemented Docker command and returns a message with the
-// alternative.
-func gap(cmd *cobra.Command, name string) (text string, known bool) {
-	instead, known := gaps[strings.TrimSpace(trimBinaryName(cmd.CommandPath())+" "+name)]
+// unimplementedCommandMessage reports whether name is an unimplemented Docker command and returns a
+// message with the alternative.
+func unimplementedCommandMessage(cmd *cobra.Command, name string) (text string, known bool) {
+	instead, known := unimplementedCommands[strings.TrimSpace(trimBinaryName(cmd.CommandPath())+" "+name)]
 	return notImplementedMessage(instead), known
 }
 
-// flagGap is like gap, for the unknown flag in err.
-func flagGap(path string, err error) (text string, known bool) {
+// unimplementedFlagMessage is like unimplementedCommandMessage, for the unknown flag in err.
+func unimplementedFlagMessage(path string, err error) (text string, known bool) {
 	unknown, ok := errors.AsType[*pflag.NotExistError](err)
 	if !ok {
 		return "", false
 	}
 	name, dashes := unknown.GetSpecifiedName(), "--"
 	if unknown.GetSpecifiedShortnames() != "" {
-		dashes, known = "-", strings.Contains(shortGaps[trimBinaryName(path)], name)
+		dashes, known = "-", strings.Contains(unimplementedShorthands[trimBinaryName(path)], name)
 	} else {
-		known = slices.Contains(flagGaps[trimBinaryName(path)], name)
+		known = slices.Contains(unimplementedFlags[trimBinaryName(path)], name)
 	}
 	if slices.Contains(windowsFlags, name) {
 		return "this Docker feature is for Windows containers, and nodes run Linux", true
@@ -145,9 +145,9 @@ func notImplementedMessage(more string) string {
 // Gaps returns the Docker commands, and the flags by command, that muster does not implement yet.
 // Command paths omit the binary name.
 func Gaps() (commands []string, flags map[string][]string) {
-	for c := range gaps {
+	for c := range unimplementedCommands {
 		commands = append(commands, c)
 	}
 	slices.Sort(commands)
-	return commands, flagGaps
+	return commands, unimplementedFlags
 }

@@ -106,12 +106,12 @@ func newInspectCommand(env *command.Env) *cobra.Command {
 		Args:              command.MinArgs(0),
 		ValidArgsFunction: command.Complete(env, 0, Names),
 	})
-	cmd.RunE = orSelected(env, cmd.RunE)
+	cmd.RunE = defaultToSelectedContext(env, cmd.RunE)
 	return cmd
 }
 
-// orSelected passes the name of the selected context to a command that was given no arguments.
-func orSelected(env *command.Env, run func(*cobra.Command, []string) error) func(*cobra.Command, []string) error {
+// defaultToSelectedContext passes the name of the selected context to a command that was given no arguments.
+func defaultToSelectedContext(env *command.Env, run func(*cobra.Command, []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
 			return run(cmd, args)

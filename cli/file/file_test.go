@@ -42,7 +42,7 @@ func serve(t *testing.T) (*managers, clitest.Daemon) {
 	return m, clitest.Serve(t, func(r grpc.ServiceRegistrar) { controlpb.RegisterFileServiceServer(r, m) })
 }
 
-func kept(kind clusterpb.FileKind, name string) *controlpb.FileView {
+func storedFile(kind clusterpb.FileKind, name string) *controlpb.FileView {
 	at := timestamppb.New(clitest.Now().Add(-time.Hour))
 	return &controlpb.FileView{
 		File: &clusterpb.File{
@@ -57,18 +57,18 @@ func kept(kind clusterpb.FileKind, name string) *controlpb.FileView {
 // ListFiles returns an unsorted list.
 func (*managers) ListFiles(_ context.Context, r *controlpb.ListFilesRequest) (*controlpb.ListFilesResponse, error) {
 	if r.GetKind() == config {
-		return &controlpb.ListFilesResponse{Files: []*controlpb.FileView{kept(config, "nginx.conf")}}, nil
+		return &controlpb.ListFilesResponse{Files: []*controlpb.FileView{storedFile(config, "nginx.conf")}}, nil
 	}
-	return &controlpb.ListFilesResponse{Files: []*controlpb.FileView{kept(secret, "key"), kept(secret, "db")}}, nil
+	return &controlpb.ListFilesResponse{Files: []*controlpb.FileView{storedFile(secret, "key"), storedFile(secret, "db")}}, nil
 }
 
 // GetFile serves one secret and one config.
 func (*managers) GetFile(_ context.Context, r *controlpb.GetFileRequest) (*controlpb.GetFileResponse, error) {
 	switch {
 	case r.GetKind() == config && r.GetFile() == "nginx.conf":
-		return &controlpb.GetFileResponse{File: kept(config, "nginx.conf"), Content: []byte("listen 80;\n")}, nil
+		return &controlpb.GetFileResponse{File: storedFile(config, "nginx.conf"), Content: []byte("listen 80;\n")}, nil
 	case r.GetKind() == secret && r.GetFile() == "key":
-		return &controlpb.GetFileResponse{File: kept(secret, "key")}, nil
+		return &controlpb.GetFileResponse{File: storedFile(secret, "key")}, nil
 	}
 	return nil, errdefs.ErrNotFound.WithMessage("no file")
 }
@@ -82,7 +82,7 @@ func (m *managers) CreateFile(_ context.Context, r *controlpb.CreateFileRequest)
 // UpdateFile records the request. In its response, one task of zoo already has the new content.
 func (m *managers) UpdateFile(_ context.Context, r *controlpb.UpdateFileRequest) (*controlpb.UpdateFileResponse, error) {
 	m.updated = r
-	f := kept(r.GetKind(), r.GetFile())
+	f := storedFile(r.GetKind(), r.GetFile())
 	f.Users = append(f.Users, &controlpb.FileUser{ServiceId: "z", Name: "zoo", Revision: 1, Tasks: 2}, &controlpb.FileUser{ServiceId: "z", Name: "zoo", Revision: 2, Tasks: 1})
 	return &controlpb.UpdateFileResponse{File: f}, nil
 }
@@ -113,8 +113,8 @@ func TestCreateAndUpdate(t *testing.T) {
 	}
 }
 
-// TestMisuse checks that usage errors are detected before any RPC and do not reveal the content.
-func TestMisuse(t *testing.T) {
+// TestUsageErrors checks that usage errors are detected before any RPC and do not reveal the content.
+func TestUsageErrors(t *testing.T) {
 	for line, want := range map[string]string{
 		"secret create key":            `"muster secret create" requires 2 arguments`,
 		"secret create a/b -":          `secret name "a/b": use 1 to 64 letters`,

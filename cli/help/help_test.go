@@ -15,12 +15,12 @@ func TestWidth(t *testing.T) {
 		terminal int
 		want     int
 	}{
-		"a pipe":                {"", 0, 80},
-		"a terminal":            {"", 132, 132},
-		"COLUMNS before it":     {"100", 132, 100},
-		"COLUMNS that is none":  {"wide", 132, 132},
-		"COLUMNS of nothing":    {"0", 0, 80},
-		"too narrow to read in": {"12", 0, minWidth},
+		"a pipe":                         {"", 0, 80},
+		"a terminal":                     {"", 132, 132},
+		"COLUMNS overrides the terminal": {"100", 132, 100},
+		"non-numeric COLUMNS":            {"wide", 132, 132},
+		"zero COLUMNS":                   {"0", 0, 80},
+		"below the minimum width":        {"12", 0, minWidth},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

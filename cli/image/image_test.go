@@ -88,11 +88,11 @@ func TestLoad(t *testing.T) {
 		input string
 		args  []string
 	}{
-		"argument":         {"", []string{path}},
-		"flag":             {"", []string{"-i", path}},
-		"standard input":   {archive, nil},
-		"dash":             {archive, []string{"-"}},
-		"dash by the flag": {archive, []string{"--input", "-", "-q"}},
+		"argument":           {"", []string{path}},
+		"flag":               {"", []string{"-i", path}},
+		"standard input":     {archive, nil},
+		"dash":               {archive, []string{"-"}},
+		"dash as flag value": {archive, []string{"--input", "-", "-q"}},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -108,7 +108,7 @@ func TestLoad(t *testing.T) {
 	}
 }
 
-func TestLoadThatTheNodeRefuses(t *testing.T) {
+func TestLoadRejectedByNode(t *testing.T) {
 	n := &node{refuse: errdefs.ErrInvalidArgument.WithMessage("not an image archive")}
 	c := serve(t, n)
 	// The input exceeds the stream's window, so the sender blocks on the node.
@@ -128,7 +128,7 @@ func TestLoadThatTheNodeRefuses(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	if r := c.Run(t, "image", "load", "-i", "a", "b"); r.Status != command.ExitMisuse {
-		t.Errorf("%+v, want a misuse", r)
+		t.Errorf("%+v, want a usage error", r)
 	}
 }
 
@@ -142,7 +142,7 @@ func TestPull(t *testing.T) {
 		t.Errorf("quiet: %+v", r)
 	}
 	if r := c.Run(t, "image", "pull", "Nginx:"); r.Status != command.ExitMisuse {
-		t.Errorf("%+v, want a misuse", r)
+		t.Errorf("%+v, want a usage error", r)
 	}
 }
 
@@ -213,13 +213,13 @@ registry.example.com/a/b   <none>   ffffffffffff                       5MB`,
 	}
 	for _, args := range [][]string{{"nginx:["}, {"-f", "reference=nginx:["}} {
 		if r := c.Run(t, append([]string{"image", "ls"}, args...)...); r.Status != command.ExitMisuse || !strings.Contains(r.Err, `pattern "nginx:["`) {
-			t.Errorf("%+v, want a misuse", r)
+			t.Errorf("%+v, want a usage error", r)
 		}
 	}
 }
 
-// TestListWithinASecond checks the order of images created within one second, as by a script.
-func TestListWithinASecond(t *testing.T) {
+// TestListOrdersImagesFromSameSecond checks the order of images created within one second, as by a script.
+func TestListOrdersImagesFromSameSecond(t *testing.T) {
 	first, second := clitest.Now().Add(-time.Second), clitest.Now().Add(-time.Second/2)
 	c := serve(t, &node{images: []*controlpb.LocalImage{
 		{Name: "docker.io/library/a:1", Digest: "sha256:aaaaaaaaaaaa", CreatedAt: timestamppb.New(first)},

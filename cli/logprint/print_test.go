@@ -63,17 +63,17 @@ func TestPrint(t *testing.T) {
 		"no task ids":  {options: Options{NoTaskIDs: true}, messages: []*logspb.LogMessage{message("t1", out, "a\n")}, wantOut: "web.1@node    | a\n"},
 		"details":      {options: Options{Raw: true, Details: true}, messages: []*logspb.LogMessage{message("t1", out, "a\n")}, wantOut: "node=node,service=svc,task=t1 a\n"},
 		"unknown task": {messages: []*logspb.LogMessage{message("t9", out, "a\n")}, wantOut: "t9@node    | a\n"},
-		"pieces of a line": {
+		"line fragments": {
 			options:  Options{Raw: true, Timestamps: true},
 			messages: []*logspb.LogMessage{message("t1", out, long), message("t1", out, "end\n")},
 			wantOut:  "2026-01-02T12:00:00.000000005Z " + long + "end\n",
 		},
-		"pieces with another line between": {
+		"fragments interleaved with another stream": {
 			options:  Options{Raw: true},
 			messages: []*logspb.LogMessage{message("t1", out, long), message("t1", err, "no\n"), message("t1", out, "end\n")},
 			wantOut:  long + "\nend\n", wantErr: "no\n",
 		},
-		"a line that grows": {
+		"progress line with carriage returns": {
 			options:  Options{Raw: true},
 			messages: []*logspb.LogMessage{message("t1", out, "\r10%"), message("t1", out, "\r20%"), message("t1", out, "\n"), message("t1", out, "done\n")},
 			wantOut:  "\r10%\r20%\ndone\n",
@@ -88,7 +88,7 @@ func TestPrint(t *testing.T) {
 			messages: []*logspb.LogMessage{{At: timestamppb.New(noon), Data: []byte("a\n"), Attrs: map[string]string{"tag": "x,y", "ZONE": "1"}}},
 			wantOut:  "ZONE=1,tag=x%2Cy a\n",
 		},
-		"a piece at the end": {options: Options{Raw: true}, messages: []*logspb.LogMessage{message("t1", out, long)}, wantOut: long + "\n"},
+		"unterminated last fragment": {options: Options{Raw: true}, messages: []*logspb.LogMessage{message("t1", out, long)}, wantOut: long + "\n"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -112,7 +112,7 @@ func TestPrint(t *testing.T) {
 }
 
 // Timestamps have a fixed width, even with trailing zeros.
-func TestTimesLineUp(t *testing.T) {
+func TestTimestampsHaveFixedWidth(t *testing.T) {
 	for _, at := range []time.Time{noon, noon.Add(-5), noon.Add(1e8 - 5)} {
 		var out bytes.Buffer
 		m := message("t1", logspb.LogMessage_STREAM_STDOUT, "a\n")
@@ -126,16 +126,16 @@ func TestTimesLineUp(t *testing.T) {
 	}
 }
 
-// closed is a writer that fails like a closed file.
-type closed struct{}
+// closedWriter is a writer that fails like a closed file.
+type closedWriter struct{}
 
-func (closed) Write([]byte) (int, error) { return 0, os.ErrClosed }
+func (closedWriter) Write([]byte) (int, error) { return 0, os.ErrClosed }
 
-func TestCopyEndsWhenNobodyReads(t *testing.T) {
+func TestCopyStopsWhenOutputIsClosed(t *testing.T) {
 	in := &fakeStream{responses: []*controlpb.SubscribeLogsResponse{
 		{Messages: []*logspb.LogMessage{message("t1", logspb.LogMessage_STREAM_STDOUT, "a\n")}}, {},
 	}}
-	p := &Printer{Out: closed{}, Err: io.Discard, Options: Options{Raw: true}}
+	p := &Printer{Out: closedWriter{}, Err: io.Discard, Options: Options{Raw: true}}
 	if err := p.Copy(t.Context(), in); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("ended with %v", err)
 	}
@@ -144,7 +144,7 @@ func TestCopyEndsWhenNobodyReads(t *testing.T) {
 	}
 }
 
-func TestCopyPassesWarningsOn(t *testing.T) {
+func TestCopyPrintsWarnings(t *testing.T) {
 	var stderr bytes.Buffer
 	p := &Printer{Out: io.Discard, Err: &stderr}
 	if err := p.Copy(t.Context(), &fakeStream{responses: []*controlpb.SubscribeLogsResponse{{Warning: "node beta is down"}}}); err != nil {

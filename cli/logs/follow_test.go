@@ -52,16 +52,16 @@ func (s *silentStream) Recv() (*controlpb.SubscribeLogsResponse, error) {
 }
 
 // The client times out on a manager that accepts the call and sends nothing.
-func TestManagersThatFallSilent(t *testing.T) {
+func TestIdleLogStreamTimesOut(t *testing.T) {
 	for name, tt := range map[string]struct {
 		follow bool
 		after  []time.Duration
 		lines  int
 		took   time.Duration // at most
 	}{
-		"from the beginning": {true, nil, 0, 45 * time.Second},
-		"after some lines":   {true, []time.Duration{9 * time.Second, 9 * time.Second}, 2, 80 * time.Second},
-		"not following":      {false, nil, 0, 10 * time.Second},
+		"idle from the start":   {true, nil, 0, 45 * time.Second},
+		"idle after some lines": {true, []time.Duration{9 * time.Second, 9 * time.Second}, 2, 80 * time.Second},
+		"not following":         {false, nil, 0, 10 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -83,25 +83,25 @@ func TestManagersThatFallSilent(t *testing.T) {
 	}
 }
 
-// changing simulates a leader that is lost after reporting three tasks, and its successor, which
+// leaderChangeLogs simulates a leader that is lost after reporting three tasks, and its successor, which
 // closes the stream.
-type changing struct{ calls int }
+type leaderChangeLogs struct{ calls int }
 
-func (c *changing) SubscribeLogs(context.Context, *controlpb.SubscribeLogsRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[controlpb.SubscribeLogsResponse], error) {
+func (c *leaderChangeLogs) SubscribeLogs(context.Context, *controlpb.SubscribeLogsRequest, ...grpc.CallOption) (grpc.ServerStreamingClient[controlpb.SubscribeLogsResponse], error) {
 	c.calls++
 	if c.calls == 1 {
-		return &scripted{responses: []*controlpb.SubscribeLogsResponse{{Printing: &controlpb.Printing{TaskIds: []string{"a", "b", "c"}}}, {}}, end: errdefs.ErrUnavailable}, nil
+		return &scriptedStream{responses: []*controlpb.SubscribeLogsResponse{{Printing: &controlpb.Printing{TaskIds: []string{"a", "b", "c"}}}, {}}, end: errdefs.ErrUnavailable}, nil
 	}
-	return &scripted{responses: []*controlpb.SubscribeLogsResponse{{Printing: &controlpb.Printing{TaskIds: []string{"b"}}}}, end: io.EOF}, nil
+	return &scriptedStream{responses: []*controlpb.SubscribeLogsResponse{{Printing: &controlpb.Printing{TaskIds: []string{"b"}}}}, end: io.EOF}, nil
 }
 
-type scripted struct {
+type scriptedStream struct {
 	grpc.ClientStream
 	responses []*controlpb.SubscribeLogsResponse
 	end       error
 }
 
-func (s *scripted) Recv() (*controlpb.SubscribeLogsResponse, error) {
+func (s *scriptedStream) Recv() (*controlpb.SubscribeLogsResponse, error) {
 	if len(s.responses) == 0 {
 		return nil, s.end
 	}
@@ -112,7 +112,7 @@ func (s *scripted) Recv() (*controlpb.SubscribeLogsResponse, error) {
 
 // The warning lists tasks removed during a leader change, because their last lines can no longer be
 // read.
-func TestTasksGoneWhileTheLeadChanged(t *testing.T) {
+func TestWarnsOfTasksRemovedDuringLeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var warned bytes.Buffer
 		p := &logprint.Printer{Out: io.Discard, Err: &warned, Lookup: func(_ context.Context, id string) (*clusterpb.Task, error) {
@@ -121,7 +121,7 @@ func TestTasksGoneWhileTheLeadChanged(t *testing.T) {
 			}
 			return nil, errdefs.ErrNotFound
 		}}
-		if err := Copy(t.Context(), &changing{}, p, &controlpb.SubscribeLogsRequest{Options: &logspb.LogOptions{Follow: true}}); err != nil {
+		if err := Copy(t.Context(), &leaderChangeLogs{}, p, &controlpb.SubscribeLogsRequest{Options: &logspb.LogOptions{Follow: true}}); err != nil {
 			t.Fatal(err)
 		}
 		if got, want := warned.String(), "muster: warning: the last log lines may be missing for tasks that were removed while no manager was reachable: a, c\n"; got != want {

@@ -112,14 +112,14 @@ func TestCreate(t *testing.T) {
 		args string
 		want *clusterpb.NetworkSpec
 	}{
-		"as most do":           {"back", &clusterpb.NetworkSpec{Name: "back"}},
-		"as Docker's tools do": {"-d overlay --scope swarm --ipv4=true --label a=1 --label b back", &clusterpb.NetworkSpec{Name: "back", Ipv4: new(true), Labels: map[string]string{"a": "1", "b": ""}}},
-		"on each node":         {"-d bridge --scope local back", &clusterpb.NetworkSpec{Name: "back", Local: true}},
-		"no way out":           {"--internal --ipv6 back", &clusterpb.NetworkSpec{Name: "back", Internal: true, Ipv6: true}},
-		"published ports":      {"--ingress mesh", &clusterpb.NetworkSpec{Name: "mesh", Ingress: true, Ipv6: true}},
-		"by IPv4 alone":        {"--ingress --ipv6=false mesh", &clusterpb.NetworkSpec{Name: "mesh", Ingress: true}},
-		"IPv6 alone":           {"--ipv4=false --ipv6 back", &clusterpb.NetworkSpec{Name: "back", Ipv4: new(false), Ipv6: true}},
-		"each to its subnet": {
+		"defaults":                     {"back", &clusterpb.NetworkSpec{Name: "back"}},
+		"flags that Docker tools send": {"-d overlay --scope swarm --ipv4=true --label a=1 --label b back", &clusterpb.NetworkSpec{Name: "back", Ipv4: new(true), Labels: map[string]string{"a": "1", "b": ""}}},
+		"node-local bridge":            {"-d bridge --scope local back", &clusterpb.NetworkSpec{Name: "back", Local: true}},
+		"internal":                     {"--internal --ipv6 back", &clusterpb.NetworkSpec{Name: "back", Internal: true, Ipv6: true}},
+		"ingress network":              {"--ingress mesh", &clusterpb.NetworkSpec{Name: "mesh", Ingress: true, Ipv6: true}},
+		"IPv4-only ingress":            {"--ingress --ipv6=false mesh", &clusterpb.NetworkSpec{Name: "mesh", Ingress: true}},
+		"IPv6 only":                    {"--ipv4=false --ipv6 back", &clusterpb.NetworkSpec{Name: "back", Ipv4: new(false), Ipv6: true}},
+		"addresses are matched to subnets": {
 			"--gateway fd00:1::1 --aux-address a=10.1.0.9 --ip-range 10.1.0.128/25 --gateway 10.1.0.1 --subnet 10.1.0.0/24 --subnet fd00:1::/64 back",
 			&clusterpb.NetworkSpec{Name: "back", Subnets: []*clusterpb.SubnetSpec{
 				{Subnet: "10.1.0.0/24", Range: "10.1.0.128/25", Reserved: map[string]string{"10.1.0.9": "a", "10.1.0.1": "gateway"}},
@@ -212,14 +212,14 @@ func TestPrune(t *testing.T) {
 		args, answer, out string
 		status            int
 	}{
-		"asked, and agreed":     {"", "y\n", deleted, command.ExitOK},
-		"asked, and not agreed": {"", "\n", "", command.ExitFailure},
-		"nobody to ask":         {"", "", "", command.ExitFailure},
-		"not asked":             {"-f", "", deleted, command.ExitOK},
-		"none with the label":   {"--filter label=x", "", "", command.ExitOK},
-		"without the label":     {"-f --filter label!=x", "", deleted, command.ExitOK},
-		"old enough":            {"-f --filter until=1h", "", deleted, command.ExitOK},
-		"too young":             {"-f --filter until=1960-01-01", "", "", command.ExitOK},
+		"prompt confirmed":             {"", "y\n", deleted, command.ExitOK},
+		"prompt declined":              {"", "\n", "", command.ExitFailure},
+		"no input for the prompt":      {"", "", "", command.ExitFailure},
+		"force skips the prompt":       {"-f", "", deleted, command.ExitOK},
+		"label filter matches nothing": {"--filter label=x", "", "", command.ExitOK},
+		"negated label filter":         {"-f --filter label!=x", "", deleted, command.ExitOK},
+		"old enough":                   {"-f --filter until=1h", "", deleted, command.ExitOK},
+		"too recent":                   {"-f --filter until=1960-01-01", "", "", command.ExitOK},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -55,7 +55,7 @@ func TestWaitEmpty(t *testing.T) {
 	}{
 		"drains": {status: command.ExitOK, out: "draining: 2 tasks left\ndraining: 1 task left\ndrained: no task is left\n"},
 		"stuck":  {stuck: true, status: command.ExitTimeout, out: "draining: 2 tasks left\n", err: "not drained in 1m0s"},
-		"no place": {
+		"replacement is unschedulable": {
 			stuck: true, waits: "no suitable node", status: command.ExitTimeout,
 			out: "draining: 2 tasks left\ndraining: 2 tasks left; web.1 is pending: no suitable node\n",
 			err: "not drained in 1m0s; web.1 is pending: no suitable node; the node keeps draining",

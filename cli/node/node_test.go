@@ -87,7 +87,7 @@ bbbbbbbbbbbbbbbbbbbbbbbbb     beta       Down      Drain                        
 	}
 }
 
-func TestPrettyAsFormat(t *testing.T) {
+func TestFormatPrettyMatchesPrettyFlag(t *testing.T) {
 	_, d := serve(t)
 	want, got := d.Run(t, "node", "inspect", "--pretty", "alpha"), d.Run(t, "node", "inspect", "--format", "pretty", "alpha")
 	if got.Status != command.ExitOK || got.Out != want.Out {
@@ -137,7 +137,7 @@ Images:
 	}
 }
 
-func TestDoctorTellsDifferences(t *testing.T) {
+func TestDoctorReportsDifferences(t *testing.T) {
 	fake, d := serve(t)
 	fake.differences, fake.findings = []string{"route to beta is missing"}, []string{"beta does not answer"}
 	r := d.Run(t, "node", "doctor")
@@ -149,7 +149,7 @@ func TestDoctorTellsDifferences(t *testing.T) {
 		t.Errorf("%+v, want %s and failure", r, want)
 	}
 	if r := d.Run(t, "node", "doctor", "-f", "{{.Colour}}"); r.Status != command.ExitMisuse {
-		t.Errorf("%+v, want a misuse", r)
+		t.Errorf("%+v, want a usage error", r)
 	}
 	fake.differences = nil
 	if r := d.Run(t, "node", "doctor"); r.Status != command.ExitFailure || !strings.HasPrefix(r.Out, "beta does not answer\n") {
@@ -161,15 +161,15 @@ func TestDoctorTellsDifferences(t *testing.T) {
 	}
 }
 
-// TestListSaysWhy checks that the reason for a node's state is printed below the list.
-func TestListSaysWhy(t *testing.T) {
+// TestListShowsStatusReasons checks that the reason for a node's state is printed below the list.
+func TestListShowsStatusReasons(t *testing.T) {
 	_, d := serve(t)
 	if r := d.Run(t, "node", "ls"); r.Err != "alpha: well\nbeta: well\n" {
 		t.Errorf("stderr after the list = %q", r.Err)
 	}
 	for _, line := range []string{"node ls -q", "node ls --format json", "node ls -f name=nobody"} {
 		if r := d.Run(t, strings.Fields(line)...); r.Err != "" {
-			t.Errorf("%s: it says %q", line, r.Err)
+			t.Errorf("%s: stderr = %q", line, r.Err)
 		}
 	}
 }

@@ -74,13 +74,13 @@ func TestList(t *testing.T) {
 		args []string
 		want string
 	}{
-		"sorted":       {[]string{"--format", "{{.Name}}"}, "apple\npear\n"},
-		"quiet":        {[]string{"-q"}, "a1\np1\n"},
-		"by name":      {[]string{"-q", "-f", "name=pe"}, "p1\n"},
-		"by colour":    {[]string{"-q", "-f", "colour=red"}, "a1\n"},
-		"by both":      {[]string{"-q", "-f", "colour=red", "-f", "name=pe"}, ""},
-		"as a table":   {[]string{"-f", "name=a"}, "ID        NAME\na1        apple\n"},
-		"none of them": {[]string{"-f", "name=x"}, "ID        NAME\n"},
+		"sorted":     {[]string{"--format", "{{.Name}}"}, "apple\npear\n"},
+		"quiet":      {[]string{"-q"}, "a1\np1\n"},
+		"by name":    {[]string{"-q", "-f", "name=pe"}, "p1\n"},
+		"by colour":  {[]string{"-q", "-f", "colour=red"}, "a1\n"},
+		"by both":    {[]string{"-q", "-f", "colour=red", "-f", "name=pe"}, ""},
+		"as a table": {[]string{"-f", "name=a"}, "ID        NAME\na1        apple\n"},
+		"no match":   {[]string{"-f", "name=x"}, "ID        NAME\n"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -92,7 +92,7 @@ func TestList(t *testing.T) {
 	}
 }
 
-func TestListRefusesBeforeItAsks(t *testing.T) {
+func TestListValidatesFlagsBeforeQuery(t *testing.T) {
 	for _, args := range [][]string{{"-f", "colour=blue"}, {"-f", "taste=sweet"}, {"--format", "{{.Taste}}"}} {
 		env, asked := new(command.Env), false
 		out, err := run(t, listFruit(env, func(context.Context, orchard, []string, filter.Values) ([]fruit, error) {
@@ -113,8 +113,8 @@ func TestFilterHelp(t *testing.T) {
 	}
 }
 
-// TestListShowsWhatThereIs checks that a list returned with an error is printed, unless it is nil.
-func TestListShowsWhatThereIs(t *testing.T) {
+// TestListPrintsPartialResults checks that a list returned with an error is printed, unless it is nil.
+func TestListPrintsPartialResults(t *testing.T) {
 	broken := errors.New("broken")
 	for want, found := range map[string][]fruit{"": nil, "ID        NAME\n": {}, "ID        NAME\na1        apple\n": {{ID: "a1", Name: "apple"}}} {
 		env := new(command.Env)
@@ -134,9 +134,9 @@ func TestInspect(t *testing.T) {
 		errs int // names that are not found
 	}{
 		"one":            {[]string{"-f", "{{.Colour}}", "pear"}, "green\n", 0},
-		"some not there": {[]string{"-f", "{{.ID}}", "plum", "pear", "fig", "apple"}, "p1\na1\n", 2},
-		"none there":     {[]string{"plum"}, "[]\n", 1},
-		"for people":     {[]string{"--pretty", "fig", "pear", "apple"}, "Name: pear\n\nName: apple\n", 1},
+		"some not found": {[]string{"-f", "{{.ID}}", "plum", "pear", "fig", "apple"}, "p1\na1\n", 2},
+		"none found":     {[]string{"plum"}, "[]\n", 1},
+		"pretty":         {[]string{"--pretty", "fig", "pear", "apple"}, "Name: pear\n\nName: apple\n", 1},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -172,7 +172,7 @@ func TestRemove(t *testing.T) {
 	}
 }
 
-func TestConnectionThatCannotBeMade(t *testing.T) {
+func TestConnectionErrorIsReportedOnce(t *testing.T) {
 	refused := errors.New("refused")
 	env := new(command.Env)
 	cmd := Remove[orchard]{Connect: func() (orchard, error) { return nil, refused }}.Command(env, &cobra.Command{Use: "rm"})

@@ -21,7 +21,7 @@ func TestArrange(t *testing.T) {
 	}
 }
 
-func TestBoardKeepsTextOutOfTheFrame(t *testing.T) {
+func TestBoardBuffersTextWhileRedrawing(t *testing.T) {
 	var out strings.Builder
 	b := newBoard(&command.Env{Err: &out, Screen: func() (int, int) { return 18, 24 }}, 2, false)
 	b.drawer(1, view{service: "web"}).draw(converge.Report{Running: 1, Desired: 1})

@@ -41,19 +41,19 @@ func TestCount(t *testing.T) {
 		tasks, want string
 		slot        string // suffix of the last line
 	}{
-		"start-first, the new ones find no node": {
+		"start-first, new tasks are unschedulable": {
 			servicetest.Service(3, 2, paused), "1:running@1 2:running@1 3:running@1 1:pending@2",
 			"0 of 3 running, 3 not updated, update paused", "waiting to be updated",
 		},
-		"stop-first, under way": {
+		"stop-first, in progress": {
 			servicetest.Service(3, 2, updating), "1:running@1! 1:running@2 2:running@1! 2:starting@2 3:running@1",
 			"1 of 3 running, 1 not updated, updating", "waiting to be updated",
 		},
-		"scaled up while the old ones of the slots stop": {
+		"scaled up while old tasks are stopping": {
 			servicetest.Service(3, 1, none), "1:running@1 2:running@1! 3:running@1!", "1 of 3 running", "running    on node  stopping",
 		},
-		"all updated":        {servicetest.Service(1, 2, completed), "1:running@1! 1:running@2", "1 of 1 running", "running    on node"},
-		"canary beside them": {servicetest.Service(1, 2, canary), "1:running@1 1:running@2c", "0 of 1 running, 1 not updated, canary", "running    on node"},
+		"all updated":                {servicetest.Service(1, 2, completed), "1:running@1! 1:running@2", "1 of 1 running", "running    on node"},
+		"canary next to an old task": {servicetest.Service(1, 2, canary), "1:running@1 1:running@2c", "0 of 1 running, 1 not updated, canary", "running    on node"},
 	} {
 		r := converge.NewTracker(converge.Goal{}).Look(servicetest.Routed(tt.svc, servicetest.ParseTasks(t, tt.tasks)), servicetest.Start)
 		lines := view{"web", func(id string) string { return id }}.lines(r, maxLines)
@@ -63,7 +63,7 @@ func TestCount(t *testing.T) {
 	}
 }
 
-func TestLargeServicesShowWhatDoesNotRun(t *testing.T) {
+func TestLargeServiceShowsOnlyUnfinishedSlots(t *testing.T) {
 	var words []string
 	for i := 1; i <= 30; i++ {
 		state := "running"

@@ -112,14 +112,14 @@ func (s *fakeLogStream) Recv() (*controlpb.SubscribeLogsResponse, error) {
 	return &controlpb.SubscribeLogsResponse{Messages: []*logspb.LogMessage{{Data: []byte("no config\n")}, {Data: []byte("giving up\n")}}}, nil
 }
 
-// scene holds the results of one wait.
-type scene struct {
+// waitFixture holds the results of one wait.
+type waitFixture struct {
 	out, err bytes.Buffer
 	control  *fakeControl
 	took     time.Duration
 }
 
-func (s *scene) follow(ctx context.Context, opts Options, streams ...[]step) error {
+func (s *waitFixture) follow(ctx context.Context, opts Options, streams ...[]step) error {
 	s.control = &fakeControl{streams: streams}
 	env := &command.Env{Out: &s.out, Err: &s.err}
 	began := time.Now()
@@ -129,7 +129,7 @@ func (s *scene) follow(ctx context.Context, opts Options, streams ...[]step) err
 
 func TestFollowUntilNodesRoute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var s scene
+		var s waitFixture
 		svc, tasks := servicetest.Service(1, 1, completed), servicetest.ParseTasks(t, "1:running@1")
 		err := s.follow(t.Context(), Options{Quiet: true}, []step{
 			{svc: svc, tasks: tasks, unrouted: true},
@@ -147,7 +147,7 @@ func TestFollowUntilNodesRoute(t *testing.T) {
 
 func TestFollowUntilConverged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var s scene
+		var s waitFixture
 		svc := servicetest.Service(1, 1, none)
 		svc.Spec.Update = nil // monitored for 5 s
 		err := s.follow(t.Context(), Options{}, []step{
@@ -183,7 +183,7 @@ func TestFollowEndsWithTheRollout(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var s scene
+				var s waitFixture
 				svc := servicetest.Service(1, 2, tt.state)
 				svc.Update.Progress, svc.Update.Message = failed, "why"
 				err := s.follow(t.Context(), Options{Quiet: true}, []step{{svc: svc, tasks: servicetest.ParseTasks(t, "1:failed@2!")}})
@@ -210,7 +210,7 @@ func TestFollowEndsWithTheRollout(t *testing.T) {
 
 func TestFollowTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var s scene
+		var s waitFixture
 		err := s.follow(t.Context(), Options{Timeout: time.Minute}, []step{
 			{svc: servicetest.Service(1, 1, none), tasks: servicetest.ParseTasks(t, "1:failed@1! 1:pending@1")},
 		})
@@ -226,9 +226,9 @@ func TestFollowTimesOut(t *testing.T) {
 	})
 }
 
-func TestFollowGivesUpWithoutHeadway(t *testing.T) {
+func TestFollowTimesOutWithoutProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var s scene
+		var s waitFixture
 		// A crash loop changes state constantly but makes no progress.
 		var steps []step
 		for range 200 {
@@ -251,7 +251,7 @@ func TestFollowIsInterrupted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(3*time.Second, cancel)
-		var s scene
+		var s waitFixture
 		err := s.follow(ctx, Options{}, []step{{svc: servicetest.Service(1, 1, none)}})
 		if got := command.ExitStatus(err); got != command.ExitInterrupted || s.took != 3*time.Second {
 			t.Errorf("exit status %d after %s, want %d after 3s", got, s.took, command.ExitInterrupted)
@@ -262,9 +262,9 @@ func TestFollowIsInterrupted(t *testing.T) {
 	})
 }
 
-func TestFollowSurvivesAChangeOfLeader(t *testing.T) {
+func TestFollowSurvivesLeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var s scene
+		var s waitFixture
 		svc := servicetest.Service(1, 1, none)
 		err := s.follow(t.Context(), Options{Quiet: true},
 			[]step{{svc: svc}, {after: time.Second, err: errdefs.ErrUnavailable}},
@@ -278,9 +278,9 @@ func TestFollowSurvivesAChangeOfLeader(t *testing.T) {
 	})
 }
 
-func TestFollowWithoutAManagerIsBounded(t *testing.T) {
+func TestFollowTimesOutWithoutManager(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var s scene
+		var s waitFixture
 		err := s.follow(t.Context(), Options{Quiet: true}, []step{{svc: servicetest.Service(1, 1, none)}, {err: errdefs.ErrUnavailable}})
 		if !errdefs.IsUnavailable(err) || s.took < reconnectLimit || s.took > reconnectLimit+5*time.Second {
 			t.Errorf("after %s: %v, want unavailable after %s", s.took, err, reconnectLimit)
@@ -288,9 +288,9 @@ func TestFollowWithoutAManagerIsBounded(t *testing.T) {
 	})
 }
 
-func TestFollowAServiceThatIsRemoved(t *testing.T) {
+func TestFollowRemovedService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var s scene
+		var s waitFixture
 		err := s.follow(t.Context(), Options{Quiet: true}, []step{{svc: servicetest.Service(1, 1, none)}, {svc: nil}})
 		if err == nil || !strings.Contains(err.Error(), "was removed") || command.ExitStatus(err) != command.ExitFailure {
 			t.Errorf("error = %v, want removed", err)
@@ -315,7 +315,7 @@ func TestScreenRedrawsInPlace(t *testing.T) {
 }
 
 // No frame is taller than the screen, whose last row is the cursor's.
-func TestScreenHasRows(t *testing.T) {
+func TestFrameFitsScreenHeight(t *testing.T) {
 	r := converge.NewTracker(converge.Goal{}).Look(servicetest.Routed(servicetest.Service(20, 1, none), nil), servicetest.Start)
 	for rows, want := range map[int]string{
 		0: "21 lines", 50: "21 lines", 24: "21 lines", 10: "9 lines,   and 13 more", 4: "3 lines,   and 19 more",

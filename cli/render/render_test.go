@@ -21,25 +21,25 @@ func TestTable(t *testing.T) {
 	tests := map[string]struct {
 		format, want, wantErr string
 	}{
-		"default":            {"", "ID        NAME\n1 *       apple\n22        a <b>\n", ""},
-		"table":              {"table", "ID        NAME\n1 *       apple\n22        a <b>\n", ""},
-		"table of one":       {"table {{.Name}}", "NAME\napple\na <b>\n", ""},
-		"table, typed tab":   {`table {{.ID}}\t{{.Ripe}}`, "ID        RIPE\n1         true\n22        false\n", ""},
-		"json":               {"json", `{"ID":"1","Name":"apple","Ripe":"true"}` + "\n" + `{"ID":"22","Name":"a <b>","Ripe":"false"}` + "\n", ""},
-		"template":           {"{{.ID}}={{upper .Name}}", "1=APPLE\n22=A <B>\n", ""},
-		"functions":          {`{{join (split .Name "p") "-"}} {{title .Name}} {{truncate .Name 2}} {{pad .ID 1 1}}|{{json .ID}}`, "a--le Apple ap  1 |\"1\"\na <b> A <b> a   22 |\"22\"\n", ""},
-		"condition":          {`{{if eq .Ripe "true"}}{{.Name}}{{else}}-{{end}}`, "apple\n-\n", ""},
-		"no such field":      {"{{.Colour}}", "", `--format "{{.Colour}}": no field .Colour; fields are .ID, .Name, .Ripe`},
-		"nor in a condition": {"{{if .Colour}}x{{end}}", "", "no field .Colour"},
-		"nor with it":        {"{{with .Colour}}x{{end}}", "", "no field .Colour"},
-		"nor without it":     {"{{with .Name}}{{.}}{{else}}{{.Colour}}{{end}}", "", "no field .Colour"},
-		"nor over it":        {"{{range .Colour}}x{{end}}", "", "no field .Colour"},
-		"with":               {"{{with .Name}}{{.}}{{end}}", "apple\na <b>\n", ""},
-		"raw":                {"raw", "id: 1\nname: apple\n\nid: 22\nname: a <b>\n\n", ""},
-		"text":               {"-", "-\n-\n", ""},
-		"a word":             {"pretty", "", `--format "pretty": must be table, "table TEMPLATE", json, raw or a Go template such as {{.ID}}`},
-		"nearly a word":      {"tables", "", `--format "tables": must be table,`},
-		"syntax":             {"{{.ID", "", `--format "{{.ID"`},
+		"default":                   {"", "ID        NAME\n1 *       apple\n22        a <b>\n", ""},
+		"table":                     {"table", "ID        NAME\n1 *       apple\n22        a <b>\n", ""},
+		"table with one column":     {"table {{.Name}}", "NAME\napple\na <b>\n", ""},
+		"table with an escaped tab": {`table {{.ID}}\t{{.Ripe}}`, "ID        RIPE\n1         true\n22        false\n", ""},
+		"json":                      {"json", `{"ID":"1","Name":"apple","Ripe":"true"}` + "\n" + `{"ID":"22","Name":"a <b>","Ripe":"false"}` + "\n", ""},
+		"template":                  {"{{.ID}}={{upper .Name}}", "1=APPLE\n22=A <B>\n", ""},
+		"functions":                 {`{{join (split .Name "p") "-"}} {{title .Name}} {{truncate .Name 2}} {{pad .ID 1 1}}|{{json .ID}}`, "a--le Apple ap  1 |\"1\"\na <b> A <b> a   22 |\"22\"\n", ""},
+		"condition":                 {`{{if eq .Ripe "true"}}{{.Name}}{{else}}-{{end}}`, "apple\n-\n", ""},
+		"no such field":             {"{{.Colour}}", "", `--format "{{.Colour}}": no field .Colour; fields are .ID, .Name, .Ripe`},
+		"unknown field in if":       {"{{if .Colour}}x{{end}}", "", "no field .Colour"},
+		"unknown field in with":     {"{{with .Colour}}x{{end}}", "", "no field .Colour"},
+		"unknown field in else":     {"{{with .Name}}{{.}}{{else}}{{.Colour}}{{end}}", "", "no field .Colour"},
+		"unknown field in range":    {"{{range .Colour}}x{{end}}", "", "no field .Colour"},
+		"with":                      {"{{with .Name}}{{.}}{{end}}", "apple\na <b>\n", ""},
+		"raw":                       {"raw", "id: 1\nname: apple\n\nid: 22\nname: a <b>\n\n", ""},
+		"text":                      {"-", "-\n-\n", ""},
+		"unknown format name":       {"pretty", "", `--format "pretty": must be table, "table TEMPLATE", json, raw or a Go template such as {{.ID}}`},
+		"misspelled format name":    {"tables", "", `--format "tables": must be table,`},
+		"syntax":                    {"{{.ID", "", `--format "{{.ID"`},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -51,7 +51,7 @@ func TestTable(t *testing.T) {
 			}
 			if tt.wantErr != "" {
 				if err == nil || !strings.Contains(err.Error(), tt.wantErr) || command.ExitStatus(err) != command.ExitMisuse {
-					t.Errorf("error = %v, want a misuse with %q", err, tt.wantErr)
+					t.Errorf("error = %v, want a usage error with %q", err, tt.wantErr)
 				}
 				return
 			}
@@ -62,9 +62,9 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// TestTableHoldsNoControlCharacters checks that tables escape control characters, because a node
+// TestTableEscapesControlCharacters checks that tables escape control characters, because a node
 // chooses its own name.
-func TestTableHoldsNoControlCharacters(t *testing.T) {
+func TestTableEscapesControlCharacters(t *testing.T) {
 	rows := []Row{{"ID": "1", "Name": "a\x1b[2J\tb\n2  c", "Ripe": "true"}}
 	for format, want := range map[string]string{
 		"":          "ID        NAME\n1 *       a\\x1b[2J\\tb\\n2  c\n",

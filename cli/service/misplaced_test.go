@@ -6,7 +6,7 @@ import (
 	"github.com/muster/muster/cli/command"
 )
 
-func TestMisplaced(t *testing.T) {
+func TestMisplacedFlagWarning(t *testing.T) {
 	fs := newCreateCommand(&command.Env{}).Flags()
 	for arg, warned := range map[string]bool{
 		"-p": true, "-p80:80": true, "--publish": true, "--replicas=2": true, "--name": true, "-d": true,

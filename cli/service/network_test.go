@@ -27,8 +27,8 @@ func (networks) GetNetwork(_ context.Context, r *controlpb.GetNetworkRequest) (*
 	return &controlpb.GetNetworkResponse{Network: &clusterpb.Network{Id: "b1", Spec: &clusterpb.NetworkSpec{Name: "back"}}}, nil
 }
 
-// TestLeavingANetwork checks that --network-rm accepts the network's name or ID.
-func TestLeavingANetwork(t *testing.T) {
+// TestNetworkRemoveAcceptsNameOrID checks that --network-rm accepts the network's name or ID.
+func TestNetworkRemoveAcceptsNameOrID(t *testing.T) {
 	m := &manager{service: dockertest.Everything()}
 	d := clitest.Serve(t, func(r grpc.ServiceRegistrar) {
 		controlpb.RegisterServiceServiceServer(r, m)

@@ -69,7 +69,7 @@ func (m *manager) ListServices(context.Context, *controlpb.ListServicesRequest) 
 	return &controlpb.ListServicesResponse{Services: []*controlpb.ServiceView{{Service: m.service}}}, nil
 }
 
-func TestServiceListByModesOfDocker(t *testing.T) {
+func TestListFiltersByModeAndRuntime(t *testing.T) {
 	d := serve(t, new(manager))
 	for filter, want := range map[string]int{
 		"mode=replicated": 1, "mode=global": 0, "mode=replicated-job": 0, "mode=global-job": 0, "runtime=container": 1, "runtime=plugin": 0,
@@ -88,7 +88,7 @@ func TestWarningsAreShown(t *testing.T) {
 	}
 }
 
-func TestRandomNameThatIsTakenIsReplaced(t *testing.T) {
+func TestRandomNameCollisionIsRetried(t *testing.T) {
 	m := &manager{refuse: []error{errdefs.ErrAlreadyExists, errdefs.ErrAlreadyExists}}
 	d := serve(t, m)
 	if r := d.Run(t, "service", "create", "-d", "nginx"); r.Status != command.ExitOK || len(m.names) != 3 {
@@ -100,8 +100,8 @@ func TestRandomNameThatIsTakenIsReplaced(t *testing.T) {
 	}
 }
 
-// TestUpdateLooksUpNewImagesOnly checks that an unchanged image keeps its digest.
-func TestUpdateLooksUpNewImagesOnly(t *testing.T) {
+// TestUpdateResolvesOnlyNewImages checks that an unchanged image keeps its digest.
+func TestUpdateResolvesOnlyNewImages(t *testing.T) {
 	m := new(manager)
 	d := serve(t, m)
 	d.Run(t, "service", "update", "-d", "--image", "nginx:1.30", "web")
@@ -119,8 +119,8 @@ func TestUpdateLooksUpNewImagesOnly(t *testing.T) {
 	}
 }
 
-// TestForcedUpdateLeavesTheSpec checks that a forced restart does not modify the spec.
-func TestForcedUpdateLeavesTheSpec(t *testing.T) {
+// TestForcedUpdateDoesNotChangeSpec checks that a forced restart does not modify the spec.
+func TestForcedUpdateDoesNotChangeSpec(t *testing.T) {
 	m := new(manager)
 	d := serve(t, m)
 	d.Run(t, "service", "update", "-d", "--force", "web")
@@ -133,7 +133,7 @@ func TestForcedUpdateLeavesTheSpec(t *testing.T) {
 	}
 }
 
-func TestUpdateThatAnotherChangeComesBetween(t *testing.T) {
+func TestUpdateRetriesOnConflict(t *testing.T) {
 	m := &manager{refuse: []error{errdefs.ErrConflict}}
 	d := serve(t, m)
 	if r := d.Run(t, "service", "update", "-d", "--env-add", "A=1", "web"); r.Status != command.ExitOK || len(m.updates) != 2 || m.updates[1].GetVersion() != m.service.GetVersion() {
@@ -146,7 +146,7 @@ func TestUpdateThatAnotherChangeComesBetween(t *testing.T) {
 	}
 }
 
-func TestRefusalIsTold(t *testing.T) {
+func TestManagerErrorIsPrinted(t *testing.T) {
 	m := &manager{refuse: []error{fmt.Errorf("port 8111/tcp is taken by service db: %w", errdefs.ErrFailedPrecondition)}}
 	r := serve(t, m).Run(t, strings.Fields("service create -d --name web -p 8111:80 nginx")...)
 	if r.Status != command.ExitFailure || r.Err != "muster: port 8111/tcp is taken by service db\n" || r.Out != "" {
@@ -154,7 +154,7 @@ func TestRefusalIsTold(t *testing.T) {
 	}
 }
 
-func TestOptionsBehindTheImageAreTold(t *testing.T) {
+func TestWarnsOfOptionsAfterImage(t *testing.T) {
 	r := serve(t, new(manager)).Run(t, "service", "create", "-d", "--name", "web", "nginx", "-p", "80:80")
 	const want = "muster: warning: -p comes after the image, so it is passed to the container; put \"service create\" options before IMAGE\n"
 	if r.Status != command.ExitOK || !strings.HasPrefix(r.Err, want) {

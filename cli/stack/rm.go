@@ -24,8 +24,8 @@ const (
 	removeTimeout = 15 * time.Minute
 	// removePoll is the polling interval while a stack is being removed.
 	removePoll = 200 * time.Millisecond
-	// removeQuiet is the delay before the reason for the wait is reported.
-	removeQuiet = 2 * time.Second
+	// removeNoticeDelay is the delay before the reason for the wait is reported.
+	removeNoticeDelay = 2 * time.Second
 )
 
 type removeOptions struct {
@@ -108,7 +108,7 @@ func awaitRemoval(ctx context.Context, env *command.Env, name string, removed []
 		case timeout > 0 && waited >= timeout:
 			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf(
 				"stack %s is not removed after %s: %s; the removal continues in the background", name, timeout, why)}
-		case waited >= removeQuiet && why != lastReported:
+		case waited >= removeNoticeDelay && why != lastReported:
 			lastReported = why
 			line(env.Err, "%s: waiting: %s", name, why)
 		}

@@ -48,13 +48,14 @@ this node, so it works on a worker and without a leader.`,
 	flags.On(fs, &o.noStream, "no-stream", "", "print one table and exit")
 	flags.On(fs, &o.noTrunc, "no-trunc", "", "do not truncate output")
 	fs.StringVar(&o.format, "format", "", `output format: table, "table TEMPLATE", json, raw or a Go template`)
-	flags.Var(fs, "since", "", "print the usage history for this duration, up to 1h, and exit", span, flags.Into(&o.since))
-	flags.Default(flags.Var(fs, "step", "", "interval that each line of the history covers", span, flags.Into(&o.step)), usage.Period.String())
+	flags.Var(fs, "since", "", "print the usage history for this duration, up to 1h, and exit", historyDuration, flags.Into(&o.since))
+	flags.Default(flags.Var(fs, "step", "", "interval that each line of the history covers", historyDuration, flags.Into(&o.step)), usage.Period.String())
 	return cmd
 }
 
-// span is the flag kind for a duration of stats history. It must be within a node's retention period.
-var span = flags.Kind[time.Duration]{Name: "duration", Parse: func(s string) (time.Duration, error) {
+// historyDuration is the flag kind for a duration of stats history. It must be within a node's retention
+// period.
+var historyDuration = flags.Kind[time.Duration]{Name: "duration", Parse: func(s string) (time.Duration, error) {
 	d, err := time.ParseDuration(s)
 	if err != nil || d < usage.Period || d > usage.Retention {
 		return 0, errors.New("must be a duration from 10s to 1h")

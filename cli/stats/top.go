@@ -27,8 +27,8 @@ type total struct {
 	tasks, memory, pids uint64
 }
 
-// measures are the --sort keys. The largest value comes first.
-var measures = map[string]func(*total) float64{
+// sortKeys are the --sort keys. The largest value comes first.
+var sortKeys = map[string]func(*total) float64{
 	"cpu":     func(t *total) float64 { return t.Cores },
 	"memory":  func(t *total) float64 { return float64(t.memory) },
 	"network": func(t *total) float64 { return t.Received + t.Sent },
@@ -42,8 +42,8 @@ func NewTop(env *command.Env) *cobra.Command {
 		Short:             "List services by their resource usage",
 		ValidArgsFunction: command.Complete(env, 0, command.ServiceNames),
 	}
-	measure, keys := measures["cpu"], slices.Sorted(maps.Keys(measures))
-	flags.Default(flags.Var(cmd.Flags(), "sort", "", "sort by cpu, memory, network or block", flags.OneOf(keys, measures), flags.Into(&measure)), "cpu")
+	measure, keys := sortKeys["cpu"], slices.Sorted(maps.Keys(sortKeys))
+	flags.Default(flags.Var(cmd.Flags(), "sort", "", "sort by cpu, memory, network or block", flags.OneOf(keys, sortKeys), flags.Into(&measure)), "cpu")
 	command.CompleteFlag(cmd, "sort", keys...)
 	return noun.List[grpc.ClientConnInterface, *total]{
 		Connect: env.Control,

@@ -71,7 +71,7 @@ func runInit(ctx context.Context, env *command.Env, opts *initOptions) error {
 		return err
 	}
 	if opts.request.GetForceNewCluster() {
-		fmt.Fprintf(env.Out, "The cluster continues with node %s as its only manager.\n%s\n", r.GetNodeId(), afterRecovery)
+		fmt.Fprintf(env.Out, "The cluster continues with node %s as its only manager.\n%s\n", r.GetNodeId(), afterRecoveryMessage)
 	} else {
 		fmt.Fprintf(env.Out, "Created a cluster with node %s as its first manager.\n\n", r.GetNodeId())
 		if opts.request.GetEncryptDataPath() {

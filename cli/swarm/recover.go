@@ -71,8 +71,8 @@ func recoveryClient(env *command.Env) (recoverypb.RecoveryServiceClient, error) 
 	return command.Client(env, recoverypb.NewRecoveryServiceClient)()
 }
 
-// afterRecovery explains what happens to the other managers, and the remaining steps.
-const afterRecovery = `Nodes reconnect automatically, and former managers rejoin when they return.
+// afterRecoveryMessage explains what happens to the other managers, and the remaining steps.
+const afterRecoveryMessage = `Nodes reconnect automatically, and former managers rejoin when they return.
 Remove permanently lost managers with "muster node rm --force", and promote other nodes to replace them.
 `
 
@@ -104,7 +104,7 @@ func runRecover(ctx context.Context, env *command.Env, opts recoveryOptions) err
 		return r.GetPreview(), err
 	})
 	if done {
-		fmt.Fprintf(env.Out, "The cluster continues with node %s as its only manager.\n%s", r.GetNodeId(), afterRecovery)
+		fmt.Fprintf(env.Out, "The cluster continues with node %s as its only manager.\n%s", r.GetNodeId(), afterRecoveryMessage)
 	}
 	return err
 }

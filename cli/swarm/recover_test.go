@@ -39,19 +39,19 @@ func terminal(t *testing.T, line string) *os.File {
 	return tty
 }
 
-func TestRecoveryAsksAtATerminal(t *testing.T) {
+func TestRecoveryPromptsOnTerminal(t *testing.T) {
 	for name, c := range map[string]struct {
 		opts           recoveryOptions
 		typed, refusal string
 		dryRuns        []bool // one per call
 		asks, fails    bool
 	}{
-		"yes":           {typed: "y", dryRuns: []bool{true, false}, asks: true},
-		"no":            {typed: "", dryRuns: []bool{true}, asks: true, fails: true},
-		"--yes":         {opts: recoveryOptions{yes: true}, dryRuns: []bool{false}},
-		"--dry-run":     {opts: recoveryOptions{dryRun: true, yes: true}, typed: "y", dryRuns: []bool{true}},
-		"refused":       {typed: "y", refusal: "a quorum", dryRuns: []bool{true}, fails: true},
-		"--force, asks": {opts: recoveryOptions{force: true}, typed: "y", refusal: "a quorum", dryRuns: []bool{true, false}, asks: true},
+		"yes":                   {typed: "y", dryRuns: []bool{true, false}, asks: true},
+		"no":                    {typed: "", dryRuns: []bool{true}, asks: true, fails: true},
+		"--yes":                 {opts: recoveryOptions{yes: true}, dryRuns: []bool{false}},
+		"--dry-run":             {opts: recoveryOptions{dryRun: true, yes: true}, typed: "y", dryRuns: []bool{true}},
+		"refused":               {typed: "y", refusal: "a quorum", dryRuns: []bool{true}, fails: true},
+		"--force still prompts": {opts: recoveryOptions{force: true}, typed: "y", refusal: "a quorum", dryRuns: []bool{true, false}, asks: true},
 	} {
 		var out, questions strings.Builder
 		var dryRuns []bool
@@ -68,7 +68,7 @@ func TestRecoveryAsksAtATerminal(t *testing.T) {
 	}
 }
 
-func TestInterruptEndsTheQuestion(t *testing.T) {
+func TestInterruptCancelsPrompt(t *testing.T) {
 	silent, keys := io.Pipe()
 	defer keys.Close()
 	ctx, interrupt := context.WithCancel(t.Context())
@@ -78,7 +78,7 @@ func TestInterruptEndsTheQuestion(t *testing.T) {
 	}
 }
 
-func TestRecoveryTellsWhatDiffersFromThePreview(t *testing.T) {
+func TestRecoveryReportsDifferencesFromPreview(t *testing.T) {
 	var out strings.Builder
 	env := &command.Env{In: terminal(t, "y"), Out: &out, Err: &out}
 	done, err := new(recoveryOptions).run(t.Context(), env, "Go on?", func(dryRun bool) (*recoverypb.Preview, error) {

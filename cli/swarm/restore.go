@@ -74,7 +74,7 @@ func runRestore(ctx context.Context, env *command.Env, opts *restoreOptions, nam
 	if opts.isolated {
 		fmt.Fprintf(env.Out, "Restored an isolated copy with node %s as its manager. \"muster swarm leave --force\" discards it.\n", r.GetNodeId())
 	} else {
-		fmt.Fprintf(env.Out, "Restored the cluster with node %s as its only manager.\n%s", r.GetNodeId(), afterRecovery)
+		fmt.Fprintf(env.Out, "Restored the cluster with node %s as its only manager.\n%s", r.GetNodeId(), afterRecoveryMessage)
 		fmt.Fprintln(env.Out, "Join tokens and credentials were restored from the backup: repeat any rotation or revocation made since.")
 	}
 	if r.GetAutolock() { // the backup's key may not be the latest one

@@ -7,7 +7,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-func TestRotationSaysWhyItWaits(t *testing.T) {
+func TestRotationReportsPendingNodes(t *testing.T) {
 	node := func(name, roots string) *controlpb.NodeView {
 		return &controlpb.NodeView{Node: &clusterpb.Node{
 			Description: &clusterpb.NodeDescription{Hostname: name, TrustedRoots: []byte(roots)},

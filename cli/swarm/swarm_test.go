@@ -69,7 +69,7 @@ func (d *daemon) UpdateCluster(_ context.Context, r *controlpb.UpdateClusterRequ
 	return &controlpb.UpdateClusterResponse{Cluster: d.cluster}, nil
 }
 
-func TestInitPassesEverythingOn(t *testing.T) {
+func TestInitSendsAllFlags(t *testing.T) {
 	d := &daemon{cluster: new(clusterpb.Cluster)}
 	line := "swarm init --advertise-addr eth0:2400 --listen-addr 0.0.0.0:2400 --data-path-addr 192.0.2.1 --data-path-port 5000 --default-addr-pool 10.200.0.0/16,10.202.0.0/16 " +
 		"--default-addr-pool fd00:9::/48 --default-addr-pool-mask-length 26 " +
@@ -93,7 +93,7 @@ func TestInitPassesEverythingOn(t *testing.T) {
 	}
 }
 
-func TestJoinPassesEverythingOn(t *testing.T) {
+func TestJoinSendsAllFlags(t *testing.T) {
 	d := new(daemon)
 	out := serve(t, d).Run(t, "swarm", "join", "--token", token, "--availability", "pause", "manager.example.com")
 	if out.Out != "This node joined the cluster as a manager: node\n" {
@@ -104,7 +104,7 @@ func TestJoinPassesEverythingOn(t *testing.T) {
 	}
 }
 
-func TestUpdateKeepsWhatIsNotNamed(t *testing.T) {
+func TestUpdateKeepsUnspecifiedSettings(t *testing.T) {
 	d := &daemon{conflicts: 2, cluster: &clusterpb.Cluster{Version: 3, Spec: &clusterpb.ClusterSpec{CertExpiry: durationpb.New(3 * time.Hour)}}}
 	if out := serve(t, d).Run(t, "swarm", "update", "--task-history-limit", "2"); out.Status != command.ExitOK {
 		t.Fatalf("%+v", out)

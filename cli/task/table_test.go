@@ -50,13 +50,13 @@ cccccccccccc   web.1         nginx:1.29   gone-node-id   Running         Ready a
 aaaaaaaaaaaa    \_ web.1     nginx:1.29   alpha          Shutdown        Failed about a minute ago                    "the process ended with status 1: a long…"
 bbbbbbbbbbbb   web.2         nginx:1.29   beta           Running         Running (unhealthy) 2 minutes ago                                                         *:40000->80/tcp
 `},
-		"whole, by ids": {opts: options{noTrunc: true}, format: "{{.ID}} {{.Name}} {{.Node}} {{.Image}} {{.Error}}", want: `
+		"untruncated, with IDs": {opts: options{noTrunc: true}, format: "{{.ID}} {{.Name}} {{.Node}} {{.Image}} {{.Error}}", want: `
 ccccccccccccccccccccccccc svc.1 gone-node-id docker.io/library/nginx:1.29@sha256:` + strings.Repeat("a", 64) + `
 aaaaaaaaaaaaaaaaaaaaaaaaa svc.1 n1 docker.io/library/nginx:1.29@sha256:` + strings.Repeat("a", 64) + ` the process ended with status 1: a long tale follows here
 bbbbbbbbbbbbbbbbbbbbbbbbb svc.2 n2 docker.io/library/nginx:1.29@sha256:` + strings.Repeat("a", 64) + `
 `},
 	}
-	tests["a program's"] = struct {
+	tests["machine-readable values"] = struct {
 		opts   options
 		format string
 		want   string
@@ -78,10 +78,10 @@ bbbbbbbbbbbbbbbbbbbbbbbbb svc.2 n2 docker.io/library/nginx:1.29@sha256:` + strin
 	}
 }
 
-// TestErrorIsToldOnce checks that a task's error is not shown twice. This could happen in two ways:
+// TestErrorIsNotDuplicated checks that a task's error is not shown twice. This could happen in two ways:
 // the reason for a restart delay is the previous task's error, and the reason for not restarting
 // already includes the task's own error.
-func TestErrorIsToldOnce(t *testing.T) {
+func TestErrorIsNotDuplicated(t *testing.T) {
 	const waited, gaveUp = `exit status 1 (restarts after 5s)`, `exit status 1 (not restarted: used up all 3 restart attempts)`
 	for _, tt := range []struct {
 		state, desired    clusterpb.TaskState

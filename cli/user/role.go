@@ -72,13 +72,13 @@ func newGrantCommand(env *command.Env, verb, short string, add func(*accesspb.Up
 	}
 }
 
-// offline is a Connect function that connects to nothing. Roles are built in, so listing and
+// connectNothing is a Connect function that connects to nothing. Roles are built in, so listing and
 // inspecting them needs no cluster.
-func offline() (struct{}, error) { return struct{}{}, nil }
+func connectNothing() (struct{}, error) { return struct{}{}, nil }
 
 func newRoleListCommand(env *command.Env) *cobra.Command {
 	return noun.List[struct{}, clusterpb.Role]{
-		Connect: offline,
+		Connect: connectNothing,
 		Table: func() render.Table {
 			return render.Table{{Field: "Name", Header: "NAME"}, {Field: "Description", Header: "DESCRIPTION"}}
 		},
@@ -98,7 +98,7 @@ func newRoleListCommand(env *command.Env) *cobra.Command {
 
 func newRoleInspectCommand(env *command.Env) *cobra.Command {
 	return noun.Inspect[struct{}, clusterpb.Role]{
-		Connect: offline,
+		Connect: connectNothing,
 		Get: func(_ context.Context, _ struct{}, name string) (clusterpb.Role, error) {
 			return access.ParseRole(name)
 		},

@@ -99,7 +99,7 @@ func TestCredentialsArePrivate(t *testing.T) {
 	}
 }
 
-func TestNamesStayInTheStore(t *testing.T) {
+func TestInvalidNamesAreRejected(t *testing.T) {
 	for _, name := range []string{"", Default, "../x", "a/b", ".hidden", "-f", "a\n", strings.Repeat("a", maxName+1)} {
 		if err := (Store{t.TempDir()}).Remove(name); !errdefs.IsInvalidArgument(err) {
 			t.Errorf("%q: %v", name, err)

@@ -73,7 +73,7 @@ func deferredTask(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(
 func slotNumbers(replicas int, bySlot map[uint32][]*clusterpb.Task) (list []uint32) {
 	var rest []uint32
 	for number, tasks := range bySlot {
-		if slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool { return t.GetDesired() <= lifecycle.Running }) || givenUp(tasks) != nil {
+		if slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool { return t.GetDesired() <= lifecycle.Running }) || abandonedTask(tasks) != nil {
 			list = append(list, number)
 		} else if slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool { return !lifecycle.Ended(t.GetStatus().GetState()) }) {
 			rest = append(rest, number)
@@ -114,7 +114,7 @@ func slot(number uint32, tasks []*clusterpb.Task, current func(*clusterpb.Task) 
 	case lifecycle.Serving(t):
 		s.Done, s.Reason = true, ""
 	default:
-		s.Done = t == givenUp(tasks)
+		s.Done = t == abandonedTask(tasks)
 	}
 	return s
 }
@@ -134,8 +134,8 @@ func compareRelevance(a, b *clusterpb.Task, current func(*clusterpb.Task) bool) 
 	return cmp.Or(cmp.Compare(rank(a), rank(b)), lifecycle.NewestFirst(a, b))
 }
 
-// givenUp returns the newest task of a slot if it has exited and managers will not restart it.
-func givenUp(tasks []*clusterpb.Task) *clusterpb.Task {
+// abandonedTask returns the newest task of a slot if it has exited and managers will not restart it.
+func abandonedTask(tasks []*clusterpb.Task) *clusterpb.Task {
 	last := slices.MinFunc(tasks, lifecycle.NewestFirst)
 	if lifecycle.GivenUp(last) {
 		return last

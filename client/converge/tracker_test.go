@@ -29,29 +29,29 @@ func TestVerdict(t *testing.T) {
 		tasks string
 		want  Verdict
 	}{
-		"no tasks yet":            {svc: servicetest.Service(2, 1, none), want: Waiting},
-		"one is missing":          {svc: servicetest.Service(2, 1, none), tasks: "1:running@1", want: Waiting},
-		"one is starting":         {svc: servicetest.Service(2, 1, none), tasks: "1:running@1 2:starting@1", want: Waiting},
-		"all run":                 {svc: servicetest.Service(2, 1, none), tasks: "1:running@1 2:running@1", want: Converged},
-		"none are asked for":      {svc: servicetest.Service(0, 1, none), want: Converged},
-		"scaled to none":          {svc: servicetest.Service(0, 1, none), tasks: "1:running@1!", want: Converged},
-		"one is to stop":          {svc: servicetest.Service(1, 1, none), tasks: "1:running@1!", want: Waiting},
-		"replaced after failure":  {svc: servicetest.Service(1, 1, none), tasks: "1:failed@1! 1:running@1", want: Converged},
-		"failed, restart due":     {svc: servicetest.Service(1, 1, none), tasks: "1:failed@1! 1:ready@1", want: Waiting},
-		"update under way":        {svc: servicetest.Service(1, 2, updating), tasks: "1:running@2", want: Waiting},
-		"update completed":        {svc: servicetest.Service(1, 2, completed), tasks: "1:shutdown@1! 1:running@2", want: Converged},
-		"completed, then failed":  {svc: servicetest.Service(1, 2, completed), tasks: "1:failed@2! 1:starting@2", want: Waiting},
-		"update paused":           {svc: servicetest.Service(1, 2, paused), tasks: "1:failed@2!", want: Paused},
-		"rolling back":            {svc: servicetest.Service(1, 3, rolling), tasks: "1:running@3", want: Waiting},
-		"rolled back":             {svc: servicetest.Service(1, 3, rolledBack), tasks: "1:running@3", want: RolledBack},
-		"rollback paused":         {svc: servicetest.Service(1, 3, rollPaused), tasks: "1:failed@3!", want: Paused},
-		"rolled back as asked":    {svc: servicetest.Service(1, 3, rolledBack), goal: Goal{Rollback: true}, tasks: "1:running@3", want: Converged},
-		"canaries run":            {svc: servicetest.Service(1, 2, canary), tasks: "1:running@1 1:running@2c", want: Canary},
-		"canaries of nothing":     {svc: auto(servicetest.Service(0, 2, canary)), want: Canary},
-		"that promote themselves": {svc: auto(servicetest.Service(1, 2, canary)), tasks: "1:running@1 1:running@2c", want: Waiting},
-		"an older view":           {svc: servicetest.Service(1, 1, none), goal: Goal{Version: 2}, tasks: "1:running@1", want: Waiting},
-		"an older rollout status": {svc: servicetest.Service(1, 1, paused), goal: Goal{Rollout: 5}, tasks: "1:running@1", want: Waiting},
-		"update not begun yet": {
+		"no tasks yet":                      {svc: servicetest.Service(2, 1, none), want: Waiting},
+		"one task missing":                  {svc: servicetest.Service(2, 1, none), tasks: "1:running@1", want: Waiting},
+		"one task starting":                 {svc: servicetest.Service(2, 1, none), tasks: "1:running@1 2:starting@1", want: Waiting},
+		"all tasks running":                 {svc: servicetest.Service(2, 1, none), tasks: "1:running@1 2:running@1", want: Converged},
+		"zero replicas":                     {svc: servicetest.Service(0, 1, none), want: Converged},
+		"scaled to zero":                    {svc: servicetest.Service(0, 1, none), tasks: "1:running@1!", want: Converged},
+		"only task is stopping":             {svc: servicetest.Service(1, 1, none), tasks: "1:running@1!", want: Waiting},
+		"replaced after failure":            {svc: servicetest.Service(1, 1, none), tasks: "1:failed@1! 1:running@1", want: Converged},
+		"failed, restart due":               {svc: servicetest.Service(1, 1, none), tasks: "1:failed@1! 1:ready@1", want: Waiting},
+		"update in progress":                {svc: servicetest.Service(1, 2, updating), tasks: "1:running@2", want: Waiting},
+		"update completed":                  {svc: servicetest.Service(1, 2, completed), tasks: "1:shutdown@1! 1:running@2", want: Converged},
+		"completed, then failed":            {svc: servicetest.Service(1, 2, completed), tasks: "1:failed@2! 1:starting@2", want: Waiting},
+		"update paused":                     {svc: servicetest.Service(1, 2, paused), tasks: "1:failed@2!", want: Paused},
+		"rolling back":                      {svc: servicetest.Service(1, 3, rolling), tasks: "1:running@3", want: Waiting},
+		"rolled back":                       {svc: servicetest.Service(1, 3, rolledBack), tasks: "1:running@3", want: RolledBack},
+		"rollback paused":                   {svc: servicetest.Service(1, 3, rollPaused), tasks: "1:failed@3!", want: Paused},
+		"requested rollback completed":      {svc: servicetest.Service(1, 3, rolledBack), goal: Goal{Rollback: true}, tasks: "1:running@3", want: Converged},
+		"canaries run":                      {svc: servicetest.Service(1, 2, canary), tasks: "1:running@1 1:running@2c", want: Canary},
+		"auto-promotion with zero replicas": {svc: withAutoPromote(servicetest.Service(0, 2, canary)), want: Canary},
+		"auto-promotion pending":            {svc: withAutoPromote(servicetest.Service(1, 2, canary)), tasks: "1:running@1 1:running@2c", want: Waiting},
+		"stale view":                        {svc: servicetest.Service(1, 1, none), goal: Goal{Version: 2}, tasks: "1:running@1", want: Waiting},
+		"stale rollout status":              {svc: servicetest.Service(1, 1, paused), goal: Goal{Rollout: 5}, tasks: "1:running@1", want: Waiting},
+		"update not started yet": {
 			svc: servicetest.Service(1, 2, none), goal: Goal{Before: servicetest.Service(1, 1, none)}, tasks: "1:running@1", want: Waiting,
 		},
 		"scaled while an old update is paused": {
@@ -66,20 +66,20 @@ func TestVerdict(t *testing.T) {
 		"another update is paused": {
 			svc: servicetest.Service(1, 3, paused), goal: Goal{Before: servicetest.Service(1, 2, paused)}, tasks: "1:running@2", want: Paused,
 		},
-		"scaled down to other slots":            {svc: servicetest.Service(3, 1, none), tasks: "1:running@1 2:shutdown@1! 3:running@1 4:running@1 9:shutdown@1!", want: Converged},
-		"to the last ones":                      {svc: servicetest.Service(2, 1, none), tasks: "9:running@1 10:running@1 1:running@1!", want: Converged},
-		"still too many":                        {svc: servicetest.Service(1, 1, none), tasks: "3:running@1 4:running@1", want: Waiting},
-		"updated in other slots":                {svc: servicetest.Service(2, 2, completed), tasks: "3:shutdown@1! 3:running@2 7:running@2", want: Converged},
-		"one of the other slots is to come":     {svc: servicetest.Service(2, 2, none), tasks: "3:running@2 7:shutdown@1! 7:starting@2", want: Waiting},
-		"one of the other slots has no task":    {svc: servicetest.Service(2, 1, none), tasks: "3:running@1 7:failed@1!", want: Waiting},
-		"scaled up beside them":                 {svc: servicetest.Service(3, 1, none), tasks: "3:running@1 7:running@1 1:running@1", want: Converged},
-		"one of the other slots ended for good": {svc: servicetest.Service(2, 1, none), tasks: "3:running@1 7:complete@1.", want: Ended},
-		"update completed with failures":        {svc: flawed(servicetest.Service(1, 2, completed)), tasks: "1:failed@2! 1:running@2", want: Flawed},
-		"a rollback asked for, with failures": {
-			svc: flawed(servicetest.Service(1, 3, rolledBack)), goal: Goal{Rollback: true}, tasks: "1:running@3", want: Flawed,
+		"scaled down to sparse slots":      {svc: servicetest.Service(3, 1, none), tasks: "1:running@1 2:shutdown@1! 3:running@1 4:running@1 9:shutdown@1!", want: Converged},
+		"scaled down to the highest slots": {svc: servicetest.Service(2, 1, none), tasks: "9:running@1 10:running@1 1:running@1!", want: Converged},
+		"scale-down in progress":           {svc: servicetest.Service(1, 1, none), tasks: "3:running@1 4:running@1", want: Waiting},
+		"sparse slots updated":             {svc: servicetest.Service(2, 2, completed), tasks: "3:shutdown@1! 3:running@2 7:running@2", want: Converged},
+		"sparse slot still starting":       {svc: servicetest.Service(2, 2, none), tasks: "3:running@2 7:shutdown@1! 7:starting@2", want: Waiting},
+		"sparse slot without a task":       {svc: servicetest.Service(2, 1, none), tasks: "3:running@1 7:failed@1!", want: Waiting},
+		"scaled up from sparse slots":      {svc: servicetest.Service(3, 1, none), tasks: "3:running@1 7:running@1 1:running@1", want: Converged},
+		"sparse slot not restarted":        {svc: servicetest.Service(2, 1, none), tasks: "3:running@1 7:complete@1.", want: Ended},
+		"update completed with failures":   {svc: withFailedSlots(servicetest.Service(1, 2, completed)), tasks: "1:failed@2! 1:running@2", want: Flawed},
+		"requested rollback with failures": {
+			svc: withFailedSlots(servicetest.Service(1, 3, rolledBack)), goal: Goal{Rollback: true}, tasks: "1:running@3", want: Flawed,
 		},
 		"scaled after failures of an old update": {
-			svc: flawed(servicetest.Service(1, 2, completed)), goal: Goal{Before: flawed(servicetest.Service(1, 2, completed))}, tasks: "1:running@2", want: Converged,
+			svc: withFailedSlots(servicetest.Service(1, 2, completed)), goal: Goal{Before: withFailedSlots(servicetest.Service(1, 2, completed))}, tasks: "1:running@2", want: Converged,
 		},
 		"removed": {svc: nil, want: Removed},
 	}
@@ -93,12 +93,12 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
-func auto(svc *clusterpb.Service) *clusterpb.Service {
+func withAutoPromote(svc *clusterpb.Service) *clusterpb.Service {
 	svc.Spec.Update.Promote = clusterpb.UpdateConfig_PROMOTE_AUTO
 	return svc
 }
 
-func flawed(svc *clusterpb.Service) *clusterpb.Service {
+func withFailedSlots(svc *clusterpb.Service) *clusterpb.Service {
 	svc.Update.Progress = []*clusterpb.SlotUpdate{{Slot: 1, Failed: true, Err: "exit 1"}}
 	return svc
 }
@@ -122,7 +122,7 @@ func TestSlotsShown(t *testing.T) {
 	}
 }
 
-func TestCanaryThatPromotesItselfIsWaitedFor(t *testing.T) {
+func TestWaitsForCanaryPromotion(t *testing.T) {
 	svc := servicetest.Service(1, 2, canary)
 	svc.Spec.Update.Promote = clusterpb.UpdateConfig_PROMOTE_AUTO
 	tasks := servicetest.ParseTasks(t, "1:running@1 1:running@2c")
@@ -144,18 +144,18 @@ func TestTasksThatAreNotRestarted(t *testing.T) {
 		tasks string
 		want  Verdict
 	}{
-		"completed":                   {1, "1:complete@1.", Ended},
-		"failed":                      {1, "1:failed@1.", Ended},
-		"rejected":                    {1, "1:rejected@1.", Ended},
-		"not judged yet":              {1, "1:failed@1", Waiting},
-		"asked to stop before":        {1, "1:failed@1!", Waiting},
-		"of another spec":             {1, "1:failed@2.", Waiting},
-		"another follows":             {1, "1:failed@1. 1:starting@1", Waiting},
-		"another followed and failed": {1, "1:failed@1. 1:failed@1", Waiting},
-		"one of a spec that is back":  {1, "1:failed@1. 1:failed@2.", Waiting},
-		"that one too":                {1, "1:failed@1. 1:failed@1.", Ended},
-		"one may come":                {2, "1:complete@1. 2:starting@1", Waiting},
-		"in slots of high numbers":    {2, "8:complete@1. 9:failed@1.", Ended},
+		"completed":                               {1, "1:complete@1.", Ended},
+		"failed":                                  {1, "1:failed@1.", Ended},
+		"rejected":                                {1, "1:rejected@1.", Ended},
+		"restart not decided yet":                 {1, "1:failed@1", Waiting},
+		"already requested to stop":               {1, "1:failed@1!", Waiting},
+		"task of another spec":                    {1, "1:failed@2.", Waiting},
+		"replacement is starting":                 {1, "1:failed@1. 1:starting@1", Waiting},
+		"replacement failed, restart not decided": {1, "1:failed@1. 1:failed@1", Waiting},
+		"newest task is of another spec":          {1, "1:failed@1. 1:failed@2.", Waiting},
+		"replacement not restarted either":        {1, "1:failed@1. 1:failed@1.", Ended},
+		"another slot is still starting":          {2, "1:complete@1. 2:starting@1", Waiting},
+		"high slot numbers":                       {2, "8:complete@1. 9:failed@1.", Ended},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -188,9 +188,9 @@ func TestTasksMustRunForTheMonitorPeriod(t *testing.T) {
 	}
 }
 
-// TestNodesMustRoute checks that running tasks are not enough to converge. Until every node routes
-// to them, a request may go to a removed task or to none.
-func TestNodesMustRoute(t *testing.T) {
+// TestConvergenceWaitsForRouting checks that running tasks are not enough to converge. Until every node
+// routes to them, a request may go to a removed task or to none.
+func TestConvergenceWaitsForRouting(t *testing.T) {
 	tracker := NewTracker(Goal{})
 	look := func(v *controlpb.FollowServiceResponse, after time.Duration) Report {
 		return tracker.Look(v, servicetest.Start.Add(after))
@@ -219,7 +219,7 @@ func TestNodesMustRoute(t *testing.T) {
 	}
 }
 
-func TestPlacementAloneKeepsTasksCurrent(t *testing.T) {
+func TestPlacementOnlyChangeKeepsTasksCurrent(t *testing.T) {
 	svc := servicetest.Service(1, 2, completed)
 	svc.Spec.Task = &clusterpb.TaskSpec{Placement: &clusterpb.Placement{MaxPerNode: 1}}
 	tasks := servicetest.ParseTasks(t, "1:running@1")

@@ -10,9 +10,9 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
-// TestWhole checks that a view contains all tasks, although the stream sends only changes and
-// splits large task lists across messages.
-func TestWhole(t *testing.T) {
+// TestAssemblerBuildsCompleteViews checks that a view contains all tasks, although the stream sends only
+// changes and splits large task lists across messages.
+func TestAssemblerBuildsCompleteViews(t *testing.T) {
 	task := func(id string, version uint64) *clusterpb.Task { return &clusterpb.Task{Id: id, Version: version} }
 	web := &clusterpb.Service{Id: "web"}
 	slot := func(n uint32, failed bool) *clusterpb.SlotUpdate {
@@ -26,26 +26,26 @@ func TestWhole(t *testing.T) {
 		told *controlpb.FollowServiceResponse
 		view *controlpb.FollowServiceResponse
 	}{
-		{"a first part", &controlpb.FollowServiceResponse{Tasks: []*clusterpb.Task{task("b", 1)}, More: true}, nil},
+		{"first part of a view", &controlpb.FollowServiceResponse{Tasks: []*clusterpb.Task{task("b", 1)}, More: true}, nil},
 		{
-			"the rest", &controlpb.FollowServiceResponse{Service: web, Tasks: []*clusterpb.Task{task("a", 1), task("c", 1)}},
+			"last part of the view", &controlpb.FollowServiceResponse{Service: web, Tasks: []*clusterpb.Task{task("a", 1), task("c", 1)}},
 			&controlpb.FollowServiceResponse{Service: web, Tasks: []*clusterpb.Task{task("a", 1), task("b", 1), task("c", 1)}},
 		},
 		{
-			"a change, and one that is gone", &controlpb.FollowServiceResponse{Service: web, Tasks: []*clusterpb.Task{task("b", 2)}, Removed: []string{"c", "never seen"}},
+			"one task changed, one removed", &controlpb.FollowServiceResponse{Service: web, Tasks: []*clusterpb.Task{task("b", 2)}, Removed: []string{"c", "never seen"}},
 			&controlpb.FollowServiceResponse{Service: web, Tasks: []*clusterpb.Task{task("a", 1), task("b", 2)}},
 		},
 		{
-			"routed, and how many there should be", &controlpb.FollowServiceResponse{Service: web, Routed: true, Desired: 3},
+			"routed flag and desired count", &controlpb.FollowServiceResponse{Service: web, Routed: true, Desired: 3},
 			&controlpb.FollowServiceResponse{Service: web, Tasks: []*clusterpb.Task{task("a", 1), task("b", 2)}, Routed: true, Desired: 3},
 		},
-		{"a first part of a rollout", &controlpb.FollowServiceResponse{Progress: []*clusterpb.SlotUpdate{slot(2, false)}, More: true, Removed: []string{"a"}}, nil},
+		{"first part of a rollout", &controlpb.FollowServiceResponse{Progress: []*clusterpb.SlotUpdate{slot(2, false)}, More: true, Removed: []string{"a"}}, nil},
 		{
-			"the rest of it", &controlpb.FollowServiceResponse{Service: rolling(), Progress: []*clusterpb.SlotUpdate{slot(1, false), slot(3, false)}},
+			"last part of the rollout", &controlpb.FollowServiceResponse{Service: rolling(), Progress: []*clusterpb.SlotUpdate{slot(1, false), slot(3, false)}},
 			&controlpb.FollowServiceResponse{Service: rolling(slot(1, false), slot(2, false), slot(3, false)), Tasks: []*clusterpb.Task{task("b", 2)}},
 		},
 		{
-			"a slot goes on, and one is dropped", &controlpb.FollowServiceResponse{Service: rolling(), Progress: []*clusterpb.SlotUpdate{slot(3, true)}, Dropped: []uint32{1}},
+			"one slot advances, one is dropped", &controlpb.FollowServiceResponse{Service: rolling(), Progress: []*clusterpb.SlotUpdate{slot(3, true)}, Dropped: []uint32{1}},
 			&controlpb.FollowServiceResponse{Service: rolling(slot(2, false), slot(3, true)), Tasks: []*clusterpb.Task{task("b", 2)}},
 		},
 		{

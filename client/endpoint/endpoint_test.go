@@ -28,7 +28,7 @@ func TestParse(t *testing.T) {
 	}
 	for _, in := range []string{"", "192.0.2.1", "unix://", "unix://relative", "tcp://", "tcp://:2377", "tcp://a:0", "tcp://a:b", "tcp://a/b", "tcp://a:1:2", "http://a"} {
 		if got, err := Parse(in); !errors.Is(err, errSyntax) {
-			t.Errorf("Parse(%q) = %s, %v, want a refusal", in, got, err)
+			t.Errorf("Parse(%q) = %s, %v, want an error", in, got, err)
 		}
 	}
 }
@@ -58,7 +58,7 @@ func TestSSHArguments(t *testing.T) {
 	}
 }
 
-func TestSSHThatFails(t *testing.T) {
+func TestSSHFailure(t *testing.T) {
 	for script, want := range map[string]string{
 		"echo Permission denied >&2; exit 255": "exit status 255: Permission denied",
 		"echo Welcome; read line":              "silence its start-up files",

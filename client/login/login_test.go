@@ -49,17 +49,17 @@ func TestFor(t *testing.T) {
 		wantErr string
 		warning string
 	}{
-		"hub":            {"nginx", ann("docker.io"), "", ""},
-		"registry":       {"registry.example.com/a:1", ann("registry.example.com"), "", ""},
-		"no login":       {"other.example.com/a", nil, "", ""},
-		"helper":         {"helped.example.com/a", map[string]string{"username": "hank", "password": "s3", "identitytoken": "", "serveraddress": "helped.example.com"}, "", ""},
-		"token":          {"token.example.com/a", map[string]string{"username": "", "password": "", "identitytoken": "t0ken", "serveraddress": "token.example.com"}, "", ""},
-		"helper without": {"empty.example.com/a", nil, "", ""},
-		"helper fails":   {"broken.example.com/a", nil, "", "no keychain (exit status 2); continuing without credentials"},
-		"no such helper": {"none.example.com/a", nil, "", "docker-credential-none: get credentials for none.example.com: exec"},
-		"no JSON":        {"garbled.example.com/a", nil, "", "is not valid JSON"},
-		"a path":         {"path.example.com/a", nil, "", "specified by its name suffix"},
-		"not base64":     {"bad.example.com/a", nil, "is not base64", ""},
+		"hub":                       {"nginx", ann("docker.io"), "", ""},
+		"registry":                  {"registry.example.com/a:1", ann("registry.example.com"), "", ""},
+		"no login":                  {"other.example.com/a", nil, "", ""},
+		"helper":                    {"helped.example.com/a", map[string]string{"username": "hank", "password": "s3", "identitytoken": "", "serveraddress": "helped.example.com"}, "", ""},
+		"token":                     {"token.example.com/a", map[string]string{"username": "", "password": "", "identitytoken": "t0ken", "serveraddress": "token.example.com"}, "", ""},
+		"helper has no credentials": {"empty.example.com/a", nil, "", ""},
+		"helper fails":              {"broken.example.com/a", nil, "", "no keychain (exit status 2); continuing without credentials"},
+		"no such helper":            {"none.example.com/a", nil, "", "docker-credential-none: get credentials for none.example.com: exec"},
+		"helper output is not JSON": {"garbled.example.com/a", nil, "", "is not valid JSON"},
+		"helper name is a path":     {"path.example.com/a", nil, "", "specified by its name suffix"},
+		"not base64":                {"bad.example.com/a", nil, "is not base64", ""},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -100,7 +100,7 @@ func TestFor(t *testing.T) {
 	}
 }
 
-func TestNoConfigIsNoLogin(t *testing.T) {
+func TestMissingConfigYieldsNoLogin(t *testing.T) {
 	home := t.TempDir()
 	getenv := func(name string) string { return map[string]string{"HOME": home}[name] }
 	if got, err := For(t.Context(), getenv, "nginx", func(string) {}); got != "" || err != nil {
@@ -115,9 +115,9 @@ func TestNoConfigIsNoLogin(t *testing.T) {
 	}
 }
 
-// TestHelperThatHangs checks that the helper's response is used without waiting for a child process
+// TestHelperChildDoesNotBlock checks that the helper's response is used without waiting for a child process
 // that keeps its output open.
-func TestHelperThatHangs(t *testing.T) {
+func TestHelperChildDoesNotBlock(t *testing.T) {
 	dir, bin := t.TempDir(), t.TempDir()
 	write(t, filepath.Join(dir, "config.json"), `{"credsStore": "slow"}`, 0o600)
 	write(t, filepath.Join(bin, "docker-credential-slow"), "#!/bin/sh\n(sleep 10; touch "+filepath.Join(bin, "done")+") &\necho '{\"Username\":\"ann\",\"Secret\":\"s\"}'\n", 0o700)

@@ -30,7 +30,7 @@ func isRelativeBind(mount value) bool {
 func copyBind(p *project, v value) *clusterpb.FileReference {
 	source, target, readOnly := v.Get("source").Text(), v.Get("target"), v.Get("read_only")
 	ref := &clusterpb.FileReference{Kind: file.Config, Name: treeName(p.name, source), Target: parse(target, flags.MountTarget, target.Text())}
-	refuseOptions(v, "a copy of "+source, "bind", "volume", "tmpfs", "image", extension)
+	rejectOptions(v, "a copy of "+source, "bind", "volume", "tmpfs", "image", extension)
 	if p.trees[ref.GetName()] == nil {
 		content, err := configtree.Pack(p.Abs(source))
 		if err != nil {

@@ -57,9 +57,9 @@ func readDependencies(p *project, v value) []*clusterpb.Dependency {
 	return sortedValues(byName)
 }
 
-// relate performs the steps that need all services: it adds aliases to the services that v links
-// to, and rejects dependencies that can never be met.
-func relate(p *project, v value, byName map[string]*clusterpb.ServiceSpec) {
+// resolveServiceReferences performs the steps that need all services: it adds aliases to the services
+// that v links to, and rejects dependencies that can never be met.
+func resolveServiceReferences(p *project, v value, byName map[string]*clusterpb.ServiceSpec) {
 	s := byName[p.serviceName(v.Key())]
 	for _, link := range v.Get("links").Items() {
 		key, alias, _ := strings.Cut(link.Text(), ":")

@@ -28,7 +28,7 @@ func (e *exporter) container(c *clusterpb.ContainerSpec, limits *clusterpb.Resou
 	}
 	out["volumes"], x["pod_volumes"] = e.mounts(c)
 	maps.Copy(out, exportSecurity(c, x))
-	maps.Copy(out, exportShares(limits))
+	maps.Copy(out, exportExtraLimits(limits))
 	return out, x
 }
 
@@ -77,8 +77,8 @@ func exportSecurity(c *clusterpb.ContainerSpec, x mapping) mapping {
 	}
 }
 
-// exportShares returns the limits for which deploy.resources has no keys.
-func exportShares(r *clusterpb.Resources) mapping {
+// exportExtraLimits returns the limits for which deploy.resources has no keys.
+func exportExtraLimits(r *clusterpb.Resources) mapping {
 	if r == nil {
 		return nil
 	}
@@ -150,13 +150,14 @@ func (e *exporter) volumeMount(m *clusterpb.VolumeMount) mapping {
 		out["source"] = e.refer("volumes", name)
 	}
 	declared := e.volumes[v.GetName()]
-	out["volume"] = mapping{"nocopy": m.GetNoCopy(), "subpath": m.GetSubpath(), "labels": beyond(v.GetLabels(), declared.GetLabels())}
-	out[extension] = mapping{"driver_opts": beyond(v.GetOptions(), declared.GetOptions())}
+	out["volume"] = mapping{"nocopy": m.GetNoCopy(), "subpath": m.GetSubpath(), "labels": changedEntries(v.GetLabels(), declared.GetLabels())}
+	out[extension] = mapping{"driver_opts": changedEntries(v.GetOptions(), declared.GetOptions())}
 	return out
 }
 
-// beyond returns the entries of the first map that are missing from base or have a different value there.
-func beyond(all, base map[string]string) map[string]string {
+// changedEntries returns the entries of the first map that are missing from base or have a different
+// value there.
+func changedEntries(all, base map[string]string) map[string]string {
 	all = maps.Clone(all)
 	maps.DeleteFunc(all, func(key, s string) bool {
 		old, ok := base[key]

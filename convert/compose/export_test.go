@@ -86,7 +86,7 @@ func TestExportRoundTrips(t *testing.T) {
 	check((&clusterpb.ObjectSet{}).ProtoReflect().Descriptor())
 }
 
-func TestExportHasNothingConfidential(t *testing.T) {
+func TestExportOmitsConfidentialData(t *testing.T) {
 	objects := mustLoad(t, fromText("testdata/keys", `
 services: {app: {image: app, secrets: [a], logging: {driver: otlp, options: {otlp-headers: token=hunter2}}}}
 secrets: {a: {file: password.txt}}`)).Objects

@@ -45,15 +45,15 @@ func TestFileSelection(t *testing.T) {
 		options       compose.Options
 		want, warning string // prefixes
 	}{
-		"the default":            {want: "A=1 M=dev"},
-		"COMPOSE_FILE in .env":   {more: files{".env": both}, want: "A=1 M=prod"},
-		"COMPOSE_FILE exported":  {more: files{".env": both}, options: compose.Options{Environ: []string{"COMPOSE_FILE=prod.yaml"}}, want: "M=prod"},
-		"in --env-file":          {more: files{"x.env": both}, options: compose.Options{EnvFiles: []string{"x.env"}}, want: "A=1 M=prod"},
-		"the flag wins":          {more: files{".env": both}, options: compose.Options{Files: []string{"compose.yaml"}}, want: "A=1 M=dev"},
-		"COMPOSE_PATH_SEPARATOR": {more: files{".env": "COMPOSE_PATH_SEPARATOR=;\nCOMPOSE_FILE=compose.yaml;prod.yaml"}, want: "A=1 M=prod"},
-		"a missing file":         {more: files{".env": "COMPOSE_FILE=compose.yaml:no.yaml"}, want: "error: compose file (from COMPOSE_FILE): open no.yaml"},
-		"an empty list":          {more: files{".env": "COMPOSE_FILE="}, want: "error: COMPOSE_FILE"},
-		"no override with it": {
+		"the default":                {want: "A=1 M=dev"},
+		"COMPOSE_FILE in .env":       {more: files{".env": both}, want: "A=1 M=prod"},
+		"COMPOSE_FILE exported":      {more: files{".env": both}, options: compose.Options{Environ: []string{"COMPOSE_FILE=prod.yaml"}}, want: "M=prod"},
+		"COMPOSE_FILE in --env-file": {more: files{"x.env": both}, options: compose.Options{EnvFiles: []string{"x.env"}}, want: "A=1 M=prod"},
+		"the flag wins":              {more: files{".env": both}, options: compose.Options{Files: []string{"compose.yaml"}}, want: "A=1 M=dev"},
+		"COMPOSE_PATH_SEPARATOR":     {more: files{".env": "COMPOSE_PATH_SEPARATOR=;\nCOMPOSE_FILE=compose.yaml;prod.yaml"}, want: "A=1 M=prod"},
+		"a missing file":             {more: files{".env": "COMPOSE_FILE=compose.yaml:no.yaml"}, want: "error: compose file (from COMPOSE_FILE): open no.yaml"},
+		"an empty list":              {more: files{".env": "COMPOSE_FILE="}, want: "error: COMPOSE_FILE"},
+		"COMPOSE_FILE skips the override file": {
 			more: files{".env": "COMPOSE_FILE=compose.yaml", "compose.override.yaml": withEnvironment("M: override")}, want: "A=1 M=dev",
 		},
 		"both .env files": {
@@ -64,9 +64,9 @@ func TestFileSelection(t *testing.T) {
 			more:    files{".env": "COMPOSE_FILE=no.yaml", "a.env": "X=compose.yaml", "b.env": "COMPOSE_FILE=${X}:prod.yaml"},
 			options: compose.Options{Environ: []string{"COMPOSE_ENV_FILES=a.env,b.env"}}, want: "A=1 M=prod",
 		},
-		"COMPOSE_DISABLE_ENV_FILE": {more: files{".env": both}, options: compose.Options{Environ: []string{"COMPOSE_DISABLE_ENV_FILE=true"}}, want: "A=1 M=dev"},
-		"which is a boolean":       {options: compose.Options{Environ: []string{"COMPOSE_DISABLE_ENV_FILE=yes"}}, want: "error: COMPOSE_DISABLE_ENV_FILE"},
-		"an override of the old name": {
+		"COMPOSE_DISABLE_ENV_FILE":         {more: files{".env": both}, options: compose.Options{Environ: []string{"COMPOSE_DISABLE_ENV_FILE=true"}}, want: "A=1 M=dev"},
+		"invalid COMPOSE_DISABLE_ENV_FILE": {options: compose.Options{Environ: []string{"COMPOSE_DISABLE_ENV_FILE=yes"}}, want: "error: COMPOSE_DISABLE_ENV_FILE"},
+		"legacy override file name": {
 			more: files{"docker-compose.override.yml": withEnvironment("M: override")}, want: "A=1 M=override",
 		},
 		"two overrides": {

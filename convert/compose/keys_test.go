@@ -69,9 +69,9 @@ func TestExamples(t *testing.T) {
 	goldentest.Compare(t, "keys/examples.golden", got.String())
 }
 
-// decisive lists the keys that cannot be removed or altered without making the file invalid. For
+// unalterableKeys lists the keys that cannot be removed or altered without making the file invalid. For
 // these, an error proves that they are read. examples.golden shows their effect.
-var decisive = []string{
+var unalterableKeys = []string{
 	"env_file.[].required", "gpus.[].capabilities", "deploy.resources.reservations.devices.[].capabilities", "volumes.[].type",
 	"depends_on.*.condition", "depends_on.*.required", "per_replica", "ipam.config.[].subnet",
 	"networks.*.driver", "secrets.*.external", "configs.*.external",
@@ -90,7 +90,7 @@ func TestKeysHaveTheirEffect(t *testing.T) {
 			for range variations(all[name], strings.Split(path, ".")) {
 				s, err := compose.Load(t.Context(), fromExample(all[name]))
 				if err != nil {
-					if slices.ContainsFunc(decisive, func(key string) bool { return strings.HasSuffix(path, key) }) {
+					if slices.ContainsFunc(unalterableKeys, func(key string) bool { return strings.HasSuffix(path, key) }) {
 						return true
 					}
 				} else if equal := proto.Equal(s.Objects, loaded[name].Objects) && maps.Equal(s.Built, loaded[name].Built); equal == (verdict == keys.Accepted) {
@@ -193,7 +193,7 @@ func TestKeysMeanTheSameInJobsAndSteps(t *testing.T) {
 	}
 }
 
-func TestRefusedKeysAreRefusedAllAtOnce(t *testing.T) {
+func TestAllRejectedKeysAreReportedTogether(t *testing.T) {
 	for _, section := range keys.Table() {
 		for _, under := range section.Under {
 			doc := mapping{"services": mapping{"app": mapping{"image": "app"}}}
@@ -239,7 +239,7 @@ func mergePlainRows(rows []keys.Row) []keys.Row {
 	return append([]keys.Row{plain}, others...)
 }
 
-func TestPageHasTheTable(t *testing.T) {
+func TestReferenceDocMatchesKeyTable(t *testing.T) {
 	const path, marker = "../../docs/reference/compose.md", "<!-- Generated from convert/compose/keys: go test ./convert/compose -update -->\n"
 	prose, _, _ := strings.Cut(string(must(os.ReadFile(path))), marker)
 	var page strings.Builder

@@ -36,10 +36,10 @@ func readMount(p *project, v value) *clusterpb.Mount {
 	m, source := mountPoint(v), v.Get("source")
 	switch get(v.Get("type"), oneOf("volume", "bind", "tmpfs", "image", "cluster")) {
 	case "volume", "cluster": // all named volumes are cluster objects
-		refuseOptions(v, "a volume", "bind", "tmpfs", "image")
+		rejectOptions(v, "a volume", "bind", "tmpfs", "image")
 		m.Source = &clusterpb.Mount_Volume{Volume: readVolumeMount(p, v)}
 	case "bind":
-		refuseOptions(v, "a bind", "volume", "tmpfs", "image", extension)
+		rejectOptions(v, "a bind", "volume", "tmpfs", "image", extension)
 		b := &clusterpb.BindMount{
 			Source:       p.Abs(parse(source, flags.Name, source.Text())),
 			CreateSource: get(v.Get("bind", "create_host_path"), flags.Bool),
@@ -48,21 +48,21 @@ func readMount(p *project, v value) *clusterpb.Mount {
 		setEnum(&b.Recursion, v.Get("bind", "recursive"))
 		m.Source = &clusterpb.Mount_Bind{Bind: b}
 	case "tmpfs":
-		refuseOptions(v, "a tmpfs", "volume", "bind", "image", extension)
+		rejectOptions(v, "a tmpfs", "volume", "bind", "image", extension)
 		if source.Text() != "" {
 			source.Errorf("does not apply to a tmpfs: remove it")
 		}
 		size, mode := v.Get("tmpfs", "size"), v.Get("tmpfs", "mode")
 		m.Source = &clusterpb.Mount_Tmpfs{Tmpfs: &clusterpb.TmpfsMount{SizeBytes: get(size, flags.Size), Mode: get(mode, modeKind(mode))}}
 	case "image":
-		refuseOptions(v, "an image", "volume", "bind", "tmpfs", extension)
+		rejectOptions(v, "an image", "volume", "bind", "tmpfs", extension)
 		m.Source = &clusterpb.Mount_Image{Image: &clusterpb.ImageMount{Image: source.Text(), Subpath: v.Get("image", "subpath").Text()}}
 	}
 	return m
 }
 
-// refuseOptions rejects options that belong to other mount types.
-func refuseOptions(mount value, what string, groups ...string) {
+// rejectOptions rejects options that belong to other mount types.
+func rejectOptions(mount value, what string, groups ...string) {
 	for _, group := range groups {
 		for _, option := range mount.Get(group).Entries() {
 			if option.Key() != "selinux" { // volume mounts also accept the SELinux option ":z"

@@ -35,7 +35,7 @@ func declareServices(p *project) (services []*clusterpb.DeclaredService, built m
 		}
 	}
 	for _, v := range p.Workloads() {
-		relate(p, v, byName)
+		resolveServiceReferences(p, v, byName)
 	}
 	return services, built
 }

@@ -35,20 +35,20 @@ func missing(path string, theirs, ours reflect.Type) (paths []string) {
 	return paths
 }
 
-// TestFieldsOfDocker checks that every field a Docker template can use also exists in muster, even
+// TestAllDockerFieldsExist checks that every field a Docker template can use also exists in muster, even
 // if it is empty.
-func TestFieldsOfDocker(t *testing.T) {
+func TestAllDockerFieldsExist(t *testing.T) {
 	for _, pair := range [][2]any{{swarm.Service{}, docker.Service{}}, {swarm.Node{}, docker.Node{}}, {network.Inspect{}, docker.Network{}}, {swarm.Secret{}, docker.File{}}, {swarm.Config{}, docker.File{}}} {
 		theirs := reflect.TypeOf(pair[0])
 		if m := missing("", theirs, reflect.TypeOf(pair[1])); len(m) > 0 {
-			t.Errorf("%s lacks %s", theirs, strings.Join(m, ", "))
+			t.Errorf("%s is missing %s", theirs, strings.Join(m, ", "))
 		}
 	}
 }
 
-// TestTemplatesOfTheUnset checks that the fields Docker always populates are readable for a service
+// TestTemplatesOnMinimalService checks that the fields Docker always populates are readable for a service
 // with no options set.
-func TestTemplatesOfTheUnset(t *testing.T) {
+func TestTemplatesOnMinimalService(t *testing.T) {
 	for format, want := range map[string]string{
 		"{{.Spec.TaskTemplate.Resources.Limits.MemoryBytes}}":          "0",
 		"{{.Spec.TaskTemplate.Resources.Reservations.NanoCPUs}}":       "0",

@@ -46,9 +46,9 @@ func TestServiceAsJSON(t *testing.T) {
 	}
 }
 
-// TestDockerReadsIt checks that Docker's own type decodes the JSON to the same values, except for
+// TestDockerTypesDecodeOutput checks that Docker's own type decodes the JSON to the same values, except for
 // muster's extensions.
-func TestDockerReadsIt(t *testing.T) {
+func TestDockerTypesDecodeOutput(t *testing.T) {
 	var list []swarm.Service
 	if err := json.Unmarshal([]byte(marshal(t, docker.ServiceOf(dockertest.Everything()))), &list); err != nil {
 		t.Fatal(err)

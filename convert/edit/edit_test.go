@@ -169,14 +169,14 @@ func TestCreate(t *testing.T) {
 			if diff := cmp.Diff(tt.want, changes(base(), got)); diff != "" {
 				t.Errorf("%s (-want +got):\n%s", tt.args, diff)
 			}
-			sameInUpdate(t, strings.Fields(tt.args), got)
+			checkSameInUpdate(t, strings.Fields(tt.args), got)
 		})
 	}
 }
 
-// sameInUpdate checks that create flags have the same effect in update, where list flags end in
+// checkSameInUpdate checks that create flags have the same effect in update, where list flags end in
 // -add.
-func sameInUpdate(t *testing.T, args []string, want *clusterpb.ServiceSpec) {
+func checkSameInUpdate(t *testing.T, args []string, want *clusterpb.ServiceSpec) {
 	t.Helper()
 	fs := pflag.NewFlagSet("update", pflag.ContinueOnError)
 	edit.ForUpdate(fs, nil)
@@ -219,8 +219,8 @@ func TestJob(t *testing.T) {
 	}
 }
 
-// full returns a spec in which every list is non-empty.
-func full(t *testing.T) *clusterpb.ServiceSpec {
+// fullSpec returns a spec in which every list is non-empty.
+func fullSpec(t *testing.T) *clusterpb.ServiceSpec {
 	t.Helper()
 	e, err := flagsOf(t, false, strings.Fields(`-p 80:80 -p 80:80/udp -l a=1 --container-label c=1 -e A=1 -e B=2 --group g
 		--mount source=data,target=/data --mount type=tmpfs,target=/tmp
@@ -241,52 +241,52 @@ func TestUpdate(t *testing.T) {
 		args string
 		want []string
 	}{
-		"image":              {"--image nginx:1.29", []string{"ContainerSpec.Image: nginx -> nginx:1.29"}},
-		"args":               {"--args a", []string{`ContainerSpec.Args:  -> ["a"]`}},
-		"replace env":        {"--env-add A=9", []string{`ContainerSpec.Env: ["A=1" "B=2"] -> ["A=9" "B=2"]`}},
-		"remove env":         {"--env-rm A", []string{`ContainerSpec.Env: ["A=1" "B=2"] -> ["B=2"]`}},
-		"add wins over rm":   {"--env-add A=9 --env-rm A", []string{`ContainerSpec.Env: ["A=1" "B=2"] -> ["B=2" "A=9"]`}},
-		"remove label":       {"--label-rm a --container-label-rm c", []string{`Labels.a: "1" -> `, `ContainerSpec.Labels.c: "1" -> `}},
-		"remove port":        {"--publish-rm 80", []string{"EndpointSpec.Ports: [*:80->80/tcp *:80->80/udp] -> "}},
-		"remove udp port":    {"--publish-rm 80/udp", []string{"EndpointSpec.Ports: [*:80->80/tcp *:80->80/udp] -> [*:80->80/tcp]"}},
-		"move port":          {"--publish-rm 80/udp --publish-add 81:80/udp", []string{"EndpointSpec.Ports: [*:80->80/tcp *:80->80/udp] -> [*:80->80/tcp *:81->80/udp]"}},
-		"limit a port":       {"--publish-add published=80,target=80,allow=10.0.0.0/8", []string{"EndpointSpec.Ports: [*:80->80/tcp *:80->80/udp] -> [*:80->80/udp *:80->80/tcp (allow 10.0.0.0/8)]"}},
-		"let others call":    {"--allow-from-add app --allow-from-add 10.0.0.7:53/udp", []string{`AllowFrom:  -> ["app" "10.0.0.7/32:53/udp"]`}},
-		"leave a network":    {"--network-rm back", []string{"Networks: [front name=back,alias=api] -> [front]"}},
-		"ask for an address": {"--network-add name=front,ip=10.1.0.9,ip6=FD00::9", []string{"Networks: [front name=back,alias=api] -> [name=front,ip=10.1.0.9,ip=fd00::9 name=back,alias=api]"}},
-		"change an alias":    {"--network-add name=front,alias=www", []string{"Networks: [front name=back,alias=api] -> [name=front,alias=www name=back,alias=api]"}},
-		"remove a secret":    {"--secret-rm key", []string{"ContainerSpec.Secrets: [key at /run/secrets/key key at /run/secrets/k] -> "}},
-		"another config":     {"--config-rm key --config-add new", []string{"ContainerSpec.Configs: [key at /key] -> [new at /new]"}},
-		"another volume":     {"--mount-add source=new,target=/data/ --mount-rm /tmp/", []string{"ContainerSpec.Mounts: [type=volume,source=data,target=/data type=tmpfs,target=/tmp] -> [type=volume,source=new,target=/data/]"}},
-		"remove host":        {"--host-rm db:192.0.2.1", []string{`ContainerSpec.Hosts: ["192.0.2.1 db" "192.0.2.2 db"] -> ["192.0.2.2 db"]`}},
-		"remove all hosts":   {"--host-rm db", []string{`ContainerSpec.Hosts: ["192.0.2.1 db" "192.0.2.2 db"] -> `}},
-		"remove constraint":  {"--constraint-rm node.role==worker", []string{`Placement.Constraints: ["node.role==worker"] -> `}},
-		"remove pref":        {"--placement-pref-rm spread=node.labels.zone", []string{"Placement.Preferences: [spread=node.labels.zone] -> "}},
-		"more of a resource": {"--generic-resource-add gpu=3 --generic-resource-add ssd=1", []string{"Resources.Reservations.GenericResources: [gpu=2] -> [gpu=3 ssd=1]"}},
-		"no such resource":   {"--generic-resource-rm gpu", []string{"Resources.Reservations.GenericResources: [gpu=2] -> "}},
-		"weigh an affinity":  {"--affinity-add service==db,weight=2", []string{`Placement.Affinities: ["service==db"] -> ["service==db,weight=2"]`}},
-		"no affinity":        {"--affinity-rm service==db,weight=3 --toleration-rm gpu", []string{`Placement.Affinities: ["service==db"] -> `, `Placement.Tolerations: ["gpu"] -> `}},
-		"add some":           {"--affinity-add service!=web --toleration-add old", []string{`Placement.Affinities: ["service==db"] -> ["service==db" "service!=web"]`, `Placement.Tolerations: ["gpu"] -> ["gpu" "old"]`}},
-		"remove the rest": {"--group-rm g --sysctl-rm k --ulimit-rm nofile --dns-rm 192.0.2.1 --dns-search-rm s --dns-option-rm o", []string{
+		"image":                           {"--image nginx:1.29", []string{"ContainerSpec.Image: nginx -> nginx:1.29"}},
+		"args":                            {"--args a", []string{`ContainerSpec.Args:  -> ["a"]`}},
+		"replace env":                     {"--env-add A=9", []string{`ContainerSpec.Env: ["A=1" "B=2"] -> ["A=9" "B=2"]`}},
+		"remove env":                      {"--env-rm A", []string{`ContainerSpec.Env: ["A=1" "B=2"] -> ["B=2"]`}},
+		"add wins over rm":                {"--env-add A=9 --env-rm A", []string{`ContainerSpec.Env: ["A=1" "B=2"] -> ["B=2" "A=9"]`}},
+		"remove label":                    {"--label-rm a --container-label-rm c", []string{`Labels.a: "1" -> `, `ContainerSpec.Labels.c: "1" -> `}},
+		"remove port":                     {"--publish-rm 80", []string{"EndpointSpec.Ports: [*:80->80/tcp *:80->80/udp] -> "}},
+		"remove udp port":                 {"--publish-rm 80/udp", []string{"EndpointSpec.Ports: [*:80->80/tcp *:80->80/udp] -> [*:80->80/tcp]"}},
+		"move port":                       {"--publish-rm 80/udp --publish-add 81:80/udp", []string{"EndpointSpec.Ports: [*:80->80/tcp *:80->80/udp] -> [*:80->80/tcp *:81->80/udp]"}},
+		"restrict a port":                 {"--publish-add published=80,target=80,allow=10.0.0.0/8", []string{"EndpointSpec.Ports: [*:80->80/tcp *:80->80/udp] -> [*:80->80/udp *:80->80/tcp (allow 10.0.0.0/8)]"}},
+		"allow callers":                   {"--allow-from-add app --allow-from-add 10.0.0.7:53/udp", []string{`AllowFrom:  -> ["app" "10.0.0.7/32:53/udp"]`}},
+		"leave a network":                 {"--network-rm back", []string{"Networks: [front name=back,alias=api] -> [front]"}},
+		"request a static address":        {"--network-add name=front,ip=10.1.0.9,ip6=FD00::9", []string{"Networks: [front name=back,alias=api] -> [name=front,ip=10.1.0.9,ip=fd00::9 name=back,alias=api]"}},
+		"change an alias":                 {"--network-add name=front,alias=www", []string{"Networks: [front name=back,alias=api] -> [name=front,alias=www name=back,alias=api]"}},
+		"remove a secret":                 {"--secret-rm key", []string{"ContainerSpec.Secrets: [key at /run/secrets/key key at /run/secrets/k] -> "}},
+		"replace a config":                {"--config-rm key --config-add new", []string{"ContainerSpec.Configs: [key at /key] -> [new at /new]"}},
+		"replace a volume":                {"--mount-add source=new,target=/data/ --mount-rm /tmp/", []string{"ContainerSpec.Mounts: [type=volume,source=data,target=/data type=tmpfs,target=/tmp] -> [type=volume,source=new,target=/data/]"}},
+		"remove host":                     {"--host-rm db:192.0.2.1", []string{`ContainerSpec.Hosts: ["192.0.2.1 db" "192.0.2.2 db"] -> ["192.0.2.2 db"]`}},
+		"remove all hosts":                {"--host-rm db", []string{`ContainerSpec.Hosts: ["192.0.2.1 db" "192.0.2.2 db"] -> `}},
+		"remove constraint":               {"--constraint-rm node.role==worker", []string{`Placement.Constraints: ["node.role==worker"] -> `}},
+		"remove pref":                     {"--placement-pref-rm spread=node.labels.zone", []string{"Placement.Preferences: [spread=node.labels.zone] -> "}},
+		"raise and add generic resources": {"--generic-resource-add gpu=3 --generic-resource-add ssd=1", []string{"Resources.Reservations.GenericResources: [gpu=2] -> [gpu=3 ssd=1]"}},
+		"remove a generic resource":       {"--generic-resource-rm gpu", []string{"Resources.Reservations.GenericResources: [gpu=2] -> "}},
+		"set an affinity weight":          {"--affinity-add service==db,weight=2", []string{`Placement.Affinities: ["service==db"] -> ["service==db,weight=2"]`}},
+		"remove affinity and toleration":  {"--affinity-rm service==db,weight=3 --toleration-rm gpu", []string{`Placement.Affinities: ["service==db"] -> `, `Placement.Tolerations: ["gpu"] -> `}},
+		"add affinity and toleration":     {"--affinity-add service!=web --toleration-add old", []string{`Placement.Affinities: ["service==db"] -> ["service==db" "service!=web"]`, `Placement.Tolerations: ["gpu"] -> ["gpu" "old"]`}},
+		"remove from the other lists": {"--group-rm g --sysctl-rm k --ulimit-rm nofile --dns-rm 192.0.2.1 --dns-search-rm s --dns-option-rm o", []string{
 			`ContainerSpec.DNSConfig.Nameservers: ["192.0.2.1"] -> `, `ContainerSpec.DNSConfig.Options: ["o"] -> `,
 			`ContainerSpec.DNSConfig.Search: ["s"] -> `, `ContainerSpec.Groups: ["g"] -> `, `ContainerSpec.Sysctls.k: "1" -> `,
 			"ContainerSpec.Ulimits: [nofile=1:1] -> ",
 		}},
-		"another device": {"--device-add /dev/kvm --device-rm /dev/fuse", []string{"ContainerSpec.Devices: [/dev/fuse] -> [/dev/kvm]"}},
-		"other rights": {"--security-opt no-new-privileges=false --security-opt seccomp=builtin --security-opt systempaths=confined", []string{
+		"replace a device": {"--device-add /dev/kvm --device-rm /dev/fuse", []string{"ContainerSpec.Devices: [/dev/fuse] -> [/dev/kvm]"}},
+		"reset security options": {"--security-opt no-new-privileges=false --security-opt seccomp=builtin --security-opt systempaths=confined", []string{
 			"ContainerSpec.SecurityOpt: [no-new-privileges seccomp=unconfined systempaths=unconfined] -> ",
 		}},
-		"the node's shares": {"--memory-swappiness -1 --device-read-bps /dev/sda:0", []string{
+		"reset swappiness and block limit": {"--memory-swappiness -1 --device-read-bps /dev/sda:0", []string{
 			"Resources.Limits.BlkioDeviceReadBps: [/dev/sda:1048576] -> ", "Resources.MemorySwappiness: 5 -> ",
 		}},
-		"another log option": {"--log-opt max-file=2", []string{`LogDriver.Options.max-file:  -> "2"`}},
-		"another log driver": {"--log-driver syslog", []string{"LogDriver.Name: local -> syslog", `LogDriver.Options.max-size: "1m" -> `}},
-		"another check":      {"--health-tcp 80", []string{`ContainerSpec.Healthcheck.TCP:  -> 80`, `ContainerSpec.Healthcheck.Test: ["CMD-SHELL" "true"] -> `}},
-		"no check": {"--no-healthcheck", []string{
+		"add a log option":             {"--log-opt max-file=2", []string{`LogDriver.Options.max-file:  -> "2"`}},
+		"change the log driver":        {"--log-driver syslog", []string{"LogDriver.Name: local -> syslog", `LogDriver.Options.max-size: "1m" -> `}},
+		"change the health check type": {"--health-tcp 80", []string{`ContainerSpec.Healthcheck.TCP:  -> 80`, `ContainerSpec.Healthcheck.Test: ["CMD-SHELL" "true"] -> `}},
+		"disable the health check": {"--no-healthcheck", []string{
 			"ContainerSpec.Healthcheck.Interval: 9s -> ", `ContainerSpec.Healthcheck.Test: ["CMD-SHELL" "true"] -> ["NONE"]`,
 		}},
-		"interval's default": {"--health-interval 0s", []string{"ContainerSpec.Healthcheck.Interval: 9s -> "}},
-		"what is not there":  {"--label-rm nope --env-rm nope --publish-rm 9", nil},
+		"reset the health interval": {"--health-interval 0s", []string{"ContainerSpec.Healthcheck.Interval: 9s -> "}},
+		"remove absent entries":     {"--label-rm nope --env-rm nope --publish-rm 9", nil},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -294,9 +294,9 @@ func TestUpdate(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got := full(t)
+			got := fullSpec(t)
 			e.Apply(got)
-			if diff := cmp.Diff(tt.want, changes(full(t), got)); diff != "" {
+			if diff := cmp.Diff(tt.want, changes(fullSpec(t), got)); diff != "" {
 				t.Errorf("%s (-want +got):\n%s", tt.args, diff)
 			}
 		})
@@ -304,7 +304,7 @@ func TestUpdate(t *testing.T) {
 }
 
 // Removing an absent entry must not count as a change, which would replace every task.
-func TestRemovalOfNothingIsNoChange(t *testing.T) {
+func TestRemovingAbsentEntryChangesNothing(t *testing.T) {
 	e, err := flagsOf(t, true, strings.Fields("--dns-rm 192.0.2.1 --constraint-rm node.id==a --limit-memory 0 --health-interval 0s --host-rm a --env-rm A")...)
 	if err != nil {
 		t.Fatal(err)
@@ -316,36 +316,36 @@ func TestRemovalOfNothingIsNoChange(t *testing.T) {
 	}
 }
 
-func TestMisuse(t *testing.T) {
+func TestUsageErrors(t *testing.T) {
 	tests := map[string]struct {
 		update bool
 		args   []string
 		want   string
 	}{
-		"replicas":           {false, []string{"--replicas", "-1"}, `--replicas "-1": must be an integer from 0 to 65533`},
-		"too many replicas":  {false, []string{"--replicas", "65534"}, `--replicas "65534": must be a whole number from 0 to 65533`},
-		"replicas overflow":  {false, []string{"--replicas", "4294967296"}, `--replicas "4294967296": must be a whole number from 0 to 65533`},
-		"port, short flag":   {false, []string{"-p", "x"}, `--publish "x": must be [[HOST-IP:]PUBLISHED:]TARGET`},
-		"env without key":    {false, []string{"-e", "=1"}, `--env "=1": must be KEY=VALUE`},
-		"order":              {false, []string{"--update-order", "last"}, `--update-order "last": must be stop-first or start-first`},
-		"rollback's action":  {false, []string{"--rollback-failure-action", "rollback"}, `must be pause or continue`},
-		"health interval":    {false, []string{"--health-interval", "1us"}, "must be at least 1ms"},
-		"bool":               {false, []string{"--read-only=maybe"}, `--read-only "maybe": must be true or false`},
-		"no check, a check":  {false, []string{"--no-healthcheck", "--health-cmd", "x"}, "--no-healthcheck and --health-cmd cannot be used together"},
-		"two checks":         {false, []string{"--health-tcp", "1", "--health-http", "1"}, "cannot be used together"},
-		"log driver":         {false, []string{"--log-driver", "gelf"}, `--log-driver "gelf": must be local, json-file, journald, syslog, fluentd, otlp or none`},
-		"log option":         {false, []string{"--log-opt", "max-size"}, `--log-opt "max-size": must be KEY=VALUE`},
-		"flag of update":     {false, []string{"--env-add", "A=1"}, "unknown flag: --env-add"},
-		"flag of create":     {true, []string{"--env", "A=1"}, "unknown flag: --env"},
-		"mode is not there":  {false, []string{"--mode", "daemon"}, `--mode "daemon": must be replicated, global, replicated-job or global-job`},
-		"concurrent, no job": {false, []string{"--max-concurrent", "2"}, "--max-concurrent can only be used with --mode replicated-job"},
-		"global replicas":    {false, []string{"--replicas", "2", "--mode", "global"}, "--mode global and --replicas cannot be used together"},
-		"two mounts at once": {false, []string{"--mount", "source=a,target=/a", "--mount", "source=b,target=/a/"}, `duplicate mount target /a`},
-		"no mount's path":    {true, []string{"--mount-rm", "data"}, `--mount-rm "data": must be the path in the container`},
-		"no value":           {false, []string{"--replicas"}, "flag needs an argument: --replicas"},
-		"a resource's name":  {false, []string{"--generic-resource", "ssd=disk1"}, `--generic-resource "ssd=disk1": use an amount, such as ssd=1`},
-		"a resource twice":   {true, []string{"--generic-resource-add", "gpu=1", "--generic-resource-add", "gpu=2"}, `--generic-resource-add "gpu=2": gpu is given twice`},
-		"env file not there": {false, []string{"--env-file", "/nope"}, `--env-file "/nope": open /nope: no such file or directory`},
+		"replicas":                        {false, []string{"--replicas", "-1"}, `--replicas "-1": must be an integer from 0 to 65533`},
+		"too many replicas":               {false, []string{"--replicas", "65534"}, `--replicas "65534": must be a whole number from 0 to 65533`},
+		"replicas overflow":               {false, []string{"--replicas", "4294967296"}, `--replicas "4294967296": must be a whole number from 0 to 65533`},
+		"port, short flag":                {false, []string{"-p", "x"}, `--publish "x": must be [[HOST-IP:]PUBLISHED:]TARGET`},
+		"env without key":                 {false, []string{"-e", "=1"}, `--env "=1": must be KEY=VALUE`},
+		"order":                           {false, []string{"--update-order", "last"}, `--update-order "last": must be stop-first or start-first`},
+		"invalid rollback failure action": {false, []string{"--rollback-failure-action", "rollback"}, `must be pause or continue`},
+		"health interval":                 {false, []string{"--health-interval", "1us"}, "must be at least 1ms"},
+		"bool":                            {false, []string{"--read-only=maybe"}, `--read-only "maybe": must be true or false`},
+		"health check disabled and set":   {false, []string{"--no-healthcheck", "--health-cmd", "x"}, "--no-healthcheck and --health-cmd cannot be used together"},
+		"two checks":                      {false, []string{"--health-tcp", "1", "--health-http", "1"}, "cannot be used together"},
+		"log driver":                      {false, []string{"--log-driver", "gelf"}, `--log-driver "gelf": must be local, json-file, journald, syslog, fluentd, otlp or none`},
+		"log option":                      {false, []string{"--log-opt", "max-size"}, `--log-opt "max-size": must be KEY=VALUE`},
+		"update flag in create":           {false, []string{"--env-add", "A=1"}, "unknown flag: --env-add"},
+		"create flag in update":           {true, []string{"--env", "A=1"}, "unknown flag: --env"},
+		"unknown mode":                    {false, []string{"--mode", "daemon"}, `--mode "daemon": must be replicated, global, replicated-job or global-job`},
+		"max-concurrent without a job":    {false, []string{"--max-concurrent", "2"}, "--max-concurrent can only be used with --mode replicated-job"},
+		"global replicas":                 {false, []string{"--replicas", "2", "--mode", "global"}, "--mode global and --replicas cannot be used together"},
+		"duplicate mount target":          {false, []string{"--mount", "source=a,target=/a", "--mount", "source=b,target=/a/"}, `duplicate mount target /a`},
+		"mount-rm without a path":         {true, []string{"--mount-rm", "data"}, `--mount-rm "data": must be the path in the container`},
+		"no value":                        {false, []string{"--replicas"}, "flag needs an argument: --replicas"},
+		"named generic resource":          {false, []string{"--generic-resource", "ssd=disk1"}, `--generic-resource "ssd=disk1": use an amount, such as ssd=1`},
+		"duplicate generic resource":      {true, []string{"--generic-resource-add", "gpu=1", "--generic-resource-add", "gpu=2"}, `--generic-resource-add "gpu=2": gpu is given twice`},
+		"missing env file":                {false, []string{"--env-file", "/nope"}, `--env-file "/nope": open /nope: no such file or directory`},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -360,9 +360,9 @@ func TestMisuse(t *testing.T) {
 	}
 }
 
-// TestWordsWithSpaces covers device cgroup rules and a seccomp profile, which is compared by its
+// TestValuesWithSpaces covers device cgroup rules and a seccomp profile, which is compared by its
 // digest.
-func TestWordsWithSpaces(t *testing.T) {
+func TestValuesWithSpaces(t *testing.T) {
 	profile := filepath.Join(t.TempDir(), "seccomp.json")
 	if err := os.WriteFile(profile, []byte("{\n  \"defaultAction\": \"SCMP_ACT_ALLOW\"\n}\n"), 0o600); err != nil {
 		t.Fatal(err)

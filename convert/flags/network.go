@@ -27,7 +27,7 @@ const attachmentForm = "must be NETWORK, or name=NETWORK[,alias=NAME...][,ip=ADD
 
 func parseAttachment(s string) (*clusterpb.AttachmentSpec, error) {
 	if !strings.Contains(s, "=") {
-		return &clusterpb.AttachmentSpec{Network: s}, attachable(s)
+		return &clusterpb.AttachmentSpec{Network: s}, checkAttachable(s)
 	}
 	fields, err := csv.NewReader(strings.NewReader(s)).Read()
 	if err != nil {
@@ -57,7 +57,7 @@ func parseAttachment(s string) (*clusterpb.AttachmentSpec, error) {
 			return nil, errorf("unknown key %q: %s", key, attachmentForm)
 		}
 	}
-	return a, attachable(a.GetNetwork())
+	return a, checkAttachable(a.GetNetwork())
 }
 
 // driverOption returns a message that names the alternative to one of Docker's per-endpoint driver
@@ -73,8 +73,8 @@ func driverOption(option string) string {
 	return fmt.Sprintf("driver option %q is unknown; no driver options are supported", name)
 }
 
-// attachable rejects names that cannot refer to a user-defined network.
-func attachable(network string) error {
+// checkAttachable rejects names that cannot refer to a user-defined network.
+func checkAttachable(network string) error {
 	switch network {
 	case "":
 		return errorf("%s", attachmentForm)

@@ -18,7 +18,7 @@ var (
 	// Spread is spread=node.labels.X or spread=engine.labels.X. The value is the part after spread=.
 	Spread = Kind[string]{"pref", parseSpread}
 	// Taint is KEY[=VALUE]:EFFECT. Toleration is KEY[=VALUE][:EFFECT].
-	Taint      = Kind[constraint.Taint]{"taint", checked("taint", constraint.ParseTaint)}
+	Taint      = Kind[constraint.Taint]{"taint", trimErrorPrefix("taint", constraint.ParseTaint)}
 	Toleration = Kind[string]{"toleration", asWritten("toleration", constraint.ParseToleration)}
 	// Affinity is CONDITION[,weight=N].
 	Affinity = Kind[string]{"affinity", asWritten("affinity", constraint.ParseAffinity)}
@@ -34,9 +34,9 @@ func parseSpread(s string) (string, error) {
 	return key, nil
 }
 
-// checked wraps a parser whose errors start by quoting the value. It strips that prefix, because a
+// trimErrorPrefix wraps a parser whose errors start by quoting the value. It strips that prefix, because a
 // flag error already quotes the value.
-func checked[T any](what string, parse func(string) (T, error)) func(string) (T, error) {
+func trimErrorPrefix[T any](what string, parse func(string) (T, error)) func(string) (T, error) {
 	return func(s string) (T, error) {
 		t, err := parse(s)
 		if err != nil {
@@ -49,7 +49,7 @@ func checked[T any](what string, parse func(string) (T, error)) func(string) (T,
 // asWritten validates a value and returns it unchanged.
 func asWritten[T any](what string, parse func(string) (T, error)) func(string) (string, error) {
 	return func(s string) (string, error) {
-		_, err := checked(what, parse)(s)
+		_, err := trimErrorPrefix(what, parse)(s)
 		return s, err
 	}
 }
@@ -59,7 +59,7 @@ func asWritten[T any](what string, parse func(string) (T, error)) func(string) (
 func GenericResource() Kind[*clusterpb.GenericResource] {
 	given := make(map[string]bool)
 	return Kind[*clusterpb.GenericResource]{"kind=amount", func(s string) (*clusterpb.GenericResource, error) {
-		r, err := checked("generic resource", resource.Parse)(s)
+		r, err := trimErrorPrefix("generic resource", resource.Parse)(s)
 		switch {
 		case err != nil:
 			return nil, err

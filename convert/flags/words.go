@@ -9,7 +9,7 @@ import (
 )
 
 func parseWords(s string) ([]string, error) {
-	if err := noArray(s); err != nil {
+	if err := rejectArraySyntax(s); err != nil {
 		return nil, err
 	}
 	p := shellwords.NewParser()
@@ -25,7 +25,7 @@ func parseWords(s string) ([]string, error) {
 }
 
 func parseShellLine(s string) (string, error) {
-	if err := noArray(s); err != nil {
+	if err := rejectArraySyntax(s); err != nil {
 		return "", err
 	}
 	return nonEmpty(s)
@@ -35,8 +35,8 @@ func parseShellLine(s string) (string, error) {
 // A shell and Docker's CLI treat it as one word.
 var array = regexp.MustCompile(`(?s)^\s*\[(\s*|["'].*["']\s*)\]\s*$`)
 
-// noArray rejects a command in array syntax. The error shows the correct syntax.
-func noArray(s string) error {
+// rejectArraySyntax rejects a command in array syntax. The error shows the correct syntax.
+func rejectArraySyntax(s string) error {
 	var words []string
 	err := json.Unmarshal([]byte(s), &words)
 	switch isArray := err == nil && words != nil; {

@@ -13,7 +13,7 @@ func TestText(t *testing.T) {
 	ago := func(d time.Duration) string { return Ago(timestamppb.New(now.Add(-d)), now) }
 	tests := map[string]struct{ got, want string }{
 		"id":             {ID("0123456789abcdef", false), "0123456789ab"},
-		"whole id":       {ID("0123456789abcdef", true), "0123456789abcdef"},
+		"untruncated id": {ID("0123456789abcdef", true), "0123456789abcdef"},
 		"short id":       {ID("01", false), "01"},
 		"minutes":        {ago(2 * time.Minute), "2 minutes ago"},
 		"now":            {ago(0), "less than a second ago"},
@@ -24,7 +24,7 @@ func TestText(t *testing.T) {
 		"ellipsis":       {Ellipsis("abcdef", 4), "abc…"},
 		"fits":           {Ellipsis("abcd", 4), "abcd"},
 		"unknown width":  {Ellipsis("abcd", 0), "abcd"},
-		"other alphabet": {Ellipsis("äöüß", 3), "äö…"},
+		"non-ASCII text": {Ellipsis("äöüß", 3), "äö…"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -50,7 +50,7 @@ func TestImage(t *testing.T) {
 			t.Errorf("Image(%q) = %q, want %q", in, got, want)
 		}
 		if got := Image(in, true); got != in {
-			t.Errorf("Image(%q, whole) = %q", in, got)
+			t.Errorf("Image(%q, noTrunc) = %q", in, got)
 		}
 	}
 }

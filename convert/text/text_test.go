@@ -86,14 +86,14 @@ func TestPorts(t *testing.T) {
 		ports []*clusterpb.Port
 		want  string
 	}{
-		"none":          {nil, ""},
-		"one":           {[]*clusterpb.Port{port(8111, 80)}, "*:8111->80/tcp"},
-		"run":           {[]*clusterpb.Port{port(8000, 80), port(8001, 81), port(8002, 82)}, "*:8000-8002->80-82/tcp"},
-		"run and other": {[]*clusterpb.Port{port(8000, 80), port(8001, 81), port(9000, 82)}, "*:8000-8001->80-81/tcp, *:9000->82/tcp"},
-		"host":          {[]*clusterpb.Port{host}, "*:80->80/tcp (host)"},
-		"limited":       {[]*clusterpb.Port{limited(443, 8443)}, "[2001:db8::5]:443->8443/tcp (allow 10.0.0.0/8 fd00::/8)"},
-		"run of these":  {[]*clusterpb.Port{limited(443, 8443), limited(444, 8444), port(445, 8445)}, "[2001:db8::5]:443-444->8443-8444/tcp (allow 10.0.0.0/8 fd00::/8), *:445->8445/tcp"},
-		"not given yet": {[]*clusterpb.Port{port(0, 80), port(0, 81)}, "80/tcp, 81/tcp"},
+		"none":                  {nil, ""},
+		"one":                   {[]*clusterpb.Port{port(8111, 80)}, "*:8111->80/tcp"},
+		"range":                 {[]*clusterpb.Port{port(8000, 80), port(8001, 81), port(8002, 82)}, "*:8000-8002->80-82/tcp"},
+		"range and single port": {[]*clusterpb.Port{port(8000, 80), port(8001, 81), port(9000, 82)}, "*:8000-8001->80-81/tcp, *:9000->82/tcp"},
+		"host":                  {[]*clusterpb.Port{host}, "*:80->80/tcp (host)"},
+		"restricted":            {[]*clusterpb.Port{limited(443, 8443)}, "[2001:db8::5]:443->8443/tcp (allow 10.0.0.0/8 fd00::/8)"},
+		"restricted range":      {[]*clusterpb.Port{limited(443, 8443), limited(444, 8444), port(445, 8445)}, "[2001:db8::5]:443-444->8443-8444/tcp (allow 10.0.0.0/8 fd00::/8), *:445->8445/tcp"},
+		"not allocated yet":     {[]*clusterpb.Port{port(0, 80), port(0, 81)}, "80/tcp, 81/tcp"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

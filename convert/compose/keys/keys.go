@@ -44,9 +44,9 @@ func works(keys, note string) Row { return Row{expand(keys), Works, "", note} }
 
 func accepted(keys, why string) Row { return Row{expand(keys), Accepted, "", why} }
 
-func refused(keys, why string) Row { return only(keys, "", why) }
+func rejected(keys, why string) Row { return rejectedExcept(keys, "", why) }
 
-func only(keys, value, why string) Row { return Row{expand(keys), Refused, value, why} }
+func rejectedExcept(keys, value, why string) Row { return Row{expand(keys), Refused, value, why} }
 
 // expand splits a list of keys at spaces and expands braces as a shell does.
 func expand(patterns string) (keys []string) {

@@ -30,7 +30,7 @@ func topLevel() []Row {
 		works("include", "local files only"),
 		accepted("version", "obsolete in the specification"),
 		accepted("name", "the stack name comes from the command line"),
-		refused("models", noModels),
+		rejected("models", noModels),
 	}
 }
 
@@ -51,23 +51,23 @@ func containers() []Row {
 		works("x-muster.readiness.{test,http,tcp,"+checkTimes+"}", "a failing check stops traffic but does not restart the task"),
 		works("x-muster.cpuset_mems", "same as --cpuset-mems"),
 		works("x-muster.seccomp", "an inline JSON profile"),
-		refused("annotations", "muster does not use OCI annotations; use labels"),
-		refused("blkio_config.weight_device", "one weight applies to all devices; use blkio_config.weight"),
-		refused("cgroup_parent", "the node manages the cgroups of tasks; use deploy.resources"),
-		refused("cpu_count cpu_percent cpu_period cpu_quota", "CPU time is limited in cores; use cpus"),
-		refused("cpu_rt_period cpu_rt_runtime", "tasks have no real-time budget; use cpu_shares or cpuset"),
-		refused("credential_spec", noWindows),
-		only("isolation", "default", noWindows),
-		refused("domainname", "tasks have no NIS domain; put the fully qualified name in hostname"),
-		refused("gpus.[].options", noGPUOptions),
-		refused("mac_address", "networks are routed, so other hosts never see the address; remove it"),
-		refused("models", noModels),
-		only("pull_policy", "always", "each deploy resolves the tags; use --resolve-image to change that"),
-		refused("pull_refresh_after", "images are pinned by digest; deploy again to refresh them"),
-		only("runtime", "runc", "all tasks run with runc; for GPUs, use gpus"),
-		refused("storage_opt", "the root file system has no quota; use a volume with the size option"),
-		refused("umask", "processes start with umask 0022; change it in the entrypoint"),
-		only("use_api_socket", "false", "it would expose your registry credentials; mount the node's Docker socket under volumes"),
+		rejected("annotations", "muster does not use OCI annotations; use labels"),
+		rejected("blkio_config.weight_device", "one weight applies to all devices; use blkio_config.weight"),
+		rejected("cgroup_parent", "the node manages the cgroups of tasks; use deploy.resources"),
+		rejected("cpu_count cpu_percent cpu_period cpu_quota", "CPU time is limited in cores; use cpus"),
+		rejected("cpu_rt_period cpu_rt_runtime", "tasks have no real-time budget; use cpu_shares or cpuset"),
+		rejected("credential_spec", noWindows),
+		rejectedExcept("isolation", "default", noWindows),
+		rejected("domainname", "tasks have no NIS domain; put the fully qualified name in hostname"),
+		rejected("gpus.[].options", noGPUOptions),
+		rejected("mac_address", "networks are routed, so other hosts never see the address; remove it"),
+		rejected("models", noModels),
+		rejectedExcept("pull_policy", "always", "each deploy resolves the tags; use --resolve-image to change that"),
+		rejected("pull_refresh_after", "images are pinned by digest; deploy again to refresh them"),
+		rejectedExcept("runtime", "runc", "all tasks run with runc; for GPUs, use gpus"),
+		rejected("storage_opt", "the root file system has no quota; use a volume with the size option"),
+		rejected("umask", "processes start with umask 0022; change it in the entrypoint"),
+		rejectedExcept("use_api_socket", "false", "it would expose your registry credentials; mount the node's Docker socket under volumes"),
 	}
 }
 
@@ -82,7 +82,7 @@ func mounts() []Row {
 		works("x-muster.pod_volumes.[].{source,target,read_only}", "directories shared by a task's containers"),
 		accepted("volumes.[].consistency", "mounts are always consistent on Linux"),
 		accepted("volumes.[].bind.selinux", "containers have no SELinux label"),
-		refused("volumes_from", "the other service may run on another node; mount the same named volume in both"),
+		rejected("volumes_from", "the other service may run on another node; mount the same named volume in both"),
 	}
 }
 
@@ -109,8 +109,8 @@ func workloads() []Row {
 		works("x-muster.restart_policy.max_delay", "same as --restart-max-delay"),
 		works("x-muster.job.{schedule,time_zone,overlap,missed,history,ttl} x-muster.max_concurrent", "same as the job flags"),
 		accepted("expose ports.[].{name,app_protocol}", "they only document ports"),
-		only("depends_on.*.restart", "false", "services are updated independently; use muster stack restart"),
-		refused("networks.*.{driver_opts,interface_name,link_local_ips,mac_address,priority,gw_priority}",
+		rejectedExcept("depends_on.*.restart", "false", "services are updated independently; use muster stack restart"),
+		rejected("networks.*.{driver_opts,interface_name,link_local_ips,mac_address,priority,gw_priority}",
 			"a task has one interface for all its networks; remove it"),
 	}
 }
@@ -132,11 +132,11 @@ func services() []Row {
 		works("x-muster.autoscale.{min,max,cpu_percent,memory_percent,connections,interval,up_window,down_window,up_step,down_step} "+
 			"x-muster.autoscale.metric.{server,query,target}", "same as service autoscale"),
 		accepted("attach develop", "they affect only compose up and compose watch"),
-		refused("deploy.resources.reservations.devices.[].options", noGPUOptions),
-		refused("external_links", "service discovery works per network; join an external network"),
-		refused("post_start", "hooks cannot run in a running container; use pre_start, or a job with depends_on"),
-		refused("pre_stop", "hooks cannot run in a running container; use stop_signal and x-muster.drain_timeout"),
-		refused("provider", "there are no provider plugins; create the resource first and pass its address in environment"),
+		rejected("deploy.resources.reservations.devices.[].options", noGPUOptions),
+		rejected("external_links", "service discovery works per network; join an external network"),
+		rejected("post_start", "hooks cannot run in a running container; use pre_start, or a job with depends_on"),
+		rejected("pre_stop", "hooks cannot run in a running container; use stop_signal and x-muster.drain_timeout"),
+		rejected("provider", "there are no provider plugins; create the resource first and pass its address in environment"),
 	}
 }
 
@@ -145,7 +145,7 @@ func jobs() []Row {
 		works("triggers.schedule.[].{cron,timezone,concurrency,missed_fires}", "at most one schedule per job"),
 		works("x-muster.restart_policy.{condition,delay,max_attempts,window}", "a failed run is retried only if condition allows it"),
 		works("x-muster.placement.constraints", "same as under deploy"),
-		only("triggers.manual", "true", "an operator can run any job; remove it"),
+		rejectedExcept("triggers.manual", "true", "an operator can run any job; remove it"),
 	}
 }
 
@@ -156,7 +156,7 @@ func hooks() []Row {
 		works("x-muster.sidecar", "true keeps the step running alongside the main container"),
 		works("x-muster.inherit", "whether the step inherits the service's settings; a sidecar does not by default"),
 		works("x-muster.healthcheck.{test,"+checkTimes+"} x-muster.{tty,stdin_open,cpu_reservation}", "same as for a service"),
-		refused("hostname dns dns_opt dns_search extra_hosts sysctls shm_size logging network_mode networks pid ipc uts cgroup userns_mode platform",
+		rejected("hostname dns dns_opt dns_search extra_hosts sysctls shm_size logging network_mode networks pid ipc uts cgroup userns_mode platform",
 			"all containers of a task share this setting; set it on the service"),
 	}
 }
@@ -168,8 +168,8 @@ func networks() []Row {
 		works("driver_opts", "same as network create --opt"),
 		works("ipam.config.[].{subnet,ip_range,gateway,aux_addresses}", ""),
 		works("x-muster.local", "true limits traffic to tasks on the same node"),
-		only("ipam.driver", "default", "the cluster assigns all addresses; use ipam.config"),
-		refused("ipam.options", "the cluster assigns all addresses; use ipam.config"),
+		rejectedExcept("ipam.driver", "default", "the cluster assigns all addresses; use ipam.config"),
+		rejected("ipam.options", "the cluster assigns all addresses; use ipam.config"),
 	}
 }
 
@@ -179,14 +179,14 @@ func volumes() []Row {
 		works("external", "not owned by the stack; as in Swarm, a node creates the volume if it is missing"),
 		works("labels driver_opts", "same as volume create --label and --opt"),
 		works("x-muster.{availability,scope,sharing,group,required_bytes,secrets} x-muster.{required,preferred}.[].labels", "same as the volume create flags"),
-		only("driver", "local", "there are no volume plugins; mount NFS or CIFS with the driver_opts type, device and o"),
+		rejectedExcept("driver", "local", "there are no volume plugins; mount NFS or CIFS with the driver_opts type, device and o"),
 	}
 }
 
 func secrets() []Row {
 	return []Row{
 		works("name external labels file environment template_driver driver", ""),
-		refused("driver_opts", "a secret driver receives the secret's labels; use labels"),
+		rejected("driver_opts", "a secret driver receives the secret's labels; use labels"),
 	}
 }
 

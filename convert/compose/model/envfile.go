@@ -61,7 +61,7 @@ func (m *Model) ReadEnvFile(path, name string, lookup dotenv.LookupFn, remedy st
 		if key == "" {
 			continue
 		}
-		for _, loss := range losses(match, either(lookup, defined.Resolve)) {
+		for _, loss := range describeLostText(match, chainLookups(lookup, defined.Resolve)) {
 			m.warn(at, fmt.Sprintf("the value of %s %s; %s", key, loss, remedy))
 		}
 		if defined[key] = f.Variables[key]; !utf8.ValidString(defined[key]) {
@@ -71,10 +71,10 @@ func (m *Model) ReadEnvFile(path, name string, lookup dotenv.LookupFn, remedy st
 	return f, nil
 }
 
-// losses describes the text that the parser silently drops from an [assignment]. The descriptions
+// describeLostText describes the text that the parser silently drops from an [assignment]. The descriptions
 // never quote the value. They name a variable only if it is in braces, because in pa$word the
 // variable name is part of the password.
-func losses(match []string, lookup dotenv.LookupFn) (found []string) {
+func describeLostText(match []string, lookup dotenv.LookupFn) (found []string) {
 	quoted, rest := match[2], strings.TrimSpace(match[3])
 	unquoted, comment, _ := strings.Cut(match[4], " #")
 	if rest != "" && rest[0] != '#' {
@@ -98,7 +98,7 @@ func losses(match []string, lookup dotenv.LookupFn) (found []string) {
 	return found
 }
 
-func either(first, second dotenv.LookupFn) dotenv.LookupFn {
+func chainLookups(first, second dotenv.LookupFn) dotenv.LookupFn {
 	return func(name string) (string, bool) {
 		if value, ok := first(name); ok {
 			return value, true
@@ -112,7 +112,7 @@ func either(first, second dotenv.LookupFn) dotenv.LookupFn {
 func (m *Model) addVariables(environment types.Mapping, paths []string) error {
 	fromFiles := make(types.Mapping)
 	for _, path := range paths {
-		f, err := m.ReadEnvFile(path, path, either(environment.Resolve, fromFiles.Resolve), QuoteRemedy)
+		f, err := m.ReadEnvFile(path, path, chainLookups(environment.Resolve, fromFiles.Resolve), QuoteRemedy)
 		if err != nil {
 			return errtext.Invalidf("%w", err)
 		}

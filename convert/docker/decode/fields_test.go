@@ -27,19 +27,19 @@ var noEffect = map[string]string{
 	".CheckDuplicate":         "names are always unique",
 }
 
-// TestEveryFieldCounts sets each field of Docker's requests in turn. That must change the result,
+// TestEveryFieldIsHandled sets each field of Docker's requests in turn. That must change the result,
 // or cause an error or warning that names the field. A field added by a new version of Docker's
 // types therefore fails here until it is handled.
-func TestEveryFieldCounts(t *testing.T) {
+func TestEveryFieldIsHandled(t *testing.T) {
 	report := slices.Concat(
 		probe(t, "service", func(s ServiceSpec) (*controlpb.CreateServiceRequest, []string, error) {
 			typeMounts(orZero(s.TaskTemplate.ContainerSpec).Mounts)
 			return CreateService(s)
 		}),
-		probe(t, "secret", quiet(func(s swarm.SecretSpec) (*controlpb.CreateFileRequest, error) { return CreateFile(file.Secret, s) })),
-		probe(t, "network", quiet(NetworkSpec)),
-		probe(t, "connect", quiet(ConnectTask)),
-		probe(t, "volume", quiet(CreateVolume)),
+		probe(t, "secret", withoutWarnings(func(s swarm.SecretSpec) (*controlpb.CreateFileRequest, error) { return CreateFile(file.Secret, s) })),
+		probe(t, "network", withoutWarnings(NetworkSpec)),
+		probe(t, "connect", withoutWarnings(ConnectTask)),
+		probe(t, "volume", withoutWarnings(CreateVolume)),
 	)
 	goldentest.Compare(t, "fields.txt", strings.Join(report, ""))
 }
@@ -52,7 +52,7 @@ func TestConfigHasOnlyFieldsOfSecret(t *testing.T) {
 	}
 }
 
-func quiet[T, M any](convert func(T) (M, error)) func(T) (M, []string, error) {
+func withoutWarnings[T, M any](convert func(T) (M, error)) func(T) (M, []string, error) {
 	return func(v T) (M, []string, error) {
 		m, err := convert(v)
 		return m, nil, err

@@ -34,7 +34,7 @@ func fuzz[T any](f *testing.F, convert func(*testing.T, T) error, seeds ...strin
 
 // FuzzService checks that resending a spec, or sending back the spec as read, changes nothing.
 func FuzzService(f *testing.F) {
-	everything, _ := json.Marshal(ShowService(beyondDocker(), Networks{}, false).Spec)
+	everything, _ := json.Marshal(ShowService(serviceWithExtensions(), Networks{}, false).Spec)
 	fuzz(f, func(t *testing.T, sent ServiceSpec) error {
 		t.Helper()
 		r, _, err := CreateService(sent)
@@ -51,7 +51,7 @@ func FuzzService(f *testing.F) {
 		if err := spec.ValidateService(spelled); err != nil || !spec.SameTask(svc.GetSpec().GetTask(), spelled.GetTask(), nil, nil) {
 			t.Errorf("sending back the defaults replaces tasks or fails (%v): %v", err, spelled)
 		}
-		update(t, beyondDocker(), sent, 24)
+		update(t, serviceWithExtensions(), sent, 24)
 		return nil
 	},
 		string(everything),

@@ -42,7 +42,7 @@ func UpdateService(old *clusterpb.Service, s ServiceSpec, minor int) (*controlpb
 	if err != nil {
 		return nil, nil, err
 	}
-	if isSpellingOf(ref, was.GetImage()) || isSpellingOf(ref, pod.Image(old.GetSpec().GetTask(), old.GetImages())) {
+	if isSameReference(ref, was.GetImage()) || isSameReference(ref, pod.Image(old.GetSpec().GetTask(), old.GetImages())) {
 		is.Image = was.GetImage()
 	}
 	if request.GetForce() && !ref.IsPinned() {
@@ -60,9 +60,9 @@ func UpdateService(old *clusterpb.Service, s ServiceSpec, minor int) (*controlpb
 	return request, r.warnings, nil
 }
 
-// isSpellingOf reports whether ref is the same image reference as other, in the form that Docker's Go
+// isSameReference reports whether ref is the same image reference as other, in the form that Docker's Go
 // client sends back: without docker.io, and with the default tag.
-func isSpellingOf(ref image.Ref, other string) bool {
+func isSameReference(ref image.Ref, other string) bool {
 	o, err := image.Parse(other)
 	return err == nil && ref.Name() == o.Name() && ref.Digest == o.Digest
 }

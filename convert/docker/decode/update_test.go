@@ -22,8 +22,8 @@ import (
 
 const latest = 51
 
-// beyondDocker returns a service with many settings that Docker clients cannot express.
-func beyondDocker() *clusterpb.Service {
+// serviceWithExtensions returns a service with many settings that Docker clients cannot express.
+func serviceWithExtensions() *clusterpb.Service {
 	svc := dockertest.Everything()
 	s, main := svc.GetSpec(), pod.Main(svc.GetSpec().GetTask())
 	s.Priority, s.DependsOn = 5, []*clusterpb.Dependency{{Service: "db"}}
@@ -65,7 +65,7 @@ func wantEqual(t *testing.T, want, got proto.Message) {
 	}
 }
 
-func TestUpdateChangesOnlyWhatTheClientChanged(t *testing.T) {
+func TestUpdateAppliesOnlyClientChanges(t *testing.T) {
 	type ours = *clusterpb.ServiceSpec
 	for name, edit := range map[string]func(sent *ServiceSpec, want ours){
 		"nothing": func(*ServiceSpec, ours) {},
@@ -80,13 +80,13 @@ func TestUpdateChangesOnlyWhatTheClientChanged(t *testing.T) {
 		"a duration becomes zero": func(s *ServiceSpec, want ours) {
 			s.TaskTemplate.RestartPolicy.Delay, want.Task.Restart.Delay = new(time.Duration), durationpb.New(0)
 		},
-		"no update config keeps the canary": func(s *ServiceSpec, want ours) {
+		"omitted update config keeps the canary": func(s *ServiceSpec, want ours) {
 			s.UpdateConfig, want.Update = nil, &clusterpb.UpdateConfig{Canary: 1, ProgressDeadline: want.GetUpdate().GetProgressDeadline()}
 		},
 		"ratio": func(s *ServiceSpec, want ours) {
 			s.UpdateConfig.MaxFailureRatio, want.Update.MaxFailureRatio = 0.7, 0.7
 		},
-		"no resources keep swap and shares": func(s *ServiceSpec, want ours) {
+		"omitted resources keep swap and shares": func(s *ServiceSpec, want ours) {
 			l := want.GetTask().GetLimits()
 			s.TaskTemplate.Resources, want.Task.Reservations, l.NanoCpus, l.MemoryBytes, l.Pids = nil, nil, 0, 0, 0
 		},
@@ -97,10 +97,10 @@ func TestUpdateChangesOnlyWhatTheClientChanged(t *testing.T) {
 		"a network keeps its address": func(s *ServiceSpec, want ours) {
 			s.TaskTemplate.Networks, want.Task.Networks = s.TaskTemplate.Networks[1:], want.GetTask().GetNetworks()[1:]
 		},
-		"networks where old clients put them": func(s *ServiceSpec, _ ours) {
+		"networks in the legacy field": func(s *ServiceSpec, _ ours) {
 			s.Networks, s.TaskTemplate.Networks = s.TaskTemplate.Networks, nil
 		},
-		"no mounts keep the pod's": func(s *ServiceSpec, want ours) {
+		"omitted mounts keep pod mounts": func(s *ServiceSpec, want ours) {
 			main := pod.Main(want.GetTask())
 			s.TaskTemplate.ContainerSpec.Mounts, main.Mounts = nil, main.GetMounts()[len(main.GetMounts())-1:]
 		},
@@ -114,7 +114,7 @@ func TestUpdateChangesOnlyWhatTheClientChanged(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			old, want := beyondDocker(), beyondDocker().GetSpec()
+			old, want := serviceWithExtensions(), serviceWithExtensions().GetSpec()
 			sent := read(t, old, false)
 			edit(&sent, want)
 			wantEqual(t, want, update(t, old, sent, latest).GetSpec())
@@ -122,8 +122,8 @@ func TestUpdateChangesOnlyWhatTheClientChanged(t *testing.T) {
 	}
 }
 
-func TestUpdateKeepsWhatAnOldClientDoesNotKnow(t *testing.T) {
-	old := beyondDocker()
+func TestUpdateKeepsFieldsUnknownToOldClient(t *testing.T) {
+	old := serviceWithExtensions()
 	sent := read(t, old, false)
 	c := sent.TaskTemplate.ContainerSpec
 	c.CapabilityDrop, c.Privileges, c.Sysctls = nil, nil, nil
@@ -168,8 +168,8 @@ func TestUpdateOfImageAndForce(t *testing.T) {
 }
 
 // Ansible reports a change unless it reads back the spec that it sent.
-func TestServiceReadsAsItWasSent(t *testing.T) {
-	sent := read(t, beyondDocker(), false)
+func TestServiceSpecRoundTrips(t *testing.T) {
+	sent := read(t, serviceWithExtensions(), false)
 	c := sent.TaskTemplate.ContainerSpec
 	c.Healthcheck = &container.HealthConfig{Test: []string{"CMD", "true"}, Retries: 2}
 	c.Privileges.AppArmor = &swarm.AppArmorOpts{Mode: swarm.AppArmorModeDisabled}
@@ -178,7 +178,7 @@ func TestServiceReadsAsItWasSent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	svc := beyondDocker()
+	svc := serviceWithExtensions()
 	svc.Spec, svc.Images = r.GetSpec(), []*clusterpb.ResolvedImage{{Image: c.Image, Pinned: c.Image, Platforms: r.GetPlatforms()}}
 	want, _ := json.MarshalIndent(sent, "", " ")
 	got, _ := json.MarshalIndent(read(t, svc, false), "", " ")
@@ -188,7 +188,7 @@ func TestServiceReadsAsItWasSent(t *testing.T) {
 }
 
 func TestUpdateKeepsSubpathsWhenAnOldClientChangesMounts(t *testing.T) {
-	old := beyondDocker()
+	old := serviceWithExtensions()
 	sent := read(t, old, false)
 	m := &sent.TaskTemplate.ContainerSpec.Mounts[0]
 	m.VolumeOptions.Subpath, m.ReadOnly = "", true
@@ -200,11 +200,11 @@ func TestUpdateKeepsSubpathsWhenAnOldClientChangesMounts(t *testing.T) {
 	}
 }
 
-func TestNewPortIsRestrictedOrWarnedOf(t *testing.T) {
+func TestNewPortInheritsRestrictionOrWarns(t *testing.T) {
 	for target, restricted := range map[uint32]bool{80: true, 81: false} {
-		sent := read(t, beyondDocker(), false)
+		sent := read(t, serviceWithExtensions(), false)
 		sent.EndpointSpec.Ports = append(sent.EndpointSpec.Ports, swarm.PortConfig{TargetPort: target, PublishedPort: 9000})
-		r, warnings, err := UpdateService(beyondDocker(), sent, latest)
+		r, warnings, err := UpdateService(serviceWithExtensions(), sent, latest)
 		if err != nil || isRestricted(r.GetSpec().GetPorts()[2]) != restricted || (len(warnings) == 0) != restricted {
 			t.Errorf("target %d: %v, warnings %q, %v", target, r.GetSpec().GetPorts(), warnings, err)
 		}

@@ -1,8 +1,7 @@
 // Package api implements the cluster's user API, with one package per resource type. A handler
-// validates the request and decides on one named change to the replicated state. All handlers share
-// the code for applying a write only once (once), finding objects (lookup), authorizing callers
-// (dispatcher/mtls, using the rules in the proto files) and forwarding calls to the leader
-// (manager/forward).
+// validates the request and computes one typed change to the replicated state. The handlers share
+// four packages: once makes writes idempotent, lookup finds objects, dispatcher/mtls authorizes
+// callers by the rules in the proto files, and manager/forward forwards calls to the leader.
 //
 // It runs on the leader.
 package api
@@ -43,7 +42,8 @@ type Config struct {
 	// Preview returns the action that the orchestrators would take on each slot if svc were replaced
 	// by next.
 	Preview func(st *state.State, svc, next *clusterpb.Service) []*controlpb.PlannedSlot
-	// Explain evaluates every node for one more task of svc, the most relevant first.
+	// Explain evaluates whether each node could run one more task of svc. The most relevant nodes
+	// come first.
 	Explain func(st *state.State, svc *clusterpb.Service, now time.Time) []*controlpb.NodeVerdict
 	// Moves returns up to limit task moves that rebalance svc.
 	Moves func(st *state.State, svc *clusterpb.Service, limit int, now time.Time) []*controlpb.PlannedMove
@@ -114,7 +114,7 @@ func (a *API) Register(r grpc.ServiceRegistrar) {
 	controlpb.RegisterVolumeServiceServer(r, a.volume)
 }
 
-// Forget removes a node's vote and entry, and revokes its certificate.
+// Forget removes a node from raft and from the state, and revokes its certificate.
 func (a *API) Forget(ctx context.Context, requestID string, n *clusterpb.Node) error {
 	return a.node.Forget(ctx, requestID, n)
 }

@@ -18,8 +18,8 @@ import (
 
 // Store holds a state. It has no subscriptions.
 type Store struct {
-	// Races are changes that another writer commits before the next proposals,
-	// one before each.
+	// Races simulates a concurrent writer. Each of the next proposals is preceded by a commit of one
+	// of these changes.
 	Races []func(*state.State) *raftpb.Change
 	// Lost holds errors that the next proposals return even though they are applied, as when a leader
 	// is lost before it responds.
@@ -78,7 +78,7 @@ func (s *Store) Commit(changes ...*raftpb.Change) {
 	}
 }
 
-// Request is the context of a call that carries a request id.
+// Request returns a call context that carries the given request ID.
 func Request(t testing.TB, id string) context.Context {
 	t.Helper()
 	return metadata.NewIncomingContext(t.Context(), metadata.Pairs(call.RequestIDKey, id))

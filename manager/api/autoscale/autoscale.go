@@ -61,7 +61,7 @@ func setPolicy(st *state.State, r *autoscalepb.SetAutoscaleRequest) (*raftpb.Cha
 	return state.AutoscaleService(svc, p, autoscale.Clamp(p, spec.Replicas(svc.GetSpec())), reason), autoscale.Validate(p, svc.GetSpec())
 }
 
-// warnings describes behavior of the service in its current state that the user may not expect.
+// warnings returns warnings about autoscaling behavior that the user may not expect.
 func warnings(svc *clusterpb.Service) []string {
 	switch s, on := svc.GetSpec(), autoscale.Policy(svc) != nil; {
 	case on && svc.GetPausedToZero():
@@ -81,8 +81,8 @@ func (s *Server) GetAutoscale(_ context.Context, r *autoscalepb.GetAutoscaleRequ
 	return &autoscalepb.GetAutoscaleResponse{Service: credential.Redact(svc), Status: s.Status(svc)}, nil
 }
 
-// WakeServices scales each listed service that is asleep to one replica. A worker can do nothing
-// else with this call, and any client of the service can do the same.
+// WakeServices scales each listed service that is asleep to one replica. Workers may call it,
+// because any client can cause the same effect by connecting to the service.
 func (s *Server) WakeServices(ctx context.Context, r *autoscalepb.WakeServicesRequest) (*autoscalepb.WakeServicesResponse, error) {
 	nodeID, err := call.Node(ctx)
 	if err != nil {

@@ -40,7 +40,7 @@ type Server struct {
 	Taker Taker
 }
 
-// CreateBackup sends the leader's state, which a quorum has confirmed as for any call.
+// CreateBackup sends the leader's state. As for any call, a quorum has confirmed the leadership.
 func (s *Server) CreateBackup(_ *backuppb.CreateBackupRequest, out backuppb.BackupService_CreateBackupServer) error {
 	return s.Taker.send(out, s.Store.State(), false)
 }

@@ -22,7 +22,7 @@ const (
 	manager = clusterpb.NodeRole_NODE_ROLE_MANAGER
 )
 
-// The secrets of the first tokens.
+// The secrets of the initial join tokens.
 var (
 	workerSecret  = strings.Repeat("w", 25)
 	managerSecret = strings.Repeat("m", 25)
@@ -40,14 +40,16 @@ func serve(t *testing.T) (*apitest.Store, *cluster.Server) {
 		t.Fatal(err)
 	}
 	store := apitest.New(t, state.CreateCluster(&raftpb.CreateCluster{
-		Id: "c1", RootCa: root, RootCaKey: key, Spec: limit(5),
+		Id: "c1", RootCa: root, RootCaKey: key, Spec: specWithLimit(5),
 		WorkerSecret: workerSecret, ManagerSecret: managerSecret, GossipKeys: [][]byte{[]byte("key")},
 	}))
 	return store, &cluster.Server{Store: store, Members: leader{}}
 }
 
-// limit returns a spec that is identifiable by its task history limit.
-func limit(n int32) *clusterpb.ClusterSpec { return &clusterpb.ClusterSpec{TaskHistoryLimit: &n} }
+// specWithLimit returns a spec that is identifiable by its task history limit.
+func specWithLimit(n int32) *clusterpb.ClusterSpec {
+	return &clusterpb.ClusterSpec{TaskHistoryLimit: &n}
+}
 
 func TestUpdateCluster(t *testing.T) {
 	tests := map[string]struct {
@@ -55,16 +57,16 @@ func TestUpdateCluster(t *testing.T) {
 		spec    *clusterpb.ClusterSpec
 		kind    func(error) bool
 	}{
-		"any version":         {99, limit(7), nil},
-		"the current version": {0, limit(7), nil},
-		"an old version":      {-1, limit(7), errdefs.IsConflict},
-		"a version to come":   {1, limit(7), errdefs.IsConflict},
-		"what may not be":     {99, &clusterpb.ClusterSpec{CertExpiry: durationpb.New(time.Second)}, errdefs.IsInvalidArgument},
+		"any version":     {99, specWithLimit(7), nil},
+		"current version": {0, specWithLimit(7), nil},
+		"stale version":   {-1, specWithLimit(7), errdefs.IsConflict},
+		"future version":  {1, specWithLimit(7), errdefs.IsConflict},
+		"invalid spec":    {99, &clusterpb.ClusterSpec{CertExpiry: durationpb.New(time.Second)}, errdefs.IsInvalidArgument},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			store, server := serve(t)
-			store.Commit(state.PutClusterSpec(store.State().Cluster().GetVersion(), limit(6)))
+			store.Commit(state.PutClusterSpec(store.State().Cluster().GetVersion(), specWithLimit(6)))
 			r := &controlpb.UpdateClusterRequest{Spec: tt.spec}
 			if tt.version != 99 {
 				r.Version = uint64(int(store.State().Cluster().GetVersion()) + tt.version)
@@ -83,15 +85,15 @@ func TestUpdateCluster(t *testing.T) {
 	}
 }
 
-// TestUpdateClusterIsRaced checks that an update without a version overwrites a concurrent write,
-// and that an update with a version gets a conflict.
-func TestUpdateClusterIsRaced(t *testing.T) {
+// TestUpdateClusterWithConcurrentWrite checks that an update without a version overwrites a
+// concurrent write, and that an update with a version gets a conflict.
+func TestUpdateClusterWithConcurrentWrite(t *testing.T) {
 	for name, pinned := range map[string]bool{"any version": false, "the version seen": true} {
 		store, server := serve(t)
 		store.Races = append(store.Races, func(st *state.State) *raftpb.Change {
-			return state.PutClusterSpec(st.Cluster().GetVersion(), limit(6))
+			return state.PutClusterSpec(st.Cluster().GetVersion(), specWithLimit(6))
 		})
-		r := &controlpb.UpdateClusterRequest{Spec: limit(7)}
+		r := &controlpb.UpdateClusterRequest{Spec: specWithLimit(7)}
 		if pinned {
 			r.Version = store.State().Cluster().GetVersion()
 		}
@@ -110,7 +112,7 @@ func TestUpdateClusterIsRaced(t *testing.T) {
 	}
 }
 
-func TestGetClusterShowsNoSecret(t *testing.T) {
+func TestGetClusterOmitsSecrets(t *testing.T) {
 	_, server := serve(t)
 	resp, err := server.GetCluster(t.Context(), &controlpb.GetClusterRequest{})
 	if err != nil || resp.GetCluster().GetId() != "c1" {
@@ -155,7 +157,7 @@ func TestJoinTokens(t *testing.T) {
 	}
 }
 
-func TestTokenOfNoRole(t *testing.T) {
+func TestJoinTokenRequiresRole(t *testing.T) {
 	store, server := serve(t)
 	_, get := server.GetJoinToken(t.Context(), &controlpb.GetJoinTokenRequest{})
 	_, rotate := server.RotateJoinToken(t.Context(), &controlpb.RotateJoinTokenRequest{})

@@ -48,7 +48,8 @@ func (s *Server) RotateUnlockKey(ctx context.Context, _ *controlpb.RotateUnlockK
 	}.Do(ctx, s.Store)
 }
 
-// putSpec returns the change to next, with a new unlock key if that turns autolock on.
+// putSpec returns the change that replaces the cluster spec with next. The change includes a new
+// unlock key if next turns autolock on.
 func putSpec(st *state.State, version uint64, next *clusterpb.ClusterSpec) *raftpb.Change {
 	if next.GetAutolock() && !st.Cluster().GetSpec().GetAutolock() {
 		return state.PutLockedClusterSpec(version, next, unlockkey.New())
@@ -56,7 +57,7 @@ func putSpec(st *state.State, version uint64, next *clusterpb.ClusterSpec) *raft
 	return state.PutClusterSpec(version, next)
 }
 
-// unconfirmed returns the names of the managers that do not confirm the unlock key of st.
+// unconfirmed returns the names of the managers that fail to confirm the current unlock key.
 func (s *Server) unconfirmed(ctx context.Context, st *state.State) (names []string) {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()

@@ -32,7 +32,7 @@ func BenchmarkFollowers(b *testing.B) {
 		followers, perSecond, batch = 20, 10_000, 100
 		total                       = 10 * perSecond
 	)
-	store := leader(b)
+	store := startLeader(b)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(b, err)
 	server := grpc.NewServer()
@@ -46,7 +46,7 @@ func BenchmarkFollowers(b *testing.B) {
 			g.Go(func() error { return readAll(ctx, listener.Addr().String(), after, total) })
 		}
 		for sent := 0; sent < total; {
-			for _, changes := range lives(batch) {
+			for _, changes := range taskLifecycles(batch) {
 				sent += batch
 				time.Sleep(time.Until(began.Add(time.Duration(sent) * time.Second / perSecond)))
 				must(b, store.Propose(b.Context(), changes...))
@@ -60,8 +60,8 @@ func BenchmarkFollowers(b *testing.B) {
 	}
 }
 
-// lives returns the commands that take n tasks from creation to deletion.
-func lives(n int) (commands [4][]*raftpb.Change) {
+// taskLifecycles returns the commands that take n tasks from creation to deletion.
+func taskLifecycles(n int) (commands [4][]*raftpb.Change) {
 	service, node := id.New(), id.New()
 	template := &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: "nginx:1.29"}}}
 	for slot := range uint32(n) {
@@ -98,7 +98,7 @@ func readAll(ctx context.Context, addr string, after *eventspb.Position, n int) 
 	return err
 }
 
-func leader(b *testing.B) *raftstore.Store {
+func startLeader(b *testing.B) *raftstore.Store {
 	b.Helper()
 	_, link := raft.NewInmemTransport("m1")
 	s, err := raftstore.Open(b.Context(), raftstore.Config{ID: "m1", Dir: b.TempDir(), Transport: link})

@@ -14,7 +14,7 @@ import (
 // as at least minCost events.
 const (
 	notesPerSecond = 20
-	notesAtOnce    = 5 * event.MaxNotes
+	notesBurst     = 5 * event.MaxNotes
 	minCost        = 10
 )
 
@@ -32,8 +32,8 @@ func (l *limits) allow(nodeID string, notes int) bool {
 	}
 	if l.byNode[nodeID] == nil {
 		// A full bucket is equivalent to no bucket.
-		maps.DeleteFunc(l.byNode, func(_ string, b *rate.Limiter) bool { return b.Tokens() >= notesAtOnce })
-		l.byNode[nodeID] = rate.NewLimiter(notesPerSecond, notesAtOnce)
+		maps.DeleteFunc(l.byNode, func(_ string, b *rate.Limiter) bool { return b.Tokens() >= notesBurst })
+		l.byNode[nodeID] = rate.NewLimiter(notesPerSecond, notesBurst)
 	}
 	return l.byNode[nodeID].AllowN(time.Now(), max(notes, minCost))
 }

@@ -17,9 +17,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// ReportEvents records a node's events about its own tasks and the calls that it handled. It counts
-// all other events as dropped instead of returning an error, which would lose the rest of the
-// report.
+// ReportEvents records a node's events about its own tasks and about the calls that it handled. Any
+// other event is counted as dropped. Returning an error instead would lose the rest of the report.
 func (s *Server) ReportEvents(ctx context.Context, r *eventspb.ReportEventsRequest) (*eventspb.ReportEventsResponse, error) {
 	nodeID, err := call.Node(ctx)
 	if err != nil {
@@ -30,13 +29,13 @@ func (s *Server) ReportEvents(ctx context.Context, r *eventspb.ReportEventsReque
 	}
 	bucket := nodeID
 	if len(r.GetNotes()) > 0 && r.GetNotes()[0].GetType() == event.Audit {
-		bucket += "/audit" // so that neither kind delays the other
+		bucket += "/audit" // separate limits, so audit records and events do not delay each other
 	}
 	if !s.limits.allow(bucket, len(r.GetNotes())) {
 		return nil, fmt.Errorf("node %s reports more than %d events a second: %w", nodeID, notesPerSecond, errdefs.ErrResourceExhausted)
 	}
 	request := state.Request{ID: call.RequestID(ctx), Of: call.RequestOf(ctx)}
-	if _, err := s.Store.ProposeRequest(ctx, request, admit(s.Store.State(), nodeID, r)...); err != nil {
+	if _, err := s.Store.ProposeRequest(ctx, request, changesForReport(s.Store.State(), nodeID, r)...); err != nil {
 		return nil, err
 	}
 	return &eventspb.ReportEventsResponse{}, nil
@@ -47,9 +46,9 @@ func mayHaltFor(n *clusterpb.Node, action string) bool {
 	return action == event.Copied || action == event.Diverged && n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER
 }
 
-// admit returns the changes for a report. It copies only the fields that a node may set, so a node
-// cannot impersonate a component of the leader.
-func admit(st *state.State, nodeID string, r *eventspb.ReportEventsRequest) (changes []*raftpb.Change) {
+// changesForReport returns the changes for a report. It copies only the fields that a node may set,
+// so a node cannot impersonate a component of the leader.
+func changesForReport(st *state.State, nodeID string, r *eventspb.ReportEventsRequest) (changes []*raftpb.Change) {
 	node, _ := st.Node(nodeID)
 	dropped := uint64(r.GetDropped())
 	for _, n := range r.GetNotes() {

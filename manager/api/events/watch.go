@@ -20,9 +20,9 @@ import (
 // leader with a wrong clock would erase it on all managers.
 const MaxAge = 7 * 24 * time.Hour
 
-// leadPeriod is how often an idle stream checks that this manager is still the leader. A
-// partitioned manager would otherwise look like an idle cluster.
-const leadPeriod = time.Second
+// leaderCheckInterval is how often an idle stream checks that this manager is still the leader.
+// Without the check, a client could not distinguish a partitioned manager from an idle cluster.
+const leaderCheckInterval = time.Second
 
 // WatchEvents streams events. A watcher is only a cursor into the journal. Nothing is queued for
 // it, and a watcher that falls too far behind is notified of the gap.
@@ -42,7 +42,7 @@ func (s *Server) WatchEvents(r *eventspb.WatchEventsRequest, stream eventspb.Eve
 		}
 		select {
 		case <-changed:
-		case <-time.After(min(left, leadPeriod)):
+		case <-time.After(min(left, leaderCheckInterval)):
 		case <-stream.Context().Done():
 			return stream.Context().Err()
 		}
@@ -50,7 +50,7 @@ func (s *Server) WatchEvents(r *eventspb.WatchEventsRequest, stream eventspb.Eve
 	return fmt.Errorf("the manager that sent the events is no longer the leader: %w", errdefs.ErrUnavailable)
 }
 
-// watch is one stream.
+// watch is the state of one WatchEvents stream.
 type watch struct {
 	journal *journal.Journal
 	request *eventspb.WatchEventsRequest
@@ -131,12 +131,12 @@ func (w *watch) match(e *eventspb.Event) bool {
 	return !w.tooEarly(e.GetTime()) && (until == nil || !e.GetTime().AsTime().After(until.AsTime())) && w.filter.Match(e)
 }
 
-// maxSkipped is how many nonmatching events may be skipped before the client is sent only the
-// cursor. With an old cursor, it would get a gap notice when it resumes.
+// maxSkipped is the number of nonmatching events after which the client is sent a response with
+// only a new cursor. A client that resumed from an old cursor would be notified of a gap.
 const maxSkipped = 1000
 
-// catchUp sends the events that are currently available. It takes a new view for each response, so
-// that a client that does not read keeps at most one response in memory.
+// catchUp sends the events that are currently available. It takes a new journal view for each
+// response, so that a stalled client holds at most one response in memory.
 func (w *watch) catchUp() error {
 	for last := w.journal.View().Last(); event.Before(w.cursor, last); {
 		events, gap, err := w.view().After(w.cursor)

@@ -32,7 +32,7 @@ func (r reader) Send(resp *eventspb.WatchEventsResponse) error {
 	}
 }
 
-func TestSlowFollowerHoldsUpNobodyAndIsToldOfItsGap(t *testing.T) {
+func TestSlowWatcherDoesNotBlockAndGetsGap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &events.Server{Store: storetest.New(t), Journal: new(journal.Journal)}
 		follow := func(request *eventspb.WatchEventsRequest) <-chan *eventspb.WatchEventsResponse {

@@ -29,8 +29,8 @@ func serve(t *testing.T) (*apitest.Store, *file.Server) {
 	return s, &file.Server{Store: s}
 }
 
-// TestContentIsOfConfigsAlone checks that a response never contains a secret's content.
-func TestContentIsOfConfigsAlone(t *testing.T) {
+// TestOnlyConfigContentIsReturned checks that a response never contains a secret's content.
+func TestOnlyConfigContentIsReturned(t *testing.T) {
 	_, server := serve(t)
 	for kind, want := range map[clusterpb.FileKind]string{secret: "", config: "a=1"} {
 		r, err := server.GetFile(t.Context(), &controlpb.GetFileRequest{Kind: kind, File: "key"})
@@ -78,8 +78,8 @@ func TestWrites(t *testing.T) {
 	}
 }
 
-// TestRefused checks that error messages never include the content.
-func TestRefused(t *testing.T) {
+// TestCreateFileErrors checks that error messages never include the content.
+func TestCreateFileErrors(t *testing.T) {
 	_, server := serve(t)
 	large := []byte("s3cret" + strings.Repeat("x", 500<<10))
 	tests := map[string]struct {

@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// usersOf returns the users of each revision of a secret or config: services, for their new tasks,
-// and tasks that have not exited.
+// usersOf returns the users of each revision of a secret or config. A service uses the revision
+// that its new tasks get. A task uses its revision until it exits.
 func usersOf(st *state.State, fileID string) (list []*controlpb.FileUser) {
 	type key struct {
 		service  string

@@ -23,7 +23,7 @@ import (
 // ConnectTask connects a running task to a network.
 func (s *Server) ConnectTask(ctx context.Context, r *controlpb.ConnectTaskRequest) (*controlpb.ConnectTaskResponse, error) {
 	return new(controlpb.ConnectTaskResponse), s.connect(ctx, func(st *state.State) (*raftpb.Change, error) {
-		t, n, err := ends(st, r.GetTask(), r.GetNetwork())
+		t, n, err := lookUpTaskAndNetwork(st, r.GetTask(), r.GetNetwork())
 		if err != nil {
 			return nil, err
 		}
@@ -32,7 +32,7 @@ func (s *Server) ConnectTask(ctx context.Context, r *controlpb.ConnectTaskReques
 			return nil, fmt.Errorf("network %s is not attachable: add it to the service instead (service update --network-add %[1]s): %w",
 				name, errdefs.ErrFailedPrecondition)
 		}
-		if err := reachedOtherwise(st, t, n); err != nil {
+		if err := checkHostOverlap(st, t, n); err != nil {
 			return nil, err
 		}
 		return state.ConnectTask(&raftpb.ConnectTask{Id: t.GetId(), NetworkId: n.GetId(), Aliases: r.GetAliases(), Addresses: r.GetAddresses()}),
@@ -40,13 +40,13 @@ func (s *Server) ConnectTask(ctx context.Context, r *controlpb.ConnectTaskReques
 	})
 }
 
-// reachedOtherwise rejects a network that overlaps a host network of the task's node. With a task
+// checkHostOverlap rejects a network that overlaps a host network of the task's node. With a task
 // in that network, the node could no longer reach those hosts.
-func reachedOtherwise(st *state.State, t *clusterpb.Task, n *clusterpb.Network) error {
+func checkHostOverlap(st *state.State, t *clusterpb.Task, n *clusterpb.Network) error {
 	node, _ := st.Node(t.GetNodeId())
 	for _, subnet := range n.GetSubnets() {
 		if p, err := netip.ParsePrefix(subnet); err == nil {
-			if err := (uses{ofMachines: usedBy(node)}).check(p); err != nil {
+			if err := (uses{ofHosts: usedBy(node)}).check(p); err != nil {
 				return fmt.Errorf("task %s cannot connect to network %s: %w", pod.ShortName(t), n.GetSpec().GetName(), err)
 			}
 		}
@@ -57,7 +57,7 @@ func reachedOtherwise(st *state.State, t *clusterpb.Task, n *clusterpb.Network) 
 // DisconnectTask disconnects a running task from a network.
 func (s *Server) DisconnectTask(ctx context.Context, r *controlpb.DisconnectTaskRequest) (*controlpb.DisconnectTaskResponse, error) {
 	return new(controlpb.DisconnectTaskResponse), s.connect(ctx, func(st *state.State) (*raftpb.Change, error) {
-		t, n, err := ends(st, r.GetTask(), r.GetNetwork())
+		t, n, err := lookUpTaskAndNetwork(st, r.GetTask(), r.GetNetwork())
 		if err != nil {
 			return nil, err
 		}
@@ -80,8 +80,8 @@ func (s *Server) connect(ctx context.Context, decide func(*state.State) (*raftpb
 	return err
 }
 
-// ends looks up the task and the network of a request.
-func ends(st *state.State, task, networkName string) (*clusterpb.Task, *clusterpb.Network, error) {
+// lookUpTaskAndNetwork looks up the task and the network of a request.
+func lookUpTaskAndNetwork(st *state.State, task, networkName string) (*clusterpb.Task, *clusterpb.Network, error) {
 	n, err := lookup.Network(st, networkName)
 	if err != nil {
 		return nil, nil, err

@@ -37,7 +37,8 @@ func (s *Server) CreateNetwork(ctx context.Context, r *controlpb.CreateNetworkRe
 	return &controlpb.CreateNetworkResponse{Network: n}, nil
 }
 
-// Creation checks the spec of a new network, and chooses its id and subnets.
+// Creation validates the spec of a new network and returns the change that creates it, with an ID
+// and subnets.
 func Creation(st *state.State, want *clusterpb.NetworkSpec) (*raftpb.CreateNetwork, error) {
 	if err := spec.ValidateNetwork(want); err != nil {
 		return nil, err
@@ -106,11 +107,11 @@ func subnetsFor(st *state.State, next *clusterpb.Network) (subnets []string, err
 		if !family.has {
 			continue
 		}
-		subnet := asked(n, family.is4)
+		subnet := requestedSubnet(n, family.is4)
 		if subnet.IsValid() {
 			err = u.check(subnet)
 		} else {
-			subnet, err = ipam.FreeSubnet(family.pools, u.networks(), u.machines())
+			subnet, err = ipam.FreeSubnet(family.pools, u.networks(), u.hosts())
 		}
 		if err != nil {
 			return nil, fmt.Errorf("network %s: %w", n.GetName(), err)
@@ -120,8 +121,8 @@ func subnetsFor(st *state.State, next *clusterpb.Network) (subnets []string, err
 	return subnets, nil
 }
 
-// asked returns the requested subnet of an address family, if any.
-func asked(n *clusterpb.NetworkSpec, is4 bool) netip.Prefix {
+// requestedSubnet returns the requested subnet of an address family, if any.
+func requestedSubnet(n *clusterpb.NetworkSpec, is4 bool) netip.Prefix {
 	for _, s := range n.GetSubnets() {
 		if p, err := netip.ParsePrefix(s.GetSubnet()); err == nil && p.Addr().Is4() == is4 {
 			return p
@@ -131,31 +132,31 @@ func asked(n *clusterpb.NetworkSpec, is4 bool) netip.Prefix {
 }
 
 // uses lists the prefixes in use, each with its owner.
-type uses struct{ ofNetworks, ofMachines []use }
+type uses struct{ ofNetworks, ofHosts []use }
 
 type use struct {
 	prefix netip.Prefix
 	by     string
 }
 
-// usesOf returns the prefixes in use, except for those of the network being created. A re-created
-// ingress network may keep its subnets.
-func usesOf(st *state.State, but string) (u uses) {
+// usesOf returns the prefixes in use. It omits those of the network with ID exceptID, so that a
+// re-created ingress network can keep its subnets.
+func usesOf(st *state.State, exceptID string) (u uses) {
 	for n := range st.Networks() {
 		for _, text := range network.Subnets(n) {
-			if p, err := netip.ParsePrefix(text); err == nil && n.GetId() != but {
-				u.ofNetworks = append(u.ofNetworks, use{p, "network " + n.GetSpec().GetName() + left(n, text)})
+			if p, err := netip.ParsePrefix(text); err == nil && n.GetId() != exceptID {
+				u.ofNetworks = append(u.ofNetworks, use{p, "network " + n.GetSpec().GetName() + describeLeftoverUse(n, text)})
 			}
 		}
 	}
 	for n := range st.Nodes() {
-		u.ofMachines = append(u.ofMachines, usedBy(n)...)
+		u.ofHosts = append(u.ofHosts, usedBy(n)...)
 	}
 	return u
 }
 
-// left explains why a subnet is still in use although no listed network has it.
-func left(n *clusterpb.Network, subnet string) string {
+// describeLeftoverUse explains why a subnet is still in use although no listed network has it.
+func describeLeftoverUse(n *clusterpb.Network, subnet string) string {
 	switch {
 	case !slices.Contains(n.GetSubnets(), subnet):
 		return ", which tasks use until they are replaced (service update --force)"
@@ -166,14 +167,14 @@ func left(n *clusterpb.Network, subnet string) string {
 }
 
 func usedBy(n *clusterpb.Node) (list []use) {
-	for _, p := range around(n.GetDescription()) {
+	for _, p := range hostPrefixes(n.GetDescription()) {
 		list = append(list, use{p, "node " + n.GetDescription().GetHostname()})
 	}
 	return list
 }
 
-// around returns the host networks of a node, plus its addresses outside of those networks.
-func around(d *clusterpb.NodeDescription) (list []netip.Prefix) {
+// hostPrefixes returns the host networks of a node, plus its addresses outside of those networks.
+func hostPrefixes(d *clusterpb.NodeDescription) (list []netip.Prefix) {
 	for _, text := range d.GetNetworks() {
 		if p, err := netip.ParsePrefix(text); err == nil {
 			list = append(list, p)
@@ -189,7 +190,7 @@ func around(d *clusterpb.NodeDescription) (list []netip.Prefix) {
 }
 
 func (u uses) networks() []netip.Prefix { return prefixes(u.ofNetworks) }
-func (u uses) machines() []netip.Prefix { return prefixes(u.ofMachines) }
+func (u uses) hosts() []netip.Prefix    { return prefixes(u.ofHosts) }
 
 func prefixes(list []use) (all []netip.Prefix) {
 	for _, u := range list {
@@ -201,7 +202,7 @@ func prefixes(list []use) (all []netip.Prefix) {
 // check rejects a subnet that overlaps a prefix in use, because tasks could reach only one of the
 // two.
 func (u uses) check(subnet netip.Prefix) error {
-	for _, list := range [][]use{u.ofNetworks, u.ofMachines} {
+	for _, list := range [][]use{u.ofNetworks, u.ofHosts} {
 		for _, other := range list {
 			if other.prefix.Overlaps(subnet) {
 				return fmt.Errorf("subnet %s overlaps %s of %s: %w", subnet, other.prefix, other.by, errdefs.ErrAlreadyExists)

@@ -15,24 +15,24 @@ import (
 
 // traceResult holds the results of a connection trace. The report is derived from it alone.
 type traceResult struct {
-	// task, service and node identify the source, and networks lists its networks. internal is set if
-	// none of them has external access. hostAccess is set if one allows access to all ports of the
-	// node.
+	// task, service and node identify the source task, and networks lists its networks. internal is
+	// set if none of these networks has external access. hostAccess is set if one of them allows
+	// access to all ports of the node.
 	task, service, node  string
 	networks             []string
 	internal, hostAccess bool
 	to                   port.Destination
-	// unanswered is the reason the DNS lookup failed. If the name was not found, known is the service
-	// with that name, or nil.
-	unanswered string
-	known      *unresolvedService
-	stops      []stop
-	// far lists the other nodes on the route, and findings the problems found on it.
-	far, findings []string
+	// lookupFailure is the reason the DNS lookup failed. If the name did not resolve, known is the
+	// service that has this name, or nil.
+	lookupFailure string
+	known         *unresolvedService
+	dials         []dialResult
+	// remoteNodes lists the other nodes on the route. findings lists the problems found on the route.
+	remoteNodes, findings []string
 }
 
-// stop is an address that was dialed, with the reason if the connection failed.
-type stop struct {
+// dialResult is an address that was dialed, with the reason if the connection failed.
+type dialResult struct {
 	place
 
 	addr    netip.Addr
@@ -54,30 +54,30 @@ func newTraceResult(st *state.State, from *clusterpb.Task, to port.Destination) 
 func (t *traceResult) steps() (lines []string) {
 	say := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	switch {
-	case t.unanswered != "":
+	case t.lookupFailure != "":
 		say("%s on %s looks up %s and gets no response", t.task, t.node, t.to.Host)
-	case len(t.stops) == 0:
+	case len(t.dials) == 0:
 		say("%s on %s cannot resolve %s", t.task, t.node, t.to.Host)
-	case t.stops[0].addr.String() == t.to.Host:
+	case t.dials[0].addr.String() == t.to.Host:
 		say("%s on %s connects to %s", t.task, t.node, t.to)
 	default:
 		var found []string
-		for _, s := range t.stops {
+		for _, s := range t.dials {
 			found = append(found, s.addr.String())
 		}
 		say("%s on %s resolves %s to %s", t.task, t.node, t.to.Host, strings.Join(found, " and "))
 	}
-	for _, s := range t.stops {
+	for _, s := range t.dials {
 		say("%s is %s", s.addr, s.place)
-		for _, e := range s.ends {
+		for _, e := range s.backends {
 			say("%s on %s %s", e.task, e.node, e.condition(t.to.Port))
 		}
 		lines = append(lines, s.idle...)
 	}
-	if lines = append(lines, t.findings...); len(t.far) > 0 && len(t.findings) == 0 {
-		say("full-size packets get through from %s to %s", t.node, strings.Join(t.far, " and "))
+	if lines = append(lines, t.findings...); len(t.remoteNodes) > 0 && len(t.findings) == 0 {
+		say("full-size packets get through from %s to %s", t.node, strings.Join(t.remoteNodes, " and "))
 	}
-	for _, s := range t.stops {
+	for _, s := range t.dials {
 		at := port.Destination{Host: s.addr.String(), Port: t.to.Port}
 		switch {
 		case s.failure != "":
@@ -94,25 +94,25 @@ func (t *traceResult) steps() (lines []string) {
 // String describes the owner of the address.
 func (p place) String() string {
 	switch p.kind {
-	case itself:
+	case sourceItself:
 		return p.name + " itself"
 	case service:
 		return fmt.Sprintf("service %s in network %s", p.name, p.network)
 	case task:
 		return fmt.Sprintf("%s in network %s", p.name, p.network)
-	case nobody:
+	case unassigned:
 		return fmt.Sprintf("in network %s, but not assigned", p.network)
 	case published:
-		return fmt.Sprintf("node %s, where service %s publishes that port", p.name, p.by)
-	case machine:
+		return fmt.Sprintf("node %s, where service %s publishes that port", p.name, p.publisher)
+	case nodeAddress:
 		return fmt.Sprintf("node %s, where no service publishes that port", p.name)
 	case outside:
 	}
 	return "outside of the cluster"
 }
 
-// answers reports whether the task listens on a non-loopback address.
-func (e end) answers() bool {
+// listensExternally reports whether the task listens on a non-loopback address.
+func (e backend) listensExternally() bool {
 	return slices.ContainsFunc(e.listens, func(a string) bool { return !isLoopback(a) })
 }
 
@@ -122,14 +122,14 @@ func isLoopback(text string) bool {
 }
 
 // condition describes whether the task listens on the port.
-func (e end) condition(to port.Key) string {
+func (e backend) condition(to port.Key) string {
 	to.Number = e.port
 	switch {
-	case e.silent != "":
-		return "could not be checked for listening ports: " + e.silent
+	case e.queryErr != "":
+		return "could not be checked for listening ports: " + e.queryErr
 	case len(e.listens) == 0:
 		return fmt.Sprintf("does not listen on port %s", to)
-	case !e.answers():
+	case !e.listensExternally():
 		return fmt.Sprintf("listens on port %s on loopback only, at %s", to, strings.Join(e.listens, " and "))
 	}
 	return fmt.Sprintf("listens on port %s", to)
@@ -138,12 +138,12 @@ func (e end) condition(to port.Key) string {
 // fault returns the cause of the failure, or "" if every backend accepts connections.
 func (t *traceResult) fault() string {
 	switch {
-	case t.unanswered != "" && t.known == nil: // a service name would not be forwarded
-		return fmt.Sprintf("%s cannot look up %s: %s", t.task, t.to.Host, t.unanswered)
-	case len(t.stops) == 0:
+	case t.lookupFailure != "" && t.known == nil: // a service name is not forwarded to external DNS
+		return fmt.Sprintf("%s cannot look up %s: %s", t.task, t.to.Host, t.lookupFailure)
+	case len(t.dials) == 0:
 		return t.explainUnresolved()
 	}
-	for _, s := range t.stops {
+	for _, s := range t.dials {
 		if s.failure == "" {
 			continue
 		}
@@ -151,10 +151,10 @@ func (t *traceResult) fault() string {
 			return why
 		}
 	}
-	for _, s := range t.stops {
-		for _, e := range s.ends {
-			// A successful connection is better evidence if this is the only backend.
-			if s.failure == "" && len(s.ends) == 1 || e.answers() || s.kind == itself && len(e.listens) > 0 {
+	for _, s := range t.dials {
+		for _, e := range s.backends {
+			// With a single backend, a successful connection outweighs the listener check.
+			if s.failure == "" && len(s.backends) == 1 || e.listensExternally() || s.kind == sourceItself && len(e.listens) > 0 {
 				continue
 			}
 			why := fmt.Sprintf("%s on %s %s", e.task, e.node, e.condition(t.to.Port))
@@ -167,7 +167,7 @@ func (t *traceResult) fault() string {
 	if len(t.findings) > 0 {
 		return t.findings[0]
 	}
-	for _, s := range t.stops {
+	for _, s := range t.dials {
 		if s.failure != "" {
 			return fmt.Sprintf("%s does not respond to %s: %s", port.Destination{Host: s.addr.String(), Port: t.to.Port}, t.task, s.failure)
 		}
@@ -177,7 +177,7 @@ func (t *traceResult) fault() string {
 
 // explainBlocked returns the cluster rule or missing object that keeps the task from reaching an
 // address.
-func (t *traceResult) explainBlocked(s stop) string {
+func (t *traceResult) explainBlocked(s dialResult) string {
 	switch s.kind {
 	case service, task:
 		switch {
@@ -185,18 +185,18 @@ func (t *traceResult) explainBlocked(s stop) string {
 			return fmt.Sprintf("%s uses %s only for published ports: connect to those at any node's address, or to %s by name in a shared network", s.name, s.addr, s.name)
 		case !s.shared:
 			return fmt.Sprintf("%s is not in network %s: connect it with \"muster service update --network-add %s %s\"", t.task, s.network, s.network, t.service)
-		case len(s.ends) == 0:
-			return idle(s.name, s.place)
+		case len(s.backends) == 0:
+			return explainNoBackends(s.name, s.place)
 		}
-		return s.closed
+		return s.denial
 	case published:
-		if len(s.ends) == 0 {
-			return idle(s.by, s.place)
+		if len(s.backends) == 0 {
+			return explainNoBackends(s.publisher, s.place)
 		}
-		return s.closed
-	case nobody:
+		return s.denial
+	case unassigned:
 		return fmt.Sprintf("%s is not assigned in network %s: any task that had it no longer exists", s.addr, s.network)
-	case machine:
+	case nodeAddress:
 		if s.own && !t.hostAccess {
 			return fmt.Sprintf("no service publishes port %s, and a task reaches nothing else on its own node unless it is in a network with --opt host-access", t.to.Port)
 		}
@@ -204,13 +204,13 @@ func (t *traceResult) explainBlocked(s stop) string {
 		if t.internal {
 			return fmt.Sprintf("%s has no route out of the cluster: all its networks are internal (%s)", t.task, strings.Join(t.networks, ", "))
 		}
-	case itself:
+	case sourceItself:
 	}
 	return ""
 }
 
-// idle explains why no task of a service accepts connections.
-func idle(name string, p place) string {
+// explainNoBackends explains why no task of a service accepts connections.
+func explainNoBackends(name string, p place) string {
 	if len(p.idle) == 0 {
 		return fmt.Sprintf("service %s has no task: \"muster service ps %s\" shows what happened to its tasks", name, name)
 	}
@@ -233,8 +233,8 @@ func (t *traceResult) explainUnresolved() string {
 		if !slices.Contains(t.networks, n) {
 			continue
 		}
-		if len(k.ends) == 0 {
-			return idle(k.name, k.place)
+		if len(k.backends) == 0 {
+			return explainNoBackends(k.name, k.place)
 		}
 		return fmt.Sprintf("%s and %s are both in network %s, but %s has not applied that yet: run \"muster node doctor\" there", t.service, k.name, n, t.node)
 	}

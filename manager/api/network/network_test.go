@@ -20,8 +20,8 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// serve returns a store and a server with the network front. In it, web has two tasks and db had
-// one.
+// serve returns a store and a server. The store has a network named front, in which service web has
+// two tasks and service db used to have one.
 func serve(t *testing.T) (*apitest.Store, *network.Server) {
 	t.Helper()
 	changes := []*raftpb.Change{
@@ -59,42 +59,42 @@ func TestCreateNetwork(t *testing.T) {
 	mtu := func(n int) map[string]string {
 		return map[string]string{"com.docker.network.driver.mtu": strconv.Itoa(n)}
 	}
-	asked := func(prefix string) []*clusterpb.SubnetSpec { return []*clusterpb.SubnetSpec{{Subnet: prefix}} }
+	subnets := func(prefix string) []*clusterpb.SubnetSpec { return []*clusterpb.SubnetSpec{{Subnet: prefix}} }
 	tests := map[string]struct {
 		spec *clusterpb.NetworkSpec
 		race bool // another writer takes the first free subnet
 		want string
 		kind func(error) bool
 	}{
-		"chosen, beside networks and machines": {spec: &clusterpb.NetworkSpec{}, want: "[10.129.1.0/24]"},
-		"chosen again":                         {spec: &clusterpb.NetworkSpec{}, race: true, want: "[10.129.4.0/24]"},
-		"both families":                        {spec: &clusterpb.NetworkSpec{Ipv6: true}, want: "[10.129.1.0/24 fdd0:f631:ca1d:1::/64]"},
-		"IPv6 alone":                           {spec: &clusterpb.NetworkSpec{Ipv4: new(false), Ipv6: true}, want: "[fdd0:f631:ca1d:1::/64]"},
-		"asked for":                            {spec: &clusterpb.NetworkSpec{Subnets: asked("10.1.0.0/16")}, want: "[10.1.0.0/16]"},
-		"IPv6 asked for":                       {spec: &clusterpb.NetworkSpec{Subnets: asked("fd00:1::/64")}, want: "[10.129.1.0/24 fd00:1::/64]"},
-		"that of another": {
-			spec: &clusterpb.NetworkSpec{Subnets: asked("10.129.0.0/16")}, kind: errdefs.IsAlreadyExists,
+		"allocation avoids cluster and host networks": {spec: &clusterpb.NetworkSpec{}, want: "[10.129.1.0/24]"},
+		"reallocated after a race":                    {spec: &clusterpb.NetworkSpec{}, race: true, want: "[10.129.4.0/24]"},
+		"dual stack":                                  {spec: &clusterpb.NetworkSpec{Ipv6: true}, want: "[10.129.1.0/24 fdd0:f631:ca1d:1::/64]"},
+		"IPv6 only":                                   {spec: &clusterpb.NetworkSpec{Ipv4: new(false), Ipv6: true}, want: "[fdd0:f631:ca1d:1::/64]"},
+		"requested subnet":                            {spec: &clusterpb.NetworkSpec{Subnets: subnets("10.1.0.0/16")}, want: "[10.1.0.0/16]"},
+		"requested IPv6 subnet":                       {spec: &clusterpb.NetworkSpec{Subnets: subnets("fd00:1::/64")}, want: "[10.129.1.0/24 fd00:1::/64]"},
+		"overlaps another network": {
+			spec: &clusterpb.NetworkSpec{Subnets: subnets("10.129.0.0/16")}, kind: errdefs.IsAlreadyExists,
 			want: "network back: subnet 10.129.0.0/16 overlaps 10.129.0.0/24 of network front",
 		},
-		"that of a machine": {
-			spec: &clusterpb.NetworkSpec{Subnets: asked("192.168.1.0/24")}, kind: errdefs.IsAlreadyExists,
+		"overlaps a node address": {
+			spec: &clusterpb.NetworkSpec{Subnets: subnets("192.168.1.0/24")}, kind: errdefs.IsAlreadyExists,
 			want: "network back: subnet 192.168.1.0/24 overlaps 192.168.1.7/32 of node one",
 		},
-		"in a machine's network": {
-			spec: &clusterpb.NetworkSpec{Subnets: asked("10.129.3.0/24")}, kind: errdefs.IsAlreadyExists,
+		"overlaps a host network": {
+			spec: &clusterpb.NetworkSpec{Subnets: subnets("10.129.3.0/24")}, kind: errdefs.IsAlreadyExists,
 			want: "network back: subnet 10.129.3.0/24 overlaps 10.129.2.0/23 of node one",
 		},
-		"as large as a node carries": {spec: &clusterpb.NetworkSpec{Options: mtu(1450)}, want: "[10.129.1.0/24]"},
-		"larger than a node carries": {
+		"MTU at node limit": {spec: &clusterpb.NetworkSpec{Options: mtu(1450)}, want: "[10.129.1.0/24]"},
+		"MTU above node limit": {
 			spec: &clusterpb.NetworkSpec{Options: mtu(1451)}, kind: errdefs.IsInvalidArgument,
 			want: "network back: MTU of 1451 bytes is too large: node one supports at most 1450",
 		},
-		"larger than it carries encrypted": {
+		"MTU above node limit with encryption": {
 			spec: &clusterpb.NetworkSpec{Options: map[string]string{"com.docker.network.driver.mtu": "1391", "encrypted": ""}}, kind: errdefs.IsInvalidArgument,
 			want: "network back: MTU of 1391 bytes is too large: node one supports at most 1390 with encryption",
 		},
-		"a name taken":    {spec: &clusterpb.NetworkSpec{Name: "front"}, kind: errdefs.IsAlreadyExists, want: `a network named "front" exists already`},
-		"what may not be": {spec: &clusterpb.NetworkSpec{Name: "a.b"}, kind: errdefs.IsInvalidArgument, want: `network name "a.b"`},
+		"duplicate name": {spec: &clusterpb.NetworkSpec{Name: "front"}, kind: errdefs.IsAlreadyExists, want: `a network named "front" exists already`},
+		"invalid name":   {spec: &clusterpb.NetworkSpec{Name: "a.b"}, kind: errdefs.IsInvalidArgument, want: `network name "a.b"`},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -217,9 +217,9 @@ func TestConnectTask(t *testing.T) {
 	}
 }
 
-// TestDisconnectedFromInside checks that a task cannot gain external access by leaving an internal
+// TestDisconnectFromInternalNetwork checks that a task cannot gain external access by leaving an internal
 // network.
-func TestDisconnectedFromInside(t *testing.T) {
+func TestDisconnectFromInternalNetwork(t *testing.T) {
 	store, server := serve(t)
 	store.Commit(
 		state.CreateNetwork(&raftpb.CreateNetwork{Id: "x2", Spec: &clusterpb.NetworkSpec{Name: "vault", Internal: true}, Subnets: []string{"10.3.0.0/24"}}),

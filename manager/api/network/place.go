@@ -24,13 +24,13 @@ import (
 type kind int
 
 const (
-	outside   kind = iota // outside the cluster
-	itself                // the source task
-	service               // a service's VIP
-	task                  // another task's address
-	nobody                // an unassigned address in a network
-	published             // a node, at a port that a service publishes
-	machine               // a node, at any other port
+	outside      kind = iota // outside the cluster
+	sourceItself             // the source task
+	service                  // a service's VIP
+	task                     // another task's address
+	unassigned               // an unassigned address in a network
+	published                // a node, at a port that a service publishes
+	nodeAddress              // a node, at any other port
 )
 
 // place describes the owner of an address that a task dials.
@@ -43,29 +43,29 @@ type place struct {
 	shared  bool
 	// own is set if the source task runs on this node.
 	own bool
-	// by is the service that publishes the port.
-	by string
-	// closed is the message for a service whose allow list excludes the source task.
-	closed string
-	// ends lists the possible backends. idle explains why other tasks accept no connections.
-	ends []end
-	idle []string
+	// publisher is the service that publishes the port.
+	publisher string
+	// denial is set if a service's allow list excludes the source task, and explains the rejection.
+	denial string
+	// backends lists the tasks that may get the connection. idle explains why other tasks accept none.
+	backends []backend
+	idle     []string
 }
 
-// end is a task at the destination of a connection.
-type end struct {
+// backend is a task at the destination of a connection.
+type backend struct {
 	task, node     string
 	taskID, nodeID string
 	port           uint32
-	// listens holds the task's listening addresses; silent is the error if they are unknown.
-	listens []string
-	silent  string
+	// listens holds the task's listening addresses. queryErr is set if they could not be queried.
+	listens  []string
+	queryErr string
 }
 
 // placeOf identifies the owner of an address.
 func placeOf(st *state.State, from *clusterpb.Task, addr netip.Addr, to port.Key) place {
 	if addr.IsLoopback() || slices.Contains(network.Addresses(from.GetAttachments()), addr.String()) {
-		return place{kind: itself, name: pod.ShortName(from), ends: []end{endOf(st, from, to.Number)}}
+		return place{kind: sourceItself, name: pod.ShortName(from), backends: []backend{backendOf(st, from, to.Number)}}
 	}
 	for n := range st.Networks() {
 		if slices.ContainsFunc(network.Subnets(n), func(s string) bool { p, err := netip.ParsePrefix(s); return err == nil && p.Contains(addr) }) {
@@ -82,21 +82,21 @@ func placeOf(st *state.State, from *clusterpb.Task, addr netip.Addr, to port.Key
 
 // placeIn identifies the owner of an address in a cluster network.
 func placeIn(st *state.State, n *clusterpb.Network, from *clusterpb.Task, addr netip.Addr, to port.Key) place {
-	p := place{kind: nobody, network: n.GetSpec().GetName()}
+	p := place{kind: unassigned, network: n.GetSpec().GetName()}
 	p.shared = n.GetId() != network.Ingress && network.In(from.GetAttachments(), n.GetId()) != nil
 	for t := range st.TasksIn(n.GetId()) {
 		if slices.Contains(network.In(t.GetAttachments(), n.GetId()).GetAddresses(), addr.String()) {
-			p.kind, p.name, p.ends = task, pod.ShortName(t), []end{endOf(st, t, to.Number)}
+			p.kind, p.name, p.backends = task, pod.ShortName(t), []backend{backendOf(st, t, to.Number)}
 			if svc, ok := st.Service(t.GetServiceId()); ok {
-				p.closed = closed(svc, n, from, to)
+				p.denial = denialReason(svc, n, from, to)
 			}
 			return p
 		}
 	}
 	for svc := range st.Services() {
 		if slices.Contains(network.In(svc.GetVirtual(), n.GetId()).GetAddresses(), addr.String()) {
-			p.kind, p.name, p.closed = service, svc.GetSpec().GetName(), closed(svc, n, from, to)
-			p.lead(st, svc, func(t *clusterpb.Task) uint32 {
+			p.kind, p.name, p.denial = service, svc.GetSpec().GetName(), denialReason(svc, n, from, to)
+			p.addBackends(st, svc, func(t *clusterpb.Task) uint32 {
 				if network.In(t.GetAttachments(), n.GetId()) == nil {
 					return 0
 				}
@@ -107,9 +107,9 @@ func placeIn(st *state.State, n *clusterpb.Network, from *clusterpb.Task, addr n
 	return p
 }
 
-// closed returns why a service rejects connections from a task in a network, or "" if it allows
+// denialReason returns why a service rejects connections from a task in a network, or "" if it allows
 // them.
-func closed(svc *clusterpb.Service, n *clusterpb.Network, from *clusterpb.Task, to port.Key) string {
+func denialReason(svc *clusterpb.Service, n *clusterpb.Network, from *clusterpb.Task, to port.Key) string {
 	name, by := svc.GetSpec().GetName(), from.GetServiceName()
 	if spec.Admits(svc.GetSpec(), n.GetSpec(), by, network.In(from.GetAttachments(), n.GetId()).GetAddresses(), to) {
 		return ""
@@ -119,7 +119,7 @@ func closed(svc *clusterpb.Service, n *clusterpb.Network, from *clusterpb.Task, 
 
 // placeOn identifies the owner of a port on a node.
 func placeOn(st *state.State, n *clusterpb.Node, from *clusterpb.Task, to port.Key) place {
-	p := place{kind: machine, name: hostOf(st, n.GetId()), own: n.GetId() == from.GetNodeId()}
+	p := place{kind: nodeAddress, name: hostOf(st, n.GetId()), own: n.GetId() == from.GetNodeId()}
 	target := func(ports []*clusterpb.Port, host bool) uint32 {
 		for _, published := range ports {
 			if port.Of(published) == to && port.HasHostMode(published) == host {
@@ -130,36 +130,36 @@ func placeOn(st *state.State, n *clusterpb.Node, from *clusterpb.Task, to port.K
 	}
 	for svc := range st.Services() {
 		if target(svc.GetPorts(), false) != 0 {
-			p.kind, p.by = published, svc.GetSpec().GetName()
+			p.kind, p.publisher = published, svc.GetSpec().GetName()
 			for _, published := range svc.GetPorts() {
 				if port.Of(published) == to && !spec.AdmitsClient(published, network.Answering(from.GetAttachments())) {
-					p.closed = fmt.Sprintf("service %s publishes port %s only for %s", p.by, to, strings.Join(published.GetAllow(), " and "))
+					p.denial = fmt.Sprintf("service %s publishes port %s only for %s", p.publisher, to, strings.Join(published.GetAllow(), " and "))
 				}
 			}
-			p.lead(st, svc, func(t *clusterpb.Task) uint32 { return target(t.GetPorts(), false) })
+			p.addBackends(st, svc, func(t *clusterpb.Task) uint32 { return target(t.GetPorts(), false) })
 			return p
 		}
 	}
 	for t := range st.TasksOn(n.GetId()) {
 		if to := target(t.GetStatus().GetHostPorts(), true); to != 0 && isUp(t) {
-			p.kind, p.by, p.ends = published, t.GetServiceName(), []end{endOf(st, t, to)}
+			p.kind, p.publisher, p.backends = published, t.GetServiceName(), []backend{backendOf(st, t, to)}
 		}
 	}
 	return p
 }
 
-// lead records which tasks of a service can accept connections, and why the others cannot. at
-// returns the port on which a task should listen, or 0 if the task is not a backend.
-func (p *place) lead(st *state.State, svc *clusterpb.Service, at func(*clusterpb.Task) uint32) {
+// addBackends records which tasks of a service can accept connections, and why the others cannot.
+// portOf returns the port on which a task should listen, or 0 if the task is not a backend.
+func (p *place) addBackends(st *state.State, svc *clusterpb.Service, portOf func(*clusterpb.Task) uint32) {
 	for _, t := range bySlot(st.TasksOf(svc.GetId())) {
 		n, _ := st.Node(t.GetNodeId())
-		to := at(t)
+		to := portOf(t)
 		switch {
 		case lifecycle.TakesConnections(t, n) && !rollout.IsOnTrial(svc, t) && to != 0:
-			if len(p.ends) < traced {
-				p.ends = append(p.ends, endOf(st, t, to))
+			if len(p.backends) < maxTraced {
+				p.backends = append(p.backends, backendOf(st, t, to))
 			}
-		case lifecycle.Wanted(t) && len(p.idle) < traced:
+		case lifecycle.Wanted(t) && len(p.idle) < maxTraced:
 			p.idle = append(p.idle, explainIdle(t, n))
 		}
 	}
@@ -191,8 +191,8 @@ func bySlot(tasks iter.Seq[*clusterpb.Task]) []*clusterpb.Task {
 	})
 }
 
-func endOf(st *state.State, t *clusterpb.Task, to uint32) end {
-	return end{task: pod.ShortName(t), node: hostOf(st, t.GetNodeId()), taskID: t.GetId(), nodeID: t.GetNodeId(), port: to}
+func backendOf(st *state.State, t *clusterpb.Task, to uint32) backend {
+	return backend{task: pod.ShortName(t), node: hostOf(st, t.GetNodeId()), taskID: t.GetId(), nodeID: t.GetNodeId(), port: to}
 }
 
 // hostOf returns the display name of a node.
@@ -205,7 +205,7 @@ func hostOf(st *state.State, nodeID string) string {
 type unresolvedService struct {
 	name     string
 	networks []string
-	place    // its tasks
+	place    // describes the service's tasks
 }
 
 // unresolvedServiceOf returns the service that a DNS name refers to, or nil.
@@ -226,7 +226,7 @@ func unresolvedServiceOf(st *state.State, name string) *unresolvedService {
 			meant = meant || slices.ContainsFunc(n.GetAliases(), func(alias string) bool { return strings.EqualFold(alias, base) })
 		}
 		if meant {
-			a.lead(st, svc, func(*clusterpb.Task) uint32 { return 1 })
+			a.addBackends(st, svc, func(*clusterpb.Task) uint32 { return 1 })
 			return a
 		}
 	}

@@ -61,7 +61,7 @@ func cluster(t *testing.T) *state.State {
 
 func TestPlaceOf(t *testing.T) {
 	st := cluster(t)
-	from, err := callerOf(st, "web")
+	from, err := sourceTask(st, "web")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +84,7 @@ func TestPlaceOf(t *testing.T) {
 		}
 		p := placeOf(st, from, netip.MustParseAddr(to.Host), to.Port)
 		got := []string{p.String()}
-		for _, e := range p.ends {
+		for _, e := range p.backends {
 			got = append(got, fmt.Sprintf("%s on %s at %d", e.task, e.node, e.port))
 		}
 		if got := strings.Join(append(got, p.idle...), "; "); got != want {
@@ -93,39 +93,39 @@ func TestPlaceOf(t *testing.T) {
 	}
 }
 
-func TestAcquaintance(t *testing.T) {
+func TestUnresolvedServiceOf(t *testing.T) {
 	st := cluster(t)
 	for _, name := range []string{"db", "DB", "tasks.db", "db.1", "1.db", "the-db"} {
-		if a := unresolvedServiceOf(st, name); a == nil || a.name != "db" || !slices.Equal(a.networks, []string{"front"}) || len(a.ends) != 1 {
-			t.Errorf("%s is of %+v", name, a)
+		if a := unresolvedServiceOf(st, name); a == nil || a.name != "db" || !slices.Equal(a.networks, []string{"front"}) || len(a.backends) != 1 {
+			t.Errorf("unresolvedServiceOf(%q) = %+v", name, a)
 		}
 	}
 	for _, name := range []string{"dc", "db.example.com", "db.x", "1"} {
 		if a := unresolvedServiceOf(st, name); a != nil {
-			t.Errorf("%s is of %+v", name, a)
+			t.Errorf("unresolvedServiceOf(%q) = %+v", name, a)
 		}
 	}
 }
 
-func TestCallerOf(t *testing.T) {
+func TestSourceTask(t *testing.T) {
 	st := cluster(t)
 	for ref, want := range map[string]string{"db": "t2", "s2": "t2", "t2": "t2", "t3": "task db.2 is not running", "no": `no service or task "no"`} {
-		got, err := callerOf(st, ref)
+		got, err := sourceTask(st, ref)
 		if err == nil && got.GetId() != want || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s is %s, %v; want %s", ref, got.GetId(), err, want)
 		}
 	}
 }
 
-// TestClosed covers destinations that a service's network policy denies to a task.
-func TestClosed(t *testing.T) {
+// TestNetworkPolicyDenial covers destinations that a service's network policy denies to a task.
+func TestNetworkPolicyDenial(t *testing.T) {
 	st := cluster(t)
 	db, _ := st.Service("s2")
 	db = proto.CloneOf(db)
 	db.Spec.AllowFrom = []*clusterpb.Caller{{From: "web", Port: 6379, Protocol: clusterpb.Port_PROTOCOL_TCP}}
 	db.Spec.Ports[0].Allow = []string{"192.0.2.0/24"}
 	st = storetest.Apply(t, st, storetest.PutService(db))
-	from, err := callerOf(st, "web")
+	from, err := sourceTask(st, "web")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,7 +140,7 @@ func TestClosed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := placeOf(st, from, netip.MustParseAddr(to.Host), to.Port).closed; got != want {
+		if got := placeOf(st, from, netip.MustParseAddr(to.Host), to.Port).denial; got != want {
 			t.Errorf("%s: %q, want %q", text, got, want)
 		}
 	}

@@ -27,8 +27,8 @@ import (
 const (
 	// traceTimeout limits the duration of a trace. Each step also has its own limit.
 	traceTimeout = 40 * time.Second
-	// traced is the maximum number of addresses dialed per name, and of tasks checked per address.
-	traced = 8
+	// maxTraced limits both the addresses dialed per name and the tasks checked per address.
+	maxTraced = 8
 )
 
 // TraceConnection traces a connection from a task to a destination.
@@ -38,7 +38,7 @@ func (s *Server) TraceConnection(ctx context.Context, r *controlpb.TraceConnecti
 		return nil, err
 	}
 	st := s.Store.State()
-	from, err := callerOf(st, r.GetFrom())
+	from, err := sourceTask(st, r.GetFrom())
 	if err != nil {
 		return nil, err
 	}
@@ -49,15 +49,15 @@ func (s *Server) TraceConnection(ctx context.Context, r *controlpb.TraceConnecti
 	defer cancel()
 	nodes := &nodeClients{state: st, connect: s.Node, conns: make(map[string]*grpc.ClientConn)}
 	defer nodes.close()
-	t, err := follow(ctx, st, nodes, from, to)
+	t, err := runTrace(ctx, st, nodes, from, to)
 	if err != nil { // not wrapped: clients retry on Unavailable
 		return nil, fmt.Errorf("node %s, where %s runs, does not respond: %s: %w", hostOf(st, from.GetNodeId()), pod.ShortName(from), err.Error(), errdefs.ErrFailedPrecondition)
 	}
 	return &controlpb.TraceConnectionResponse{Steps: t.steps(), Fault: t.fault()}, nil
 }
 
-// callerOf finds the source task. For a service, it returns the first running task.
-func callerOf(st *state.State, ref string) (first *clusterpb.Task, err error) {
+// sourceTask finds the source task. For a service, it returns the first running task.
+func sourceTask(st *state.State, ref string) (first *clusterpb.Task, err error) {
 	svc, err := lookup.Service(st, ref)
 	if errdefs.IsNotFound(err) {
 		t, err := lookup.Task(st, ref)
@@ -96,8 +96,8 @@ type nodeClients struct {
 	conns map[string]*grpc.ClientConn
 }
 
-// at returns a client of a node.
-func (a *nodeClients) at(id string) (nodepb.TraceServiceClient, error) {
+// client returns a client of a node.
+func (a *nodeClients) client(id string) (nodepb.TraceServiceClient, error) {
 	n, ok := a.state.Node(id)
 	if !ok || lifecycle.Down(n) {
 		return nil, errors.New("it is down")
@@ -120,11 +120,11 @@ func (a *nodeClients) close() {
 	}
 }
 
-// follow queries the nodes on the route of a connection. It returns an error if the source node
+// runTrace queries the nodes on the route of a connection. It returns an error if the source node
 // does not respond.
-func follow(ctx context.Context, st *state.State, nodes *nodeClients, from *clusterpb.Task, to port.Destination) (*traceResult, error) {
+func runTrace(ctx context.Context, st *state.State, nodes *nodeClients, from *clusterpb.Task, to port.Destination) (*traceResult, error) {
 	t := newTraceResult(st, from, to)
-	source, err := nodes.at(from.GetNodeId())
+	source, err := nodes.client(from.GetNodeId())
 	if err != nil {
 		return nil, err
 	}
@@ -132,39 +132,39 @@ func follow(ctx context.Context, st *state.State, nodes *nodeClients, from *clus
 	if err != nil {
 		return nil, err
 	}
-	t.unanswered = found.GetFailure()
-	for _, text := range found.GetAddresses()[:min(traced, len(found.GetAddresses()))] {
+	t.lookupFailure = found.GetFailure()
+	for _, text := range found.GetAddresses()[:min(maxTraced, len(found.GetAddresses()))] {
 		if a, err := netip.ParseAddr(text); err == nil {
-			t.stops = append(t.stops, stop{addr: a, place: placeOf(st, from, a, to.Port)})
+			t.dials = append(t.dials, dialResult{addr: a, place: placeOf(st, from, a, to.Port)})
 		}
 	}
-	if len(t.stops) == 0 {
+	if len(t.dials) == 0 {
 		t.known = unresolvedServiceOf(st, to.Host)
 		return t, nil
 	}
 	var asking sync.WaitGroup
-	var far []string // the other nodes on the route
-	for i := range t.stops {
-		s := &t.stops[i]
+	var remoteNodes []string // the other nodes on the route
+	for i := range t.dials {
+		s := &t.dials[i]
 		asking.Go(func() {
-			s.failure = try(ctx, source, from, netip.AddrPortFrom(s.addr, uint16(to.Port.Number)), to.Port.Protocol)
+			s.failure = tryDial(ctx, source, from, netip.AddrPortFrom(s.addr, uint16(to.Port.Number)), to.Port.Protocol)
 		})
-		for j := range s.ends {
-			e := &s.ends[j]
-			asking.Go(func() { e.ask(ctx, nodes, to.Port.Protocol) })
-			if e.nodeID != from.GetNodeId() && !slices.Contains(far, e.nodeID) {
-				far = append(far, e.nodeID)
+		for j := range s.backends {
+			e := &s.backends[j]
+			asking.Go(func() { e.queryListeners(ctx, nodes, to.Port.Protocol) })
+			if e.nodeID != from.GetNodeId() && !slices.Contains(remoteNodes, e.nodeID) {
+				remoteNodes = append(remoteNodes, e.nodeID)
 			}
 		}
 	}
-	findings := make([][]string, 1+len(far))
-	asking.Go(func() { findings[0] = checkRoutes(ctx, nodes, from.GetNodeId(), far) })
-	for i, id := range far {
-		t.far = append(t.far, hostOf(st, id))
+	findings := make([][]string, 1+len(remoteNodes))
+	asking.Go(func() { findings[0] = checkRoutes(ctx, nodes, from.GetNodeId(), remoteNodes) })
+	for i, id := range remoteNodes {
+		t.remoteNodes = append(t.remoteNodes, hostOf(st, id))
 		asking.Go(func() { findings[1+i] = checkRoutes(ctx, nodes, id, nil) })
 	}
 	asking.Wait()
-	for i, id := range append([]string{from.GetNodeId()}, far...) {
+	for i, id := range append([]string{from.GetNodeId()}, remoteNodes...) {
 		for _, line := range findings[i] {
 			t.findings = append(t.findings, hostOf(st, id)+": "+line)
 		}
@@ -192,8 +192,8 @@ func lookUp(ctx context.Context, node nodepb.TraceServiceClient, t *clusterpb.Ta
 	return r, nil
 }
 
-// try dials from the task and returns the reason for failure, or "" on success.
-func try(ctx context.Context, node nodepb.TraceServiceClient, from *clusterpb.Task, to netip.AddrPort, p clusterpb.Port_Protocol) string {
+// tryDial dials from the task and returns the reason for failure, or "" on success.
+func tryDial(ctx context.Context, node nodepb.TraceServiceClient, from *clusterpb.Task, to netip.AddrPort, p clusterpb.Port_Protocol) string {
 	r, err := node.TryConnection(ctx, &nodepb.TryConnectionRequest{TaskId: from.GetId(), Address: to.String(), Protocol: p})
 	if err != nil {
 		return err.Error()
@@ -201,22 +201,22 @@ func try(ctx context.Context, node nodepb.TraceServiceClient, from *clusterpb.Ta
 	return r.GetFailure()
 }
 
-// ask queries the addresses on which the destination task listens.
-func (e *end) ask(ctx context.Context, nodes *nodeClients, p clusterpb.Port_Protocol) {
-	node, err := nodes.at(e.nodeID)
+// queryListeners queries the addresses on which the destination task listens.
+func (e *backend) queryListeners(ctx context.Context, nodes *nodeClients, p clusterpb.Port_Protocol) {
+	node, err := nodes.client(e.nodeID)
 	if err == nil {
 		var r *nodepb.FindListenersResponse
 		r, err = node.FindListeners(ctx, &nodepb.FindListenersRequest{TaskId: e.taskID, Port: e.port, Protocol: p})
 		e.listens = r.GetAddresses()
 	}
 	if err != nil {
-		e.silent = err.Error()
+		e.queryErr = err.Error()
 	}
 }
 
 // checkRoutes returns the problems that a node finds on its routes to other nodes.
 func checkRoutes(ctx context.Context, nodes *nodeClients, nodeID string, others []string) []string {
-	node, err := nodes.at(nodeID)
+	node, err := nodes.client(nodeID)
 	if err != nil {
 		return []string{err.Error()}
 	}

@@ -50,7 +50,7 @@ func (s *LeaderServer) TransferLeadership(ctx context.Context, r *quorumpb.Trans
 	return &quorumpb.TransferLeadershipResponse{LeaderId: leader, Hostname: n.GetDescription().GetHostname()}, nil
 }
 
-// candidates returns the IDs of the managers that would satisfy the request as leader. On success
+// candidates returns the IDs of the managers that are acceptable as the new leader. If err is nil,
 // there is at least one.
 func candidates(st *state.State, r *quorumpb.TransferLeadershipRequest) (ids []string, err error) {
 	if (r.GetTo() == "") == (r.GetFrom() == "") {
@@ -80,7 +80,7 @@ func candidates(st *state.State, r *quorumpb.TransferLeadershipRequest) (ids []s
 
 func mayLead(n *clusterpb.Node) bool { return role.Votes(n) && role.Desired(n) == role.Manager }
 
-// awaitLeader waits until this manager follows a leader in wanted.
+// awaitLeader waits until one of the wanted managers is the leader.
 func (s *LeaderServer) awaitLeader(ctx context.Context, wanted []string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()

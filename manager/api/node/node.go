@@ -60,7 +60,7 @@ func (s *Server) GetNode(_ context.Context, r *controlpb.GetNodeRequest) (*contr
 	return &controlpb.GetNodeResponse{Node: s.viewer()(n)}, nil
 }
 
-// viewer returns a function that adds to a node the information that the state does not store.
+// viewer returns a function that builds a node's view, including status that is not in the state.
 func (s *Server) viewer() func(*clusterpb.Node) *controlpb.NodeView {
 	leader, _ := s.Members.Leader()
 	reachable, gossip := s.Members.Reachable(), s.Gossip()
@@ -76,7 +76,7 @@ func (s *Server) viewer() func(*clusterpb.Node) *controlpb.NodeView {
 	}
 }
 
-// UpdateNode replaces a node's spec. It only starts a role change; see package membership.
+// UpdateNode replaces a node's spec. A role change only starts here; package membership completes it.
 func (s *Server) UpdateNode(ctx context.Context, r *controlpb.UpdateNodeRequest) (*controlpb.UpdateNodeResponse, error) {
 	written, err := once.Write[*clusterpb.Node]{
 		Pinned: r.GetVersion() != 0,

@@ -101,8 +101,8 @@ func TestViews(t *testing.T) {
 	}
 }
 
-// TestPagesOfNodes checks that the node list is paginated.
-func TestPagesOfNodes(t *testing.T) {
+// TestListNodesPagination checks that the node list is paginated.
+func TestListNodesPagination(t *testing.T) {
 	_, _, server := serve(t)
 	var pages []string
 	_, err := page.All(func(token string) ([]*controlpb.NodeView, string, error) {
@@ -132,15 +132,15 @@ func TestUpdateNode(t *testing.T) {
 		races  int
 		kind   func(error) bool
 	}{
-		"by id":                       {ref: "w1", spec: drain},
-		"by host":                     {ref: "host-w1", spec: drain},
-		"at the version seen":         {ref: "w1", spec: drain, pinned: true},
-		"at an old version":           {ref: "w1", spec: drain, pinned: true, old: true, kind: errdefs.IsConflict},
-		"another is faster":           {ref: "w1", spec: drain, races: 3},
-		"another is faster, and seen": {ref: "w1", spec: drain, pinned: true, races: 1, kind: errdefs.IsConflict},
-		"unknown":                     {ref: "nope", spec: drain, kind: errdefs.IsNotFound},
-		"several":                     {ref: "w", spec: drain, kind: errdefs.IsInvalidArgument},
-		"what may not be":             {ref: "w1", spec: &clusterpb.NodeSpec{Labels: map[string]string{"": "x"}}, kind: errdefs.IsInvalidArgument},
+		"by id":                                {ref: "w1", spec: drain},
+		"by hostname":                          {ref: "host-w1", spec: drain},
+		"current version":                      {ref: "w1", spec: drain, pinned: true},
+		"stale version":                        {ref: "w1", spec: drain, pinned: true, old: true, kind: errdefs.IsConflict},
+		"concurrent writes":                    {ref: "w1", spec: drain, races: 3},
+		"concurrent write with pinned version": {ref: "w1", spec: drain, pinned: true, races: 1, kind: errdefs.IsConflict},
+		"unknown":                              {ref: "nope", spec: drain, kind: errdefs.IsNotFound},
+		"ambiguous":                            {ref: "w", spec: drain, kind: errdefs.IsInvalidArgument},
+		"invalid spec":                         {ref: "w1", spec: &clusterpb.NodeSpec{Labels: map[string]string{"": "x"}}, kind: errdefs.IsInvalidArgument},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -196,7 +196,7 @@ func TestRemoveNode(t *testing.T) {
 		"the quorum would be lost": {ref: "m2", force: true, refuse: errors.New("the quorum"), refused: "the quorum"},
 		"the leader":               {ref: "m1", force: true, refused: "node host-m1 is the leader"},
 		"unknown":                  {ref: "nope", refused: `no node "nope"`},
-		"several":                  {ref: "m", force: true, refused: "ambiguous"},
+		"ambiguous":                {ref: "m", force: true, refused: "ambiguous"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -216,7 +216,7 @@ func TestRemoveNode(t *testing.T) {
 			if _, there := store.State().Node(resp.GetId()); there || tt.vote != slices.Contains(m.removed, resp.GetId()) {
 				t.Errorf("node %s: still exists %v, removed voters %v", resp.GetId(), there, m.removed)
 			}
-			revoked(t, store.State(), resp.GetId())
+			checkRevoked(t, store.State(), resp.GetId())
 			again, err := server.RemoveNode(ctx, r)
 			if err != nil || again.GetId() != resp.GetId() {
 				t.Errorf("repeated: %v, %v", again, err)
@@ -225,8 +225,8 @@ func TestRemoveNode(t *testing.T) {
 	}
 }
 
-// revoked checks that a removed node's certificate is revoked for as long as it could be valid.
-func revoked(t *testing.T, st *state.State, id string) {
+// checkRevoked checks that a removed node's certificate is revoked for as long as it could be valid.
+func checkRevoked(t *testing.T, st *state.State, id string) {
 	t.Helper()
 	for _, r := range st.Cluster().GetRemovedNodes() {
 		if r.GetId() == id {
@@ -239,9 +239,9 @@ func revoked(t *testing.T, st *state.State, id string) {
 	t.Errorf("the certificate of %s is not revoked", id)
 }
 
-// TestRemovedWithItsVoteGone checks that a retry completes a removal that was interrupted by a
+// TestRemoveNodeAlreadyRemovedFromRaft checks that a retry completes a removal that was interrupted by a
 // leader change after the raft member was removed.
-func TestRemovedWithItsVoteGone(t *testing.T) {
+func TestRemoveNodeAlreadyRemovedFromRaft(t *testing.T) {
 	store, m, server := serve(t)
 	m.removed = []string{"m2"}
 	if _, err := server.RemoveNode(t.Context(), &controlpb.RemoveNodeRequest{Node: "m2", Force: true}); err != nil {
@@ -258,7 +258,7 @@ func TestForget(t *testing.T) {
 	if err := server.Forget(t.Context(), "r1", n); err != nil || !slices.Contains(m.removed, "m2") {
 		t.Fatalf("%v, votes taken %v", err, m.removed)
 	}
-	revoked(t, store.State(), "m2")
+	checkRevoked(t, store.State(), "m2")
 	m.refuse = errdefs.ErrFailedPrecondition
 	n, _ = store.State().Node("m1")
 	if err := server.Forget(t.Context(), "r2", n); !errdefs.IsFailedPrecondition(err) {
@@ -266,9 +266,9 @@ func TestForget(t *testing.T) {
 	}
 }
 
-// TestRevokedForAsLongAsACertificateMayLive covers a certificate that was issued before the expiry
+// TestRevocationCoversMaxCertificateLifetime covers a certificate that was issued before the expiry
 // was lowered, and so outlives the current setting.
-func TestRevokedForAsLongAsACertificateMayLive(t *testing.T) {
+func TestRevocationCoversMaxCertificateLifetime(t *testing.T) {
 	st := storetest.State(t,
 		state.CreateCluster(&raftpb.CreateCluster{Id: "c", Spec: &clusterpb.ClusterSpec{CertExpiry: durationpb.New(90 * 24 * time.Hour)}}),
 		state.PutClusterSpec(1, &clusterpb.ClusterSpec{CertExpiry: durationpb.New(time.Hour)}),

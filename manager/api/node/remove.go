@@ -27,7 +27,7 @@ func (s *Server) RemoveNode(ctx context.Context, r *controlpb.RemoveNodeRequest)
 				return nil, err
 			}
 			leader, _ := s.Members.Leader()
-			if err := removable(n, n.GetId() == leader, r.GetForce()); err != nil {
+			if err := checkRemovable(n, n.GetId() == leader, r.GetForce()); err != nil {
 				return nil, err
 			}
 			warnings = state.RemovalWarnings(st, n)
@@ -42,8 +42,8 @@ func (s *Server) RemoveNode(ctx context.Context, r *controlpb.RemoveNodeRequest)
 	return &controlpb.RemoveNodeResponse{Id: nodeID, Warnings: warnings}, nil
 }
 
-// removable rejects the removal of a node that the cluster still relies on.
-func removable(n *clusterpb.Node, leads, force bool) error {
+// checkRemovable rejects the removal of a node that the cluster still relies on.
+func checkRemovable(n *clusterpb.Node, leads, force bool) error {
 	name := n.GetDescription().GetHostname()
 	switch {
 	case leads:
@@ -69,7 +69,7 @@ func (s *Server) Forget(ctx context.Context, requestID string, n *clusterpb.Node
 
 // prepareRemoval removes a node from raft, and pauses its volumes if the state format requires it.
 func (s *Server) prepareRemoval(ctx context.Context, st *state.State, remove *raftpb.Change) error {
-	if err := s.takeVote(ctx, st, remove); err != nil {
+	if err := s.removeFromRaft(ctx, st, remove); err != nil {
 		return err
 	}
 	n, _ := st.Node(remove.GetDeleteNode().GetId())
@@ -81,10 +81,10 @@ func (s *Server) prepareRemoval(ctx context.Context, st *state.State, remove *ra
 	return err
 }
 
-// takeVote removes a node from raft before it is deleted from the state. In the opposite order, the
-// removal could not be retried if raft rejected it or the leader failed in between. takeVote is
+// removeFromRaft removes a node from raft before it is deleted from the state. In the opposite order, the
+// removal could not be retried if raft rejected it or the leader failed in between. removeFromRaft is
 // idempotent.
-func (s *Server) takeVote(ctx context.Context, st *state.State, remove *raftpb.Change) error {
+func (s *Server) removeFromRaft(ctx context.Context, st *state.State, remove *raftpb.Change) error {
 	n, _ := st.Node(remove.GetDeleteNode().GetId())
 	if n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER {
 		return nil

@@ -1,5 +1,5 @@
-// Package once makes API writes idempotent. It is the only package that determines the response to
-// a repeated request and handles a write that lost a race.
+// Package once makes API writes idempotent. All handling of repeated requests, and of writes that
+// lose a race, is in this package.
 package once
 
 import (
@@ -94,8 +94,8 @@ func (w Write[T]) attempt(ctx context.Context, store Store, r state.Request) (ob
 	return objectID, errdefs.IsConflict(err), markReused(store.State(), r, err)
 }
 
-// markReused attaches a reason to err if s has the result of another request under the ID of r. The
-// state machine's own errors have no reasons, so a stored result needs none.
+// markReused attaches a reason to err if r reuses the ID of a different request recorded in s. No
+// other stored error needs this, because the state machine's own errors carry no reason.
 func markReused(s *state.State, r state.Request, err error) error {
 	if done, ok := s.Applied(r.ID); ok && done.GetOf() != r.Of && errdefs.IsInvalidArgument(err) {
 		return call.WithReason(err, call.ReasonRequestIDReused)
@@ -103,8 +103,8 @@ func markReused(s *state.State, r state.Request, err error) error {
 	return err
 }
 
-// DryRun runs every check of a [Write] with the same Decide function, and writes nothing. It
-// returns the state that the write would lead to, or the error that it would fail with.
+// DryRun runs all the checks that a [Write] would run for decide, but writes nothing. It returns
+// the state that the write would produce, or the error that it would fail with.
 func DryRun(ctx context.Context, s *state.State, decide func(*state.State) (*raftpb.Change, error)) (*state.State, error) {
 	change, err := decideChecked(ctx, s, decide)
 	if err != nil || change == nil {
@@ -113,8 +113,8 @@ func DryRun(ctx context.Context, s *state.State, decide func(*state.State) (*raf
 	return raftstore.DryRun(s, change)
 }
 
-// decideChecked returns the change of a write if the caller is authorized for it and it exposes no
-// object to another team's service. The latter applies to root too.
+// decideChecked calls decide and checks the resulting change. The caller must be authorized for it,
+// and it must not expose an object to another team's service. The second rule also applies to root.
 func decideChecked(ctx context.Context, s *state.State, decide func(*state.State) (*raftpb.Change, error)) (*raftpb.Change, error) {
 	change, err := decide(s)
 	if err != nil || change == nil {
@@ -133,7 +133,7 @@ type Check func(*state.State, *raftpb.Change) error
 
 type checkKey struct{}
 
-// WithCheck returns the context of a call whose writes must pass check, in each attempt.
+// WithCheck returns a call context in which every write attempt must pass check.
 func WithCheck(ctx context.Context, check Check) context.Context {
 	return context.WithValue(ctx, checkKey{}, check)
 }
@@ -141,8 +141,8 @@ func WithCheck(ctx context.Context, check Check) context.Context {
 // ID is an Answer function that returns the ID of the affected object. Removals use it.
 func ID(_ *state.State, objectID string) (string, error) { return objectID, nil }
 
-// CheckVersion rejects a write that is not based on the current version of an object. A seen of 0
-// matches any version. what is the display name of the object, such as "service web".
+// CheckVersion rejects a write that is not based on the current version of an object. If seen is 0,
+// any version matches. The what argument is the object's display name, such as "service web".
 func CheckVersion(what string, current, seen uint64) error {
 	if seen == 0 || seen == current {
 		return nil

@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// labelled returns a change that adds a label to the node.
-func labelled(st *state.State, label string) *raftpb.Change {
+// addLabel returns a change that adds a label to the node.
+func addLabel(st *state.State, label string) *raftpb.Change {
 	n, _ := st.Node("n1")
 	spec := proto.CloneOf(n.GetSpec())
 	if spec.Labels == nil {
@@ -29,15 +29,15 @@ func labelled(st *state.State, label string) *raftpb.Change {
 	return state.PutNode(&raftpb.PutNode{Id: "n1", Version: n.GetVersion(), Spec: spec})
 }
 
-func another(i int) func(*state.State) *raftpb.Change {
-	return func(st *state.State) *raftpb.Change { return labelled(st, fmt.Sprint("other", i)) }
+func concurrentWrite(i int) func(*state.State) *raftpb.Change {
+	return func(st *state.State) *raftpb.Change { return addLabel(st, fmt.Sprint("other", i)) }
 }
 
 func newStore(t *testing.T, races int) *apitest.Store {
 	t.Helper()
 	s := apitest.New(t, state.PutNode(&raftpb.PutNode{Id: "n1", Spec: &clusterpb.NodeSpec{}}))
 	for i := range races {
-		s.Races = append(s.Races, another(i))
+		s.Races = append(s.Races, concurrentWrite(i))
 	}
 	return s
 }
@@ -49,7 +49,7 @@ func write(pinned bool, decided *int) once.Write[int] {
 		Pinned: pinned,
 		Decide: func(st *state.State) (*raftpb.Change, error) {
 			*decided++
-			return labelled(st, "ours"), nil
+			return addLabel(st, "ours"), nil
 		},
 		Answer: func(st *state.State, id string) (int, error) {
 			n, ok := st.Node(id)
@@ -61,20 +61,20 @@ func write(pinned bool, decided *int) once.Write[int] {
 	}
 }
 
-func TestOvertaken(t *testing.T) {
+func TestRetryOnConflict(t *testing.T) {
 	tests := map[string]struct {
 		races  int
 		pinned bool
 		want   int // labels; 0 when rejected
 		tries  int
 	}{
-		"alone":                   {0, false, 1, 1},
-		"by one":                  {1, false, 2, 2},
-		"by as many as may be":    {10, false, 11, 11},
-		"by one too many":         {11, false, 0, 11},
-		"pinned, alone":           {0, true, 1, 1},
-		"pinned, and overtaken":   {1, true, 0, 1},
-		"for ever, which is told": {1000, false, 0, 11},
+		"no conflict":               {0, false, 1, 1},
+		"one conflict":              {1, false, 2, 2},
+		"conflicts at the limit":    {10, false, 11, 11},
+		"conflicts above the limit": {11, false, 0, 11},
+		"pinned without conflict":   {0, true, 1, 1},
+		"pinned with conflict":      {1, true, 0, 1},
+		"endless conflicts":         {1000, false, 0, 11},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -87,9 +87,9 @@ func TestOvertaken(t *testing.T) {
 	}
 }
 
-// TestRepeatedSuccess checks that a retry of a successful request returns the object and changes
+// TestRetryOfSuccessfulRequest checks that a retry of a successful request returns the object and changes
 // nothing.
-func TestRepeatedSuccess(t *testing.T) {
+func TestRetryOfSuccessfulRequest(t *testing.T) {
 	for _, races := range []int{0, 1, 5} {
 		t.Run(fmt.Sprintf("after %d races", races), func(t *testing.T) {
 			s, decided := newStore(t, races), 0
@@ -110,12 +110,12 @@ func TestRepeatedSuccess(t *testing.T) {
 	}
 }
 
-// TestLostAnswer checks that a retry after a lost response returns the original result, whichever
-// attempt produced it.
-func TestLostAnswer(t *testing.T) {
+// TestRetryAfterLostResponse checks that a retry after a lost response returns the original result,
+// whichever attempt produced it.
+func TestRetryAfterLostResponse(t *testing.T) {
 	for _, races := range []int{0, 3} {
 		s, decided := newStore(t, races), 0
-		s.Lost = append(make([]error, 0), lost(races)...)
+		s.Lost = append(make([]error, 0), conflictsThenLostResponse(races)...)
 		w := write(false, &decided)
 		if _, err := w.Do(apitest.Request(t, "r1"), s); !errdefs.IsUnavailable(err) {
 			t.Fatalf("after %d races: %v, want an unavailable error for the lost response", races, err)
@@ -127,17 +127,17 @@ func TestLostAnswer(t *testing.T) {
 	}
 }
 
-// lost returns n conflicts followed by a lost response.
-func lost(n int) (errs []error) {
+// conflictsThenLostResponse returns n conflicts followed by a lost response.
+func conflictsThenLostResponse(n int) (errs []error) {
 	for range n {
 		errs = append(errs, fmt.Errorf("overtaken: %w", errdefs.ErrConflict))
 	}
 	return append(errs, fmt.Errorf("no leader: %w", errdefs.ErrUnavailable))
 }
 
-// TestRepeatedRefusal checks that a retry of a rejected request returns the same error kind and
+// TestRetryOfRejectedRequest checks that a retry of a rejected request returns the same error kind and
 // text.
-func TestRepeatedRefusal(t *testing.T) {
+func TestRetryOfRejectedRequest(t *testing.T) {
 	create := func(name string) once.Write[string] {
 		return once.Write[string]{
 			Decide: func(*state.State) (*raftpb.Change, error) {
@@ -148,8 +148,8 @@ func TestRepeatedRefusal(t *testing.T) {
 		}
 	}
 	conflicting := func(s *apitest.Store) once.Write[string] {
-		old := labelled(s.State(), "old")
-		s.Commit(another(0)(s.State()))
+		old := addLabel(s.State(), "old")
+		s.Commit(concurrentWrite(0)(s.State()))
 		return once.Write[string]{Pinned: true, Decide: func(*state.State) (*raftpb.Change, error) { return old, nil }, Answer: once.ID}
 	}
 	s := newStore(t, 0)
@@ -158,7 +158,7 @@ func TestRepeatedRefusal(t *testing.T) {
 			ctx := apitest.Request(t, name)
 			_, first := w.Do(ctx, s)
 			proposals := s.Proposals
-			s.Commit(another(1)(s.State())) // the state advances
+			s.Commit(concurrentWrite(1)(s.State())) // the state advances
 			_, again := w.Do(ctx, s)
 			if first == nil || again == nil || first.Error() != again.Error() || s.Proposals != proposals {
 				t.Fatalf("first %v, then %v", first, again)
@@ -170,9 +170,9 @@ func TestRepeatedRefusal(t *testing.T) {
 	}
 }
 
-// TestRefusedByTheHandler checks that nothing is proposed or stored when the handler rejects a
+// TestHandlerErrorIsNotStored checks that nothing is proposed or stored when the handler rejects a
 // request.
-func TestRefusedByTheHandler(t *testing.T) {
+func TestHandlerErrorIsNotStored(t *testing.T) {
 	s, why := newStore(t, 0), errors.New("no")
 	w := once.Write[string]{Decide: func(*state.State) (*raftpb.Change, error) { return nil, why }, Answer: once.ID}
 	if _, err := w.Do(apitest.Request(t, "r1"), s); !errors.Is(err, why) || s.Proposals != 0 {
@@ -186,8 +186,8 @@ func TestRefusedByTheHandler(t *testing.T) {
 	}
 }
 
-// TestWithoutAnID checks that each call without a request ID is a separate request.
-func TestWithoutAnID(t *testing.T) {
+// TestWithoutRequestID checks that each call without a request ID is a separate request.
+func TestWithoutRequestID(t *testing.T) {
 	s, decided := newStore(t, 0), 0
 	for range 2 {
 		if _, err := write(false, &decided).Do(t.Context(), s); err != nil {
@@ -246,7 +246,7 @@ func TestReusedID(t *testing.T) {
 	for _, concurrent := range []bool{false, true} {
 		s, decided := newStore(t, 0), 0
 		other := func(ctx context.Context, st *state.State, _ *raftpb.Change) error {
-			_, err := s.ProposeRequest(ctx, state.Request{ID: "r1", Of: "another method"}, labelled(st, "other"))
+			_, err := s.ProposeRequest(ctx, state.Request{ID: "r1", Of: "another method"}, addLabel(st, "other"))
 			return err
 		}
 		w := write(false, &decided)

@@ -10,11 +10,11 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// The warnings of this file never name a service, stack or network of another owner,
-// because the caller's scope may not include it.
+// The warnings in this file never name another owner's service, stack or network, because the
+// caller may not be authorized to see it.
 
-// aliasWarnings reports the new aliases of svc that services of other owners have too.
-// The owner is the stack; services outside of stacks count as one owner.
+// aliasWarnings warns about each new alias of svc that a service of another owner also has. A
+// service's owner is its stack. All services outside of stacks count as one owner.
 func aliasWarnings(st *state.State, before, svc *clusterpb.Service) (warnings []string) {
 	name := svc.GetSpec().GetName()
 	for _, a := range attachmentsOf(svc) {
@@ -32,8 +32,9 @@ func aliasWarnings(st *state.State, before, svc *clusterpb.Service) (warnings []
 	return warnings
 }
 
-// isAmbiguous reports whether another owner has an alias of svc in the same network, or
-// in a second network of a client that has no service of its own with that alias.
+// isAmbiguous reports whether a client could resolve an alias of svc to another owner's service.
+// That service is either in the same network, or in another network of the client. The second case
+// does not apply if the client's own stack has a service with the alias.
 func isAmbiguous(st *state.State, svc *clusterpb.Service, networkName, alias string) bool {
 	if foreignAlias(st, svc, networkName, alias) {
 		return true
@@ -50,8 +51,8 @@ func isAmbiguous(st *state.State, svc *clusterpb.Service, networkName, alias str
 	return false
 }
 
-// ExposedAliases reports the aliases of a removed service that the remaining services of
-// its stack now resolve to a service of another owner.
+// ExposedAliases warns about each alias of a removed service that now resolves to another owner's
+// service for the remaining services of its stack.
 func ExposedAliases(st *state.State, removed *clusterpb.Service) (warnings []string) {
 	owner := stack.Of(removed.GetSpec())
 	if owner == "" {
@@ -74,7 +75,7 @@ func ExposedAliases(st *state.State, removed *clusterpb.Service) (warnings []str
 	return warnings
 }
 
-// foreignAlias reports whether a service with another owner than svc has an alias in a network.
+// foreignAlias reports whether a service whose owner differs from svc's has the alias in a network.
 func foreignAlias(st *state.State, svc *clusterpb.Service, networkName, alias string) bool {
 	for other := range state.ServicesWithAlias(st, networkName, alias) {
 		if other.GetId() != svc.GetId() && stack.Of(other.GetSpec()) != stack.Of(svc.GetSpec()) {

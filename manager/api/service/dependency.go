@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// checkDependencies rejects a "completed" dependency on a service that is not a job. The state
-// machine rejects cycles, because no other write can interleave there.
+// checkDependencies rejects a "completed" dependency on a service that is not a job. Cycles are
+// checked in the state machine instead, where the check cannot race with another write.
 func checkDependencies(st *state.State, s *clusterpb.ServiceSpec) error {
 	for _, d := range s.GetDependsOn() {
 		if other, ok := st.ServiceByName(d.GetService()); ok && d.GetCondition() == dependency.Completed && !spec.IsJob(other.GetSpec()) {

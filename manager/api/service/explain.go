@@ -24,7 +24,7 @@ func (s *Server) ExplainService(_ context.Context, r *controlpb.ExplainServiceRe
 	if err != nil {
 		return nil, err
 	}
-	resp := &controlpb.ExplainServiceResponse{Nodes: s.Explain(st, svc, time.Now()), Waiting: waiting(st, svc.GetId())}
+	resp := &controlpb.ExplainServiceResponse{Nodes: s.Explain(st, svc, time.Now()), Waiting: waitingTasks(st, svc.GetId())}
 	if r.GetNode() != "" {
 		n, err := lookup.Node(st, r.GetNode())
 		if err != nil {
@@ -42,9 +42,9 @@ func (s *Server) ExplainService(_ context.Context, r *controlpb.ExplainServiceRe
 	return resp, nil
 }
 
-// waiting lists a service's unassigned tasks in slot order, grouped by reason. Tens of thousands of
+// waitingTasks lists a service's unassigned tasks in slot order, grouped by reason. Tens of thousands of
 // tasks can share one reason.
-func waiting(st *state.State, serviceID string) (list []*controlpb.WaitingTask) {
+func waitingTasks(st *state.State, serviceID string) (list []*controlpb.WaitingTask) {
 	var tasks []*clusterpb.Task
 	for t := range st.UnassignedTasks() {
 		if t.GetServiceId() == serviceID {

@@ -14,9 +14,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestExplainTellsOfManyThatWait checks that tasks that are pending for the same reason share one
+// TestExplainGroupsPendingTasks checks that tasks that are pending for the same reason share one
 // line, in slot order.
-func TestExplainTellsOfManyThatWait(t *testing.T) {
+func TestExplainGroupsPendingTasks(t *testing.T) {
 	s := newStore(t, web())
 	for i, why := range []string{"no room", "no room", "", "no room"} {
 		s.Commit(state.CreateTask(&clusterpb.Task{

@@ -14,14 +14,15 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// FallbackImages is an [Images] that falls back to a copy in the cluster when a registry
-// fails, and reports that.
+// FallbackImages is an [Images] that falls back to a copy in the cluster when a registry fails. Its
+// result indicates whether it fell back.
 type FallbackImages interface {
 	Images
 	LookUp(ctx context.Context, s *state.State, ref, auth string) (image.Resolution, error)
 }
 
-// LookUp resolves an image, and reports a fallback if images supports them.
+// LookUp resolves an image. If images implements [FallbackImages], the result indicates whether a
+// fallback was used.
 func LookUp(ctx context.Context, images Images, st *state.State, ref, auth string) (image.Resolution, error) {
 	if fallback, ok := images.(FallbackImages); ok {
 		return fallback.LookUp(ctx, st, ref, auth)
@@ -37,7 +38,7 @@ type FallbackPolicy struct {
 	Images Images
 	// Current is the service before the write, nil for a new one.
 	Current *clusterpb.Service
-	// Warnings is the output.
+	// Warnings collects the warnings about failed lookups.
 	Warnings []string
 
 	// allowUnresolved turns every failed lookup into a warning.
@@ -78,8 +79,8 @@ func (p *FallbackPolicy) fallBack(name string, cached *clusterpb.ResolvedImage, 
 		result, outcome = pod.Resolved(p.Current.GetImages(), name), "nodes may run old or different copies of it"
 	case digestOf(written) == "":
 		result = &clusterpb.ResolvedImage{Image: name, Pinned: known.GetPinned(), Platforms: known.GetPlatforms(), Volumes: known.GetVolumes()}
-	// A user chose the current digest. Nodes bind a resolved digest to its tag for all
-	// services, so this one must stay in the spec and cannot become the resolved digest.
+	// The user pinned the current digest in the spec. It must stay there instead of becoming the
+	// resolved digest, because nodes bind a resolved digest to its tag for all services.
 	case p.allowUnresolved:
 		result, p.restore[name] = known, written
 	case current != digestOf(cached.GetPinned()):
@@ -92,7 +93,7 @@ func (p *FallbackPolicy) fallBack(name string, cached *clusterpb.ResolvedImage, 
 	return result, nil
 }
 
-// restoreDigests writes the digests back into next that only the current spec can hold.
+// restoreDigests copies the user-pinned digests in p.restore back into the spec next.
 func (p *FallbackPolicy) restoreDigests(next *clusterpb.ServiceSpec) {
 	for _, c := range next.GetTask().GetContainers() {
 		if written, ok := p.restore[c.GetImage()]; ok {

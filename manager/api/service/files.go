@@ -12,7 +12,7 @@ import (
 )
 
 // checkFiles rejects secrets and configs that do not exist, or whose templates cannot be expanded
-// for the service. have lists the revisions that the service already uses.
+// for the service. The have argument lists the revisions that the service already uses.
 //
 // Only full names match. A wrong name that happens to be an ID prefix must not expose that object
 // to a container.

@@ -14,9 +14,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestSecretsGoByTheirNames checks that a wrong name does not resolve to a secret whose ID starts
+// TestSecretsMatchByNameOnly checks that a wrong name does not resolve to a secret whose ID starts
 // with it.
-func TestSecretsGoByTheirNames(t *testing.T) {
+func TestSecretsMatchByNameOnly(t *testing.T) {
 	for name, found := range map[string]bool{"key": true, "db": false, "db1": false} {
 		s := newStore(t, web())
 		s.Commit(state.PutFile(&raftpb.PutFile{Id: "db1", Spec: &clusterpb.FileSpec{Kind: file.Secret, Name: "key"}, Content: []byte("x")}))
@@ -24,12 +24,12 @@ func TestSecretsGoByTheirNames(t *testing.T) {
 			pod.Main(spec.GetTask()).Files = []*clusterpb.FileReference{{Kind: file.Secret, Name: name}}
 			return spec
 		}
-		_, err := serve(s).CreateService(apitest.Request(t, "r1"), unresolved(having(called("app"))))
+		_, err := serve(s).CreateService(apitest.Request(t, "r1"), createWithoutResolving(having(specNamed("app"))))
 		_, again := serve(s).UpdateService(apitest.Request(t, "r2"), &controlpb.UpdateServiceRequest{
 			Service: "web", Spec: having(web()), Resolve: controlpb.ResolveImages_RESOLVE_IMAGES_NEVER,
 		})
 		if !found {
-			refused(t, err, again, errdefs.IsNotFound, `no secret "`+name+`"`)
+			checkRejected(t, err, again, errdefs.IsNotFound, `no secret "`+name+`"`)
 		} else if err != nil || again != nil {
 			t.Error(err, again)
 		}

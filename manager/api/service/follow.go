@@ -31,13 +31,13 @@ func (s *Server) FollowService(r *controlpb.FollowServiceRequest, stream grpc.Se
 		return err
 	}
 	f := &followStream{server: s, id: svc.GetId(), sub: sub, stream: stream}
-	changed := all(s.Store.State(), f.id)
+	changed := taskIDs(s.Store.State(), f.id)
 	for {
 		st := s.Store.State()
 		if _, ok := st.Service(f.id); !ok {
 			return stream.Send(&controlpb.FollowServiceResponse{})
 		}
-		routed, err := f.tell(st, changed)
+		routed, err := f.sendUpdate(st, changed)
 		if err != nil {
 			return err
 		}
@@ -63,8 +63,8 @@ type followStream struct {
 	size    page.Size
 }
 
-// all returns the IDs of the service's tasks.
-func all(st *state.State, serviceID string) map[string]struct{} {
+// taskIDs returns the IDs of the service's tasks.
+func taskIDs(st *state.State, serviceID string) map[string]struct{} {
 	ids := make(map[string]struct{})
 	for t := range st.TasksOf(serviceID) {
 		ids[t.GetId()] = struct{}{}
@@ -72,9 +72,9 @@ func all(st *state.State, serviceID string) map[string]struct{} {
 	return ids
 }
 
-// tell sends the service, its changed tasks and its changed rollout slots, in as many messages as
+// sendUpdate sends the service, its changed tasks and its changed rollout slots, in as many messages as
 // needed. It reports whether all nodes route to the tasks.
-func (f *followStream) tell(st *state.State, changed map[string]struct{}) (routed bool, err error) {
+func (f *followStream) sendUpdate(st *state.State, changed map[string]struct{}) (routed bool, err error) {
 	svc, _ := st.Service(f.id)
 	slots, dropped := rollout.Changes(f.rollout, svc.GetUpdate())
 	f.rollout = svc.GetUpdate()
@@ -90,28 +90,28 @@ func (f *followStream) tell(st *state.State, changed map[string]struct{}) (route
 			f.message.Tasks = append(f.message.Tasks, t)
 			f.at = max(f.at, t.GetVersion())
 		}
-		if err := f.sendFull(); err != nil {
+		if err := f.flushIfFull(); err != nil {
 			return false, err
 		}
 	}
 	for _, slot := range slots {
 		f.size.Add(slot)
 		f.message.Progress = append(f.message.Progress, slot)
-		if err := f.sendFull(); err != nil {
+		if err := f.flushIfFull(); err != nil {
 			return false, err
 		}
 	}
-	f.message.Service = followed(svc)
+	f.message.Service = withoutLargeFields(svc)
 	f.message.Desired, _ = f.server.Tally(st, svc)
-	f.message.Stopping = stopping(st, svc)
+	f.message.Stopping = countStopping(st, svc)
 	f.at = max(f.at, svc.GetVersion(), svc.GetUpdate().GetVersion())
 	mark, _ := f.server.LowWaterMark()
 	f.message.Routed = mark >= f.at
 	return f.message.GetRouted(), f.stream.Send(f.message)
 }
 
-// stopping counts the tasks that a pause to zero still waits for.
-func stopping(st *state.State, svc *clusterpb.Service) (count uint32) {
+// countStopping counts the tasks that have yet to stop in a service that is paused to zero.
+func countStopping(st *state.State, svc *clusterpb.Service) (count uint32) {
 	if !svc.GetPausedToZero() {
 		return 0
 	}
@@ -123,8 +123,8 @@ func stopping(st *state.State, svc *clusterpb.Service) (count uint32) {
 	return count
 }
 
-// sendFull sends the message if it is full.
-func (f *followStream) sendFull() error {
+// flushIfFull sends the message if it is full.
+func (f *followStream) flushIfFull() error {
 	if !f.size.Full() {
 		return nil
 	}
@@ -134,9 +134,9 @@ func (f *followStream) sendFull() error {
 	return f.stream.Send(full)
 }
 
-// followed returns a service without its large fields: the rollout progress, which was already
-// sent, and the history, which is not requested.
-func followed(svc *clusterpb.Service) *clusterpb.Service {
+// withoutLargeFields returns a service without its rollout progress, which is sent separately, and
+// without its history, which followers do not need.
+func withoutLargeFields(svc *clusterpb.Service) *clusterpb.Service {
 	view := without(svc, "history")
 	if svc.GetUpdate() != nil {
 		view.Update = without(svc.GetUpdate(), "progress")
@@ -153,7 +153,7 @@ func without[M proto.Message](m M, field protoreflect.Name) M {
 		}
 		return true
 	})
-	return rest.Interface().(M) //nolint:forcetypeassert // it is made by m
+	return rest.Interface().(M) //nolint:forcetypeassert // New returns the type of m
 }
 
 // wait blocks until there is an update to send, and returns the changed tasks. gone reports whether
@@ -171,7 +171,7 @@ func (f *followStream) wait(routed bool) (changed map[string]struct{}, gone bool
 		case <-f.stream.Context().Done():
 			return nil, true
 		case <-f.sub.C:
-			if changed, news := f.concerned(f.server.Store.State(), f.sub.Take()); news {
+			if changed, relevant := f.filterChanges(f.server.Store.State(), f.sub.Take()); relevant {
 				return changed, false
 			}
 		case <-risen:
@@ -179,18 +179,18 @@ func (f *followStream) wait(routed bool) (changed map[string]struct{}, gone bool
 	}
 }
 
-// concerned returns the service's tasks among refs. news reports whether refs include the service,
-// one of its tasks, or a relevant node. A node change can add a node to a global service, or remove
-// a node that a paused service waits for.
-func (f *followStream) concerned(st *state.State, refs map[state.Ref]struct{}) (tasks map[string]struct{}, news bool) {
+// filterChanges returns the service's tasks among refs. relevant reports whether refs include the
+// service, one of its tasks, or a node that affects it. Nodes affect a global service, which runs
+// on each of them, and a service paused to zero, which waits for their tasks to stop.
+func (f *followStream) filterChanges(st *state.State, refs map[state.Ref]struct{}) (tasks map[string]struct{}, relevant bool) {
 	svc, _ := st.Service(f.id)
 	tasks = make(map[string]struct{})
 	for ref := range refs {
-		news = news || ref.Kind == state.KindNode && (spec.IsGlobal(svc.GetSpec()) || svc.GetPausedToZero())
+		relevant = relevant || ref.Kind == state.KindNode && (spec.IsGlobal(svc.GetSpec()) || svc.GetPausedToZero())
 		if ref.Owner == f.id {
 			tasks[ref.ID] = struct{}{}
 		}
-		news = news || ref.ID == f.id || ref.Owner == f.id
+		relevant = relevant || ref.ID == f.id || ref.Owner == f.id
 	}
-	return tasks, news
+	return tasks, relevant
 }

@@ -55,8 +55,8 @@ func TestFollowService(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	commit(state.PutService(&raftpb.PutService{Id: "s1", Spec: private()}))
-	commit(state.PutService(&raftpb.PutService{Id: "s2", Spec: called("other")}))
+	commit(state.PutService(&raftpb.PutService{Id: "s1", Spec: specWithCredential()}))
+	commit(state.PutService(&raftpb.PutService{Id: "s2", Spec: specNamed("other")}))
 	f := &follower{ctx: t.Context(), sent: make(chan *controlpb.FollowServiceResponse)}
 	ended := make(chan error, 1)
 	go func() { ended <- serve(store).FollowService(&controlpb.FollowServiceRequest{Service: "web"}, f) }()
@@ -66,7 +66,7 @@ func TestFollowService(t *testing.T) {
 		t.Errorf("first %v", first)
 	}
 	commit(state.DeleteService("s2")) // irrelevant to web
-	commit(state.CreateTask(&clusterpb.Task{Id: "t1", ServiceId: "s1", Slot: 1, Desired: lifecycle.Running, Spec: private().GetTask()}))
+	commit(state.CreateTask(&clusterpb.Task{Id: "t1", ServiceId: "s1", Slot: 1, Desired: lifecycle.Running, Spec: specWithCredential().GetTask()}))
 	second := <-f.sent
 	if len(second.GetTasks()) != 1 {
 		t.Errorf("then %v", second)
@@ -79,32 +79,32 @@ func TestFollowService(t *testing.T) {
 	if err := <-ended; err != nil {
 		t.Errorf("ended: %v", err)
 	}
-	hides(t, first, second, last)
+	checkRedacted(t, first, second, last)
 }
 
-// marks is a fake of the nodes' low-water mark.
-type marks struct {
+// fakeLowWaterMark is a fake of the nodes' low-water mark.
+type fakeLowWaterMark struct {
 	mu    sync.Mutex
 	mark  uint64
 	risen chan struct{}
 }
 
-func (m *marks) lowWaterMark() (uint64, <-chan struct{}) {
+func (m *fakeLowWaterMark) lowWaterMark() (uint64, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.mark, m.risen
 }
 
-func (m *marks) rise(to uint64) {
+func (m *fakeLowWaterMark) rise(to uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	close(m.risen)
 	m.mark, m.risen = to, make(chan struct{})
 }
 
-// TestFollowServiceTellsWhenNodesRoute checks that an update is sent again once all nodes have
+// TestFollowServiceReportsRouted checks that an update is sent again once all nodes have
 // programmed it in their kernels, and not before.
-func TestFollowServiceTellsWhenNodesRoute(t *testing.T) {
+func TestFollowServiceReportsRouted(t *testing.T) {
 	store := storetest.New(t)
 	commit := func(c *raftpb.Change) uint64 {
 		t.Helper()
@@ -114,7 +114,7 @@ func TestFollowServiceTellsWhenNodesRoute(t *testing.T) {
 		return store.State().Index
 	}
 	made := commit(state.PutService(&raftpb.PutService{Id: "s1", Spec: web()}))
-	nodes := &marks{mark: made - 1, risen: make(chan struct{})}
+	nodes := &fakeLowWaterMark{mark: made - 1, risen: make(chan struct{})}
 	api := serve(store)
 	api.LowWaterMark = nodes.lowWaterMark
 	f := &follower{ctx: t.Context(), sent: make(chan *controlpb.FollowServiceResponse)}
@@ -186,8 +186,8 @@ func TestFollowManyTasks(t *testing.T) {
 	}
 }
 
-// TestFollowRolloutOfManySlots checks that the cost of a rollout step to a follower grows with the
-// step, not with the service.
+// TestFollowRolloutOfManySlots checks that the data sent for a rollout step is proportional to the
+// size of the step, not of the service.
 func TestFollowRolloutOfManySlots(t *testing.T) {
 	const most = 65_533
 	store := storetest.New(t)

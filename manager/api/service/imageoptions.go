@@ -28,8 +28,8 @@ type imageOptions interface {
 	GetKeepImageVolumes() bool
 }
 
-// imagesFor resolves the images of next according to o; old is nil for a new service. It sets
-// unresolved to the warnings about failed lookups.
+// imagesFor resolves the images of next according to o. old is nil for a new service. Warnings
+// about failed lookups are stored in the unresolved argument.
 func (s *Server) imagesFor(
 	ctx context.Context, st *state.State, old *clusterpb.Service, next *clusterpb.ServiceSpec, o imageOptions, unresolved *[]string,
 ) ([]*clusterpb.ResolvedImage, error) {

@@ -24,7 +24,7 @@ func (emptyRegistry) Resolve(context.Context, *state.State, string, string) (*cl
 func TestUnresolvedImageIsAWarningIfAllowed(t *testing.T) {
 	server := serve(newStore(t, web()))
 	server.Images = emptyRegistry{}
-	request := &controlpb.CreateServiceRequest{Spec: called("db")}
+	request := &controlpb.CreateServiceRequest{Spec: specNamed("db")}
 	if _, err := server.CreateService(apitest.Request(t, "r1"), request); !errdefs.IsNotFound(err) {
 		t.Errorf("got %v, want NotFound", err)
 	}

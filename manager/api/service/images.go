@@ -32,7 +32,7 @@ func Resolve(
 			continue
 		}
 		r := pod.Resolved(old.GetImages(), name)
-		if !ref.IsPinned() && asks(which, old, name) {
+		if !ref.IsPinned() && needsLookup(which, old, name) {
 			if r, err = images.Resolve(ctx, st, name, auth); err != nil {
 				return nil, err
 			}
@@ -57,8 +57,8 @@ func imagesWithLogins(s *clusterpb.ServiceSpec) iter.Seq2[string, string] {
 	}
 }
 
-// asks reports whether the image must be looked up.
-func asks(which controlpb.ResolveImages, old *clusterpb.Service, name string) bool {
+// needsLookup reports whether the image must be looked up.
+func needsLookup(which controlpb.ResolveImages, old *clusterpb.Service, name string) bool {
 	switch which {
 	case controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS:
 		return true

@@ -32,16 +32,16 @@ func TestResolveImages(t *testing.T) {
 		image          string // after the update; nginx:1 before
 		want           string // the reference that nodes pull
 	}{
-		"the default asks for a new one":           {image: "nginx:2", want: "nginx:2@second"},
-		"and keeps what it knows":                  {image: "nginx:1", want: "nginx:1@first"},
-		"changed, and it is":                       {changed, changed, "nginx:2", "nginx:2@second"},
-		"changed, and it is not":                   {changed, changed, "nginx:1", "nginx:1@first"},
-		"changed, and not known since not wanted":  {never, changed, "nginx:1", "nginx:1"},
-		"always, and the tag moved":                {always, always, "nginx:1", "nginx:1@second"},
-		"never":                                    {never, never, "nginx:2", "nginx:2"},
-		"never forgets what it knows":              {always, never, "nginx:1", "nginx:1@first"},
-		"never asks for a new one":                 {always, never, "nginx:2", "nginx:2"},
-		"a digest of the user's needs no question": {always, always, byDigest, byDigest},
+		"default resolves a new tag":                       {image: "nginx:2", want: "nginx:2@second"},
+		"default keeps the existing digest":                {image: "nginx:1", want: "nginx:1@first"},
+		"mode changed resolves a new tag":                  {changed, changed, "nginx:2", "nginx:2@second"},
+		"mode changed keeps the existing digest":           {changed, changed, "nginx:1", "nginx:1@first"},
+		"mode changed leaves an unresolved tag unresolved": {never, changed, "nginx:1", "nginx:1"},
+		"mode always follows a moved tag":                  {always, always, "nginx:1", "nginx:1@second"},
+		"never":                                            {never, never, "nginx:2", "nginx:2"},
+		"mode never keeps the existing digest":             {always, never, "nginx:1", "nginx:1@first"},
+		"mode never does not resolve a new tag":            {always, never, "nginx:2", "nginx:2"},
+		"user-pinned digest needs no lookup":               {always, always, byDigest, byDigest},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -51,7 +51,7 @@ func hasPrefix(s string, prefixes []string) bool {
 	return len(prefixes) == 0 || slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(s, p) })
 }
 
-// withShortHistory returns svc with only its newest record. It shares all fields.
+// withShortHistory returns a shallow copy of svc that has only its newest history record.
 func withShortHistory(svc *clusterpb.Service) *clusterpb.Service {
 	history := svc.GetHistory()
 	if len(history) <= 1 {

@@ -23,19 +23,20 @@ const (
 	listenerTimeout = time.Second
 	// listenerQueries is how many nodes are queried concurrently.
 	listenerQueries = 64
-	// listedNodes is how many nodes a warning names.
-	listedNodes = 5
+	// maxListedNodes is how many nodes a warning names.
+	maxListedNodes = 5
 )
 
 // NewPort is a port that a write publishes.
 type NewPort struct {
 	*clusterpb.Port
 
-	// constraints select the nodes that may publish it; none in ingress mode.
+	// constraints select the nodes that may publish the port. They are empty in ingress mode.
 	constraints []constraint.Constraint
 }
 
-// NewPorts returns the ports that svc publishes and before did not. before may be nil.
+// NewPorts returns the ports that svc publishes but its previous version, before, did not. The
+// previous version may be nil.
 func NewPorts(before, svc *clusterpb.Service) (ports []NewPort) {
 	for _, p := range svc.GetPorts() {
 		known := slices.ContainsFunc(before.GetPorts(), func(old *clusterpb.Port) bool {
@@ -88,7 +89,7 @@ func (c ListenerCheck) Warnings(ctx context.Context, st *state.State, ports []Ne
 		}
 		if slices.Sort(names); len(names) > 0 {
 			warnings = append(warnings, fmt.Sprintf("port %s is in use by a process on node %s: where the service publishes it, new traffic goes to the service instead",
-				port.Of(p), text.List(names, listedNodes)))
+				port.Of(p), text.List(names, maxListedNodes)))
 		}
 	}
 	return warnings

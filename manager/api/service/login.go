@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// TakeLogin gives each container of next that has no registry login the login that the same
-// container has in one of the service's specs. A login never goes to another registry.
+// TakeLogin fills in missing registry logins in next. Each container gets the login of the same
+// container in one of the service's specs. A login is never reused for a different registry.
 func TakeLogin(next *clusterpb.ServiceSpec, svc *clusterpb.Service, from controlpb.UpdateServiceRequest_LoginFrom) {
 	var source *clusterpb.TaskSpec
 	switch from {

@@ -8,8 +8,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-func TestLoginStaysWithItsRegistry(t *testing.T) {
-	s := newStore(t, private())
+func TestLoginIsNotReusedForAnotherRegistry(t *testing.T) {
+	s := newStore(t, specWithCredential())
 	for _, step := range []struct {
 		image string
 		from  controlpb.UpdateServiceRequest_LoginFrom

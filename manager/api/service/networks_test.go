@@ -12,36 +12,36 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// TestNetworksAreNamed checks that a spec stores network names, however the networks were
-// specified.
-func TestNetworksAreNamed(t *testing.T) {
+// TestNetworkReferencesAreStoredAsNames checks that a spec stores network names, however the
+// networks were specified.
+func TestNetworkReferencesAreStoredAsNames(t *testing.T) {
 	tests := map[string]struct {
 		given []string
 		want  string // the names, or part of the error
 		kind  func(error) bool
 	}{
-		"by name":                 {[]string{"front", "back"}, "front back", nil},
-		"by id":                   {[]string{"x2"}, "back", nil},
-		"by a part of it":         {[]string{"y"}, "idle", nil},
-		"unknown":                 {[]string{"front", "nope"}, `no network "nope"; available networks: back, front, idle`, errdefs.IsNotFound},
-		"one in two ways":         {[]string{"front", "x1"}, "network front is specified twice", errdefs.IsInvalidArgument},
-		"that of published ports": {[]string{"ingr"}, "network ingress cannot be named", errdefs.IsInvalidArgument},
+		"by name":                     {[]string{"front", "back"}, "front back", nil},
+		"by id":                       {[]string{"x2"}, "back", nil},
+		"by ID prefix":                {[]string{"y"}, "idle", nil},
+		"unknown":                     {[]string{"front", "nope"}, `no network "nope"; available networks: back, front, idle`, errdefs.IsNotFound},
+		"same network by name and ID": {[]string{"front", "x1"}, "network front is specified twice", errdefs.IsInvalidArgument},
+		"ingress network":             {[]string{"ingr"}, "network ingress cannot be named", errdefs.IsInvalidArgument},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			s := newStore(t, web())
 			s.Commit(storetest.Ingress("10.9.0.0/16"), storetest.Network("x1", "front", "10.0.0.0/24"),
 				storetest.Network("x2", "back", "10.1.0.0/24"), storetest.Network("y3", "idle", "10.2.0.0/24"))
-			spec := called("db")
+			spec := specNamed("db")
 			spec.Task.Networks = storetest.Networks(tt.given...)
-			created, err := serve(s).CreateService(apitest.Request(t, "r1"), unresolved(spec))
+			created, err := serve(s).CreateService(apitest.Request(t, "r1"), createWithoutResolving(spec))
 			spec = web()
 			spec.Task.Networks = storetest.Networks(tt.given...)
 			updated, again := serve(s).UpdateService(apitest.Request(t, "r2"), &controlpb.UpdateServiceRequest{
 				Service: "web", Spec: spec, Resolve: controlpb.ResolveImages_RESOLVE_IMAGES_NEVER,
 			})
 			if tt.kind != nil {
-				refused(t, err, again, tt.kind, tt.want)
+				checkRejected(t, err, again, tt.kind, tt.want)
 				return
 			}
 			if err != nil || again != nil {
@@ -62,9 +62,9 @@ func TestNetworksAreNamed(t *testing.T) {
 
 func TestNoNetworkYet(t *testing.T) {
 	s := newStore(t, web())
-	spec := called("db")
+	spec := specNamed("db")
 	spec.Task.Networks = storetest.Networks("back")
-	_, err := serve(s).CreateService(t.Context(), unresolved(spec))
+	_, err := serve(s).CreateService(t.Context(), createWithoutResolving(spec))
 	if err == nil || !strings.Contains(err.Error(), `no network "back"; available networks: none yet`) {
 		t.Errorf("got %v", err)
 	}

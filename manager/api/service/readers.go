@@ -13,22 +13,23 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// emptyCopyWarnings warns about read-only replicas that get an empty copy of a volume written on a
-// single node, unless this was already the case. svc may be the reader or the writer.
+// emptyCopyWarnings warns if a volume is written on a single node and read by replicas on other
+// nodes, which get an empty copy. svc may be the reader or the writer. There is no warning if the
+// problem existed before the write.
 func emptyCopyWarnings(st *state.State, before, svc *clusterpb.Service) (warnings []string) {
 	const remedy = "constrain them to that node, or use a file server or a volume with scope single"
-	for _, name := range spreadReads(st, svc) {
-		if !slices.Contains(spreadReads(st, before), name) && (len(state.VolumeCopies(st, name)) == 1 || hasSingleWriter(st, name)) {
+	for _, name := range readOnlyVolumes(st, svc) {
+		if !slices.Contains(readOnlyVolumes(st, before), name) && (len(state.VolumeCopies(st, name)) == 1 || hasSingleWriter(st, name)) {
 			warnings = append(warnings, fmt.Sprintf("read-only replicas see an empty volume %s unless they run on the node where it is written: %s", name, remedy))
 		}
 	}
-	for _, name := range singleWrites(st, svc) {
-		if slices.Contains(singleWrites(st, before), name) {
+	for _, name := range singleWriterVolumes(st, svc) {
+		if slices.Contains(singleWriterVolumes(st, before), name) {
 			continue
 		}
 		for other := range st.Services() {
 			// A reader in the same stack has its own warning.
-			if owner := stack.Of(svc.GetSpec()); (owner == "" || owner != stack.Of(other.GetSpec())) && slices.Contains(spreadReads(st, other), name) {
+			if owner := stack.Of(svc.GetSpec()); (owner == "" || owner != stack.Of(other.GetSpec())) && slices.Contains(readOnlyVolumes(st, other), name) {
 				warnings = append(warnings, fmt.Sprintf("read-only replicas of another service see an empty volume %s unless they run on this service's node: %s", name, remedy))
 				break
 			}
@@ -39,23 +40,23 @@ func emptyCopyWarnings(st *state.State, before, svc *clusterpb.Service) (warning
 
 func hasSingleWriter(st *state.State, name string) bool {
 	for svc := range st.Services() {
-		if slices.Contains(singleWrites(st, svc), name) {
+		if slices.Contains(singleWriterVolumes(st, svc), name) {
 			return true
 		}
 	}
 	return false
 }
 
-// spreadReads returns the local volumes that a service only reads, on whichever nodes it runs.
-func spreadReads(st *state.State, svc *clusterpb.Service) []string {
+// readOnlyVolumes returns the local volumes that a service only reads, on whichever nodes it runs.
+func readOnlyVolumes(st *state.State, svc *clusterpb.Service) []string {
 	if slices.ContainsFunc(svc.GetSpec().GetTask().GetPlacement().GetConstraints(), pinsToNode) {
 		return nil
 	}
 	return localVolumes(st, svc, func(writes, follows bool) bool { return !writes && !follows })
 }
 
-// singleWrites returns the local volumes that a service writes on a single node.
-func singleWrites(st *state.State, svc *clusterpb.Service) []string {
+// singleWriterVolumes returns the local volumes that a service writes on a single node.
+func singleWriterVolumes(st *state.State, svc *clusterpb.Service) []string {
 	return localVolumes(st, svc, func(writes, follows bool) bool { return writes && follows })
 }
 

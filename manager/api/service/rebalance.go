@@ -39,7 +39,7 @@ func (s *Server) RebalanceService(ctx context.Context, r *controlpb.RebalanceSer
 }
 
 func (s *Server) planRebalance(st *state.State, ref string) (*controlpb.RebalanceServiceResponse, error) {
-	svc, err := shown(st, ref)
+	svc, err := lookUpRedacted(st, ref)
 	if err != nil {
 		return nil, err
 	}

@@ -15,14 +15,14 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// ControlRollout pauses, resumes, promotes or restarts.
+// ControlRollout pauses, resumes or promotes a rollout, or restarts a service.
 func (s *Server) ControlRollout(ctx context.Context, r *controlpb.ControlRolloutRequest) (*controlpb.ControlRolloutResponse, error) {
 	var svc *clusterpb.Service
 	var err error
 	if r.GetAction() == controlpb.ControlRolloutRequest_ACTION_RESTART {
 		svc, err = s.restart(ctx, r.GetService())
 	} else {
-		svc, err = s.steer(ctx, r.GetService(), r.GetAction())
+		svc, err = s.applyAction(ctx, r.GetService(), r.GetAction())
 	}
 	if err != nil {
 		return nil, err
@@ -38,8 +38,8 @@ func (s *Server) restart(ctx context.Context, ref string) (*clusterpb.Service, e
 	})
 }
 
-// steer changes the state of a rollout, or whether the service is paused to zero.
-func (s *Server) steer(ctx context.Context, ref string, action controlpb.ControlRolloutRequest_Action) (*clusterpb.Service, error) {
+// applyAction changes the state of a rollout, pauses a service to zero, or resumes it.
+func (s *Server) applyAction(ctx context.Context, ref string, action controlpb.ControlRolloutRequest_Action) (*clusterpb.Service, error) {
 	return s.write(ctx, false, func(st *state.State) (*raftpb.Change, error) {
 		svc, err := find(st, ref, 0)
 		if err != nil {
@@ -53,7 +53,7 @@ func (s *Server) steer(ctx context.Context, ref string, action controlpb.Control
 		case action == controlpb.ControlRolloutRequest_ACTION_PAUSE && spec.IsJob(svc.GetSpec()):
 			return nil, fmt.Errorf("job %s has no rollout to pause; --to-zero stops its tasks and its schedule: %w", svc.GetSpec().GetName(), errdefs.ErrFailedPrecondition)
 		}
-		status, err := steered(svc, action, time.Now())
+		status, err := statusAfterAction(svc, action, time.Now())
 		if err != nil {
 			return nil, fmt.Errorf("service %s: %w", svc.GetSpec().GetName(), err)
 		}
@@ -61,7 +61,7 @@ func (s *Server) steer(ctx context.Context, ref string, action controlpb.Control
 	})
 }
 
-func steered(svc *clusterpb.Service, action controlpb.ControlRolloutRequest_Action, now time.Time) (*clusterpb.UpdateStatus, error) {
+func statusAfterAction(svc *clusterpb.Service, action controlpb.ControlRolloutRequest_Action, now time.Time) (*clusterpb.UpdateStatus, error) {
 	switch action {
 	case controlpb.ControlRolloutRequest_ACTION_PAUSE:
 		return rollout.Pause(svc)

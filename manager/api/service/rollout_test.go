@@ -66,16 +66,16 @@ func web() *clusterpb.ServiceSpec {
 	}
 }
 
-// progresses returns the kind of progress change that the updater commits continuously.
-func progresses(st *state.State) *raftpb.Change {
+// progressChange returns the kind of progress change that the updater commits continuously.
+func progressChange(st *state.State) *raftpb.Change {
 	svc, _ := st.Service("s1")
 	u := proto.CloneOf(svc.GetUpdate())
 	u.Message = fmt.Sprint("step ", st.Index)
 	return state.SetUpdateStatus(svc, u)
 }
 
-// scales returns a scale-up by another user.
-func scales(st *state.State) *raftpb.Change {
+// scaleUpChange returns a scale-up by another user.
+func scaleUpChange(st *state.State) *raftpb.Change {
 	svc, _ := st.Service("s1")
 	svc = proto.CloneOf(svc)
 	svc.GetSpec().GetReplicated().Replicas++
@@ -104,22 +104,22 @@ func TestControlRollout(t *testing.T) {
 		want        clusterpb.UpdateStatus_State
 		refused     string
 	}{
-		"pause":                      {state: updating, action: pauseRollout, want: paused},
-		"pause a rollback":           {state: rollbackStarted, action: pauseRollout, want: rollbackPaused},
-		"pause canaries":             {state: canariesWait, canary: 1, action: pauseRollout, want: paused},
-		"pause twice":                {state: paused, action: pauseRollout, refused: "already paused"},
-		"pause nothing":              {state: completed, action: pauseRollout, refused: "no rollout is in progress"},
-		"resume":                     {state: paused, from: updating, action: resumeRollout, want: updating},
-		"resume canaries":            {state: paused, from: canariesWait, canary: 1, action: resumeRollout, want: canariesWait},
-		"resume a rollback":          {state: rollbackPaused, from: rollbackStarted, action: resumeRollout, want: rollbackStarted},
-		"resume, not known what":     {state: paused, action: resumeRollout, want: updating},
-		"resume, a rollback surely":  {state: rollbackPaused, action: resumeRollout, want: rollbackStarted},
-		"resume nothing":             {state: updating, action: resumeRollout, refused: "no rollout is paused"},
-		"promote":                    {state: canariesWait, canary: 1, action: promoteRollout, want: canariesWait},
-		"promote what is not proved": {state: updating, canary: 1, action: promoteRollout, refused: "canaries have not all run for long enough yet"},
-		"promote nothing":            {state: updating, action: promoteRollout, refused: "no canary is awaiting promotion"},
-		"restart":                    {state: completed, action: restartByRollout, want: updating},
-		"no action":                  {state: updating, refused: "rollout action"},
+		"pause":                         {state: updating, action: pauseRollout, want: paused},
+		"pause a rollback":              {state: rollbackStarted, action: pauseRollout, want: rollbackPaused},
+		"pause canaries":                {state: canariesWait, canary: 1, action: pauseRollout, want: paused},
+		"pause twice":                   {state: paused, action: pauseRollout, refused: "already paused"},
+		"pause without a rollout":       {state: completed, action: pauseRollout, refused: "no rollout is in progress"},
+		"resume":                        {state: paused, from: updating, action: resumeRollout, want: updating},
+		"resume canaries":               {state: paused, from: canariesWait, canary: 1, action: resumeRollout, want: canariesWait},
+		"resume a rollback":             {state: rollbackPaused, from: rollbackStarted, action: resumeRollout, want: rollbackStarted},
+		"resume without previous state": {state: paused, action: resumeRollout, want: updating},
+		"resume a rollback without previous state": {state: rollbackPaused, action: resumeRollout, want: rollbackStarted},
+		"resume when not paused":                   {state: updating, action: resumeRollout, refused: "no rollout is paused"},
+		"promote":                                  {state: canariesWait, canary: 1, action: promoteRollout, want: canariesWait},
+		"promote too early":                        {state: updating, canary: 1, action: promoteRollout, refused: "canaries have not all run for long enough yet"},
+		"promote without canaries":                 {state: updating, action: promoteRollout, refused: "no canary is awaiting promotion"},
+		"restart":                                  {state: completed, action: restartByRollout, want: updating},
+		"no action":                                {state: updating, refused: "rollout action"},
 	}
 	for name, tt := range tests {
 		// The result is the same however often the updater races with the request, up to a limit.
@@ -130,9 +130,9 @@ func TestControlRollout(t *testing.T) {
 				s := newStore(t, spec)
 				s.rollout(&clusterpb.UpdateStatus{State: tt.state, PausedFrom: tt.from})
 				for range races {
-					race := progresses
+					race := progressChange
 					if tt.action == restartByRollout {
-						race = scales // progress does not conflict with a spec edit
+						race = scaleUpChange // progress does not conflict with a spec edit
 					}
 					s.Races = append(s.Races, race)
 				}
@@ -158,9 +158,9 @@ func TestControlRollout(t *testing.T) {
 	}
 }
 
-// TestOvertakenByAnUpdate checks that a pause that loses a race with an update applies to the new
+// TestPauseRacesWithUpdate checks that a pause that loses a race with an update applies to the new
 // rollout.
-func TestOvertakenByAnUpdate(t *testing.T) {
+func TestPauseRacesWithUpdate(t *testing.T) {
 	s := newStore(t, web())
 	s.rollout(&clusterpb.UpdateStatus{State: updating})
 	s.Races = append(s.Races, func(st *state.State) *raftpb.Change {
@@ -178,12 +178,13 @@ func TestOvertakenByAnUpdate(t *testing.T) {
 	}
 }
 
-// TestRaceWithoutEnd checks that a request that keeps losing races gives up and returns a conflict.
-func TestRaceWithoutEnd(t *testing.T) {
+// TestConflictRetriesAreLimited checks that a request that keeps losing races gives up and returns
+// a conflict.
+func TestConflictRetriesAreLimited(t *testing.T) {
 	s := newStore(t, web())
 	s.rollout(&clusterpb.UpdateStatus{State: updating})
 	for range 1000 {
-		s.Races = append(s.Races, progresses)
+		s.Races = append(s.Races, progressChange)
 	}
 	server := serve(s)
 	_, err := server.ControlRollout(t.Context(), &controlpb.ControlRolloutRequest{Service: "web", Action: pauseRollout})
@@ -203,7 +204,7 @@ func TestRollbackRaces(t *testing.T) {
 			if version {
 				r.Version = s.service().GetVersion()
 			}
-			s.Races = append(s.Races, scales)
+			s.Races = append(s.Races, scaleUpChange)
 			_, err := serve(s).RollbackService(t.Context(), r)
 			image := pod.Main(s.service().GetSpec().GetTask()).GetImage()
 			if version != errdefs.IsConflict(err) || version == (image == "nginx:1") {
@@ -213,8 +214,8 @@ func TestRollbackRaces(t *testing.T) {
 	}
 }
 
-// TestRollbackTarget checks that the target is the last fully rolled out spec or the named one. An
-// implicit rollback right after an automatic one is rejected.
+// TestRollbackTarget checks that the target is the requested spec or, by default, the last fully
+// rolled out one. A rollback without a target is rejected right after an automatic rollback.
 func TestRollbackTarget(t *testing.T) {
 	tests := map[string]struct {
 		auto    bool // the update was rolled back by the cluster
@@ -223,12 +224,12 @@ func TestRollbackTarget(t *testing.T) {
 		image   string
 		refused string
 	}{
-		"the one before":           {updated: true, image: "nginx:1"},
-		"by number":                {updated: true, to: 1, image: "nginx:1"},
-		"nothing before":           {refused: "no earlier spec to roll back to"},
-		"a number that is gone":    {updated: true, to: 7, refused: "no spec number 7: its history contains 1 to 1"},
-		"what failed":              {updated: true, auto: true, refused: "was just rolled back: specify the target spec (--to 1 to 2)"},
-		"what failed, by its name": {updated: true, auto: true, to: 2, image: "nginx:2"},
+		"previous spec":                {updated: true, image: "nginx:1"},
+		"by number":                    {updated: true, to: 1, image: "nginx:1"},
+		"no earlier spec":              {refused: "no earlier spec to roll back to"},
+		"number not in history":        {updated: true, to: 7, refused: "no spec number 7: its history contains 1 to 1"},
+		"after automatic rollback":     {updated: true, auto: true, refused: "was just rolled back: specify the target spec (--to 1 to 2)"},
+		"to the failed spec by number": {updated: true, auto: true, to: 2, image: "nginx:2"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -257,9 +258,9 @@ func TestRollbackTarget(t *testing.T) {
 	}
 }
 
-// TestResumeGivesTimeAnew checks that on resume, slots in progress get their full progress deadline
-// again, failed slots are retried and finished slots stay finished.
-func TestResumeGivesTimeAnew(t *testing.T) {
+// TestResumeResetsProgressDeadline checks that on resume, slots in progress get their full progress
+// deadline again, failed slots are retried and finished slots stay finished.
+func TestResumeResetsProgressDeadline(t *testing.T) {
 	long := timestamppb.New(time.Now().Add(-time.Hour))
 	s := newStore(t, web())
 	s.rollout(&clusterpb.UpdateStatus{State: paused, PausedFrom: updating, Slots: 3, Progress: []*clusterpb.SlotUpdate{
@@ -296,8 +297,8 @@ func TestHostPortWarnings(t *testing.T) {
 		"rollback is start-first": {host, nil, startFirst, "updates and rollbacks stop a task before they start the next"},
 		"canaries":                {host, &clusterpb.UpdateConfig{Canary: 1}, nil, "canaries need nodes of their own, and receive traffic there before"},
 		"stop-first":              {host, nil, nil, ""},
-		"in the mesh":             {meshed, startFirst, nil, ""},
-		"any port of the node":    {chosen, startFirst, nil, ""},
+		"ingress-mode port":       {meshed, startFirst, nil, ""},
+		"dynamic host port":       {chosen, startFirst, nil, ""},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -33,7 +33,8 @@ type Server struct {
 	Listeners ListenerCheck
 	// Preview returns the orchestrators' planned action for each slot if svc were updated to next.
 	Preview func(st *state.State, svc, next *clusterpb.Service) []*controlpb.PlannedSlot
-	// Explain evaluates every node for one more task of svc, most relevant node first.
+	// Explain evaluates whether each node could run one more task of svc. The most relevant nodes
+	// come first.
 	Explain func(st *state.State, svc *clusterpb.Service, now time.Time) []*controlpb.NodeVerdict
 	// Moves returns up to limit task moves that rebalance svc.
 	Moves func(st *state.State, svc *clusterpb.Service, limit int, now time.Time) []*controlpb.PlannedMove
@@ -62,7 +63,7 @@ func (s *Server) View(st *state.State, svc *clusterpb.Service) *controlpb.Servic
 
 // GetService returns one service.
 func (s *Server) GetService(_ context.Context, r *controlpb.GetServiceRequest) (*controlpb.GetServiceResponse, error) {
-	svc, err := shown(s.Store.State(), r.GetService())
+	svc, err := lookUpRedacted(s.Store.State(), r.GetService())
 	if err != nil {
 		return nil, err
 	}
@@ -91,11 +92,11 @@ func (s *Server) RemoveService(ctx context.Context, r *controlpb.RemoveServiceRe
 
 // write performs a write and returns the resulting service.
 func (s *Server) write(ctx context.Context, pinned bool, decide func(*state.State) (*raftpb.Change, error)) (*clusterpb.Service, error) {
-	return once.Write[*clusterpb.Service]{Pinned: pinned, Decide: decide, Answer: shown}.Do(ctx, s.Store)
+	return once.Write[*clusterpb.Service]{Pinned: pinned, Decide: decide, Answer: lookUpRedacted}.Do(ctx, s.Store)
 }
 
-// shown looks up a service and redacts the credentials that only nodes may see.
-func shown(st *state.State, ref string) (*clusterpb.Service, error) {
+// lookUpRedacted looks up a service and redacts the credentials that only nodes may see.
+func lookUpRedacted(st *state.State, ref string) (*clusterpb.Service, error) {
 	svc, err := lookup.Service(st, ref)
 	if err != nil {
 		return nil, err

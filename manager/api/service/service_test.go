@@ -21,22 +21,22 @@ import (
 // secret is a credential that must not appear in any response.
 const secret = "s3cret"
 
-// private returns the web spec with a credential.
-func private() *clusterpb.ServiceSpec {
+// specWithCredential returns the web spec with a credential.
+func specWithCredential() *clusterpb.ServiceSpec {
 	spec := web()
 	pod.Main(spec.GetTask()).RegistryAuth = secret
 	return spec
 }
 
-// called returns the private spec with another name.
-func called(name string) *clusterpb.ServiceSpec {
-	spec := private()
+// specNamed returns the private spec with another name.
+func specNamed(name string) *clusterpb.ServiceSpec {
+	spec := specWithCredential()
 	spec.Name = name
 	return spec
 }
 
-// refused fails unless err has the given kind and text, and the retry returned the same error.
-func refused(t *testing.T, err, again error, kind func(error) bool, want string) {
+// checkRejected fails unless err has the given kind and text, and the retry returned the same error.
+func checkRejected(t *testing.T, err, again error, kind func(error) bool, want string) {
 	t.Helper()
 	if err == nil || !kind(err) || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v, want an error containing %s", err, want)
@@ -46,8 +46,8 @@ func refused(t *testing.T, err, again error, kind func(error) bool, want string)
 	}
 }
 
-// hides fails if a response contains the credential.
-func hides(t *testing.T, answers ...proto.Message) {
+// checkRedacted fails if a response contains the credential.
+func checkRedacted(t *testing.T, answers ...proto.Message) {
 	t.Helper()
 	for _, a := range answers {
 		if strings.Contains(fmt.Sprint(a), secret) {
@@ -62,19 +62,19 @@ func TestCreateService(t *testing.T) {
 		kind func(error) bool
 		want string
 	}{
-		"new":             {called("db"), nil, ""},
-		"a name taken":    {called("web"), errdefs.IsAlreadyExists, `a service named "web" exists already`},
-		"what may not be": {called("UPPER CASE"), errdefs.IsInvalidArgument, "UPPER CASE"},
-		"nothing":         {nil, errdefs.IsInvalidArgument, ""},
+		"new":            {specNamed("db"), nil, ""},
+		"duplicate name": {specNamed("web"), errdefs.IsAlreadyExists, `a service named "web" exists already`},
+		"invalid spec":   {specNamed("UPPER CASE"), errdefs.IsInvalidArgument, "UPPER CASE"},
+		"nothing":        {nil, errdefs.IsInvalidArgument, ""},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			s := newStore(t, private())
-			ctx, r := apitest.Request(t, "r1"), unresolved(tt.spec)
+			s := newStore(t, specWithCredential())
+			ctx, r := apitest.Request(t, "r1"), createWithoutResolving(tt.spec)
 			resp, err := serve(s).CreateService(ctx, r)
 			again, repeated := serve(s).CreateService(ctx, r)
 			if tt.kind != nil {
-				refused(t, err, repeated, tt.kind, tt.want)
+				checkRejected(t, err, repeated, tt.kind, tt.want)
 				return
 			}
 			if err != nil || repeated != nil || again.GetService().GetId() != resp.GetService().GetId() {
@@ -84,7 +84,7 @@ func TestCreateService(t *testing.T) {
 			if !ok || stored.GetId() != resp.GetService().GetId() || pod.Main(stored.GetSpec().GetTask()).GetRegistryAuth() != secret {
 				t.Errorf("stored %v", stored)
 			}
-			hides(t, resp, again)
+			checkRedacted(t, resp, again)
 			if _, err := serve(s).CreateService(apitest.Request(t, "r2"), r); !errdefs.IsAlreadyExists(err) {
 				t.Errorf("another request: %v", err)
 			}
@@ -106,35 +106,35 @@ func TestUpdateService(t *testing.T) {
 		kind   func(error) bool
 		want   string
 	}{
-		"by name":                {ref: "web", spec: changed},
-		"by id":                  {ref: "s1", spec: changed, pinned: true},
-		"unknown":                {ref: "nope", spec: changed, kind: errdefs.IsNotFound, want: `no service "nope"`},
-		"several":                {ref: "s", spec: changed, kind: errdefs.IsInvalidArgument, want: "ambiguous"},
-		"renamed":                {ref: "web", spec: called("db"), kind: errdefs.IsInvalidArgument, want: `service web cannot be renamed to "db"`},
-		"what may not be":        {ref: "web", spec: invalid, kind: errdefs.IsInvalidArgument},
-		"from an old version":    {ref: "web", spec: changed, pinned: true, old: true, kind: errdefs.IsConflict, want: "it has changed since; inspect it again"},
-		"from any version, late": {ref: "web", spec: changed, races: 2},
-		"overtaken, pinned":      {ref: "web", spec: changed, pinned: true, races: 1, kind: errdefs.IsConflict, want: "was changed meanwhile"},
+		"by name":                              {ref: "web", spec: changed},
+		"by id":                                {ref: "s1", spec: changed, pinned: true},
+		"unknown":                              {ref: "nope", spec: changed, kind: errdefs.IsNotFound, want: `no service "nope"`},
+		"ambiguous":                            {ref: "s", spec: changed, kind: errdefs.IsInvalidArgument, want: "ambiguous"},
+		"renamed":                              {ref: "web", spec: specNamed("db"), kind: errdefs.IsInvalidArgument, want: `service web cannot be renamed to "db"`},
+		"invalid spec":                         {ref: "web", spec: invalid, kind: errdefs.IsInvalidArgument},
+		"stale version":                        {ref: "web", spec: changed, pinned: true, old: true, kind: errdefs.IsConflict, want: "it has changed since; inspect it again"},
+		"concurrent writes":                    {ref: "web", spec: changed, races: 2},
+		"concurrent write with pinned version": {ref: "web", spec: changed, pinned: true, races: 1, kind: errdefs.IsConflict, want: "was changed meanwhile"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			s := newStore(t, private())
-			s.Commit(state.PutService(&raftpb.PutService{Id: "s2", Spec: called("other")}))
+			s := newStore(t, specWithCredential())
+			s.Commit(state.PutService(&raftpb.PutService{Id: "s2", Spec: specNamed("other")}))
 			r := &controlpb.UpdateServiceRequest{Service: tt.ref, Spec: tt.spec, Resolve: controlpb.ResolveImages_RESOLVE_IMAGES_NEVER}
 			if tt.pinned {
 				r.Version = s.service().GetVersion()
 			}
 			if tt.old {
-				s.Commit(scales(s.State()))
+				s.Commit(scaleUpChange(s.State()))
 			}
 			for range tt.races {
-				s.Races = append(s.Races, scales)
+				s.Races = append(s.Races, scaleUpChange)
 			}
 			ctx := apitest.Request(t, "r1")
 			resp, err := serve(s).UpdateService(ctx, r)
 			again, repeated := serve(s).UpdateService(ctx, r)
 			if tt.kind != nil {
-				refused(t, err, repeated, tt.kind, tt.want)
+				checkRejected(t, err, repeated, tt.kind, tt.want)
 				return
 			}
 			if err != nil || repeated != nil || again.GetService().GetVersion() != resp.GetService().GetVersion() {
@@ -143,7 +143,7 @@ func TestUpdateService(t *testing.T) {
 			if got := s.service().GetSpec(); got.GetLabels()["a"] != "b" || pod.Main(got.GetTask()).GetRegistryAuth() != secret {
 				t.Errorf("stored %v, want the change and the credential kept", got)
 			}
-			hides(t, resp, again)
+			checkRedacted(t, resp, again)
 		})
 	}
 }
@@ -179,7 +179,7 @@ func TestForcedUpdate(t *testing.T) {
 
 // TestPlanChangesNothing checks that a plan reports the orchestrators' actions and writes nothing.
 func TestPlanChangesNothing(t *testing.T) {
-	s := newStore(t, private())
+	s := newStore(t, specWithCredential())
 	server := serve(s)
 	server.Preview = func(_ *state.State, svc, next *clusterpb.Service) []*controlpb.PlannedSlot {
 		before, after := pod.Main(svc.GetSpec().GetTask()).GetImage(), pod.Main(next.GetSpec().GetTask()).GetImage()
@@ -192,7 +192,7 @@ func TestPlanChangesNothing(t *testing.T) {
 	if err != nil || len(resp.GetPlan()) != 1 || resp.GetPlan()[0].GetAction() != "nginx:1 to nginx:2" || s.Proposals != 0 {
 		t.Errorf("plan %v, %v after %d writes", resp, err, s.Proposals)
 	}
-	hides(t, resp)
+	checkRedacted(t, resp)
 	if got := pod.Main(s.service().GetSpec().GetTask()).GetImage(); got != "nginx:1" {
 		t.Errorf("the service is at %s now", got)
 	}
@@ -208,34 +208,34 @@ func TestScaleService(t *testing.T) {
 		races int
 		kind  func(error) bool
 	}{
-		"alone":     {ref: "web"},
-		"overtaken": {ref: "web", races: 3},
-		"for ever":  {ref: "web", races: 100, kind: errdefs.IsConflict},
-		"unknown":   {ref: "nope", kind: errdefs.IsNotFound},
+		"no conflict":       {ref: "web"},
+		"concurrent writes": {ref: "web", races: 3},
+		"endless conflicts": {ref: "web", races: 100, kind: errdefs.IsConflict},
+		"unknown":           {ref: "nope", kind: errdefs.IsNotFound},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newStore(t, private())
+			s := newStore(t, specWithCredential())
 			for range tt.races {
-				s.Races = append(s.Races, scales)
+				s.Races = append(s.Races, scaleUpChange)
 			}
 			ctx, r := apitest.Request(t, "r1"), &controlpb.ScaleServiceRequest{Service: tt.ref, Replicas: 7}
 			resp, err := serve(s).ScaleService(ctx, r)
 			s.Races = nil
 			again, repeated := serve(s).ScaleService(ctx, r)
 			if tt.kind != nil {
-				refused(t, err, repeated, tt.kind, "")
+				checkRejected(t, err, repeated, tt.kind, "")
 				return
 			}
 			if err != nil || repeated != nil || s.service().GetSpec().GetReplicated().GetReplicas() != 7 {
 				t.Errorf("scaled %v, %v; repeated %v", resp, err, repeated)
 			}
-			hides(t, resp, again)
+			checkRedacted(t, resp, again)
 		})
 	}
 }
 
 func TestRemoveService(t *testing.T) {
-	s := newStore(t, private())
+	s := newStore(t, specWithCredential())
 	ctx := apitest.Request(t, "r1")
 	for range 2 { // the service is gone on the retry
 		r, err := serve(s).RemoveService(ctx, &controlpb.RemoveServiceRequest{Service: "web"})
@@ -249,10 +249,11 @@ func TestRemoveService(t *testing.T) {
 	}
 }
 
-// TestReaders checks that reads omit credentials from both the current spec and the history.
-func TestReaders(t *testing.T) {
-	s := newStore(t, private())
-	next := private()
+// TestReadsRedactCredentials checks that reads omit credentials from both the current spec and the
+// history.
+func TestReadsRedactCredentials(t *testing.T) {
+	s := newStore(t, specWithCredential())
+	next := specWithCredential()
 	pod.Main(next.GetTask()).Image = "nginx:2"
 	s.Commit(state.PutService(&raftpb.PutService{Id: "s1", Version: s.service().GetVersion(), Spec: next}))
 	for i, st := range []clusterpb.TaskState{lifecycle.Running, lifecycle.Running, lifecycle.Pending} {
@@ -271,16 +272,16 @@ func TestReaders(t *testing.T) {
 	if err != nil || len(list.GetServices()) != 1 || list.GetServices()[0].GetRunning() != 1 || list.GetServices()[0].GetDesired() != 3 {
 		t.Errorf("listed %v, %v; want one of three running, without the canary", list, err)
 	}
-	hides(t, get, list)
+	checkRedacted(t, get, list)
 	if _, err := serve(s).GetService(t.Context(), &controlpb.GetServiceRequest{Service: "nope"}); !errdefs.IsNotFound(err) {
 		t.Errorf("GetService of an unknown service: %v, want not found", err)
 	}
 }
 
-// TestPagesOfServices checks that the service list is paginated.
-func TestPagesOfServices(t *testing.T) {
-	s := newStore(t, private())
-	s.Commit(state.PutService(&raftpb.PutService{Id: "s2", Spec: called("other")}))
+// TestListServicesPagination checks that the service list is paginated.
+func TestListServicesPagination(t *testing.T) {
+	s := newStore(t, specWithCredential())
+	s.Commit(state.PutService(&raftpb.PutService{Id: "s2", Spec: specNamed("other")}))
 	first, err := serve(s).ListServices(t.Context(), &controlpb.ListServicesRequest{PageSize: 1})
 	if err != nil || len(first.GetServices()) != 1 || first.GetServices()[0].GetService().GetId() != "s1" {
 		t.Fatalf("first %v, %v", first, err)
@@ -294,16 +295,16 @@ func TestPagesOfServices(t *testing.T) {
 	}
 }
 
-// unresolved returns a create request that skips image resolution.
-func unresolved(spec *clusterpb.ServiceSpec) *controlpb.CreateServiceRequest {
+// createWithoutResolving returns a create request that skips image resolution.
+func createWithoutResolving(spec *clusterpb.ServiceSpec) *controlpb.CreateServiceRequest {
 	return &controlpb.CreateServiceRequest{Spec: spec, Resolve: controlpb.ResolveImages_RESOLVE_IMAGES_NEVER}
 }
 
 var _ service.Store = (*apitest.Store)(nil)
 
-// TestPlanOfPorts checks that a plan includes the ports that the update would allocate, and is
-// rejected whenever the update would be.
-func TestPlanOfPorts(t *testing.T) {
+// TestPlanIncludesAllocatedPorts checks that a plan includes the ports that the update would
+// allocate, and is rejected whenever the update would be.
+func TestPlanIncludesAllocatedPorts(t *testing.T) {
 	s := newStore(t, web())
 	other := web()
 	other.Name, other.Ports = "other", []*clusterpb.Port{ingressPort(9999)}

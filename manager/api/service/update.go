@@ -115,7 +115,7 @@ func KeepCredentials(next, old *clusterpb.ServiceSpec) {
 	logdriver.KeepCredentials(next.GetTask().GetLog(), old.GetTask().GetLog())
 }
 
-// find returns a service at the version that the user has seen; 0 is any.
+// find looks up a service and checks that its version equals seen. If seen is 0, any version matches.
 func find(st *state.State, ref string, seen uint64) (*clusterpb.Service, error) {
 	svc, err := lookup.Service(st, ref)
 	if err != nil {
@@ -159,8 +159,8 @@ func (s *Server) RollbackService(ctx context.Context, r *controlpb.RollbackServi
 	return &controlpb.RollbackServiceResponse{Service: svc, To: to}, nil
 }
 
-// edit changes a service at the version that the user has seen; 0 means the current version. change
-// receives a copy of the spec in next.
+// edit changes a service if its version equals seen, or if seen is 0. The change callback receives
+// a copy of the spec in next.
 func (s *Server) edit(
 	ctx context.Context, ref string, seen uint64, change func(svc *clusterpb.Service, next *raftpb.PutService) error,
 ) (*clusterpb.Service, error) {

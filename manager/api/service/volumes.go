@@ -26,7 +26,7 @@ func keepImageVolumes(want *clusterpb.ServiceSpec, images []*clusterpb.ResolvedI
 		for _, at := range resolved.GetVolumes() {
 			declared = true
 			if !spec.Covers(c.GetMounts(), at) {
-				v := &clusterpb.VolumeMount{Volume: &clusterpb.VolumeSpec{Name: keptName(want.GetName(), c.GetName(), at)}}
+				v := &clusterpb.VolumeMount{Volume: &clusterpb.VolumeSpec{Name: imageVolumeName(want.GetName(), c.GetName(), at)}}
 				c.Mounts = append(c.GetMounts(), &clusterpb.Mount{Target: at, Source: &clusterpb.Mount_Volume{Volume: v}})
 			}
 		}
@@ -39,15 +39,15 @@ func keepImageVolumes(want *clusterpb.ServiceSpec, images []*clusterpb.ResolvedI
 
 var notInName = regexp.MustCompile(`[^a-zA-Z0-9]`)
 
-// keptName returns a volume name that is the same each time the service is created. The hash
+// imageVolumeName returns a volume name that is the same each time the service is created. The hash
 // distinguishes paths with the same base name.
-func keptName(service, container, at string) string {
+func imageVolumeName(service, container, at string) string {
 	hash := sha256.Sum256(fmt.Appendf(nil, "%s %s %s", service, container, at))
 	return fmt.Sprintf("%s-%.32s-%x-{{.Task.Slot}}", service, notInName.ReplaceAllString(path.Base(at), "_"), hash[:3])
 }
 
-// volumeWarnings warns about image volumes that are deleted with their tasks, unless this was
-// already the case.
+// volumeWarnings warns about image volumes that are deleted with their tasks. It omits problems
+// that existed before the write.
 func volumeWarnings(before, svc *clusterpb.Service) (warnings []string) {
 	for _, at := range spec.AnonymousVolumes(svc) {
 		if !slices.Contains(spec.AnonymousVolumes(before), at) {

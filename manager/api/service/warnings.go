@@ -17,7 +17,7 @@ func Warnings(st *state.State, before, svc *clusterpb.Service) []string {
 	return slices.Concat(warnings(svc.GetSpec()), volumeWarnings(before, svc), emptyCopyWarnings(st, before, svc), dependencyWarnings(st, svc.GetSpec()), aliasWarnings(st, before, svc))
 }
 
-// warnings returns the warnings for a spec that is accepted nevertheless.
+// warnings returns warnings about settings that are valid but may not work as intended.
 func warnings(s *clusterpb.ServiceSpec) []string {
 	all := slices.Concat(hostPortWarnings(s), secondWriterWarnings(s))
 	for _, c := range s.GetTask().GetContainers() {

@@ -23,17 +23,17 @@ func TestMonitorWarnings(t *testing.T) {
 		update, rollback *clusterpb.UpdateConfig
 		want             []string
 	}{
-		"no check":    {nil, nil, nil, nil},
-		"none":        {&clusterpb.HealthCheck{Test: []string{"NONE"}}, nil, nil, nil},
-		"long enough": {&clusterpb.HealthCheck{Tcp: 80}, long, long, nil},
-		"just enough": {&clusterpb.HealthCheck{Tcp: 80, Interval: seconds(5), Retries: 1}, nil, nil, nil},
+		"no check":       {nil, nil, nil, nil},
+		"check disabled": {&clusterpb.HealthCheck{Test: []string{"NONE"}}, nil, nil, nil},
+		"long enough":    {&clusterpb.HealthCheck{Tcp: 80}, long, long, nil},
+		"just enough":    {&clusterpb.HealthCheck{Tcp: 80, Interval: seconds(5), Retries: 1}, nil, nil, nil},
 		"defaults": {&clusterpb.HealthCheck{Http: "80"}, nil, long, []string{
 			"the update monitor period of 5s is shorter than the 1m30s that the health check needs",
 		}},
-		"longer than can be told": {&clusterpb.HealthCheck{Tcp: 80, Interval: seconds(315_360_000), Retries: 1 << 31}, long, long, []string{
+		"duration overflows": {&clusterpb.HealthCheck{Tcp: 80, Interval: seconds(315_360_000), Retries: 1 << 31}, long, long, []string{
 			"is shorter than the 2562047h47m16.854775807s that the health check needs", "(--rollback-monitor)",
 		}},
-		"overflows to what is shorter": {&clusterpb.HealthCheck{Tcp: 80, Interval: seconds(1 << 28), Retries: 1 << 31}, long, long, []string{
+		"overflow would wrap to a short duration": {&clusterpb.HealthCheck{Tcp: 80, Interval: seconds(1 << 28), Retries: 1 << 31}, long, long, []string{
 			"(--update-monitor)", "(--rollback-monitor)",
 		}},
 		"rollback too": {&clusterpb.HealthCheck{Tcp: 80, Interval: seconds(3), Retries: 2}, nil, nil, []string{

@@ -10,8 +10,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// secondWriterWarnings reports the rollout settings that run a new task next to the old one
-// on storage that otherwise has one writer.
+// secondWriterWarnings warns about rollout settings that run the old and the new task concurrently
+// on storage that otherwise has a single writer.
 func secondWriterWarnings(s *clusterpb.ServiceSpec) (warnings []string) {
 	storage := strings.Join(spec.SingleWriterStorage(s), " and ")
 	if storage == "" {

@@ -28,14 +28,14 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-func TestOrderDoesNotCount(t *testing.T) {
+func TestDeclarationOrderIsIgnored(t *testing.T) {
 	f := deployed(t)
 	slices.Reverse(f.set.GetServices())
 	slices.Reverse(f.set.GetFiles())
 	equal(t, "revision", f.apply("").GetRevision(), 1)
 }
 
-func TestRefusals(t *testing.T) {
+func TestApplyErrors(t *testing.T) {
 	invalid, taken, fixed := errdefs.IsInvalidArgument, errdefs.IsAlreadyExists, errdefs.IsFailedPrecondition
 	for want, tt := range map[string]struct {
 		is   func(error) bool
@@ -76,7 +76,7 @@ func TestRefusals(t *testing.T) {
 		t.Run(want, func(t *testing.T) {
 			f := deployed(t)
 			tt.edit(f)
-			f.refuse(tt.is, want)
+			f.expectRejected(tt.is, want)
 		})
 	}
 }
@@ -87,7 +87,7 @@ func TestObjectsOfAnotherStack(t *testing.T) {
 		"network net": {Networks: f.set.GetNetworks()}, "secret key": {Files: f.set.GetFiles()},
 		"volume data": {Volumes: f.set.GetVolumes()}, "service db": {Services: f.set.GetServices()},
 	} {
-		f.refuse(errdefs.IsAlreadyExists, name+` already exists and belongs to stack "shop"`, func(r *request) { r.Stack, r.Objects = "blog", set })
+		f.expectRejected(errdefs.IsAlreadyExists, name+` already exists and belongs to stack "shop"`, func(r *request) { r.Stack, r.Objects = "blog", set })
 	}
 }
 
@@ -101,7 +101,7 @@ func TestServicesSwapPortsAndDependencies(t *testing.T) {
 	f.apply("remove db, create renamed", prune)
 }
 
-func TestChoicesAvoidWhatOthersAskFor(t *testing.T) {
+func TestAllocationAvoidsRequestedPortsAndSubnets(t *testing.T) {
 	f := deployed(t)
 	f.web.Ports = publish(0)
 	f.apply("change web [ports]")
@@ -117,7 +117,7 @@ func TestChoicesAvoidWhatOthersAskFor(t *testing.T) {
 	f.apply("create a, create b")
 }
 
-func TestNewContentsRollEachUserOnce(t *testing.T) {
+func TestChangedFilesRollEachServiceOnce(t *testing.T) {
 	f := deployed(t)
 	job := f.declare("job")
 	job.Mode = &clusterpb.ServiceSpec_GlobalJob{GlobalJob: &clusterpb.GlobalJobMode{}}
@@ -141,26 +141,26 @@ func TestNewContentsRollEachUserOnce(t *testing.T) {
 func TestDrift(t *testing.T) {
 	f := deployed(t)
 	f.store.Commit(f.edit("web", func(s *serviceSpec) { spec.SetReplicas(s, 5); mainOf(s).Env = []string{"DEBUG=1"} }))
-	f.refuse(errdefs.IsFailedPrecondition, "stack shop was changed manually: service web (task.env.DEBUG, replicas)")
+	f.expectRejected(errdefs.IsFailedPrecondition, "stack shop was changed manually: service web (task.env.DEBUG, replicas)")
 	mainOf(f.web).Env = []string{"A=1"}
 	f.apply("change web [task.env.A] drift:task.env.DEBUG drift:replicas", keep)
 	spec.SetReplicas(f.web, 5)
-	f.refuse(errdefs.IsFailedPrecondition, "stack shop was changed manually: service web (task.env.DEBUG)")
+	f.expectRejected(errdefs.IsFailedPrecondition, "stack shop was changed manually: service web (task.env.DEBUG)")
 	f.apply("change web [task.env.DEBUG] drift:task.env.DEBUG", overwrite)
 
 	key, _ := f.secret()
 	f.store.Commit(state.PutFile(&raftpb.PutFile{Id: key.GetId(), Version: key.GetVersion(), Spec: key.GetSpec(), Content: []byte("rotated")}))
 	f.apply("keep key drift:content", keep)
-	f.refuse(errdefs.IsFailedPrecondition, "stack shop was changed manually: secret key (content)")
+	f.expectRejected(errdefs.IsFailedPrecondition, "stack shop was changed manually: secret key (content)")
 	f.set.Files[0].Content = []byte("other")
-	f.refuse(errdefs.IsFailedPrecondition, "secret key was changed manually and differently", keep)
+	f.expectRejected(errdefs.IsFailedPrecondition, "secret key was changed manually and differently", keep)
 	f.set.Files[0].Content = []byte("rotated")
 	f.apply("")
 	f.set.Files[0].Content = []byte("three")
 	f.apply("change key [content], change web [secret key]")
 }
 
-func TestAutoscalingIsNoDrift(t *testing.T) {
+func TestAutoscalingIsNotDrift(t *testing.T) {
 	f := deployed(t)
 	replicas := func() uint32 { return spec.Replicas(f.service("web").GetSpec()) }
 	f.store.Commit(state.AutoscaleService(f.service("web"), &clusterpb.AutoscalePolicy{Min: 1, Max: 9, Connections: 5}, 7, "load"))
@@ -174,7 +174,7 @@ func TestAutoscalingIsNoDrift(t *testing.T) {
 	equal(t, "replicas as declared", replicas(), 1)
 }
 
-func TestAutomaticRollbackIsNoDrift(t *testing.T) {
+func TestAutomaticRollbackIsNotDrift(t *testing.T) {
 	f := deployed(t)
 	mainOf(f.web).Image, f.set.Files[1].Content = "bad", []byte("two")
 	f.apply("change conf [content], change web [task.image] [config conf]")
@@ -194,17 +194,17 @@ func TestAutomaticRollbackIsNoDrift(t *testing.T) {
 		f.store.Commit(state.SetUpdateStatus(svc, rollout.Complete(svc.GetUpdate(), time.Now())))
 	}
 	f.fail("db")
-	f.refuse(errdefs.IsFailedPrecondition, "stack shop was changed manually: service db (task.image)")
+	f.expectRejected(errdefs.IsFailedPrecondition, "stack shop was changed manually: service db (task.image)")
 }
 
-func TestKeptDriftOutlastsAnAutomaticRollback(t *testing.T) {
+func TestKeptDriftSurvivesAutomaticRollback(t *testing.T) {
 	f := deployed(t)
 	f.store.Commit(f.edit("web", func(s *serviceSpec) { spec.SetReplicas(s, 5) }))
 	mainOf(f.web).Image = "bad"
 	f.apply("change web [task.image] drift:replicas", keep)
 	f.fail("web")
 	mainOf(f.web).Image = "v2"
-	f.refuse(errdefs.IsFailedPrecondition, "stack shop was changed manually: service web (replicas)")
+	f.expectRejected(errdefs.IsFailedPrecondition, "stack shop was changed manually: service web (replicas)")
 	f.apply("change web [task.image] drift:replicas", keep)
 }
 
@@ -231,7 +231,7 @@ func TestImageResolution(t *testing.T) {
 	f.rollback(1, "to 1: change db [image], change web [task.image]")
 }
 
-func TestImagesAreResolvedOnceAndEightAtATime(t *testing.T) {
+func TestImageLookupsAreCachedAndLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := deployed(t)
 		for i := range 14 {
@@ -291,7 +291,7 @@ func TestRepeatedRequestAppliesOnce(t *testing.T) {
 	equal(t, "image", mainOf(f.service("web").GetSpec()).GetImage(), "v3")
 }
 
-func TestChangeByHandThatIsFasterIsDrift(t *testing.T) {
+func TestConcurrentManualChangeIsDrift(t *testing.T) {
 	f := deployed(t)
 	mainOf(f.web).Image, mainOf(f.db).Image = "v2", "v2"
 	f.store.Races = append(f.store.Races, func(*state.State) *raftpb.Change { return f.edit("web", func(s *serviceSpec) { s.Priority = 1 }) })
@@ -300,7 +300,7 @@ func TestChangeByHandThatIsFasterIsDrift(t *testing.T) {
 	equal(t, "the image of db", mainOf(f.service("db").GetSpec()).GetImage(), "v1")
 }
 
-func TestBasedOnAPlan(t *testing.T) {
+func TestApplyChecksPlannedVersions(t *testing.T) {
 	f := deployed(t)
 	spec.SetReplicas(f.web, 3)
 	planned, _ := f.try(onlyPlan)
@@ -312,7 +312,7 @@ func TestBasedOnAPlan(t *testing.T) {
 	}
 	_, err := f.try(approved)
 	equal(t, "error", err, nil)
-	f.refuse(errdefs.IsConflict, `service "web" is at version 3, not 2`, approved)
+	f.expectRejected(errdefs.IsConflict, `service "web" is at version 3, not 2`, approved)
 }
 
 // BenchmarkApplyUnchanged measures the managers' work for 20 services, 5 networks and 10 configs.

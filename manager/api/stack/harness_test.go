@@ -137,8 +137,8 @@ func (f *fixture) try(options ...func(*request)) (*controlpb.StackPlan, error) {
 	return resp.GetPlan(), err
 }
 
-// apply plans, applies, and applies again. The first two must report want. Only the second may
-// write, and only one log entry.
+// apply runs a dry run, a deploy, and a second deploy. The first two must report want. Only the
+// first deploy may write, and only one log entry.
 func (f *fixture) apply(want string, options ...func(*request)) *controlpb.StackPlan {
 	f.t.Helper()
 	index := f.store.State().Index
@@ -160,8 +160,8 @@ func (f *fixture) apply(want string, options ...func(*request)) *controlpb.Stack
 	return done
 }
 
-// refuse expects the plan and the write to fail with the same error, without a proposal.
-func (f *fixture) refuse(is func(error) bool, want string, options ...func(*request)) {
+// expectRejected expects the plan and the write to fail with the same error, without a proposal.
+func (f *fixture) expectRejected(is func(error) bool, want string, options ...func(*request)) {
 	f.t.Helper()
 	proposals := f.store.Proposals
 	_, planErr := f.try(append(options, onlyPlan)...)

@@ -53,7 +53,7 @@ func TestPruneWaitsForTheRollout(t *testing.T) {
 	}
 }
 
-func TestMemberUsedAsExternalIsNoOrphan(t *testing.T) {
+func TestMemberUsedAsExternalIsNotOrphaned(t *testing.T) {
 	f := deployed(t)
 	f.set.Networks, f.set.Files = nil, nil
 	equal(t, "warnings", len(f.apply("", prune).GetWarnings()), 0)
@@ -96,7 +96,7 @@ func TestRollbackNeverRestoresARevisionThatWasRolledBack(t *testing.T) {
 		f.apply("change web [task.image]")
 		f.fail("web")
 	}
-	// The history drops revision 1 while the rollout of the last one can still succeed.
+	// Revision 1 is dropped from the history while the latest rollout can still succeed.
 	mainOf(f.web).Image = "broken"
 	f.apply("change web [task.image]")
 	f.declare("new")
@@ -114,7 +114,7 @@ func TestFileThatWasNeverDeclaredNeedsPrune(t *testing.T) {
 	f.apply("remove next, create new", prune)
 }
 
-func TestTakeover(t *testing.T) {
+func TestAdoptExistingStack(t *testing.T) {
 	f := newFixture(t)
 	pinned, _ := f.registry.Resolve(t.Context(), nil, "v1", "")
 	f.store.Commit(
@@ -131,7 +131,7 @@ func TestTakeover(t *testing.T) {
 	equal(t, "the secret", content, "old")
 }
 
-func TestDefaultModeIsNoDifference(t *testing.T) {
+func TestExplicitDefaultFileModeIsNotAChange(t *testing.T) {
 	f := deployed(t)
 	f.store.Commit(f.edit("web", func(s *serviceSpec) { mainOf(s).Files[0].Mode = new(uint32(file.DefaultMode)) }))
 	f.apply("")
@@ -182,7 +182,7 @@ func TestRemove(t *testing.T) {
 		equal(t, "with volumes", remove(f, true), "1 0 <nil>")
 		f.sweep("")
 	})
-	t.Run("is ended by a deploy", func(t *testing.T) {
+	t.Run("is canceled by a deploy", func(t *testing.T) {
 		f := running(t)
 		equal(t, "removal", remove(f, true), "6 0 <nil>")
 		f.set.Volumes, mainOf(f.web).Mounts = nil, nil
@@ -190,7 +190,7 @@ func TestRemove(t *testing.T) {
 		f.store.Commit(state.DeleteTask("t"))
 		f.sweep(everything)
 	})
-	t.Run("spares a volume that has become external", func(t *testing.T) {
+	t.Run("keeps a volume that has become external", func(t *testing.T) {
 		for _, volumes := range []bool{false, true} {
 			f := deployed(t)
 			f.set.Volumes, mainOf(f.web).Mounts[0].GetVolume().Volume.Labels = nil, nil
@@ -201,13 +201,13 @@ func TestRemove(t *testing.T) {
 			f.sweep("volume")
 		}
 	})
-	t.Run("spares a later volume of the same name", func(t *testing.T) {
+	t.Run("keeps a later volume of the same name", func(t *testing.T) {
 		f := running(t)
 		equal(t, "removal", remove(f, true), "6 0 <nil>")
 		f.store.Commit(state.RemoveVolume("data"), state.SweepStack("shop"), state.CreateVolume(&clusterpb.VolumeSpec{Name: "data"}, nil), state.DeleteTask("t"))
 		f.sweep("volume")
 	})
-	t.Run("leaves what others use", func(t *testing.T) {
+	t.Run("keeps objects used outside the stack", func(t *testing.T) {
 		f := deployed(t)
 		f.store.Commit(f.edit("guest", useResources))
 		equal(t, "removal", remove(f, true), "2 4 <nil>")

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// nodesAtOnce is the number of nodes that measure disk usage concurrently.
-	nodesAtOnce = 16
+	// maxConcurrentNodes is the number of nodes that measure disk usage concurrently.
+	maxConcurrentNodes = 16
 	// maxItems limits the items per response. maxItemsOfNode limits the items of one kind that a node
 	// may list.
 	maxItems       = 100
@@ -31,7 +31,7 @@ const (
 // ListItems streams the items of all nodes. A node that does not respond produces a warning.
 func (s *Server) ListItems(r *systempb.ListItemsRequest, stream systempb.SystemService_ListItemsServer) error {
 	st := s.Store.State()
-	l := &listing{needs: needsOf(st, s.NamedImages(st)), kinds: kindsOf(r), stream: stream}
+	l := &listing{neededItems: neededItemsOf(st, s.NamedImages(st)), kinds: kindsOf(r), stream: stream}
 	nodes := slices.Collect(st.Nodes())
 	if r.GetNodeId() != "" {
 		n, err := lookup.Node(st, r.GetNodeId())
@@ -43,10 +43,10 @@ func (s *Server) ListItems(r *systempb.ListItemsRequest, stream systempb.SystemS
 		return err
 	}
 	g, ctx := errgroup.WithContext(stream.Context())
-	g.SetLimit(nodesAtOnce)
+	g.SetLimit(maxConcurrentNodes)
 	for _, n := range nodes {
 		g.Go(func() error {
-			if err := s.ask(ctx, n, l.measure(n)); err != nil {
+			if err := s.callNode(ctx, n, l.measure(n)); err != nil {
 				return l.send(&systempb.ListItemsResponse{Warning: text.Clean(err.Error(), text.MaxObserved)})
 			}
 			return nil
@@ -82,8 +82,8 @@ func unplaced(st *state.State) (items []*systempb.Item) {
 
 // listing is one call of ListItems.
 type listing struct {
-	needs *needs
-	kinds []systempb.Kind
+	neededItems *neededItems
+	kinds       []systempb.Kind
 
 	mu     sync.Mutex // a stream allows one sender at a time
 	stream systempb.SystemService_ListItemsServer
@@ -121,7 +121,7 @@ func (l *listing) relay(ctx context.Context, disk systempb.DiskServiceClient, n 
 func (l *listing) sendItems(items []*systempb.Item, n *clusterpb.Node) error {
 	items = slices.DeleteFunc(items, func(i *systempb.Item) bool { return !slices.Contains(l.kinds, i.GetKind()) })
 	for _, item := range items {
-		l.needs.complete(item, n)
+		l.neededItems.complete(item, n)
 	}
 	for part := range slices.Chunk(items, maxItems) {
 		if err := l.send(&systempb.ListItemsResponse{Items: part}); err != nil {

@@ -17,23 +17,23 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// needs records the images, volumes and networks of one state that must be kept. No other kind of
-// item is ever pruned.
-type needs struct {
+// neededItems records the images, volumes and networks that must not be pruned. Other kinds of item
+// are never pruned.
+type neededItems struct {
 	state                     *state.State
 	images, volumes, networks map[string]bool // by id
 	mounted                   map[string][]*clusterpb.Task
 }
 
-func needsOf(st *state.State, namedImages map[string]bool) *needs {
-	n := &needs{
+func neededItemsOf(st *state.State, namedImages map[string]bool) *neededItems {
+	n := &neededItems{
 		state: st, mounted: state.VolumeTasks(st),
 		images: make(map[string]bool), volumes: make(map[string]bool), networks: map[string]bool{network.Ingress: true},
 	}
 	maps.Copy(n.images, namedImages)
 	for node := range st.Nodes() {
 		for _, i := range node.GetImages() {
-			// The original cannot be removed now, and copies are kept for just this case.
+			// The original is on a disconnected node and cannot be removed. Copies exist for this case.
 			if image.Given(i) && !lifecycle.Connected(node) {
 				n.images[i.GetDigest()] = true
 			}
@@ -52,7 +52,7 @@ func needsOf(st *state.State, namedImages map[string]bool) *needs {
 }
 
 // addSpec adds the networks and volumes that a service would use with this spec.
-func (n *needs) addSpec(svc *clusterpb.Service, s *clusterpb.ServiceSpec) {
+func (n *neededItems) addSpec(svc *clusterpb.Service, s *clusterpb.ServiceSpec) {
 	for _, a := range s.GetTask().GetNetworks() {
 		if named, ok := n.state.NetworkByName(a.GetNetwork()); ok {
 			n.networks[named.GetId()] = true
@@ -67,7 +67,7 @@ func (n *needs) addSpec(svc *clusterpb.Service, s *clusterpb.ServiceSpec) {
 	}
 }
 
-func (n *needs) unused(kind systempb.Kind, itemID string) bool {
+func (n *neededItems) unused(kind systempb.Kind, itemID string) bool {
 	switch kind {
 	case systempb.Kind_KIND_IMAGE:
 		return !n.images[itemID]
@@ -81,7 +81,7 @@ func (n *needs) unused(kind systempb.Kind, itemID string) bool {
 	}
 }
 
-func (n *needs) hasTasks(networkID string) bool {
+func (n *neededItems) hasTasks(networkID string) bool {
 	for range n.state.TasksIn(networkID) {
 		return true
 	}
@@ -90,7 +90,7 @@ func (n *needs) hasTasks(networkID string) bool {
 
 // complete fills in the fields of an item that only the cluster state has. node is nil for an item
 // that is not on a node.
-func (n *needs) complete(item *systempb.Item, node *clusterpb.Node) {
+func (n *neededItems) complete(item *systempb.Item, node *clusterpb.Node) {
 	item.NodeId, item.NodeName = node.GetId(), lifecycle.NodeName(node)
 	container, _, ownVolume := strings.Cut(item.GetId(), "/")
 	switch kind := item.GetKind(); {

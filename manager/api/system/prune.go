@@ -37,7 +37,7 @@ func (s *Server) PruneItem(ctx context.Context, r *systempb.PruneItemRequest) (*
 }
 
 func (s *Server) checkUnused(st *state.State, r *systempb.PruneItemRequest) error {
-	if !needsOf(st, s.NamedImages(st)).unused(r.GetKind(), r.GetId()) {
+	if !neededItemsOf(st, s.NamedImages(st)).unused(r.GetKind(), r.GetId()) {
 		return fmt.Errorf("%s is in use, or kept for a rollback: %w", text.Quote(r.GetId()), errdefs.ErrFailedPrecondition)
 	}
 	if r.GetKind() != systempb.Kind_KIND_IMAGE || r.GetTagged() {
@@ -72,7 +72,7 @@ func (s *Server) pruneImage(ctx context.Context, r *systempb.PruneItemRequest) e
 		if err := s.checkUnused(s.Store.State(), r); err != nil {
 			return err
 		}
-		err := s.ask(ctx, n, func(ctx context.Context, disk systempb.DiskServiceClient) error {
+		err := s.callNode(ctx, n, func(ctx context.Context, disk systempb.DiskServiceClient) error {
 			_, err := disk.DeleteImage(ctx, &systempb.DeleteImageRequest{Digest: r.GetId()})
 			return err
 		})
@@ -84,7 +84,7 @@ func (s *Server) pruneImage(ctx context.Context, r *systempb.PruneItemRequest) e
 }
 
 // holders returns the connected nodes that have an image. The nodes on which it was loaded come
-// first, because a removed copy is fetched again as long as they have it.
+// first: while they still have the image, other nodes would fetch a removed copy again.
 func holders(st *state.State, digest string) []*clusterpb.Node {
 	var originals, copies []*clusterpb.Node
 	for n := range st.Nodes() {

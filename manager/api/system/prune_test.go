@@ -16,9 +16,9 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// TestPruneJudgesAgain checks that prune rechecks each object, because an object that a client
+// TestPruneRechecksUsage checks that prune rechecks each object, because an object that a client
 // listed as unused may be in use by now.
-func TestPruneJudgesAgain(t *testing.T) {
+func TestPruneRechecksUsage(t *testing.T) {
 	holder := func(name string, s clusterpb.NodeStatus_State, images ...*clusterpb.NodeImage) []*raftpb.Change {
 		return []*raftpb.Change{
 			state.PutNode(&raftpb.PutNode{Id: name, Role: clusterpb.NodeRole_NODE_ROLE_WORKER}),

@@ -32,8 +32,8 @@ type Server struct {
 
 var _ systempb.SystemServiceServer = (*Server)(nil)
 
-// ask calls the DiskService of a node. The returned error includes the node's name.
-func (s *Server) ask(ctx context.Context, n *clusterpb.Node, calls func(context.Context, systempb.DiskServiceClient) error) error {
+// callNode calls the DiskService of a node. The returned error includes the node's name.
+func (s *Server) callNode(ctx context.Context, n *clusterpb.Node, calls func(context.Context, systempb.DiskServiceClient) error) error {
 	if !lifecycle.Connected(n) {
 		return fmt.Errorf("node %s is not connected", lifecycle.NodeName(n))
 	}

@@ -8,9 +8,9 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestMergeTakesWhatIsAskedFor checks that the first page of tasks across many owners costs one
-// page, not one page per owner.
-func TestMergeTakesWhatIsAskedFor(t *testing.T) {
+// TestMergeIsLazy checks that producing one page of tasks across many owners reads
+// about one page in total, not one page per owner.
+func TestMergeIsLazy(t *testing.T) {
 	const owners, each, page = 1000, 20, 1001
 	var names []string
 	for i := range owners {

@@ -79,7 +79,7 @@ func tasksOf(st *state.State, r *controlpb.ListTasksRequest, after string) iter.
 			if len(r.GetNodeIds()) == 0 {
 				return st.TasksAfter(after, owner, "")
 			}
-			return on(nodes, st.TasksAfter(after, owner, ""))
+			return onNodes(nodes, st.TasksAfter(after, owner, ""))
 		})
 	case len(r.GetNodeIds()) > 0:
 		return merge(nodes, func(owner string) iter.Seq[*clusterpb.Task] { return st.TasksAfter(after, "", owner) })
@@ -94,8 +94,8 @@ func distinct(ids []string) []string {
 	return slices.Compact(named)
 }
 
-// on yields the tasks that are on one of the nodes.
-func on(nodes []string, tasks iter.Seq[*clusterpb.Task]) iter.Seq[*clusterpb.Task] {
+// onNodes yields the tasks that are on one of the nodes.
+func onNodes(nodes []string, tasks iter.Seq[*clusterpb.Task]) iter.Seq[*clusterpb.Task] {
 	return where(func(t *clusterpb.Task) bool {
 		_, ok := slices.BinarySearch(nodes, t.GetNodeId())
 		return ok

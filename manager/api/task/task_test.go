@@ -46,17 +46,17 @@ func TestListTasks(t *testing.T) {
 		services, nodes []string
 		want            string
 	}{
-		"all":                     {nil, nil, "db1 web1 web2"},
-		"of a service":            {[]string{"web"}, nil, "web1 web2"},
-		"of two services":         {[]string{"db", "web"}, nil, "db1 web1 web2"},
-		"of a node":               {nil, []string{"n1"}, "db1 web1"},
-		"of a service on a node":  {[]string{"web"}, []string{"n2"}, "web2"},
-		"of a service not there":  {[]string{"nope"}, nil, ""},
-		"of a service twice":      {[]string{"web", "web"}, nil, "web1 web2"},
-		"of a service without id": {[]string{""}, nil, ""},
-		"on a node without id":    {[]string{"web"}, []string{""}, ""},
-		"of two nodes":            {nil, []string{"n2", "n1"}, "db1 web1 web2"},
-		"of services by id alone": {nil, []string{"nope"}, ""},
+		"all":                    {nil, nil, "db1 web1 web2"},
+		"of a service":           {[]string{"web"}, nil, "web1 web2"},
+		"of two services":        {[]string{"db", "web"}, nil, "db1 web1 web2"},
+		"of a node":              {nil, []string{"n1"}, "db1 web1"},
+		"of a service on a node": {[]string{"web"}, []string{"n2"}, "web2"},
+		"unknown service":        {[]string{"nope"}, nil, ""},
+		"duplicate service ID":   {[]string{"web", "web"}, nil, "web1 web2"},
+		"empty service ID":       {[]string{""}, nil, ""},
+		"empty node ID":          {[]string{"web"}, []string{""}, ""},
+		"of two nodes":           {nil, []string{"n2", "n1"}, "db1 web1 web2"},
+		"unknown node":           {nil, []string{"nope"}, ""},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -80,8 +80,8 @@ func TestListTasks(t *testing.T) {
 	}
 }
 
-// TestListTasksOfVeryMany checks the limit on the number of services or nodes in a request.
-func TestListTasksOfVeryMany(t *testing.T) {
+// TestListTasksFilterLimit checks the limit on the number of services or nodes in a request.
+func TestListTasksFilterLimit(t *testing.T) {
 	_, server := serve(t)
 	for _, r := range []*controlpb.ListTasksRequest{{ServiceIds: make([]string, 1001)}, {NodeIds: make([]string, 1001)}} {
 		if _, err := server.ListTasks(t.Context(), r); !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "specify at most 1000") {
@@ -111,11 +111,11 @@ func TestListManyTasks(t *testing.T) {
 		request *controlpb.ListTasksRequest
 		want    int
 	}{
-		"all":             {&controlpb.ListTasksRequest{}, most + 3},
-		"of a service":    {&controlpb.ListTasksRequest{ServiceIds: []string{"web"}}, most/2 + 3},
-		"of both":         {&controlpb.ListTasksRequest{ServiceIds: []string{"web", "db"}, PageSize: 10_000}, most + 3},
-		"of a node":       {&controlpb.ListTasksRequest{NodeIds: []string{"n1"}, PageSize: 77}, most/4 + 3},
-		"of both on both": {&controlpb.ListTasksRequest{ServiceIds: []string{"web", "db"}, NodeIds: []string{"n1", "n2"}}, most/4 + 4},
+		"all":                          {&controlpb.ListTasksRequest{}, most + 3},
+		"of a service":                 {&controlpb.ListTasksRequest{ServiceIds: []string{"web"}}, most/2 + 3},
+		"of two services":              {&controlpb.ListTasksRequest{ServiceIds: []string{"web", "db"}, PageSize: 10_000}, most + 3},
+		"of a node":                    {&controlpb.ListTasksRequest{NodeIds: []string{"n1"}, PageSize: 77}, most/4 + 3},
+		"of two services on two nodes": {&controlpb.ListTasksRequest{ServiceIds: []string{"web", "db"}, NodeIds: []string{"n1", "n2"}}, most/4 + 4},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

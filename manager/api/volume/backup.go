@@ -45,9 +45,9 @@ func (s *Server) BackupVolume(r *controlpb.BackupVolumeRequest, out controlpb.Vo
 	})
 }
 
-// nodeOf returns the node on which to read or write a volume: the node named by ref, or else the
-// only node that has the volume's data. If any node has the data, the chosen node must have the
-// volume.
+// nodeOf returns the node on which to read or write a volume. That is the node named by ref or, if
+// ref is empty, the only node with the volume's data. A node without the volume is accepted only if
+// no node has the data.
 func nodeOf(st *state.State, v *controlpb.VolumeView, ref string) (*clusterpb.Node, error) {
 	if err := checkCopyable(v); err != nil {
 		return nil, err
@@ -83,7 +83,7 @@ func isCurrent(v *controlpb.VolumeView, h *controlpb.VolumeHolder) bool {
 }
 
 // checkIdle rejects a volume that a task uses on node n, or that a writer is creating on any node.
-// alternative is appended to the remedy in the error.
+// The alternative argument is appended to the advice in the error message.
 func checkIdle(st *state.State, name string, n *clusterpb.Node, alternative string) error {
 	for _, t := range state.VolumeTasks(st)[name] {
 		on, _ := st.Node(t.GetNodeId())

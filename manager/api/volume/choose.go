@@ -39,7 +39,7 @@ func (s *Server) ChooseVolumeCopy(ctx context.Context, r *controlpb.ChooseVolume
 			}
 			return chooseNode(st, r.GetName(), r.GetNode())
 		},
-		Answer: show,
+		Answer: findWithUsers,
 	}.Do(ctx, s.Store)
 	if err != nil {
 		return nil, err

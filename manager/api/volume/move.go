@@ -108,7 +108,7 @@ func (m *move) checkHolder(v *controlpb.VolumeView) error {
 	return nil
 }
 
-// checkServices rejects a move that a task could not follow.
+// checkServices rejects a move if a task that uses the volumes could not run on the target node.
 func (s *Server) checkServices(m *move) error {
 	for svc := range m.state.Services() {
 		concerned := false

@@ -47,7 +47,7 @@ func (s *Server) RestoreVolume(in controlpb.VolumeService_RestoreVolumeServer) e
 		if err = out.Send(&nodepb.ImportVolumeRequest{Volume: v, Replace: r.GetReplace()}); err == nil {
 			err = chunk.Copy(func(data []byte) error { return out.Send(&nodepb.ImportVolumeRequest{Data: data}) }, chunk.Receive(in.Recv))
 		}
-		if err == nil { // the copy may have taken hours
+		if err == nil { // check again, because the copy may have taken hours
 			_, _, err = restoreTarget(s.Store.State(), r)
 		}
 		if err == nil || errors.Is(err, io.EOF) { // EOF: the node responded early
@@ -101,8 +101,8 @@ func restoreTarget(st *state.State, r *controlpb.RestoreVolumeRequest) (*cluster
 	return v.GetVolume(), n, cmp.Or(checkIdle(st, name, n, ""), checkTopology(v.GetVolume(), n))
 }
 
-// awaitReport waits until the node's volume appears in the cluster state. A service created earlier
-// would start on another node, with an empty volume.
+// awaitReport waits until the node's volume appears in the cluster state. A service created before
+// that point could start on another node, with an empty volume.
 func (s *Server) awaitReport(ctx context.Context, nodeID, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()

@@ -52,7 +52,7 @@ func view(st *state.State, name string) *controlpb.VolumeView {
 	return v
 }
 
-// lastUse is the last known use of a copy. For a copy that was only read, that is its creation.
+// lastUse returns when a copy was last used, or its creation time if it was only read.
 func lastUse(h *controlpb.VolumeHolder) time.Time {
 	if volume.Unwritten(h.GetVolume()) {
 		return h.GetVolume().GetCreatedAt().AsTime()
@@ -60,8 +60,8 @@ func lastUse(h *controlpb.VolumeHolder) time.Time {
 	return h.GetVolume().GetUsedAt().AsTime()
 }
 
-// find is like view, for a name from a user. It validates the name even if a node reports such a
-// volume, because other nodes build paths from it.
+// find is like view, but for a user-supplied name. It validates the name even if a node reports
+// such a volume, because other nodes build paths from it.
 func find(st *state.State, name string) (*controlpb.VolumeView, error) {
 	if v := view(st, name); v != nil && spec.ValidateVolume(&clusterpb.VolumeSpec{Name: name}) == nil {
 		return v, nil
@@ -93,8 +93,8 @@ func Names(st *state.State, matches func(*clusterpb.VolumeSpec) bool) []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// show is like find, but includes the volume's users.
-func show(st *state.State, name string) (*controlpb.VolumeView, error) {
+// findWithUsers is like find, but includes the volume's users.
+func findWithUsers(st *state.State, name string) (*controlpb.VolumeView, error) {
 	v, err := find(st, name)
 	if err != nil {
 		return nil, err

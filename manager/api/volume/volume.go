@@ -51,7 +51,7 @@ func (s *Server) ListVolumes(_ context.Context, r *controlpb.ListVolumesRequest)
 
 // GetVolume returns a volume, the nodes that store it, and its users.
 func (s *Server) GetVolume(_ context.Context, r *controlpb.GetVolumeRequest) (*controlpb.GetVolumeResponse, error) {
-	v, err := show(s.Store.State(), r.GetName())
+	v, err := findWithUsers(s.Store.State(), r.GetName())
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,9 @@ func (s *Server) CreateVolume(ctx context.Context, r *controlpb.CreateVolumeRequ
 		Decide: func(*state.State) (*raftpb.Change, error) {
 			return state.CreateVolume(r.GetSpec(), r.GetPolicy()), cmp.Or(spec.ValidateVolume(r.GetSpec()), spec.ValidateVolumePolicy(r.GetSpec(), r.GetPolicy()))
 		},
-		Answer: func(st *state.State, _ string) (*controlpb.VolumeView, error) { return show(st, r.GetSpec().GetName()) },
+		Answer: func(st *state.State, _ string) (*controlpb.VolumeView, error) {
+			return findWithUsers(st, r.GetSpec().GetName())
+		},
 	}.Do(ctx, s.Store)
 	if err != nil {
 		return nil, err
@@ -91,7 +93,7 @@ func (s *Server) UpdateVolume(ctx context.Context, r *controlpb.UpdateVolumeRequ
 				Availability: cmp.Or(r.GetAvailability(), volume.Availability(v.GetVolume())),
 			}), cmp.Or(text.Check(r), spec.ValidateVolume(next))
 		},
-		Answer: show,
+		Answer: findWithUsers,
 	}.Do(ctx, s.Store)
 	if err != nil {
 		return nil, err

@@ -31,7 +31,7 @@ func (p *planner) planFile(want *clusterpb.DeclaredFile) (err error) {
 		base, _ := fileIn(p.before, p.base, k)
 		next = reconcile(p, o, cmp.Or(base, live), live, want)
 		if !bytes.Equal(next.GetContent(), want.GetContent()) && !bytes.Equal(base.GetContent(), want.GetContent()) {
-			// The revision could not refer to the declared content, which would be stored nowhere.
+			// The declared content would not be stored, so the stack revision could not refer to it.
 			return fmt.Errorf("%s was changed manually and differently in the declaration: declare its current content, or use --on-drift overwrite: %w",
 				k, errdefs.ErrFailedPrecondition)
 		}
@@ -69,8 +69,8 @@ func revisionIn(r *clusterpb.StackRevision, s *clusterpb.FileSpec) *clusterpb.Re
 	return file.Resolved(r.GetFiles(), &clusterpb.FileReference{Kind: s.GetKind(), Name: s.GetName()})
 }
 
-// fileIn returns a secret or config as a revision declared it, or nil. Its content is no longer
-// stored after a manual removal.
+// fileIn returns a secret or config as a stack revision declared it, or nil. kept is false if its
+// content is no longer stored, as after a manual removal.
 func fileIn(st *state.State, r *clusterpb.StackRevision, k key) (f *clusterpb.DeclaredFile, kept bool) {
 	s := find(r.GetObjects().GetFiles(), fileKey, k).GetSpec()
 	if s == nil {

@@ -57,19 +57,19 @@ func samePins(a, b []*clusterpb.ResolvedImage) bool {
 // CacheImages wraps images so that each name and login is looked up once. Services that share a tag
 // then get the same digest, and replanning a request queries no registry.
 func CacheImages(images service.Images) service.Images {
-	return &imageCache{images: images, answers: make(map[imageQuery]*answer)}
+	return &imageCache{images: images, results: make(map[imageQuery]*imageResult)}
 }
 
 type imageCache struct {
 	images service.Images
 
 	mu      sync.Mutex
-	answers map[imageQuery]*answer
+	results map[imageQuery]*imageResult
 }
 
 type imageQuery struct{ ref, auth string }
 
-type answer struct {
+type imageResult struct {
 	ready    chan struct{}
 	resolved image.Resolution
 	err      error
@@ -84,10 +84,10 @@ func (c *imageCache) Resolve(ctx context.Context, st *state.State, ref, auth str
 // LookUp implements [service.FallbackImages].
 func (c *imageCache) LookUp(ctx context.Context, st *state.State, ref, auth string) (image.Resolution, error) {
 	c.mu.Lock()
-	a, asked := c.answers[imageQuery{ref, auth}]
+	a, asked := c.results[imageQuery{ref, auth}]
 	if !asked {
-		a = &answer{ready: make(chan struct{})}
-		c.answers[imageQuery{ref, auth}] = a
+		a = &imageResult{ready: make(chan struct{})}
+		c.results[imageQuery{ref, auth}] = a
 	}
 	c.mu.Unlock()
 	if !asked {

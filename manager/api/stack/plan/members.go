@@ -9,8 +9,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Members are the objects that carry a stack's label and are not retired, each kind
-// ordered by name.
+// Members holds the objects that carry a stack's label and are not retired. Each list is sorted by name.
 type Members struct {
 	services []*clusterpb.Service
 	networks []*clusterpb.Network
@@ -48,8 +47,8 @@ func MembersOf(st *state.State, name string) Members {
 }
 
 // Declaration returns an object set that declares the members in their current state, without the
-// content of secrets and configs. It shares their specs. It includes only volumes that a mount
-// references by their literal name, which excludes volumes created from a template.
+// content of secrets and configs. The specs are not copied. A volume is included only if a mount
+// references its literal name, so volumes created from a template are omitted.
 func (m Members) Declaration() *clusterpb.ObjectSet {
 	set, mounted := &clusterpb.ObjectSet{}, m.mounted()
 	for _, svc := range m.services {
@@ -87,9 +86,9 @@ func declareService(svc *clusterpb.Service) *clusterpb.DeclaredService {
 	return &clusterpb.DeclaredService{Spec: svc.GetSpec(), Autoscale: autoscale.Policy(svc)}
 }
 
-// takeover returns the first revision of a stack that another tool created, so that the first
+// adoptionRevision returns the first revision of a stack that another tool created, so that the first
 // deploy can be rolled back like any other.
-func takeover(m Members) *clusterpb.StackRevision {
+func adoptionRevision(m Members) *clusterpb.StackRevision {
 	r := &clusterpb.StackRevision{Number: 1, Cause: clusterpb.StackRevision_CAUSE_TAKEOVER, Objects: m.Declaration(), Images: imagesOf(m.services)}
 	for _, s := range r.GetObjects().GetServices() {
 		s.Autoscale = nil // it was set manually

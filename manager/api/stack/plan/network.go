@@ -40,7 +40,7 @@ func (p *planner) planNetwork(want *clusterpb.NetworkSpec) error {
 	if err := checkOwner(k, stack.Of(live.GetSpec()), p.request.GetStack()); err != nil {
 		return err
 	}
-	if differs := fields.Diff(networkMeaning(live.GetSpec()), networkMeaning(want)); len(differs) > 0 {
+	if differs := fields.Diff(effectiveNetworkSpec(live.GetSpec()), effectiveNetworkSpec(want)); len(differs) > 0 {
 		return fmt.Errorf("%s cannot be changed (%s): give it another name, and its services move to the new one: %w",
 			k, fieldNames(differs), errdefs.ErrFailedPrecondition)
 	}
@@ -51,8 +51,8 @@ func (p *planner) planNetwork(want *clusterpb.NetworkSpec) error {
 	return nil
 }
 
-// networkMeaning returns the fields of a spec that affect tasks, with defaults filled in.
-func networkMeaning(n *clusterpb.NetworkSpec) *clusterpb.NetworkSpec {
+// effectiveNetworkSpec returns the fields of a spec that affect tasks, with defaults filled in.
+func effectiveNetworkSpec(n *clusterpb.NetworkSpec) *clusterpb.NetworkSpec {
 	n = proto.CloneOf(n)
 	n.Labels, n.Ipv4, n.Ipv6 = nil, new(spec.HasIPv4(n)), spec.HasIPv6(n)
 	return n

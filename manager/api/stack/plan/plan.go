@@ -30,7 +30,7 @@ type Plan struct {
 	Change *raftpb.Change
 	// Report describes the effects of the change, except those on slots and rollouts.
 	Report *controlpb.StackPlan
-	// After is the state with the change.
+	// After is the state after the change is applied.
 	After *state.State
 }
 
@@ -41,7 +41,7 @@ type planner struct {
 	restored *clusterpb.StackRevision
 
 	before *state.State
-	// trial is the state before plus the changes planned so far.
+	// trial is the initial state with the changes planned so far applied.
 	trial   *state.State
 	record  *clusterpb.Stack // nil if there is none
 	members Members
@@ -67,7 +67,7 @@ func newPlanner(st *state.State, r *controlpb.ApplyRequest) *planner {
 		objects: make(map[key]*controlpb.PlannedObject),
 	}
 	if p.base == nil && len(p.members.services) > 0 {
-		p.base = takeover(p.members)
+		p.base = adoptionRevision(p.members)
 		p.change.Revisions = append(p.change.Revisions, p.base)
 	}
 	p.next = &clusterpb.StackRevision{Number: p.base.GetNumber() + 1, Cause: clusterpb.StackRevision_CAUSE_DEPLOY, Objects: &clusterpb.ObjectSet{}}
@@ -134,7 +134,7 @@ func try(st *state.State, change *raftpb.Change) (*state.State, error) {
 	return after, outcome.Err
 }
 
-// list puts an object into the plan. live is a nil pointer if it does not exist yet.
+// list adds an object to the plan. live is a nil pointer if the object does not exist yet.
 func (p *planner) list(k key, live object, action clusterpb.ObjectChange_Action) *controlpb.PlannedObject {
 	p.objects[k] = &controlpb.PlannedObject{Object: k.ref(live), Version: live.GetVersion(), Action: action}
 	return p.objects[k]

@@ -114,8 +114,8 @@ func (p *planner) pruneVolumes() {
 	}
 }
 
-// externalVolumes returns the names that the request lists as external, and those that declared
-// services mount without the stack's label, with templates expanded.
+// externalVolumes returns the names of the external volumes, with templates expanded. A volume is
+// external if the request lists it as such, or if a declared service mounts it without the stack's label.
 func (p *planner) externalVolumes() map[string]bool {
 	external := make(map[string]bool)
 	for _, name := range p.request.GetExternalVolumes() {

@@ -34,7 +34,7 @@ type nextService struct {
 
 // planServices computes the spec and the autoscaling policy of each service.
 func (p *planner) planServices(all []*clusterpb.DeclaredService) (services []*nextService, err error) {
-	for _, want := range fixedFirst(all, asksForAddresses) {
+	for _, want := range fixedFirst(all, requestsAddresses) {
 		s, err := p.planService(want)
 		if err != nil {
 			return nil, serviceKey(want.GetSpec()).wrap(err)
@@ -44,7 +44,7 @@ func (p *planner) planServices(all []*clusterpb.DeclaredService) (services []*ne
 	return services, nil
 }
 
-func asksForAddresses(s *clusterpb.DeclaredService) bool {
+func requestsAddresses(s *clusterpb.DeclaredService) bool {
 	return slices.ContainsFunc(s.GetSpec().GetTask().GetNetworks(), func(a *clusterpb.AttachmentSpec) bool { return len(a.GetAddresses()) > 0 })
 }
 
@@ -95,17 +95,17 @@ func reconcileService(p *planner, o *controlpb.PlannedObject, svc *clusterpb.Ser
 	if want.GetAutoscale() != nil {
 		want.Spec.Mode = live.GetSpec().GetMode()
 	}
-	spellModesLike(base.GetSpec(), live.GetSpec())
-	spellModesLike(want.GetSpec(), live.GetSpec())
+	alignFileModes(base.GetSpec(), live.GetSpec())
+	alignFileModes(want.GetSpec(), live.GetSpec())
 	next := reconcile(p, o, base, live, want)
 	service.KeepCredentials(next.GetSpec(), declared.GetSpec())
 	service.KeepCredentials(next.GetSpec(), svc.GetSpec())
 	return next
 }
 
-// spellModesLike copies the representation of file modes from live to s where the modes are
+// alignFileModes copies the representation of file modes from live to s where the modes are
 // equivalent. Docker's clients set the default explicitly, and a compose file need not.
-func spellModesLike(s, live *clusterpb.ServiceSpec) {
+func alignFileModes(s, live *clusterpb.ServiceSpec) {
 	for _, ref := range pod.Main(s.GetTask()).GetFiles() {
 		for _, had := range pod.Main(live.GetTask()).GetFiles() {
 			if file.Path(ref) == file.Path(had) && file.Mode(ref) == file.Mode(had) {
@@ -123,7 +123,7 @@ func serviceIn(r *clusterpb.StackRevision, svc *clusterpb.Service) *clusterpb.De
 		return &clusterpb.DeclaredService{Spec: svc.GetSpec()}
 	}
 	fallback := r.GetRollouts()[svc.GetSpec().GetName()].GetFallback()
-	failed := declared.GetSpec() // unless the history has it, including kept manual changes
+	failed := declared.GetSpec() // replaced below by the history's spec, which includes kept manual changes
 	for _, record := range append(slices.Clip(svc.GetHistory()), rollout.Present(svc)) {
 		switch record.GetNumber() {
 		case fallback - 1:

@@ -35,13 +35,13 @@ func (p *planner) planVolume(want *clusterpb.DeclaredVolume) error {
 		return err
 	}
 	live := &clusterpb.DeclaredVolume{Spec: v.GetSpec(), Policy: v.GetPolicy()}
-	if differs := fields.Diff(fixedPart(live), fixedPart(want)); len(differs) > 0 {
+	if differs := fields.Diff(immutableFields(live), immutableFields(want)); len(differs) > 0 {
 		return fmt.Errorf("%s cannot be changed (%s): give it another name, or remove it with its data: %w",
 			k, fieldNames(differs), errdefs.ErrFailedPrecondition)
 	}
 	base := cmp.Or(find(p.base.GetObjects().GetVolumes(), volumeKey, k), live)
-	next := reconcile(p, o, variablePart(base, v), variablePart(live, v), variablePart(want, v))
-	if o.Fields = fields.Diff(variablePart(live, v), next); len(o.GetFields()) > 0 {
+	next := reconcile(p, o, mutableFields(base, v), mutableFields(live, v), mutableFields(want, v))
+	if o.Fields = fields.Diff(mutableFields(live, v), next); len(o.GetFields()) > 0 {
 		o.Action = stack.Change
 		p.change.Volumes = append(p.change.Volumes, &raftpb.UpdateVolume{
 			Name: k.name, Version: v.GetVersion(), Labels: next.GetSpec().GetLabels(), Availability: next.GetPolicy().GetAvailability(),
@@ -50,17 +50,17 @@ func (p *planner) planVolume(want *clusterpb.DeclaredVolume) error {
 	return nil
 }
 
-// variablePart returns the mutable fields of volume v. An undeclared availability is left to the
+// mutableFields returns the mutable fields of volume v. An undeclared availability is left to the
 // operator.
-func variablePart(d *clusterpb.DeclaredVolume, v *clusterpb.Volume) *clusterpb.DeclaredVolume {
+func mutableFields(d *clusterpb.DeclaredVolume, v *clusterpb.Volume) *clusterpb.DeclaredVolume {
 	return &clusterpb.DeclaredVolume{
 		Spec:   &clusterpb.VolumeSpec{Labels: d.GetSpec().GetLabels()},
 		Policy: &clusterpb.VolumePolicy{Availability: cmp.Or(d.GetPolicy().GetAvailability(), volume.Availability(v))},
 	}
 }
 
-// fixedPart returns the immutable fields of a volume.
-func fixedPart(d *clusterpb.DeclaredVolume) *clusterpb.DeclaredVolume {
+// immutableFields returns the immutable fields of a volume.
+func immutableFields(d *clusterpb.DeclaredVolume) *clusterpb.DeclaredVolume {
 	d = proto.CloneOf(d)
 	d.Spec.Labels = nil
 	if d.GetPolicy() != nil {

@@ -16,11 +16,11 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// BenchmarkPropose commits to the disk of the test's directory.
+// BenchmarkPropose measures commits to a log on disk, in the test's temporary directory.
 func BenchmarkPropose(b *testing.B) {
 	for _, writers := range []int{1, 64} {
 		b.Run(fmt.Sprintf("%d-writers", writers), func(b *testing.B) {
-			s := lone(b, b.TempDir())
+			s := startSingleMember(b, b.TempDir())
 			ctx := b.Context()
 			b.ResetTimer()
 			var wg sync.WaitGroup
@@ -44,7 +44,7 @@ func BenchmarkPropose(b *testing.B) {
 // -benchtime=10000x.
 func BenchmarkLargeEntries(b *testing.B) {
 	dir := b.TempDir()
-	s := lone(b, dir)
+	s := startSingleMember(b, dir)
 	b.ResetTimer()
 	large := strings.Repeat("x", 512<<10)
 	for i := range b.N {
@@ -60,8 +60,8 @@ func BenchmarkLargeEntries(b *testing.B) {
 	b.ReportMetric(float64(info.Size())/(1<<20), "MiB")
 }
 
-// lone runs a single-member cluster whose state contains node n1.
-func lone(b *testing.B, dir string) *raftstore.Store {
+// startSingleMember runs a single-member cluster whose state contains node n1.
+func startSingleMember(b *testing.B, dir string) *raftstore.Store {
 	b.Helper()
 	_, link := raft.NewInmemTransport("m1")
 	s, err := raftstore.Open(b.Context(), raftstore.Config{ID: "m1", Dir: dir, Transport: link})

@@ -13,14 +13,14 @@ import (
 	"github.com/muster/muster/raftstore"
 )
 
-// lossy drops the response to the first entries that follow a snapshot.
-type lossy struct {
+// lossyTransport drops the response to the first entries that follow a snapshot.
+type lossyTransport struct {
 	raftstore.Transport
 	snapshots atomic.Int64
 	victim    atomic.Value // a raft.ServerID
 }
 
-func (t *lossy) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (t *lossyTransport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	time.Sleep(time.Second)
 	err := t.Transport.InstallSnapshot(id, to, args, resp, data)
 	if err == nil && t.snapshots.Add(1) == 1 {
@@ -29,7 +29,7 @@ func (t *lossy) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *r
 	return err
 }
 
-func (t *lossy) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *lossyTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	err := t.Transport.AppendEntries(id, to, args, resp)
 	if len(args.Entries) > 0 && t.victim.CompareAndSwap(id, raft.ServerID("")) {
 		return errors.New("the answer was lost")
@@ -37,12 +37,12 @@ func (t *lossy) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raf
 	return err
 }
 
-func TestAnswerIsLostAfterASnapshot(t *testing.T) {
+func TestResponseLostAfterSnapshot(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		for _, m := range b.members {
 			m.stop()
 			m.config.SnapshotThreshold, m.config.SnapshotInterval, m.config.TrailingLogs = 10, time.Second, 2
-			m.config.WrapTransport = func(t raftstore.Transport) raftstore.Transport { return &lossy{Transport: t} }
+			m.config.WrapTransport = func(t raftstore.Transport) raftstore.Transport { return &lossyTransport{Transport: t} }
 			m.start()
 		}
 		heal(b.members[:2])
@@ -58,7 +58,7 @@ func TestAnswerIsLostAfterASnapshot(t *testing.T) {
 	})
 }
 
-func TestFollowerCatchesUpAtOnceAfterALongAbsence(t *testing.T) {
+func TestFollowerCatchesUpQuicklyAfterLongOutage(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		l, away := b.members[0], b.members[2]
 		isolate(away, b.members)

@@ -17,7 +17,7 @@ import (
 )
 
 // compactor limits the size of the log in bytes and applies the snapshot settings of the cluster
-// spec. Raft also counts entries, but checks only every few minutes.
+// spec. Raft's own compaction counts entries, and runs only every few minutes.
 type compactor struct {
 	raft   *raft.Raft
 	tuning *tuning

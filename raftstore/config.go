@@ -17,9 +17,9 @@ import (
 // Config configures a member of the store. ID and either Stream or Transport are required; all
 // other fields are optional.
 type Config struct {
-	// ID of this member: the node's id. It must never change.
+	// ID identifies this member. It is the node ID and must never change.
 	ID string
-	// Dir is the directory of log and snapshots; empty keeps them in memory.
+	// Dir is the directory for the log and snapshots. If it is empty, they are kept in memory.
 	Dir string
 	// Keys encrypt the files in Dir; nil leaves them in clear text.
 	Keys *seal.Keyring
@@ -67,15 +67,15 @@ type Config struct {
 	WrapStable func(raft.StableStore) raft.StableStore
 	// WrapTransport wraps the transport in the same way.
 	WrapTransport func(Transport) Transport
-	// BeforeSubscribe, when set, is called at the start of every subscription. Each loop of a
-	// leader subscribes first, so tests use it to delay these loops as a busy CPU does.
+	// BeforeSubscribe, when set, is called at the start of every subscription. Each control loop on
+	// the leader starts by subscribing, so tests use it to delay these loops and simulate a busy CPU.
 	BeforeSubscribe func()
 	// Now is the clock that timestamps commands; the system clock when nil.
 	Now func() time.Time
 }
 
-// Transport is the interface that raft needs to avoid disruption by stale leaders. Both of raft's
-// own transports implement it.
+// Transport is a raft transport that can be closed and supports pre-votes, which prevent disruptive
+// elections. Both of raft's own transports implement it.
 type Transport interface {
 	raft.Transport
 	raft.WithPreVote

@@ -19,8 +19,8 @@ import (
 
 // disk is where a member keeps its log, its vote and its snapshots.
 type disk struct {
-	dir       string       // empty in memory
-	files     *storage.Dir // nil in memory
+	dir       string       // empty for in-memory storage
+	files     *storage.Dir // nil for in-memory storage
 	log       raft.LogStore
 	stable    raft.StableStore
 	snapshots raft.SnapshotStore
@@ -29,11 +29,11 @@ type disk struct {
 
 // Memory is the in-memory storage of a member without a directory.
 type Memory struct {
-	Log       *raft.InmemStore // and the vote
+	Log       *raft.InmemStore // also stores the vote
 	Snapshots raft.SnapshotStore
 }
 
-// NewMemory returns the memory of a member that has no state yet.
+// NewMemory returns empty in-memory storage for a member.
 func NewMemory() *Memory {
 	return &Memory{Log: raft.NewInmemStore(), Snapshots: &memorySnapshots{latest: raft.NewInmemSnapshotStore()}}
 }
@@ -94,8 +94,8 @@ func (d *disk) damaged(err error) error {
 	if newer, ok := errors.AsType[*format.UnreadableError](err); ok {
 		return newer // the state is intact: do not advise removing it
 	}
-	// The state is also intact if the disk rejects writes. Raft preserves only the text of such an
-	// error.
+	// The state is also intact if the disk rejects writes. Raft does not wrap such an error, so it
+	// must be matched by its text.
 	for _, errno := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS} {
 		if strings.Contains(err.Error(), errno.Error()) {
 			return fmt.Errorf("cannot write to %s (free some space or make it writable, but delete nothing in it): %w", d.dir, err)

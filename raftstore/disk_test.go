@@ -49,7 +49,7 @@ func TestRestartKeepsEverything(t *testing.T) {
 	})
 }
 
-func TestRequestsAreKnownAfterRestartAndSnapshot(t *testing.T) {
+func TestRequestIDsSurviveRestartAndSnapshot(t *testing.T) {
 	for name, threshold := range map[string]uint64{"from the log": 0, "from a snapshot": 10} {
 		t.Run(name, func(t *testing.T) {
 			run(t, 1, func(b *bubble) {
@@ -127,9 +127,9 @@ func TestKilledBetweenAppendAndApply(t *testing.T) {
 	})
 }
 
-// refused checks that opening the member's directory fails with an error that contains all of
+// checkOpenFails checks that opening the member's directory fails with an error that contains all of
 // texts.
-func refused(t *testing.T, m *member, texts ...string) {
+func checkOpenFails(t *testing.T, m *member, texts ...string) {
 	t.Helper()
 	_, link := raft.NewInmemTransport("m1")
 	m.config.Transport = link
@@ -148,7 +148,7 @@ func refused(t *testing.T, m *member, texts ...string) {
 	}
 }
 
-func TestTornLogIsRefused(t *testing.T) {
+func TestTornLogIsRejected(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, ms := b.T, b.members
 		m := ms[0]
@@ -169,7 +169,7 @@ func TestTornLogIsRefused(t *testing.T) {
 		}
 		for _, size := range []int{1, 100, 4096, 8192, 3 * 4096, 5000} {
 			write(whole[:size])
-			refused(t, m, "raft.db", "delete it", "join again")
+			checkOpenFails(t, m, "raft.db", "delete it", "join again")
 		}
 		for _, page := range []int{0, 1} { // meta pages: if one is torn, the other is used
 			torn := append([]byte(nil), whole...)
@@ -183,7 +183,7 @@ func TestTornLogIsRefused(t *testing.T) {
 			garbled[i] ^= 0x5a
 		}
 		write(garbled)
-		refused(t, m, "raft.db")
+		checkOpenFails(t, m, "raft.db")
 		write(whole)
 		m.start()
 		if err := m.AwaitLeadership(t.Context()); err != nil || !has(m, "n299") {
@@ -192,7 +192,7 @@ func TestTornLogIsRefused(t *testing.T) {
 	})
 }
 
-func TestLogWithAHoleIsRefused(t *testing.T) {
+func TestLogWithGapIsRejected(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, ms := b.T, b.members
 		m := ms[0]
@@ -207,11 +207,11 @@ func TestLogWithAHoleIsRefused(t *testing.T) {
 		if err := errors.Join(log.DeleteRange(4, 5), log.Close()); err != nil {
 			t.Fatal(err)
 		}
-		refused(t, m, "log not found")
+		checkOpenFails(t, m, "log not found")
 	})
 }
 
-// withSnapshot returns the files of the only snapshot. The log before it has been compacted.
+// withSnapshot makes a member take one snapshot and compact its log. It returns the snapshot's files.
 func withSnapshot(t *testing.T, m *member) (file, meta string) {
 	t.Helper()
 	m.config.SnapshotThreshold, m.config.SnapshotInterval, m.config.TrailingLogs = 30, time.Second, 1
@@ -228,7 +228,7 @@ func withSnapshot(t *testing.T, m *member) (file, meta string) {
 	return found[0], filepath.Join(filepath.Dir(found[0]), "meta.json")
 }
 
-func TestDamagedSnapshotOnDiskIsRefused(t *testing.T) {
+func TestDamagedSnapshotOnDiskIsRejected(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, ms := b.T, b.members
 		m := ms[0]
@@ -245,7 +245,7 @@ func TestDamagedSnapshotOnDiskIsRefused(t *testing.T) {
 		}
 		id := filepath.Base(filepath.Dir(file))
 		damage(file, whole[:len(whole)-1])
-		refused(t, m, "snapshot "+id, "CRC mismatch")
+		checkOpenFails(t, m, "snapshot "+id, "CRC mismatch")
 		damage(file, whole)
 		m.start()
 		if err := m.AwaitLeadership(t.Context()); err != nil || !has(m, "n49") {
@@ -253,11 +253,11 @@ func TestDamagedSnapshotOnDiskIsRefused(t *testing.T) {
 		}
 		m.stop()
 		damage(meta, []byte("{"))
-		refused(t, m, "snapshot "+id+" has no readable meta.json")
+		checkOpenFails(t, m, "snapshot "+id+" has no readable meta.json")
 	})
 }
 
-func TestSecondDaemonIsRefused(t *testing.T) {
+func TestSecondDaemonIsRejected(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, ms := b.T, b.members
 		_, link := raft.NewInmemTransport("m1")
@@ -327,7 +327,7 @@ func TestFullDiskLosesNoAcknowledgedWrite(t *testing.T) {
 	})
 }
 
-func TestFullDiskOfALoneMember(t *testing.T) {
+func TestFullDiskOnSingleMember(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, ms := b.T, b.members
 		var full atomic.Bool
@@ -358,9 +358,9 @@ type fullStable struct{ raft.StableStore }
 
 func (fullStable) SetUint64([]byte, uint64) error { return syscall.ENOSPC }
 
-// TestFullDiskIsNotTakenForDamage checks that a full disk is not reported as corruption. The remedy
+// TestFullDiskIsNotReportedAsCorruption checks that a full disk is not reported as corruption. The remedy
 // for corruption would delete intact state.
-func TestFullDiskIsNotTakenForDamage(t *testing.T) {
+func TestFullDiskIsNotReportedAsCorruption(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, m := b.T, b.members[0]
 		m.stop()

@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TestEventsSurviveASnapshot: a member that starts from a snapshot has the same events
-// as one that applied every entry, however the entries were batched.
+// TestEventsSurviveASnapshot checks that a member restored from a snapshot has the same events as a
+// member that applied every entry, regardless of how the entries were batched.
 func TestEventsSurviveASnapshot(t *testing.T) {
 	var log []*raft.Log
 	for i := range uint64(800) {

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-func TestNewFieldsWaitForTheFormat(t *testing.T) {
+func TestNewFieldsRequireNewerFormat(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, m := b.T, b.members[0]
 		propose(t, m, state.CreateCluster(&raftpb.CreateCluster{Id: "c"}),
@@ -39,7 +39,7 @@ func TestNewFieldsWaitForTheFormat(t *testing.T) {
 	})
 }
 
-func TestNewerFormatIsRefusedAtStart(t *testing.T) {
+func TestNewerFormatIsRejectedAtStartup(t *testing.T) {
 	for name, write := range map[string]func(*raftstore.Memory) error{
 		"in the log": func(m *raftstore.Memory) error {
 			data, err := proto.Marshal(&raftpb.Command{Changes: []*raftpb.Change{state.RaiseFormat(99, nil)}})

@@ -20,9 +20,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// SnapshotEntry in the Extensions of a log entry means that its Data is a snapshot, which
-// replaces the state. Only a migration writes such an entry: unlike a snapshot on disk, it
-// takes effect once a quorum has committed it.
+// SnapshotEntry is a marker in the Extensions field of a log entry. The Data of a marked entry is a
+// snapshot that replaces the state. Only a migration writes such an entry. Unlike a snapshot on
+// disk, it takes effect only once a quorum has committed it.
 const SnapshotEntry = "snapshot"
 
 // FSM applies committed log entries to a state.State. Raft calls Apply from a single goroutine, so

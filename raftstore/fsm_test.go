@@ -28,7 +28,7 @@ func entry(t testing.TB, index uint64, c ...*raftpb.Change) *raft.Log {
 	return &raft.Log{Index: index, Type: raft.LogCommand, Data: data}
 }
 
-func TestBatchWakesOnce(t *testing.T) {
+func TestBatchNotifiesSubscribersOnce(t *testing.T) {
 	f := raftstore.NewFSM()
 	sub := f.Subscribe()
 	defer sub.Close()
@@ -99,7 +99,7 @@ func TestSubscriptionIsBoundedAndLosesNothing(t *testing.T) {
 
 func TestUnknownEntriesStopTheReplica(t *testing.T) {
 	tests := map[string]*raft.Log{
-		"no command":     {Index: 1, Type: raft.LogCommand, Data: []byte("\xff\xff")},
+		"not a command":  {Index: 1, Type: raft.LogCommand, Data: []byte("\xff\xff")},
 		"unknown change": entry(t, 1, &raftpb.Change{}),
 	}
 	for name, l := range tests {
@@ -114,7 +114,7 @@ func TestUnknownEntriesStopTheReplica(t *testing.T) {
 	}
 }
 
-func TestOldStatesStay(t *testing.T) {
+func TestOldStatesAreImmutable(t *testing.T) {
 	f := raftstore.NewFSM()
 	f.Apply(entry(t, 1, storetest.Ingress(), node("n1"), task("t1", "s1")))
 	old := f.State()

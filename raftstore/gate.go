@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// gate counts in-flight calls into raft. Raft never completes some calls when it stops, so it must
-// not stop before they return.
+// gate counts in-flight calls into raft. Raft must not be stopped before they return, because some
+// calls would then block forever.
 type gate struct {
 	mu     sync.Mutex
 	closed bool
@@ -14,7 +14,7 @@ type gate struct {
 	empty  chan struct{} // created by close, closed once no call is left
 }
 
-// enter reports whether a call may start; if so, leave must follow.
+// enter reports whether a call may start. If it returns true, the caller must call leave.
 func (g *gate) enter() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

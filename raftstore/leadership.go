@@ -14,11 +14,11 @@ import (
 
 // leadership tracks whether this member is the leader.
 type leadership struct {
-	notify <-chan bool          // from raft, which blocks when it is full
-	terms  chan context.Context // the current leadership term, until it is received
+	notify <-chan bool          // raft blocks if this channel is full
+	terms  chan context.Context // buffers the current term's context until it is received
 
 	mu      sync.Mutex
-	term    uint64        // raft's; 0 while not leading
+	term    uint64        // the raft term; 0 while not the leader
 	changed chan struct{} // closed when term changes
 }
 
@@ -50,7 +50,7 @@ func (s *Store) Leadership() <-chan context.Context { return s.lead.terms }
 // leaders committed.
 func (s *Store) IsLeader() bool {
 	term, _ := s.lead.get()
-	return term != 0 && !s.stall.resigns()
+	return term != 0 && !s.stall.mustStepDown()
 }
 
 // AwaitLeadership waits until this member is the leader.
@@ -71,11 +71,11 @@ func (s *Store) AwaitLeadership(ctx context.Context) error {
 // Leader returns the last known leader, or empty strings. It also works while this member's disk
 // hangs, so that the member can still forward calls.
 func (s *Store) Leader() (id, addr string) {
-	if id, addr, ok := s.observedTransport.leads(s.raft.CurrentTerm()); ok {
+	if id, addr, ok := s.observedTransport.leaderAfter(s.raft.CurrentTerm()); ok {
 		return id, addr // raft enters that term only after persisting it
 	}
 	a, i := s.raft.LeaderWithID()
-	if s.stall.resigns() && string(i) == s.id {
+	if s.stall.mustStepDown() && string(i) == s.id {
 		return "", ""
 	}
 	return string(i), string(a)
@@ -102,7 +102,7 @@ func (s *Store) watchLeadership(ctx context.Context) (err error) {
 			}
 		case <-s.stall.changed:
 			resign()
-			if s.stall.resigns() {
+			if s.stall.mustStepDown() {
 				s.log.ErrorContext(ctx, "a disk write is stalled: this manager gives up leadership", "for", maxWrite)
 			} else if s.raft.State() == raft.Leader { // no other member took over
 				end, err = s.begin(ctx)
@@ -118,7 +118,7 @@ func (s *Store) begin(ctx context.Context) (end func(), err error) {
 	raftTerm := s.raft.CurrentTerm() // read first, so that the barrier is not from an earlier term
 	switch err := s.catchUp(ctx); {
 	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		return nil, fmt.Errorf("raft accepts no entries because a leadership transfer has not finished in %s: restart the daemon", maxHandOver)
+		return nil, fmt.Errorf("raft accepts no entries because a leadership transfer has not finished in %s: restart the daemon", maxTransferTime)
 	case err != nil:
 		// The store is stopping, or leadership is already lost again and raft is about to report it.
 		s.log.DebugContext(ctx, "leadership lost immediately", "err", err)
@@ -138,16 +138,16 @@ func (s *Store) begin(ctx context.Context) (end func(), err error) {
 	}, nil
 }
 
-// maxHandOver is longer than any leadership transfer that completes. A transfer can hang: raft
+// maxTransferTime is longer than any leadership transfer that completes. A transfer can hang: raft
 // waits without a timeout to wake a replication goroutine, which may have exited with its term.
-const maxHandOver = 3 * rpcTimeout
+const maxTransferTime = 3 * rpcTimeout
 
 // catchUp waits until a barrier has passed, leadership is lost, or ctx is done. The wait is
 // unbounded: a follower that cannot write still responds to heartbeats, so the leader keeps its
 // leadership.
 //
 // Raft rejects barriers during a leadership transfer, even one from an earlier term, and does not
-// report when the transfer ends. catchUp returns this error only after maxHandOver.
+// report when the transfer ends. catchUp returns this error only after maxTransferTime.
 func (s *Store) catchUp(ctx context.Context) error {
 	slow := time.AfterFunc(callTimeout, func() {
 		s.log.WarnContext(ctx, `this manager is elected and waits for its first entry to be committed: see "muster swarm health"`, "for", callTimeout)
@@ -163,11 +163,11 @@ func (s *Store) catchUp(ctx context.Context) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case err := <-passed:
-			if !errors.Is(err, raft.ErrLeadershipTransferInProgress) || time.Since(began) > maxHandOver {
+			if !errors.Is(err, raft.ErrLeadershipTransferInProgress) || time.Since(began) > maxTransferTime {
 				return err
 			}
 		}
-		if !wait.Sleep(ctx, returnPoll) {
+		if !wait.Sleep(ctx, reconnectPollInterval) {
 			return context.Cause(ctx)
 		}
 	}

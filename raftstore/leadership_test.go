@@ -13,8 +13,8 @@ import (
 	"github.com/muster/muster/raftstore"
 )
 
-// handTo transfers leadership to m, unless m is already the leader.
-func (b *bubble) handTo(m *member) {
+// transferTo transfers leadership to m, unless m is already the leader.
+func (b *bubble) transferTo(m *member) {
 	b.Helper()
 	if l := leader(b, b.members); l != m {
 		if err := l.TransferLeadership(b.Context(), m.ID()); err != nil {
@@ -24,14 +24,14 @@ func (b *bubble) handTo(m *member) {
 	leader(b, []*member{m})
 }
 
-// TestLeaderThatCannotCommitStops checks that a leader can shut down while it waits for its first
+// TestShutdownWhileLeaderCannotCommit checks that a leader can shut down while it waits for its first
 // commit. A follower with a full disk still votes and responds to heartbeats, so the leader keeps
 // leadership and would wait forever.
-func TestLeaderThatCannotCommitStops(t *testing.T) {
+func TestShutdownWhileLeaderCannotCommit(t *testing.T) {
 	run(t, 2, func(b *bubble) {
 		t, ms := b.T, b.members
 		var full atomic.Bool
-		ms[1].stop() // first, or it would take over and have the longer log
+		ms[1].stop() // stop it first, or it would take over and have the longer log
 		ms[0].stop()
 		full.Store(true)
 		ms[1].config.WrapLog = func(l raft.LogStore) raft.LogStore { return fullLog{l, &full} }
@@ -57,48 +57,49 @@ func TestLeaderThatCannotCommitStops(t *testing.T) {
 	})
 }
 
-// lateHandOver is a transport that delays the response to a leadership transfer.
-type lateHandOver struct {
+// slowTransferTransport is a transport that delays the response to a leadership transfer.
+type slowTransferTransport struct {
 	raftstore.Transport
 	by time.Duration
 }
 
-func (l lateHandOver) TimeoutNow(id raft.ServerID, to raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+func (l slowTransferTransport) TimeoutNow(id raft.ServerID, to raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	defer time.Sleep(l.by)
 	return l.Transport.TimeoutNow(id, to, req, resp)
 }
 
-// getLeadBack transfers leadership from m1 to m2 and back. The response of m2 is delayed by answer.
-func getLeadBack(b *bubble, answer time.Duration) {
+// transferAndBack transfers leadership from m1 to m2 and back. It delays the response of m2 by the
+// given duration.
+func transferAndBack(b *bubble, answer time.Duration) {
 	b.Helper()
 	ms := b.members
 	ms[0].stop()
-	ms[0].config.WrapTransport = func(tr raftstore.Transport) raftstore.Transport { return lateHandOver{tr, answer} }
+	ms[0].config.WrapTransport = func(tr raftstore.Transport) raftstore.Transport { return slowTransferTransport{tr, answer} }
 	ms[0].start()
 	heal(ms)
-	b.handTo(ms[0])
-	b.handTo(ms[1])
+	b.transferTo(ms[0])
+	b.transferTo(ms[1])
 	if err := ms[1].TransferLeadership(b.Context()); err != nil {
 		b.Fatal(err)
 	}
 }
 
-// TestLeadComesBackBeforeItsHandOverIsAnswered covers a leadership transfer whose response is still
+// TestLeadershipRegainedDuringPendingTransfer covers a leadership transfer whose response is still
 // pending. Until it arrives, raft rejects all entries, even in a later term, and does not signal
 // when it accepts them again.
-func TestLeadComesBackBeforeItsHandOverIsAnswered(t *testing.T) {
+func TestLeadershipRegainedDuringPendingTransfer(t *testing.T) {
 	run(t, 2, func(b *bubble) {
-		getLeadBack(b, 5*time.Second)
+		transferAndBack(b, 5*time.Second)
 		propose(b, leader(b, b.members[:1]), node("a"))
 	})
 }
 
-// TestHandOverThatNeverEnds checks that after a stuck leadership transfer only a new raft instance
+// TestStuckLeadershipTransfer checks that after a stuck leadership transfer only a new raft instance
 // accepts entries.
-func TestHandOverThatNeverEnds(t *testing.T) {
+func TestStuckLeadershipTransfer(t *testing.T) {
 	run(t, 2, func(b *bubble) {
 		m1 := b.members[0]
-		getLeadBack(b, 2*time.Minute)
+		transferAndBack(b, 2*time.Minute)
 		m1.failure = "leadership transfer has not finished"
 		time.Sleep(3 * time.Minute)
 		m1.stop()
@@ -109,9 +110,9 @@ func TestHandOverThatNeverEnds(t *testing.T) {
 	})
 }
 
-// TestNoHandOverToWhoCannotWrite checks that leadership is not transferred to a member that cannot
+// TestNoTransferToMemberThatCannotWrite checks that leadership is not transferred to a member that cannot
 // write. That member has every committed entry only because commits have stopped.
-func TestNoHandOverToWhoCannotWrite(t *testing.T) {
+func TestNoTransferToMemberThatCannotWrite(t *testing.T) {
 	run(t, 2, func(b *bubble) {
 		m1, m2 := b.members[0], b.members[1]
 		var full atomic.Bool
@@ -119,7 +120,7 @@ func TestNoHandOverToWhoCannotWrite(t *testing.T) {
 		m2.config.WrapLog = func(l raft.LogStore) raft.LogStore { return fullLog{l, &full} }
 		m2.start()
 		heal(b.members)
-		b.handTo(m1)
+		b.transferTo(m1)
 		propose(b, m1, node("before"))
 		full.Store(true)
 		if err := m1.Propose(b.Context(), node("a")); !errdefs.IsUnavailable(err) {
@@ -131,16 +132,16 @@ func TestNoHandOverToWhoCannotWrite(t *testing.T) {
 	})
 }
 
-// unread is a transport that blocks entries once stuck is set, like a large snapshot that the peer
-// never reads. It blocks for many minutes or until the connection is closed.
-type unread struct {
+// blockedTransport is a transport that blocks entries once stuck is set, like a large snapshot that
+// the peer never reads. It blocks for many minutes or until the connection is closed.
+type blockedTransport struct {
 	raftstore.Transport
 	stuck  atomic.Bool
 	closed chan struct{}
 	close  func()
 }
 
-func (u *unread) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (u *blockedTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if u.stuck.Load() && len(args.Entries) > 0 {
 		select {
 		case <-u.closed:
@@ -151,17 +152,17 @@ func (u *unread) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *ra
 	return u.Transport.AppendEntries(id, to, args, resp)
 }
 
-func (u *unread) Close() error {
+func (u *blockedTransport) Close() error {
 	u.close()
 	return u.Transport.Close()
 }
 
-func TestStopDoesNotWaitForWhoDoesNotRead(t *testing.T) {
+func TestStopDoesNotWaitForBlockedPeer(t *testing.T) {
 	run(t, 2, func(b *bubble) {
-		links := make(map[*member]*unread)
+		links := make(map[*member]*blockedTransport)
 		for _, m := range b.members {
 			closed := make(chan struct{})
-			links[m] = &unread{closed: closed, close: sync.OnceFunc(func() { close(closed) })}
+			links[m] = &blockedTransport{closed: closed, close: sync.OnceFunc(func() { close(closed) })}
 			m.stop()
 			m.config.WrapTransport = func(tr raftstore.Transport) raftstore.Transport {
 				links[m].Transport = tr
@@ -183,13 +184,13 @@ func TestStopDoesNotWaitForWhoDoesNotRead(t *testing.T) {
 	})
 }
 
-// lateLog rejects the entry that promotes a third member to voter while late is set.
-type lateLog struct {
+// promotionRejectingLog rejects the entry that promotes a third member to voter while late is set.
+type promotionRejectingLog struct {
 	raft.LogStore
 	late *atomic.Bool
 }
 
-func (l lateLog) StoreLogs(logs []*raft.Log) error {
+func (l promotionRejectingLog) StoreLogs(logs []*raft.Log) error {
 	for _, e := range logs {
 		if e.Type != raft.LogConfiguration || !l.late.Load() {
 			continue
@@ -201,21 +202,21 @@ func (l lateLog) StoreLogs(logs []*raft.Log) error {
 	return l.LogStore.StoreLogs(logs)
 }
 
-// TestLeaderIsLostJustAfterItGaveAVote leaves two members. Only the new voter has the complete log,
-// and the other member has not stored the promotion.
-func TestLeaderIsLostJustAfterItGaveAVote(t *testing.T) {
+// TestLeaderLostRightAfterPromotingVoter stops the leader right after it promotes a member to voter.
+// Of the two remaining members, only the new voter has stored the promotion.
+func TestLeaderLostRightAfterPromotingVoter(t *testing.T) {
 	run(t, 2, func(b *bubble) {
 		m1, m2 := b.members[0], b.members[1]
 		var late atomic.Bool
 		late.Store(true)
 		m2.stop()
-		m2.config.WrapLog = func(l raft.LogStore) raft.LogStore { return lateLog{l, &late} }
+		m2.config.WrapLog = func(l raft.LogStore) raft.LogStore { return promotionRejectingLog{l, &late} }
 		m2.start()
 		m3 := &member{t: b, config: raftstore.Config{ID: "m3", Dir: b.TempDir()}}
 		m3.start()
 		defer m3.stop()
 		heal([]*member{m1, m2, m3})
-		b.handTo(m1)
+		b.transferTo(m1)
 		if err := m1.AddVoter(b.Context(), "m3", "m3"); err != nil {
 			b.Fatal(err)
 		}

@@ -40,13 +40,13 @@ func (s *logSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	if to >= slog.LevelInfo && s.repeats(msg, args) {
 		return
 	}
-	s.log.Log(context.Background(), to, "raft: "+msg, args...) //nolint:sloglint // raft's own words
+	s.log.Log(context.Background(), to, "raft: "+msg, args...) //nolint:sloglint // the message comes from raft
 }
 
 func (s *logSink) repeats(msg string, args []any) bool {
 	key := msg
 	if len(args) > 1 {
-		key += fmt.Sprint(args[1]) // the member it is about
+		key += fmt.Sprint(args[1]) // the member that the message refers to
 	}
 	_, ok := s.filter.Pass(key)
 	return !ok

@@ -16,7 +16,7 @@ import (
 // entries, and their sizes can differ by a factor of ten thousand.
 type measuredLog struct {
 	raft.LogStore
-	grown  wait.Signal // receives after something was stored
+	grown  wait.Signal // signaled after entries are stored
 	writes histogram.Histogram
 	latest latestWrites
 

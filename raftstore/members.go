@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// reachableFor is how long a member counts as reachable after its last response. Heartbeats are
+	// reachableWindow is how long a member counts as reachable after its last response. Heartbeats are
 	// sent every 50–100 ms, and every 250 ms after a failure.
-	reachableFor = time.Second
+	reachableWindow = time.Second
 	// catchUpTimeout limits the wait for a new member to receive the log.
 	catchUpTimeout = 30 * time.Second
 	catchUpPoll    = 20 * time.Millisecond
@@ -26,7 +26,7 @@ const (
 type Member struct {
 	ID   string
 	Addr string // HOST:PORT
-	// Voter is false while a member that was just added receives the log.
+	// Voter is false while a newly added member is catching up on the log.
 	Voter bool
 }
 
@@ -34,7 +34,7 @@ type Member struct {
 // state.
 func (s *Store) Bootstrap(ctx context.Context) error {
 	err := s.call(ctx, "bootstrap", func(context.Context) error {
-		return s.raft.BootstrapCluster(lone(s.id, s.observedTransport)).Error()
+		return s.raft.BootstrapCluster(singleMemberConfig(s.id, s.observedTransport)).Error()
 	})
 	if errors.Is(err, raft.ErrCantBootstrap) {
 		return fmt.Errorf("this manager already belongs to a cluster: %w", errdefs.ErrFailedPrecondition)
@@ -46,8 +46,8 @@ func (s *Store) Bootstrap(ctx context.Context) error {
 	return nil
 }
 
-// lone returns the membership of a single-member cluster.
-func lone(id string, t raft.Transport) raft.Configuration {
+// singleMemberConfig returns the membership of a single-member cluster.
+func singleMemberConfig(id string, t raft.Transport) raft.Configuration {
 	return raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(id), Address: t.LocalAddr()}}}
 }
 
@@ -97,7 +97,7 @@ func (g *Group) Reachable() map[string]bool {
 	}
 	reachable := make(map[string]bool)
 	for _, m := range g.Members() {
-		reachable[m.ID] = m.ID == g.store.id || time.Since(g.store.observedTransport.contact(m.ID).at) < reachableFor
+		reachable[m.ID] = m.ID == g.store.id || time.Since(g.store.observedTransport.contact(m.ID).at) < reachableWindow
 	}
 	return reachable
 }
@@ -127,7 +127,7 @@ func (g *Group) AddVoter(ctx context.Context, id, addr string) error {
 		}
 	}
 	return g.store.call(ctx, "add manager "+id, func(ctx context.Context) error {
-		return g.store.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(addr), 0, left(ctx)).Error()
+		return g.store.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(addr), 0, timeLeft(ctx)).Error()
 	})
 }
 
@@ -136,7 +136,7 @@ func (g *Group) AddVoter(ctx context.Context, id, addr string) error {
 func (g *Group) stage(ctx context.Context, id, addr string) error {
 	g.store.observedTransport.forget(id)
 	err := g.store.call(ctx, "add manager "+id, func(ctx context.Context) error {
-		return g.store.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(addr), 0, left(ctx)).Error()
+		return g.store.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(addr), 0, timeLeft(ctx)).Error()
 	})
 	if err != nil {
 		return err
@@ -147,7 +147,7 @@ func (g *Group) stage(ctx context.Context, id, addr string) error {
 	err = fmt.Errorf("manager %s at %s: %w", id, addr, err)
 	// The member must be removed even if ctx is done.
 	undo := g.store.call(context.WithoutCancel(ctx), "remove manager "+id, func(ctx context.Context) error {
-		return g.store.raft.RemoveServer(raft.ServerID(id), 0, left(ctx)).Error()
+		return g.store.raft.RemoveServer(raft.ServerID(id), 0, timeLeft(ctx)).Error()
 	})
 	return errors.Join(err, undo)
 }

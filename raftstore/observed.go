@@ -19,23 +19,23 @@ const (
 	rpcTimeout = 10 * time.Second
 )
 
-// returnPoll is the polling interval for a failed member. It equals the heartbeat interval.
-const returnPoll = 100 * time.Millisecond
+// reconnectPollInterval is the polling interval for a failed member. It equals the heartbeat interval.
+const reconnectPollInterval = 100 * time.Millisecond
 
 // maxAppend limits the bytes in a message with multiple entries. A lagging member must receive the
 // message within rpcTimeout.
 const maxAppend = 4 << 20
 
 // observedTransport wraps the raft transport. Heartbeat responses give each follower's last index
-// and last contact; incoming heartbeats identify the leader. Raft itself does not expose the
-// former, nor the latter while the disk hangs.
+// and last contact, which raft does not expose. Incoming heartbeats identify the leader, even while
+// a hung disk keeps raft from reporting it.
 type observedTransport struct {
 	Transport
 	inbox     *transport.Inbox
 	raft      atomic.Pointer[raft.Raft] // nil until it has started
 	acks      acks
 	handOvers gate
-	// stall silences a leader whose disk hangs, so that others elect one.
+	// stall suppresses a leader's messages while its disk hangs, so that the others elect a new leader.
 	stall *stall
 
 	mu     sync.Mutex
@@ -50,7 +50,7 @@ type contact struct {
 	lastLog uint64
 }
 
-// leader is the member that sent a heartbeat of the latest term.
+// leader identifies the sender of the heartbeat with the highest term so far.
 type leader struct {
 	term     uint64
 	id, addr string
@@ -73,12 +73,12 @@ func newObservedTransport(c Config, rc *raft.Config) *observedTransport {
 	if c.WrapTransport != nil {
 		l.Transport = c.WrapTransport(l.Transport)
 	}
-	l.inbox, l.acks.latest = transport.NewInbox(l.Transport.Consumer(), l.correct), make(map[string]ack)
+	l.inbox, l.acks.latest = transport.NewInbox(l.Transport.Consumer(), l.fixRequest), make(map[string]ack)
 	return l
 }
 
-// correct rewrites or responds to requests that raft would handle incorrectly.
-func (l *observedTransport) correct(rpc raft.RPC) (raft.RPC, bool) {
+// fixRequest rewrites or responds to requests that raft would handle incorrectly.
+func (l *observedTransport) fixRequest(rpc raft.RPC) (raft.RPC, bool) {
 	if r := l.raft.Load(); r != nil {
 		rpc = transport.Vouch(rpc, r.GetConfiguration().Configuration().Servers, r.LastIndex())
 		return transport.Trim(rpc, r.CurrentTerm(), r.AppliedIndex())
@@ -113,17 +113,17 @@ func (l *observedTransport) Close() error {
 
 // AppendEntries implements raft.Transport.
 func (l *observedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if l.stall.resigns() {
+	if l.stall.mustStepDown() {
 		return errStalled
 	}
-	if fit := fitting(args.Entries, maxAppend); len(fit) < len(args.Entries) {
-		// Raft treats the entries in args after the call as sent, and sends the rest next.
+	if fit := prefixWithin(args.Entries, maxAppend); len(fit) < len(args.Entries) {
+		// After the call, raft treats args.Entries as sent, and sends the remaining entries next.
 		args.Entries = fit
 	}
 	sent := ack{args.Term, l.acks.reads.Load()}
 	err := l.Transport.AppendEntries(id, target, args, resp)
 	if heartbeat := args.PrevLogEntry == 0 && len(args.Entries) == 0; err != nil && !heartbeat {
-		l.awaitReturn(id, args.Term)
+		l.awaitReconnect(id, args.Term)
 	}
 	if err == nil {
 		if resp.Success {
@@ -136,22 +136,22 @@ func (l *observedTransport) AppendEntries(id raft.ServerID, target raft.ServerAd
 	return err
 }
 
-// awaitReturn waits until a failed member responds to a heartbeat again, is removed, or the term
+// awaitReconnect waits until a failed member responds to a heartbeat again, is removed, or the term
 // ends. Raft doubles its backoff with each replication failure, up to ten seconds, and a recovered
 // member would not contribute to the quorum during that time. With this wait, raft sees only one
 // failure.
-func (l *observedTransport) awaitReturn(id raft.ServerID, term uint64) {
+func (l *observedTransport) awaitReconnect(id raft.ServerID, term uint64) {
 	failed, r := time.Now(), l.raft.Load()
 	isMember := func() bool {
 		return slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id })
 	}
 	for r != nil && r.State() == raft.Leader && r.CurrentTerm() == term && isMember() && !l.contact(string(id)).at.After(failed) {
-		<-time.After(returnPoll)
+		<-time.After(reconnectPollInterval)
 	}
 }
 
-// fitting returns the longest prefix of entries that fits in limit bytes, but at least one entry.
-func fitting(entries []*raft.Log, limit int) []*raft.Log {
+// prefixWithin returns the longest prefix of entries that fits in limit bytes, but at least one entry.
+func prefixWithin(entries []*raft.Log, limit int) []*raft.Log {
 	for i, e := range entries {
 		if limit -= sizeOf(e); limit < 0 && i > 0 {
 			return entries[:i]
@@ -160,9 +160,9 @@ func fitting(entries []*raft.Log, limit int) []*raft.Log {
 	return entries
 }
 
-// SetHeartbeatHandler implements raft.Transport. Heartbeats do not queue behind other requests,
-// unless they change this member's term or role. Raft would make that change outside its main loop.
-// A deposed leader would then keep writing entries under its successor's term, and apply them
+// SetHeartbeatHandler implements raft.Transport. Heartbeats bypass the request queue, unless they
+// change this member's term or role. Raft would make that change outside its main loop. A deposed
+// leader would then keep writing entries under its successor's term, and apply those entries
 // instead of the successor's.
 func (l *observedTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	l.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
@@ -185,8 +185,8 @@ func (l *observedTransport) follow(next leader) {
 	}
 }
 
-// leads returns the leader of a term later than after, if there is one.
-func (l *observedTransport) leads(after uint64) (id, addr string, ok bool) {
+// leaderAfter returns the known leader, and reports whether its term is later than the given one.
+func (l *observedTransport) leaderAfter(after uint64) (id, addr string, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.leader.id, l.leader.addr, l.leader.term > after

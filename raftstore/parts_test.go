@@ -20,21 +20,21 @@ func TestCheckRemoval(t *testing.T) {
 		id      string
 		is      func(error) bool
 	}{
-		"one of three":               {"A B C", "C", nil},
-		"a dead one of three":        {"A B C!", "C", nil},
-		"one of three, one dead":     {"A B C!", "B", errdefs.IsFailedPrecondition},
-		"one of two":                 {"A B", "B", nil},
-		"a dead one of two":          {"A B!", "B", nil},
-		"the live one of two":        {"A B!", "A", errdefs.IsFailedPrecondition},
-		"the last":                   {"A", "A", errdefs.IsFailedPrecondition},
-		"the last but a newcomer":    {"A b", "A", errdefs.IsFailedPrecondition},
-		"a newcomer":                 {"A b", "b", nil},
-		"a stranger":                 {"A B", "X", nil},
-		"two of three":               {"A B C", "B C", nil},
-		"two of four, one dead":      {"A B C D!", "B C", errdefs.IsFailedPrecondition},
-		"all":                        {"A B", "A B", errdefs.IsFailedPrecondition},
-		"one of five, two dead":      {"A B C D! E!", "C", errdefs.IsFailedPrecondition},
-		"a dead one of five, of two": {"A B C D! E!", "E", nil},
+		"one of three":                      {"A B C", "C", nil},
+		"dead voter of three":               {"A B C!", "C", nil},
+		"live voter of three with one dead": {"A B C!", "B", errdefs.IsFailedPrecondition},
+		"one of two":                        {"A B", "B", nil},
+		"dead voter of two":                 {"A B!", "B", nil},
+		"only live voter of two":            {"A B!", "A", errdefs.IsFailedPrecondition},
+		"last voter":                        {"A", "A", errdefs.IsFailedPrecondition},
+		"last voter with a non-voter left":  {"A b", "A", errdefs.IsFailedPrecondition},
+		"non-voter":                         {"A b", "b", nil},
+		"unknown member":                    {"A B", "X", nil},
+		"two of three":                      {"A B C", "B C", nil},
+		"two of four, one dead":             {"A B C D!", "B C", errdefs.IsFailedPrecondition},
+		"all":                               {"A B", "A B", errdefs.IsFailedPrecondition},
+		"one of five, two dead":             {"A B C D! E!", "C", errdefs.IsFailedPrecondition},
+		"dead voter of five with two dead":  {"A B C D! E!", "E", nil},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -113,7 +113,7 @@ func TestRaftLogger(t *testing.T) {
 	})
 }
 
-func TestRaftLoggerSaysItOnce(t *testing.T) {
+func TestRaftLoggerSuppressesRepeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		l := raftLogger(slog.New(slog.NewTextHandler(&out, nil)))

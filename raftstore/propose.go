@@ -24,8 +24,8 @@ import (
 const callTimeout = 30 * time.Second
 
 // Propose commits changes as one log entry and returns once this member has applied it. After a nil
-// error, State contains the result. It works only on the leader. Events record the actor in ctx as
-// their origin; see [event.OriginOf]. So does the audit log, if ctx belongs to an audited call.
+// error, State contains the result. It works only on the leader. Events record the actor in ctx as their
+// origin; see [event.OriginOf]. If ctx belongs to an audited call, the audit log also records that actor.
 //
 // An Unavailable error means that the outcome is unknown or nothing happened: another member is the
 // leader, leadership was lost during the call, or the store is stopping. Retry with a request ID if
@@ -44,7 +44,7 @@ func (s *Store) ProposeRequest(ctx context.Context, request state.Request, chang
 	}
 	for i, c := range changes {
 		if c.GetKind() == nil {
-			// If committed, it would crash every member, and again on each restart.
+			// Once committed, an empty change would crash every member, and again on each restart.
 			return "", fmt.Errorf("change %d is empty: %w", i+1, errdefs.ErrInvalidArgument)
 		}
 	}
@@ -68,7 +68,7 @@ func (s *Store) ProposeRequest(ctx context.Context, request state.Request, chang
 			return context.Cause(ctx)
 		}
 		defer s.room.Release(int64(len(data)))
-		f := s.raft.Apply(data, left(ctx))
+		f := s.raft.Apply(data, timeLeft(ctx))
 		if err := f.Error(); err != nil {
 			return err
 		}
@@ -114,14 +114,14 @@ func encodeCommand(cluster *clusterpb.Cluster, cmd *raftpb.Command) ([]byte, err
 
 func mebibytes(n int) float64 { return float64(n) / (1 << 20) }
 
-// left returns the time until ctx's deadline, which must be set. It never returns 0, which raft
+// timeLeft returns the time until ctx's deadline, which must be set. It never returns 0, which raft
 // treats as no timeout.
-func left(ctx context.Context) time.Duration {
+func timeLeft(ctx context.Context) time.Duration {
 	deadline, _ := ctx.Deadline()
 	return max(time.Until(deadline), time.Nanosecond)
 }
 
-// call runs f, which waits for raft, and returns no later than ctx is done. f receives a context
+// call runs f, which waits for raft. It returns when f returns or ctx is done. f receives a context
 // with a deadline, and continues in the background if that context ends first. Raft errors are
 // returned as Unavailable.
 func (s *Store) call(ctx context.Context, what string, f func(ctx context.Context) error) error {
@@ -136,7 +136,7 @@ func (s *Store) call(ctx context.Context, what string, f func(ctx context.Contex
 	case errors.Is(hangs, errStalled):
 		s.calls.leave()
 		return fmt.Errorf("%s: %w: %w", what, hangs, errdefs.ErrUnavailable)
-	case hangs != nil: // no other manager could take the call, so allow it maxWrite
+	case hangs != nil: // the only voter: wait up to maxWrite, as no other manager can take over
 		ctx, cancel = context.WithTimeoutCause(ctx, maxWrite, hangs)
 		defer cancel()
 		stalled = nil

@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// answerPoll is the leader's polling interval for a response that takes one round trip.
-const answerPoll = time.Millisecond
+// responsePollInterval is how often the leader checks for a response that takes one round trip.
+const responsePollInterval = time.Millisecond
 
 // RemoveMember removes a member from the raft group, unless [Group.Removable] returns an error. A
 // leader that removes itself steps down once the removal is committed. To avoid an election,
@@ -32,7 +32,7 @@ func (g *Group) RemoveMember(ctx context.Context, id string) error {
 		return fmt.Errorf("%s is not a manager: %w", id, errdefs.ErrNotFound)
 	}
 	return g.store.call(ctx, "remove manager "+id, func(ctx context.Context) error {
-		return g.store.raft.RemoveServer(raft.ServerID(id), 0, left(ctx)).Error()
+		return g.store.raft.RemoveServer(raft.ServerID(id), 0, timeLeft(ctx)).Error()
 	})
 }
 
@@ -76,8 +76,8 @@ func checkRemoval(members []Member, answered map[string]bool, ids []string, name
 func Quorum(voters int) int { return voters/2 + 1 }
 
 // TransferLeadership transfers leadership to the first candidate that responds and is up to date.
-// Without candidates, any voter qualifies. It returns once this member has stepped down.
-// FailedPrecondition means that no candidate could take over and that no write was delayed.
+// Without candidates, any voter qualifies. It returns once this member has stepped down. It returns
+// FailedPrecondition if no candidate can take over. In that case no write was delayed.
 func (g *Group) TransferLeadership(ctx context.Context, candidates ...string) error {
 	const what = "transfer leadership"
 	others := slices.DeleteFunc(g.Members(), func(m Member) bool {
@@ -109,22 +109,22 @@ func (g *Group) TransferLeadership(ctx context.Context, candidates ...string) er
 // probe sends heartbeats and waits until check accepts the set of members that responded with an
 // up-to-date log. After one second it returns check's error.
 //
-// Reachable is not sufficient: it includes members that just died or whose disk hangs. Neither is
-// the commit index, which stops advancing when the disk of a member needed for the quorum hangs.
+// Reachable is not a sufficient test: it includes members that just died or whose disk hangs. The commit
+// index is not sufficient either: it stops advancing if the quorum needs a member whose disk hangs.
 func (g *Group) probe(ctx context.Context, what string, check func(answered map[string]bool) error) error {
 	s := g.store
 	began, last := time.Now(), s.raft.LastIndex()
 	if err := s.call(ctx, what, func(context.Context) error { return s.raft.VerifyLeader().Error() }); err != nil {
 		return err
 	}
-	delays := wait.Exact(answerPoll, catchUpPoll)
+	delays := wait.Exact(responsePollInterval, catchUpPoll)
 	for s.raft.State() == raft.Leader {
 		answered := make(map[string]bool)
 		for _, m := range g.Members() {
 			c := s.observedTransport.contact(m.ID)
 			answered[m.ID] = m.ID == s.id || !c.at.Before(began) && c.lastLog >= last
 		}
-		if err := check(answered); err == nil || time.Since(began) >= reachableFor {
+		if err := check(answered); err == nil || time.Since(began) >= reachableWindow {
 			return err
 		}
 		if !wait.Sleep(ctx, delays.Next()) {

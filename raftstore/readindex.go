@@ -12,8 +12,8 @@ import (
 // member acknowledged before the call. It writes nothing and costs one round trip to a quorum,
 // shared by concurrent calls. Errors are Unavailable.
 //
-// This is the read index of Ongaro's dissertation, section 6.4. It need not wait for entries to be
-// applied, because writes are acknowledged only after that.
+// This is the read index algorithm from section 6.4 of Ongaro's dissertation. It need not wait for
+// entries to be applied, because a write is acknowledged only after it is applied.
 func (s *Store) VerifyLeader(ctx context.Context) error {
 	term, _ := s.lead.get()
 	read := s.observedTransport.acks.reads.Add(1)
@@ -38,8 +38,8 @@ func (s *Store) VerifyLeader(ctx context.Context) error {
 	})
 }
 
-// ack records that a member accepted a message from the leader of term. The message was sent after
-// read number read had started.
+// ack records that a member accepted a message from the leader of the given term. The read field is
+// the sequence number of the last read that started before the message was sent.
 type ack struct{ term, read uint64 }
 
 // acks keeps the latest ack of each member.

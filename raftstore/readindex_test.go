@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/raftstore"
 )
 
-// tapped is a transport that delays responses and lets a test inject heartbeats.
-type tapped struct {
+// tappedTransport is a transport that delays responses and lets a test inject heartbeats.
+type tappedTransport struct {
 	raftstore.Transport
 	delay     atomic.Int64 // a time.Duration
 	sent      atomic.Int64
@@ -21,22 +21,22 @@ type tapped struct {
 	heartbeat func(raft.RPC)
 }
 
-func (t *tapped) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *tappedTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	t.sent.Add(1)
 	t.term.Store(args.Term)
 	defer time.Sleep(time.Duration(t.delay.Load()))
 	return t.Transport.AppendEntries(id, to, args, resp)
 }
 
-func (t *tapped) SetHeartbeatHandler(handle func(raft.RPC)) { t.heartbeat = handle }
+func (t *tappedTransport) SetHeartbeatHandler(handle func(raft.RPC)) { t.heartbeat = handle }
 
 // tapLeader restarts all members with tapped transports, and returns the leader.
-func tapLeader(b *bubble) (*member, *tapped) {
-	taps := make(map[*member]*tapped)
+func tapLeader(b *bubble) (*member, *tappedTransport) {
+	taps := make(map[*member]*tappedTransport)
 	for _, m := range b.members {
 		m.stop()
 		m.config.WrapTransport = func(t raftstore.Transport) raftstore.Transport {
-			taps[m] = &tapped{Transport: t}
+			taps[m] = &tappedTransport{Transport: t}
 			return taps[m]
 		}
 		m.start()
@@ -46,7 +46,7 @@ func tapLeader(b *bubble) (*member, *tapped) {
 	return l, taps[l]
 }
 
-func TestEarlierHeartbeatsConfirmNoRead(t *testing.T) {
+func TestEarlierHeartbeatsDoNotConfirmRead(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		l, tap := tapLeader(b)
 		tap.delay.Store(int64(120 * time.Millisecond))

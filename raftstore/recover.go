@@ -96,7 +96,7 @@ func recoverOn(ctx context.Context, d *disk, c Config, r Recovery) (*Recovered, 
 		return nil, out.Err
 	}
 	result := &Recovered{snapshot{fsm.State(), fsm.events.View()}}
-	if err := d.saveLone(result.snapshot, index, c.ID, r.Addr); err != nil {
+	if err := d.saveRecoverySnapshot(result.snapshot, index, c.ID, r.Addr); err != nil {
 		return nil, fmt.Errorf("save the recovered state: %w", err)
 	}
 	if c.Audit != nil {
@@ -107,8 +107,8 @@ func recoverOn(ctx context.Context, d *disk, c Config, r Recovery) (*Recovered, 
 	return result, d.dropRecoveredLog()
 }
 
-// saveLone writes the recovery snapshot, which takes effect once it is complete.
-func (d *disk) saveLone(s snapshot, index uint64, id, addr string) error {
+// saveRecoverySnapshot writes the recovery snapshot, which takes effect once it is complete.
+func (d *disk) saveRecoverySnapshot(s snapshot, index uint64, id, addr string) error {
 	// Snapshots are ordered by term first. Raft's next term is at least this one.
 	term, err := d.lastTerm()
 	if err != nil {
@@ -118,7 +118,7 @@ func (d *disk) saveLone(s snapshot, index uint64, id, addr string) error {
 		d.files.Snapshots.Retain(1) // the log no longer continues from older snapshots
 	}
 	_, encoder := raft.NewInmemTransport(raft.ServerAddress(addr)) // required by the snapshot store, sends nothing
-	sink, err := d.snapshots.Create(raft.SnapshotVersionMax, index, term, lone(id, encoder), index, encoder)
+	sink, err := d.snapshots.Create(raft.SnapshotVersionMax, index, term, singleMemberConfig(id, encoder), index, encoder)
 	if err != nil {
 		return err
 	}
@@ -170,8 +170,8 @@ func Recorded(s *Store) (*state.State, error) {
 	return fsm.State(), nil
 }
 
-// RecordedIn is [Recorded] for a member whose store is closed. The state is empty if there
-// never was one.
+// RecordedIn is like [Recorded], but for a member whose store is closed. It returns an empty state
+// if the member never had one.
 func RecordedIn(ctx context.Context, c Config) (*state.State, error) {
 	if _, err := os.Stat(c.Dir); c.Dir != "" && errors.Is(err, fs.ErrNotExist) {
 		return state.NewState(), nil

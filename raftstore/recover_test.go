@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// epoch is so high that a loop over the indexes below it would not end.
+// epoch is an index so high that a loop over all lower indexes would never finish.
 const epoch = 1 << 50
 
 // recoveryAt returns a recovery that adds a node at index.
@@ -25,9 +25,9 @@ func recoveryAt(m *member, index uint64, add string) raftstore.Recovery {
 	}}
 }
 
-// goesOn starts a recovered member. It checks that the member leads alone and, after a restart,
-// replicates the given nodes to a new member.
-func goesOn(t *testing.T, m, other *member, nodes ...string) {
+// checkRecovered starts a recovered member. It checks that the member leads a single-member cluster
+// and, after a restart, replicates the given nodes to a new member.
+func checkRecovered(t *testing.T, m, other *member, nodes ...string) {
 	t.Helper()
 	m.start()
 	leader(t, []*member{m})
@@ -47,10 +47,10 @@ func goesOn(t *testing.T, m, other *member, nodes ...string) {
 	})
 }
 
-// undeletable is a log that simulates a crash after a recovery has written its snapshot.
-type undeletable struct{ raft.LogStore }
+// undeletableLog is a log that simulates a crash after a recovery has written its snapshot.
+type undeletableLog struct{ raft.LogStore }
 
-func (undeletable) DeleteRange(_, _ uint64) error { return errors.New("crash") }
+func (undeletableLog) DeleteRange(_, _ uint64) error { return errors.New("crash") }
 
 func TestRecover(t *testing.T) {
 	run(t, 3, func(b *bubble) {
@@ -79,11 +79,11 @@ func TestRecover(t *testing.T) {
 			t.Errorf("recovery from an empty directory: %v, want a failed precondition", err)
 		}
 		crashing := m.config
-		crashing.WrapLog = func(l raft.LogStore) raft.LogStore { return undeletable{l} }
+		crashing.WrapLog = func(l raft.LogStore) raft.LogStore { return undeletableLog{l} }
 		if _, err := raftstore.Recover(t.Context(), crashing, recoveryAt(m, epoch, "b")); err == nil {
 			t.Fatal("Recover succeeded although the old log could not be deleted")
 		}
-		goesOn(t, m, ms[0], "a", "b")
+		checkRecovered(t, m, ms[0], "a", "b")
 	})
 }
 
@@ -111,6 +111,6 @@ func TestRecoverFromAState(t *testing.T) {
 			t.Errorf("leads after %s: %v", time.Since(began), err)
 		}
 		m.stop()
-		goesOn(t, m, b.members[1], "a", "b")
+		checkRecovered(t, m, b.members[1], "a", "b")
 	})
 }

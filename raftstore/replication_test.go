@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-func TestFollowersFollow(t *testing.T) {
+func TestWritesReplicateToFollowers(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		t, ms := b.T, b.members
 		propose(t, ms[0], node("a"), service("s1"))
@@ -44,7 +44,7 @@ func TestFollowersFollow(t *testing.T) {
 	})
 }
 
-func TestLosingTheLeaderLosesNothing(t *testing.T) {
+func TestLeaderFailureLosesNoWrites(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		t, ms := b.T, b.members
 		old := ms[0]
@@ -79,9 +79,9 @@ func TestLosingTheLeaderLosesNothing(t *testing.T) {
 	})
 }
 
-// TestUnansweredWriteAppliesOnce covers the purpose of request IDs: the leader is partitioned
+// TestRetriedWriteAppliesOnce covers the purpose of request IDs: the leader is partitioned
 // during a commit, and the user retries on another member.
-func TestUnansweredWriteAppliesOnce(t *testing.T) {
+func TestRetriedWriteAppliesOnce(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		t, ms := b.T, b.members
 		old := ms[0]
@@ -110,9 +110,9 @@ func TestUnansweredWriteAppliesOnce(t *testing.T) {
 	})
 }
 
-// TestLeaderHasWhatWasAcknowledged checks that, across leader changes, the state of each
+// TestLeaderHasAllAcknowledgedWrites checks that, across leader changes, the state of each
 // quorum-confirmed leader contains every acknowledged write.
-func TestLeaderHasWhatWasAcknowledged(t *testing.T) {
+func TestLeaderHasAllAcknowledgedWrites(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		t, ms := b.T, b.members
 		var mu sync.Mutex
@@ -168,7 +168,7 @@ func TestLeaderHasWhatWasAcknowledged(t *testing.T) {
 	})
 }
 
-func TestPlannedHandOverIsQuick(t *testing.T) {
+func TestPlannedTransferIsFast(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		t, ms := b.T, b.members
 		start := time.Now()
@@ -200,9 +200,8 @@ func TestTransferLeadership(t *testing.T) {
 	})
 }
 
-// TestTermsAreNotMixedUp lets a slow reader of Leadership see only the last
-// term.
-func TestTermsAreNotMixedUp(t *testing.T) {
+// TestSlowReaderSeesOnlyLatestTerm checks that a slow reader of Leadership sees only the latest term.
+func TestSlowReaderSeesOnlyLatestTerm(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		t, ms := b.T, b.members
 		for range 5 {
@@ -262,7 +261,7 @@ func TestMembers(t *testing.T) {
 	})
 }
 
-func TestMemberThatCannotBeReachedIsNotAdded(t *testing.T) {
+func TestUnreachableMemberIsNotAdded(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, ms := b.T, b.members
 		err := ms[0].AddVoter(t.Context(), "m2", "nowhere:2377")

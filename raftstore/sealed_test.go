@@ -23,8 +23,8 @@ func snapshotEvery5() *raftpb.Change {
 	return state.CreateCluster(&raftpb.CreateCluster{Id: "c", Format: format.Newest, Spec: settings})
 }
 
-// grow adds n nodes named prefix0, prefix1 and so on, and returns the snapshot files.
-func grow(t *testing.T, m *member, prefix string, n int) []string {
+// addNodes adds n nodes named prefix0, prefix1 and so on, and returns the snapshot files.
+func addNodes(t *testing.T, m *member, prefix string, n int) []string {
 	t.Helper()
 	for i := range n {
 		propose(t, m, node(fmt.Sprint(prefix, i)))
@@ -59,25 +59,25 @@ func TestSnapshotSettings(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, m := b.T, b.members[0]
 		propose(t, m, snapshotEvery5())
-		if got := grow(t, m, "a", 25); len(got) != 3 {
+		if got := addNodes(t, m, "a", 25); len(got) != 3 {
 			t.Errorf("snapshots %v, want the newest and 2 more", got)
 		}
 		propose(t, m, state.PutClusterSpec(m.State().Cluster().GetVersion(), &clusterpb.ClusterSpec{SnapshotInterval: new(uint64(20)), MaxSnapshots: new(uint64(0))}))
-		if got := grow(t, m, "b", 10); len(got) != 3 {
+		if got := addNodes(t, m, "b", 10); len(got) != 3 {
 			t.Errorf("snapshots %v before the new interval has passed", got)
 		}
-		if got := grow(t, m, "c", 12); len(got) != 1 {
+		if got := addNodes(t, m, "c", 12); len(got) != 1 {
 			t.Errorf("snapshots %v, want only the newest", got)
 		}
 	})
 }
 
-func TestOlderSnapshotStandsInForADamagedOne(t *testing.T) {
+func TestFallbackToOlderSnapshot(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, m := b.T, b.members[0]
 		sealDisk(t, m)
 		propose(t, leader(t, b.members), snapshotEvery5())
-		files := grow(t, m, "a", 20)
+		files := addNodes(t, m, "a", 20)
 		// Prevent a new snapshot from hiding the damaged one.
 		propose(t, m, state.PutClusterSpec(m.State().Cluster().GetVersion(), &clusterpb.ClusterSpec{}))
 		if err := os.Truncate(newest(files), 300); err != nil {
@@ -106,7 +106,7 @@ func TestSnapshotReachesAMemberWithAnotherKey(t *testing.T) {
 		heal(ms[:2])
 		l := leader(t, ms[:2])
 		propose(t, l, snapshotEvery5())
-		grow(t, l, "a", 12)
+		addNodes(t, l, "a", 12)
 		heal(ms)
 		eventually(t, "m3 caught up", func() bool { return has(ms[2], "a11") })
 		ms[2].stop()

@@ -17,8 +17,8 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// large returns a 512 KiB change that does not grow the state.
-func large(i int) *raftpb.Change {
+// largeChange returns a 512 KiB change that does not grow the state.
+func largeChange(i int) *raftpb.Change {
 	return state.ObserveNode(&raftpb.ObserveNode{Id: "n1", RaftAddr: fmt.Sprint(i, strings.Repeat("x", 512<<10))})
 }
 
@@ -37,7 +37,7 @@ func TestLogIsBoundedInBytes(t *testing.T) {
 		propose(t, l, node("n1"))
 		const writes = 100
 		for i := range writes {
-			propose(t, l, large(i))
+			propose(t, l, largeChange(i))
 		}
 		want := storetest.Snapshot(t, l.State())
 		for _, m := range ms {
@@ -87,9 +87,9 @@ func (l batchLog) StoreLogs(logs []*raft.Log) error {
 
 func (l batchLog) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
-// TestMemberThatFellBehindIsSentLittleAtATime checks the byte limit on catch-up batches. Without
+// TestCatchUpBatchSizeIsLimited checks the byte limit on catch-up batches. Without
 // it, 64 entries could be 96 MiB.
-func TestMemberThatFellBehindIsSentLittleAtATime(t *testing.T) {
+func TestCatchUpBatchSizeIsLimited(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		t, ms := b.T, b.members
 		propose(t, ms[0], node("n1"))
@@ -104,7 +104,7 @@ func TestMemberThatFellBehindIsSentLittleAtATime(t *testing.T) {
 		behind.stop()
 		behind.config.WrapLog = got.wrap
 		for i := range 40 {
-			propose(t, l, large(i))
+			propose(t, l, largeChange(i))
 		}
 		behind.start()
 		heal(ms)
@@ -116,9 +116,9 @@ func TestMemberThatFellBehindIsSentLittleAtATime(t *testing.T) {
 	})
 }
 
-// TestLargeProposalsTakeTurns checks that concurrent large proposals are split across writes,
-// because a write slower than maxWrite costs the leadership.
-func TestLargeProposalsTakeTurns(t *testing.T) {
+// TestLargeProposalsAreSplitAcrossWrites checks that concurrent large proposals are split across
+// log writes, because a leader steps down if a write takes longer than maxWrite.
+func TestLargeProposalsAreSplitAcrossWrites(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, m := b.T, b.members[0]
 		propose(t, m, node("n1"))
@@ -135,7 +135,7 @@ func TestLargeProposalsTakeTurns(t *testing.T) {
 		d.hang()
 		var writers sync.WaitGroup
 		for i := range 60 {
-			writers.Go(func() { propose(t, m, large(i)) })
+			writers.Go(func() { propose(t, m, largeChange(i)) })
 		}
 		time.Sleep(time.Second) // all proposals are queued
 		d.thaw()
@@ -146,9 +146,9 @@ func TestLargeProposalsTakeTurns(t *testing.T) {
 	})
 }
 
-// TestProposalWaitsNoLongerThanItsCaller checks that a queued proposal is dropped if its caller has
+// TestAbandonedProposalIsDropped checks that a queued proposal is dropped if its caller has
 // already returned.
-func TestProposalWaitsNoLongerThanItsCaller(t *testing.T) {
+func TestAbandonedProposalIsDropped(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, m := b.T, b.members[0]
 		propose(t, m, node("n1"))
@@ -159,7 +159,7 @@ func TestProposalWaitsNoLongerThanItsCaller(t *testing.T) {
 		d.hang()
 		refused := make(chan error, 60)
 		for i := range 60 {
-			go func() { refused <- m.Propose(t.Context(), large(i)) }()
+			go func() { refused <- m.Propose(t.Context(), largeChange(i)) }()
 		}
 		began := time.Now()
 		for range 60 {

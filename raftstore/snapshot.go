@@ -10,11 +10,11 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Snapshot captures the current State and events; both are immutable, so this is free.
+// Snapshot captures the current State and events. Both are immutable, so nothing is copied.
 func (f *FSM) Snapshot() (raft.FSMSnapshot, error) { return snapshot{f.State(), f.events.View()}, nil }
 
-// Restore replaces the state with a snapshot's. It rejects input that is torn, has another format
-// or is not a snapshot, and then leaves the state unchanged.
+// Restore replaces the state with that of a snapshot. If the input is truncated, has another format
+// or is not a snapshot, it returns an error and leaves the state unchanged.
 func (f *FSM) Restore(from io.ReadCloser) error {
 	next, events, err := state.ReadSnapshotWithEvents(from)
 	if err != nil {
@@ -22,7 +22,7 @@ func (f *FSM) Restore(from io.ReadCloser) error {
 	}
 	old := f.state.Swap(next)
 	f.events.Restore(events)
-	// Any old or new object may have changed. Readers look up each one anyway.
+	// Any object may have changed, so publish all old and new refs. Subscribers look up each one.
 	f.publish(append(old.Refs(), next.Refs()...))
 	return nil
 }

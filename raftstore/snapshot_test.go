@@ -14,7 +14,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-func TestRefusedSnapshotLeavesTheState(t *testing.T) {
+func TestRejectedSnapshotLeavesStateUnchanged(t *testing.T) {
 	whole := storetest.Snapshot(t, storetest.State(t, node("new")))
 	for name, snapshot := range map[string][]byte{"none": []byte("\x02\xff\xff"), "torn": whole[:len(whole)-1]} {
 		t.Run(name, func(t *testing.T) {
@@ -30,7 +30,7 @@ func TestRefusedSnapshotLeavesTheState(t *testing.T) {
 	}
 }
 
-func TestRestoreWakesForWhatWasAndIs(t *testing.T) {
+func TestRestoreNotifiesOldAndNewObjects(t *testing.T) {
 	f := raftstore.NewFSM()
 	f.Apply(entry(t, 1, node("old")))
 	sub := f.Subscribe()

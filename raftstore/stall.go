@@ -44,7 +44,7 @@ type stall struct {
 	mu      sync.Mutex
 	err     error         // nil, errStalled, or errOverdue for the only voter
 	began   chan struct{} // closed while err is set
-	changed wait.Signal   // receives after errStalled begins and after it ends
+	changed wait.Signal   // signaled when err becomes errStalled and when it no longer is
 }
 
 func newStall(onlyVoter func() bool) *stall {
@@ -93,8 +93,8 @@ func (s *stall) now() (began <-chan struct{}, err error) {
 	return s.began, s.err
 }
 
-// resigns reports whether this member must give up leadership because a write hangs.
-func (s *stall) resigns() bool {
+// mustStepDown reports whether this member must give up leadership because a write hangs.
+func (s *stall) mustStepDown() bool {
 	_, err := s.now()
 	return errors.Is(err, errStalled)
 }

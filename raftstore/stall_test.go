@@ -80,9 +80,9 @@ func onHangingDisk(m *member) *hangingDisk {
 	return d
 }
 
-// TestLeaderWhoseDiskHangs checks that another member takes over within the time limit, callers get
+// TestLeaderWithHungDisk checks that another member takes over within the time limit, callers get
 // an error, no acknowledged write is lost, and the old leader rejoins.
-func TestLeaderWhoseDiskHangs(t *testing.T) {
+func TestLeaderWithHungDisk(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		t, ms := b.T, b.members
 		disk := onHangingDisk(ms[0])
@@ -120,8 +120,8 @@ func TestLeaderWhoseDiskHangs(t *testing.T) {
 	})
 }
 
-// TestLoneMemberWhoseDiskHangs checks that a single member leads again once its disk recovers.
-func TestLoneMemberWhoseDiskHangs(t *testing.T) {
+// TestSingleMemberWithHungDisk checks that a single member leads again once its disk recovers.
+func TestSingleMemberWithHungDisk(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, ms := b.T, b.members
 		disk := onHangingDisk(ms[0])
@@ -138,8 +138,9 @@ func TestLoneMemberWhoseDiskHangs(t *testing.T) {
 	})
 }
 
-// TestOnlyVoterKeepsItsTermOverASlowWrite, because no other member could take over.
-func TestOnlyVoterKeepsItsTermOverASlowWrite(t *testing.T) {
+// TestOnlyVoterStaysLeaderDuringSlowWrite checks that the only voter does not step down during a
+// slow write, because no other member could take over.
+func TestOnlyVoterStaysLeaderDuringSlowWrite(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, m := b.T, b.members[0]
 		disk := onHangingDisk(m)

@@ -13,8 +13,8 @@ import (
 type Stats struct {
 	// Term rises with each election.
 	Term uint64
-	// LastLeader is when it last received a message from a leader, or stepped down as one. It
-	// is zero if neither has happened since it started.
+	// LastLeader is when the member last received a message from a leader, or stepped down as the
+	// leader. It is zero if neither has happened since the member started.
 	LastLeader time.Time
 	// LastIndex, CommitIndex and AppliedIndex are the indexes of the last entry that is stored, known
 	// to be committed, and passed to the state machine, respectively.
@@ -65,7 +65,7 @@ func (p *proposals) begin() (done func()) {
 // latestWrites tracks current disk latency, which a histogram of all writes does not show.
 type latestWrites struct {
 	mu    sync.Mutex
-	took  [15]time.Duration // a ring
+	took  [15]time.Duration // ring buffer
 	count int
 	err   error
 }

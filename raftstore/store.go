@@ -56,9 +56,9 @@ type Store struct {
 	beforeSubscribe func() // see Config.BeforeSubscribe
 }
 
-// underWay limits the total bytes of in-flight proposals, to keep raft's log write batches small.
+// maxInFlightBytes limits the total bytes of in-flight proposals, to keep raft's log write batches small.
 // Additional proposals wait.
-const underWay = 8 << 20
+const maxInFlightBytes = 8 << 20
 
 // Open recovers a member from disk and starts it. A member without state waits until it is
 // bootstrapped or added by a leader. Call Run next: the member cannot become the leader without it,
@@ -81,7 +81,7 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 		log:               c.log(),
 		lead:              newLeadership(notify),
 		now:               c.clock(),
-		room:              semaphore.NewWeighted(underWay),
+		room:              semaphore.NewWeighted(maxInFlightBytes),
 	}
 	s.stall = newStall(s.observedTransport.onlyVoter)
 	s.fsm.audit, s.beforeSubscribe = c.Audit, c.BeforeSubscribe
@@ -132,8 +132,8 @@ func (s *Store) State() *state.State { return s.fsm.State() }
 // first State, and Close when done.
 func (s *Store) Subscribe() *Subscription { return s.SubscribeTo(func(state.Ref) bool { return true }) }
 
-// SubscribeTo is Subscribe for the changes that match. The function is called
-// while the state machine waits, so it must be quick and must not block.
+// SubscribeTo is like Subscribe, but collects only the changes for which match returns true. The
+// state machine waits for match, so it must be fast and must not block.
 func (s *Store) SubscribeTo(match func(state.Ref) bool) *Subscription {
 	if s.beforeSubscribe != nil {
 		s.beforeSubscribe()

@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-func TestProposeShowsAtOnce(t *testing.T) {
+func TestStateReflectsProposalOnReturn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := storetest.New(t)
 		for _, id := range []string{"a", "b", "c"} {
@@ -58,7 +58,7 @@ func TestProposalTooLarge(t *testing.T) {
 	})
 }
 
-func TestProposeIsBounded(t *testing.T) {
+func TestProposeHonorsCancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := storetest.New(t)
 		ctx, cancel := context.WithCancelCause(t.Context())
@@ -69,7 +69,7 @@ func TestProposeIsBounded(t *testing.T) {
 	})
 }
 
-func TestClosedStoreAnswers(t *testing.T) {
+func TestCallsOnClosedStore(t *testing.T) {
 	run(t, 1, func(b *bubble) {
 		t, ms := b.T, b.members
 		propose(t, ms[0], node("a"))
@@ -80,13 +80,13 @@ func TestClosedStoreAnswers(t *testing.T) {
 			t.Error("the term is still active after Close")
 		}
 		if _, open := <-terms; open {
-			t.Error("a second term")
+			t.Error("a new term was delivered after Close")
 		}
 		if err := ms[0].Propose(t.Context(), node("b")); !errdefs.IsUnavailable(err) {
 			t.Errorf("propose: %v", err)
 		}
 		if ms[0].IsLeader() {
-			t.Error("it leads")
+			t.Error("the member is still the leader after Close")
 		}
 		if !has(ms[0], "a") {
 			t.Error("the applied state is not readable after Close")
@@ -116,7 +116,7 @@ func TestMemberWithoutClusterWaits(t *testing.T) {
 	})
 }
 
-func TestConfigIsChecked(t *testing.T) {
+func TestConfigValidation(t *testing.T) {
 	if _, err := raftstore.Open(t.Context(), raftstore.Config{}); err == nil {
 		t.Error("Open accepted a config without an ID")
 	}

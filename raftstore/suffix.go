@@ -12,21 +12,21 @@ import (
 // a hole in the log.
 type suffixLog struct {
 	raft.LogStore
-	// pending reports whether an entry cannot be in a snapshot yet. It may be nil.
+	// pending reports whether an entry is unapplied, so that no snapshot covers it. It may be nil.
 	pending func(index uint64) bool
 
 	mu   sync.Mutex
 	gone []*raft.Log // deleted from disk, in log order
 }
 
-// taken returns the truncated entries.
-func (l *suffixLog) taken() []*raft.Log {
+// truncated returns the truncated entries.
+func (l *suffixLog) truncated() []*raft.Log {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.gone
 }
 
-func (l *suffixLog) take(entries []*raft.Log) {
+func (l *suffixLog) setTruncated(entries []*raft.Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.gone = entries
@@ -34,7 +34,7 @@ func (l *suffixLog) take(entries []*raft.Log) {
 
 // LastIndex implements raft.LogStore.
 func (l *suffixLog) LastIndex() (uint64, error) {
-	if gone := l.taken(); len(gone) > 0 {
+	if gone := l.truncated(); len(gone) > 0 {
 		return gone[len(gone)-1].Index, nil
 	}
 	return l.LogStore.LastIndex()
@@ -42,7 +42,7 @@ func (l *suffixLog) LastIndex() (uint64, error) {
 
 // GetLog implements raft.LogStore.
 func (l *suffixLog) GetLog(index uint64, entry *raft.Log) error {
-	for _, e := range l.taken() {
+	for _, e := range l.truncated() {
 		if e.Index == index {
 			*entry = *e
 			return nil
@@ -56,15 +56,15 @@ func (l *suffixLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft
 
 // StoreLogs implements raft.LogStore.
 func (l *suffixLog) StoreLogs(entries []*raft.Log) error {
-	gone := l.taken()
+	gone := l.truncated()
 	if len(gone) == 0 || len(entries) == 0 {
 		return l.LogStore.StoreLogs(entries)
 	}
 	// Truncated entries that are not replaced become part of the log again.
-	if err := l.LogStore.StoreLogs(append(before(gone, entries[0].Index), entries...)); err != nil {
+	if err := l.LogStore.StoreLogs(append(entriesBefore(gone, entries[0].Index), entries...)); err != nil {
 		return err
 	}
-	l.take(nil)
+	l.setTruncated(nil)
 	return nil
 }
 
@@ -79,12 +79,12 @@ func (l *suffixLog) DeleteRange(from, to uint64) error {
 	if err != nil {
 		return err
 	}
-	gone := l.taken()
+	gone := l.truncated()
 	compacts := from <= first && (l.pending == nil || !l.pending(from))
 	switch {
 	case compacts || len(gone) == 0 && to < last:
 		return l.LogStore.DeleteRange(from, to)
-	case from > last: // they are gone already
+	case from > last: // already deleted from disk
 		return nil
 	}
 	var more []*raft.Log
@@ -95,15 +95,15 @@ func (l *suffixLog) DeleteRange(from, to uint64) error {
 		}
 		more = append(more, e)
 	}
-	l.take(append(more, gone...))
+	l.setTruncated(append(more, gone...))
 	if err = l.LogStore.DeleteRange(from, last); err != nil {
-		l.take(gone)
+		l.setTruncated(gone)
 	}
 	return err
 }
 
-// before returns a copy of the first entries, up to that index.
-func before(entries []*raft.Log, index uint64) (first []*raft.Log) {
+// entriesBefore returns a new slice of the entries whose index is less than the given one.
+func entriesBefore(entries []*raft.Log, index uint64) (first []*raft.Log) {
 	for _, e := range entries {
 		if e.Index < index {
 			first = append(first, e)

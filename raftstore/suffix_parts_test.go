@@ -29,8 +29,8 @@ func logs(term, first, last uint64) (all []*raft.Log) {
 	return all
 }
 
-// has returns the log as TERM:INDEX for each entry, up to the last.
-func has(t *testing.T, l raft.LogStore) (all string) {
+// describeLog lists the entries of a log as TERM:INDEX.
+func describeLog(t *testing.T, l raft.LogStore) (all string) {
 	t.Helper()
 	first, err := l.FirstIndex()
 	if err != nil {
@@ -61,10 +61,10 @@ func TestSuffix(t *testing.T) {
 		{"nothing", func(*suffixLog) error { return nil }, " 1:1 1:2 1:3 1:4 1:5", " 1:1 1:2 1:3"},
 		{"replaced", func(l *suffixLog) error { return l.StoreLogs(logs(2, 4, 4)) }, " 1:1 1:2 1:3 2:4", " 1:1 1:2 1:3 2:4"},
 		{"replaced in part", func(l *suffixLog) error { return l.StoreLogs(logs(2, 5, 6)) }, " 1:1 1:2 1:3 1:4 2:5 2:6", " 1:1 1:2 1:3 1:4 2:5 2:6"},
-		{"led on", func(l *suffixLog) error { return l.StoreLog(logs(3, 6, 6)[0]) }, " 1:1 1:2 1:3 1:4 1:5 3:6", " 1:1 1:2 1:3 1:4 1:5 3:6"},
-		{"cleared again", func(l *suffixLog) error { return l.DeleteRange(5, 5) }, " 1:1 1:2 1:3 1:4 1:5", " 1:1 1:2 1:3"},
+		{"appended in a later term", func(l *suffixLog) error { return l.StoreLog(logs(3, 6, 6)[0]) }, " 1:1 1:2 1:3 1:4 1:5 3:6", " 1:1 1:2 1:3 1:4 1:5 3:6"},
+		{"truncated again", func(l *suffixLog) error { return l.DeleteRange(5, 5) }, " 1:1 1:2 1:3 1:4 1:5", " 1:1 1:2 1:3"},
 		{
-			"cleared further",
+			"truncated further",
 			func(l *suffixLog) error { return errors.Join(l.DeleteRange(3, 5), l.StoreLogs(logs(2, 3, 3))) },
 			" 1:1 1:2 2:3", " 1:1 1:2 2:3",
 		},
@@ -85,10 +85,10 @@ func TestSuffix(t *testing.T) {
 			if err := tt.next(l); err != nil {
 				t.Fatal(err)
 			}
-			if got := has(t, l); got != tt.log {
+			if got := describeLog(t, l); got != tt.log {
 				t.Errorf("the log is%s, want%s", got, tt.log)
 			}
-			if got := has(t, disk); got != tt.written {
+			if got := describeLog(t, disk); got != tt.written {
 				t.Errorf("the log on disk is%s, want%s", got, tt.written)
 			}
 		})

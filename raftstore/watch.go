@@ -7,11 +7,11 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Subscription collects the Refs changed since the last Take. It coalesces,
-// so a slow reader costs at most two entries per object (a task before and
-// after its assignment) and loses nothing.
+// Subscription collects the Refs that changed since the last Take. Duplicates are coalesced, so a
+// slow reader loses nothing and costs at most two entries per object. A task can have two entries
+// because its Ref changes when it is assigned.
 type Subscription struct {
-	// C receives when there is something to Take.
+	// C is signaled when Take has changes to return.
 	C <-chan struct{}
 
 	c     wait.Signal
@@ -22,12 +22,12 @@ type Subscription struct {
 	dirty map[state.Ref]struct{}
 }
 
-// Subscribe is Store.Subscribe.
+// Subscribe implements [Store.Subscribe].
 func (f *FSM) Subscribe() *Subscription {
 	return f.SubscribeTo(func(state.Ref) bool { return true })
 }
 
-// SubscribeTo is Store.SubscribeTo.
+// SubscribeTo implements [Store.SubscribeTo].
 func (f *FSM) SubscribeTo(match func(state.Ref) bool) *Subscription {
 	c := wait.NewSignal()
 	s := &Subscription{C: c, c: c, fsm: f, match: match, dirty: make(map[state.Ref]struct{})}

@@ -1,4 +1,4 @@
-// Package backup turns a state into an archive of proto/backup, and back.
+// Package backup converts between a state and the archive format of proto/backup.
 package backup
 
 import (
@@ -57,8 +57,8 @@ func Read(from io.Reader) (*state.State, archive.Manifest, error) {
 	return read(from, state.ReadSnapshot)
 }
 
-// ReadHead is [Read] for the objects of [state.ReadSnapshotHead]. It still verifies the checksum of
-// the entire archive, but takes a fraction of the time.
+// ReadHead is like [Read], but decodes only the objects that [state.ReadSnapshotHead] reads. It is
+// much faster, and still verifies the checksum of the entire archive.
 func ReadHead(from io.Reader) (*state.State, archive.Manifest, error) {
 	return read(from, state.ReadSnapshotHead)
 }

@@ -26,8 +26,8 @@ var update = flag.Bool("update", false, "write the golden archive if it is missi
 
 var origin = backup.Origin{Time: storetest.Start(), Hostname: "m1", MusterVersion: "0.1.0"}
 
-// small is the state in the golden archive.
-func small(t testing.TB) *state.State {
+// smallState is the state in the golden archive.
+func smallState(t testing.TB) *state.State {
 	t.Helper()
 	return storetest.State(t,
 		state.CreateCluster(&raftpb.CreateCluster{
@@ -53,7 +53,7 @@ func archiveOf(t testing.TB, s *state.State) []byte {
 // years.
 func TestGoldenArchive(t *testing.T) {
 	const path = "testdata/small.archive.v1"
-	want := small(t)
+	want := smallState(t)
 	golden, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) && *update {
 		golden = archiveOf(t, want)
@@ -95,7 +95,7 @@ func forge(t testing.TB, m archive.Manifest, snapshot []byte) io.Reader {
 }
 
 func TestUnusableStates(t *testing.T) {
-	s := small(t)
+	s := smallState(t)
 	snapshot := storetest.Snapshot(t, s)
 	for _, c := range []struct {
 		m        archive.Manifest
@@ -121,7 +121,7 @@ func TestUnusableStates(t *testing.T) {
 // FuzzRead mutates the snapshot and recomputes the checksum, which would otherwise reject nearly
 // every input.
 func FuzzRead(f *testing.F) {
-	s := small(f)
+	s := smallState(f)
 	f.Add(storetest.Snapshot(f, s))
 	f.Fuzz(func(t *testing.T, snapshot []byte) {
 		got, _, err := backup.Read(forge(t, archive.Manifest{ClusterID: "c1", Index: s.Index, StateFormat: 2}, snapshot))
@@ -135,7 +135,7 @@ func FuzzRead(f *testing.F) {
 }
 
 func TestReadHead(t *testing.T) {
-	data := archiveOf(t, storetest.Apply(t, small(t),
+	data := archiveOf(t, storetest.Apply(t, smallState(t),
 		state.PutNode(&raftpb.PutNode{Id: "n1"}), state.PutService(&raftpb.PutService{Id: "s1", Spec: &clusterpb.ServiceSpec{Name: "web"}})))
 	head, _, err := backup.ReadHead(bytes.NewReader(data))
 	if err != nil {

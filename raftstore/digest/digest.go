@@ -16,8 +16,8 @@ import (
 // Period is the time between checkpoints of a state that keeps changing.
 const Period = time.Minute
 
-// kept is the number of digests that a replica retains.
-const kept = 8
+// maxDigests is the number of digests that a replica retains.
+const maxDigests = 8
 
 // Of returns the SHA-256 of the state's snapshot, which does not depend on whether the
 // state was replayed or restored. It may differ between versions of muster.
@@ -47,9 +47,9 @@ func (r *Recorder) Applied(before, after *state.State) {
 	}
 }
 
-// Update hashes the latest checkpoint. If none is pending, it hashes the current state, provided
-// that it has not changed since the last call: idle replicas all converge on the same index. No
-// state is hashed twice. Call Update twice per Period.
+// Update hashes the latest checkpoint. If none is pending, it hashes the current state, but only if
+// that is unchanged since the last call. This works because idle replicas all reach the same index.
+// No state is hashed twice. Call Update twice per Period.
 func (r *Recorder) Update(current *state.State) error {
 	s := r.due(current)
 	if s == nil {
@@ -64,7 +64,7 @@ func (r *Recorder) Update(current *state.State) error {
 	if r.digests == nil {
 		r.digests = make(Set)
 	}
-	if r.digests[s.Index] = sum; len(r.digests) > kept {
+	if r.digests[s.Index] = sum; len(r.digests) > maxDigests {
 		delete(r.digests, slices.Min(slices.Collect(maps.Keys(r.digests))))
 	}
 	return nil

@@ -31,7 +31,7 @@ func TestJudge(t *testing.T) {
 		"x x a a":   "{[2 3] 0}",
 		"x x a a a": "{[2 3 4] 1}",
 		"x a a - -": "{[1 2] 0}",
-		"ay xb ab":  "{[1 2] 0}", // the second may be halting for index 1
+		"ay xb ab":  "{[1 2] 0}", // the second voter may be about to halt because of index 1
 	} {
 		sets := make(map[string]digest.Set)
 		for i, word := range strings.Fields(replicas) {

@@ -18,8 +18,8 @@ type Verdict struct {
 // Judge compares a replica's digests with those of the other voters that responded, keyed by name.
 // voters is the total number of voters, including those that did not respond.
 //
-// The majority must agree at every index that its members share. Otherwise replicas that diverged
-// at different indexes could outvote each other until no quorum is left.
+// A majority counts only if its members agree at every index that they have in common. Otherwise
+// replicas that diverged at different indexes could outvote each other until no quorum is left.
 func Judge(own Set, others map[string]Set, voters int) (v Verdict) {
 	for _, name := range slices.Sorted(maps.Keys(others)) {
 		if own.conflicts(others[name]) {
@@ -27,14 +27,14 @@ func Judge(own Set, others map[string]Set, voters int) (v Verdict) {
 		}
 	}
 	for _, index := range slices.Sorted(maps.Keys(own)) {
-		camps := make(map[string][]Set) // by digest
+		groups := make(map[string][]Set) // by digest
 		for _, name := range v.Differ {
 			set := others[name]
 			sum := string(set[index])
-			if sum == "" || sum == string(own[index]) || slices.ContainsFunc(camps[sum], set.conflicts) {
+			if sum == "" || sum == string(own[index]) || slices.ContainsFunc(groups[sum], set.conflicts) {
 				continue
 			}
-			if camps[sum] = append(camps[sum], set); len(camps[sum]) > voters/2 {
+			if groups[sum] = append(groups[sum], set); len(groups[sum]) > voters/2 {
 				v.Outvoted = index
 				return v
 			}

@@ -20,7 +20,7 @@ const blockEvents = 256
 func compress(events []*eventspb.Event) *eventspb.Block {
 	raw, err := proto.MarshalOptions{Deterministic: true}.Marshal(&eventspb.EventList{Events: events})
 	if err != nil {
-		// Only invalid UTF-8 fails, and every text was decoded from a command or cleaned.
+		// Encoding fails only for invalid UTF-8. Every string was decoded from a command or sanitized.
 		panic(fmt.Sprintf("journal: encode events: %v", err))
 	}
 	// The last event is not the latest if a leader has set the clock back.
@@ -28,7 +28,7 @@ func compress(events []*eventspb.Event) *eventspb.Block {
 	return &eventspb.Block{
 		Last: events[len(events)-1].GetPosition(),
 		Time: latest.GetTime(),
-		Data: bytes.Clone(snappy.Encode(nil, raw)), // without the spare capacity
+		Data: bytes.Clone(snappy.Encode(nil, raw)), // drop the spare capacity
 	}
 }
 

@@ -24,7 +24,7 @@ type Journal struct {
 	changed chan struct{} // nil while there are no waiters
 }
 
-// View returns the events that are kept now.
+// View returns the events that are currently retained.
 func (j *Journal) View() View {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -50,7 +50,7 @@ func (j *Journal) Append(events ...*eventspb.Event) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, e := range events {
-		// Earlier views share the array, but end before this element.
+		// Earlier views share the backing array, but their slices do not include this element.
 		j.view.recent = append(j.view.recent, e)
 		// The newest events stay uncompressed, so followers that keep up decode nothing.
 		if len(j.view.recent) >= 2*blockEvents {

@@ -20,10 +20,10 @@ func fill(j *Journal, n int, at time.Duration, reason func() string) {
 	}
 }
 
-func nothing() string { return "" }
+func noReason() string { return "" }
 
-// count reads all events after index. They must be consecutive, starting after the index or the
-// gap.
+// count returns the number of events after index. It checks that they are consecutive, starting
+// right after index or after a reported gap.
 func count(t *testing.T, v View, index uint64) (n int) {
 	t.Helper()
 	for {
@@ -44,11 +44,11 @@ func count(t *testing.T, v View, index uint64) (n int) {
 	}
 }
 
-func TestReadFromAnywhere(t *testing.T) {
+func TestReadFromAnyPosition(t *testing.T) {
 	var j Journal
-	fill(&j, 1000, 0, nothing)
+	fill(&j, 1000, 0, noReason)
 	v := j.View()
-	fill(&j, 300, 0, nothing) // must not affect the view
+	fill(&j, 300, 0, noReason) // must not affect the view
 	for _, after := range []int{0, 255, 256, 257, 512, 999, 1000} {
 		if n := count(t, v, uint64(after)); n != 1000-after {
 			t.Errorf("%d events after %d", n, after)
@@ -62,15 +62,15 @@ func TestReadFromAnywhere(t *testing.T) {
 	}
 }
 
-func TestBoundedInNumber(t *testing.T) {
+func TestEventCountLimit(t *testing.T) {
 	var j Journal
-	fill(&j, MaxEvents+1, 0, nothing)
+	fill(&j, MaxEvents+1, 0, noReason)
 	if n := count(t, j.View(), 0); n > MaxEvents || n < MaxEvents-blockEvents {
 		t.Errorf("%d events are kept", n)
 	}
 }
 
-func TestBoundedInBytes(t *testing.T) {
+func TestByteLimit(t *testing.T) {
 	var j Journal
 	noise, b := rand.New(rand.NewSource(1)), make([]byte, 1500)
 	fill(&j, 1600, 0, func() string {
@@ -84,8 +84,8 @@ func TestBoundedInBytes(t *testing.T) {
 
 func TestSince(t *testing.T) {
 	var j Journal
-	fill(&j, 600, 0, nothing)
-	fill(&j, 2, time.Second, nothing)
+	fill(&j, 600, 0, noReason)
+	fill(&j, 2, time.Second, noReason)
 	for second, want := range []int{602, 2, 0} {
 		v := j.View().Since(time.Unix(int64(second), 0))
 		if n := count(t, v, 0); n != want || v.Last().GetIndex() != 602 {

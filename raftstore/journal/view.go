@@ -23,7 +23,8 @@ func (v View) Saved() *eventspb.Journal {
 	return &eventspb.Journal{Gap: v.gap, Blocks: v.blocks, Recent: v.recent}
 }
 
-// Last returns the position of the newest event, kept or not; index 0 if there was none.
+// Last returns the position of the newest event, even if it was dropped. The index is 0 if there
+// never was an event.
 func (v View) Last() *eventspb.Position {
 	if len(v.recent) == 0 {
 		return cmp.Or(v.gap.GetThrough(), new(eventspb.Position))
@@ -79,7 +80,7 @@ func (v View) Tail(n uint32, match func(*eventspb.Event) bool) (*eventspb.Positi
 	return new(eventspb.Position), nil
 }
 
-// part returns the events of block i. The recent ones count as the block after the last.
+// part returns the events of block i. If i is the number of blocks, it returns the recent events.
 func (v View) part(i int) ([]*eventspb.Event, error) {
 	if i == len(v.blocks) {
 		return v.recent, nil

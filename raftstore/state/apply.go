@@ -43,13 +43,13 @@ func (s *State) Apply(index uint64, cmd *raftpb.Command) (*State, Outcome) {
 	}
 	out := Outcome{ObjectID: tx.answer, Err: err, Touched: tx.touched}
 	if cmd.GetRequestId() != "" {
-		tx.remember(Request{cmd.GetRequestId(), cmd.GetRequestOf()}, out)
+		tx.recordRequest(Request{cmd.GetRequestId(), cmd.GetRequestOf()}, out)
 	}
 	return tx.commit(), out
 }
 
-// Note requests an event that no object change would produce, or explains another change in the
-// same command. It does not modify the state.
+// Note returns a change that records an event without modifying the state. The event either has no
+// corresponding object change, or explains another change in the same command.
 func Note(n *eventspb.Note) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_Note{Note: n}}
 }
@@ -64,7 +64,7 @@ func (tx *tx) applyAll(changes []*raftpb.Change) error {
 }
 
 // apply dispatches a change: one case per change, one file per object type.
-func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // as long as there are changes
+func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // one case per kind of change
 	switch k := c.GetKind().(type) {
 	case *raftpb.Change_SetClock:
 		return nil // already done by begin

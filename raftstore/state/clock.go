@@ -15,22 +15,23 @@ import (
 // a delay is shifted, which preserves the intervals between them. Timestamps that are only
 // displayed stay unchanged.
 
-// slack is how far a command may be behind the previous one without setting the clock back. Within
-// it, time stands still. It covers reordered proposals from one leader and the skew between
-// synchronized clocks.
-const slack = time.Second
+// maxClockSkew is how far a command's time may lag behind the previous command's without setting
+// the clock back. For a smaller lag, the state's time stays unchanged. The limit allows for
+// reordered proposals from one leader, and for the skew between synchronized clocks.
+const maxClockSkew = time.Second
 
 // IsAhead reports whether the last command is so far ahead of now that the clock
 // has to be set back.
-func (s *State) IsAhead(now time.Time) bool { return s.Time.Sub(now) > slack }
+func (s *State) IsAhead(now time.Time) bool { return s.Time.Sub(now) > maxClockSkew }
 
 // SetClock returns a change that only carries the current time.
 func SetClock() *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_SetClock{SetClock: &raftpb.SetClock{}}}
 }
 
-// start sets the time of tx, the command that follows s, from now.
-func start(tx *tx, s *State, now time.Time) {
+// setTime sets the time of tx, the command that follows s and was proposed at now. It sets the
+// clock back if necessary.
+func setTime(tx *tx, s *State, now time.Time) {
 	switch {
 	case s.IsAhead(now):
 		tx.now = now
@@ -53,12 +54,12 @@ func (t *table[T]) setBack(tx *tx, by time.Duration) {
 	for _, old := range slices.Collect(t.all()) {
 		v := t.kind.setBack(old, by)
 		t.put(v)
-		tell(tx, t.kind, v)
+		notify(tx, t.kind, v)
 	}
 }
 
-// earlier shifts each non-nil timestamp back.
-func earlier(by time.Duration, times ...**timestamppb.Timestamp) {
+// shiftBack shifts each non-nil timestamp back.
+func shiftBack(by time.Duration, times ...**timestamppb.Timestamp) {
 	for _, at := range times {
 		if *at != nil {
 			*at = timestamppb.New((*at).AsTime().Add(-by))

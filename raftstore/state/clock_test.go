@@ -13,20 +13,20 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// shown lists the timestamps that no timer depends on. They are not adjusted when the clock is set
-// back.
-var shown = []string{
+// unshiftedTimes lists the timestamps that no timer depends on. They are not adjusted when the
+// clock is set back.
+var unshiftedTimes = []string{
 	"cluster.created_at", "cluster.updated_at", "cluster.recovery.at",
-	"cluster.removed_nodes.expires_at", // certificate expiry, independent of any clock
+	"cluster.removed_nodes.expires_at", // fixed by the certificate
 	"network.created_at", "network.updated_at",
 	"file.created_at", "file.updated_at", "file.revisions.created_at",
 	"stack.created_at", "stack.updated_at", "stack.revisions.created_at",
 	"user.created_at", "user.updated_at", "user.credentials.created_at", "user.credentials.expires_at", // the date shown to the user
 	"user.identity.issued_at", "cluster.spent_id_tokens", // by the identity provider's clock
 	"node.created_at", "node.updated_at",
-	"volume.created_at", "volume.updated_at", "node.volumes.created_at", "node.volumes.used_at", // the latter by the node's clock
+	"volume.created_at", "volume.updated_at", "node.volumes.created_at", "node.volumes.used_at", // used_at is by the node's clock
 	"volume.copies.created_at", "volume.copies.used_at", // by the node's clock, and compared with its reports
-	"volume.move.started_at", // both passes must use the same time
+	"volume.move.started_at", // both passes of a move must use the same time
 	"service.created_at", "service.updated_at", "service.history.created_at",
 	"service.job.checked_at", "service.job.next_at", // calendar times, which must not fire twice
 	"service.job.skipped_at", "service.job.runs.scheduled_at", "service.job.queue.scheduled_at",
@@ -37,8 +37,8 @@ var shown = []string{
 	"task.status.containers.readiness.log.start", "task.status.containers.readiness.log.end",
 }
 
-// times calls visit for each timestamp field of m, creating the field if it is unset.
-func times(m protoreflect.Message, path string, visit func(path string, at *timestamppb.Timestamp)) {
+// visitTimestamps calls visit for each timestamp field of m, creating the field if it is unset.
+func visitTimestamps(m protoreflect.Message, path string, visit func(path string, at *timestamppb.Timestamp)) {
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
 		f := fields.Get(i)
@@ -58,12 +58,12 @@ func times(m protoreflect.Message, path string, visit func(path string, at *time
 			visit(path+"."+string(f.Name()), at)
 			continue
 		}
-		times(next, path+"."+string(f.Name()), visit)
+		visitTimestamps(next, path+"."+string(f.Name()), visit)
 	}
 }
 
 // TestClockIsSetBack checks that each timestamp in the state either moves with the clock or is
-// listed in shown.
+// listed in unshiftedTimes.
 func TestClockIsSetBack(t *testing.T) {
 	start := time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)
 	const ahead = 24 * time.Hour
@@ -77,7 +77,7 @@ func TestClockIsSetBack(t *testing.T) {
 			item.GetTask().NodeId = "n1" // the node reports the status
 		}
 		object := func(i *raftpb.SnapshotItem) protoreflect.Message { return i.ProtoReflect().Mutable(field).Message() }
-		times(object(item), string(field.Name()), func(_ string, at *timestamppb.Timestamp) {
+		visitTimestamps(object(item), string(field.Name()), func(_ string, at *timestamppb.Timestamp) {
 			proto.Merge(at, timestamppb.New(start.Add(ahead)))
 		})
 		tx := NewState().begin(1, start.Add(ahead))
@@ -89,11 +89,11 @@ func TestClockIsSetBack(t *testing.T) {
 			t.Errorf("time is %v, %v, want %v", s.Time, out.Err, start)
 		}
 		for got := range s.items() {
-			times(object(proto.CloneOf(got)), string(field.Name()), func(path string, at *timestamppb.Timestamp) {
+			visitTimestamps(object(proto.CloneOf(got)), string(field.Name()), func(path string, at *timestamppb.Timestamp) {
 				seen = append(seen, path)
-				if want := start.Add(ahead); slices.Contains(shown, path) && !at.AsTime().Equal(want) {
+				if want := start.Add(ahead); slices.Contains(unshiftedTimes, path) && !at.AsTime().Equal(want) {
 					t.Errorf("%s is display-only but was moved to %v", path, at.AsTime())
-				} else if !slices.Contains(shown, path) && !at.AsTime().Equal(start) {
+				} else if !slices.Contains(unshiftedTimes, path) && !at.AsTime().Equal(start) {
 					t.Errorf("%s is %v, want %v: move it, or add it to the list of display-only timestamps", path, at.AsTime(), start)
 				}
 			})
@@ -102,17 +102,17 @@ func TestClockIsSetBack(t *testing.T) {
 			t.Errorf("%s: watchers were notified of %v", field.Name(), out.Touched)
 		}
 	}
-	for _, path := range shown {
+	for _, path := range unshiftedTimes {
 		if !slices.Contains(seen, path) {
 			t.Errorf("timestamp field %s does not exist", path)
 		}
 	}
 }
 
-// changesWithClock reports whether the kind has timestamps that are not listed in shown.
+// changesWithClock reports whether the kind has timestamps that are not listed in unshiftedTimes.
 func changesWithClock(field protoreflect.FieldDescriptor) (changes bool) {
-	times(itemOf(field).ProtoReflect().Mutable(field).Message(), string(field.Name()), func(path string, _ *timestamppb.Timestamp) {
-		changes = changes || !slices.Contains(shown, path)
+	visitTimestamps(itemOf(field).ProtoReflect().Mutable(field).Message(), string(field.Name()), func(path string, _ *timestamppb.Timestamp) {
+		changes = changes || !slices.Contains(unshiftedTimes, path)
 	})
 	return changes
 }
@@ -133,17 +133,17 @@ func TestUnassignedTaskIsSetBack(t *testing.T) {
 	}
 }
 
-// TestTimeStandsStill checks that the state's time ignores small backward steps. One leader's
-// proposals can be reordered, and synchronized clocks still differ slightly.
-func TestTimeStandsStill(t *testing.T) {
+// TestSmallBackwardStepsAreIgnored checks that the state's time ignores small backward steps. One
+// leader's proposals can be reordered, and synchronized clocks still differ slightly.
+func TestSmallBackwardStepsAreIgnored(t *testing.T) {
 	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	s := NewState()
 	for i, tt := range []struct{ proposed, want time.Duration }{
 		{0, 0},
-		{-slack, 0},
-		{-slack - 1, -slack - 1}, // set back
-		{-slack, -slack},
-		{-2 * slack, -slack},
+		{-maxClockSkew, 0},
+		{-maxClockSkew - 1, -maxClockSkew - 1}, // set back
+		{-maxClockSkew, -maxClockSkew},
+		{-2 * maxClockSkew, -maxClockSkew},
 		{time.Hour, time.Hour},
 	} {
 		s, _ = s.Apply(uint64(i+1), &raftpb.Command{ProposedAt: timestamppb.New(start.Add(tt.proposed)), Changes: []*raftpb.Change{SetClock()}})
@@ -153,10 +153,10 @@ func TestTimeStandsStill(t *testing.T) {
 	}
 }
 
-// TestClockIsNoChange checks that a clock adjustment does not affect a request's outcome. A stale
-// change is still rejected, and a successful one returns its own object, although the clock moved
-// others.
-func TestClockIsNoChange(t *testing.T) {
+// TestClockAdjustmentDoesNotAffectOutcome checks that a clock adjustment does not affect a
+// request's outcome. A stale change is still rejected. A successful change still returns its own
+// object's ID, although the adjustment also modified other objects.
+func TestClockAdjustmentDoesNotAffectOutcome(t *testing.T) {
 	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	s := NewState()
 	apply := func(at time.Time, request string, c *raftpb.Change) Outcome {
@@ -179,14 +179,14 @@ func TestClockIsNoChange(t *testing.T) {
 	}
 }
 
-// TestRequestsAreForgottenAfterAClockThatWasAhead is a regression test: a request with a future
+// TestRequestsExpireAfterClockIsSetBack is a regression test: a request with a future
 // timestamp blocked the pruning of all later requests.
-func TestRequestsAreForgottenAfterAClockThatWasAhead(t *testing.T) {
+func TestRequestsExpireAfterClockIsSetBack(t *testing.T) {
 	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	tx := NewState().begin(1, start.Add(24*time.Hour))
 	for range keepRequests + 1 {
 		tx.index++
-		tx.remember(Request{ID: appliedOrder(&raftpb.AppliedRequest{Index: tx.index})}, Outcome{})
+		tx.recordRequest(Request{ID: appliedOrder(&raftpb.AppliedRequest{Index: tx.index})}, Outcome{})
 	}
 	s := tx.commit()
 	for i, at := range []time.Duration{0, keepRequestsFor} {

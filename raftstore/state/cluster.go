@@ -96,7 +96,7 @@ func (tx *tx) putClusterSpec(p *raftpb.PutClusterSpec) error {
 	c.UpdatedAt = timestamppb.New(tx.now)
 	set(tx, &tx.cluster, c)
 	if !proto.Equal(old.GetSpec().GetOidc(), c.GetSpec().GetOidc()) {
-		conformUsers(tx)
+		applyOIDCSettingsToAll(tx)
 	}
 	return setUnlockKey(tx, p.GetUnlockKey())
 }
@@ -164,8 +164,8 @@ func finishRootRotation(tx *tx, f *raftpb.FinishRootRotation) error {
 	c, secrets := shallow(tx.cluster.one()), shallow(tx.secrets.one())
 	c.RootCa, c.CrossSigned, c.RootRotation = rootca.Signing(old), rootca.CrossSigned(old), nil
 	if c.GetBackups() != nil && format.Of(c) >= format.Third {
-		// The new version cancels an attempt that still has the old root, and marks the last
-		// backup as outdated: see backup.Outdated.
+		// Bumping the schedule's version cancels a backup attempt that still has the old root, and
+		// marks the last backup as outdated. See backup.Outdated.
 		c.Backups = shallow(c.GetBackups())
 		c.Backups.Version, c.Backups.Failures = tx.index, 0
 	}
@@ -173,7 +173,7 @@ func finishRootRotation(tx *tx, f *raftpb.FinishRootRotation) error {
 	secrets.WorkerSecret, secrets.ManagerSecret = f.GetWorkerSecret(), f.GetManagerSecret()
 	set(tx, &tx.cluster, c)
 	tx.setSecrets(secrets)
-	outdateGossipKeys(tx) // they were stored together with the old root key
+	outdateGossipKeys(tx) // the gossip keys were stored together with the old root key
 	return nil
 }
 
@@ -232,7 +232,7 @@ func PutBackupSpec(next *clusterpb.BackupSpec) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_PutBackupSpec{PutBackupSpec: &raftpb.PutBackupSpec{Spec: next}}}
 }
 
-// RecordBackup records an attempt, unless the schedule no longer has that version.
+// RecordBackup records a backup attempt. It is skipped if the schedule's version has changed.
 func RecordBackup(version uint64, attempt *clusterpb.BackupAttempt) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_RecordBackup{RecordBackup: &raftpb.RecordBackup{Version: version, Attempt: attempt}}}
 }
@@ -294,7 +294,7 @@ func setBackBackups(old *clusterpb.Cluster, by time.Duration) *clusterpb.Cluster
 	for _, attempt := range []**clusterpb.BackupAttempt{&b.LastSuccess, &b.LastFailure} {
 		if *attempt != nil {
 			*attempt = shallow(*attempt)
-			earlier(by, &(*attempt).At)
+			shiftBack(by, &(*attempt).At)
 		}
 	}
 	c.Backups = b

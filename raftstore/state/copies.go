@@ -18,11 +18,11 @@ import (
 const (
 	// maxMissingCopies limits the missing copies that are recorded for one volume.
 	maxMissingCopies = 16
-	// maxVolumeRecords is the number of volume records beyond which the loss of a volume that
-	// no service mounts is not recorded. Every record is sent to every node.
+	// maxVolumeRecords is a soft limit on volume records, each of which is sent to every node. Above
+	// it, the loss of a volume is recorded only if a service mounts the volume.
 	maxVolumeRecords = 2000
-	// rejoinOverlap is how long the old entry of a machine that has joined again may still be
-	// listed as connected.
+	// rejoinOverlap is how long a host's old node may still appear connected after the host has
+	// rejoined as a new node.
 	rejoinOverlap = time.Minute
 )
 
@@ -91,8 +91,8 @@ func RemovalWarnings(s *State, nodes ...*clusterpb.Node) (warnings []string) {
 	return append(warnings, volume.RemovalAdvice(RecordsCopies(s)))
 }
 
-// PauseVolumesOn returns the changes that must precede the removal of nodes in a state format
-// without Volume.copies: it pauses their volumes, so that no task starts with an empty one.
+// PauseVolumesOn returns changes that pause the volumes on nodes, so that no task starts with an empty
+// volume. They must precede the removal of these nodes if the state format lacks Volume.copies.
 func PauseVolumesOn(s *State, nodes ...*clusterpb.Node) (changes []*raftpb.Change) {
 	if RecordsCopies(s) {
 		return nil
@@ -134,8 +134,8 @@ func perNodeVolumes(o *objects, n *clusterpb.Node) map[string]bool {
 	return perNode
 }
 
-// recordLostCopies records the copies that node old has and next does not. next is nil when
-// the node is removed. It runs before the node is changed in the state.
+// recordLostCopies records the volume copies that a node had in its old version but lacks in next.
+// next is nil if the node is being removed. Call it before the node is changed in the state.
 func recordLostCopies(tx *tx, old, next *clusterpb.Node) {
 	lost := slices.DeleteFunc(slices.Clone(old.GetVolumes()), func(held *clusterpb.NodeVolume) bool {
 		return !volume.HasData(held) || volume.HasData(volume.On(next, held.GetSpec().GetName()))
@@ -168,7 +168,7 @@ func recordLostCopies(tx *tx, old, next *clusterpb.Node) {
 	}
 }
 
-// limitMissing drops the oldest missing copy if there are too many, a superseded one if possible.
+// limitMissing drops the oldest missing copy if there are too many. It prefers a superseded copy.
 func limitMissing(copies []*clusterpb.VolumeCopy) []*clusterpb.VolumeCopy {
 	missing := slices.DeleteFunc(slices.Clone(copies), func(c *clusterpb.VolumeCopy) bool { return !c.GetMissing() })
 	if len(missing) <= maxMissingCopies {
@@ -178,7 +178,8 @@ func limitMissing(copies []*clusterpb.VolumeCopy) []*clusterpb.VolumeCopy {
 	return slices.DeleteFunc(copies, func(c *clusterpb.VolumeCopy) bool { return c == dropped })
 }
 
-// recordFoundCopies updates the records of the copies that node next reports and old did not.
+// recordFoundCopies updates the records of the volume copies that a node reports in next but did
+// not report in its old version.
 func recordFoundCopies(tx *tx, old, next *clusterpb.Node) {
 	for _, recorded := range slices.Collect(tx.Volumes()) {
 		if len(recorded.GetCopies()) == 0 {

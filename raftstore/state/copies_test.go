@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// reportsCopy is a node's report of the volume data, with its times in Unix seconds.
+// reportsCopy returns a node's report of the volume named data. The times are in Unix seconds.
 func reportsCopy(nodeID string, created, used int64) *raftpb.Change {
 	return state.ObserveNode(&raftpb.ObserveNode{Id: nodeID, Volumes: &raftpb.NodeVolumes{Volumes: []*clusterpb.NodeVolume{{
 		Spec: &clusterpb.VolumeSpec{Name: "data"}, CreatedAt: &timestamppb.Timestamp{Seconds: created}, UsedAt: &timestamppb.Timestamp{Seconds: used},
@@ -56,18 +56,18 @@ func TestVolumeCopies(t *testing.T) {
 		want    string
 	}{
 		"its node is removed":                  {changes{removed}, "n1 missing"},
-		"its directory disappears":             {changes{keeps("n1")}, "n1 missing"},
+		"its directory disappears":             {changes{reportsVolumes("n1")}, "n1 missing"},
 		"a reader creates it again":            {changes{reportsCopy("n1", 30, 0)}, "n1 missing"},
-		"it is restored in place":              {changes{reportsCopy("n1", 30, 30)}, "n1"},
-		"it returns":                           {changes{removed, reportsCopy("n2", 10, 25)}, "n2"},
+		"copy is restored in place":            {changes{reportsCopy("n1", 30, 30)}, "n1"},
+		"copy returns":                         {changes{removed, reportsCopy("n2", 10, 25)}, "n2"},
 		"an older snapshot returns":            {changes{removed, reportsCopy("n2", 10, 15)}, "n2, n1 missing"},
 		"an unrelated copy appears":            {changes{removed, reportsCopy("n2", 11, 25)}, "n2, n1 missing"},
-		"it returns after it was given up":     {changes{removed, startEmpty, reportsCopy("n2", 10, 20)}, ""},
-		"it is chosen after all":               {changes{removed, startEmpty, reportsCopy("n3", 30, 30), reportsCopy("n2", 10, 20), state.ChooseVolumeCopy("data", "n2")}, "n2"},
+		"copy returns after it was superseded": {changes{removed, startEmpty, reportsCopy("n2", 10, 20)}, ""},
+		"superseded copy is chosen":            {changes{removed, startEmpty, reportsCopy("n3", 30, 30), reportsCopy("n2", 10, 20), state.ChooseVolumeCopy("data", "n2")}, "n2"},
 		"a superseded copy leaves and returns": {changes{startEmpty, removed, reportsCopy("n2", 10, 20)}, ""},
-		"the volume is removed":                {changes{state.RemoveVolume("data"), keeps("n1")}, ""},
+		"the volume is removed":                {changes{state.RemoveVolume("data"), reportsVolumes("n1")}, ""},
 		"a missing volume is removed":          {changes{removed, state.RemoveVolume("data")}, ""},
-		"it is moved":                          {append(moved[:3:3], keeps("n1"), done), "n2"},
+		"volume is moved":                      {append(moved[:3:3], reportsVolumes("n1"), done), "n2"},
 		"the source of a move returns":         {append(moved[:3:3], removed, done, reportsCopy("n3", 10, 20)), "n2"},
 		"replicas have a copy on each node":    {changes{replicas, reportsCopy("n2", 11, 20), removed}, "n2"},
 		"replicas have no other copy":          {changes{replicas, removed}, "n1 missing"},
@@ -84,8 +84,8 @@ func TestVolumeCopies(t *testing.T) {
 
 // A manager of the previous release must compute the same state from the same log.
 func TestFormatTwoRecordsNoCopies(t *testing.T) {
-	s := storetest.State(t, append(threeNodes(format.Second), reportsCopy("n1", 10, 20), reportsCopy("n2", 11, 20), keeps("n2"), state.DeleteNode("n1", nil))...)
-	if got := remembered(s); len(got) > 0 {
+	s := storetest.State(t, append(threeNodes(format.Second), reportsCopy("n1", 10, 20), reportsCopy("n2", 11, 20), reportsVolumes("n2"), state.DeleteNode("n1", nil))...)
+	if got := volumeRecords(s); len(got) > 0 {
 		t.Errorf("volume records %q", got)
 	}
 }

@@ -37,8 +37,8 @@ func fileKind() *kind[*clusterpb.File] {
 		item: func(f *clusterpb.File) *raftpb.SnapshotItem {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_File{File: f}}
 		},
-		object:  (*raftpb.SnapshotItem).GetFile,
-		answers: true,
+		object:    (*raftpb.SnapshotItem).GetFile,
+		returnsID: true,
 	}
 }
 
@@ -128,8 +128,8 @@ func (o *objects) TasksWith(fileID string) iter.Seq[*clusterpb.Task] {
 	return o.tasks.with(taskByFile, fileID)
 }
 
-// resolveFiles returns the revision that new tasks get of each secret or config in next's spec. It
-// prefers the revision that next requests, then the revision that the service already used. It
+// resolveFiles selects, for each secret or config in next's spec, the revision that new tasks get.
+// It prefers the revision that next requests, then the revision that the service already used. It
 // falls back to the current revision if there is neither, or if the selected one has been removed.
 func (o *objects) resolveFiles(old *clusterpb.Service, next *raftpb.PutService) (resolved []*clusterpb.ResolvedFile, err error) {
 	for _, c := range next.GetSpec().GetTask().GetContainers() {
@@ -170,9 +170,9 @@ func DeleteFile(id string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_DeleteFile{DeleteFile: &raftpb.DeleteFile{Id: id}}}
 }
 
-// putFile creates the secret or config at version 0, or replaces its spec and content at the given
-// version. Identical content creates no new revision. It still updates services that use an earlier
-// revision, unless the write changes the labels.
+// putFile creates the secret or config if the version is 0, or replaces its spec and content at the
+// given version. Identical content creates no new revision. Such a write still updates the services
+// that use an earlier revision, unless it changes the labels.
 func (tx *tx) putFile(p *raftpb.PutFile) error {
 	old, _ := tx.files.get(p.GetId())
 	f, err := storeFile(tx, p)
@@ -182,10 +182,10 @@ func (tx *tx) putFile(p *raftpb.PutFile) error {
 	if file.Present(f).GetNumber() == file.Present(old).GetNumber() && !maps.Equal(f.GetSpec().GetLabels(), old.GetSpec().GetLabels()) {
 		return nil
 	}
-	if err := spreadFiles(tx, []*clusterpb.File{f}, p.GetNoRoll()); err != nil {
+	if err := propagateFiles(tx, []*clusterpb.File{f}, p.GetNoRoll()); err != nil {
 		return err
 	}
-	forgetRevisions(tx, f)
+	pruneRevisions(tx, f)
 	return nil
 }
 
@@ -219,10 +219,10 @@ func storeFile(tx *tx, p *raftpb.PutFile) (*clusterpb.File, error) {
 	return f, nil
 }
 
-// spreadFiles updates services to the current revisions of the changed secrets and configs. Each
+// propagateFiles updates services to the current revisions of the changed secrets and configs. Each
 // service gets one rolling update, unless noRoll is set. A job gets the revisions on its next run,
 // because a new password is not a reason to rerun it.
-func spreadFiles(tx *tx, changed []*clusterpb.File, noRoll bool) error {
+func propagateFiles(tx *tx, changed []*clusterpb.File, noRoll bool) error {
 	var users []string
 	for _, f := range changed {
 		for svc := range tx.ServicesWith(f.GetId()) {
@@ -258,9 +258,9 @@ func spreadFiles(tx *tx, changed []*clusterpb.File, noRoll bool) error {
 	return nil
 }
 
-// forgetRevisions deletes the revisions of a secret or config that are neither in use nor available
+// pruneRevisions deletes the revisions of a secret or config that are neither in use nor available
 // for a rollback.
-func forgetRevisions(tx *tx, f *clusterpb.File) {
+func pruneRevisions(tx *tx, f *clusterpb.File) {
 	used := map[uint64]bool{file.Present(f).GetNumber(): true}
 	note := func(list []*clusterpb.ResolvedFile) {
 		for _, r := range list {
@@ -284,13 +284,13 @@ func forgetRevisions(tx *tx, f *clusterpb.File) {
 		if used[r.GetNumber()] || isInHistory(tx, f.GetId(), r.GetNumber()) {
 			kept.Revisions = append(kept.Revisions, r)
 		} else {
-			forgetContent(tx, f.GetId(), r.GetNumber())
+			deleteContent(tx, f.GetId(), r.GetNumber())
 		}
 	}
 	set(tx, &tx.files, kept)
 }
 
-func forgetContent(tx *tx, fileID string, revision uint64) {
+func deleteContent(tx *tx, fileID string, revision uint64) {
 	if c, ok := tx.contents.get(contentID(fileID, revision)); ok {
 		remove(tx, &tx.contents, c)
 	}
@@ -308,7 +308,7 @@ func (tx *tx) deleteFile(d *raftpb.DeleteFile) error {
 	}
 	remove(tx, &tx.files, f)
 	for _, r := range f.GetRevisions() {
-		forgetContent(tx, f.GetId(), r.GetNumber())
+		deleteContent(tx, f.GetId(), r.GetNumber())
 	}
 	return nil
 }
@@ -327,13 +327,13 @@ func checkFileUnused(tx *tx, f *clusterpb.File) error {
 		users = append(users, svc.GetSpec().GetName())
 	}
 	if len(users) > 0 {
-		return refuse(precondition, "%s is in use by %s", file.Name(f.GetSpec()), servicesNamed(users))
+		return refuse(precondition, "%s is in use by %s", file.Name(f.GetSpec()), formatServiceNames(users))
 	}
 	for t := range tx.TasksWith(f.GetId()) {
 		users = append(users, t.GetServiceName())
 	}
 	if len(users) > 0 {
-		return refuse(precondition, "%s is in use until the tasks of %s have stopped", file.Name(f.GetSpec()), servicesNamed(users))
+		return refuse(precondition, "%s is in use until the tasks of %s have stopped", file.Name(f.GetSpec()), formatServiceNames(users))
 	}
 	for svc := range tx.services.with(serviceByFile, f.GetId()) {
 		if !rollout.IsOver(svc.GetUpdate().GetState()) && slices.Contains(fileIDs(rollout.Retreat(svc).GetFiles()), f.GetId()) {
@@ -341,7 +341,7 @@ func checkFileUnused(tx *tx, f *clusterpb.File) error {
 		}
 	}
 	if len(users) > 0 {
-		return refuse(precondition, "%s is needed until the rollout of %s is over, which may go back to it", file.Name(f.GetSpec()), servicesNamed(users))
+		return refuse(precondition, "%s is needed until the rollout of %s is over, which may go back to it", file.Name(f.GetSpec()), formatServiceNames(users))
 	}
 	return nil
 }

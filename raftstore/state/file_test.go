@@ -73,8 +73,8 @@ func TestFiles(t *testing.T) {
 	}
 }
 
-// having returns a change that stores a service with the given secrets.
-func having(id, name string, version uint64, secrets ...string) *raftpb.Change {
+// serviceWithSecrets returns a change that stores a service with the given secrets.
+func serviceWithSecrets(id, name string, version uint64, secrets ...string) *raftpb.Change {
 	c := serviceAt(id, name, version)
 	for _, s := range secrets {
 		main := c.GetPutService().GetSpec().GetTask().GetContainers()[0]
@@ -101,10 +101,10 @@ func revise(t *testing.T, s *state.State, content string, noRoll bool) *state.St
 	return storetest.Apply(t, s, c)
 }
 
-// TestNewContentIsAnUpdate checks that services that use a secret roll to its next revision, and
+// TestNewContentStartsRollout checks that services that use a secret roll to its next revision, and
 // that a rollback restores the previous one.
-func TestNewContentIsAnUpdate(t *testing.T) {
-	s := storetest.State(t, secret("f1", "key", "one"), secret("f2", "other", "x"), having("s1", "web", 0, "other", "key"), having("s2", "db", 0, "other"))
+func TestNewContentStartsRollout(t *testing.T) {
+	s := storetest.State(t, secret("f1", "key", "one"), secret("f2", "other", "x"), serviceWithSecrets("s1", "web", 0, "other", "key"), serviceWithSecrets("s2", "db", 0, "other"))
 	before, _ := s.Service("s1")
 	s = revise(t, s, "two", false)
 	web, _ := s.Service("s1")
@@ -122,7 +122,7 @@ func TestNewContentIsAnUpdate(t *testing.T) {
 	back := web.GetHistory()[0]
 	s = storetest.Apply(t, s, state.RollBack("s1", web.GetSpecVersion(), web.GetUpdate(), back))
 	web, _ = s.Service("s1")
-	s = storetest.Apply(t, s, having("s1", "web", web.GetVersion(), "key"))
+	s = storetest.Apply(t, s, serviceWithSecrets("s1", "web", web.GetVersion(), "key"))
 	if got := revisions(s); !slices.Equal(got, []uint64{1}) {
 		t.Errorf("after a rollback web has revisions %v", got)
 	}
@@ -133,11 +133,11 @@ func TestNewContentIsAnUpdate(t *testing.T) {
 	}
 }
 
-// TestSecretStaysForTheWayBack checks that a secret needed for a rollback cannot be removed while
-// the update can still fail.
-func TestSecretStaysForTheWayBack(t *testing.T) {
-	s := storetest.State(t, secret("f1", "old", "one"), secret("f2", "new", "two"), having("s1", "web", 0, "old"))
-	s = storetest.Apply(t, s, having("s1", "web", 1, "new"))
+// TestSecretNeededForRollbackCannotBeRemoved checks that a secret needed for a rollback cannot be
+// removed while the update can still fail.
+func TestSecretNeededForRollbackCannotBeRemoved(t *testing.T) {
+	s := storetest.State(t, secret("f1", "old", "one"), secret("f2", "new", "two"), serviceWithSecrets("s1", "web", 0, "old"))
+	s = storetest.Apply(t, s, serviceWithSecrets("s1", "web", 1, "new"))
 	_, err := storetest.TryAt(s, s.Time, state.DeleteFile("f1"))
 	if !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "secret old is needed until the rollout of service web is over") {
 		t.Errorf("removing the secret during the update: %v", err)
@@ -147,9 +147,9 @@ func TestSecretStaysForTheWayBack(t *testing.T) {
 	storetest.Apply(t, s, state.DeleteFile("f1"))
 }
 
-// TestNewContentForNewTasks checks that existing tasks keep running and keep their revision.
-func TestNewContentForNewTasks(t *testing.T) {
-	s := storetest.State(t, secret("f1", "key", "one"), having("s1", "web", 0, "key"))
+// TestNewContentWithoutRollout checks that existing tasks keep running and keep their revision.
+func TestNewContentWithoutRollout(t *testing.T) {
+	s := storetest.State(t, secret("f1", "key", "one"), serviceWithSecrets("s1", "web", 0, "key"))
 	before, _ := s.Service("s1")
 	s = storetest.Apply(t, s, state.CreateTask(&clusterpb.Task{Id: "t1", ServiceId: "s1", ServiceName: "web", Files: before.GetFiles()}))
 	s = revise(t, revise(t, s, "two", true), "three", true)
@@ -171,7 +171,7 @@ func TestFileGolden(t *testing.T) {
 		{secret("f1", "key", "example 1"), config("f2", "example"), secret("f3", "gone", "example")},
 		{secretAt("f1", "key", 1, "example 2")},
 		{secret("f4", "key", "refused")},
-		{state.DeleteFile("f3"), having("s1", "web", 0, "key")},
+		{state.DeleteFile("f3"), serviceWithSecrets("s1", "web", 0, "key")},
 		{state.DeleteFile("f1")}, // rejected
 		{secretAt("f1", "key", 2, "example 3")},
 	}))
@@ -180,10 +180,10 @@ func TestFileGolden(t *testing.T) {
 	}
 }
 
-// TestOneCopyForAllTasks checks that a secret's content is stored once, however many tasks use it.
-func TestOneCopyForAllTasks(t *testing.T) {
+// TestSecretContentIsStoredOnce checks that a secret's content is stored once, however many tasks use it.
+func TestSecretContentIsStoredOnce(t *testing.T) {
 	const size = 500 << 10
-	s := storetest.State(t, secret("f1", "key", strings.Repeat("x", size)), having("s1", "web", 0, "key"))
+	s := storetest.State(t, secret("f1", "key", strings.Repeat("x", size)), serviceWithSecrets("s1", "web", 0, "key"))
 	web, _ := s.Service("s1")
 	for i := range 100 {
 		s = storetest.Apply(t, s, state.CreateTask(&clusterpb.Task{Id: fmt.Sprint("t", i), ServiceId: "s1", Spec: web.GetSpec().GetTask(), Files: web.GetFiles()}))

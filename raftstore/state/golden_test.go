@@ -87,7 +87,7 @@ func restoreGolden(t *testing.T, name string, story []*raftpb.Command) *state.St
 	return restored
 }
 
-// goldenFiles returns the files with the suffix end, keyed by name.
+// goldenFiles returns the golden files that have the given suffix, keyed by name.
 func goldenFiles(t *testing.T, end string) map[string][]byte {
 	t.Helper()
 	files := make(map[string][]byte)
@@ -105,9 +105,9 @@ func goldenFiles(t *testing.T, end string) map[string][]byte {
 	return files
 }
 
-// TestGoldenFilesAreWhole checks that the golden files cover every kind. A missing kind could
-// change its meaning unnoticed.
-func TestGoldenFilesAreWhole(t *testing.T) {
+// TestGoldenFilesCoverEveryKind checks that the golden files cover every kind. Otherwise the meaning of
+// an uncovered kind could change unnoticed.
+func TestGoldenFilesCoverEveryKind(t *testing.T) {
 	said := make(map[string]bool)
 	note := func(m proto.Message) {
 		r := m.ProtoReflect()

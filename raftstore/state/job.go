@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// SetJobStatus replaces the status of a job, unless that has changed since status
-// was cloned from it.
+// SetJobStatus replaces the status of a job. The new status must be a modified clone of the stored
+// one. The change is skipped if the stored status has changed since.
 func SetJobStatus(serviceID string, status *clusterpb.JobStatus) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_SetJobStatus{SetJobStatus: &raftpb.SetJobStatus{ServiceId: serviceID, Status: status}}}
 }
@@ -64,7 +64,7 @@ func jobAfterPut(tx *tx, old, svc *clusterpb.Service, rollback bool) *clusterpb.
 func setJobBack(old *clusterpb.JobStatus, by time.Duration) *clusterpb.JobStatus {
 	status := proto.CloneOf(old)
 	for _, r := range job.All(status) {
-		earlier(by, &r.StartedAt, &r.EndedAt)
+		shiftBack(by, &r.StartedAt, &r.EndedAt)
 	}
 	return status
 }

@@ -17,8 +17,8 @@ type Ref struct {
 	Kind Kind
 	// ID is empty for the cluster and its secrets, which are singletons.
 	ID string
-	// Owner is the service a task belongs to, Node the node it is assigned
-	// to. Both are empty for other kinds, and Node before the assignment.
+	// Owner is the ID of a task's service. Node is the ID of its node, or empty if it is unassigned.
+	// Both are empty for other kinds.
 	Owner, Node string
 }
 
@@ -27,35 +27,35 @@ type Ref struct {
 type kind[T comparable] struct {
 	// name identifies the kind in Refs and errors.
 	name Kind
-	// key is unique and never changes; it must not contain a zero byte. It is
-	// nil when there is only one object of the kind.
+	// key returns an object's unique, immutable key, which must not contain a zero byte. The function
+	// is nil for a singleton kind.
 	key func(T) string
-	// indexes each return an object's index values, or none to omit the object. Several objects may
-	// have the same value.
+	// indexes has one function per secondary index. Each returns an object's index values, or none to
+	// omit the object. Several objects may have the same value.
 	indexes []func(T) []string
 
 	// item wraps an object in a snapshot item, and object unwraps it. object returns nil for items of
 	// other kinds.
 	item   func(T) *raftpb.SnapshotItem
 	object func(*raftpb.SnapshotItem) T
-	// restore, when set, completes an object that was read from a snapshot. The
-	// kinds before this one are restored already, but not indexed.
+	// restore, when set, completes an object that was read from a snapshot. At that point, earlier
+	// kinds are restored but not yet indexed.
 	restore func(*tx, T)
 
 	// setBack, when set, returns the object with the timestamps that drive delays shifted into the
 	// past.
 	setBack func(v T, by time.Duration) T
 
-	// belongs, when set, names the service and the node of an object.
+	// belongs, when set, returns the IDs of an object's service and node.
 	belongs func(T) (owner, node string)
 	// unwatched disables change notifications.
 	unwatched bool
-	// answers makes a command return the ID of the first object of such a kind that it created or
+	// returnsID makes a command return the ID of the first object of such a kind that it created or
 	// changed.
-	answers bool
+	returnsID bool
 }
 
-// keyOf returns the object's key, which is empty when there is only one.
+// keyOf returns the object's key, or "" for a singleton.
 func (k *kind[T]) keyOf(v T) string {
 	if k.key == nil {
 		return ""
@@ -149,15 +149,15 @@ func touch[T comparable](tx *tx, k *kind[T], v T) {
 	if k.unwatched {
 		return
 	}
-	tell(tx, k, v)
+	notify(tx, k, v)
 	tx.changed = true
-	if k.answers && tx.answer == "" {
+	if k.returnsID && tx.answer == "" {
 		tx.answer = k.keyOf(v)
 	}
 }
 
-// tell queues a watcher notification for the object.
-func tell[T comparable](tx *tx, k *kind[T], v T) {
+// notify queues a watcher notification for the object.
+func notify[T comparable](tx *tx, k *kind[T], v T) {
 	if !k.unwatched {
 		tx.touched = append(tx.touched, k.ref(v))
 	}

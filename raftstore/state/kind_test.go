@@ -35,9 +35,9 @@ func itemOf(field protoreflect.FieldDescriptor) *raftpb.SnapshotItem {
 	return item
 }
 
-// TestEveryItemIsOfAKind checks that each kind of snapshot item is restored, is reported to
+// TestEverySnapshotItemHasAKind checks that each kind of snapshot item is restored, is reported to
 // watchers, and is rejected as a duplicate.
-func TestEveryItemIsOfAKind(t *testing.T) {
+func TestEverySnapshotItemHasAKind(t *testing.T) {
 	for _, field := range oneof(new(raftpb.SnapshotItem)) {
 		if field.Name() == "end" {
 			continue
@@ -112,7 +112,7 @@ func TestEveryChangeIsHandled(t *testing.T) {
 	}
 }
 
-func TestAStateIsNotWrittenTo(t *testing.T) {
+func TestWriteToCommittedStatePanics(t *testing.T) {
 	defer func() {
 		if recover() == nil {
 			t.Error("a table of a State was changed")

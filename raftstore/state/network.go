@@ -37,8 +37,8 @@ func networkKind() *kind[*clusterpb.Network] {
 		item: func(n *clusterpb.Network) *raftpb.SnapshotItem {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Network{Network: n}}
 		},
-		object:  (*raftpb.SnapshotItem).GetNetwork,
-		answers: true,
+		object:    (*raftpb.SnapshotItem).GetNetwork,
+		returnsID: true,
 	}
 }
 
@@ -148,7 +148,7 @@ func (tx *tx) createNetwork(c *raftpb.CreateNetwork) error {
 	}
 	if exists {
 		n.Encrypted = network.IsEncrypted(c.GetSpec())
-		n.Former = inhabited(tx, network.Subnets(old), n.GetSubnets())
+		n.Former = subnetsInUse(tx, network.Subnets(old), n.GetSubnets())
 	}
 	set(tx, &tx.networks, n)
 	if exists && n.GetEncrypted() {
@@ -181,12 +181,12 @@ func otherNetworks(o *objects, id string) iter.Seq[*clusterpb.Network] {
 	}
 }
 
-// inhabited returns the former subnets that are still in use: an unfinished task has an ingress
-// address in them that is not in any present subnet.
-func inhabited(tx *tx, former, present []string) (list []string) {
+// subnetsInUse returns the former subnets that are still in use. A former subnet is in use if it
+// contains an unfinished task's ingress address that no current subnet contains.
+func subnetsInUse(tx *tx, former, present []string) (list []string) {
 	for _, subnet := range former {
 		for t := range tx.TasksIn(network.Ingress) {
-			if answersIn(t, subnet, present) {
+			if hasAddressIn(t, subnet, present) {
 				list = append(list, subnet)
 				break
 			}
@@ -195,7 +195,7 @@ func inhabited(tx *tx, former, present []string) (list []string) {
 	return list
 }
 
-func answersIn(t *clusterpb.Task, subnet string, but []string) bool {
+func hasAddressIn(t *clusterpb.Task, subnet string, but []string) bool {
 	return slices.ContainsFunc(network.Answering(t.GetAttachments()), func(addr string) bool {
 		in := func(subnet string) bool {
 			a, _ := netip.ParseAddr(addr)
@@ -210,10 +210,10 @@ func answersIn(t *clusterpb.Task, subnet string, but []string) bool {
 // subnet has ended.
 func releaseSubnets(tx *tx, ended *clusterpb.Task) {
 	old, _ := tx.networks.get(network.Ingress)
-	if !slices.ContainsFunc(old.GetFormer(), func(subnet string) bool { return answersIn(ended, subnet, old.GetSubnets()) }) {
+	if !slices.ContainsFunc(old.GetFormer(), func(subnet string) bool { return hasAddressIn(ended, subnet, old.GetSubnets()) }) {
 		return
 	}
-	if left := inhabited(tx, old.GetFormer(), old.GetSubnets()); len(left) < len(old.GetFormer()) {
+	if left := subnetsInUse(tx, old.GetFormer(), old.GetSubnets()); len(left) < len(old.GetFormer()) {
 		n := shallow(old)
 		n.Former = left
 		set(tx, &tx.networks, n)
@@ -254,8 +254,8 @@ func overlaps(n *clusterpb.Network, p netip.Prefix) bool {
 	return false
 }
 
-// deleteNetwork removes the network, unless a service names it or a task that
-// has not ended is in it.
+// deleteNetwork removes the network, unless a service references it or an unfinished task is
+// attached to it.
 func (tx *tx) deleteNetwork(d *raftpb.DeleteNetwork) error {
 	if network.IsPredefined(d.GetId()) {
 		return refuse(invalid, "network %s cannot be removed: every node has it", d.GetId())
@@ -273,7 +273,7 @@ func (tx *tx) deleteNetwork(d *raftpb.DeleteNetwork) error {
 			}
 		}
 		if len(users) > 0 {
-			return refuse(precondition, "network %s is in use by the published ports of %s", name, servicesNamed(users))
+			return refuse(precondition, "network %s is in use by the published ports of %s", name, formatServiceNames(users))
 		}
 		closed := shallow(n)
 		closed.Removed, closed.Version, closed.UpdatedAt = true, tx.index, timestamppb.New(tx.now)
@@ -284,20 +284,20 @@ func (tx *tx) deleteNetwork(d *raftpb.DeleteNetwork) error {
 		users = append(users, svc.GetSpec().GetName())
 	}
 	if len(users) > 0 {
-		return refuse(precondition, "network %s is in use by %s", name, servicesNamed(users))
+		return refuse(precondition, "network %s is in use by %s", name, formatServiceNames(users))
 	}
 	for t := range tx.TasksIn(n.GetId()) {
 		users = append(users, cmp.Or(t.GetServiceName(), t.GetServiceId()))
 	}
 	if len(users) > 0 {
-		return refuse(precondition, "network %s is in use until the tasks of %s have stopped", name, servicesNamed(users))
+		return refuse(precondition, "network %s is in use until the tasks of %s have stopped", name, formatServiceNames(users))
 	}
 	remove(tx, &tx.networks, n)
 	return nil
 }
 
-// servicesNamed lists the first few distinct service names and the number of remaining ones.
-func servicesNamed(names []string) string {
+// formatServiceNames lists the first few distinct service names and the number of remaining ones.
+func formatServiceNames(names []string) string {
 	const most = 3
 	slices.Sort(names)
 	names = slices.Compact(names)
@@ -321,7 +321,7 @@ func DisconnectTask(id, networkID string) *raftpb.Change {
 }
 
 func connectTask(tx *tx, c *raftpb.ConnectTask) error {
-	old, n, err := connected(tx, c.GetId(), c.GetNetworkId())
+	old, n, err := connectionTarget(tx, c.GetId(), c.GetNetworkId())
 	if err != nil {
 		return err
 	}
@@ -346,7 +346,7 @@ func connectTask(tx *tx, c *raftpb.ConnectTask) error {
 }
 
 func disconnectTask(tx *tx, d *raftpb.DisconnectTask) error {
-	old, n, err := connected(tx, d.GetId(), d.GetNetworkId())
+	old, n, err := connectionTarget(tx, d.GetId(), d.GetNetworkId())
 	if err != nil {
 		return err
 	}
@@ -361,9 +361,9 @@ func disconnectTask(tx *tx, d *raftpb.DisconnectTask) error {
 	return nil
 }
 
-// connected returns a task that has addresses, and a network that it can be connected to or
-// disconnected from.
-func connected(tx *tx, taskID, networkID string) (*clusterpb.Task, *clusterpb.Network, error) {
+// connectionTarget looks up the task and the network of a connect or disconnect. The task must have
+// addresses, and the network must allow the operation.
+func connectionTarget(tx *tx, taskID, networkID string) (*clusterpb.Task, *clusterpb.Network, error) {
 	t, ok := tx.tasks.get(taskID)
 	switch {
 	case !ok:

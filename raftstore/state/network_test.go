@@ -61,8 +61,8 @@ func inNetworks(id, name string, networks ...string) *raftpb.Change {
 	return c
 }
 
-// in assigns a task to node n1, with an address in a network.
-func in(id, networkID, addr string) *raftpb.Change {
+// assignIn assigns a task to node n1, with an address in a network.
+func assignIn(id, networkID, addr string) *raftpb.Change {
 	return state.AssignTask(id, "n1", []*clusterpb.Attachment{{NetworkId: networkID, Addresses: []string{addr}}})
 }
 
@@ -70,7 +70,7 @@ func in(id, networkID, addr string) *raftpb.Change {
 func TestRemovedNetworkGolden(t *testing.T) {
 	s := restoreGolden(t, "network-removed", commands([][]*raftpb.Change{
 		{node("n1"), network("x1", "front", "10.0.0.0/16"), network("x2", "back", "10.1.0.0/16")},
-		{inNetworks("s1", "web", "front", "back"), task("t1", "s1"), in("t1", "x1", "10.0.0.2")},
+		{inNetworks("s1", "web", "front", "back"), task("t1", "s1"), assignIn("t1", "x1", "10.0.0.2")},
 		{state.DeleteNetwork("x1")}, // rejected
 		{state.DeleteService("s1")},
 		{state.DeleteNetwork("x1")}, // rejected
@@ -121,7 +121,7 @@ func TestIngressGolden(t *testing.T) {
 	remove := state.DeleteNetwork(ournetwork.Ingress)
 	story := [][]*raftpb.Change{
 		{node("n1"), create("ingress", false, "10.0.0.0/16", "fd00::/64"), network("x1", "back", "10.1.0.0/16")},
-		{published(), task("t1", "s2"), in("t1", ournetwork.Ingress, "10.0.0.2"), task("t2", "s2"), in("t2", ournetwork.Ingress, "10.0.200.2")},
+		{published(), task("t1", "s2"), assignIn("t1", ournetwork.Ingress, "10.0.0.2"), task("t2", "s2"), assignIn("t2", ournetwork.Ingress, "10.0.200.2")},
 		{remove}, // rejected
 		{state.DeleteService("s1")},
 		{create("mesh", false, "10.2.0.0/16")}, // rejected
@@ -131,7 +131,7 @@ func TestIngressGolden(t *testing.T) {
 		{network("x2", "late", "10.0.9.0/24")}, // rejected
 		{create("mesh", true, "10.0.0.0/17")},
 		{published()},
-		{task("t3", "s1"), in("t3", ournetwork.Ingress, "10.0.0.3"), observe("t1", lifecycle.Shutdown)},
+		{task("t3", "s1"), assignIn("t3", ournetwork.Ingress, "10.0.0.3"), observe("t1", lifecycle.Shutdown)},
 		{network("x2", "late", "10.0.200.0/24")}, // rejected
 	}
 	s := restoreGolden(t, "network-ingress", commands(story))

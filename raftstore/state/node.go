@@ -15,8 +15,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// maxNodeIndex is the highest Node.index: overlay link addresses are derived
-// from 15 bits, less the two /24 that clouds use (ingress.MaxNodeIndex).
+// maxNodeIndex is the highest Node.index. Overlay link addresses are derived from a 15-bit index,
+// minus two /24 ranges that cloud providers use. See ingress.MaxNodeIndex.
 const maxNodeIndex = 32254
 
 const nodeByIndex = 0
@@ -34,13 +34,13 @@ func nodeKind() *kind[*clusterpb.Node] {
 		item: func(n *clusterpb.Node) *raftpb.SnapshotItem {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Node{Node: n}}
 		},
-		object:  (*raftpb.SnapshotItem).GetNode,
-		answers: true,
+		object:    (*raftpb.SnapshotItem).GetNode,
+		returnsID: true,
 		setBack: func(old *clusterpb.Node, by time.Duration) *clusterpb.Node {
 			n := shallow(old)
 			if n.GetStatus() != nil {
 				n.Status = shallow(n.GetStatus())
-				earlier(by, &n.Status.Since)
+				shiftBack(by, &n.Status.Since)
 			}
 			return n
 		},
@@ -55,7 +55,7 @@ func (s *State) Node(id string) (*clusterpb.Node, bool) { return s.nodes.get(id)
 // Nodes yields every node, ordered by id.
 func (s *State) Nodes() iter.Seq[*clusterpb.Node] { return s.nodes.all() }
 
-// NodeName is [lifecycle.NodeName] of the node with that id, or the id if there is none.
+// NodeName returns the [lifecycle.NodeName] of a node, or its ID if the node does not exist.
 func NodeName(s *State, id string) string {
 	n, _ := s.Node(id)
 	return cmp.Or(lifecycle.NodeName(n), id)
@@ -183,13 +183,13 @@ func (tx *tx) observeNode(o *raftpb.ObserveNode) error {
 	recordLostCopies(tx, old, n)
 	set(tx, &tx.nodes, n)
 	recordFoundCopies(tx, old, n)
-	forgetVolumes(tx)
+	pruneVolumeRecords(tx)
 	return nil
 }
 
-// nodeStatus fills in omitted fields. Since defaults to the time of the last state change. The
-// address defaults to the last session's address, so that a briefly disconnected node still meets
-// address constraints.
+// nodeStatus fills in omitted fields. The Since field defaults to the time of the last state
+// change. The address defaults to the last session's address, so that a briefly disconnected node
+// still meets address constraints.
 func (tx *tx) nodeStatus(old, next *clusterpb.NodeStatus) *clusterpb.NodeStatus {
 	if next.GetSince() != nil && next.GetAddr() != "" {
 		return next
@@ -218,6 +218,6 @@ func (tx *tx) deleteNode(d *raftpb.DeleteNode) error {
 	tx.revoke(n.GetId(), d.GetExpiresAt())
 	outdateGossipKeys(tx)
 	tx.orphanTasks(n)
-	forgetVolumes(tx)
+	pruneVolumeRecords(tx)
 	return nil
 }

@@ -27,7 +27,7 @@ func index(t *testing.T, s *state.State, id string) uint32 {
 	return n.GetIndex()
 }
 
-func TestNodeIndexIsNotGivenAgainSoon(t *testing.T) {
+func TestNodeIndexReuseIsDelayed(t *testing.T) {
 	never := timestamppb.New(storetest.Start())
 	s := storetest.State(t, cluster(), node("a"), node("b"))
 	s = storetest.Apply(t, s, state.DeleteNode("a", never), node("c"))
@@ -61,7 +61,7 @@ func TestNodeIndexWraps(t *testing.T) {
 	}
 }
 
-func TestPutNodeAndObserveNodeMindTheirOwn(t *testing.T) {
+func TestPutNodeAndObserveNodeSetSeparateFields(t *testing.T) {
 	s := storetest.State(t, cluster(), node("n1"))
 	s = storetest.Apply(t, s, state.ObserveNode(&raftpb.ObserveNode{
 		Id:          "n1",
@@ -121,7 +121,7 @@ func TestDeleteNodeOrphansItsTasks(t *testing.T) {
 	}
 }
 
-func TestRemovedNodesAreForgottenOnceExpired(t *testing.T) {
+func TestExpiredRevocationsArePruned(t *testing.T) {
 	s := storetest.State(t, cluster(), node("a"), node("b"))
 	soon, late := storetest.Start().Add(time.Minute), storetest.Start().Add(time.Hour)
 	s = storetest.Apply(t, s, state.DeleteNode("a", timestamppb.New(soon)))
@@ -156,7 +156,7 @@ func TestRemovedNodesAreBounded(t *testing.T) {
 	}
 }
 
-func TestPutClusterSpecKeepsTheRest(t *testing.T) {
+func TestPutClusterSpecKeepsOtherFields(t *testing.T) {
 	s := storetest.State(t, cluster(), node("a"), node("b"))
 	s = storetest.Apply(t, s, state.DeleteNode("a", timestamppb.New(storetest.Start().Add(time.Hour))))
 	s = storetest.Apply(t, s, state.PutClusterSpec(1, &clusterpb.ClusterSpec{TaskHistoryLimit: new(int32(2))}))

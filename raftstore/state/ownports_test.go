@@ -16,9 +16,9 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// TestOwnPorts checks that a service cannot publish the cluster's own ports, whatever their
-// numbers.
-func TestOwnPorts(t *testing.T) {
+// TestClusterPortsCannotBePublished checks that a service cannot publish the cluster's own ports,
+// whatever their numbers.
+func TestClusterPortsCannotBePublished(t *testing.T) {
 	nodes := []*raftpb.Change{
 		state.CreateCluster(&raftpb.CreateCluster{Id: "c", DataPathPort: 30000}),
 		state.PutNode(&raftpb.PutNode{Id: "n1", Spec: &clusterpb.NodeSpec{}, Role: clusterpb.NodeRole_NODE_ROLE_MANAGER}),
@@ -34,15 +34,15 @@ func TestOwnPorts(t *testing.T) {
 		ports []*clusterpb.Port
 		want  string
 	}{
-		"control":                 {[]*clusterpb.Port{ingress(2377)}, "port 2377/tcp cannot be published: node alpha listens on it for the cluster"},
-		"on hosts too":            {[]*clusterpb.Port{host(2377)}, "port 2377/tcp cannot be published: node alpha"},
-		"of another node":         {[]*clusterpb.Port{ingress(80), ingress(3000)}, "port 3000/tcp cannot be published: node beta"},
-		"gossip":                  {[]*clusterpb.Port{ingress(7946)}, "port 7946/tcp cannot be published: node alpha"},
-		"gossip over udp":         {[]*clusterpb.Port{udp(ingress(7946))}, "port 7946/udp cannot be published: node alpha"},
-		"WireGuard":               {[]*clusterpb.Port{udp(ingress(7947))}, "port 7947/udp cannot be published: node beta"},
-		"the tunnel":              {[]*clusterpb.Port{udp(ingress(30000))}, "port 30000/udp cannot be published: the traffic between nodes uses it"},
-		"their numbers elsewhere": {[]*clusterpb.Port{udp(ingress(2377)), ingress(30000)}, ""},
-		"an automatic one":        {[]*clusterpb.Port{udp(ingress(0))}, ""},
+		"control":                            {[]*clusterpb.Port{ingress(2377)}, "port 2377/tcp cannot be published: node alpha listens on it for the cluster"},
+		"control port in host mode":          {[]*clusterpb.Port{host(2377)}, "port 2377/tcp cannot be published: node alpha"},
+		"port of another node":               {[]*clusterpb.Port{ingress(80), ingress(3000)}, "port 3000/tcp cannot be published: node beta"},
+		"gossip":                             {[]*clusterpb.Port{ingress(7946)}, "port 7946/tcp cannot be published: node alpha"},
+		"gossip over udp":                    {[]*clusterpb.Port{udp(ingress(7946))}, "port 7946/udp cannot be published: node alpha"},
+		"WireGuard":                          {[]*clusterpb.Port{udp(ingress(7947))}, "port 7947/udp cannot be published: node beta"},
+		"tunnel port":                        {[]*clusterpb.Port{udp(ingress(30000))}, "port 30000/udp cannot be published: the traffic between nodes uses it"},
+		"same numbers with another protocol": {[]*clusterpb.Port{udp(ingress(2377)), ingress(30000)}, ""},
+		"automatically allocated port":       {[]*clusterpb.Port{udp(ingress(0))}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := storetest.State(t, nodes...)
@@ -65,10 +65,10 @@ func TestOwnPorts(t *testing.T) {
 	}
 }
 
-// TestNodeComesToAPublishedPort adds a node that listens on a published port. The port is skipped
+// TestNewNodeListensOnPublishedPort adds a node that listens on a published port. The port is skipped
 // on that node. The service can still be updated and keeps its ports, and no other service gets
 // them.
-func TestNodeComesToAPublishedPort(t *testing.T) {
+func TestNewNodeListensOnPublishedPort(t *testing.T) {
 	before := storetest.State(t, cluster(), service("s1", "web", ingress(9000), udp(ingress(9001)), host(9002), target(81, ingress(0))))
 	comes := func(id string, control, gossip uint32) []*raftpb.Change {
 		return []*raftpb.Change{node(id), state.ObserveNode(&raftpb.ObserveNode{Id: id, Description: &clusterpb.NodeDescription{
@@ -86,10 +86,10 @@ func TestNodeComesToAPublishedPort(t *testing.T) {
 		change *raftpb.Change
 		want   string
 	}{
-		"another service":   {service("s2", "db", ingress(30000)), "port 30000/tcp cannot be published: node n2"},
-		"on a host":         {service("s2", "db", host(9000)), "port 9000/tcp cannot be published: node n1"},
-		"from hosts to all": {serviceAt("s1", "web", get(t, s).GetVersion(), ingress(9002)), "port 9002/tcp cannot be published: node n2"},
-		"another protocol":  {serviceAt("s1", "web", get(t, s).GetVersion(), udp(ingress(9002))), "port 9002/udp cannot be published: node n2"},
+		"another service":                   {service("s2", "db", ingress(30000)), "port 30000/tcp cannot be published: node n2"},
+		"host mode":                         {service("s2", "db", host(9000)), "port 9000/tcp cannot be published: node n1"},
+		"changed from host to ingress mode": {serviceAt("s1", "web", get(t, s).GetVersion(), ingress(9002)), "port 9002/tcp cannot be published: node n2"},
+		"another protocol":                  {serviceAt("s1", "web", get(t, s).GetVersion(), udp(ingress(9002))), "port 9002/udp cannot be published: node n2"},
 	} {
 		if _, err := storetest.TryAt(s, s.Time, tt.change); err == nil || !strings.HasPrefix(err.Error(), tt.want) {
 			t.Errorf("%s: %v, want %q", name, err, tt.want)

@@ -19,9 +19,9 @@ func (s *State) PublishedBy(key port.Key) (*clusterpb.Service, bool) {
 	return nil, false
 }
 
-// publishPorts returns the ports of spec with a published number for every ingress-mode port. It
-// uses the number in the spec, else a given or previous number for the same target, else the lowest
-// free one. It rejects ports that are already in use.
+// publishPorts returns the ports of spec, with a published port number for each ingress-mode port.
+// It prefers the number in the spec, then a number for the same target from the given list or from
+// old, then the lowest free number. It rejects ports that are already in use.
 func (o *objects) publishPorts(old *clusterpb.Service, spec *clusterpb.ServiceSpec, given []*clusterpb.Port) ([]*clusterpb.Port, error) {
 	if n, _ := o.networks.get(network.Ingress); n.GetRemoved() && slices.ContainsFunc(spec.GetPorts(), isForAllNodes) {
 		return nil, refuse(precondition, "no port can be published: the network that they lead into was removed; "+
@@ -98,9 +98,9 @@ func (o *objects) portFree(key port.Key, serviceID string) bool {
 	return true
 }
 
-// checkPorts rejects the ports in own. Like Docker, it also rejects a port that is published by two
-// services, or twice by one. The exception is host-mode ports of different services, which the
-// scheduler resolves per node.
+// checkPorts rejects the cluster's own ports, which are listed in own. Like Docker, it also rejects
+// a port that is published by two services, or twice by one. The exception is host-mode ports of
+// different services, which the scheduler resolves per node.
 func (o *objects) checkPorts(serviceID string, ports []*clusterpb.Port, own map[port.Key]string) error {
 	keys := publishedKeys(ports)
 	slices.SortFunc(keys, port.Key.Compare)
@@ -123,10 +123,10 @@ func (o *objects) checkPorts(serviceID string, ports []*clusterpb.Port, own map[
 	return nil
 }
 
-// limitPorts copies the current host IP and allow list of a service's ports to its tasks. Changing
-// them replaces no task, and tasks keep a port for a while after the service drops it. That port
-// must not become open to all clients again.
-func limitPorts(tx *tx, serviceID string, ports []*clusterpb.Port) {
+// copyPortRestrictions copies the current host IP and allow list of a service's ports to its tasks.
+// Changing these settings replaces no task. A task keeps a port for a while after the service drops
+// it, and without the copy that port would become open to all clients again.
+func copyPortRestrictions(tx *tx, serviceID string, ports []*clusterpb.Port) {
 	// Collect first, because the table must not be written during iteration.
 	for _, old := range slices.Collect(tx.tasks.with(taskByService, serviceID)) {
 		limited := slices.Clone(old.GetPorts())
@@ -154,8 +154,8 @@ func publishes(s *clusterpb.Service, key port.Key) bool {
 	})
 }
 
-// publishedKeys returns the keys of the ports that are published under a known
-// number. A port of mode host without one gets it from its node.
+// publishedKeys returns the keys of the ports that have a published number. A host-mode port
+// without one is assigned a number by its node.
 func publishedKeys(ports []*clusterpb.Port) []port.Key {
 	var keys []port.Key
 	for _, p := range ports {

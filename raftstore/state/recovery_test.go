@@ -16,7 +16,7 @@ import (
 func TestRecoveryIsRecorded(t *testing.T) {
 	pending := []*clusterpb.FormerNode{{Id: "n1", Hostname: "m2", Addr: "192.0.2.2:2377", Manager: true}}
 	s := restoreGolden(t, "recovery", commands([][]*raftpb.Change{
-		{cluster(), node("n1"), keeps("n1", "data")},
+		{cluster(), node("n1"), reportsVolumes("n1", "data")},
 		{state.RemoveVolume("data")},
 		{state.RaiseFormat(format.Second, nil), state.CancelVolumeOrders(), state.SetRecovery(&clusterpb.Recovery{Epoch: 3, Pending: pending})},
 	}))
@@ -33,7 +33,7 @@ func TestRecoveryIsRecorded(t *testing.T) {
 // phase of a move and a stack sweep.
 func TestCancelVolumeOrders(t *testing.T) {
 	move := &clusterpb.VolumeMove{Id: "m", Source: "n1", Target: "n2", Phase: volume.Copying}
-	s := storetest.State(t, node("n1"), node("n2"), keeps("n1", "moved", "removed", "retired"),
+	s := storetest.State(t, node("n1"), node("n2"), reportsVolumes("n1", "moved", "removed", "retired"),
 		state.CreateVolume(&clusterpb.VolumeSpec{Name: "plain"}, nil),
 		state.RemoveVolume("removed"),
 		state.StartVolumeMove([]string{"moved"}, move), state.AdvanceVolumeMove(move, volume.Cleaning, ""),
@@ -45,7 +45,7 @@ func TestCancelVolumeOrders(t *testing.T) {
 		t.Errorf("orders for %v", got)
 	}
 	s = storetest.Apply(t, s, state.CancelVolumeOrders(), state.DeleteTask("t"), state.SweepStack("shop"))
-	if got := remembered(s); !slices.Equal(got, []string{"moved", "plain"}) || len(state.VolumeOrders(s)) > 0 {
+	if got := volumeRecords(s); !slices.Equal(got, []string{"moved", "plain"}) || len(state.VolumeOrders(s)) > 0 {
 		t.Errorf("volumes %v, orders for %v", got, state.VolumeOrders(s))
 	}
 	if holders := state.VolumeHolders(s, "moved"); len(holders) != 1 || holders[0].GetId() != "n1" {

@@ -9,8 +9,8 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// A request is retained while it is among the last keepRequests, and for at least keepRequestsFor,
-// which is longer than any client retries.
+// A request is retained while it is among the newest keepRequests requests. It is also retained for
+// at least keepRequestsFor, which is longer than any client retries.
 const (
 	keepRequests    = 4096
 	keepRequestsFor = 10 * time.Minute
@@ -32,14 +32,14 @@ func requestKind() *kind[*raftpb.AppliedRequest] {
 		unwatched: true,
 		setBack: func(old *raftpb.AppliedRequest, by time.Duration) *raftpb.AppliedRequest {
 			r := shallow(old)
-			earlier(by, &r.At)
+			shiftBack(by, &r.At)
 			return r
 		},
 	}
 }
 
-// appliedOrder sorts like the log index. It is hexadecimal so that it holds no
-// zero byte.
+// appliedOrder returns a key that sorts requests by log index. The key is hexadecimal so that it
+// contains no zero byte.
 func appliedOrder(r *raftpb.AppliedRequest) string {
 	const digits = "0123456789abcdef"
 	var raw [8]byte
@@ -55,8 +55,8 @@ func appliedOrder(r *raftpb.AppliedRequest) string {
 type Request struct {
 	// ID is the same for all retries. It is empty for the cluster's own changes.
 	ID string
-	// Of identifies the operation and its caller. A request with the same ID but a different Of is
-	// not a retry, and is rejected.
+	// The Of field identifies the operation and its caller. A request that has the same ID but
+	// differs in this field is not a retry, and is rejected.
 	Of string
 }
 
@@ -69,9 +69,9 @@ func (s *State) Applied(requestID string) (*raftpb.AppliedRequest, bool) {
 	return s.requests.get(requestID)
 }
 
-// remember stores the outcome for retries of the request, and deletes requests that are too old to
+// recordRequest stores the outcome for retries of the request, and deletes requests that are too old to
 // be retried.
-func (tx *tx) remember(r Request, out Outcome) {
+func (tx *tx) recordRequest(r Request, out Outcome) {
 	c, text := split(out.Err)
 	set(tx, &tx.requests, &raftpb.AppliedRequest{
 		RequestId: r.ID,
@@ -92,8 +92,9 @@ func (tx *tx) remember(r Request, out Outcome) {
 	}
 }
 
-// AppliedError returns the error that the request failed with, or nil if it succeeded. of is the
-// retry's Request.Of. If it differs from the original, the result is ErrInvalidArgument.
+// AppliedError returns the error that the request failed with, or nil if it succeeded. The second
+// argument is the retry's Request.Of. If it differs from the original's, the result is
+// ErrInvalidArgument.
 func AppliedError(r *raftpb.AppliedRequest, of string) error {
 	if r.GetOf() != of {
 		return refuse(invalid, "request id %q was used already, for another request: use a new one for each", r.GetRequestId())

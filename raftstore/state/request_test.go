@@ -19,7 +19,7 @@ func request(s *state.State, id string, now time.Time, c ...*raftpb.Change) (*st
 	return s.Apply(s.Index+1, &raftpb.Command{ProposedAt: timestamppb.New(now), RequestId: id, Changes: c})
 }
 
-func TestRepeatedRequestIsAnsweredAlike(t *testing.T) {
+func TestRepeatedRequestReturnsSameOutcome(t *testing.T) {
 	s := state.NewState()
 	now := storetest.Start()
 	s, out := request(s, "r1", now, service("s1", "web"))
@@ -42,9 +42,9 @@ func TestRepeatedRequestIsAnsweredAlike(t *testing.T) {
 	}
 }
 
-// TestSkippedRequestIsTold checks that a skipped stale change is a conflict for a user request, but
-// not an error for an internal batch.
-func TestSkippedRequestIsTold(t *testing.T) {
+// TestSkippedRequestReturnsConflict checks that a skipped stale change is a conflict for a user
+// request, but not an error for an internal batch.
+func TestSkippedRequestReturnsConflict(t *testing.T) {
 	s := storetest.State(t, service("s1", "web"))
 	late := state.SetUpdateStatus(&clusterpb.Service{Id: "s1", SpecVersion: 99}, &clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_PAUSED})
 	if _, out := request(s, "", storetest.Start(), late); out.Err != nil || len(out.Touched) != 0 {
@@ -57,7 +57,7 @@ func TestSkippedRequestIsTold(t *testing.T) {
 	}
 }
 
-func TestRefusedRequestStaysRefused(t *testing.T) {
+func TestRejectedRequestStaysRejected(t *testing.T) {
 	s := storetest.State(t, service("s1", "web"))
 	now := storetest.Start()
 	s, first := request(s, "r1", now, node("n1"), service("s2", "web"))
@@ -88,7 +88,7 @@ func TestOutcomeNamesTheFirstServiceOrNode(t *testing.T) {
 	}
 }
 
-func TestRequestsAreForgottenByNumberAndTime(t *testing.T) {
+func TestRequestsExpireByCountAndAge(t *testing.T) {
 	s := state.NewState()
 	now := storetest.Start()
 	do := func(n int, at time.Time) {

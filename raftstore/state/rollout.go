@@ -11,9 +11,9 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// SetUpdateStatus records the progress of the rollout of svc's spec_version. A status cloned from
-// svc's carries the original's version, and conflicts if another status has been written since.
-// Version 0 overwrites unconditionally.
+// SetUpdateStatus records the progress of the rollout of svc's spec_version. A status that was
+// cloned from svc keeps its version, so the change conflicts if another status has been written
+// since. A status with version 0 overwrites unconditionally.
 //
 // The change contains only the slots in which status differs from svc's, so the cost of a step
 // depends on the step's size, not the service's.
@@ -76,7 +76,7 @@ func (tx *tx) setUpdateStatus(u *raftpb.SetUpdateStatus) error {
 	return nil
 }
 
-// promoteCanaries lets the service's canaries take over.
+// promoteCanaries promotes the service's canaries, which replace the old tasks in their slots.
 func (tx *tx) promoteCanaries(svc *clusterpb.Service) {
 	// Collect first, because the table must not be written during iteration.
 	promoted, replaced := rollout.TakeOver(svc, slices.Collect(tx.tasks.with(taskByService, svc.GetId())))
@@ -94,11 +94,11 @@ func (tx *tx) promoteCanaries(svc *clusterpb.Service) {
 // example because a required port has been taken, the rollout stops and records the error. Retrying
 // would not help.
 func (tx *tx) rollBack(svc *clusterpb.Service, u *raftpb.SetUpdateStatus) *clusterpb.Service {
-	back, err := tx.respec(svc, &raftpb.PutService{
+	back, err := tx.withNewSpec(svc, &raftpb.PutService{
 		Spec: u.GetSpec(), Images: u.GetImages(), Restarts: u.GetRestarts(), Files: u.GetFiles(), Rollback: true,
 	})
 	if err == nil {
-		noteFallback(tx, svc, back)
+		recordFallback(tx, svc, back)
 		return back
 	}
 	svc.Update = rollout.Strand(svc.GetUpdate(), err)

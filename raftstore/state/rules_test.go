@@ -76,8 +76,8 @@ func observe(id string, to clusterpb.TaskState) *raftpb.Change {
 
 func changes(c ...*raftpb.Change) []*raftpb.Change { return c }
 
-// TestRefusals checks the error kind and message of each rejected change.
-func TestRefusals(t *testing.T) {
+// TestRejectedChanges checks the error kind and message of each rejected change.
+func TestRejectedChanges(t *testing.T) {
 	expiry := timestamppb.New(storetest.Start().Add(time.Hour))
 	tests := map[string]struct {
 		before []*raftpb.Change
@@ -85,31 +85,31 @@ func TestRefusals(t *testing.T) {
 		is     func(error) bool
 		text   string
 	}{
-		"cluster made twice": {
+		"cluster created twice": {
 			changes(cluster()), cluster(),
 			errdefs.IsAlreadyExists, "the cluster exists already",
 		},
-		"cluster changed meanwhile": {
+		"stale cluster version": {
 			changes(cluster()), state.PutClusterSpec(7, &clusterpb.ClusterSpec{}),
 			errdefs.IsConflict, "the cluster was changed meanwhile: its version is 1, not 7",
 		},
-		"cluster changed before it was made": {
+		"cluster changed before creation": {
 			nil, state.PutClusterSpec(0, &clusterpb.ClusterSpec{}),
 			errdefs.IsNotFound, "there is no cluster yet",
 		},
-		"join secret rotated before it was made": {
+		"join secret rotated before creation": {
 			nil, state.RotateJoinSecret(clusterpb.NodeRole_NODE_ROLE_WORKER, "w"),
 			errdefs.IsNotFound, "there is no cluster yet",
 		},
-		"join secret of no role": {
+		"join secret without a role": {
 			changes(cluster()), state.RotateJoinSecret(clusterpb.NodeRole_NODE_ROLE_UNSPECIFIED, "w"),
 			errdefs.IsInvalidArgument, "role NODE_ROLE_UNSPECIFIED: use worker or manager",
 		},
-		"gossip keys rotated before they were made": {
+		"gossip keys rotated before creation": {
 			nil, state.RotateGossipKeys(0, [][]byte{{1}}),
 			errdefs.IsNotFound, "there is no cluster yet",
 		},
-		"gossip keys rotated meanwhile": {
+		"stale gossip key version": {
 			changes(cluster()), state.RotateGossipKeys(7, [][]byte{{1}}),
 			errdefs.IsConflict, "the set of secrets was changed meanwhile: its version is 1, not 7",
 		},
@@ -121,7 +121,7 @@ func TestRefusals(t *testing.T) {
 			nil, network("", "front"),
 			errdefs.IsInvalidArgument, "a network needs an id and a name",
 		},
-		"network made twice": {
+		"network created twice": {
 			changes(network("x1", "front")), network("x1", "back"),
 			errdefs.IsAlreadyExists, "network back exists already",
 		},
@@ -137,7 +137,7 @@ func TestRefusals(t *testing.T) {
 			nil, network("x1", "front", "10.0.0.0/16", "10.0.1.0/24"),
 			errdefs.IsInvalidArgument, "network front: its subnets 10.0.0.0/16 and 10.0.1.0/24 overlap",
 		},
-		"network's subnet is none": {
+		"invalid subnet": {
 			nil, network("x1", "front", "10.0.0.1/16"),
 			errdefs.IsInvalidArgument, `network front: "10.0.0.1/16" is not a prefix such as 10.0.0.0/16`,
 		},
@@ -145,34 +145,34 @@ func TestRefusals(t *testing.T) {
 			nil, state.DeleteNetwork("x1"),
 			errdefs.IsNotFound, "network x1 is gone",
 		},
-		"network of published ports removed": {
+		"remove ingress network with published ports": {
 			changes(network("ingress", "ingress"), service("s1", "web", ingress(80)), service("s2", "agent", host(81))), state.DeleteNetwork("ingress"),
 			errdefs.IsFailedPrecondition, "network ingress is in use by the published ports of service web",
 		},
-		"port published without it": {
+		"publish port without ingress network": {
 			changes(network("ingress", "ingress"), state.DeleteNetwork("ingress")), service("s1", "web", ingress(80)),
 			errdefs.IsFailedPrecondition,
 			"no port can be published: the network that they lead into was removed; make another one (network create --ingress), or publish on the nodes of the tasks alone (mode=host)",
 		},
-		"a second one": {
+		"second ingress network": {
 			changes(network("ingress", "ingress")), network("ingress", "mesh"),
 			errdefs.IsAlreadyExists, "published ports lead into network ingress, and into one alone: remove that first",
 		},
-		"network removed that a service names": {
+		"remove network used by a service": {
 			changes(network("x1", "front", "10.0.0.0/24"), inNetworks("s1", "web", "front")), state.DeleteNetwork("x1"),
 			errdefs.IsFailedPrecondition, "network front is in use by service web",
 		},
-		"network removed that many services name": {
+		"remove network used by many services": {
 			changes(
 				network("x1", "front", "10.0.0.0/24"), inNetworks("s1", "web", "front"), inNetworks("s2", "db", "front"),
 				inNetworks("s3", "app", "front"), inNetworks("s4", "cache", "front"), inNetworks("s5", "queue", "front"),
 			), state.DeleteNetwork("x1"),
 			errdefs.IsFailedPrecondition, "network front is in use by services app, cache, db and 2 more",
 		},
-		"network removed that tasks are still in": {
+		"remove network with tasks": {
 			changes(
 				network("x1", "front", "10.0.0.0/16"), node("n1"), task("t1", "s1"), task("t2", "s1"),
-				in("t1", "x1", "10.0.0.2"), in("t2", "x1", "10.0.0.3"), observe("t2", lifecycle.Failed),
+				assignIn("t1", "x1", "10.0.0.2"), assignIn("t2", "x1", "10.0.0.3"), observe("t2", lifecycle.Failed),
 			), state.DeleteNetwork("x1"),
 			errdefs.IsFailedPrecondition, "network front is in use until the tasks of service s1 have stopped",
 		},
@@ -184,28 +184,28 @@ func TestRefusals(t *testing.T) {
 			changes(config("f1", "x"), secret("f2", "key", "x")), secret("f3", "key", "x"),
 			errdefs.IsAlreadyExists, `a secret named "key" exists already`,
 		},
-		"config changed meanwhile": {
+		"stale config version": {
 			changes(secret("f1", "key", "x")), secretAt("f1", "key", 7, "y"),
 			errdefs.IsConflict, "secret key was changed meanwhile: its version is 1, not 7",
 		},
-		"secret removed that a service names": {
-			changes(secret("f1", "key", "x"), having("s1", "web", 0, "key")), state.DeleteFile("f1"),
+		"remove secret used by a service": {
+			changes(secret("f1", "key", "x"), serviceWithSecrets("s1", "web", 0, "key")), state.DeleteFile("f1"),
 			errdefs.IsFailedPrecondition, "secret key is in use by service web",
 		},
-		"secret removed that a task has": {
+		"remove secret used by a task": {
 			changes(secret("f1", "key", "x"), state.CreateTask(&clusterpb.Task{Id: "t1", ServiceName: "web", Files: []*clusterpb.ResolvedFile{{FileId: "f1"}}})),
 			state.DeleteFile("f1"),
 			errdefs.IsFailedPrecondition, "secret key is in use until the tasks of service web have stopped",
 		},
-		"service with a secret that is not there": {
-			changes(config("f1", "x")), having("s1", "web", 0, "key"),
+		"service with unknown secret": {
+			changes(config("f1", "x")), serviceWithSecrets("s1", "web", 0, "key"),
 			errdefs.IsNotFound, `service web: there is no secret "key"`,
 		},
 		"secret removed twice": {
 			nil, state.DeleteFile("f1"),
 			errdefs.IsNotFound, "file f1 is gone",
 		},
-		"service in a network that is not there": {
+		"service in unknown network": {
 			changes(network("x1", "front")), inNetworks("s1", "web", "back"),
 			errdefs.IsNotFound, `service web: there is no network "back"`,
 		},
@@ -215,15 +215,15 @@ func TestRefusals(t *testing.T) {
 				"; recreate it with a larger subnet (--subnet, or networks.default.ipam.config for a stack's default network)",
 		},
 		"task gets the address of a service": {
-			changes(network("x1", "front", "10.0.0.0/30"), inNetworks("s1", "web", "front"), node("n1"), task("t1", "s1")), in("t1", "x1", "10.0.0.2"),
+			changes(network("x1", "front", "10.0.0.0/30"), inNetworks("s1", "web", "front"), node("n1"), task("t1", "s1")), assignIn("t1", "x1", "10.0.0.2"),
 			errdefs.IsConflict, "address 10.0.0.2 is in use by service web",
 		},
 		"alias that is a service's name": {
-			changes(network("x1", "front", "10.0.0.0/24"), inNetworks("s1", "DB", "front")), aliased("s2", "web", "front", "db"),
+			changes(network("x1", "front", "10.0.0.0/24"), inNetworks("s1", "DB", "front")), serviceWithAliases("s2", "web", "front", "db"),
 			errdefs.IsAlreadyExists, `alias "db" cannot be had in network front: a service of that name is in it`,
 		},
 		"name that is a service's alias": {
-			changes(network("x1", "front", "10.0.0.0/24"), aliased("s1", "web", "front", "db")), inNetworks("s2", "DB", "front"),
+			changes(network("x1", "front", "10.0.0.0/24"), serviceWithAliases("s1", "web", "front", "db")), inNetworks("s2", "DB", "front"),
 			errdefs.IsAlreadyExists, `service web of network front has the alias "DB" there: no service of that name can be in it`,
 		},
 		"service without a name": {
@@ -234,7 +234,7 @@ func TestRefusals(t *testing.T) {
 			changes(service("s1", "web")), service("s2", "web"),
 			errdefs.IsAlreadyExists, `a service named "web" exists already`,
 		},
-		"name taken but for its capitals": {
+		"name differs only in case": {
 			changes(service("s1", "Web")), service("s2", "weB"),
 			errdefs.IsAlreadyExists, `a service named "Web" exists already, which is the same as "weB" in DNS`,
 		},
@@ -242,15 +242,15 @@ func TestRefusals(t *testing.T) {
 			changes(service("s1", "web"), service("s2", "db")), serviceAt("s2", "web", 1),
 			errdefs.IsAlreadyExists, `a service named "web" exists already`,
 		},
-		"service made twice": {
+		"service created twice": {
 			changes(service("s1", "web")), service("s1", "web2"),
 			errdefs.IsAlreadyExists, "service web2 exists already",
 		},
-		"service changed meanwhile": {
+		"stale service version": {
 			changes(service("s1", "web")), serviceAt("s1", "web", 9),
 			errdefs.IsConflict, "service web was changed meanwhile: its version is 1, not 9",
 		},
-		"service gone": {
+		"update removed service": {
 			nil, serviceAt("s1", "web", 9),
 			errdefs.IsNotFound, "service web is gone",
 		},
@@ -270,11 +270,11 @@ func TestRefusals(t *testing.T) {
 			changes(service("s1", "web", udp(ingress(53)))), service("s2", "dns", udp(ingress(53))),
 			errdefs.IsAlreadyExists, "port 53/udp is published by service web",
 		},
-		"port on some nodes wanted on every node": {
+		"ingress port conflicts with host port": {
 			changes(service("s1", "web", host(8111))), service("s2", "db", ingress(8111)),
 			errdefs.IsAlreadyExists, "port 8111/tcp is published by service web",
 		},
-		"port on every node wanted on some": {
+		"host port conflicts with ingress port": {
 			changes(service("s1", "web", ingress(8111))), service("s2", "db", host(8111)),
 			errdefs.IsAlreadyExists, "port 8111/tcp is published by service web",
 		},
@@ -295,12 +295,12 @@ func TestRefusals(t *testing.T) {
 			state.AssignTask("t2", "n1", storetest.Attached("10.0.0.2")),
 			errdefs.IsConflict, "address 10.0.0.2 is in use by task t1",
 		},
-		"address in use, in another form": {
+		"address in use, in another notation": {
 			changes(storetest.Ingress(), node("n1"), task("t1", "s1"), task("t2", "s1"), state.AssignTask("t1", "n1", storetest.Attached("fd00::2"))),
 			state.AssignTask("t2", "n1", storetest.Attached("fd00:0::0:2")),
 			errdefs.IsConflict, "address fd00::2 is in use by task t1",
 		},
-		"address that is none": {
+		"invalid address": {
 			changes(storetest.Ingress(), node("n1"), task("t1", "s1")), state.AssignTask("t1", "n1", storetest.Attached("10.0.0.2/24")),
 			errdefs.IsInvalidArgument, `task t1: "10.0.0.2/24" is not an IP address`,
 		},
@@ -315,7 +315,7 @@ func TestRefusals(t *testing.T) {
 			state.AssignTask("t1", "n1", append(storetest.Attached("10.0.0.2"), &clusterpb.Attachment{NetworkId: "x1", Addresses: []string{"10.0.0.2"}})),
 			errdefs.IsInvalidArgument, "task t1: address 10.0.0.2 is given twice",
 		},
-		"network that is gone": {
+		"task in removed network": {
 			changes(node("n1"), task("t1", "s1")), state.AssignTask("t1", "n1", storetest.Attached("10.0.0.2")),
 			errdefs.IsConflict, "network ingress of task t1 is gone",
 		},
@@ -323,11 +323,11 @@ func TestRefusals(t *testing.T) {
 			nil, node(""),
 			errdefs.IsInvalidArgument, "a node needs an id",
 		},
-		"node made twice": {
+		"node created twice": {
 			changes(node("n1")), node("n1"),
 			errdefs.IsAlreadyExists, "node n1 exists already",
 		},
-		"node gone": {
+		"update removed node": {
 			nil, state.DeleteNode("n1", expiry),
 			errdefs.IsNotFound, "node n1 is gone",
 		},
@@ -335,7 +335,7 @@ func TestRefusals(t *testing.T) {
 			changes(cluster(), node("n1"), state.DeleteNode("n1", expiry)), node("n1"),
 			errdefs.IsFailedPrecondition, "node n1 was removed from the cluster: it can only join anew",
 		},
-		"progress of a rollout made from an older one": {
+		"stale rollout status": {
 			changes(service("s1", "web")),
 			state.SetUpdateStatus(&clusterpb.Service{Id: "s1", SpecVersion: 1}, &clusterpb.UpdateStatus{Version: 5}),
 			errdefs.IsConflict, "the rollout of service web moved on meanwhile",
@@ -362,9 +362,9 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestOvertaken covers stale changes, which are skipped. They must not change the state or wake a
-// watcher.
-func TestOvertaken(t *testing.T) {
+// TestStaleChangesAreSkipped covers stale changes, which are skipped. They must not change the
+// state or wake a watcher.
+func TestStaleChangesAreSkipped(t *testing.T) {
 	running := changes(node("n1"), task("t1", "s1"), state.AssignTask("t1", "n1", nil), observe("t1", lifecycle.Running))
 	tests := map[string]struct {
 		before []*raftpb.Change
@@ -374,27 +374,27 @@ func TestOvertaken(t *testing.T) {
 		"assign a task that is gone":    {changes(node("n1")), state.AssignTask("t1", "n1", nil)},
 		"assign twice":                  {running, state.AssignTask("t1", "n1", nil)},
 		"assign to a node that is gone": {changes(task("t1", "s1")), state.AssignTask("t1", "n1", nil)},
-		"assign what is not wanted": {
+		"assign a task that should shut down": {
 			changes(node("n1"), task("t1", "s1"), state.SetDesired("t1", lifecycle.Shutdown, "")),
 			state.AssignTask("t1", "n1", nil),
 		},
-		"desired as high already":        {running, state.SetDesired("t1", lifecycle.Running, "")},
-		"desired lower":                  {running, state.SetDesired("t1", lifecycle.Ready, "")},
-		"desired of a task that is gone": {nil, state.SetDesired("t1", lifecycle.Ready, "")},
-		"observed before":                {running, observe("t1", lifecycle.Starting)},
-		"observed as known":              {running, observe("t1", lifecycle.Running)},
-		"observed after the end":         {append(running, observe("t1", lifecycle.Failed)), observe("t1", lifecycle.Orphaned)},
-		"observed no state":              {running, observe("t1", 0)},
-		"observed a task that is gone":   {nil, observe("t1", lifecycle.Running)},
-		"task is gone":                   {nil, state.DeleteTask("t1")},
+		"desired state unchanged":         {running, state.SetDesired("t1", lifecycle.Running, "")},
+		"desired state lowered":           {running, state.SetDesired("t1", lifecycle.Ready, "")},
+		"desired state of a deleted task": {nil, state.SetDesired("t1", lifecycle.Ready, "")},
+		"observed state goes backward":    {running, observe("t1", lifecycle.Starting)},
+		"observed state unchanged":        {running, observe("t1", lifecycle.Running)},
+		"observed after a terminal state": {append(running, observe("t1", lifecycle.Failed)), observe("t1", lifecycle.Orphaned)},
+		"observed state unset":            {running, observe("t1", 0)},
+		"observed a task that is gone":    {nil, observe("t1", lifecycle.Running)},
+		"delete a deleted task":           {nil, state.DeleteTask("t1")},
 		"rollout of a service that is gone": {
 			nil, state.SetUpdateStatus(&clusterpb.Service{Id: "s1", SpecVersion: 1}, &clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_PAUSED}),
 		},
-		"rollout of another spec": {
+		"rollout of another spec version": {
 			changes(service("s1", "web")), state.SetUpdateStatus(&clusterpb.Service{Id: "s1", SpecVersion: 9}, &clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_PAUSED}),
 		},
 		"observed a node that is gone": {nil, state.ObserveNode(&raftpb.ObserveNode{Id: "n1", RaftAddr: "x"})},
-		"observed nothing new of a node": {
+		"node observation unchanged": {
 			changes(state.PutNode(&raftpb.PutNode{Id: "n1", RaftAddr: "x"})),
 			state.ObserveNode(&raftpb.ObserveNode{Id: "n1", RaftAddr: "x"}),
 		},

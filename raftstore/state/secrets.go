@@ -22,7 +22,7 @@ func secretsKind() *kind[*clusterpb.ClusterSecrets] {
 		object: (*raftpb.SnapshotItem).GetSecrets,
 		setBack: func(old *clusterpb.ClusterSecrets, by time.Duration) *clusterpb.ClusterSecrets {
 			s := shallow(old)
-			earlier(by, &s.GossipKeysAt)
+			shiftBack(by, &s.GossipKeysAt)
 			return s
 		},
 	}
@@ -97,8 +97,8 @@ func setUnlockKey(tx *tx, given string) error {
 	return nil
 }
 
-// outdateGossipKeys marks all gossip keys as known to an unauthorized party. There are at most
-// three keys, and each rotation replaces one.
+// outdateGossipKeys marks all gossip keys as compromised by requesting three rotations. There are
+// at most three keys, and each rotation replaces one.
 func outdateGossipKeys(tx *tx) {
 	old := tx.secrets.one()
 	if old == nil {

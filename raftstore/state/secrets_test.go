@@ -12,7 +12,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-func TestRotationLeavesTheOtherSecrets(t *testing.T) {
+func TestRotationKeepsOtherSecrets(t *testing.T) {
 	s := storetest.State(t, cluster())
 	made := timestamppb.New(s.Time)
 	check := func(want *clusterpb.ClusterSecrets) {

@@ -25,7 +25,7 @@ const (
 	serviceByNetwork
 	serviceByAlias
 	serviceByAddress
-	serviceByFile // includes its history
+	serviceByFile // includes files that only the service's history references
 	serviceByCaller
 	serviceByDependency
 	serviceByStack
@@ -59,9 +59,9 @@ func serviceKind() *kind[*clusterpb.Service] {
 		item: func(s *clusterpb.Service) *raftpb.SnapshotItem {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Service{Service: s}}
 		},
-		object:  (*raftpb.SnapshotItem).GetService,
-		answers: true,
-		setBack: setServiceBack,
+		object:    (*raftpb.SnapshotItem).GetService,
+		returnsID: true,
+		setBack:   setServiceBack,
 	}
 }
 
@@ -71,19 +71,19 @@ func setServiceBack(old *clusterpb.Service, by time.Duration) *clusterpb.Service
 	svc := shallow(old)
 	if svc.GetRebalance() != nil {
 		svc.Rebalance = shallow(svc.GetRebalance())
-		earlier(by, &svc.Rebalance.EndedAt)
+		shiftBack(by, &svc.Rebalance.EndedAt)
 	}
 	svc.Job = setJobBack(svc.GetJob(), by)
 	if svc.GetUpdate() == nil {
 		return svc
 	}
 	svc.Update = shallow(svc.GetUpdate())
-	earlier(by, &svc.Update.ResumedAt)
+	shiftBack(by, &svc.Update.ResumedAt)
 	progress := svc.GetUpdate().GetProgress()
 	svc.Update.Progress = make([]*clusterpb.SlotUpdate, len(progress))
 	for i, p := range progress {
 		e := shallow(p)
-		earlier(by, &e.StartedAt, &e.RunningAt, &e.DoneAt)
+		shiftBack(by, &e.StartedAt, &e.RunningAt, &e.DoneAt)
 		svc.Update.Progress[i] = e
 	}
 	return svc
@@ -180,7 +180,7 @@ func (tx *tx) putService(p *raftpb.PutService) error {
 	if !exists {
 		old = &clusterpb.Service{Id: p.GetId(), CreatedAt: timestamppb.New(tx.now)}
 	}
-	svc, err := tx.respec(old, p)
+	svc, err := tx.withNewSpec(old, p)
 	if err != nil {
 		return err
 	}
@@ -201,9 +201,9 @@ func (tx *tx) putService(p *raftpb.PutService) error {
 	return nil
 }
 
-// respec returns a copy of old with a new spec and its associated fields. The old spec is added to
-// the history, and spec_version changes if tasks must be replaced.
-func (tx *tx) respec(old *clusterpb.Service, next *raftpb.PutService) (*clusterpb.Service, error) {
+// withNewSpec returns a copy of old with a new spec and its associated fields. The old spec is
+// added to the history, and spec_version changes if tasks must be replaced.
+func (tx *tx) withNewSpec(old *clusterpb.Service, next *raftpb.PutService) (*clusterpb.Service, error) {
 	if cycle := dependency.Cycle(next.GetSpec(), tx.ServiceByName); cycle != nil {
 		return nil, refuse(invalid, "the dependencies would form a cycle: %s", strings.Join(cycle, " -> "))
 	}
@@ -227,7 +227,7 @@ func (tx *tx) respec(old *clusterpb.Service, next *raftpb.PutService) (*clusterp
 	svc.Ports, svc.Virtual, svc.Files = ports, virtual, files
 	svc.Version = tx.index
 	svc.UpdatedAt = timestamppb.New(tx.now)
-	limitPorts(tx, old.GetId(), ports)
+	copyPortRestrictions(tx, old.GetId(), ports)
 	if old.GetSpec() == nil || replacesTasks(old, svc) {
 		svc.SpecVersion = tx.index
 	}
@@ -259,8 +259,8 @@ func (tx *tx) deleteService(d *raftpb.DeleteService) error {
 	return nil
 }
 
-// SetRebalanceStatus starts a rebalance of the service or records its progress, unless another such
-// change is applied first.
+// SetRebalanceStatus starts a rebalance of the service or records its progress. It fails with a
+// conflict if the rebalance status has changed since svc was read.
 func SetRebalanceStatus(svc *clusterpb.Service, status *clusterpb.RebalanceStatus) *raftpb.Change {
 	status = shallow(status)
 	status.Version = svc.GetRebalance().GetVersion()
@@ -317,8 +317,7 @@ func pauseService(tx *tx, p *raftpb.PauseService) error {
 	return nil
 }
 
-// isStopped reports whether the service is paused to zero and the desired state of all its tasks is
-// to stop.
+// isStopped reports whether the service is paused to zero and all its tasks have been requested to stop.
 func isStopped(tx *tx, svc *clusterpb.Service) bool {
 	return svc.GetPausedToZero() && !slices.ContainsFunc(slices.Collect(tx.tasks.with(taskByService, svc.GetId())), lifecycle.Wanted)
 }
@@ -335,7 +334,7 @@ func AutoscaleService(svc *clusterpb.Service, policy *clusterpb.AutoscalePolicy,
 	}}}
 }
 
-// autoscaleService adds nothing to the history, where a busy hour would push out the
+// autoscaleService adds no history record. An hour of frequent scaling would otherwise evict the
 // specs that users want to roll back to.
 func autoscaleService(tx *tx, a *raftpb.AutoscaleService) error {
 	old, ok := tx.services.get(a.GetId())

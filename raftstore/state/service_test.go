@@ -19,8 +19,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// edit proposes a change of the spec of service s1 as a user would: read, change,
-// write with the version read.
+// edit changes the spec of service s1 as a user would, by a versioned read-modify-write.
 func edit(t *testing.T, s *state.State, f func(*clusterpb.Service)) *state.State {
 	t.Helper()
 	svc := proto.CloneOf(get(t, s))
@@ -65,24 +64,24 @@ func nginx(pinned string) []*clusterpb.ResolvedImage {
 	}}
 }
 
-func TestSpecVersionMovesWhenTasksMustBeReplaced(t *testing.T) {
+func TestSpecVersionChangesWhenTasksMustBeReplaced(t *testing.T) {
 	tests := map[string]struct {
 		edit  func(*clusterpb.Service)
 		moves bool
 	}{
-		"image":          {setImage("nginx:2"), true},
-		"restart":        {func(s *clusterpb.Service) { s.Restarts++ }, true},
-		"port added":     {func(s *clusterpb.Service) { s.Spec.Ports = append(s.Spec.Ports, target(81, ingress(81))) }, true},
-		"port's clients": {func(s *clusterpb.Service) { s.Spec.Ports[0].Allow = []string{"10.0.0.0/8"} }, false},
-		"port removed":   {func(s *clusterpb.Service) { s.Spec.Ports = nil }, true},
-		"replicas":       {setReplicas(5), false},
-		"label":          {func(s *clusterpb.Service) { s.Spec.Labels = map[string]string{"a": "b"} }, false},
-		"update config":  {func(s *clusterpb.Service) { s.Spec.Update = &clusterpb.UpdateConfig{Canary: 1} }, false},
-		"network":        {func(s *clusterpb.Service) { s.Spec.Task.Networks = storetest.Networks("front") }, true},
-		"endpoint mode":  {func(s *clusterpb.Service) { s.Spec.EndpointMode = clusterpb.ServiceSpec_ENDPOINT_MODE_DNSRR }, false},
-		"nothing":        {func(*clusterpb.Service) {}, false},
-		"tag moved":      {resolve("nginx:latest@sha256:2"), true},
-		"platforms":      {func(s *clusterpb.Service) { s.Images[0].Platforms = nil }, false},
+		"image":           {setImage("nginx:2"), true},
+		"restart":         {func(s *clusterpb.Service) { s.Restarts++ }, true},
+		"port added":      {func(s *clusterpb.Service) { s.Spec.Ports = append(s.Spec.Ports, target(81, ingress(81))) }, true},
+		"port allow list": {func(s *clusterpb.Service) { s.Spec.Ports[0].Allow = []string{"10.0.0.0/8"} }, false},
+		"port removed":    {func(s *clusterpb.Service) { s.Spec.Ports = nil }, true},
+		"replicas":        {setReplicas(5), false},
+		"label":           {func(s *clusterpb.Service) { s.Spec.Labels = map[string]string{"a": "b"} }, false},
+		"update config":   {func(s *clusterpb.Service) { s.Spec.Update = &clusterpb.UpdateConfig{Canary: 1} }, false},
+		"network":         {func(s *clusterpb.Service) { s.Spec.Task.Networks = storetest.Networks("front") }, true},
+		"endpoint mode":   {func(s *clusterpb.Service) { s.Spec.EndpointMode = clusterpb.ServiceSpec_ENDPOINT_MODE_DNSRR }, false},
+		"nothing":         {func(*clusterpb.Service) {}, false},
+		"tag moved":       {resolve("nginx:latest@sha256:2"), true},
+		"platforms":       {func(s *clusterpb.Service) { s.Images[0].Platforms = nil }, false},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -109,7 +108,7 @@ func TestSpecVersionMovesWhenTasksMustBeReplaced(t *testing.T) {
 	}
 }
 
-func TestServiceKeepsWhatWritersMayNotChange(t *testing.T) {
+func TestPutServiceKeepsReadOnlyFields(t *testing.T) {
 	s := storetest.State(t, service("s1", "web"))
 	made := get(t, s).GetCreatedAt().AsTime()
 	s = edit(t, s, func(svc *clusterpb.Service) {
@@ -125,7 +124,7 @@ func TestServiceKeepsWhatWritersMayNotChange(t *testing.T) {
 	}
 }
 
-func TestWriterMayCallARolloutARollback(t *testing.T) {
+func TestPutServiceCanMarkRolloutAsRollback(t *testing.T) {
 	s := storetest.State(t, service("s1", "web"))
 	svc := proto.CloneOf(get(t, s))
 	setImage("nginx:2")(svc)
@@ -146,7 +145,7 @@ func status(s clusterpb.UpdateStatus_State, version uint64) *clusterpb.UpdateSta
 	return &clusterpb.UpdateStatus{State: s, Version: version}
 }
 
-func TestProgressDoesNotDisturbWhoEditsTheSpec(t *testing.T) {
+func TestProgressDoesNotConflictWithSpecEdit(t *testing.T) {
 	s := storetest.State(t, service("s1", "web"))
 	s = edit(t, s, setImage("nginx:2"))
 	read := proto.CloneOf(get(t, s))
@@ -198,7 +197,7 @@ func TestRollBack(t *testing.T) {
 	}
 }
 
-func TestRollBackRestoresWhatImagesWere(t *testing.T) {
+func TestRollBackRestoresResolvedImages(t *testing.T) {
 	s := storetest.State(t, resolved("nginx:latest@sha256:1"))
 	s = edit(t, s, resolve("nginx:latest@sha256:2"))
 	history := get(t, s).GetHistory()
@@ -212,7 +211,7 @@ func TestRollBackRestoresWhatImagesWere(t *testing.T) {
 	}
 }
 
-func TestRollBackTakesARestartBack(t *testing.T) {
+func TestRollBackRestoresRestartCount(t *testing.T) {
 	s := storetest.State(t, service("s1", "web"))
 	s = edit(t, s, func(svc *clusterpb.Service) { svc.Restarts = 1 })
 	history := get(t, s).GetHistory()
@@ -226,7 +225,7 @@ func TestRollBackTakesARestartBack(t *testing.T) {
 	}
 }
 
-func TestRollBackToAPortGivenAwayPauses(t *testing.T) {
+func TestRollBackPausesIfPortIsTaken(t *testing.T) {
 	s := storetest.State(t, service("s1", "web", ingress(8111)))
 	first := &clusterpb.SpecRecord{Spec: get(t, s).GetSpec()}
 	s = edit(t, s, func(svc *clusterpb.Service) { svc.Spec.Ports = nil })
@@ -247,19 +246,19 @@ func TestRollBackToAPortGivenAwayPauses(t *testing.T) {
 	}
 }
 
-// TestPromotion writes each task as SLOT:STATE, with a leading c for a canary, and each result as
-// SLOT:DESIRED. With 2 or more canaries, their number equals the replica count.
+// TestPromotion describes each task as SLOT:STATE, with a leading c for a canary, and each result
+// as SLOT:DESIRED. A case with two or more canaries is blue-green: it has one canary per replica.
 func TestPromotion(t *testing.T) {
 	tests := map[string]struct {
 		have, want string
 	}{
-		"a canary takes its slot":          {"1:running c1:running 2:running", "1:shutdown 1:running 2:running"},
-		"what is not up goes too":          {"1:starting c1:running", "1:shutdown 1:running"},
-		"one that does not serve does not": {"1:running c1:starting 2:running", "1:running 1:running 2:running"},
-		"blue-green":                       {"1:running c1:running 2:running c2:running", "1:shutdown 1:running 2:shutdown 2:running"},
-		"blue-green is all or nothing":     {"1:running c1:running 2:running c2:failed", "1:shutdown 1:running 2:shutdown 2:running"},
-		"and never nothing":                {"1:running c1:failed 2:running c2:failed", "1:running 1:running 2:running 2:running"},
-		"what has ended stays":             {"1:failed 1:running c1:running", "1:running 1:shutdown 1:running"},
+		"canary replaces the task in its slot":                  {"1:running c1:running 2:running", "1:shutdown 1:running 2:running"},
+		"starting task is also replaced":                        {"1:starting c1:running", "1:shutdown 1:running"},
+		"starting canary replaces nothing":                      {"1:running c1:starting 2:running", "1:running 1:running 2:running"},
+		"blue-green":                                            {"1:running c1:running 2:running c2:running", "1:shutdown 1:running 2:shutdown 2:running"},
+		"blue-green replaces all tasks despite a failed canary": {"1:running c1:running 2:running c2:failed", "1:shutdown 1:running 2:shutdown 2:running"},
+		"blue-green keeps old tasks if all canaries failed":     {"1:running c1:failed 2:running c2:failed", "1:running 1:running 2:running 2:running"},
+		"finished task is unchanged":                            {"1:failed 1:running c1:running", "1:running 1:shutdown 1:running"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -337,16 +336,16 @@ func TestPublishedPorts(t *testing.T) {
 		ports  []*clusterpb.Port
 		want   []uint32
 	}{
-		"as written":             {nil, []*clusterpb.Port{ingress(8111)}, []uint32{8111}},
-		"chosen":                 {nil, []*clusterpb.Port{ingress(0)}, []uint32{30000}},
-		"two chosen":             {nil, []*clusterpb.Port{ingress(0), target(81, ingress(0))}, []uint32{30000, 30001}},
-		"one per protocol":       {nil, []*clusterpb.Port{ingress(0), udp(ingress(0))}, []uint32{30000, 30000}},
-		"not the one written":    {nil, []*clusterpb.Port{ingress(0), target(81, ingress(30000))}, []uint32{30001, 30000}},
-		"not another's":          {changes(service("s2", "a", ingress(30000))), []*clusterpb.Port{ingress(0)}, []uint32{30001}},
-		"not another's on hosts": {changes(service("s2", "a", host(30000))), []*clusterpb.Port{ingress(0)}, []uint32{30001}},
-		"host chooses itself":    {nil, []*clusterpb.Port{host(0)}, []uint32{0}},
-		"two on hosts":           {changes(service("s2", "a", host(8111))), []*clusterpb.Port{host(8111)}, []uint32{8111}},
-		"other protocol":         {changes(service("s2", "a", udp(ingress(8111)))), []*clusterpb.Port{ingress(8111)}, []uint32{8111}},
+		"explicit port":                                {nil, []*clusterpb.Port{ingress(8111)}, []uint32{8111}},
+		"allocated port":                               {nil, []*clusterpb.Port{ingress(0)}, []uint32{30000}},
+		"two allocated ports":                          {nil, []*clusterpb.Port{ingress(0), target(81, ingress(0))}, []uint32{30000, 30001}},
+		"one per protocol":                             {nil, []*clusterpb.Port{ingress(0), udp(ingress(0))}, []uint32{30000, 30000}},
+		"allocation skips an explicit port":            {nil, []*clusterpb.Port{ingress(0), target(81, ingress(30000))}, []uint32{30001, 30000}},
+		"allocation skips another service's port":      {changes(service("s2", "a", ingress(30000))), []*clusterpb.Port{ingress(0)}, []uint32{30001}},
+		"allocation skips another service's host port": {changes(service("s2", "a", host(30000))), []*clusterpb.Port{ingress(0)}, []uint32{30001}},
+		"host port is left to the node":                {nil, []*clusterpb.Port{host(0)}, []uint32{0}},
+		"two services share a host port":               {changes(service("s2", "a", host(8111))), []*clusterpb.Port{host(8111)}, []uint32{8111}},
+		"other protocol":                               {changes(service("s2", "a", udp(ingress(8111)))), []*clusterpb.Port{ingress(8111)}, []uint32{8111}},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -362,7 +361,7 @@ func TestPublishedPorts(t *testing.T) {
 	}
 }
 
-func TestPublishedPortsStay(t *testing.T) {
+func TestPublishedPortsAreStable(t *testing.T) {
 	s := storetest.State(t, service("s2", "a", ingress(0)), service("s1", "web", ingress(0)))
 	s = storetest.Apply(t, s, state.DeleteService("s2")) // frees 30000
 	s = edit(t, s, setReplicas(3))
@@ -405,9 +404,9 @@ func TestPortRangeExhausted(t *testing.T) {
 	}
 }
 
-// TestScaledAtCanaries checks that a change to the replica or canary count blocks promotion from
-// that index until the updater has processed it.
-func TestScaledAtCanaries(t *testing.T) {
+// TestScalingBlocksCanaryPromotion checks that a change to the replica or canary count blocks
+// promotion from that index until the updater has processed it.
+func TestScalingBlocksCanaryPromotion(t *testing.T) {
 	waits := &clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_CANARY, Message: "1 canary waits"}
 	for name, tt := range map[string]struct {
 		change func(*clusterpb.Service)

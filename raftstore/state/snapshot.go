@@ -25,9 +25,8 @@ const MaxCommand = 3 << 19 // 1.5 MiB
 // large as a command.
 const maxItem = 16 * MaxCommand
 
-// WriteSnapshot writes the state: a SnapshotHeader and SnapshotItems, each preceded by
-// its length as a varint, and closed by an item that counts the others. The same State
-// always gives the same bytes.
+// WriteSnapshot writes the state as a SnapshotHeader, the SnapshotItems, and a final item with the
+// item count. Each message is preceded by its length as a varint. The output is deterministic.
 func WriteSnapshot(to io.Writer, s *State) error { return WriteSnapshotWithEvents(to, s, nil) }
 
 // WriteSnapshotWithEvents writes the state and the events that led to it.
@@ -103,10 +102,10 @@ func readSnapshot(from io.Reader, stop func(*raftpb.SnapshotItem) bool) (*State,
 			return nil, nil, fmt.Errorf("read snapshot item %d: %w", n+1, err)
 		}
 		if end := item.GetEnd(); end != nil {
-			return restored(tx), header.GetEvents(), r.finish(end.GetItems(), n)
+			return commitRestored(tx), header.GetEvents(), r.finish(end.GetItems(), n)
 		}
 		if stop(item) {
-			return restored(tx), header.GetEvents(), nil
+			return commitRestored(tx), header.GetEvents(), nil
 		}
 		if err := tx.restore(item); err != nil {
 			return nil, nil, fmt.Errorf("snapshot item %d: %w", n+1, err)

@@ -73,7 +73,7 @@ func storyLog(t testing.TB) []byte {
 	return encode(t, story())
 }
 
-func TestReplicasAreEqualToTheByte(t *testing.T) {
+func TestReplicasAreByteIdentical(t *testing.T) {
 	for name, log := range goldenFiles(t, goldenLog) {
 		t.Run(name, func(t *testing.T) {
 			first := storetest.Snapshot(t, replay(t, log))
@@ -93,8 +93,9 @@ func TestReplicasAreEqualToTheByte(t *testing.T) {
 	}
 }
 
-// TestRestoredReplicaGoesOnAlike restores in the middle of the log.
-func TestRestoredReplicaGoesOnAlike(t *testing.T) {
+// TestRestoredReplicaReachesSameState restores a snapshot taken in the middle of the log, and applies
+// the remaining entries.
+func TestRestoredReplicaReachesSameState(t *testing.T) {
 	whole := replay(t, storyLog(t))
 	commands := story()
 	for at := range commands {
@@ -126,7 +127,7 @@ func TestGoldenFiles(t *testing.T) {
 	}
 }
 
-func TestDamagedSnapshotIsRefused(t *testing.T) {
+func TestDamagedSnapshotIsRejected(t *testing.T) {
 	whole := storetest.Snapshot(t, replay(t, storyLog(t)))
 	for n := range whole {
 		if _, err := state.ReadSnapshot(bytes.NewReader(whole[:n])); err == nil || !strings.Contains(err.Error(), "is truncated") {
@@ -154,7 +155,7 @@ func items(t testing.TB, header *raftpb.SnapshotHeader, items ...*raftpb.Snapsho
 	return b.Bytes()
 }
 
-func TestWrongSnapshotIsRefused(t *testing.T) {
+func TestInvalidSnapshotIsRejected(t *testing.T) {
 	header := &raftpb.SnapshotHeader{Format: 1, Index: 3}
 	n1 := &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Node{Node: &clusterpb.Node{Id: "n1"}}}
 	end := func(n uint64) *raftpb.SnapshotItem {
@@ -165,7 +166,7 @@ func TestWrongSnapshotIsRefused(t *testing.T) {
 		want     string
 	}{
 		"newer format":   {items(t, &raftpb.SnapshotHeader{Format: 99}, end(0)), "the cluster has state format 99, but this program reads only up to format 3: install a newer version of muster"},
-		"no snapshot":    {[]byte("\x02\xff\xff"), "read snapshot header: "},
+		"not a snapshot": {[]byte("\x02\xff\xff"), "read snapshot header: "},
 		"miscounted":     {items(t, header, n1, end(2)), "snapshot contains 1 items but declares 2"},
 		"twice":          {items(t, header, n1, n1, end(2)), "snapshot item 2: node n1 appears twice"},
 		"without an id":  {items(t, header, &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Node{Node: &clusterpb.Node{}}}), "snapshot item 1: a node without id"},

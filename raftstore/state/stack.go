@@ -65,8 +65,8 @@ func stackIndex(s *clusterpb.Service) []string {
 	return nil
 }
 
-// Stack returns the record of the stack with that name. A stack that only Docker's
-// tools have written has none.
+// Stack returns the record of the named stack. A stack that was deployed only with Docker's tools
+// has no record.
 func Stack(s *State, name string) (*clusterpb.Stack, bool) { return s.stacks.get(name) }
 
 // Stacks yields the records of all stacks, ordered by name.
@@ -114,7 +114,7 @@ func changeStack(tx *tx, c *raftpb.ChangeStack) error {
 	if err := putServices(tx, c); err != nil {
 		return err
 	}
-	if err := spreadFiles(tx, files, false); err != nil {
+	if err := propagateFiles(tx, files, false); err != nil {
 		return err
 	}
 	s := shallow(old)
@@ -129,7 +129,7 @@ func changeStack(tx *tx, c *raftpb.ChangeStack) error {
 	}
 	set(tx, &tx.stacks, s)
 	for _, f := range files {
-		forgetRevisions(tx, f)
+		pruneRevisions(tx, f)
 	}
 	releaseContents(tx, old)
 	sweepStack(tx, s.GetId())
@@ -213,7 +213,7 @@ func stageServices(tx *tx, puts []*raftpb.PutService) map[string]*clusterpb.Serv
 func putStaged(tx *tx, old *clusterpb.Service, p *raftpb.PutService, policy *clusterpb.AutoscalePolicy) error {
 	tx.services.delete(p.GetId())
 	if old != nil {
-		if policy == nil { // or it would keep its number of replicas
+		if policy == nil { // otherwise the service would keep its autoscaled replica count
 			old = shallow(old)
 			old.Autoscale = nil
 		}
@@ -244,9 +244,9 @@ func stackRollouts(tx *tx, previous, next *clusterpb.StackRevision) map[string]*
 	return rollouts
 }
 
-// noteFallback records that the cluster has rolled back a rollout that a stack started. The next
+// recordFallback records that the cluster has rolled back a rollout that a stack started. The next
 // deploy must not mistake the rollback for a manual change.
-func noteFallback(tx *tx, failed, back *clusterpb.Service) {
+func recordFallback(tx *tx, failed, back *clusterpb.Service) {
 	old, ok := tx.stacks.get(stack.Of(failed.GetSpec()))
 	if !ok {
 		return

@@ -53,7 +53,7 @@ func (s *State) items() iter.Seq[*raftpb.SnapshotItem] {
 // tx builds the next State by applying one command.
 type tx struct {
 	index uint64
-	now   time.Time // proposal time, not apply time; no earlier timestamp exceeds it
+	now   time.Time // proposal time, not apply time; never before a stored timestamp
 
 	objects
 
@@ -67,7 +67,7 @@ func (s *State) begin(index uint64, now time.Time) *tx {
 	for _, t := range tx.tables() {
 		t.begin()
 	}
-	start(tx, s, now)
+	setTime(tx, s, now)
 	return tx
 }
 
@@ -89,8 +89,8 @@ func (tx *tx) restore(item *raftpb.SnapshotItem) error {
 	return errors.New("an object of a kind that this version of muster does not support")
 }
 
-// restored is like commit, for a state that was restored from a snapshot.
-func restored(tx *tx) *State {
+// commitRestored is like commit, for a state that was restored from a snapshot.
+func commitRestored(tx *tx) *State {
 	for _, t := range tx.tables() {
 		t.buildIndexes()
 	}
@@ -107,5 +107,5 @@ func shallow[M proto.Message](m M) M {
 		return true
 	})
 	to.SetUnknown(from.GetUnknown())
-	return to.Interface().(M) //nolint:forcetypeassert // made as the type of from
+	return to.Interface().(M) //nolint:forcetypeassert // New returns the type of from
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// SweepStack removes the retired objects of a stack that are no longer in use, and its
-// record if nothing is left of it.
+// SweepStack removes the retired objects of a stack that are no longer in use. It also removes the
+// stack's record if no objects remain.
 func SweepStack(name string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_SweepStack{SweepStack: &raftpb.SweepStack{Name: name}}}
 }
@@ -110,7 +110,8 @@ func sweepNetwork(tx *tx, s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
 	return tx.deleteNetwork(&raftpb.DeleteNetwork{Id: ref.GetId()})
 }
 
-// sweepFile, unlike a manual removal, keeps the contents that a stack may roll back to.
+// sweepFile removes a secret or config. Unlike a manual removal, it keeps the contents that a stack
+// may roll back to.
 func sweepFile(tx *tx, s *clusterpb.Stack, fileID string) error {
 	f, ok := tx.files.get(fileID)
 	if !ok || IsBackupSecret(tx.cluster.one(), f) {
@@ -130,7 +131,7 @@ func sweepFile(tx *tx, s *clusterpb.Stack, fileID string) error {
 	remove(tx, &tx.files, f)
 	for _, r := range f.GetRevisions() {
 		if !isInHistory(tx, fileID, r.GetNumber()) {
-			forgetContent(tx, fileID, r.GetNumber())
+			deleteContent(tx, fileID, r.GetNumber())
 		}
 	}
 	return nil
@@ -161,16 +162,16 @@ func isInHistory(tx *tx, fileID string, revision uint64) bool {
 	return tx.stacks.has(stackByContent, contentID(fileID, revision))
 }
 
-// releaseContents deletes the contents that only a stack's former history referenced.
+// releaseContents deletes the secret and config contents that only the stack's former history referenced.
 func releaseContents(tx *tx, former *clusterpb.Stack) {
 	for _, r := range former.GetRevisions() {
 		for _, kept := range r.GetFiles() {
 			switch f, exists := tx.files.get(kept.GetFileId()); {
 			case isInHistory(tx, kept.GetFileId(), kept.GetRevision()):
 			case exists:
-				forgetRevisions(tx, f)
+				pruneRevisions(tx, f)
 			default:
-				forgetContent(tx, kept.GetFileId(), kept.GetRevision())
+				deleteContent(tx, kept.GetFileId(), kept.GetRevision())
 			}
 		}
 	}

@@ -17,12 +17,12 @@ type table[T comparable] struct {
 	rows    *iradix.Tree[T]
 	indexes []*iradix.Tree[T] // one per kind.indexes
 
-	open bool        // in a command's copy
-	txn  *writing[T] // nil before the first write
+	open bool              // true in a command's writable copy
+	txn  *pendingWrites[T] // nil before the first write
 }
 
-// writing holds a command's uncommitted writes to a table.
-type writing[T comparable] struct {
+// pendingWrites holds a command's uncommitted writes to a table.
+type pendingWrites[T comparable] struct {
 	rows    *iradix.Txn[T]
 	indexes []*iradix.Txn[T]
 	size    int
@@ -65,8 +65,8 @@ func (t *table[T]) all() iter.Seq[T] {
 	return under(t.rows.Root(), "")
 }
 
-// with yields the objects that have value in the index, ordered by key; do not
-// write while ranging.
+// with yields the objects that have the given index value, ordered by key. The table must not be
+// written during iteration.
 func (t *table[T]) with(index int, value string) iter.Seq[T] {
 	return under(t.index(index), value+"\x00")
 }
@@ -79,7 +79,7 @@ func (t *table[T]) withAfter(index int, value, key string) iter.Seq[T] {
 	return above(t.index(index), value+"\x00", key)
 }
 
-// has reports whether an object has value in the index.
+// has reports whether any object has the given index value.
 func (t *table[T]) has(index int, value string) bool {
 	for range t.with(index, value) {
 		return true
@@ -143,7 +143,7 @@ func above[T any](root *iradix.Node[T], prefix, key string) iter.Seq[T] {
 	}
 }
 
-// begin makes the table a command's copy.
+// begin makes this copy of the table writable for a command.
 func (t *table[T]) begin() { t.open = true }
 
 // commit finishes the command's copy and makes it immutable.
@@ -179,7 +179,7 @@ func (t *table[T]) put(v T) {
 	}
 }
 
-// load inserts an object with a new key, and leaves it out of the indexes until buildIndexes.
+// load inserts an object with a new key. It is not indexed until buildIndexes is called.
 func (t *table[T]) load(key string, v T) {
 	t.write()
 	t.txn.rows.Insert([]byte(key), v)
@@ -222,7 +222,7 @@ func (t *table[T]) delete(key string) {
 	}
 }
 
-// unindex drops the values that are not kept.
+// unindex removes an object's values from index i, except for those in keep.
 func (t *table[T]) unindex(i int, key string, values, keep []string) {
 	for _, value := range values {
 		if !slices.Contains(keep, value) {
@@ -238,7 +238,7 @@ func (t *table[T]) write() {
 	if t.txn != nil {
 		return
 	}
-	t.txn = &writing[T]{rows: t.rows.Txn(), size: t.rows.Len()}
+	t.txn = &pendingWrites[T]{rows: t.rows.Txn(), size: t.rows.Len()}
 	for _, index := range t.indexes {
 		t.txn.indexes = append(t.txn.indexes, index.Txn())
 	}

@@ -69,14 +69,14 @@ func taskKind() *kind[*clusterpb.Task] {
 // comes from its node's clock and stays unchanged.
 func setTaskBack(old *clusterpb.Task, by time.Duration) *clusterpb.Task {
 	t := shallow(old)
-	earlier(by, &t.CreatedAt, &t.DesiredAt, &t.StartAfter, &t.RunningAt)
+	shiftBack(by, &t.CreatedAt, &t.DesiredAt, &t.StartAfter, &t.RunningAt)
 	if t.GetStatus() == nil {
 		return t
 	}
 	t.Status = shallow(t.GetStatus())
-	earlier(by, &t.Status.AppliedAt)
+	shiftBack(by, &t.Status.AppliedAt)
 	if t.GetNodeId() == "" {
-		earlier(by, &t.Status.At)
+		shiftBack(by, &t.Status.At)
 	}
 	return t
 }
@@ -104,8 +104,7 @@ func (s *State) TasksOf(serviceID string) iter.Seq[*clusterpb.Task] {
 	return s.tasks.with(taskByService, serviceID)
 }
 
-// TasksOn yields the tasks assigned to one node, ordered by id, those that
-// have ended included.
+// TasksOn yields the tasks assigned to a node, including finished tasks, ordered by ID.
 func (s *State) TasksOn(nodeID string) iter.Seq[*clusterpb.Task] {
 	return s.tasks.with(taskByNode, nodeID)
 }
@@ -115,11 +114,10 @@ func (s *State) UnassignedTasks() iter.Seq[*clusterpb.Task] {
 	return s.tasks.with(taskUnassigned, "")
 }
 
-// Addresses yields the addresses of all tasks that have not ended, each once,
-// in the order of their text.
+// Addresses yields the distinct addresses of all unfinished tasks, in lexical order.
 func (s *State) Addresses() iter.Seq[string] { return s.tasks.values(taskByAddress) }
 
-// CreateTask adds a task, in state NEW unless t has another.
+// CreateTask adds a task. Its state defaults to NEW.
 func CreateTask(t *clusterpb.Task) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_CreateTask{CreateTask: &raftpb.CreateTask{Task: t}}}
 }
@@ -136,7 +134,8 @@ func SetDesired(id string, desired clusterpb.TaskState, reason string) *raftpb.C
 	return &raftpb.Change{Kind: &raftpb.Change_SetDesired{SetDesired: &raftpb.SetDesired{Id: id, Desired: desired, Reason: reason}}}
 }
 
-// PreemptTask requests that a task stop, to free resources for the task whose ID is by.
+// PreemptTask requests that a task stop, to free resources for another task. The by argument is the
+// ID of that other task.
 func PreemptTask(id, by, reason string) *raftpb.Change {
 	c := SetDesired(id, lifecycle.Shutdown, reason)
 	c.GetSetDesired().PreemptedBy = by
@@ -169,8 +168,8 @@ func (tx *tx) createTask(c *raftpb.CreateTask) error {
 	tx.shareSpec(t)
 	now := timestamppb.New(tx.now)
 	if t.GetCreatedAt() == nil {
-		// Orchestrators normally set it, so that it is later than that of the slot's other tasks even
-		// if this leader's clock is behind the previous leader's.
+		// Orchestrators normally set CreatedAt, so that it is later than that of the slot's other tasks
+		// even if this leader's clock is behind the previous leader's.
 		t.CreatedAt = now
 	}
 	t.DesiredIndex, t.DesiredAt = tx.index, now
@@ -253,8 +252,8 @@ func (tx *tx) claimAddress(t *clusterpb.Task, text string) (string, error) {
 	return text, nil
 }
 
-// setDesired raises the desired state; it is skipped when that is as high
-// already or the task is gone.
+// setDesired raises a task's desired state. It is a no-op if the desired state is already at least
+// as high, or if the task no longer exists.
 func (tx *tx) setDesired(d *raftpb.SetDesired) error {
 	if old, ok := tx.tasks.get(d.GetId()); ok {
 		tx.raise(old, d)

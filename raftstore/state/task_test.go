@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-func TestTaskLife(t *testing.T) {
+func TestTaskLifecycle(t *testing.T) {
 	start := storetest.Start()
 	at := func(seconds int) *timestamppb.Timestamp {
 		return timestamppb.New(start.Add(time.Duration(seconds) * time.Second))
@@ -88,9 +88,9 @@ func TestPlacementGolden(t *testing.T) {
 	}
 }
 
-// TestStopThatNobodyAskedFor checks that an unrequested stop counts as a failure. Managers then
+// TestUnrequestedStopIsFailure checks that an unrequested stop counts as a failure. Managers then
 // restart the task with backoff instead of immediately after each report.
-func TestStopThatNobodyAskedFor(t *testing.T) {
+func TestUnrequestedStopIsFailure(t *testing.T) {
 	for desired, want := range map[clusterpb.TaskState]clusterpb.TaskState{
 		lifecycle.Running:  lifecycle.Failed,
 		lifecycle.Shutdown: lifecycle.Shutdown,
@@ -137,7 +137,7 @@ func TestTaskIndexes(t *testing.T) {
 	if !s.AddressUsed("10.0.0.1") || s.AddressUsed("10.0.0.3") || s.AddressUsed("10.0.0") {
 		t.Error("AddressUsed does not agree with Addresses")
 	}
-	// Free again once its task has ended.
+	// An address is free again once its task has ended.
 	s = storetest.Apply(t, s, state.AssignTask("t5", "n2", storetest.Attached("10.0.0.3")))
 	check("addresses", []string{"10.0.0.1", "10.0.0.2", "10.0.0.3"}, slices.Collect(s.Addresses()))
 }

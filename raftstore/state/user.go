@@ -35,8 +35,8 @@ func userKind() *kind[*clusterpb.User] {
 		item: func(u *clusterpb.User) *raftpb.SnapshotItem {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_User{User: u}}
 		},
-		object:  (*raftpb.SnapshotItem).GetUser,
-		answers: true,
+		object:    (*raftpb.SnapshotItem).GetUser,
+		returnsID: true,
 	}
 }
 
@@ -52,7 +52,8 @@ func (u Users) All() iter.Seq[*clusterpb.User] { return u.table.all() }
 // Named returns the user with that name.
 func (u Users) Named(name string) (*clusterpb.User, bool) { return u.table.get(name) }
 
-// Owner returns the user who has the credential with that id, valid or not; else nil.
+// Owner returns the user who has the credential, even if it is no longer valid. It returns nil if
+// there is no such user.
 func (u Users) Owner(credentialID string) *clusterpb.User {
 	for owner := range u.table.with(userByCredential, credentialID) {
 		return owner
@@ -86,20 +87,20 @@ func putUser(tx *tx, next *clusterpb.User) error {
 			return refuse(alreadyExists, "credential %.12s belongs to another user", c.GetId())
 		}
 	}
-	replaceUser(tx, old, conform(tx, next))
+	replaceUser(tx, old, applyOIDCSettings(tx, next))
 	return nil
 }
 
-// conform applies the OIDC settings to an identity provider's user. Doing this in the state machine
-// makes a settings change effective with its own log entry, even for a login that was authorized
-// before it.
-func conform(tx *tx, u *clusterpb.User) *clusterpb.User {
+// applyOIDCSettings applies the OIDC settings to an identity provider's user. Doing this in the
+// state machine makes a settings change effective with its own log entry, even for a login that was
+// authorized before it.
+func applyOIDCSettings(tx *tx, u *clusterpb.User) *clusterpb.User {
 	return oidc.Conform(u, tx.cluster.one().GetSpec().GetOidc(), tx.now)
 }
 
-func conformUsers(tx *tx) {
+func applyOIDCSettingsToAll(tx *tx) {
 	for _, old := range slices.Collect(tx.users.all()) {
-		if next := conform(tx, old); next != old {
+		if next := applyOIDCSettings(tx, old); next != old {
 			replaceUser(tx, old, next)
 		}
 	}
@@ -124,7 +125,7 @@ func deleteUser(tx *tx, name string) error {
 		return refuse(notFound, "no user %q", name)
 	}
 	remove(tx, &tx.users, u)
-	// Only the user record prevented a replay of its ID token.
+	// The user record was the only protection against a replay of the user's ID token.
 	if issued := u.GetIdentity().GetIssuedAt(); oidc.Replayable(u, tx.now) && issued.AsTime().After(tx.cluster.one().GetSpentIdTokens().AsTime()) {
 		c := shallow(tx.cluster.one())
 		c.SpentIdTokens = issued

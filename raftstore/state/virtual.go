@@ -13,10 +13,10 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// virtualAddresses returns the VIPs of a service whose spec becomes next. Clients may keep using an
-// address for their entire lifetime, regardless of DNS. A service therefore keeps VIPs that its
-// name no longer resolves to. In a network that the spec lists, it keeps the previous VIP, ordered
-// after the current one. In other networks it keeps all VIPs until its last task there has ended.
+// virtualAddresses returns the VIPs of a service whose spec becomes next. Clients may cache an
+// address for as long as they run, regardless of DNS. A service therefore keeps VIPs that its name
+// no longer resolves to. In a network that the spec lists, it keeps the previous VIP, ordered after
+// the current one. In other networks it keeps all VIPs until its last task there has ended.
 //
 // It rejects unknown networks, and names and addresses that are already in use in them.
 func virtualAddresses(tx *tx, old *clusterpb.Service, next *clusterpb.ServiceSpec) (virtual []*clusterpb.Attachment, err error) {
@@ -69,7 +69,7 @@ func ownAddress(tx *tx, n *clusterpb.Network, old *clusterpb.Service, asked []st
 		}
 	}
 	for _, addr := range asked {
-		if err := tx.checkAsked(n, addr); err != nil {
+		if err := tx.checkRequestedAddress(n, addr); err != nil {
 			return nil, err
 		}
 	}
@@ -93,8 +93,8 @@ func ownAddress(tx *tx, n *clusterpb.Network, old *clusterpb.Service, asked []st
 
 func isIPv6(addr string) bool { return strings.Contains(addr, ":") }
 
-// checkAsked rejects a requested address that a service cannot have in the network.
-func (o *objects) checkAsked(n *clusterpb.Network, text string) error {
+// checkRequestedAddress rejects a requested address that a service cannot have in the network.
+func (o *objects) checkRequestedAddress(n *clusterpb.Network, text string) error {
 	addr, err := netip.ParseAddr(text)
 	if err != nil || addr.String() != text {
 		return refuse(invalid, "%q is not an IP address", text)
@@ -132,8 +132,7 @@ func chooseVirtual(tx *tx, n *clusterpb.Network) (*clusterpb.Attachment, error) 
 	return nil, refuse(exhausted, "%s", hosts.Full(n.GetSpec().GetName()))
 }
 
-// AddressUsed reports whether a task that has not ended, or a service, has the
-// address.
+// AddressUsed reports whether a service or an unfinished task has the address.
 func (o *objects) AddressUsed(addr string) bool {
 	if o.tasks.has(taskByAddress, addr) {
 		return true
@@ -161,8 +160,7 @@ func (tx *tx) releaseVirtual(ended *clusterpb.Task) {
 	set(tx, &tx.services, svc)
 }
 
-// hasTasksIn reports whether a task of the service that has not ended is in the
-// network.
+// hasTasksIn reports whether the service has an unfinished task in the network.
 func hasTasksIn(o *objects, serviceID, networkID string) bool {
 	for t := range o.tasks.with(taskByService, serviceID) {
 		if slices.Contains(attachmentIndex(t), networkID) {

@@ -19,8 +19,8 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// aliased returns a change that stores a service with aliases in a network.
-func aliased(id, name, network string, aliases ...string) *raftpb.Change {
+// serviceWithAliases returns a change that stores a service with aliases in a network.
+func serviceWithAliases(id, name, network string, aliases ...string) *raftpb.Change {
 	c := inNetworks(id, name, network)
 	c.GetPutService().GetSpec().GetTask().GetNetworks()[0].Aliases = aliases
 	return c
@@ -48,7 +48,7 @@ func setEndpoints(mode clusterpb.ServiceSpec_EndpointMode) func(*clusterpb.Servi
 func TestVirtualAddresses(t *testing.T) {
 	s := storetest.State(t, node("n1"),
 		network("x1", "front", "10.0.0.0/24", "fd00::/64"), network("x2", "back", "10.1.0.0/24"), network("x3", "idle", "10.2.0.0/24"),
-		inNetworks("s0", "other", "front"), inNetworks("s1", "web", "front", "idle"), task("t1", "s1"), task("t2", "s1"), in("t1", "x1", "10.0.0.2"), in("t2", "x1", "10.0.0.3"),
+		inNetworks("s0", "other", "front"), inNetworks("s1", "web", "front", "idle"), task("t1", "s1"), task("t2", "s1"), assignIn("t1", "x1", "10.0.0.2"), assignIn("t2", "x1", "10.0.0.3"),
 	)
 	check := func(when, want string) {
 		t.Helper()
@@ -80,12 +80,12 @@ func TestVirtualAddresses(t *testing.T) {
 	}
 }
 
-// TestVirtualAddressesGoRound checks that a released VIP is reused only after the lower addresses,
+// TestVirtualAddressAllocationWraps checks that a released VIP is reused only after the lower addresses,
 // and that reserved and task addresses are skipped.
-func TestVirtualAddressesGoRound(t *testing.T) {
+func TestVirtualAddressAllocationWraps(t *testing.T) {
 	small := network("x1", "front", "10.0.0.0/29") // .2 to .6
 	small.GetCreateNetwork().Spec.Subnets = []*clusterpb.SubnetSpec{{Subnet: "10.0.0.0/29", Reserved: map[string]string{"10.0.0.5": "router"}}}
-	s := storetest.State(t, node("n1"), small, task("t1", "s1"), in("t1", "x1", "10.0.0.3"))
+	s := storetest.State(t, node("n1"), small, task("t1", "s1"), assignIn("t1", "x1", "10.0.0.3"))
 	s = storetest.Apply(t, s, inNetworks("s0", "a", "front"), inNetworks("s1", "b", "front"), state.DeleteService("s0"))
 	s = storetest.Apply(t, s, inNetworks("s2", "c", "front"), inNetworks("s3", "d", "front"))
 	if got, want := virtual(s, "s1")+", "+virtual(s, "s2")+", "+virtual(s, "s3"), "x1 10.0.0.4, x1 10.0.0.2, x1 10.0.0.6"; got != want {
@@ -93,10 +93,10 @@ func TestVirtualAddressesGoRound(t *testing.T) {
 	}
 }
 
-// TestAskedAddresses checks that a service gets the address it requests or is rejected.
-func TestAskedAddresses(t *testing.T) {
+// TestRequestedAddresses checks that a service gets the address it requests or is rejected.
+func TestRequestedAddresses(t *testing.T) {
 	s := storetest.State(t, node("n1"), network("x1", "front", "10.0.0.0/24", "fd00::/64"),
-		inNetworks("s0", "other", "front"), inNetworks("s1", "web", "front"), task("t1", "s0"), in("t1", "x1", "10.0.0.2"))
+		inNetworks("s0", "other", "front"), inNetworks("s1", "web", "front"), task("t1", "s0"), assignIn("t1", "x1", "10.0.0.2"))
 	ask := func(addrs ...string) func(*clusterpb.Service) {
 		return func(svc *clusterpb.Service) {
 			svc.Spec.Task.Networks = []*clusterpb.AttachmentSpec{{Network: "front", Addresses: addrs}}
@@ -132,8 +132,8 @@ func TestAskedAddresses(t *testing.T) {
 	}
 }
 
-// TestRollbackToANetworkThatIsGone checks that the rollout pauses with an explanatory message.
-func TestRollbackToANetworkThatIsGone(t *testing.T) {
+// TestRollbackToRemovedNetwork checks that the rollout pauses with an explanatory message.
+func TestRollbackToRemovedNetwork(t *testing.T) {
 	s := storetest.State(t, network("x1", "front", "10.0.0.0/24"), inNetworks("s1", "web", "front"))
 	earlier := &clusterpb.SpecRecord{Spec: get(t, s).GetSpec()}
 	s = edit(t, s, setNetworks())
@@ -150,11 +150,11 @@ func TestVirtualGolden(t *testing.T) {
 	byTasks.GetPutService().Spec.EndpointMode = clusterpb.ServiceSpec_ENDPOINT_MODE_DNSRR
 	s := restoreGolden(t, "virtual", commands([][]*raftpb.Change{
 		{node("n1"), network("x1", "front", "10.0.0.0/24", "fd00::/64"), network("x2", "back", "10.1.0.0/24")},
-		{aliased("s1", "web", "front", "www")},
+		{serviceWithAliases("s1", "web", "front", "www")},
 		{inNetworks("s2", "www", "front")}, // rejected
 		{inNetworks("s2", "db", "front", "back"), byTasks},
-		{task("t1", "s1"), in("t1", "x1", "10.0.0.2"), task("t2", "s2"), in("t2", "x1", "10.0.0.3")},
-		{task("t3", "s1"), in("t3", "x1", "10.0.0.253")}, // rejected
+		{task("t1", "s1"), assignIn("t1", "x1", "10.0.0.2"), task("t2", "s2"), assignIn("t2", "x1", "10.0.0.3")},
+		{task("t3", "s1"), assignIn("t3", "x1", "10.0.0.253")}, // rejected
 	}))
 	s = edit(t, s, setNetworks("back"))
 	if got, want := virtual(s, "s1")+"; "+virtual(s, "s2")+"; "+virtual(s, "s3"),
@@ -163,9 +163,9 @@ func TestVirtualGolden(t *testing.T) {
 	}
 }
 
-// TestNoAddressIsDoubled checks, under random changes, that each address has one owner and that
+// TestAddressesAreUnique checks, under random changes, that each address has one owner and that
 // every service has an address in each of its networks.
-func TestNoAddressIsDoubled(t *testing.T) {
+func TestAddressesAreUnique(t *testing.T) {
 	networks := []string{"a", "b", "c"}
 	rapid.Check(t, func(t *rapid.T) {
 		first := changes(node("n1"))
@@ -177,14 +177,14 @@ func TestNoAddressIsDoubled(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range 60 {
-			s, _ = storetest.TryAt(s, s.Time.Add(time.Second), anything(t, s, i, networks)) // a rejected change has no effect
+			s, _ = storetest.TryAt(s, s.Time.Add(time.Second), randomChange(t, s, i, networks)) // a rejected change has no effect
 			checkAddresses(t, s)
 		}
 	})
 }
 
-// anything draws a random change that affects addresses.
-func anything(t *rapid.T, s *state.State, i int, networks []string) *raftpb.Change {
+// randomChange draws a random change that affects addresses.
+func randomChange(t *rapid.T, s *state.State, i int, networks []string) *raftpb.Change {
 	id := fmt.Sprintf("s%d", rapid.IntRange(0, 9).Draw(t, "service"))
 	taskID := fmt.Sprintf("t%d", rapid.IntRange(0, i).Draw(t, "task"))
 	switch rapid.IntRange(0, 6).Draw(t, "what") {
@@ -194,7 +194,7 @@ func anything(t *rapid.T, s *state.State, i int, networks []string) *raftpb.Chan
 		return task(fmt.Sprintf("t%d", i), id)
 	case 2, 3:
 		n := rapid.IntRange(0, len(networks)-1).Draw(t, "network")
-		return in(taskID, networks[n], fmt.Sprintf("10.%d.0.%d", n, rapid.IntRange(2, 14).Draw(t, "host")))
+		return assignIn(taskID, networks[n], fmt.Sprintf("10.%d.0.%d", n, rapid.IntRange(2, 14).Draw(t, "host")))
 	case 4:
 		return observe(taskID, lifecycle.Failed)
 	default:

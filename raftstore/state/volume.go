@@ -29,12 +29,12 @@ func volumeKind() *kind[*clusterpb.Volume] {
 		item: func(v *clusterpb.Volume) *raftpb.SnapshotItem {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Volume{Volume: v}}
 		},
-		object:  (*raftpb.SnapshotItem).GetVolume,
-		answers: true,
+		object:    (*raftpb.SnapshotItem).GetVolume,
+		returnsID: true,
 		setBack: func(old *clusterpb.Volume, by time.Duration) *clusterpb.Volume {
 			v := proto.CloneOf(old)
 			if m := v.GetMove(); m != nil {
-				earlier(by, &m.StoppedAt)
+				shiftBack(by, &m.StoppedAt)
 			}
 			return v
 		},
@@ -120,8 +120,8 @@ func StartVolumeMove(names []string, m *clusterpb.VolumeMove) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_StartVolumeMove{StartVolumeMove: &raftpb.StartVolumeMove{Names: names, Move: m}}}
 }
 
-// AdvanceVolumeMove advances a move to a later phase, unless it is no longer in m's phase. why is
-// the reason for a failure.
+// AdvanceVolumeMove advances a move to a later phase, unless it is no longer in m's phase. The why
+// argument is the reason for a failure.
 func AdvanceVolumeMove(m *clusterpb.VolumeMove, to clusterpb.VolumeMove_Phase, why string) *raftpb.Change {
 	a := &raftpb.AdvanceVolumeMove{Id: m.GetId(), From: m.GetPhase(), To: to, Err: why}
 	return &raftpb.Change{Kind: &raftpb.Change_AdvanceVolumeMove{AdvanceVolumeMove: a}}
@@ -245,10 +245,10 @@ func advanceVolumeMove(tx *tx, a *raftpb.AdvanceVolumeMove) error {
 // isKnown reports whether a volume has a record or exists on a node.
 func isKnown(tx *tx, name string) bool {
 	_, ok := tx.Volume(name)
-	return ok || isHeld(tx, name)
+	return ok || existsOnAnyNode(tx, name)
 }
 
-func isHeld(tx *tx, name string) bool {
+func existsOnAnyNode(tx *tx, name string) bool {
 	for n := range tx.nodes.all() {
 		if volume.On(n, name) != nil {
 			return true
@@ -264,7 +264,7 @@ func removeVolume(tx *tx, r *raftpb.RemoveVolume) error {
 		return refuse(notFound, "no volume %q", name)
 	}
 	if users := tx.VolumeUsers()[name]; len(users) > 0 {
-		return refuse(precondition, "volume %s is in use by %s", name, servicesNamed(users))
+		return refuse(precondition, "volume %s is in use by %s", name, formatServiceNames(users))
 	}
 	now := timestamppb.New(tx.now)
 	old, ok := tx.Volume(name)
@@ -277,14 +277,14 @@ func removeVolume(tx *tx, r *raftpb.RemoveVolume) error {
 	v := shallow(old)
 	v.Removed, v.Move, v.SecretIds, v.Copies = true, nil, nil, nil
 	putVolume(tx, v)
-	forgetVolumes(tx)
+	pruneVolumeRecords(tx)
 	return nil
 }
 
-// forgetVolumes deletes the records of removed volumes that no longer exist on any node.
-func forgetVolumes(tx *tx) {
+// pruneVolumeRecords deletes the records of removed volumes that no longer exist on any node.
+func pruneVolumeRecords(tx *tx) {
 	for _, v := range slices.Collect(tx.Volumes()) {
-		if v.GetRemoved() && !isHeld(tx, v.GetSpec().GetName()) {
+		if v.GetRemoved() && !existsOnAnyNode(tx, v.GetSpec().GetName()) {
 			remove(tx, &tx.volumes, v)
 		}
 	}
@@ -299,13 +299,13 @@ func volumesAdmit(tx *tx, t *clusterpb.Task, n *clusterpb.Node) bool {
 	})
 }
 
-// CancelVolumeOrders cancels what [VolumeOrders] lists.
+// CancelVolumeOrders cancels the pending moves and removals of the volumes that [VolumeOrders] lists.
 func CancelVolumeOrders() *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_CancelVolumeOrders{CancelVolumeOrders: &raftpb.CancelVolumeOrders{}}}
 }
 
-// VolumeOrders returns the names of the volumes that are being moved or removed, or that a
-// stack is about to remove, in order.
+// VolumeOrders returns the sorted names of the volumes that are being moved or removed, or that a
+// stack is about to remove.
 func VolumeOrders(s *State) (names []string) {
 	for v := range s.Volumes() {
 		if v.GetRemoved() || volume.Moving(v.GetMove()) {

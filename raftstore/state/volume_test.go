@@ -22,8 +22,8 @@ func withVolume(name string) *clusterpb.TaskSpec {
 	}}}}}
 }
 
-// keeps returns a node's report of its volumes.
-func keeps(node string, names ...string) *raftpb.Change {
+// reportsVolumes returns a node's report of its volumes.
+func reportsVolumes(node string, names ...string) *raftpb.Change {
 	o := &raftpb.ObserveNode{Id: node, Volumes: &raftpb.NodeVolumes{}}
 	for _, name := range names {
 		o.Volumes.Volumes = append(o.Volumes.Volumes, &clusterpb.NodeVolume{Spec: &clusterpb.VolumeSpec{Name: name}})
@@ -37,7 +37,7 @@ func refusal(s *state.State, c *raftpb.Change) error {
 	return err
 }
 
-func remembered(s *state.State) (list []string) {
+func volumeRecords(s *state.State) (list []string) {
 	for v := range s.Volumes() {
 		name := v.GetSpec().GetName()
 		if v.GetRemoved() {
@@ -54,7 +54,7 @@ func TestVolumes(t *testing.T) {
 	db := service("s1", "db")
 	db.GetPutService().GetSpec().Task = withVolume("data")
 	slot := &clusterpb.Task{Id: "t1", ServiceId: "s2", ServiceName: "web", Slot: 2, Desired: lifecycle.Running, Spec: withVolume("{{.Service.Name}}-{{.Task.Slot}}")}
-	s := storetest.State(t, node("n1"), node("n2"), keeps("n1", "data", "old"), keeps("n2", "old", "web-2"), db, state.CreateTask(slot),
+	s := storetest.State(t, node("n1"), node("n2"), reportsVolumes("n1", "data", "old"), reportsVolumes("n2", "old", "web-2"), db, state.CreateTask(slot),
 		state.CreateVolume(&clusterpb.VolumeSpec{Name: "nfs"}, nil))
 	for name, want := range map[string]string{
 		"data": "volume data is in use by service db", "web-2": "volume web-2 is in use by service web", "nope": `no volume "nope"`,
@@ -67,7 +67,7 @@ func TestVolumes(t *testing.T) {
 		t.Errorf("a second volume old: %v", err)
 	}
 	s = storetest.Apply(t, s, state.RemoveVolume("old"), state.RemoveVolume("nfs"))
-	if got := remembered(s); !slices.Equal(got, []string{"old goes"}) {
+	if got := volumeRecords(s); !slices.Equal(got, []string{"old goes"}) {
 		t.Errorf("after the removal: %q", got)
 	}
 	if err := refusal(s, state.CreateVolume(&clusterpb.VolumeSpec{Name: "old"}, nil)); !errdefs.IsFailedPrecondition(err) {
@@ -78,31 +78,31 @@ func TestVolumes(t *testing.T) {
 	if got, _ := s.Task("t2"); got.GetNodeId() != "" {
 		t.Error("a task was assigned to a node that is removing its volume")
 	}
-	s = storetest.Apply(t, s, keeps("n1", "data"))
-	if got := remembered(s); !slices.Equal(got, []string{"old goes"}) {
+	s = storetest.Apply(t, s, reportsVolumes("n1", "data"))
+	if got := volumeRecords(s); !slices.Equal(got, []string{"old goes"}) {
 		t.Errorf("while a node has it: %q", got)
 	}
 	s = storetest.Apply(t, s, state.DeleteNode("n2", nil), state.AssignTask("t2", "n1", nil))
-	if got, _ := s.Task("t2"); len(remembered(s)) != 0 || got.GetNodeId() != "n1" {
-		t.Errorf("once no node has it: %q, task on %q", remembered(s), got.GetNodeId())
+	if got, _ := s.Task("t2"); len(volumeRecords(s)) != 0 || got.GetNodeId() != "n1" {
+		t.Errorf("once no node has it: %q, task on %q", volumeRecords(s), got.GetNodeId())
 	}
 }
 
 func TestVolumeGolden(t *testing.T) {
 	s := restoreGolden(t, "volume", commands([][]*raftpb.Change{
-		{node("n1"), keeps("n1", "data")},
+		{node("n1"), reportsVolumes("n1", "data")},
 		{state.CreateVolume(&clusterpb.VolumeSpec{Name: "nfs", Options: map[string]string{"type": "nfs", "device": "nas:/x"}}, nil)},
 		{state.RemoveVolume("data")},
 	}))
-	if got := remembered(s); !slices.Equal(got, []string{"data goes", "nfs"}) {
+	if got := volumeRecords(s); !slices.Equal(got, []string{"data goes", "nfs"}) {
 		t.Errorf("restored %q", got)
 	}
 }
 
-// TestMoveGuardsAssignments checks that a move blocks assignments that a scheduler computed from
+// TestMoveBlocksStaleAssignments checks that a move blocks assignments that a scheduler computed from
 // stale state.
-func TestMoveGuardsAssignments(t *testing.T) {
-	s := storetest.State(t, node("n1"), node("n2"), keeps("n1", "data"),
+func TestMoveBlocksStaleAssignments(t *testing.T) {
+	s := storetest.State(t, node("n1"), node("n2"), reportsVolumes("n1", "data"),
 		state.CreateTask(&clusterpb.Task{Id: "t", ServiceId: "s", Slot: 1, Desired: lifecycle.Running, Spec: withVolume("data")}),
 		state.StartVolumeMove([]string{"data"}, &clusterpb.VolumeMove{Id: "m", Source: "n1", Target: "n2"}))
 	for _, want := range []string{"n1", "", "", "", "n2"} {
@@ -125,7 +125,7 @@ func TestMoveGuardsAssignments(t *testing.T) {
 func TestVolumeMoveGolden(t *testing.T) {
 	m := &clusterpb.VolumeMove{Id: "m", Source: "n1", Target: "n2", Phase: volume.Copying}
 	s := restoreGolden(t, "volume-move", commands([][]*raftpb.Change{
-		{node("n1"), node("n2"), keeps("n1", "data")},
+		{node("n1"), node("n2"), reportsVolumes("n1", "data")},
 		{state.UpdateVolume(&raftpb.UpdateVolume{Name: "data", Availability: volume.Pause})},
 		{state.StartVolumeMove([]string{"data"}, m)},
 		{state.AdvanceVolumeMove(m, volume.Stopping, "")},

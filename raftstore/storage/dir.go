@@ -56,8 +56,9 @@ func lostLog(path string) bool {
 	return snapshotsErr == nil && (errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0)
 }
 
-// checkNewestSnapshot keeps raft from falling back to an older snapshot if the log
-// ends before the newest, as it does after a leader has sent one.
+// checkNewestSnapshot returns an error if the newest snapshot is damaged and the log does not reach
+// its index. The log is that short after a leader has sent a snapshot. Raft would otherwise fall
+// back to an older snapshot.
 func (d *Dir) checkNewestSnapshot() error {
 	metas, unlisted, err := d.Snapshots.scan()
 	if err != nil || len(metas) == 0 {
@@ -83,15 +84,15 @@ func (d *Dir) checkNewestSnapshot() error {
 }
 
 // dropDamagedSnapshots removes the newest snapshots if they are damaged and an older snapshot plus
-// the log cover them. Raft would also start from the older snapshot, but it sends only the newest
-// to followers, and a key rotation could never finish.
+// the log cover them. Raft itself could start from the older snapshot. But it sends only the newest
+// snapshot to followers, and a damaged snapshot would keep a key rotation from finishing.
 func (d *Dir) dropDamagedSnapshots(log hclog.Logger) error {
 	metas, err := d.Snapshots.List()
 	if err != nil || len(metas) < 2 {
 		return err
 	}
 	intact := slices.IndexFunc(metas, func(m *raft.SnapshotMeta) bool { return d.Snapshots.verify(m) == nil })
-	if intact <= 0 || !d.Log.holds(metas[intact].Index+1, metas[0].Index) {
+	if intact <= 0 || !d.Log.hasRange(metas[intact].Index+1, metas[0].Index) {
 		return nil
 	}
 	for _, m := range metas[:intact] {
@@ -105,7 +106,7 @@ func errNoMeta(snapshot string) error {
 	return fmt.Errorf("snapshot %s has no readable meta.json: %w", snapshot, errdefs.ErrDataLoss)
 }
 
-// Reseal seals all files with the current key. A nil Dir has none.
+// Reseal seals all files with the current key. It is a no-op on a nil Dir.
 func (d *Dir) Reseal() error {
 	if d == nil {
 		return nil

@@ -37,7 +37,7 @@ func OpenLog(path string, keys *seal.Keyring) (*Log, error) {
 		return nil, err
 	}
 	l := &Log{DB: db}
-	l.msgpack.TimeNotBuiltin = true // as raft-boltdb writes times
+	l.msgpack.TimeNotBuiltin = true // same time encoding as raft-boltdb
 	return l, nil
 }
 
@@ -94,8 +94,8 @@ func (l *Log) GetLog(index uint64, entry *raft.Log) error {
 	return codec.NewDecoderBytes(value, &l.msgpack).Decode(entry)
 }
 
-// holds reports whether all entries from first to last can be read.
-func (l *Log) holds(first, last uint64) bool {
+// hasRange reports whether all entries from first to last can be read.
+func (l *Log) hasRange(first, last uint64) bool {
 	for i := first; i <= last; i++ {
 		if l.GetLog(i, new(raft.Log)) != nil {
 			return false

@@ -18,7 +18,7 @@ func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64, mem
 		return nil, err
 	}
 	meta := &raft.SnapshotMeta{Version: version, Index: index, Term: term, Configuration: members, ConfigurationIndex: membersIndex}
-	content, err := s.keys.Current().SealStream(place(meta), file)
+	content, err := s.keys.Current().SealStream(sealContext(meta), file)
 	if err != nil {
 		return nil, errors.Join(err, file.Cancel())
 	}

@@ -80,8 +80,8 @@ func find(metas []*raft.SnapshotMeta, id string) *raft.SnapshotMeta {
 	return nil
 }
 
-// place encodes the metadata that a snapshot's seal is bound to. It is part of the on-disk format.
-func place(m *raft.SnapshotMeta) string {
+// sealContext encodes the metadata that a snapshot's seal is bound to. It is part of the on-disk format.
+func sealContext(m *raft.SnapshotMeta) string {
 	p := fmt.Appendf(nil, "snapshot %d %d %d %d", m.Version, m.Index, m.Term, m.ConfigurationIndex)
 	for _, s := range m.Configuration.Servers {
 		p = fmt.Appendf(p, " %d %x %x", s.Suffrage, s.ID, s.Address)
@@ -89,7 +89,7 @@ func place(m *raft.SnapshotMeta) string {
 	return string(p)
 }
 
-// List implements raft.SnapshotStore. Sizes are only roughly those of the content.
+// List implements raft.SnapshotStore. The reported sizes only approximate the content sizes.
 func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	metas, _, err := s.scan()
 	return metas, err
@@ -119,7 +119,7 @@ func (s *Snapshots) open(meta *raft.SnapshotMeta) (io.ReadCloser, *seal.Key, err
 	if err != nil {
 		return nil, nil, errors.Join(err, f.Close())
 	}
-	content, key, err := s.keys.OpenStream(place(meta), f, info.Size())
+	content, key, err := s.keys.OpenStream(sealContext(meta), f, info.Size())
 	if err != nil {
 		return nil, nil, errors.Join(err, f.Close())
 	}
@@ -199,10 +199,10 @@ func (s *Snapshots) reseal(meta *raft.SnapshotMeta) error {
 		return err
 	}
 	if key.Equal(s.keys.Current()) {
-		return atomicfile.SyncDir(dir) // in case that failed last time
+		return atomicfile.SyncDir(dir) // in case an earlier sync failed
 	}
 	return atomicfile.WriteFunc(filepath.Join(dir, stateFile), func(file io.Writer) error {
-		w, err := s.keys.Current().SealStream(place(meta), file)
+		w, err := s.keys.Current().SealStream(sealContext(meta), file)
 		if err != nil {
 			return err
 		}

@@ -87,8 +87,8 @@ func check(t *testing.T, log logStore, snapshots raft.SnapshotStore) {
 	}
 }
 
-// previous opens a directory as the previous release does.
-func previous(t *testing.T, dir string) (*raftboltdb.BoltStore, raft.SnapshotStore) {
+// openAsPreviousRelease opens a directory as the previous release does.
+func openAsPreviousRelease(t *testing.T, dir string) (*raftboltdb.BoltStore, raft.SnapshotStore) {
 	t.Helper()
 	log, err := raftboltdb.NewBoltStore(filepath.Join(dir, "raft.db"))
 	must(t, err)
@@ -97,19 +97,19 @@ func previous(t *testing.T, dir string) (*raftboltdb.BoltStore, raft.SnapshotSto
 	return log, snapshots
 }
 
-func TestPreviousReleaseReadsWhatIsNotSealed(t *testing.T) {
+func TestPreviousReleaseReadsUnsealedFiles(t *testing.T) {
 	dir := t.TempDir()
 	d := open(t, dir, nil)
 	write(t, d.Log, d.Snapshots)
 	must(t, d.Log.Close())
-	log, snapshots := previous(t, dir)
+	log, snapshots := openAsPreviousRelease(t, dir)
 	check(t, log, snapshots)
 	must(t, log.Close())
 }
 
 func TestMigrationLeavesNoClearText(t *testing.T) {
 	dir, key := t.TempDir(), seal.NewKey()
-	log, snapshots := previous(t, dir)
+	log, snapshots := openAsPreviousRelease(t, dir)
 	write(t, log, snapshots)
 	begin(t, snapshots, 10) // left behind by a crash
 	must(t, log.Close())
@@ -131,7 +131,7 @@ func TestMigrationLeavesNoClearText(t *testing.T) {
 }
 
 // The log ends before the newest snapshot, so the older snapshot is not a usable fallback.
-func TestDamagedDirectoryIsRefused(t *testing.T) {
+func TestDamagedDirectoryIsRejected(t *testing.T) {
 	replace := func(from, to string) func([]byte) []byte {
 		return func(b []byte) []byte { return bytes.ReplaceAll(b, []byte(from), []byte(to)) }
 	}
@@ -141,14 +141,14 @@ func TestDamagedDirectoryIsRefused(t *testing.T) {
 		damage func([]byte) []byte
 		want   string
 	}{
-		"empty log":        {"raft.db", func([]byte) []byte { return nil }, "raft.db is missing or empty"},
-		"torn log":         {"raft.db", func(b []byte) []byte { return b[:3*os.Getpagesize()] }, "it is truncated"},
-		"torn snapshot":    {newest + "state.bin", func(b []byte) []byte { return b[:len(b)-1] }, "it was modified"},
-		"flipped snapshot": {newest + "state.bin", func(b []byte) []byte { b[500] ^= 1; return b }, "it was modified"},
-		"clear snapshot":   {newest + "state.bin", func([]byte) []byte { return []byte(secret) }, "should be encrypted"},
-		"other index":      {newest + "meta.json", replace(`"Index":9`, `"Index":8`), "it was modified"},
-		"other members":    {newest + "meta.json", replace(`"m1"`, `"m2"`), "it was modified"},
-		"no id":            {newest + "meta.json", replace(`"ID"`, `"IE"`), "no readable meta.json"},
+		"empty log":            {"raft.db", func([]byte) []byte { return nil }, "raft.db is missing or empty"},
+		"torn log":             {"raft.db", func(b []byte) []byte { return b[:3*os.Getpagesize()] }, "it is truncated"},
+		"torn snapshot":        {newest + "state.bin", func(b []byte) []byte { return b[:len(b)-1] }, "it was modified"},
+		"bit flip in snapshot": {newest + "state.bin", func(b []byte) []byte { b[500] ^= 1; return b }, "it was modified"},
+		"unencrypted snapshot": {newest + "state.bin", func([]byte) []byte { return []byte(secret) }, "should be encrypted"},
+		"modified index":       {newest + "meta.json", replace(`"Index":9`, `"Index":8`), "it was modified"},
+		"modified members":     {newest + "meta.json", replace(`"m1"`, `"m2"`), "it was modified"},
+		"no id":                {newest + "meta.json", replace(`"ID"`, `"IE"`), "no readable meta.json"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir, keys := t.TempDir(), seal.NewKeyring(seal.NewKey())

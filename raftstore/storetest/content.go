@@ -21,7 +21,7 @@ func Snapshot(t testing.TB, s *state.State) []byte {
 	return b.Bytes()
 }
 
-// Content writes every object of a state as text; index and time are left out.
+// Content returns every object of a state as text. It omits the state's index and time.
 func Content(t testing.TB, s *state.State) string {
 	t.Helper()
 	r := bytes.NewReader(Snapshot(t, s))

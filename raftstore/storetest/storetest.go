@@ -59,7 +59,7 @@ func Apply(t testing.TB, s *state.State, changes ...*raftpb.Change) *state.State
 	return ApplyAt(t, s, now, changes...)
 }
 
-// ApplyAt is Apply with the time of the proposal.
+// ApplyAt is like Apply, but takes the time of the proposal.
 func ApplyAt(t testing.TB, s *state.State, now time.Time, changes ...*raftpb.Change) *state.State {
 	t.Helper()
 	next, err := TryAt(s, now, changes...)

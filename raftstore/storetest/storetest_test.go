@@ -15,7 +15,7 @@ func web() *clusterpb.Service {
 	return &clusterpb.Service{Id: "s1", Spec: &clusterpb.ServiceSpec{Name: "web"}}
 }
 
-func TestNewLeadsAndStops(t *testing.T) {
+func TestNewStoreIsLeaderAndStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := storetest.New(t)
 		sub := s.Subscribe()
@@ -34,7 +34,7 @@ func TestNewLeadsAndStops(t *testing.T) {
 	})
 }
 
-func TestApplyLeavesTheCallersChanges(t *testing.T) {
+func TestApplyDoesNotModifyChanges(t *testing.T) {
 	svc := web()
 	s := storetest.State(t, storetest.PutService(svc))
 	if svc.GetVersion() != 0 {

@@ -10,24 +10,24 @@ import (
 // maxSilence is how long a sender may pause within a request.
 const maxSilence = 5 * time.Second
 
-// accepted is an inbound connection, on which each request follows the response to the previous
+// inboundConn is an inbound connection, on which each request follows the response to the previous
 // one. It is closed if a request stalls partway. Raft would wait indefinitely for the rest, and for
 // a snapshot it waits in its main loop. A leader that froze at that moment would keep this member
 // from voting for a successor.
-type accepted struct {
+type inboundConn struct {
 	net.Conn
-	unanswered atomic.Bool // a request has started to arrive
+	inRequest atomic.Bool // a request has started to arrive
 }
 
 // Read implements net.Conn.
-func (c *accepted) Read(p []byte) (int, error) {
-	if c.unanswered.Load() {
+func (c *inboundConn) Read(p []byte) (int, error) {
+	if c.inRequest.Load() {
 		_ = c.SetReadDeadline(time.Now().Add(maxSilence)) // a closed connection fails the read too
 		defer func() { _ = c.SetReadDeadline(time.Time{}) }()
 	}
 	n, err := c.Conn.Read(p)
 	if n > 0 {
-		c.unanswered.Store(true)
+		c.inRequest.Store(true)
 	}
 	if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() {
 		_ = c.Close()
@@ -36,7 +36,7 @@ func (c *accepted) Read(p []byte) (int, error) {
 }
 
 // Write implements net.Conn.
-func (c *accepted) Write(p []byte) (int, error) {
-	c.unanswered.Store(false)
+func (c *inboundConn) Write(p []byte) (int, error) {
+	c.inRequest.Store(false)
 	return c.Conn.Write(p)
 }

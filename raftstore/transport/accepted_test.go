@@ -13,10 +13,10 @@ import (
 	"github.com/muster/muster/raftstore/transport"
 )
 
-// TestSenderFallsSilentWithinASnapshot checks that a stalled snapshot times out. Raft reads a
+// TestStalledSnapshotTimesOut checks that a stalled snapshot times out. Raft reads a
 // snapshot in its main loop, which also handles votes. Between requests a connection may be idle
 // indefinitely.
-func TestSenderFallsSilentWithinASnapshot(t *testing.T) {
+func TestStalledSnapshotTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{listeners: make(map[string]*bufconn.Listener), conns: make(map[string][]net.Conn)}
 		a := n.start(t, "a")

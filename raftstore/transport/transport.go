@@ -43,7 +43,7 @@ func (l *Layer) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return l.track(&accepted{Conn: c})
+	return l.track(&inboundConn{Conn: c})
 }
 
 // Addr returns the advertised address.
@@ -81,7 +81,7 @@ func (l *Layer) Close() error {
 	l.mu.Unlock()
 	err := l.listener.Close()
 	for _, c := range conns {
-		_ = c.Close() // its user may have closed it already
+		_ = c.Close() // the connection may already be closed
 	}
 	return err
 }

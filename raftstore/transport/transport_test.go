@@ -134,7 +134,7 @@ func TestMembersOverConnections(t *testing.T) {
 	})
 }
 
-// disk is a lock held during each write, and by the test to simulate a hang. Unlike a mutex, it
+// disk is a lock that each write holds. A test takes it to simulate a hung disk. Unlike a mutex, it
 // lets synctest time advance while a goroutine waits.
 type disk chan struct{}
 
@@ -163,9 +163,9 @@ func (s slowStable) SetUint64(key []byte, val uint64) error {
 	return s.StableStore.SetUint64(key, val)
 }
 
-// TestWhoLeadsIsKnownWithoutADisk checks that a leader or follower with a hung disk still
+// TestLeaderIsKnownWhileDiskHangs checks that a leader or follower with a hung disk still
 // identifies the new leader, although raft cannot persist the term.
-func TestWhoLeadsIsKnownWithoutADisk(t *testing.T) {
+func TestLeaderIsKnownWhileDiskHangs(t *testing.T) {
 	for _, led := range []bool{true, false} {
 		t.Run(fmt.Sprintf("it led: %t", led), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

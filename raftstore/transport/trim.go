@@ -6,8 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Trim removes the entries that the follower has already applied from a leader's request. term and
-// applied are the follower's. If nothing is left for raft to do, Trim responds and returns false.
+// Trim removes the entries that the follower has already applied from a leader's request. The
+// arguments are the follower's term and applied index. If nothing is left for raft to do, Trim
+// responds and returns false.
 //
 // Raft compares such entries with its log, from which a snapshot may have removed them. It then
 // rejects them, receives a snapshot, rejects the following entries, and loops forever. The
@@ -22,14 +23,14 @@ func Trim(rpc raft.RPC, term, applied uint64) (raft.RPC, bool) {
 		rest, n := *r, uint64(len(r.Entries))
 		rest.PrevLogEntry, rest.PrevLogTerm = 0, 0
 		rest.Entries = r.Entries[min(n, applied-r.PrevLogEntry):]
-		// Log entries beyond these may be from an earlier leader.
+		// The follower's entries after this request may be from an earlier leader: do not commit them.
 		rest.LeaderCommitIndex = min(r.LeaderCommitIndex, r.PrevLogEntry+n)
 		rpc.Command = &rest
 	case *raft.InstallSnapshotRequest:
 		if r.Term != term || r.LastLogIndex > applied {
 			break
 		}
-		// Raft would revert its state to before entries that it may no longer have.
+		// Installing this snapshot would revert the state, and the log may lack the entries to replay.
 		go func() {
 			_, err := io.Copy(io.Discard, rpc.Reader)
 			rpc.Respond(&raft.InstallSnapshotResponse{Term: term, Success: err == nil}, err)

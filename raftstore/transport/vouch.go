@@ -18,8 +18,8 @@ func Vouch(rpc raft.RPC, members []raft.Server, last uint64) raft.RPC {
 	if voter < 0 {
 		return rpc
 	}
-	// Raft uses the ID only for this check, and records a vote by the candidate's address. An empty
-	// ID would be accepted in a vote, but not in a pre-vote.
+	// Raft uses the ID only for its membership check, and records a vote by the candidate's address.
+	// The ID is replaced instead of cleared, because raft rejects an empty ID in a pre-vote.
 	vouch := func(h *raft.RPCHeader, lastLog uint64) {
 		i := slices.IndexFunc(members, func(s raft.Server) bool { return s.ID == raft.ServerID(h.ID) })
 		if i < 0 && lastLog > last || i >= 0 && members[i].Suffrage != raft.Voter {

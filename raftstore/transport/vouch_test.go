@@ -17,11 +17,11 @@ func TestVouch(t *testing.T) {
 		lastLog  uint64
 		passesAs string
 	}{
-		"a voter":                   {members, "b", last + 1, "b"},
-		"a member without a vote":   {members, "staged", last, "a"},
-		"one that joined unnoticed": {members, "new", last + 1, "a"},
-		"one that was removed":      {members, "old", last, "old"},
-		"the receiver has no log":   {nil, "a", last + 1, "a"},
+		"a voter":                          {members, "b", last + 1, "b"},
+		"a non-voter":                      {members, "staged", last, "a"},
+		"unknown member with a longer log": {members, "new", last + 1, "a"},
+		"removed member":                   {members, "old", last, "old"},
+		"the receiver has no log":          {nil, "a", last + 1, "a"},
 	} {
 		header := raft.RPCHeader{ID: []byte(c.id), Addr: []byte("addr")}
 		for _, request := range []raft.WithRPCHeader{

@@ -52,8 +52,8 @@ func fields(old, now proto.Message) (paths []string) {
 	return paths
 }
 
-// fieldsWithin is fields for two values of f. It returns nothing if f is compared as a unit: a
-// scalar, a map, a duration, or a list whose length changed.
+// fieldsWithin is like fields, but compares two values of field f. It returns nothing if f is
+// compared as a unit: a scalar, a map, a duration, or a list whose length changed.
 func fieldsWithin(f protoreflect.FieldDescriptor, a, b protoreflect.Value) (paths []string) {
 	switch {
 	case f.Message() == nil || f.IsMap() || f.Message().ParentFile().Package() == "google.protobuf":
@@ -67,16 +67,16 @@ func fieldsWithin(f protoreflect.FieldDescriptor, a, b protoreflect.Value) (path
 	return paths
 }
 
-// word returns the display name of an enum value, such as "drain" for AVAILABILITY_DRAIN, or "" if
+// enumName returns the display name of an enum value, such as "drain" for AVAILABILITY_DRAIN, or "" if
 // it is unset.
-func word(value fmt.Stringer) string {
+func enumName(value fmt.Stringer) string {
 	name := strings.ToLower(value.String())
 	return strings.TrimPrefix(name[strings.LastIndexByte(name, '_')+1:], "unspecified")
 }
 
 func number[T int32 | uint32 | uint64](n T) string { return strconv.FormatInt(int64(n), 10) }
 
-// missing returns the elements of list whose key does not occur in from.
+// missing returns the elements of list whose key is absent from the second slice.
 func missing[T comparable](list, from []T, key func(T) string) []T {
 	if len(list) == 0 || slices.Equal(list, from) {
 		return nil

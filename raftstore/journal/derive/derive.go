@@ -126,7 +126,7 @@ func (d *diff) add(s subject, action, reason string, a attributes) {
 	e := &eventspb.Event{
 		Position: &eventspb.Position{Index: d.after.Index, Number: uint32(len(d.events) + 1)},
 		Time:     d.time,
-		Action:   action, By: d.by(s), Reason: reason, Attributes: a,
+		Action:   action, By: d.actor(s), Reason: reason, Attributes: a,
 		Type: s.kind, Id: s.id, Name: s.name, Image: s.image, Labels: s.labels,
 		ServiceId: s.serviceID, ServiceName: s.serviceName, NodeId: s.nodeID, NodeName: d.nodeName(s.nodeID),
 	}
@@ -141,9 +141,9 @@ func (d *diff) update(s subject, reason string, a attributes) {
 	}
 }
 
-// by returns the actor of an event. A command without an origin contains node reports, each about
-// the reporting node and its workloads.
-func (d *diff) by(s subject) string {
+// actor returns the actor of an event. A command without an origin consists of node reports, so the
+// actor is the node that the event's subject belongs to.
+func (d *diff) actor(s subject) string {
 	switch o := d.origin; {
 	case o.GetComponent() != "":
 		return "manager/" + strings.ReplaceAll(o.GetComponent(), " ", "-")

@@ -79,7 +79,7 @@ func TestEvents(t *testing.T) {
 	expect(strings.Repeat("load; ", 50)+"drop map[count:10] too many images and volumes changed at once", images(slices.Repeat([]*clusterpb.NodeImage{loaded}, 60)...))
 	expect("remove; die map[state:orphaned] node n was removed", state.ForgetNode(st, "n", st.Time))
 
-	// Setting the clock back touches every object, and changes none that users see.
+	// Setting the clock back touches every object, but causes no user-visible change.
 	back := &raftpb.Command{ProposedAt: timestamppb.New(st.Time.Add(-time.Hour)), Changes: []*raftpb.Change{state.SetClock()}}
 	next, out := st.Apply(st.Index+1, back)
 	if events := derive.Events(st, next, back, out); len(out.Touched) == 0 || len(events) > 0 {
@@ -87,7 +87,7 @@ func TestEvents(t *testing.T) {
 	}
 }
 
-func TestKindWithoutARule(t *testing.T) {
+func TestKindWithoutRuleGetsEvent(t *testing.T) {
 	st := state.NewState()
 	events := derive.Events(st, st, nil, state.Outcome{Touched: []state.Ref{{Kind: "gadget", ID: "g"}}})
 	if len(events) != 1 || events[0].GetType() != "gadget" || events[0].GetId() != "g" {

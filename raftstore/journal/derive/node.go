@@ -21,7 +21,7 @@ func nodeEvents(d *diff, old, now *clusterpb.Node) {
 		d.add(s, event.Remove, "", nil)
 		return
 	case old == nil:
-		d.add(s, event.Create, "", attributes{"role": word(now.GetRole())})
+		d.add(s, event.Create, "", attributes{"role": enumName(now.GetRole())})
 	default:
 		d.update(s, whyNodeChanged(old, now), nodeChanges(old, now))
 	}
@@ -29,15 +29,15 @@ func nodeEvents(d *diff, old, now *clusterpb.Node) {
 }
 
 func nodeChanges(old, now *clusterpb.Node) attributes {
-	availability := func(n *clusterpb.Node) string { return cmp.Or(word(n.GetSpec().GetAvailability()), "active") }
+	availability := func(n *clusterpb.Node) string { return cmp.Or(enumName(n.GetSpec().GetAvailability()), "active") }
 	a := attributes{}
-	a.compare("state", word(old.GetStatus().GetState()), word(now.GetStatus().GetState()))
+	a.compare("state", enumName(old.GetStatus().GetState()), enumName(now.GetStatus().GetState()))
 	a.compare("availability", availability(old), availability(now))
-	a.compare("role", word(old.GetRole()), word(now.GetRole()))
-	a.compare("desiredrole", word(role.Desired(old)), word(role.Desired(now)))
+	a.compare("role", enumName(old.GetRole()), enumName(now.GetRole()))
+	a.compare("desiredrole", enumName(role.Desired(old)), enumName(role.Desired(now)))
 	a.compare("manager.addr", old.GetRaftAddr(), now.GetRaftAddr())
 	changed := fields(old.GetSpec(), now.GetSpec())
-	if old.GetDescription() != nil { // the first description is all new
+	if old.GetDescription() != nil { // do not report the first description as a change
 		for _, path := range fields(old.GetDescription(), now.GetDescription()) {
 			changed = append(changed, "description."+path)
 		}

@@ -82,9 +82,8 @@ func WithRecords(events []*eventspb.Event, after *state.State, records []*auditp
 	return events
 }
 
-// objects lists the objects that a command changed, with stacks before their members. Tasks are
-// listed only if nothing else changed, because changes such as those to a removed node's tasks are
-// side effects.
+// objects lists the objects that a command changed, with stacks before their members. Tasks are listed
+// only if nothing else changed. Otherwise their changes are side effects, for example of a node removal.
 func (d *diff) objects(touched []state.Ref) []*auditpb.Object {
 	isTask := func(ref state.Ref) bool { return ref.Kind == state.KindTask }
 	if others := slices.DeleteFunc(slices.Clone(touched), isTask); len(others) > 0 {
@@ -142,12 +141,12 @@ func (d *diff) object(key object) *auditpb.Object {
 	return o
 }
 
-// serviceFields returns the service fields to audit. It selects the rollout and job status only if
-// the call changed nothing else.
+// serviceFields returns the names of the service fields to audit. It selects the rollout, rebalance
+// and job status only if the call changed nothing else.
 func serviceFields(d *diff, serviceID string) string {
 	const asked = "spec images restarts files paused_to_zero autoscale"
 	old, _ := d.before.Service(serviceID)
-	if now, _ := d.after.Service(serviceID); proto.Equal(only(old, asked), only(now, asked)) {
+	if now, _ := d.after.Service(serviceID); proto.Equal(withOnlyFields(old, asked), withOnlyFields(now, asked)) {
 		return "update rebalance job"
 	}
 	return asked
@@ -167,7 +166,7 @@ func describeBy[M message](d *diff, o *auditpb.Object, get func(*state.State, st
 	return cmp.Or(now, old)
 }
 
-// describe sets the action of o and its changes to the named fields.
+// describe sets the action of o, and records the changes to the fields listed in names.
 func describe[M message](o *auditpb.Object, old, now M, names string) {
 	var none M
 	switch none {
@@ -177,13 +176,13 @@ func describe[M message](o *auditpb.Object, old, now M, names string) {
 	case old:
 		o.Action = event.Create
 	}
-	o.Changes = slices.DeleteFunc(audit.Changes(only(old, names), only(now, names)), func(c *auditpb.Change) bool {
+	o.Changes = slices.DeleteFunc(audit.Changes(withOnlyFields(old, names), withOnlyFields(now, names)), func(c *auditpb.Change) bool {
 		return strings.HasSuffix(c.GetField(), ".version")
 	})
 }
 
-// only returns a shallow copy of m that has only the named fields.
-func only(m proto.Message, names string) proto.Message {
+// withOnlyFields returns a shallow copy of m that has only the named fields.
+func withOnlyFields(m proto.Message, names string) proto.Message {
 	from := m.ProtoReflect()
 	to := from.Type().New()
 	for name := range strings.FieldsSeq(names) {

@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-func TestNodeCannotReportUnderTheNameOfAnother(t *testing.T) {
+func TestNodeCannotImpersonateAnother(t *testing.T) {
 	changes := []*raftpb.Change{state.CreateCluster(&raftpb.CreateCluster{Id: "c"})}
 	for nodeID, name := range map[string]string{"first": "m1", "impostor": "m1", "honest": "w1"} {
 		changes = append(changes, state.PutNode(&raftpb.PutNode{Id: nodeID, Role: clusterpb.NodeRole_NODE_ROLE_WORKER}),

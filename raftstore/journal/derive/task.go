@@ -70,7 +70,7 @@ func statusEvents(d *diff, s subject, old *clusterpb.TaskStatus, t *clusterpb.Ta
 	now := t.GetStatus()
 	entered := old.GetState() != now.GetState()
 	switch {
-	case lifecycle.Ended(old.GetState()): // a task dies once
+	case lifecycle.Ended(old.GetState()): // report a task's exit only once
 	case lifecycle.Ended(now.GetState()):
 		a := attributes{"state": lifecycle.Name(now.GetState())}
 		if pod.HasExitCode(now) {
@@ -99,7 +99,7 @@ func containerEvents(d *diff, s subject, old, now *clusterpb.Task) {
 		}
 		health := pod.Health(now.GetStatus(), i).GetState()
 		if health > clusterpb.HealthStatus_STATE_STARTING && health != pod.Health(old.GetStatus(), i).GetState() {
-			d.add(s, "health_status: "+word(health), "", a)
+			d.add(s, "health_status: "+enumName(health), "", a)
 		}
 		if pod.StatusAt(now.GetStatus(), i).GetOomKilled() && !pod.StatusAt(old.GetStatus(), i).GetOomKilled() {
 			d.add(s, "oom", "", a)
@@ -116,7 +116,7 @@ func attached(t *clusterpb.Task) []*clusterpb.Attachment {
 	return network.Own(t.GetAttachments())
 }
 
-// attachmentEvents adds an event for each network that is in list but not in from.
+// attachmentEvents adds an event for each network that is in the first list but not in the second.
 func attachmentEvents(d *diff, task subject, action string, list, from []*clusterpb.Attachment) {
 	for _, a := range missing(list, from, (*clusterpb.Attachment).GetNetworkId) {
 		s := networkSubject(latest(d, a.GetNetworkId(), (*state.State).Network))

@@ -28,14 +28,14 @@ func volumeEvents(d *diff, old, now *clusterpb.Volume) {
 			d.add(s, event.Destroy, "", nil)
 		}
 	case move.GetId() != old.GetMove().GetId() || move.GetPhase() != old.GetMove().GetPhase():
-		d.add(s, "move: "+word(move.GetPhase()), move.GetErr(), attributes{"from": d.nodeName(move.GetSource()), "to": d.nodeName(move.GetTarget())})
+		d.add(s, "move: "+enumName(move.GetPhase()), move.GetErr(), attributes{"from": d.nodeName(move.GetSource()), "to": d.nodeName(move.GetTarget())})
 	case !slices.EqualFunc(old.GetCopies(), now.GetCopies(), func(a, b *clusterpb.VolumeCopy) bool { return proto.Equal(a, b) }):
 		copyEvents(d, s, old, now)
 	case old == nil && len(state.VolumeHolders(d.before, s.id)) == 0:
 		d.add(s, event.Create, "", nil)
 	default:
 		a := attributes{}
-		a.compare("availability", word(volume.Availability(old)), word(volume.Availability(now)))
+		a.compare("availability", enumName(volume.Availability(old)), enumName(volume.Availability(now)))
 		if !maps.Equal(old.GetSpec().GetLabels(), s.labels) {
 			a.changed([]string{"labels"})
 		}
@@ -43,8 +43,7 @@ func volumeEvents(d *diff, old, now *clusterpb.Volume) {
 	}
 }
 
-// copyEvents reports the copies that went missing or were superseded, and the return of
-// missing ones.
+// copyEvents adds events for volume copies that went missing, reappeared or were superseded.
 func copyEvents(d *diff, s subject, old, now *clusterpb.Volume) {
 	key := func(c *clusterpb.VolumeCopy) string { return fmt.Sprint(c.GetNodeId(), c.GetCreatedAt().AsTime()) }
 	current := func(c *clusterpb.VolumeCopy) bool { return !c.GetSuperseded() }

@@ -53,16 +53,16 @@ type Config struct {
 	// State is the node's persistent state. The caller closes it after Run.
 	State *state.DB
 	Plane Plane
-	// Names may be nil: then tasks have no resolver.
+	// Names is the DNS resolver. If it is nil, tasks have no resolver.
 	Names Names
-	// Images may be nil: then the node offers none to others.
+	// Images is the image store. If it is nil, the node offers no images to other nodes.
 	Images Images
-	// Volumes may be nil: then the node reports no volumes.
+	// Volumes is the volume store. If it is nil, the node reports no volumes.
 	Volumes Volumes
 	// LocateVolume returns the directory of a named volume and the spec that it was
 	// created with. If it is nil, volumes are compared by their mounts alone.
 	LocateVolume func(want *clusterpb.VolumeSpec) (dir string, actual *clusterpb.VolumeSpec)
-	// Logs are the logs of the node's tasks; nil when it keeps none.
+	// Logs reads the logs of the node's tasks. It is nil if the node stores no logs.
 	Logs Logs
 
 	// Managers are control addresses (HOST:PORT) to try in addition to those received from the
@@ -74,15 +74,16 @@ type Config struct {
 	// announced it. Announced signals each announcement. Both may be nil.
 	Recovery  func() (epoch uint64, managers []string)
 	Announced <-chan struct{}
-	// Own are the node's cluster ports, except for the data path port, which managers send.
+	// Own are the ports that the node itself uses for cluster traffic. The data path port is not included,
+	// because managers send it.
 	Own []port.Key
 	// Describe returns the description that the node reports. DataAddr must be set.
 	Describe func(ctx context.Context) (*clusterpb.NodeDescription, error)
 	// Troubles signals that the node conditions from Describe may have changed. It is nil if they
 	// never change.
 	Troubles <-chan struct{}
-	// Renewed returns a channel that is closed when the node's credentials next change. Describe
-	// reports their roots. Renewed may be nil.
+	// Renewed returns a channel that is closed when the node's credentials next change. The description
+	// includes their root certificates, so it must then be refreshed. Renewed may be nil.
 	Renewed func() <-chan struct{}
 	// Heard is called with the cluster's settings and the other nodes: at startup with the stored
 	// values, and whenever managers send any. It must not block. It may be nil.

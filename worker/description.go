@@ -17,9 +17,9 @@ const (
 	describePeriod = 15 * time.Second
 	// describeTimeout limits one refresh.
 	describeTimeout = 5 * time.Second
-	// registerTimeout is how long a registration waits for a call that may hang. A new leader waits
-	// only 6 s before it considers a node lost, and the node may have to find it through other
-	// managers.
+	// registerTimeout is how long a registration waits for a call that may hang. It is short because a new
+	// leader considers a node lost after only 6 s. In that time the node may also have to find the leader
+	// through other managers.
 	registerTimeout = 500 * time.Millisecond
 )
 
@@ -33,27 +33,27 @@ type describer struct {
 	// changed is called when there is an update to report.
 	changed func()
 
-	mu   sync.Mutex
-	sent *clusterpb.NodeDescription
-	news *clusterpb.NodeDescription // not reported yet
+	mu            sync.Mutex
+	sent          *clusterpb.NodeDescription
+	pendingReport *clusterpb.NodeDescription // not reported yet
 }
 
 // atRegistration returns the description to register with.
 func (d *describer) atRegistration(ctx context.Context) (*clusterpb.NodeDescription, error) {
 	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
-	desc, err := d.now(ctx)
+	desc, err := d.current(ctx)
 	if err != nil {
 		return nil, err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.sent, d.news = desc, nil
+	d.sent, d.pendingReport = desc, nil
 	return desc, nil
 }
 
-// now returns the node's current description.
-func (d *describer) now(ctx context.Context) (*clusterpb.NodeDescription, error) {
+// current returns the node's current description.
+func (d *describer) current(ctx context.Context) (*clusterpb.NodeDescription, error) {
 	desc, err := d.describe(ctx)
 	if err != nil {
 		return nil, err
@@ -71,11 +71,11 @@ func (d *describer) now(ctx context.Context) (*clusterpb.NodeDescription, error)
 func (d *describer) take() *clusterpb.NodeDescription {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	news := d.news
-	if news != nil {
-		d.sent, d.news = news, nil
+	report := d.pendingReport
+	if report != nil {
+		d.sent, d.pendingReport = report, nil
 	}
-	return news
+	return report
 }
 
 // run refreshes the description periodically until ctx is done.
@@ -106,18 +106,18 @@ func (d *describer) run(ctx context.Context) error {
 func (d *describer) checkChanged(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
-	desc, err := d.now(ctx)
+	desc, err := d.current(ctx)
 	if err != nil {
 		d.log.WarnContext(ctx, "cannot describe this node", "err", err)
 		return
 	}
 	d.mu.Lock()
 	if d.sent != nil && !proto.Equal(d.sent, desc) {
-		d.news = desc
+		d.pendingReport = desc
 	}
-	news := d.news != nil
+	changed := d.pendingReport != nil
 	d.mu.Unlock()
-	if news {
+	if changed {
 		d.changed()
 	}
 }

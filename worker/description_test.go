@@ -12,9 +12,9 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestDescriberTellsWhatChanged checks that an added or removed address is reported once, without a
+// TestDescriberReportsChanges checks that an added or removed address is reported once, without a
 // new session.
-func TestDescriberTellsWhatChanged(t *testing.T) {
+func TestDescriberReportsChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var (
 			now     atomic.Pointer[clusterpb.NodeDescription]

@@ -25,7 +25,7 @@ type desiredState struct {
 	services sharded.Map[*service] // by state.ServiceKey
 	// virtual holds the services that have VIPs, in the data plane's format.
 	virtual  sharded.Map[ingress.Service]
-	settings *dispatchpb.Settings // nil before the first contact ever
+	settings *dispatchpb.Settings // nil if the node has never reached a manager
 }
 
 // restoreDesired returns the desired state that was saved before the daemon restarted.
@@ -44,8 +44,8 @@ func restoreDesired(s *state.Saved) *desiredState {
 	return h
 }
 
-// own adds the data path port to the node's cluster ports.
-func (h *desiredState) own(ports []port.Key) []port.Key {
+// ownPorts returns the given cluster ports plus the data path port.
+func (h *desiredState) ownPorts(ports []port.Key) []port.Key {
 	if n := h.settings.GetDataPathPort(); n != 0 {
 		ports = append(slices.Clip(ports), port.UDP(n))
 	}
@@ -71,8 +71,8 @@ func (h *desiredState) localNetworks() map[string]bool {
 	return local
 }
 
-// apply returns the desired state after a, and the tasks that a removes. It returns
-// FailedPrecondition if a is a delta against a different index than h's.
+// apply returns the desired state that results from the assignments, and the IDs of the tasks that they
+// remove. It returns FailedPrecondition if the assignments are a delta whose base is not h.index.
 func (h *desiredState) apply(a *dispatchpb.Assignments) (next *desiredState, gone []string, err error) {
 	next = &desiredState{index: a.GetIndex(), settings: a.GetSettings()}
 	switch {

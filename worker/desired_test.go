@@ -36,12 +36,12 @@ func TestApply(t *testing.T) {
 		peers   string
 		refused bool
 	}{
-		"difference": {
+		"delta": {
 			&dispatchpb.Assignments{Index: 7, Base: 5, Tasks: assigned("c"), GoneTasks: []string{"a"}, Peers: []*dispatchpb.Peer{{Id: "n3"}}},
 			"b c", "a", "n2 n3", false,
 		},
-		"full again":         {&dispatchpb.Assignments{Index: 3, Full: true, Tasks: assigned("b")}, "b", "a", "", false},
-		"difference to what": {&dispatchpb.Assignments{Index: 7, Base: 6}, "", "", "", true},
+		"second full set":       {&dispatchpb.Assignments{Index: 3, Full: true, Tasks: assigned("b")}, "b", "a", "", false},
+		"delta with wrong base": {&dispatchpb.Assignments{Index: 7, Base: 6}, "", "", "", true},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -76,7 +76,7 @@ func TestApply(t *testing.T) {
 }
 
 // The state that a daemon loads after a restart equals its earlier in-memory state.
-func TestDiskTakesAssignmentsInAsMemoryDoes(t *testing.T) {
+func TestSavedStateMatchesInMemoryState(t *testing.T) {
 	db, err := state.Open(filepath.Join(t.TempDir(), "worker.db"), nil)
 	if err != nil {
 		t.Fatal(err)
@@ -147,11 +147,11 @@ func TestWantPorts(t *testing.T) {
 		tasks map[string]task.Snapshot
 		want  string
 	}{
-		"serving":                  {snapshot(true), "tcp/80:10.0.0.1:8080,[fd00::1]:8080,10.0.0.2:8080"},
-		"stopping":                 {snapshot(false), "tcp/80:10.0.0.2:8080"},
-		"unknown here":             {nil, "tcp/80:10.0.0.2:8080"},
-		"host port":                {snapshot(true, udp), "tcp/80:10.0.0.1:8080,[fd00::1]:8080,10.0.0.2:8080 host udp/53:10.0.0.1:5353"},
-		"host port while stopping": {snapshot(false, udp), "tcp/80:10.0.0.2:8080"},
+		"serving":                   {snapshot(true), "tcp/80:10.0.0.1:8080,[fd00::1]:8080,10.0.0.2:8080"},
+		"stopping":                  {snapshot(false), "tcp/80:10.0.0.2:8080"},
+		"task unknown to this node": {nil, "tcp/80:10.0.0.2:8080"},
+		"host port":                 {snapshot(true, udp), "tcp/80:10.0.0.1:8080,[fd00::1]:8080,10.0.0.2:8080 host udp/53:10.0.0.1:5353"},
+		"host port while stopping":  {snapshot(false, udp), "tcp/80:10.0.0.2:8080"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -168,9 +168,9 @@ func TestWantPorts(t *testing.T) {
 	}
 }
 
-// TestWantLimitsOfPorts checks that a port's bind address and allow list reach the kernel, for both
+// TestWantPortRestrictions checks that a port's bind address and allow list reach the kernel, for both
 // ingress and host ports.
-func TestWantLimitsOfPorts(t *testing.T) {
+func TestWantPortRestrictions(t *testing.T) {
 	h := &desiredState{settings: &dispatchpb.Settings{SelfIndex: 1}, ports: map[port.Key]*dispatchpb.MeshPort{
 		port.TCP(80): {Protocol: 1, Published: 80, HostIp: "10.0.0.5", Allow: []string{"10.0.0.0/8"}},
 	}}
@@ -186,10 +186,10 @@ func TestWantLimitsOfPorts(t *testing.T) {
 	}
 }
 
-// TestGuards checks that a task's network policy is programmed before the task is attached and
+// TestNetworkPolicyLifetime checks that a task's network policy is programmed before the task is attached and
 // removed after it exits. A task whose service is gone accepts no new connections, even after the
 // managers have deleted the task.
-func TestGuards(t *testing.T) {
+func TestNetworkPolicyLifetime(t *testing.T) {
 	attachments := func(ip string) []*clusterpb.Attachment {
 		return []*clusterpb.Attachment{{NetworkId: "ingress", Addresses: []string{"10.0.0.1"}}, {NetworkId: "x1", Addresses: []string{ip}}, {NetworkId: "x2", Addresses: []string{"10.2.0.1"}}}
 	}
@@ -242,9 +242,9 @@ func TestWantServices(t *testing.T) {
 		tasks map[string]task.Snapshot
 		want  string
 	}{
-		"serving":      {map[string]task.Snapshot{"t1": {Task: &clusterpb.Task{}, Serving: true}}, "[{x1 [10.1.0.9 fd01::9] [10.1.0.1 fd01::1 10.1.0.2 fd01::2] }]"},
-		"stopping":     {map[string]task.Snapshot{"t1": {Task: &clusterpb.Task{}}}, "[{x1 [10.1.0.9 fd01::9] [10.1.0.2 fd01::2] }]"},
-		"unknown here": {nil, "[{x1 [10.1.0.9 fd01::9] [10.1.0.2 fd01::2] }]"},
+		"serving":                   {map[string]task.Snapshot{"t1": {Task: &clusterpb.Task{}, Serving: true}}, "[{x1 [10.1.0.9 fd01::9] [10.1.0.1 fd01::1 10.1.0.2 fd01::2] }]"},
+		"stopping":                  {map[string]task.Snapshot{"t1": {Task: &clusterpb.Task{}}}, "[{x1 [10.1.0.9 fd01::9] [10.1.0.2 fd01::2] }]"},
+		"task unknown to this node": {nil, "[{x1 [10.1.0.9 fd01::9] [10.1.0.2 fd01::2] }]"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -344,14 +344,14 @@ func TestHostPorts(t *testing.T) {
 		want  []uint32
 		taken bool
 	}{
-		"beside the node's":   {[]*clusterpb.Port{published(0, host), published(0, host), published(0, host)}, nil, []uint32{49153, 49155, 49158}, false},
-		"the node's":          {[]*clusterpb.Port{published(49156, host)}, nil, nil, true},
-		"as asked":            {[]*clusterpb.Port{published(90, host), published(80, clusterpb.Port_MODE_INGRESS)}, nil, []uint32{90}, false},
-		"chosen":              {[]*clusterpb.Port{published(0, host), published(0, host)}, nil, []uint32{49153, 49155}, false},
-		"beside others":       {[]*clusterpb.Port{published(0, host)}, other(lifecycle.Running, 49153), []uint32{49155}, false},
-		"of one that ended":   {[]*clusterpb.Port{published(90, host)}, other(lifecycle.Failed, 90), []uint32{90}, false},
-		"taken":               {[]*clusterpb.Port{published(90, host)}, other(lifecycle.Running, 90), nil, true},
-		"asked for twice too": {[]*clusterpb.Port{published(90, host), published(90, host)}, nil, nil, true},
+		"skips the node's own ports":         {[]*clusterpb.Port{published(0, host), published(0, host), published(0, host)}, nil, []uint32{49153, 49155, 49158}, false},
+		"conflicts with the node's own port": {[]*clusterpb.Port{published(49156, host)}, nil, nil, true},
+		"requested port":                     {[]*clusterpb.Port{published(90, host), published(80, clusterpb.Port_MODE_INGRESS)}, nil, []uint32{90}, false},
+		"chosen automatically":               {[]*clusterpb.Port{published(0, host), published(0, host)}, nil, []uint32{49153, 49155}, false},
+		"skips ports of other tasks":         {[]*clusterpb.Port{published(0, host)}, other(lifecycle.Running, 49153), []uint32{49155}, false},
+		"port of a finished task":            {[]*clusterpb.Port{published(90, host)}, other(lifecycle.Failed, 90), []uint32{90}, false},
+		"port used by another task":          {[]*clusterpb.Port{published(90, host)}, other(lifecycle.Running, 90), nil, true},
+		"same port requested twice":          {[]*clusterpb.Port{published(90, host), published(90, host)}, nil, nil, true},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -18,9 +18,9 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// directory is the desired state of the DNS resolver for the node's tasks. It keeps services in the
-// form that managers sent, so that unchanged services, of possibly ten thousand, can be skipped
-// (since).
+// directory is the desired state of the DNS resolver for the node's tasks. It keeps services in the form
+// that managers sent. That lets directory.since skip unchanged services, of which there may be ten
+// thousand.
 type directory struct {
 	networks map[string]*dispatchpb.Network
 	clients  map[string]names.Client
@@ -30,8 +30,8 @@ type directory struct {
 	// stacks are the clients' stacks. Their services are needed in all networks, because their
 	// aliases shadow those of other stacks.
 	stacks map[string]bool
-	// services are all services that managers sent, by state.ServiceKey. An entry in serving
-	// overrides a service with fewer endpoints.
+	// services contains all services that managers sent, by state.ServiceKey. An entry in the serving map
+	// replaces a service with a copy that has fewer endpoints.
 	services sharded.Map[*service]
 	serving  map[string]*service
 }
@@ -105,7 +105,8 @@ func (d *directory) stackOf(t *clusterpb.Task, networks []string) (name string, 
 // needs reports whether a service can affect the answer to a client.
 func (d *directory) needs(s *service) bool { return d.used[s.GetNetworkId()] || d.stacks[s.GetStack()] }
 
-// service returns the version of a service to give to the resolver, or nil if it needs none.
+// service returns the version of a service to give to the resolver, or nil if the resolver does not need
+// the service.
 func (d *directory) service(key string) *dispatchpb.MeshService {
 	s := d.services.Get(key)
 	if s == nil || !d.needs(s) {
@@ -117,9 +118,9 @@ func (d *directory) service(key string) *dispatchpb.MeshService {
 	return s.MeshService
 }
 
-// named converts a service to the resolver's format.
-func named(s *dispatchpb.MeshService) names.Service {
-	n := names.Service{Key: nameOf(s), Aliases: s.GetAliases(), Stack: s.GetStack(), Virtual: parseAddrs(s.GetVirtual())}
+// resolverService converts a service to the resolver's format.
+func resolverService(s *dispatchpb.MeshService) names.Service {
+	n := names.Service{Key: serviceKeyOf(s), Aliases: s.GetAliases(), Stack: s.GetStack(), Virtual: parseAddrs(s.GetVirtual())}
 	for _, e := range s.GetEndpoints() {
 		slot := e.GetNodeId()
 		if e.GetSlot() > 0 {
@@ -133,6 +134,6 @@ func named(s *dispatchpb.MeshService) names.Service {
 	return n
 }
 
-func nameOf(s *dispatchpb.MeshService) names.Key {
+func serviceKeyOf(s *dispatchpb.MeshService) names.Key {
 	return names.Key{Network: s.GetNetworkId(), Name: s.GetName()}
 }

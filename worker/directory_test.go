@@ -36,14 +36,14 @@ func TestClients(t *testing.T) {
 		task task.Snapshot
 		want *names.Client // without the fields common to all clients
 	}{
-		"without a network of its own": {inNetworks("t"), &names.Client{}},
-		"in one":                       {inNetworks("t", "open"), &names.Client{Networks: []string{"open"}}},
-		"one leads out":                {inNetworks("t", "shut", "open"), &names.Client{Networks: []string{"shut", "open"}}},
-		"none leads out":               {inNetworks("t", "shut", "shut2"), &names.Client{Networks: []string{"shut", "shut2"}, Internal: true}},
-		"with servers": {asks, &names.Client{Upstreams: []netip.AddrPort{
+		"ingress network only":              {inNetworks("t"), &names.Client{}},
+		"one network":                       {inNetworks("t", "open"), &names.Client{Networks: []string{"open"}}},
+		"internal and non-internal network": {inNetworks("t", "shut", "open"), &names.Client{Networks: []string{"shut", "open"}}},
+		"only internal networks":            {inNetworks("t", "shut", "shut2"), &names.Client{Networks: []string{"shut", "shut2"}, Internal: true}},
+		"custom DNS servers": {asks, &names.Client{Upstreams: []netip.AddrPort{
 			netip.MustParseAddrPort("192.0.2.53:53"), netip.MustParseAddrPort("[2001:db8::53]:53"),
 		}}},
-		"that is gone": {leaves, nil},
+		"detached task": {leaves, nil},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -66,9 +66,9 @@ func TestClients(t *testing.T) {
 	}
 }
 
-// TestSince checks that the delta transforms any directory into any other and contains only the
+// TestDirectoryDelta checks that the delta transforms any directory into any other and contains only the
 // changes.
-func TestSince(t *testing.T) {
+func TestDirectoryDelta(t *testing.T) {
 	service := func(in, name, addr string) *dispatchpb.MeshService {
 		return &dispatchpb.MeshService{ServiceId: name, NetworkId: in, Name: name, Aliases: []string{"other-" + name}, Virtual: []string{addr}}
 	}

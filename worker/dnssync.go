@@ -20,12 +20,12 @@ type Names interface {
 }
 
 const (
-	// lagLimit is how long the acknowledgment of an index waits for the resolver. It equals the time
-	// that a stopping task waits for a node (leaveTimeout in worker/task). After that, only the
-	// kernel counts until the resolver catches up.
+	// lagLimit is how long the acknowledgment of an index waits for the resolver. It equals the time that
+	// a stopping task waits for a node (leaveTimeout in worker/task). After that, an index is acknowledged
+	// as soon as the kernel has applied it, until the resolver catches up.
 	lagLimit = 5 * time.Second
-	// knownTimeout limits how long a task's start waits for the resolver.
-	knownTimeout = 5 * time.Second
+	// resolverTimeout limits how long a task's start waits for the resolver.
+	resolverTimeout = 5 * time.Second
 )
 
 // dnsSync is the worker's interface to the resolver of the node's tasks. It numbers its updates, and
@@ -33,12 +33,12 @@ const (
 type dnsSync struct {
 	resolver Names // nil if tasks have no resolver
 	log      *slog.Logger
-	changed  func() // called when the result of holds may have changed
+	changed  func() // called when the result of appliedIndex may have changed
 
-	mu    sync.Mutex
-	sent  *directory // nil before the first
-	said  uint64     // the number of the last update
-	acked uint64     // the number of the last update that the resolver applied
+	mu       sync.Mutex
+	sent     *directory // nil before the first update
+	lastSent uint64     // the number of the last update
+	acked    uint64     // the number of the last update that the resolver applied
 	// open lists the updates that the resolver has not applied yet. index is the index of the last
 	// state that it has fully applied.
 	open  []pendingUpdate
@@ -48,7 +48,8 @@ type dnsSync struct {
 	moved chan struct{} // closed when acked or since change
 }
 
-// pendingUpdate is a pending update and the index of the state that it produces.
+// pendingUpdate is an update that the resolver has not applied yet. index is the index of the desired
+// state that the update produces.
 type pendingUpdate struct {
 	number, index uint64
 	at            time.Time
@@ -63,7 +64,7 @@ func (n *dnsSync) send(d *directory, index uint64) {
 	if n.resolver == nil || d == nil {
 		return
 	}
-	if u := n.note(d, index); u != nil {
+	if u := n.nextUpdate(d, index); u != nil {
 		if err := n.resolver.Change(u); err != nil {
 			n.log.Warn("some names are omitted from the DNS table", "err", err)
 		}
@@ -71,21 +72,21 @@ func (n *dnsSync) send(d *directory, index uint64) {
 	n.changed()
 }
 
-// note returns the update to send, or nil if nothing changed.
-func (n *dnsSync) note(d *directory, index uint64) *names.Update {
+// nextUpdate records d as sent and returns the update to send, or nil if nothing changed.
+func (n *dnsSync) nextUpdate(d *directory, index uint64) *names.Update {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	u := d.since(n.sent)
 	n.sent = d
 	switch {
 	case u != nil:
-		n.said++
-		u.Index = n.said
-		n.open = append(n.open, pendingUpdate{n.said, index, time.Now()})
+		n.lastSent++
+		u.Index = n.lastSent
+		n.open = append(n.open, pendingUpdate{n.lastSent, index, time.Now()})
 		time.AfterFunc(lagLimit, n.changed)
 		for _, c := range u.Clients {
 			if n.since[c.ID] == 0 {
-				n.since[c.ID] = n.said
+				n.since[c.ID] = n.lastSent
 			}
 		}
 		for _, id := range u.GoneClients {
@@ -106,8 +107,8 @@ func (n *dnsSync) wake() {
 	n.moved = make(chan struct{})
 }
 
-// named records that the resolver has applied the update with that number.
-func (n *dnsSync) named(number uint64) {
+// acknowledge records that the resolver has applied the update with that number.
+func (n *dnsSync) acknowledge(number uint64) {
 	n.mu.Lock()
 	n.acked = number
 	for len(n.open) > 0 && n.open[0].number <= number {
@@ -118,9 +119,9 @@ func (n *dnsSync) named(number uint64) {
 	n.changed()
 }
 
-// holds returns the index up to which both the resolver and the kernel are current. kernel is the
+// appliedIndex returns the index up to which both the resolver and the kernel are current. kernel is the
 // index that the kernel has applied.
-func (n *dnsSync) holds(kernel uint64) uint64 {
+func (n *dnsSync) appliedIndex(kernel uint64) uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.resolver == nil || len(n.open) > 0 && time.Since(n.open[0].at) >= lagLimit {
@@ -129,12 +130,12 @@ func (n *dnsSync) holds(kernel uint64) uint64 {
 	return min(kernel, n.index)
 }
 
-// known waits until a task can resolve names, for at most knownTimeout.
-func (n *dnsSync) known(ctx context.Context, taskID string) {
+// awaitClient waits until a task can resolve names, for at most resolverTimeout.
+func (n *dnsSync) awaitClient(ctx context.Context, taskID string) {
 	if n.resolver == nil {
 		return
 	}
-	timeout := time.NewTimer(knownTimeout)
+	timeout := time.NewTimer(resolverTimeout)
 	defer timeout.Stop()
 	for {
 		n.mu.Lock()
@@ -148,7 +149,7 @@ func (n *dnsSync) known(ctx context.Context, taskID string) {
 		case <-ctx.Done():
 			return
 		case <-timeout.C:
-			n.log.Warn("starting a task before its DNS resolver is ready", "task", taskID, "waited", knownTimeout)
+			n.log.Warn("starting a task before its DNS resolver is ready", "task", taskID, "waited", resolverTimeout)
 			return
 		}
 	}

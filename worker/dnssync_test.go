@@ -15,7 +15,8 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// resolver is an in-process resolver. It acknowledges each update immediately, unless it hangs.
+// resolver is an in-process resolver. It acknowledges each update immediately, unless the test makes it
+// hang.
 type resolver struct {
 	m     *machine
 	table *names.Table
@@ -53,7 +54,7 @@ func (r *resolver) ask(task, name string) (found string) {
 // withResolver calls f with a node whose tasks have a resolver.
 func withResolver(t *testing.T, f func(*machine, *resolver)) {
 	t.Helper()
-	on(t, func(m *machine) {
+	withMachine(t, func(m *machine) {
 		r := &resolver{m: m, table: names.Empty()}
 		m.stop()
 		m.adjust = func(cfg *Config) { cfg.Names = r }
@@ -81,10 +82,10 @@ func TestTasksAreClientsOfTheResolver(t *testing.T) {
 	})
 }
 
-// TestAcknowledgedOnceNamesAre checks that an index is acknowledged once both the kernel and the
+// TestAcknowledgmentWaitsForResolver checks that an index is acknowledged once both the kernel and the
 // resolver have applied it. A hung resolver delays that at most as long as a task waits for a
 // stopping node.
-func TestAcknowledgedOnceNamesAre(t *testing.T) {
+func TestAcknowledgmentWaitsForResolver(t *testing.T) {
 	withResolver(t, func(m *machine, r *resolver) {
 		// networks assigns n networks to the node.
 		networks := func(n int) uint64 {
@@ -135,14 +136,14 @@ func TestStartWaitsForTheResolver(t *testing.T) {
 		m.wantState("t1", lifecycle.Running)
 		r.hangs.Store(true)
 		m.assign(web("t1", lifecycle.Running), web("t2", lifecycle.Running))
-		time.Sleep(knownTimeout + time.Second)
+		time.Sleep(resolverTimeout + time.Second)
 		m.wantState("t2", lifecycle.Running)
 	})
 }
 
-// TestRestartForgetsNoClient checks that a restarted daemon's first update to the resolver contains
+// TestRestartKeepsResolverClients checks that a restarted daemon's first update to the resolver contains
 // the node's complete saved state.
-func TestRestartForgetsNoClient(t *testing.T) {
+func TestRestartKeepsResolverClients(t *testing.T) {
 	withResolver(t, func(m *machine, r *resolver) {
 		m.assign(web("t1", lifecycle.Running))
 		m.stop()

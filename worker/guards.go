@@ -14,8 +14,8 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// guards returns the network policies for the node's tasks, in networks where access is restricted.
-// A policy exists from before its task is attached until the task has ended.
+// guards returns the network policies for the node's tasks, in networks where access is restricted. A
+// policy is in place before its task is attached, and remains until the task has ended.
 func guards(h *desiredState, tasks map[string]task.Snapshot) (list []ingress.Guard) {
 	here := make(map[string]*clusterpb.Task)
 	for id, a := range h.tasks {

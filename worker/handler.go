@@ -93,7 +93,7 @@ func (h *handler) Outgoing() (msgs []*dispatchpb.SessionRequest) {
 func (h *handler) acknowledged() (index uint64, news bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	index = h.dnsSync.holds(h.applied)
+	index = h.dnsSync.appliedIndex(h.applied)
 	news = index > h.acked
 	h.acked = max(h.acked, index)
 	return index, news
@@ -110,9 +110,9 @@ func (h *handler) Assignments(a *dispatchpb.Assignments) error {
 	if err != nil {
 		return err
 	}
-	// Persist before acting, so that a container never exists without a stored assignment. h.held is
-	// also updated only afterwards. Otherwise, if the write failed, removals would not be detected
-	// when the assignments are resent.
+	// Persist before acting, so that a container never exists without a stored assignment. h.desired is
+	// also updated only afterward. Otherwise, if the write failed, removals would not be detected when the
+	// assignments are resent.
 	if err := h.cfg.State.Apply(a); err != nil {
 		return fmt.Errorf("persist assignments: %w", err)
 	}
@@ -121,7 +121,7 @@ func (h *handler) Assignments(a *dispatchpb.Assignments) error {
 	h.mu.Unlock()
 	h.mesh.lowWater.raise(a.GetLowWaterMark())
 	h.volumes.order(a.GetSettings())
-	h.tasks.steer(a.GetTasks(), gone, next.ports, next.own(h.cfg.Own))
+	h.tasks.applyAssignments(a.GetTasks(), gone, next.ports, next.ownPorts(h.cfg.Own))
 	if a.GetFull() {
 		h.requeueStatuses(a.GetTasks())
 		h.sweeper.due.Notify()
@@ -145,8 +145,8 @@ func (h *handler) requeueStatuses(assigned []*dispatchpb.TaskAssignment) {
 	}
 }
 
-// isNewerStatus reports whether a node's own status of a task is newer than the managers' status. Readiness
-// and the progress of a pod change without a change of state.
+// isNewerStatus reports whether a node's own status of a task is newer than the managers' status.
+// Comparing states is not enough: readiness and a pod's progress can change within one state.
 func isNewerStatus(own, known *clusterpb.TaskStatus) bool {
 	if own.GetState() != known.GetState() {
 		return own.GetState() > known.GetState()

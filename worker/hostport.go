@@ -13,13 +13,13 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// chooseHostPorts returns t's host-mode ports with their published numbers filled in. It considers
-// the node's other tasks, the routing mesh, and own, the node's cluster ports. It returns
+// chooseHostPorts returns t's host-mode ports with their published numbers filled in. It avoids the ports
+// of the node's other tasks, of the routing mesh, and of the node itself (the own parameter). It returns
 // AlreadyExists if another task or the node uses a port that t requests.
 func chooseHostPorts(
 	t *clusterpb.Task, tasks map[string]task.Snapshot, mesh map[port.Key]*dispatchpb.MeshPort, own []port.Key,
 ) ([]*clusterpb.Port, error) {
-	used := make(map[port.Key]string) // port to its user
+	used := make(map[port.Key]string) // the user of each port
 	for _, key := range own {
 		used[key] = "the cluster"
 	}

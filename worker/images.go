@@ -16,15 +16,15 @@ const imagesTimeout = 3 * time.Second
 
 // imageReporter reports the node's images to managers.
 type imageReporter struct {
-	images Images // nil when the node keeps no store
+	images Images // nil if the node has no image store
 	log    *slog.Logger
 	// changed is called when there is an update to report.
 	changed func()
 
-	mu    sync.Mutex
-	known []*clusterpb.NodeImage   // the last successful listing
-	due   bool                     // the list must be refreshed
-	news  *dispatchpb.ReportImages // not reported yet
+	mu            sync.Mutex
+	known         []*clusterpb.NodeImage   // the last successful listing
+	due           bool                     // the list must be refreshed
+	pendingReport *dispatchpb.ReportImages // not reported yet
 }
 
 // atRegistration returns the images to register with. A runtime that restarts or hangs must not
@@ -62,9 +62,9 @@ func (r *imageReporter) storedImages(ctx context.Context) ([]*clusterpb.NodeImag
 func (r *imageReporter) take() *dispatchpb.ReportImages {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	news := r.news
-	r.news = nil
-	return news
+	report := r.pendingReport
+	r.pendingReport = nil
+	return report
 }
 
 // order forwards the managers' image orders. nil means no change.
@@ -74,8 +74,8 @@ func (r *imageReporter) order(o *dispatchpb.ImageOrders) {
 	}
 }
 
-// keep runs the image store, which carries out the orders.
-func (r *imageReporter) keep(ctx context.Context) error {
+// runStore runs the image store, which carries out the orders.
+func (r *imageReporter) runStore(ctx context.Context) error {
 	if r.images == nil {
 		return nil
 	}
@@ -111,7 +111,7 @@ func (r *imageReporter) list(ctx context.Context) {
 		return
 	}
 	r.mu.Lock()
-	r.news = &dispatchpb.ReportImages{Images: list}
+	r.pendingReport = &dispatchpb.ReportImages{Images: list}
 	r.mu.Unlock()
 	r.changed()
 }

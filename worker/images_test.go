@@ -55,8 +55,8 @@ func (s *store) Held(ctx context.Context) (list []*clusterpb.NodeImage, err erro
 
 func (s *store) Changed() <-chan struct{} { return s.changed }
 
-// become changes the store and signals the change if tell is set.
-func (s *store) become(away, tell bool, names ...string) {
+// set changes the store's availability and images. If tell is true, it signals the change.
+func (s *store) set(away, tell bool, names ...string) {
 	s.mu.Lock()
 	s.away, s.names = away, names
 	s.mu.Unlock()
@@ -79,29 +79,29 @@ func TestImageReporter(t *testing.T) {
 		wants := func(when string, want ...string) {
 			t.Helper()
 			synctest.Wait()
-			news := r.take()
-			if (news == nil) != (want == nil) || imageNames(news) != imageNames(&dispatchpb.ReportImages{Images: of(want)}) {
-				t.Errorf("%s: told %q, want %q", when, imageNames(news), want)
+			report := r.take()
+			if (report == nil) != (want == nil) || imageNames(report) != imageNames(&dispatchpb.ReportImages{Images: of(want)}) {
+				t.Errorf("%s: told %q, want %q", when, imageNames(report), want)
 			}
 		}
 
-		images.become(false, false, "web")
+		images.set(false, false, "web")
 		if got := r.atRegistration(ctx); len(got) != 1 || got[0].GetName() != "web" {
 			t.Errorf("registers with %v, want web", got)
 		}
 		time.Sleep(time.Minute)
 		wants("nothing changed")
-		images.become(false, true, "web", "db")
+		images.set(false, true, "web", "db")
 		wants("an image came", "web", "db")
 		wants("told already")
 
-		images.become(true, true)
+		images.set(true, true)
 		wants("the runtime restarts")
-		images.become(false, false, "web")
+		images.set(false, false, "web")
 		time.Sleep(imagesTimeout)
 		wants("it is back", "web")
 
-		images.become(true, false)
+		images.set(true, false)
 		if got := r.atRegistration(ctx); len(got) != 1 || got[0].GetName() != "web" {
 			t.Errorf("registers with %v while the runtime is unavailable, want the last known images", got)
 		}
@@ -111,7 +111,7 @@ func TestImageReporter(t *testing.T) {
 			t.Errorf("registers with %v after %s while the runtime hangs", got, time.Since(start))
 		}
 		images.hang.Store(false)
-		images.become(false, false, "db")
+		images.set(false, false, "db")
 		time.Sleep(imagesTimeout)
 		wants("it is back after a registration meanwhile", "db")
 		if told != 3 {

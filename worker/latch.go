@@ -2,7 +2,7 @@ package worker
 
 import "sync"
 
-// latch is a channel that is closed once and stays so.
+// latch is a channel that is closed once and stays closed.
 type latch struct {
 	closed chan struct{}
 	set    func()

@@ -9,9 +9,9 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// TestLocalNetworksEndAtTheNode checks that for a local network a node's kernel and DNS contain
+// TestLocalNetworkHasOnlyLocalTasks checks that for a local network a node's kernel and DNS contain
 // only its own tasks.
-func TestLocalNetworksEndAtTheNode(t *testing.T) {
+func TestLocalNetworkHasOnlyLocalTasks(t *testing.T) {
 	for _, local := range []bool{false, true} {
 		db := &dispatchpb.MeshService{ServiceId: "db", NetworkId: "x1", Name: "db", Virtual: []string{"10.1.0.254"}, Local: local, Endpoints: []*dispatchpb.ServiceEndpoint{
 			{TaskId: "t1", NodeId: "n1", Addresses: []string{"10.1.0.2"}}, {TaskId: "t2", NodeId: "n2", Addresses: []string{"10.1.0.3"}},

@@ -30,14 +30,14 @@ var errNoLogs = errors.New("this node stores no logs")
 // logPublisher serves the log subscriptions of the manager that the node has a session with.
 type logPublisher struct {
 	nodeID string
-	logs   Logs // nil when the node keeps none
+	logs   Logs // nil if the node stores no logs
 	tasks  *tasks
 	log    *slog.Logger
 
 	mu      sync.Mutex
-	session context.Context //nolint:containedctx // of many calls: done when the session ends; nil before the first
+	session context.Context //nolint:containedctx // shared by many calls; done when the session ends; nil before the first session
 	conn    grpc.ClientConnInterface
-	subs    map[string]logSubscription // of this session, by id
+	subs    map[string]logSubscription // subscriptions of this session, by ID
 	closed  bool
 	wg      sync.WaitGroup
 }
@@ -117,18 +117,18 @@ func (p *logPublisher) publish(ctx context.Context, conn grpc.ClientConnInterfac
 	}
 	// Announce the stream to the manager even if there is nothing to read.
 	if err := stream.Send(&logspb.PublishLogsRequest{SubscriptionId: sub.GetId()}); err != nil {
-		return ended(stream, err)
+		return streamError(stream, err)
 	}
 	all := p.readAll(ctx, sub)
 	defer func() { cancel(); all.readers.Wait() }()
-	if err := all.pass(ctx, func(req *logspb.PublishLogsRequest) error {
+	if err := all.sendMerged(ctx, func(req *logspb.PublishLogsRequest) error {
 		req.SubscriptionId = sub.GetId()
 		return stream.Send(req)
 	}); err != nil {
-		return ended(stream, err)
+		return streamError(stream, err)
 	}
 	if err := ctx.Err(); err != nil {
-		return err // the readers were stopped: a clean close would signal complete logs
+		return err // the readers were stopped; a clean close would claim that the logs are complete
 	}
 	_, err = stream.CloseAndRecv()
 	return err
@@ -145,9 +145,9 @@ type taskLogs struct {
 // containerLog names the log of one container; the main one has no name.
 type containerLog struct{ taskID, name string }
 
-// loggedContainers returns the names of the task's containers whose logs are to be read: all of
-// them, unless only names one. It omits containers that never started in a pod that has ended,
-// because a following reader would wait for them forever.
+// loggedContainers returns the names of the task's containers whose logs are to be read. If the parameter
+// only is not empty, it selects one container. In a pod that has ended, containers that never started are
+// omitted, because a reader in follow mode would wait for them forever.
 func loggedContainers(t task.Snapshot, only string) (names []string) {
 	of := t.Task.GetSpec()
 	over := pod.Several(of) && lifecycle.Ended(t.Status.GetState())
@@ -188,8 +188,8 @@ func (p *logPublisher) readAll(ctx context.Context, sub *dispatchpb.LogSubscript
 	return r
 }
 
-// pass sends lines in timestamp order until all are read or ctx is done.
-func (r *taskLogs) pass(ctx context.Context, send func(*logspb.PublishLogsRequest) error) error {
+// sendMerged sends lines in timestamp order until all are read or ctx is done.
+func (r *taskLogs) sendMerged(ctx context.Context, send func(*logspb.PublishLogsRequest) error) error {
 	for ctx.Err() == nil {
 		done := r.merge.Done()
 		for len(r.failed) > 0 {
@@ -220,15 +220,16 @@ func (r *taskLogs) pass(ctx context.Context, send func(*logspb.PublishLogsReques
 	return nil
 }
 
-// ended returns the reason why a stream ended. Send only reports that it ended.
-func ended(stream logspb.LogsService_PublishLogsClient, err error) error {
+// streamError returns the actual reason why a stream ended. The error from Send only reports that it
+// ended.
+func streamError(stream logspb.LogsService_PublishLogsClient, err error) error {
 	if _, why := stream.CloseAndRecv(); why != nil {
 		return why
 	}
 	return err
 }
 
-// read forwards one container's logs. It blocks if the sender is slower.
+// read forwards one container's logs. It blocks if lines are read faster than they are sent.
 func (p *logPublisher) read(ctx context.Context, of containerLog, opts *logspb.LogOptions, source *logmerge.Source, searching wait.Signal) error {
 	if p.logs == nil {
 		return errNoLogs

@@ -26,7 +26,7 @@ func (f logsFunc) Read(ctx context.Context, taskID string, opts *logspb.LogOptio
 }
 
 func TestLogsArePublished(t *testing.T) {
-	on(t, func(m *machine) {
+	withMachine(t, func(m *machine) {
 		m.stop()
 		m.logs = logsFunc(func(ctx context.Context, taskID string, opts *logspb.LogOptions, f func(*logspb.LogMessage) error) error {
 			if taskID == "t2" {
@@ -61,10 +61,10 @@ func TestLogsArePublished(t *testing.T) {
 	})
 }
 
-// reading is a fake log with one line per task. A follow blocks until it is canceled.
-type reading struct{ now atomic.Int32 }
+// fakeLogs is a fake log with one line per task. A follow blocks until it is canceled.
+type fakeLogs struct{ now atomic.Int32 }
 
-func (r *reading) Read(ctx context.Context, taskID string, opts *logspb.LogOptions, emit func(*logspb.LogMessage) error) error {
+func (r *fakeLogs) Read(ctx context.Context, taskID string, opts *logspb.LogOptions, emit func(*logspb.LogMessage) error) error {
 	r.now.Add(1)
 	defer r.now.Add(-1)
 	if err := emit(&logspb.LogMessage{TaskId: taskID, Data: []byte("line")}); err != nil || !opts.GetFollow() {
@@ -74,12 +74,12 @@ func (r *reading) Read(ctx context.Context, taskID string, opts *logspb.LogOptio
 	return ctx.Err()
 }
 
-// keepingLogs calls f with a node whose daemon reads logs.
-func keepingLogs(t *testing.T, f func(*machine, *reading)) {
+// withLogs calls f with a node whose daemon reads logs.
+func withLogs(t *testing.T, f func(*machine, *fakeLogs)) {
 	t.Helper()
-	on(t, func(m *machine) {
+	withMachine(t, func(m *machine) {
 		m.stop()
-		r := &reading{}
+		r := &fakeLogs{}
 		m.logs = r
 		m.start()
 		f(m, r)
@@ -118,16 +118,16 @@ func TestFollowedLogs(t *testing.T) {
 		want int32 // readers afterwards
 		told string
 	}{
-		"nothing happens":         {func(*machine) {}, 1, "f/t1 of n1"},
-		"a task comes":            {func(m *machine) { m.ask(follow("f", "t2")) }, 2, "f/t1 of n1, f/t2 of n1"},
-		"it is closed":            {func(m *machine) { m.ask(&dispatchpb.LogSubscription{Id: "f", Close: true}) }, 0, "f/t1 of n1"},
-		"another is closed":       {func(m *machine) { m.ask(&dispatchpb.LogSubscription{Id: "g", Close: true}) }, 1, "f/t1 of n1"},
-		"it is closed and opened": {func(m *machine) { m.ask(&dispatchpb.LogSubscription{Id: "f", Close: true}); m.ask(follow("f", "t2")) }, 1, "f/t1 of n1, f/t2 of n1"},
-		"the manager goes":        {func(m *machine) { m.stopped(); m.settle(); m.lead() }, 0, "f/t1 of n1"},
+		"nothing happens":                  {func(*machine) {}, 1, "f/t1 of n1"},
+		"task added to the subscription":   {func(m *machine) { m.ask(follow("f", "t2")) }, 2, "f/t1 of n1, f/t2 of n1"},
+		"subscription closed":              {func(m *machine) { m.ask(&dispatchpb.LogSubscription{Id: "f", Close: true}) }, 0, "f/t1 of n1"},
+		"other subscription closed":        {func(m *machine) { m.ask(&dispatchpb.LogSubscription{Id: "g", Close: true}) }, 1, "f/t1 of n1"},
+		"subscription closed and reopened": {func(m *machine) { m.ask(&dispatchpb.LogSubscription{Id: "f", Close: true}); m.ask(follow("f", "t2")) }, 1, "f/t1 of n1, f/t2 of n1"},
+		"manager restarts":                 {func(m *machine) { m.stopped(); m.settle(); m.lead() }, 0, "f/t1 of n1"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			keepingLogs(t, func(m *machine, r *reading) {
+			withLogs(t, func(m *machine, r *fakeLogs) {
 				m.ask(follow("f", "t1"))
 				tt.then(m)
 				m.settle()
@@ -143,8 +143,8 @@ func TestFollowedLogs(t *testing.T) {
 }
 
 // The manager counts responses, so a node without logs must respond too.
-func TestNodeWithoutLogsSaysSo(t *testing.T) {
-	on(t, func(m *machine) {
+func TestNodeWithoutLogsResponds(t *testing.T) {
+	withMachine(t, func(m *machine) {
 		m.ask(&dispatchpb.LogSubscription{Id: "s", TaskIds: []string{"t1"}})
 		if got := m.published(); got != "task t1: this node stores no logs" {
 			t.Errorf("published %q", got)
@@ -152,8 +152,8 @@ func TestNodeWithoutLogsSaysSo(t *testing.T) {
 	})
 }
 
-func TestSubscriptionIsAnsweredThoughNothingIsRead(t *testing.T) {
-	on(t, func(m *machine) {
+func TestSubscriptionWithNothingToReadGetsResponse(t *testing.T) {
+	withMachine(t, func(m *machine) {
 		m.stop()
 		m.logs = logsFunc(func(context.Context, string, *logspb.LogOptions, func(*logspb.LogMessage) error) error { return nil })
 		m.start()
@@ -179,7 +179,7 @@ func TestLinesOfTasksAreMerged(t *testing.T) {
 	})}
 	all := p.readAll(t.Context(), &dispatchpb.LogSubscription{TaskIds: []string{"0", "1", "2"}, Options: &logspb.LogOptions{Tail: -1}})
 	next, failed := int64(0), 0
-	if err := all.pass(t.Context(), func(req *logspb.PublishLogsRequest) error {
+	if err := all.sendMerged(t.Context(), func(req *logspb.PublishLogsRequest) error {
 		if size := proto.Size(req); size > 70<<10 {
 			t.Errorf("a message has %d bytes", size)
 		}
@@ -199,7 +199,7 @@ func TestLinesOfTasksAreMerged(t *testing.T) {
 }
 
 // Reading stops when the lines have no consumer.
-func TestReaderIsToldThatItsLinesAreNotWanted(t *testing.T) {
+func TestLogReaderStopsWithoutConsumer(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	var got error
@@ -217,13 +217,13 @@ func TestReaderIsToldThatItsLinesAreNotWanted(t *testing.T) {
 	}
 }
 
-func TestProgressOfASearchIsPassedOn(t *testing.T) {
+func TestSearchProgressIsForwarded(t *testing.T) {
 	told := make(chan struct{})
 	p := &logPublisher{tasks: &tasks{}, logs: logsFunc(func(_ context.Context, _ string, _ *logspb.LogOptions, emit func(*logspb.LogMessage) error) error {
 		defer func() { <-told }()
 		return emit(&logspb.LogMessage{})
 	})}
-	err := p.readAll(t.Context(), &dispatchpb.LogSubscription{TaskIds: []string{"t1"}}).pass(t.Context(), func(req *logspb.PublishLogsRequest) error {
+	err := p.readAll(t.Context(), &dispatchpb.LogSubscription{TaskIds: []string{"t1"}}).sendMerged(t.Context(), func(req *logspb.PublishLogsRequest) error {
 		if !req.GetSearching() || len(req.GetMessages()) > 0 {
 			t.Errorf("sent %v", req)
 		}

@@ -37,8 +37,8 @@ type machine struct {
 	stopped func() // stops the manager
 }
 
-// on calls f in a synctest bubble with a node whose daemon is running.
-func on(t *testing.T, f func(*machine)) {
+// withMachine calls f in a synctest bubble with a node whose daemon is running.
+func withMachine(t *testing.T, f func(*machine)) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "worker.db")
 	synctest.Test(t, func(t *testing.T) {
@@ -117,8 +117,8 @@ func web(id string, desired clusterpb.TaskState) *clusterpb.Task {
 	}
 }
 
-// assign sends the tasks, and a mesh with those whose desired state is running plus one remote
-// task.
+// assign sends the tasks to the node. It also sends a mesh whose endpoints are one remote task and the
+// tasks whose desired state is running.
 func (m *machine) assign(tasks ...*clusterpb.Task) uint64 {
 	port := &dispatchpb.MeshPort{Protocol: clusterpb.Port_PROTOCOL_TCP, Published: 8111, Endpoints: []*dispatchpb.MeshEndpoint{
 		{TaskId: "r1", NodeId: "n2", Addresses: []string{"10.0.9.1"}, Target: 80},

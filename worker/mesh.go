@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// maxPause limits how long mesh changes are batched under load.
-	maxPause = 20 * time.Millisecond
+	// maxBatchDelay limits how long mesh changes are batched under load.
+	maxBatchDelay = 20 * time.Millisecond
 	// upTimeout limits how long a task waits for the node's network.
 	upTimeout = 60 * time.Second
 )
@@ -41,9 +41,9 @@ func newMesh(plane Plane, names *dnsSync) *mesh {
 	}
 }
 
-// run passes the desired state to the data plane whenever it may have changed. After each round it
-// sleeps for as long as the round took, at most 20 ms, so that a burst of changes uses no more than
-// half a core. want returns nil while the kernel is to stay unchanged.
+// run passes the desired state to the data plane whenever it may have changed. After each round it sleeps
+// for as long as the round took, at most 20 ms, so that a burst of changes uses no more than half a core.
+// The want callback returns the desired state, or nil to leave the kernel unchanged.
 func (m *mesh) run(ctx context.Context, want func() *ingress.Want) error {
 	m.due.Notify()
 	for {
@@ -56,13 +56,13 @@ func (m *mesh) run(ctx context.Context, want func() *ingress.Want) error {
 		if w := want(); w != nil {
 			m.plane.Set(w)
 		}
-		if d := min(time.Since(start), maxPause); d > 0 && !wait.Sleep(ctx, d) {
+		if d := min(time.Since(start), maxBatchDelay); d > 0 && !wait.Sleep(ctx, d) {
 			return nil
 		}
 	}
 }
 
-// applied records that the Want of an index is programmed in the kernel.
+// applied records that the Want with the given index is programmed in the kernel.
 func (m *mesh) applied(index uint64) {
 	m.appliedIndex.raise(index)
 	m.up.set()
@@ -87,7 +87,7 @@ func (m *mesh) Up(ctx context.Context, taskID string) error {
 }
 
 // Known implements task.Mesh.
-func (m *mesh) Known(ctx context.Context, taskID string) { m.dnsSync.known(ctx, taskID) }
+func (m *mesh) Known(ctx context.Context, taskID string) { m.dnsSync.awaitClient(ctx, taskID) }
 
 // Left implements task.Mesh.
 func (m *mesh) Left(ctx context.Context, index uint64) error { return m.lowWater.wait(ctx, index) }

@@ -32,7 +32,7 @@ func background(t *testing.T, f func(context.Context) error) {
 
 // Under constant change, mesh updates use at most half of the time, and no change is delayed by
 // more than 20 ms.
-func TestMeshIsSetAsOftenAsThatCostsHalfTheTime(t *testing.T) {
+func TestMeshUpdatesUseAtMostHalfTheTime(t *testing.T) {
 	tests := map[string]struct {
 		cost time.Duration // time to compute the desired state
 		want int           // updates per second under constant change
@@ -63,7 +63,7 @@ func TestMeshIsSetAsOftenAsThatCostsHalfTheTime(t *testing.T) {
 }
 
 // A burst costs at most two rounds: one at its first change and one after its last.
-func TestManyChangesAtATimeAreGathered(t *testing.T) {
+func TestBurstOfMeshChangesIsBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		plane := ingresstest.New()
 		m := newMesh(plane, nil)
@@ -106,10 +106,10 @@ func TestTaskWaitsForTheNetwork(t *testing.T) {
 		want  time.Duration
 		err   error
 	}{
-		"it is up":              {0, 0, 0, nil},
-		"it comes":              {5 * time.Second, 0, 5 * time.Second, nil},
-		"it never comes":        {-1, 0, upTimeout, nil},
-		"the task is not to be": {-1, time.Second, time.Second, context.DeadlineExceeded},
+		"network already up":     {0, 0, 0, nil},
+		"network comes up later": {5 * time.Second, 0, 5 * time.Second, nil},
+		"network never comes up": {-1, 0, upTimeout, nil},
+		"task canceled":          {-1, time.Second, time.Second, context.DeadlineExceeded},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -151,7 +151,7 @@ func TestLowWaterMarkOnlyRises(t *testing.T) {
 		}
 		for _, step := range []struct {
 			mark uint64
-			want int64 // finished waits, out of five
+			want int64 // how many of the five waits have returned
 		}{{0, 1}, {3, 2}, {1, 2}, {4, 2}, {5, 4}, {0, 4}, {12, 5}} {
 			m.lowWater.raise(step.mark)
 			synctest.Wait()
@@ -166,7 +166,7 @@ func TestLowWaterMarkOnlyRises(t *testing.T) {
 	})
 }
 
-func TestWaitForTheMarkSaysWhatItWaitedFor(t *testing.T) {
+func TestLowWaterMarkWaitErrorNamesIndex(t *testing.T) {
 	m := newMesh(ingresstest.New(), nil)
 	m.lowWater.raise(7)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -177,10 +177,10 @@ func TestWaitForTheMarkSaysWhatItWaitedFor(t *testing.T) {
 	}
 }
 
-// TestGuardedTaskWaits checks that a task with a network policy gets no network and runs no process
+// TestTaskWaitsForNetworkPolicy checks that a task with a network policy gets no network and runs no process
 // until the policy is in the kernel. Other tasks do not wait.
-func TestGuardedTaskWaits(t *testing.T) {
-	on(t, func(m *machine) {
+func TestTaskWaitsForNetworkPolicy(t *testing.T) {
+	withMachine(t, func(m *machine) {
 		applied := m.plane.Applied
 		m.plane.Applied = nil // the kernel update is delayed
 		in := func(id, service string) *clusterpb.Task {

@@ -8,9 +8,9 @@ import (
 	"github.com/muster/muster/internal/sharded"
 )
 
-// pendingVIPs keeps a new VIP out of DNS until it is programmed in the kernel. Otherwise a client
-// could resolve it and find no route. Until then, the service's name resolves as before. Only waits
-// may be used concurrently.
+// pendingVIPs keeps a new VIP out of DNS until it is programmed in the kernel. Otherwise a client could
+// resolve it and find no route. Until then, the service's name resolves as before. Only the waits field
+// may be accessed concurrently.
 type pendingVIPs struct {
 	services sharded.Map[*service]      // as sent by managers, at the last check
 	index    uint64                     // index of the last check
@@ -18,16 +18,17 @@ type pendingVIPs struct {
 	waits    atomic.Bool                // VIPs are pending: recheck when the kernel advances
 }
 
-// previousService is a service as it was before the state at index gave it a VIP.
+// previousService is the version of a service from before it got a new VIP. index is the index of the
+// desired state that added the VIP.
 type previousService struct {
 	*service
 	index uint64
 }
 
-// hold makes the directory at index serve the previous version of each service whose new VIPs may
-// be missing from the kernel. kernel is the index that the kernel has applied. hold returns the
-// index up to which the directory is complete.
-func (a *pendingVIPs) hold(d *directory, index, kernel uint64) (whole uint64) {
+// withhold modifies d so that it serves the previous version of each service whose new VIPs may be missing
+// from the kernel. index is the index of d, and kernel is the index that the kernel has applied. The
+// result is the index up to which d is complete.
+func (a *pendingVIPs) withhold(d *directory, index, kernel uint64) (whole uint64) {
 	if index != a.index {
 		a.note(d.services, index)
 	}
@@ -48,7 +49,7 @@ func (a *pendingVIPs) hold(d *directory, index, kernel uint64) (whole uint64) {
 func (a *pendingVIPs) note(services sharded.Map[*service], index uint64) {
 	for _, key := range services.Since(a.services) {
 		before, now := a.services.Get(key), services.Get(key)
-		if before == nil || now == nil || !gained(before.kernel.Virtual, now.kernel.Virtual) {
+		if before == nil || now == nil || !gainedAddress(before.kernel.Virtual, now.kernel.Virtual) {
 			continue
 		}
 		if was, held := a.earlier[key]; held {
@@ -62,7 +63,7 @@ func (a *pendingVIPs) note(services sharded.Map[*service], index uint64) {
 	a.services, a.index = services, index
 }
 
-// gained reports whether there is an address now that was not there before.
-func gained(before, now []netip.Addr) bool {
+// gainedAddress reports whether there is an address now that was not there before.
+func gainedAddress(before, now []netip.Addr) bool {
 	return slices.ContainsFunc(now, func(addr netip.Addr) bool { return !slices.Contains(before, addr) })
 }

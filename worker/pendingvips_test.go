@@ -9,13 +9,13 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// early is a resolver that records each VIP it receives before the VIP is programmed in the kernel.
-type early struct {
+// vipOrderChecker is a resolver that records each VIP it receives before the VIP is programmed in the kernel.
+type vipOrderChecker struct {
 	*resolver
 	told []string
 }
 
-func (e *early) Change(u *names.Update) error {
+func (e *vipOrderChecker) Change(u *names.Update) error {
 	for _, s := range u.Services {
 		for _, addr := range s.Virtual {
 			if w := e.m.plane.Want(); w == nil || w.Services.Len() == 0 || w.Services.Values()[0].Virtual[0] != addr {
@@ -26,11 +26,11 @@ func (e *early) Change(u *names.Update) error {
 	return e.resolver.Change(u)
 }
 
-// TestNameWaitsForTheKernel gives a VIP to a service whose name resolved to its tasks. DNS must not
+// TestVIPIsNotResolvedUntilProgrammed gives a VIP to a service whose name resolved to its tasks. DNS must not
 // return the VIP before it is routable.
-func TestNameWaitsForTheKernel(t *testing.T) {
-	on(t, func(m *machine) {
-		r := &early{resolver: &resolver{m: m, table: names.Empty()}}
+func TestVIPIsNotResolvedUntilProgrammed(t *testing.T) {
+	withMachine(t, func(m *machine) {
+		r := &vipOrderChecker{resolver: &resolver{m: m, table: names.Empty()}}
 		m.stop()
 		m.adjust = func(cfg *Config) { cfg.Names = r }
 		m.start()

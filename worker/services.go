@@ -35,7 +35,7 @@ func newService(s *dispatchpb.MeshService) *service {
 // serving returns the service with only the endpoints that accept new connections from this node.
 func (s *service) serving(tasks map[string]task.Snapshot, nodeID string) *service {
 	idle := func(e *dispatchpb.ServiceEndpoint) bool {
-		return !takes(e, nodeID, tasks) || s.GetLocal() && e.GetNodeId() != nodeID
+		return !acceptsConnections(e, nodeID, tasks) || s.GetLocal() && e.GetNodeId() != nodeID
 	}
 	if !slices.ContainsFunc(s.GetEndpoints(), idle) {
 		return s
@@ -45,9 +45,9 @@ func (s *service) serving(tasks map[string]task.Snapshot, nodeID string) *servic
 	return newService(now)
 }
 
-// servingNow returns the services, by state.ServiceKey, that have endpoints that currently accept
-// no new connections from this node. Those endpoints are removed. It finds local endpoints through
-// the node's own tasks, because few of possibly ten thousand services run here.
+// servingNow returns the services that have local endpoints that currently accept no new connections, with
+// those endpoints removed. The result is keyed by state.ServiceKey. It finds local endpoints through the
+// node's own tasks, because the cluster may have ten thousand services and few of them run here.
 func servingNow(h *desiredState, tasks map[string]task.Snapshot, nodeID string) map[string]*service {
 	fewer := make(map[string]*service)
 	if slices.ContainsFunc(h.settings.GetNetworks(), (*dispatchpb.Network).GetLocal) {

@@ -16,18 +16,18 @@ func (d *directory) since(earlier *directory) *names.Update {
 	if earlier == nil {
 		earlier = &directory{}
 	}
-	networks, goneNetworks := changes(earlier.networks, d.networks, same)
+	networks, goneNetworks := changes(earlier.networks, d.networks, equalMessages)
 	for _, n := range networks {
 		u.Networks = append(u.Networks, names.Network{ID: n.GetId(), Subnets: parsePrefixes(n.GetSubnets())})
 	}
 	u.GoneNetworks = goneNetworks
 	u.Clients, u.GoneClients = changes(earlier.clients, d.clients, func(a, b names.Client) bool { return reflect.DeepEqual(a, b) })
-	for key := range d.touched(earlier) {
+	for key := range d.changedKeys(earlier) {
 		switch before, now := earlier.service(key), d.service(key); {
 		case now == nil && before != nil:
-			u.GoneServices = append(u.GoneServices, nameOf(before))
-		case now != nil && (before == nil || !same(before, now)):
-			u.Services = append(u.Services, named(now))
+			u.GoneServices = append(u.GoneServices, serviceKeyOf(before))
+		case now != nil && (before == nil || !equalMessages(before, now)):
+			u.Services = append(u.Services, resolverService(now))
 		}
 	}
 	if !u.Whole && len(u.Networks)+len(u.Services)+len(u.Clients)+len(u.GoneNetworks)+len(u.GoneServices)+len(u.GoneClients) == 0 {
@@ -36,8 +36,8 @@ func (d *directory) since(earlier *directory) *names.Update {
 	return u
 }
 
-// touched returns the keys of the services whose records may differ from those in earlier.
-func (d *directory) touched(earlier *directory) map[string]bool {
+// changedKeys returns the keys of the services whose records may differ from those in earlier.
+func (d *directory) changedKeys(earlier *directory) map[string]bool {
 	keys := make(map[string]bool)
 	for _, serving := range []map[string]*service{d.serving, earlier.serving} {
 		for key := range serving {
@@ -57,8 +57,8 @@ func (d *directory) touched(earlier *directory) map[string]bool {
 	return keys
 }
 
-// same reports whether two messages from managers are equal. Most are the same pointer.
-func same[M interface {
+// equalMessages reports whether two messages from managers are equal. Most are the same pointer.
+func equalMessages[M interface {
 	comparable
 	proto.Message
 }](a, b M) bool {

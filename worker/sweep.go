@@ -20,7 +20,7 @@ type sweeper struct {
 	tasks    *tasks
 	executor executor.Executor
 	log      *slog.Logger
-	due      wait.Signal // managers have sent the full assignments
+	due      wait.Signal // signaled when managers have sent a full set of assignments
 }
 
 func (s *sweeper) run(ctx context.Context) error {

@@ -52,8 +52,8 @@ func (l *leftovers) Remove(_ context.Context, id string) error {
 	return nil
 }
 
-// knowing returns the sweeper of a node that has the given tasks.
-func knowing(l *leftovers, ids ...string) *sweeper {
+// newTestSweeper returns the sweeper of a node that has the given tasks.
+func newTestSweeper(l *leftovers, ids ...string) *sweeper {
 	log := slog.New(slog.DiscardHandler)
 	known := &tasks{cfg: task.Config{Log: log}, byID: make(map[string]*task.Controller)}
 	for _, id := range ids {
@@ -62,7 +62,7 @@ func knowing(l *leftovers, ids ...string) *sweeper {
 	return &sweeper{tasks: known, executor: l, log: log, due: wait.NewSignal()}
 }
 
-func TestSweepRemovesWhatNobodyKnows(t *testing.T) {
+func TestSweepRemovesUnknownContainers(t *testing.T) {
 	away := errors.New("the runtime restarts")
 	tests := map[string]struct {
 		leftovers
@@ -70,10 +70,10 @@ func TestSweepRemovesWhatNobodyKnows(t *testing.T) {
 		removed string
 		err     error
 	}{
-		"all are known":             {leftovers: leftovers{ids: []string{"a", "b"}}},
-		"one is not":                {leftovers: leftovers{ids: []string{"a", "x", "b"}}, removed: "x"},
-		"one that is just assigned": {leftovers: leftovers{ids: []string{"c", "x"}}, come: "c", removed: "x"},
-		"one that is gone already": {
+		"all tasks known":                  {leftovers: leftovers{ids: []string{"a", "b"}}},
+		"one unknown task":                 {leftovers: leftovers{ids: []string{"a", "x", "b"}}, removed: "x"},
+		"task assigned during the listing": {leftovers: leftovers{ids: []string{"c", "x"}}, come: "c", removed: "x"},
+		"container already removed": {
 			leftovers: leftovers{ids: []string{"x", "y"}, remove: func(id string) error {
 				if id == "x" {
 					return fmt.Errorf("no container of it: %w", errdefs.ErrNotFound)
@@ -81,12 +81,12 @@ func TestSweepRemovesWhatNobodyKnows(t *testing.T) {
 				return nil
 			}}, removed: "y",
 		},
-		"one cannot be removed":  {leftovers: leftovers{ids: []string{"x"}, remove: func(string) error { return away }}, err: away},
-		"the list is not to get": {leftovers: leftovers{ids: []string{"x"}, list: func() error { return away }}, err: away},
+		"removal fails": {leftovers: leftovers{ids: []string{"x"}, remove: func(string) error { return away }}, err: away},
+		"listing fails": {leftovers: leftovers{ids: []string{"x"}, list: func() error { return away }}, err: away},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			s := knowing(&tt.leftovers, "a", "b")
+			s := newTestSweeper(&tt.leftovers, "a", "b")
 			if tt.come != "" {
 				tt.list = func() error {
 					s.tasks.add(&dispatchpb.TaskAssignment{Task: &clusterpb.Task{Id: tt.come}}, nil)
@@ -105,7 +105,7 @@ func TestSweepRemovesWhatNobodyKnows(t *testing.T) {
 
 // Nothing is swept before the managers have sent a full set of assignments. A failed sweep is
 // retried without another message from them.
-func TestSweepIsTriedAgain(t *testing.T) {
+func TestSweepIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tries := 0
 		l := &leftovers{ids: []string{"x"}, list: func() error {
@@ -114,7 +114,7 @@ func TestSweepIsTriedAgain(t *testing.T) {
 			}
 			return nil
 		}}
-		s := knowing(l)
+		s := newTestSweeper(l)
 		background(t, s.run)
 		time.Sleep(time.Hour)
 		synctest.Wait()
@@ -130,7 +130,7 @@ func TestSweepIsTriedAgain(t *testing.T) {
 	})
 }
 
-func TestTaskGoesOnFromWhatIsKnownOfIt(t *testing.T) {
+func TestInitialStatusIsMostAdvanced(t *testing.T) {
 	status := func(s clusterpb.TaskState, msg string) *clusterpb.TaskStatus {
 		return &clusterpb.TaskStatus{State: s, Message: msg}
 	}
@@ -139,12 +139,12 @@ func TestTaskGoesOnFromWhatIsKnownOfIt(t *testing.T) {
 		state         clusterpb.TaskState
 		message       string
 	}{
-		"nothing":                  {nil, nil, lifecycle.Assigned, ""},
-		"managers' alone":          {status(lifecycle.Assigned, "theirs"), nil, lifecycle.Assigned, "theirs"},
-		"its own is further":       {status(lifecycle.Assigned, "theirs"), status(lifecycle.Running, "own"), lifecycle.Running, "own"},
-		"its own, never reported":  {nil, status(lifecycle.Preparing, "own"), lifecycle.Preparing, "own"},
-		"the same, its own counts": {status(lifecycle.Running, "theirs"), status(lifecycle.Running, "own"), lifecycle.Running, "own"},
-		"managers gave it up":      {status(lifecycle.Orphaned, "theirs"), status(lifecycle.Running, "own"), lifecycle.Orphaned, "theirs"},
+		"no status":                     {nil, nil, lifecycle.Assigned, ""},
+		"only the managers' status":     {status(lifecycle.Assigned, "theirs"), nil, lifecycle.Assigned, "theirs"},
+		"local status is more advanced": {status(lifecycle.Assigned, "theirs"), status(lifecycle.Running, "own"), lifecycle.Running, "own"},
+		"only a local status":           {nil, status(lifecycle.Preparing, "own"), lifecycle.Preparing, "own"},
+		"local status wins a tie":       {status(lifecycle.Running, "theirs"), status(lifecycle.Running, "own"), lifecycle.Running, "own"},
+		"orphaned by the managers":      {status(lifecycle.Orphaned, "theirs"), status(lifecycle.Running, "own"), lifecycle.Orphaned, "theirs"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -160,16 +160,16 @@ func TestTaskGoesOnFromWhatIsKnownOfIt(t *testing.T) {
 // desired state.
 func TestOrphanIsOrderedToStop(t *testing.T) {
 	tests := map[string]struct{ observed, desired, want clusterpb.TaskState }{
-		"it runs":              {lifecycle.Running, lifecycle.Running, lifecycle.Running},
-		"it failed":            {lifecycle.Failed, lifecycle.Running, lifecycle.Running},
-		"it was given up":      {lifecycle.Orphaned, lifecycle.Running, lifecycle.Shutdown},
-		"given up, it stops":   {lifecycle.Orphaned, lifecycle.Shutdown, lifecycle.Shutdown},
-		"given up, it is gone": {lifecycle.Orphaned, lifecycle.Remove, lifecycle.Remove},
+		"running":                              {lifecycle.Running, lifecycle.Running, lifecycle.Running},
+		"failed":                               {lifecycle.Failed, lifecycle.Running, lifecycle.Running},
+		"orphaned":                             {lifecycle.Orphaned, lifecycle.Running, lifecycle.Shutdown},
+		"orphaned with desired state shutdown": {lifecycle.Orphaned, lifecycle.Shutdown, lifecycle.Shutdown},
+		"orphaned with desired state remove":   {lifecycle.Orphaned, lifecycle.Remove, lifecycle.Remove},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			a := &dispatchpb.TaskAssignment{Task: &clusterpb.Task{Desired: tt.desired, Status: &clusterpb.TaskStatus{State: tt.observed}}}
-			if got := order(a).GetTask().GetDesired(); got != tt.want {
+			if got := effectiveAssignment(a).GetTask().GetDesired(); got != tt.want {
 				t.Errorf("ordered %s, want %s", got, tt.want)
 			}
 			if a.GetTask().GetDesired() != tt.desired {

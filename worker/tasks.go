@@ -45,9 +45,9 @@ func initialStatus(t *clusterpb.Task, own *clusterpb.TaskStatus) *clusterpb.Task
 	return t.GetStatus()
 }
 
-// order returns the assignment to pass to the task's controller. An orphaned task must stop, even
-// if its desired state does not specify that.
-func order(a *dispatchpb.TaskAssignment) *dispatchpb.TaskAssignment {
+// effectiveAssignment returns the assignment to pass to the task's controller. An orphaned task must stop,
+// even if its desired state does not specify that.
+func effectiveAssignment(a *dispatchpb.TaskAssignment) *dispatchpb.TaskAssignment {
 	if t := a.GetTask(); t.GetStatus().GetState() == lifecycle.Orphaned && t.GetDesired() < lifecycle.Shutdown {
 		a = proto.CloneOf(a)
 		a.Task.Desired = lifecycle.Shutdown
@@ -91,14 +91,14 @@ func (t *tasks) forget(id string) {
 	t.forgotten(id)
 }
 
-// steer passes the managers' assignments to the controllers, and updates the ports that they must
+// applyAssignments passes the managers' assignments to the controllers, and updates the ports that they must
 // not choose as host ports.
-func (t *tasks) steer(assigned []*dispatchpb.TaskAssignment, gone []string, mesh map[port.Key]*dispatchpb.MeshPort, own []port.Key) {
+func (t *tasks) applyAssignments(assigned []*dispatchpb.TaskAssignment, gone []string, mesh map[port.Key]*dispatchpb.MeshPort, own []port.Key) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mesh, t.own = mesh, own
 	for _, a := range assigned {
-		a = order(a)
+		a = effectiveAssignment(a)
 		if c := t.byID[a.GetTask().GetId()]; c != nil {
 			c.Order(a)
 		} else {
@@ -123,7 +123,7 @@ func (t *tasks) snapshots() map[string]task.Snapshot {
 	return all
 }
 
-// snapshot returns one task as it is now; the zero value when it is unknown.
+// snapshot returns the current state of one task, or the zero value if the task is unknown.
 func (t *tasks) snapshot(id string) (s task.Snapshot) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

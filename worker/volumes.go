@@ -21,18 +21,18 @@ type Volumes interface {
 	// Order sets the volume records, which specify how volumes are created or that they must be
 	// removed.
 	Order(list []*clusterpb.Volume) error
-	// Run does the node's part of moves until ctx is done.
+	// Run performs the node's part of volume moves until ctx is done.
 	Run(ctx context.Context) error
 }
 
 // volumeReporter reports the node's volumes to managers.
 type volumeReporter struct {
-	volumes Volumes // nil when the node keeps none
+	volumes Volumes // nil if the node has no volume store
 	log     *slog.Logger
 	changed func() // called when there is an update to report
 
-	mu   sync.Mutex
-	news *dispatchpb.ReportVolumes // not reported yet
+	mu            sync.Mutex
+	pendingReport *dispatchpb.ReportVolumes // not reported yet
 }
 
 // list lists the volumes. An error must not be reported as an empty list: managers would
@@ -74,7 +74,7 @@ func (r *volumeReporter) watch(ctx context.Context) error {
 			continue
 		}
 		r.mu.Lock()
-		r.news = &dispatchpb.ReportVolumes{Volumes: list}
+		r.pendingReport = &dispatchpb.ReportVolumes{Volumes: list}
 		r.mu.Unlock()
 		r.changed()
 	}
@@ -84,9 +84,9 @@ func (r *volumeReporter) watch(ctx context.Context) error {
 func (r *volumeReporter) take() *dispatchpb.ReportVolumes {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	news := r.news
-	r.news = nil
-	return news
+	report := r.pendingReport
+	r.pendingReport = nil
+	return report
 }
 
 // order forwards the volume records, before any task that uses them is created.

@@ -13,10 +13,10 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// wantOf returns the desired state of the node's kernel. It combines the data from managers with
-// the node's more current view of its own tasks. It returns nil for a node without an index: before
-// a manager has assigned one, and after the node is removed from the cluster. own are the node's
-// cluster ports, except for the data path port.
+// wantOf returns the desired state of the node's kernel. It combines the data from managers with the
+// node's more current view of its own tasks. It returns nil if the node has no index, which is the case
+// before a manager has assigned one and after the node is removed from the cluster. The parameter own
+// lists the node's cluster ports, except for the data path port.
 func wantOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAddr string, own ...port.Key) *ingress.Want {
 	if h.settings.GetSelfIndex() == 0 {
 		return nil
@@ -28,7 +28,7 @@ func wantOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAddr st
 
 		EncryptedPort: port.Wireguard,
 	}
-	for _, key := range h.own(own) {
+	for _, key := range h.ownPorts(own) {
 		w.Own = append(w.Own, ingress.Listener{Protocol: port.IPProtocol(key.Protocol), Port: uint16(key.Number)})
 	}
 	for _, n := range h.settings.GetNetworks() {
@@ -90,10 +90,9 @@ type endpointView interface {
 	GetTaskId() string
 }
 
-// takes reports whether an endpoint accepts new connections. A local endpoint does so only if its
-// task is serving right now, so a stopping or unhealthy task is removed before managers learn of
-// it.
-func takes(e endpointView, nodeID string, tasks map[string]task.Snapshot) bool {
+// acceptsConnections reports whether an endpoint accepts new connections. A local endpoint does so only if
+// its task is serving right now, so a stopping or unhealthy task is removed before managers learn of it.
+func acceptsConnections(e endpointView, nodeID string, tasks map[string]task.Snapshot) bool {
 	return e.GetNodeId() != nodeID || tasks[e.GetTaskId()].Serving
 }
 
@@ -105,7 +104,7 @@ func meshPorts(h *desiredState, tasks map[string]task.Snapshot, nodeID string) (
 			meshed.OnDemand = p.GetServiceId()
 		}
 		for _, e := range p.GetEndpoints() {
-			if !takes(e, nodeID, tasks) {
+			if !acceptsConnections(e, nodeID, tasks) {
 				continue
 			}
 			meshed.Endpoints = append(meshed.Endpoints, endpoint(e.GetAddresses(), e.GetTarget()))
@@ -172,8 +171,8 @@ func endpoint(addresses []string, target uint32) (e ingress.Endpoint) {
 	return e
 }
 
-// parseAddr returns the address, or the invalid address if s does not parse. The data plane rejects
-// that with an error that names it.
+// parseAddr returns the address, or the invalid address if s does not parse. The data plane rejects an
+// invalid address with an error that names it.
 func parseAddr(s string) netip.Addr {
 	a, _ := netip.ParseAddr(s)
 	return a.Unmap()

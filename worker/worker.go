@@ -23,7 +23,7 @@ import (
 // Worker is the agent of one node.
 type Worker struct {
 	cfg      Config
-	instance string // of this run of the daemon, see dispatchpb.Register
+	instance string // ID of this run of the daemon; see dispatchpb.Register
 	dataAddr string
 
 	tasks       *tasks
@@ -86,7 +86,7 @@ func New(cfg Config) (*Worker, error) {
 	return w, nil
 }
 
-// newTasks returns the tasks that an earlier run of the daemon left.
+// newTasks restores the tasks that an earlier run of the daemon saved.
 func (w *Worker) newTasks(saved *state.Saved) *tasks {
 	t := &tasks{
 		cfg: task.Config{
@@ -102,7 +102,7 @@ func (w *Worker) newTasks(saved *state.Saved) *tasks {
 		byID:      make(map[string]*task.Controller),
 		chosen:    make(map[string][]*clusterpb.Port),
 		mesh:      w.desired.ports,
-		own:       w.desired.own(w.cfg.Own),
+		own:       w.desired.ownPorts(w.cfg.Own),
 	}
 	for id, a := range saved.Tasks {
 		t.add(a, saved.Statuses[id])
@@ -145,7 +145,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	g.Go(func() error { return w.writers.watchStrays(ctx) })
 	g.Go(func() error { return w.sweeper.run(ctx) })
 	g.Go(func() error { return w.images.run(ctx) })
-	g.Go(func() error { return w.images.keep(ctx) })
+	g.Go(func() error { return w.images.runStore(ctx) })
 	g.Go(func() error { return w.volumes.run(ctx) })
 	g.Go(func() error { return w.describer.run(ctx) })
 	g.Go(func() error { return w.logs.run(ctx) })
@@ -159,8 +159,8 @@ func (w *Worker) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// Applied reports that the Want of the index is programmed in the kernel. The index is 0 for a Want
-// built from the node's saved state.
+// Applied reports that the Want with the given index is programmed in the kernel. The index is 0 for a
+// Want built from the node's saved state.
 func (w *Worker) Applied(index uint64) {
 	w.mesh.applied(index)
 	if index > 0 {
@@ -183,7 +183,7 @@ func (w *Worker) kernelIndex() uint64 {
 }
 
 // Named reports that the resolver has applied the update with that index.
-func (w *Worker) Named(index uint64) { w.dnsSync.named(index) }
+func (w *Worker) Named(index uint64) { w.dnsSync.acknowledge(index) }
 
 // Observed yields each task on the node with the status that the node observed last.
 func (w *Worker) Observed(yield func(*clusterpb.Task, *clusterpb.TaskStatus) bool) {
@@ -221,13 +221,13 @@ func (w *Worker) currentDesired() *desiredState {
 // refresh returns the current desired state of the node's kernel, and sends the matching records to
 // the resolver.
 func (w *Worker) refresh() *ingress.Want {
-	// Read tasks first. A task is attached before it is held ready, so a Want never omits a task that
-	// an older Want had.
+	// Read tasks first. A task is attached before it reaches the ready state, so a Want never omits a task
+	// that an older Want had.
 	snapshots := w.tasks.snapshots()
 	h := w.currentDesired()
 	if w.cfg.Names != nil {
 		if d := directoryOf(h, snapshots, w.cfg.NodeID, w.dataAddr, w.cfg.Names.Netns); d != nil {
-			w.dnsSync.send(d, w.pendingVIPs.hold(d, h.index, w.kernelIndex()))
+			w.dnsSync.send(d, w.pendingVIPs.withhold(d, h.index, w.kernelIndex()))
 		}
 	}
 	return wantOf(h, snapshots, w.cfg.NodeID, w.dataAddr, w.cfg.Own...)

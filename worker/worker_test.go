@@ -23,7 +23,7 @@ import (
 )
 
 func TestTasksRunAndAreAcknowledged(t *testing.T) {
-	on(t, func(m *machine) {
+	withMachine(t, func(m *machine) {
 		index := m.assign(web("t1", lifecycle.Running), web("t2", lifecycle.Ready))
 		m.wantState("t1", lifecycle.Running)
 		m.wantState("t2", lifecycle.Ready)
@@ -39,10 +39,10 @@ func TestTasksRunAndAreAcknowledged(t *testing.T) {
 	})
 }
 
-// TestRestartAdopts restarts the daemon while no manager is reachable. No task is restarted, and
+// TestRestartAdoptsRunningTasks restarts the daemon while no manager is reachable. No task is restarted, and
 // the mesh never has a gap.
-func TestRestartAdopts(t *testing.T) {
-	on(t, func(m *machine) {
+func TestRestartAdoptsRunningTasks(t *testing.T) {
+	withMachine(t, func(m *machine) {
 		m.assign(web("t1", lifecycle.Running), web("t2", lifecycle.Running), web("t3", lifecycle.Running))
 		m.wantMesh("10.0.9.1 10.0.0.1 10.0.0.2 10.0.0.3 ")
 		m.stop()
@@ -85,10 +85,10 @@ func endpoints(w *ingress.Want) string {
 	return s
 }
 
-// TestManagersAway checks that tasks keep running without managers. A task that exits leaves the
-// mesh and is reported later.
-func TestManagersAway(t *testing.T) {
-	on(t, func(m *machine) {
+// TestTasksKeepRunningWithoutManagers checks that tasks keep running without managers. A task that exits
+// leaves the mesh and is reported later.
+func TestTasksKeepRunningWithoutManagers(t *testing.T) {
+	withMachine(t, func(m *machine) {
 		m.assign(web("t1", lifecycle.Running), web("t2", lifecycle.Running))
 		m.network.Stall("n1")
 		time.Sleep(time.Hour)
@@ -108,10 +108,10 @@ func TestManagersAway(t *testing.T) {
 	})
 }
 
-// TestRoutingIsTold checks that Routing requires assignments from a manager. Programming the kernel
-// from saved state is not enough.
-func TestRoutingIsTold(t *testing.T) {
-	on(t, func(m *machine) {
+// TestRoutingRequiresAssignments checks that Routing requires assignments from a manager. Programming the
+// kernel from saved state is not enough.
+func TestRoutingRequiresAssignments(t *testing.T) {
+	withMachine(t, func(m *machine) {
 		routing := func() bool {
 			select {
 			case <-m.worker.Routing():
@@ -136,8 +136,8 @@ func TestRoutingIsTold(t *testing.T) {
 }
 
 // An acknowledgment to one manager must be repeated to the next.
-func TestNextManagerIsToldWhatTheKernelHolds(t *testing.T) {
-	on(t, func(m *machine) {
+func TestAcknowledgmentIsRepeatedToNextManager(t *testing.T) {
+	withMachine(t, func(m *machine) {
 		m.assign(web("t1", lifecycle.Running))
 		m.stopped()
 		m.manager = dispatchertest.NewManager()
@@ -156,8 +156,8 @@ func TestNextManagerIsToldWhatTheKernelHolds(t *testing.T) {
 
 // The rest of the daemon uses the last received settings and peers, even after a restart with no
 // manager reachable.
-func TestSettingsAndPeersArePassedOn(t *testing.T) {
-	on(t, func(m *machine) {
+func TestSettingsAndPeersAreForwarded(t *testing.T) {
+	withMachine(t, func(m *machine) {
 		var heard []string
 		m.adjust = func(c *Config) {
 			c.Heard = func(s *dispatchpb.Settings, peers []*dispatchpb.Peer) {
@@ -194,7 +194,7 @@ func TestSettingsAndPeersArePassedOn(t *testing.T) {
 // Two tasks that start concurrently must not choose the same host port, even though neither has
 // reported its choice.
 func TestTasksThatStartTogetherChooseDifferentHostPorts(t *testing.T) {
-	on(t, func(m *machine) {
+	withMachine(t, func(m *machine) {
 		var tasks []*clusterpb.Task
 		for i := range 5 {
 			task := web(fmt.Sprint("t", i+1), lifecycle.Running)
@@ -215,7 +215,7 @@ func TestTasksThatStartTogetherChooseDifferentHostPorts(t *testing.T) {
 }
 
 func TestTaskWhoseHostPortIsTakenIsNotStarted(t *testing.T) {
-	on(t, func(m *machine) {
+	withMachine(t, func(m *machine) {
 		fixed := []*clusterpb.Port{{Protocol: clusterpb.Port_PROTOCOL_TCP, Published: 9000, Target: 80, Mode: clusterpb.Port_MODE_HOST}}
 		first, second := web("t1", lifecycle.Running), web("t2", lifecycle.Running)
 		first.Ports, second.Ports = fixed, fixed
@@ -256,10 +256,10 @@ func TestNodeThatCannotDescribeItselfDoesNotRun(t *testing.T) {
 	}
 }
 
-// TestEndIsReportedByTheNextLife covers a task that exits while no manager is reachable, with a
+// TestExitIsReportedAfterDaemonRestart covers a task that exits while no manager is reachable, with a
 // daemon restart before the exit is reported.
-func TestEndIsReportedByTheNextLife(t *testing.T) {
-	on(t, func(m *machine) {
+func TestExitIsReportedAfterDaemonRestart(t *testing.T) {
+	withMachine(t, func(m *machine) {
 		m.assign(web("t1", lifecycle.Running))
 		m.stopped()
 		time.Sleep(time.Second)
@@ -279,7 +279,7 @@ func TestEndIsReportedByTheNextLife(t *testing.T) {
 // TestPartitionHeals covers a partition during which the managers replaced one task, deleted
 // another and added a new one.
 func TestPartitionHeals(t *testing.T) {
-	on(t, func(m *machine) {
+	withMachine(t, func(m *machine) {
 		m.assign(web("t1", lifecycle.Running), web("t2", lifecycle.Running), web("t3", lifecycle.Running))
 		m.network.Stall("n1")
 		time.Sleep(time.Minute)
@@ -301,10 +301,10 @@ func TestPartitionHeals(t *testing.T) {
 	})
 }
 
-// TestNothingIsForgottenThatWasNotRemembered checks that assignments that could not be written to
+// TestRemovalsSurviveFailedStateWrite checks that assignments that could not be written to
 // disk are received again, and that their removals still take effect.
-func TestNothingIsForgottenThatWasNotRemembered(t *testing.T) {
-	on(t, func(m *machine) {
+func TestRemovalsSurviveFailedStateWrite(t *testing.T) {
+	withMachine(t, func(m *machine) {
 		m.assign(web("t1", lifecycle.Running), web("t2", lifecycle.Running))
 		// An empty ID cannot be stored, so this update, which removes t1, fails to persist.
 		m.manager.Assign("n1", &dispatchpb.Assignments{
@@ -323,7 +323,7 @@ func TestNothingIsForgottenThatWasNotRemembered(t *testing.T) {
 // TestDrain checks that a stopping task leaves this node's mesh immediately, waits for all nodes to
 // remove it, then waits for its connections to close.
 func TestDrain(t *testing.T) {
-	on(t, func(m *machine) {
+	withMachine(t, func(m *machine) {
 		m.assign(web("t1", lifecycle.Running))
 		addr := netip.MustParseAddr("10.0.0.1")
 		m.plane.SetConnections(addr, 1)
@@ -359,7 +359,7 @@ func TestDrain(t *testing.T) {
 // TestImageSourcesReachTheExecutor checks that a task is prepared with the image sources sent by
 // the managers.
 func TestImageSourcesReachTheExecutor(t *testing.T) {
-	on(t, func(m *machine) {
+	withMachine(t, func(m *machine) {
 		source := &dispatchpb.ImageSource{Image: "web", Digest: "sha256:1", Addrs: []string{"n2:2377"}}
 		m.manager.Assign("n1", &dispatchpb.Assignments{
 			Tasks:    []*dispatchpb.TaskAssignment{{Task: web("t1", lifecycle.Running), Sources: []*dispatchpb.ImageSource{source}}},
@@ -372,8 +372,8 @@ func TestImageSourcesReachTheExecutor(t *testing.T) {
 	})
 }
 
-func TestSilentManagerIsLeft(t *testing.T) {
-	on(t, func(m *machine) {
+func TestDisconnectsFromUnresponsiveManager(t *testing.T) {
+	withMachine(t, func(m *machine) {
 		second := dispatchertest.NewManager()
 		stop := m.run(func(ctx context.Context) error { return m.network.Serve(ctx, "m2", second.Register) })
 		defer stop()
@@ -392,7 +392,7 @@ func TestSilentManagerIsLeft(t *testing.T) {
 }
 
 func TestUnknownContainersAreRemoved(t *testing.T) {
-	on(t, func(m *machine) {
+	withMachine(t, func(m *machine) {
 		m.stop()
 		for _, id := range []string{"t8", "t9"} {
 			if err := m.fake.Prepare(t.Context(), executor.Request{Task: web(id, lifecycle.Running)}, func(string) {}); err != nil {

@@ -18,16 +18,16 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// resolveTimeout limits the wait for the file system, which hangs on a dead file server.
-// After it, paths are compared as they are written.
+// resolveTimeout limits the wait for the file system, which hangs on a dead file server. After the
+// timeout, paths are compared as they are written.
 const resolveTimeout = 2 * time.Second
 
 // writable is a volume or bind mount that a task can write to.
 type writable struct {
 	// name is "volume data" or "bind mount /srv/data".
 	name string
-	// paths are the aliases of the mounted tree. Those that are not on the node's own file
-	// system start with a scheme in place of the root: "nfs:server/export".
+	// paths lists every path that refers to the mounted tree. A path that is not on the node's own file
+	// system starts with a scheme instead of a slash, as in "nfs:server/export".
 	paths []string
 	// info identifies a directory that the host has mounted at several paths. It may be nil.
 	info os.FileInfo

@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	// quietWait is how long a task waits before it reports the reason. Every stop-first
-	// update waits briefly for the release of the old task.
-	quietWait = time.Second
-	// strayPoll is how often the runtime is listed while it runs unknown containers.
+	// waitReportDelay is how long a task waits before it reports why it is waiting. Short waits are normal:
+	// every stop-first update waits briefly for the release of the old task.
+	waitReportDelay = time.Second
+	// strayPoll is the interval for listing the runtime's containers while unknown ones are running.
 	strayPoll = time.Second
 )
 
@@ -34,7 +34,7 @@ type writerGate struct {
 	mu sync.Mutex
 	// changed is closed when the state of a task changes. It is nil while no task waits.
 	changed chan struct{}
-	// writables caches the storage of tasks by ID: a link may be changed after it was mounted.
+	// writables caches the storage of tasks by ID, because a symlink may change after it was mounted.
 	writables map[string][]writable
 	// strays is the reason to wait for containers of unknown tasks; "" once there are none.
 	strays string
@@ -55,7 +55,7 @@ func (g *writerGate) admit(ctx context.Context, t *clusterpb.Task, waiting func(
 	}
 	// Tasks that are assigned later do not count, so a stream of them cannot starve t.
 	earlier := slices.Sorted(maps.Keys(g.tasks()))
-	quiet, reported := time.After(quietWait), ""
+	quiet, reported := time.After(waitReportDelay), ""
 	for {
 		changed, reason := g.subscribe()
 		if reason == "" {
@@ -78,7 +78,8 @@ func (g *writerGate) admit(ctx context.Context, t *clusterpb.Task, waiting func(
 	}
 }
 
-// conflict returns why t, which writes to own, must wait for one of the earlier tasks, or "".
+// conflict returns the reason why t must wait for one of the earlier tasks, or "". The parameter own is
+// the storage that t writes to.
 func (g *writerGate) conflict(t *clusterpb.Task, own []writable, earlier []string) string {
 	tasks := g.tasks()
 	delete(tasks, t.GetId())
@@ -110,8 +111,8 @@ func (g *writerGate) sharedByReplicas(t *clusterpb.Task, w writable, others map[
 	return false
 }
 
-// taskLabel names other in the status of t. The readers of that status may have no access
-// to other services, so it names only their task IDs.
+// taskLabel returns the name under which the other task appears in t's status. Readers of that status may
+// have no access to other services, so a task of another service is named only by its ID.
 func taskLabel(other, t *clusterpb.Task) string {
 	if other.GetServiceName() == t.GetServiceName() {
 		return pod.Name(other)
@@ -123,7 +124,7 @@ func (g *writerGate) writesTo(t *clusterpb.Task, w writable) bool {
 	g.mu.Lock()
 	list, ok := g.writables[t.GetId()]
 	g.mu.Unlock()
-	if !ok { // it was started by an earlier daemon, or never
+	if !ok { // the task was started by an earlier daemon, or never started
 		list = g.resolve(t)
 	}
 	return slices.ContainsFunc(list, w.overlaps)
@@ -165,9 +166,8 @@ func (g *writerGate) notify() {
 	}
 }
 
-// watchStrays keeps the gate closed until every running container belongs to a known task.
-// Only an earlier daemon can leave others. Their mounts are unknown, and the sweeper
-// removes them.
+// watchStrays keeps the gate closed until every running container belongs to a known task. Only an earlier
+// daemon can leave unknown containers. Their mounts are unknown, and the sweeper removes them.
 func (g *writerGate) watchStrays(ctx context.Context) error {
 	for {
 		reason := g.findStray(ctx)

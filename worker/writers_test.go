@@ -54,7 +54,7 @@ func dataTask(id, service string, desired clusterpb.TaskState) *clusterpb.Task {
 
 func withSlowStop(t *testing.T, f func(*machine)) {
 	t.Helper()
-	on(t, func(m *machine) {
+	withMachine(t, func(m *machine) {
 		m.fake.Script("db", executortest.Behaviour{StopDelay: stopDelay})
 		f(m)
 	})
@@ -115,7 +115,7 @@ func TestTaskWaitsForStoppingWriter(t *testing.T) {
 func TestWaitingTaskReportsReason(t *testing.T) {
 	withSlowStop(t, func(m *machine) {
 		m.assign(dataTask("a", "db", lifecycle.Running))
-		m.assign(dataTask("b", "db", lifecycle.Running)) // a is deleted
+		m.assign(dataTask("b", "db", lifecycle.Running)) // task "a" is deleted
 		m.wantRunning(stopDelay/2, "a")
 		if got, want := m.manager.Status("b").GetErr(), "waiting for task db.1.a to stop: it can still write to volume data"; got != want {
 			t.Errorf("reason %q, want %q", got, want)

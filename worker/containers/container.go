@@ -10,7 +10,7 @@ import (
 	"github.com/muster/muster/worker/runconfig"
 )
 
-// container is the container of a task at an index of its spec.
+// container identifies one container of a task by its index in the task's spec.
 type container struct {
 	task *clusterpb.Task
 	// observed is the task's status, which may be newer than the one in task.
@@ -46,7 +46,7 @@ func (c container) ended() bool {
 }
 
 // narrowed returns a copy of the task with only this container, and with its templates and hostname
-// expanded. Values that cannot be expanded stay as written; they make the task fail.
+// expanded. A value that cannot be expanded is left as written. Such a value makes the task fail.
 func (c container) narrowed(nodeName string) *clusterpb.Task {
 	t := pod.Narrow(c.task, c.index)
 	if expanded, err := spec.Expand(t, runconfig.Node(nodeName)); err == nil {

@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// running is a task of web with a sidecar, both started.
-func running(id, node, hostname string) *clusterpb.Task {
+// runningTask returns a task of the service web whose main container and sidecar have both started.
+func runningTask(id, node, hostname string) *clusterpb.Task {
 	return &clusterpb.Task{
 		Id: id, NodeId: node, ServiceName: "web", Slot: 1,
 		Spec: &clusterpb.TaskSpec{Hostname: hostname, Containers: []*clusterpb.ContainerSpec{
@@ -31,15 +31,15 @@ func running(id, node, hostname string) *clusterpb.Task {
 }
 
 func TestLocate(t *testing.T) {
-	rejected := running("xrejected", "here", "")
+	rejected := runningTask("xrejected", "here", "")
 	rejected.Status = &clusterpb.TaskStatus{State: lifecycle.Rejected}
 	controllers := make(map[string]*task.Controller)
-	for _, own := range []*clusterpb.Task{running("xone", "here", "web-{{.Node.Hostname}}"), running("xtwo", "here", "web"), running("xthree", "here", "web"), rejected} {
+	for _, own := range []*clusterpb.Task{runningTask("xone", "here", "web-{{.Node.Hostname}}"), runningTask("xtwo", "here", "web"), runningTask("xthree", "here", "web"), rejected} {
 		controllers[own.GetId()] = task.New(task.Config{Log: slog.New(slog.DiscardHandler)}, &dispatchpb.TaskAssignment{Task: own}, own.GetStatus())
 	}
 	s := &Server{
 		NodeName: "n1", Controllers: func() map[string]*task.Controller { return controllers },
-		Elsewhere: slices.Values([]*clusterpb.Task{running("xonefar", "there", ""), running("yonder", "there", "")}),
+		Elsewhere: slices.Values([]*clusterpb.Task{runningTask("xonefar", "there", ""), runningTask("yonder", "there", "")}),
 	}
 	for name, want := range map[string]string{
 		"xone": "here xone <nil>", "xo": "here xone <nil>", "web.1.xtwo": "here xtwo <nil>", "web-n1": "here xone <nil>",
@@ -54,11 +54,11 @@ func TestLocate(t *testing.T) {
 	}
 }
 
-func TestViewIsCompletedByTheImage(t *testing.T) {
+func TestViewIncludesImageDefaults(t *testing.T) {
 	var envoy images.Stored
 	envoy.Config.Cmd, envoy.Config.Env, envoy.Config.User = []string{"envoy"}, []string{"PATH=/bin"}, "101"
 	envoy.Config.Labels = map[string]string{"a": "image", "b": "image"}
-	of := running("xone", "here", "")
+	of := runningTask("xone", "here", "")
 	got := viewer{nodeName: "n1", images: map[string]images.Stored{"envoy": envoy}}.view(container{of, of.GetStatus(), 1}).GetTask()
 	want := &clusterpb.ContainerSpec{
 		Image: "envoy", Name: "proxy", Role: pod.Sidecar, Args: []string{"envoy"}, User: "101",
@@ -67,7 +67,7 @@ func TestViewIsCompletedByTheImage(t *testing.T) {
 	if !proto.Equal(pod.Main(got.GetSpec()), want) || pod.MainStatus(got.GetStatus()).GetPid() != 2 {
 		t.Errorf("got %v", got)
 	}
-	if !proto.Equal(of, running("xone", "here", "")) {
+	if !proto.Equal(of, runningTask("xone", "here", "")) {
 		t.Errorf("the node's own task was changed: %v", of)
 	}
 }

@@ -16,13 +16,13 @@ import (
 // resolves on a manager as it would in Docker.
 func (s *Server) LocateContainer(_ context.Context, r *containerspb.LocateContainerRequest) (*containerspb.LocateContainerResponse, error) {
 	name, own := r.GetName(), s.all()
-	found := called(own, name)
+	found := matchName(own, name)
 	if len(found) == 0 {
 		found = withHostname(own, name, s.NodeName)
 	}
 	if len(found) == 0 && len(name) >= pod.MinPrefix {
 		for t := range s.Elsewhere {
-			found = append(found, called(containersOf(t, t.GetStatus()), name)...)
+			found = append(found, matchName(containersOf(t, t.GetStatus()), name)...)
 		}
 	}
 	switch len(found) {
@@ -34,8 +34,8 @@ func (s *Server) LocateContainer(_ context.Context, r *containerspb.LocateContai
 	return nil, fmt.Errorf("container %s is ambiguous: %d match; use more of the id: %w", text.Quote(name), len(found), errdefs.ErrInvalidArgument)
 }
 
-// called returns the containers whose ID, ID prefix or full name matches name.
-func called(list []container, name string) (found []container) {
+// matchName returns the containers whose ID, ID prefix or full name matches name.
+func matchName(list []container, name string) (found []container) {
 	for _, c := range list {
 		if id := c.id(); id == name || strings.HasPrefix(pod.DistinctID(id), name) || c.name() == name {
 			found = append(found, c)

@@ -40,10 +40,11 @@ type Server struct {
 	Controllers func() map[string]*task.Controller
 	// Networks returns the cluster's networks.
 	Networks func() []*dispatchpb.Network
-	// Elsewhere yields the tasks of the nodes that calls can be relayed to; none on a worker.
+	// Elsewhere yields the tasks on other nodes to which this node can relay calls. It yields nothing on a
+	// worker node.
 	Elsewhere iter.Seq[*clusterpb.Task]
 	Meter     stats.Meter
-	// Images and Logs are nil on a node that keeps none.
+	// Images is nil if the node has no image store, and Logs is nil if it stores no logs.
 	Images *images.Store
 	Logs   Logs
 }

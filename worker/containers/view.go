@@ -55,8 +55,8 @@ func (s *Server) newViewer(ctx context.Context, size bool, list ...container) (v
 
 func (v viewer) view(c container) *containerspb.Container {
 	t, img := c.narrowed(v.nodeName), v.images[c.image()]
-	complete(t, &img.Config)
-	ref, _ := image.Parse(c.image()) // the managers have checked it
+	applyImageDefaults(t, &img.Config)
+	ref, _ := image.Parse(c.image()) // the managers have validated the reference
 	out := &containerspb.Container{
 		Task: credential.Redact(t), ImageDigest: cmp.Or(ref.Digest, img.Digest).String(),
 		ExposedPorts: slices.Sorted(maps.Keys(img.Config.ExposedPorts)),
@@ -72,8 +72,8 @@ func (v viewer) view(c container) *containerspb.Container {
 	return out
 }
 
-// complete fills in the image's defaults in the spec of a narrowed task.
-func complete(t *clusterpb.Task, img *dockerspec.DockerOCIImageConfig) {
+// applyImageDefaults fills in the image's defaults in the spec of a narrowed task.
+func applyImageDefaults(t *clusterpb.Task, img *dockerspec.DockerOCIImageConfig) {
 	c := pod.Main(t.GetSpec())
 	c.Command, c.Args = runconfig.Command(c, img)
 	c.Env = runconfig.Environment(c, img.Env, t.GetSpec().GetHostname(), resource.Env(t.GetGeneric())...)

@@ -22,7 +22,7 @@ type Given struct {
 	Labels map[string]string
 	// Generic are the generic resources that the daemon is configured to offer.
 	Generic []*clusterpb.GenericResource
-	// Devices are as in NodeDescription.
+	// Devices has the same format as NodeDescription.Devices.
 	Devices []string
 	// ControlAddr and GossipAddr are HOST:PORT, DataAddr an IP address.
 	ControlAddr, DataAddr, GossipAddr string

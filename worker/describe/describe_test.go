@@ -49,7 +49,7 @@ func TestNode(t *testing.T) {
 	}
 }
 
-func TestHostnameGiven(t *testing.T) {
+func TestHostnameOverride(t *testing.T) {
 	got, err := Node(Given{Hostname: "node-7"})
 	if err != nil {
 		t.Fatal(err)

@@ -1,5 +1,5 @@
-// Package devices finds the devices of a node, in /dev and in CDI specs, and gives
-// containers those that CDI describes or that their tasks have reserved.
+// Package devices discovers a node's devices in /dev and in CDI specs. It adds CDI devices, and the
+// devices that a task has reserved, to containers.
 package devices
 
 import (
@@ -40,8 +40,8 @@ func (c Catalog) Check(context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Describe returns the node's devices for NodeDescription.devices, and its generic resources. Those
-// are the given resources, plus each additional kind of CDI device that fits within the limits.
+// Describe returns the node's devices, for NodeDescription.devices, and its generic resources. The generic
+// resources are the given ones, plus each additional kind of CDI device that fits within the limits.
 func (c Catalog) Describe(given []*clusterpb.GenericResource) (names []string, offer []*clusterpb.GenericResource) {
 	cache := c.read()
 	names = slices.Concat(paths(os.DirFS("/")), cache.ListDevices())
@@ -56,8 +56,8 @@ func (c Catalog) Describe(given []*clusterpb.GenericResource) (names []string, o
 	return names, offer
 }
 
-// reservable returns one name for each CDI device, by kind. NVIDIA's specs list a
-// GPU by its index, by its UUID and within "all": it must count once.
+// reservable returns one name for each CDI device, by kind. NVIDIA's specs list each GPU three times: by
+// index, by UUID and as part of "all". It must be counted only once.
 func reservable(cache *cdi.Cache) map[string][]string {
 	byKind, seen := make(map[string][]string), make(map[string]bool)
 	for _, name := range cache.ListDevices() {

@@ -21,7 +21,7 @@ func paths(root fs.FS) (list []string) {
 	size := 0
 	err := fs.WalkDir(root, "dev", func(path string, d fs.DirEntry, err error) error {
 		switch {
-		case !utf8.ValidString(path): // no spec could name it
+		case !utf8.ValidString(path): // a spec cannot refer to such a path
 		case err != nil || d.IsDir() && slices.Contains(unlisted(), path):
 			list = append(list, "/"+path+"/")
 			return fs.SkipDir

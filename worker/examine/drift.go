@@ -8,18 +8,18 @@ import (
 	"github.com/muster/muster/internal/wait"
 )
 
-// settles is how long the data plane has to finish pending changes and repairs.
-const settles = time.Second
+// recheckDelay is the time that the data plane gets to finish pending changes and repairs.
+const recheckDelay = time.Second
 
-// persistentDifferences checks for differences twice, with a delay, and returns those found both times. The
-// others were transient, for example while tasks start and stop, or have been repaired. They are
-// irrelevant to a diagnosis.
+// persistentDifferences checks for differences twice, with a delay, and returns those found both times. A
+// difference found only once was transient, for example while tasks started or stopped, or has been
+// repaired. It is irrelevant to a diagnosis.
 func persistentDifferences(ctx context.Context, look func(context.Context) ([]string, error)) ([]string, error) {
 	first, err := look(ctx)
 	if err != nil || len(first) == 0 {
 		return nil, err
 	}
-	if !wait.Sleep(ctx, settles) {
+	if !wait.Sleep(ctx, recheckDelay) {
 		return nil, context.Cause(ctx)
 	}
 	again, err := look(ctx)

@@ -8,21 +8,21 @@ import (
 	"testing/synctest"
 )
 
-// TestDoctorTellsWhatStays checks that transient differences, such as during a node drain, are not
-// reported.
-func TestDoctorTellsWhatStays(t *testing.T) {
+// TestOnlyPersistentDifferencesAreReported checks that transient differences, such as during a node drain,
+// are not reported.
+func TestOnlyPersistentDifferencesAreReported(t *testing.T) {
 	broken := errors.New("broken")
 	tests := map[string]struct {
-		looks [][]string // nil fails
+		looks [][]string // result of each check; nil makes the check fail
 		want  []string
 		err   error
 	}{
-		"all is well":              {looks: [][]string{{}}},
-		"it passes":                {looks: [][]string{{"route"}, {}}},
-		"it stays":                 {looks: [][]string{{"route", "set"}, {"set"}}, want: []string{"set"}},
-		"another one comes":        {looks: [][]string{{"route"}, {"set"}}},
-		"it cannot look":           {looks: [][]string{nil}, err: broken},
-		"it cannot look once more": {looks: [][]string{{"route"}, nil}, err: broken},
+		"no differences":                      {looks: [][]string{{}}},
+		"transient difference":                {looks: [][]string{{"route"}, {}}},
+		"persistent difference":               {looks: [][]string{{"route", "set"}, {"set"}}, want: []string{"set"}},
+		"two different transient differences": {looks: [][]string{{"route"}, {"set"}}},
+		"first check fails":                   {looks: [][]string{nil}, err: broken},
+		"second check fails":                  {looks: [][]string{{"route"}, nil}, err: broken},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -43,7 +43,7 @@ func TestDoctorTellsWhatStays(t *testing.T) {
 	}
 }
 
-func TestDoctorEndsWithItsCaller(t *testing.T) {
+func TestDifferenceCheckStopsOnCancel(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	_, err := persistentDifferences(ctx, func(context.Context) ([]string, error) { cancel(); return []string{"route"}, nil })
 	if !errors.Is(err, context.Canceled) {

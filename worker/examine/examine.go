@@ -29,7 +29,7 @@ import (
 const (
 	// timeout limits an examination.
 	timeout = 10 * time.Second
-	// tail is how many lines of a log are read.
+	// tail is the number of log lines to return.
 	tail = 10
 )
 
@@ -114,8 +114,8 @@ func check(r *whypb.ExamineRequest) error {
 // part fills in one part of the response, if it was requested.
 type part func(ctx context.Context, r *whypb.ExamineRequest, resp *whypb.ExamineResponse) error
 
-// start runs a part in its own goroutine, because a hung disk or kernel call cannot be canceled.
-// wait returns no later than ctx is done.
+// start runs a part in its own goroutine, because a hung disk or kernel call cannot be canceled. The
+// returned function waits for the part's result, or until ctx is done.
 func start(ctx context.Context, name string, fill part, r *whypb.ExamineRequest) (wait func() *whypb.ExamineResponse) {
 	done := make(chan *whypb.ExamineResponse, 1)
 	go func() {

@@ -34,7 +34,7 @@ func (stuckKernel) Read(_ context.Context, _ string, _ *logspb.LogOptions, emit 
 	return emit(&logspb.LogMessage{Data: []byte("bye\xff\n")})
 }
 
-func TestWhatHangsHoldsUpNothingElse(t *testing.T) {
+func TestHungCheckDoesNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := make(stuckKernel)
 		defer close(k)

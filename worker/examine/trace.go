@@ -40,7 +40,7 @@ func (t Tracer) LookUpName(ctx context.Context, r *nodepb.LookUpNameRequest) (*n
 		return &nodepb.LookUpNameResponse{Failure: "this node has no resolver for tasks"}, nil
 	}
 	found, err := t.Names.LookUp(ctx, r.GetTaskId(), r.GetName())
-	resp := &nodepb.LookUpNameResponse{Addresses: texts(found)}
+	resp := &nodepb.LookUpNameResponse{Addresses: formatAddrs(found)}
 	if err != nil {
 		resp.Failure = err.Error()
 	}
@@ -66,7 +66,7 @@ func (t Tracer) FindListeners(ctx context.Context, r *nodepb.FindListenersReques
 		return nil, fmt.Errorf("port %d: want 1 to %d: %w", r.GetPort(), port.Max, errdefs.ErrInvalidArgument)
 	}
 	at, err := t.Trace.Listening(ctx, r.GetTaskId(), port.IPProtocol(r.GetProtocol()), uint16(r.GetPort()))
-	return &nodepb.FindListenersResponse{Addresses: texts(at)}, err
+	return &nodepb.FindListenersResponse{Addresses: formatAddrs(at)}, err
 }
 
 // CheckWays checks the tunnels to other nodes.
@@ -74,7 +74,7 @@ func (t Tracer) CheckWays(ctx context.Context, r *nodepb.CheckWaysRequest) (*nod
 	return &nodepb.CheckWaysResponse{Findings: t.Trace.Ways(ctx, r.GetNodeIds())}, nil
 }
 
-func texts(addrs []netip.Addr) (list []string) {
+func formatAddrs(addrs []netip.Addr) (list []string) {
 	for _, a := range addrs {
 		list = append(list, a.String())
 	}

@@ -3,9 +3,10 @@
 // Every method is idempotent: a worker that restarts calls them again and gets the same outcome.
 // Containers outlive the worker and the runtime.
 //
-// An executor handles one container at a time. Its tasks are narrowed to one container
-// (pod.Narrow), so their IDs are container IDs. A pod's shared resources are created with the first
-// container that is prepared and freed with the main container, which is therefore released last.
+// An executor handles one container at a time. Each task passed to it has been reduced to a single
+// container (pod.Narrow), so task IDs in this package are container IDs. A pod's shared resources are
+// created with the first container that is prepared. They are freed with the main container, which is
+// therefore released last.
 package executor
 
 import (
@@ -35,7 +36,7 @@ type Executor interface {
 	// restart of the runtime. It returns NotFound if there is no process.
 	Wait(ctx context.Context, taskID string) (Exit, error)
 
-	// Signal sends the stop signal of the task (spec, image, SIGTERM).
+	// Signal sends the task's stop signal: the one in the spec, else the image's, else SIGTERM.
 	Signal(ctx context.Context, t *clusterpb.Task) error
 
 	// Kill kills the process immediately.

@@ -10,12 +10,12 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// MergeHealth returns the health check that applies to a task. Each field comes from own, else from
-// the image's check, else from Docker's defaults. The result is nil if there is no check or the
-// test is NONE. Both arguments may be nil.
+// MergeHealth returns the health check that applies to a task. The parameter own is the check in the
+// task's spec. Each field comes from that check, else from the image's check, else from Docker's defaults.
+// The result is nil if there is no check or the test is NONE. Both arguments may be nil.
 //
-// If own specifies a check (test, http or tcp), it replaces the image's test but, as in Docker,
-// inherits its timing.
+// If the spec's check sets test, http or tcp, it replaces the image's test but, as in Docker, inherits the
+// image's timing.
 func MergeHealth(own, image *clusterpb.HealthCheck) *clusterpb.HealthCheck {
 	h := &clusterpb.HealthCheck{}
 	if image != nil {
@@ -45,8 +45,7 @@ func MergeHealth(own, image *clusterpb.HealthCheck) *clusterpb.HealthCheck {
 	return h
 }
 
-// override sets d to own unless that is unset, and to fallback when neither
-// has a value above zero.
+// override replaces *d with own if own is not nil. If the result is not positive, it sets *d to fallback.
 func override(d **durationpb.Duration, own *durationpb.Duration, fallback time.Duration) {
 	if own != nil {
 		*d = own

@@ -29,10 +29,10 @@ func TestMergeHealth(t *testing.T) {
 	tests := map[string]struct {
 		spec, image, want *clusterpb.HealthCheck
 	}{
-		"none anywhere": {nil, nil, nil},
-		"timing alone":  {&clusterpb.HealthCheck{Retries: 2}, nil, nil},
-		"image only":    {nil, image, inherited(&clusterpb.HealthCheck{Test: []string{"CMD", "probe"}})},
-		"image in no time": {
+		"no check":              {nil, nil, nil},
+		"timing without a test": {&clusterpb.HealthCheck{Retries: 2}, nil, nil},
+		"image only":            {nil, image, inherited(&clusterpb.HealthCheck{Test: []string{"CMD", "probe"}})},
+		"image with invalid durations": {
 			nil, &clusterpb.HealthCheck{
 				Test: []string{"CMD", "probe"}, Interval: durationpb.New(1), Timeout: durationpb.New(999 * time.Microsecond),
 				StartPeriod: durationpb.New(-1), StartInterval: durationpb.New(1),

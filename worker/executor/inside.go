@@ -52,8 +52,9 @@ type Process interface {
 	CloseStdin(ctx context.Context) error
 	Resize(ctx context.Context, size *insidepb.Size) error
 	Signal(ctx context.Context, sig syscall.Signal) error
-	// Wait forwards the process's output until it exits, and returns its exit status. If ctx ends
-	// first, a command is hung up. A detached command or an attached container keeps running.
+	// Wait forwards the process's output until it exits, and returns its exit status. If ctx is done
+	// first, a command is terminated, starting with SIGHUP. A detached command or an attached container
+	// keeps running.
 	Wait(ctx context.Context, out Output) (int32, error)
 	// Close frees the session's resources.
 	Close(ctx context.Context) error
@@ -64,7 +65,7 @@ type Process interface {
 type Output interface {
 	Stdout(data []byte)
 	Stderr(data []byte)
-	// Dropped signals that output was dropped here because it was consumed too slowly.
+	// Dropped marks a gap in the output. Output is dropped when it is consumed too slowly.
 	Dropped()
 }
 
@@ -77,8 +78,8 @@ type NotExecuted struct {
 
 func (e *NotExecuted) Error() string { return e.Reason }
 
-// Shells and inits exit with these when a program cannot be executed or is not found
-// (POSIX, "Exit Status for Commands").
+// Shells and init processes exit with these codes when a binary cannot be executed or is not found (POSIX,
+// "Exit Status for Commands").
 const (
 	ExitNotExecutable = 126
 	ExitNotFound      = 127

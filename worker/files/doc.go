@@ -1,6 +1,5 @@
-// Package files provides secrets and configs to tasks as in-memory files. They are stored on a
-// tmpfs that is mounted only while a task needs it, and that is never swapped out if the kernel
-// supports that (Linux 6.4).
+// Package files provides secrets and configs to tasks as in-memory files. They are stored on a tmpfs that
+// is mounted only while a task needs it. On Linux 6.4 and later, the tmpfs is never swapped out.
 //
 // A node fetches each content once, however many of its tasks use it. The file system counts the
 // references: each task has a hard link to the content, and content without such a link is removed.

@@ -17,7 +17,7 @@ func (s *Store) mount() error {
 	if there, err := s.mounted(); there || err != nil {
 		return err
 	}
-	// Not noexec: the mount of a script in a user namespace would inherit it.
+	// Do not set noexec: in a user namespace, the bind mount of a script would inherit it.
 	const flags = unix.MS_NOSUID | unix.MS_NODEV
 	err := unix.Mount("tmpfs", s.dir, "tmpfs", flags, "mode=0700,noswap")
 	if errors.Is(err, unix.EINVAL) { // before Linux 6.4

@@ -31,15 +31,16 @@ type Store struct {
 	fetch Fetch
 
 	flights singleflight.Group
-	mu      sync.Mutex // guards dir: no cleanup between writing content and linking it
+	mu      sync.Mutex // guards dir, so that new content is not cleaned up before it is linked
 }
 
 // New returns a store that mounts its tmpfs at dir.
 func New(dir string, fetch Fetch) *Store { return &Store{dir: dir, fetch: fetch} }
 
-// The tmpfs has one directory for contents, by revision, and one for each task. For file number N,
-// the task's directory contains the hard link N.content and N itself. N is the same file, or a copy
-// if the container needs a different owner or mode, an expanded template or an unpacked tree.
+// The tmpfs has one directory for contents, by revision, and one for each task. For file number N, the
+// task's directory has two entries. N.content is a hard link to the content. N is the file that the
+// container sees: another hard link, or a copy if the container needs a different owner or mode, an
+// expanded template or an unpacked tree.
 func (s *Store) contents() string { return filepath.Join(s.dir, "contents") }
 
 func (s *Store) tasks() string { return filepath.Join(s.dir, "tasks") }
@@ -54,21 +55,22 @@ func (s *Store) link(taskID string, n int) string { return s.at(taskID, n) + ".c
 // ones from the managers. It returns Unavailable if no manager responds.
 func (s *Store) Fetch(ctx context.Context, t *clusterpb.Task) error {
 	for n, ref := range pod.Main(t.GetSpec()).GetFiles() {
-		if err := s.hold(ctx, pod.TaskID(t.GetId()), file.Resolved(t.GetFiles(), ref), s.link(t.GetId(), n)); err != nil {
+		if err := s.acquire(ctx, pod.TaskID(t.GetId()), file.Resolved(t.GetFiles(), ref), s.link(t.GetId(), n)); err != nil {
 			return fmt.Errorf("get %s %s: %w", file.Word(ref.GetKind()), ref.GetName(), err)
 		}
 	}
 	return nil
 }
 
-// hold creates a link to a revision. Content from a driver is specific to one task.
-func (s *Store) hold(ctx context.Context, taskID string, r *clusterpb.ResolvedFile, at string) error {
+// acquire links the content of a revision at the given path, fetching it if necessary. Content from a
+// driver is specific to one task.
+func (s *Store) acquire(ctx context.Context, taskID string, r *clusterpb.ResolvedFile, at string) error {
 	name := fmt.Sprintf("%s.%d", r.GetFileId(), r.GetRevision())
 	request := &dispatchpb.FetchFileRequest{FileId: r.GetFileId(), Revision: r.GetRevision()}
 	if r.GetDriver() != "" {
 		name, request.TaskId = name+"."+taskID, taskID
 	}
-	err := s.keep(name, at, nil)
+	err := s.linkContent(name, at, nil)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -84,13 +86,14 @@ func (s *Store) hold(ctx context.Context, taskID string, r *clusterpb.ResolvedFi
 			return answer.Err
 		}
 		got, _ := answer.Val.(*dispatchpb.FetchFileResponse)
-		return s.keep(name, at, got)
+		return s.linkContent(name, at, got)
 	}
 }
 
-// keep creates a link to a content. Missing content is written from got. If got is nil, keep
-// returns ErrNotExist, and the caller must fetch the content.
-func (s *Store) keep(name, at string, got *dispatchpb.FetchFileResponse) error {
+// linkContent creates a hard link to the named content. If the content is not stored yet, it is written
+// from the response got. If got is nil too, linkContent returns ErrNotExist, and the caller must fetch the
+// content.
+func (s *Store) linkContent(name, at string, got *dispatchpb.FetchFileResponse) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	content := filepath.Join(s.contents(), name)
@@ -107,7 +110,7 @@ func (s *Store) keep(name, at string, got *dispatchpb.FetchFileResponse) error {
 	return link(content, at)
 }
 
-// put writes a content.
+// put writes content to path.
 func (s *Store) put(path string, content []byte) error {
 	if err := s.mount(); err != nil {
 		return err

@@ -52,8 +52,8 @@ func open(t *testing.T) (*files.Store, *managers, string) {
 	return files.New(dir, m.fetch), m, dir
 }
 
-// having returns a task with the given secrets and configs.
-func having(id string, revision uint64, refs ...*clusterpb.FileReference) *clusterpb.Task {
+// taskWithFiles returns a task with the given secrets and configs.
+func taskWithFiles(id string, revision uint64, refs ...*clusterpb.FileReference) *clusterpb.Task {
 	t := &clusterpb.Task{
 		Id: id, Spec: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Env: []string{"A=1"}, Files: refs}}},
 		Files: []*clusterpb.ResolvedFile{
@@ -67,8 +67,8 @@ func having(id string, revision uint64, refs ...*clusterpb.FileReference) *clust
 
 func key() *clusterpb.FileReference { return &clusterpb.FileReference{Kind: file.Secret, Name: "key"} }
 
-// give creates a task's secrets and configs and returns their contents, keyed by container path.
-func give(t *testing.T, s *files.Store, of *clusterpb.Task) map[string]string {
+// provideFiles creates a task's secrets and configs and returns their contents, keyed by container path.
+func provideFiles(t *testing.T, s *files.Store, of *clusterpb.Task) map[string]string {
 	t.Helper()
 	if err := s.Fetch(t.Context(), of); err != nil {
 		t.Fatal(err)
@@ -99,11 +99,11 @@ func give(t *testing.T, s *files.Store, of *clusterpb.Task) map[string]string {
 
 func TestFilesOfATask(t *testing.T) {
 	s, _, _ := open(t)
-	one := having("t1", 1, key(),
+	one := taskWithFiles("t1", 1, key(),
 		&clusterpb.FileReference{Kind: file.Secret, Name: "key", Target: "/etc/key", Uid: 33, Gid: 34, Mode: new(uint32(0o400))},
 		&clusterpb.FileReference{Kind: file.Config, Name: "conf"})
 	for range 2 { // repeated, as after a daemon crash
-		got := give(t, s, one)
+		got := provideFiles(t, s, one)
 		for path, want := range map[string]string{
 			"/run/secrets/key": "s3cret 1 -r--r--r-- 0:0",
 			"/etc/key":         "s3cret 1 -r-------- 33:34",
@@ -119,9 +119,9 @@ func TestFilesOfATask(t *testing.T) {
 	}
 }
 
-// TestOnceForANode checks that a node fetches content once for all tasks and keeps it while any
-// task uses it.
-func TestOnceForANode(t *testing.T) {
+// TestContentIsFetchedOncePerNode checks that a node fetches content once for all tasks and keeps it while
+// any task uses it.
+func TestContentIsFetchedOncePerNode(t *testing.T) {
 	_, m, dir := open(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := files.New(dir, func(ctx context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
@@ -131,7 +131,7 @@ func TestOnceForANode(t *testing.T) {
 		var all sync.WaitGroup
 		for i := range 50 {
 			all.Go(func() {
-				if err := s.Fetch(t.Context(), having(fmt.Sprint("t", i), 1, key())); err != nil {
+				if err := s.Fetch(t.Context(), taskWithFiles(fmt.Sprint("t", i), 1, key())); err != nil {
 					t.Error(err)
 				}
 			})
@@ -139,8 +139,8 @@ func TestOnceForANode(t *testing.T) {
 		all.Wait()
 	})
 	s := files.New(dir, m.fetch) // the daemon was restarted
-	give(t, s, having("t0", 1, key()))
-	give(t, s, having("next", 2, key()))
+	provideFiles(t, s, taskWithFiles("t0", 1, key()))
+	provideFiles(t, s, taskWithFiles("next", 2, key()))
 	if n := m.asked.Load(); n != 2 {
 		t.Errorf("%d requests to managers for two revisions, want 2", n)
 	}
@@ -170,10 +170,11 @@ func TestOnceForANode(t *testing.T) {
 	}
 }
 
-// TestNoTmpfsStays checks that the tmpfs is unmounted with the last task, whatever state it is in.
-func TestNoTmpfsStays(t *testing.T) {
+// TestTmpfsIsUnmountedWithLastTask checks that the tmpfs is unmounted with the last task, whatever state
+// it is in.
+func TestTmpfsIsUnmountedWithLastTask(t *testing.T) {
 	for name, meanwhile := range map[string]func(t *testing.T, dir string){
-		"somebody looks around": func(t *testing.T, dir string) {
+		"a process has the tmpfs open": func(t *testing.T, dir string) {
 			t.Helper()
 			f, err := os.Open(dir)
 			if err != nil {
@@ -181,7 +182,7 @@ func TestNoTmpfsStays(t *testing.T) {
 			}
 			t.Cleanup(func() { _ = f.Close() })
 		},
-		"the daemon was killed once it was mounted": func(t *testing.T, dir string) {
+		"daemon killed right after mounting": func(t *testing.T, dir string) {
 			t.Helper()
 			if err := errors.Join(os.RemoveAll(filepath.Join(dir, "tasks")), os.RemoveAll(filepath.Join(dir, "contents"))); err != nil {
 				t.Fatal(err)
@@ -190,7 +191,7 @@ func TestNoTmpfsStays(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, _, dir := open(t)
-			give(t, s, having("t1", 1, key()))
+			provideFiles(t, s, taskWithFiles("t1", 1, key()))
 			meanwhile(t, dir)
 			if err := s.Release("t1"); err != nil {
 				t.Error(err)
@@ -199,10 +200,11 @@ func TestNoTmpfsStays(t *testing.T) {
 	}
 }
 
-// TestRefusals checks that a task fails and leaves nothing behind if the managers deny a fetch.
-func TestRefusals(t *testing.T) {
+// TestDeniedFetchLeavesNothingBehind checks that a task fails and leaves nothing behind if the managers
+// deny a fetch.
+func TestDeniedFetchLeavesNothingBehind(t *testing.T) {
 	s, _, _ := open(t)
-	one := having("t1", 1, key(), &clusterpb.FileReference{Kind: file.Config, Name: "foreign"})
+	one := taskWithFiles("t1", 1, key(), &clusterpb.FileReference{Kind: file.Config, Name: "foreign"})
 	if err := s.Fetch(t.Context(), one); !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "config foreign") {
 		t.Errorf("Fetch of a foreign config = %v, want permission denied", err)
 	}

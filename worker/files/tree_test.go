@@ -27,7 +27,7 @@ func TestTree(t *testing.T) {
 		archive, err := configtree.Pack(source)
 		return &dispatchpb.FetchFileResponse{Content: archive}, err
 	})
-	task := having("t1", 1, &clusterpb.FileReference{Kind: file.Config, Name: "app", Uid: 33})
+	task := taskWithFiles("t1", 1, &clusterpb.FileReference{Kind: file.Config, Name: "app", Uid: 33})
 	task.Files = []*clusterpb.ResolvedFile{{Kind: file.Config, Name: "app", FileId: "f4", Revision: 1, Tree: true}}
 	if err := s.Fetch(t.Context(), task); err != nil {
 		t.Fatal(err)

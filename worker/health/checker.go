@@ -47,7 +47,7 @@ func (c *Checker) Run(ctx context.Context, t *Tracker, changed func(*Tracker)) {
 			return
 		case <-timer.C:
 		}
-		r, ok := c.once(ctx)
+		r, ok := c.runOnce(ctx)
 		if ctx.Err() != nil {
 			return // the task is stopping, so a failure does not count
 		}
@@ -64,9 +64,9 @@ func (c *Checker) Run(ctx context.Context, t *Tracker, changed func(*Tracker)) {
 	}
 }
 
-// once performs one check within its timeout. ok is false if the runtime was unavailable, which
+// runOnce performs one check within its timeout. ok is false if the runtime was unavailable, which
 // does not reflect the task's health.
-func (c *Checker) once(ctx context.Context) (r Result, ok bool) {
+func (c *Checker) runOnce(ctx context.Context) (r Result, ok bool) {
 	timeout := c.Check.GetTimeout().AsDuration()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -138,7 +138,7 @@ func (c *Checker) http(ctx context.Context, target string) (int32, string, error
 	}
 	resp, err := client.Do(req)
 	if err != nil {
-		return 1, err.Error(), nil //nolint:nilerr // that is the finding
+		return 1, err.Error(), nil //nolint:nilerr // the error is the check's result
 	}
 	_ = resp.Body.Close()
 	if resp.StatusCode >= http.StatusBadRequest {
@@ -156,7 +156,7 @@ func (c *Checker) tcp(ctx context.Context, port uint32) (int32, string, error) {
 	addr := net.JoinHostPort(host, strconv.FormatUint(uint64(port), 10))
 	conn, err := c.dial(ctx, "tcp", addr)
 	if err != nil {
-		return 1, err.Error(), nil //nolint:nilerr // that is the finding
+		return 1, err.Error(), nil //nolint:nilerr // the error is the check's result
 	}
 	_ = conn.Close()
 	return 0, "connected to " + addr, nil

@@ -27,8 +27,8 @@ func check(interval, timeout, startPeriod, startInterval time.Duration, retries 
 	}
 }
 
-// TestTracker feeds one result a second, written + or -, and reads the state
-// after each: s(tarting), h(ealthy), u(nhealthy).
+// TestTracker feeds the tracker one result per second: + is a success and - a failure. After each result
+// it compares the state: s is starting, h healthy and u unhealthy.
 func TestTracker(t *testing.T) {
 	tests := map[string]struct {
 		startPeriod time.Duration
@@ -36,14 +36,14 @@ func TestTracker(t *testing.T) {
 		results     string
 		want        string
 	}{
-		"first success":                  {0, 3, "+", "h"},
-		"retries in a row":               {0, 3, "---", "ssu"},
-		"a success resets the count":     {0, 3, "--+--+---", "sshhhhhhu"},
-		"one retry":                      {0, 1, "-", "u"},
-		"retries unset count as one":     {0, 0, "-", "u"},
-		"forgiven in the start period":   {5 * time.Second, 2, "------", "ssssss"},
-		"counted after the start period": {3 * time.Second, 2, "-----", "ssssu"},
-		"a success ends the period":      {60 * time.Second, 2, "-+--", "shhu"},
+		"first success":                        {0, 3, "+", "h"},
+		"consecutive failures":                 {0, 3, "---", "ssu"},
+		"a success resets the count":           {0, 3, "--+--+---", "sshhhhhhu"},
+		"one retry":                            {0, 1, "-", "u"},
+		"retries unset count as one":           {0, 0, "-", "u"},
+		"failures ignored in the start period": {5 * time.Second, 2, "------", "ssssss"},
+		"counted after the start period":       {3 * time.Second, 2, "-----", "ssssu"},
+		"a success ends the period":            {60 * time.Second, 2, "-+--", "shhu"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -70,7 +70,7 @@ func TestTracker(t *testing.T) {
 	}
 }
 
-func TestTrackerKeepsTheLastFive(t *testing.T) {
+func TestTrackerKeepsLastFiveResults(t *testing.T) {
 	tr := NewTracker(check(time.Second, time.Second, 0, time.Second, 100), time.Now())
 	for i := range 8 {
 		tr.Next(Result{Start: time.Now(), ExitCode: int32(i + 1), Output: strings.Repeat("x", 5000)})
@@ -91,8 +91,8 @@ func TestTrackerKeepsTheLastFive(t *testing.T) {
 	}
 }
 
-// TestCheckerKeepsTime runs the loop on a fake clock and records when checks ran.
-func TestCheckerKeepsTime(t *testing.T) {
+// TestCheckerSchedule runs the loop on a fake clock and records when checks ran.
+func TestCheckerSchedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		var at []time.Duration
@@ -126,9 +126,9 @@ func TestCheckerKeepsTime(t *testing.T) {
 	})
 }
 
-// TestCheckThatLeavesSomethingBehind checks that a health check's result stands, however long the
+// TestSlowCleanupDoesNotChangeResult checks that a health check's result stands, however long the
 // cleanup of its leftover processes takes.
-func TestCheckThatLeavesSomethingBehind(t *testing.T) {
+func TestSlowCleanupDoesNotChangeResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		c := &Checker{
@@ -148,7 +148,7 @@ func TestCheckThatLeavesSomethingBehind(t *testing.T) {
 	})
 }
 
-func TestCheckerStopsWithoutBlame(t *testing.T) {
+func TestCanceledCheckIsNotAFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		c := &Checker{
@@ -207,21 +207,21 @@ func TestNetworkChecks(t *testing.T) {
 		addrs []string
 		want  int32
 	}{
-		"http healthy":      {&clusterpb.HealthCheck{Http: port + "/ok"}, []string{host}, 0},
-		"http redirect":     {&clusterpb.HealthCheck{Http: port + "/moved"}, []string{host}, 0},
-		"http without end":  {&clusterpb.HealthCheck{Http: port + "/long"}, []string{host}, 1},
-		"http unavailable":  {&clusterpb.HealthCheck{Http: port + "/broken"}, []string{host}, 1},
-		"http without path": {&clusterpb.HealthCheck{Http: port}, []string{host}, 1},
-		"http refused":      {&clusterpb.HealthCheck{Http: "1/ok"}, []string{host}, 1},
-		"tcp refused":       {&clusterpb.HealthCheck{Tcp: 1}, []string{host}, 1},
-		"no address":        {&clusterpb.HealthCheck{Tcp: 1}, nil, -1},
-		"bad test":          {&clusterpb.HealthCheck{Test: []string{"RUN"}}, nil, -1},
+		"http healthy":          {&clusterpb.HealthCheck{Http: port + "/ok"}, []string{host}, 0},
+		"http redirect":         {&clusterpb.HealthCheck{Http: port + "/moved"}, []string{host}, 0},
+		"http header too large": {&clusterpb.HealthCheck{Http: port + "/long"}, []string{host}, 1},
+		"http unavailable":      {&clusterpb.HealthCheck{Http: port + "/broken"}, []string{host}, 1},
+		"http without path":     {&clusterpb.HealthCheck{Http: port}, []string{host}, 1},
+		"http refused":          {&clusterpb.HealthCheck{Http: "1/ok"}, []string{host}, 1},
+		"tcp refused":           {&clusterpb.HealthCheck{Tcp: 1}, []string{host}, 1},
+		"no address":            {&clusterpb.HealthCheck{Tcp: 1}, nil, -1},
+		"bad test":              {&clusterpb.HealthCheck{Test: []string{"RUN"}}, nil, -1},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			tt.check.Timeout = durationpb.New(5 * time.Second)
 			c := &Checker{Check: tt.check, Addresses: tt.addrs}
-			if r, _ := c.once(t.Context()); r.ExitCode != tt.want {
+			if r, _ := c.runOnce(t.Context()); r.ExitCode != tt.want {
 				t.Errorf("exit code %d (%s), want %d", r.ExitCode, r.Output, tt.want)
 			}
 		})
@@ -234,7 +234,7 @@ func TestNetworkChecks(t *testing.T) {
 			a, _ := net.Pipe()
 			return a, nil
 		}
-		if r, _ := c.once(t.Context()); r.ExitCode != 0 || called != "10.0.0.1:7" {
+		if r, _ := c.runOnce(t.Context()); r.ExitCode != 0 || called != "10.0.0.1:7" {
 			t.Errorf("exit code %d after calling %q, want 0 after 10.0.0.1:7", r.ExitCode, called)
 		}
 	})
@@ -243,7 +243,7 @@ func TestNetworkChecks(t *testing.T) {
 		c.Exec = func(context.Context, string, []string) (int32, string, error) {
 			return 0, "", errors.New("no such file")
 		}
-		if r, _ := c.once(t.Context()); r.ExitCode != -1 || r.Output != "no such file" {
+		if r, _ := c.runOnce(t.Context()); r.ExitCode != -1 || r.Output != "no such file" {
 			t.Errorf("got %d %q, want -1 and the reason", r.ExitCode, r.Output)
 		}
 	})
@@ -258,9 +258,9 @@ func last(t *Tracker) string {
 	return log[len(log)-1].GetOutput()
 }
 
-// TestHTTPCheckStaysWithItsTask checks that the node connects only to the task, even if a target
+// TestHTTPCheckConnectsOnlyToTask checks that the node connects only to the task, even if a target
 // from an old record names another host.
-func TestHTTPCheckStaysWithItsTask(t *testing.T) {
+func TestHTTPCheckConnectsOnlyToTask(t *testing.T) {
 	for target, want := range map[string]string{
 		"80@evil.example:90/x": "", "evil.example:80": "", "80/../x": "192.0.2.1:80", "80/@evil.example:90": "192.0.2.1:80",
 	} {
@@ -272,7 +272,7 @@ func TestHTTPCheckStaysWithItsTask(t *testing.T) {
 				return nil, errdefs.ErrUnavailable
 			},
 		}
-		r, _ := c.once(t.Context())
+		r, _ := c.runOnce(t.Context())
 		if dialed != want || want == "" && !strings.Contains(r.Output, "use PORT[/PATH]") {
 			t.Errorf("%s: it called %q, want %q; %q", target, dialed, want, r.Output)
 		}

@@ -26,7 +26,7 @@ type Result struct {
 
 // Tracker derives a health state from results by Docker's rules. A success makes the task healthy
 // immediately and ends the start period. Failures count only outside the start period. The task is
-// unhealthy after retries consecutive failures.
+// unhealthy once the number of consecutive failures reaches the check's Retries.
 type Tracker struct {
 	check *clusterpb.HealthCheck
 	start time.Time
@@ -36,8 +36,8 @@ type Tracker struct {
 	log    []Result
 }
 
-// NewTracker returns the tracker of a task whose process started at start.
-// check has all defaults filled in.
+// NewTracker returns the tracker of a task whose process started at the given time. The check must have
+// all defaults filled in.
 func NewTracker(check *clusterpb.HealthCheck, start time.Time) *Tracker {
 	return &Tracker{check: check, start: start, state: clusterpb.HealthStatus_STATE_STARTING}
 }

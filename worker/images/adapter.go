@@ -33,7 +33,7 @@ func (s storeAdapter) copy(ctx context.Context, name string, source Source) erro
 	if _, err := s.records().find(ctx, r); !errdefs.IsNotFound(err) {
 		return err
 	}
-	_, err = s.flights.do(ctx, subject{"copy " + contentKey(r), ""}, func(Progress) {}, func(ctx context.Context, progress func(Progress)) (*Image, error) {
+	_, err = s.flights.do(ctx, flightKey{"copy " + contentKey(r), ""}, func(Progress) {}, func(ctx context.Context, progress func(Progress)) (*Image, error) {
 		record, err := s.fromPeers(ctx, r, source, progress)
 		if err == nil {
 			_, err = s.records().adopt(ctx, r, record.Target, source.Loaded)

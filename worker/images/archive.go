@@ -80,10 +80,10 @@ func hasRepository(name string) bool {
 	return false
 }
 
-// link sets containerd's child labels, so that an image record retains all of the image's content.
+// setChildLabels sets containerd's child labels, so that an image record retains all of the image's content.
 // It skips content that the archive omits, as tools do for other platforms. Unpacking later
 // verifies that this node's platform is complete.
-func link(ctx context.Context, cs content.Store, target ocispec.Descriptor) error {
+func setChildLabels(ctx context.Context, cs content.Store, target ocispec.Descriptor) error {
 	var children images.HandlerFunc = func(ctx context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
 		list, err := images.Children(ctx, cs, desc)
 		if errdefs.IsNotFound(err) {
@@ -121,7 +121,7 @@ func checkPlatform(ctx context.Context, cs content.Store, target ocispec.Descrip
 func checkConfig(ctx context.Context, cs content.Store, target ocispec.Descriptor) error {
 	desc, err := images.Config(ctx, cs, target, platforms.Default())
 	if errdefs.IsNotFound(err) {
-		return nil // as above
+		return nil // incomplete; a later step fails if that matters
 	}
 	if err != nil {
 		return err

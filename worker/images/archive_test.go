@@ -27,8 +27,8 @@ func peerFetcher(client nodepb.PeerServiceClient) images.Fetcher {
 	return images.PeerClient{Dial: func(string) (nodepb.PeerServiceClient, error) { return client, nil }}
 }
 
-// built returns an image whose config declares the given architecture.
-func built(t *testing.T, architecture string) v1.Image {
+// imageForArch returns an image whose config declares the given architecture.
+func imageForArch(t *testing.T, architecture string) v1.Image {
 	t.Helper()
 	img := sample(t)
 	file, err := img.ConfigFile()
@@ -43,8 +43,8 @@ func built(t *testing.T, architecture string) v1.Image {
 	return img
 }
 
-// many returns an index with an image for each platform.
-func many(t *testing.T, built map[string]v1.Image) v1.ImageIndex {
+// multiPlatformIndex returns an index with an image for each platform.
+func multiPlatformIndex(t *testing.T, built map[string]v1.Image) v1.ImageIndex {
 	t.Helper()
 	index := v1.ImageIndex(empty.Index)
 	for architecture, img := range built {
@@ -55,8 +55,9 @@ func many(t *testing.T, built map[string]v1.Image) v1.ImageIndex {
 	return index
 }
 
-// packed returns an OCI layout as build tools write it, omitting the images in left.
-func packed(t *testing.T, name string, what mutate.Appendable, left ...v1.Image) []byte {
+// ociLayout returns an OCI layout as build tools write it. The content of the images passed as left is
+// omitted.
+func ociLayout(t *testing.T, name string, what mutate.Appendable, left ...v1.Image) []byte {
 	t.Helper()
 	return packedIndex(t, mutate.AppendManifests(empty.Index, mutate.IndexAddendum{Add: what, Descriptor: v1.Descriptor{
 		Annotations: map[string]string{"org.opencontainers.image.ref.name": name},
@@ -92,25 +93,25 @@ func packedIndex(t *testing.T, index v1.ImageIndex, left ...v1.Image) []byte {
 // TestLoadWhatToolsWrite loads archives and layouts in the forms that tools produce.
 func TestLoadWhatToolsWrite(t *testing.T) {
 	s := store(t, nil)
-	amd, other, arm := sample(t), built(t, "386"), built(t, "arm64")
+	amd, other, arm := sample(t), imageForArch(t, "386"), imageForArch(t, "arm64")
 	zeros := "web@sha256:" + strings.Repeat("0", 64)
 	tests := map[string]struct {
 		archive []byte
 		wantErr string // a substring of the error
 	}{
-		"all platforms":            {packed(t, "web:1", many(t, map[string]v1.Image{"amd64": amd, "arm64": arm})), ""},
-		"others left out":          {packed(t, "web:1", many(t, map[string]v1.Image{"amd64": amd, "386": other, "arm64": arm}), other, arm), ""},
-		"this one left out":        {packed(t, "web:1", many(t, map[string]v1.Image{"amd64": amd, "arm64": arm}), amd), "is missing the manifest"},
-		"for other machines":       {archive(t, "web:1", arm), "it is for linux/arm64, this node is linux/amd64"},
-		"a layout for others":      {packed(t, "web:1", arm), "it is for linux/arm64"},
-		"an index for others":      {packed(t, "web:1", many(t, map[string]v1.Image{"arm64": arm})), "it is for linux/arm64"},
-		"an index that lies":       {packed(t, "web:1", many(t, map[string]v1.Image{"amd64": arm})), "it is for linux/arm64, this node is linux/amd64"},
-		"a digest that is not its": {packed(t, zeros, amd), "the archive entry with this name is sha256:"},
-		"xz":                       {xzipped(t, archive(t, "web:1", amd)), ""},
-		"bzip2":                    {bzipped(t, archive(t, "web:1", amd)), ""},
-		"lz4":                      {[]byte("\x04\x22\x4d\x18 and so on"), "compressed with lz4; the supported formats are gzip, zstd, xz, bzip2"},
-		"nothing":                  {nil, "it is empty: check whether the command that wrote it failed"},
-		"torn xz":                  {xzipped(t, archive(t, "web:1", amd))[:1<<20], "is truncated"},
+		"all platforms":                       {ociLayout(t, "web:1", multiPlatformIndex(t, map[string]v1.Image{"amd64": amd, "arm64": arm})), ""},
+		"other platforms omitted":             {ociLayout(t, "web:1", multiPlatformIndex(t, map[string]v1.Image{"amd64": amd, "386": other, "arm64": arm}), other, arm), ""},
+		"this platform omitted":               {ociLayout(t, "web:1", multiPlatformIndex(t, map[string]v1.Image{"amd64": amd, "arm64": arm}), amd), "is missing the manifest"},
+		"archive for another platform":        {archive(t, "web:1", arm), "it is for linux/arm64, this node is linux/amd64"},
+		"layout for another platform":         {ociLayout(t, "web:1", arm), "it is for linux/arm64"},
+		"index for another platform":          {ociLayout(t, "web:1", multiPlatformIndex(t, map[string]v1.Image{"arm64": arm})), "it is for linux/arm64"},
+		"index entry with the wrong platform": {ociLayout(t, "web:1", multiPlatformIndex(t, map[string]v1.Image{"amd64": arm})), "it is for linux/arm64, this node is linux/amd64"},
+		"name with the wrong digest":          {ociLayout(t, zeros, amd), "the archive entry with this name is sha256:"},
+		"xz":                                  {xzipped(t, archive(t, "web:1", amd)), ""},
+		"bzip2":                               {bzipped(t, archive(t, "web:1", amd)), ""},
+		"lz4":                                 {[]byte("\x04\x22\x4d\x18 and so on"), "compressed with lz4; the supported formats are gzip, zstd, xz, bzip2"},
+		"nothing":                             {nil, "it is empty: check whether the command that wrote it failed"},
+		"truncated xz":                        {xzipped(t, archive(t, "web:1", amd))[:1<<20], "is truncated"},
 	}
 	for what, tt := range tests {
 		t.Run(what, func(t *testing.T) {
@@ -125,7 +126,7 @@ func TestLoadWhatToolsWrite(t *testing.T) {
 			if err != nil || len(loaded) != 1 || loaded[0].GetName() != "docker.io/library/web:1" {
 				t.Fatalf("Load = %v, %v", loaded, err)
 			}
-			if _, err := s.Remove(t.Context(), "web:1", false, nobody); err != nil {
+			if _, err := s.Remove(t.Context(), "web:1", false, noUsers); err != nil {
 				t.Error(err)
 			}
 		})
@@ -134,11 +135,11 @@ func TestLoadWhatToolsWrite(t *testing.T) {
 
 func TestLoadSkipsImagesOfOtherPlatforms(t *testing.T) {
 	s := store(t, nil)
-	amd, arm := sample(t), built(t, "arm64")
+	amd, arm := sample(t), imageForArch(t, "arm64")
 	tests := map[string]mutate.Appendable{
-		"a single image":                      arm,
-		"an index":                            many(t, map[string]v1.Image{"arm64": arm}),
-		"an index saved on the other machine": many(t, map[string]v1.Image{"amd64": built(t, "amd64"), "arm64": arm}),
+		"a single image":                     arm,
+		"an index":                           multiPlatformIndex(t, map[string]v1.Image{"arm64": arm}),
+		"an index saved on another platform": multiPlatformIndex(t, map[string]v1.Image{"amd64": imageForArch(t, "amd64"), "arm64": arm}),
 	}
 	for what, other := range tests {
 		t.Run(what, func(t *testing.T) {
@@ -167,7 +168,7 @@ func TestLoadSkipsImagesOfOtherPlatforms(t *testing.T) {
 			if len(warnings) != 1 || !strings.Contains(warnings[0], `"db:1"`) || !strings.Contains(warnings[0], "linux/amd64") {
 				t.Errorf("warnings = %q", warnings)
 			}
-			if _, err := s.Remove(t.Context(), "web:1", false, nobody); err != nil {
+			if _, err := s.Remove(t.Context(), "web:1", false, noUsers); err != nil {
 				t.Error(err)
 			}
 			wantHeld(t, s)

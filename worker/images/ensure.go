@@ -26,7 +26,7 @@ func (s *Store) Ensure(ctx context.Context, name string, source Source, auth str
 	if img := s.cachedImage(r); img != nil {
 		return img, nil
 	}
-	return s.flights.do(ctx, subject{contentKey(r), auth}, progress, func(ctx context.Context, progress func(Progress)) (*Image, error) {
+	return s.flights.do(ctx, flightKey{contentKey(r), auth}, progress, func(ctx context.Context, progress func(Progress)) (*Image, error) {
 		record, err := s.records().find(ctx, r)
 		if errdefs.IsNotFound(err) {
 			record, err = s.fetch(ctx, r, source, auth, progress)
@@ -38,15 +38,15 @@ func (s *Store) Ensure(ctx context.Context, name string, source Source, auth str
 	})
 }
 
-// Pull pulls the named image from its registry, even if it is present locally. Only a name with a
-// digest that is already present is skipped.
+// Pull pulls the named image from its registry, even if it is present locally. It skips the pull only if
+// the name has a digest and that content is already present.
 func (s *Store) Pull(ctx context.Context, name, auth string, progress func(Progress)) (*clusterpb.NodeImage, error) {
 	r, err := image.Parse(name)
 	if err != nil {
 		return nil, err
 	}
 	ctx = s.inNamespace(ctx)
-	_, err = s.flights.do(ctx, subject{"pull " + contentKey(r), auth}, progress, func(ctx context.Context, progress func(Progress)) (*Image, error) {
+	_, err = s.flights.do(ctx, flightKey{"pull " + contentKey(r), auth}, progress, func(ctx context.Context, progress func(Progress)) (*Image, error) {
 		record, err := s.fromRegistry(ctx, r, auth, progress)
 		if err != nil {
 			return nil, fmt.Errorf("image %q: %w", name, err)
@@ -66,7 +66,7 @@ func (s *Store) Pull(ctx context.Context, name, auth string, progress func(Progr
 	if err != nil {
 		return nil, fmt.Errorf("image %q: %w", name, err)
 	}
-	return s.held(ctx, record), nil
+	return s.nodeImage(ctx, record), nil
 }
 
 // contentKey returns r's digest, or its name if r is not pinned.

@@ -11,19 +11,19 @@ type Progress struct {
 	Stage string
 	// Done and Total are bytes; Total is 0 when it is not known.
 	Done, Total int64
-	// Warning names an image that a load skipped. It is set in the stage done only.
+	// Warning names an image that a load skipped. It is set only when Stage is "done".
 	Warning string
 }
 
-// subject is the key by which callers share work: an image and the credentials used to get it. One
-// caller's access must not extend to the others.
-type subject struct{ image, auth string }
+// flightKey identifies work that callers can share: an image and the credentials used to get it. The
+// credentials are part of the key, so that one caller's access does not extend to the others.
+type flightKey struct{ image, auth string }
 
 // flights lets callers that want the same image share one run of the work. The run is canceled when
 // the last caller cancels.
 type flights struct {
 	mu      sync.Mutex
-	running map[subject]*flight
+	running map[flightKey]*flight
 }
 
 type flight struct {
@@ -41,7 +41,7 @@ type flight struct {
 type waiter struct{ progress func(Progress) }
 
 // do runs work for key, or waits for the run in progress.
-func (f *flights) do(ctx context.Context, key subject, progress func(Progress),
+func (f *flights) do(ctx context.Context, key flightKey, progress func(Progress),
 	work func(context.Context, func(Progress)) (*Image, error),
 ) (*Image, error) {
 	w := &waiter{progress}
@@ -59,13 +59,13 @@ func (f *flights) do(ctx context.Context, key subject, progress func(Progress),
 
 // join finds or starts the run for key. The run may already have made progress, so the caller
 // receives the latest report.
-func (f *flights) join(ctx context.Context, key subject, w *waiter,
+func (f *flights) join(ctx context.Context, key flightKey, w *waiter,
 	work func(context.Context, func(Progress)) (*Image, error),
 ) *flight {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.running == nil {
-		f.running = make(map[subject]*flight)
+		f.running = make(map[flightKey]*flight)
 	}
 	fl, ok := f.running[key]
 	if !ok {
@@ -90,7 +90,7 @@ func (f *flights) join(ctx context.Context, key subject, w *waiter,
 
 // leave removes a caller from a run and stops its progress reports. It reports whether that was the
 // last caller. If so, the run is canceled and the caller must wait for it to finish.
-func (f *flights) leave(key subject, fl *flight, w *waiter) (last bool) {
+func (f *flights) leave(key flightKey, fl *flight, w *waiter) (last bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	fl.mu.Lock()
@@ -107,7 +107,7 @@ func (f *flights) leave(key subject, fl *flight, w *waiter) (last bool) {
 	return true
 }
 
-func (f *flights) end(key subject, fl *flight) {
+func (f *flights) end(key flightKey, fl *flight) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.running[key] == fl {

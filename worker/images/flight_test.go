@@ -45,14 +45,14 @@ func call(t *testing.T, wg *sync.WaitGroup, f *flights, key string, r *run) *cal
 	ctx, cancel := context.WithCancel(t.Context())
 	c := &caller{cancel: cancel}
 	wg.Go(func() {
-		c.image, c.err = f.do(ctx, subject{image: key}, func(p Progress) { c.heard = append(c.heard, p.Stage) }, r.work)
+		c.image, c.err = f.do(ctx, flightKey{image: key}, func(p Progress) { c.heard = append(c.heard, p.Stage) }, r.work)
 		c.done = true
 	})
 	synctest.Wait()
 	return c
 }
 
-func flying(t *testing.T, test func(call func(key string, r *run) *caller)) {
+func withFlights(t *testing.T, test func(call func(key string, r *run) *caller)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		var f flights
@@ -68,7 +68,7 @@ func flying(t *testing.T, test func(call func(key string, r *run) *caller)) {
 func TestCallersForOneImageShareTheWork(t *testing.T) {
 	for name, failure := range map[string]error{"it comes": nil, "it fails": errors.New("no such image")} {
 		t.Run(name, func(t *testing.T) {
-			flying(t, func(call func(string, *run) *caller) {
+			withFlights(t, func(call func(string, *run) *caller) {
 				r, other := newRun(), newRun()
 				callers := []*caller{call("web", r), call("web", r), call("web", r)}
 				call("db", other)
@@ -95,8 +95,8 @@ func TestCallersForOneImageShareTheWork(t *testing.T) {
 	}
 }
 
-func TestWorkGoesOnWhileSomebodyWaits(t *testing.T) {
-	flying(t, func(call func(string, *run) *caller) {
+func TestWorkContinuesWhileACallerWaits(t *testing.T) {
+	withFlights(t, func(call func(string, *run) *caller) {
 		r := newRun()
 		first, second := call("web", r), call("web", r)
 		first.cancel()
@@ -112,10 +112,10 @@ func TestWorkGoesOnWhileSomebodyWaits(t *testing.T) {
 	})
 }
 
-// TestWhoComesLaterHearsWhereItIs checks that a late caller receives the current progress. Even the
+// TestLateCallerReceivesCurrentProgress checks that a late caller receives the current progress. Even the
 // caller that started the work can miss its first update.
-func TestWhoComesLaterHearsWhereItIs(t *testing.T) {
-	flying(t, func(call func(string, *run) *caller) {
+func TestLateCallerReceivesCurrentProgress(t *testing.T) {
+	withFlights(t, func(call func(string, *run) *caller) {
 		r := newRun()
 		first := call("web", r)
 		r.tell(Progress{Stage: "resolving"})
@@ -132,8 +132,8 @@ func TestWhoComesLaterHearsWhereItIs(t *testing.T) {
 }
 
 // A canceled task must not keep reporting image progress.
-func TestWhoGaveUpHearsNoMore(t *testing.T) {
-	flying(t, func(call func(string, *run) *caller) {
+func TestCanceledCallerReceivesNoProgress(t *testing.T) {
+	withFlights(t, func(call func(string, *run) *caller) {
 		r := newRun()
 		first, second := call("web", r), call("web", r)
 		r.tell(Progress{Stage: "resolving"})
@@ -148,8 +148,8 @@ func TestWhoGaveUpHearsNoMore(t *testing.T) {
 	})
 }
 
-func TestWorkThatNobodyWaitsForEnds(t *testing.T) {
-	flying(t, func(call func(string, *run) *caller) {
+func TestWorkIsCanceledWithLastCaller(t *testing.T) {
+	withFlights(t, func(call func(string, *run) *caller) {
 		r := newRun()
 		first, second := call("web", r), call("web", r)
 		first.cancel()
@@ -168,9 +168,9 @@ func TestWorkThatNobodyWaitsForEnds(t *testing.T) {
 	})
 }
 
-// TestFlightsOfDifferentLogins checks that a caller whose login is rejected does not get the image
+// TestDifferentLoginsDoNotShareWork checks that a caller whose login is rejected does not get the image
 // through another caller's login.
-func TestFlightsOfDifferentLogins(t *testing.T) {
+func TestDifferentLoginsDoNotShareWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var f flights
 		failed := errors.New("refused")
@@ -179,7 +179,7 @@ func TestFlightsOfDifferentLogins(t *testing.T) {
 		var wg sync.WaitGroup
 		for _, auth := range []string{"ann", "bob"} {
 			wg.Go(func() {
-				_, err := f.do(t.Context(), subject{"web", auth}, func(Progress) {}, func(context.Context, func(Progress)) (*Image, error) {
+				_, err := f.do(t.Context(), flightKey{"web", auth}, func(Progress) {}, func(context.Context, func(Progress)) (*Image, error) {
 					if auth == "bob" {
 						return nil, failed
 					}
@@ -197,10 +197,11 @@ func TestFlightsOfDifferentLogins(t *testing.T) {
 	})
 }
 
-// TestTurn checks the limit on concurrent transfers, and that a waiting caller can cancel.
-func TestTurn(t *testing.T) {
+// TestConcurrentTransfersAreLimited checks the limit on concurrent transfers, and that a waiting caller
+// can cancel.
+func TestConcurrentTransfersAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := make(turns, maxTransfers)
+		s := make(transferSlots, maxTransfers)
 		var stages []string
 		told := func(p Progress) { stages = append(stages, p.Stage) }
 		for range maxTransfers {

@@ -28,13 +28,13 @@ func load(t *testing.T, s *images.Store, name string, img v1.Image) (dgst string
 func collect(t *testing.T, s *images.Store) {
 	t.Helper()
 	load(t, s, "other:1", sample(t))
-	if _, err := s.Remove(t.Context(), "other:1", false, nobody); err != nil {
+	if _, err := s.Remove(t.Context(), "other:1", false, noUsers); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestMovedTagKeepsContentOfTheFirstRelease covers release c45c217, which stored only the tag.
-func TestMovedTagKeepsContentOfTheFirstRelease(t *testing.T) {
+// TestMovedTagKeepsContentWithoutDigestRecord covers release c45c217, which stored only the tag.
+func TestMovedTagKeepsContentWithoutDigestRecord(t *testing.T) {
 	var cfg images.Config
 	s := store(t, func(c *images.Config) { cfg = *c })
 	first := load(t, s, "web:1", sample(t))
@@ -65,41 +65,41 @@ func TestMovedTagKeepsContent(t *testing.T) {
 	}
 	wantHeld(t, s, "web:1", "web@"+first)
 
-	t.Run("remove what it stood for", func(t *testing.T) {
-		if removed, err := s.Remove(t.Context(), "web@"+first, false, nobody); err != nil || len(removed.GetUntagged()) != 1 {
+	t.Run("remove the tag's previous content", func(t *testing.T) {
+		if removed, err := s.Remove(t.Context(), "web@"+first, false, noUsers); err != nil || len(removed.GetUntagged()) != 1 {
 			t.Errorf("Remove = %v, %v", removed, err)
 		}
 		wantHeld(t, s, "web:1")
 	})
-	t.Run("the content goes with its last tag", func(t *testing.T) {
-		if _, err := s.Remove(t.Context(), "web@"+second, false, nobody); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "it is tagged as web:1") {
+	t.Run("content is removed with its last tag", func(t *testing.T) {
+		if _, err := s.Remove(t.Context(), "web@"+second, false, noUsers); !errdefs.IsFailedPrecondition(err) || !strings.Contains(err.Error(), "it is tagged as web:1") {
 			t.Errorf("Remove = %v", err)
 		}
-		if removed, err := s.Remove(t.Context(), "web:1", false, nobody); err != nil || len(removed.GetUntagged()) != 1 {
+		if removed, err := s.Remove(t.Context(), "web:1", false, noUsers); err != nil || len(removed.GetUntagged()) != 1 {
 			t.Errorf("Remove = %v, %v", removed, err)
 		}
 		wantHeld(t, s)
 	})
 }
 
-// nobody reports that no service uses the image.
-func nobody(context.Context, *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error) {
+// noUsers reports that no service uses the image.
+func noUsers(context.Context, *dispatchpb.FindImageUsersRequest) (*dispatchpb.FindImageUsersResponse, error) {
 	return nil, nil
 }
 
-// TestRemoveWhatTheClusterNeeds checks that Remove queries the managers first. This node may have
+// TestRemoveRejectsImageNeededByCluster checks that Remove queries the managers first. This node may have
 // the only copy of an image that a service uses or may roll back to.
-func TestRemoveWhatTheClusterNeeds(t *testing.T) {
+func TestRemoveRejectsImageNeededByCluster(t *testing.T) {
 	const forced = "; --force removes it from this node anyway"
 	tests := map[string]struct {
 		answer *dispatchpb.FindImageUsersResponse
 		err    error
 		want   string
 	}{
-		"one service":  {&dispatchpb.FindImageUsersResponse{Services: []string{"a"}}, nil, `conflict: image "web:1" is used by service a` + forced},
-		"services":     {&dispatchpb.FindImageUsersResponse{Services: []string{"a", "b"}, More: 3}, nil, `conflict: image "web:1" is used by services a, b (and 3 more)` + forced},
-		"a copy":       {&dispatchpb.FindImageUsersResponse{Elsewhere: true}, nil, `conflict: image "web:1" is a replica of an image loaded on another node, kept in case that node is lost` + forced},
-		"nobody tells": {nil, errdefs.ErrUnavailable, `image "web:1": cannot check with a manager whether a service needs it` + forced},
+		"one service":               {&dispatchpb.FindImageUsersResponse{Services: []string{"a"}}, nil, `conflict: image "web:1" is used by service a` + forced},
+		"services":                  {&dispatchpb.FindImageUsersResponse{Services: []string{"a", "b"}, More: 3}, nil, `conflict: image "web:1" is used by services a, b (and 3 more)` + forced},
+		"replica of a loaded image": {&dispatchpb.FindImageUsersResponse{Elsewhere: true}, nil, `conflict: image "web:1" is a replica of an image loaded on another node, kept in case that node is lost` + forced},
+		"managers unavailable":      {nil, errdefs.ErrUnavailable, `image "web:1": cannot check with a manager whether a service needs it` + forced},
 	}
 	s := store(t, nil)
 	dgst := load(t, s, "web:1", sample(t))
@@ -117,7 +117,7 @@ func TestRemoveWhatTheClusterNeeds(t *testing.T) {
 			wantHeld(t, s, "web:1")
 		})
 	}
-	t.Run("force asks nobody", func(t *testing.T) {
+	t.Run("force skips the manager query", func(t *testing.T) {
 		went, err := s.Remove(t.Context(), "web:1", true, nil)
 		if err != nil || !slices.Equal(went.GetDeleted(), []string{dgst}) {
 			t.Errorf("Remove = %v, %v", went, err)
@@ -148,7 +148,7 @@ func TestRemoveOneOfTwoTags(t *testing.T) {
 		t.Errorf("Remove of the other tag = %v, %v", went, err)
 	}
 	wantHeld(t, s, "web:1")
-	if went, err := s.Remove(t.Context(), "web:1", false, nobody); err != nil || !slices.Equal(went.GetDeleted(), []string{dgst}) {
+	if went, err := s.Remove(t.Context(), "web:1", false, noUsers); err != nil || !slices.Equal(went.GetDeleted(), []string{dgst}) {
 		t.Errorf("Remove of the last tag = %v, %v", went, err)
 	}
 }
@@ -194,9 +194,9 @@ func TestCopyOfALoadedImage(t *testing.T) {
 	}
 }
 
-// TestCopiesAndWhatMayGo checks that a node fetches the images assigned to it and drops images that
-// are neither tagged locally nor needed.
-func TestCopiesAndWhatMayGo(t *testing.T) {
+// TestFetchCopiesAndDropUnneededImages checks that a node fetches the images assigned to it and drops
+// images that are neither tagged locally nor needed.
+func TestFetchCopiesAndDropUnneededImages(t *testing.T) {
 	from := store(t, nil)
 	dgst := load(t, from, "web:1", sample(t))
 	client := dial(t, from)

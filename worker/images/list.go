@@ -26,10 +26,10 @@ func (s *Store) Held(ctx context.Context) ([]*clusterpb.NodeImage, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list images: %w", err)
 	}
-	records = named(records)
+	records = withoutDuplicates(records)
 	held := make([]*clusterpb.NodeImage, 0, len(records))
 	for _, record := range records {
-		held = append(held, s.held(ctx, record))
+		held = append(held, s.nodeImage(ctx, record))
 	}
 	return held, nil
 }
@@ -45,16 +45,16 @@ func (s *Store) List(ctx context.Context) (records []images.Image, view func(ima
 	if err != nil {
 		return nil, nil, err
 	}
-	records = named(records)
+	records = withoutDuplicates(records)
 	slices.SortFunc(records, func(a, b images.Image) int { return cmp.Compare(a.Name, b.Name) })
 	return records, func(record images.Image) *controlpb.LocalImage {
-		return seen(ctx, s, record, len(used[record.Target.Digest]))
+		return describeRecord(ctx, s, record, len(used[record.Target.Digest]))
 	}, nil
 }
 
-// seen describes a record; used is the number of containers that use it. Unreadable fields are
-// shown as unknown, so that one broken image does not fail the list.
-func seen(ctx context.Context, s *Store, record images.Image, used int) *controlpb.LocalImage {
+// describeRecord describes an image record for users. The parameter used is the number of containers that
+// use the image. Unreadable fields are shown as unknown, so that one broken image does not fail the list.
+func describeRecord(ctx context.Context, s *Store, record images.Image, used int) *controlpb.LocalImage {
 	local := &controlpb.LocalImage{
 		Name:      record.Name,
 		Digest:    record.Target.Digest.String(),
@@ -62,7 +62,7 @@ func seen(ctx context.Context, s *Store, record images.Image, used int) *control
 		UsedBy:    uint32(used),
 	}
 	if img, err := describe(ctx, client.NewImage(s.cfg.Client, record)); err == nil {
-		local.Labels = bounded(img.Config.Labels)
+		local.Labels = limitLabels(img.Config.Labels)
 		if !img.CreatedAt.IsZero() {
 			local.CreatedAt = timestamppb.New(img.CreatedAt)
 		}
@@ -78,8 +78,8 @@ func seen(ctx context.Context, s *Store, record images.Image, used int) *control
 // maxLabels limits the total size of an image's reported labels, in bytes.
 const maxLabels = 64 << 10
 
-// bounded returns labels, or nil if they exceed maxLabels.
-func bounded(labels map[string]string) map[string]string {
+// limitLabels returns labels, or nil if they exceed maxLabels.
+func limitLabels(labels map[string]string) map[string]string {
 	n := 0
 	for k, v := range labels {
 		n += len(k) + len(v)
@@ -90,8 +90,8 @@ func bounded(labels map[string]string) map[string]string {
 	return labels
 }
 
-// held describes one record.
-func (s *Store) held(ctx context.Context, record images.Image) *clusterpb.NodeImage {
+// nodeImage describes an image record as it is reported to managers.
+func (s *Store) nodeImage(ctx context.Context, record images.Image) *clusterpb.NodeImage {
 	taggedAt, _ := strconv.ParseInt(record.Labels[taggedAtLabel], 10, 64)
 	return &clusterpb.NodeImage{
 		Name:      record.Name,

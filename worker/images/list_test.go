@@ -39,26 +39,26 @@ type noContainers struct{ containers.Store }
 
 func (noContainers) List(context.Context, ...string) ([]containers.Container, error) { return nil, nil }
 
-// counted is a content store that fails every read and records the requested digests.
-type counted struct {
+// recordingContentStore is a content store that fails every read and records the requested digests.
+type recordingContentStore struct {
 	content.Store
 	of map[digest.Digest]struct{}
 }
 
-func (c counted) ReaderAt(_ context.Context, d ocispec.Descriptor) (content.ReaderAt, error) {
+func (c recordingContentStore) ReaderAt(_ context.Context, d ocispec.Descriptor) (content.ReaderAt, error) {
 	c.of[d.Digest] = struct{}{}
 	return nil, errdefs.ErrNotFound
 }
 
-func (c counted) Info(_ context.Context, d digest.Digest) (content.Info, error) {
+func (c recordingContentStore) Info(_ context.Context, d digest.Digest) (content.Info, error) {
 	c.of[d] = struct{}{}
 	return content.Info{}, errdefs.ErrNotFound
 }
 
-// TestListReadsWhatIsShown checks that listing a page reads the content of only the images on that
+// TestListReadsOnlyRequestedPage checks that listing a page reads the content of only the images on that
 // page.
-func TestListReadsWhatIsShown(t *testing.T) {
-	read := counted{of: make(map[digest.Digest]struct{})}
+func TestListReadsOnlyRequestedPage(t *testing.T) {
+	read := recordingContentStore{of: make(map[digest.Digest]struct{})}
 	c, err := client.New("", client.WithServices(
 		client.WithImageStore(manyImages{n: 5000}), client.WithContainerStore(noContainers{}), client.WithContentStore(read)))
 	if err != nil {

@@ -16,15 +16,15 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// Load reads a docker-archive or an OCI layout from an optionally compressed tar stream and unpacks
-// its images. It returns them with their full names. Images for other platforms are skipped with a
-// [Progress.Warning] each, unless no usable image remains. On error, no image is tagged.
+// Load reads a docker-archive or an OCI layout from an optionally compressed tar stream and unpacks its
+// images. It returns them with their full names. Each image for another platform is skipped with a
+// [Progress.Warning]; if no usable image remains, Load fails. On error, no image is tagged.
 func (s *Store) Load(ctx context.Context, r io.Reader, progress func(Progress)) ([]*clusterpb.NodeImage, error) {
 	ctx = s.inNamespace(ctx)
 	counted := &countingReader{r: r, progress: progress}
 	tar, err := decompress(counted)
 	if err != nil {
-		return nil, unreadable(ctx, err)
+		return nil, archiveReadError(ctx, err)
 	}
 	defer func() { _ = tar.Close() }()
 
@@ -37,7 +37,7 @@ func (s *Store) Load(ctx context.Context, r io.Reader, progress func(Progress)) 
 
 	list, err := readArchive(ctx, s.cfg.Client.ContentStore(), tar)
 	if err != nil {
-		return nil, unreadable(ctx, err)
+		return nil, archiveReadError(ctx, err)
 	}
 	if len(list) == 0 {
 		return nil, fmt.Errorf("image archive contains no tagged image: save the image with a tag, such as web:1.0: %w",
@@ -64,8 +64,8 @@ func (s *Store) Load(ctx context.Context, r io.Reader, progress func(Progress)) 
 func unpackAll(ctx context.Context, s *Store, list []archiveEntry) (usable []archiveEntry, skipped []string, err error) {
 	cs := s.cfg.Client.ContentStore()
 	for _, a := range list {
-		if err := link(ctx, cs, a.target); err != nil {
-			return nil, nil, unreadable(ctx, err)
+		if err := setChildLabels(ctx, cs, a.target); err != nil {
+			return nil, nil, archiveReadError(ctx, err)
 		}
 		_, err := s.prepare(ctx, images.Image{Name: a.ref.Name(), Target: a.target})
 		if _, isForeign := errors.AsType[foreignError](err); isForeign {
@@ -78,7 +78,7 @@ func unpackAll(ctx context.Context, s *Store, list []archiveEntry) (usable []arc
 		case errdefs.IsNotFound(err) && omitsThisPlatform(ctx, cs, a.target):
 			skipped = append(skipped, fmt.Sprintf("image %q: the archive is missing the manifest for %s", a.ref.Familiar(), thisPlatform()))
 		default:
-			return nil, nil, incomplete(err)
+			return nil, nil, incompleteArchiveError(err)
 		}
 	}
 	if len(usable) == 0 {
@@ -97,13 +97,13 @@ func (s *Store) bindAll(ctx context.Context, list []archiveEntry) ([]*clusterpb.
 		if err != nil {
 			return nil, err
 		}
-		loaded = append(loaded, s.held(ctx, record))
+		loaded = append(loaded, s.nodeImage(ctx, record))
 	}
 	return loaded, nil
 }
 
-// unreadable returns an error that explains why an archive cannot be read.
-func unreadable(ctx context.Context, err error) error {
+// archiveReadError returns an error that explains why an archive cannot be read.
+func archiveReadError(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
@@ -117,8 +117,8 @@ func unreadable(ctx context.Context, err error) error {
 	return fmt.Errorf("image archive is not a docker-archive or OCI layout: %w: %w", err, errdefs.ErrInvalidArgument)
 }
 
-// incomplete converts NotFound to an error that reports an incomplete archive.
-func incomplete(err error) error {
+// incompleteArchiveError converts NotFound to an error that reports an incomplete archive.
+func incompleteArchiveError(err error) error {
 	if errdefs.IsNotFound(err) {
 		return fmt.Errorf("image archive is incomplete: %w: %w", err, errdefs.ErrInvalidArgument)
 	}

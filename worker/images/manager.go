@@ -17,14 +17,14 @@ const (
 	// keepUnneeded is how long content is kept once the managers no longer list it as needed. A user
 	// who removes a service may soon recreate it.
 	keepUnneeded = time.Hour
-	// keeperPeriod is how often the node checks for images to remove.
-	keeperPeriod = 10 * time.Minute
+	// gcPeriod is how often the node checks for images to remove.
+	gcPeriod = 10 * time.Minute
 	// Failed copies are retried with a backoff from firstRetry up to lastRetry.
 	firstRetry, lastRetry = 15 * time.Second, 10 * time.Minute
 )
 
-// imageManager carries out the managers' image orders, apart from the pulls for tasks. It fetches copies
-// and garbage-collects unneeded images.
+// imageManager carries out the managers' image orders: it fetches copies of images and garbage-collects
+// unneeded ones. It does not handle the pulls for tasks.
 type imageManager struct {
 	imageStore imageStore
 	log        *slog.Logger
@@ -44,7 +44,7 @@ type imageStore interface {
 	copy(ctx context.Context, name string, source Source) error
 	// spare returns the content that no user has tagged on this node and no container uses.
 	spare(ctx context.Context) ([]digest.Digest, error)
-	// discard deletes all records of content.
+	// discard deletes all image records with the given digest.
 	discard(ctx context.Context, content digest.Digest) error
 }
 
@@ -77,7 +77,7 @@ func (k *imageManager) ordered() *dispatchpb.ImageOrders {
 // run carries out orders until ctx is done, and then clears them.
 func (k *imageManager) run(ctx context.Context) error {
 	defer k.order(nil)
-	timer := time.NewTimer(keeperPeriod)
+	timer := time.NewTimer(gcPeriod)
 	defer timer.Stop()
 	for {
 		select {
@@ -86,10 +86,10 @@ func (k *imageManager) run(ctx context.Context) error {
 		case <-k.due:
 		case <-timer.C:
 		}
-		next := keeperPeriod
+		next := gcPeriod
 		if o := k.ordered(); o != nil {
 			next = min(next, k.fetch(ctx, o.GetFetch()))
-			next = min(next, k.tidy(ctx, o.GetKeep()))
+			next = min(next, k.collectGarbage(ctx, o.GetKeep()))
 		}
 		timer.Reset(next)
 	}
@@ -98,7 +98,7 @@ func (k *imageManager) run(ctx context.Context) error {
 // fetch fetches the ordered images sequentially and returns the delay until failed ones should be
 // retried.
 func (k *imageManager) fetch(ctx context.Context, orders []*dispatchpb.ImageSource) (next time.Duration) {
-	next = keeperPeriod
+	next = gcPeriod
 	wanted := make(map[digest.Digest]retry)
 	for _, o := range orders {
 		source := Source{Digest: digest.Digest(o.GetDigest()), Addrs: o.GetAddrs(), Loaded: o.GetLoaded()}
@@ -123,10 +123,10 @@ func (k *imageManager) fetch(ctx context.Context, orders []*dispatchpb.ImageSour
 	return next
 }
 
-// tidy removes content that has been unneeded for keepUnneeded and returns the delay until the next
+// collectGarbage removes content that has been unneeded for keepUnneeded and returns the delay until the next
 // removal.
-func (k *imageManager) tidy(ctx context.Context, keep []string) (next time.Duration) {
-	next = keeperPeriod
+func (k *imageManager) collectGarbage(ctx context.Context, keep []string) (next time.Duration) {
+	next = gcPeriod
 	spare, err := k.imageStore.spare(ctx)
 	if err != nil {
 		k.log.WarnContext(ctx, "cannot garbage-collect images", "err", err)

@@ -15,15 +15,15 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// rack is a fake imageStore backed by a list of digests.
-type rack struct {
+// fakeImageStore is a fake imageStore backed by a list of digests.
+type fakeImageStore struct {
 	mu      sync.Mutex
 	content []digest.Digest
 	failing bool
 	tried   int
 }
 
-func (r *rack) copy(_ context.Context, _ string, source Source) error {
+func (r *fakeImageStore) copy(_ context.Context, _ string, source Source) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.tried++
@@ -34,34 +34,34 @@ func (r *rack) copy(_ context.Context, _ string, source Source) error {
 	return nil
 }
 
-func (r *rack) spare(context.Context) ([]digest.Digest, error) {
+func (r *fakeImageStore) spare(context.Context) ([]digest.Digest, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.content), nil
 }
 
-func (r *rack) discard(_ context.Context, content digest.Digest) error {
+func (r *fakeImageStore) discard(_ context.Context, content digest.Digest) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.content = slices.DeleteFunc(r.content, func(d digest.Digest) bool { return d == content })
 	return nil
 }
 
-// becomes sets whether copies fail and returns the number of attempts so far.
-func (r *rack) becomes(failing bool) (tried int) {
+// setFailing sets whether copies fail and returns the number of attempts so far.
+func (r *fakeImageStore) setFailing(failing bool) (tried int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.failing = failing
 	return r.tried
 }
 
-func (r *rack) left(t *testing.T) []digest.Digest {
+func (r *fakeImageStore) left(t *testing.T) []digest.Digest {
 	t.Helper()
 	list, _ := r.spare(t.Context()) // never fails
 	return list
 }
 
-func keeping(t *testing.T, r *rack, test func(k *imageManager)) {
+func withImageManager(t *testing.T, r *fakeImageStore, test func(k *imageManager)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		k := newImageManager(r, slog.New(slog.DiscardHandler))
@@ -76,11 +76,11 @@ func keeping(t *testing.T, r *rack, test func(k *imageManager)) {
 	})
 }
 
-// TestKeeperDropsWhatNobodyNeeds checks that unneeded images are dropped after an hour. Images on
+// TestImageManagerDropsUnneededImages checks that unneeded images are dropped after an hour. Images on
 // the managers' keep list stay, and nothing is dropped before the first list arrives.
-func TestKeeperDropsWhatNobodyNeeds(t *testing.T) {
-	r := &rack{content: []digest.Digest{"old", "kept", "back"}}
-	keeping(t, r, func(k *imageManager) {
+func TestImageManagerDropsUnneededImages(t *testing.T) {
+	r := &fakeImageStore{content: []digest.Digest{"old", "kept", "back"}}
+	withImageManager(t, r, func(k *imageManager) {
 		time.Sleep(3 * time.Hour)
 		synctest.Wait()
 		if left := r.left(t); len(left) != 3 {
@@ -104,18 +104,18 @@ func TestKeeperDropsWhatNobodyNeeds(t *testing.T) {
 	})
 }
 
-// TestKeeperFetches checks that requested images are fetched, and that failures are retried with
-// backoff however often orders arrive.
-func TestKeeperFetches(t *testing.T) {
-	r := &rack{failing: true}
-	keeping(t, r, func(k *imageManager) {
+// TestImageManagerFetchesWithBackoff checks that requested images are fetched, and that failures are
+// retried with backoff however often orders arrive.
+func TestImageManagerFetchesWithBackoff(t *testing.T) {
+	r := &fakeImageStore{failing: true}
+	withImageManager(t, r, func(k *imageManager) {
 		o := &dispatchpb.ImageOrders{Fetch: []*dispatchpb.ImageSource{{Image: "web@x", Digest: "x"}}, Keep: []string{"x"}}
 		for range 100 {
 			k.order(o)
 			time.Sleep(time.Second)
 		}
 		synctest.Wait()
-		if tried := r.becomes(false); tried > 4 {
+		if tried := r.setFailing(false); tried > 4 {
 			t.Errorf("tried %d times in 100 s", tried)
 		}
 		time.Sleep(lastRetry)

@@ -23,7 +23,7 @@ func (rs records) match(ctx context.Context, name string) ([]images.Image, error
 		}
 		return records, err
 	}
-	record, err := rs.called(ctx, name)
+	record, err := rs.findByReference(ctx, name)
 	if err == nil {
 		return []images.Image{record}, nil
 	}
@@ -63,8 +63,8 @@ func (rs records) tags(ctx context.Context, r image.Ref) ([]images.Image, error)
 	return list, nil
 }
 
-// called finds the record of a reference.
-func (rs records) called(ctx context.Context, name string) (images.Image, error) {
+// findByReference finds the record of a reference.
+func (rs records) findByReference(ctx context.Context, name string) (images.Image, error) {
 	r, err := image.Parse(name)
 	if err != nil {
 		return images.Image{}, err

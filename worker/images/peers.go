@@ -43,7 +43,7 @@ type Fetcher interface {
 // fromPeers fetches an image from the nodes that have it and stores it under its digest.
 func (s *Store) fromPeers(ctx context.Context, r image.Ref, source Source, progress func(Progress)) (images.Image, error) {
 	r = r.Pin(source.Digest)
-	// Each node gets its turn before the whole transfer counts as stalled.
+	// Use half the stall timeout, so that another node is tried before the whole transfer times out.
 	stallTimeout := s.cfg.Stall / 2
 	stall := stallTimeout * time.Duration(len(source.Addrs)+1)
 	p := &peers{fetcher: s.cfg.Fetcher, name: r.Exact(), digest: source.Digest, addrs: source.Addrs, stallTimeout: stallTimeout}
@@ -63,8 +63,8 @@ type peers struct {
 	addrs []string // in the order to try them
 }
 
-// errSilent is the error for a node that timed out.
-var errSilent = errors.New("timed out waiting for data")
+// errPeerTimeout is the error for a node that timed out.
+var errPeerTimeout = errors.New("timed out waiting for data")
 
 // order returns the nodes in the order to try them.
 func (p *peers) order() []string {
@@ -73,9 +73,9 @@ func (p *peers) order() []string {
 	return slices.Clone(p.addrs)
 }
 
-// silent moves an unresponsive node to the end of the list, so that the next blob does not wait for
+// deprioritize moves an unresponsive node to the end of the list, so that the next blob does not wait for
 // it again.
-func (p *peers) silent(addr string) {
+func (p *peers) deprioritize(addr string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if i := slices.Index(p.addrs, addr); i >= 0 {
@@ -88,7 +88,7 @@ var _ remotes.Resolver = (*peers)(nil)
 // Resolve implements remotes.Resolver. It fetches the digest's content to determine its media type
 // and size.
 func (p *peers) Resolve(ctx context.Context, _ string) (string, ocispec.Descriptor, error) {
-	// Managers forward the digest as a node reported it.
+	// Managers forward the digest as a node reported it, so it may be invalid.
 	if err := p.digest.Validate(); err != nil {
 		return "", ocispec.Descriptor{}, fmt.Errorf("the nodes store it as %q: %w: %w", p.digest, err, errdefs.ErrInvalidArgument)
 	}
@@ -154,14 +154,14 @@ type peerBody struct {
 
 	offset int64
 	size   int64
-	left   []string // the nodes to try next
-	asked  bool     // left is initialized
-	from   *turn    // current node, or nil
+	left   []string  // the nodes to try next
+	asked  bool      // true once the left list is initialized
+	from   *peerRead // current node, or nil
 	failed error
 }
 
-// turn is a read of a blob from one node.
-type turn struct {
+// peerRead is a read of a blob from one node.
+type peerRead struct {
 	addr   string
 	body   io.ReadCloser
 	cancel context.CancelCauseFunc
@@ -176,7 +176,7 @@ func (b *peerBody) Read(p []byte) (int, error) {
 			}
 		}
 		from := b.from
-		heard := b.listen(from)
+		heard := b.startTimeout(from)
 		n, err := from.body.Read(p)
 		err = heard(err)
 		b.offset += int64(n)
@@ -221,8 +221,8 @@ func (b *peerBody) open() error {
 // openAt requests the blob from one node.
 func (b *peerBody) openAt(addr string) error {
 	ctx, cancel := context.WithCancelCause(b.ctx)
-	next := &turn{addr: addr, cancel: cancel}
-	heard := b.listen(next)
+	next := &peerRead{addr: addr, cancel: cancel}
+	heard := b.startTimeout(next)
 	body, size, err := b.peers.fetcher.FetchBlob(ctx, addr, b.digest.String(), b.offset)
 	if err = heard(err); err == nil && b.want > 0 && size != b.want {
 		err = fmt.Errorf("it has %d of %d bytes", size, b.want)
@@ -239,16 +239,17 @@ func (b *peerBody) openAt(addr string) error {
 	return nil
 }
 
-// listen cancels a node's turn if the node sends nothing for too long. Call the returned function
-// with the result of the read. It stops the timer and annotates the error if the timeout caused it.
-func (b *peerBody) listen(to *turn) (heard func(error) error) {
-	timer := time.AfterFunc(b.peers.stallTimeout, func() { to.cancel(errSilent) })
+// startTimeout starts a timer that cancels the read from a node if the node sends nothing for too long.
+// Call the returned function with the result of the read. It stops the timer and annotates the error if
+// the timeout caused it.
+func (b *peerBody) startTimeout(to *peerRead) (heard func(error) error) {
+	timer := time.AfterFunc(b.peers.stallTimeout, func() { to.cancel(errPeerTimeout) })
 	return func(err error) error {
 		if timer.Stop() || err == nil {
 			return err
 		}
-		b.peers.silent(to.addr)
-		return fmt.Errorf("%w for %s: %w", errSilent, b.peers.stallTimeout, err)
+		b.peers.deprioritize(to.addr)
+		return fmt.Errorf("%w for %s: %w", errPeerTimeout, b.peers.stallTimeout, err)
 	}
 }
 

@@ -51,16 +51,16 @@ func (c *cluster) FetchBlob(ctx context.Context, addr, _ string, offset int64) (
 	case "short":
 		rest = half
 	case "falls silent":
-		rest = io.MultiReader(half, silence{ctx})
+		rest = io.MultiReader(half, hangingBody{ctx})
 	}
 	c.open++
 	return &closer{rest, func() { c.open-- }}, int64(len(content)), nil
 }
 
-// silence is the response body of a node that hangs.
-type silence struct{ ctx context.Context }
+// hangingBody is the response body of a node that hangs.
+type hangingBody struct{ ctx context.Context }
 
-func (s silence) Read([]byte) (int, error) {
+func (s hangingBody) Read([]byte) (int, error) {
 	<-s.ctx.Done()
 	return 0, s.ctx.Err()
 }
@@ -72,8 +72,8 @@ type closer struct {
 
 func (c *closer) Close() error { c.closed(); return nil }
 
-// holding returns nodes n0, n1 … with the given behaviors, and a resolver that reads from them.
-func holding(blob string, nodes ...string) (*cluster, *peers) {
+// newPeerCluster returns nodes n0, n1 … with the given behaviors, and a resolver that reads from them.
+func newPeerCluster(blob string, nodes ...string) (*cluster, *peers) {
 	c := &cluster{blob: []byte(blob), nodes: make(map[string]string)}
 	p := &peers{fetcher: c, name: "docker.io/library/web:1", digest: digest.FromString(blob), stallTimeout: time.Second}
 	for i, how := range nodes {
@@ -84,26 +84,26 @@ func holding(blob string, nodes ...string) (*cluster, *peers) {
 }
 
 // A blob transfer resumes on the next node at the offset where the previous node stopped.
-func TestBlobIsReadFromWhicheverNodeAnswers(t *testing.T) {
+func TestBlobReadFailsOverToNextNode(t *testing.T) {
 	tests := map[string]struct {
 		nodes []string
 		asked string
 		err   string // a substring, or "" if the blob is complete
 	}{
-		"the first":                 {[]string{"ok", "ok"}, "n0@0", ""},
-		"the second":                {[]string{"away", "ok"}, "n0@0 n1@0", ""},
-		"it breaks off":             {[]string{"weak", "ok"}, "n0@0 n1@4", ""},
-		"it ends too soon":          {[]string{"short", "ok"}, "n0@0 n1@4", ""},
-		"it breaks off three times": {[]string{"weak", "away", "weak"}, "n0@0 n1@4 n2@4", ""},
-		"nobody answers":            {[]string{"away", "lacks it"}, "n0@0 n1@0", "node n1: not found"},
-		"nobody has the rest":       {[]string{"weak", "away"}, "n0@0 n1@4", "node n0: connection reset\nnode n1: unavailable"},
-		"there are none":            {nil, "", "no node has it"},
-		"the first lost a half":     {[]string{"cut", "ok"}, "n0@0 n1@0", ""},
-		"all lost a half":           {[]string{"cut"}, "n0@0", "node n0: it has 4 of 8 bytes"},
+		"first node succeeds":             {[]string{"ok", "ok"}, "n0@0", ""},
+		"first node unreachable":          {[]string{"away", "ok"}, "n0@0 n1@0", ""},
+		"first node fails halfway":        {[]string{"weak", "ok"}, "n0@0 n1@4", ""},
+		"early EOF from the first node":   {[]string{"short", "ok"}, "n0@0 n1@4", ""},
+		"three nodes fail in turn":        {[]string{"weak", "away", "weak"}, "n0@0 n1@4 n2@4", ""},
+		"no node provides the blob":       {[]string{"away", "lacks it"}, "n0@0 n1@0", "node n1: not found"},
+		"no node provides the rest":       {[]string{"weak", "away"}, "n0@0 n1@4", "node n0: connection reset\nnode n1: unavailable"},
+		"no nodes":                        {nil, "", "no node has it"},
+		"first node has a truncated blob": {[]string{"cut", "ok"}, "n0@0 n1@0", ""},
+		"only node has a truncated blob":  {[]string{"cut"}, "n0@0", "node n0: it has 4 of 8 bytes"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			c, p := holding("01234567", tt.nodes...)
+			c, p := newPeerCluster("01234567", tt.nodes...)
 			fetcher, err := p.Fetcher(t.Context(), "")
 			if err != nil {
 				t.Fatal(err)
@@ -130,10 +130,10 @@ func TestBlobIsReadFromWhicheverNodeAnswers(t *testing.T) {
 }
 
 // A node that hangs costs one timeout per transfer.
-func TestNodeThatHangs(t *testing.T) {
+func TestHungNodeCostsOneTimeout(t *testing.T) {
 	for _, how := range []string{"hangs", "falls silent"} {
 		synctest.Test(t, func(t *testing.T) {
-			c, p := holding("01234567", how, how, "ok")
+			c, p := newPeerCluster("01234567", how, how, "ok")
 			start := time.Now()
 			for range 3 {
 				body := &peerBody{ctx: t.Context(), peers: p, digest: p.digest}
@@ -150,8 +150,8 @@ func TestNodeThatHangs(t *testing.T) {
 }
 
 // A resumed transfer continues at the end of the stored content and tries all nodes again.
-func TestBlobIsTakenUpAgain(t *testing.T) {
-	c, p := holding("01234567", "weak", "ok")
+func TestBlobTransferResumes(t *testing.T) {
+	c, p := newPeerCluster("01234567", "weak", "ok")
 	body := &peerBody{ctx: t.Context(), peers: p, digest: p.digest}
 	if at, err := body.Seek(6, io.SeekStart); at != 6 || err != nil {
 		t.Fatalf("at %d, %v", at, err)
@@ -173,8 +173,8 @@ func TestBlobIsTakenUpAgain(t *testing.T) {
 	}
 }
 
-func TestReadingEndsWithItsCaller(t *testing.T) {
-	c, p := holding("01234567", "away", "ok")
+func TestBlobReadStopsOnCancel(t *testing.T) {
+	c, p := newPeerCluster("01234567", "away", "ok")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(errStalled)
 	if _, err := io.ReadAll(&peerBody{ctx: ctx, peers: p, digest: p.digest}); !errors.Is(err, errStalled) {
@@ -198,20 +198,20 @@ func TestResolveFromNodes(t *testing.T) {
 		kind  string
 		err   string
 	}{
-		"an index":           {index, []string{"ok"}, ocispec.MediaTypeImageIndex, ""},
-		"a manifest":         {manifest, []string{"ok"}, ocispec.MediaTypeImageManifest, ""},
-		"one that says so":   {docker, []string{"ok"}, "application/vnd.docker.distribution.manifest.v2+json", ""},
-		"from the next":      {manifest, []string{"weak", "ok"}, ocispec.MediaTypeImageManifest, ""},
-		"another content":    {manifest, []string{"forged"}, "", "does not match digest"},
-		"no JSON":            {"hello", []string{"ok"}, "", "parse manifest"},
-		"neither":            {"{}", []string{"ok"}, "", "neither config nor manifests"},
-		"far too long":       {strings.Repeat("x", maxManifest+1), []string{"ok"}, "", "does not match digest"},
-		"nobody has it":      {manifest, []string{"lacks it"}, "", "not found"},
-		"the most it can be": {`{"config":{}}` + strings.Repeat(" ", maxManifest-len(manifest)), []string{"ok"}, ocispec.MediaTypeImageManifest, ""},
+		"an index":                  {index, []string{"ok"}, ocispec.MediaTypeImageIndex, ""},
+		"a manifest":                {manifest, []string{"ok"}, ocispec.MediaTypeImageManifest, ""},
+		"explicit media type":       {docker, []string{"ok"}, "application/vnd.docker.distribution.manifest.v2+json", ""},
+		"failover to the next node": {manifest, []string{"weak", "ok"}, ocispec.MediaTypeImageManifest, ""},
+		"digest mismatch":           {manifest, []string{"forged"}, "", "does not match digest"},
+		"not JSON":                  {"hello", []string{"ok"}, "", "parse manifest"},
+		"neither":                   {"{}", []string{"ok"}, "", "neither config nor manifests"},
+		"over the size limit":       {strings.Repeat("x", maxManifest+1), []string{"ok"}, "", "does not match digest"},
+		"not found":                 {manifest, []string{"lacks it"}, "", "not found"},
+		"at the size limit":         {`{"config":{}}` + strings.Repeat(" ", maxManifest-len(manifest)), []string{"ok"}, ocispec.MediaTypeImageManifest, ""},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			c, p := holding(tt.blob, tt.nodes...)
+			c, p := newPeerCluster(tt.blob, tt.nodes...)
 			name, desc, err := p.Resolve(t.Context(), "whatever")
 			if tt.err != "" {
 				if err == nil || !strings.Contains(err.Error(), tt.err) {
@@ -227,11 +227,11 @@ func TestResolveFromNodes(t *testing.T) {
 	}
 }
 
-// TestNodeThatNamesNoDigest checks that an invalid digest from a node does not crash the requesting
+// TestInvalidDigestFromNode checks that an invalid digest from a node does not crash the requesting
 // daemon.
-func TestNodeThatNamesNoDigest(t *testing.T) {
+func TestInvalidDigestFromNode(t *testing.T) {
 	for _, named := range []digest.Digest{"", "web", "sha256:", "sha256:00", "md5:d41d8cd98f00b204e9800998ecf8427e"} {
-		c, p := holding(`{"config":{}}`, "ok")
+		c, p := newPeerCluster(`{"config":{}}`, "ok")
 		p.digest = named
 		if _, _, err := p.Resolve(t.Context(), ""); !errdefs.IsInvalidArgument(err) || len(c.asked) > 0 {
 			t.Errorf("%q: %v, asked %v", named, err, c.asked)

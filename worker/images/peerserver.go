@@ -15,7 +15,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// chunk is how much of a blob one message carries.
+// chunk is the maximum number of blob bytes in one message.
 const chunk = 256 << 10
 
 // PeerServer serves the node's content to other nodes. The mTLS server that it is registered with
@@ -46,8 +46,8 @@ func (p *PeerServer) FetchBlob(req *nodepb.FetchBlobRequest, stream nodepb.PeerS
 	return send(stream, blob, req.GetOffset())
 }
 
-// send streams blob from offset on. There is at least one message, since it
-// carries the size.
+// send streams a blob, starting at offset. It always sends at least one message, because the message
+// carries the blob's size.
 func send(stream nodepb.PeerService_FetchBlobServer, blob content.ReaderAt, offset int64) error {
 	resp := &nodepb.FetchBlobResponse{SizeBytes: blob.Size()}
 	buf := make([]byte, chunk)

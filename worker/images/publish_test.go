@@ -31,8 +31,8 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// tiny is an image of one layer.
-func tiny(architecture string, layer v1.Layer) v1.Image {
+// singleLayerImage is an image of one layer.
+func singleLayerImage(architecture string, layer v1.Layer) v1.Image {
 	config := &v1.ConfigFile{OS: "linux", Architecture: architecture, RootFS: v1.RootFS{Type: "layers"}}
 	return must(mutate.AppendLayers(must(mutate.ConfigFile(empty.Image, config)), layer))
 }
@@ -45,13 +45,13 @@ func TestTagSavePush(t *testing.T) {
 		return func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(data)), nil }
 	}
 	layer := must(tarball.LayerFromOpener(opener(emptyTar)))
-	plain := tiny("amd64", static.NewLayer(emptyTar, types.DockerUncompressedLayer))
-	source, target, auth := hub(t, plain), hub(t, plain), login("ann", "secret")
+	plain := singleLayerImage("amd64", static.NewLayer(emptyTar, types.DockerUncompressedLayer))
+	source, target, auth := startRegistry(t, plain), startRegistry(t, plain), login("ann", "secret")
 	asAnn := remote.WithAuth(&authn.Basic{Username: "ann", Password: "secret"})
 	var index v1.ImageIndex = empty.Index
 	for _, architecture := range []string{"arm64", "amd64"} {
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{
-			Add: tiny(architecture, layer), Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: architecture}},
+			Add: singleLayerImage(architecture, layer), Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: architecture}},
 		})
 	}
 	if err := remote.WriteIndex(must(name.NewTag(source+"/both:1")), index, asAnn); err != nil {
@@ -119,7 +119,7 @@ func TestTagSavePush(t *testing.T) {
 		if err := validate.Image(must(tarball.Image(opener(saved.Bytes()), nil))); err != nil {
 			t.Errorf("as a docker-archive: %v", err)
 		}
-		must(s.Remove(ctx, id, false, nobody))
+		must(s.Remove(ctx, id, false, noUsers))
 		if loaded, err := s.Load(ctx, &saved, quiet); err != nil || len(loaded) != 2 || loaded[0].GetDigest() != id {
 			t.Errorf("Load = %v, %v", loaded, err)
 		}

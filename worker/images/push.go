@@ -24,8 +24,8 @@ import (
 const (
 	// maxUploads is how many layers of an image are sent at the same time.
 	maxUploads = 3
-	// pushStallFactor is the factor by which a push may stall longer than a pull. Registries verify and
-	// move a layer before they respond.
+	// pushStallFactor multiplies the stall timeout for pushes. Registries verify and move a layer before
+	// they respond, so a push can stall longer than a pull.
 	pushStallFactor = 30
 )
 
@@ -42,7 +42,7 @@ func Push(ctx context.Context, s *Store, r *controlpb.PushImageRequest, progress
 	if err != nil {
 		return nil, err
 	}
-	release, err := hold(ctx, s, found)
+	release, err := leaseContent(ctx, s, found)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func Push(ctx context.Context, s *Store, r *controlpb.PushImageRequest, progress
 		if err != nil {
 			return nil, err
 		}
-		if err := notePushed(ctx, s.records(), record); err != nil && !errdefs.IsNotFound(err) {
+		if err := markPushed(ctx, s.records(), record); err != nil && !errdefs.IsNotFound(err) {
 			return nil, fmt.Errorf("image %q: record the push: %w", image.Familiar(record.Name), err)
 		}
 		pushed = append(pushed, &clusterpb.NodeImage{Name: record.Name, Digest: manifest.Digest.String(), SizeBytes: manifest.Size})
@@ -61,9 +61,9 @@ func Push(ctx context.Context, s *Store, r *controlpb.PushImageRequest, progress
 	return pushed, nil
 }
 
-// notePushed makes the registry authoritative for a tag, as after a pull, unless the tag was moved
+// markPushed makes the registry authoritative for a tag, as after a pull, unless the tag was moved
 // during the upload.
-func notePushed(ctx context.Context, rs records, pushed images.Image) error {
+func markPushed(ctx context.Context, rs records, pushed images.Image) error {
 	now, err := rs.Get(ctx, pushed.Name)
 	if err != nil || now.Target.Digest != pushed.Target.Digest {
 		return err
@@ -83,7 +83,7 @@ func toPush(ctx context.Context, rs records, r *controlpb.PushImageRequest) ([]i
 	case r.GetAllTags():
 		return rs.tags(ctx, ref)
 	}
-	record, err := rs.called(ctx, r.GetImage())
+	record, err := rs.findByReference(ctx, r.GetImage())
 	return []images.Image{record}, err
 }
 
@@ -110,7 +110,7 @@ func push(ctx context.Context, cfg Config, record images.Image, login credential
 	if silent, ok := errors.AsType[image.NoAnswer](context.Cause(ctx)); ok {
 		err = silent
 	}
-	if err = refusal(ref, err); errdefs.IsPermissionDenied(err) {
+	if err = registryError(ref, err); errdefs.IsPermissionDenied(err) {
 		err = fmt.Errorf(`registry %[1]s denied the push; check the name, and run "docker login %[1]s": %w`, ref.Registry(), errdefs.ErrPermissionDenied)
 	}
 	return manifest, fmt.Errorf("image %q: %w", ref.Familiar(), err)
@@ -124,7 +124,7 @@ func upload(ctx context.Context, registry remotes.Resolver, source content.Provi
 		_, _, err := registry.Resolve(ctx, tag.Pin(whole.Digest).Exact())
 		if err == nil {
 			own = whole
-		} else if !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(refusal(tag, err)) { // a new repository may return either
+		} else if !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(registryError(tag, err)) { // a new repository may return either
 			return own, err
 		}
 	}

@@ -147,7 +147,7 @@ func TestLoadListRemove(t *testing.T) {
 	default:
 		t.Error("a load did not signal a change")
 	}
-	// Compressed, and under another name, it is the same content.
+	// The same image, compressed and under another name, has the same content.
 	again, err := s.Load(t.Context(), bytes.NewReader(zipped(t, archive(t, "example.org/team/web:2", img))), quiet)
 	if err != nil || again[0].GetDigest() != one.GetDigest() || again[0].GetName() != "example.org/team/web:2" {
 		t.Errorf("Load = %v, %v", again, err)
@@ -160,7 +160,7 @@ func TestLoadListRemove(t *testing.T) {
 	if err != nil || len(list) != 2 || view(list[0]).GetPlatforms()[0] != "linux/amd64" || view(list[0]).GetLabels()["team"] != "a" {
 		t.Errorf("List = %v, %v", list, err)
 	}
-	if _, err := s.Remove(t.Context(), "web:3", false, nobody); !errdefs.IsNotFound(err) {
+	if _, err := s.Remove(t.Context(), "web:3", false, noUsers); !errdefs.IsNotFound(err) {
 		t.Errorf("Remove = %v, want not found", err)
 	}
 	id := strings.TrimPrefix(one.GetDigest(), "sha256:")
@@ -168,7 +168,7 @@ func TestLoadListRemove(t *testing.T) {
 		if _, err := s.Load(t.Context(), bytes.NewReader(raw), quiet); err != nil {
 			t.Fatal(err)
 		}
-		removed, err := s.Remove(t.Context(), id, false, nobody)
+		removed, err := s.Remove(t.Context(), id, false, noUsers)
 		if err != nil || removed.GetUntagged()[0] != "docker.io/library/web:1" {
 			t.Errorf("Remove(%s) = %v, %v", id, removed, err)
 		}
@@ -178,7 +178,7 @@ func TestLoadListRemove(t *testing.T) {
 	}
 }
 
-func TestLoadRefusesGarbage(t *testing.T) {
+func TestLoadRejectsGarbage(t *testing.T) {
 	s := store(t, nil)
 	torn := archive(t, "web:1", sample(t))
 	torn = torn[:len(torn)/2]
@@ -208,32 +208,32 @@ func dial(t *testing.T, s *images.Store) nodepb.PeerServiceClient {
 	return nodepb.NewPeerServiceClient(conn)
 }
 
-// brittle is a fetcher whose node "dead" is unreachable and whose node "weak" fails halfway through
+// flakyFetcher is a fetcher whose node "dead" is unreachable and whose node "weak" fails halfway through
 // every blob.
-type brittle struct {
+type flakyFetcher struct {
 	images.Fetcher
 	weak atomic.Int64
 }
 
-func (b *brittle) FetchBlob(ctx context.Context, addr, digest string, offset int64) (io.ReadCloser, int64, error) {
+func (b *flakyFetcher) FetchBlob(ctx context.Context, addr, digest string, offset int64) (io.ReadCloser, int64, error) {
 	if addr == "dead:1" {
 		return nil, 0, fmt.Errorf("connection refused: %w", errdefs.ErrUnavailable)
 	}
 	body, size, err := b.Fetcher.FetchBlob(ctx, addr, digest, offset)
 	if err == nil && addr == "weak:1" {
 		b.weak.Add(1)
-		return &cut{ReadCloser: body, left: size / 2}, size, nil
+		return &truncatedReader{ReadCloser: body, left: size / 2}, size, nil
 	}
 	return body, size, err
 }
 
-// cut fails after left bytes.
-type cut struct {
+// truncatedReader fails after a set number of bytes.
+type truncatedReader struct {
 	io.ReadCloser
 	left int64
 }
 
-func (c *cut) Read(p []byte) (int, error) {
+func (c *truncatedReader) Read(p []byte) (int, error) {
 	if c.left <= 0 {
 		return 0, errors.New("connection reset")
 	}
@@ -249,7 +249,7 @@ func TestFetchFromOtherNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	client := dial(t, holder)
-	fetcher := &brittle{Fetcher: images.PeerClient{Dial: func(string) (nodepb.PeerServiceClient, error) { return client, nil }}}
+	fetcher := &flakyFetcher{Fetcher: images.PeerClient{Dial: func(string) (nodepb.PeerServiceClient, error) { return client, nil }}}
 	s := store(t, func(c *images.Config) { c.Fetcher = fetcher })
 	dgst := loaded[0].GetDigest()
 	source := images.Source{Digest: digestOf(dgst), Addrs: []string{"dead:1", "weak:1", "good:1"}}
@@ -269,8 +269,8 @@ func TestFetchFromOtherNodes(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	// Manifest once to resolve it and once for the store, config, three layers:
-	// more would mean that the callers did not share the transfer.
+	// The manifest is fetched twice: to resolve it and to store it. The config and three layers are
+	// fetched once. More fetches would mean that the callers did not share the transfer.
 	if n := fetcher.weak.Load(); n < 5 || n > 6 {
 		t.Errorf("%d blobs were requested, want 5 or 6", n)
 	}
@@ -290,8 +290,8 @@ func TestPeerServer(t *testing.T) {
 		digest string
 		want   string
 	}{
-		"not held":     {"sha256:" + strings.Repeat("0", 64), "NotFound"},
-		"not a digest": {"../../etc/passwd", "digest"},
+		"blob not stored": {"sha256:" + strings.Repeat("0", 64), "NotFound"},
+		"not a digest":    {"../../etc/passwd", "digest"},
 	}
 	for label, tt := range tests {
 		t.Run(label, func(t *testing.T) {
@@ -306,8 +306,8 @@ func TestPeerServer(t *testing.T) {
 	}
 }
 
-// hub starts a registry on a loopback address that requires a login.
-func hub(t *testing.T, img v1.Image) (host string) {
+// startRegistry starts a registry on a loopback address that requires a login.
+func startRegistry(t *testing.T, img v1.Image) (host string) {
 	t.Helper()
 	plain := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -337,7 +337,7 @@ func login(user, password string) string {
 }
 
 func TestPull(t *testing.T) {
-	host := hub(t, sample(t))
+	host := startRegistry(t, sample(t))
 	var certs string
 	s := store(t, func(c *images.Config) { certs = c.CertsDir })
 	t.Run("no login", func(t *testing.T) {
@@ -352,14 +352,14 @@ func TestPull(t *testing.T) {
 			t.Errorf("Pull = %v", err)
 		}
 	})
-	t.Run("not there", func(t *testing.T) {
+	t.Run("image not found", func(t *testing.T) {
 		_, err := s.Ensure(t.Context(), host+"/team/web:2", images.Source{}, login("ann", "secret"), quiet)
 		want := fmt.Sprintf(`image "%s/team/web:2": registry %s does not have it`, host, host)
 		if err == nil || !strings.HasPrefix(err.Error(), want) || !errdefs.IsNotFound(err) {
 			t.Errorf("Ensure = %v, want %q", err, want)
 		}
 	})
-	t.Run("refused login", func(t *testing.T) {
+	t.Run("rejected login", func(t *testing.T) {
 		_, err := s.Ensure(t.Context(), host+"/team/web:1", images.Source{}, login("bob", "wrong"), quiet)
 		if !errdefs.IsPermissionDenied(err) || !strings.Contains(err.Error(), "rejected the credentials") {
 			t.Errorf("Ensure = %v", err)
@@ -411,8 +411,8 @@ func TestPull(t *testing.T) {
 	})
 }
 
-// TestSilentRegistry pulls from a registry that accepts connections and never responds.
-func TestSilentRegistry(t *testing.T) {
+// TestUnresponsiveRegistry pulls from a registry that accepts connections and never responds.
+func TestUnresponsiveRegistry(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -429,7 +429,7 @@ func TestSilentRegistry(t *testing.T) {
 	}
 }
 
-func TestCallerGivesUp(t *testing.T) {
+func TestCallerCancels(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -26,12 +26,12 @@ func (rs records) bind(ctx context.Context, r image.Ref, target ocispec.Descript
 	if r.Name() == kept.Name { // no tag: the reference names the content itself
 		return rs.put(ctx, kept)
 	}
-	if err := rs.keep(ctx, kept.Name, target, labels[loadedLabel]); err != nil {
+	if err := rs.ensureDigestRecord(ctx, kept.Name, target, labels[loadedLabel]); err != nil {
 		return images.Image{}, err
 	}
 	// Release c45c217 stored only the tag, so its content has no record by digest yet.
 	if old, err := rs.Get(ctx, r.Name()); err == nil {
-		if err := rs.keep(ctx, keptAs(old), old.Target, old.Labels[loadedLabel]); err != nil {
+		if err := rs.ensureDigestRecord(ctx, digestName(old), old.Target, old.Labels[loadedLabel]); err != nil {
 			return images.Image{}, err
 		}
 	}
@@ -46,7 +46,7 @@ func (rs records) adopt(ctx context.Context, r image.Ref, target ocispec.Descrip
 		labels = map[string]string{loadedLabel: "true"}
 	}
 	kept := images.Image{Name: r.Pin(target.Digest).Exact(), Target: target}
-	if err := rs.keep(ctx, kept.Name, target, labels[loadedLabel]); err != nil {
+	if err := rs.ensureDigestRecord(ctx, kept.Name, target, labels[loadedLabel]); err != nil {
 		return images.Image{}, err
 	}
 	if r.Name() == kept.Name {
@@ -62,9 +62,9 @@ func (rs records) adopt(ctx context.Context, r image.Ref, target ocispec.Descrip
 	return rs.put(ctx, images.Image{Name: r.Name(), Target: target, Labels: labels})
 }
 
-// keep ensures that the record name, which includes a digest, exists for target. Existing labels
-// are preserved.
-func (rs records) keep(ctx context.Context, name string, target ocispec.Descriptor, loaded string) error {
+// ensureDigestRecord ensures that a record with the given name, which includes a digest, exists for
+// target. Existing labels are preserved.
+func (rs records) ensureDigestRecord(ctx context.Context, name string, target ocispec.Descriptor, loaded string) error {
 	record := images.Image{Name: name, Target: target}
 	var fields []string
 	if loaded != "" {
@@ -105,20 +105,20 @@ func (rs records) drop(ctx context.Context, record images.Image) error {
 	return nil
 }
 
-// keptAs returns the REPOSITORY@DIGEST name that a record's content is stored under.
-func keptAs(record images.Image) string {
+// digestName returns the REPOSITORY@DIGEST name that a record's content is stored under.
+func digestName(record images.Image) string {
 	r, err := image.Parse(record.Name)
 	if err != nil {
-		return record.Name // only muster names images; show it unchanged
+		return record.Name // only muster names images, so this is unexpected
 	}
 	return r.Pin(record.Target.Digest).Exact()
 }
 
-// named filters out the digest records whose content also has a tag in the same repository.
-func named(records []images.Image) []images.Image {
+// withoutDuplicates filters out each digest record whose content also has a tag in the same repository.
+func withoutDuplicates(records []images.Image) []images.Image {
 	tagged := make(map[string]bool)
 	for _, record := range records {
-		if kept := keptAs(record); kept != record.Name {
+		if kept := digestName(record); kept != record.Name {
 			tagged[kept] = true
 		}
 	}

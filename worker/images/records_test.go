@@ -10,20 +10,20 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// rival is a fake containerd image store in which another writer creates each record just before
+// racingImageStore is a fake containerd image store in which another writer creates each record just before
 // Create does.
-type rival struct {
+type racingImageStore struct {
 	images.Store // a call the test did not expect panics
 
 	records map[string]images.Image
 }
 
-func (s rival) Create(_ context.Context, record images.Image) (images.Image, error) {
+func (s racingImageStore) Create(_ context.Context, record images.Image) (images.Image, error) {
 	s.records[record.Name] = images.Image{Name: record.Name}
 	return images.Image{}, errdefs.ErrAlreadyExists
 }
 
-func (s rival) Update(_ context.Context, record images.Image, _ ...string) (images.Image, error) {
+func (s racingImageStore) Update(_ context.Context, record images.Image, _ ...string) (images.Image, error) {
 	if _, ok := s.records[record.Name]; !ok {
 		return images.Image{}, errdefs.ErrNotFound
 	}
@@ -31,10 +31,10 @@ func (s rival) Update(_ context.Context, record images.Image, _ ...string) (imag
 	return record, nil
 }
 
-// TestPutBesideAnotherWriter simulates loading an image while a copy of it arrives from another
+// TestPutWithConcurrentWriter simulates loading an image while a copy of it arrives from another
 // node.
-func TestPutBesideAnotherWriter(t *testing.T) {
-	s := rival{records: make(map[string]images.Image)}
+func TestPutWithConcurrentWriter(t *testing.T) {
+	s := racingImageStore{records: make(map[string]images.Image)}
 	want := images.Image{Name: "docker.io/library/web:1", Target: ocispec.Descriptor{Digest: digest.FromString("web")}}
 	put, err := records{s}.put(t.Context(), want)
 	if err != nil || put.Target.Digest != want.Target.Digest || s.records[want.Name].Target.Digest != want.Target.Digest {

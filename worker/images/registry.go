@@ -22,7 +22,7 @@ func (s *Store) fromRegistry(ctx context.Context, r image.Ref, auth string, prog
 	}
 	record, err := s.pull(ctx, r, registryOf(ctx, s.cfg.CertsDir, r, login), s.cfg.Stall, progress)
 	if err != nil {
-		return images.Image{}, refusal(r, err)
+		return images.Image{}, registryError(r, err)
 	}
 	return record, nil
 }
@@ -40,7 +40,7 @@ func registryOf(ctx context.Context, certsDir string, r image.Ref, login credent
 	})
 }
 
-func refusal(r image.Ref, err error) error {
+func registryError(r image.Ref, err error) error {
 	answer, _ := errors.AsType[remoteerrors.ErrUnexpectedStatus](err)
 	return &image.Refusal{
 		Registry: r.Registry(), Err: err, StatusCode: answer.StatusCode,

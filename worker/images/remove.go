@@ -60,10 +60,10 @@ func (s *Store) Remove(ctx context.Context, name string, force bool, users Users
 // removal describes the records to remove for one digest.
 type removal struct {
 	content digest.Digest
-	// asked are the records to remove, tags first. rest are the digest records, which are also
-	// removed if no tag is left.
+	// asked are the tags to remove, or the digest records if no tag was requested. rest are the other
+	// digest records, which are also removed if no tag is left.
 	asked, rest []images.Image
-	// left is a tag that stays, "" for none.
+	// left is a tag that is not being removed, or "" if there is none.
 	left string
 	// containers is the number of this node's containers that use the content.
 	containers int
@@ -79,7 +79,7 @@ func removals(asked, all []images.Image) (list []removal) {
 		r := removal{content: content}
 		for _, other := range all {
 			going := slices.ContainsFunc(asked, func(i images.Image) bool { return i.Name == other.Name })
-			switch tag := keptAs(other) != other.Name; {
+			switch tag := digestName(other) != other.Name; {
 			case other.Target.Digest != content:
 			case tag && going:
 				r.asked = append(r.asked, other)
@@ -98,7 +98,7 @@ func removals(asked, all []images.Image) (list []removal) {
 }
 
 // tagged reports whether the removal is for tags rather than untagged content.
-func (r removal) tagged() bool { return keptAs(r.asked[0]) != r.asked[0].Name }
+func (r removal) tagged() bool { return digestName(r.asked[0]) != r.asked[0].Name }
 
 // check rejects the removal of an image that this node needs.
 func (r removal) check(force bool) error {
@@ -131,7 +131,7 @@ func (r removal) checkRemovable(ctx context.Context, users Users) error {
 		return fmt.Errorf("image %q: cannot check with a manager whether a service needs it; --force removes it from this node anyway: %w", name, err)
 	case len(answer.GetServices()) > 0:
 		return fmt.Errorf("conflict: image %q is used by %s; --force removes it from this node anyway: %w",
-			name, list(answer), errdefs.ErrFailedPrecondition)
+			name, formatServices(answer), errdefs.ErrFailedPrecondition)
 	case answer.GetElsewhere():
 		return fmt.Errorf("conflict: image %q is a replica of an image loaded on another node, kept in case that node is lost; "+
 			"--force removes it from this node anyway: %w", name, errdefs.ErrFailedPrecondition)
@@ -139,8 +139,8 @@ func (r removal) checkRemovable(ctx context.Context, users Users) error {
 	return nil
 }
 
-// list formats the services that use an image.
-func list(a *dispatchpb.FindImageUsersResponse) string {
+// formatServices formats the services that use an image.
+func formatServices(a *dispatchpb.FindImageUsersResponse) string {
 	word, more := "services ", ""
 	if len(a.GetServices()) == 1 && a.GetMore() == 0 {
 		word = "service "
@@ -151,7 +151,7 @@ func list(a *dispatchpb.FindImageUsersResponse) string {
 	return word + strings.Join(a.GetServices(), ", ") + more
 }
 
-// remove performs a removal and records the result in went.
+// remove performs a removal and adds the result to the response.
 func (s *Store) remove(ctx context.Context, r removal, went *controlpb.RemoveImageResponse) error {
 	defer s.Forget(&Image{Digest: r.content})
 	for _, record := range r.asked {

@@ -36,18 +36,18 @@ func Save(ctx context.Context, s *Store, names []string, w io.Writer) error {
 			}
 		}
 	}
-	release, err := hold(ctx, s, all)
+	release, err := leaseContent(ctx, s, all)
 	if err != nil {
 		return err
 	}
 	defer release()
 	cs := s.cfg.Client.ContentStore()
-	for _, record := range all { // otherwise the export would also skip missing parts of this platform
+	for _, record := range all { // check first: the export would silently skip missing parts of this platform
 		if _, _, err := platformManifest(ctx, cs, record); err != nil {
 			return err
 		}
 	}
-	return archive.Export(ctx, cs, w, archive.WithImages(named(all)), archive.WithPlatform(platforms.Default()), archive.WithSkipMissing(cs))
+	return archive.Export(ctx, cs, w, archive.WithImages(withoutDuplicates(all)), archive.WithPlatform(platforms.Default()), archive.WithSkipMissing(cs))
 }
 
 func toSave(ctx context.Context, rs records, name string) ([]images.Image, error) {
@@ -59,8 +59,8 @@ func toSave(ctx context.Context, rs records, name string) ([]images.Image, error
 	return rs.match(ctx, name)
 }
 
-// hold keeps the content of images until release is called, even if they are removed.
-func hold(ctx context.Context, s *Store, list []images.Image) (release func(), err error) {
+// leaseContent keeps the content of images until release is called, even if they are removed.
+func leaseContent(ctx context.Context, s *Store, list []images.Image) (release func(), err error) {
 	ctx, done, err := s.cfg.Client.WithLease(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("lease images: %w", err)

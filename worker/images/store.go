@@ -55,7 +55,7 @@ type Store struct {
 	changed wait.Signal
 	flights flights
 	// transfers limits the number of concurrent transfers.
-	transfers    turns
+	transfers    transferSlots
 	imageManager *imageManager
 
 	mu sync.Mutex
@@ -82,7 +82,7 @@ func New(cfg Config) *Store {
 	s := &Store{
 		cfg:       cfg,
 		changed:   wait.NewSignal(),
-		transfers: make(turns, maxTransfers),
+		transfers: make(transferSlots, maxTransfers),
 		ready:     make(map[digest.Digest]*Image),
 		sizes:     make(map[digest.Digest]int64),
 		volumes:   make(map[digest.Digest][]string),
@@ -120,7 +120,7 @@ func (s *Store) prepare(ctx context.Context, record images.Image) (*Image, error
 	s.mu.Unlock()
 	if ok {
 		kept := *img
-		kept.Name = keptAs(record)
+		kept.Name = digestName(record)
 		return &kept, nil
 	}
 	if err := checkPlatform(ctx, s.cfg.Client.ContentStore(), record.Target); err != nil {
@@ -130,7 +130,7 @@ func (s *Store) prepare(ctx context.Context, record images.Image) (*Image, error
 	if err != nil {
 		return nil, fmt.Errorf("unpack image %q: %w", image.Familiar(record.Name), err)
 	}
-	img.Name = keptAs(record)
+	img.Name = digestName(record)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ready[img.Digest] = img

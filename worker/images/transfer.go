@@ -47,7 +47,7 @@ func (s *Store) pull(ctx context.Context, ref image.Ref, resolver remotes.Resolv
 	progress(Progress{Stage: "resolving"})
 	img, err := s.cfg.Client.Pull(ctx, ref.Exact(),
 		client.WithResolver(&guardedResolver{Resolver: resolver, t: t, ref: ref}),
-		client.WithImageHandler(images.HandlerFunc(t.seen)),
+		client.WithImageHandler(images.HandlerFunc(t.addExpected)),
 		client.WithPullSnapshotter(s.cfg.Snapshotter),
 		// Also fetch layers that are already unpacked from a differently compressed blob. Without them
 		// the image could not be saved, pushed or served to other nodes.
@@ -62,11 +62,11 @@ func (s *Store) pull(ctx context.Context, ref image.Ref, resolver remotes.Resolv
 	return img.Metadata(), nil
 }
 
-// turns is a semaphore that limits concurrent transfers.
-type turns chan struct{}
+// transferSlots is a semaphore that limits concurrent transfers.
+type transferSlots chan struct{}
 
 // take waits for a free transfer slot. The caller must release it.
-func (t turns) take(ctx context.Context, progress func(Progress)) error {
+func (t transferSlots) take(ctx context.Context, progress func(Progress)) error {
 	select {
 	case t <- struct{}{}:
 		return nil
@@ -81,8 +81,8 @@ func (t turns) take(ctx context.Context, progress func(Progress)) error {
 	}
 }
 
-// seen adds a blob to the expected total.
-func (t *transfer) seen(_ context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
+// addExpected adds a blob to the expected total.
+func (t *transfer) addExpected(_ context.Context, desc ocispec.Descriptor) ([]ocispec.Descriptor, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.total[desc.Digest] = desc.Size
@@ -105,7 +105,8 @@ func (t *transfer) received(n int) {
 	t.progress(Progress{Stage: "fetching", Done: t.done, Total: total})
 }
 
-// watch cancels the transfer unless the returned function is called within the stall time.
+// watch starts a timer that cancels the transfer after the stall timeout. The returned function stops the
+// timer.
 func (t *transfer) watch() (stop func() bool) {
 	return time.AfterFunc(t.stall, func() { t.stop(errStalled) }).Stop
 }

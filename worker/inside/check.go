@@ -34,7 +34,7 @@ func checkStart(start *insidepb.Start) error {
 	return cmp.Or(checkCommand(commandOf(start)), checkSize(start.GetSize()))
 }
 
-// commandOf returns nil for a session that attaches.
+// commandOf returns the session's command, or nil for an attach session.
 func commandOf(start *insidepb.Start) *insidepb.Command {
 	return cmp.Or(start.GetExec().GetCommand(), start.GetDebug().GetCommand())
 }
@@ -58,11 +58,11 @@ func checkSize(s *insidepb.Size) error {
 	return nil
 }
 
-// admits rejects a session that this container does not support.
-func (c container) admits(start *insidepb.Start) error {
+// checkSession rejects a session that this container does not support.
+func (c container) checkSession(start *insidepb.Start) error {
 	switch attach := start.GetAttach() != nil; {
 	case start.GetDebug() != nil:
-		return nil // it has a cgroup of its own, which is not frozen
+		return nil // a debug container has its own cgroup, which is not frozen
 	case attach && !spec.KeepsLogs(c.task.GetSpec()):
 		return fmt.Errorf("cannot attach to %s: with the log driver none its output is discarded: %w", c, errdefs.ErrFailedPrecondition)
 	case attach && start.GetStdin() && !c.spec.GetStdin():

@@ -73,7 +73,7 @@ func (s *Server) ReadArchive(r *insidepb.ReadArchiveRequest, stream insidepb.Ins
 
 // WriteArchive unpacks an archive in a container.
 func (s *Server) WriteArchive(stream insidepb.InsideService_WriteArchiveServer) error {
-	r, err := first(stream.Recv)
+	r, err := receiveFirst(stream.Recv)
 	if err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ import (
 
 // ForwardPort forwards one TCP connection to a task.
 func (s *Server) ForwardPort(stream insidepb.InsideService_ForwardPortServer) error {
-	r, err := first(stream.Recv)
+	r, err := receiveFirst(stream.Recv)
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (s *Server) ForwardPort(stream insidepb.InsideService_ForwardPortServer) er
 	if err != nil {
 		return err
 	}
-	context.AfterFunc(stream.Context(), func() { _ = conn.Close() }) // also when this returns
+	context.AfterFunc(stream.Context(), func() { _ = conn.Close() }) // the context is also canceled when this handler returns
 	written := make(chan error, 1)
 	go func() {
 		_, err := io.Copy(conn, chunk.Receive(stream.Recv))
@@ -70,14 +70,14 @@ func (s *Server) dial(ctx context.Context, id, number string) (executor.Conn, er
 	return nil, errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf("port %s of %s: %v", number, c, err))
 }
 
-// recent deduplicates events, so that a browser's many connections do not push out other events.
-type recent struct {
+// recentEvents deduplicates events, so that a browser's many connections do not push out other events.
+type recentEvents struct {
 	mu    sync.Mutex
 	since map[string]time.Time
 }
 
 // add records key and reports whether it was not already recorded within the last minute.
-func (r *recent) add(key string) bool {
+func (r *recentEvents) add(key string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.since, func(_ string, t time.Time) bool { return time.Since(t) >= time.Minute })

@@ -34,7 +34,7 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-func TestSessionsAreBounded(t *testing.T) {
+func TestSessionLimits(t *testing.T) {
 	var all sessions
 	for n := range maxSessions/maxOfTask + 1 {
 		for i := range maxOfTask + 1 {

@@ -47,7 +47,7 @@ type Server struct {
 	Log    *slog.Logger
 
 	sessions sessions
-	forwards recent
+	forwards recentEvents
 }
 
 // Run cleans up after the sessions of an earlier daemon. When ctx is done, it hangs up all
@@ -138,8 +138,9 @@ func (s *Server) record(ctx context.Context, c container, action string, attribu
 	s.Record(ctx, c.task.GetId(), action, all)
 }
 
-// first receives the first message of a stream and validates it as the gate validates requests.
-func first[M proto.Message](recv func() (M, error)) (M, error) {
+// receiveFirst receives the first message of a stream. It validates the message in the same way that the
+// gate validates requests.
+func receiveFirst[M proto.Message](recv func() (M, error)) (M, error) {
 	m, err := recv()
 	if err != nil {
 		return m, err

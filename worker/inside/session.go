@@ -33,12 +33,12 @@ type session struct {
 	hangUp context.CancelFunc
 
 	process executor.Process
-	started atomic.Bool // process is set
+	started atomic.Bool // true once the process field is set
 }
 
 // OpenSession connects the caller to a process.
 func (s *Server) OpenSession(stream insidepb.InsideService_OpenSessionServer) error {
-	r, err := first(stream.Recv)
+	r, err := receiveFirst(stream.Recv)
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (s *Server) OpenSession(stream insidepb.InsideService_OpenSessionServer) er
 	if err != nil {
 		return err
 	}
-	if err := c.admits(r.GetStart()); err != nil {
+	if err := c.checkSession(r.GetStart()); err != nil {
 		return err
 	}
 	one := &session{server: s, id: id.New(), in: c, start: r.GetStart(), out: output{stream: stream, lastProgress: time.Now()}}
@@ -81,7 +81,7 @@ func (s *session) open(ctx context.Context) (_ <-chan error, err error) {
 	s.started.Store(true)
 	s.recordStart(ctx)
 	if size := s.start.GetSize(); s.attaches() && size != nil {
-		_ = s.process.Resize(ctx, size) // the session works regardless
+		_ = s.process.Resize(ctx, size) // the session works even if the resize fails
 	}
 	s.out.send(&insidepb.OpenSessionResponse{Kind: &insidepb.OpenSessionResponse_SessionId{SessionId: s.id}})
 	ended := make(chan error, 1)
@@ -134,7 +134,7 @@ func (s *session) serveClient(stream insidepb.InsideService_OpenSessionServer, e
 	left := make(chan error, 1)
 	go func() {
 		if err := s.feed(stream); errors.Is(err, io.EOF) {
-			_ = s.process.CloseStdin(stream.Context()) // it may have exited
+			_ = s.process.CloseStdin(stream.Context()) // the process may have exited
 		} else {
 			left <- err
 		}

@@ -50,7 +50,7 @@ func (c checkpoint) save(dir string) error {
 // advance returns the lines of a container's next batch, and the checkpoint after them.
 func (c checkpoint) advance(containerID string, b tasklog.Batch) ([]driver.Line, checkpoint) {
 	if b.Missed > 0 {
-		c = checkpoint{} // the ends of the open lines are gone
+		c = checkpoint{} // the rest of each partial line was lost
 	}
 	c.At = b.End
 	lines := make([]driver.Line, len(b.Messages))

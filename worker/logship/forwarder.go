@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// gather is the delay after a batch that was not full, so that a container that logs steadily
+	// batchDelay is the delay after a batch that was not full, so that a container that logs steadily
 	// does not cause one request per line.
-	gather = 100 * time.Millisecond
+	batchDelay = 100 * time.Millisecond
 	// maxRetryWait is the maximum backoff, unless the initial backoff is longer.
 	maxRetryWait = 5 * time.Second
 	// stopGrace is how long an in-flight batch may take when the daemon stops. An interrupted batch
@@ -47,7 +47,7 @@ type forwarder struct {
 
 	// The remaining fields are owned by run.
 	done    checkpoint
-	unsaved bool // the last attempt to save done has failed
+	unsaved bool // the last attempt to save the checkpoint failed
 	// portion is the maximum number of lines per send. It is halved when the receiver cannot handle
 	// that many, and grows by one with each success.
 	portion int
@@ -89,8 +89,8 @@ func (f *forwarder) isRemoved() bool {
 	}
 }
 
-// follow returns nil once the container is removed and all lines are delivered. present is done
-// when ctx is done or the container is removed.
+// follow ships lines, and returns nil once the container is removed and all lines are delivered. The
+// second context, present, is done when ctx is done or the container is removed.
 func (f *forwarder) follow(ctx, present context.Context) error {
 	cursor := f.reader.Cursor(f.source.ID, f.done.At)
 	defer cursor.Close()
@@ -111,7 +111,7 @@ func (f *forwarder) follow(ctx, present context.Context) error {
 			err = cursor.Wait(ctx)
 		case removed:
 			return nil
-		default: // it may yet start, or start again
+		default: // the container may still start or restart
 			f.driver.Close()
 			err = cursor.Wait(present)
 		}
@@ -148,7 +148,7 @@ func (f *forwarder) deliver(ctx context.Context, batch tasklog.Batch) error {
 	}
 	f.unsaved = err != nil
 	if len(batch.Messages) > 0 && !batch.More && !batch.Idle {
-		wait.Sleep(ctx, gather)
+		wait.Sleep(ctx, batchDelay)
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ import (
 const (
 	// dropsShownFor is how long a service's drops are reported after its last drop.
 	dropsShownFor = time.Hour
-	// dropsLoggedEvery limits the daemon's log to a line a minute for each service.
+	// dropsLoggedEvery limits daemon log messages about dropped lines to one per minute for each service.
 	dropsLoggedEvery = time.Minute
 	// maxFindings is how many problems are listed. maxReason limits each reason, in bytes.
 	maxFindings = 3
@@ -48,8 +48,8 @@ func newHealth(log *slog.Logger) *health {
 	return &health{log: log, failing: make(map[string]string), drops: make(map[string]*drops)}
 }
 
-// describe formats a failure identically for all attempts and containers, without local ports.
-// Every change to a node's warnings is a write to the cluster state.
+// describe formats a failure identically for all attempts and containers, and omits local ports. The text
+// must be stable, because every change to a node's warnings is a write to the cluster state.
 func describe(cfg logdriver.Config, err error) string {
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		err = op.Err

@@ -19,8 +19,8 @@ import (
 	"github.com/muster/muster/worker/tasklog"
 )
 
-// The undelivered log of a removed container is kept for keepRemoved. If there are too many such
-// logs, or the node leaves its cluster, it is kept only for lastChance.
+// The undelivered log of a removed container is kept for the duration keepRemoved. If there are too many
+// such logs, or the node leaves its cluster, the shorter duration lastChance applies.
 const (
 	keepRemoved     = time.Hour
 	lastChance      = 5 * time.Second
@@ -50,8 +50,8 @@ type Shipper struct {
 	unstarted  []*forwarder
 }
 
-// New returns a shipper that resumes where the previous one stopped once it is run. Damaged files
-// are logged and do not keep the node from working.
+// New returns a shipper. When it is run, it resumes where the previous shipper stopped. Damaged files are
+// logged and do not keep the node from working.
 func New(cfg Config) *Shipper {
 	s := &Shipper{
 		cfg: cfg, reader: &tasklog.Reader{StateDir: cfg.StateDir}, health: newHealth(cfg.Log),
@@ -64,7 +64,7 @@ func New(cfg Config) *Shipper {
 	for _, id := range ids {
 		r, err := loadRoute(s.dir(id))
 		if err == nil {
-			err = s.forward(r)
+			err = s.addForwarder(r)
 		}
 		if err != nil {
 			cfg.Log.Error("cannot resume a log driver", "container", id, "err", err)
@@ -84,11 +84,11 @@ func (s *Shipper) Add(c Container) error {
 	if err := r.save(s.dir(r.Source.ID)); err != nil {
 		return fmt.Errorf("store the settings of the log driver: %w", err)
 	}
-	return s.forward(r)
+	return s.addForwarder(r)
 }
 
-// forward creates a forwarder for a route that needs one and has none.
-func (s *Shipper) forward(r route) error {
+// addForwarder creates a forwarder for a route, unless the route needs none or already has one.
+func (s *Shipper) addForwarder(r route) error {
 	cfg, err := r.config()
 	if err != nil || !r.forwards() {
 		return err

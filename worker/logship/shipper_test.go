@@ -78,7 +78,7 @@ func (n *node) open() {
 	n.Shipper = New(Config{StateDir: n.stateDir, Log: slog.New(slog.NewTextHandler(&n.log, nil))})
 }
 
-// write creates a log file with the records first to last. Each record's text is its number.
+// write creates a log file with the records numbered from first to last. Each record's text is its number.
 func (n *node) write(first, last int, flag string) {
 	var b []byte
 	for i := first; i <= last; i++ {
@@ -87,8 +87,8 @@ func (n *node) write(first, last int, flag string) {
 	must(n.t, os.WriteFile(filepath.Join(n.dir("t1"), fmt.Sprint(first, ".log")), b, 0o600))
 }
 
-// start starts a new daemon, which finds that t1 was removed. Thus it never waits
-// for inotify, and the fake clock can advance.
+// start starts a new daemon, which finds that t1 was removed. The daemon therefore never waits for
+// inotify, and the fake clock can advance.
 func (n *node) start(answer func([]driver.Line) error) {
 	n.open()
 	n.answerWith(answer)
@@ -126,7 +126,7 @@ func (n *node) texts() (texts []string) {
 
 const refused = "service web: fluentd at tcp://127.0.0.1:24224: connection refused"
 
-func TestEachLineArrivesOnceOverOutageAndRestart(t *testing.T) {
+func TestEachLineArrivesOnceAcrossOutageAndRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "fluentd")
 		n.write(1, 700, "P")
@@ -150,7 +150,7 @@ func TestEachLineArrivesOnceOverOutageAndRestart(t *testing.T) {
 	})
 }
 
-func TestRotatedLinesAreCountedAndSaid(t *testing.T) {
+func TestLinesLostToRotationAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "fluentd")
 		n.write(43, 44, "F")
@@ -163,7 +163,7 @@ func TestRotatedLinesAreCountedAndSaid(t *testing.T) {
 	})
 }
 
-func TestRejectedLinesDoNotHoldUpTheRest(t *testing.T) {
+func TestRejectedLinesDoNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "otlp")
 		n.write(1, 501, "F")
@@ -178,7 +178,7 @@ func TestRejectedLinesDoNotHoldUpTheRest(t *testing.T) {
 	})
 }
 
-func TestBatchesShrinkToWhatTheReceiverTakes(t *testing.T) {
+func TestBatchesShrinkToReceiverLimit(t *testing.T) {
 	for _, tooMuch := range []error{context.DeadlineExceeded, &driver.RejectedError{TooLarge: true}} {
 		synctest.Test(t, func(t *testing.T) {
 			n := newNode(t, "otlp")
@@ -197,7 +197,7 @@ func TestBatchesShrinkToWhatTheReceiverTakes(t *testing.T) {
 	}
 }
 
-func TestCheckpointThatCannotBeSavedDelaysNothing(t *testing.T) {
+func TestCheckpointSaveFailureDoesNotDelayDelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "otlp")
 		n.write(1, 600, "F")
@@ -207,17 +207,17 @@ func TestCheckpointThatCannotBeSavedDelaysNothing(t *testing.T) {
 	})
 }
 
-func TestRemovedLogsAreNotKeptForEver(t *testing.T) {
+func TestLogsOfRemovedContainersExpire(t *testing.T) {
 	for name, wait := range map[string]func(*node){
 		"an hour passes": func(n *node) {
 			n.start(refuse)
 			n.after(keepRemoved-time.Second, true, refused)
 		},
-		"they are too large": func(n *node) {
+		"size limit exceeded": func(n *node) {
 			n.waiting = maxRemovedBytes
 			n.start(refuse)
 		},
-		"the node leaves": func(n *node) {
+		"node leaves the cluster": func(n *node) {
 			n.start(refuse)
 			n.stop()
 			n.Drain(n.t.Context())

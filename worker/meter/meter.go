@@ -41,8 +41,9 @@ func (m Meter) Container(t *clusterpb.Task, i int) (*statspb.Sample, error) {
 	return readV1(m.cgroups, cgroup)
 }
 
-// Network measures the device that attaches the task of process pid. Loopback does not count as
-// traffic, and tunnels that the task creates would count traffic twice.
+// Network measures the network interface that attaches a task to the node. pid is a process of the task.
+// Other interfaces are ignored: loopback is not network traffic, and tunnels that the task creates would
+// count traffic twice.
 func (m Meter) Network(_ *clusterpb.Task, pid uint32) (*statspb.Sample, error) {
 	var r reader
 	s := new(statspb.Sample)

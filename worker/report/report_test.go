@@ -58,9 +58,9 @@ func TestQueue(t *testing.T) {
 	wantBatch(t, q, "nothing")
 }
 
-// TestQueueLosesNoEnd randomly puts, sends and records statuses and drops sessions. Every task's
+// TestQueueNeverLosesFinalState randomly puts, sends and records statuses and drops sessions. Every task's
 // final state must be recorded, and no state may regress.
-func TestQueueLosesNoEnd(t *testing.T) {
+func TestQueueNeverLosesFinalState(t *testing.T) {
 	states := []clusterpb.TaskState{
 		lifecycle.Accepted, lifecycle.Preparing, lifecycle.Ready,
 		lifecycle.Starting, lifecycle.Running, lifecycle.Failed, lifecycle.Shutdown,

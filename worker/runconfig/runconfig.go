@@ -60,7 +60,7 @@ func Environment(spec *clusterpb.ContainerSpec, image []string, hostname string,
 		defaults = append(defaults, "TERM=xterm")
 	}
 	var env []string
-	places := make(map[string]int) // an image may have tens of thousands
+	places := make(map[string]int) // index in env by key; an image may have tens of thousands of variables
 	for _, entry := range slices.Concat(defaults, image, spec.GetEnv(), given) {
 		key, _, assigned := strings.Cut(entry, "=")
 		at, known := places[key]

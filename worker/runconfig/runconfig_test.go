@@ -13,17 +13,17 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestArguments writes entrypoint and command as "a b | c d".
+// TestArguments uses the notation "ENTRYPOINT | COMMAND" in its cases.
 func TestArguments(t *testing.T) {
 	tests := map[string]struct{ image, spec, want string }{
-		"image":                       {"run | fast", "|", "run fast"},
-		"spec's command":              {"run | fast", "| slow", "run slow"},
-		"spec's entrypoint":           {"run | fast", "walk |", "walk"},
-		"spec's both":                 {"run | fast", "walk | far", "walk far"},
-		"image without an entrypoint": {"| sh", "|", "sh"},
-		"none":                        {"|", "|", ""},
-		"entrypoint emptied":          {"run | fast", "- | slow", "slow"},
-		"emptied, and nothing given":  {"run | fast", "- |", ""},
+		"image":                                {"run | fast", "|", "run fast"},
+		"spec's command":                       {"run | fast", "| slow", "run slow"},
+		"spec's entrypoint":                    {"run | fast", "walk |", "walk"},
+		"spec's entrypoint and command":        {"run | fast", "walk | far", "walk far"},
+		"image without an entrypoint":          {"| sh", "|", "sh"},
+		"none":                                 {"|", "|", ""},
+		"entrypoint emptied":                   {"run | fast", "- | slow", "slow"},
+		"entrypoint emptied without a command": {"run | fast", "- |", ""},
 	}
 	split := func(s string) (a, b []string) {
 		left, right, _ := strings.Cut(s, "|")
@@ -47,13 +47,13 @@ func TestArguments(t *testing.T) {
 
 func TestEnvironment(t *testing.T) {
 	tests := map[string]struct{ image, spec, want []string }{
-		"defaults":     {nil, nil, []string{defaultPath, "HOSTNAME=h"}},
-		"image's path": {[]string{"PATH=/x"}, nil, []string{"PATH=/x", "HOSTNAME=h"}},
-		"spec wins":    {[]string{"A=1", "B=2"}, []string{"A=3=4"}, []string{defaultPath, "HOSTNAME=h", "A=3=4", "B=2"}},
-		"taken away":   {[]string{"A=1"}, []string{"A", "C"}, []string{defaultPath, "HOSTNAME=h"}},
-		"without name": {[]string{"", "=x", "A=1"}, []string{"=y"}, []string{defaultPath, "HOSTNAME=h", "A=1"}},
-		"set anew":     {[]string{"A=1", "B=2", "A"}, []string{"A=3"}, []string{defaultPath, "HOSTNAME=h", "B=2", "A=3"}},
-		"empty value":  {[]string{"A=1"}, []string{"A="}, []string{defaultPath, "HOSTNAME=h", "A="}},
+		"defaults":            {nil, nil, []string{defaultPath, "HOSTNAME=h"}},
+		"image's path":        {[]string{"PATH=/x"}, nil, []string{"PATH=/x", "HOSTNAME=h"}},
+		"spec wins":           {[]string{"A=1", "B=2"}, []string{"A=3=4"}, []string{defaultPath, "HOSTNAME=h", "A=3=4", "B=2"}},
+		"unset by the spec":   {[]string{"A=1"}, []string{"A", "C"}, []string{defaultPath, "HOSTNAME=h"}},
+		"without name":        {[]string{"", "=x", "A=1"}, []string{"=y"}, []string{defaultPath, "HOSTNAME=h", "A=1"}},
+		"unset and set again": {[]string{"A=1", "B=2", "A"}, []string{"A=3"}, []string{defaultPath, "HOSTNAME=h", "B=2", "A=3"}},
+		"empty value":         {[]string{"A=1"}, []string{"A="}, []string{defaultPath, "HOSTNAME=h", "A="}},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -65,9 +65,9 @@ func TestEnvironment(t *testing.T) {
 	}
 }
 
-// TestGenericResourcesAreTold checks that a task's environment lists its assigned resources,
+// TestGenericResourcesAreInEnvironment checks that a task's environment lists its assigned resources,
 // overriding the spec.
-func TestGenericResourcesAreTold(t *testing.T) {
+func TestGenericResourcesAreInEnvironment(t *testing.T) {
 	got := Environment(&clusterpb.ContainerSpec{Env: []string{"A=1", "DOCKER_RESOURCE_GPU=all"}}, nil, "h", "DOCKER_RESOURCE_GPU=u1,u2")
 	if diff := cmp.Diff([]string{defaultPath, "HOSTNAME=h", "A=1", "DOCKER_RESOURCE_GPU=u1,u2"}, got); diff != "" {
 		t.Errorf("-want +got\n%s", diff)

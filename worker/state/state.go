@@ -21,8 +21,8 @@ import (
 // format is the version of the file's layout. A file with a different version is rejected.
 const format = 1
 
-// The buckets. Tasks, statuses and peers are keyed by id, ports by protocol
-// and published port, services by ServiceKey.
+// Bucket names. Tasks, statuses and peers are keyed by ID. Ports are keyed by protocol and published port,
+// and services by ServiceKey.
 const (
 	bucketMeta     = "meta"
 	bucketTasks    = "tasks"

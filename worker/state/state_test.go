@@ -105,7 +105,7 @@ func TestSurvivesReopening(t *testing.T) {
 	}
 }
 
-func TestOpenRefuses(t *testing.T) {
+func TestOpenErrors(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "worker.db")
 	db := open(t, path)
 	if _, err := Open(path, keys); !errdefs.IsFailedPrecondition(err) {
@@ -146,7 +146,7 @@ func TestDamagedFile(t *testing.T) {
 	tests := map[string][]byte{
 		"cut off in the first page": whole[:100],
 		"cut off later":             whole[:2*page],
-		"garbled head":              garbled(0, 2*page),
+		"garbled header":            garbled(0, 2*page),
 		"garbled pages":             garbled(2*page, len(whole)),
 	}
 	for name, content := range tests {

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/proto/usage"
 )
 
-// maxIDs is how many services, and how many tasks, a request may name.
+// maxIDs limits the number of service IDs, and separately the number of task IDs, in a request.
 const maxIDs = 1000
 
 // ListStats implements statspb.StatsServiceServer.

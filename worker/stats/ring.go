@@ -9,7 +9,7 @@ import (
 	"github.com/muster/muster/proto/usage"
 )
 
-// width is how many numbers a sample has.
+// width is the number of values in a sample.
 const width = 13
 
 // numbers returns the fields of a sample in the order of point.values.
@@ -37,7 +37,7 @@ type ring struct {
 
 func newRing(p point) ring { return ring{first: p, last: p} }
 
-// add appends a point, and drops those that no window of usage.Retention needs any more.
+// add appends a point, and drops the points that are no longer needed to cover usage.Retention.
 func (r *ring) add(p point) {
 	r.deltas, r.last = appendDelta(r.deltas, r.last, p), p
 	for {
@@ -75,7 +75,7 @@ func appendDelta(b []byte, from, to point) []byte {
 	return b
 }
 
-// applyDelta returns the point that follows p by the first delta in b.
+// applyDelta applies the first delta in b to p. It returns the resulting point and the rest of b.
 func applyDelta(p point, b []byte) (next point, rest []byte) {
 	passed, n := binary.Uvarint(b)
 	p.at, b = p.at+time.Duration(passed), b[n:]

@@ -93,7 +93,7 @@ func (s *Sampler) unlock() { <-s.locked }
 // locked.
 func (s *Sampler) refresh(r *statspb.ListStatsRequest) {
 	statuses := make(map[string]*clusterpb.TaskStatus, len(s.tasks))
-	// A scrape waits for all of them, and each takes the kernel some 100 µs.
+	// Measure concurrently: a scrape waits for all tasks, and each takes the kernel about 100 µs.
 	var measuring errgroup.Group
 	measuring.SetLimit(parallel)
 	for of, status := range s.cfg.Tasks {
@@ -121,7 +121,7 @@ func (s *Sampler) refresh(r *statspb.ListStatsRequest) {
 	s.retire(statuses)
 }
 
-// retire closes the series of tasks that are no longer running, and deletes the oldest of them.
+// retire ends the series of tasks that are no longer running, and deletes the oldest finished tasks.
 func (s *Sampler) retire(statuses map[string]*clusterpb.TaskStatus) {
 	now := time.Since(s.epoch)
 	var ended []*task

@@ -136,7 +136,7 @@ func TestFrequentCallsShareMeasurements(t *testing.T) {
 	})
 }
 
-func TestNoRateIsOfAMoment(t *testing.T) {
+func TestNoRateOverTooShortInterval(t *testing.T) {
 	onMachine(t, func(m *machine) {
 		time.Sleep(usage.Period - time.Millisecond)
 		m.start("a", "web")
@@ -184,7 +184,7 @@ func TestAPodIsTheSumOfItsContainers(t *testing.T) {
 	})
 }
 
-func TestEndedTasksAreBoundedInNumberAndAge(t *testing.T) {
+func TestFinishedTasksAreLimitedByCountAndAge(t *testing.T) {
 	onMachine(t, func(m *machine) {
 		m.start("0 first", "job")
 		m.list(nil)
@@ -205,7 +205,7 @@ func TestEndedTasksAreBoundedInNumberAndAge(t *testing.T) {
 	})
 }
 
-func TestAFailureIsLoggedOnceAndMakesNoSample(t *testing.T) {
+func TestFailureIsLoggedOnceAndAddsNoSample(t *testing.T) {
 	onMachine(t, func(m *machine) {
 		m.start("a", "web")
 		for _, m.err = range []error{fs.ErrNotExist, errors.New("broken"), errors.New("again")} {
@@ -217,7 +217,7 @@ func TestAFailureIsLoggedOnceAndMakesNoSample(t *testing.T) {
 	})
 }
 
-func TestAReadThatHangsHoldsUpNoOtherCaller(t *testing.T) {
+func TestHungReadDoesNotBlockOtherCallers(t *testing.T) {
 	onMachine(t, func(m *machine) {
 		m.start("a", "web")
 		m.takes = time.Minute
@@ -230,7 +230,7 @@ func TestAReadThatHangsHoldsUpNoOtherCaller(t *testing.T) {
 	})
 }
 
-func TestBadRequestsAreRefused(t *testing.T) {
+func TestBadRequestsAreRejected(t *testing.T) {
 	for _, r := range []*statspb.ListStatsRequest{
 		over(-1, 0), over(2*time.Hour, 0), over(0, -1), {PageSize: -1}, {TaskIds: make([]string, maxIDs+1)},
 	} {

@@ -7,8 +7,8 @@ import (
 	"github.com/muster/muster/proto/usage"
 )
 
-// minInterval is the shortest time over which a rate is computed, and how long a
-// measurement is reused: callers cannot keep a node busy measuring.
+// minInterval is the shortest time over which a rate is computed. A measurement is also reused for this
+// long, so that frequent requests cannot keep a node busy measuring.
 const minInterval = 500 * time.Millisecond
 
 // series is the points of one task.
@@ -24,7 +24,7 @@ func newSeries(p point) *series { return &series{history: newRing(p), previous: 
 // due reports whether a point at that time would add anything.
 func (s *series) due(at time.Duration) bool { return at-s.latest.at >= minInterval || s.lacks(at) }
 
-// lacks reports whether the history has no point yet for the period that contains at.
+// lacks reports whether the history has no point yet for the period that contains the given time.
 func (s *series) lacks(at time.Duration) bool {
 	return at/usage.Period > s.history.last.at/usage.Period
 }
@@ -45,8 +45,8 @@ func (s *series) add(p point) {
 // lastTwo returns the points from which the current rate is computed.
 func (s *series) lastTwo() []point { return slices.Compact([]point{s.previous, s.latest}) }
 
-// since returns the last point at or before from, the first point of each step after
-// that, and the latest point.
+// since returns the points for a time window that starts at the time from. These are the last point at or
+// before that time, the first point of each later step, and the latest point.
 func (s *series) since(from, step time.Duration) []point {
 	if s.latest.at <= from {
 		return []point{s.latest}

@@ -36,7 +36,8 @@ func newTask(cfg Config, t *clusterpb.Task) *task {
 	}}
 }
 
-// limit adds up the limits of the containers that keep running; 0 if one has none.
+// limit adds up a resource limit over all containers except init containers. It returns 0 if any of them
+// is unlimited.
 func limit(spec *clusterpb.TaskSpec, amount func(*clusterpb.Resources) int64) (sum int64) {
 	for i, c := range spec.GetContainers() {
 		if c.GetRole() == pod.Init {
@@ -65,7 +66,7 @@ func (t *task) measure(m Meter, of *clusterpb.Task, status *clusterpb.TaskStatus
 	var running *clusterpb.ContainerStatus
 	for i, c := range status.GetContainers() {
 		if pod.Ended(c) {
-			t.settle(i, c)
+			t.recordExit(i, c)
 		} else if c.GetState() != pod.Waiting {
 			sample, err := m.Container(of, i)
 			if keep(i, sample, err); err == nil {
@@ -83,9 +84,9 @@ func (t *task) measure(m Meter, of *clusterpb.Task, status *clusterpb.TaskStatus
 	return errors.Join(errs...)
 }
 
-// settle records that a container has exited. Its cgroup is removed with it, so only its status
+// recordExit records that a container has exited. Its cgroup is removed with it, so only its status
 // shows an OOM kill.
-func (t *task) settle(part int, c *clusterpb.ContainerStatus) {
+func (t *task) recordExit(part int, c *clusterpb.ContainerStatus) {
 	last := t.parts[part]
 	if last == nil {
 		return
@@ -100,7 +101,7 @@ func (t *task) settle(part int, c *clusterpb.ContainerStatus) {
 func (t *task) end(status *clusterpb.TaskStatus, at time.Duration) {
 	for part := range t.parts {
 		if part != networkPart {
-			t.settle(part, pod.StatusAt(status, part))
+			t.recordExit(part, pod.StatusAt(status, part))
 		}
 	}
 	t.record(at)

@@ -21,9 +21,9 @@ import (
 const (
 	firstRestart = 100 * time.Millisecond
 	lastRestart  = 10 * time.Second
-	// settled is how long a child must have run for its restart backoff to be reset.
-	settled = 10 * time.Second
-	// replaceGrace is how long a child that is replaced gets to stop.
+	// backoffResetAfter is how long a child must have run for its restart backoff to be reset.
+	backoffResetAfter = 10 * time.Second
+	// replaceGrace is the stop grace period for a child that is being replaced.
 	replaceGrace = 5 * time.Second
 )
 
@@ -46,9 +46,9 @@ type Config struct {
 	Sockets []string
 	// FirstRestart is the initial restart backoff; 100 ms when 0.
 	FirstRestart time.Duration
-	// Succeed, if set, keeps a child with a different version or options running alongside its
-	// replacement until Succeed returns nil. That result means that the process with the given PID
-	// has fully taken over. Until then the old child is tracked in NAME.before.pid.
+	// Succeed, if set, enables a graceful handover. A child with a different version or options keeps
+	// running alongside its replacement until Succeed returns nil. That result means that the process with
+	// the given PID has fully taken over. Until then the old child is tracked in NAME.before.pid.
 	Succeed func(ctx context.Context, pid int) error
 	// StateDir contains NAME.pid, which identifies the child even if RunDir was emptied.
 	StateDir string
@@ -105,11 +105,11 @@ func (c *Child) Run(ctx context.Context) error {
 	pause := wait.Exact(c.cfg.FirstRestart, lastRestart).WithJitter(0.2)
 	for {
 		began := time.Now()
-		err := c.once(ctx)
+		err := c.runOnce(ctx)
 		if ctx.Err() != nil || c.isStopping() {
 			return nil
 		}
-		if time.Since(began) > settled {
+		if time.Since(began) > backoffResetAfter {
 			pause.Reset()
 		}
 		in := pause.Next()
@@ -120,8 +120,8 @@ func (c *Child) Run(ctx context.Context) error {
 	}
 }
 
-// once runs the child until it exits or ctx is done. The error describes how it exited.
-func (c *Child) once(ctx context.Context) error {
+// runOnce runs the child until it exits or ctx is done. The error describes how it exited.
+func (c *Child) runOnce(ctx context.Context) error {
 	p, err := c.takeOver(ctx)
 	if err != nil {
 		return err
@@ -132,7 +132,7 @@ func (c *Child) once(ctx context.Context) error {
 			return err
 		}
 		if p, err = open(cmd.Process.Pid); err != nil {
-			// It has already exited.
+			// The process has already exited.
 			return errors.Join(err, cmd.Wait())
 		}
 		c.cfg.Log.InfoContext(ctx, "started child", "pid", p.pid)
@@ -164,24 +164,24 @@ func (c *Child) once(ctx context.Context) error {
 func (c *Child) takeOver(ctx context.Context) (*process, error) {
 	p, runs, err := adopt(c.pidFile())
 	if err != nil {
-		return nil, nil //nolint:nilnil // there is none
+		return nil, nil //nolint:nilnil // no child is running
 	}
-	if runs == c.runs() && c.reachable() {
+	if runs == c.fingerprint() && c.reachable() {
 		c.cfg.Log.InfoContext(ctx, "adopted running child", "pid", p.pid)
 		return p, nil
 	}
 	defer p.close()
-	if c.cfg.Succeed != nil && runs != c.runs() && c.reachable() && c.recordPrevious() {
+	if c.cfg.Succeed != nil && runs != c.fingerprint() && c.reachable() && c.recordPrevious() {
 		c.cfg.Log.InfoContext(ctx, "the running child has a different version or options: keeping it until its replacement is ready", "pid", p.pid)
-		return nil, nil //nolint:nilnil // there is none that runs what it should
+		return nil, nil //nolint:nilnil // no up-to-date child is running
 	}
 	c.cfg.Log.InfoContext(ctx, "the running child has a different version or options, or lost its run directory: restarting it",
 		"pid", p.pid)
 	return nil, c.end(ctx, p, replaceGrace)
 }
 
-// runs returns a fingerprint of the child's current binary, arguments and environment.
-func (c *Child) runs() string {
+// fingerprint returns a fingerprint of the child's current binary, arguments and environment.
+func (c *Child) fingerprint() string {
 	h := sha256.New()
 	for _, s := range slices.Concat(c.cfg.Command, c.cfg.Env) {
 		fmt.Fprintf(h, "%q ", s)
@@ -203,7 +203,7 @@ func (c *Child) start() (*exec.Cmd, error) {
 		return nil, fmt.Errorf("open log of child: %w", err)
 	}
 	defer func() { _ = out.Close() }()
-	cmd := exec.Command(c.cfg.Command[0], c.cfg.Command[1:]...) //nolint:noctx // it outlives whoever starts it
+	cmd := exec.Command(c.cfg.Command[0], c.cfg.Command[1:]...) //nolint:noctx // the child outlives the daemon
 	cmd.Env = append(os.Environ(), c.cfg.Env...)
 	cmd.Dir = "/"
 	cmd.Stdout, cmd.Stderr = out, out
@@ -219,8 +219,8 @@ func (c *Child) start() (*exec.Cmd, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start child: %w", err)
 	}
-	if err := errors.Join(writePidFile(c.pidFile(), cmd.Process.Pid, c.runs()), c.note("")); err != nil {
-		// The process could not be found again.
+	if err := errors.Join(writePidFile(c.pidFile(), cmd.Process.Pid, c.fingerprint()), c.writeMarker("")); err != nil {
+		// Kill the process, because it could not be found again without these files.
 		_ = cmd.Process.Kill()
 		return nil, errors.Join(err, cmd.Wait())
 	}
@@ -272,7 +272,7 @@ func (c *Child) kill(ctx context.Context, p *process, grace time.Duration) error
 
 func (c *Child) gone() error {
 	if c.cfg.RunDir != "" {
-		_ = os.Remove(c.mark())
+		_ = os.Remove(c.markerFile())
 	}
 	if err := os.Remove(c.pidFile()); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("remove pid file: %w", err)

@@ -163,7 +163,7 @@ func TestSocketIsRemoved(t *testing.T) {
 				t.Fatal(err)
 			}
 			eventually(t, "the child to serve", func() bool {
-				noted, _ := os.ReadFile(c.mark())
+				noted, _ := os.ReadFile(c.markerFile())
 				return string(noted) == served
 			})
 			if restart {
@@ -191,7 +191,7 @@ func TestAnotherProcessIsNotAdopted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(c.pidFile(), []byte("1 9"+now+" "+c.runs()+"\n"), 0o644); err != nil {
+	if err := os.WriteFile(c.pidFile(), []byte("1 9"+now+" "+c.fingerprint()+"\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	running(t, c)
@@ -253,8 +253,8 @@ func TestRotate(t *testing.T) {
 	}
 }
 
-// TestRotateWhereNothingCanBeCopied checks that a log stops growing on a full disk.
-func TestRotateWhereNothingCanBeCopied(t *testing.T) {
+// TestRotateTruncatesWhenCopyFails checks that a log stops growing on a full disk.
+func TestRotateTruncatesWhenCopyFails(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "log")
 	if err := os.WriteFile(path, []byte("0123456789"), 0o640); err != nil {
 		t.Fatal(err)
@@ -278,8 +278,8 @@ func (l lines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// TestFirstRestart checks that FirstRestart shortens the first restart delay of a critical child.
-func TestFirstRestart(t *testing.T) {
+// TestFirstRestartDelay checks that FirstRestart shortens the first restart delay of a critical child.
+func TestFirstRestartDelay(t *testing.T) {
 	cfg := shell(t, "exit 1")
 	cfg.FirstRestart = 10 * time.Microsecond
 	said := make(lines, 1000)

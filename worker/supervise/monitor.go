@@ -11,14 +11,14 @@ import (
 	"time"
 )
 
-// lookPeriod is how often a child's run directory is checked.
-const lookPeriod = time.Second
+// runDirCheckPeriod is how often a child's run directory is checked.
+const runDirCheckPeriod = time.Second
 
 // monitor returns nil once the child has exited. It stops a child whose run directory was emptied or
 // whose sockets are gone, because that child is unreachable.
 func (c *Child) monitor(ctx context.Context, p *process) error {
 	for {
-		look, cancel := context.WithTimeout(ctx, lookPeriod)
+		look, cancel := context.WithTimeout(ctx, runDirCheckPeriod)
 		err := p.wait(look)
 		over := look.Err() != nil
 		cancel()
@@ -32,13 +32,13 @@ func (c *Child) monitor(ctx context.Context, p *process) error {
 	}
 }
 
-// mark returns the path of a marker file that is created in the run directory when the child
-// starts. Its presence shows that the directory has not been emptied. It contains served once all
-// of the child's sockets have existed.
-func (c *Child) mark() string { return filepath.Join(c.cfg.RunDir, c.cfg.Name+".started") }
+// markerFile returns the path of a file that is created in the run directory when the child starts. Its
+// presence shows that the directory has not been emptied. Once all of the child's sockets have existed,
+// the file contains the string "served".
+func (c *Child) markerFile() string { return filepath.Join(c.cfg.RunDir, c.cfg.Name+".started") }
 
-// served in the marker file means that a missing socket was removed. Without it, the child may
-// still be starting.
+// served is the content of the marker file once all sockets have existed. After that, a missing socket was
+// removed. Before that, the child may still be starting.
 const served = "served"
 
 // reachable reports whether the child's run directory is intact. An unreadable directory counts as
@@ -47,7 +47,7 @@ func (c *Child) reachable() bool {
 	if c.cfg.RunDir == "" {
 		return true
 	}
-	noted, err := os.ReadFile(c.mark())
+	noted, err := os.ReadFile(c.markerFile())
 	if err != nil {
 		return !errors.Is(err, fs.ErrNotExist)
 	}
@@ -55,17 +55,17 @@ func (c *Child) reachable() bool {
 		return string(noted) != served
 	}
 	if string(noted) != served {
-		_ = c.note(served) // retried on the next check
+		_ = c.writeMarker(served) // retried on the next check
 	}
 	return true
 }
 
-// note writes the marker file.
-func (c *Child) note(state string) error {
+// writeMarker writes the marker file.
+func (c *Child) writeMarker(state string) error {
 	if c.cfg.RunDir == "" {
 		return nil
 	}
-	return os.WriteFile(c.mark(), []byte(state), 0o644)
+	return os.WriteFile(c.markerFile(), []byte(state), 0o644)
 }
 
 func missing(path string) bool {

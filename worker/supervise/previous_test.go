@@ -15,9 +15,9 @@ func runs(pid int) bool {
 	return err == nil
 }
 
-// TestSuccession checks that a child of another version keeps running until its successor is ready,
-// even if the wait for readiness fails, the successor exits or the daemon stops.
-func TestSuccession(t *testing.T) {
+// TestOldChildRunsUntilReplacementIsReady checks that a child of another version keeps running until its
+// successor is ready, even if the wait for readiness fails, the successor exits or the daemon stops.
+func TestOldChildRunsUntilReplacementIsReady(t *testing.T) {
 	cfg := shell(t, "exec sleep 1000")
 	ready := make(chan error)
 	cfg.Succeed = func(ctx context.Context, _ int) error {
@@ -68,8 +68,8 @@ func TestSuccession(t *testing.T) {
 	}
 }
 
-// TestStopEndsBoth stops a child before it is ready.
-func TestStopEndsBoth(t *testing.T) {
+// TestStopStopsOldAndNewChild stops a child before it is ready.
+func TestStopStopsOldAndNewChild(t *testing.T) {
 	cfg := shell(t, "exec sleep 1000")
 	cfg.Succeed = func(ctx context.Context, _ int) error {
 		<-ctx.Done()

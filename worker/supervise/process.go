@@ -54,8 +54,8 @@ func adopt(pidFile string) (p *process, runs string, err error) {
 	return p, runs, nil
 }
 
-// writePidFile records a PID with its start time, since PIDs are reused, and the fingerprint runs,
-// which must be a single word.
+// writePidFile records a PID, the process's start time and a fingerprint. The start time is needed because
+// PIDs are reused. The fingerprint (the runs parameter) must be a single word.
 func writePidFile(path string, pid int, runs string) error {
 	started, err := startTime(pid)
 	if err != nil {

@@ -44,7 +44,8 @@ func rotateFile(path string, size int64) error {
 	return errors.Join(copyEnd(path, max(0, stat.Size()-2*size), 2*size), os.Truncate(path, 0))
 }
 
-// copyEnd copies up to most bytes of a file, starting at offset, to PATH.1.
+// copyEnd copies part of a file to PATH.1. It starts at offset, and the parameter most limits the number
+// of bytes.
 func copyEnd(path string, offset, most int64) error {
 	from, err := os.Open(path)
 	if err != nil {
@@ -56,7 +57,7 @@ func copyEnd(path string, offset, most int64) error {
 		return err
 	}
 	if _, err = from.Seek(offset, io.SeekStart); err == nil {
-		_, err = io.Copy(to, io.LimitReader(from, most)) // the child may write faster
+		_, err = io.Copy(to, io.LimitReader(from, most)) // limited, because the child may write faster than the copy reads
 	}
 	if err := errors.Join(err, to.Close()); err != nil {
 		return fmt.Errorf("copy the end of %s: %w", path, err)

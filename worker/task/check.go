@@ -40,11 +40,11 @@ func (w *watcher) startChecks(ctx context.Context, i int) {
 	}
 	status, readiness := pod.StatusAt(w.Snapshot().Status, i), spec.Readiness(pod.At(w.of.GetSpec(), i))
 	if readiness != nil {
-		w.wg.Go(func() { w.check(ctx, i, readiness, status.GetReadiness().GetState() == passing, w.takeReadiness) })
+		w.wg.Go(func() { w.check(ctx, i, readiness, status.GetReadiness().GetState() == passing, w.handleReadiness) })
 	}
 	switch {
 	case liveness != nil:
-		w.wg.Go(func() { w.check(ctx, i, liveness, status.GetState() == pod.Running, w.takeLiveness) })
+		w.wg.Go(func() { w.check(ctx, i, liveness, status.GetState() == pod.Running, w.handleLiveness) })
 	case status.GetState() == pod.Running:
 	case i == 0 && readiness == nil:
 		w.wg.Go(func() {
@@ -74,21 +74,21 @@ func (w *watcher) livenessCheck(ctx context.Context, t *clusterpb.Task) (check *
 	if !ok {
 		return executor.MergeHealth(pod.Main(t.GetSpec()).GetHealth(), nil), nil
 	}
-	err = persist(ctx, forever, func(ctx context.Context) (err error) {
+	err = retryUnavailable(ctx, forever, func(ctx context.Context) (err error) {
 		check, err = prober.HealthCheck(ctx, t)
 		return err
 	})
 	return check, err
 }
 
-// check repeats a check of container i until ctx is done, and passes each result to take. passed is
-// true if the check passed under an earlier daemon.
+// check repeats a check of container i until ctx is done, and passes each result to the take callback. The
+// parameter passed is true if the check succeeded under an earlier daemon.
 func (w *watcher) check(ctx context.Context, i int, check *clusterpb.HealthCheck, passed bool, take func(int, *clusterpb.HealthStatus)) {
 	tracker := health.NewTracker(check, pod.StatusAt(w.Snapshot().Status, i).GetStartedAt().AsTime())
 	if passed {
 		tracker.Resume()
 	}
-	checker := &health.Checker{TaskID: w.processes[i].id, Check: check, Addresses: answersAt(w.of), Exec: w.exec}
+	checker := &health.Checker{TaskID: w.processes[i].id, Check: check, Addresses: checkAddresses(w.of), Exec: w.exec}
 	for ctx.Err() == nil { // Run returns on failure, but readiness may recover
 		checker.Run(ctx, tracker, func(tr *health.Tracker) {
 			outcome := tr.Status()
@@ -97,8 +97,8 @@ func (w *watcher) check(ctx context.Context, i int, check *clusterpb.HealthCheck
 	}
 }
 
-// takeLiveness acts on the outcome of a liveness check.
-func (w *watcher) takeLiveness(i int, h *clusterpb.HealthStatus) {
+// handleLiveness acts on the outcome of a liveness check.
+func (w *watcher) handleLiveness(i int, h *clusterpb.HealthStatus) {
 	write := w.update
 	if old := pod.Health(w.Snapshot().Status, i); h.GetState() == old.GetState() && h.GetFailingStreak() == old.GetFailingStreak() {
 		write = w.amend // a repeated success needs no report
@@ -107,7 +107,7 @@ func (w *watcher) takeLiveness(i int, h *clusterpb.HealthStatus) {
 		if i == 0 {
 			s.Health = h
 		} else {
-			statusOf(s, i).Health = brief(h)
+			statusOf(s, i).Health = truncateHealth(h)
 		}
 		if h.GetState() == passing {
 			statusOf(s, i).State = pod.Running
@@ -118,18 +118,18 @@ func (w *watcher) takeLiveness(i int, h *clusterpb.HealthStatus) {
 	}
 }
 
-// takeReadiness acts on the result of a readiness check. The check may fail for days, so only
+// handleReadiness acts on the result of a readiness check. The check may fail for days, so only
 // changes are reported to managers.
-func (w *watcher) takeReadiness(i int, h *clusterpb.HealthStatus) {
+func (w *watcher) handleReadiness(i int, h *clusterpb.HealthStatus) {
 	write := w.update
 	if h.GetState() == pod.StatusAt(w.Snapshot().Status, i).GetReadiness().GetState() {
 		write = w.amend
 	}
-	write(func(s *clusterpb.TaskStatus) { statusOf(s, i).Readiness = brief(h) })
+	write(func(s *clusterpb.TaskStatus) { statusOf(s, i).Readiness = truncateHealth(h) })
 }
 
-// brief returns a health status with only its last result, truncated.
-func brief(h *clusterpb.HealthStatus) *clusterpb.HealthStatus {
+// truncateHealth returns a health status with only its last result, truncated.
+func truncateHealth(h *clusterpb.HealthStatus) *clusterpb.HealthStatus {
 	last := proto.CloneOf(h.GetLog()[len(h.GetLog())-1])
 	last.Output = text.Clean(last.GetOutput(), briefOutput)
 	return &clusterpb.HealthStatus{State: h.GetState(), FailingStreak: h.GetFailingStreak(), Log: []*clusterpb.HealthResult{last}}
@@ -150,15 +150,15 @@ func (w *watcher) exec(ctx context.Context, id string, argv []string) (status in
 	if !ok {
 		return 0, "", errNoExec
 	}
-	err = persist(ctx, forever, func(ctx context.Context) (err error) {
+	err = retryUnavailable(ctx, forever, func(ctx context.Context) (err error) {
 		status, output, err = prober.Exec(ctx, id, argv)
 		return err
 	})
 	return status, output, err
 }
 
-// answersAt returns the addresses at which the node reaches the task.
-func answersAt(t *clusterpb.Task) []string {
+// checkAddresses returns the addresses at which the node reaches the task.
+func checkAddresses(t *clusterpb.Task) []string {
 	if network.Instead(t.GetSpec()) == network.Host {
 		return []string{"127.0.0.1"}
 	}

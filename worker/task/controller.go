@@ -59,12 +59,12 @@ type Controller struct {
 	log *slog.Logger
 	id  string
 
-	// unwanted is closed once the task should stop, and gone once the managers no longer have the
-	// task. ordered receives when the assignment changes.
+	// unwanted is closed once the task should stop. gone is closed once the managers no longer have the
+	// task. ordered is signaled when the assignment changes.
 	unwanted, gone       chan struct{}
 	setUnwanted, setGone func()
 	ordered              wait.Signal
-	// pauses is read while the task is watched.
+	// pauses carries pause and unpause requests. Only the watcher receives from it.
 	pauses chan pauseRequest
 
 	mu     sync.Mutex
@@ -72,14 +72,14 @@ type Controller struct {
 	status *clusterpb.TaskStatus
 	// sources are where the task's images may be fetched from.
 	sources []*dispatchpb.ImageSource
-	// leaving is true once this node's mesh must send it no new connections.
-	leaving  bool
-	released bool
-	lastNews time.Time // last progress report, for rate limiting
+	// leaving is true once this node's mesh must send no new connections to the task.
+	leaving      bool
+	released     bool
+	lastProgress time.Time // last progress report, for rate limiting
 
 	// The remaining fields are owned by Run.
 	statusSaver *statusSaver
-	prepared    bool // since the daemon started
+	prepared    bool // true if this daemon process has prepared the task
 	cause       error
 	// processes are the containers' processes in spec order, with the main container first.
 	processes []*process
@@ -246,15 +246,15 @@ func (c *Controller) await(ctx context.Context, chans ...<-chan struct{}) bool {
 	return true
 }
 
-// advance reports next if err is nil, and otherwise records err as the cause.
+// advance reports the next state if err is nil. Otherwise it records err as the cause of the task's end.
 func (c *Controller) advance(ctx context.Context, next clusterpb.TaskState, edit func(*clusterpb.TaskStatus), err error) {
 	switch {
 	case ctx.Err() != nil:
 	case err == nil:
 		c.report(next, edit)
 	default:
-		// If the task should stop by now, step acts on that rather than on the error caused by the
-		// cancellation.
+		// If a stop was requested in the meantime, step handles the stop and ignores the error that the
+		// cancellation caused.
 		c.cause = err
 	}
 }
@@ -295,7 +295,7 @@ func (c *Controller) report(state clusterpb.TaskState, edit func(*clusterpb.Task
 
 	c.log.Debug("task state changed", "to", lifecycle.Name(state), "err", next.GetErr())
 	if !c.discarded() {
-		if err := c.statusSaver.remember(); err != nil {
+		if err := c.statusSaver.saveNewest(); err != nil {
 			c.log.Warn("cannot persist task status: a restarted daemon may load an older status", "err", err)
 		}
 		c.cfg.Report(c.id, next)

@@ -150,7 +150,7 @@ func web(desired clusterpb.TaskState) *clusterpb.Task {
 
 var assigned = &clusterpb.TaskStatus{State: lifecycle.Assigned}
 
-func TestLife(t *testing.T) {
+func TestLifecycle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
 		n.run(n.fake, web(lifecycle.Ready), assigned)
@@ -180,7 +180,7 @@ func TestLife(t *testing.T) {
 	})
 }
 
-func TestEnds(t *testing.T) {
+func TestFinalStates(t *testing.T) {
 	tests := map[string]struct {
 		behaviour executortest.Behaviour
 		want, err string
@@ -210,7 +210,7 @@ func TestEnds(t *testing.T) {
 	}
 }
 
-func TestStopCutsPreparationShort(t *testing.T) {
+func TestStopCancelsPreparation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
 		n.fake.Script("web", executortest.Behaviour{PrepareDelay: time.Hour})
@@ -222,7 +222,7 @@ func TestStopCutsPreparationShort(t *testing.T) {
 	})
 }
 
-func TestDiscardStopsAtOnceAndSaysNothing(t *testing.T) {
+func TestDiscardStopsImmediatelyWithoutReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
 		n.run(n.fake, web(lifecycle.Running), assigned)
@@ -265,7 +265,7 @@ func TestHealth(t *testing.T) {
 		if n.ctl.Snapshot().Serving {
 			t.Error("an unhealthy task serves")
 		}
-		time.Sleep(sickDrain)
+		time.Sleep(unhealthyDrainTimeout)
 		n.want("accepted preparing ready starting running failed")
 		if !strings.HasPrefix(n.last().GetErr(), "unhealthy") {
 			t.Errorf("err %q, want unhealthy", n.last().GetErr())
@@ -276,9 +276,9 @@ func TestHealth(t *testing.T) {
 	})
 }
 
-// TestWhatAProcessPrintsIsData checks that a health check result is reported and saved even if its
+// TestInvalidHealthCheckOutputIsReported checks that a health check result is reported and saved even if its
 // output is not valid message text.
-func TestWhatAProcessPrintsIsData(t *testing.T) {
+func TestInvalidHealthCheckOutputIsReported(t *testing.T) {
 	for name, output := range map[string]string{
 		"not UTF-8": "\377\376 it works", "cut inside of a character": strings.Repeat("éx", 2100), "a terminal's orders": "\x1b[2J\x00",
 	} {
@@ -315,10 +315,10 @@ func TestAdoption(t *testing.T) {
 		meanwhile func(*executortest.Fake)
 		want, err string
 	}{
-		"runs on":        {func(*executortest.Fake) {}, "", ""},
-		"ended well":     {func(f *executortest.Fake) { f.End("t1", executor.Exit{}) }, "complete", ""},
-		"ended badly":    {func(f *executortest.Fake) { f.End("t1", executor.Exit{Code: 9}) }, "failed", "exit status 9"},
-		"machine reboot": {func(f *executortest.Fake) { f.Reboot() }, "failed", errGone.Error()},
+		"still running":        {func(*executortest.Fake) {}, "", ""},
+		"exited with status 0": {func(f *executortest.Fake) { f.End("t1", executor.Exit{}) }, "complete", ""},
+		"exited with an error": {func(f *executortest.Fake) { f.End("t1", executor.Exit{Code: 9}) }, "failed", "exit status 9"},
+		"host reboot":          {func(f *executortest.Fake) { f.Reboot() }, "failed", errGone.Error()},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -24,7 +24,7 @@ func failureOf(cause error) clusterpb.TaskStatus_Failure {
 	switch {
 	case errors.As(cause, &part):
 		return part.kind
-	case errors.As(cause, &sick): // its text is the task's own output
+	case errors.As(cause, &sick): // match before the text checks: the message is the task's own output
 	case errors.As(cause, &exit):
 		if exit.Reason != "" || exit.Code == executor.ExitNotExecutable || exit.Code == executor.ExitNotFound {
 			return clusterpb.TaskStatus_FAILURE_COMMAND

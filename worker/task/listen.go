@@ -20,9 +20,9 @@ const (
 	// exposedTimeout is the same limit for a task that is reached by name, on its image's exposed
 	// ports. It is short, because not every container of such an image runs a server.
 	exposedTimeout = 3 * time.Second
-	// listenPoll is the initial polling interval. It backs off up to listenPause.
-	listenPoll  = 10 * time.Millisecond
-	listenPause = 250 * time.Millisecond
+	// listenPoll is the initial polling interval. It backs off up to maxListenPoll.
+	listenPoll    = 10 * time.Millisecond
+	maxListenPoll = 250 * time.Millisecond
 )
 
 // awaitListeners waits until the task listens, because earlier connections would be refused. The
@@ -37,7 +37,7 @@ func awaitListeners(ctx context.Context, mesh Mesh, run executor.Executor, t *cl
 		}
 	}
 	if len(ports) == 0 {
-		if prober, ok := run.(executor.Prober); ok && named(t) {
+		if prober, ok := run.(executor.Prober); ok && hasDNSName(t) {
 			exposed, _ := prober.Exposed(ctx, t.GetId()) // on error, do not wait
 			_, _ = awaitPorts(ctx, mesh, t.GetId(), exposed, len(exposed)-1, exposedTimeout)
 		}
@@ -48,23 +48,24 @@ func awaitListeners(ctx context.Context, mesh Mesh, run executor.Executor, t *cl
 	case err != nil:
 		return fmt.Sprintf("cannot determine whether it is listening: %v", err)
 	case len(silent) > 0:
-		return fmt.Sprintf("nothing in it listens on %s after %s; it receives connections anyway", list(silent), listenTimeout)
+		return fmt.Sprintf("nothing in it listens on %s after %s; it receives connections anyway", formatPorts(silent), listenTimeout)
 	}
 	return ""
 }
 
-// awaitPorts waits until the task listens on the ports, allowing up to but exceptions. On timeout
-// it returns the ports without a listener, and the error of the last check.
-func awaitPorts(ctx context.Context, mesh Mesh, taskID string, ports []uint16, but int, limit time.Duration) ([]uint16, error) {
+// awaitPorts waits until the task listens on the ports. The parameter maxSilent is how many of them may
+// remain without a listener. On timeout it returns the ports without a listener, and the error of the last
+// check.
+func awaitPorts(ctx context.Context, mesh Mesh, taskID string, ports []uint16, maxSilent int, limit time.Duration) ([]uint16, error) {
 	if len(ports) == 0 {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	delays := wait.Exact(listenPoll, listenPause)
+	delays := wait.Exact(listenPoll, maxListenPoll)
 	for {
 		silent, err := mesh.Silent(ctx, taskID, ports)
-		if err == nil && len(silent) <= but {
+		if err == nil && len(silent) <= maxSilent {
 			return nil, nil
 		}
 		if !wait.Sleep(ctx, delays.Next()) {
@@ -73,8 +74,8 @@ func awaitPorts(ctx context.Context, mesh Mesh, taskID string, ports []uint16, b
 	}
 }
 
-// list formats ports as "80/tcp, 443/tcp".
-func list(ports []uint16) string {
+// formatPorts formats ports as "80/tcp, 443/tcp".
+func formatPorts(ports []uint16) string {
 	var names []string
 	for _, p := range slices.Sorted(slices.Values(ports)) {
 		names = append(names, port.TCP(uint32(p)).String())

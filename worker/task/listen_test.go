@@ -22,24 +22,24 @@ func (n *node) Silent(_ context.Context, _ string, ports []uint16) ([]uint16, er
 	return slices.DeleteFunc(slices.Clone(ports), func(p uint16) bool { return p == 80 }), nil
 }
 
-// TestRunsOnceItListens checks that a task without a health check gets traffic once it listens on
+// TestTaskIsRunningOnceItListens checks that a task without a health check gets traffic once it listens on
 // its published port. If it never listens, its status reports that.
-func TestRunsOnceItListens(t *testing.T) {
+func TestTaskIsRunningOnceItListens(t *testing.T) {
 	for name, tt := range map[string]struct {
 		after, running time.Duration
 		message        string
 		ports          []*clusterpb.Port
 		exposed        []uint16 // by the image of a task reached through DNS
 	}{
-		"at once":                  {0, 0, "", web(lifecycle.Running).GetPorts(), nil},
-		"later":                    {2 * time.Second, 2250 * time.Millisecond, "", web(lifecycle.Running).GetPorts(), nil},
-		"never":                    {time.Hour, listenTimeout, "nothing in it listens on 80/tcp after 10s; it receives connections anyway", web(lifecycle.Running).GetPorts(), nil},
-		"udp":                      {time.Hour, 0, "", []*clusterpb.Port{{Published: 53, Target: 53, Protocol: clusterpb.Port_PROTOCOL_UDP}}, nil},
-		"no port":                  {time.Hour, 0, "", nil, nil},
-		"on the hosts":             {time.Second, 1250 * time.Millisecond, "", []*clusterpb.Port{{Published: 80, Target: 80, Mode: clusterpb.Port_MODE_HOST}}, nil},
-		"by name":                  {time.Second, 1250 * time.Millisecond, "", nil, []uint16{80, 443}},
-		"by name, and no server":   {time.Hour, exposedTimeout, "", nil, []uint16{80}},
-		"by name, of another port": {0, exposedTimeout, "", nil, []uint16{443}},
+		"immediately":                           {0, 0, "", web(lifecycle.Running).GetPorts(), nil},
+		"later":                                 {2 * time.Second, 2250 * time.Millisecond, "", web(lifecycle.Running).GetPorts(), nil},
+		"never":                                 {time.Hour, listenTimeout, "nothing in it listens on 80/tcp after 10s; it receives connections anyway", web(lifecycle.Running).GetPorts(), nil},
+		"udp":                                   {time.Hour, 0, "", []*clusterpb.Port{{Published: 53, Target: 53, Protocol: clusterpb.Port_PROTOCOL_UDP}}, nil},
+		"no port":                               {time.Hour, 0, "", nil, nil},
+		"host-mode port":                        {time.Second, 1250 * time.Millisecond, "", []*clusterpb.Port{{Published: 80, Target: 80, Mode: clusterpb.Port_MODE_HOST}}, nil},
+		"exposed port":                          {time.Second, 1250 * time.Millisecond, "", nil, []uint16{80, 443}},
+		"exposed port without a listener":       {time.Hour, exposedTimeout, "", nil, []uint16{80}},
+		"listens on a port that is not exposed": {0, exposedTimeout, "", nil, []uint16{443}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

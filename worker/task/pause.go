@@ -17,10 +17,10 @@ import (
 const (
 	// freezeTimeout limits how long freezing or thawing all containers of a task may take.
 	freezeTimeout = 20 * time.Second
-	// pauseNotice is the time allowed for a task's paused status to reach other nodes.
-	pauseNotice = time.Second
-	// pauseDrain limits how long established connections may continue after that.
-	pauseDrain = 2 * time.Second
+	// pausePropagationDelay is the time allowed for a task's paused status to reach other nodes.
+	pausePropagationDelay = time.Second
+	// pauseDrainTimeout limits how long established connections may continue after that.
+	pauseDrainTimeout = 2 * time.Second
 )
 
 // pauseRequest is a request to the controller's goroutine to pause or unpause its task.
@@ -44,7 +44,7 @@ func SetPaused(ctx context.Context, c *Controller, paused bool) error {
 	case c.pauses <- pauseRequest{paused, done}:
 		return <-done
 	case <-c.unwanted:
-	case <-time.After(freezeTimeout): // the task failed and managers have not noticed
+	case <-time.After(freezeTimeout): // the task has failed, but managers have not noticed yet
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
@@ -63,9 +63,9 @@ func (w *watcher) setPaused(ctx context.Context, paused bool) error {
 	}
 	served := w.Snapshot().Serving
 	w.update(func(s *clusterpb.TaskStatus) { s.Paused = true })
-	if served && reached(w.of) {
-		w.processes[0].within(ctx, pauseNotice)
-		w.idle(ctx, w.of, min(pauseDrain, spec.DrainTimeout(pod.Main(w.of.GetSpec()))))
+	if served && isReachable(w.of) {
+		w.processes[0].waitFor(ctx, pausePropagationDelay)
+		w.awaitIdle(ctx, w.of, min(pauseDrainTimeout, spec.DrainTimeout(pod.Main(w.of.GetSpec()))))
 	}
 	if err := eachRunning(ctx, w.Controller, w.cfg.Freezer.Freeze); err != nil {
 		_ = w.setPaused(ctx, false) // if this fails too, the task stays paused
@@ -89,7 +89,7 @@ func thawToStop(ctx context.Context, c *Controller) {
 	if !c.Snapshot().Status.GetPaused() {
 		return
 	}
-	err := persist(ctx, forever, func(ctx context.Context) error { return eachRunning(ctx, c, c.cfg.Freezer.Thaw) })
+	err := retryUnavailable(ctx, forever, func(ctx context.Context) error { return eachRunning(ctx, c, c.cfg.Freezer.Thaw) })
 	if err != nil && ctx.Err() == nil {
 		c.log.Warn("cannot thaw a paused task: it will be killed", "err", err)
 	}

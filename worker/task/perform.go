@@ -22,14 +22,14 @@ const (
 	// runtimeTimeout is how long to wait for an unavailable runtime, such as a restarting containerd,
 	// before failing a task.
 	runtimeTimeout = 60 * time.Second
-	// forever is how long to wait for the runtime when a running task is at stake.
+	// forever is the timeout for an unavailable runtime when giving up would affect a running task.
 	forever = 365 * 24 * time.Hour
 	// progressPeriod limits how often progress is reported to managers.
 	progressPeriod = time.Second
 )
 
-// while returns a context that is also canceled when c is closed.
-func while(ctx context.Context, c <-chan struct{}) (context.Context, context.CancelFunc) {
+// cancelOnClose returns a context that is also canceled when c is closed.
+func cancelOnClose(ctx context.Context, c <-chan struct{}) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	finished := make(chan struct{})
@@ -44,8 +44,8 @@ func while(ctx context.Context, c <-chan struct{}) (context.Context, context.Can
 	return ctx, func() { close(done); <-finished; cancel() }
 }
 
-// persist calls f again while the runtime is unavailable.
-func persist(ctx context.Context, timeout time.Duration, f func(ctx context.Context) error) error {
+// retryUnavailable calls f again while the runtime is unavailable.
+func retryUnavailable(ctx context.Context, timeout time.Duration, f func(ctx context.Context) error) error {
 	b := wait.Jittered(100*time.Millisecond, 5*time.Second).WithFactor(2)
 	deadline := time.Now().Add(timeout)
 	for {
@@ -62,7 +62,7 @@ func persist(ctx context.Context, timeout time.Duration, f func(ctx context.Cont
 
 // prepare creates all containers. It is canceled if the task should stop.
 func (c *Controller) prepare(ctx context.Context, t *clusterpb.Task) error {
-	ctx, cancel := while(ctx, c.unwanted)
+	ctx, cancel := cancelOnClose(ctx, c.unwanted)
 	defer cancel()
 	if len(t.GetAttachments()) > 0 {
 		if err := c.cfg.Mesh.Up(ctx, c.id); err != nil {
@@ -70,7 +70,7 @@ func (c *Controller) prepare(ctx context.Context, t *clusterpb.Task) error {
 		}
 	}
 	for i := range c.processes {
-		err := persist(ctx, runtimeTimeout, func(ctx context.Context) error {
+		err := retryUnavailable(ctx, runtimeTimeout, func(ctx context.Context) error {
 			// A retry may have new source nodes for the image.
 			return c.cfg.Executor.Prepare(ctx, executor.Request{Task: pod.Narrow(t, i), Sources: c.imageSources()}, c.progress)
 		})
@@ -91,9 +91,9 @@ func (c *Controller) imageSources() []*dispatchpb.ImageSource {
 // progress reports a preparation message, at most once per progressPeriod.
 func (c *Controller) progress(message string) {
 	c.mu.Lock()
-	tell := time.Since(c.lastNews) >= progressPeriod && c.status.GetState() == lifecycle.Preparing
+	tell := time.Since(c.lastProgress) >= progressPeriod && c.status.GetState() == lifecycle.Preparing
 	if tell {
-		c.lastNews = time.Now()
+		c.lastProgress = time.Now()
 	}
 	c.mu.Unlock()
 	if tell {
@@ -104,7 +104,7 @@ func (c *Controller) progress(message string) {
 // startFirstContainer waits until the node admits the task, and starts its first container.
 func startFirstContainer(ctx context.Context, c *Controller, t *clusterpb.Task) (edit func(*clusterpb.TaskStatus), err error) {
 	if c.cfg.Admit != nil {
-		wanted, cancel := while(ctx, c.unwanted)
+		wanted, cancel := cancelOnClose(ctx, c.unwanted)
 		defer cancel()
 		err := c.cfg.Admit(wanted, t, func(reason string) {
 			c.report(lifecycle.Ready, func(s *clusterpb.TaskStatus) { s.Message, s.Err = reason, reason })
@@ -129,13 +129,13 @@ func (c *Controller) start(ctx context.Context, t *clusterpb.Task, i int) (edit 
 	if err != nil {
 		return nil, err
 	}
-	wanted, cancel := while(ctx, c.unwanted)
+	wanted, cancel := cancelOnClose(ctx, c.unwanted)
 	defer cancel()
 	if len(t.GetAttachments()) > 0 {
 		c.cfg.Mesh.Known(wanted, c.id) // many applications exit if their first DNS lookup fails
 	}
 	var started *clusterpb.ContainerStatus
-	err = persist(wanted, runtimeTimeout, func(ctx context.Context) (err error) {
+	err = retryUnavailable(wanted, runtimeTimeout, func(ctx context.Context) (err error) {
 		started, err = c.cfg.Executor.Start(ctx, pod.Narrow(t, i))
 		return err
 	})
@@ -206,14 +206,14 @@ func (c *Controller) end(ctx context.Context, t *clusterpb.Task, next clusterpb.
 // resources.
 func (c *Controller) free(ctx context.Context, what string, f func(ctx context.Context, id string) error) {
 	for _, p := range slices.Backward(c.processes) {
-		if c.untilDone(ctx, what, func(ctx context.Context) error { return f(ctx, p.id) }); ctx.Err() != nil {
+		if c.retryUntilDone(ctx, what, func(ctx context.Context) error { return f(ctx, p.id) }); ctx.Err() != nil {
 			return
 		}
 	}
 }
 
-// untilDone retries a mandatory operation until it succeeds or ctx is done.
-func (c *Controller) untilDone(ctx context.Context, what string, f func(context.Context) error) {
+// retryUntilDone retries a mandatory operation until it succeeds or ctx is done.
+func (c *Controller) retryUntilDone(ctx context.Context, what string, f func(context.Context) error) {
 	b := wait.Jittered(100*time.Millisecond, 10*time.Second).WithFactor(2)
 	for {
 		err := f(ctx)

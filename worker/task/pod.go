@@ -15,9 +15,9 @@ import (
 // A pod's progress is recorded entirely in its status, which is on disk, so a restarted daemon
 // resumes from there. The rules in this file read and write nothing else.
 
-// pending returns the first container, in start order, that blocks the later ones: an init
+// firstBlocking returns the first container, in start order, that blocks the later ones: an init
 // container that has not exited, or any other container that is not running yet.
-func pending(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (i int, ok bool) {
+func firstBlocking(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (i int, ok bool) {
 	for _, i := range pod.StartOrder(t) {
 		goal := pod.Running
 		if pod.At(t, i).GetRole() == pod.Init {
@@ -30,16 +30,16 @@ func pending(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (i int, ok bool) {
 	return 0, false
 }
 
-// obstacle reports whether anything prevents a task from accepting connections, and returns a
+// unreadyReason reports whether anything prevents a task from accepting connections, and returns a
 // message that explains it.
-func obstacle(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (message string, found bool) {
+func unreadyReason(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (message string, found bool) {
 	if cause := recordedCause(s); cause != nil {
 		return "stopping: " + cmp.Or(cause.Error(), "the main container has completed"), true
 	}
 	if s.GetPaused() {
 		return "paused", true
 	}
-	if i, ok := pending(t, s); ok {
+	if i, ok := firstBlocking(t, s); ok {
 		if i == 0 {
 			return "", true // evident from the task's state
 		}
@@ -60,7 +60,7 @@ func obstacle(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (message string, f
 // summarize derives the state of a started task from its containers' states. The task becomes
 // running the first time there is no obstacle. After that, it is unready whenever there is one.
 func summarize(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) {
-	message, found := obstacle(t, s)
+	message, found := unreadyReason(t, s)
 	switch {
 	case found:
 		s.Message, s.Unready = message, s.GetState() == lifecycle.Running
@@ -69,8 +69,8 @@ func summarize(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) {
 	}
 }
 
-// exitCause returns why the task ends, given how the process of container i exited. It returns nil
-// if the task continues.
+// exitCause returns why the task ends after the process of container i has exited, or nil if the task
+// continues. The parameter how describes the exit.
 func exitCause(t *clusterpb.TaskSpec, i int, how error) error {
 	switch {
 	case i == 0 || !succeeded(how):
@@ -93,8 +93,8 @@ func attributeError(t *clusterpb.TaskSpec, i int, err error) error {
 	return failed{pod.Describe(pod.At(t, i)) + ": " + err.Error(), failureOf(err)}
 }
 
-// recordedCause returns why a pod has started to shut down on its own, or nil. Without it, a
-// restarted daemon would mistake the exits caused by the shutdown for its reason.
+// recordedCause returns the saved reason why a pod has started to shut down on its own, or nil. Without
+// it, a restarted daemon would mistake the exits that the shutdown caused for the cause of the shutdown.
 func recordedCause(s *clusterpb.TaskStatus) error {
 	for _, c := range s.GetContainers() {
 		if reason := c.GetErr(); reason != "" {
@@ -115,8 +115,8 @@ func statusOf(s *clusterpb.TaskStatus, i int) *clusterpb.ContainerStatus {
 	return s.GetContainers()[i]
 }
 
-// noteEnd records how a container's process exited.
-func noteEnd(c *clusterpb.ContainerStatus, state clusterpb.ContainerStatus_State, how error) {
+// recordExit records how a container's process exited.
+func recordExit(c *clusterpb.ContainerStatus, state clusterpb.ContainerStatus_State, how error) {
 	c.State, c.Pid, c.FinishedAt, c.ExitCode = state, 0, timestamppb.Now(), -1
 	if exit, ok := errors.AsType[exited](how); ok {
 		c.ExitCode, c.OomKilled = exit.Code, exit.OOMKilled

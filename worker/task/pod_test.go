@@ -84,9 +84,9 @@ func TestPodStartsAndStopsInOrder(t *testing.T) {
 	})
 }
 
-// TestPodEnds checks that a pod reaches the same final state and starts nothing twice, whenever the
-// daemon restarts and finds the runtime unavailable.
-func TestPodEnds(t *testing.T) {
+// TestPodFinalStateSurvivesDaemonRestart checks that a pod reaches the same final state and starts nothing
+// twice, whenever the daemon restarts and finds the runtime unavailable.
+func TestPodFinalStateSurvivesDaemonRestart(t *testing.T) {
 	const all = "proxy setup logs main"
 	exits := func(code int32) behaviour {
 		return behaviour{ExitAfter: 3 * time.Second, Exit: executor.Exit{Code: code}}
@@ -114,7 +114,7 @@ func TestPodEnds(t *testing.T) {
 					n.run(n.fake, webPod(lifecycle.Running), assigned)
 					time.Sleep(at)
 					n.stop()
-					n.run(&away{n.fake, time.Now().Add(time.Second / 4)}, webPod(lifecycle.Running), n.saved)
+					n.run(&unavailableRuntime{n.fake, time.Now().Add(time.Second / 4)}, webPod(lifecycle.Running), n.saved)
 					defer func() { n.stop() }()
 					time.Sleep(time.Minute)
 					s := n.last()
@@ -133,11 +133,11 @@ func TestPodEnds(t *testing.T) {
 	}
 }
 
-func TestJobMayTellItsSidecarToQuit(t *testing.T) {
+func TestJobMayStopItsSidecar(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newPodNode(t)
 		n.fake.Script("logs", behaviour{ExitAfter: time.Second})
-		n.fake.Script("web", behaviour{ExitAfter: time.Second + lastWord/2})
+		n.fake.Script("web", behaviour{ExitAfter: time.Second + mainExitGracePeriod/2})
 		n.run(n.fake, webPod(lifecycle.Running), assigned)
 		defer func() { n.stop() }()
 		time.Sleep(time.Minute)

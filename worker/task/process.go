@@ -69,8 +69,8 @@ func (p *process) join() { p.wg.Wait() }
 // errGone is the cause of a process that left no exit status.
 var errGone = errors.New("the process is gone and left no exit status: its shim was killed, or the host rebooted")
 
-// within waits up to d for the process to exit.
-func (p *process) within(ctx context.Context, d time.Duration) (ended bool) {
+// waitFor waits up to d for the process to exit.
+func (p *process) waitFor(ctx context.Context, d time.Duration) (ended bool) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

@@ -15,27 +15,27 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// away is a runtime that is unavailable until a time.
-type away struct {
+// unavailableRuntime is a runtime that is unavailable until a time.
+type unavailableRuntime struct {
 	*executortest.Fake
 	until time.Time
 }
 
-func (a *away) check() error {
+func (a *unavailableRuntime) check() error {
 	if time.Now().Before(a.until) {
 		return fmt.Errorf("containerd restarts: %w", errdefs.ErrUnavailable)
 	}
 	return nil
 }
 
-func (a *away) Prepare(ctx context.Context, r executor.Request, progress func(string)) error {
+func (a *unavailableRuntime) Prepare(ctx context.Context, r executor.Request, progress func(string)) error {
 	if err := a.check(); err != nil {
 		return err
 	}
 	return a.Fake.Prepare(ctx, r, progress)
 }
 
-func (a *away) Wait(ctx context.Context, id string) (executor.Exit, error) {
+func (a *unavailableRuntime) Wait(ctx context.Context, id string) (executor.Exit, error) {
 	if err := a.check(); err != nil {
 		return executor.Exit{}, err
 	}
@@ -47,24 +47,24 @@ func TestRuntimeRestarts(t *testing.T) {
 		away time.Duration
 		want string
 	}{
-		"for a while": {40 * time.Second, "accepted preparing ready starting running"},
-		"for good":    {time.Hour, "accepted preparing rejected"},
+		"short outage":     {40 * time.Second, "accepted preparing ready starting running"},
+		"permanent outage": {time.Hour, "accepted preparing rejected"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := newNode(t)
-				n.run(&away{n.fake, time.Now().Add(tt.away)}, web(lifecycle.Running), assigned)
+				n.run(&unavailableRuntime{n.fake, time.Now().Add(tt.away)}, web(lifecycle.Running), assigned)
 				defer func() { n.stop() }()
 				time.Sleep(2 * time.Minute)
 				n.want(tt.want)
 			})
 		})
 	}
-	t.Run("knows of new image sources", func(t *testing.T) {
+	t.Run("retry uses new image sources", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := newNode(t)
-			n.run(&away{n.fake, time.Now().Add(10 * time.Second)}, web(lifecycle.Running), assigned)
+			n.run(&unavailableRuntime{n.fake, time.Now().Add(10 * time.Second)}, web(lifecycle.Running), assigned)
 			defer func() { n.stop() }()
 			time.Sleep(time.Second)
 			n.ctl.Order(&dispatchpb.TaskAssignment{
@@ -77,13 +77,13 @@ func TestRuntimeRestarts(t *testing.T) {
 			}
 		})
 	})
-	t.Run("under a running task", func(t *testing.T) {
+	t.Run("while a task is running", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := newNode(t)
 			n.run(n.fake, web(lifecycle.Running), assigned)
 			synctest.Wait()
 			n.stop()
-			n.run(&away{n.fake, time.Now().Add(time.Hour)}, web(lifecycle.Running), n.saved)
+			n.run(&unavailableRuntime{n.fake, time.Now().Add(time.Hour)}, web(lifecycle.Running), n.saved)
 			defer func() { n.stop() }()
 			time.Sleep(2 * time.Hour)
 			n.want("accepted preparing ready starting running")
@@ -93,9 +93,9 @@ func TestRuntimeRestarts(t *testing.T) {
 	})
 }
 
-// TestLateProgress checks that progress from a shared image transfer is ignored by a task that has
+// TestLateProgressIsIgnored checks that progress from a shared image transfer is ignored by a task that has
 // already advanced.
-func TestLateProgress(t *testing.T) {
+func TestLateProgressIsIgnored(t *testing.T) {
 	for want, end := range map[string]bool{
 		"accepted preparing ready starting running":          false,
 		"accepted preparing ready starting running complete": true,

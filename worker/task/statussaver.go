@@ -7,24 +7,24 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// saveTimeout is how long a report to the managers waits for the node's disk. A hung disk must not
-// hide from them that a task has ended.
+// saveTimeout is how long a report to the managers waits for the node's disk. A hung disk must not keep
+// the managers from learning that a task has ended.
 const saveTimeout = time.Second
 
 // statusSaver saves a task's statuses on this node, one at a time.
 type statusSaver struct {
 	save   func(*clusterpb.TaskStatus) error
 	newest func() *clusterpb.TaskStatus
-	busy   chan struct{} // holds a token while it saves
+	busy   chan struct{} // holds a token while a save is in progress
 }
 
 func newStatusSaver(save func(*clusterpb.TaskStatus) error, newest func() *clusterpb.TaskStatus) *statusSaver {
 	return &statusSaver{save: save, newest: newest, busy: make(chan struct{}, 1)}
 }
 
-// remember saves the newest status. It returns when the status is on disk, or after saveTimeout, in
+// saveNewest saves the newest status. It returns when the status is on disk, or after saveTimeout, in
 // which case the save completes once the disk responds.
-func (m *statusSaver) remember() error {
+func (m *statusSaver) saveNewest() error {
 	timeout := time.NewTimer(saveTimeout)
 	defer timeout.Stop()
 	saved := make(chan error, 1)

@@ -10,9 +10,9 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// TestDiskThatHangs checks that a status is reported after a short delay even if the disk hangs.
+// TestHungDiskDoesNotBlockReport checks that a status is reported after a short delay even if the disk hangs.
 // Once the disk recovers, the newest status is written last.
-func TestDiskThatHangs(t *testing.T) {
+func TestHungDiskDoesNotBlockReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		var newest *clusterpb.TaskStatus
@@ -34,7 +34,7 @@ func TestDiskThatHangs(t *testing.T) {
 			newest = &clusterpb.TaskStatus{State: state}
 			mu.Unlock()
 			start := time.Now()
-			if err := m.remember(); err == nil || time.Since(start) > saveTimeout {
+			if err := m.saveNewest(); err == nil || time.Since(start) > saveTimeout {
 				t.Errorf("%v after %s", err, time.Since(start))
 			}
 		}
@@ -43,7 +43,7 @@ func TestDiskThatHangs(t *testing.T) {
 		if n := len(onDisk); n != 2 || onDisk[1] != lifecycle.Failed {
 			t.Errorf("saved states = %v", onDisk)
 		}
-		if err := m.remember(); err != nil {
+		if err := m.saveNewest(); err != nil {
 			t.Error(err)
 		}
 	})

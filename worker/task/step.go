@@ -20,11 +20,11 @@ const (
 	// prepare creates the containers; start starts the first of them.
 	prepare
 	start
-	// watch starts the others in turn, and follows their processes and checks.
+	// watch starts the remaining containers in order, and monitors all processes and checks.
 	watch
 	// stop drains the task, stops its process, and cleans up.
 	stop
-	// evict is stop for a task whose shutdown the managers did not request.
+	// evict is like stop, but for a task whose shutdown the managers did not request.
 	evict
 	// clean stops the sidecars of a task whose main process is gone, and frees its resources.
 	clean
@@ -70,16 +70,17 @@ type unstarted struct{ error }
 
 func (e unstarted) Unwrap() error { return e.error }
 
-// step returns a task's next action and the state to report once it is done. It decides from the
-// desired state, the last observed state, and any cause that has occurred since.
+// step returns a task's next action, and the state to report once that action is done. Its inputs are the
+// desired state, the last observed state, and the cause: an exit or failure since that state was observed,
+// or nil.
 func step(desired, observed clusterpb.TaskState, cause error) (action, clusterpb.TaskState) {
 	switch {
 	case lifecycle.Ended(observed):
 		return clean, observed
 	case desired >= lifecycle.Shutdown:
-		return stopped(observed, cause)
+		return stepForStop(observed, cause)
 	case cause != nil:
-		return broken(observed, cause)
+		return stepAfterCause(observed, cause)
 	case observed < lifecycle.Accepted:
 		return note, lifecycle.Accepted
 	case observed == lifecycle.Accepted && desired >= lifecycle.Ready:
@@ -97,8 +98,8 @@ func step(desired, observed clusterpb.TaskState, cause error) (action, clusterpb
 	}
 }
 
-// stopped returns the step for a task that should stop.
-func stopped(observed clusterpb.TaskState, cause error) (action, clusterpb.TaskState) {
+// stepForStop returns the step for a task that should stop.
+func stepForStop(observed clusterpb.TaskState, cause error) (action, clusterpb.TaskState) {
 	var exit exited
 	if observed < lifecycle.Starting || errors.As(cause, &exit) {
 		return clean, lifecycle.Shutdown
@@ -106,8 +107,8 @@ func stopped(observed clusterpb.TaskState, cause error) (action, clusterpb.TaskS
 	return stop, lifecycle.Shutdown
 }
 
-// broken returns the step for a task that has a cause to end, although no stop was requested.
-func broken(observed clusterpb.TaskState, cause error) (action, clusterpb.TaskState) {
+// stepAfterCause returns the step for a task that has exited or failed although no stop was requested.
+func stepAfterCause(observed clusterpb.TaskState, cause error) (action, clusterpb.TaskState) {
 	var (
 		exit exited
 		sick unhealthy

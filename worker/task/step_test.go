@@ -28,38 +28,38 @@ func TestStep(t *testing.T) {
 		cause             error
 		want              string
 	}{
-		"new to the worker":           {lifecycle.Running, lifecycle.Assigned, nil, "note accepted"},
-		"accepted, to be held":        {lifecycle.Ready, lifecycle.Accepted, nil, "note preparing"},
-		"accepted, not to be readied": {lifecycle.Accepted, lifecycle.Accepted, nil, "rest accepted"},
-		"preparing":                   {lifecycle.Ready, lifecycle.Preparing, nil, "prepare ready"},
-		"held at ready":               {lifecycle.Ready, lifecycle.Ready, nil, "rest ready"},
-		"let go from ready":           {lifecycle.Running, lifecycle.Ready, nil, "start starting"},
-		"starting":                    {lifecycle.Running, lifecycle.Starting, nil, "watch running"},
-		"running":                     {lifecycle.Running, lifecycle.Running, nil, "watch running"},
-		"held but started":            {lifecycle.Ready, lifecycle.Running, nil, "watch running"},
+		"newly assigned":             {lifecycle.Running, lifecycle.Assigned, nil, "note accepted"},
+		"accepted, desired ready":    {lifecycle.Ready, lifecycle.Accepted, nil, "note preparing"},
+		"accepted, desired accepted": {lifecycle.Accepted, lifecycle.Accepted, nil, "rest accepted"},
+		"preparing":                  {lifecycle.Ready, lifecycle.Preparing, nil, "prepare ready"},
+		"ready, desired ready":       {lifecycle.Ready, lifecycle.Ready, nil, "rest ready"},
+		"ready, desired running":     {lifecycle.Running, lifecycle.Ready, nil, "start starting"},
+		"starting":                   {lifecycle.Running, lifecycle.Starting, nil, "watch running"},
+		"running":                    {lifecycle.Running, lifecycle.Running, nil, "watch running"},
+		"running, desired ready":     {lifecycle.Ready, lifecycle.Running, nil, "watch running"},
 
-		"stop before it was known":    {lifecycle.Shutdown, lifecycle.Assigned, nil, "clean shutdown"},
-		"stop while preparing":        {lifecycle.Remove, lifecycle.Preparing, errOther, "clean shutdown"},
-		"stop at ready":               {lifecycle.Shutdown, lifecycle.Ready, nil, "clean shutdown"},
-		"stop while starting":         {lifecycle.Shutdown, lifecycle.Starting, nil, "stop shutdown"},
-		"stop while running":          {lifecycle.Shutdown, lifecycle.Running, nil, "stop shutdown"},
-		"stop and unhealthy":          {lifecycle.Shutdown, lifecycle.Running, unhealthy{}, "stop shutdown"},
-		"stop after it ended":         {lifecycle.Shutdown, lifecycle.Running, exit1, "clean shutdown"},
-		"stop what was never started": {lifecycle.Shutdown, lifecycle.Ready, unstarted{errOther}, "clean shutdown"},
+		"stop before accepted":    {lifecycle.Shutdown, lifecycle.Assigned, nil, "clean shutdown"},
+		"stop while preparing":    {lifecycle.Remove, lifecycle.Preparing, errOther, "clean shutdown"},
+		"stop at ready":           {lifecycle.Shutdown, lifecycle.Ready, nil, "clean shutdown"},
+		"stop while starting":     {lifecycle.Shutdown, lifecycle.Starting, nil, "stop shutdown"},
+		"stop while running":      {lifecycle.Shutdown, lifecycle.Running, nil, "stop shutdown"},
+		"stop and unhealthy":      {lifecycle.Shutdown, lifecycle.Running, unhealthy{}, "stop shutdown"},
+		"stop after exit":         {lifecycle.Shutdown, lifecycle.Running, exit1, "clean shutdown"},
+		"stop after failed start": {lifecycle.Shutdown, lifecycle.Ready, unstarted{errOther}, "clean shutdown"},
 
-		"cannot be prepared":      {lifecycle.Ready, lifecycle.Preparing, errOther, "clean rejected"},
-		"cannot be started":       {lifecycle.Running, lifecycle.Ready, unstarted{errOther}, "clean failed"},
-		"ends well":               {lifecycle.Running, lifecycle.Running, exit0, "clean complete"},
-		"ends well unhealthy":     {lifecycle.Running, lifecycle.Running, unhealthy{}, "evict failed"},
-		"ends badly":              {lifecycle.Running, lifecycle.Running, exit1, "clean failed"},
-		"ends badly at the start": {lifecycle.Running, lifecycle.Starting, exit1, "clean failed"},
-		"out of memory":           {lifecycle.Running, lifecycle.Running, exitOOM, "clean failed"},
-		"never became healthy":    {lifecycle.Running, lifecycle.Starting, unhealthy{}, "evict failed"},
-		"process is gone":         {lifecycle.Running, lifecycle.Running, errGone, "clean failed"},
+		"cannot be prepared":                 {lifecycle.Ready, lifecycle.Preparing, errOther, "clean rejected"},
+		"cannot be started":                  {lifecycle.Running, lifecycle.Ready, unstarted{errOther}, "clean failed"},
+		"exits with status 0":                {lifecycle.Running, lifecycle.Running, exit0, "clean complete"},
+		"becomes unhealthy":                  {lifecycle.Running, lifecycle.Running, unhealthy{}, "evict failed"},
+		"exits with an error":                {lifecycle.Running, lifecycle.Running, exit1, "clean failed"},
+		"exits with an error while starting": {lifecycle.Running, lifecycle.Starting, exit1, "clean failed"},
+		"out of memory":                      {lifecycle.Running, lifecycle.Running, exitOOM, "clean failed"},
+		"never became healthy":               {lifecycle.Running, lifecycle.Starting, unhealthy{}, "evict failed"},
+		"process is gone":                    {lifecycle.Running, lifecycle.Running, errGone, "clean failed"},
 
-		"ended":                {lifecycle.Running, lifecycle.Failed, exit1, "clean failed"},
-		"ended and not wanted": {lifecycle.Remove, lifecycle.Complete, nil, "clean complete"},
-		"given up by managers": {lifecycle.Running, lifecycle.Orphaned, nil, "clean orphaned"},
+		"ended":                    {lifecycle.Running, lifecycle.Failed, exit1, "clean failed"},
+		"complete, desired remove": {lifecycle.Remove, lifecycle.Complete, nil, "clean complete"},
+		"orphaned":                 {lifecycle.Running, lifecycle.Orphaned, nil, "clean orphaned"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -72,9 +72,9 @@ func TestStep(t *testing.T) {
 	}
 }
 
-// TestStepEnds checks that for every state, desired state and cause, the transition table moves
+// TestStepAlwaysTerminates checks that for every state, desired state and cause, the transition table moves
 // forward and never loops.
-func TestStepEnds(t *testing.T) {
+func TestStepAlwaysTerminates(t *testing.T) {
 	causes := []error{nil, errOther, exit0, exit1, exitOOM, unhealthy{}, unstarted{errOther}, errGone}
 	for d := range clusterpb.TaskState_name {
 		for o := range clusterpb.TaskState_name {

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// sickDrain limits how long established connections to an unhealthy task may continue. They are
-	// most likely stuck.
-	sickDrain = 2 * time.Second
+	// unhealthyDrainTimeout limits how long established connections to an unhealthy task may continue.
+	// They are most likely stuck.
+	unhealthyDrainTimeout = 2 * time.Second
 	// leaveTimeout limits the wait for every node's mesh to remove the task.
 	leaveTimeout = 5 * time.Second
 	// pollPeriod is how often connections are counted.
@@ -26,28 +26,28 @@ const (
 	maxPoll = 2 * time.Second
 	// killTimeout limits the wait for a killed process to exit before the kill is retried.
 	killTimeout = 10 * time.Second
-	// toldPause is how long a task that is reached by name waits for clients that resolved its
-	// address just before it left the tables.
-	toldPause = 500 * time.Millisecond
+	// dnsGracePeriod is how long a task that is reached through DNS waits for clients that resolved its
+	// address just before its records were removed.
+	dnsGracePeriod = 500 * time.Millisecond
 )
 
-// stop removes the task from the mesh, drains its connections, and stops its processes. Cleanup is
-// left to finish.
+// stop removes the task from the mesh, drains its connections, and stops its processes. It does not free
+// resources; Controller.finish does.
 func (c *Controller) stop(ctx context.Context, t *clusterpb.Task, act action, next clusterpb.TaskState) {
 	c.processes[0].follow(ctx)
 	c.leave()
 	thawToStop(ctx, c)
-	if reached(t) && c.observed() == lifecycle.Running && !c.discarded() {
+	if isReachable(t) && c.observed() == lifecycle.Running && !c.discarded() {
 		c.drain(ctx, t, act)
 	}
 	c.end(ctx, t, next)
 }
 
-// reached reports whether clients may have connections to the task, through published ports or by
+// isReachable reports whether clients may have connections to the task, through published ports or by
 // name in one of its networks.
-func reached(t *clusterpb.Task) bool { return len(t.GetPorts()) > 0 || named(t) }
+func isReachable(t *clusterpb.Task) bool { return len(t.GetPorts()) > 0 || hasDNSName(t) }
 
-func named(t *clusterpb.Task) bool { return len(network.Own(t.GetAttachments())) > 0 }
+func hasDNSName(t *clusterpb.Task) bool { return len(network.Own(t.GetAttachments())) > 0 }
 
 // leave removes the task from this node's mesh immediately, without waiting for the managers.
 func (c *Controller) leave() {
@@ -60,16 +60,16 @@ func (c *Controller) leave() {
 // drain waits until no node sends new connections to the task, and then until its existing
 // connections close. Both waits are limited and end early if the process exits.
 func (c *Controller) drain(ctx context.Context, t *clusterpb.Task, act action) {
-	ctx, cancel := while(ctx, c.processes[0].ended)
+	ctx, cancel := cancelOnClose(ctx, c.processes[0].ended)
 	defer cancel()
-	ctx, stop := while(ctx, c.gone)
+	ctx, stop := cancelOnClose(ctx, c.gone)
 	defer stop()
 
 	limit := spec.DrainTimeout(pod.Main(t.GetSpec()))
 	if act == evict {
 		// Managers remove the task from the other nodes' meshes once they receive its health status.
 		// The index of that change is not known yet.
-		limit = min(limit, sickDrain)
+		limit = min(limit, unhealthyDrainTimeout)
 	} else {
 		left, done := context.WithTimeout(ctx, leaveTimeout)
 		err := c.cfg.Mesh.Left(left, t.GetDesiredIndex())
@@ -78,14 +78,14 @@ func (c *Controller) drain(ctx context.Context, t *clusterpb.Task, act action) {
 			c.log.Warn("stopping before all nodes confirmed the task's removal from the routing mesh", "waited", leaveTimeout)
 		}
 	}
-	if named(t) {
-		wait.Sleep(ctx, min(toldPause, limit))
+	if hasDNSName(t) {
+		wait.Sleep(ctx, min(dnsGracePeriod, limit))
 	}
-	c.idle(ctx, t, limit)
+	c.awaitIdle(ctx, t, limit)
 }
 
-// idle waits up to limit until the task has no connections.
-func (c *Controller) idle(ctx context.Context, t *clusterpb.Task, limit time.Duration) {
+// awaitIdle waits up to limit until the task has no connections.
+func (c *Controller) awaitIdle(ctx context.Context, t *clusterpb.Task, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	told := "" // the last failure logged
@@ -128,9 +128,9 @@ func (c *Controller) stopContainer(ctx context.Context, t *clusterpb.Task, i int
 	}
 	p := c.processes[i]
 	p.follow(ctx)
-	c.untilDone(ctx, "stop", func(ctx context.Context) error { return p.terminate(ctx, pod.Narrow(t, i)) })
+	c.retryUntilDone(ctx, "stop", func(ctx context.Context) error { return p.terminate(ctx, pod.Narrow(t, i)) })
 	if p.gone() && known.GetState() != pod.Waiting {
-		c.amend(func(s *clusterpb.TaskStatus) { noteEnd(statusOf(s, i), pod.Stopped, p.cause) })
+		c.amend(func(s *clusterpb.TaskStatus) { recordExit(statusOf(s, i), pod.Stopped, p.cause) })
 	}
 }
 
@@ -143,13 +143,13 @@ func (p *process) terminate(ctx context.Context, t *clusterpb.Task) error {
 	if err := p.exec.Signal(ctx, t); err != nil {
 		return err
 	}
-	if p.within(ctx, spec.StopGracePeriod(pod.Main(t.GetSpec()))) || ctx.Err() != nil {
-		return nil //nolint:nilerr // the next daemon gives it its grace period
+	if p.waitFor(ctx, spec.StopGracePeriod(pod.Main(t.GetSpec()))) || ctx.Err() != nil {
+		return nil //nolint:nilerr // the next daemon gives the process its grace period
 	}
 	if err := p.exec.Kill(ctx, p.id); err != nil {
 		return err
 	}
-	if !p.within(ctx, killTimeout) {
+	if !p.waitFor(ctx, killTimeout) {
 		return errUnkillable
 	}
 	return nil

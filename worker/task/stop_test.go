@@ -22,13 +22,13 @@ func db(desired clusterpb.TaskState) *clusterpb.Task {
 	return t
 }
 
-// TestWhoWasToldTheAddressMayCall checks that a task reached through DNS delays its stop for
+// TestStopWaitsForClientsThatResolvedAddress checks that a task reached through DNS delays its stop for
 // clients that resolved its address just before it was removed.
-func TestWhoWasToldTheAddressMayCall(t *testing.T) {
+func TestStopWaitsForClientsThatResolvedAddress(t *testing.T) {
 	for name, tt := range map[string]struct {
 		task func(clusterpb.TaskState) *clusterpb.Task
 		want time.Duration
-	}{"published": {web, 0}, "found by name": {db, toldPause}} {
+	}{"published": {web, 0}, "found by name": {db, dnsGracePeriod}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := newNode(t)
@@ -104,9 +104,9 @@ func testStopDrains(t *testing.T, task func(clusterpb.TaskState) *clusterpb.Task
 	})
 }
 
-// TestStopWithoutCounts checks that a stop keeps waiting if connections cannot be counted, and
-// retries the count with backoff.
-func TestStopWithoutCounts(t *testing.T) {
+// TestStopWaitsWhenConnectionCountFails checks that a stop keeps waiting if connections cannot be counted,
+// and retries the count with backoff.
+func TestStopWaitsWhenConnectionCountFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
 		n.run(n.fake, web(lifecycle.Running), assigned)
@@ -133,9 +133,9 @@ func TestStopWithoutCounts(t *testing.T) {
 	})
 }
 
-// TestStopIsBounded checks that a stop finishes when the mesh, the connections and the process are
-// all stuck.
-func TestStopIsBounded(t *testing.T) {
+// TestStopFinishesWhenEverythingHangs checks that a stop finishes when the mesh, the connections and the
+// process are all stuck.
+func TestStopFinishesWhenEverythingHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
 		n.fake.Script("web", executortest.Behaviour{IgnoreStop: true})
@@ -160,9 +160,9 @@ func TestStopIsBounded(t *testing.T) {
 	})
 }
 
-// TestStopOfWhatNobodyReachesIsAtOnce checks that a task with no published ports and no network
+// TestUnreachableTaskStopsImmediately checks that a task with no published ports and no network
 // besides ingress stops immediately.
-func TestStopOfWhatNobodyReachesIsAtOnce(t *testing.T) {
+func TestUnreachableTaskStopsImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
 		job := web(lifecycle.Running)

@@ -10,10 +10,10 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// lastWord is how long the main container may take to complete after a sidecar has exited. Jobs
+// mainExitGracePeriod is how long the main container may take to complete after a sidecar has exited. Jobs
 // stop their sidecars just before they exit, and a restarted daemon observes both exits in any
 // order.
-const lastWord = time.Second
+const mainExitGracePeriod = time.Second
 
 // watcher monitors the containers of a task. Its goroutines only wait and run checks; the
 // controller's goroutine acts on the results.
@@ -24,8 +24,8 @@ type watcher struct {
 	wg     sync.WaitGroup
 }
 
-// watch starts each container when its turn comes, and follows all of them until the
-// task has a cause to end or is unwanted, or has been paused or unpaused.
+// watch starts the containers in order and monitors them. It returns when the task exits or fails, is
+// requested to stop, or has been paused or unpaused.
 func (c *Controller) watch(ctx context.Context, t *clusterpb.Task) {
 	w := &watcher{Controller: c, of: t, events: make(chan func())}
 	w.refreeze(ctx)
@@ -38,11 +38,11 @@ func (c *Controller) watch(ctx context.Context, t *clusterpb.Task) {
 func (w *watcher) run(ctx context.Context) *pauseRequest {
 	c, t := w.Controller, w.of
 	defer w.wg.Wait()
-	watching, cancel := while(ctx, c.unwanted)
+	watching, cancel := cancelOnClose(ctx, c.unwanted)
 	defer cancel()
 	follow := func(i int) {
 		if s := pod.StatusAt(c.Snapshot().Status, i); s.GetState() != pod.Waiting && !pod.Ended(s) && c.cause == nil {
-			c.processes[i].follow(ctx) // outlives the watch: stop also waits on it
+			c.processes[i].follow(ctx) // outlives the watch, because stop also waits for the exit
 			w.observe(watching, i)
 		}
 	}
@@ -51,7 +51,7 @@ func (w *watcher) run(ctx context.Context) *pauseRequest {
 	}
 	for c.cause == nil && watching.Err() == nil && !c.stopping() {
 		status := c.Snapshot().Status
-		if i, ok := pending(t.GetSpec(), status); ok && pod.StatusAt(status, i).GetState() == pod.Waiting {
+		if i, ok := firstBlocking(t.GetSpec(), status); ok && pod.StatusAt(status, i).GetState() == pod.Waiting {
 			w.launch(watching, i)
 			follow(i)
 			continue
@@ -106,14 +106,14 @@ func (w *watcher) observe(ctx context.Context, i int) {
 func (w *watcher) exited(ctx context.Context, i int) {
 	if main := w.processes[0]; i > 0 && pod.MainStatus(w.Snapshot().Status).GetState() != pod.Waiting {
 		w.leave()
-		if main.within(ctx, lastWord) && succeeded(main.cause) {
+		if main.waitFor(ctx, mainExitGracePeriod) && succeeded(main.cause) {
 			i = 0
 		} else if ctx.Err() != nil {
 			return
 		}
 	}
 	how := w.processes[i].cause
-	edit := func(s *clusterpb.TaskStatus) { noteEnd(statusOf(s, i), pod.Exited, how) }
+	edit := func(s *clusterpb.TaskStatus) { recordExit(statusOf(s, i), pod.Exited, how) }
 	if cause := exitCause(w.of.GetSpec(), i, how); cause != nil {
 		w.conclude(i, cause, edit)
 	} else {
@@ -121,8 +121,8 @@ func (w *watcher) exited(ctx context.Context, i int) {
 	}
 }
 
-// conclude ends the watch because of container i; edit may be nil. A pod takes time to stop, so the
-// cause is saved and reported first. A single-container task skips that write.
+// conclude ends the watch because container i has exited or failed. edit may be nil. A pod takes time to
+// stop, so the cause is saved and reported first. A single-container task skips that write.
 func (w *watcher) conclude(i int, cause error, edit func(*clusterpb.TaskStatus)) {
 	w.cause = cause
 	write := w.amend

@@ -58,7 +58,7 @@ func (c *Cursor) Next() (Batch, error) {
 		default:
 			expected++
 			size += len(record)
-			if m, err := parseRecord(record); err == nil { // otherwise torn by a crash
+			if m, err := parseRecord(record); err == nil { // a record that does not parse was torn by a crash
 				b.Messages = append(b.Messages, m)
 			}
 		}

@@ -6,8 +6,8 @@ import (
 )
 
 // Each step is written by a new logger and read by a new cursor.
-func TestCursorResumesAndCountsWhatItMissed(t *testing.T) {
-	p := newPlace(t)
+func TestCursorResumesAndCountsMissedRecords(t *testing.T) {
+	p := newTestNode(t)
 	r := &Reader{StateDir: p.StateDir}
 	twoFilesOfThree := Limits{MaxSize: 3 * int64(headLen+2), MaxFiles: 2}
 	var at Position
@@ -37,7 +37,7 @@ func TestCursorResumesAndCountsWhatItMissed(t *testing.T) {
 }
 
 func TestTrim(t *testing.T) {
-	p, record := newPlace(t), int64(headLen+2)
+	p, record := newTestNode(t), int64(headLen+2)
 	p.store(t, Limits{MaxSize: record, MaxFiles: 3}, "a", "b", "c")
 	size := Trim(TaskDir(p.StateDir, "t1"), Position{File: 2})
 	if got := p.read(t, "t1", all()); got != "bc" || size != 2*record {

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// fileExt ends the names of log files: NUMBER.log. The number is that of the
-	// file's first record, counted from 1 over all files.
+	// fileExt is the extension of log files, which are named NUMBER.log. NUMBER is the sequence number of
+	// the file's first record, counted from 1 across all files.
 	fileExt = ".log"
 	// endName is the marker file that indicates that a task's log is complete.
 	endName = "ended"
@@ -86,8 +86,8 @@ func filePath(dir string, number uint64) string {
 	return filepath.Join(dir, strconv.FormatUint(number, 10)+fileExt)
 }
 
-// begun reports whether dir contains a log file. A container that is only prepared has none.
-func begun(dir string) bool {
+// hasLogFile reports whether dir contains a log file. A container that is only prepared has none.
+func hasLogFile(dir string) bool {
 	numbers, _ := files(dir)
 	return len(numbers) > 0
 }

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// maxGrepLine limits the bytes that are matched together. A longer line is split into lines that
-	// have splitMark at each cut.
+	// maxGrepLine is the maximum number of bytes that are matched as one line. A longer line is split, and
+	// splitMark is inserted at each cut.
 	maxGrepLine, splitMark = 1 << 20, "[...]"
 	// maxPieces is how many pieces of a line are matched together.
 	maxPieces = maxGrepLine / maxLine
@@ -19,8 +19,8 @@ const (
 	progressBytes = 64 << 10
 )
 
-// grep selects the lines that match a pattern. The pieces of a line are matched
-// together, and all of them are selected or none.
+// grep selects the lines that match a pattern. The pieces of a line are matched together, so either all or
+// none of them are selected.
 type grep struct {
 	pattern loggrep.Pattern
 	// from is the end of the first line that may be selected.
@@ -31,8 +31,8 @@ type grep struct {
 	split [stderr + 1]bool
 }
 
-// add takes the message that ends at a position. If it completes a line that is
-// selected, add returns that line's messages, valid until the next call.
+// add processes a message that ends at the given position. If the message completes a selected line, add
+// returns that line's messages. They are valid until the next call.
 func (g *grep) add(m *logspb.LogMessage, end Position) []*logspb.LogMessage {
 	stream := m.GetStream()
 	g.held[stream] = append(g.held[stream], m)

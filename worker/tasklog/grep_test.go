@@ -14,7 +14,7 @@ import (
 
 // store appends one record per second to the log of t1, like a newly started logger. Text without a
 // newline is a partial line; "E:" marks standard error.
-func (p *place) store(t *testing.T, l Limits, texts ...string) {
+func (p *testNode) store(t *testing.T, l Limits, texts ...string) {
 	t.Helper()
 	var records []byte
 	for i, text := range texts {
@@ -34,7 +34,7 @@ func (p *place) store(t *testing.T, l Limits, texts ...string) {
 }
 
 func TestGrep(t *testing.T) {
-	p := newPlace(t)
+	p := newTestNode(t)
 	p.store(t, Limits{MaxSize: 100, MaxFiles: 9},
 		"error 0\n", "fine\n", "error 2\n", "err", "E:between\n", "or 5\n", "fine\n", "E:error 7\r\n", "fine\n", "prompt")
 	at := func(s int64) *timestamppb.Timestamp { return &timestamppb.Timestamp{Seconds: s} }
@@ -42,15 +42,15 @@ func TestGrep(t *testing.T) {
 		o    *logspb.LogOptions
 		want string
 	}{
-		"all":                 {&logspb.LogOptions{Grep: "error", Tail: -1}, "error 0\nerror 2\nerror 5\nE:error 7\r\n"},
-		"tail counts matches": {&logspb.LogOptions{Grep: "error", Tail: 2}, "error 5\nE:error 7\r\n"},
-		"tail, followed":      {&logspb.LogOptions{Grep: "error", Tail: 1, Follow: true}, "E:error 7\r\n"},
-		"tail of none":        {&logspb.LogOptions{Grep: "error"}, ""},
-		"tail and until":      {&logspb.LogOptions{Grep: "error", Tail: 2, Until: at(6)}, "error 2\nerror 5\n"},
-		"long tail between":   {&logspb.LogOptions{Grep: "error", Tail: 9, Since: at(1), Until: at(2)}, "error 2\n"},
-		"no match":            {&logspb.LogOptions{Grep: "stdout", Tail: 3}, ""},
-		"anchors":             {&logspb.LogOptions{Grep: `^or|7$`, Tail: -1}, "E:error 7\r\n"},
-		"an unfinished line":  {&logspb.LogOptions{Grep: "(?i)PROMPT", Tail: 1}, "prompt"},
+		"all":                            {&logspb.LogOptions{Grep: "error", Tail: -1}, "error 0\nerror 2\nerror 5\nE:error 7\r\n"},
+		"tail counts matches":            {&logspb.LogOptions{Grep: "error", Tail: 2}, "error 5\nE:error 7\r\n"},
+		"tail with follow":               {&logspb.LogOptions{Grep: "error", Tail: 1, Follow: true}, "E:error 7\r\n"},
+		"zero tail":                      {&logspb.LogOptions{Grep: "error"}, ""},
+		"tail and until":                 {&logspb.LogOptions{Grep: "error", Tail: 2, Until: at(6)}, "error 2\nerror 5\n"},
+		"long tail with since and until": {&logspb.LogOptions{Grep: "error", Tail: 9, Since: at(1), Until: at(2)}, "error 2\n"},
+		"no match":                       {&logspb.LogOptions{Grep: "stdout", Tail: 3}, ""},
+		"anchors":                        {&logspb.LogOptions{Grep: `^or|7$`, Tail: -1}, "E:error 7\r\n"},
+		"an unfinished line":             {&logspb.LogOptions{Grep: "(?i)PROMPT", Tail: 1}, "prompt"},
 	} {
 		if got := p.read(t, "t1", tt.o); got != tt.want {
 			t.Errorf("%s: got %q, want %q", name, got, tt.want)
@@ -59,7 +59,7 @@ func TestGrep(t *testing.T) {
 }
 
 func TestGrepMarksASplitLine(t *testing.T) {
-	p := newPlace(t)
+	p := newTestNode(t)
 	p.store(t, Limits{MaxSize: 1 << 20, MaxFiles: 1},
 		slices.Concat(slices.Repeat([]string{"a"}, maxPieces), slices.Repeat([]string{"b"}, maxPieces), []string{"c\n", "c d\n"})...)
 	for pattern, want := range map[string]string{
@@ -77,7 +77,7 @@ func TestGrepMarksASplitLine(t *testing.T) {
 }
 
 func TestLongSearchShowsProgressAndCanBeStopped(t *testing.T) {
-	p := newPlace(t)
+	p := newTestNode(t)
 	p.store(t, Limits{MaxSize: 1 << 20, MaxFiles: 1}, strings.SplitAfter(strings.Repeat("hay\n", 2000)+"needle", "\n")...)
 	stop := errors.New("stop")
 	r := &Reader{StateDir: p.StateDir}
@@ -92,8 +92,8 @@ func TestLongSearchShowsProgressAndCanBeStopped(t *testing.T) {
 	}
 }
 
-func TestReadingEndsWhileTheTaskKeepsPrinting(t *testing.T) {
-	p, limits := newPlace(t), Limits{MaxSize: 1 << 20, MaxFiles: 1}
+func TestReadReturnsWhileTaskKeepsWriting(t *testing.T) {
+	p, limits := newTestNode(t), Limits{MaxSize: 1 << 20, MaxFiles: 1}
 	p.store(t, limits, "old\n")
 	r := &Reader{StateDir: p.StateDir}
 	err := r.Read(t.Context(), "t1", &logspb.LogOptions{Tail: -1}, func(m *logspb.LogMessage) error {

@@ -9,7 +9,7 @@ import (
 )
 
 // limited is like task, with per-task limits.
-func (p *place) limited(t *testing.T, id string, l Limits) *writers {
+func (p *testNode) limited(t *testing.T, id string, l Limits) *writers {
 	t.Helper()
 	hold, err := PipesOf(p.RunDir, id, false).Create(l)
 	if err != nil {
@@ -25,7 +25,7 @@ func (p *place) limited(t *testing.T, id string, l Limits) *writers {
 // TestLimits checks that per-task limits apply and survive a logger restart, and that other tasks
 // get the defaults.
 func TestLimits(t *testing.T) {
-	p := newPlace(t)
+	p := newTestNode(t)
 	p.MaxSize, p.MaxFiles = 4096, 4
 	p.start(t)
 	tasks := map[string]struct {
@@ -65,9 +65,9 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// TestLimitsThatCannotBeRead checks that a task with an unreadable limits file is still logged.
-func TestLimitsThatCannotBeRead(t *testing.T) {
-	p := newPlace(t)
+// TestUnreadableLimitsFile checks that a task with an unreadable limits file is still logged.
+func TestUnreadableLimitsFile(t *testing.T) {
+	p := newTestNode(t)
 	if err := os.MkdirAll(PipeDir(p.RunDir), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -83,8 +83,8 @@ func TestLimitsThatCannotBeRead(t *testing.T) {
 	}
 }
 
-// TestNowhere checks that discarded output needs no pipes and no logger.
-func TestNowhere(t *testing.T) {
+// TestDiscardedOutputNeedsNoLogger checks that discarded output needs no pipes and no logger.
+func TestDiscardedOutputNeedsNoLogger(t *testing.T) {
 	for _, tty := range []bool{false, true} {
 		hold, err := Nowhere(tty, true).Create(Limits{MaxFiles: 1})
 		if err != nil || hold.Await(t.Context(), time.Nanosecond) != nil {

@@ -36,9 +36,8 @@ type Config struct {
 	Log      *slog.Logger
 }
 
-// RunLogger reads the pipes of all tasks until ctx is done. It is the main
-// function of the logger process: one thread, one buffer, and a few words for
-// each pipe.
+// RunLogger reads the pipes of all tasks until ctx is done. It is the main function of the logger process.
+// It uses one thread, one read buffer, and a few machine words of state per pipe.
 func RunLogger(ctx context.Context, cfg Config) error {
 	if cfg.MaxSize == 0 {
 		cfg.MaxSize = defaultMaxSize
@@ -83,13 +82,13 @@ func lock(path string) (unlock func(), err error) {
 	return func() { _ = f.Close() }, nil
 }
 
-// logger is the state of the one loop; nothing in it is shared.
+// logger is the state of the event loop. Only that loop accesses it.
 type logger struct {
 	cfg   Config
 	epoll int
 	// event wakes the loop when the logger should stop.
 	event int
-	// watch monitors the pipe directory; dir identifies that directory as it was found.
+	// watch monitors the pipe directory. dir identifies the directory that is being watched.
 	watch *watch
 	dir   os.FileInfo
 	pipes map[int32]*pipe // by file descriptor
@@ -142,7 +141,7 @@ func (l *logger) loop(ctx context.Context) error {
 	events := make([]unix.EpollEvent, 128)
 	looked := time.Now()
 	for ctx.Err() == nil {
-		n, err := unix.EpollWait(l.epoll, events, sooner(l.unfinished.wait(time.Now()), time.Until(looked.Add(lookPeriod))))
+		n, err := unix.EpollWait(l.epoll, events, minTimeout(l.unfinished.wait(time.Now()), time.Until(looked.Add(dirCheckPeriod))))
 		if errors.Is(err, unix.EINTR) {
 			continue
 		}
@@ -162,7 +161,7 @@ func (l *logger) loop(ctx context.Context) error {
 			}
 		}
 		l.writeUnfinished(time.Now())
-		if time.Since(looked) >= lookPeriod {
+		if time.Since(looked) >= dirCheckPeriod {
 			l.checkPipeDir()
 			looked = time.Now()
 		}
@@ -185,7 +184,7 @@ func (l *logger) scan() error {
 		return err
 	}
 	for _, id := range ids {
-		if _, ok := l.sinks[id]; !ok && begun(TaskDir(l.cfg.StateDir, id)) {
+		if _, ok := l.sinks[id]; !ok && hasLogFile(TaskDir(l.cfg.StateDir, id)) {
 			if err := markEnded(TaskDir(l.cfg.StateDir, id)); err != nil {
 				l.cfg.Log.Warn("cannot mark the end of logs", "task", id, "err", err)
 			}
@@ -216,7 +215,7 @@ func (l *logger) takePipe(p *pipe) (err error) {
 	if err != nil {
 		return fmt.Errorf("open pipe: %w", err)
 	}
-	// The lock signals to the pipe's holder that it is being read; see Hold.Await.
+	// The lock signals to the pipe's creator that the logger is reading the pipe; see Hold.Await.
 	if err := unix.Flock(p.fd, unix.LOCK_SH); err != nil {
 		return errors.Join(fmt.Errorf("lock pipe: %w", err), unix.Close(p.fd))
 	}
@@ -224,7 +223,7 @@ func (l *logger) takePipe(p *pipe) (err error) {
 	if !ok {
 		s = newSink(l.cfg.StateDir, p.taskID, l.limits(p.taskID))
 		l.sinks[p.taskID] = s
-		l.stored(p.taskID, s, s.begin())
+		l.logStoreError(p.taskID, s, s.begin())
 	}
 	s.pipes++
 	l.pipes[int32(p.fd)] = p
@@ -291,11 +290,11 @@ func (l *logger) write(p *pipe, records []byte) {
 	}
 	l.unfinished.forget(p) // any buffered data now starts a new line
 	s := l.sinks[p.taskID]
-	l.stored(p.taskID, s, s.write(records))
+	l.logStoreError(p.taskID, s, s.write(records))
 }
 
-// stored logs a failure to store a task's output, once per reason.
-func (l *logger) stored(taskID string, s *sink, err error) {
+// logStoreError logs a failure to store a task's output, once per reason.
+func (l *logger) logStoreError(taskID string, s *sink, err error) {
 	reason := ""
 	if err != nil {
 		reason = err.Error()

@@ -15,20 +15,20 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// place holds one node's directories and its logger.
-type place struct {
+// testNode holds one node's directories and its logger.
+type testNode struct {
 	Config
 	stop func()
 }
 
-func newPlace(t *testing.T) *place {
+func newTestNode(t *testing.T) *testNode {
 	t.Helper()
 	dir := t.TempDir()
-	return &place{Config: Config{RunDir: filepath.Join(dir, "run"), StateDir: filepath.Join(dir, "state")}}
+	return &testNode{Config: Config{RunDir: filepath.Join(dir, "run"), StateDir: filepath.Join(dir, "state")}}
 }
 
 // start runs a logger until the test ends or stop is called.
-func (p *place) start(t *testing.T) {
+func (p *testNode) start(t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -51,13 +51,13 @@ func (p *place) start(t *testing.T) {
 type writers struct{ out, err *os.File }
 
 // task creates a task's pipes and opens them for reading and writing, as a shim does.
-func (p *place) task(t *testing.T, id string) *writers {
+func (p *testNode) task(t *testing.T, id string) *writers {
 	t.Helper()
 	return p.limited(t, id, Limits{})
 }
 
 // open opens a task's existing pipes.
-func (p *place) open(t *testing.T, id string) *writers {
+func (p *testNode) open(t *testing.T, id string) *writers {
 	t.Helper()
 	pipes := PipesOf(p.RunDir, id, false)
 	open := func(path string) *os.File {
@@ -84,7 +84,7 @@ func (w *writers) print(t *testing.T, format string, args ...any) {
 }
 
 // read returns the text of a task's logs. With Follow it waits until they end.
-func (p *place) read(t *testing.T, id string, o *logspb.LogOptions) string {
+func (p *testNode) read(t *testing.T, id string, o *logspb.LogOptions) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
@@ -113,7 +113,7 @@ func (p *place) read(t *testing.T, id string, o *logspb.LogOptions) string {
 func all() *logspb.LogOptions { return &logspb.LogOptions{Tail: -1, Follow: true} }
 
 func TestLogsOfATask(t *testing.T) {
-	p := newPlace(t)
+	p := newTestNode(t)
 	p.start(t)
 	w := p.task(t, "t1")
 	w.print(t, "one\ntwo\n")
@@ -138,7 +138,7 @@ func TestLogsOfATask(t *testing.T) {
 
 // A line without a newline is still readable, and later output continues it.
 func TestUnfinishedLineArrivesWhileTheTaskRuns(t *testing.T) {
-	p := newPlace(t)
+	p := newTestNode(t)
 	p.start(t)
 	w := p.task(t, "t1")
 	w.print(t, "\r10%%")
@@ -152,7 +152,7 @@ func TestUnfinishedLineArrivesWhileTheTaskRuns(t *testing.T) {
 	}
 }
 
-func TestUnfinished(t *testing.T) {
+func TestPartialLineTracking(t *testing.T) {
 	var u unfinished
 	now := time.Unix(1000, 0)
 	a, b := &pipe{}, &pipe{}
@@ -179,7 +179,7 @@ func TestUnfinished(t *testing.T) {
 }
 
 func TestLinesArriveWhileTheTaskRuns(t *testing.T) {
-	p := newPlace(t)
+	p := newTestNode(t)
 	p.start(t)
 	lines := make(chan string)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -213,7 +213,7 @@ func TestLinesArriveWhileTheTaskRuns(t *testing.T) {
 // TestRestart checks that a task neither blocks nor loses lines while the logger is down, and that
 // the logs of a task that exited meanwhile are closed.
 func TestRestart(t *testing.T) {
-	p := newPlace(t)
+	p := newTestNode(t)
 	p.start(t)
 	w := p.task(t, "t1")
 	gone := p.task(t, "gone")
@@ -229,7 +229,7 @@ func TestRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.start(t)
-	for fd := int(w.out.Fd()); !taken(fd); {
+	for fd := int(w.out.Fd()); !loggerHasPipe(fd); {
 		time.Sleep(time.Millisecond)
 	}
 	w.print(t, "after\n")
@@ -243,7 +243,7 @@ func TestRestart(t *testing.T) {
 }
 
 // eventually waits until the logs equal want.
-func (p *place) eventually(t *testing.T, id, want string) {
+func (p *testNode) eventually(t *testing.T, id, want string) {
 	t.Helper()
 	deadline := time.Now().Add(10 * time.Second)
 	for p.read(t, id, &logspb.LogOptions{Tail: -1}) != want {
@@ -254,8 +254,8 @@ func (p *place) eventually(t *testing.T, id, want string) {
 	}
 }
 
-func TestSecondLoggerIsRefused(t *testing.T) {
-	p := newPlace(t)
+func TestSecondLoggerIsRejected(t *testing.T) {
+	p := newTestNode(t)
 	p.start(t)
 	w := p.task(t, "t1")
 	w.print(t, "x\n")
@@ -267,7 +267,7 @@ func TestSecondLoggerIsRefused(t *testing.T) {
 }
 
 func TestRotation(t *testing.T) {
-	p := newPlace(t)
+	p := newTestNode(t)
 	p.MaxSize, p.MaxFiles = 4096, 3
 	p.start(t)
 	w := p.task(t, "t1")
@@ -276,7 +276,7 @@ func TestRotation(t *testing.T) {
 		w.print(t, "line number %03d\n", i)
 	}
 	w.close()
-	p.read(t, "t1", all()) // waits for the last line; may see files that are then rotated out
+	p.read(t, "t1", all()) // waits for the last line; the result may include files that are rotated out later
 	got := p.read(t, "t1", all())
 	kept := strings.Count(got, "\n")
 	if kept < 100 || kept > 3*4096/50 {
@@ -304,7 +304,7 @@ func TestRotation(t *testing.T) {
 }
 
 func TestFollowAcrossRotation(t *testing.T) {
-	p := newPlace(t)
+	p := newTestNode(t)
 	p.MaxSize, p.MaxFiles = 1000, 1000
 	p.start(t)
 	w := p.task(t, "t1")
@@ -325,7 +325,7 @@ func TestFollowAcrossRotation(t *testing.T) {
 }
 
 func TestSinceAndUntil(t *testing.T) {
-	p := newPlace(t)
+	p := newTestNode(t)
 	dir := TaskDir(p.StateDir, "t1")
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		t.Fatal(err)
@@ -341,16 +341,16 @@ func TestSinceAndUntil(t *testing.T) {
 		o    *logspb.LogOptions
 		want string
 	}{
-		"all":          {&logspb.LogOptions{Tail: -1}, "0\n1\n2\n3\n4\n"},
-		"since":        {&logspb.LogOptions{Tail: -1, Since: timestamppb.New(time.Unix(3, 0))}, "3\n4\n"},
-		"until":        {&logspb.LogOptions{Tail: -1, Until: timestamppb.New(time.Unix(1, 0))}, "0\n1\n"},
-		"between":      {&logspb.LogOptions{Tail: -1, Since: timestamppb.New(time.Unix(1, 1)), Until: timestamppb.New(time.Unix(3, 0))}, "2\n3\n"},
-		"tail, since":  {&logspb.LogOptions{Tail: 3, Since: timestamppb.New(time.Unix(1, 0))}, "2\n3\n4\n"},
-		"tail, until":  {&logspb.LogOptions{Tail: 2, Until: timestamppb.New(time.Unix(2, 0))}, "1\n2\n"},
-		"tail of none": {&logspb.LogOptions{Tail: 0, Until: timestamppb.New(time.Unix(2, 0))}, ""},
-		"tail between": {&logspb.LogOptions{Tail: 2, Since: timestamppb.New(time.Unix(1, 0)), Until: timestamppb.New(time.Unix(3, 0))}, "2\n3\n"},
-		"long tail":    {&logspb.LogOptions{Tail: 9, Since: timestamppb.New(time.Unix(1, 0)), Until: timestamppb.New(time.Unix(2, 0))}, "1\n2\n"},
-		"until, there": {&logspb.LogOptions{Tail: -1, Until: timestamppb.New(time.Unix(2, 0)), Follow: true}, "0\n1\n2\n"},
+		"all":                           {&logspb.LogOptions{Tail: -1}, "0\n1\n2\n3\n4\n"},
+		"since":                         {&logspb.LogOptions{Tail: -1, Since: timestamppb.New(time.Unix(3, 0))}, "3\n4\n"},
+		"until":                         {&logspb.LogOptions{Tail: -1, Until: timestamppb.New(time.Unix(1, 0))}, "0\n1\n"},
+		"between":                       {&logspb.LogOptions{Tail: -1, Since: timestamppb.New(time.Unix(1, 1)), Until: timestamppb.New(time.Unix(3, 0))}, "2\n3\n"},
+		"tail, since":                   {&logspb.LogOptions{Tail: 3, Since: timestamppb.New(time.Unix(1, 0))}, "2\n3\n4\n"},
+		"tail, until":                   {&logspb.LogOptions{Tail: 2, Until: timestamppb.New(time.Unix(2, 0))}, "1\n2\n"},
+		"zero tail":                     {&logspb.LogOptions{Tail: 0, Until: timestamppb.New(time.Unix(2, 0))}, ""},
+		"tail with since and until":     {&logspb.LogOptions{Tail: 2, Since: timestamppb.New(time.Unix(1, 0)), Until: timestamppb.New(time.Unix(3, 0))}, "2\n3\n"},
+		"long tail":                     {&logspb.LogOptions{Tail: 9, Since: timestamppb.New(time.Unix(1, 0)), Until: timestamppb.New(time.Unix(2, 0))}, "1\n2\n"},
+		"follow with until in the past": {&logspb.LogOptions{Tail: -1, Until: timestamppb.New(time.Unix(2, 0)), Follow: true}, "0\n1\n2\n"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -361,8 +361,8 @@ func TestSinceAndUntil(t *testing.T) {
 	}
 }
 
-func TestHalfARecordIsPassedOver(t *testing.T) {
-	p := newPlace(t)
+func TestTornRecordIsSkipped(t *testing.T) {
+	p := newTestNode(t)
 	dir := TaskDir(p.StateDir, "t1")
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		t.Fatal(err)
@@ -380,10 +380,10 @@ func TestHalfARecordIsPassedOver(t *testing.T) {
 	}
 }
 
-// TestLogsThatCannotBeStored checks that a task does not block when its logs cannot be stored, and
+// TestStorageFailureDoesNotBlockTask checks that a task does not block when its logs cannot be stored, and
 // that logging resumes once they can.
-func TestLogsThatCannotBeStored(t *testing.T) {
-	p := newPlace(t)
+func TestStorageFailureDoesNotBlockTask(t *testing.T) {
+	p := newTestNode(t)
 	dir := TaskDir(p.StateDir, "t1")
 	if err := os.MkdirAll(filepath.Dir(dir), 0o750); err != nil {
 		t.Fatal(err)
@@ -416,7 +416,7 @@ func TestLogsThatCannotBeStored(t *testing.T) {
 }
 
 func TestFollowEndsWhenLogsAreDeleted(t *testing.T) {
-	p := newPlace(t)
+	p := newTestNode(t)
 	p.start(t)
 	w := p.task(t, "t1")
 	w.print(t, "x\n")
@@ -433,7 +433,7 @@ func TestFollowEndsWhenLogsAreDeleted(t *testing.T) {
 // TestMemory measures the logger's memory per task with 200 tasks writing logs. The limit is 1 MB
 // per task.
 func TestMemory(t *testing.T) {
-	p := newPlace(t)
+	p := newTestNode(t)
 	p.start(t)
 	const tasks = 200
 	before := resident(t)

@@ -28,9 +28,9 @@ type subscription struct {
 	news     wait.Signal
 }
 
-// followed is the set of events that wake readers: a file is created or modified, or the directory
+// followEvents is the set of events that wake readers: a file is created or modified, or the directory
 // is deleted.
-const followed = unix.IN_MODIFY | unix.IN_CREATE | unix.IN_DELETE_SELF
+const followEvents = unix.IN_MODIFY | unix.IN_CREATE | unix.IN_DELETE_SELF
 
 // subscribe watches a directory until the subscription is closed. It returns ENOENT if the
 // directory does not exist.
@@ -45,9 +45,9 @@ func (n *notifier) subscribe(dir string) (*subscription, error) {
 		n.watch, n.of = w, make(map[int][]*subscription)
 		go n.run(w) // ends with the last subscription
 	}
-	wd, err := n.watch.add(dir, followed)
+	wd, err := n.watch.add(dir, followEvents)
 	if err != nil {
-		return nil, errors.Join(err, n.rest())
+		return nil, errors.Join(err, n.closeIfIdle())
 	}
 	s := &subscription{notifier: n, wd: wd, news: wait.NewSignal()}
 	n.of[wd] = append(n.of[wd], s)
@@ -84,8 +84,8 @@ func (n *notifier) wakeAffected(w *watch, c change) {
 	}
 }
 
-// rest closes the inotify instance if there are no subscriptions.
-func (n *notifier) rest() error {
+// closeIfIdle closes the inotify instance if there are no subscriptions.
+func (n *notifier) closeIfIdle() error {
 	if len(n.of) > 0 {
 		return nil
 	}
@@ -113,5 +113,5 @@ func (s *subscription) close() error {
 	}
 	delete(n.of, s.wd)
 	_, _ = unix.InotifyRmWatch(n.watch.fd, uint32(s.wd)) // already gone if the directory was deleted
-	return n.rest()
+	return n.closeIfIdle()
 }

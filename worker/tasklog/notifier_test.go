@@ -13,8 +13,8 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// inotifies counts this process's inotify instances.
-func inotifies(t *testing.T) (n int) {
+// countInotifyInstances counts this process's inotify instances.
+func countInotifyInstances(t *testing.T) (n int) {
 	t.Helper()
 	fds, err := filepath.Glob("/proc/self/fd/*")
 	if err != nil {
@@ -28,13 +28,13 @@ func inotifies(t *testing.T) (n int) {
 	return n
 }
 
-// TestManyAreFollowed checks that readers of hundreds of tasks share one inotify instance, each is
-// notified of its own task, and nothing leaks afterward.
-func TestManyAreFollowed(t *testing.T) {
+// TestFollowersShareOneInotifyInstance checks that readers of hundreds of tasks share one inotify
+// instance, each is notified of its own task, and nothing leaks afterward.
+func TestFollowersShareOneInotifyInstance(t *testing.T) {
 	const many = 200
-	p := newPlace(t)
+	p := newTestNode(t)
 	r := &Reader{StateDir: p.StateDir}
-	before := inotifies(t)
+	before := countInotifyInstances(t)
 	line := func(text string) []byte { return appendRecord(nil, time.Now(), stdout, whole, []byte(text)) }
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
@@ -73,7 +73,7 @@ func TestManyAreFollowed(t *testing.T) {
 			t.Fatalf("only %d tasks are followed", i)
 		}
 	}
-	if n := inotifies(t) - before; n != 1 {
+	if n := countInotifyInstances(t) - before; n != 1 {
 		t.Errorf("%d tasks are followed by %d inotify instances, want 1", many, n)
 	}
 	for i := range many {
@@ -87,7 +87,7 @@ func TestManyAreFollowed(t *testing.T) {
 			t.Errorf("task %d printed %q, want %q", i, text, want)
 		}
 	}
-	if n := inotifies(t) - before; n != 0 {
+	if n := countInotifyInstances(t) - before; n != 0 {
 		t.Errorf("%d inotify instances are left", n)
 	}
 }

@@ -53,8 +53,9 @@ func Nowhere(tty, stdin bool) Pipes {
 	return Pipes{}
 }
 
-// Create recreates the pipes and holds both ends open, so that opening them does not block and no
-// output is lost. The logger enforces limits. Create does nothing for the result of Nowhere.
+// Create recreates the pipes and holds both ends open, so that opening them does not block and no output
+// is lost. The limits are passed to the logger, which enforces them. Create does nothing for the result of
+// Nowhere.
 func (p Pipes) Create(limits Limits) (*Hold, error) {
 	h := &Hold{}
 	task, kept := strings.CutSuffix(p.Stdout, stdoutExt)
@@ -103,7 +104,7 @@ func (h *Hold) Await(ctx context.Context, timeout time.Duration) error {
 		fmt.Errorf("the logger is not reading after %v: %w", timeout, errdefs.ErrUnavailable))
 	defer cancel()
 	for _, fd := range h.fds {
-		for !taken(fd) {
+		for !loggerHasPipe(fd) {
 			if !wait.Sleep(ctx, time.Millisecond) {
 				return context.Cause(ctx)
 			}
@@ -112,9 +113,9 @@ func (h *Hold) Await(ctx context.Context, timeout time.Duration) error {
 	return nil
 }
 
-// taken reports whether the logger has the pipe open. The logger holds a shared lock on it, which
+// loggerHasPipe reports whether the logger has the pipe open. The logger holds a shared lock on it, which
 // is released when the logger exits.
-func taken(fd int) bool {
+func loggerHasPipe(fd int) bool {
 	if unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB) != nil {
 		return true
 	}

@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lookPeriod is how often the logger checks that the pipe directory is still the one it watches.
+// dirCheckPeriod is how often the logger checks that the pipe directory is still the one it watches.
 // Not every replacement generates an event.
-const lookPeriod = 5 * time.Second
+const dirCheckPeriod = 5 * time.Second
 
 // follow watches the current pipe directory, creating it if necessary, and opens the pipes in it.
 // Open pipes stay open, because their tasks keep writing to them even if their names are gone.
@@ -20,7 +20,7 @@ func (l *logger) follow() error {
 	if err := os.MkdirAll(path, 0o711); err != nil {
 		return fmt.Errorf("create pipe directory: %w", err)
 	}
-	dir, err := os.Stat(path) // before the watch, so the next check detects a replacement in between
+	dir, err := os.Stat(path) // stat before watching, so that the next check detects a replacement in between
 	if err != nil {
 		return fmt.Errorf("stat pipe directory: %w", err)
 	}
@@ -75,9 +75,9 @@ func (l *logger) changed() error {
 	return nil
 }
 
-// sooner returns the shorter of ms and d as an epoll timeout in milliseconds. An ms of -1 means no
+// minTimeout returns the shorter of ms and d as an epoll timeout in milliseconds. An ms of -1 means no
 // timeout.
-func sooner(ms int, d time.Duration) int {
+func minTimeout(ms int, d time.Duration) int {
 	other := max(0, int(d.Milliseconds())+1)
 	if ms < 0 {
 		return other

@@ -13,7 +13,7 @@ func TestRunDirectoryIsEmptied(t *testing.T) {
 		"moved":   func(runDir string) error { return os.Rename(runDir, runDir+".old") },
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPlace(t)
+			p := newTestNode(t)
 			p.start(t)
 			old := p.task(t, "old")
 			old.print(t, "one\n")

@@ -64,7 +64,7 @@ func parseRecord(line []byte) (*logspb.LogMessage, error) {
 
 // recordTime reads when a record was written.
 func recordTime(line []byte) (time.Time, error) {
-	// timeFormat is a case of RFC 3339, which package time parses several times faster.
+	// timeFormat is valid RFC 3339, which package time parses several times faster than other layouts.
 	at, err := time.Parse(time.RFC3339Nano, string(line[:min(len(line), len(timeFormat))]))
 	if err != nil {
 		return at, fmt.Errorf("record: %w", err)
@@ -74,9 +74,9 @@ func recordTime(line []byte) (time.Time, error) {
 
 func isPiece(line []byte) bool { return len(line) >= headLen && line[flagAt] == piece }
 
-// wanted reports whether a record is in the time range that o requests. A record torn by a crash is
-// not.
-func wanted(line []byte, o *logspb.LogOptions) bool {
+// inRange reports whether a record is in the time range that o requests. A record that was torn by a crash
+// is outside every range.
+func inRange(line []byte, o *logspb.LogOptions) bool {
 	if o.GetSince() == nil && o.GetUntil() == nil {
 		return true // no time range
 	}

@@ -44,7 +44,7 @@ type scanner struct {
 	lines *bufio.Reader
 	// torn is the beginning of a record that is being written.
 	torn []byte
-	// following is the number of the next file, once it was seen.
+	// following is the number of the next file, or 0 until that file has been found.
 	following uint64
 }
 
@@ -61,8 +61,8 @@ func (s *scanner) next() ([]byte, error) {
 			s.at, s.following = Position{File: s.following, Records: s.following - 1}, 0
 			continue
 		}
-		// A file is only complete once another follows, so it is read to its end
-		// once more after that one was found.
+		// A file is complete only once the next file exists. After finding the next file, read the current
+		// one to its end again.
 		if s.following, err = fileAfter(s.dir, s.at.File); err != nil {
 			return nil, err
 		}

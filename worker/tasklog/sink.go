@@ -21,8 +21,8 @@ type sink struct {
 	pipes  int    // streams that have not ended
 	told   string // last logged storage error
 
-	// inherited is how many bytes the file had when it was opened, written how many
-	// records were added since.
+	// inherited is the size of the file in bytes when it was opened. written is the number of records
+	// added since.
 	inherited int64
 	written   uint64
 }
@@ -115,7 +115,7 @@ func (s *sink) append(records []byte) error {
 	return nil
 }
 
-// fit returns how many bytes of whole records fit into room.
+// fit returns the length of the longest run of complete records that does not exceed room bytes.
 func fit(records []byte, room int64) int {
 	if int64(len(records)) <= room {
 		return len(records)

@@ -43,7 +43,7 @@ func (s *splitter) finish(out []byte, at time.Time) []byte {
 	return s.record(out, at, piece, nil)
 }
 
-// record appends a record that consists of s.rest followed by more.
+// record appends a record whose text is s.rest followed by the bytes in more.
 func (s *splitter) record(out []byte, at time.Time, flag byte, more []byte) []byte {
 	if len(s.rest) == 0 {
 		return appendRecord(out, at, s.stream, flag, more)

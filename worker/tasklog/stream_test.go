@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestSplit writes a record as FLAG:TEXT; long texts as their length.
+// TestSplit uses the notation FLAG:TEXT for a record. A long text is shown as its length.
 func TestSplit(t *testing.T) {
 	long := strings.Repeat("x", maxLine)
 	tests := map[string]struct {
@@ -19,8 +19,8 @@ func TestSplit(t *testing.T) {
 		"empty lines":               {[]string{"\n\n"}, "F: F:"},
 		"a line in two reads":       {[]string{"ab", "cd\n"}, "F:abcd"},
 		"no newline at the end":     {[]string{"a\nb"}, "F:a P:b"},
-		"as long as may be":         {[]string{long + "\n"}, "F:16384"},
-		"one too long":              {[]string{long + "y\n"}, "P:16384 F:y"},
+		"maximum length":            {[]string{long + "\n"}, "F:16384"},
+		"one byte too long":         {[]string{long + "y\n"}, "P:16384 F:y"},
 		"long without a newline":    {[]string{long}, "P:16384"},
 		"long in two reads":         {[]string{long[:maxLine-1], "xy\n"}, "P:16384 F:y"},
 		"carriage returns are kept": {[]string{"a\r\n"}, "F:a\r"},
@@ -62,7 +62,7 @@ func format(t *testing.T, out string) string {
 	return strings.Join(words, " ")
 }
 
-func TestParseRecordRefusesGarbage(t *testing.T) {
+func TestParseRecordRejectsGarbage(t *testing.T) {
 	for _, line := range []string{"", "hello", strings.Repeat("x", 100)} {
 		if m, err := parseRecord([]byte(line)); err == nil {
 			t.Errorf("parseRecord(%q) = %v, want an error", line, m)
@@ -70,7 +70,7 @@ func TestParseRecordRefusesGarbage(t *testing.T) {
 	}
 }
 
-func TestMessageHasTheBytesOfTheTask(t *testing.T) {
+func TestMessagePreservesOutputBytes(t *testing.T) {
 	var out []byte
 	s := splitter{stream: stdout}
 	printed := "a\n\nb\x00c\n" + strings.Repeat("y", 3*maxLine) + "\nend"
@@ -89,12 +89,12 @@ func TestMessageHasTheBytesOfTheTask(t *testing.T) {
 }
 
 // A process that writes in blocks always leaves a partial line, but a different one each time.
-func TestEachLineWaitsForItsOwnEnd(t *testing.T) {
+func TestEachPartialLineHasItsOwnTimeout(t *testing.T) {
 	s := newSink(t.TempDir(), "t1", Limits{MaxSize: 1 << 20, MaxFiles: 1})
 	defer func() { _ = s.end() }()
 	l, p := &logger{sinks: map[string]*sink{"t1": s}}, &pipe{taskID: "t1"}
 	for i := range 4 {
-		now := time.Unix(0, 0).Add(time.Duration(i) * unfinishedFor / 2)
+		now := time.Unix(0, 0).Add(time.Duration(i) * partialLineTimeout / 2)
 		l.write(p, p.split(nil, now, []byte("end\nbeginning")))
 		l.unfinished.note(p, now)
 		if len(l.unfinished.due(now)) > 0 {

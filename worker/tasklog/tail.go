@@ -42,8 +42,8 @@ func seekTail(dir string, o *logspb.LogOptions) (number uint64, offset int64, er
 	return numbers[0], 0, nil
 }
 
-// tailFile finds the start of a file's last n lines in o's time range. If there are fewer, found is
-// their number. If n is 0, the offset is after the last of them.
+// tailFile finds the start of a file's last n lines in o's time range. The result found is the number of
+// lines found, which may be less than n. If n is 0, the offset is after the last line in the range.
 func tailFile(path string, n int64, o *logspb.LogOptions) (offset, found int64, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -65,7 +65,7 @@ func tailFile(path string, n int64, o *logspb.LogOptions) (offset, found int64, 
 		if start, record, err = back.previous(offset - 1); err != nil {
 			return 0, 0, err
 		}
-		if !isPiece(record) && wanted(record, o) {
+		if !isPiece(record) && inRange(record, o) {
 			if found == n {
 				return offset, found, nil
 			}
@@ -78,7 +78,7 @@ func tailFile(path string, n int64, o *logspb.LogOptions) (offset, found int64, 
 // reverseReader reads a file from its end, in chunks.
 type reverseReader struct {
 	f      *os.File
-	buf    []byte // holds the file from offset on
+	buf    []byte // content of the file, starting at offset
 	offset int64
 }
 
@@ -92,14 +92,14 @@ func (b *reverseReader) previous(end int64) (start int64, record []byte, err err
 				return b.offset + int64(at) + 1, have[at+1:], nil
 			}
 		}
-		if err := b.more(end); err != nil {
+		if err := b.readPreviousChunk(end); err != nil {
 			return 0, nil, err
 		}
 	}
 }
 
-// more reads the chunk before the buffered data, and discards the data after end.
-func (b *reverseReader) more(end int64) error {
+// readPreviousChunk reads the chunk before the buffered data, and discards the data after end.
+func (b *reverseReader) readPreviousChunk(end int64) error {
 	size := min(tailChunk, b.offset)
 	keep := b.buf[:max(0, min(int64(len(b.buf)), end-b.offset))]
 	buf := make([]byte, size, size+int64(len(keep)))

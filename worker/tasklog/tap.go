@@ -23,8 +23,8 @@ const (
 	// frameDropped is the only frame kind besides stdout and stderr.
 	frameDropped = 0xff
 
-	// tapSize is the pipe's capacity, and tapBacklog the limit on unread data in it. Its pages are at
-	// least half full, so there is always room for one more frame and no frame is torn.
+	// tapSize is the pipe's capacity. tapBacklog is the limit on unread data in the pipe. The pipe's pages
+	// are at least half full, so there is always room for one more frame and no frame is torn.
 	tapSize    = 1 << 20
 	tapBacklog = 384 << 10
 
@@ -120,12 +120,12 @@ func (all taps) take(dir, name string) {
 	}
 	taskID, _, _ := strings.Cut(name, "@")
 	fd, err := unix.Open(path, unix.O_WRONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
-	if err != nil { // its daemon has died
+	if err != nil { // no reader: the daemon that created the tap has died
 		_ = os.Remove(path)
 		return
 	}
 	all[path] = &tapEnd{taskID: taskID, fd: fd}
-	_, errTask := os.Lstat(filepath.Join(dir, taskID+stdoutExt)) // without it, nothing would end the tap
+	_, errTask := os.Lstat(filepath.Join(dir, taskID+stdoutExt)) // the task's pipe must exist, or nothing would end the tap
 	_, errSize := unix.FcntlInt(uintptr(fd), unix.F_SETPIPE_SZ, tapSize)
 	if errors.Join(errTask, errSize) != nil || unix.Flock(fd, unix.LOCK_SH) != nil {
 		all.remove(path)

@@ -14,7 +14,7 @@ func (t *tapped) Dropped()           { t.out.WriteString("[dropped]") }
 // An unread tap blocks neither the task nor the logger, and reports dropped output. It survives a
 // logger restart.
 func TestTap(t *testing.T) {
-	p := newPlace(t)
+	p := newTestNode(t)
 	p.start(t)
 	w := p.task(t, "a")
 	tap, err := OpenTap(t.Context(), p.RunDir, "a")

@@ -2,12 +2,12 @@ package tasklog
 
 import "time"
 
-// unfinishedFor is how long a partial line waits for its newline. Progress bars and prompts never
+// partialLineTimeout is how long a partial line waits for its newline. Progress bars and prompts never
 // terminate their lines.
-const unfinishedFor = time.Second
+const partialLineTimeout = time.Second
 
-// unfinished tracks the pipes that have a buffered partial line, since when, and when to check them
-// next. The zero value is empty.
+// unfinished tracks the pipes that have a buffered partial line. It records when each line started
+// waiting, and when to check the pipes next. The zero value is empty.
 type unfinished struct {
 	since map[*pipe]time.Time
 	look  time.Time
@@ -26,21 +26,21 @@ func (u *unfinished) note(p *pipe, now time.Time) {
 		return
 	}
 	if len(u.since) == 0 {
-		u.look = now.Add(unfinishedFor)
+		u.look = now.Add(partialLineTimeout)
 	}
 	u.since[p] = now
 }
 
 func (u *unfinished) forget(p *pipe) { delete(u.since, p) }
 
-// due removes and returns the pipes whose partial line has waited for unfinishedFor.
+// due removes and returns the pipes whose partial line has waited for partialLineTimeout.
 func (u *unfinished) due(now time.Time) (pipes []*pipe) {
 	if len(u.since) == 0 || now.Before(u.look) {
 		return nil
 	}
-	u.look = now.Add(unfinishedFor)
+	u.look = now.Add(partialLineTimeout)
 	for p, since := range u.since {
-		at := since.Add(unfinishedFor)
+		at := since.Add(partialLineTimeout)
 		switch {
 		case !at.After(now):
 			pipes = append(pipes, p)

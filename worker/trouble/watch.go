@@ -38,7 +38,7 @@ type Check struct {
 	Cause whypb.Cause
 }
 
-// Watch runs checks. The zero value has none; use New otherwise.
+// Watch runs checks. The zero value has no checks; use New to create a Watch that has some.
 type Watch struct {
 	log     *slog.Logger
 	checks  []Check
@@ -91,8 +91,8 @@ func (w *Watch) Failures() (list []Failure) {
 	return list
 }
 
-// Now returns the current failures in check order. troubles keep the node from working; warnings do
-// not.
+// Now returns the current failures in check order. The first result lists the failures that keep the node
+// from working, and the second lists the warnings.
 func (w *Watch) Now() (troubles, warnings []string) {
 	for _, f := range w.Failures() {
 		if f.Warning {

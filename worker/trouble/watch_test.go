@@ -18,7 +18,7 @@ func after(d time.Duration) {
 	synctest.Wait()
 }
 
-func TestTroubleIsToldOnceItLasts(t *testing.T) {
+func TestConditionIsReportedAfterRepeatedFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var err atomic.Value // of error
 		w := New(slog.New(slog.DiscardHandler),
@@ -109,7 +109,7 @@ func TestWarnings(t *testing.T) {
 	})
 }
 
-func TestOneSlowLookIsNoTrouble(t *testing.T) {
+func TestSingleSlowProbeIsNotReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int32
 		w := New(slog.New(slog.DiscardHandler), Check{Name: "containerd", Look: func(ctx context.Context) error {

@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// Agent wraps the store of a cluster member. It also performs the node's part of the volume moves
-// that the managers order, and reports their progress along with the node's volumes.
+// Agent wraps the volume store of a node in a cluster. It also performs the node's part of the volume
+// moves that the managers order, and reports their progress along with the node's volumes.
 type Agent struct {
 	store  *Store
 	nodeID string
@@ -56,7 +56,8 @@ func (a *Agent) Held() ([]*clusterpb.NodeVolume, error) {
 // single reader.
 func (a *Agent) Changed() <-chan struct{} { return a.store.Changed() }
 
-// Order is Store.Order. A volume that has moved away is removed like any other.
+// Order applies the volume records as Store.Order does. A volume that has moved to another node is removed
+// like any other.
 func (a *Agent) Order(list []*clusterpb.Volume) error {
 	list = slices.Clone(list)
 	incoming := make(map[string]*clusterpb.Volume)

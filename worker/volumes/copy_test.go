@@ -9,7 +9,7 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-func TestOnlyWritersMarkCopy(t *testing.T) {
+func TestOnlyWritableMountsMarkVolumeAsWritten(t *testing.T) {
 	s := New(t.TempDir())
 	m := &clusterpb.VolumeMount{Volume: &clusterpb.VolumeSpec{Name: "data"}}
 	reported := func(_ string, err error) *clusterpb.NodeVolume {

@@ -24,7 +24,7 @@ func (s *Store) ensure(v directory, want *clusterpb.VolumeSpec) (*clusterpb.Volu
 	if order != nil && !order.GetRemoved() && len(want.GetOptions()) == 0 {
 		want = order.GetSpec()
 	}
-	if !exists(v.notes()) {
+	if !exists(v.specFile()) {
 		next, err := s.draft(want, order.GetPolicy())
 		if err != nil {
 			return nil, err
@@ -70,19 +70,19 @@ func (s *Store) draft(want *clusterpb.VolumeSpec, policy *clusterpb.VolumePolicy
 	return directory(dir), directory(dir).init(want)
 }
 
-// install renames a complete volume into place. how contains the renameat2(2) flags.
+// install renames a complete volume into place. The parameter how contains the renameat2(2) flags.
 func (s *Store) install(next directory, name string, how uint) error {
 	defer s.changed.Notify()
 	next.touch()
 	return next.rename(s.named(name), how)
 }
 
-// checkPresent fails if a volume with data has disappeared from the disk, so that it is not
-// silently recreated empty. For a loss that managers have not recorded, it fails once, which makes
-// the node report the loss. For writers, it keeps failing as long as the loss is on record. The
-// store must be locked.
+// checkPresent returns an error if a volume with data has disappeared from the disk, so that the volume is
+// not silently recreated empty. If managers have not recorded the loss yet, it fails once and makes the
+// node report the loss. For a writable mount, it keeps failing as long as the loss is on record. The store
+// must be locked.
 func checkPresent(s *Store, name string, writable bool) error {
-	if exists(s.named(name).notes()) {
+	if exists(s.named(name).specFile()) {
 		return nil
 	}
 	_, unreported := s.listed[name]

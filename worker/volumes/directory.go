@@ -22,18 +22,18 @@ type directory string
 
 func (v directory) data() string { return filepath.Join(string(v), "_data") }
 
-func (v directory) notes() string { return filepath.Join(string(v), "volume.json") }
+func (v directory) specFile() string { return filepath.Join(string(v), "volume.json") }
 
 // spec returns the spec that the volume was created with, or ErrNotExist if the volume does not
 // exist.
 func (v directory) spec() (*clusterpb.VolumeSpec, error) {
-	raw, err := os.ReadFile(v.notes())
+	raw, err := os.ReadFile(v.specFile())
 	if err != nil {
 		return nil, err
 	}
 	made := new(clusterpb.VolumeSpec)
 	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(raw, made); err != nil {
-		return nil, fmt.Errorf("read %s: %w", v.notes(), err)
+		return nil, fmt.Errorf("read %s: %w", v.specFile(), err)
 	}
 	return made, nil
 }
@@ -46,8 +46,8 @@ func (v directory) init(want *clusterpb.VolumeSpec) error {
 	}
 	// The modification time of volume.json identifies this copy, so set it with the clock's full
 	// precision instead of the kernel's tick.
-	return cmp.Or(os.Mkdir(v.data(), 0o755), os.WriteFile(v.notes(), raw, 0o600), os.Chtimes(v.notes(), time.Time{}, time.Now()),
-		synced(v.notes()), synced(string(v)))
+	return cmp.Or(os.Mkdir(v.data(), 0o755), os.WriteFile(v.specFile(), raw, 0o600), os.Chtimes(v.specFile(), time.Time{}, time.Now()),
+		syncPath(v.specFile()), syncPath(string(v)))
 }
 
 // touch updates the volume's last-used time, if the volume exists.
@@ -56,8 +56,8 @@ func (v directory) touch() {
 	_ = os.Chtimes(string(v), now, now)
 }
 
-// markWritten is touch for a writer. The first mark is synced before the task starts, because an
-// unmarked copy never attracts a task.
+// markWritten updates the last-used time like touch, and marks the volume as written. The first mark is
+// synced to disk before the task starts, because an unmarked copy has no effect on task placement.
 func (v directory) markWritten() error {
 	info, err := os.Stat(string(v))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -70,20 +70,20 @@ func (v directory) markWritten() error {
 		v.touch()
 		return nil
 	}
-	return cmp.Or(os.Chtimes(string(v), time.Time{}, time.Now()), synced(string(v)))
+	return cmp.Or(os.Chtimes(string(v), time.Time{}, time.Now()), syncPath(string(v)))
 }
 
-// rename moves the volume durably, so that a power failure does not undo it. how contains the
-// renameat2(2) flags.
+// rename moves the volume durably, so that a power failure does not undo it. The parameter how contains
+// the renameat2(2) flags.
 func (v directory) rename(to directory, how uint) error {
 	if err := unix.Renameat2(unix.AT_FDCWD, string(v), unix.AT_FDCWD, string(to), how); err != nil {
 		return &os.LinkError{Op: "rename", Old: string(v), New: string(to), Err: err}
 	}
-	return synced(filepath.Dir(string(to)))
+	return syncPath(filepath.Dir(string(to)))
 }
 
-// synced syncs a file or directory to disk.
-func synced(path string) error {
+// syncPath syncs a file or directory to disk.
+func syncPath(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err

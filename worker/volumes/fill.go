@@ -36,7 +36,7 @@ func IsEmpty(dir string) (bool, error) {
 		return false, err
 	}
 	defer f.Close()
-	names, err := f.Readdirnames(2) // one more than a copy in progress has
+	names, err := f.Readdirnames(2) // a copy in progress has one entry, so two are enough
 	if err != nil && !errors.Is(err, io.EOF) {
 		return false, err
 	}
@@ -57,7 +57,7 @@ func (s *Store) Fill(dir, from string) error {
 }
 
 func fill(dir, from string) error {
-	if err := settle(dir); err != nil {
+	if err := moveIntoPlace(dir); err != nil {
 		return err
 	}
 	if empty, err := IsEmpty(dir); !empty || err != nil {
@@ -74,11 +74,11 @@ func fill(dir, from string) error {
 	if err := os.Rename(half, filepath.Join(dir, wholeCopy)); err != nil {
 		return err
 	}
-	return settle(dir)
+	return moveIntoPlace(dir)
 }
 
-// settle moves a complete copy into place.
-func settle(dir string) error {
+// moveIntoPlace moves a complete copy into place.
+func moveIntoPlace(dir string) error {
 	whole := filepath.Join(dir, wholeCopy)
 	info, err := os.Lstat(whole)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -110,10 +110,10 @@ func settle(dir string) error {
 	return os.RemoveAll(whole)
 }
 
-// confined calls f with two host directories on a thread that can see nothing else of the host.
-// Another task that uses the volume could replace a directory with a symlink during the copy, and
-// that link must not lead to host files. room is a directory that is mounted over for that thread
-// only.
+// confined calls f with two host directories on a thread that can see nothing else of the host. Another
+// task that uses the volume could replace a directory with a symlink during the copy, and that link must
+// not lead to host files. The parameter room is a directory to use as a mount point. That mount is visible
+// only to the thread.
 func confined(dir, from, room string, f func(dir, from string) error) error {
 	return runOnDisposableThread(func() error {
 		if err := enter(dir, from, room); err != nil {

@@ -35,23 +35,23 @@ func (s *Store) Held() (list []*clusterpb.NodeVolume, err error) {
 			made = new(clusterpb.VolumeSpec)
 		}
 		used, errUsed := os.Stat(string(v))
-		created, errCreated := os.Stat(v.notes())
+		created, errCreated := os.Stat(v.specFile())
 		if errUsed != nil || errCreated != nil {
 			continue
 		}
 		made.Name = d.Name()
 		list = append(list, &clusterpb.NodeVolume{Spec: made, CreatedAt: timestamppb.New(created.ModTime()), UsedAt: timestamppb.New(used.ModTime())})
 	}
-	remember(s, list)
+	recordListed(s, list)
 	return list, nil
 }
 
-// remember records the volumes with data, for checkPresent.
-func remember(s *Store, list []*clusterpb.NodeVolume) {
+// recordListed records the volumes with data, for checkPresent.
+func recordListed(s *Store, list []*clusterpb.NodeVolume) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, v := range list {
-		if name := v.GetSpec().GetName(); volume.HasData(v) && exists(s.named(name).notes()) { // it may have been removed meanwhile
+		if name := v.GetSpec().GetName(); volume.HasData(v) && exists(s.named(name).specFile()) { // it may have been removed meanwhile
 			s.listed[name] = v
 		}
 	}
@@ -74,7 +74,7 @@ func (s *Store) Order(list []*clusterpb.Volume) (err error) {
 		name := v.GetSpec().GetName()
 		s.orders[name] = v
 		recorded := func(c *clusterpb.VolumeCopy) bool { return c.GetMissing() && volume.IsCopy(s.listed[name], c) }
-		if v.GetRemoved() || slices.ContainsFunc(v.GetCopies(), recorded) && !exists(s.named(name).notes()) {
+		if v.GetRemoved() || slices.ContainsFunc(v.GetCopies(), recorded) && !exists(s.named(name).specFile()) {
 			delete(s.listed, name)
 		}
 		if v.GetRemoved() && !s.isClaimed(name) {
@@ -106,14 +106,14 @@ func (s *Store) discard(v directory) error {
 		return err
 	}
 	go s.sweep()
-	return synced(s.dir) // otherwise a power failure could restore a volume reported as removed
+	return syncPath(s.dir) // otherwise a power failure could restore a volume reported as removed
 }
 
 // goneDir is the name prefix of directories that contain a discarded volume.
 const goneDir = ".gone-"
 
-// sweep deletes discarded volumes, including an earlier daemon's, and the drafts that such a daemon
-// left behind.
+// sweep deletes discarded volumes, including those that an earlier daemon discarded. It also deletes the
+// drafts that an earlier daemon left behind.
 func (s *Store) sweep() {
 	dirs, _ := readDir(s.dir) // retried when the next volume is discarded
 	for _, d := range dirs {

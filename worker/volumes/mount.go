@@ -49,9 +49,9 @@ func removeEmpty(path string) error {
 	return nil
 }
 
-// part bind-mounts a subpath of root at the path at, and returns that path. Symlinks created by a
-// container cannot escape root, even if they change concurrently.
-func part(root, subpath, at string) (string, error) {
+// mountSubpath bind-mounts a subpath of root and returns the mount point, which is the parameter at.
+// Symlinks created by a container cannot escape root, even if they change concurrently.
+func mountSubpath(root, subpath, at string) (string, error) {
 	if there, err := isMounted(at); there || err != nil {
 		return at, err
 	}

@@ -32,7 +32,7 @@ func TestSecretsAreMountOptions(t *testing.T) {
 	}
 	must(t, s.Order([]*clusterpb.Volume{order("nas"), order("other")}))
 	var ours, theirs unix.Stat_t
-	must(t, unix.Stat(give(t, s, "a", 0, named("nas")), &ours), unix.Stat(give(t, s, "a", 1, named("other", "tmpfs", "elsewhere", "")), &theirs))
+	must(t, unix.Stat(acquireVolume(t, s, "a", 0, named("nas")), &ours), unix.Stat(acquireVolume(t, s, "a", 1, named("other", "tmpfs", "elsewhere", "")), &theirs))
 	release(t, s, "a")
 	if ours.Uid != 4711 || theirs.Uid != 0 || strings.Contains(read(t, s.dir, "nas/volume.json"), "4711") {
 		t.Errorf("uid %d, with other options %d; on disk %s", ours.Uid, theirs.Uid, read(t, s.dir, "nas/volume.json"))
@@ -48,9 +48,9 @@ func limited(name string) *clusterpb.VolumeMount {
 	return &clusterpb.VolumeMount{Volume: &clusterpb.VolumeSpec{Name: name, Options: map[string]string{"size": "2m"}}}
 }
 
-// TestDiskThatCannotHaveAVolume checks that a volume is not created if its size limit cannot be
+// TestCreateFailsWithoutQuotaOrSpace checks that a volume is not created if its size limit cannot be
 // enforced or its required space is not available.
-func TestDiskThatCannotHaveAVolume(t *testing.T) {
+func TestCreateFailsWithoutQuotaOrSpace(t *testing.T) {
 	s := open(t)
 	must(t, os.Mkdir(s.dir, 0o700), unix.Mount("tmpfs", s.dir, "tmpfs", 0, "size=4m"))
 	defer func() { must(t, unmount(s.dir)) }()
@@ -72,7 +72,7 @@ func TestProjectQuota(t *testing.T) {
 		t.Skip("the file system of TMPDIR enforces no project quotas")
 	}
 	for n, name := range []string{"one", "two"} {
-		dir := give(t, s, "a", n, limited(name))
+		dir := acquireVolume(t, s, "a", n, limited(name))
 		must(t, runOnDisposableThread(func() error {
 			// As in a container: ext4 lets CAP_SYS_RESOURCE exceed a quota.
 			if err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &new([2]unix.CapUserData)[0]); err != nil {

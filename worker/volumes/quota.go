@@ -46,8 +46,8 @@ type fsxattr struct {
 	_       [3]uint32
 }
 
-// Project IDs come from a range that starts at this number and has this length, far above the IDs
-// that administrators and Docker assign.
+// projectRange is both the first project ID that muster uses and the number of such IDs. They are far
+// above the IDs that administrators and Docker assign.
 const projectRange = 1 << 30
 
 var errNoQuota = errors.New("a size limit needs project quotas, which the node's disk does not enforce: " +

@@ -8,11 +8,11 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// TestDamagedVolumeIsStillHeld checks that a damaged volume is still reported. Otherwise its task
+// TestDamagedVolumeIsStillReported checks that a damaged volume is still reported. Otherwise its task
 // would start empty on another node.
-func TestDamagedVolumeIsStillHeld(t *testing.T) {
+func TestDamagedVolumeIsStillReported(t *testing.T) {
 	s := open(t)
-	give(t, s, "a", 0, named("data"))
+	acquireVolume(t, s, "a", 0, named("data"))
 	write(t, s.dir, "data/volume.json", "{")
 	write(t, s.dir, "stray", "")
 	if held, err := s.Held(); err != nil || len(held) != 1 || held[0].GetSpec().GetName() != "data" {
@@ -20,7 +20,7 @@ func TestDamagedVolumeIsStillHeld(t *testing.T) {
 	}
 }
 
-func TestWhatIsStillToBeFilled(t *testing.T) {
+func TestIsEmpty(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, "placed", "")
 	must(t, os.Mkdir(filepath.Join(dir, wholeCopy), 0o700))
@@ -32,7 +32,7 @@ func TestWhatIsStillToBeFilled(t *testing.T) {
 	}
 }
 
-func TestOnlyDraftsOfACrashAreSwept(t *testing.T) {
+func TestSweepRemovesOnlyDraftsOfEarlierDaemon(t *testing.T) {
 	before := New(t.TempDir())
 	s := New(before.dir)
 	left, errLeft := before.draft(nil, nil)
@@ -43,12 +43,12 @@ func TestOnlyDraftsOfACrashAreSwept(t *testing.T) {
 	}
 }
 
-// TestNodeGuardsWhatTasksHave checks that a node protects volumes in use by tasks, regardless of
+// TestVolumesInUseAreProtected checks that a node protects volumes in use by tasks, regardless of
 // the managers' state.
-func TestNodeGuardsWhatTasksHave(t *testing.T) {
+func TestVolumesInUseAreProtected(t *testing.T) {
 	s := open(t)
 	server := Server{Store: s}
-	give(t, s, "a", 0, named("data"))
+	acquireVolume(t, s, "a", 0, named("data"))
 	next, err := s.draft(nil, nil)
 	must(t, err)
 	if err := server.commit(next, "data", true); !errdefs.IsFailedPrecondition(err) {
@@ -56,7 +56,7 @@ func TestNodeGuardsWhatTasksHave(t *testing.T) {
 	}
 	release(t, s, "a")
 	err = server.read("data", false, func(string) error {
-		give(t, s, "b", 0, named("data"))
+		acquireVolume(t, s, "b", 0, named("data"))
 		release(t, s, "b")
 		return nil
 	})

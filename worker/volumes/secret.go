@@ -18,8 +18,8 @@ type Fetch = func(ctx context.Context, r *dispatchpb.FetchFileRequest) (*dispatc
 // fetchTimeout limits how long fetching a volume's secrets may take.
 const fetchTimeout = 30 * time.Second
 
-// withSecrets returns the options of a volume with KEY=CONTENT added to the option o for
-// each of its secrets. The result is for the kernel alone: it must not be stored or shown.
+// withSecrets returns a volume's options with KEY=CONTENT appended to the "o" option for each of its
+// secrets. The result must only be passed to the kernel, and never stored or shown.
 func withSecrets(ctx context.Context, fetch Fetch, options map[string]string, v *clusterpb.Volume) (map[string]string, error) {
 	if !maps.Equal(options, v.GetSpec().GetOptions()) {
 		return options, nil // the service specifies another server, which must not get the secrets

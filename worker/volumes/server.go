@@ -42,8 +42,8 @@ func (s Server) ExportVolume(r *nodepb.ExportVolumeRequest, stream nodepb.Volume
 	})
 }
 
-// A finished task gets releaseTimeout to release a volume. The release is polled every
-// releasePeriod.
+// releaseTimeout is how long a finished task may take to release a volume. releasePeriod is the polling
+// interval while waiting for that.
 const (
 	releaseTimeout = 30 * time.Second
 	releasePeriod  = 100 * time.Millisecond
@@ -102,8 +102,8 @@ func (s Server) writeBase(w io.Writer, dir string, since time.Time) error {
 	return archive.WriteBase(w, dir, since)
 }
 
-// read calls f with a volume's content directory. It fails if the volume was removed or replaced in
-// the meantime or, unless live, if a task used it.
+// read calls f with a volume's content directory. It fails if the volume was removed or replaced during
+// the call. If live is false, it also fails if a task used the volume.
 func (s Server) read(name string, live bool, f func(dir string) error) error {
 	if err := spec.ValidateVolume(&clusterpb.VolumeSpec{Name: name}); err != nil {
 		return err
@@ -131,8 +131,8 @@ func (s Server) read(name string, live bool, f func(dir string) error) error {
 	return err
 }
 
-// check rejects a volume that is not on the node's disk or, unless live, is in use by a task. The
-// store must be locked.
+// check rejects a volume that is not on the node's disk. If live is false, it also rejects a volume that a
+// task is using. The store must be locked.
 func (s Server) check(name string, live bool) error {
 	switch made, err := s.Store.named(name).spec(); {
 	case !live && s.Store.isClaimed(name):

@@ -43,8 +43,8 @@ func New(dir string) *Store {
 	return &Store{Kernel: linux{}, dir: dir, drafts: draftDir + id.New(), changed: wait.NewSignal(), listed: make(map[string]*clusterpb.NodeVolume)}
 }
 
-// The store's directory has a subdirectory for each named volume, and one for the tasks, whose name
-// is not a valid volume name. Each task has a directory per mount, with these entries:
+// The store's directory has a subdirectory for each named volume. It also has one subdirectory for all
+// tasks, whose name is not a valid volume name. Each task has a directory per mount, with these entries:
 const (
 	tasksDir = ".tasks"
 	nameFile = "name"   // the volume's name, for a named volume
@@ -91,7 +91,7 @@ func (s *Store) acquire(ctx context.Context, taskID string, n int, m *clusterpb.
 		s.changed.Notify()
 	}
 	if err == nil && m.GetSubpath() != "" {
-		path, err = part(path, m.GetSubpath(), filepath.Join(at, partPath))
+		path, err = mountSubpath(path, m.GetSubpath(), filepath.Join(at, partPath))
 	}
 	if err != nil && name != "" {
 		return "", fmt.Errorf("volume %s: %w", name, err)
@@ -145,7 +145,7 @@ func (s *Store) open(ctx context.Context, v directory, want *clusterpb.VolumeSpe
 	}
 }
 
-// Image mounts an image for a task's mount number n and returns the path. layers provides the
+// Image mounts an image for a task's mount number n and returns the path. The layers callback provides the
 // mounts, and is not called again once the image is mounted. The mount lasts until Release.
 func (s *Store) Image(taskID string, n int, subpath string, layers func() ([]mount.Mount, error)) (string, error) {
 	at := s.mountDir(taskID, n)
@@ -169,11 +169,11 @@ func (s *Store) Image(taskID string, n int, subpath string, layers func() ([]mou
 	if subpath == "" {
 		return root, nil
 	}
-	return part(root, subpath, filepath.Join(at, partPath))
+	return mountSubpath(root, subpath, filepath.Join(at, partPath))
 }
 
-// Release unmounts a task's mounts and removes its anonymous volumes. Named volumes are kept. free
-// is called for each image mount after it is unmounted.
+// Release unmounts a task's mounts and removes its anonymous volumes. Named volumes are kept. The free
+// callback is called for each image mount after it is unmounted.
 func (s *Store) Release(taskID string, free func(n int) error) error {
 	mounts, err := readDir(s.task(taskID))
 	if err != nil {

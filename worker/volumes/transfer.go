@@ -22,9 +22,9 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-// A volume that moves to this node is assembled in incomingDir/MOVE/NAME. Each pass is extracted
-// into partialDir there and renamed once it is on disk: the first to baseDir, the second to the
-// volume's content directory. A restarted daemon can therefore see which passes are done.
+// A volume that moves to this node is assembled in incomingDir/MOVE/NAME. Each pass is extracted into
+// partialDir there, and renamed once it is on disk. The first pass is renamed to baseDir, and the second
+// to the volume's content directory. A restarted daemon can therefore see which passes are done.
 const (
 	incomingDir = ".incoming"
 	partialDir  = "partial"
@@ -32,15 +32,15 @@ const (
 )
 
 const (
-	// transferTries is how many times a phase may fail, over about 20 s, before the failure is
-	// reported. The source may receive a phase change later than this node, or its daemon may
-	// restart.
+	// transferTries is how many times a phase may fail, over about 20 s, before the failure is reported.
+	// Retries are needed because the source may receive a phase change later than this node, or its daemon
+	// may restart.
 	transferTries = 12
 	// progressPeriod is the minimum interval between progress reports, each of which is a raft write.
 	progressPeriod = 2 * time.Second
 )
 
-// transfer is the target's work for one volume in one phase of its move.
+// transfer is the work that the target node does for one volume in one phase of its move.
 type transfer struct {
 	agent  *Agent
 	volume *clusterpb.Volume
@@ -118,7 +118,7 @@ func (t *transfer) work(ctx context.Context) error {
 	s, name, phase := t.agent.store, t.volume.GetId(), t.volume.GetMove().GetPhase()
 	if exists(string(s.named(name))) {
 		if phase == volume.Switching {
-			return synced(s.dir) // an earlier try installed it
+			return syncPath(s.dir) // an earlier try installed it
 		}
 		return fmt.Errorf("it already has its own volume %s", name)
 	}
@@ -133,8 +133,8 @@ func (t *transfer) work(ctx context.Context) error {
 	if err != nil && !errors.Is(err, archive.ErrNoBase) && !errors.Is(err, unix.ENOSPC) && !errors.Is(err, unix.EDQUOT) {
 		return err
 	}
-	// The base is no longer needed, is incomplete, or takes up needed space. In the first case the
-	// full pass has nothing left to do.
+	// Remove the base: the delta pass succeeded, found it incomplete, or ran out of space. If the delta
+	// pass succeeded, the full pass has nothing left to do.
 	if err := os.RemoveAll(base); err != nil {
 		return err
 	}
@@ -154,16 +154,17 @@ func (t *transfer) prepare() error {
 		return err
 	}
 	defer os.RemoveAll(string(next))
-	if err := errors.Join(os.Remove(next.data()), os.MkdirAll(filepath.Dir(string(t.dir)), 0o700), synced(string(next))); err != nil {
+	if err := errors.Join(os.Remove(next.data()), os.MkdirAll(filepath.Dir(string(t.dir)), 0o700), syncPath(string(next))); err != nil {
 		return err
 	}
 	return os.Rename(string(next), string(t.dir))
 }
 
-// fetch creates the directory into from one pass, unless it already exists.
+// fetch receives one pass and extracts it to the directory named by into, unless that directory already
+// exists.
 func (t *transfer) fetch(ctx context.Context, pass nodepb.FetchVolumeRequest_Pass, into, base string) error {
 	if exists(into) {
-		return synced(string(t.dir))
+		return syncPath(string(t.dir))
 	}
 	partial, m := filepath.Join(string(t.dir), partialDir), t.volume.GetMove()
 	if err := errors.Join(os.RemoveAll(partial), os.Mkdir(partial, 0o700)); err != nil {
@@ -184,7 +185,7 @@ func (t *transfer) fetch(ctx context.Context, pass nodepb.FetchVolumeRequest_Pas
 	if err := t.agent.store.Kernel.Sync(partial); err != nil {
 		return err
 	}
-	return errors.Join(os.Rename(partial, into), synced(string(t.dir)))
+	return errors.Join(os.Rename(partial, into), syncPath(string(t.dir)))
 }
 
 func exists(name string) bool {

@@ -60,7 +60,7 @@ func TestTransfer(t *testing.T) {
 			time.Sleep(time.Until(now) + time.Hour) // so all files look older than the move
 			source, target := New(t.TempDir()), New(t.TempDir())
 			source.Kernel, target.Kernel = unsynced{}, unsynced{}
-			dir, dial, started := give(t, source, "a", 0, named("data")), serve(t, source), timestamppb.Now()
+			dir, dial, started := acquireVolume(t, source, "a", 0, named("data")), serve(t, source), timestamppb.Now()
 			received := func(phase clusterpb.VolumeMove_Phase) int {
 				order := []*clusterpb.Volume{{
 					Id: "data", Spec: named("data").GetVolume(), Move: &clusterpb.VolumeMove{Id: "m", Target: "target", Phase: phase, StartedAt: started},

@@ -38,8 +38,8 @@ func named(name string, options ...string) *clusterpb.VolumeMount {
 	return v
 }
 
-// give acquires a volume for a task and returns its path.
-func give(t *testing.T, s *Store, taskID string, n int, m *clusterpb.VolumeMount) string {
+// acquireVolume acquires a volume for a task and returns its path.
+func acquireVolume(t *testing.T, s *Store, taskID string, n int, m *clusterpb.VolumeMount) string {
 	t.Helper()
 	at, err := s.Volume(t.Context(), taskID, n, m)
 	if err != nil {
@@ -75,17 +75,17 @@ func read(t *testing.T, dir, name string) string {
 // daemon restart. An anonymous volume belongs to one task.
 func TestVolumesOutliveTasks(t *testing.T) {
 	s := open(t)
-	first := give(t, s, "t1", 0, named("data"))
+	first := acquireVolume(t, s, "t1", 0, named("data"))
 	write(t, first, "x", "kept")
-	own := give(t, s, "t1", 1, named(""))
+	own := acquireVolume(t, s, "t1", 1, named(""))
 	write(t, own, "x", "gone")
-	if again := give(t, s, "t1", 1, named("")); again != own || read(t, again, "x") != "gone" {
+	if again := acquireVolume(t, s, "t1", 1, named("")); again != own || read(t, again, "x") != "gone" {
 		t.Errorf("the task's own volume moved from %s to %s", own, again)
 	}
 	release(t, s, "t1")
 	release(t, s, "t1")
 	s = New(s.dir)
-	if got := read(t, give(t, s, "t2", 0, named("data")), "x"); got != "kept" {
+	if got := read(t, acquireVolume(t, s, "t2", 0, named("data")), "x"); got != "kept" {
 		t.Errorf("the next task reads %q", got)
 	}
 	if _, err := os.Stat(own); !errors.Is(err, fs.ErrNotExist) {
@@ -106,7 +106,7 @@ func TestDevices(t *testing.T) {
 	s, device := open(t), t.TempDir()
 	write(t, device, "x", "theirs")
 	memory := named("fast", "tmpfs", "tmpfs", "size=1m,mode=0750")
-	a, b := give(t, s, "a", 0, memory), give(t, s, "b", 0, memory)
+	a, b := acquireVolume(t, s, "a", 0, memory), acquireVolume(t, s, "b", 0, memory)
 	write(t, a, "x", "shared")
 	if got := read(t, b, "x"); got != "shared" {
 		t.Errorf("the other task reads %q", got)
@@ -120,7 +120,7 @@ func TestDevices(t *testing.T) {
 		t.Errorf("after all tasks were released the file contains %q", got)
 	}
 	for _, name := range []string{"", "host"} {
-		at := give(t, s, "c", 0, named(name, "none", device, "bind"))
+		at := acquireVolume(t, s, "c", 0, named(name, "none", device, "bind"))
 		if got := read(t, at, "x"); got != "theirs" {
 			t.Errorf("the file from the device contains %q", got)
 		}
@@ -136,11 +136,11 @@ func TestDevices(t *testing.T) {
 	release(t, s, "d")
 }
 
-// TestParts checks that a subpath stays inside its volume, regardless of symlinks.
-func TestParts(t *testing.T) {
+// TestSubpathStaysInsideVolume checks that a subpath stays inside its volume, regardless of symlinks.
+func TestSubpathStaysInsideVolume(t *testing.T) {
 	s, outside := open(t), t.TempDir()
 	write(t, outside, "x", "outside")
-	all := give(t, s, "t1", 0, named("data"))
+	all := acquireVolume(t, s, "t1", 0, named("data"))
 	for _, err := range []error{
 		os.MkdirAll(filepath.Join(all, "a/b"), 0o755), os.Symlink(outside, filepath.Join(all, "out")), os.Symlink("a", filepath.Join(all, "in")),
 		os.Symlink("/a/b", filepath.Join(all, "abs")),
@@ -154,14 +154,14 @@ func TestParts(t *testing.T) {
 		m := named("data")
 		m.Subpath = tt.subpath
 		for range 2 {
-			if got := read(t, give(t, s, "t2", n, m), "x"); got != tt.want {
+			if got := read(t, acquireVolume(t, s, "t2", n, m), "x"); got != tt.want {
 				t.Errorf("%s has %q, want %q", tt.subpath, got, tt.want)
 			}
 		}
 	}
 	file := named("data")
 	file.Subpath = "a/x"
-	if raw, err := os.ReadFile(give(t, s, "t2", 9, file)); err != nil || string(raw) != "inside" {
+	if raw, err := os.ReadFile(acquireVolume(t, s, "t2", 9, file)); err != nil || string(raw) != "inside" {
 		t.Errorf("a file: %q, %v", raw, err)
 	}
 	for _, subpath := range []string{"out", "out/x", "nope"} {
@@ -210,7 +210,7 @@ func TestFill(t *testing.T) {
 		t.Fatal(err)
 	}
 	write(t, filepath.Join(image, "sub"), "x", "new")
-	at := give(t, s, "t1", 0, named("data"))
+	at := acquireVolume(t, s, "t1", 0, named("data"))
 	// Simulate an earlier copy that was interrupted.
 	if err := errors.Join(os.Mkdir(filepath.Join(at, halfCopy), 0o700), os.WriteFile(filepath.Join(at, halfCopy, "torn"), nil, 0o600)); err != nil {
 		t.Fatal(err)
@@ -236,9 +236,9 @@ func TestFill(t *testing.T) {
 	release(t, s, "t1")
 }
 
-// TestFillAgain checks that a complete copy that was not yet moved into place is moved, and that
-// files written meanwhile are kept.
-func TestFillAgain(t *testing.T) {
+// TestFillResumesInterruptedMove checks that a complete copy that was not yet moved into place is moved,
+// and that files written meanwhile are kept.
+func TestFillResumesInterruptedMove(t *testing.T) {
 	dir := t.TempDir()
 	whole := filepath.Join(dir, wholeCopy)
 	if err := os.Mkdir(whole, 0o755); err != nil {
@@ -247,7 +247,7 @@ func TestFillAgain(t *testing.T) {
 	write(t, whole, "a", "image")
 	write(t, whole, "b", "image")
 	write(t, dir, "a", "mine")
-	if err := settle(dir); err != nil || read(t, dir, "a") != "mine" || read(t, dir, "b") != "image" {
+	if err := moveIntoPlace(dir); err != nil || read(t, dir, "a") != "mine" || read(t, dir, "b") != "image" {
 		t.Errorf("a is %q, b %q, %v", read(t, dir, "a"), read(t, dir, "b"), err)
 	}
 	if _, err := os.Stat(whole); !errors.Is(err, fs.ErrNotExist) {
@@ -259,7 +259,7 @@ func TestFillAgain(t *testing.T) {
 // another task.
 func TestFillIsConfined(t *testing.T) {
 	s, outside := open(t), t.TempDir()
-	at := give(t, s, "t1", 0, named("data"))
+	at := acquireVolume(t, s, "t1", 0, named("data"))
 	if err := os.Symlink(outside, filepath.Join(at, "link")); err != nil {
 		t.Fatal(err)
 	}
@@ -283,14 +283,14 @@ func TestDeviceOptions(t *testing.T) {
 		return map[string]string{"nas": "10.0.0.9"}[host] + strings.TrimPrefix(host, "nas"), nil
 	}
 	tests := map[string]struct{ kind, device, o, want string }{
-		"a directory":              {"none", "/srv", "bind", "bind"},
-		"a disk":                   {"ext4", "/dev/sdb1", "", ""},
-		"a server by its name":     {"nfs", "nas:/x", "rw,nfsvers=4", "rw,nfsvers=4,addr=10.0.0.9"},
-		"by address":               {"nfs4", "[fd00::9]:/x", "", "addr=fd00::9"},
-		"by option":                {"nfs", ":/x", "addr=nas,rw", "rw,addr=10.0.0.9"},
-		"a share":                  {"cifs", "//nas/share/x", "username=u", "username=u,addr=10.0.0.9"},
-		"no server":                {"nfs", ":/x", "rw", "no server specified"},
-		"a server that is unknown": {"nfs", "nope:/x", "", "resolve the server of device nope:/x: no such host nope"},
+		"a directory":               {"none", "/srv", "bind", "bind"},
+		"a disk":                    {"ext4", "/dev/sdb1", "", ""},
+		"a server by its name":      {"nfs", "nas:/x", "rw,nfsvers=4", "rw,nfsvers=4,addr=10.0.0.9"},
+		"server by IP address":      {"nfs4", "[fd00::9]:/x", "", "addr=fd00::9"},
+		"server in the addr option": {"nfs", ":/x", "addr=nas,rw", "rw,addr=10.0.0.9"},
+		"CIFS share":                {"cifs", "//nas/share/x", "username=u", "username=u,addr=10.0.0.9"},
+		"no server":                 {"nfs", ":/x", "rw", "no server specified"},
+		"unresolvable server":       {"nfs", "nope:/x", "", "resolve the server of device nope:/x: no such host nope"},
 	}
 	for name, tt := range tests {
 		m, err := device(map[string]string{"type": tt.kind, "device": tt.device, "o": tt.o}, lookup)
@@ -300,9 +300,9 @@ func TestDeviceOptions(t *testing.T) {
 	}
 }
 
-// TestFirstThread checks that unsharing on other threads does not change the process's mount
-// namespace.
-func TestFirstThread(t *testing.T) {
+// TestUnshareKeepsProcessMountNamespace checks that unsharing on other threads does not change the
+// process's mount namespace.
+func TestUnshareKeepsProcessMountNamespace(t *testing.T) {
 	needs.Root(t, "mounts")
 	before, err := os.Readlink("/proc/self/ns/mnt")
 	for range 50 {
@@ -313,15 +313,15 @@ func TestFirstThread(t *testing.T) {
 	}
 }
 
-// TestImpatience checks that Volume returns when its caller cancels.
-func TestImpatience(t *testing.T) {
+// TestVolumeReturnsOnCancel checks that Volume returns when its caller cancels.
+func TestVolumeReturnsOnCancel(t *testing.T) {
 	s := open(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := s.Volume(ctx, "t1", 0, named("data", "tmpfs", "tmpfs", "")); err != nil && !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
-	give(t, s, "t2", 0, named("data", "tmpfs", "tmpfs", ""))
+	acquireVolume(t, s, "t2", 0, named("data", "tmpfs", "tmpfs", ""))
 	release(t, s, "t1")
 	release(t, s, "t2")
 }
@@ -335,10 +335,10 @@ func TestOrders(t *testing.T) {
 	if err := s.Order([]*clusterpb.Volume{{Spec: asked}}); err != nil {
 		t.Fatal(err)
 	}
-	if got := read(t, give(t, s, "a", 0, named("host")), "x"); got != "theirs" {
+	if got := read(t, acquireVolume(t, s, "a", 0, named("host")), "x"); got != "theirs" {
 		t.Errorf("the file from the device contains %q", got)
 	}
-	write(t, give(t, s, "a", 1, named("data")), "x", "kept")
+	write(t, acquireVolume(t, s, "a", 1, named("data")), "x", "kept")
 	names := func() (all string) {
 		list, err := s.Held()
 		if err != nil {
@@ -365,7 +365,7 @@ func TestOrders(t *testing.T) {
 	if got := read(t, device, "x"); got != "theirs" {
 		t.Errorf("the device has %q", got)
 	}
-	if got := read(t, give(t, s, "b", 0, named("data")), "x"); got != "" {
+	if got := read(t, acquireVolume(t, s, "b", 0, named("data")), "x"); got != "" {
 		t.Errorf("a new volume of that name has %q", got)
 	}
 	release(t, s, "b")

@@ -30,24 +30,24 @@ func Apply(ctx context.Context, s *specs.Spec, t *clusterpb.TaskSpec, m Machine)
 	if c.GetOpenPaths() || c.GetPrivileged() {
 		s.Linux.MaskedPaths, s.Linux.ReadonlyPaths = nil, nil
 	}
-	share(s, t)
+	shareNamespaces(s, t)
 	if err := devices(ctx, s, c); err != nil {
 		return err
 	}
-	if err := limit(s, t.GetLimits(), m); err != nil {
+	if err := setLimits(s, t.GetLimits(), m); err != nil {
 		return err
 	}
-	protect(s.Linux.Resources.Memory, t.GetReservations().GetMemoryBytes(), m)
-	if err := profile(s, c, m); err != nil {
+	protectMemory(s.Linux.Resources.Memory, t.GetReservations().GetMemoryBytes(), m)
+	if err := setAppArmor(s, c, m); err != nil {
 		return err
 	}
-	// It depends on the capabilities, so it comes last.
-	s.Linux.Seccomp, err = filter(s, c, m)
+	// The seccomp profile depends on the capabilities, so it comes last.
+	s.Linux.Seccomp, err = seccompProfile(s, c, m)
 	return err
 }
 
-// change applies containerd spec options that need neither a client nor a container.
-func change(ctx context.Context, s *specs.Spec, opts ...oci.SpecOpts) error {
+// applyOpts applies containerd spec options that need neither a client nor a container.
+func applyOpts(ctx context.Context, s *specs.Spec, opts ...oci.SpecOpts) error {
 	for _, o := range opts {
 		if err := o(ctx, nil, nil, s); err != nil {
 			return err
@@ -56,8 +56,8 @@ func change(ctx context.Context, s *specs.Spec, opts ...oci.SpecOpts) error {
 	return nil
 }
 
-// profile sets the AppArmor profile of the process.
-func profile(s *specs.Spec, c *clusterpb.ContainerSpec, m Machine) error {
+// setAppArmor sets the AppArmor profile of the process.
+func setAppArmor(s *specs.Spec, c *clusterpb.ContainerSpec, m Machine) error {
 	name := c.GetApparmor()
 	if name == "" || name == spec.Unconfined {
 		return nil

@@ -12,8 +12,9 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// TestMachines checks how hosts with other features than the test host configure or reject a task.
-func TestMachines(t *testing.T) {
+// TestHostFeatures checks how a task is configured or rejected on hosts whose features differ from the
+// test host's.
+func TestHostFeatures(t *testing.T) {
 	limits := func(r *clusterpb.Resources) func(*clusterpb.TaskSpec) {
 		return func(s *clusterpb.TaskSpec) { s.Limits = r }
 	}
@@ -27,31 +28,31 @@ func TestMachines(t *testing.T) {
 		machine Machine
 		change  func(*clusterpb.TaskSpec)
 		look    func(*specs.Spec) any
-		want    any // or a part of the error
+		want    any // expected value, or a substring of the error
 	}{
 		"reserved memory": {
 			Machine{Unified: true},
 			func(s *clusterpb.TaskSpec) { s.Reservations = &clusterpb.Resources{MemoryBytes: 32} },
 			func(s *specs.Spec) any { return *s.Linux.Resources.Memory.Reservation }, int64(32),
 		},
-		"no swap":                   {Machine{Swap: true}, limits(&clusterpb.Resources{MemoryBytes: 64}), swap, int64(64)},
-		"some swap":                 {Machine{Swap: true}, limits(&clusterpb.Resources{MemoryBytes: 64, SwapBytes: 32}), swap, int64(96)},
-		"all swap":                  {Machine{Swap: true}, limits(&clusterpb.Resources{MemoryBytes: 64, SwapBytes: -1}), swap, int64(-1)},
-		"swap that nobody counts":   {Machine{}, limits(&clusterpb.Resources{MemoryBytes: 64}), swap, nil},
-		"a limit that nobody keeps": {Machine{}, limits(&clusterpb.Resources{MemoryBytes: 64, SwapBytes: 32}), swap, "swap limit, which this node's kernel does not support"},
-		"swappiness, version 2":     {Machine{Unified: true}, limits(&clusterpb.Resources{Swappiness: new(uint32(1))}), swap, "it uses cgroup v2"},
-		"OOM killer, version 2":     {Machine{Unified: true}, limits(&clusterpb.Resources{MemoryBytes: 64, OomKillDisable: true}), swap, "it uses cgroup v2"},
+		"no swap":                          {Machine{Swap: true}, limits(&clusterpb.Resources{MemoryBytes: 64}), swap, int64(64)},
+		"limited swap":                     {Machine{Swap: true}, limits(&clusterpb.Resources{MemoryBytes: 64, SwapBytes: 32}), swap, int64(96)},
+		"unlimited swap":                   {Machine{Swap: true}, limits(&clusterpb.Resources{MemoryBytes: 64, SwapBytes: -1}), swap, int64(-1)},
+		"host without swap accounting":     {Machine{}, limits(&clusterpb.Resources{MemoryBytes: 64}), swap, nil},
+		"unsupported swap limit":           {Machine{}, limits(&clusterpb.Resources{MemoryBytes: 64, SwapBytes: 32}), swap, "swap limit, which this node's kernel does not support"},
+		"swappiness on cgroup v2":          {Machine{Unified: true}, limits(&clusterpb.Resources{Swappiness: new(uint32(1))}), swap, "it uses cgroup v2"},
+		"OOM killer disabled on cgroup v2": {Machine{Unified: true}, limits(&clusterpb.Resources{MemoryBytes: 64, OomKillDisable: true}), swap, "it uses cgroup v2"},
 		"AppArmor": {
 			Machine{AppArmor: true}, func(s *clusterpb.TaskSpec) { pod.Main(s).Apparmor = "web" }, func(s *specs.Spec) any { return s.Process.ApparmorProfile }, "web",
 		},
 		"no AppArmor": {Machine{}, func(s *clusterpb.TaskSpec) { pod.Main(s).Apparmor = "web" }, swap, "this node's kernel has no AppArmor"},
-		"a profile that nobody keeps": {
+		"unsupported seccomp profile": {
 			Machine{}, func(s *clusterpb.TaskSpec) { pod.Main(s).Seccomp = `{"defaultAction":"SCMP_ACT_ALLOW"}` }, swap, "this node's kernel does not support seccomp",
 		},
-		"a capability that nobody has": {
+		"unavailable capability": {
 			Machine{Caps: []string{"CAP_CHOWN"}}, func(s *clusterpb.TaskSpec) { pod.Main(s).CapAdd = []string{"CAP_BPF"} }, swap, "CAP_BPF, which is not available on this node",
 		},
-		"all capabilities that there are": {
+		"all available capabilities": {
 			Machine{Caps: []string{"CAP_CHOWN"}},
 			func(s *clusterpb.TaskSpec) { pod.Main(s).CapAdd = []string{spec.AllCapabilities} },
 			func(s *specs.Spec) any { return strings.Join(s.Process.Capabilities.Bounding, " ") }, "CAP_CHOWN",

@@ -8,9 +8,9 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// mergeCaps returns Docker's default capabilities with add and drop applied. Names are
-// case-insensitive and the CAP_ prefix is optional. ALL expands to known. Adding ALL grants
-// everything except drop; dropping ALL grants only add.
+// mergeCaps returns Docker's default capabilities with the add and drop lists applied. Names are
+// case-insensitive and the CAP_ prefix is optional. ALL expands to the known list. Adding ALL grants every
+// known capability that is not dropped. Dropping ALL grants only the added capabilities.
 func mergeCaps(known, add, drop []string) ([]string, error) {
 	add, err := normaliseCaps(add)
 	if err != nil {

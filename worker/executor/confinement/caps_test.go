@@ -23,14 +23,14 @@ func TestMergeCaps(t *testing.T) {
 		has, not  string
 		count     int
 	}{
-		"default":       {count: 14, has: "CAP_KILL", not: "CAP_SYS_ADMIN"},
-		"add":           {add: "net_admin CAP_SYS_TIME", count: 16, has: "CAP_NET_ADMIN CAP_SYS_TIME"},
-		"add one twice": {add: "KILL kill", count: 14},
-		"drop":          {drop: "cap_kill", count: 13, not: "CAP_KILL"},
-		"drop all":      {drop: "ALL", count: 0},
-		"drop all but":  {drop: "all", add: "CHOWN", count: 1, has: "CAP_CHOWN"},
-		"add all":       {add: "ALL", count: 41, has: "CAP_SYS_ADMIN"},
-		"add all but":   {add: "ALL", drop: "SYS_ADMIN", count: 40, not: "CAP_SYS_ADMIN"},
+		"default":             {count: 14, has: "CAP_KILL", not: "CAP_SYS_ADMIN"},
+		"add":                 {add: "net_admin CAP_SYS_TIME", count: 16, has: "CAP_NET_ADMIN CAP_SYS_TIME"},
+		"add one twice":       {add: "KILL kill", count: 14},
+		"drop":                {drop: "cap_kill", count: 13, not: "CAP_KILL"},
+		"drop all":            {drop: "ALL", count: 0},
+		"drop all except one": {drop: "all", add: "CHOWN", count: 1, has: "CAP_CHOWN"},
+		"add all":             {add: "ALL", count: 41, has: "CAP_SYS_ADMIN"},
+		"add all except one":  {add: "ALL", drop: "SYS_ADMIN", count: 40, not: "CAP_SYS_ADMIN"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -51,9 +51,9 @@ func TestMergeCaps(t *testing.T) {
 	}
 }
 
-// TestCapabilitiesOfTheLibrary checks that the capability list matches containerd's, which is
+// TestCapabilitiesMatchContainerd checks that the capability list matches containerd's, which is
 // indexed by number.
-func TestCapabilitiesOfTheLibrary(t *testing.T) {
+func TestCapabilitiesMatchContainerd(t *testing.T) {
 	if got, want := spec.Capabilities(), cap.Known(); !slices.Equal(got, want) {
 		t.Errorf("capabilities %q, want %q", got, want)
 	}

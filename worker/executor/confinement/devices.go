@@ -19,7 +19,7 @@ import (
 // devices adds the devices in the container's spec, or all host devices if it is privileged.
 func devices(ctx context.Context, s *specs.Spec, c *clusterpb.ContainerSpec) error {
 	if c.GetPrivileged() {
-		if err := change(ctx, s, oci.WithHostDevices, oci.WithAllDevicesAllowed, oci.WithWriteableSysfs, oci.WithWriteableCgroupfs); err != nil {
+		if err := applyOpts(ctx, s, oci.WithHostDevices, oci.WithAllDevicesAllowed, oci.WithWriteableSysfs, oci.WithWriteableCgroupfs); err != nil {
 			return err
 		}
 	}
@@ -27,11 +27,11 @@ func devices(ctx context.Context, s *specs.Spec, c *clusterpb.ContainerSpec) err
 		if device.IsCDI(d.GetPath()) {
 			continue // handled by worker/devices
 		}
-		path, err := find(d.GetPath())
+		path, err := resolveDevice(d.GetPath())
 		if err != nil {
 			return err
 		}
-		err = change(ctx, s, oci.WithDevices(path, spec.DeviceTarget(d), spec.DevicePermissions(d)))
+		err = applyOpts(ctx, s, oci.WithDevices(path, spec.DeviceTarget(d), spec.DevicePermissions(d)))
 		if errors.Is(err, oci.ErrNotADevice) {
 			return errUnsupported("%s on this node is not a device", d.GetPath())
 		}
@@ -40,13 +40,13 @@ func devices(ctx context.Context, s *specs.Spec, c *clusterpb.ContainerSpec) err
 		}
 	}
 	for _, r := range c.GetDeviceRules() {
-		s.Linux.Resources.Devices = append(s.Linux.Resources.Devices, rule(r))
+		s.Linux.Resources.Devices = append(s.Linux.Resources.Devices, parseDeviceRule(r))
 	}
 	return nil
 }
 
-// find resolves a device path, which is often a symlink.
-func find(name string) (path string, err error) {
+// resolveDevice resolves a device path, which is often a symlink.
+func resolveDevice(name string) (path string, err error) {
 	path, err = filepath.EvalSymlinks(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", errUnsupported("this node has no device %s", name)
@@ -54,8 +54,8 @@ func find(name string) (path string, err error) {
 	return path, err
 }
 
-// rule parses "TYPE MAJOR:MINOR PERMISSIONS", where "*" matches any number.
-func rule(text string) specs.LinuxDeviceCgroup {
+// parseDeviceRule parses "TYPE MAJOR:MINOR PERMISSIONS", where "*" matches any number.
+func parseDeviceRule(text string) specs.LinuxDeviceCgroup {
 	kind, rest, _ := strings.Cut(text, " ")
 	numbers, access, _ := strings.Cut(rest, " ")
 	major, minor, _ := strings.Cut(numbers, ":")

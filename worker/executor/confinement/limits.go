@@ -13,8 +13,8 @@ import (
 // cpuPeriod is the CPU quota period in microseconds. It is the kernel's default.
 const cpuPeriod = 100_000
 
-// limit sets the task's resource limits. runc translates them for cgroups v1 or v2.
-func limit(s *specs.Spec, l *clusterpb.Resources, m Machine) (err error) {
+// setLimits sets the task's resource limits. runc translates them for cgroups v1 or v2.
+func setLimits(s *specs.Spec, l *clusterpb.Resources, m Machine) (err error) {
 	r := s.Linux.Resources
 	if r.Memory, err = memory(l, m); err != nil {
 		return err
@@ -62,9 +62,9 @@ func memory(l *clusterpb.Resources, m Machine) (*specs.LinuxMemory, error) {
 	return out, nil
 }
 
-// protect makes the kernel reclaim reserved memory last (memory.low). Cgroups v1 has only a soft
+// protectMemory makes the kernel reclaim reserved memory last (memory.low). Cgroups v1 has only a soft
 // limit, which is deprecated and ignored by recent kernels.
-func protect(memory *specs.LinuxMemory, reserved int64, m Machine) {
+func protectMemory(memory *specs.LinuxMemory, reserved int64, m Machine) {
 	if memory.Limit != nil {
 		reserved = min(reserved, *memory.Limit)
 	}
@@ -103,7 +103,7 @@ func blockIO(l *clusterpb.Resources) (*specs.LinuxBlockIO, error) {
 		out.Weight = new(uint16(n))
 	}
 	for _, b := range l.GetBlocks() {
-		major, minor, err := disk(b.GetPath())
+		major, minor, err := deviceNumbers(b.GetPath())
 		if err != nil {
 			return nil, err
 		}
@@ -126,9 +126,9 @@ func blockIO(l *clusterpb.Resources) (*specs.LinuxBlockIO, error) {
 	return out, nil
 }
 
-// disk returns the major and minor numbers of a block device.
-func disk(device string) (major, minor int64, err error) {
-	path, err := find(device)
+// deviceNumbers returns the major and minor numbers of a block device.
+func deviceNumbers(device string) (major, minor int64, err error) {
+	path, err := resolveDevice(device)
 	if err != nil {
 		return 0, 0, err
 	}

@@ -18,9 +18,9 @@ const (
 // shm is the mount point for shared memory.
 const shm = "/dev/shm"
 
-// share removes the namespaces that the container shares with the host from the spec, and
+// shareNamespaces removes the namespaces that the container shares with the host from the spec, and
 // configures its shared memory.
-func share(s *specs.Spec, t *clusterpb.TaskSpec) {
+func shareNamespaces(s *specs.Spec, t *clusterpb.TaskSpec) {
 	for kind, mode := range map[specs.LinuxNamespaceType]clusterpb.NamespaceMode{
 		specs.PIDNamespace: t.GetPid(), specs.IPCNamespace: t.GetIpc(), specs.UTSNamespace: t.GetUts(), specs.CgroupNamespace: t.GetCgroupns(),
 	} {

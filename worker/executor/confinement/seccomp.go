@@ -11,14 +11,14 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// filter returns the service's seccomp profile, or Docker's default, for the capabilities in s. A
+// seccompProfile returns the service's seccomp profile, or Docker's default, for the capabilities in s. A
 // nil profile disables filtering.
-func filter(s *specs.Spec, c *clusterpb.ContainerSpec, m Machine) (*specs.LinuxSeccomp, error) {
+func seccompProfile(s *specs.Spec, c *clusterpb.ContainerSpec, m Machine) (*specs.LinuxSeccomp, error) {
 	switch own := c.GetSeccomp(); {
 	case own == spec.Unconfined:
-		return nil, nil //nolint:nilnil // documented
+		return nil, nil //nolint:nilnil // nil disables filtering
 	case own == "" && (c.GetPrivileged() || !m.Seccomp):
-		return nil, nil //nolint:nilnil // documented
+		return nil, nil //nolint:nilnil // nil disables filtering
 	case own == "":
 		return defaultFilter(s)
 	case !m.Seccomp:

@@ -20,16 +20,17 @@ import (
 )
 
 const (
-	// together is the number of tasks started concurrently.
-	together = 20
-	// turns is the number of rounds per variant, for 100 containers in total.
-	turns = 5
+	// concurrentStarts is the number of tasks started concurrently.
+	concurrentStarts = 20
+	// benchRounds is the number of rounds per variant, for 100 containers in total.
+	benchRounds = 5
 )
 
-// BenchmarkStart compares containers created and started per second on one containerd. It measures
-// the executor, containerd's client with the same OCI spec, and that client with its default spec,
-// which has no seccomp profile and no logs. The client starts four at a time; more do not help on
-// two cores. The variants alternate so that other load on the host affects them equally.
+// BenchmarkStart compares how many containers are created and started per second on one containerd. It
+// measures three variants: the executor, containerd's client with the same OCI spec, and the client with
+// its default spec, which has no seccomp profile and no logs. The client starts four containers at a time;
+// more do not help on two cores. The variants alternate so that other load on the host affects them
+// equally.
 //
 //	go test -run - -bench Start -benchtime 1x ./worker/executor/containerd
 func BenchmarkStart(b *testing.B) {
@@ -38,12 +39,12 @@ func BenchmarkStart(b *testing.B) {
 	same := n.sameSpec(b)
 	for b.Loop() {
 		var ours, alike, lean time.Duration
-		for range turns {
-			ours += n.startOurs(b)
-			alike += n.startBare(b, same)
-			lean += n.startBare(b, n.leanSpec)
+		for range benchRounds {
+			ours += n.startWithExecutor(b)
+			alike += n.startWithClient(b, same)
+			lean += n.startWithClient(b, n.leanSpec)
 		}
-		rate := func(d time.Duration) float64 { return turns * together / d.Seconds() }
+		rate := func(d time.Duration) float64 { return benchRounds * concurrentStarts / d.Seconds() }
 		b.ReportMetric(rate(ours), "muster/s")
 		b.ReportMetric(rate(alike), "same-spec/s")
 		b.ReportMetric(rate(lean), "lean-spec/s")
@@ -52,10 +53,10 @@ func BenchmarkStart(b *testing.B) {
 	}
 }
 
-// startOurs returns how long the executor takes to prepare and start the tasks.
-func (n *node) startOurs(b *testing.B) time.Duration {
+// startWithExecutor returns how long the executor takes to prepare and start the tasks.
+func (n *node) startWithExecutor(b *testing.B) time.Duration {
 	b.Helper()
-	tasks := make([]*clusterpb.Task, together)
+	tasks := make([]*clusterpb.Task, concurrentStarts)
 	for i := range tasks {
 		tasks[i] = task(box, "exec sleep 1000")
 	}
@@ -120,8 +121,8 @@ func (n *node) sameSpec(b *testing.B) func(client.Image) client.NewContainerOpts
 	}
 }
 
-// startBare starts the same number of containers with containerd's own client.
-func (n *node) startBare(b *testing.B, spec func(client.Image) client.NewContainerOpts) time.Duration {
+// startWithClient starts the same number of containers with containerd's own client.
+func (n *node) startWithClient(b *testing.B, spec func(client.Image) client.NewContainerOpts) time.Duration {
 	b.Helper()
 	ctx := namespaces.WithNamespace(b.Context(), containerd.Namespace)
 	img, err := n.client.GetImage(ctx, "docker.io/library/"+box)
@@ -133,7 +134,7 @@ func (n *node) startBare(b *testing.B, spec func(client.Image) client.NewContain
 	var undo []func()
 	began := time.Now()
 	var wg sync.WaitGroup
-	for range together {
+	for range concurrentStarts {
 		wg.Go(func() {
 			slots <- struct{}{}
 			defer func() { <-slots }()

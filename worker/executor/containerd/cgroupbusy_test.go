@@ -11,8 +11,8 @@ import (
 	"github.com/muster/muster/integration/needs"
 )
 
-// TestCgroupThatIsBusy checks that a busy cgroup is removed once its last process exits.
-func TestCgroupThatIsBusy(t *testing.T) {
+// TestBusyCgroupIsRemovedOnceEmpty checks that a busy cgroup is removed once its last process exits.
+func TestBusyCgroupIsRemovedOnceEmpty(t *testing.T) {
 	needs.Root(t, "cgroups")
 	dir := filepath.Join(cgroupRoot, "pids")
 	if _, err := os.Stat(dir); err != nil {

@@ -93,12 +93,12 @@ func await(ctx context.Context, cc *grpc.ClientConn) error {
 	}
 }
 
-// retried retries an idempotent step that a containerd restart interrupted.
-func retried(ctx context.Context, step func() error) error {
+// withRetry retries an idempotent step that a containerd restart interrupted.
+func withRetry(ctx context.Context, step func() error) error {
 	const attempts = 4
 	var err error
 	for i := range attempts {
-		if err = native(step()); !errdefs.IsUnavailable(err) || ctx.Err() != nil {
+		if err = toErrdefs(step()); !errdefs.IsUnavailable(err) || ctx.Err() != nil {
 			return err
 		}
 		if !wait.Sleep(ctx, time.Duration(i+1)*100*time.Millisecond) {

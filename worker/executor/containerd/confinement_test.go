@@ -23,8 +23,8 @@ const (
 	without = clusterpb.NamespaceMode_NAMESPACE_MODE_NONE
 )
 
-// own returns the target of a link, or the content of a file, in /proc/self.
-func own(t *testing.T, name string) string {
+// readProcSelf returns the target of a link, or the content of a file, in /proc/self.
+func readProcSelf(t *testing.T, name string) string {
 	t.Helper()
 	if target, err := os.Readlink("/proc/self/" + name); err == nil {
 		return target
@@ -49,7 +49,7 @@ func TestConfinement(t *testing.T) {
 		t.Skip(err)
 	}
 	numbers := fmt.Sprintf("%d:%d", unix.Major(control.Rdev), unix.Minor(control.Rdev))
-	_, bound, _ := strings.Cut(own(t, "status"), "CapBnd:\t")
+	_, bound, _ := strings.Cut(readProcSelf(t, "status"), "CapBnd:\t")
 	all, _, _ := strings.Cut(bound, "\n")
 	const writes = "(: > %[1]s) 2>/dev/null && echo writes; (: < %[1]s) 2>/dev/null && echo reads"
 	tests := map[string]struct {
@@ -62,17 +62,17 @@ func TestConfinement(t *testing.T) {
 			container(func(c *clusterpb.ContainerSpec) { c.Privileged = true }),
 			"CapEff:\t" + all + "\nSeccomp:\t0\n0\nwrites\nreads\n",
 		},
-		"privileged but for one capability": {
+		"privileged with a dropped capability": {
 			"grep -c CapEff:.*" + all + " /proc/self/status",
 			container(func(c *clusterpb.ContainerSpec) { c.Privileged, c.CapDrop = true, []string{"CAP_SYS_ADMIN"} }), "0\n",
 		},
-		"a device to read": {
+		"read-only device": {
 			fmt.Sprintf(writes, "/dev/own"),
 			container(func(c *clusterpb.ContainerSpec) {
 				c.Devices = []*clusterpb.Device{{Path: "/dev/loop-control", Target: "/dev/own", Permissions: "r"}}
 			}), "reads\n",
 		},
-		"devices by a rule": {
+		"device cgroup rule": {
 			"busybox mknod /own c " + strings.ReplaceAll(numbers, ":", " ") + "; " + fmt.Sprintf(writes, "/own"),
 			container(func(c *clusterpb.ContainerSpec) { c.DeviceRules = []string{"c " + numbers + " w"} }), "writes\n",
 		},
@@ -80,31 +80,31 @@ func TestConfinement(t *testing.T) {
 		"no new privileges": {
 			"grep NoNewPrivs /proc/self/status", container(func(c *clusterpb.ContainerSpec) { c.NoNewPrivileges = true }), "NoNewPrivs:\t1\n",
 		},
-		"no filter of system calls": {
+		"seccomp unconfined": {
 			"grep Seccomp: /proc/self/status", container(func(c *clusterpb.ContainerSpec) { c.Seccomp = spec.Unconfined }), "Seccomp:\t0\n",
 		},
-		"a filter of its own": {
+		"custom seccomp profile": {
 			"busybox mkdir /x 2>&1; unshare -U true && echo unshared",
 			container(func(c *clusterpb.ContainerSpec) {
 				c.Seccomp = `{"defaultAction":"SCMP_ACT_ALLOW","syscalls":[{"names":["mkdir","mkdirat"],"action":"SCMP_ACT_ERRNO"}]}`
 			}), "mkdir: can't create directory '/x': Operation not permitted\nunshared\n",
 		},
-		"open paths": {"grep -c ' /proc/' /proc/self/mounts", container(func(c *clusterpb.ContainerSpec) { c.OpenPaths = true }), "0\n"},
-		"an open input": {
+		"unmasked paths": {"grep -c ' /proc/' /proc/self/mounts", container(func(c *clusterpb.ContainerSpec) { c.OpenPaths = true }), "0\n"},
+		"stdin open": {
 			"test -p /dev/stdin && echo pipe; exec 3<&0; cat <&3 & sleep 0.2; kill $! && echo waited", container(func(c *clusterpb.ContainerSpec) { c.Stdin = true }), "pipe\nwaited\n",
 		},
-		"an input that has ended": {"cat; echo over", nil, "over\n"},
-		"the node's processes":    {"readlink /proc/self/ns/pid", func(s *clusterpb.TaskSpec) { s.Pid = onHost }, own(t, "ns/pid") + "\n"},
-		"the node's names": {
+		"stdin closed":       {"cat; echo over", nil, "over\n"},
+		"host PID namespace": {"readlink /proc/self/ns/pid", func(s *clusterpb.TaskSpec) { s.Pid = onHost }, readProcSelf(t, "ns/pid") + "\n"},
+		"host UTS namespace": {
 			"readlink /proc/self/ns/uts; hostname; cat /etc/hostname; echo $HOSTNAME", func(s *clusterpb.TaskSpec) { s.Uts = onHost },
-			own(t, "ns/uts") + strings.Repeat("\n"+host, 3) + "\n",
+			readProcSelf(t, "ns/uts") + strings.Repeat("\n"+host, 3) + "\n",
 		},
-		"the node's cgroups": {"readlink /proc/self/ns/cgroup", func(s *clusterpb.TaskSpec) { s.Cgroupns = onHost }, own(t, "ns/cgroup") + "\n"},
-		"the node's shared memory": {
-			"readlink /proc/self/ns/ipc; cat /dev/shm/" + filepath.Base(n.dir), func(s *clusterpb.TaskSpec) { s.Ipc = onHost }, own(t, "ns/ipc") + "\nshared",
+		"host cgroup namespace": {"readlink /proc/self/ns/cgroup", func(s *clusterpb.TaskSpec) { s.Cgroupns = onHost }, readProcSelf(t, "ns/cgroup") + "\n"},
+		"host IPC namespace": {
+			"readlink /proc/self/ns/ipc; cat /dev/shm/" + filepath.Base(n.dir), func(s *clusterpb.TaskSpec) { s.Ipc = onHost }, readProcSelf(t, "ns/ipc") + "\nshared",
 		},
-		"no shared memory": {"test -e /dev/shm || echo none", func(s *clusterpb.TaskSpec) { s.Ipc = without }, "none\n"},
-		"more of it":       {"mount | grep -c '/dev/shm .*size=131072k'", func(s *clusterpb.TaskSpec) { s.ShmBytes = 128 << 20 }, "1\n"},
+		"no shared memory":          {"test -e /dev/shm || echo none", func(s *clusterpb.TaskSpec) { s.Ipc = without }, "none\n"},
+		"custom shared memory size": {"mount | grep -c '/dev/shm .*size=131072k'", func(s *clusterpb.TaskSpec) { s.ShmBytes = 128 << 20 }, "1\n"},
 	}
 	shared := filepath.Join("/dev/shm", filepath.Base(n.dir))
 	if err := os.WriteFile(shared, []byte("shared"), 0o600); err != nil {
@@ -124,8 +124,8 @@ func TestConfinement(t *testing.T) {
 	}
 }
 
-// TestShares checks the resource limits that tasks read from their cgroups.
-func TestShares(t *testing.T) {
+// TestResourceLimitsReachCgroup checks the resource limits that tasks read from their cgroups.
+func TestResourceLimitsReachCgroup(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
 	var disk unix.Stat_t
@@ -139,15 +139,15 @@ func TestShares(t *testing.T) {
 		v1, want1 string
 		v2, want2 string
 	}{
-		"cores":            {&clusterpb.Resources{CpusetCpus: "0"}, "cpuset/cpuset.cpus", "0", "cpuset.cpus", "0"},
-		"memory nodes":     {&clusterpb.Resources{CpusetMems: "0"}, "cpuset/cpuset.mems", "0", "cpuset.mems", "0"},
-		"weight of cores":  {&clusterpb.Resources{CpuShares: 512}, "cpu/cpu.shares", "512", "cpu.weight", "59"},
-		"no swap":          {&clusterpb.Resources{MemoryBytes: 64 << 20}, "memory/memory.memsw.limit_in_bytes", "67108864", "memory.swap.max", "0"},
-		"swap":             {&clusterpb.Resources{MemoryBytes: 64 << 20, SwapBytes: 32 << 20}, "memory/memory.memsw.limit_in_bytes", "100663296", "memory.swap.max", "33554432"},
-		"swappiness":       {&clusterpb.Resources{Swappiness: new(uint32(7))}, "memory/memory.swappiness", "7", "", "it uses cgroup v2"},
-		"nothing killed":   {&clusterpb.Resources{MemoryBytes: 64 << 20, OomKillDisable: true}, "memory/memory.oom_control", "oom_kill_disable 1", "", "it uses cgroup v2"},
-		"reads of a disk":  {block(&clusterpb.BlockLimit{ReadBps: 1 << 20}), "blkio/blkio.throttle.read_bps_device", numbers + " 1048576", "io.max", numbers + " rbps=1048576"},
-		"writes to a disk": {block(&clusterpb.BlockLimit{WriteIops: 9}), "blkio/blkio.throttle.write_iops_device", numbers + " 9", "io.max", numbers + " rbps=max wbps=max riops=max wiops=9"},
+		"cores":               {&clusterpb.Resources{CpusetCpus: "0"}, "cpuset/cpuset.cpus", "0", "cpuset.cpus", "0"},
+		"memory nodes":        {&clusterpb.Resources{CpusetMems: "0"}, "cpuset/cpuset.mems", "0", "cpuset.mems", "0"},
+		"CPU shares":          {&clusterpb.Resources{CpuShares: 512}, "cpu/cpu.shares", "512", "cpu.weight", "59"},
+		"no swap":             {&clusterpb.Resources{MemoryBytes: 64 << 20}, "memory/memory.memsw.limit_in_bytes", "67108864", "memory.swap.max", "0"},
+		"swap":                {&clusterpb.Resources{MemoryBytes: 64 << 20, SwapBytes: 32 << 20}, "memory/memory.memsw.limit_in_bytes", "100663296", "memory.swap.max", "33554432"},
+		"swappiness":          {&clusterpb.Resources{Swappiness: new(uint32(7))}, "memory/memory.swappiness", "7", "", "it uses cgroup v2"},
+		"OOM killer disabled": {&clusterpb.Resources{MemoryBytes: 64 << 20, OomKillDisable: true}, "memory/memory.oom_control", "oom_kill_disable 1", "", "it uses cgroup v2"},
+		"disk read rate":      {block(&clusterpb.BlockLimit{ReadBps: 1 << 20}), "blkio/blkio.throttle.read_bps_device", numbers + " 1048576", "io.max", numbers + " rbps=1048576"},
+		"disk write IOPS":     {block(&clusterpb.BlockLimit{WriteIops: 9}), "blkio/blkio.throttle.write_iops_device", numbers + " 9", "io.max", numbers + " rbps=max wbps=max riops=max wiops=9"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -174,9 +174,9 @@ func block(l *clusterpb.BlockLimit) *clusterpb.Resources {
 	return &clusterpb.Resources{Blocks: []*clusterpb.BlockLimit{l}}
 }
 
-// TestWhatANodeLacks checks that a task is rejected, with the reason, if it requests something that
-// its node does not have.
-func TestWhatANodeLacks(t *testing.T) {
+// TestMissingNodeResourceRejectsTask checks that a task is rejected, with the reason, if it requests
+// something that its node does not have.
+func TestMissingNodeResourceRejectsTask(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
 	device := func(path string) func(*clusterpb.TaskSpec) {
@@ -189,11 +189,11 @@ func TestWhatANodeLacks(t *testing.T) {
 		change func(*clusterpb.TaskSpec)
 		want   string
 	}{
-		"a device":      {device("/dev/none"), "this node has no device /dev/none"},
-		"a file for it": {device("/etc/passwd"), "/etc/passwd on this node is not a device"},
-		"cores":         {limit(&clusterpb.Resources{CpusetCpus: "0,8000"}), "the service is pinned to CPUs 0,8000, but this node has 0"},
-		"memory nodes":  {limit(&clusterpb.Resources{CpusetMems: "900"}), "the service is pinned to memory nodes 900, but this node has 0"},
-		"a disk":        {limit(&clusterpb.Resources{Blocks: []*clusterpb.BlockLimit{{Path: "/dev/null", ReadBps: 1}}}), "/dev/null on this node is not a block device"},
+		"missing device":         {device("/dev/none"), "this node has no device /dev/none"},
+		"regular file as device": {device("/etc/passwd"), "/etc/passwd on this node is not a device"},
+		"cores":                  {limit(&clusterpb.Resources{CpusetCpus: "0,8000"}), "the service is pinned to CPUs 0,8000, but this node has 0"},
+		"memory nodes":           {limit(&clusterpb.Resources{CpusetMems: "900"}), "the service is pinned to memory nodes 900, but this node has 0"},
+		"not a block device":     {limit(&clusterpb.Resources{Blocks: []*clusterpb.BlockLimit{{Path: "/dev/null", ReadBps: 1}}}), "/dev/null on this node is not a block device"},
 	}
 	if raw, _ := os.ReadFile("/sys/module/apparmor/parameters/enabled"); !strings.HasPrefix(string(raw), "Y") {
 		tests["AppArmor"] = struct {
@@ -212,9 +212,9 @@ func TestWhatANodeLacks(t *testing.T) {
 	}
 }
 
-// TestProcessesOfTheNode checks that the leftover processes of a task in the host PID namespace
+// TestHostPIDLeftoversExitWithTask checks that the leftover processes of a task in the host PID namespace
 // exit with the task.
-func TestProcessesOfTheNode(t *testing.T) {
+func TestHostPIDLeftoversExitWithTask(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
 	one := task(box, "sleep 1000 & echo up; exec sleep 1000", func(s *clusterpb.TaskSpec) { s.Pid = onHost })

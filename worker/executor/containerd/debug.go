@@ -102,7 +102,7 @@ func (d debugContainer) create(ctx context.Context, io session.Stdio) error {
 	if err != nil {
 		return fmt.Errorf("find root file system: %w", err)
 	}
-	runcOptions, err := optionsOfRunc(x, d.task)
+	runcOptions, err := runcOptionsOf(x, d.task)
 	if err != nil {
 		return fmt.Errorf("build runc options: %w", err)
 	}
@@ -110,7 +110,7 @@ func (d debugContainer) create(ctx context.Context, io session.Stdio) error {
 		ContainerID: id, Rootfs: mount.ToProto(layers), Options: runcOptions,
 		Terminal: pod.Main(d.task.GetSpec()).GetTty(), Stdin: io.Stdin, Stdout: io.Stdout, Stderr: io.Stderr,
 	})
-	return native(err)
+	return toErrdefs(err)
 }
 
 func (d debugContainer) spec(ctx context.Context) (typeurl.Any, error) {
@@ -126,7 +126,7 @@ func (d debugContainer) spec(ctx context.Context) (typeurl.Any, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.Hostname, s.Linux.Sysctl = "", nil // they would change the target's
+	s.Hostname, s.Linux.Sysctl = "", nil // setting these would change the target container
 	s.Linux.Namespaces, s.Linux.UIDMappings, s.Linux.GIDMappings = d.target.Namespaces(), target.Linux.UIDMappings, target.Linux.GIDMappings
 	s.Process.ConsoleSize = consoleSize(d.size)
 	return typeurl.MarshalAny(s)

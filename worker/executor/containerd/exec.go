@@ -65,12 +65,12 @@ func runCheck(ctx context.Context, x *Executor, taskID string, argv []string) ou
 		return failed(fmt.Errorf("find the process: %w", err))
 	}
 	out := &boundedBuffer{}
-	whole, cancel := uncut(ctx)
+	whole, cancel := detachedContext(ctx)
 	defer cancel()
 	p, err := task.Exec(whole, id.New(), spec,
 		cio.NewCreator(cio.WithStreams(nil, out, out), cio.WithFIFODir(execDir(x.cfg.RunDir, taskID))))
 	if err != nil {
-		return failed(fmt.Errorf("create process: %w", reason(err)))
+		return failed(fmt.Errorf("create process: %w", shortenError(err)))
 	}
 	code, err := startAndWait(ctx, p)
 	if err == nil {
@@ -83,17 +83,18 @@ func runCheck(ctx context.Context, x *Executor, taskID string, argv []string) ou
 	return outcome{code, out.String(), err}
 }
 
-// startTimeout limits how long creating, and then starting, a check's process may take. A busy host
-// needs seconds. On timeout the shim kills runc midway and loses track of any process that runc has
-// already started.
+// startTimeout is the timeout for each of two steps: creating and starting a health check process. A busy
+// host needs several seconds. On timeout the shim kills runc midway and loses track of any process that
+// runc has already started.
 const startTimeout = time.Minute
 
-// endTimeout limits each step of stopping a process, and how long Exec waits for all the steps.
+// endTimeout is the timeout for each step of stopping a process. It is also how long Exec waits for all of
+// those steps together.
 const endTimeout = 5 * time.Second
 
-// uncut returns a context that ignores the caller's cancellation. It is for steps that continue in
-// the shim after a cancellation, which would leave an orphaned process running indefinitely.
-func uncut(ctx context.Context) (context.Context, context.CancelFunc) {
+// detachedContext returns a context that ignores the caller's cancellation. Some steps continue in the
+// shim even if they are canceled, so canceling them would leave an orphaned process running indefinitely.
+func detachedContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), startTimeout)
 }
 
@@ -138,10 +139,10 @@ func startAndWait(ctx context.Context, p client.Process) (int32, error) {
 	if ctx.Err() != nil {
 		return -1, context.Cause(ctx)
 	}
-	whole, cancel := uncut(ctx)
+	whole, cancel := detachedContext(ctx)
 	defer cancel()
 	if err := p.Start(whole); err != nil {
-		return -1, fmt.Errorf("start process: %w", reason(err))
+		return -1, fmt.Errorf("start process: %w", shortenError(err))
 	}
 	select {
 	case <-ctx.Done():
@@ -155,8 +156,8 @@ func startAndWait(ctx context.Context, p client.Process) (int32, error) {
 	}
 }
 
-// lingering is how long to wait for output after a process has exited.
-const lingering = 500 * time.Millisecond
+// outputGracePeriod is how long to wait for output after a process has exited.
+const outputGracePeriod = 500 * time.Millisecond
 
 // awaitOutput waits for all output of the exited process, because deleting the process closes its
 // pipes even if they have unread data. The wait is limited, because child processes may keep the
@@ -170,7 +171,7 @@ func awaitOutput(ctx context.Context, p client.Process) {
 	select {
 	case <-read:
 	case <-ctx.Done():
-	case <-time.After(lingering):
+	case <-time.After(outputGracePeriod):
 	}
 }
 

@@ -10,12 +10,12 @@ import (
 	"github.com/containerd/containerd/v2/client"
 )
 
-// punctual is a process whose containerd enforces a deadline before the local context expires.
-type punctual struct{ client.Process }
+// earlyDeadlineProcess is a process whose containerd enforces a deadline before the local context expires.
+type earlyDeadlineProcess struct{ client.Process }
 
-func (punctual) Start(context.Context) error { return nil }
+func (earlyDeadlineProcess) Start(context.Context) error { return nil }
 
-func (punctual) Wait(ctx context.Context) (<-chan client.ExitStatus, error) {
+func (earlyDeadlineProcess) Wait(ctx context.Context) (<-chan client.ExitStatus, error) {
 	ended := make(chan client.ExitStatus, 1)
 	if _, bound := ctx.Deadline(); bound {
 		ended <- *client.NewExitStatus(client.UnknownExitStatus, time.Time{}, context.DeadlineExceeded)
@@ -23,13 +23,13 @@ func (punctual) Wait(ctx context.Context) (<-chan client.ExitStatus, error) {
 	return ended, nil
 }
 
-// TestWaitIsCutShortByItsCaller checks that a timed-out wait is not mistaken for a process exit.
+// TestWaitTimeoutIsNotAnExit checks that a timed-out wait is not mistaken for a process exit.
 // The caller would then kill only that process and leave its children running.
-func TestWaitIsCutShortByItsCaller(t *testing.T) {
+func TestWaitTimeoutIsNotAnExit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := startAndWait(ctx, punctual{}); !errors.Is(err, context.DeadlineExceeded) || ctx.Err() == nil {
+		if _, err := startAndWait(ctx, earlyDeadlineProcess{}); !errors.Is(err, context.DeadlineExceeded) || ctx.Err() == nil {
 			t.Errorf("wait = %v, want deadline exceeded after the context expires", err)
 		}
 	})

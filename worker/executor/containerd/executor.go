@@ -150,7 +150,7 @@ func New(cfg Config) (*Executor, error) {
 	}, nil
 }
 
-// acquire takes a slot. The caller must call release to free it.
+// acquire waits for a free concurrency slot. The caller must call release to free it.
 func (x *Executor) acquire(ctx context.Context) (release func(), err error) {
 	select {
 	case x.slots <- struct{}{}:
@@ -182,8 +182,8 @@ func (x *Executor) cgroup(taskID string) string {
 	return filepath.Join(x.cfg.CgroupParent, taskID)
 }
 
-// native converts a gRPC error to its errdefs kind. Other errors are returned unchanged.
-func native(err error) error {
+// toErrdefs converts a gRPC error to its errdefs kind. Other errors are returned unchanged.
+func toErrdefs(err error) error {
 	var fromGRPC interface{ GRPCStatus() *status.Status }
 	if errors.As(err, &fromGRPC) {
 		return errgrpc.ToNative(err)

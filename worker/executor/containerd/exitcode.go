@@ -12,11 +12,11 @@ import (
 // was down, including their exit status. The kernel still reports the status through a pidfd (Linux
 // 6.15 and later).
 type exitWatcher struct {
-	fd int // negative when there is none
+	fd int // pidfd, or negative if there is none
 }
 
-// watch opens a pidfd for a running process.
-func watch(pid uint32) exitWatcher {
+// newExitWatcher opens a pidfd for a running process.
+func newExitWatcher(pid uint32) exitWatcher {
 	if pid == 0 {
 		return exitWatcher{fd: -1}
 	}
@@ -47,15 +47,15 @@ func (w exitWatcher) exitCode() (int32, bool) {
 // await waits until the process has exited, and returns immediately if there is no process. It
 // returns ctx's error if ctx is done first.
 func (w exitWatcher) await(ctx context.Context) error {
-	for w.lives() {
-		if !wait.Sleep(ctx, rewait) {
+	for w.isAlive() {
+		if !wait.Sleep(ctx, waitRetryDelay) {
 			return context.Cause(ctx)
 		}
 	}
 	return nil
 }
 
-func (w exitWatcher) lives() bool {
+func (w exitWatcher) isAlive() bool {
 	if w.fd < 0 {
 		return false
 	}

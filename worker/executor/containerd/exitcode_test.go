@@ -13,7 +13,7 @@ import (
 // A signal interrupts poll(2), even with a zero timeout. That must not look like an exit, or the
 // worker would kill a running task.
 func TestSignalIsNotAnExit(t *testing.T) {
-	self := watch(uint32(os.Getpid()))
+	self := newExitWatcher(uint32(os.Getpid()))
 	if self.fd < 0 {
 		t.Skip("needs pidfd_open")
 	}
@@ -33,7 +33,7 @@ func TestSignalIsNotAnExit(t *testing.T) {
 		}
 	})
 	for sent.Load() < signals {
-		if !self.lives() {
+		if !self.isAlive() {
 			t.Fatal("a running process is reported as exited")
 		}
 	}

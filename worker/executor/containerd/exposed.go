@@ -36,7 +36,7 @@ func exposed(ports map[string]struct{}) string {
 func (x *Executor) Exposed(ctx context.Context, taskID string) (ports []uint16, err error) {
 	c, err := x.containers().Get(x.inNamespace(ctx), taskID)
 	if err != nil {
-		return nil, fmt.Errorf("find the image's ports: %w", native(err))
+		return nil, fmt.Errorf("find the image's ports: %w", toErrdefs(err))
 	}
 	for number := range strings.FieldsSeq(c.Labels[exposedLabel]) {
 		if n, err := strconv.ParseUint(number, 10, 16); err == nil {

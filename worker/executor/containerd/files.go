@@ -32,7 +32,7 @@ func (x *Executor) writeFiles(t *clusterpb.Task) ([]specs.Mount, error) {
 	files := []struct{ at, content string }{
 		{hostnameFile, runconfig.Hostname(t) + "\n"},
 		{hostsFile, hosts(t)},
-		{resolvFile, namesOf(t, x.cfg.NameServer.String())},
+		{resolvFile, taskResolvConf(t, x.cfg.NameServer.String())},
 	}
 	mounts := make([]specs.Mount, 0, len(files))
 	for _, f := range files {
@@ -47,8 +47,8 @@ func (x *Executor) writeFiles(t *clusterpb.Task) ([]specs.Mount, error) {
 	return mounts, nil
 }
 
-// ownHosts are the default /etc/hosts entries of every task.
-const ownHosts = "127.0.0.1\tlocalhost\n" +
+// defaultHosts are the default /etc/hosts entries of every task.
+const defaultHosts = "127.0.0.1\tlocalhost\n" +
 	"::1\tlocalhost ip6-localhost ip6-loopback\n" +
 	"fe00::0\tip6-localnet\nff00::0\tip6-mcastprefix\nff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n"
 
@@ -59,7 +59,7 @@ func hosts(t *clusterpb.Task) string {
 	if network.Instead(t.GetSpec()) == network.Host {
 		b.WriteString(strings.TrimRight(readFile(hostsFile), "\n") + "\n")
 	} else {
-		b.WriteString(ownHosts)
+		b.WriteString(defaultHosts)
 	}
 	for _, line := range t.GetSpec().GetHosts() {
 		b.WriteString(line + "\n")
@@ -70,9 +70,9 @@ func hosts(t *clusterpb.Task) string {
 	return b.String()
 }
 
-// namesOf returns the task's resolv.conf, which normally points to server. A task on the host
+// taskResolvConf returns the task's resolv.conf, which normally points to server. A task on the host
 // network uses the host's name servers unless its spec overrides them.
-func namesOf(t *clusterpb.Task, server string) string {
+func taskResolvConf(t *clusterpb.Task, server string) string {
 	dns := t.GetSpec().GetDns()
 	if network.Instead(t.GetSpec()) != network.Host {
 		return resolvConf([]string{server}, dns)

@@ -38,7 +38,7 @@ func encodeHealthCheck(t *clusterpb.Task, img *images.Image) (*anypb.Any, error)
 func (x *Executor) HealthCheck(ctx context.Context, t *clusterpb.Task) (*clusterpb.HealthCheck, error) {
 	c, err := x.containers().Get(x.inNamespace(ctx), t.GetId())
 	if err != nil {
-		return nil, fmt.Errorf("find the health check: %w", native(err))
+		return nil, fmt.Errorf("find the health check: %w", toErrdefs(err))
 	}
 	check := &clusterpb.HealthCheck{}
 	kept := c.Extensions[checkExtension]
@@ -49,7 +49,7 @@ func (x *Executor) HealthCheck(ctx context.Context, t *clusterpb.Task) (*cluster
 		return nil, fmt.Errorf("read the health check of container %s: %w", t.GetId(), err)
 	}
 	if proto.Size(check) == 0 {
-		return nil, nil //nolint:nilnil // documented: there is none
+		return nil, nil //nolint:nilnil // nil means no health check
 	}
 	return check, nil
 }

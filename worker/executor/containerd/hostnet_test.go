@@ -10,9 +10,9 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestSharedNetwork checks that a container in the host network has no network namespace and does
+// TestHostNetwork checks that a container in the host network has no network namespace and does
 // not change the host's settings.
-func TestSharedNetwork(t *testing.T) {
+func TestHostNetwork(t *testing.T) {
 	s := &specs.Spec{Linux: &specs.Linux{
 		Namespaces: []specs.LinuxNamespace{{Type: specs.PIDNamespace}, {Type: specs.NetworkNamespace}},
 		Sysctl:     sysctls(map[string]string{"kernel.shm_rmid_forced": "1"}),
@@ -23,19 +23,19 @@ func TestSharedNetwork(t *testing.T) {
 	}
 }
 
-// TestNodesOwnNames checks that a task in the host network uses the host's DNS settings unless its
+// TestHostNetworkUsesHostDNS checks that a task in the host network uses the host's DNS settings unless its
 // service specifies its own.
-func TestNodesOwnNames(t *testing.T) {
+func TestHostNetworkUsesHostDNS(t *testing.T) {
 	own, err := os.ReadFile(resolvFile)
 	if err != nil {
 		t.Skip(err)
 	}
 	task := &clusterpb.Task{Id: "t", Spec: &clusterpb.TaskSpec{Networks: []*clusterpb.AttachmentSpec{{Network: "host"}}}}
-	if got := namesOf(task, "127.0.0.11"); got != string(own) {
+	if got := taskResolvConf(task, "127.0.0.11"); got != string(own) {
 		t.Errorf("%q, want the node's %q", got, own)
 	}
 	task.Spec.Dns = &clusterpb.DNSConfig{Servers: []string{"192.0.2.53"}, Search: []string{"example.org"}}
-	if got := namesOf(task, "127.0.0.11"); got != "nameserver 192.0.2.53\nsearch example.org\noptions ndots:0\n" {
+	if got := taskResolvConf(task, "127.0.0.11"); got != "nameserver 192.0.2.53\nsearch example.org\noptions ndots:0\n" {
 		t.Errorf("got %q, want the service's DNS config", got)
 	}
 	if got := hosts(task); !strings.HasPrefix(got, strings.TrimRight(readFile(hostsFile), "\n")) {

@@ -39,7 +39,7 @@ func TestInit(t *testing.T) {
 		code   int32
 		output string
 	}{
-		"is the first process": {task(box, "cat /proc/1/comm; test $$ = 1 || echo not me; exit 7", withInit()), nil, 7, "muster-init\nnot me\n"},
+		"init is PID 1": {task(box, "cat /proc/1/comm; test $$ = 1 || echo not me; exit 7", withInit()), nil, 7, "muster-init\nnot me\n"},
 		"as a user, on a read-only root": {
 			task(box, "id -u; touch /x 2>&1", withInit(func(c *clusterpb.ContainerSpec) { c.User, c.ReadOnly = "web", true })), nil, 1,
 			"33\ntouch: /x: Read-only file system\n",
@@ -47,15 +47,15 @@ func TestInit(t *testing.T) {
 		"without any capability": {
 			task(box, traps, withInit(func(c *clusterpb.ContainerSpec) { c.CapDrop = []string{"ALL"} })), n.stop, 1, "ready\n",
 		},
-		"in front of its terminal": {
+		"foreground process group": {
 			task(box, `read -r _ _ _ _ group _ _ front _ < /proc/self/stat; test $group = $front && echo "in front"`, withInit(func(c *clusterpb.ContainerSpec) { c.Tty = true })), nil, 0, "in front\r\n",
 		},
-		"limits of the spec": {
+		"ulimits": {
 			task(box, "ulimit -n", withInit(func(c *clusterpb.ContainerSpec) {
 				c.Ulimits = []*clusterpb.Ulimit{{Name: "nofile", Soft: 100, Hard: 200}}
 			})), nil, 0, "100\n",
 		},
-		"by its own signal":        {task(box, "kill -SEGV $$", withInit()), nil, 139, ""},
+		"killed by its own signal": {task(box, "kill -SEGV $$", withInit()), nil, 139, ""},
 		"stop signal":              {task(box, traps, withInit()), n.stop, 1, "ready\n"},
 		"stop signal of the image": {task("busybox:quit", traps, withInit()), n.stop, 2, "ready\n"},
 		"little memory and few processes": {
@@ -90,9 +90,9 @@ func TestInit(t *testing.T) {
 	})
 }
 
-// TestZombiesOfChecks checks that timed-out health checks leave no zombies when an init reaps their
-// children.
-func TestZombiesOfChecks(t *testing.T) {
+// TestInitReapsHealthCheckZombies checks that timed-out health checks leave no zombies when an init reaps
+// their children.
+func TestInitReapsHealthCheckZombies(t *testing.T) {
 	needs.Runtime(t, "muster-init")
 	n := startNode(t)
 	n.busybox(t, box)

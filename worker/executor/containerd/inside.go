@@ -94,26 +94,26 @@ func (in inside) exec(ctx context.Context, execID string, start *insidepb.Start)
 	}
 	return startSession(ctx, session.Config{
 		Ref: in.ref(id, execID), TTY: p.Terminal, Stdin: start.GetStdin(), Detached: start.GetExec().GetDetached(),
-		Dir: filepath.Join(execDir(in.x.cfg.RunDir, id), execID), // scanned by staleExecs
+		Dir: filepath.Join(execDir(in.x.cfg.RunDir, id), execID), // staleExecs scans this directory
 		Create: func(ctx context.Context, io session.Stdio) error {
 			_, err := in.x.tasks().Exec(ctx, &tasks.ExecProcessRequest{
 				ContainerID: id, ExecID: execID, Spec: spec, Terminal: p.Terminal, Stdin: io.Stdin, Stdout: io.Stdout, Stderr: io.Stderr,
 			})
-			return native(err)
+			return toErrdefs(err)
 		},
 		Delete: func(ctx context.Context) error {
 			_, err := in.x.tasks().DeleteProcess(ctx, &tasks.DeleteProcessRequest{ContainerID: id, ExecID: execID})
-			return native(err)
+			return toErrdefs(err)
 		},
 	})
 }
 
 func startSession(ctx context.Context, cfg session.Config) (executor.Process, error) {
-	ctx, cancel := uncut(ctx)
+	ctx, cancel := detachedContext(ctx)
 	defer cancel()
 	p, err := session.Start(ctx, cfg)
 	if err != nil {
-		return nil, reason(err)
+		return nil, shortenError(err)
 	}
 	return p, nil
 }
@@ -140,7 +140,7 @@ func (in inside) commandSpec(ctx context.Context, id string, cmd *insidepb.Comma
 		}
 	}
 	confinement.ApplyToCommand(p, cmd.GetPrivileged(), in.x.host.Machine)
-	return p, checkWords(p)
+	return p, checkProcessStrings(p)
 }
 
 func consoleSize(size *insidepb.Size) *specs.Box {
@@ -197,7 +197,7 @@ func (in inside) Freeze(ctx context.Context, id string) error {
 	if err == nil && p.GetStatus() != taskpb.Status_PAUSED {
 		_, err = in.x.tasks().Pause(ctx, &tasks.PauseTaskRequest{ContainerID: id})
 	}
-	return native(err)
+	return toErrdefs(err)
 }
 
 // Thaw implements executor.Freezer.
@@ -209,7 +209,7 @@ func (in inside) Thaw(ctx context.Context, id string) error {
 	if err == nil && p.GetStatus() == taskpb.Status_PAUSED {
 		_, err = in.x.tasks().Resume(ctx, &tasks.ResumeTaskRequest{ContainerID: id})
 	}
-	return native(err)
+	return toErrdefs(err)
 }
 
 // thawOrphan thaws a container that containerd has lost track of. With cgroups v1, a frozen

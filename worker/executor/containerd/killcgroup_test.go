@@ -28,10 +28,10 @@ func unifiedRoot(t *testing.T) string {
 	return ""
 }
 
-// TestOrphansOfUnifiedCgroups checks that processes lost by containerd are found and killed under
+// TestOrphansAreKilledWithCgroupV2 checks that processes lost by containerd are found and killed under
 // cgroup v2. This includes cgroups that the task created and processes that fork while being
 // killed.
-func TestOrphansOfUnifiedCgroups(t *testing.T) {
+func TestOrphansAreKilledWithCgroupV2(t *testing.T) {
 	needs.Root(t, "cgroups")
 	root := unifiedRoot(t)
 	parent := "/muster-test-orphans-" + strconv.Itoa(os.Getpid())
@@ -63,16 +63,16 @@ func TestOrphansOfUnifiedCgroups(t *testing.T) {
 		started = append(started, cmd)
 	}
 	var main uint32
-	for main == 0 { // unshare forks in a moment
+	for main == 0 { // wait for unshare to fork
 		if t.Context().Err() != nil {
 			t.Fatal("no main process")
 		}
-		main = orphan(x, "task")
+		main = orphanPid(x, "task")
 	}
 	if name := readFile("/proc/" + strconv.Itoa(int(main)) + "/comm"); name != "sleep\n" && name != "unshare\n" {
 		t.Errorf("the main process is %q", name)
 	}
-	if orphan(x, "other") != 0 {
+	if orphanPid(x, "other") != 0 {
 		t.Error("a task without a cgroup has a main process")
 	}
 	if err := endOrphans(x, "task"); err != nil {

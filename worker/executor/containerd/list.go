@@ -16,9 +16,8 @@ import (
 	"github.com/muster/muster/worker/tasklog"
 )
 
-// List implements executor.Executor. A trace is anything that Release or
-// Remove would free: a process, a container, a snapshot, a network namespace,
-// files, pipes or logs.
+// List implements executor.Executor. It lists a task if any resource that Release or Remove would free
+// still exists: a process, a container, a snapshot, a network namespace, files, pipes or logs.
 func (x *Executor) List(ctx context.Context) ([]executor.Found, error) {
 	ctx = x.inNamespace(ctx)
 	found := make(map[string]executor.Found)
@@ -32,7 +31,7 @@ func (x *Executor) List(ctx context.Context) ([]executor.Found, error) {
 		}
 	}
 	var processes []*taskpb.Process
-	err := retried(ctx, func() error {
+	err := withRetry(ctx, func() error {
 		resp, err := x.tasks().List(ctx, &tasks.ListTasksRequest{})
 		processes = resp.GetTasks()
 		return err
@@ -57,7 +56,7 @@ func (x *Executor) List(ctx context.Context) ([]executor.Found, error) {
 
 func (x *Executor) containerIDs(ctx context.Context) ([]string, error) {
 	var ids []string
-	err := retried(ctx, func() error {
+	err := withRetry(ctx, func() error {
 		list, err := x.containers().List(ctx, fmt.Sprintf("labels.%q", taskLabel))
 		for _, c := range list {
 			ids = append(ids, c.ID)
@@ -78,9 +77,9 @@ func (x *Executor) networkIDs(context.Context) ([]string, error) {
 	return ids, nil
 }
 
-// fileIDs lists the tasks with files, secrets, mounts, pipes or logs. Files are created right after
-// the snapshot, so a snapshot without files is very rarely left behind. Recreating the container
-// finds and reuses it.
+// fileIDs lists the tasks that have files, secrets, mounts, pipes or logs. A task's files are created
+// right after its snapshot, so a snapshot without files is very rare. Such a snapshot is reused if the
+// container is created again.
 func (x *Executor) fileIDs(context.Context) ([]string, error) {
 	ids, err := tasklog.Tasks(x.cfg.StateDir)
 	if err != nil {

@@ -11,9 +11,9 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// TestNothingIsKept checks that a task with the log driver none runs and exits normally and leaves
-// no pipes or logs.
-func TestNothingIsKept(t *testing.T) {
+// TestLogDriverNoneStoresNothing checks that a task with the log driver none runs and exits normally and
+// leaves no pipes or logs.
+func TestLogDriverNoneStoresNothing(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
 	for name, tty := range map[string]bool{"with a terminal": true, "without": false} {

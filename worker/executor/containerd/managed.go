@@ -17,8 +17,8 @@ import (
 	"github.com/muster/muster/worker/supervise"
 )
 
-// stopGrace is how long containerd may take to stop. It has nothing to wait
-// for: containers belong to their shims.
+// stopGrace is how long containerd may take to stop. It does not have to wait for containers, because
+// their shims own them.
 const stopGrace = 5 * time.Second
 
 // ManagedConfig specifies the directories of a managed containerd.

@@ -27,19 +27,19 @@ import (
 	"github.com/muster/muster/worker/volumes"
 )
 
-// mounted is a container mount together with its source path on this node.
-type mounted struct {
+// resolvedMount is a container mount together with its source path on this node.
+type resolvedMount struct {
 	*clusterpb.Mount
 	at string
 	// declared is true if the mount comes from the image rather than the service.
 	declared bool
 }
 
-// hold prepares the sources of the service's mounts on this node. This is also needed after a
-// reboot, which preserves the container but not its mounts. It runs without a slot, because file
-// servers and registries can be slow.
-func (x *Executor) hold(ctx context.Context, r executor.Request, progress func(string)) ([]mounted, error) {
-	list := make([]mounted, 0, len(pod.Main(r.Task.GetSpec()).GetMounts()))
+// prepareMounts prepares the sources of the service's mounts on this node. This is also needed after a
+// reboot, which preserves the container but not its mounts. It does not hold a concurrency slot, because
+// file servers and registries can be slow.
+func (x *Executor) prepareMounts(ctx context.Context, r executor.Request, progress func(string)) ([]resolvedMount, error) {
+	list := make([]resolvedMount, 0, len(pod.Main(r.Task.GetSpec()).GetMounts()))
 	for n, m := range pod.Main(r.Task.GetSpec()).GetMounts() {
 		at, err := "", error(nil)
 		switch from := m.GetSource().(type) {
@@ -61,7 +61,7 @@ func (x *Executor) hold(ctx context.Context, r executor.Request, progress func(s
 		if err != nil {
 			return nil, fmt.Errorf("mount at %s: %w", m.GetTarget(), err)
 		}
-		list = append(list, mounted{Mount: m, at: at})
+		list = append(list, resolvedMount{Mount: m, at: at})
 	}
 	return list, nil
 }
@@ -89,8 +89,8 @@ func podVolume(taskDir, name string) (string, error) {
 	return dir, os.Rename(half, dir)
 }
 
-// viewKey returns the snapshot key for a task's image mount number n. Container names never contain
-// an underscore, so it cannot collide with a container's key.
+// viewKey returns the snapshot key for mount number n of a task, which must be an image mount. Container
+// names never contain an underscore, so the key cannot collide with a container's key.
 func viewKey(taskID string, n int) string { return taskID + "_mount_" + strconv.Itoa(n) }
 
 // layers returns the snapshot mounts for an image mount, pulling the image if necessary.
@@ -98,13 +98,13 @@ func layers(ctx context.Context, x *Executor, r executor.Request, n int, m *clus
 	key := viewKey(r.Task.GetId(), n)
 	found, err := x.snapshots().Mounts(ctx, key)
 	if !errdefs.IsNotFound(err) {
-		return found, native(err)
+		return found, toErrdefs(err)
 	}
 	img, err := x.ensureImage(ctx, r, m.GetImage(), progress)
 	if err != nil {
 		return nil, err
 	}
-	if found, err = x.snapshots().View(ctx, key, img.ChainID, rooted()); errdefs.IsNotFound(err) {
+	if found, err = x.snapshots().View(ctx, key, img.ChainID, gcRootOpt()); errdefs.IsNotFound(err) {
 		x.cfg.Images.Forget(img) // removed externally; the next attempt pulls it
 	}
 	return found, err
@@ -124,7 +124,7 @@ func bindSource(b *clusterpb.BindMount) (string, error) {
 		return "", fmt.Errorf("bind source path: %w", err)
 	}
 	needs := ""
-	switch rootPropagation(word(b.GetPropagation())) {
+	switch rootPropagation(propagationName(b.GetPropagation())) {
 	case "shared":
 		needs = "shared:"
 	case "rslave":
@@ -141,19 +141,19 @@ func bindSource(b *clusterpb.BindMount) (string, error) {
 			return source, nil
 		}
 	}
-	return "", fmt.Errorf("bind-propagation %s: %s, where %s is, is not mounted as shared on this node", word(b.GetPropagation()), on.Mountpoint, source)
+	return "", fmt.Errorf("bind-propagation %s: %s, where %s is, is not mounted as shared on this node", propagationName(b.GetPropagation()), on.Mountpoint, source)
 }
 
-// word returns the mount(8) name of a propagation mode.
-func word(p clusterpb.BindMount_Propagation) string {
+// propagationName returns the mount(8) name of a propagation mode.
+func propagationName(p clusterpb.BindMount_Propagation) string {
 	if p == clusterpb.BindMount_PROPAGATION_UNSPECIFIED {
 		return ""
 	}
 	return strings.ToLower(strings.TrimPrefix(p.String(), "PROPAGATION_"))
 }
 
-// rootPropagation returns the rootfs propagation required by a mount with the given propagation, or
-// "" if any will do.
+// rootPropagation returns the rootfs propagation required by a mount with the given propagation, or "" if
+// the mount has no requirement.
 func rootPropagation(of string) string {
 	switch of {
 	case "shared", "rshared":
@@ -164,13 +164,13 @@ func rootPropagation(of string) string {
 	return ""
 }
 
-// withDeclared adds an anonymous volume for each volume that the image declares, as Docker does. It
+// withImageVolumes adds an anonymous volume for each volume that the image declares, as Docker does. It
 // skips a path if the service has a mount at or above it, because that mount already stores the
 // data.
-func withDeclared(ctx context.Context, x *Executor, taskID string, list []mounted, img *images.Image) ([]mounted, error) {
+func withImageVolumes(ctx context.Context, x *Executor, taskID string, list []resolvedMount, img *images.Image) ([]resolvedMount, error) {
 	own := list
 	for _, p := range imageref.Volumes(img.Config.Volumes) {
-		if slices.ContainsFunc(own, func(m mounted) bool { return spec.Covers([]*clusterpb.Mount{m.Mount}, p) }) {
+		if slices.ContainsFunc(own, func(m resolvedMount) bool { return spec.Covers([]*clusterpb.Mount{m.Mount}, p) }) {
 			continue
 		}
 		v := &clusterpb.VolumeMount{}
@@ -178,14 +178,14 @@ func withDeclared(ctx context.Context, x *Executor, taskID string, list []mounte
 		if err != nil {
 			return nil, fmt.Errorf("volume %s of the image: %w", text.Quote(p), err)
 		}
-		list = append(list, mounted{Mount: &clusterpb.Mount{Target: p, Source: &clusterpb.Mount_Volume{Volume: v}}, at: at, declared: true})
+		list = append(list, resolvedMount{Mount: &clusterpb.Mount{Target: p, Source: &clusterpb.Mount_Volume{Volume: v}}, at: at, declared: true})
 	}
-	return list, fill(ctx, x, taskID, list)
+	return list, populateVolumes(ctx, x, taskID, list)
 }
 
-// fill populates empty volumes with the image's content at their target paths.
-func fill(ctx context.Context, x *Executor, taskID string, list []mounted) error {
-	var empty []mounted
+// populateVolumes populates empty volumes with the image's content at their target paths.
+func populateVolumes(ctx context.Context, x *Executor, taskID string, list []resolvedMount) error {
+	var empty []resolvedMount
 	for _, m := range list {
 		if m.GetVolume() == nil || m.GetVolume().GetNoCopy() {
 			continue
@@ -205,7 +205,7 @@ func fill(ctx context.Context, x *Executor, taskID string, list []mounted) error
 	if err != nil {
 		return fmt.Errorf("find root file system: %w", err)
 	}
-	var failed error // kept apart so that the temp mount does not prefix it
+	var failed error // not returned from the callback, which would add a prefix to it
 	err = mount.WithReadonlyTempMount(ctx, layers, func(root string) error {
 		for _, m := range empty {
 			if err := fillVolume(x.cfg.Volumes, m, root); err != nil {
@@ -218,15 +218,16 @@ func fill(ctx context.Context, x *Executor, taskID string, list []mounted) error
 	return errors.Join(failed, err)
 }
 
-func (m mounted) name() string {
+func (m resolvedMount) name() string {
 	if m.declared {
 		return "volume " + text.Quote(m.GetTarget()) + " of the image"
 	}
 	return "mount at " + m.GetTarget()
 }
 
-// isReservedPath reports whether a container path does not come from the image: /dev itself, /proc and /sys
-// and everything below them, and the files that muster mounts.
+// isReservedPath reports whether a container path is provided by the runtime rather than the image. That
+// is true for /dev itself, for /proc and /sys and everything below them, and for the files that muster
+// mounts.
 func isReservedPath(at string) bool {
 	return at == "/dev" || slices.ContainsFunc([]string{"/proc", "/sys", initPath, hostnameFile, hostsFile, resolvFile}, func(p string) bool {
 		return at == p || strings.HasPrefix(at, p+"/")
@@ -235,7 +236,7 @@ func isReservedPath(at string) bool {
 
 // fillVolume copies the owner, mode and content of the image's directory at the target path to a
 // volume.
-func fillVolume(s *volumes.Store, m mounted, root string) error {
+func fillVolume(s *volumes.Store, m resolvedMount, root string) error {
 	source, err := continuity.RootPath(root, m.GetTarget())
 	if failed := (*fs.PathError)(nil); errors.As(err, &failed) { // omit the host path, which may be long
 		return fmt.Errorf("find it in the image: %w: %w", failed.Err, errdefs.ErrInvalidArgument)
@@ -262,7 +263,7 @@ func fillVolume(s *volumes.Store, m mounted, root string) error {
 }
 
 // mountsOf converts a container's mounts to OCI mounts.
-func mountsOf(list []mounted, h host, stateDir string) ([]specs.Mount, error) {
+func mountsOf(list []resolvedMount, h host, stateDir string) ([]specs.Mount, error) {
 	out := make([]specs.Mount, 0, len(list))
 	for _, m := range list {
 		options, err := m.options(h, stateDir)
@@ -279,16 +280,16 @@ func mountsOf(list []mounted, h host, stateDir string) ([]specs.Mount, error) {
 }
 
 // options returns the mount(8) options.
-func (m mounted) options(h host, stateDir string) ([]string, error) {
+func (m resolvedMount) options(h host, stateDir string) ([]string, error) {
 	if t := m.GetTmpfs(); t != nil {
 		return tmpfsOptions(t, m.GetReadOnly()), nil
 	}
 	b := m.GetBind()
-	bind, propagation := "rbind", cmp.Or(word(b.GetPropagation()), "rprivate")
+	bind, propagation := "rbind", cmp.Or(propagationName(b.GetPropagation()), "rprivate")
 	if b.GetRecursion() == clusterpb.BindMount_RECURSION_DISABLED {
 		bind = "bind"
 	}
-	if b != nil && word(b.GetPropagation()) == "" && strings.HasPrefix(stateDir+"/", strings.TrimSuffix(m.at, "/")+"/") {
+	if b != nil && propagationName(b.GetPropagation()) == "" && strings.HasPrefix(stateDir+"/", strings.TrimSuffix(m.at, "/")+"/") {
 		// The source contains other tasks' file systems. This mount must not pin them after those tasks
 		// exit.
 		propagation = "rslave"
@@ -321,9 +322,9 @@ func tmpfsOptions(t *clusterpb.TmpfsMount, readOnly bool) []string {
 	return options
 }
 
-// among merges mounts into a container's default mounts. Each replaces a default at the same path,
+// mergeMounts merges mounts into a container's default mounts. Each replaces a default at the same path,
 // and parents are ordered before their children.
-func among(has, mounts []specs.Mount) []specs.Mount {
+func mergeMounts(has, mounts []specs.Mount) []specs.Mount {
 	has = slices.DeleteFunc(has, func(h specs.Mount) bool {
 		return slices.ContainsFunc(mounts, func(m specs.Mount) bool {
 			return m.Destination == h.Destination || m.Destination == "/dev" && strings.HasPrefix(h.Destination, "/dev/")
@@ -336,9 +337,9 @@ func among(has, mounts []specs.Mount) []specs.Mount {
 	return all
 }
 
-// rootOf returns the rootfs propagation that a container needs for the propagation of these mounts
-// to work.
-func rootOf(mounts []specs.Mount) string {
+// rootfsPropagationOf returns the rootfs propagation that a container needs for the propagation of these
+// mounts to work.
+func rootfsPropagationOf(mounts []specs.Mount) string {
 	root := "rprivate"
 	for _, m := range mounts {
 		for _, o := range m.Options {

@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/worker/volumes"
 )
 
-func mounting(mounts ...*clusterpb.Mount) func(*clusterpb.TaskSpec) {
+func withMounts(mounts ...*clusterpb.Mount) func(*clusterpb.TaskSpec) {
 	return func(s *clusterpb.TaskSpec) { pod.Main(s).Mounts = mounts }
 }
 
@@ -102,7 +102,7 @@ func testSeenMounts(t *testing.T, n *node) {
 		"a volume of a device", "an image", "memory for all processes", "over a container's own",
 	} {
 		tt := tests[name]
-		one := task(box, "exec 2>&1; "+tt.script, mounting(tt.mounts...))
+		one := task(box, "exec 2>&1; "+tt.script, withMounts(tt.mounts...))
 		if got := n.output(t, one); got != tt.want {
 			t.Errorf("%s: printed\n%s\nwant\n%s", name, got, tt.want)
 		}
@@ -127,7 +127,7 @@ func testRejectedMounts(t *testing.T, n *node) {
 		"mount at /a: volume data: subpath nope: no such":                  {Target: "/a", Source: &clusterpb.Mount_Volume{Volume: &clusterpb.VolumeMount{Subpath: "nope", Volume: &clusterpb.VolumeSpec{Name: "data"}}}},
 		"bind-propagation rshared: /proc, where /proc/sys is, is not moun": bindAt("/a", &clusterpb.BindMount{Source: "/proc/sys", Propagation: clusterpb.BindMount_PROPAGATION_RSHARED}),
 	} {
-		one := task(box, "true", mounting(m))
+		one := task(box, "true", withMounts(m))
 		err := n.Prepare(t.Context(), executor.Request{Task: one}, func(string) {})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
@@ -139,7 +139,7 @@ func testRejectedMounts(t *testing.T, n *node) {
 // the empty mount point.
 func testMountsAfterReboot(t *testing.T, n *node) {
 	t.Helper()
-	one := task(box, "cat /a/x", mounting(volumeAt("/a", "rebooted", "none", hostFile(t, "x", "here\n"), "bind")))
+	one := task(box, "cat /a/x", withMounts(volumeAt("/a", "rebooted", "none", hostFile(t, "x", "here\n"), "bind")))
 	if err := n.Prepare(t.Context(), executor.Request{Task: one}, func(string) {}); err != nil {
 		t.Fatal(err)
 	}
@@ -157,18 +157,19 @@ func testMountAboveADeclaredVolume(t *testing.T, n *node) {
 	t.Helper()
 	n.busybox(t, "db:1", func(c *v1.Config) { c.Volumes = map[string]struct{}{"/var/lib/db/data": {}} })
 	for _, want := range []string{"1\n", "2\n"} {
-		one := task("db:1", "mkdir -p /var/lib/db/data; echo >> /var/lib/db/data/x; grep -c '' /var/lib/db/data/x", mounting(volumeAt("/var/lib/db", "db")))
+		one := task("db:1", "mkdir -p /var/lib/db/data; echo >> /var/lib/db/data/x; grep -c '' /var/lib/db/data/x", withMounts(volumeAt("/var/lib/db", "db")))
 		if got := n.output(t, one); got != want {
 			t.Errorf("printed %q, want %q", got, want)
 		}
 	}
 }
 
-// testReadOnlyUse: a reader's copy is reported as never written, also if it is filled from the image.
+// testReadOnlyUse checks that a volume mounted read-only is reported as never written, even if it was
+// populated from the image.
 func testReadOnlyUse(t *testing.T, n *node) {
 	t.Helper()
 	for _, m := range []*clusterpb.Mount{readOnly(volumeAt("/bin", "copied")), volumeAt("/bin", "copied")} {
-		n.output(t, task(box, "echo", mounting(m)))
+		n.output(t, task(box, "echo", withMounts(m)))
 		held, err := volumes.New(filepath.Join(n.dir, "state", "volumes")).Held()
 		if got := volume.On(&clusterpb.Node{Volumes: held}, "copied"); err != nil || got == nil || volume.Unwritten(got) != m.GetReadOnly() {
 			t.Errorf("after a mount with readonly=%v: %v, %v", m.GetReadOnly(), got, err)
@@ -190,7 +191,7 @@ func testPropagation(t *testing.T, n *node) {
 	t.Cleanup(func() { mount(unix.Unmount(host, unix.MNT_DETACH)) })
 	mount(unix.Mount("", host, "", unix.MS_SHARED, ""))
 	mount(os.Mkdir(host+"/later", 0o755))
-	one := task(box, "until test -e /a/later/x; do sleep 0.1; done; echo seen", mounting(bindAt("/a", &clusterpb.BindMount{Source: host, Propagation: clusterpb.BindMount_PROPAGATION_RSLAVE})))
+	one := task(box, "until test -e /a/later/x; do sleep 0.1; done; echo seen", withMounts(bindAt("/a", &clusterpb.BindMount{Source: host, Propagation: clusterpb.BindMount_PROPAGATION_RSLAVE})))
 	n.run(t, one)
 	mount(unix.Mount("tmpfs", host+"/later", "tmpfs", 0, ""))
 	t.Cleanup(func() { mount(unix.Unmount(host+"/later", unix.MNT_DETACH)) })

@@ -11,7 +11,7 @@ import (
 	"github.com/muster/muster/worker/executor"
 )
 
-// declares lets an image declare volumes.
+// declares returns an image config change that declares the given volumes.
 func declares(paths ...string) func(*v1.Config) {
 	return func(c *v1.Config) {
 		c.Volumes = make(map[string]struct{})
@@ -35,35 +35,35 @@ func TestOddImages(t *testing.T) {
 		change  func(*v1.Config)
 		refused string // empty if the image runs
 	}{
-		"volume for devices":              {declares("/dev"), `volume "/dev" of the image: /dev is reserved`},
-		"volume among devices":            {declares("/dev/data", "/dev/shm"), ""},
-		"volume in proc":                  {declares("/a/../proc/x"), `volume "/proc/x" of the image: /proc/x is reserved`},
-		"volume in sys":                   {declares("sys/fs"), `/sys/fs is reserved`},
-		"volume for the hosts file":       {declares("/etc/hosts"), `/etc/hosts is reserved`},
-		"volume below the hosts file":     {declares("/etc/hosts/x"), `/etc/hosts/x is reserved`},
-		"volume for the init":             {declares("/dev/muster-init"), `/dev/muster-init is reserved`},
-		"volume for the name servers":     {declares("/etc/resolv.conf"), `/etc/resolv.conf is reserved`},
-		"volumes outside":                 {declares("data", "../../up", "a/../../b", "/", "", "."), ""},
-		"volume of two lines":             {declares("/a\nb c"), ""},
-		"volume with a NUL":               {declares("/a\x00b"), `volume "/a\x00b" of the image: find it in the image: invalid argument`},
-		"volume of a long name":           {declares("/" + long[:300]), "find it in the image: file name too long"},
-		"volume below a program":          {declares("/bin/sh/x"), `volume "/bin/sh/x" of the image: find it in the image: not a directory`},
-		"relative working directory":      {func(c *v1.Config) { c.WorkingDir = "tmp" }, `working directory "tmp": want an absolute path`},
-		"working directory outside":       {func(c *v1.Config) { c.WorkingDir = "/../../tmp/../etc" }, ""},
-		"working directory with a NUL":    {func(c *v1.Config) { c.WorkingDir = "/a\x00" }, "working directory 1 of the process has a NUL"},
-		"user of three parts":             {func(c *v1.Config) { c.User = "a:b:c" }, `find user "a:b:c" in the image`},
-		"user of no number":               {func(c *v1.Config) { c.User = "99999999999" }, "uid out of range"},
-		"user of control characters":      {func(c *v1.Config) { c.User = "\x1b[31mx" }, `find user "\x1b[31mx" in the image`},
-		"user of a long name":             {func(c *v1.Config) { c.User = long }, "has 204800 bytes, at most 253"},
-		"user of a group alone":           {func(c *v1.Config) { c.User = ":5" }, ""},
-		"variable too long":               {func(c *v1.Config) { c.Env = []string{"A=" + long} }, "environment variable 3 of the process has 204802 bytes"},
-		"too many variables":              {func(c *v1.Config) { c.Env = entries }, "the arguments and environment of the process have"},
-		"variable with a NUL":             {func(c *v1.Config) { c.Env = []string{"A=a\x00b"} }, "environment variable 3 of the process has a NUL"},
-		"variables twice and without '='": {func(c *v1.Config) { c.Env = []string{"A=1", "A=2", "B", "PATH", "", "=x"} }, ""},
-		"labels":                          {func(c *v1.Config) { c.Labels = labels }, ""},
-		"health check of another kind":    {func(c *v1.Config) { c.Healthcheck = &v1.HealthConfig{Test: []string{"WHAT"}} }, ""},
-		"argument with a NUL":             {func(c *v1.Config) { c.Cmd = []string{"/bin/sh", "a\x00b"} }, "argument 2 of the process has a NUL"},
-		"argument too long":               {func(c *v1.Config) { c.Cmd = []string{"/bin/echo", long} }, "argument 2 of the process has 204800 bytes"},
+		"volume at the dev directory":        {declares("/dev"), `volume "/dev" of the image: /dev is reserved`},
+		"volumes below the dev directory":    {declares("/dev/data", "/dev/shm"), ""},
+		"volume in proc":                     {declares("/a/../proc/x"), `volume "/proc/x" of the image: /proc/x is reserved`},
+		"volume in sys":                      {declares("sys/fs"), `/sys/fs is reserved`},
+		"volume for the hosts file":          {declares("/etc/hosts"), `/etc/hosts is reserved`},
+		"volume below the hosts file":        {declares("/etc/hosts/x"), `/etc/hosts/x is reserved`},
+		"volume at the init binary":          {declares("/dev/muster-init"), `/dev/muster-init is reserved`},
+		"volume at resolv.conf":              {declares("/etc/resolv.conf"), `/etc/resolv.conf is reserved`},
+		"volume paths outside the root":      {declares("data", "../../up", "a/../../b", "/", "", "."), ""},
+		"volume path with a newline":         {declares("/a\nb c"), ""},
+		"volume with a NUL":                  {declares("/a\x00b"), `volume "/a\x00b" of the image: find it in the image: invalid argument`},
+		"volume name too long":               {declares("/" + long[:300]), "find it in the image: file name too long"},
+		"volume below a regular file":        {declares("/bin/sh/x"), `volume "/bin/sh/x" of the image: find it in the image: not a directory`},
+		"relative working directory":         {func(c *v1.Config) { c.WorkingDir = "tmp" }, `working directory "tmp": want an absolute path`},
+		"working directory outside the root": {func(c *v1.Config) { c.WorkingDir = "/../../tmp/../etc" }, ""},
+		"working directory with a NUL":       {func(c *v1.Config) { c.WorkingDir = "/a\x00" }, "working directory 1 of the process has a NUL"},
+		"user with three parts":              {func(c *v1.Config) { c.User = "a:b:c" }, `find user "a:b:c" in the image`},
+		"UID out of range":                   {func(c *v1.Config) { c.User = "99999999999" }, "uid out of range"},
+		"user with control characters":       {func(c *v1.Config) { c.User = "\x1b[31mx" }, `find user "\x1b[31mx" in the image`},
+		"user name too long":                 {func(c *v1.Config) { c.User = long }, "has 204800 bytes, at most 253"},
+		"group without a user":               {func(c *v1.Config) { c.User = ":5" }, ""},
+		"variable too long":                  {func(c *v1.Config) { c.Env = []string{"A=" + long} }, "environment variable 3 of the process has 204802 bytes"},
+		"too many variables":                 {func(c *v1.Config) { c.Env = entries }, "the arguments and environment of the process have"},
+		"variable with a NUL":                {func(c *v1.Config) { c.Env = []string{"A=a\x00b"} }, "environment variable 3 of the process has a NUL"},
+		"variables twice and without '='":    {func(c *v1.Config) { c.Env = []string{"A=1", "A=2", "B", "PATH", "", "=x"} }, ""},
+		"labels":                             {func(c *v1.Config) { c.Labels = labels }, ""},
+		"unknown health check type":          {func(c *v1.Config) { c.Healthcheck = &v1.HealthConfig{Test: []string{"WHAT"}} }, ""},
+		"argument with a NUL":                {func(c *v1.Config) { c.Cmd = []string{"/bin/sh", "a\x00b"} }, "argument 2 of the process has a NUL"},
+		"argument too long":                  {func(c *v1.Config) { c.Cmd = []string{"/bin/echo", long} }, "argument 2 of the process has 204800 bytes"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

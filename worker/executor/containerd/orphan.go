@@ -70,8 +70,8 @@ func TasksWithCgroup(parent string) (taskIDs []string, err error) {
 	return slices.Compact(taskIDs), nil
 }
 
-// Lost returns an error with the number of running tasks that containerd does not track. It ignores
-// tasks younger than start, the time that a start may take.
+// Lost returns an error if there are running tasks that containerd does not track. The error includes
+// their number. The start parameter is the time that starting a task may take; younger tasks are ignored.
 func Lost(ctx context.Context, x *Executor, start time.Duration) error {
 	ids, err := TasksWithCgroup(x.cfg.CgroupParent)
 	if err != nil || len(ids) == 0 {
@@ -79,12 +79,12 @@ func Lost(ctx context.Context, x *Executor, start time.Duration) error {
 	}
 	resp, err := x.tasks().List(x.inNamespace(ctx), &tasks.ListTasksRequest{})
 	if err != nil {
-		return fmt.Errorf("list processes: %w", native(err))
+		return fmt.Errorf("list processes: %w", toErrdefs(err))
 	}
 	lost := 0
 	for _, id := range ids {
 		known := slices.ContainsFunc(resp.GetTasks(), func(p *taskpb.Process) bool { return p.GetID() == id })
-		if !known && time.Since(x.host.made(x.cgroup(id))) >= start && orphan(x, id) != 0 {
+		if !known && time.Since(x.host.cgroupCreatedAt(x.cgroup(id))) >= start && orphanPid(x, id) != 0 {
 			lost++
 		}
 	}
@@ -94,8 +94,8 @@ func Lost(ctx context.Context, x *Executor, start time.Duration) error {
 	return nil
 }
 
-// made returns a cgroup's creation time, or the zero time if it does not exist.
-func (h host) made(cgroup string) (at time.Time) {
+// cgroupCreatedAt returns a cgroup's creation time, or the zero time if it does not exist.
+func (h host) cgroupCreatedAt(cgroup string) (at time.Time) {
 	paths, err := h.directories(cgroup)
 	if err != nil || len(paths) == 0 {
 		return at
@@ -106,16 +106,16 @@ func (h host) made(cgroup string) (at time.Time) {
 	return at
 }
 
-// orphan returns the main process of a task that containerd lost, or 0 if it is not running. That
-// is PID 1 of the task's PID namespace or, for a task in the host's PID namespace, its oldest
-// session leader.
-func orphan(x *Executor, taskID string) (pid uint32) {
+// orphanPid returns the PID of the main process of a task that containerd lost, or 0 if it is not running.
+// The main process is PID 1 of the task's PID namespace. For a task in the host's PID namespace, it is the
+// oldest session leader.
+func orphanPid(x *Executor, taskID string) (pid uint32) {
 	paths, err := x.host.directories(x.cgroup(taskID))
 	if err != nil || len(paths) == 0 {
 		return 0
 	}
 	oldest := uint64(math.MaxUint64)
-	for _, dir := range within(paths[0]) {
+	for _, dir := range cgroupTree(paths[0]) {
 		for line := range strings.Lines(readFile(filepath.Join(dir, "cgroup.procs"))) {
 			n, err := strconv.ParseUint(strings.TrimSpace(line), 10, 32)
 			if err != nil {
@@ -125,7 +125,7 @@ func orphan(x *Executor, taskID string) (pid uint32) {
 			if first && oldest == math.MaxUint64 {
 				pid = uint32(n)
 			}
-			if session, start := began(readFile(fmt.Sprintf("/proc/%d/stat", n))); onNode && session == n && start < oldest {
+			if session, start := parseSessionAndStart(readFile(fmt.Sprintf("/proc/%d/stat", n))); onNode && session == n && start < oldest {
 				pid, oldest = uint32(n), start
 			}
 		}
@@ -133,8 +133,9 @@ func orphan(x *Executor, taskID string) (pid uint32) {
 	return pid
 }
 
-// isContainerInit reports whether a process with this status is PID 1 of a direct child of our PID
-// namespace, and whether it is in our own.
+// isContainerInit parses the content of /proc/PID/status. first reports whether the process is PID 1 of a
+// PID namespace directly below the daemon's. onNode reports whether it is in the daemon's own PID
+// namespace.
 func isContainerInit(status string) (first, onNode bool) {
 	for line := range strings.Lines(status) {
 		if ids, ok := strings.CutPrefix(line, "NSpid:"); ok {
@@ -145,8 +146,8 @@ func isContainerInit(status string) (first, onNode bool) {
 	return false, false
 }
 
-// began parses a process's session ID and start time from /proc/PID/stat (proc(5)).
-func began(stat string) (session, start uint64) {
+// parseSessionAndStart parses a process's session ID and start time from /proc/PID/stat (proc(5)).
+func parseSessionAndStart(stat string) (session, start uint64) {
 	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:]) // the command name may contain any character
 	if len(fields) < 20 {
 		return 0, 0
@@ -159,7 +160,7 @@ func began(stat string) (session, start uint64) {
 // signalOrphan sends a signal to the main process of a task that containerd lost. It does nothing
 // if the process is not running.
 func signalOrphan(x *Executor, taskID string, sig syscall.Signal) error {
-	pid := orphan(x, taskID)
+	pid := orphanPid(x, taskID)
 	if pid == 0 {
 		return nil
 	}
@@ -248,10 +249,10 @@ func isShim(args []string, taskID, namespace, runDir string) bool {
 		value("-namespace") == namespace && strings.HasPrefix(value("-address"), runDir+"/")
 }
 
-// within lists a cgroup's directory and its subdirectories, innermost first. The list is empty if
+// cgroupTree lists a cgroup's directory and its subdirectories, innermost first. The list is empty if
 // the cgroup does not exist.
-func within(path string) (dirs []string) {
-	//nolint:errcheck // what vanishes is no longer within
+func cgroupTree(path string) (dirs []string) {
+	//nolint:errcheck // directories that disappear are skipped
 	filepath.WalkDir(path, func(dir string, e fs.DirEntry, err error) error {
 		if err != nil {
 			return fs.SkipDir
@@ -270,7 +271,7 @@ func within(path string) (dirs []string) {
 func killCgroup(path string, deadline time.Time) error {
 	for ; ; <-time.After(20 * time.Millisecond) {
 		var errs []error
-		for _, dir := range within(path) {
+		for _, dir := range cgroupTree(path) {
 			errs = append(errs, killProcesses(dir), removeCgroup(dir, time.Time{}))
 		}
 		err := errors.Join(errs...)

@@ -20,8 +20,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// empty deletes the contents of the node's run directory and waits for a new containerd.
-func (n *node) empty(t *testing.T) {
+// emptyRunDir deletes the contents of the node's run directory and waits for a new containerd.
+func (n *node) emptyRunDir(t *testing.T) {
 	t.Helper()
 	first, run := n.managed.Pid(), filepath.Join(n.dir, "run")
 	mounts, err := filepath.Glob(filepath.Join(run, "state", "*", "*", "*", "rootfs"))
@@ -41,11 +41,11 @@ func (n *node) empty(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.awaitAnother(t, first)
+	n.awaitNewContainerd(t, first)
 }
 
-// awaitAnother waits until a containerd with a PID other than first is ready.
-func (n *node) awaitAnother(t *testing.T, first int) {
+// awaitNewContainerd waits until a containerd with a PID other than first is ready.
+func (n *node) awaitNewContainerd(t *testing.T, first int) {
 	t.Helper()
 	deadline := time.Now().Add(20 * time.Second)
 	for n.managed.Pid() == first || n.managed.Pid() == 0 {
@@ -82,14 +82,14 @@ func TestTasksThatContainerdLost(t *testing.T) {
 		n.awaitLine(t, one.GetId(), "up\n")
 	}
 	ended := make(chan string, 1)
-	go func() { // as the daemon that started it
+	go func() { // supervise containerd, as the daemon does
 		exit, err := n.Wait(t.Context(), polite.GetId())
 		ended <- fmt.Sprint(exit.Code, err)
 	}()
 	if err := containerd.Lost(t.Context(), n.Executor, 0); err != nil {
 		t.Errorf("Lost = %v, want nil", err)
 	}
-	n.empty(t)
+	n.emptyRunDir(t)
 	if err := containerd.Lost(t.Context(), n.Executor, 0); err == nil || !strings.Contains(err.Error(), "containerd lost track of 3 running containers") {
 		t.Errorf("Lost = %v, want 3 lost containers", err)
 	}
@@ -138,9 +138,9 @@ func alive(pid int) bool {
 	return err == nil && !strings.Contains(string(stat), ") Z ")
 }
 
-// TestContainerdKilledInARelease kills containerd at various points during releases. Retrying a
+// TestContainerdKilledDuringRelease kills containerd at various points during releases. Retrying a
 // release must remove the remains; test cleanup checks for leftovers.
-func TestContainerdKilledInARelease(t *testing.T) {
+func TestContainerdKilledDuringRelease(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
 	for delay := 2 * time.Millisecond; delay < 200*time.Millisecond; delay *= 6 {
@@ -155,7 +155,7 @@ func TestContainerdKilledInARelease(t *testing.T) {
 		var wg sync.WaitGroup
 		for _, one := range tasks {
 			wg.Go(func() {
-				for range 5 { // as a controller does
+				for range 5 { // retry, as a controller does
 					if err := n.Release(t.Context(), one.GetId()); err == nil {
 						return
 					} else if !errdefs.IsUnavailable(err) {
@@ -167,13 +167,12 @@ func TestContainerdKilledInARelease(t *testing.T) {
 		}
 		wg.Wait()
 		if !kill.Stop() {
-			n.awaitAnother(t, pid)
+			n.awaitNewContainerd(t, pid)
 		}
 	}
 }
 
-// TestKilledShim: a shim that is killed leaves no socket behind once its task is
-// released.
+// TestKilledShim checks that releasing a task removes the socket of its killed shim.
 func TestKilledShim(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)

@@ -41,11 +41,11 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 		return err
 	}
 	r.Task = t
-	mounts, err := x.hold(ctx, r, progress)
+	mounts, err := x.prepareMounts(ctx, r, progress)
 	if err != nil {
 		return err
 	}
-	err = retried(ctx, func() error {
+	err = withRetry(ctx, func() error {
 		_, err := x.containers().Get(ctx, t.GetId())
 		return err
 	})
@@ -79,7 +79,8 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 	return err
 }
 
-// ensureImage makes an image available. written is its reference as it appears in the task's spec.
+// ensureImage makes an image available on the node. The parameter written is the image reference as it
+// appears in the task's spec.
 func (x *Executor) ensureImage(ctx context.Context, r executor.Request, written string, progress func(string)) (*images.Image, error) {
 	name, auth := pod.Pinned(r.Task.GetImages(), written), spec.ImageLogin(pod.Main(r.Task.GetSpec()), written)
 	from := source(r.Sources, name)
@@ -115,7 +116,7 @@ func describe(p images.Progress) string {
 }
 
 // create creates the namespaces, snapshot, files and container. Each step is idempotent.
-func (x *Executor) create(ctx context.Context, t *clusterpb.Task, img *images.Image, mounts []mounted) error {
+func (x *Executor) create(ctx context.Context, t *clusterpb.Task, img *images.Image, mounts []resolvedMount) error {
 	users, netns, err := namespacesOf(ctx, x, t)
 	if err != nil {
 		return err
@@ -144,7 +145,7 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, img *images.Im
 	if err != nil {
 		return err
 	}
-	err = retried(ctx, func() error {
+	err = withRetry(ctx, func() error {
 		_, err := x.containers().Create(ctx, containers.Container{
 			ID:          t.GetId(),
 			Labels:      labels,
@@ -163,14 +164,14 @@ func (x *Executor) create(ctx context.Context, t *clusterpb.Task, img *images.Im
 	return nil
 }
 
-// rooted protects a snapshot from garbage collection until it is removed.
-func rooted() snapshots.Opt {
+// gcRootOpt protects a snapshot from garbage collection until it is removed.
+func gcRootOpt() snapshots.Opt {
 	return snapshots.WithLabels(map[string]string{rootLabel: time.Now().UTC().Format(time.RFC3339)})
 }
 
 func (x *Executor) snapshot(ctx context.Context, key, parent string, opts []snapshots.Opt) error {
-	err := retried(ctx, func() error {
-		_, err := x.snapshots().Prepare(ctx, key, parent, append(opts, rooted())...)
+	err := withRetry(ctx, func() error {
+		_, err := x.snapshots().Prepare(ctx, key, parent, append(opts, gcRootOpt())...)
 		return err
 	})
 	if err != nil && !errdefs.IsAlreadyExists(err) {
@@ -179,7 +180,7 @@ func (x *Executor) snapshot(ctx context.Context, key, parent string, opts []snap
 	return nil
 }
 
-func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, img *images.Image, netns string, held []mounted) (*specs.Spec, error) {
+func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, img *images.Image, netns string, held []resolvedMount) (*specs.Spec, error) {
 	t, err := runconfig.WithMachineHostname(t)
 	if err != nil {
 		return nil, err
@@ -193,7 +194,7 @@ func (x *Executor) spec(ctx context.Context, t *clusterpb.Task, img *images.Imag
 	if err != nil {
 		return nil, err
 	}
-	if held, err = withDeclared(ctx, x, t.GetId(), held, img); err != nil {
+	if held, err = withImageVolumes(ctx, x, t.GetId(), held, img); err != nil {
 		return nil, err
 	}
 	mounts, err := mountsOf(held, x.host, x.cfg.StateDir)

@@ -12,26 +12,26 @@ import (
 	"github.com/muster/muster/worker/images"
 )
 
-// askedImages records the last request.
-type askedImages struct {
+// recordingImages records the last request.
+type recordingImages struct {
 	Images
 	name   string
 	auth   string
 	source images.Source
 }
 
-func (a *askedImages) Ensure(_ context.Context, name string, source images.Source, auth string, _ func(images.Progress)) (*images.Image, error) {
+func (a *recordingImages) Ensure(_ context.Context, name string, source images.Source, auth string, _ func(images.Progress)) (*images.Image, error) {
 	a.name, a.source, a.auth = name, source, auth
 	return new(images.Image), nil
 }
 
-// TestASpecCannotGiveATagOtherContent checks that a spec cannot poison a tag. Otherwise a node
+// TestPinnedSpecCannotMoveTag checks that a spec cannot poison a tag. Otherwise a node
 // would store agent:1 with the digest of a deployer's own image, and a manager would resolve an
 // admin's agent:1 to it while the registry is unreachable.
-func TestASpecCannotGiveATagOtherContent(t *testing.T) {
+func TestPinnedSpecCannotMoveTag(t *testing.T) {
 	at := "@sha256:" + strings.Repeat("a", 64)
 	for written, want := range map[string]string{"agent:1": "agent:1" + at, "agent:1" + at: "docker.io/library/agent" + at} {
-		asked := new(askedImages)
+		asked := new(recordingImages)
 		r := executor.Request{
 			Task:    &clusterpb.Task{Images: []*clusterpb.ResolvedImage{{Image: written, Pinned: "agent:1" + at}}},
 			Sources: []*dispatchpb.ImageSource{{Image: "agent:1" + at, Addrs: []string{"n2:2377"}}},
@@ -56,7 +56,7 @@ func TestLoginGoesToItsRegistryOnly(t *testing.T) {
 		{"data", "", false},
 		{"data", credential.HubAddress, true},
 	} {
-		asked := new(askedImages)
+		asked := new(recordingImages)
 		auth := credential.Login{Username: "u", Password: "p", ServerAddress: tt.server}.Header()
 		task := &clusterpb.Task{Spec: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: "example.com/app", RegistryAuth: auth}}}}
 		x := &Executor{cfg: Config{Images: asked}}

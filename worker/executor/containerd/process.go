@@ -42,12 +42,12 @@ func unlimited(n int64) uint64 {
 	return uint64(n)
 }
 
-// maxWords is Linux's limit on the total size of arguments and environment (execve(2)).
-const maxWords = 6 << 20
+// maxArgsAndEnv is Linux's limit on the total size of arguments and environment (execve(2)).
+const maxArgsAndEnv = 6 << 20
 
-// checkWords rejects values that cannot be passed to a process. The service's own values were
+// checkProcessStrings rejects values that cannot be passed to a process. The service's own values were
 // validated individually with its spec, but an image may contain anything.
-func checkWords(p *specs.Process) error {
+func checkProcessStrings(p *specs.Process) error {
 	all := 0
 	for _, of := range []struct {
 		what  string
@@ -63,8 +63,8 @@ func checkWords(p *specs.Process) error {
 			all += len(w) + 1
 		}
 	}
-	if all > maxWords {
-		return fmt.Errorf("the arguments and environment of the process have %d bytes, at most %d are allowed: %w", all, maxWords, errdefs.ErrInvalidArgument)
+	if all > maxArgsAndEnv {
+		return fmt.Errorf("the arguments and environment of the process have %d bytes, at most %d are allowed: %w", all, maxArgsAndEnv, errdefs.ErrInvalidArgument)
 	}
 	return nil
 }

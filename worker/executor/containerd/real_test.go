@@ -38,7 +38,7 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// node is a real containerd with an executor over it.
+// node is an executor backed by a real containerd.
 type node struct {
 	*containerd.Executor
 	managed *containerd.Managed
@@ -51,9 +51,9 @@ type node struct {
 	stopLogger func()
 }
 
-// scratch returns a directory with a short path, because socket paths are limited to 108
+// shortTempDir returns a directory with a short path, because socket paths are limited to 108
 // characters.
-func scratch(t testing.TB) string {
+func shortTempDir(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/tmp", "rt-") //nolint:usetesting // the names of t.TempDir are too long for sockets
 	if err != nil {
@@ -76,7 +76,7 @@ func startNode(t testing.TB) *node {
 // startNodeOf is startNode with the binaries in the directory bin.
 func startNodeOf(t testing.TB, bin string) *node {
 	t.Helper()
-	dir := scratch(t)
+	dir := shortTempDir(t)
 	managed, err := containerd.NewManaged(containerd.ManagedConfig{
 		BinDir: bin, StateDir: filepath.Join(dir, "containerd"), RunDir: filepath.Join(dir, "run"),
 	})
@@ -270,7 +270,7 @@ func busyboxLayer(t testing.TB) []byte {
 	return b.Bytes()
 }
 
-// task is a task of image that runs a shell script.
+// task returns a task that runs a shell script in the given image.
 func task(image, script string, change ...func(*clusterpb.TaskSpec)) *clusterpb.Task {
 	spec := &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{
 		Image: image, Command: []string{"/bin/sh", "-c"}, Args: []string{script},

@@ -38,11 +38,11 @@ func (x *Executor) Release(ctx context.Context, taskID string) error {
 	if err := x.deleteTask(ctx, taskID); err != nil {
 		return err
 	}
-	err = retried(ctx, func() error { return x.containers().Delete(ctx, taskID) })
+	err = withRetry(ctx, func() error { return x.containers().Delete(ctx, taskID) })
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("delete container: %w", err)
 	}
-	err = retried(ctx, func() error { return x.snapshots().Remove(ctx, taskID) })
+	err = withRetry(ctx, func() error { return x.snapshots().Remove(ctx, taskID) })
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("remove root file system: %w", err)
 	}
@@ -61,7 +61,7 @@ func (x *Executor) Release(ctx context.Context, taskID string) error {
 		return fmt.Errorf("remove secrets of the task: %w", err)
 	}
 	err = x.cfg.Volumes.Release(taskID, func(n int) error {
-		err := retried(ctx, func() error { return x.snapshots().Remove(ctx, viewKey(taskID, n)) })
+		err := withRetry(ctx, func() error { return x.snapshots().Remove(ctx, viewKey(taskID, n)) })
 		if errdefs.IsNotFound(err) {
 			return nil
 		}
@@ -81,7 +81,7 @@ func (x *Executor) Release(ctx context.Context, taskID string) error {
 
 // deleteTask kills the process and deletes its shim.
 func (x *Executor) deleteTask(ctx context.Context, taskID string) error {
-	p, err := x.processRetried(ctx, taskID)
+	p, err := x.mayBeRunning(ctx, taskID)
 	if errdefs.IsNotFound(err) {
 		return endOrphans(x, taskID)
 	}
@@ -98,11 +98,11 @@ func (x *Executor) deleteTask(ctx context.Context, taskID string) error {
 			return fmt.Errorf("wait for the process to exit: %w", err)
 		}
 	}
-	// containerd drops its record of a task before the shim has exited. If a daemon shutdown
-	// interrupted the delete in between, it would leak an untracked shim.
+	// containerd drops its record of a task before the shim has exited. If a daemon shutdown canceled the
+	// delete at that point, an untracked shim would leak.
 	whole, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
 	defer cancel()
-	err = retried(whole, func() error {
+	err = withRetry(whole, func() error {
 		_, err := x.tasks().Delete(whole, &tasks.DeleteTaskRequest{ContainerID: taskID})
 		return err
 	})
@@ -112,9 +112,9 @@ func (x *Executor) deleteTask(ctx context.Context, taskID string) error {
 	return removeShimSocket(x, taskID)
 }
 
-// processRetried reports whether the task's process may still be running.
-func (x *Executor) processRetried(ctx context.Context, taskID string) (lives bool, err error) {
-	err = retried(ctx, func() error {
+// mayBeRunning reports whether the task's process may still be running.
+func (x *Executor) mayBeRunning(ctx context.Context, taskID string) (lives bool, err error) {
+	err = withRetry(ctx, func() error {
 		p, err := x.process(ctx, taskID)
 		lives = err == nil && !stopped(p)
 		return err

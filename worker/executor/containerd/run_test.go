@@ -28,8 +28,8 @@ func container(f func(*clusterpb.ContainerSpec)) func(*clusterpb.TaskSpec) {
 	return func(s *clusterpb.TaskSpec) { f(pod.Main(s)) }
 }
 
-// TestInside checks the environment that a task's process sees.
-func TestInside(t *testing.T) {
+// TestProcessEnvironment checks the environment that a task's process sees.
+func TestProcessEnvironment(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box, func(c *v1.Config) { c.WorkingDir = "/tmp" })
 	tests := map[string]struct {
@@ -62,7 +62,7 @@ func TestInside(t *testing.T) {
 			want:   "1234\n5 40\n",
 		},
 		"working directory of the image": {script: "pwd", want: "/tmp\n"},
-		"working directory of the spec, made when missing": {
+		"missing working directory is created": {
 			script: "pwd",
 			change: container(func(c *clusterpb.ContainerSpec) { c.Dir = "/srv/app" }),
 			want:   "/srv/app\n",
@@ -83,7 +83,7 @@ func TestInside(t *testing.T) {
 			change: container(func(c *clusterpb.ContainerSpec) { c.CapDrop, c.CapAdd = []string{"all"}, []string{"net_admin"} }),
 			want:   "CapEff:\t0000000000001000\n",
 		},
-		"none for others than root": {
+		"no capabilities for a non-root user": {
 			script: "grep CapEff /proc/self/status",
 			change: container(func(c *clusterpb.ContainerSpec) { c.User = "web" }),
 			want:   "CapEff:\t0000000000000000\n",
@@ -92,7 +92,7 @@ func TestInside(t *testing.T) {
 			script: "grep Seccomp: /proc/self/status; unshare -U true 2>&1",
 			want:   "Seccomp:\t2\nunshare: unshare(0x10000000): Operation not permitted\n",
 		},
-		"own processes": {script: "echo $$", want: "1\n"},
+		"private PID namespace": {script: "echo $$", want: "1\n"},
 		"limits of processes and files": {
 			script: "ulimit -n; ulimit -c",
 			change: container(func(c *clusterpb.ContainerSpec) {
@@ -100,7 +100,7 @@ func TestInside(t *testing.T) {
 			}),
 			want: "100\n0\n",
 		},
-		"kernel parameters": {
+		"sysctls": {
 			script: "cat /proc/sys/net/ipv4/ip_unprivileged_port_start /proc/sys/net/core/somaxconn",
 			change: func(s *clusterpb.TaskSpec) { s.Sysctls = map[string]string{"net.core.somaxconn": "77"} },
 			want:   "0\n77\n",
@@ -203,8 +203,8 @@ func TestExits(t *testing.T) {
 		act  func(*testing.T, *clusterpb.Task)
 		want executor.Exit
 	}{
-		"by itself":                {task(box, "exit 7"), nil, executor.Exit{Code: 7}},
-		"by its own signal":        {task(box, "sh -c 'kill -SEGV $$'; exit $?"), nil, executor.Exit{Code: 139}},
+		"exits on its own":         {task(box, "exit 7"), nil, executor.Exit{Code: 7}},
+		"killed by its own signal": {task(box, "sh -c 'kill -SEGV $$'; exit $?"), nil, executor.Exit{Code: 139}},
 		"stop signal":              {task(box, traps), n.stop, executor.Exit{Code: 1}},
 		"stop signal of the image": {task("busybox:quit", traps), n.stop, executor.Exit{Code: 2}},
 		"stop signal of the spec": {
@@ -212,7 +212,7 @@ func TestExits(t *testing.T) {
 			n.stop,
 			executor.Exit{Code: 3},
 		},
-		"stop signal that is none": {task("busybox:odd", traps), n.stop, executor.Exit{Code: 1}},
+		"invalid stop signal": {task("busybox:odd", traps), n.stop, executor.Exit{Code: 1}},
 		"killed": {task(box, traps), func(t *testing.T, one *clusterpb.Task) {
 			t.Helper()
 			if err := n.Kill(t.Context(), one.GetId()); err != nil {
@@ -321,7 +321,7 @@ func TestHealth(t *testing.T) {
 	if diff := cmp.Diff(want, got, protocmp.Transform()); diff != "" || err != nil {
 		t.Errorf("HealthCheck: %v, -want +got\n%s", err, diff)
 	}
-	// Another build takes the name, which removes the record of the running image.
+	// Give the name to another build. This removes the record of the running image.
 	if _, err := n.images.Remove(t.Context(), box, true, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -333,11 +333,11 @@ func TestHealth(t *testing.T) {
 		code   int32
 		output string
 	}{
-		"succeeds":           {"id -u", 0, "33\n"},
-		"fails":              {"echo no >&2; exit 3", 3, "no\n"},
-		"leaves one behind":  {"sleep 1000 & exit 0", 0, ""},
-		"prints a lot":       {"yes | head -c 100000", 0, strings.Repeat("y\n", 2048)},
-		"in its directories": {"cat /etc/hostname", 0, one.GetId()[:12] + "\n"},
+		"succeeds":                    {"id -u", 0, "33\n"},
+		"fails":                       {"echo no >&2; exit 3", 3, "no\n"},
+		"leaves a background process": {"sleep 1000 & exit 0", 0, ""},
+		"output is truncated":         {"yes | head -c 100000", 0, strings.Repeat("y\n", 2048)},
+		"sees the container's files":  {"cat /etc/hostname", 0, one.GetId()[:12] + "\n"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -434,7 +434,7 @@ func TestContainerdKilled(t *testing.T) {
 	}
 }
 
-func TestLogsThroughARestartOfTheLogger(t *testing.T) {
+func TestLogsSurviveLoggerRestart(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
 	one := task(box, "i=0; while test $i -lt 300; do echo line $i; i=$((i+1)); sleep 0.01; done")

@@ -62,8 +62,8 @@ func (r specInputs) spec(ctx context.Context) (*specs.Spec, error) {
 	if network.Instead(r.task.GetSpec()) == network.Host {
 		shareNetwork(s)
 	}
-	s.Mounts = among(s.Mounts, r.mounts)
-	s.Linux.RootfsPropagation = rootOf(r.mounts)
+	s.Mounts = mergeMounts(s.Mounts, r.mounts)
+	s.Linux.RootfsPropagation = rootfsPropagationOf(r.mounts)
 	if err := r.process(s); err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func (r specInputs) process(s *specs.Spec) (err error) {
 		return err
 	}
 	p.Env = runconfig.Environment(c, r.image.Config.Env, s.Hostname, resource.Env(r.task.GetGeneric())...)
-	if err := checkWords(p); err != nil {
+	if err := checkProcessStrings(p); err != nil {
 		return err
 	}
 	p.User = r.user

@@ -15,11 +15,12 @@ import (
 	"github.com/muster/muster/worker/images"
 )
 
-// TestFirstBadWord checks that with several invalid strings the error always names the same one.
-func TestFirstBadWord(t *testing.T) {
+// TestInvalidProcessStringErrorIsStable checks that with several invalid strings the error always names
+// the same one.
+func TestInvalidProcessStringErrorIsStable(t *testing.T) {
 	const bad = "a\x00b"
 	for range 50 {
-		err := checkWords(&specs.Process{Args: []string{"sh", bad}, Env: []string{bad}, Cwd: bad})
+		err := checkProcessStrings(&specs.Process{Args: []string{"sh", bad}, Env: []string{bad}, Cwd: bad})
 		if err == nil || !strings.HasPrefix(err.Error(), "argument 2 of the process") {
 			t.Fatalf("error = %v, want it to name argument 2", err)
 		}
@@ -31,12 +32,12 @@ func TestResolvConf(t *testing.T) {
 		dns  *clusterpb.DNSConfig
 		want string
 	}{
-		"nothing asked for": {nil, "nameserver 127.0.0.11\noptions ndots:0\n"},
-		"all of it": {
+		"defaults": {nil, "nameserver 127.0.0.11\noptions ndots:0\n"},
+		"all fields set": {
 			&clusterpb.DNSConfig{Servers: []string{"10.0.0.53"}, Search: []string{"example.org", "example.com"}, Options: []string{"edns0"}},
 			"nameserver 127.0.0.11\nsearch example.org example.com\noptions ndots:0 edns0\n",
 		},
-		"dots of its own": {&clusterpb.DNSConfig{Options: []string{"edns0", "ndots:2"}}, "nameserver 127.0.0.11\noptions edns0 ndots:2\n"},
+		"custom ndots": {&clusterpb.DNSConfig{Options: []string{"edns0", "ndots:2"}}, "nameserver 127.0.0.11\noptions edns0 ndots:2\n"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -83,8 +84,8 @@ func TestOOMKills(t *testing.T) {
 		content string
 		want    uint64
 	}{
-		"version 2": {"low 0\nhigh 0\nmax 12\noom 3\noom_kill 2\noom_group_kill 0\n", 2},
-		"version 1": {"oom_kill_disable 0\nunder_oom 0\noom_kill 1\n", 1},
+		"cgroup v2": {"low 0\nhigh 0\nmax 12\noom 3\noom_kill 2\noom_group_kill 0\n", 2},
+		"cgroup v1": {"oom_kill_disable 0\nunder_oom 0\noom_kill 1\n", 1},
 		"none":      {"oom_kill 0\n", 0},
 		"no file":   {"", 0},
 	}
@@ -95,9 +96,9 @@ func TestOOMKills(t *testing.T) {
 	}
 }
 
-func TestReason(t *testing.T) {
+func TestShortenError(t *testing.T) {
 	long := errors.New(`failed to create shim task: OCI runtime create failed: runc create failed: unable to start container process: error during container init: exec: "x": not found: unknown`)
-	if got := reason(long); got.Error() != `exec: "x": not found` || !errors.Is(got, long) {
+	if got := shortenError(long); got.Error() != `exec: "x": not found` || !errors.Is(got, long) {
 		t.Errorf("reason = %q", got)
 	}
 }
@@ -121,32 +122,32 @@ func TestMountOptions(t *testing.T) {
 		want  string
 		root  string
 	}{
-		"a volume":               {&clusterpb.Mount{Target: "/a", Source: &clusterpb.Mount_Volume{}}, modern, "rbind rprivate", "rprivate"},
-		"an image":               {&clusterpb.Mount{Target: "/a", Source: &clusterpb.Mount_Image{Image: &clusterpb.ImageMount{}}}, modern, "rbind rprivate ro rro", "rprivate"},
-		"read-only":              {bind("/srv"), modern, "rbind rprivate ro rro", "rprivate"},
-		"an old kernel":          {bind("/srv"), host{}, "rbind rprivate ro", "rprivate"},
-		"writable below":         {bind("/srv", recursion(clusterpb.BindMount_RECURSION_WRITABLE)), modern, "rbind rprivate ro", "rprivate"},
-		"nothing below":          {bind("/srv", recursion(clusterpb.BindMount_RECURSION_DISABLED)), modern, "bind rprivate ro", "rprivate"},
-		"read-only below":        {bind("/srv", recursion(clusterpb.BindMount_RECURSION_READONLY)), host{}, "", "rprivate"},
-		"where tasks' roots are": {bind("/"), modern, "rbind rslave ro rro", "rslave"},
-		"shared":                 {bind("/srv", func(b *clusterpb.BindMount) { b.Propagation = clusterpb.BindMount_PROPAGATION_RSHARED }), modern, "rbind rshared ro rro", "shared"},
+		"a volume":                               {&clusterpb.Mount{Target: "/a", Source: &clusterpb.Mount_Volume{}}, modern, "rbind rprivate", "rprivate"},
+		"an image":                               {&clusterpb.Mount{Target: "/a", Source: &clusterpb.Mount_Image{Image: &clusterpb.ImageMount{}}}, modern, "rbind rprivate ro rro", "rprivate"},
+		"read-only":                              {bind("/srv"), modern, "rbind rprivate ro rro", "rprivate"},
+		"no recursive read-only support":         {bind("/srv"), host{}, "rbind rprivate ro", "rprivate"},
+		"writable submounts":                     {bind("/srv", recursion(clusterpb.BindMount_RECURSION_WRITABLE)), modern, "rbind rprivate ro", "rprivate"},
+		"non-recursive":                          {bind("/srv", recursion(clusterpb.BindMount_RECURSION_DISABLED)), modern, "bind rprivate ro", "rprivate"},
+		"recursive read-only on an old kernel":   {bind("/srv", recursion(clusterpb.BindMount_RECURSION_READONLY)), host{}, "", "rprivate"},
+		"source contains task root file systems": {bind("/"), modern, "rbind rslave ro rro", "rslave"},
+		"shared":                                 {bind("/srv", func(b *clusterpb.BindMount) { b.Propagation = clusterpb.BindMount_PROPAGATION_RSHARED }), modern, "rbind rshared ro rro", "shared"},
 	} {
-		got, err := mountsOf([]mounted{{Mount: tt.mount, at: tt.mount.GetBind().GetSource()}}, tt.host, "/var/lib/muster")
+		got, err := mountsOf([]resolvedMount{{Mount: tt.mount, at: tt.mount.GetBind().GetSource()}}, tt.host, "/var/lib/muster")
 		if tt.want == "" {
 			if !errdefs.IsInvalidArgument(err) {
 				t.Errorf("%s: %v, %v", name, got, err)
 			}
 			continue
 		}
-		if err != nil || strings.Join(got[0].Options, " ") != tt.want || got[0].Destination != "/a" || rootOf(got) != tt.root {
-			t.Errorf("%s: %v, root %s, %v", name, got, rootOf(got), err)
+		if err != nil || strings.Join(got[0].Options, " ") != tt.want || got[0].Destination != "/a" || rootfsPropagationOf(got) != tt.root {
+			t.Errorf("%s: %v, root %s, %v", name, got, rootfsPropagationOf(got), err)
 		}
 	}
 }
 
-// TestAmong checks that a mount is ordered after its parents and replaces existing mounts at its
+// TestMergeMounts checks that a mount is ordered after its parents and replaces existing mounts at its
 // target.
-func TestAmong(t *testing.T) {
+func TestMergeMounts(t *testing.T) {
 	list := func(paths string) (mounts []specs.Mount) {
 		for p := range strings.FieldsSeq(paths) {
 			mounts = append(mounts, specs.Mount{Destination: p})
@@ -159,7 +160,7 @@ func TestAmong(t *testing.T) {
 		{"/run/secrets/key /etc/hosts", "/run /etc/hosts", "/run /etc/hosts /run/secrets/key"},
 	} {
 		var got []string
-		for _, m := range among(list(tt[0]), list(tt[1])) {
+		for _, m := range mergeMounts(list(tt[0]), list(tt[1])) {
 			got = append(got, m.Destination)
 		}
 		if strings.Join(got, " ") != tt[2] {

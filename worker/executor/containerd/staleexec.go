@@ -63,7 +63,7 @@ func endStaleExec(ctx context.Context, x *Executor, taskID, id string) error {
 	if err == nil {
 		_, err = x.tasks().DeleteProcess(ctx, &tasks.DeleteProcessRequest{ContainerID: taskID, ExecID: id})
 	}
-	if err = native(err); err != nil && !errdefs.IsNotFound(err) {
+	if err = toErrdefs(err); err != nil && !errdefs.IsNotFound(err) {
 		return err
 	}
 	return removePipes(execDir(x.cfg.RunDir, taskID), id)

@@ -22,9 +22,9 @@ import (
 	"github.com/muster/muster/worker/executor/containerd"
 )
 
-// TestChecksOfACrashedDaemon checks that the next daemon cleans up health checks that were running
+// TestStaleHealthChecksAreCleanedUp checks that the next daemon cleans up health checks that were running
 // at a crash: their processes, containerd records and pipes.
-func TestChecksOfACrashedDaemon(t *testing.T) {
+func TestStaleHealthChecksAreCleanedUp(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
 	one := task(box, "echo up; exec sleep 1000")
@@ -75,9 +75,9 @@ func TestChecksOfACrashedDaemon(t *testing.T) {
 	}
 }
 
-// TestCheckCutShort checks that a health check that times out while being created or started leaves
-// no process running.
-func TestCheckCutShort(t *testing.T) {
+// TestHealthCheckTimeoutLeavesNoProcess checks that a health check that times out while being created or
+// started leaves no process running.
+func TestHealthCheckTimeoutLeavesNoProcess(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
 	one := task(box, "echo up; exec sleep 1000")
@@ -97,9 +97,9 @@ func TestCheckCutShort(t *testing.T) {
 	})
 }
 
-// TestCheckCutShortOnABusyMachine checks that a health check that is slow to start is canceled in
+// TestHealthCheckTimeoutOnBusyHost checks that a health check that is slow to start is canceled in
 // time and leaves no process running.
-func TestCheckCutShortOnABusyMachine(t *testing.T) {
+func TestHealthCheckTimeoutOnBusyHost(t *testing.T) {
 	real := needs.Runtime(t)
 	bin := t.TempDir()
 	for _, name := range []string{"containerd", "containerd-shim-runc-v2"} {

@@ -40,9 +40,9 @@ func (x *Executor) Start(ctx context.Context, t *clusterpb.Task) (*clusterpb.Con
 	}
 	defer release()
 	ctx = x.inNamespace(ctx)
-	err = retried(ctx, func() error { return x.createTask(ctx, t) })
+	err = withRetry(ctx, func() error { return x.createTask(ctx, t) })
 	if err != nil && !errdefs.IsAlreadyExists(err) {
-		return nil, fmt.Errorf("create process: %w", reason(err))
+		return nil, fmt.Errorf("create process: %w", shortenError(err))
 	}
 	return x.run(ctx, t.GetId())
 }
@@ -79,7 +79,7 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) error {
 		return err
 	}
 	defer hold.Close()
-	runcOptions, err := optionsOfRunc(x, t)
+	runcOptions, err := runcOptionsOf(x, t)
 	if err != nil {
 		return fmt.Errorf("build runc options: %w", err)
 	}
@@ -92,16 +92,16 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) error {
 	if _, err := x.tasks().Create(ctx, req); err != nil {
 		return err
 	}
-	// The logger has already had as long as the process took to create.
+	// The logger has had time to open the pipes while the process was being created.
 	if err := hold.Await(ctx, loggerTimeout); err != nil {
 		x.cfg.Log.WarnContext(ctx, "the first output of the task may be lost", "task", t.GetId(), "err", err)
 	}
 	return nil
 }
 
-// optionsOfRunc returns options that make the container's root user the owner of its pipes.
+// runcOptionsOf returns options that make the container's root user the owner of its pipes.
 // Otherwise it could not open /dev/stdout in a user namespace.
-func optionsOfRunc(x *Executor, t *clusterpb.Task) (*anypb.Any, error) {
+func runcOptionsOf(x *Executor, t *clusterpb.Task) (*anypb.Any, error) {
 	root, err := userns.Root(x.taskDir(pod.TaskID(t.GetId())))
 	if err != nil {
 		return nil, err
@@ -140,7 +140,7 @@ func (x *Executor) run(ctx context.Context, taskID string) (*clusterpb.Container
 	if errGet != nil || p.GetStatus() == taskpb.Status_CREATED || p.GetPid() == 0 {
 		// The process can never run. Delete it so that the next attempt starts from scratch.
 		_, _ = x.tasks().Delete(context.WithoutCancel(ctx), &tasks.DeleteTaskRequest{ContainerID: taskID})
-		return nil, fmt.Errorf("start process: %w", reason(native(err)))
+		return nil, fmt.Errorf("start process: %w", shortenError(toErrdefs(err)))
 	}
 	return &clusterpb.ContainerStatus{Id: taskID, Pid: p.GetPid(), ExitCode: int32(p.GetExitStatus())}, nil
 }
@@ -149,7 +149,7 @@ func (x *Executor) run(ctx context.Context, taskID string) (*clusterpb.Container
 func (x *Executor) process(ctx context.Context, taskID string) (*taskpb.Process, error) {
 	resp, err := x.tasks().Get(ctx, &tasks.GetRequest{ContainerID: taskID})
 	if err != nil {
-		return nil, native(err)
+		return nil, toErrdefs(err)
 	}
 	return resp.GetProcess(), nil
 }
@@ -183,7 +183,7 @@ func (x *Executor) Kill(ctx context.Context, taskID string) error {
 // kill sends a signal to the process, even if containerd has lost track of it. A missing process is
 // not an error.
 func (x *Executor) kill(ctx context.Context, taskID string, sig syscall.Signal) error {
-	err := retried(ctx, func() error {
+	err := withRetry(ctx, func() error {
 		_, err := x.tasks().Kill(ctx, &tasks.KillRequest{ContainerID: taskID, Signal: uint32(sig)})
 		return err
 	})
@@ -201,9 +201,9 @@ var runcPrefixes = regexp.MustCompile(`^(failed to create shim task|failed to st
 	`runc (create|start) failed|unable to start container process|error during container init|` +
 	`failed to create task for container|cannot start a container that has stopped): `)
 
-// reason shortens a containerd error to the part that the user can act on, such as `exec: "foo":
+// shortenError shortens a containerd error to the part that the user can act on, such as `exec: "foo":
 // executable file not found in $PATH`. It preserves the error kind.
-func reason(err error) error {
+func shortenError(err error) error {
 	text := err.Error()
 	for {
 		short := runcPrefixes.ReplaceAllString(text, "")

@@ -31,14 +31,14 @@ func TestUnexecutable(t *testing.T) {
 		script string // content of /x in the image
 		want   string // "" runs and exits with 255
 	}{
-		"for another machine":          {"", `exec "/x": exec format error: it is for arm64, this node is amd64`},
-		"its loader is missing":        {"", `exec "/x": its loader "/lib/ld-nosuch.so" is not in the image, or not executable`},
-		"its interpreter is missing":   {"#!/no/such\n", `exec "/x": its interpreter "/no/such" is not in the image, or not executable`},
-		"its interpreter is for other": {"#!/y -e\n", `exec "/y": exec format error: it is for arm64`},
-		"empty":                        {"", `exec "/x": exec format error: it is neither a binary nor a script`},
-		"text":                         {"echo hello\n", `exec "/x": exec format error: it is neither a binary nor a script`},
-		"names no interpreter":         {"#!\n", `exec "/x": exec format error: its first line specifies no interpreter`},
-		"exits with 255":               {"#!/bin/sh\nexit 255\n", ""},
+		"for another machine":                  {"", `exec "/x": exec format error: it is for arm64, this node is amd64`},
+		"its loader is missing":                {"", `exec "/x": its loader "/lib/ld-nosuch.so" is not in the image, or not executable`},
+		"its interpreter is missing":           {"#!/no/such\n", `exec "/x": its interpreter "/no/such" is not in the image, or not executable`},
+		"interpreter for another architecture": {"#!/y -e\n", `exec "/y": exec format error: it is for arm64`},
+		"empty":                                {"", `exec "/x": exec format error: it is neither a binary nor a script`},
+		"text":                                 {"echo hello\n", `exec "/x": exec format error: it is neither a binary nor a script`},
+		"names no interpreter":                 {"#!\n", `exec "/x": exec format error: its first line specifies no interpreter`},
+		"exits with 255":                       {"#!/bin/sh\nexit 255\n", ""},
 	}
 	for what, tt := range tests {
 		t.Run(what, func(t *testing.T) {

@@ -19,8 +19,8 @@ import (
 	"github.com/muster/muster/internal/text"
 )
 
-// userKey contains the inputs that determine a process's user: the image's passwd and group files,
-// and the names.
+// userKey is the cache key for a user lookup. It identifies the image's passwd and group files, and the
+// user and group names.
 type userKey struct {
 	chainID, user, groups string
 }
@@ -90,7 +90,7 @@ func userOpts(name string, groups []string) []oci.SpecOpts {
 	}
 	// Docker adds the account's supplementary groups unless a group is specified.
 	if group == "" {
-		opts = append(opts, memberships(account))
+		opts = append(opts, withAccountGroups(account))
 	}
 	if len(groups) > 0 {
 		opts = append(opts, oci.WithAppendAdditionalGroups(groups...))
@@ -98,9 +98,9 @@ func userOpts(name string, groups []string) []oci.SpecOpts {
 	return opts
 }
 
-// memberships adds the groups of an account. A numeric account that is missing from the image's
+// withAccountGroups adds the groups of an account. A numeric account that is missing from the image's
 // passwd file has no groups.
-func memberships(account string) oci.SpecOpts {
+func withAccountGroups(account string) oci.SpecOpts {
 	return func(ctx context.Context, client oci.Client, c *containers.Container, s *oci.Spec) error {
 		if _, err := strconv.Atoi(account); err == nil {
 			account = strconv.FormatUint(uint64(s.Process.User.UID), 10)

@@ -29,8 +29,8 @@ func TestCheckAccounts(t *testing.T) {
 			}
 			return os.Symlink("/etc/pipe", path)
 		}, false},
-		"a link to the host's": {func(path string) error { return os.Symlink("/dev/zero", path) }, true}, // the target is not in the image
-		"a link in a circle":   {func(path string) error { return os.Symlink("group", path) }, false},
+		"a link to a host device": {func(path string) error { return os.Symlink("/dev/zero", path) }, true}, // the target is not in the image
+		"a link in a circle":      {func(path string) error { return os.Symlink("group", path) }, false},
 		"too large": {func(path string) error {
 			return errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, maxAccounts+1))
 		}, false},

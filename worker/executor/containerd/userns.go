@@ -36,7 +36,7 @@ func namespacesOf(ctx context.Context, x *Executor, t *clusterpb.Task) (users *u
 
 func userNamespace(ctx context.Context, x *Executor, taskID string, attached bool) (*userns.Namespace, error) {
 	var can []string
-	err := retried(ctx, func() (err error) {
+	err := withRetry(ctx, func() (err error) {
 		can, err = x.cfg.Client.GetSnapshotterCapabilities(ctx, x.cfg.Snapshotter)
 		return err
 	})
@@ -56,7 +56,7 @@ func userNamespace(ctx context.Context, x *Executor, taskID string, attached boo
 
 // unmapped returns the mounts that keep host IDs in a user namespace: the init binary, which any
 // user may run, and images, because the kernel cannot idmap an overlay.
-func unmapped(mounts []mounted) []string {
+func unmapped(mounts []resolvedMount) []string {
 	paths := []string{initPath}
 	for _, m := range mounts {
 		if m.GetImage() != nil {

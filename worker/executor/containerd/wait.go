@@ -14,9 +14,9 @@ import (
 	"github.com/muster/muster/worker/executor/program"
 )
 
-// rewait is the retry delay when containerd is unavailable, and the polling interval for a process
-// that containerd lost.
-const rewait = 100 * time.Millisecond
+// waitRetryDelay is the retry delay when containerd is unavailable. It is also the polling interval for a
+// process that containerd lost.
+const waitRetryDelay = 100 * time.Millisecond
 
 // Wait implements executor.Executor. The shim stores the exit status until the task is released. If
 // the process exits while containerd is down, or containerd lost it, the status comes from the
@@ -25,7 +25,7 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 	ctx = x.inNamespace(ctx)
 	process := exitWatcher{fd: -1}
 	if p, err := x.process(ctx, taskID); err == nil && running(p) {
-		process = watch(p.GetPid())
+		process = newExitWatcher(p.GetPid())
 	}
 	defer func() { process.close() }()
 	endStaleExecs(ctx, x, taskID)
@@ -45,10 +45,10 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 		if ctx.Err() != nil {
 			return executor.Exit{}, context.Cause(ctx)
 		}
-		err = native(err)
+		err = toErrdefs(err)
 		if errdefs.IsNotFound(err) {
 			if process.fd < 0 {
-				process = watch(orphan(x, taskID))
+				process = newExitWatcher(orphanPid(x, taskID))
 			}
 			if err := process.await(ctx); err != nil {
 				return executor.Exit{}, err
@@ -61,7 +61,7 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 			return executor.Exit{}, fmt.Errorf("process of task %s: %w", taskID, errdefs.ErrNotFound)
 		}
 		x.cfg.Log.DebugContext(ctx, "will wait for the process again", "task", taskID, "err", err)
-		if !wait.Sleep(ctx, rewait) {
+		if !wait.Sleep(ctx, waitRetryDelay) {
 			return executor.Exit{}, context.Cause(ctx)
 		}
 	}
@@ -71,8 +71,8 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 // Applications can exit with it too.
 const notExecuted = 255
 
-// unexecutable returns why the binary of a task that exited with notExecuted cannot be executed, or
-// "" if nothing is wrong with it.
+// unexecutable returns the reason why a task's binary cannot be executed, or "" if nothing is wrong with
+// it. It is called for a task that exited with the code notExecuted.
 func unexecutable(ctx context.Context, x *Executor, taskID string) (why string) {
 	spec, err := storedSpec(ctx, x, taskID)
 	if err != nil {

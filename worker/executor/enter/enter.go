@@ -48,7 +48,7 @@ func (c *Container) Namespaces() (shared []specs.LinuxNamespace) {
 	for _, n := range c.Spec.Linux.Namespaces {
 		switch n.Type {
 		case specs.MountNamespace, specs.CgroupNamespace:
-		case specs.UserNamespace: // already has a path; runc treats one in /proc/PID as that process's own
+		case specs.UserNamespace: // keep its path: runc treats a path in /proc/PID as that process's own namespace
 		case specs.NetworkNamespace:
 			n.Path = c.namespace("net")
 		default:
@@ -59,15 +59,15 @@ func (c *Container) Namespaces() (shared []specs.LinuxNamespace) {
 	return shared
 }
 
-// in calls f on a thread that is in one of the container's namespaces.
-func (c *Container) in(name string, f func() error) error {
+// inNamespace calls f on a thread that is in one of the container's namespaces.
+func (c *Container) inNamespace(name string, f func() error) error {
 	ns, err := os.Open(c.namespace(name))
 	if err != nil {
 		return fmt.Errorf("find the container's namespace: %w", err)
 	}
 	defer ns.Close()
 	return thread.Disposable(func() error {
-		if err := unix.Unshare(unix.CLONE_FS); err != nil { // threads share their root otherwise
+		if err := unix.Unshare(unix.CLONE_FS); err != nil { // otherwise all threads share one root directory
 			return os.NewSyscallError("unshare", err)
 		}
 		if err := unix.Setns(int(ns.Fd()), 0); err != nil {
@@ -81,7 +81,7 @@ func (c *Container) in(name string, f func() error) error {
 // directory if the process calls chroot, as HAProxy does.
 func (c *Container) Root() (archive.Root, error) {
 	root := archive.Root{IDs: c.ids()}
-	err := c.in("mnt", func() (err error) {
+	err := c.inNamespace("mnt", func() (err error) {
 		root.Dir, err = os.Open("/")
 		return err
 	})
@@ -101,7 +101,7 @@ func (c *Container) Dial(ctx context.Context, addr string) (conn *net.TCPConn, e
 	if err != nil {
 		return nil, err
 	}
-	err = c.in("net", func() (err error) {
+	err = c.inNamespace("net", func() (err error) {
 		conn, err = new(net.Dialer).DialTCP(ctx, "tcp", netip.AddrPort{}, to)
 		return err
 	})

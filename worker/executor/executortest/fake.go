@@ -22,9 +22,8 @@ import (
 // killedCode is the exit status of a process killed by SIGKILL.
 const killedCode = 128 + 9
 
-// Fake is the runtime of one node. Like the real one it outlives the worker:
-// give the same Fake to the worker that replaces a crashed one. Its zero value
-// is not usable; call New.
+// Fake is the container runtime of one node. Like the real runtime, it outlives the worker: pass the same
+// Fake to the worker that replaces a crashed one. Its zero value is not usable; call New.
 type Fake struct {
 	mu         sync.Mutex
 	behaviours map[string]Behaviour
@@ -38,7 +37,7 @@ var (
 	_ executor.Prober   = (*Fake)(nil)
 )
 
-// Call is one call of a method.
+// Call records one method call on the Fake.
 type Call struct {
 	// Method is the name of the method, such as "Prepare".
 	Method string
@@ -156,7 +155,7 @@ func (f *Fake) Prepare(ctx context.Context, r executor.Request, progress func(st
 	b := f.behaviours[image]
 	f.mu.Unlock()
 	progress("preparing " + image)
-	if err := pause(ctx, b.PrepareDelay); err != nil {
+	if err := sleep(ctx, b.PrepareDelay); err != nil {
 		return err
 	}
 	if b.PrepareErr != nil {
@@ -183,7 +182,7 @@ func (f *Fake) Start(ctx context.Context, t *clusterpb.Task) (*clusterpb.Contain
 	b, started := p.behaviour, p.pid != 0
 	f.mu.Unlock()
 	if !started {
-		if err := pause(ctx, b.StartDelay); err != nil {
+		if err := sleep(ctx, b.StartDelay); err != nil {
 			return nil, err
 		}
 		if b.StartErr != nil {
@@ -350,8 +349,8 @@ func (p *process) end(exit executor.Exit) bool {
 	return true
 }
 
-// pause waits for d or until ctx is done.
-func pause(ctx context.Context, d time.Duration) error {
+// sleep waits for d or until ctx is done.
+func sleep(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
 		return ctx.Err()
 	}

@@ -39,11 +39,11 @@ func TestExit(t *testing.T) {
 		exit  executor.Exit
 		after time.Duration
 	}{
-		"by itself": {
+		"exits on its own": {
 			behaviour: executortest.Behaviour{ExitAfter: 3 * time.Second, Exit: executor.Exit{Code: 4}},
 			exit:      executor.Exit{Code: 4}, after: 3 * time.Second,
 		},
-		"at once": {
+		"exits immediately": {
 			behaviour: executortest.Behaviour{ExitAtOnce: true, Exit: executor.Exit{Code: 1, OOMKilled: true}},
 			exit:      executor.Exit{Code: 1, OOMKilled: true},
 		},
@@ -52,7 +52,7 @@ func TestExit(t *testing.T) {
 			act:       func(f *executortest.Fake, task *clusterpb.Task) { _ = f.Signal(t.Context(), task) },
 			exit:      executor.Exit{Code: 143}, after: time.Second,
 		},
-		"killed though it ignores the signal": {
+		"killed after ignoring the stop signal": {
 			behaviour: executortest.Behaviour{IgnoreStop: true},
 			act: func(f *executortest.Fake, task *clusterpb.Task) {
 				_ = f.Signal(t.Context(), task)
@@ -61,7 +61,7 @@ func TestExit(t *testing.T) {
 			},
 			exit: executor.Exit{Code: 137}, after: time.Minute,
 		},
-		"rebooted, which forgets the process": {
+		"host reboot": {
 			act:  func(f *executortest.Fake, task *clusterpb.Task) { time.AfterFunc(time.Hour, f.Reboot) },
 			exit: executor.Exit{Code: 137}, after: time.Hour,
 		},
@@ -101,7 +101,7 @@ func TestPrepareFails(t *testing.T) {
 	})
 }
 
-func TestReleaseKeepsATraceAndRemoveDoesNot(t *testing.T) {
+func TestTaskIsListedAfterReleaseButNotAfterRemove(t *testing.T) {
 	f := executortest.New()
 	start(t, f, task("app"))
 	found, _ := f.List(t.Context())

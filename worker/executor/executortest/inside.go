@@ -112,7 +112,8 @@ func (Inside) Open(_ context.Context, _ string, start *insidepb.Start, _ func(st
 	return s, nil
 }
 
-// shell runs line or, if line is empty, the lines of its input.
+// shell is a fake shell. It runs the command in its line field or, if that is empty, each line of its
+// input.
 type shell struct {
 	*io.PipeWriter
 	in         *io.PipeReader

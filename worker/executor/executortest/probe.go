@@ -50,7 +50,7 @@ func (f *Fake) Exec(ctx context.Context, taskID string, argv []string) (int32, s
 	f.mu.Lock()
 	delay := p.behaviour.ExecDelay
 	f.mu.Unlock()
-	if err := pause(ctx, delay); err != nil {
+	if err := sleep(ctx, delay); err != nil {
 		return -1, "", err
 	}
 	f.mu.Lock()

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// headSize is how much of a file is read: the kernel reads 256 bytes of
-	// scripts, and linkers put the name of the loader into the first page.
+	// headSize is how many bytes of a file are read. The kernel reads 256 bytes of a script, and linkers
+	// put the name of the dynamic loader in the first page.
 	headSize = 4096
 	// maxInterpreters is the maximum depth of nested script interpreters (BINPRM in Linux's
 	// fs/exec.c).
@@ -34,8 +34,8 @@ func Unexecutable(root string, spec *specs.Spec) string {
 	if spec.Process == nil || len(spec.Process.Args) == 0 {
 		return ""
 	}
-	for _, name := range places(spec.Process) {
-		if covered(name, spec.Mounts) {
+	for _, name := range candidatePaths(spec.Process) {
+		if hiddenByMount(name, spec.Mounts) {
 			return ""
 		}
 		if head, ok := read(root, name); ok {
@@ -45,8 +45,8 @@ func Unexecutable(root string, spec *specs.Spec) string {
 	return ""
 }
 
-// places returns the candidate paths of the process's binary, in search order (execvp(3)).
-func places(p *specs.Process) (names []string) {
+// candidatePaths returns the candidate paths of the process's binary, in search order (execvp(3)).
+func candidatePaths(p *specs.Process) (names []string) {
 	program := p.Args[0]
 	if strings.Contains(program, "/") {
 		if !path.IsAbs(program) {
@@ -56,7 +56,7 @@ func places(p *specs.Process) (names []string) {
 	}
 	for _, v := range p.Env {
 		if dirs, ok := strings.CutPrefix(v, "PATH="); ok {
-			names = nil // the last one counts
+			names = nil // the last PATH entry wins
 			for dir := range strings.SplitSeq(dirs, ":") {
 				names = append(names, path.Join("/", p.Cwd, dir, program))
 				if path.IsAbs(dir) {
@@ -68,8 +68,8 @@ func places(p *specs.Process) (names []string) {
 	return names
 }
 
-// covered reports whether a mount hides the file, in which case the image's copy is irrelevant.
-func covered(name string, mounts []specs.Mount) bool {
+// hiddenByMount reports whether a mount hides the file, in which case the image's copy is irrelevant.
+func hiddenByMount(name string, mounts []specs.Mount) bool {
 	for _, m := range mounts {
 		if at := path.Clean(m.Destination); name == at || strings.HasPrefix(name, at+"/") {
 			return true

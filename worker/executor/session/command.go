@@ -28,7 +28,7 @@ type Config struct {
 	Ref
 	// Dir is created for the command's pipes and removed with them.
 	Dir string
-	// A Detached command has no input or output and is never hung up.
+	// A Detached command has no input or output and keeps running when the client disconnects.
 	TTY, Stdin, Detached bool
 	// Create creates the process without starting it. Delete frees it, and is also called if Create
 	// fails.
@@ -40,9 +40,9 @@ type Config struct {
 type command struct {
 	Config
 	input
-	outlets []*outlet   // stdout, and stderr if there is one
-	pid     int         // runc makes it the leader of a session and a process group
-	leader  *os.Process // uses a pidfd, which detects PID reuse
+	outlets []*outputPipe // stdout, and stderr if there is one
+	pid     int           // runc makes it the leader of a session and a process group
+	leader  *os.Process   // uses a pidfd, which detects PID reuse
 	ended   atomic.Bool
 }
 
@@ -66,7 +66,7 @@ func (c *command) start(ctx context.Context) error {
 		if path == "" || c.Detached {
 			continue
 		}
-		o, err := openOutlet(path)
+		o, err := openOutputPipe(path)
 		if err != nil {
 			return err
 		}
@@ -79,7 +79,7 @@ func (c *command) start(ctx context.Context) error {
 	if err != nil {
 		return errgrpc.ToNative(err)
 	}
-	if c.pid = int(started.GetPid()); c.pid <= 1 { // group signals would hit our group or every process
+	if c.pid = int(started.GetPid()); c.pid <= 1 { // signaling group 0 or 1 would hit our own group or every process
 		return fmt.Errorf("containerd reported the invalid pid %d", c.pid)
 	}
 	if c.leader, err = os.FindProcess(c.pid); err != nil || paths.Stdin == "" {
@@ -116,7 +116,7 @@ func (c *command) CloseStdin(ctx context.Context) error {
 
 // Signal implements executor.Process. It signals the process group, as Ctrl-C does.
 func (c *command) Signal(_ context.Context, sig syscall.Signal) error {
-	if !c.lives() {
+	if !c.isAlive() {
 		return nil
 	}
 	if err := unix.Kill(-c.pid, sig); !errors.Is(err, unix.ESRCH) {
@@ -125,7 +125,7 @@ func (c *command) Signal(_ context.Context, sig syscall.Signal) error {
 	return nil
 }
 
-func (c *command) lives() bool { return c.leader.Signal(syscall.Signal(0)) == nil }
+func (c *command) isAlive() bool { return c.leader.Signal(syscall.Signal(0)) == nil }
 
 // Wait implements executor.Process.
 func (c *command) Wait(ctx context.Context, out executor.Output) (int32, error) {
@@ -161,11 +161,12 @@ func (c *command) hangUp(ctx context.Context) (int32, error) {
 	return c.exitStatus(ctx)
 }
 
-// signalSession also reaches the jobs of a shell, which have process groups of their own.
+// signalSession signals every process in the command's session. That includes the jobs of a shell, which
+// have their own process groups.
 func (c *command) signalSession(ctx context.Context, sig syscall.Signal) {
 	groups := make(map[int]bool)
 	pids, err := c.Pids(ctx)
-	if err != nil && c.lives() { // without containerd, fall back to the leader's group
+	if err != nil && c.isAlive() { // without containerd, fall back to the leader's group
 		groups[c.pid] = true
 	}
 	for _, pid := range pids {

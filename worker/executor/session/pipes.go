@@ -40,29 +40,29 @@ func makePipes(cfg Config) (Stdio, error) {
 	return paths, nil
 }
 
-// lingering is the total time to wait for more output after a process has exited. Its background
+// outputGracePeriod is the total time to wait for more output after a process has exited. Its background
 // processes could keep the pipes open forever.
-const lingering = 2 * time.Second
+const outputGracePeriod = 2 * time.Second
 
-// maxLate limits the bytes read after the process has exited. It exceeds the capacity of the pipes.
-const maxLate = 2 << 20
+// maxBytesAfterExit limits the bytes read after the process has exited. It exceeds the capacity of the pipes.
+const maxBytesAfterExit = 2 << 20
 
-// outlet is the read end of a process's output pipe.
-type outlet struct {
+// outputPipe is the read end of a process's output pipe.
+type outputPipe struct {
 	file  *os.File
 	ended atomic.Bool
 }
 
-func openOutlet(path string) (*outlet, error) {
+func openOutputPipe(path string) (*outputPipe, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
-	return &outlet{file: f}, err
+	return &outputPipe{file: f}, err
 }
 
-// copyTo passes output to emit. Time spent in emit does not count toward lingering, so a slow
+// copyTo passes output to emit. Time spent in emit does not count toward outputGracePeriod, so a slow
 // client loses nothing.
-func (o *outlet) copyTo(emit func([]byte)) {
+func (o *outputPipe) copyTo(emit func([]byte)) {
 	buf := make([]byte, 32<<10)
-	for left, late := lingering, 0; late < maxLate; {
+	for left, late := outputGracePeriod, 0; late < maxBytesAfterExit; {
 		ended, began := o.ended.Load(), time.Now()
 		if ended {
 			_ = o.file.SetReadDeadline(began.Add(left))
@@ -79,13 +79,13 @@ func (o *outlet) copyTo(emit func([]byte)) {
 }
 
 // end records that the process has exited.
-func (o *outlet) end() {
+func (o *outputPipe) end() {
 	o.ended.Store(true)
-	_ = o.file.SetReadDeadline(time.Now().Add(lingering))
+	_ = o.file.SetReadDeadline(time.Now().Add(outputGracePeriod))
 }
 
 // discard empties the pipe until it is closed, so that the shim does not block on it.
-func (o *outlet) discard() {
+func (o *outputPipe) discard() {
 	_ = o.file.SetReadDeadline(time.Time{})
 	_, _ = io.Copy(io.Discard, o.file)
 }

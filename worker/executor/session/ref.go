@@ -18,13 +18,13 @@ import (
 const (
 	// stepTimeout limits shim calls that should return immediately.
 	stepTimeout = 5 * time.Second
-	// rewait is the retry delay when containerd is unavailable.
-	rewait = time.Second
+	// waitRetryDelay is the retry delay when containerd is unavailable.
+	waitRetryDelay = time.Second
 )
 
 // Ref identifies a process in containerd.
 type Ref struct {
-	// Tasks has the container's namespace as its default.
+	// Tasks is a client whose default containerd namespace is the container's namespace.
 	Tasks tasks.TasksClient
 	// Exec is empty for the container's main process.
 	Container, Exec string
@@ -60,7 +60,7 @@ func (r Ref) exitStatus(ctx context.Context) (int32, error) {
 		if !errdefs.IsUnavailable(err) && !errdefs.IsUnavailable(errgrpc.ToNative(err)) {
 			return -1, fmt.Errorf("wait for the process: %w", errgrpc.ToNative(err))
 		}
-		if !wait.Sleep(ctx, rewait) {
+		if !wait.Sleep(ctx, waitRetryDelay) {
 			return -1, context.Cause(ctx)
 		}
 	}

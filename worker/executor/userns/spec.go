@@ -25,9 +25,9 @@ func (ns *Namespace) SnapshotOpts() []snapshots.Opt {
 	return []snapshots.Opt{client.WithUserNSRemapperLabels(ns.mapping(), ns.mapping())}
 }
 
-// Apply puts a container into the namespace; a nil Namespace changes nothing. Bind mounts are
-// idmapped, except those whose destination is in unmapped. Files therefore have the same owners in
-// the container as on disk, whichever range the next task gets.
+// Apply puts a container into the namespace; a nil Namespace changes nothing. Bind mounts are idmapped,
+// unless their destination is in the unmapped list. Files therefore have the same owners in the container
+// as on disk, regardless of the task's ID range.
 func (ns *Namespace) Apply(s *specs.Spec, unmapped []string) {
 	if ns == nil {
 		return

@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	// size is how many users, and how many groups, a task has.
+	// size is the number of user IDs, and also of group IDs, in a task's range.
 	size = spec.UsernsIDs
 	// The ranges are in a block that neither useradd nor systemd allocates:
 	// https://systemd.io/UIDS-GIDS/.
@@ -67,7 +67,7 @@ func (p *Pool) Ensure(dir string, adopt func(netns string) error) (*Namespace, e
 		if err := os.WriteFile(ns.path, nil, 0o600); err != nil {
 			return err
 		}
-		return unix.Mount(fmt.Sprintf("/proc/%d/ns/user", pid), ns.path, "", unix.MS_BIND, "") // last, because it marks completion
+		return unix.Mount(fmt.Sprintf("/proc/%d/ns/user", pid), ns.path, "", unix.MS_BIND, "") // last, because this mount marks the namespace as complete
 	})
 	if err != nil {
 		return nil, fmt.Errorf("create user namespace: %w", err)

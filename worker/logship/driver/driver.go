@@ -18,7 +18,7 @@ import (
 // Driver delivers the lines of one container. It is not safe for concurrent use.
 type Driver interface {
 	// Send returns nil once the receiver has the lines, as far as the protocol can confirm. After an
-	// error, some lines may have arrived. All can be sent again, unless the error is a
+	// error, some lines may have arrived. The caller may resend all of them, unless the error is a
 	// [*RejectedError].
 	Send(ctx context.Context, lines []Line) error
 	// Close closes the connection. A later Send opens a new one.
@@ -75,7 +75,7 @@ func (l Line) continued() bool { return l.Piece != nil && !l.Piece.Last }
 // Source describes the container whose lines are sent.
 type Source struct {
 	ID, Name, Image string
-	// Service and Node are names.
+	// Service and Node are names, not IDs.
 	Service, Node string
 	// Tag is the expanded "tag" option, or empty.
 	Tag string

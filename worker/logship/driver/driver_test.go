@@ -89,7 +89,7 @@ func gunzip(t *testing.T, packed []byte) []byte {
 
 // The write itself succeeds, because the sender's kernel buffers the data that the receiver does
 // not accept.
-func TestWhatTheReceiverDoesNotTakeIsNotDelivered(t *testing.T) {
+func TestUnacknowledgedWriteIsNotDelivered(t *testing.T) {
 	t.Parallel()
 	addr := serve(t, func(conn net.Conn) {
 		_ = conn.(*net.TCPConn).SetReadBuffer(4096)

@@ -83,7 +83,7 @@ func (j *jsonFile) rotate() error {
 		return os.Remove(j.path)
 	}
 	newest := j.path
-	if j.cfg.Compress { // first, so that a full disk does not cost an old file with each attempt
+	if j.cfg.Compress { // compress first, so that retries on a full disk do not each delete an old file
 		newest += ".tmp"
 		if err := compressFile(newest, j.path); err != nil {
 			return err

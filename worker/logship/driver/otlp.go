@@ -28,8 +28,8 @@ const maxResponse = 64 << 10
 type otlp struct {
 	cfg      logdriver.Config
 	resource *resource.Resource
-	// transport is used without a client, so that no redirect carries the headers
-	// elsewhere. It is nil until it is needed.
+	// transport is used directly, without an http.Client, so that a redirect cannot send the headers to
+	// another host. It is created on first use.
 	transport *http.Transport
 }
 
@@ -61,7 +61,7 @@ func (o *otlp) Send(ctx context.Context, lines []Line) error {
 	case status == http.StatusBadRequest, status == http.StatusRequestEntityTooLarge, status == http.StatusUnprocessableEntity:
 		return &RejectedError{Lines: len(lines), Reason: reason, TooLarge: status == http.StatusRequestEntityTooLarge}
 	case status/100 != 2:
-		// OTLP would also drop the lines on 401, 404 or 500. Those errors are not caused by the lines,
+		// The OTLP spec would also drop the lines on 401, 404 or 500. The lines do not cause those errors,
 		// and waiting for a fix costs nothing here.
 		return fmt.Errorf("the receiver returned %s", reason)
 	}

@@ -21,8 +21,8 @@ const (
 	// backend accepts the connection and then closes it, and TLS 1.3 rejects a client certificate
 	// only after the handshake.
 	refusalWait = 200 * time.Millisecond
-	// udpBurst datagrams are followed by a delay of udpPause, so that the receiver can drain its
-	// buffer or its host can report a closed port.
+	// After every udpBurst datagrams, the sender sleeps for udpPause. That lets the receiver drain its
+	// buffer, or lets its host report a closed port.
 	udpBurst = 100
 	udpPause = 10 * time.Millisecond
 )
@@ -87,7 +87,8 @@ func (s *socket) dial(ctx context.Context) (err error) {
 	return s.awaitRefusal(refusalWait)
 }
 
-// awaitRefusal returns nil if the receiver sends nothing for d, which is the expected behavior.
+// awaitRefusal watches the connection for d to detect a rejection. It returns nil if the receiver sends
+// nothing, which is the expected behavior.
 func (s *socket) awaitRefusal(d time.Duration) error {
 	if err := s.conn.SetReadDeadline(time.Now().Add(d)); err != nil {
 		return err

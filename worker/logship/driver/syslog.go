@@ -19,8 +19,8 @@ const (
 	maxName     = 32 // MSGID and PARAM-NAME
 )
 
-// attrsID names the structured data. muster has no enterprise number of its own, so
-// it uses the one that RFC 5612 sets aside.
+// attrsID is the SD-ID of the structured data. muster has no enterprise number of its own, so it uses the
+// one that RFC 5612 reserves.
 const attrsID = "attrs@32473"
 
 // syslog writes messages as <PRIORITY>VERSION TIME HEADER TEXT.
@@ -66,8 +66,8 @@ func (s *syslog) Send(ctx context.Context, lines []Line) error {
 	return s.write(ctx, messages...)
 }
 
-// syslogName converts s to at most limit printable ASCII characters, replacing any that are in
-// forbidden.
+// syslogName converts s to printable ASCII and truncates it to the given limit. Characters that appear in
+// the forbidden string are replaced.
 func syslogName(s string, limit int, forbidden string) string {
 	s = strings.Map(func(r rune) rune {
 		if r <= ' ' || r > '~' || strings.ContainsRune(forbidden, r) {

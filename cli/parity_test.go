@@ -164,7 +164,7 @@ type source struct {
 	lines []string
 }
 
-// readTests returns the sources, starting with those closest to real command lines.
+// readTests returns the test sources. The sources that most resemble real command lines come first.
 func readTests(t *testing.T) (all []source) {
 	t.Helper()
 	for _, pattern := range []string{
@@ -180,7 +180,7 @@ func readTests(t *testing.T) (all []source) {
 			case "parity_test.go", "misuse_test.go", "gaps_test.go":
 				continue // these also use unsupported flags
 			}
-			all = append(all, source{path, executed(path, readText(t, path))})
+			all = append(all, source{path, executedLines(path, readText(t, path))})
 		}
 	}
 	return all
@@ -191,9 +191,9 @@ var (
 	scriptCommand = regexp.MustCompile(`^muster (@\w+ )?[^2@]`) // status 2 is a usage error
 )
 
-// executed returns the lines of a file that a test runs. Prose, comments of scripts and
-// examples that need real machines prove nothing.
-func executed(path, content string) (lines []string) {
+// executedLines returns the lines of a file that a test executes. It skips prose, script comments, and
+// examples that need real hosts, because they do not show that a flag is tested.
+func executedLines(path, content string) (lines []string) {
 	inExample := false
 	for line := range strings.SplitSeq(content, "\n") {
 		if kind, isFence := strings.CutPrefix(line, "```"); isFence {
@@ -216,7 +216,7 @@ func (p *parity) usedBy(command, name, short string) string {
 	words := strings.Fields(command)
 	for _, s := range p.tests {
 		for _, line := range s.lines {
-			// The expression is too slow for every line.
+			// Filter first, because the regular expression is too slow to run on every line.
 			likely := strings.Contains(line, "--"+name) || short != "" && strings.Contains(line, "-"+short)
 			if likely && flag.MatchString(line) && p.runs(s, line, words) {
 				return s.path

@@ -18,13 +18,13 @@ const (
 	// retryLimit limits how long a command waits for a leader. An election takes about a second; an
 	// outage longer than this limit needs an operator.
 	retryLimit = 30 * time.Second
-	// retryQuiet is how long a command waits before it prints a notice.
-	retryQuiet = 2 * time.Second
+	// retryNoticeDelay is how long a command waits before it prints a notice.
+	retryNoticeDelay = 2 * time.Second
 )
 
-// identify assigns a request ID to every write that the leader handles, so that a retry after a
+// assignRequestIDs assigns a request ID to every write that the leader handles, so that a retry after a
 // lost response is applied only once.
-func identify() grpc.UnaryClientInterceptor {
+func assignRequestIDs() grpc.UnaryClientInterceptor {
 	return func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 		if rule, _ := call.Lookup(method); rule.Leader && rule.Write {
 			ctx = call.WithRequestID(ctx, requestID(ctx))
@@ -49,8 +49,8 @@ func retryUnavailable(w io.Writer) grpc.UnaryClientInterceptor {
 	}
 }
 
-// AwaitLeader retries ask while it returns Unavailable, for up to 30 s, and writes a waiting notice
-// to w, which may be nil. Only streams need it: the connection retries other calls automatically.
+// AwaitLeader retries the given function while it returns Unavailable, for up to 30 s, and writes a
+// waiting notice to w, which may be nil. Only streams need it: the connection retries other calls automatically.
 func AwaitLeader(ctx context.Context, w io.Writer, ask func() error) error {
 	// The backoff is short because the receiving manager also waits for a leader.
 	delays := wait.Jittered(100*time.Millisecond, 500*time.Millisecond).WithFactor(1.2)
@@ -64,7 +64,7 @@ func AwaitLeader(ctx context.Context, w io.Writer, ask func() error) error {
 			}
 			return err
 		}
-		if !told && w != nil && waited >= retryQuiet {
+		if !told && w != nil && waited >= retryNoticeDelay {
 			told = true
 			fmt.Fprintf(w, "muster: waiting up to %s for a leader (%s)\n", retryLimit, errtext.Line(err))
 		}

@@ -28,7 +28,7 @@ import (
 // machine creates the host components that the node uses as a cluster member.
 func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, error) {
 	plane := r.newPlane(applied)
-	names, logs := newNames(r.cfg, named, r.log.With("part", "names")), newShipper(r.cfg, r.log)
+	names, logs := newResolverFeed(r.cfg, named, r.log.With("part", "names")), newShipper(r.cfg, r.log)
 	first, err := initBinary(r.cfg)
 	if err != nil {
 		return nil, err
@@ -83,7 +83,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 	}, nil
 }
 
-// newPlane creates the node's data plane, which calls applied after each reconciliation.
+// newPlane creates the node's data plane, which calls the applied callback after each reconciliation.
 func (r *runtime) newPlane(applied func(index uint64)) *ingress.Plane {
 	return ingress.New(ingress.Config{
 		TaskDir: r.cfg.netnsDir(), Applied: applied, Wake: r.wake, Log: r.log.With("part", "ingress"),

@@ -16,20 +16,20 @@ import (
 // ResolverCommand is the hidden command that runs the DNS resolver for tasks.
 const ResolverCommand = "resolver"
 
-// names is the worker's interface to the DNS resolver for this node's tasks.
-type names struct {
+// resolverFeed is the worker's interface to the DNS resolver for this node's tasks.
+type resolverFeed struct {
 	*dns.Feed
 	tasks string // the directory of their network namespaces
 }
 
-var _ node.Names = names{}
+var _ node.Names = resolverFeed{}
 
 // Netns implements node.Names.
-func (n names) Netns(taskID string) string { return filepath.Join(n.tasks, taskID) }
+func (n resolverFeed) Netns(taskID string) string { return filepath.Join(n.tasks, taskID) }
 
-// newNames returns a feed for the resolver, which does not have to be running yet.
-func newNames(cfg Config, named func(index uint64), log *slog.Logger) names {
-	return names{tasks: cfg.netnsDir(), Feed: dns.NewFeed(dns.FeedConfig{
+// newResolverFeed returns a feed for the resolver, which does not have to be running yet.
+func newResolverFeed(cfg Config, named func(index uint64), log *slog.Logger) resolverFeed {
+	return resolverFeed{tasks: cfg.netnsDir(), Feed: dns.NewFeed(dns.FeedConfig{
 		Socket:  resolverSocket(cfg),
 		Applied: func(index uint64, _ map[string]string) { named(index) },
 		Log:     log,
@@ -38,9 +38,9 @@ func newNames(cfg Config, named func(index uint64), log *slog.Logger) names {
 
 func resolverSocket(cfg Config) string { return filepath.Join(cfg.RunDir, "resolver", "resolver.sock") }
 
-// newResolver creates the child process that serves DNS for tasks. Its downtime is limited to the
-// startup time of a process. Another version takes over without losing a query, once succeed
-// returns.
+// newResolver creates the child process that serves DNS for tasks. If the process exits, DNS is down
+// only while a new process starts. A process of another version takes over without losing a query. The
+// takeover is complete when the succeed callback returns.
 func newResolver(cfg Config, succeed func(ctx context.Context, pid int) error, log *slog.Logger) (*supervise.Child, error) {
 	self, err := os.Executable()
 	if err != nil {

@@ -14,15 +14,15 @@ import (
 	"github.com/containerd/errdefs"
 )
 
-// lookPeriod is how often the daemon checks that its socket still exists.
-const lookPeriod = time.Second
+// socketCheckPeriod is how often the daemon checks that its socket still exists.
+const socketCheckPeriod = time.Second
 
 // socket is a listener for local clients. If the run directory is emptied or removed, it recreates
 // the socket and reacquires the directory lock. Only root can open it.
 type socket struct {
 	path string
-	// parked, if set, is the path to which Close moves the socket for the next daemon. Clients then
-	// fail immediately instead of waiting on a listener that is kept open.
+	// parked is an optional path. Close moves the socket file there, and the next daemon moves it back.
+	// In between, clients fail immediately instead of waiting on a listener that is kept open.
 	parked string
 	log    *slog.Logger
 
@@ -75,10 +75,10 @@ func (s *socket) open() error {
 	return nil
 }
 
-// keep recreates this socket and the sockets in beside whenever they go missing, until ctx is done.
+// keep recreates this socket and the other given sockets whenever they go missing, until ctx is done.
 // It fails if another daemon has taken over the run directory.
 func (s *socket) keep(ctx context.Context, beside ...*socket) error {
-	tick := time.NewTicker(lookPeriod)
+	tick := time.NewTicker(socketCheckPeriod)
 	defer tick.Stop()
 	for {
 		select {
@@ -86,27 +86,27 @@ func (s *socket) keep(ctx context.Context, beside ...*socket) error {
 			return nil
 		case <-tick.C:
 		}
-		if err := s.look(); errdefs.IsFailedPrecondition(err) {
+		if err := s.check(); errdefs.IsFailedPrecondition(err) {
 			return err
 		} else if err != nil {
 			continue
 		}
 		for _, other := range beside {
-			_ = other.look() // logged and retried
+			_ = other.check() // logged and retried
 		}
 	}
 }
 
-// look recreates the directory and the socket if they were removed or replaced. It returns
+// check recreates the directory and the socket if they were removed or replaced. It returns
 // ErrFailedPrecondition if another daemon has locked the directory.
-func (s *socket) look() error {
+func (s *socket) check() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed || isSameFile(s.path, s.made) {
 		return nil
 	}
 	before := s.lost
-	s.lost = s.again()
+	s.lost = s.recreate()
 	switch {
 	case s.lost == nil:
 		s.log.Warn("the run directory was emptied: recreated the socket", "socket", s.path)
@@ -116,7 +116,7 @@ func (s *socket) look() error {
 	return s.lost
 }
 
-func (s *socket) again() error {
+func (s *socket) recreate() error {
 	if s.dir == nil {
 		return s.open()
 	}
@@ -135,7 +135,7 @@ func (s *socket) again() error {
 	return s.open()
 }
 
-// isSameFile reports whether path still refers to the same file as made.
+// isSameFile reports whether path still refers to the file with the given info.
 func isSameFile(path string, made os.FileInfo) bool {
 	now, err := os.Stat(path)
 	return err == nil && os.SameFile(now, made)

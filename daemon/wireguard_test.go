@@ -20,8 +20,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestWireguardEnds checks that the process runs only while it is needed.
-func TestWireguardEnds(t *testing.T) {
+// TestWireguardRunsOnlyWhileNeeded checks that the process runs only while it is needed.
+func TestWireguardRunsOnlyWhileNeeded(t *testing.T) {
 	dir := t.TempDir()
 	e := newEncryption(Config{StateDir: dir, RunDir: filepath.Join(dir, "run")}, slog.New(slog.NewTextHandler(t.Output(), nil)))
 	ended := make(chan error, 1)
@@ -42,7 +42,7 @@ func TestWireguardEnds(t *testing.T) {
 				t.Fatal("WireGuard did not start")
 			}
 		}
-		for range 3 { // the last is received after the first is handled
+		for range 3 { // the last value is received only after the first was handled
 			select {
 			case e.needed <- false:
 			case <-time.After(10 * time.Second):

@@ -11,18 +11,18 @@ import (
 )
 
 const (
-	// rivalAnswer is how long the daemon with a node's session has to respond when another daemon
+	// duplicateProbeTimeout is how long the daemon with a node's session has to respond when another daemon
 	// connects with the same identity. A host that reconnects after a power loss waits this long.
-	rivalAnswer = time.Second
-	// rivalReturn is how long the session's previous daemon has to reconnect before a daemon at
+	duplicateProbeTimeout = time.Second
+	// reconnectGracePeriod is how long the session's previous daemon has to reconnect before a daemon at
 	// another address gets the session. A live daemon retries more often than this; see
 	// dispatcher/agent.
-	rivalReturn = 2500 * time.Millisecond
+	reconnectGracePeriod = 2500 * time.Millisecond
 )
 
-// checkDuplicate returns an error if a live daemon other than by uses this node's identity. A host
-// with a copy of the node's state directory is rejected while the original is alive. Otherwise each
-// would take the session from the other and report the other's tasks as gone.
+// checkDuplicate returns an error if this node's identity is in use by a live daemon other than the
+// calling one. A host with a copy of the node's state directory is rejected while the original is
+// alive. Otherwise each would take the session from the other and report the other's tasks as gone.
 func (t *term) checkDuplicate(ctx context.Context, nodeID string, by daemon) error {
 	rival := t.findDuplicate(ctx, nodeID, by)
 	if rival == nil || !rival.answers(ctx) {
@@ -41,7 +41,7 @@ func (t *term) findDuplicate(ctx context.Context, nodeID string, by daemon) *ses
 	was := n.GetStatus()
 	// A daemon that reconnects from the same address runs on the same host.
 	moved := was.GetInstance() != "" && was.GetInstance() != by.instance && call.Host(was.GetAddr()) != call.Host(by.addr)
-	ctx, cancel := context.WithTimeout(ctx, rivalReturn)
+	ctx, cancel := context.WithTimeout(ctx, reconnectGracePeriod)
 	defer cancel()
 	for {
 		s, arrived := t.nodes.session(nodeID)
@@ -68,7 +68,7 @@ func (s *session) answers(ctx context.Context) bool {
 	default:
 	}
 	s.post(func(o *outbox) { o.heartbeats++ })
-	timeout := time.NewTimer(rivalAnswer)
+	timeout := time.NewTimer(duplicateProbeTimeout)
 	defer timeout.Stop()
 	select {
 	case <-s.lives:

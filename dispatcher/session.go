@@ -39,8 +39,8 @@ type session struct {
 	due due // the plan may have changes for this node
 	// working is set while the sender computes or sends the changes.
 	working bool
-	// sent is the index of the last assignments sent, acked the highest index
-	// the node acknowledged in this session.
+	// sent is the index of the last assignments sent. acked is the highest index that the node
+	// acknowledged in this session.
 	sent, acked uint64
 	// awaited are the desired indexes of tasks that wait for the low-water mark.
 	awaited []uint64
@@ -91,7 +91,7 @@ func (t *term) serve(str stream, nodeID string) error {
 	case reg == nil:
 		return str.Send(redirect(t.cfg.Leader()))
 	}
-	if err := t.mustBeCurrent(ctx, nodeID, reg); err != nil {
+	if err := t.checkEpoch(ctx, nodeID, reg); err != nil {
 		return err
 	}
 	by := daemon{call.From(ctx).Addr, reg.GetInstance()}
@@ -160,8 +160,8 @@ func (t *term) awaitDisconnect(ctx context.Context, s *session) error {
 	return fmt.Errorf("record the graceful disconnect of node %s: another manager is the leader, or there is no quorum: %w", s.nodeID, errdefs.ErrUnavailable)
 }
 
-// farewell is how long a node has to read the final messages of a session.
-const farewell = time.Second
+// finalSendTimeout is how long a node has to read the final messages of a session.
+const finalSendTimeout = time.Second
 
 // awaitSender waits until the session is over. A send to a node that does not read blocks until the
 // stream closes, and returning closes it.
@@ -172,7 +172,7 @@ func (t *term) awaitSender(s *session, sent <-chan error) error {
 	case <-t.done:
 	case <-s.kicked:
 	}
-	grace := time.NewTimer(farewell)
+	grace := time.NewTimer(finalSendTimeout)
 	defer grace.Stop()
 	select {
 	case err := <-sent:
@@ -188,7 +188,7 @@ func (t *term) awaitRegister(in <-chan *dispatchpb.SessionRequest, ended <-chan 
 	defer timeout.Stop()
 	select {
 	case <-t.done:
-		return nil, nil //nolint:nilnil // no register is what the caller asks about
+		return nil, nil //nolint:nilnil // nil means that the term has ended
 	case err := <-ended:
 		if err == nil {
 			err = fmt.Errorf("the node ended its session before it registered: %w", errdefs.ErrFailedPrecondition)
@@ -228,7 +228,7 @@ func receive(str stream, in chan<- *dispatchpb.SessionRequest) error {
 // later heartbeats are processed in time.
 func (t *term) handle(s *session, msg *dispatchpb.SessionRequest) {
 	if s.format != format.Of(t.cfg.Store.State().Cluster()) {
-		s.kick() // it registers again, with the fields missing from the old format
+		s.kick() // the state format changed: register again, with the fields that the old format omits
 	}
 	// Any message shows that the node is alive.
 	t.nodes.heard(s.nodeID)
@@ -256,11 +256,11 @@ func (t *term) handle(s *session, msg *dispatchpb.SessionRequest) {
 // describe handles an updated node description.
 func (t *term) describe(s *session, d *clusterpb.NodeDescription) {
 	if err := t.checkDescription(s.nodeID, d); err != nil {
-		s.kick() // it gets the error when it registers again
+		s.kick() // the node gets the error when it registers again
 		return
 	}
 	if n, ok := t.cfg.Store.State().Node(s.nodeID); ok {
-		t.statuses.putNode(described(n, d, time.Now()))
+		t.statuses.putNode(descriptionUpdate(n, d, time.Now()))
 	}
 	s.mu.Lock()
 	s.stopping = d.GetStopping()

@@ -24,8 +24,8 @@ const (
 	maxBatch = 500
 	// maxBatchBytes keeps log entries small where statuses carry long outputs.
 	maxBatchBytes = 512 << 10
-	// maxStatus is the maximum size of a task status in bytes, plus maxStatusPort for each of the
-	// task's ports.
+	// maxStatus is the maximum size of a task status in bytes. Each of the task's ports raises the
+	// limit by maxStatusPort.
 	maxStatus, maxStatusPort = 64 << 10, 32
 )
 
@@ -39,7 +39,7 @@ type statusQueue struct {
 	mu    sync.Mutex
 	tasks map[reportKey]*clusterpb.TaskStatus
 	nodes map[string]*nodeUpdate
-	// upTo is the sequence up to which a session's reports are queued.
+	// upTo maps each session to the highest sequence number of its queued reports.
 	upTo map[*session]uint64
 	// spent holds the token buckets that are not full.
 	spent map[string]*writeLimiter
@@ -52,13 +52,13 @@ type nodeUpdate struct {
 	held    bool          // delayed by the node's rate limit
 }
 
-// taken is a batch that was removed from the queue and is ready to commit.
-type taken struct {
+// statusBatch is a batch that was removed from the queue and is ready to commit.
+type statusBatch struct {
 	changes []*raftpb.Change
 	upTo    map[*session]uint64
 	written []chan struct{}
-	// held lists the nodes with rate-limited updates still in the queue. again is the time until the
-	// first of them may be committed.
+	// held lists the nodes with rate-limited updates still in the queue. The again field is the time
+	// until the first of these updates may be committed.
 	held  map[string]struct{}
 	again time.Duration
 }
@@ -91,7 +91,7 @@ func (q *statusQueue) put(st *state.State, s *session, sequence uint64, reports 
 		key := reportKey{taskID: rep.GetTaskId(), nodeID: s.nodeID}
 		old, ok := q.tasks[key]
 		if !ok || lifecycle.Advances(old.GetState(), rep.GetStatus().GetState()) {
-			q.tasks[key] = bounded(task, rep.GetStatus())
+			q.tasks[key] = limitStatusSize(task, rep.GetStatus())
 		}
 	}
 	q.upTo[s] = max(q.upTo[s], sequence)
@@ -134,7 +134,7 @@ func (q *statusQueue) leave(s *session) {
 }
 
 // drop discards the rate-limited updates of nodes that are about to be marked down, because those
-// updates are older.
+// updates predate the down status.
 func (q *statusQueue) drop(ids []string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -147,11 +147,11 @@ func (q *statusQueue) drop(ids []string) {
 
 // take removes and returns the updates that are ready to commit. st determines which tasks a node
 // may report on.
-func (q *statusQueue) take(st *state.State, now time.Time) taken {
+func (q *statusQueue) take(st *state.State, now time.Time) statusBatch {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	maps.DeleteFunc(q.spent, func(_ string, a *writeLimiter) bool { return a.full.Before(now) })
-	t := taken{upTo: make(map[*session]uint64), held: make(map[string]struct{})}
+	t := statusBatch{upTo: make(map[*session]uint64), held: make(map[string]struct{})}
 	bytes := make(map[string]int) // size of each node's updates
 	for key, status := range q.tasks {
 		task, ok := st.Task(key.taskID)
@@ -188,7 +188,7 @@ func (q *statusQueue) take(st *state.State, now time.Time) taken {
 }
 
 // hold reports whether a node's updates are rate-limited, and records that in t.
-func (q *statusQueue) hold(nodeID string, now time.Time, t *taken) bool {
+func (q *statusQueue) hold(nodeID string, now time.Time, t *statusBatch) bool {
 	a := q.spent[nodeID]
 	if a == nil {
 		return false
@@ -217,9 +217,10 @@ func advancesStatus(t *clusterpb.Task, nodeID string, status *clusterpb.TaskStat
 	return t.GetNodeId() == nodeID && lifecycle.Reportable(status.GetState()) && lifecycle.Advances(t.GetStatus().GetState(), status.GetState())
 }
 
-// bounded returns status, or only its state and time with an error message if it is too large.
-// Managers keep the status for as long as they keep the task.
-func bounded(t *clusterpb.Task, status *clusterpb.TaskStatus) *clusterpb.TaskStatus {
+// limitStatusSize returns status if it is within the size limit. Otherwise it returns only the state and the
+// time, with an error message. The limit exists because managers keep the status for as long as they
+// keep the task.
+func limitStatusSize(t *clusterpb.Task, status *clusterpb.TaskStatus) *clusterpb.TaskStatus {
 	size, limit := proto.Size(status), maxStatus+maxStatusPort*len(t.GetPorts())
 	if size <= limit {
 		return status

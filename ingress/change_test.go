@@ -63,9 +63,9 @@ func TestHostMode(t *testing.T) {
 	}
 }
 
-// TestEmptyHidesHost checks that a published port without endpoints does not reach a host service
+// TestPortWithoutEndpointsHidesHostService checks that a published port without endpoints does not reach a host service
 // on that port.
-func TestEmptyHidesHost(t *testing.T) {
+func TestPortWithoutEndpointsHidesHostService(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	l.serve(l.nodes[0].netns, "host") // on port 80
@@ -85,9 +85,9 @@ func TestEmptyHidesHost(t *testing.T) {
 	}
 }
 
-// TestOutside checks that outbound task traffic uses the node's address, and that external clients
+// TestExternalTraffic checks that outbound task traffic uses the node's address, and that external clients
 // reach tasks only through published ports.
-func TestOutside(t *testing.T) {
+func TestExternalTraffic(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	a, b := l.task(0, "a"), l.task(1, "b")
@@ -98,14 +98,14 @@ func TestOutside(t *testing.T) {
 		{"[fd77::1]:80", "cli saw fd77::101"},
 	} {
 		for _, network := range []string{"tcp", "udp"} {
-			if got := l.get(l.of(a), network, tt.addr); got != tt.want {
+			if got := l.get(l.netnsOf(a), network, tt.addr); got != tt.want {
 				t.Errorf("task to %s over %s: %q, want %q", tt.addr, network, got, tt.want)
 			}
 		}
 	}
-	l.patience = time.Second / 2
+	l.timeout = time.Second / 2
 	l.ip(l.client, "route add 10.88.0.0/16 via 10.77.0.101")
-	for _, task := range []Task{a, b} { // one on the node, one behind it
+	for _, task := range []Task{a, b} { // a local task and a remote task
 		if got := l.get(l.client, "udp", desired.TaskAddrs(task)[0].String()+":80"); got != "timeout" {
 			t.Errorf("a client outside reached task %s directly: %q", task.ID, got)
 		}
@@ -116,19 +116,19 @@ func TestOutside(t *testing.T) {
 	}
 }
 
-// TestLoopbackGuard sends from a task to the node's loopback address.
-func TestLoopbackGuard(t *testing.T) {
+// TestTaskCannotReachNodeLoopback sends from a task to the node's loopback address.
+func TestTaskCannotReachNodeLoopback(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	a := l.task(0, "a")
 	l.apply()
 	l.serve(l.nodes[0].netns, "host")
-	l.in(l.of(a), "sh", "-c", `echo 1 > /proc/sys/net/ipv4/conf/all/route_localnet
+	l.in(l.netnsOf(a), "sh", "-c", `echo 1 > /proc/sys/net/ipv4/conf/all/route_localnet
 		ip route del local 127.0.0.0/8 dev lo table local
 		ip route del local 127.0.0.1 dev lo table local
 		ip addr del 127.0.0.1/8 dev lo`)
-	l.patience = time.Second / 2
-	if got := l.get(l.of(a), "udp", "127.0.0.1:80"); strings.Contains(got, "saw") {
+	l.timeout = time.Second / 2
+	if got := l.get(l.netnsOf(a), "udp", "127.0.0.1:80"); strings.Contains(got, "saw") {
 		t.Errorf("a task reached the node's loopback address: %q", got)
 	}
 	if out := l.in(l.nodes[0].netns, "nft", "list", "chain", "ip", "muster", "guard"); !strings.Contains(out, "packets 1") {
@@ -136,8 +136,8 @@ func TestLoopbackGuard(t *testing.T) {
 	}
 }
 
-// TestForeignFrames checks that VXLAN frames from a non-node address are dropped.
-func TestForeignFrames(t *testing.T) {
+// TestFramesFromUnknownHostAreDropped checks that VXLAN frames from a non-node address are dropped.
+func TestFramesFromUnknownHostAreDropped(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	l.task(0, "a")
@@ -148,7 +148,7 @@ func TestForeignFrames(t *testing.T) {
 	l.ip(l.client, "neigh add %s lladdr %s dev mu0", reserved.Tunnel4(1), reserved.NodeMAC(1))
 	l.in(l.client, "bridge", "fdb", "append", reserved.NodeMAC(1).String(), "dev", "mu0", "dst", "10.77.0.101")
 	l.ip(l.client, "route add 10.88.0.0/16 via %s dev mu0 onlink", reserved.Tunnel4(1))
-	l.patience = time.Second / 2
+	l.timeout = time.Second / 2
 	if got := l.get(l.client, "udp", "10.88.0.10:80"); got != "timeout" {
 		t.Errorf("a frame from outside the cluster got a response: %q", got)
 	}
@@ -157,15 +157,15 @@ func TestForeignFrames(t *testing.T) {
 	}
 }
 
-// TestFramesInAnothersName checks that frames are dropped if a node spoofs another node as their
+// TestFramesWithSpoofedSenderAreDropped checks that frames are dropped if a node spoofs another node as their
 // sender.
-func TestFramesInAnothersName(t *testing.T) {
+func TestFramesWithSpoofedSenderAreDropped(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
 	a, b := l.task(0, "a", "front"), l.task(1, "b", "front")
 	l.apply()
 	from, to := netip.AddrPortFrom(in(a, "front")[0], 4000), netip.AddrPortFrom(in(b, "front")[0], 80)
-	c, err := l.dialBy(&net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(from)}, l.of(a), "udp", to.String())
+	c, err := l.dialBy(&net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(from)}, l.netnsOf(a), "udp", to.String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -181,13 +181,13 @@ func TestFramesInAnothersName(t *testing.T) {
 	}
 }
 
-// TestTaskPretends checks that a task can neither send overlay frames nor spoof its source address.
-func TestTaskPretends(t *testing.T) {
+// TestTaskCannotSpoof checks that a task can neither send overlay frames nor spoof its source address.
+func TestTaskCannotSpoof(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	a := l.task(0, "a")
 	l.apply()
-	l.patience = time.Second / 2
+	l.timeout = time.Second / 2
 	counted := func(chain, rule string) {
 		t.Helper()
 		for line := range strings.Lines(l.in(l.nodes[0].netns, "nft", "list", "chain", "ip", "muster", chain)) {
@@ -197,15 +197,15 @@ func TestTaskPretends(t *testing.T) {
 		}
 		t.Errorf("no packet was dropped by %q", rule)
 	}
-	l.get(l.of(a), "udp", "10.77.0.1:4789")
+	l.get(l.netnsOf(a), "udp", "10.77.0.1:4789")
 	counted("forward", "frames do not come from tasks")
-	l.in(l.of(a), "sh", "-c", "ip addr add 192.0.2.7/32 dev eth0; ip route replace default via 169.254.1.1 dev eth0 onlink src 192.0.2.7")
-	l.get(l.of(a), "udp", "10.77.0.1:80")
+	l.in(l.netnsOf(a), "sh", "-c", "ip addr add 192.0.2.7/32 dev eth0; ip route replace default via 169.254.1.1 dev eth0 onlink src 192.0.2.7")
+	l.get(l.netnsOf(a), "udp", "10.77.0.1:80")
 	counted("guard", "tasks do not forge addresses")
 }
 
-// TestLeave follows a task out of the mesh: drained, then gone.
-func TestLeave(t *testing.T) {
+// TestTaskDrainAndRemoval checks a task's connections while it drains and after it is removed.
+func TestTaskDrainAndRemoval(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	a, b := l.task(1, "a"), l.task(1, "b")
@@ -294,9 +294,9 @@ func TestLeave(t *testing.T) {
 	}
 }
 
-// TestUDPFromBefore checks that a UDP flow that predates the published port is redirected to the
+// TestExistingUDPFlowIsRedirected checks that a UDP flow that predates the published port is redirected to the
 // tasks.
-func TestUDPFromBefore(t *testing.T) {
+func TestExistingUDPFlowIsRedirected(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	a := l.task(0, "a")
@@ -322,9 +322,9 @@ func inNode(l *lab, i int, command ...string) (string, error) {
 	return string(out), err
 }
 
-// TestMarksOfOthers checks that packets marked by other software keep their routes, even when a
+// TestThirdPartyMarksKeepTheirRoutes checks that packets marked by other software keep their routes, even when a
 // node's index has the same bits.
-func TestMarksOfOthers(t *testing.T) {
+func TestThirdPartyMarksKeepTheirRoutes(t *testing.T) {
 	l := newLab(t, 2, false)
 	others := map[string]string{
 		"Tailscale's own": "0x80000", "Tailscale's subnets": "0x40000", "kube-proxy's masquerade": "0x4000", "kube-proxy's drop": "0x8000",

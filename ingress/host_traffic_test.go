@@ -11,9 +11,9 @@ import (
 	"github.com/muster/muster/ingress/internal/plan"
 )
 
-// TestOtherMachines has tasks call other nodes by their host addresses. They must reach only
+// TestTasksReachOnlyPublishedPortsOfOtherNodes has tasks call other nodes by their host addresses. They must reach only
 // published ports.
-func TestOtherMachines(t *testing.T) {
+func TestTasksReachOnlyPublishedPortsOfOtherNodes(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
 	a, vault := l.task(0, "a", "front"), l.task(0, "vault", "vault")
@@ -47,23 +47,23 @@ func TestOtherMachines(t *testing.T) {
 			port uint16
 			want string
 		}{
-			"what listens there":                      {a, 80, forbidden[i]},
-			"what does not":                           {a, 22, forbidden[i]},
-			"published, the task is there":            {a, 8002, "b saw " + in(a, "ingress")[i].String()},
-			"published, the task is elsewhere":        {a, 8003, "c saw " + tunnel},
-			"published, the task is the one":          {a, 8001, "a saw " + tunnel},
-			"published, without a task":               {a, 8004, "refused"},
-			"without a way out":                       {vault, 80, forbidden[i]},
-			"without a way out, published":            {vault, 8002, "b saw " + in(vault, "ingress")[i].String()},
-			"without a way out, its neighbour's port": {vault, 8001, "a saw " + tunnel},
+			"open host port":                                {a, 80, forbidden[i]},
+			"closed host port":                              {a, 22, forbidden[i]},
+			"published, task on the called node":            {a, 8002, "b saw " + in(a, "ingress")[i].String()},
+			"published, task on another node":               {a, 8003, "c saw " + tunnel},
+			"published, task is the caller":                 {a, 8001, "a saw " + tunnel},
+			"published, without a task":                     {a, 8004, "refused"},
+			"confined task, host port":                      {vault, 80, forbidden[i]},
+			"confined task, published port":                 {vault, 8002, "b saw " + in(vault, "ingress")[i].String()},
+			"confined task, published port of a local task": {vault, 8001, "a saw " + tunnel},
 		} {
 			for _, network := range []string{"tcp", "udp"} {
-				if got := l.get(l.of(tt.from), network, netip.AddrPortFrom(machine, tt.port).String()); !strings.Contains(got, tt.want) {
+				if got := l.get(l.netnsOf(tt.from), network, netip.AddrPortFrom(machine, tt.port).String()); !strings.Contains(got, tt.want) {
 					t.Errorf("%s, %s to %s port %d over %s: %q, want %q", name, tt.from.ID, machine, tt.port, network, got, tt.want)
 				}
 			}
 		}
-		if got, want := l.get(l.of(a), "tcp", netip.AddrPortFrom(machine, 9100).String()), "b saw "+in(a, "ingress")[i].String(); got != want {
+		if got, want := l.get(l.netnsOf(a), "tcp", netip.AddrPortFrom(machine, 9100).String()), "b saw "+in(a, "ingress")[i].String(); got != want {
 			t.Errorf("a port published only on that node: %q, want %q", got, want)
 		}
 		if got := l.get(l.nodes[0].netns, "tcp", netip.AddrPortFrom(machine, 80).String()); !strings.HasPrefix(got, "n2 saw ") {
@@ -71,7 +71,7 @@ func TestOtherMachines(t *testing.T) {
 		}
 	}
 	// An address that every host has refers to the local node.
-	if got, want := l.get(l.of(a), "tcp", "172.17.0.1:8002"), "b saw "+in(a, "ingress")[0].String(); got != want {
+	if got, want := l.get(l.netnsOf(a), "tcp", "172.17.0.1:8002"), "b saw "+in(a, "ingress")[0].String(); got != want {
 		t.Errorf("a published port via an address that all nodes have: %q, want %q", got, want)
 	}
 	if lines := l.diff(0); len(lines) > 0 {
@@ -79,8 +79,8 @@ func TestOtherMachines(t *testing.T) {
 	}
 }
 
-// TestMachineTakesAddress moves an address from node to node, as keepalived does.
-func TestMachineTakesAddress(t *testing.T) {
+// TestAddressMovesBetweenNodes moves an address from node to node, as keepalived does.
+func TestAddressMovesBetweenNodes(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
 	a, moving := l.task(0, "a"), addr("10.77.0.200")
@@ -94,10 +94,10 @@ func TestMachineTakesAddress(t *testing.T) {
 		before, found := n.Addrs, n.Found
 		n.Addrs, n.Found = append(slices.Clip(n.Addrs), moving), append(slices.Clip(n.Found), moving)
 		l.apply()
-		if got := l.get(l.of(a), "tcp", "10.77.0.200:8001"); !strings.HasPrefix(got, "a saw ") {
+		if got := l.get(l.netnsOf(a), "tcp", "10.77.0.200:8001"); !strings.HasPrefix(got, "a saw ") {
 			t.Errorf("a published port where %s has the address: %q", n.ID, got)
 		}
-		if got := l.get(l.of(a), "tcp", "10.77.0.200:80"); !strings.Contains(got, forbidden[0]) {
+		if got := l.get(l.netnsOf(a), "tcp", "10.77.0.200:80"); !strings.Contains(got, forbidden[0]) {
 			t.Errorf("a host service on %s, which has the address: %q", n.ID, got)
 		}
 		l.ip(n.netns, "addr del %s/32 dev e0", moving)
@@ -105,9 +105,9 @@ func TestMachineTakesAddress(t *testing.T) {
 	}
 }
 
-// TestMachineClaimsAddress checks that a node that claims an external host's address receives none
+// TestNodeCannotClaimExternalAddress checks that a node that claims an external host's address receives none
 // of the task traffic sent there.
-func TestMachineClaimsAddress(t *testing.T) {
+func TestNodeCannotClaimExternalAddress(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	a := l.task(0, "a", "front")
@@ -116,10 +116,10 @@ func TestMachineClaimsAddress(t *testing.T) {
 	outside := l.addr4(1)
 	l.nodes[1].Addrs = append(l.nodes[1].Addrs, outside)
 	l.apply()
-	if got := l.get(l.of(a), "tcp", netip.AddrPortFrom(outside, 80).String()); !strings.HasPrefix(got, "client saw ") {
+	if got := l.get(l.netnsOf(a), "tcp", netip.AddrPortFrom(outside, 80).String()); !strings.HasPrefix(got, "client saw ") {
 		t.Errorf("an external host whose address a node claims: %q", got)
 	}
-	if got := l.get(l.of(a), "tcp", netip.AddrPortFrom(outside, 8001).String()); strings.HasPrefix(got, "b saw ") {
+	if got := l.get(l.netnsOf(a), "tcp", netip.AddrPortFrom(outside, 8001).String()); strings.HasPrefix(got, "b saw ") {
 		t.Errorf("a published port via that address: %q", got)
 	}
 }

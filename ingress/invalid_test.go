@@ -14,10 +14,10 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// TestInvalid sends a segment far outside a connection's window, like an old, delayed one.
+// TestOutOfWindowSegmentKeepsConnection sends a segment far outside a connection's window, like an old, delayed one.
 // Conntrack treats it as invalid, so its addresses are not translated. Its receiver would not
 // recognize it and would reset the connection.
-func TestInvalid(t *testing.T) {
+func TestOutOfWindowSegmentKeepsConnection(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
 	a, b := l.task(1, "a"), l.task(2, "b")
@@ -27,16 +27,16 @@ func TestInvalid(t *testing.T) {
 		client  string
 		by      string // the sender's namespace
 		reply   bool
-		liberal bool // the task's node lets it pass
+		liberal bool // the task's node accepts out-of-window segments
 	}{
-		"of a reply, for another node":             {client: l.nodes[2].netns, by: l.of(a), reply: true},
-		"of a reply, for a task":                   {client: l.of(b), by: l.of(a), reply: true},
-		"of a reply, for the task's own node":      {client: l.nodes[1].netns, by: l.of(a), reply: true},
-		"of a reply, beyond the called node":       {client: l.nodes[2].netns, by: l.of(a), reply: true, liberal: true},
-		"of a reply, beyond it to a task":          {client: l.of(b), by: l.of(a), reply: true, liberal: true},
-		"of a reply, for a process of that node":   {client: l.nodes[0].netns, by: l.of(a), reply: true, liberal: true},
-		"of a request, to the node that is called": {client: l.client, by: l.client},
-		"of a request of a task":                   {client: l.of(b), by: l.of(b)},
+		"reply to another node":                       {client: l.nodes[2].netns, by: l.netnsOf(a), reply: true},
+		"reply to a task":                             {client: l.netnsOf(b), by: l.netnsOf(a), reply: true},
+		"reply to the task's own node":                {client: l.nodes[1].netns, by: l.netnsOf(a), reply: true},
+		"liberal conntrack, reply to another node":    {client: l.nodes[2].netns, by: l.netnsOf(a), reply: true, liberal: true},
+		"liberal conntrack, reply to a task":          {client: l.netnsOf(b), by: l.netnsOf(a), reply: true, liberal: true},
+		"liberal conntrack, reply to the called node": {client: l.nodes[0].netns, by: l.netnsOf(a), reply: true, liberal: true},
+		"request from an external client":             {client: l.client, by: l.client},
+		"request from a task":                         {client: l.netnsOf(b), by: l.netnsOf(b)},
 	}
 	for name, tt := range tests {
 		for i, called := range []netip.Addr{l.addr4(101), l.addr6(101)} {
@@ -55,7 +55,7 @@ func TestInvalid(t *testing.T) {
 				_, from, _ := strings.Cut(answer, " saw ")
 				local := netip.MustParseAddrPort(c.LocalAddr().String())
 				client := netip.AddrPortFrom(netip.MustParseAddr(from), local.Port()) // as the task sees it
-				next, awaited := sequences(t, c)
+				next, awaited := sequenceNumbers(t, c)
 				const beyond = 1 << 30
 				s := segment{local, called, next + beyond, awaited}
 				if tt.reply {
@@ -72,9 +72,9 @@ func TestInvalid(t *testing.T) {
 	}
 }
 
-// TestInvalidOfTheHost checks that out-of-window segments of the host's own connections are not
+// TestOutOfWindowHostSegmentIsNotDropped checks that out-of-window segments of the host's own connections are not
 // dropped.
-func TestInvalidOfTheHost(t *testing.T) {
+func TestOutOfWindowHostSegmentIsNotDropped(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	l.publish(8001, l.task(0, "a"))
@@ -86,7 +86,7 @@ func TestInvalidOfTheHost(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		next, awaited := sequences(t, c)
+		next, awaited := sequenceNumbers(t, c)
 		s := segment{netip.MustParseAddrPort(c.LocalAddr().String()), called, next + 1<<30, awaited}
 		if err := namespace.In(l.client, s.send); err != nil {
 			t.Fatal(err)
@@ -104,8 +104,8 @@ func TestInvalidOfTheHost(t *testing.T) {
 	}
 }
 
-// sequences returns a connection's next send and receive sequence numbers.
-func sequences(t *testing.T, c net.Conn) (next, awaited uint32) {
+// sequenceNumbers returns a connection's next send and receive sequence numbers.
+func sequenceNumbers(t *testing.T, c net.Conn) (next, awaited uint32) {
 	t.Helper()
 	raw, err := c.(*net.TCPConn).SyscallConn()
 	if err != nil {
@@ -147,7 +147,7 @@ type segment struct {
 	seq, ack uint32
 }
 
-// send sends it from the network namespace of the calling thread.
+// send sends the segment from the network namespace of the calling thread.
 func (s segment) send() error {
 	const acknowledges, words, window = 0x10, 5, 1024
 	b := binary.BigEndian.AppendUint16(nil, s.from.Port())

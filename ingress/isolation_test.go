@@ -45,26 +45,26 @@ func TestIsolation(t *testing.T) {
 			port int
 			want string
 		}{
-			"in one network":                     {front, in(front2, "front")[i], 80, "front2 saw " + in(front, "front")[i].String()},
-			"in one of two networks":             {back, in(both, "back")[i], 80, "both saw " + in(back, "back")[i].String()},
-			"in another network":                 {front, in(back, "back")[i], 80, forbidden[i]},
-			"in another, on another node":        {front, in(both, "back")[i], 80, forbidden[i]},
-			"by the address of published ports":  {front, in(alone, "ingress")[i], 80, forbidden[i]},
-			"by that, on another node":           {front, in(front2, "ingress")[i], 80, forbidden[i]},
-			"without any network":                {alone, in(front, "front")[i], 80, forbidden[i]},
-			"without any, to a published port":   {alone, node, 8001, "back saw " + in(alone, "ingress")[i].String()},
-			"without any, to the outside":        {alone, outside, 80, "client saw " + node.String()},
-			"what a node has for itself":         {front, node, 80, forbidden[i]},
-			"by the gateway":                     {front, gateway, 80, forbidden[i]},
-			"internal":                           {vault, in(vault2, "vault")[i], 80, "vault2 saw " + in(vault, "vault")[i].String()},
-			"internal, to the outside":           {vault, outside, 80, forbidden[i]},
-			"internal, to a published port":      {vault, node, 8001, "back saw " + in(vault, "ingress")[i].String()},
-			"internal and another, to the other": {mixed, in(front, "front")[i], 80, "front saw " + in(mixed, "front")[i].String()},
-			"internal and another, outside":      {mixed, outside, 80, "client saw "},
+			"same network":                                      {front, in(front2, "front")[i], 80, "front2 saw " + in(front, "front")[i].String()},
+			"server in two networks":                            {back, in(both, "back")[i], 80, "both saw " + in(back, "back")[i].String()},
+			"different network":                                 {front, in(back, "back")[i], 80, forbidden[i]},
+			"different network, remote task":                    {front, in(both, "back")[i], 80, forbidden[i]},
+			"to an ingress address":                             {front, in(alone, "ingress")[i], 80, forbidden[i]},
+			"to a remote ingress address":                       {front, in(front2, "ingress")[i], 80, forbidden[i]},
+			"no user network, to a task":                        {alone, in(front, "front")[i], 80, forbidden[i]},
+			"no user network, to a published port":              {alone, node, 8001, "back saw " + in(alone, "ingress")[i].String()},
+			"no user network, to an external host":              {alone, outside, 80, "client saw " + node.String()},
+			"to a host port":                                    {front, node, 80, forbidden[i]},
+			"to the gateway":                                    {front, gateway, 80, forbidden[i]},
+			"within an internal network":                        {vault, in(vault2, "vault")[i], 80, "vault2 saw " + in(vault, "vault")[i].String()},
+			"internal, to an external host":                     {vault, outside, 80, forbidden[i]},
+			"internal, to a published port":                     {vault, node, 8001, "back saw " + in(vault, "ingress")[i].String()},
+			"internal and regular network, to the regular one":  {mixed, in(front, "front")[i], 80, "front saw " + in(mixed, "front")[i].String()},
+			"internal and regular network, to an external host": {mixed, outside, 80, "client saw "},
 		}
 		for name, tt := range tests {
 			for _, network := range []string{"tcp", "udp"} {
-				if got := l.get(l.of(tt.from), network, netip.AddrPortFrom(tt.to, uint16(tt.port)).String()); !strings.Contains(got, tt.want) {
+				if got := l.get(l.netnsOf(tt.from), network, netip.AddrPortFrom(tt.to, uint16(tt.port)).String()); !strings.Contains(got, tt.want) {
 					t.Errorf("%s, %s to %s by %s: %q, want %q", name, tt.from.ID, tt.to, network, got, tt.want)
 				}
 			}
@@ -73,7 +73,7 @@ func TestIsolation(t *testing.T) {
 			t.Errorf("client to a task without egress, via a published port: %q, want %q", got, want)
 		}
 		from := &net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(in(mixed, "vault")[i], 0))}
-		if _, err := l.dialBy(from, l.of(mixed), "tcp", netip.AddrPortFrom(outside, 80).String()); err == nil || !strings.Contains(err.Error(), forbidden[i]) {
+		if _, err := l.dialBy(from, l.netnsOf(mixed), "tcp", netip.AddrPortFrom(outside, 80).String()); err == nil || !strings.Contains(err.Error(), forbidden[i]) {
 			t.Errorf("egress via an internal network: %v, want %s", err, forbidden[i])
 		}
 	}
@@ -91,7 +91,7 @@ func TestHostAccess(t *testing.T) {
 	calls := func(when string, from Task, node int, want [2]string) {
 		t.Helper()
 		for i, to := range []netip.Addr{l.addr4(node), l.addr6(node)} {
-			if got := l.get(l.of(from), "tcp", netip.AddrPortFrom(to, 80).String()); !strings.Contains(got, want[i]) {
+			if got := l.get(l.netnsOf(from), "tcp", netip.AddrPortFrom(to, 80).String()); !strings.Contains(got, want[i]) {
 				t.Errorf("%s, to %s: %q, want %q", when, to, got, want[i])
 			}
 		}
@@ -106,15 +106,15 @@ func TestHostAccess(t *testing.T) {
 	calls("after it left the network", a, 101, forbidden)
 }
 
-// TestConfinedFromTheFirst checks that a confined task has no external access even before the
+// TestTaskIsConfinedFromAttach checks that a confined task has no external access even before the
 // node's desired state lists it.
-func TestConfinedFromTheFirst(t *testing.T) {
+func TestTaskIsConfinedFromAttach(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.apply()
 	vault := l.task(0, "vault", "vault")
 	l.serve(l.client, "client")
 	for i, outside := range []netip.Addr{l.addr4(1), l.addr6(1)} {
-		if got := l.get(l.of(vault), "tcp", netip.AddrPortFrom(outside, 80).String()); !strings.Contains(got, forbidden[i]) {
+		if got := l.get(l.netnsOf(vault), "tcp", netip.AddrPortFrom(outside, 80).String()); !strings.Contains(got, forbidden[i]) {
 			t.Errorf("to %s: %q, want %s", outside, got, forbidden[i])
 		}
 	}
@@ -124,23 +124,23 @@ func TestConfinedFromTheFirst(t *testing.T) {
 	}
 }
 
-// TestNodePretends has a node's kernel send spoofed packets that its tasks could not. The
+// TestNodeCannotSpoof has a node's kernel send spoofed packets that its tasks could not. The
 // destination nodes must drop all of them.
-func TestNodePretends(t *testing.T) {
+func TestNodeCannotSpoof(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
 	a, b := l.task(0, "a", "front"), l.task(1, "b", "front")
 	l.publish(8001, b)
 	l.apply()
-	l.serveOn(l.of(b), "b", 81)
+	l.serveOn(l.netnsOf(b), "b", 81)
 	pretender := l.nodes[2].netns
 	for i := range 2 {
 		unused := []netip.Addr{addr("10.1.0.99"), addr("fd01::99")}[i]
 		from := func(ip netip.Addr, port uint16) *net.Dialer {
 			return &net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, port))}
 		}
-		l.patience = 3 * time.Second
-		c, err := l.dialBy(from(in(a, "front")[i], 4000), l.of(a), "udp", netip.AddrPortFrom(in(b, "front")[i], 80).String())
+		l.timeout = 3 * time.Second
+		c, err := l.dialBy(from(in(a, "front")[i], 4000), l.netnsOf(a), "udp", netip.AddrPortFrom(in(b, "front")[i], 80).String())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -151,7 +151,7 @@ func TestNodePretends(t *testing.T) {
 			t.Errorf("node to a published task: %q", got)
 		}
 
-		l.patience = time.Second / 2
+		l.timeout = time.Second / 2
 		before := len(l.nodes[1].flowsTo(t, b))
 		for _, ip := range []netip.Addr{unused, in(a, "front")[i], in(b, "front")[i]} {
 			l.ip(pretender, "addr add %s dev lo", cidr.Host(ip))
@@ -161,14 +161,14 @@ func TestNodePretends(t *testing.T) {
 			to   netip.Addr
 			port uint16
 		}{
-			"as a task of another node":        {in(a, "front")[i], in(b, "front")[i], 80},
-			"as a task that nobody has":        {unused, in(b, "front")[i], 80},
-			"as itself, in a network":          {plan.Overlay{Name: Overlay, IPv6: true}.Tunnels(3)[i], in(b, "front")[i], 80},
-			"as itself, to an unpublished one": {plan.Overlay{Name: Overlay, IPv6: true}.Tunnels(3)[i], in(b, "ingress")[i], 81},
-			"as a task, to a published port":   {in(a, "front")[i], in(b, "ingress")[i], 80},
+			"as a task of another node":         {in(a, "front")[i], in(b, "front")[i], 80},
+			"as an unassigned task address":     {unused, in(b, "front")[i], 80},
+			"as itself, into a user network":    {plan.Overlay{Name: Overlay, IPv6: true}.Tunnels(3)[i], in(b, "front")[i], 80},
+			"as itself, to an unpublished port": {plan.Overlay{Name: Overlay, IPv6: true}.Tunnels(3)[i], in(b, "ingress")[i], 81},
+			"as a task, to a published port":    {in(a, "front")[i], in(b, "ingress")[i], 80},
 		} {
 			if tt.to == in(b, "front")[i] {
-				l.ip(pretender, "addr del %s dev lo", cidr.Host(tt.to)) // it would call itself
+				l.ip(pretender, "addr del %s dev lo", cidr.Host(tt.to)) // otherwise the node would call itself
 			}
 			c, err := l.dialBy(from(tt.from, 4001), pretender, "udp", netip.AddrPortFrom(tt.to, tt.port).String())
 			if err != nil {
@@ -208,32 +208,32 @@ func TestNodePretends(t *testing.T) {
 	}
 }
 
-// TestNobodyThere calls unused addresses faster than the kernel's ICMP rate limit, as clients with
+// TestUnassignedAddressIsAlwaysRejected calls unused addresses faster than the kernel's ICMP rate limit, as clients with
 // a stale task address do.
-func TestNobodyThere(t *testing.T) {
+func TestUnassignedAddressIsAlwaysRejected(t *testing.T) {
 	l := newLab(t, 1, false)
 	l.in(l.nodes[0].netns, "sysctl", "-qw", "net.ipv4.icmp_ratelimit=1000", "net.ipv6.icmp.ratelimit=1000")
 	l.apply()
 	a := l.task(0, "a", "front")
 	l.apply()
-	l.patience = time.Second / 2
+	l.timeout = time.Second / 2
 	for range 20 {
 		for _, to := range []string{"10.1.0.200:80", "[fd01::200]:80", "10.88.0.200:80"} {
-			if got := l.get(l.of(a), "tcp", to); got != "refused" {
+			if got := l.get(l.netnsOf(a), "tcp", to); got != "refused" {
 				t.Fatalf("%s: %q", to, got)
 			}
 		}
 	}
 	for _, to := range []string{"10.1.0.200:80", "[fd01::200]:80"} {
-		if got := l.get(l.of(a), "udp", to); got != "refused" {
+		if got := l.get(l.netnsOf(a), "udp", to); got != "refused" {
 			t.Errorf("%s by UDP: %q", to, got)
 		}
 	}
 }
 
-// TestOthersHearLater checks that a task still accepts connections from a node that has not yet
+// TestTaskAcceptsConnectionsFromLaggingNode checks that a task still accepts connections from a node that has not yet
 // learned that the task gets no new ones.
-func TestOthersHearLater(t *testing.T) {
+func TestTaskAcceptsConnectionsFromLaggingNode(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	a := l.task(1, "a")
@@ -249,20 +249,20 @@ func TestOthersHearLater(t *testing.T) {
 	}
 }
 
-// TestSmallWayBetweenTasks puts a remote task behind a device with a smaller MTU than the sender's.
+// TestSmallerMTUIsReportedToSender puts a remote task behind a device with a smaller MTU than the sender's.
 // The sender must be notified.
-func TestSmallWayBetweenTasks(t *testing.T) {
+func TestSmallerMTUIsReportedToSender(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	a, b := l.task(0, "a", "front"), l.task(1, "b", "front")
 	l.apply()
 	l.ip(l.nodes[1].netns, "link set %s mtu 1300", reserved.TaskLink(b.ID))
 	for _, to := range in(b, "front") {
-		c, err := l.dial(l.of(a), "tcp", netip.AddrPortFrom(to, 80).String())
+		c, err := l.dial(l.netnsOf(a), "tcp", netip.AddrPortFrom(to, 80).String())
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.SetDeadline(time.Now().Add(l.patience)) //nolint:errcheck // it is a live connection
+		c.SetDeadline(time.Now().Add(l.timeout)) //nolint:errcheck // cannot fail on an open connection
 		if _, err := c.Write(make([]byte, 4000)); err != nil {
 			t.Fatal(err)
 		}

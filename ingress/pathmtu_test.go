@@ -11,17 +11,17 @@ import (
 	"github.com/muster/muster/ingress/internal/desired"
 )
 
-// TestNarrowPath makes the path MTU to one of two other nodes smaller than the device MTU. Tasks
+// TestPathMTUDiscovery makes the path MTU to one of two other nodes smaller than the device MTU. Tasks
 // must send smaller packets to that node only.
-func TestNarrowPath(t *testing.T) {
+func TestPathMTUDiscovery(t *testing.T) {
 	for name, tt := range map[string]struct {
 		v6     bool
 		narrow func(l *lab)
 		mtu    int
 	}{
 		// A veth accepts 4 bytes more than its MTU, for a VLAN tag.
-		"large packets vanish": {false, func(l *lab) { l.ip(l.nodes[1].netns, "link set e0 mtu 1396") }, 1350},
-		"a router refuses them": {true, func(l *lab) {
+		"large packets are dropped silently": {false, func(l *lab) { l.ip(l.nodes[1].netns, "link set e0 mtu 1396") }, 1350},
+		"router rejects large packets": {true, func(l *lab) {
 			l.in(l.client, "sysctl", "-qw", "net.ipv6.conf.all.forwarding=1")
 			l.ip(l.client, "addr add fe80::2/64 dev e0 nodad") // source address for the router's neighbor discovery
 			l.ip(l.client, "route add %s dev e0 mtu lock 1400", l.nodes[1].Underlay)
@@ -45,7 +45,7 @@ func TestNarrowPath(t *testing.T) {
 				}
 			}
 			for _, to := range slices.Concat(in(far, "front"), in(near, "front")) {
-				c, err := l.dial(l.of(from), "tcp", netip.AddrPortFrom(to, 80).String())
+				c, err := l.dial(l.netnsOf(from), "tcp", netip.AddrPortFrom(to, 80).String())
 				if err == nil {
 					_, err = c.Write(make([]byte, 8000))
 				}
@@ -55,7 +55,7 @@ func TestNarrowPath(t *testing.T) {
 				if err != nil {
 					t.Fatalf("8,000 bytes to %s: %v", to, err)
 				}
-				route := l.in(l.of(from), "ip", "route", "get", to.String())
+				route := l.in(l.netnsOf(from), "ip", "route", "get", to.String())
 				if strings.Contains(route, lowered) != slices.Contains(desired.TaskAddrs(far), to) {
 					t.Errorf("the task's route is %q", route)
 				}

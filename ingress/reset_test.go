@@ -9,15 +9,15 @@ import (
 	"github.com/muster/muster/ingress/namespace"
 )
 
-// TestResetPort checks that a connection reset by its task leaves no state behind. The client's
+// TestSourcePortReuseAfterReset checks that a connection reset by its task leaves no state behind. The client's
 // next connection from the same port goes to a task that accepts connections, not to the one that
 // is about to exit.
-func TestResetPort(t *testing.T) {
+func TestSourcePortReuseAfterReset(t *testing.T) {
 	l := newLab(t, 3, false)
 	l.apply()
 	ending, b := l.task(1, "a"), l.task(2, "b")
 	var resets net.Listener
-	err := namespace.In(l.of(ending), func() (err error) {
+	err := namespace.In(l.netnsOf(ending), func() (err error) {
 		resets, err = net.Listen("tcp", ":81")
 		return err
 	})
@@ -31,8 +31,8 @@ func TestResetPort(t *testing.T) {
 			if err != nil {
 				return
 			}
-			c.Read(make([]byte, 1))       //nolint:errcheck // the client tells
-			c.(*net.TCPConn).SetLinger(0) //nolint:errcheck // likewise
+			c.Read(make([]byte, 1))       //nolint:errcheck // the client detects a failure
+			c.(*net.TCPConn).SetLinger(0) //nolint:errcheck // as above
 			c.Close()
 		}
 	}()

@@ -14,9 +14,9 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 )
 
-// TestSources checks that a task's source address is its address in the destination's network. This
+// TestSourceAddressSelection checks that a task's source address is its address in the destination's network. This
 // holds on the same node, across nodes, and after its device is recreated.
-func TestSources(t *testing.T) {
+func TestSourceAddressSelection(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	a := l.task(0, "a", "front", "back")
@@ -43,7 +43,7 @@ func TestSources(t *testing.T) {
 		t.Helper()
 		got := make(map[string]string)
 		for to, answer := range want {
-			if got[to] = l.get(l.of(a), "tcp", to); strings.HasSuffix(got[to], answer) {
+			if got[to] = l.get(l.netnsOf(a), "tcp", to); strings.HasSuffix(got[to], answer) {
 				got[to] = answer
 			}
 		}
@@ -71,7 +71,7 @@ func TestNetworkMTU(t *testing.T) {
 	for network, mtu := range map[string]int{"front": 1300, "back": 1450} {
 		for i, headers := range []int{ip4, ip6} {
 			for _, ends := range [][2]Task{{told, other}, {other, told}} {
-				c, err := l.dial(l.of(ends[0]), "tcp", netip.AddrPortFrom(in(ends[1], network)[i], 80).String())
+				c, err := l.dial(l.netnsOf(ends[0]), "tcp", netip.AddrPortFrom(in(ends[1], network)[i], 80).String())
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -118,14 +118,14 @@ func TestAttachWaitsForNetworks(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
-	if got := l.in(l.of(task), "ip", "route", "get", "10.1.0.99"); !strings.Contains(got, "src 10.1.0.10") {
+	if got := l.in(l.netnsOf(task), "ip", "route", "get", "10.1.0.99"); !strings.Contains(got, "src 10.1.0.10") {
 		t.Errorf("the task's route is %s", got)
 	}
 }
 
-// TestTaskEntersAndLeaves checks that a running task can reach a network only while connected to
+// TestConnectAndDisconnectRunningTask checks that a running task can reach a network only while connected to
 // it, even if it is disconnected while its node's daemon is down.
-func TestTaskEntersAndLeaves(t *testing.T) {
+func TestConnectAndDisconnectRunningTask(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	both := l.task(0, "a", "front", "back")
@@ -140,11 +140,11 @@ func TestTaskEntersAndLeaves(t *testing.T) {
 		l.apply()
 		in := len(now.Attachments) == 3
 		for to, want := range map[string]string{"10.2.0.11:80": "b saw 10.2.0.10", "[fd02::11]:80": "b saw fd02::10"} {
-			if got := l.get(l.of(both), "tcp", to); (got == want) != in {
+			if got := l.get(l.netnsOf(both), "tcp", to); (got == want) != in {
 				t.Errorf("%d: %s returned %q; the task is in the network: %t", i, to, got, in)
 			}
 		}
-		if has := strings.Contains(l.in(l.of(both), "ip", "addr"), "10.2.0.10"); has != in {
+		if has := strings.Contains(l.in(l.netnsOf(both), "ip", "addr"), "10.2.0.10"); has != in {
 			t.Errorf("%d: the task has an address in the network: %t, want %t", i, has, in)
 		}
 		if leads := strings.Contains(l.ip(l.nodes[0].netns, "route"), "10.2.0.10 dev mt"); leads != in {

@@ -40,28 +40,28 @@ func (l *lab) roundTrip(netns string, to netip.Addr) {
 	}
 }
 
-// TestSpoofedAnswers checks that neither a host outside the cluster nor a task on another network
+// TestSpoofedRepliesAreDropped checks that neither a host outside the cluster nor a task on another network
 // can inject a packet into a connection between two tasks.
-func TestSpoofedAnswers(t *testing.T) {
+func TestSpoofedRepliesAreDropped(t *testing.T) {
 	l := newLab(t, 2, false)
 	node := l.nodes[0].netns
 	l.in(node, "sysctl", "-qw", "net.ipv4.conf.all.rp_filter=2") // loose, as systemd sets it
 	l.apply()
 	a, b, other := l.task(0, "a", "front"), l.task(1, "b", "front"), l.task(0, "other", "back")
 	l.apply()
-	l.serveOn(l.of(b), "b", 81) // a port that is free in the other task
+	l.serveOn(l.netnsOf(b), "b", 81) // a port that is free in the other task
 	for i, on := range []func(int) netip.Addr{l.addr4, l.addr6} {
 		client, server := netip.AddrPortFrom(in(a, "front")[i], 4000), netip.AddrPortFrom(in(b, "front")[i], 81)
 		l.ip(node, "route add default via %s", on(1))
 		l.ip(l.client, "route add %s via %s", client.Addr(), on(101))
-		c, err := l.dialBy(&net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(client)}, l.of(a), "udp", server.String())
+		c, err := l.dialBy(&net.Dialer{LocalAddr: net.UDPAddrFromAddrPort(client)}, l.netnsOf(a), "udp", server.String())
 		if err != nil {
 			t.Fatal(err)
 		}
 		if _, err := l.ask(c); err != nil {
 			t.Fatal(err)
 		}
-		l.spoof(l.of(other), server, client, []byte("from another task"))
+		l.spoof(l.netnsOf(other), server, client, []byte("from another task"))
 		l.spoof(l.client, server, client, []byte("from outside"))
 		l.roundTrip(l.client, on(101))
 		if got, err := l.ask(c); err != nil || !strings.HasPrefix(got, "b saw ") {
@@ -95,7 +95,7 @@ func TestFramesOfARemovedNode(t *testing.T) {
 	l.nodes = l.nodes[:1]
 	l.apply()
 	for i, to := range in(a, "front") {
-		l.spoof(l.of(b), netip.AddrPortFrom(in(b, "front")[i], 4000), netip.AddrPortFrom(to, 80), []byte("?"))
+		l.spoof(l.netnsOf(b), netip.AddrPortFrom(in(b, "front")[i], 4000), netip.AddrPortFrom(to, 80), []byte("?"))
 	}
 	l.roundTrip(removed, l.addr4(101))
 	if n := l.dropped(0, "frames come from the node"); n < 2 {
@@ -103,8 +103,8 @@ func TestFramesOfARemovedNode(t *testing.T) {
 	}
 }
 
-// TestRouterAdvertisementOfANode checks that a node cannot become another node's IPv6 router.
-func TestRouterAdvertisementOfANode(t *testing.T) {
+// TestRouterAdvertisementFromNodeIsIgnored checks that a node cannot become another node's IPv6 router.
+func TestRouterAdvertisementFromNodeIsIgnored(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	router := l.nodes[1].netns

@@ -10,9 +10,9 @@ import (
 	"github.com/muster/muster/ingress/internal/desired"
 )
 
-// TestServiceLeaves removes an endpoint from its service while the endpoint itself and a client on
+// TestEndpointRemovedFromService removes an endpoint from its service while the endpoint itself and a client on
 // another node are connected to the VIP.
-func TestServiceLeaves(t *testing.T) {
+func TestEndpointRemovedFromService(t *testing.T) {
 	l := newLab(t, 2, false)
 	l.apply()
 	client, a := l.task(0, "client", "front"), l.task(1, "a", "front")
@@ -28,7 +28,7 @@ func TestServiceLeaves(t *testing.T) {
 	}
 	open := func(from Task, network string, to netip.Addr) net.Conn {
 		t.Helper()
-		c, err := l.dial(l.of(from), network, netip.AddrPortFrom(to, 80).String())
+		c, err := l.dial(l.netnsOf(from), network, netip.AddrPortFrom(to, 80).String())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -65,8 +65,8 @@ func TestServiceLeaves(t *testing.T) {
 		c.Close()
 	}
 	for closed := time.Now(); count() != 0; {
-		if time.Since(closed) > l.patience {
-			t.Fatalf("%d connections to the task remain %s after all were closed", count(), l.patience)
+		if time.Since(closed) > l.timeout {
+			t.Fatalf("%d connections to the task remain %s after all were closed", count(), l.timeout)
 		}
 	}
 }

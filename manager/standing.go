@@ -15,7 +15,7 @@ import (
 // accepts the role that an unknown node presents and leaves the decision to the leader.
 func (m *Manager) Standing(nodeID string, kind call.Callers) (call.Callers, error) {
 	leads := m.cfg.Store.IsLeader() // read first, so that the state includes all earlier entries
-	return standing(m.cfg.Store.State(), leads, nodeID, kind)
+	return effectiveRole(m.cfg.Store.State(), leads, nodeID, kind)
 }
 
 // SurvivorStanding is like Standing for calls from a manager that is recovering the cluster. A
@@ -25,17 +25,17 @@ func (m *Manager) SurvivorStanding(nodeID string, kind call.Callers) (call.Calle
 	if kind != call.Manager {
 		return m.Standing(nodeID, kind)
 	}
-	return standing(m.cfg.Store.State(), false, nodeID, kind)
+	return effectiveRole(m.cfg.Store.State(), false, nodeID, kind)
 }
 
-func standing(st *state.State, leads bool, nodeID string, kind call.Callers) (call.Callers, error) {
+func effectiveRole(st *state.State, leads bool, nodeID string, kind call.Callers) (call.Callers, error) {
 	if removed(st, nodeID) {
 		return 0, call.ErrRemoved(nodeID)
 	}
 	n, ok := st.Node(nodeID)
 	switch {
 	case ok && kind == call.Manager && n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER:
-		return call.Worker, nil // its current role; its next certificate will match
+		return call.Worker, nil // the node's current role, which its next certificate will also have
 	case ok && kind == call.Worker && call.GrantsRead(n.GetSpec().GetLabels()):
 		return call.Worker | call.Reader, nil
 	case !ok && leads && st.Cluster() != nil:
@@ -44,9 +44,9 @@ func standing(st *state.State, leads bool, nodeID string, kind call.Callers) (ca
 	return kind, nil
 }
 
-// RaftStanding is like Standing for raft traffic between managers. A follower rejects a node that
-// is a manager in neither its state nor its raft membership. The exception is when the follower may
-// have missed a join or a promotion: it has no leader, or that node is its leader.
+// RaftStanding is like Standing for raft traffic between managers. A follower rejects a node that is
+// not a manager according to either its state or its raft membership. It makes an exception if it may
+// have missed a join or a promotion: when it has no leader, or when that node is its leader.
 func (m *Manager) RaftStanding(nodeID string, certified call.Callers) (call.Callers, error) {
 	kind, err := m.Standing(nodeID, certified)
 	if err != nil {

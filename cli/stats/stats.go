@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// refreshPeriod is the interval between two tables of a stream.
+	// refreshPeriod is how often the table is refreshed when streaming.
 	refreshPeriod = 2 * time.Second
 	clearScreen   = "\x1b[H\x1b[J"
 )
@@ -48,13 +48,14 @@ this node, so it works on a worker and without a leader.`,
 	flags.On(fs, &o.noStream, "no-stream", "", "print one table and exit")
 	flags.On(fs, &o.noTrunc, "no-trunc", "", "do not truncate output")
 	fs.StringVar(&o.format, "format", "", `output format: table, "table TEMPLATE", json, raw or a Go template`)
-	flags.Var(fs, "since", "", "print the usage history for this duration, up to 1h, and exit", span, flags.Into(&o.since))
-	flags.Default(flags.Var(fs, "step", "", "interval that each line of the history covers", span, flags.Into(&o.step)), usage.Period.String())
+	flags.Var(fs, "since", "", "print the usage history for this duration, up to 1h, and exit", historyDuration, flags.Into(&o.since))
+	flags.Default(flags.Var(fs, "step", "", "interval that each line of the history covers", historyDuration, flags.Into(&o.step)), usage.Period.String())
 	return cmd
 }
 
-// span is a duration that a node's history can cover.
-var span = flags.Kind[time.Duration]{Name: "duration", Parse: func(s string) (time.Duration, error) {
+// historyDuration is the flag kind for a duration of stats history. It must be within a node's retention
+// period.
+var historyDuration = flags.Kind[time.Duration]{Name: "duration", Parse: func(s string) (time.Duration, error) {
 	d, err := time.ParseDuration(s)
 	if err != nil || d < usage.Period || d > usage.Retention {
 		return 0, errors.New("must be a duration from 10s to 1h")
@@ -104,8 +105,8 @@ func (o options) run(ctx context.Context, env *command.Env, args []string) error
 	return currentTable.Write(env.Out, o.format, currentRows(first.tasks, o.noTrunc))
 }
 
-// stream prints a, and then new results until ctx is done. On a terminal each table replaces the
-// previous one.
+// stream prints the initial result, and then new results until ctx is done. On a terminal each table
+// replaces the previous one.
 func (o options) stream(ctx context.Context, env *command.Env, q *query, a result) error {
 	redraws := env.Width > 0 && env.Screen != nil && (o.format == "" || strings.HasPrefix(o.format, "table"))
 	var shown []string // the warnings that are still visible
@@ -131,7 +132,7 @@ func (o options) stream(ctx context.Context, env *command.Env, q *query, a resul
 	return ctx.Err()
 }
 
-// warn prints the warnings that are not in shown, and returns all warnings.
+// warn prints the warnings that have not been shown yet, and returns all warnings.
 func (a result) warn(env *command.Env, shown []string) (all []string) {
 	for _, err := range a.warnings {
 		text := command.Text(err)

@@ -20,8 +20,8 @@ type recoveryOptions struct {
 	dryRun, force, yes          bool
 }
 
-// addFlags defines the flags. Its arguments are help text: the defaults of the advertise and listen
-// addresses, and when --force is needed.
+// addFlags defines the flags. The string arguments are inserted into help text. advertise and listen
+// describe the default addresses, and forced describes when --force is needed.
 func (o *recoveryOptions) addFlags(fs *pflag.FlagSet, advertise, listen, forced string) {
 	flags.Var(fs, "advertise-addr", "", "address advertised to other nodes (default "+advertise+")", nodeAddr(), flags.Into(&o.advertise))
 	flags.Var(fs, "listen-addr", "", "address to listen on (default "+listen+")", nodeAddr(), flags.Into(&o.listen))
@@ -55,7 +55,7 @@ func (o *recoveryOptions) run(ctx context.Context, env *command.Env, question st
 	case !env.Confirmed(ctx, question):
 		return false, errors.New("not confirmed: nothing was changed")
 	}
-	// The nodes are queried again, because any amount of time may have passed.
+	// The nodes are queried again, because the preview may be out of date by now.
 	final, err := call(false)
 	if err != nil || slices.Equal(outcome(final), outcome(preview)) {
 		return err == nil, err
@@ -71,8 +71,8 @@ func recoveryClient(env *command.Env) (recoverypb.RecoveryServiceClient, error) 
 	return command.Client(env, recoverypb.NewRecoveryServiceClient)()
 }
 
-// afterRecovery explains what happens to the other managers, and the remaining steps.
-const afterRecovery = `Nodes reconnect automatically, and former managers rejoin when they return.
+// afterRecoveryMessage explains what happens to the other managers, and the remaining steps.
+const afterRecoveryMessage = `Nodes reconnect automatically, and former managers rejoin when they return.
 Remove permanently lost managers with "muster node rm --force", and promote other nodes to replace them.
 `
 
@@ -104,7 +104,7 @@ func runRecover(ctx context.Context, env *command.Env, opts recoveryOptions) err
 		return r.GetPreview(), err
 	})
 	if done {
-		fmt.Fprintf(env.Out, "The cluster continues with node %s as its only manager.\n%s", r.GetNodeId(), afterRecovery)
+		fmt.Fprintf(env.Out, "The cluster continues with node %s as its only manager.\n%s", r.GetNodeId(), afterRecoveryMessage)
 	}
 	return err
 }

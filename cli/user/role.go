@@ -72,12 +72,13 @@ func newGrantCommand(env *command.Env, verb, short string, add func(*accesspb.Up
 	}
 }
 
-// offline is the client of commands about the roles themselves, which are built in.
-func offline() (struct{}, error) { return struct{}{}, nil }
+// connectNothing is a Connect function that connects to nothing. Roles are built in, so listing and
+// inspecting them needs no cluster.
+func connectNothing() (struct{}, error) { return struct{}{}, nil }
 
 func newRoleListCommand(env *command.Env) *cobra.Command {
 	return noun.List[struct{}, clusterpb.Role]{
-		Connect: offline,
+		Connect: connectNothing,
 		Table: func() render.Table {
 			return render.Table{{Field: "Name", Header: "NAME"}, {Field: "Description", Header: "DESCRIPTION"}}
 		},
@@ -97,7 +98,7 @@ func newRoleListCommand(env *command.Env) *cobra.Command {
 
 func newRoleInspectCommand(env *command.Env) *cobra.Command {
 	return noun.Inspect[struct{}, clusterpb.Role]{
-		Connect: offline,
+		Connect: connectNothing,
 		Get: func(_ context.Context, _ struct{}, name string) (clusterpb.Role, error) {
 			return access.ParseRole(name)
 		},

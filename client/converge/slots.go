@@ -66,14 +66,14 @@ func deferredTask(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(
 	return nil
 }
 
-// slotNumbers returns the numbers of the relevant slots, sorted. These are the slots with a task
-// that managers either have not requested to stop or have given up on, whatever their numbers after
-// a scale-down. If there are fewer than replicas, it adds slots with non-terminal tasks, then the
-// lowest unused numbers.
+// slotNumbers returns the numbers of the relevant slots, sorted. The numbers need not be contiguous
+// after a scale-down. A slot is relevant if it has a task that should run, or if managers have given
+// up restarting its task. If that yields fewer slots than replicas, it adds slots with non-terminal
+// tasks, then the lowest unused numbers.
 func slotNumbers(replicas int, bySlot map[uint32][]*clusterpb.Task) (list []uint32) {
 	var rest []uint32
 	for number, tasks := range bySlot {
-		if slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool { return t.GetDesired() <= lifecycle.Running }) || givenUp(tasks) != nil {
+		if slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool { return t.GetDesired() <= lifecycle.Running }) || abandonedTask(tasks) != nil {
 			list = append(list, number)
 		} else if slices.ContainsFunc(tasks, func(t *clusterpb.Task) bool { return !lifecycle.Ended(t.GetStatus().GetState()) }) {
 			rest = append(rest, number)
@@ -114,7 +114,7 @@ func slot(number uint32, tasks []*clusterpb.Task, current func(*clusterpb.Task) 
 	case lifecycle.Serving(t):
 		s.Done, s.Reason = true, ""
 	default:
-		s.Done = t == givenUp(tasks)
+		s.Done = t == abandonedTask(tasks)
 	}
 	return s
 }
@@ -134,8 +134,8 @@ func compareRelevance(a, b *clusterpb.Task, current func(*clusterpb.Task) bool) 
 	return cmp.Or(cmp.Compare(rank(a), rank(b)), lifecycle.NewestFirst(a, b))
 }
 
-// givenUp returns the newest task of a slot if it has exited and managers will not restart it.
-func givenUp(tasks []*clusterpb.Task) *clusterpb.Task {
+// abandonedTask returns the newest task of a slot if it has exited and managers will not restart it.
+func abandonedTask(tasks []*clusterpb.Task) *clusterpb.Task {
 	last := slices.MinFunc(tasks, lifecycle.NewestFirst)
 	if lifecycle.GivenUp(last) {
 		return last
@@ -154,7 +154,7 @@ func lastFailure(tasks []*clusterpb.Task, t *clusterpb.Task) (last *clusterpb.Ta
 	return last
 }
 
-// reason describes why t is not running, or its current activity, and why its predecessor failed.
+// reason describes why t is not running, or its current activity. It adds why the previous task failed.
 func reason(t, died *clusterpb.Task, now time.Time) string {
 	status := t.GetStatus()
 	text := cmp.Or(status.GetErr(), status.GetMessage())

@@ -23,8 +23,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// first returns a command that runs the init with argv, as PID 1 of a new PID namespace.
-func first(t *testing.T, argv ...string) *exec.Cmd {
+// initCommand returns a command that runs the init with argv, as PID 1 of a new PID namespace.
+func initCommand(t *testing.T, argv ...string) *exec.Cmd {
 	t.Helper()
 	needs.Root(t, "pid namespaces")
 	cmd := exec.CommandContext(t.Context(), os.Args[0], argv...)
@@ -44,23 +44,23 @@ func TestRun(t *testing.T) {
 		status int
 		output string
 	}{
-		"success":       {[]string{"--", "true"}, 0, ""},
-		"failure":       {[]string{"--", "sh", "-c", "echo $0 $1; exit 7", "a", "b c"}, 7, "a b c\n"},
-		"signal":        {[]string{"--", "sh", "-c", "kill -KILL $$"}, 137, ""},
-		"options of it": {[]string{"--", "echo", "--", "-x"}, 0, "-- -x\n"},
-		"own group":     {[]string{"--", "sh", "-c", "kill -KILL 0"}, 137, ""},
-		"unknown":       {[]string{"--", "fly"}, 127, "muster-init: exec: \"fly\": executable file not found in $PATH\n"},
-		"unknown path":  {[]string{"--", "/fly"}, 127, "muster-init: /fly: no such file or directory\n"},
-		"no program":    {[]string{"--", notProgram}, 126, "muster-init: " + notProgram + ": permission denied\n"},
-		"nothing":       {[]string{"--"}, 2, "muster-init: usage: muster-init -- PROGRAM [ARGUMENT...]\n"},
-		"no dashes":     {[]string{"true"}, 2, "muster-init: usage: muster-init -- PROGRAM [ARGUMENT...]\n"},
-		"others end first": {
+		"success":                         {[]string{"--", "true"}, 0, ""},
+		"failure":                         {[]string{"--", "sh", "-c", "echo $0 $1; exit 7", "a", "b c"}, 7, "a b c\n"},
+		"signal":                          {[]string{"--", "sh", "-c", "kill -KILL $$"}, 137, ""},
+		"command with its own options":    {[]string{"--", "echo", "--", "-x"}, 0, "-- -x\n"},
+		"command kills its process group": {[]string{"--", "sh", "-c", "kill -KILL 0"}, 137, ""},
+		"unknown":                         {[]string{"--", "fly"}, 127, "muster-init: exec: \"fly\": executable file not found in $PATH\n"},
+		"unknown path":                    {[]string{"--", "/fly"}, 127, "muster-init: /fly: no such file or directory\n"},
+		"not executable":                  {[]string{"--", notProgram}, 126, "muster-init: " + notProgram + ": permission denied\n"},
+		"no command":                      {[]string{"--"}, 2, "muster-init: usage: muster-init -- PROGRAM [ARGUMENT...]\n"},
+		"no dashes":                       {[]string{"true"}, 2, "muster-init: usage: muster-init -- PROGRAM [ARGUMENT...]\n"},
+		"orphans exit first": {
 			[]string{"--", "sh", "-c", "for i in 1 2 3; do (sh -c 'exit 9' &); done; sleep 0.1; exit 3"}, 3, "",
 		},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			cmd := first(t, tt.argv...)
+			cmd := initCommand(t, tt.argv...)
 			out, err := cmd.CombinedOutput()
 			if cmd.ProcessState.ExitCode() != tt.status || string(out) != tt.output {
 				t.Errorf("status %d, printed %q (%v), want %d, %q", cmd.ProcessState.ExitCode(), out, err, tt.status, tt.output)
@@ -73,7 +73,7 @@ func TestRun(t *testing.T) {
 func TestSignals(t *testing.T) {
 	for _, name := range []string{"HUP", "INT", "QUIT", "TERM", "USR1", "USR2", "WINCH", "TSTP", "CONT", "PIPE", "ALRM"} {
 		t.Run(name, func(t *testing.T) {
-			cmd := first(t, "--", "sh", "-c", "trap 'exit 5' "+name+"; echo ready; while :; do sleep 0.05; done")
+			cmd := initCommand(t, "--", "sh", "-c", "trap 'exit 5' "+name+"; echo ready; while :; do sleep 0.05; done")
 			out, err := cmd.StdoutPipe()
 			if err != nil {
 				t.Fatal(err)
@@ -96,13 +96,13 @@ func TestSignals(t *testing.T) {
 	}
 }
 
-// TestZombies checks that the init reaps orphaned processes.
-func TestZombies(t *testing.T) {
+// TestOrphansAreReaped checks that the init reaps orphaned processes.
+func TestOrphansAreReaped(t *testing.T) {
 	const script = `for i in $(seq 50); do (sleep 0 &); done
 for i in $(seq 200); do
   left=$(grep -h -e '^State:.*zombie' /proc/[0-9]*/status 2>/dev/null | wc -l); test $left = 0 && exit 0; sleep 0.05
 done; echo $left zombies`
-	cmd := first(t, "--", "unshare", "--mount", "sh", "-c", "mount -t proc proc /proc; "+script)
+	cmd := initCommand(t, "--", "unshare", "--mount", "sh", "-c", "mount -t proc proc /proc; "+script)
 	if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
 		t.Errorf("%s, %v", strings.TrimSpace(string(out)), err)
 	}

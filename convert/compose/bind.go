@@ -30,7 +30,7 @@ func isRelativeBind(mount value) bool {
 func copyBind(p *project, v value) *clusterpb.FileReference {
 	source, target, readOnly := v.Get("source").Text(), v.Get("target"), v.Get("read_only")
 	ref := &clusterpb.FileReference{Kind: file.Config, Name: treeName(p.name, source), Target: parse(target, flags.MountTarget, target.Text())}
-	refuseOptions(v, "a copy of "+source, "bind", "volume", "tmpfs", "image", extension)
+	rejectOptions(v, "a copy of "+source, "bind", "volume", "tmpfs", "image", extension)
 	if p.trees[ref.GetName()] == nil {
 		content, err := configtree.Pack(p.Abs(source))
 		if err != nil {
@@ -106,7 +106,8 @@ func findInTree(root string, matches func(info fs.FileInfo) bool) (found string)
 }
 
 // treeName returns the config name for a relative path, at most 64 bytes long. The name does not
-// depend on the content, whose changes become revisions, or on where the project is checked out.
+// depend on the content, so a content change becomes a new revision of the same config. It does not
+// depend on where the project is checked out either.
 func treeName(stackName, source string) string {
 	source = filepath.ToSlash(filepath.Clean(source))
 	sum := sha256.Sum256([]byte(stackName + "/" + source))

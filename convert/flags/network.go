@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// Attachment is a network for the tasks of a service, in Docker's short form
-// NETWORK or its long form name=NETWORK,alias=NAME…, with the service's address there.
+// Attachment is a network for the tasks of a service, in Docker's short form NETWORK or its long form
+// name=NETWORK,alias=NAME…. The long form can also set the service's address in that network.
 var Attachment = Kind[*clusterpb.AttachmentSpec]{"network", parseAttachment}
 
 // Caller is a client that may call a service: SERVICE, NETWORK or CIDR, and :PORT[/PROTOCOL].
@@ -27,7 +27,7 @@ const attachmentForm = "must be NETWORK, or name=NETWORK[,alias=NAME...][,ip=ADD
 
 func parseAttachment(s string) (*clusterpb.AttachmentSpec, error) {
 	if !strings.Contains(s, "=") {
-		return &clusterpb.AttachmentSpec{Network: s}, attachable(s)
+		return &clusterpb.AttachmentSpec{Network: s}, checkAttachable(s)
 	}
 	fields, err := csv.NewReader(strings.NewReader(s)).Read()
 	if err != nil {
@@ -57,7 +57,7 @@ func parseAttachment(s string) (*clusterpb.AttachmentSpec, error) {
 			return nil, errorf("unknown key %q: %s", key, attachmentForm)
 		}
 	}
-	return a, attachable(a.GetNetwork())
+	return a, checkAttachable(a.GetNetwork())
 }
 
 // driverOption returns a message that names the alternative to one of Docker's per-endpoint driver
@@ -73,8 +73,8 @@ func driverOption(option string) string {
 	return fmt.Sprintf("driver option %q is unknown; no driver options are supported", name)
 }
 
-// attachable rejects names that cannot refer to a user-defined network.
-func attachable(network string) error {
+// checkAttachable rejects names that cannot refer to a user-defined network.
+func checkAttachable(network string) error {
 	switch network {
 	case "":
 		return errorf("%s", attachmentForm)

@@ -85,14 +85,14 @@ func (h Host) advertised(s string, port uint16) (netip.AddrPort, error) {
 	}
 	addr, err := h.lookup(name)
 	if err == nil {
-		err = invalid(addr, nodeaddr.Check(addr))
+		err = invalidAddress(addr, nodeaddr.Check(addr))
 	}
 	return netip.AddrPortFrom(addr, port), err
 }
 
-// invalid converts an address rule violation to an InvalidArgument. It returns nil if violation is
-// nil.
-func invalid(addr netip.Addr, violation error) error {
+// invalidAddress converts the violation of an address rule to an InvalidArgument error. It returns nil if
+// violation is nil.
+func invalidAddress(addr netip.Addr, violation error) error {
 	if violation == nil {
 		return nil
 	}
@@ -121,7 +121,7 @@ func splitPort(s string, fallback uint16) (name string, port uint16, err error) 
 	}
 	name, p, err := net.SplitHostPort(s)
 	if err != nil {
-		return s, fallback, nil //nolint:nilerr // no port in it
+		return s, fallback, nil //nolint:nilerr // s has no port
 	}
 	n, err := strconv.ParseUint(p, 10, 16)
 	if err != nil || n == 0 {
@@ -141,7 +141,7 @@ func (h Host) lookup(name string) (netip.Addr, error) {
 	if !ok {
 		return netip.Addr{}, fmt.Errorf("address %q is neither an IP address nor an interface of this host: %w", name, errdefs.ErrInvalidArgument)
 	}
-	for _, usable := range []func(netip.Addr) bool{reachable, netip.Addr.IsLoopback} {
+	for _, usable := range []func(netip.Addr) bool{isReachable, netip.Addr.IsLoopback} {
 		if i := slices.IndexFunc(addrs, usable); i >= 0 {
 			return addrs[i], nil
 		}
@@ -163,9 +163,9 @@ func (h Host) has(a netip.Addr) bool {
 // be detected for a node behind a router or with a separate data path address.
 func (h Host) Lost(s Settings) bool { return s.Advertise.Addr() == s.DataPath && !h.has(s.DataPath) }
 
-// Successor returns the address that has replaced a lost address: the host's only address in the
-// same network. Any other address may belong to a bridge or a VPN, which are all that remain while
-// a link is down.
+// Successor returns the address that has replaced a lost address: the host's only address in the same
+// network. Addresses in other networks are ignored, because they may belong to a bridge or a VPN. While
+// a link is down, only such addresses remain.
 func (h Host) Successor(s Settings) (netip.Addr, bool) {
 	own, _ := h.InUse()
 	var found []netip.Addr
@@ -187,7 +187,7 @@ func (h Host) onlyAddress() (netip.Addr, error) {
 	var v4, all []netip.Addr
 	for _, addrs := range h.Interfaces {
 		for _, a := range addrs {
-			if !reachable(a) {
+			if !isReachable(a) {
 				continue
 			}
 			all = append(all, a)
@@ -210,15 +210,15 @@ func (h Host) onlyAddress() (netip.Addr, error) {
 	return netip.Addr{}, fmt.Errorf("this host has several addresses (%v): specify the one to advertise with --advertise-addr: %w", candidates, errdefs.ErrFailedPrecondition)
 }
 
-// reachable reports whether an address may be selected for a node automatically.
-func reachable(a netip.Addr) bool { return nodeaddr.CheckShared(a) == nil && !a.IsLinkLocalUnicast() }
+// isReachable reports whether an address may be selected for a node automatically.
+func isReachable(a netip.Addr) bool { return nodeaddr.CheckShared(a) == nil && !a.IsLinkLocalUnicast() }
 
 // Resolve resolves the address flags of init and join.
 func (h Host) Resolve(advertise, listen, dataPath string) (s Settings, err error) {
 	if s.Listen, err = h.listening(listen); err != nil {
 		return s, fmt.Errorf("--listen-addr: %w", err)
 	}
-	if advertise == "" && h.has(s.Listen.Addr()) { // the only address at which the node responds
+	if advertise == "" && h.has(s.Listen.Addr()) { // the node is reachable only at its listen address
 		advertise = s.ListenHost()
 	}
 	if s.Advertise, err = h.advertised(advertise, s.Listen.Port()); err != nil {
@@ -233,7 +233,9 @@ func (h Host) Resolve(advertise, listen, dataPath string) (s Settings, err error
 }
 
 // CheckShared returns an InvalidArgument if the settings only work in a single-node cluster.
-func (s Settings) CheckShared() error { return invalid(s.DataPath, nodeaddr.CheckShared(s.DataPath)) }
+func (s Settings) CheckShared() error {
+	return invalidAddress(s.DataPath, nodeaddr.CheckShared(s.DataPath))
+}
 
 // dataPathAddress returns the source address for traffic between tasks. It must belong to this host,
 // whereas the advertised address may be a router's.
@@ -248,7 +250,7 @@ func (h Host) dataPathAddress(advertised netip.Addr, dataPath string) (netip.Add
 	}
 	addr, err := h.lookup(dataPath)
 	if err == nil {
-		err = invalid(addr, nodeaddr.Check(addr))
+		err = invalidAddress(addr, nodeaddr.Check(addr))
 	}
 	if err != nil {
 		return addr, fmt.Errorf("--data-path-addr: %w", err)

@@ -108,8 +108,9 @@ func (l *Log) Applying(ctx context.Context) func([]*auditpb.Record) {
 			l.log.WarnContext(ctx, "the audit log may contain duplicate records", "err", err)
 		}
 		l.mu.Lock()
-		// A record from a clock that was ahead would make all entries of the next cluster look old.
-		if s.applied = cmp.Or(s.applied, last); committed(s.applied).After(time.Now()) {
+		// If the last record has a timestamp in the future, all entries of the next cluster would look
+		// old.
+		if s.applied = cmp.Or(s.applied, last); commitTime(s.applied).After(time.Now()) {
 			s.applied = nil
 		}
 		l.mu.Unlock()
@@ -132,15 +133,15 @@ func (l *Log) Applying(ctx context.Context) func([]*auditpb.Record) {
 func (l *Log) advance(s *series, r *auditpb.Record) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if r.GetIndex() <= s.applied.GetIndex() && !committed(r).After(committed(s.applied)) {
+	if r.GetIndex() <= s.applied.GetIndex() && !commitTime(r).After(commitTime(s.applied)) {
 		return false
 	}
 	s.applied = r
 	return true
 }
 
-// committed returns the time of the entry from which r was created.
-func committed(r *auditpb.Record) time.Time { return cmp.Or(r.GetCopiedAt(), r.GetTime()).AsTime() }
+// commitTime returns the time of the entry from which r was created.
+func commitTime(r *auditpb.Record) time.Time { return cmp.Or(r.GetCopiedAt(), r.GetTime()).AsTime() }
 
 // add queues a record that has passed through [audit.Bound], or counts it as lost.
 func (l *Log) add(name string, r *auditpb.Record) {
@@ -167,7 +168,7 @@ func (l *Log) enqueue(s *series, line []byte) {
 	l.taken++
 }
 
-// gap returns a gap record for the records that were lost since from.
+// gap returns a gap record for the records that were lost since the given time.
 func (l *Log) gap(from time.Time, lost uint64, why string) *auditpb.Record {
 	return &auditpb.Record{Time: timestamppb.New(from), Id: id.New(), Node: l.node, Result: audit.Gap, Lost: lost, Error: why}
 }
@@ -242,7 +243,7 @@ func (l *Log) writeGap(ctx context.Context, s *series) (ok bool) {
 	lost := s.lost
 	if lost > 0 {
 		why := fmt.Sprintf("the disk was full or too slow for %s until %s", s.files.name, time.Now().UTC().Format(time.RFC3339))
-		line, _ := encode(l.gap(s.lostAt, lost, why)) // contains no external input
+		line, _ := encode(l.gap(s.lostAt, lost, why)) // cannot fail: the record contains no external input
 		l.enqueue(s, line)
 		s.lost = 0
 	}

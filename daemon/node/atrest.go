@@ -36,11 +36,11 @@ type stateGuard struct {
 	member  *member
 	keeper  keystore.Keeper
 	watcher divergence.Watcher // idle on workers
-	news    wait.Signal        // signaled when managers have sent settings
+	changed wait.Signal        // signaled when managers have sent settings
 }
 
 func newStateGuard(m *member, workerState keystore.Resealer) *stateGuard {
-	g := &stateGuard{member: m, news: wait.NewSignal()}
+	g := &stateGuard{member: m, changed: wait.NewSignal()}
 	g.keeper = keystore.Keeper{
 		Store: m.node.cfg.keys, Files: []keystore.Resealer{workerState}, OnLock: g.replaceTLSKey,
 		Log: m.log.With("part", "keys"),
@@ -66,7 +66,7 @@ func (g *stateGuard) warnings() []string {
 func (g *stateGuard) run(ctx context.Context) error {
 	store := g.member.store
 	if store == nil {
-		g.keeper.Run(ctx, g.news, func() (keystore.Policy, bool) {
+		g.keeper.Run(ctx, g.changed, func() (keystore.Policy, bool) {
 			told, _ := g.member.gossip.last()
 			return keystore.Policy{Seal: told.GetFormat() >= format.Second}, true
 		})
@@ -77,7 +77,7 @@ func (g *stateGuard) run(ctx context.Context) error {
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		if finding := g.watcher.Run(ctx); finding != "" {
-			go g.halt(ctx, finding) // halt waits for this goroutine
+			go g.halt(ctx, finding) // in a new goroutine, because halt waits for this one
 		}
 	})
 	g.keeper.Run(ctx, changes.C, func() (keystore.Policy, bool) {
@@ -173,7 +173,7 @@ func (h *halted) refuse(ctx context.Context) error {
 		backuppb.StaleBackupService_CreateStaleBackup_FullMethodName:
 		return nil
 	case recoverypb.RecoveryService_Recover_FullMethodName:
-		if err := h.err(); err != nil && !call.IsLocked(err) { // the error's advice could destroy the last copy of the state
+		if err := h.err(); err != nil && !call.IsLocked(err) { // following the error's advice could destroy the last copy of the state
 			return fmt.Errorf(`%w; if it has the latest cluster state, first save it with "muster swarm backup --stale", for "muster swarm restore"`, err)
 		}
 	}

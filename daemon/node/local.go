@@ -67,8 +67,8 @@ func (n socket) principal(ctx context.Context) (call.Principal, error) {
 		return p, err
 	}
 	p.Addr = call.UserAddr(ctx) // a unix socket's peer address is meaningless
-	// Every call passes through here. Wait out a restart, so that no call sees the node as outside a
-	// cluster.
+	// Every call passes through here. Wait for a member restart to finish, so that the node never
+	// appears to be outside a cluster.
 	m, err := n.member.Await(ctx)
 	if err != nil {
 		return p, err
@@ -103,7 +103,7 @@ func (n socket) toCluster(srv any, stream grpc.ServerStream) error {
 	return handler(srv, stream)
 }
 
-func list(addrs []string) string {
+func formatAddrs(addrs []string) string {
 	if len(addrs) == 0 {
 		return "none known"
 	}
@@ -185,7 +185,7 @@ func (l *Local) Diagnose(ctx context.Context, _ *nodepb.DiagnoseRequest) (*nodep
 		return nil, call.WithReason(fmt.Errorf("this node is in no cluster: there is nothing to compare: %w", errdefs.ErrFailedPrecondition), call.ReasonNoCluster)
 	}
 	plane := m.machine.Plane
-	differences, findings, err := examiner(m).Diagnose(ctx)
+	differences, findings, err := diagnosisServer(m).Diagnose(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -74,7 +74,7 @@ func (r recoverer) recover(ctx context.Context, req *recoverypb.RecoverRequest) 
 	if err != nil {
 		return nil, err
 	}
-	c := caseOf(m.identity().NodeID, s)
+	c := recoveryCase(m.identity().NodeID, s)
 	c.Found = recovery.Survey(ctx, st, c.Self, m.connect.Node)
 	c.Own, c.Members = m.survivor.progress(), m.store.Members()
 	plan, err := r.preview(ctx, st, c, m.connect.Node, req)
@@ -107,20 +107,20 @@ func recoveredSettings(ctx context.Context, m *member, req *recoverypb.RecoverRe
 	to := &nodepb.MoveNodeRequest{AdvertiseAddr: req.GetAdvertiseAddr(), ListenAddr: req.GetListenAddr(), DataPathAddr: req.GetDataPathAddr()}
 	if to.GetAdvertiseAddr() == "" && !h.Lost(m.settings) {
 		to.AdvertiseAddr, to.DataPathAddr = m.settings.Advertise.String(), cmp.Or(to.GetDataPathAddr(), m.settings.DataPath.String())
-		if to.GetListenAddr() != "" { // its port is advertised
+		if to.GetListenAddr() != "" { // omit the port, so that the new listen port is advertised
 			to.AdvertiseAddr = m.settings.Advertise.Addr().String()
 		}
 	}
 	if originalResponds(ctx, m.node, m.settings, m.holder.Current()) {
-		return address.Settings{}, copyRefusal(m.settings, m.identity())
+		return address.Settings{}, copyError(m.settings, m.identity())
 	}
-	s, err := moved(m, to)
+	s, err := settingsAfterMove(m, to)
 	if err != nil {
 		return s, err
 	}
 	s.Managers = []string{s.Advertise.String()}
 	if s.Listen.Port() != m.settings.Listen.Port() {
-		err = probe(m.node.cfg.Network, s)
+		err = checkPortFree(m.node.cfg.Network, s)
 	}
 	return s, err
 }
@@ -156,20 +156,20 @@ func (r recoverer) write(ctx context.Context, c recovery.Case, from *state.State
 	return err
 }
 
-func caseOf(self string, s address.Settings) recovery.Case {
+func recoveryCase(self string, s address.Settings) recovery.Case {
 	return recovery.Case{Self: self, Addr: s.Advertise.String(), DataAddr: s.DataPath.String(), Now: time.Now()}
 }
 
-// mode holds the options that both request types share.
-type mode interface {
+// recoveryOptions holds the options that both request types share.
+type recoveryOptions interface {
 	GetDryRun() bool
 	GetForce() bool
 }
 
 // preview plans a recovery. It returns an error if the plan is rejected, unless the mode overrides
 // that.
-func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case, dial recovery.Dial, how mode) (recovery.Plan, error) {
-	if ctx.Err() != nil { // the missing responses prove nothing about the nodes
+func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case, dial recovery.Dial, how recoveryOptions) (recovery.Plan, error) {
+	if ctx.Err() != nil { // nodes that did not respond to a canceled survey may still be up
 		return recovery.Plan{}, context.Cause(ctx)
 	}
 	plan, err := recovery.Decide(st, c)
@@ -189,8 +189,8 @@ func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case
 
 // awaitRecovered makes the only manager the leader and waits until it accepts writes.
 func awaitRecovered(ctx context.Context, m *member) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, leadTimeout,
-		fmt.Errorf("the cluster is recovered, but has no leader after %s: %w", leadTimeout, errdefs.ErrUnavailable))
+	ctx, cancel := context.WithTimeoutCause(ctx, firstElectionTimeout,
+		fmt.Errorf("the cluster is recovered, but has no leader after %s: %w", firstElectionTimeout, errdefs.ErrUnavailable))
 	defer cancel()
 	if err := raftstore.Campaign(m.store); err != nil {
 		return err
@@ -223,8 +223,8 @@ func awaitRestored(ctx context.Context, m *member) {
 	m.awaitRouting(ctx)
 }
 
-// recorded returns the state on this node's disk, for a stale backup. A halted manager has no other
-// way to export it.
+// recorded reads the state from this node's disk, for a stale backup. A halted manager has no other way
+// to export its state.
 func (r recoverer) recorded(ctx context.Context) (*state.State, error) {
 	n := r.node
 	if store := n.Store(); store != nil {
@@ -271,7 +271,8 @@ func (r recoverer) Restore(stream recoverypb.RecoveryService_RestoreServer) erro
 	if err := cmp.Or(text.Check(opts), r.node.checkNotMember()); err != nil {
 		return err
 	}
-	// Read before begin, so that a slow client cannot keep the daemon from stopping.
+	// Read the archive before calling begin, so that a slow client cannot keep the daemon from
+	// stopping.
 	var archive bytes.Buffer
 	head, _, err := backup.ReadHead(io.TeeReader(chunk.Receive(stream.Recv), &archive))
 	if err != nil {
@@ -296,13 +297,14 @@ func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Re
 	if err != nil {
 		return nil, err
 	}
-	c := caseOf(id.New(), s)
+	c := recoveryCase(id.New(), s)
 	c.Availability, c.Isolated = opts.GetAvailability(), opts.GetIsolated()
 	credentials, err := ca.AuthorityOf(head.Cluster(), head.Secrets()).Via(ca.Client{Dial: n.cfg.Network.Dial}).Issue(ctx, c.Self, role.Manager)
 	if err != nil {
 		return nil, fmt.Errorf("issue this node's certificate from the root CA in the backup: %w", err)
 	}
-	// Survey concurrently: dead nodes take as long to time out as a large state takes to read.
+	// Survey the nodes while the state is read: waiting for dead nodes takes as long as reading a large
+	// state.
 	var surveying sync.WaitGroup
 	dial := connectAs(n, credentials).Node
 	if !c.Isolated {
@@ -349,5 +351,5 @@ func (r recoverer) restoredSettings(st *state.State, opts *recoverypb.RestoreOpt
 	for n := range st.Networks() {
 		subnets = append(subnets, network.Subnets(n)...)
 	}
-	return s, cmp.Or(h.MustBeApart(subnets), probe(r.node.cfg.Network, s))
+	return s, cmp.Or(h.MustBeApart(subnets), checkPortFree(r.node.cfg.Network, s))
 }

@@ -22,22 +22,22 @@ const roleRetryMin, roleRetryMax = time.Second, 30 * time.Second
 // session may be stale, so it only triggers a certificate request. The issued certificate
 // determines the role. See manager/membership/DESIGN.md.
 type roleFollower struct {
-	member *member
-	news   wait.Signal // signaled when told changes
-	told   atomic.Pointer[dispatchpb.Settings]
+	member  *member
+	changed wait.Signal // signaled when the told field changes
+	told    atomic.Pointer[dispatchpb.Settings]
 	// refusal is the error from the last vote request.
 	refusal atomic.Pointer[string]
 }
 
 func newRoleFollower(m *member) *roleFollower {
-	return &roleFollower{member: m, news: wait.NewSignal()}
+	return &roleFollower{member: m, changed: wait.NewSignal()}
 }
 
-// heard stores the settings sent by the managers. It does not block.
-func (f *roleFollower) heard(s *dispatchpb.Settings) {
+// update stores the settings sent by the managers. It does not block.
+func (f *roleFollower) update(s *dispatchpb.Settings) {
 	old := f.told.Swap(s)
 	if !slices.Equal(old.GetManagerIds(), s.GetManagerIds()) || !slices.Equal(old.GetVoterIds(), s.GetVoterIds()) {
-		f.news.Notify()
+		f.changed.Notify()
 	}
 }
 
@@ -56,7 +56,7 @@ func (f *roleFollower) run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 		case <-again:
-		case <-f.news:
+		case <-f.changed:
 			retry.Reset()
 		}
 	}
@@ -91,8 +91,8 @@ func (f *roleFollower) warnings() []string {
 }
 
 // raftStanding is like the manager's RaftStanding, but a nonvoting member accepts raft traffic only
-// from current managers. With its empty log it would otherwise elect a former manager that still
-// counts on this node's old vote. Managers from before a recovery are also rejected.
+// from current managers. Its log is empty, so it would otherwise vote for a former manager that still
+// lists this node as a voter. Managers from before a recovery are also rejected.
 func (f *roleFollower) raftStanding(nodeID string, kind call.Callers) (call.Callers, error) {
 	store, managers := f.member.store, f.told.Load().GetManagerIds()
 	votes := slices.ContainsFunc(store.Members(), func(m raftstore.Member) bool { return m.Voter && m.ID == store.ID() })

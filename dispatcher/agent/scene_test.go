@@ -29,11 +29,11 @@ type scene struct {
 
 	mu     sync.Mutex
 	dialed []string
-	at     []time.Duration // of each dial, since the start of the scene
+	at     []time.Duration // time of each dial, since the start of the scene
 	start  time.Time
 }
 
-func play(t *testing.T, f func(*scene)) {
+func runScene(t *testing.T, f func(*scene)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := &scene{t: t, network: dispatchertest.NewNetwork(), node: dispatchertest.NewWorker("n1"), start: time.Now()}
@@ -100,7 +100,7 @@ type manager struct {
 	sessions int
 	beats    int
 	heard    []*dispatchpb.SessionRequest
-	out      chan *dispatchpb.SessionResponse // of the last session
+	out      chan *dispatchpb.SessionResponse // outgoing messages of the last session
 }
 
 // manager serves m at addr until the test ends or the returned function is called.
@@ -193,8 +193,8 @@ func (m *manager) saidGoodbye() bool {
 	return slices.ContainsFunc(heard, func(msg *dispatchpb.SessionRequest) bool { return msg.GetGoodbye() != nil })
 }
 
-// redirects returns a follower that redirects to leader.
-func redirects(leader string) *manager {
+// redirectingManager returns a follower that redirects to leader.
+func redirectingManager(leader string) *manager {
 	return &manager{session: func(str stream) error { return str.Send(redirect(leader)) }}
 }
 

@@ -5,9 +5,9 @@ import "time"
 const (
 	// TickPeriod is the longest interval at which the leader calls [Table.Tick].
 	TickPeriod = 250 * time.Millisecond
-	// ownLease is how long the leader's own worker may be silent before it counts as broken
+	// leaderNodeLease is how long the leader's own worker may be silent before it counts as broken
 	// rather than delayed.
-	ownLease = 30 * time.Second
+	leaderNodeLease = 30 * time.Second
 )
 
 // leader holds the evidence on whether the leader itself is running normally.
@@ -18,21 +18,22 @@ type leader struct {
 	// heardSelf and heardAny are the times of the last message from its own worker, and from
 	// any worker.
 	heardSelf, heardAny time.Time
-	// rejected is set from a rejected registration of its own worker until the next message.
+	// rejected is set when the registration of its own worker is rejected, and cleared by that worker's
+	// next message.
 	rejected bool
-	// recovered is when the nodes have had time to reconnect after its last stall.
+	// recovered is the end of the period in which nodes may reconnect after the leader's last stall.
 	recovered time.Time
 }
 
 func (s *leader) recovers(now time.Time) bool { return now.Before(s.recovered) }
 
-// SetLeader names the leader's own node, at the start of its term. The lease of that node is
+// SetLeader sets the ID of the leader's own node, at the start of a term. The lease of that node is
 // longer, and its expiry does not mean that the node is down.
 func (l *Table) SetLeader(id string, now time.Time) {
-	// Its worker needs as long as any other to find the new leader.
+	// The leader's own worker needs as long as any other worker to find the new leader.
 	l.leader = leader{id: id, ticked: now, heardSelf: now.Add(l.Silence())}
 	if n := l.nodes[id]; n != nil {
-		n.until = later(n.until, now.Add(ownLease))
+		n.until = later(n.until, now.Add(leaderNodeLease))
 	}
 }
 
@@ -74,7 +75,7 @@ func (l *Table) Tick(now time.Time) (stall time.Duration) {
 func (l *Table) receiveStall(now time.Time) time.Duration {
 	overdue := l.period * 3 / 2
 	silent := now.Sub(l.leader.heardSelf)
-	brokenProbe := l.leader.rejected || silent > ownLease && now.Sub(l.leader.heardAny) <= overdue
+	brokenProbe := l.leader.rejected || silent > leaderNodeLease && now.Sub(l.leader.heardAny) <= overdue
 	if l.leader.id == "" || silent <= overdue || brokenProbe {
 		return 0
 	}

@@ -17,7 +17,7 @@ import (
 const (
 	contentPolicy = "default-src 'none'; script-src 'self'; connect-src 'self'; img-src 'self'; " +
 		"base-uri 'none'; form-action 'self'; frame-ancestors 'none'; style-src 'self'"
-	// maxRequest limits a request's header and its body, each in bytes.
+	// maxRequest is the size limit in bytes for a request's header, and separately for its body.
 	maxRequest = 64 << 10
 )
 
@@ -49,7 +49,7 @@ func (s *Server) isOwnHost(hostPort string) bool {
 	return host == "localhost" || net.ParseIP(host) != nil || s.cert != nil && s.cert.leaf().VerifyHostname(host) == nil
 }
 
-// isWrite reports whether a request can change something. A WebSocket can.
+// isWrite reports whether a request can change state. A WebSocket upgrade counts as a write.
 func isWrite(r *http.Request) bool {
 	return r.Method != http.MethodGet && r.Method != http.MethodHead || len(r.Header.Values("Upgrade")) > 0
 }
@@ -58,8 +58,8 @@ func isWrite(r *http.Request) bool {
 func (s *Server) guard(rt route) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if site := r.Header.Get("Sec-Fetch-Site"); site == "cross-site" || site == "same-site" {
-			// This is a shared link or a request triggered by another site. Require a click to
-			// distinguish them.
+			// The request comes from a shared link or was forged by another site. Only a real user will
+			// click through the notice.
 			writeNotice(w, http.StatusForbidden, view.Notice{Text: "This link was opened from another site.", Continue: r.URL.RequestURI()})
 			return
 		}
@@ -69,15 +69,15 @@ func (s *Server) guard(rt route) http.HandlerFunc {
 			} else {
 				ctx = call.AsUser(ctx, linkUser(who), r.RemoteAddr)
 			}
-			// Scripts can set no other header on a WebSocket.
+			// Browser scripts cannot set custom headers on a WebSocket, so they send it as the subprotocol.
 			verified := who.HasCSRF(cmp.Or(r.Header.Get("X-Csrf-Token"), r.Header.Get("Sec-WebSocket-Protocol")))
 			switch {
 			case isWrite(r) && !verified:
 				s.audit(r, who, rt.pattern+" without the CSRF token")
-				refuse(w, r, http.StatusForbidden, "The CSRF token is missing or wrong. Sign in again, with JavaScript enabled.")
+				writeRejection(w, r, http.StatusForbidden, "The CSRF token is missing or wrong. Sign in again, with JavaScript enabled.")
 			case who.Role < rt.role:
 				s.audit(r, who, fmt.Sprintf("%s requires the role %s", rt.pattern, rt.role))
-				refuse(w, r, http.StatusForbidden, fmt.Sprintf("This action requires the role %s; you are signed in as %s.", rt.role, who.Role))
+				writeRejection(w, r, http.StatusForbidden, fmt.Sprintf("This action requires the role %s; you are signed in as %s.", rt.role, who.Role))
 			default:
 				s.admit(w, r.WithContext(ctx), rt, who, verified)
 			}
@@ -87,17 +87,17 @@ func (s *Server) guard(rt route) http.HandlerFunc {
 		case signedIn:
 		case isWrite(r):
 			s.audit(r, nil, rt.pattern+" without a session")
-			refuse(w, r, http.StatusUnauthorized, notSignedIn)
+			writeRejection(w, r, http.StatusUnauthorized, notSignedIn)
 		default:
 			writeNotice(w, http.StatusUnauthorized, view.Notice{Text: notSignedIn, AskToken: s.cfg.Users})
 		}
 	}
 }
 
-// linkUser returns the user name recorded for the calls of a session that was started with a link.
+// linkUser returns the user name to record for the calls of a session started with a one-time link.
 func linkUser(who *session.Session) string { return "dashboard:" + who.Role.String() }
 
-// audit records a rejected request. who is nil without a session.
+// audit records a rejected request. The session is nil if the request has none.
 func (s *Server) audit(r *http.Request, who *session.Session, why string) {
 	p := call.Principal{Kind: call.Anonymous, Addr: r.RemoteAddr}
 	switch {
@@ -119,12 +119,12 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt route, who *se
 	}
 	defer open.Add(-1)
 	if open.Add(1) > maxRequests {
-		refuse(w, r, http.StatusTooManyRequests, fmt.Sprintf("%d pages and shells are already open. Close some.", maxRequests))
+		writeRejection(w, r, http.StatusTooManyRequests, fmt.Sprintf("%d pages and shells are already open. Close some.", maxRequests))
 		return
 	}
 	conn, err := s.cfg.Connect()
 	if err != nil {
-		refuse(w, r, http.StatusBadGateway, view.Message(err))
+		writeRejection(w, r, http.StatusBadGateway, view.Message(err))
 		return
 	}
 	rt.serve(w, r, &view.Request{

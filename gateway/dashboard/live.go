@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// The delay between two loads of a live page is restFactor times the duration of the previous
-	// load, and at least minRest. Larger clusters are therefore queried less often.
-	restFactor = 4
-	minRest    = 250 * time.Millisecond
+	// The delay between two loads of a live page is reloadDelayFactor times the duration of the previous
+	// load, and at least minReloadDelay. Larger clusters are therefore queried less often.
+	reloadDelayFactor = 4
+	minReloadDelay    = 250 * time.Millisecond
 	// pingInterval is how often a ping is sent during a long delay.
 	pingInterval = 10 * time.Second
 
@@ -39,7 +39,7 @@ func page(subject view.Finder, content view.Content) handler {
 		p := load(r.Context())
 		html, err := p.Document()
 		if err != nil {
-			refuse(w, r, http.StatusInternalServerError, view.Message(err))
+			writeRejection(w, r, http.StatusInternalServerError, view.Message(err))
 			return
 		}
 		writeHTML(w, r, statusOf(p.Err), html)
@@ -47,7 +47,7 @@ func page(subject view.Finder, content view.Content) handler {
 }
 
 // follow sends a page whenever it changes, until ctx is done or the client disconnects. Nothing is
-// queued, so a slow client skips states.
+// queued, so a slow client skips intermediate versions of the page.
 func follow(ctx context.Context, out *eventWriter, conn grpc.ClientConnInterface, load func(context.Context) *view.Page) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -61,9 +61,9 @@ func follow(ctx context.Context, out *eventWriter, conn grpc.ClientConnInterface
 		if changed == nil && p.Err == nil {
 			changed = watch(ctx, conn, p.Subject.EventFilters)
 		}
-		rest := max(restFactor*time.Since(began), minRest)
+		rest := max(reloadDelayFactor*time.Since(began), minReloadDelay)
 		if p.Err != nil && p.Data == nil {
-			rest = min(rest, pingInterval) // the time was spent waiting for a leader
+			rest = min(rest, pingInterval) // the load was slow because it waited for a leader
 		}
 		keepAlive(ctx, out, rest)
 		awaitChange(ctx, p.Refresh-rest, changed)
@@ -73,11 +73,12 @@ func follow(ctx context.Context, out *eventWriter, conn grpc.ClientConnInterface
 	}
 }
 
-// keepAlive waits for rest and sends pings so that the browser does not consider the stream dead.
+// keepAlive sleeps for the given delay. It sends pings meanwhile, so that the browser does not consider
+// the stream dead.
 func keepAlive(ctx context.Context, out *eventWriter, rest time.Duration) {
 	for ; rest > pingInterval && ctx.Err() == nil; rest -= pingInterval {
 		wait.Sleep(ctx, pingInterval)
-		_ = out.send("ping", "") // sendPage will fail too
+		_ = out.send("ping", "") // the next sendPage reports the error
 	}
 	wait.Sleep(ctx, rest)
 }
@@ -93,7 +94,7 @@ func awaitChange(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 // watch signals when the cluster has events that match the filters.
 func watch(ctx context.Context, conn grpc.ClientConnInterface, filters []string) <-chan struct{} {
 	changed := wait.NewSignal()
-	signal := func(r *eventspb.WatchEventsResponse) error { //nolint:unparam // the shape that Follow calls
+	signal := func(r *eventspb.WatchEventsResponse) error { //nolint:unparam // FollowEvents requires this signature
 		if len(r.GetEvents()) > 0 {
 			changed.Notify()
 		}

@@ -20,9 +20,9 @@ import (
 // Limits on the daemon resources that clients can use. Each stream needs a connection: "docker
 // stats" opens one per container.
 const (
-	maxConnections, maxConnectionsEach = 4096, 512 // the second limit is per TCP client address
-	maxHeader                          = 256 << 10 // includes the path, where filters may list many IDs
-	headerTimeout, idleTimeout         = 10 * time.Second, 5 * time.Minute
+	maxConnections, maxConnectionsPerAddr = 4096, 512 // the second limit is per TCP client address
+	maxHeader                             = 256 << 10 // includes the path, where filters may list many IDs
+	headerTimeout, idleTimeout            = 10 * time.Second, 5 * time.Minute
 )
 
 // Server is the Engine API of one node.
@@ -31,7 +31,7 @@ type Server struct {
 	Dial func(ctx context.Context) (net.Conn, error)
 	// Socket must be accessible only to root.
 	Socket net.Listener
-	// Remote is served with TLS; nil serves the socket only.
+	// Remote is the listener that is served with TLS. If it is nil, only Socket is served.
 	Remote net.Listener
 	TLS    TLS
 	Log    *slog.Logger
@@ -58,7 +58,7 @@ func (s Server) serve(ctx context.Context, l net.Listener, handler http.Handler)
 	server := &http.Server{
 		Handler: handler, BaseContext: func(net.Listener) context.Context { return ctx },
 		ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
-		ErrorLog: slog.NewLogLogger(s.Log.Handler(), slog.LevelDebug), // anybody can fail a handshake
+		ErrorLog: slog.NewLogLogger(s.Log.Handler(), slog.LevelDebug), // any client can cause handshake errors
 	}
 	context.AfterFunc(ctx, func() { _ = server.Close() })
 	if err := server.Serve(l); ctx.Err() == nil {

@@ -18,9 +18,9 @@ func encrypted(n uint32) []byte {
 	return binary.BigEndian.AppendUint32([]byte{encryptMsg}, n)
 }
 
-// TestStrangersTakeLittleMemory opens as many connections as are accepted, without a key. Each
+// TestUnauthenticatedClientsUseLimitedMemory opens as many connections as are accepted, without a key. Each
 // sends most of a message of memberlist's maximum size.
-func TestStrangersTakeLittleMemory(t *testing.T) {
+func TestUnauthenticatedClientsUseLimitedMemory(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -46,7 +46,7 @@ func TestStrangersTakeLittleMemory(t *testing.T) {
 	}
 
 	const size, strangers = 16 << 20, 32
-	before := inUse()
+	before := liveHeap()
 	data := make([]byte, 1<<20)
 	var sent sync.WaitGroup
 	for i := range strangers {
@@ -67,7 +67,7 @@ func TestStrangersTakeLittleMemory(t *testing.T) {
 		})
 	}
 	sent.Wait()
-	if got := inUse() - before; got > 100<<20 {
+	if got := liveHeap() - before; got > 100<<20 {
 		t.Errorf("%d strangers take %d MiB", strangers, got>>20)
 	}
 	cancel()
@@ -76,8 +76,8 @@ func TestStrangersTakeLittleMemory(t *testing.T) {
 	}
 }
 
-// inUse returns the size of the live heap.
-func inUse() int64 {
+// liveHeap returns the size of the live heap.
+func liveHeap() int64 {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
@@ -92,9 +92,9 @@ type from struct {
 
 func (f from) RemoteAddr() net.Addr { return f.addr }
 
-// TestStreamsAreFew checks that one address cannot use up all streams, and that closing a stream
+// TestStreamsAreLimited checks that one address cannot use up all streams, and that closing a stream
 // frees a slot.
-func TestStreamsAreFew(t *testing.T) {
+func TestStreamsAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := new(wires).add()
 		b := limitTransport(w, func() int { return 1 })
@@ -111,7 +111,7 @@ func TestStreamsAreFew(t *testing.T) {
 			return taken
 		}
 		var open []net.Conn
-		for i := range maxStreamsEach {
+		for i := range maxStreamsPerAddr {
 			if open = append(open, come(1)); open[i] == nil {
 				t.Fatalf("connection %d was not accepted", i)
 			}
@@ -120,7 +120,7 @@ func TestStreamsAreFew(t *testing.T) {
 			t.Error("a connection over the per-address limit was accepted")
 		}
 		for i := len(open); i < maxStreams; i++ {
-			if open = append(open, come(byte(2+i/maxStreamsEach))); open[i] == nil {
+			if open = append(open, come(byte(2+i/maxStreamsPerAddr))); open[i] == nil {
 				t.Fatalf("connection %d, from another address, was not accepted", i)
 			}
 		}
@@ -143,9 +143,9 @@ func TestStreamsAreFew(t *testing.T) {
 	})
 }
 
-// TestMessagesGrowWithTheCluster checks that a connection's read limit scales with the number of
+// TestReadLimitGrowsWithCluster checks that a connection's read limit scales with the number of
 // nodes.
-func TestMessagesGrowWithTheCluster(t *testing.T) {
+func TestReadLimitGrowsWithCluster(t *testing.T) {
 	for _, nodes := range []int{1, 1000} {
 		synctest.Test(t, func(t *testing.T) {
 			w := new(wires).add()
@@ -162,7 +162,7 @@ func TestMessagesGrowWithTheCluster(t *testing.T) {
 					break
 				}
 			}
-			if want := maxMessage + nodes*maxMessageEach; got != want {
+			if want := maxMessage + nodes*maxMessagePerNode; got != want {
 				t.Errorf("%d bytes are read among %d nodes, want %d", got, nodes, want)
 			}
 			_, _ = conn.Close(), there.Close()

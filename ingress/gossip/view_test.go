@@ -13,34 +13,34 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// told returns a node as memberlist reports it. state is the first byte of its metadata.
-func told(id string, state byte) *memberlist.Node {
+// reportedNode returns a node as memberlist reports it. state is the first byte of its metadata.
+func reportedNode(id string, state byte) *memberlist.Node {
 	return &memberlist.Node{Name: id, Addr: net.IPv4(192, 0, 2, id[0]), Port: DefaultPort, Meta: []byte{state, 'm'}}
 }
 
-// play applies events to node b, one word per event.
-func play(v *view, story string) {
+// applyEvents applies events to node b, one word per event.
+func applyEvents(v *view, story string) {
 	for word := range strings.FieldsSeq(story) {
 		switch word {
 		case "joins":
-			v.NotifyJoin(told("b", staying))
+			v.NotifyJoin(reportedNode("b", staying))
 		case "leaving":
-			v.NotifyUpdate(told("b", leaving))
+			v.NotifyUpdate(reportedNode("b", leaving))
 		case "gone":
-			v.NotifyLeave(told("b", staying))
+			v.NotifyLeave(reportedNode("b", staying))
 		case "left":
-			v.NotifyLeave(told("b", leaving))
+			v.NotifyLeave(reportedNode("b", leaving))
 		case "silent":
 			v.suspect("b")
 		case "answers":
-			v.NotifyPingComplete(told("b", staying), 0, nil)
+			v.NotifyPingComplete(reportedNode("b", staying), 0, nil)
 		default:
 			panic(word)
 		}
 	}
 }
 
-func TestWhatIsBelievedOfANode(t *testing.T) {
+func TestLivenessTransitions(t *testing.T) {
 	tests := map[string]string{
 		"joins":                      "alive",
 		"joins silent":               "suspect",
@@ -66,7 +66,7 @@ func TestWhatIsBelievedOfANode(t *testing.T) {
 	for story, want := range tests {
 		t.Run(story, func(t *testing.T) {
 			v := newView()
-			play(v, story)
+			applyEvents(v, story)
 			got := ""
 			if m, ok := v.members()["b"]; ok {
 				got = m.Liveness.String()
@@ -78,7 +78,7 @@ func TestWhatIsBelievedOfANode(t *testing.T) {
 	}
 }
 
-func TestSinceIsWhenItBecameSo(t *testing.T) {
+func TestSinceIsTimeOfLastTransition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v, start := newView(), time.Now()
 		since := func() time.Duration { return v.members()["b"].Since.Sub(start) }
@@ -94,7 +94,7 @@ func TestSinceIsWhenItBecameSo(t *testing.T) {
 			{"leaving", 4 * time.Second},
 			{"left", 6 * time.Second},
 		} {
-			play(v, step.story)
+			applyEvents(v, step.story)
 			if got := since(); got != step.want {
 				t.Errorf("after step %s at %s: Since = %s, want %s", step.story, time.Since(start), got, step.want)
 			}
@@ -104,7 +104,7 @@ func TestSinceIsWhenItBecameSo(t *testing.T) {
 }
 
 // The reader is woken once for any number of changes, and not at all without one.
-func TestChangesAreTold(t *testing.T) {
+func TestChangesAreSignaled(t *testing.T) {
 	v := newView()
 	changed := func() bool {
 		select {
@@ -125,7 +125,7 @@ func TestChangesAreTold(t *testing.T) {
 		{"answers silent answers", true},
 		{"leaving", true},
 	} {
-		play(v, step.story)
+		applyEvents(v, step.story)
 		if got := changed(); got != step.want {
 			t.Errorf("%s: told %t, want %t", step.story, got, step.want)
 		}
@@ -137,7 +137,7 @@ func TestChangesAreTold(t *testing.T) {
 
 func TestViewIsACopy(t *testing.T) {
 	v := newView()
-	node := told("b", staying)
+	node := reportedNode("b", staying)
 	v.NotifyJoin(node)
 	node.Meta[1] = 'x' // memberlist owns this slice
 	delete(v.members(), "b")
@@ -147,22 +147,22 @@ func TestViewIsACopy(t *testing.T) {
 }
 
 // A seed is contacted only if no live node has its address, even in a different notation.
-func TestSeedsToAsk(t *testing.T) {
+func TestSeedsToContact(t *testing.T) {
 	tests := map[string]struct {
 		story string
 		seeds []string
 		want  string
 		alone bool
 	}{
-		"nobody is known":    {"", []string{"192.0.2.98", "192.0.2.1:8000"}, "192.0.2.98:7946 192.0.2.1:8000", true},
-		"b is alive":         {"joins", []string{"192.0.2.98", "192.0.2.1:8000"}, "192.0.2.1:8000", false},
-		"at another port":    {"joins", []string{"192.0.2.98:8000"}, "192.0.2.98:8000", false},
-		"b is suspect":       {"joins silent", []string{"192.0.2.98"}, "192.0.2.98:7946", true},
-		"b is dead":          {"joins gone", []string{"192.0.2.98"}, "192.0.2.98:7946", true},
-		"b left":             {"joins left", []string{"192.0.2.98"}, "192.0.2.98:7946", true},
-		"IPv6 without port":  {"", []string{"2001:db8::1"}, "[2001:db8::1]:7946", true},
-		"IPv6 with its port": {"", []string{"[2001:db8::1]:8000"}, "[2001:db8::1]:8000", true},
-		"no seeds":           {"joins", nil, "", false},
+		"no known peers":       {"", []string{"192.0.2.98", "192.0.2.1:8000"}, "192.0.2.98:7946 192.0.2.1:8000", true},
+		"b is alive":           {"joins", []string{"192.0.2.98", "192.0.2.1:8000"}, "192.0.2.1:8000", false},
+		"seed on another port": {"joins", []string{"192.0.2.98:8000"}, "192.0.2.98:8000", false},
+		"b is suspect":         {"joins silent", []string{"192.0.2.98"}, "192.0.2.98:7946", true},
+		"b is dead":            {"joins gone", []string{"192.0.2.98"}, "192.0.2.98:7946", true},
+		"b left":               {"joins left", []string{"192.0.2.98"}, "192.0.2.98:7946", true},
+		"IPv6 without port":    {"", []string{"2001:db8::1"}, "[2001:db8::1]:7946", true},
+		"IPv6 with its port":   {"", []string{"[2001:db8::1]:8000"}, "[2001:db8::1]:8000", true},
+		"no seeds":             {"joins", nil, "", false},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -170,9 +170,9 @@ func TestSeedsToAsk(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			g.view.NotifyJoin(told("a", staying))
-			play(g.view, tt.story)
-			if got := strings.Join(g.absent(), " "); got != tt.want {
+			g.view.NotifyJoin(reportedNode("a", staying))
+			applyEvents(g.view, tt.story)
+			if got := strings.Join(g.seedsToContact(), " "); got != tt.want {
 				t.Errorf("asked are %q, want %q", got, tt.want)
 			}
 			if got := g.view.isOnlyMember(); got != tt.alone {
@@ -182,12 +182,12 @@ func TestSeedsToAsk(t *testing.T) {
 	}
 }
 
-func TestNodeSaysInItsMetadataThatItLeaves(t *testing.T) {
+func TestMetadataAnnouncesLeave(t *testing.T) {
 	d := &delegate{meta: []byte("user's")}
 	for _, leaves := range []bool{false, true} {
 		d.leaving.Store(leaves)
 		v := newView()
-		node := told("b", staying)
+		node := reportedNode("b", staying)
 		node.Meta = d.NodeMeta(memberlist.MetaMaxSize)
 		v.NotifyJoin(node)
 		if m := v.members()["b"]; m.leaving != leaves || string(m.Meta) != "user's" {
@@ -201,7 +201,7 @@ func TestNodeSaysInItsMetadataThatItLeaves(t *testing.T) {
 }
 
 func TestLogLines(t *testing.T) {
-	tests := map[string]string{ // log line to the node that it suspects
+	tests := map[string]string{ // maps a log line to the suspected node
 		"[INFO] memberlist: Suspect n1 has failed, no acks received\n":  "n1",
 		"[INFO] memberlist: Marking n1 as failed, suspect timeout\n":    "",
 		"[WARN] memberlist: Was able to connect to n1 over TCP but UDP": "",
@@ -224,18 +224,18 @@ func TestLogLines(t *testing.T) {
 }
 
 // Gossip is always encrypted, and invalid keys change nothing.
-func TestKeysThatCannotBeUsed(t *testing.T) {
+func TestKeyValidation(t *testing.T) {
 	tests := map[string]struct {
 		keys [][]byte
 		ok   bool
 	}{
-		"none":                {nil, false},
-		"an empty one":        {[][]byte{{}}, false},
-		"too short":           {[][]byte{key(1)[:15]}, false},
-		"the second is odd":   {[][]byte{key(1), key(2)[:20]}, false},
-		"16 bytes":            {[][]byte{key(1)[:16]}, true},
-		"24 bytes":            {[][]byte{key(1)[:24]}, true},
-		"32 bytes and others": {[][]byte{key(1), key(2)[:16]}, true},
+		"none":                           {nil, false},
+		"empty key":                      {[][]byte{{}}, false},
+		"too short":                      {[][]byte{key(1)[:15]}, false},
+		"second key has an invalid size": {[][]byte{key(1), key(2)[:20]}, false},
+		"16 bytes":                       {[][]byte{key(1)[:16]}, true},
+		"24 bytes":                       {[][]byte{key(1)[:24]}, true},
+		"mixed sizes":                    {[][]byte{key(1), key(2)[:16]}, true},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -35,8 +35,8 @@ func inKernel(t *testing.T, f func() error) {
 	}
 }
 
-// bring applies want to the kernel and returns the changes that were needed.
-func bring(want *Table) (Changes, error) {
+// applyTable applies want to the kernel and returns the changes that were needed.
+func applyTable(want *Table) (Changes, error) {
 	have, err := Read(want.ID)
 	if err != nil {
 		return Changes{}, err
@@ -48,14 +48,14 @@ func bring(want *Table) (Changes, error) {
 	if have, err = Read(want.ID); err != nil {
 		return changes, err
 	}
-	if left := Diff(have, want); left.Len() != 0 || !holds(want) {
+	if left := Diff(have, want); left.Len() != 0 || !kernelHas(want) {
 		return changes, fmt.Errorf("after applying %v, changes remain: %v", changes.Describe(want), left.Describe(want))
 	}
 	return changes, nil
 }
 
-// holds reports whether the kernel has the table, using the quick checks.
-func holds(want *Table) bool {
+// kernelHas reports whether the kernel has the table, using the quick checks.
+func kernelHas(want *Table) bool {
 	for name := range want.Sets {
 		if !want.HoldsSet(name) {
 			return false
@@ -66,18 +66,18 @@ func holds(want *Table) bool {
 
 // After an apply, the table read from the kernel equals the desired table, regardless of its
 // previous contents.
-func TestKernelHoldsWhatItIsTold(t *testing.T) {
+func TestKernelMatchesAppliedTable(t *testing.T) {
 	for _, fam := range families {
 		t.Run(fmt.Sprint("family ", fam), func(t *testing.T) {
 			inKernel(t, func() error {
 				more := node()[fam]
-				more.PutPort(tcp, 81, taskAddrs(fam, 3)) // it had none
+				more.PutPort(tcp, 81, taskAddrs(fam, 3)) // the port had no endpoints
 				more.PutPort(tcp, 443, taskAddrs(fam, 1200))
 				less := New(fam).Hook(names)
 				less.PutPort(tcp, 80, taskAddrs(fam, 1))
 				rebuilt := 0
 				for _, want := range []*Table{New(fam).Hook(names), node()[fam], more, less, more, New(fam).Hook(names)} {
-					changes, err := bring(want)
+					changes, err := applyTable(want)
 					if err != nil {
 						return err
 					}
@@ -96,7 +96,7 @@ func TestKernelHoldsWhatItIsTold(t *testing.T) {
 
 // Kernels and libraries tend to mishandle adjacent ranges and the highest addresses. The test
 // covers the transition between every pair of subnet lists.
-func TestKernelHoldsSubnets(t *testing.T) {
+func TestKernelStoresSubnets(t *testing.T) {
 	var tables []*Table
 	for _, subnets := range []string{
 		"",
@@ -118,7 +118,7 @@ func TestKernelHoldsSubnets(t *testing.T) {
 		for _, from := range tables {
 			for _, to := range tables {
 				for _, want := range []*Table{from, to} {
-					if _, err := bring(want); err != nil {
+					if _, err := applyTable(want); err != nil {
 						return fmt.Errorf("from\n%sto\n%s: %w", from, to, err)
 					}
 				}
@@ -132,7 +132,7 @@ func TestKernelHoldsSubnets(t *testing.T) {
 }
 
 // Networks of all sizes, including adjacent ones, are added and removed individually.
-func TestKernelHoldsNetworks(t *testing.T) {
+func TestKernelStoresNetworks(t *testing.T) {
 	lists := map[nftables.TableFamily][]string{
 		nftables.TableFamilyIPv4: {"10.0.0.0/24", "", "10.0.0.0/25 10.0.0.128/25 255.255.255.0/24", "10.0.0.0/24 10.0.1.0/24 0.0.0.0/8 10.0.2.7/32", "10.0.0.0/8"},
 		nftables.TableFamilyIPv6: {"fd00::/64", "", "fd00::/65 fd00::8000:0:0:0/65 ffff::/16", "fd00::/64 fd00:0:0:1::/64 fd00:0:0:2::7/128", "fd00::/8"},
@@ -144,7 +144,7 @@ func TestKernelHoldsNetworks(t *testing.T) {
 				for p := range strings.FieldsSeq(subnets) {
 					table.PutTogether(netip.MustParsePrefix(p), netip.MustParsePrefix(p))
 				}
-				if changes, err := bring(table); err != nil || changes.Rebuild != "" && !changes.Create {
+				if changes, err := applyTable(table); err != nil || changes.Rebuild != "" && !changes.Create {
 					return fmt.Errorf("family %d, networks %q: %s, %w", fam, subnets, changes.Rebuild, err)
 				}
 			}
@@ -153,13 +153,13 @@ func TestKernelHoldsNetworks(t *testing.T) {
 	})
 }
 
-func TestKernelHoldsZones(t *testing.T) {
+func TestKernelStoresZones(t *testing.T) {
 	inKernel(t, func() error {
 		for _, fam := range families {
 			other := names
 			other.OverlayGroup++
 			for _, n := range []Names{names, other, other} {
-				if _, err := bring(NewZones(fam, n)); errors.Is(err, ErrNoZones) {
+				if _, err := applyTable(NewZones(fam, n)); errors.Is(err, ErrNoZones) {
 					t.Log(err)
 				} else if err != nil {
 					return err
@@ -171,33 +171,33 @@ func TestKernelHoldsZones(t *testing.T) {
 }
 
 // External changes to the table are reverted. Other tables are left alone.
-func TestStrangersChangesAreUndone(t *testing.T) {
+func TestExternalChangesAreReverted(t *testing.T) {
 	ours := &nftables.Table{Name: Mesh, Family: nftables.TableFamilyIPv4}
 	tests := map[string]func(*nftables.Conn){
-		"a rule of theirs": func(c *nftables.Conn) {
+		"third-party rule": func(c *nftables.Conn) {
 			c.AddRule(&nftables.Rule{Table: ours, Chain: &nftables.Chain{Name: "forward", Table: ours}, Exprs: []expr.Any{&expr.Counter{}}})
 		},
-		"a chain emptied": func(c *nftables.Conn) { c.FlushChain(&nftables.Chain{Name: "guard", Table: ours}) },
-		"a chain of theirs": func(c *nftables.Conn) {
+		"chain flushed": func(c *nftables.Conn) { c.FlushChain(&nftables.Chain{Name: "guard", Table: ours}) },
+		"third-party chain": func(c *nftables.Conn) {
 			c.AddChain(&nftables.Chain{Name: "theirs", Table: ours})
 		},
-		"a hooked chain of theirs": func(c *nftables.Conn) {
+		"third-party base chain": func(c *nftables.Conn) {
 			c.AddChain(&nftables.Chain{
 				Name: "theirs", Table: ours, Type: nftables.ChainTypeFilter,
 				Hooknum: nftables.ChainHookInput, Priority: nftables.ChainPriorityFilter,
 			})
 		},
-		"a set emptied": func(c *nftables.Conn) { c.FlushSet(&nftables.Set{Name: Peers, Table: ours}) },
-		"a set of theirs": func(c *nftables.Conn) {
+		"set flushed": func(c *nftables.Conn) { c.FlushSet(&nftables.Set{Name: Peers, Table: ours}) },
+		"third-party set": func(c *nftables.Conn) {
 			_ = c.AddSet(&nftables.Set{Name: "theirs", Table: ours, KeyType: nftables.TypeInetService, ID: 99}, nil)
 		},
-		"the table deleted": func(c *nftables.Conn) { c.DelTable(ours) },
+		"table deleted": func(c *nftables.Conn) { c.DelTable(ours) },
 	}
 	for name, spoil := range tests {
 		t.Run(name, func(t *testing.T) {
 			inKernel(t, func() error {
 				want := node()[nftables.TableFamilyIPv4]
-				if _, err := bring(want); err != nil {
+				if _, err := applyTable(want); err != nil {
 					return err
 				}
 				c, err := open()
@@ -210,12 +210,12 @@ func TestStrangersChangesAreUndone(t *testing.T) {
 				if err := c.Flush(); err != nil {
 					return err
 				}
-				seen := !holds(want)
-				changes, err := bring(want)
+				seen := !kernelHas(want)
+				changes, err := applyTable(want)
 				if err != nil {
 					return err
 				}
-				if changes.Len() == 0 || !seen || !holds(want) {
+				if changes.Len() == 0 || !seen || !kernelHas(want) {
 					return fmt.Errorf("drift was not detected: full diff found %d changes, quick check %t", changes.Len(), seen)
 				}
 				if theirs, err := Read(ID{nftables.TableFamilyIPv4, "theirs"}); err != nil || theirs == nil {
@@ -228,10 +228,10 @@ func TestStrangersChangesAreUndone(t *testing.T) {
 }
 
 // Changes are applied atomically.
-func TestAllOrNothing(t *testing.T) {
+func TestApplyIsAtomic(t *testing.T) {
 	inKernel(t, func() error {
 		before := node()[nftables.TableFamilyIPv4]
-		if _, err := bring(before); err != nil {
+		if _, err := applyTable(before); err != nil {
 			return err
 		}
 		peer := map[Element]string{{Key: "\x0a\x00\x00\x01"}: ""}
@@ -253,7 +253,7 @@ func TestAllOrNothing(t *testing.T) {
 	})
 }
 
-func TestRemoveLeavesNothingOfOursAndAllElse(t *testing.T) {
+func TestRemoveDeletesOnlyOurTables(t *testing.T) {
 	inKernel(t, func() error {
 		for _, fam := range families {
 			id := ID{fam, Mesh}
@@ -263,7 +263,7 @@ func TestRemoveLeavesNothingOfOursAndAllElse(t *testing.T) {
 			if err := Remove(id); err != nil {
 				return fmt.Errorf("remove a missing table: %w", err)
 			}
-			if _, err := bring(node()[fam]); err != nil {
+			if _, err := applyTable(node()[fam]); err != nil {
 				return err
 			}
 		}

@@ -9,13 +9,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestSteadyChains checks that listing chains is retried after a concurrent change, a limited
+// TestChainListingIsRetried checks that listing chains is retried after a concurrent change, a limited
 // number of times.
-func TestSteadyChains(t *testing.T) {
+func TestChainListingIsRetried(t *testing.T) {
 	for changes, want := range map[int]struct {
 		lists int
 		err   error
-	}{0: {1, nil}, 3: {4, nil}, 100: {steadyTries, unix.EAGAIN}} {
+	}{0: {1, nil}, 3: {4, nil}, 100: {maxDumpAttempts, unix.EAGAIN}} {
 		t.Run(fmt.Sprint(changes), func(t *testing.T) {
 			inKernel(t, func() error {
 				c, err := open()

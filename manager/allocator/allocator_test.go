@@ -15,10 +15,11 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// remedy ends the error of a full network.
-const remedy = "; recreate it with a larger subnet (--subnet, or networks.default.ipam.config for a stack's default network)"
+// fullNetworkHint is the suffix of the error for a full network.
+const fullNetworkHint = "; recreate it with a larger subnet (--subnet, or networks.default.ipam.config for a stack's default network)"
 
-// task creates a task in the ingress network and, given more addresses, in the network front.
+// task creates a task with the first address in the ingress network, and the second, if any, in the
+// network "front".
 func task(id string, addrs ...string) *raftpb.Change {
 	in := storetest.Attached(addrs[0])
 	if len(addrs) > 1 {
@@ -27,8 +28,8 @@ func task(id string, addrs ...string) *raftpb.Change {
 	return state.CreateTask(&clusterpb.Task{Id: id, ServiceId: "s", Desired: lifecycle.Running, Attachments: in})
 }
 
-// in returns a task that needs addresses in these networks.
-func in(networks ...string) *clusterpb.Task {
+// taskInNetworks returns a task that needs addresses in these networks.
+func taskInNetworks(networks ...string) *clusterpb.Task {
 	return &clusterpb.Task{Spec: &clusterpb.TaskSpec{Networks: storetest.Networks(networks...)}}
 }
 
@@ -49,19 +50,19 @@ func TestAttach(t *testing.T) {
 		tasks          []*raftpb.Change
 		want           []string
 	}{
-		"both families in one, one in the other": {
+		"dual-stack and single-stack network": {
 			"10.0.0.0/29 fd00::/64",
 			"10.1.0.0/29",
 			nil,
 			[]string{"ingress[10.0.0.2 fd00::2] x1[10.1.0.2]", "ingress[10.0.0.3 fd00::3] x1[10.1.0.3]"},
 		},
-		"each network walks on by itself": {
+		"networks advance independently": {
 			"10.0.0.0/29",
 			"10.1.0.0/29",
 			[]*raftpb.Change{task("a", "10.0.0.4", "10.1.0.2"), task("b", "10.0.0.5")},
 			[]string{"ingress[10.0.0.6] x1[10.1.0.3]", "ingress[10.0.0.2] x1[10.1.0.4]", "ingress[10.0.0.3] x1[10.1.0.5]"},
 		},
-		"IPv6 alone": {
+		"IPv6 only": {
 			"fd00::/64",
 			"fd01::/64",
 			nil,
@@ -71,13 +72,13 @@ func TestAttach(t *testing.T) {
 			"10.0.0.0/29",
 			"10.1.0.0/30",
 			[]*raftpb.Change{task("a", "10.0.0.2", "10.1.0.2")},
-			[]string{"network front has no address left: all 1 of 10.1.0.0/30 are in use" + remedy},
+			[]string{"network front has no address left: all 1 of 10.1.0.0/30 are in use" + fullNetworkHint},
 		},
 		"exhausted by this pass": {
 			"10.0.0.0/30 fd00::/64",
 			"10.1.0.0/29",
 			nil,
-			[]string{"ingress[10.0.0.2 fd00::2] x1[10.1.0.2]", "network ingress has no address left: all 1 of 10.0.0.0/30 and fd00::/64 are in use" + remedy},
+			[]string{"ingress[10.0.0.2 fd00::2] x1[10.1.0.2]", "network ingress has no address left: all 1 of 10.0.0.0/30 and fd00::/64 are in use" + fullNetworkHint},
 		},
 	}
 	for name, tt := range tests {
@@ -87,7 +88,7 @@ func TestAttach(t *testing.T) {
 			}, tt.tasks...)
 			pass := New().On(storetest.State(t, changes...))
 			for i, want := range tt.want {
-				if got := text(pass.Attach(in("front"))); got != want {
+				if got := text(pass.Attach(taskInNetworks("front"))); got != want {
 					t.Errorf("%d: took %s, want %s", i+1, got, want)
 				}
 			}
@@ -95,37 +96,37 @@ func TestAttach(t *testing.T) {
 	}
 }
 
-// TestNothingIsTakenInVain checks that no address is allocated if one of the task's networks is
+// TestFailedAttachAllocatesNothing checks that no address is allocated if one of the task's networks is
 // full or was removed.
-func TestNothingIsTakenInVain(t *testing.T) {
+func TestFailedAttachAllocatesNothing(t *testing.T) {
 	pass := New().On(storetest.State(t, storetest.Ingress("10.0.0.0/29"), storetest.Network("x1", "front", "10.1.0.0/29"),
 		storetest.Network("x2", "full", "10.2.0.0/31")))
 	for network, want := range map[string]string{
-		"full": "network full has no address left: all 0 of 10.2.0.0/31 are in use" + remedy,
+		"full": "network full has no address left: all 0 of 10.2.0.0/31 are in use" + fullNetworkHint,
 		"back": "network back was removed",
 	} {
-		if got := text(pass.Attach(in("front", network))); got != want {
+		if got := text(pass.Attach(taskInNetworks("front", network))); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
-	if got, want := text(pass.Attach(in("front"))), "ingress[10.0.0.2] x1[10.1.0.2]"; got != want {
+	if got, want := text(pass.Attach(taskInNetworks("front"))), "ingress[10.0.0.2] x1[10.1.0.2]"; got != want {
 		t.Errorf("took %s, want %s", got, want)
 	}
-	if got := text(New().On(state.NewState()).Attach(in())); got != "" {
+	if got := text(New().On(state.NewState()).Attach(taskInNetworks())); got != "" {
 		t.Errorf("attached to %s although no network exists", got)
 	}
 }
 
-// TestAddressesRest checks that a released address is not reused immediately, by the same leader or
-// the next.
-func TestAddressesRest(t *testing.T) {
+// TestReleasedAddressIsNotReusedImmediately checks that a released address is not reused immediately,
+// by the same leader or the next.
+func TestReleasedAddressIsNotReusedImmediately(t *testing.T) {
 	s := storetest.State(t, storetest.Ingress("10.0.0.0/28"))
 	leader := New()
 	for i, want := range []string{"10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.0.5"} {
 		if i == 2 {
 			leader = New()
 		}
-		got, err := leader.On(s).Attach(in())
+		got, err := leader.On(s).Attach(taskInNetworks())
 		if err != nil || got[0].GetAddresses()[0] != want {
 			t.Fatalf("%d: %v, %v, want %s", i, got, err, want)
 		}

@@ -47,7 +47,7 @@ func (s *Scope) serviceRequest(p access.Permission, request proto.Message) error
 	case *controlpb.ListServicesRequest, *controlpb.ListTasksRequest:
 		return nil // the response is filtered
 	case *controlpb.CreateServiceRequest:
-		if svc, ok := s.st.ServiceByName(r.GetSpec().GetName()); ok { // a repeated request returns this service
+		if svc, ok := s.st.ServiceByName(r.GetSpec().GetName()); ok { // a retried request would return the existing service
 			return s.check(p, serviceObject(svc))
 		}
 		return s.check(p, access.ObjectOf(event.Service, r.GetSpec()))
@@ -56,8 +56,8 @@ func (s *Scope) serviceRequest(p access.Permission, request proto.Message) error
 			return err
 		}
 		return errors.Join(
-			each(r.GetServiceIds(), func(ref string) error { return s.service(p, ref) }),
-			each(r.GetTaskIds(), func(ref string) error { return s.container(p, ref) }),
+			checkEach(r.GetServiceIds(), func(ref string) error { return s.service(p, ref) }),
+			checkEach(r.GetTaskIds(), func(ref string) error { return s.container(p, ref) }),
 		)
 	case *whypb.WhyRequest:
 		switch r.GetKind() {
@@ -77,7 +77,7 @@ func (s *Scope) serviceRequest(p access.Permission, request proto.Message) error
 }
 
 func (s *Scope) containerRequest(p access.Permission, request proto.Message) error {
-	const debug = "a debug container" // it may trace processes, and the caller chooses the image source
+	const debug = "a debug container" // admin-only: it can trace processes, and the caller chooses its image
 	switch r := request.(type) {
 	case *containerspb.ListContainersRequest, *containerspb.LocateContainerRequest, *statspb.ListStatsRequest:
 		return nil // the response is filtered
@@ -85,7 +85,7 @@ func (s *Scope) containerRequest(p access.Permission, request proto.Message) err
 		return nil // the node accepts them only from the session's owner
 	case *insidepb.FindContainerRequest:
 		name, _, _ := strings.Cut(r.GetTarget(), ":")
-		return each(lookup.Tasks(s.st, name), func(t *clusterpb.Task) error { return s.check(p, taskObject(s.st, t)) })
+		return checkEach(lookup.Tasks(s.st, name), func(t *clusterpb.Task) error { return s.check(p, taskObject(s.st, t)) })
 	case *insidepb.FindImageRequest:
 		return access.CheckAdmin(s.user, debug)
 	case *insidepb.OpenSessionRequest:
@@ -115,12 +115,12 @@ func (s *Scope) objectRequest(p access.Permission, request proto.Message) error 
 		return nil // the response is filtered
 	case *controlpb.CreateFileRequest, *controlpb.CreateNetworkRequest, *controlpb.CreateVolumeRequest:
 		return nil // the change and the response are checked
-	case *controlpb.ApplyRequest: // its plan compares volumes of any owner
-		return cmp.Or(s.check(p, access.Stack(r.GetStack())), each(r.GetObjects().GetVolumes(), func(v *clusterpb.DeclaredVolume) error {
+	case *controlpb.ApplyRequest: // its plan compares against existing volumes, whoever owns them
+		return cmp.Or(s.check(p, access.Stack(r.GetStack())), checkEach(r.GetObjects().GetVolumes(), func(v *clusterpb.DeclaredVolume) error {
 			return ifExists(s.volume(p, v.GetSpec().GetName()))
 		}))
 	case *controlpb.MoveVolumesRequest:
-		return each(r.GetNames(), func(name string) error { return s.volume(p, name) })
+		return checkEach(r.GetNames(), func(name string) error { return s.volume(p, name) })
 	case *controlpb.RestoreVolumeRequest:
 		if volumeapi.Named(s.st, r.GetName()) == nil {
 			return s.newVolume(&clusterpb.VolumeSpec{Name: r.GetName()})

@@ -15,8 +15,8 @@ import (
 	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
-// Response removes the objects, names and addresses that the user may not read from a
-// response, or rejects it. It never modifies the objects of the state.
+// Response removes from a response the objects, names and addresses that the user may not read, or
+// rejects the response. It never modifies the objects of the state.
 func (s *Scope) Response(response any) error {
 	if err := s.filterObjects(response); err != nil {
 		return err
@@ -28,14 +28,15 @@ func (s *Scope) Response(response any) error {
 	return nil
 }
 
-// filterObjects edits only lists and views, which belong to the response.
+// filterObjects removes the objects that the user may not read. It edits only lists and views, because
+// they belong to the response and not to the state.
 func (s *Scope) filterObjects(response any) error {
 	f := filter{s}
 	switch r := response.(type) {
 	case *controlpb.ListServicesResponse:
 		keep(&r.Services, func(v *controlpb.ServiceView) bool { return f.sees(serviceObject(v.GetService())) })
 		if f.scoped() {
-			r.StateEtag = "" // caches would share the list with other users
+			r.StateEtag = "" // with an ETag, caches would share the filtered list with other users
 		}
 	case *controlpb.ListTasksResponse:
 		keep(&r.Tasks, f.seesTask)
@@ -69,7 +70,7 @@ func (s *Scope) filterObjects(response any) error {
 		keep(&r.Containers, func(c *containerspb.Container) bool { return f.seesTask(c.GetTask()) })
 	case interface{ GetContainerId() string }:
 		return s.container(access.ReadService, r.GetContainerId())
-	case interface{ GetService() *clusterpb.Service }: // a repeated write is looked up by ID, not by its name
+	case interface{ GetService() *clusterpb.Service }: // a retried write finds its service by ID, not by name
 		if svc := r.GetService(); svc != nil {
 			return s.check(access.ReadService, serviceObject(svc))
 		}
@@ -89,11 +90,12 @@ func SeesEvent(u *clusterpb.User, e *eventspb.Event) bool {
 	case event.Task:
 		o.Kind, o.Name = event.Service, e.GetServiceName()
 	}
-	return reads(u, o)
+	return mayRead(u, o)
 }
 
-// reads reports whether u may read o. Kinds that scopes do not cover are for admins only.
-func reads(u *clusterpb.User, o access.Object) bool {
+// mayRead reports whether user u may read object o. Only admins may read the kinds that scopes do not
+// cover.
+func mayRead(u *clusterpb.User, o access.Object) bool {
 	switch o.Kind {
 	case event.Service:
 		return access.Allows(u, access.ReadService, o)
@@ -114,7 +116,7 @@ type filter struct{ *Scope }
 
 func (f filter) scoped() bool { return !access.AllowsAll(f.user, access.ReadService) }
 
-func (f filter) sees(o access.Object) bool { return reads(f.user, o) }
+func (f filter) sees(o access.Object) bool { return mayRead(f.user, o) }
 
 func (f filter) seesTask(t *clusterpb.Task) bool { return f.sees(taskObject(f.st, t)) }
 

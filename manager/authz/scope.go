@@ -63,7 +63,8 @@ func (s *Scope) check(p access.Permission, o access.Object) error {
 	return access.CheckObject(s.user, p, o)
 }
 
-// adminOnly rejects an object with an admin-only setting. An empty setting always passes.
+// adminOnly rejects an object that uses an admin-only setting. The parameter setting describes it, or
+// is empty if there is none.
 func (s *Scope) adminOnly(o access.Object, setting string) error {
 	if setting == "" {
 		return nil
@@ -82,7 +83,7 @@ func (s *Scope) serviceCode(ref string) error {
 	if err != nil {
 		return err
 	}
-	return s.code(serviceObject(svc), svc.GetSpec().GetTask(), svc.GetSpec().GetTask())
+	return s.checkCode(serviceObject(svc), svc.GetSpec().GetTask(), svc.GetSpec().GetTask())
 }
 
 func (s *Scope) task(p access.Permission, ref string) error {
@@ -90,7 +91,7 @@ func (s *Scope) task(p access.Permission, ref string) error {
 	return cmp.Or(err, s.check(p, taskObject(s.st, t)))
 }
 
-// container requires a full ID, as nodes do.
+// container checks a permission for a container. It requires a full ID, as nodes do.
 func (s *Scope) container(p access.Permission, containerID string) error {
 	t, ok := s.st.Task(pod.TaskID(containerID))
 	if !ok {
@@ -101,10 +102,10 @@ func (s *Scope) container(p access.Permission, containerID string) error {
 		return err
 	}
 	// Check the task, not its service: it may have an older spec, or a manually connected network.
-	return cmp.Or(s.code(o, t.GetSpec(), t.GetSpec()), each(t.GetAttachments(), func(a *clusterpb.Attachment) error {
+	return cmp.Or(s.checkCode(o, t.GetSpec(), t.GetSpec()), checkEach(t.GetAttachments(), func(a *clusterpb.Attachment) error {
 		n, _ := s.st.Network(a.GetNetworkId())
 		if isCommon(n) {
-			return nil // every task is in it
+			return nil // this network is shared by all users
 		}
 		return s.adminOnly(o, access.NetworkPrivilege(n.GetSpec()))
 	}))
@@ -144,7 +145,7 @@ func (s *Scope) volume(p access.Permission, name string) error {
 	if err := s.check(p, volumeObject(v.GetSpec())); err != nil || p != access.UseVolume {
 		return err
 	}
-	return cmp.Or(s.adminOnly(volumeObject(v.GetSpec()), volumePrivilege(s.st, name)), s.sharing(name))
+	return cmp.Or(s.adminOnly(volumeObject(v.GetSpec()), volumePrivilege(s.st, name)), s.checkSharing(name))
 }
 
 func serviceObject(svc *clusterpb.Service) access.Object {
@@ -161,7 +162,8 @@ func fileObject(f *clusterpb.File) access.Object {
 	return access.ObjectOf(file.Word(f.GetSpec().GetKind()), f.GetSpec())
 }
 
-// taskObject returns a task's service, or else the service name and labels stored in the task.
+// taskObject returns the access object of a task's service. If the service is gone, it uses the service
+// name and labels stored in the task.
 func taskObject(st *state.State, t *clusterpb.Task) access.Object {
 	if svc, ok := st.Service(t.GetServiceId()); ok {
 		return serviceObject(svc)
@@ -169,9 +171,9 @@ func taskObject(st *state.State, t *clusterpb.Task) access.Object {
 	return access.Object{Kind: event.Service, Name: t.GetServiceName(), Labels: t.GetServiceLabels()}
 }
 
-// each checks all items. PermissionDenied takes precedence over other errors, which callers may
-// ignore.
-func each[T any](items []T, check func(T) error) (first error) {
+// checkEach calls check for all items and returns one error. PermissionDenied takes precedence, because
+// callers may ignore other errors.
+func checkEach[T any](items []T, check func(T) error) (first error) {
 	for _, item := range items {
 		err := check(item)
 		if errdefs.IsPermissionDenied(err) {

@@ -15,8 +15,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// maxAnswer is the maximum size of a server's response, in bytes.
-const maxAnswer = 1 << 20
+// maxResponseSize is the maximum size of a server's response, in bytes.
+const maxResponseSize = 1 << 20
 
 // query returns the current value of a metric, using an instant query:
 // https://prometheus.io/docs/prometheus/latest/querying/api/#instant-queries
@@ -32,14 +32,14 @@ func query(ctx context.Context, client *http.Client, m *clusterpb.ExternalMetric
 	}
 	response, err := client.Do(request)
 	if err != nil {
-		return 0, fmt.Errorf("ask %s: %w", u.Host, errors.Unwrap(err)) // without the whole URL
+		return 0, fmt.Errorf("ask %s: %w", u.Host, errors.Unwrap(err)) // unwrapped to omit the full URL
 	}
 	defer response.Body.Close()
 	var answer struct {
 		Status, Error string
 		Data          result
 	}
-	err = json.NewDecoder(io.LimitReader(response.Body, maxAnswer)).Decode(&answer)
+	err = json.NewDecoder(io.LimitReader(response.Body, maxResponseSize)).Decode(&answer)
 	switch {
 	case answer.Error != "":
 		return 0, fmt.Errorf("%s rejected the query: %q", u.Host, text.Clean(answer.Error, 200))
@@ -60,7 +60,7 @@ type result struct {
 // sum adds up the series. An empty result is an error, not 0: a mistyped name or a failed exporter
 // must not scale a service down.
 func (r result) sum() (total float64, err error) {
-	series := make([]struct{ Value [2]any }, 1) // a time, and a number as text
+	series := make([]struct{ Value [2]any }, 1) // each value is a timestamp and a number encoded as a string
 	switch r.ResultType {
 	case "scalar":
 		err = json.Unmarshal(r.Result, &series[0].Value)

@@ -104,7 +104,7 @@ func (s *scene) serve(w http.ResponseWriter, r *http.Request) fault {
 		delete(s.objects, key)
 	default:
 		fmt.Fprint(w, "<ListBucketResult>")
-		for key, data := range s.objects { // all of them: the prefix must not be relied on
+		for key, data := range s.objects { // ignore the prefix, because the client must not rely on it
 			fmt.Fprintf(w, "<Contents><Key>%s</Key><Size>%d</Size></Contents>", key, len(data))
 		}
 		fmt.Fprint(w, "</ListBucketResult>")
@@ -118,7 +118,7 @@ func (s *scene) fail(method string, how fault) {
 	s.faults = map[string]fault{method: how}
 }
 
-func (s *scene) mend() { s.fail("", 0) }
+func (s *scene) clearFault() { s.fail("", 0) }
 
 func (s *scene) propose(changes ...*raftpb.Change) {
 	s.Helper()
@@ -176,9 +176,9 @@ func TestScheduleAndRetention(t *testing.T) {
 		s.pass(15 * time.Minute)
 		s.lead()
 		s.pass(time.Second)
-		s.expect(5, 2, 0, "") // three due times count as one
+		s.expect(5, 2, 0, "") // three missed due times produce one backup
 
-		s.schedule(0) // the file of a second ago may have other recipients
+		s.schedule(0) // takes a new backup, because the last one may have different recipients
 		s.expect(6, 3, 0, "")
 		s.propose(state.PutBackupSpec(nil))
 		s.pass(5 * time.Minute)
@@ -195,7 +195,7 @@ func TestFailuresBackOffAndDeleteNothing(t *testing.T) {
 		s.expect(2, 2, 1, "store the backup: s3 returned HTTP status 403")
 		s.pass((10 + 20 + 40) * time.Second)
 		s.expect(2, 2, 4, "403")
-		s.mend()
+		s.clearFault()
 		s.pass(80 * time.Second)
 		s.expect(3, 1, 0, "")
 	})
@@ -216,7 +216,7 @@ func TestNewLeaderAdoptsAnUnrecordedFile(t *testing.T) {
 		s.pass(4 * time.Minute)
 		s.resign()
 		s.pass(5 * time.Minute)
-		s.mend()
+		s.clearFault()
 		s.lead()
 		s.pass(time.Second)
 		s.expect(3, 3, 0, "")
@@ -230,7 +230,7 @@ func TestHangingServer(t *testing.T) {
 		s.pass(requestTimeout)
 		s.expect(1, 1, 1, "the server did not respond within 1m0s")
 		s.schedule(0)
-		s.mend()
+		s.clearFault()
 		s.schedule(0) // does not wait for the hanging attempt
 		s.expect(3, 3, 0, "")
 	})
@@ -247,7 +247,7 @@ func TestRetentionFails(t *testing.T) {
 			s.schedule(1)
 			s.pass(30 * time.Second)
 			s.expect(2, 2, 3, why)
-			s.mend()
+			s.clearFault()
 			s.pass(40 * time.Second)
 			s.expect(2, 1, 0, "")
 		})

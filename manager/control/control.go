@@ -18,7 +18,7 @@ type Store interface {
 	Propose(ctx context.Context, changes ...*raftpb.Change) error
 }
 
-// Controller reconciles the objects behind its keys with their desired state.
+// Controller reconciles objects with their desired state. Each unit of work is identified by a key.
 type Controller struct {
 	Name string
 
@@ -35,8 +35,8 @@ type Controller struct {
 	backlog atomic.Int64
 }
 
-// Backlog returns the number of keys that the controller is processing or, between turns, has to
-// retry. It may be called while the controller runs.
+// Backlog returns the number of keys that the controller is processing. Between turns, it returns the
+// number of keys that await a retry. It may be called while the controller runs.
 func (c *Controller) Backlog() int { return int(c.backlog.Load()) }
 
 // Run reconciles the controllers' keys until ctx is done, which is how leadership ends, and then
@@ -66,13 +66,13 @@ func Run(ctx context.Context, store Store, log *slog.Logger, controllers ...*Con
 			return nil
 		case <-time.After(untilDue(loops)):
 		case <-sub.C:
-			notice(loops, store, sub)
+			queueChangedKeys(loops, store, sub)
 		}
 	}
 }
 
-// notice queues the keys that the pending changes affect.
-func notice(loops []*loop, store Store, sub *raftstore.Subscription) {
+// queueChangedKeys queues the keys that the pending changes affect.
+func queueChangedKeys(loops []*loop, store Store, sub *raftstore.Subscription) {
 	refs := sub.Take()
 	st := store.State()
 	for ref := range refs {

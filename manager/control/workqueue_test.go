@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestAgenda(t *testing.T) {
+func TestWorkQueue(t *testing.T) {
 	now := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 	a := newWorkQueue()
 	expect := func(at time.Time, want string, wait time.Duration) {
@@ -28,7 +28,7 @@ func TestAgenda(t *testing.T) {
 	a.add("c", now.Add(4*time.Minute))
 	expect(now, "", 2*time.Minute) // the earliest time wins
 	a.add("c", time.Time{})
-	expect(now, "c", time.Hour) // and now is earlier still
+	expect(now, "c", time.Hour) // an immediate add overrides any later time
 
 	// A key whose plan was slow is delayed, not dropped.
 	a.pause("d", now.Add(time.Second))

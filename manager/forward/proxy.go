@@ -48,8 +48,8 @@ func Handler(direct Director, successor Successor) grpc.StreamHandler {
 	}
 }
 
-// proxy forwards the incoming call on conn. usually describes the most likely cause if the other
-// side cancels the call.
+// proxy forwards the incoming call on conn. The parameter usually is the most likely cause to report if
+// the remote server cancels the call.
 func proxy(ctx context.Context, in grpc.ServerStream, conn *grpc.ClientConn, method, usually string) error {
 	outgoing, err := call.Forward(ctx)
 	if err != nil {
@@ -63,11 +63,11 @@ func proxy(ctx context.Context, in grpc.ServerStream, conn *grpc.ClientConn, met
 	if err == nil {
 		err = pipe(in, out)
 	}
-	return cutOff(in, err, usually)
+	return unavailableIfAborted(in, err, usually)
 }
 
-// cutOff converts a cancellation that the caller did not request to Unavailable.
-func cutOff(in grpc.ServerStream, err error, usually string) error {
+// unavailableIfAborted converts a cancellation that the caller did not request to Unavailable.
+func unavailableIfAborted(in grpc.ServerStream, err error, usually string) error {
 	if status.Code(err) == codes.Canceled && in.Context().Err() == nil {
 		message := fmt.Sprintf("the call was interrupted, which usually happens when %s: %s", usually, status.Convert(err).Message())
 		return rpcerror.ToWire(errdefs.ErrUnavailable.WithMessage(message))
@@ -104,12 +104,12 @@ func upstream(in grpc.ServerStream, out grpc.ClientStream) error {
 			return out.CloseSend()
 		}
 		if err != nil {
-			return nil //nolint:nilerr // the caller went away; downstream tells
+			return nil //nolint:nilerr // the caller disconnected; downstream reports the error
 		}
 		err = out.SendMsg(&f)
 		f.data.Free()
 		if err != nil {
-			return nil //nolint:nilerr // downstream receives the reason
+			return nil //nolint:nilerr // downstream receives the actual error
 		}
 	}
 }

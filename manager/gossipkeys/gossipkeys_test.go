@@ -43,7 +43,7 @@ func TestRotation(t *testing.T) {
 		{time.Second, "b 1 a"},
 		{period / 2, "b 1 a"},
 		{period / 2, "1 2 b"},
-		{5 * period, "2 3 1"}, // one step, however long without a leader: nodes must receive each key first
+		{5 * period, "2 3 1"}, // only one rotation after a long gap, because nodes must receive each key first
 	} {
 		w.Now = w.Now.Add(tt.after)
 		w.Turn(c)
@@ -59,9 +59,9 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-// TestRemovedNodeKnowsNoKey checks that all keys are replaced within two seconds of a node's
+// TestNodeRemovalReplacesAllKeys checks that all keys are replaced within two seconds of a node's
 // removal.
-func TestRemovedNodeKnowsNoKey(t *testing.T) {
+func TestNodeRemovalReplacesAllKeys(t *testing.T) {
 	w := controltest.New(t)
 	c := controller(counter())
 	w.Apply(
@@ -90,7 +90,7 @@ func TestRemovedNodeKnowsNoKey(t *testing.T) {
 	}
 }
 
-func TestOneKeyGetsASecond(t *testing.T) {
+func TestSecondKeyIsAddedToSingleKey(t *testing.T) {
 	w := controltest.New(t)
 	w.Apply(state.CreateCluster(&raftpb.CreateCluster{GossipKeys: [][]byte{[]byte("a")}}))
 	w.Now = w.Now.Add(period)

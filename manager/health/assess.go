@@ -18,7 +18,7 @@ type assessment struct {
 	state    *state.State
 	evidence judge.Evidence
 	now      time.Time
-	// leader is the manager that reports itself as the leader, and index is its state index.
+	// leader is the manager that reports itself as the leader, and index is that manager's state index.
 	leader string
 	index  uint64
 
@@ -39,7 +39,7 @@ func Assess(st *state.State, e judge.Evidence, now time.Time) *quorumpb.GetHealt
 	for _, id := range ids {
 		m := a.describe(id)
 		h.Managers = append(h.Managers, m)
-		if a.works(m) {
+		if a.canCommit(m) {
 			working++
 		}
 	}

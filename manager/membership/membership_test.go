@@ -84,8 +84,8 @@ func (m *member) Forget(ctx context.Context, requestID string, n *clusterpb.Node
 	return m.store.Propose(ctx, state.DeleteNode(n.GetId(), nil))
 }
 
-// by returns the context of a call from a node.
-func by(t *testing.T, nodeID string) context.Context {
+// callerContext returns the context of a call from a node.
+func callerContext(t *testing.T, nodeID string) context.Context {
 	t.Helper()
 	return call.NewContext(t.Context(), call.Principal{Kind: call.Worker, NodeID: nodeID})
 }
@@ -148,20 +148,20 @@ func (m *member) calls() map[string]func(context.Context) error {
 	}
 }
 
-func TestManagerThatCannotReadTheFormatGetsNoVote(t *testing.T) {
+func TestAddManagerRejectsUnsupportedFormat(t *testing.T) {
 	m := serverFor(t, manager)
 	m.store.state = storetest.State(t,
 		state.CreateCluster(&raftpb.CreateCluster{Id: "c", Format: 2}), state.PutNode(&raftpb.PutNode{Id: "n1", Role: manager}))
-	_, err := m.AddManager(by(t, "n1"), &memberpb.AddManagerRequest{Addr: "192.0.2.9:2377"})
+	_, err := m.AddManager(callerContext(t, "n1"), &memberpb.AddManagerRequest{Addr: "192.0.2.9:2377"})
 	if !errdefs.IsFailedPrecondition(err) || len(m.store.voters) > 0 {
 		t.Errorf("%v; voters are %v", err, m.store.voters)
 	}
 }
 
-func TestReachableManagerGetsItsVoteAndIsKnownByItsAddress(t *testing.T) {
+func TestAddManagerAddsVoterAndRecordsAddress(t *testing.T) {
 	m := serverFor(t, manager)
 	for range 2 { // a retry after a lost response
-		if _, err := m.AddManager(by(t, "n1"), &memberpb.AddManagerRequest{Addr: "192.0.2.9:2377"}); err != nil {
+		if _, err := m.AddManager(callerContext(t, "n1"), &memberpb.AddManagerRequest{Addr: "192.0.2.9:2377"}); err != nil {
 			t.Fatal(err)
 		}
 		if want := map[string]string{"n1": "192.0.2.9:2377"}; !maps.Equal(m.store.voters, want) {
@@ -180,7 +180,7 @@ func TestReachableManagerGetsItsVoteAndIsKnownByItsAddress(t *testing.T) {
 }
 
 // An unusable node must not become a voter, because the quorum would wait for it.
-func TestNoVoteFor(t *testing.T) {
+func TestAddManagerRejectsUnusableNode(t *testing.T) {
 	refused := func(context.Context, string) (net.Conn, error) { return nil, errors.New("connection refused") }
 	tests := map[string]struct {
 		role clusterpb.NodeRole
@@ -192,7 +192,7 @@ func TestNoVoteFor(t *testing.T) {
 		"not an address":            {manager, "nowhere", nil, errdefs.IsInvalidArgument},
 		"an address without a host": {manager, ":2377", nil, errdefs.IsInvalidArgument},
 		"no address":                {manager, "", nil, errdefs.IsInvalidArgument},
-		"nobody listens there":      {manager, "127.0.0.1:1", refused, errdefs.IsFailedPrecondition},
+		"connection refused":        {manager, "127.0.0.1:1", refused, errdefs.IsFailedPrecondition},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -200,7 +200,7 @@ func TestNoVoteFor(t *testing.T) {
 			if tt.dial != nil {
 				m.Dial = tt.dial
 			}
-			if _, err := m.AddManager(by(t, "n1"), &memberpb.AddManagerRequest{Addr: tt.addr}); !tt.is(err) {
+			if _, err := m.AddManager(callerContext(t, "n1"), &memberpb.AddManagerRequest{Addr: tt.addr}); !tt.is(err) {
 				t.Errorf("error %v", err)
 			}
 			if len(m.store.voters) > 0 || m.store.proposals > 0 {
@@ -211,7 +211,7 @@ func TestNoVoteFor(t *testing.T) {
 }
 
 // A firewall that drops packets leaves the leader without a response.
-func TestNewManagerThatDoesNotAnswerIsGivenUpSoon(t *testing.T) {
+func TestAddManagerTimesOutOnUnresponsiveNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := serverFor(t, manager)
 		m.Dial = func(ctx context.Context, _ string) (net.Conn, error) {
@@ -219,7 +219,7 @@ func TestNewManagerThatDoesNotAnswerIsGivenUpSoon(t *testing.T) {
 			return nil, context.Cause(ctx)
 		}
 		start := time.Now()
-		_, err := m.AddManager(by(t, "n1"), &memberpb.AddManagerRequest{Addr: "192.0.2.9:2377"})
+		_, err := m.AddManager(callerContext(t, "n1"), &memberpb.AddManagerRequest{Addr: "192.0.2.9:2377"})
 		if !errdefs.IsFailedPrecondition(err) || time.Since(start) != reachTimeout {
 			t.Errorf("after %s: %v", time.Since(start), err)
 		}
@@ -229,7 +229,7 @@ func TestNewManagerThatDoesNotAnswerIsGivenUpSoon(t *testing.T) {
 	})
 }
 
-func TestManagerThatGotNoVoteKeepsItsAddress(t *testing.T) {
+func TestFailedAddVoterKeepsAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := serverFor(t, manager)
 		m.store.addVoter = func(ctx context.Context) error {
@@ -237,7 +237,7 @@ func TestManagerThatGotNoVoteKeepsItsAddress(t *testing.T) {
 			return context.Cause(ctx)
 		}
 		start := time.Now()
-		_, err := m.AddManager(by(t, "n1"), &memberpb.AddManagerRequest{Addr: "192.0.2.9:2377"})
+		_, err := m.AddManager(callerContext(t, "n1"), &memberpb.AddManagerRequest{Addr: "192.0.2.9:2377"})
 		if !errdefs.IsUnavailable(err) || time.Since(start) != joinTimeout {
 			t.Errorf("after %s: %v", time.Since(start), err)
 		}
@@ -247,7 +247,7 @@ func TestManagerThatGotNoVoteKeepsItsAddress(t *testing.T) {
 	})
 }
 
-func TestAvailabilityIsAllThatANodeSetsOfItself(t *testing.T) {
+func TestIntroduceSetsOnlyAvailability(t *testing.T) {
 	const (
 		active = clusterpb.NodeSpec_AVAILABILITY_ACTIVE
 		pause  = clusterpb.NodeSpec_AVAILABILITY_PAUSE
@@ -257,7 +257,7 @@ func TestAvailabilityIsAllThatANodeSetsOfItself(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m := serverFor(t, role)
 			for _, to := range []clusterpb.NodeSpec_Availability{pause, drain, active} {
-				if _, err := m.Introduce(by(t, "n1"), &memberpb.IntroduceRequest{Availability: to}); err != nil {
+				if _, err := m.Introduce(callerContext(t, "n1"), &memberpb.IntroduceRequest{Availability: to}); err != nil {
 					t.Fatal(err)
 				}
 				n := m.store.node()
@@ -265,7 +265,7 @@ func TestAvailabilityIsAllThatANodeSetsOfItself(t *testing.T) {
 					t.Errorf("after Introduce with availability %s: unexpected node %v", to, n)
 				}
 				before := m.store.proposals
-				if _, err := m.Introduce(by(t, "n1"), &memberpb.IntroduceRequest{Availability: to}); err != nil || m.store.proposals != before {
+				if _, err := m.Introduce(callerContext(t, "n1"), &memberpb.IntroduceRequest{Availability: to}); err != nil || m.store.proposals != before {
 					t.Errorf("repeated Introduce: %d commands, %v; want 0 and nil", m.store.proposals-before, err)
 				}
 			}
@@ -274,9 +274,9 @@ func TestAvailabilityIsAllThatANodeSetsOfItself(t *testing.T) {
 }
 
 // The CA registers a node without a spec.
-func TestNodeThatWasOnlyRegisteredIsIntroduced(t *testing.T) {
+func TestIntroduceNodeWithoutSpec(t *testing.T) {
 	m := serverFor(t, worker)
-	if _, err := m.Introduce(by(t, "n2"), &memberpb.IntroduceRequest{Availability: clusterpb.NodeSpec_AVAILABILITY_DRAIN}); err != nil {
+	if _, err := m.Introduce(callerContext(t, "n2"), &memberpb.IntroduceRequest{Availability: clusterpb.NodeSpec_AVAILABILITY_DRAIN}); err != nil {
 		t.Fatal(err)
 	}
 	if n, _ := m.store.state.Node("n2"); n.GetSpec().GetAvailability() != clusterpb.NodeSpec_AVAILABILITY_DRAIN {
@@ -285,7 +285,7 @@ func TestNodeThatWasOnlyRegisteredIsIntroduced(t *testing.T) {
 }
 
 // A leaving node polls until none of its tasks is running.
-func TestDrainCountsTheCallersTasksThatHaveNotEnded(t *testing.T) {
+func TestDrainCountsCallersRunningTasks(t *testing.T) {
 	m := serverFor(t, worker)
 	for i, task := range []struct {
 		node  string
@@ -298,7 +298,7 @@ func TestDrainCountsTheCallersTasksThatHaveNotEnded(t *testing.T) {
 		}))
 	}
 	for _, want := range []uint32{2, 1, 0} {
-		resp, err := m.Drain(by(t, "n1"), &memberpb.DrainRequest{})
+		resp, err := m.Drain(callerContext(t, "n1"), &memberpb.DrainRequest{})
 		if err != nil || resp.GetTasks() != want || m.store.node().GetSpec().GetAvailability() != clusterpb.NodeSpec_AVAILABILITY_DRAIN {
 			t.Errorf("%d tasks run on a node that is %s, %v; want %d", resp.GetTasks(), m.store.node().GetSpec().GetAvailability(), err, want)
 		}
@@ -313,10 +313,10 @@ func TestDrainCountsTheCallersTasksThatHaveNotEnded(t *testing.T) {
 }
 
 // A leave whose response was lost is retried by a node that has already been removed.
-func TestLeaveForgetsTheCallerOnce(t *testing.T) {
+func TestLeaveIsIdempotent(t *testing.T) {
 	m := serverFor(t, worker)
 	for range 2 {
-		if _, err := m.Leave(by(t, "n1"), &memberpb.LeaveRequest{}); err != nil {
+		if _, err := m.Leave(callerContext(t, "n1"), &memberpb.LeaveRequest{}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -328,31 +328,31 @@ func TestLeaveForgetsTheCallerOnce(t *testing.T) {
 	}
 }
 
-func TestLeaveSaysWhyANodeHasToStay(t *testing.T) {
+func TestLeaveReportsRemovalError(t *testing.T) {
 	m := serverFor(t, manager)
 	m.stays = fmt.Errorf("the quorum would be lost: %w", errdefs.ErrFailedPrecondition)
-	if _, err := m.Leave(by(t, "n1"), &memberpb.LeaveRequest{}); !errdefs.IsFailedPrecondition(err) {
+	if _, err := m.Leave(callerContext(t, "n1"), &memberpb.LeaveRequest{}); !errdefs.IsFailedPrecondition(err) {
 		t.Errorf("error %v", err)
 	}
 }
 
 // A manager that cannot leave is not drained either.
-func TestDrainRefusesWhatLeaveWill(t *testing.T) {
+func TestDrainFailsIfLeaveWouldFail(t *testing.T) {
 	stays := fmt.Errorf("the quorum would be lost: %w", errdefs.ErrFailedPrecondition)
 	tests := map[string]struct {
 		role      clusterpb.NodeRole
 		removable error
 		refused   bool
 	}{
-		"a manager that has to stay": {manager, stays, true},
-		"a manager that may go":      {manager, nil, false},
-		"a worker":                   {worker, stays, false},
+		"manager that cannot be removed": {manager, stays, true},
+		"removable manager":              {manager, nil, false},
+		"a worker":                       {worker, stays, false},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			m := serverFor(t, tt.role)
 			m.store.removable = tt.removable
-			_, err := m.Drain(by(t, "n1"), &memberpb.DrainRequest{})
+			_, err := m.Drain(callerContext(t, "n1"), &memberpb.DrainRequest{})
 			if errdefs.IsFailedPrecondition(err) != tt.refused || !tt.refused && err != nil {
 				t.Errorf("error %v", err)
 			}
@@ -366,14 +366,14 @@ func TestDrainRefusesWhatLeaveWill(t *testing.T) {
 
 // Without a certificate from this cluster, a call has no effect and does not reveal whether the
 // node exists. For a removed node, only Leave succeeds.
-func TestEveryCallIsTheCallersOwn(t *testing.T) {
+func TestCallsRequireClusterMembership(t *testing.T) {
 	tests := map[string]struct {
 		ctx    context.Context
 		is     func(error) bool
 		leaves bool
 	}{
 		"without a certificate": {t.Context(), errdefs.IsPermissionDenied, false},
-		"by a node that left":   {by(t, "n9"), errdefs.IsNotFound, true},
+		"removed node":          {callerContext(t, "n9"), errdefs.IsNotFound, true},
 	}
 	for name, tt := range tests {
 		m := serverFor(t, manager)
@@ -394,21 +394,21 @@ func TestEveryCallIsTheCallersOwn(t *testing.T) {
 	}
 }
 
-func TestEveryCallSaysThatItIsNotCommitted(t *testing.T) {
+func TestCallsReportFailedProposals(t *testing.T) {
 	for method := range (&member{}).calls() {
 		t.Run(method, func(t *testing.T) {
 			m := serverFor(t, manager)
 			m.store.propose = fmt.Errorf("not the leader: %w", errdefs.ErrUnavailable)
-			if err := m.calls()[method](by(t, "n1")); !errdefs.IsUnavailable(err) {
+			if err := m.calls()[method](callerContext(t, "n1")); !errdefs.IsUnavailable(err) {
 				t.Errorf("error %v", err)
 			}
 		})
 	}
 }
 
-// TestIntroductionIsForTheBeginning checks that a drained node cannot reactivate itself.
-func TestIntroductionIsForTheBeginning(t *testing.T) {
-	for _, later := range []time.Duration{time.Hour, -time.Hour} { // by the clock of another leader
+// TestIntroduceIsOnlyAllowedAfterJoining checks that a drained node cannot reactivate itself.
+func TestIntroduceIsOnlyAllowedAfterJoining(t *testing.T) {
+	for _, later := range []time.Duration{time.Hour, -time.Hour} { // the next leader's clock is ahead or behind
 		testIntroductionIsOver(t, later)
 	}
 }
@@ -417,7 +417,7 @@ func testIntroductionIsOver(t *testing.T, later time.Duration) {
 	t.Helper()
 	m := serverFor(t, worker)
 	drained := clusterpb.NodeSpec_AVAILABILITY_DRAIN
-	if _, err := m.Introduce(by(t, "n1"), &memberpb.IntroduceRequest{Availability: drained}); err != nil {
+	if _, err := m.Introduce(callerContext(t, "n1"), &memberpb.IntroduceRequest{Availability: drained}); err != nil {
 		t.Fatal(err)
 	}
 	n := m.store.node()
@@ -425,11 +425,11 @@ func testIntroductionIsOver(t *testing.T, later time.Duration) {
 	m.store.state = storetest.ApplyAt(t, m.store.state, n.GetCreatedAt().AsTime().Add(later), state.ObserveNode(&raftpb.ObserveNode{
 		Id: "n1", Description: &clusterpb.NodeDescription{Hostname: "alpha"},
 	}))
-	_, err := m.Introduce(by(t, "n1"), &memberpb.IntroduceRequest{Availability: clusterpb.NodeSpec_AVAILABILITY_ACTIVE})
+	_, err := m.Introduce(callerContext(t, "n1"), &memberpb.IntroduceRequest{Availability: clusterpb.NodeSpec_AVAILABILITY_ACTIVE})
 	if !errdefs.IsPermissionDenied(err) || m.store.node().GetSpec().GetAvailability() != drained {
 		t.Errorf("got %v with node spec %v, want permission denied and the node still drained", err, m.store.node().GetSpec())
 	}
-	if _, err := m.Introduce(by(t, "n1"), &memberpb.IntroduceRequest{Availability: drained}); err != nil {
+	if _, err := m.Introduce(callerContext(t, "n1"), &memberpb.IntroduceRequest{Availability: drained}); err != nil {
 		t.Errorf("Introduce with the current availability: %v, want nil", err)
 	}
 }

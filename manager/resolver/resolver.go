@@ -95,11 +95,11 @@ func (r *Resolver) logClaims(ctx context.Context, s *state.State, name, pinned s
 }
 
 func (r *Resolver) resolve(ctx context.Context, s *state.State, name string, ref image.Ref, auth string) (content, error) {
-	held := holding(s, ref.Name())
+	held := findHolders(s, ref.Name())
 	if held.loaded != nil {
 		return heldContent(held.loaded), nil
 	}
-	found, err := r.ask(ctx, ref, auth)
+	found, err := r.queryRegistry(ctx, ref, auth)
 	if err == nil {
 		return found, nil
 	}
@@ -109,7 +109,7 @@ func (r *Resolver) resolve(ctx context.Context, s *state.State, name string, ref
 		found = inUse(s, ref.Name(), held.copies)
 	case errdefs.IsUnavailable(refusal):
 		found = heldContent(held.pulled)
-	default: // the registry rejected the login or the name, so the copy would never be refreshed
+	default: // the registry rejected the login or the name; a fallback copy would never be refreshed
 		return content{}, fmt.Errorf("image %q: %s, or use the copy that a manager pulled earlier: run \"muster image tag %[3]s %[3]s\" there: %[4]w",
 			name, refusal.Error(), ref.Familiar(), kindOf(refusal))
 	}
@@ -141,14 +141,14 @@ func heldContent(i *clusterpb.NodeImage) content {
 type holders struct {
 	loaded, pulled *clusterpb.NodeImage
 	worker         string
-	// copies are the digests of all images from archives that any node holds.
+	// copies holds the digests of all images that were loaded from an archive, on any node.
 	copies map[string]bool
 }
 
-// holding collects the images that managers store under a name. Every node runs the resolved image,
+// findHolders collects the images that managers store under a name. Every node runs the resolved image,
 // so a worker, which may be compromised, must not choose it. If managers disagree, the most recent
 // tag wins. The digest breaks ties, so that every manager returns the same result.
-func holding(s *state.State, name string) (h holders) {
+func findHolders(s *state.State, name string) (h holders) {
 	h.copies = make(map[string]bool)
 	for n := range s.Nodes() {
 		for _, i := range n.GetImages() {
@@ -170,9 +170,9 @@ func holding(s *state.State, name string) (h holders) {
 	return h
 }
 
-// inUse returns the copy that services have resolved the name to, if any. A name thus outlives the
-// manager that its image was loaded on, without trusting a worker. If services disagree, inUse
-// returns nothing.
+// inUse returns the copy that services have already resolved the name to, if any. The name then still
+// resolves after the loss of the manager that the image was loaded on, without trusting a worker. If
+// services disagree, inUse returns nothing.
 func inUse(s *state.State, name string, copies map[string]bool) (used content) {
 	for svc := range s.Services() {
 		for _, i := range svc.GetImages() {
@@ -212,8 +212,8 @@ func refusalOf(ref image.Ref, err error) *image.Refusal {
 	}
 }
 
-// kindOf returns the error kind of a failed lookup. It is never Unavailable: a cluster without
-// a leader returns that, and clients would retry.
+// kindOf returns the error kind of a failed lookup. It is never Unavailable, because clients would
+// mistake that for a missing leader and retry.
 func kindOf(refusal *image.Refusal) error {
 	if errdefs.IsNotFound(refusal) {
 		return errdefs.ErrNotFound
@@ -221,8 +221,8 @@ func kindOf(refusal *image.Refusal) error {
 	return errdefs.ErrFailedPrecondition
 }
 
-// ask queries the registry.
-func (r *Resolver) ask(ctx context.Context, ref image.Ref, auth string) (content, error) {
+// queryRegistry queries the registry.
+func (r *Resolver) queryRegistry(ctx context.Context, ref image.Ref, auth string) (content, error) {
 	timeout := r.Timeout
 	if timeout == 0 {
 		timeout = DefaultTimeout

@@ -29,10 +29,10 @@ type group struct {
 	tolerated   []constraint.Toleration
 	affinities  []affinity
 	maxPerNode  int                 // 0 is no limit
-	volumes     []*clusterpb.Volume // those with a topology
+	volumes     []*clusterpb.Volume // volumes with a required or preferred topology
 	superseded  []string            // IDs of the nodes with a superseded copy of a volume
 
-	copies   map[*host]int // wanted tasks of the service, shared by its groups; set by survey
+	copies   map[*host]int // wanted tasks of the service, shared by its groups; set by newCluster
 	failures map[*host]int // recent failures of this spec
 
 	tree *branch
@@ -40,8 +40,9 @@ type group struct {
 	refused map[reason]int
 	// unplaced are the tasks that no node took.
 	unplaced []*unplaced
-	// unsettled is set if writing a reason was deferred because the previous one is too recent.
-	unsettled bool
+	// reasonDeferred is set if an update of a pending reason was deferred because the last one is too
+	// recent.
+	reasonDeferred bool
 }
 
 // unplaced is a task that currently fits on no node.
@@ -57,7 +58,7 @@ type unplaced struct {
 type affinity struct {
 	constraint.Affinity
 
-	copies map[*host]int // of that service; nil when there is none
+	copies map[*host]int // task counts of the referenced service; nil if there is no such service
 }
 
 func (a affinity) metBy(h *host) bool {
@@ -74,9 +75,9 @@ type groupKey struct {
 	superseded string
 }
 
-// waiting returns the tasks without a node in groups, ordered by priority and then
+// pendingGroups returns the tasks without a node in groups, ordered by priority and then
 // by their oldest task.
-func waiting(s *state.State) []*group {
+func pendingGroups(s *state.State) []*group {
 	byKey := make(map[groupKey]*group)
 	var groups []*group
 	for t := range s.UnassignedTasks() {
@@ -141,9 +142,9 @@ func newGroup(t *clusterpb.Task) *group {
 	return g
 }
 
-// pull returns the total weight of the affinities that a node satisfies, measured in tasks of the
-// service.
-func (g *group) pull(h *host) (sum int) {
+// affinityWeight returns the total weight of the affinities that a node satisfies. A weight of 1
+// offsets one task of the service on that node.
+func (g *group) affinityWeight(h *host) (sum int) {
 	for _, a := range g.affinities {
 		if a.metBy(h) {
 			sum += a.Weight
@@ -156,23 +157,23 @@ func (g *group) pull(h *host) (sum int) {
 }
 
 // choose returns the best node for the task, or nil if there is none. A task of a global service is
-// bound to its node from the start. If that node cannot take it, waits is the reason.
+// bound to its node from the start. If that node cannot take it, the second result is the reason.
 func (g *group) choose(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	if h, waits = g.destination(t, c); h != nil || waits != "" {
 		return h, waits
 	}
 	if t.GetSlotNodeId() == "" {
-		if h = g.besideReaders(t, c); h != nil {
+		if h = g.nodeWithReaders(t, c); h != nil {
 			return h, ""
 		}
 		if g.tree == nil {
-			g.judge(c)
+			g.filterNodes(c)
 		}
 		return g.pick(t, c), ""
 	}
 	why := notReady // the node is gone, so the slot is about to be removed
 	if h = c.byID[t.GetSlotNodeId()]; h != nil {
-		why = g.refuses(h)
+		why = g.rejectionReason(h)
 	}
 	if why == "" || g.inherit(t, c) != nil {
 		return h, ""
@@ -180,10 +181,10 @@ func (g *group) choose(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	return h, g.explain(map[reason]int{why: 1})
 }
 
-// judge runs every node through the filters and arranges those that pass.
-func (g *group) judge(c *cluster) {
-	g.tree = c.arrange(g, func(h *host) bool {
-		why := g.refuses(h)
+// filterNodes runs the filters on every node and builds the preference tree from the nodes that pass.
+func (g *group) filterNodes(c *cluster) {
+	g.tree = c.buildTree(g, func(h *host) bool {
+		why := g.rejectionReason(h)
 		if why != "" {
 			g.refused[why]++
 		}
@@ -200,7 +201,7 @@ func (g *group) pick(t *clusterpb.Task, c *cluster) *host {
 			return g.inherit(t, c)
 		}
 		// Other groups may have used this node's capacity since it was filtered.
-		why := g.lacks(s.host)
+		why := g.capacityShortfall(s.host)
 		if why == "" {
 			return s.host
 		}
@@ -221,11 +222,11 @@ func (g *group) inherit(t *clusterpb.Task, c *cluster) *host {
 		return nil
 	}
 	h := c.byID[old.GetNodeId()]
-	if h == nil || g.mismatches(h) != "" {
+	if h == nil || g.staticMismatch(h) != "" {
 		return nil
 	}
 	h.release(old)
-	if g.lacks(h) == "" {
+	if g.capacityShortfall(h) == "" {
 		h.stopping = slices.DeleteFunc(h.stopping, func(s *clusterpb.Task) bool { return s == old })
 		return h // t takes over the reservations of old
 	}

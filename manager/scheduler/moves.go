@@ -41,13 +41,13 @@ type balance struct {
 type domain struct {
 	copies int
 	within map[string]*domain
-	// heaviest has a movable task, and lightest has capacity for one.
+	// heaviest is the most loaded node with a movable task; lightest is the least loaded with capacity.
 	heaviest, lightest *site
 }
 
 // site is a node's state during a rebalance.
 type site struct {
-	seat
+	candidate
 	domains []*domain         // enclosing domains, widest first
 	movable []*clusterpb.Task // by slot
 	open    bool              // it can take a task
@@ -55,12 +55,12 @@ type site struct {
 
 func newBalance(s *state.State, svc *clusterpb.Service, now time.Time) *balance {
 	g := newGroup(slot.Current(svc).Task("", slot.Slot{}, now))
-	c := survey(s, []*group{g}, now)
+	c := newCluster(s, []*group{g}, now)
 	b := &balance{group: g, domains: []*domain{{within: make(map[string]*domain)}}}
 	movable := c.movable(svc, slot.Group(s.TasksOf(svc.GetId())))
 	for _, h := range c.hosts {
-		at := &site{seat: *c.seat(g, h), domains: b.domainsOf(h), movable: movable[h]}
-		at.open = !at.failing && g.refuses(h) == ""
+		at := &site{candidate: *c.newCandidate(g, h), domains: b.domainsOf(h), movable: movable[h]}
+		at.open = !at.failing && g.rejectionReason(h) == ""
 		for _, d := range at.domains {
 			d.copies += at.copies
 		}
@@ -105,15 +105,15 @@ func (b *balance) domainsOf(h *host) []*domain {
 	return path
 }
 
-// compare orders two nodes by load as placement does, after a number of tasks has
-// been taken from the first.
+// compare orders two nodes by load, as placement does. The parameter taken is the number of tasks to
+// subtract from s first.
 func (s *site) compare(o *site, taken int) int {
 	for i, d := range s.domains {
 		if order := cmp.Compare(d.copies-taken, o.domains[i].copies); d != o.domains[i] && order != 0 {
 			return order
 		}
 	}
-	return cmp.Or(cmp.Compare(s.copies-s.pull-taken, o.copies-o.pull), cmp.Compare(s.host.tasks-taken, o.host.tasks))
+	return cmp.Or(cmp.Compare(s.copies-s.affinityWeight-taken, o.copies-o.affinityWeight), cmp.Compare(s.host.tasks-taken, o.host.tasks))
 }
 
 // next returns the source and destination of the next move, or nil. A node above the service's
@@ -166,26 +166,26 @@ func (b *balance) move(from, to *site) *clusterpb.Task {
 	return t
 }
 
-// count adds to the copies on a node.
+// count adjusts the number of the service's tasks on a node.
 func (b *balance) count(s *site, copies int) {
 	s.copies += copies
 	b.group.copies[s.host] += copies
 	for _, d := range s.domains {
 		d.copies += copies
 	}
-	s.open = !s.failing && b.group.refuses(s.host) == ""
+	s.open = !s.failing && b.group.rejectionReason(s.host) == ""
 }
 
-// destination returns the node that a rebalance chose for the task, or the reason why the task must
-// wait: a move never preempts. It returns neither if the task may run anywhere, which includes the
-// case that its slot has no other task.
+// destination returns the node that a rebalance chose for the task. If the task does not fit there, it
+// returns the reason to wait, because a move never preempts. Both results are empty if the task may run
+// anywhere, for example because its slot has no other task.
 func (g *group) destination(t *clusterpb.Task, c *cluster) (h *host, waits string) {
 	if t.GetMoveTo() == "" {
 		return nil, ""
 	}
 	why := notReady
 	if h = c.byID[t.GetMoveTo()]; h != nil {
-		why = g.refuses(h)
+		why = g.rejectionReason(h)
 	}
 	if why == "" {
 		return h, ""

@@ -19,8 +19,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// askTimeout limits the query to one manager, which runs its installed binary to respond.
-const askTimeout = 20 * time.Second
+// queryTimeout is the timeout for querying one manager. The manager has to run its installed binary to
+// respond.
+const queryTimeout = 20 * time.Second
 
 // Store is the part of the replicated store that the server uses.
 type Store interface {
@@ -39,7 +40,7 @@ func AskOver(dial func(id, addr string) (*grpc.ClientConn, error)) Ask {
 			return nil, err
 		}
 		defer conn.Close()
-		ctx, cancel := context.WithTimeout(ctx, askTimeout)
+		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
 		return upgradepb.NewProgramServiceClient(conn).GetProgram(ctx, &upgradepb.GetProgramRequest{})
 	}
@@ -78,8 +79,8 @@ func (s *Server) FinalizeUpgrade(ctx context.Context, r *upgradepb.FinalizeUpgra
 	return resp, s.Store.Propose(ctx, state.RaiseFormat(format.Newest, readers))
 }
 
-// checkReader returns an error if a manager's response shows that it cannot read the newest format,
-// now or after its next restart. The text continues a sentence about the manager.
+// checkReader returns an error if a manager's response shows that it cannot read the newest format, now
+// or after its next restart. The error text is a predicate, to be appended to the manager's name.
 func checkReader(p *upgradepb.GetProgramResponse, err error) error {
 	switch {
 	case err != nil && !call.IsUnknownMethod(err):

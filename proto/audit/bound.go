@@ -15,7 +15,7 @@ import (
 // Size limits of a record, in bytes.
 const (
 	maxText    = 512
-	maxName    = 128 // of each part of an attribution
+	maxName    = 128 // for each field of an attribution
 	maxRequest = 4 << 10
 	// maxObjects is enough to name each object of the largest stack.
 	maxObjects = 160 << 10
@@ -23,9 +23,9 @@ const (
 	overhead = 48
 )
 
-// misplaced matches credentials that were typed where a name belongs: the cluster's tokens
+// credentialPattern matches credentials that were typed where a name belongs: the cluster's tokens
 // and keys, and the login in a URL or an image reference.
-var misplaced = regexp.MustCompile(`(MSTR|MSTRUSR|SWMTKN|SWMKEY)-1-[^\s"]+|AGE-SECRET-KEY-[^\s"]+|[^\s/"]+@[^\s/@]+/`)
+var credentialPattern = regexp.MustCompile(`(MSTR|MSTRUSR|SWMTKN|SWMKEY)-1-[^\s"]+|AGE-SECRET-KEY-[^\s"]+|[^\s/"]+@[^\s/@]+/`)
 
 // login matches the credentials in a URL, which may have no path or may have a slash in its
 // password.
@@ -35,7 +35,7 @@ func line(s string) string { return bounded(s, maxText) }
 
 func bounded(s string, limit int) string {
 	if strings.ContainsAny(s, "-@") {
-		s = misplaced.ReplaceAllLiteralString(login.ReplaceAllLiteralString(s, "://"+fields.Hidden+"@"), fields.Hidden)
+		s = credentialPattern.ReplaceAllLiteralString(login.ReplaceAllLiteralString(s, "://"+fields.Hidden+"@"), fields.Hidden)
 	}
 	return strings.ReplaceAll(strings.ReplaceAll(text.Clean(s, limit), "\n", " "), "\t", " ")
 }

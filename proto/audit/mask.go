@@ -28,18 +28,18 @@ var shownFields = strings.Fields( //nolint:gochecknoglobals // a constant
 	taints target task task_id time_zone tls_sans to tolerations user username_claim version CreateDashboardLinkRequest.role
 	Grant.labels NodeSpec.labels`)
 
-// storedFields are shown only once they are stored. Validation keeps keys out of them, but a
-// rejected request may contain one.
+// storedFields are shown in stored objects but not in requests. Validation keeps private keys out of
+// these fields, but a rejected request may contain one.
 var storedFields = []protoreflect.FullName{ //nolint:gochecknoglobals // a constant
 	"cluster.v1.BackupSpec.destination", "cluster.v1.BackupSpec.recipients", "cluster.v1.BackupSpec.s3_endpoint",
 }
 
-// maxListed is the request size, in bytes, above which lists and maps are omitted. Iterating over a
+// maxRequestWithLists is the request size, in bytes, above which lists and maps are omitted. Iterating over a
 // million elements would take seconds, and anyone can send a request that is denied.
-const maxListed = 256 << 10
+const maxRequestWithLists = 256 << 10
 
-// program matches the name of an executable, but not a full command line or a variable.
-var program = regexp.MustCompile(`^[\w./+-]+$`)
+// executablePattern matches the name of an executable, but not a full command line or a variable.
+var executablePattern = regexp.MustCompile(`^[\w./+-]+$`)
 
 // Shown reports whether a record may contain the value of a field.
 func Shown(f protoreflect.FieldDescriptor) bool {
@@ -69,13 +69,13 @@ func Request(m proto.Message) map[string]string {
 		args = slices.Concat(open.GetStart().GetExec().GetCommand().GetArgs(), open.GetStart().GetDebug().GetCommand().GetArgs())
 	}
 	set := make(map[string]string)
-	if size := proto.Size(m); size > maxListed {
+	if size := proto.Size(m); size > maxRequestWithLists {
 		m, set["request_bytes"] = withoutLists(m.ProtoReflect()).Interface(), strconv.Itoa(size)
 	}
 	for _, c := range fields.Masked(m.ProtoReflect().Type().Zero().Interface(), m, Shown) {
 		set[c.GetField()] = c.GetTo()
 	}
-	if len(args) > 0 && program.MatchString(args[0]) {
+	if len(args) > 0 && executablePattern.MatchString(args[0]) {
 		set["program"] = args[0]
 	}
 	return set
@@ -96,22 +96,22 @@ func withoutLists(m protoreflect.Message) protoreflect.Message {
 	return short
 }
 
-// Reason returns the part of a call's error that a record may contain. Errors quote rejected input,
-// so this is only the error kind, except for a denial that repeats no redacted part of the request.
-// request may be nil.
+// Reason returns the part of a call's error that is safe to record. Errors quote rejected input, so this
+// is normally only the error kind. The message of a denial is kept if it contains no redacted part of the
+// request. The request may be nil.
 func Reason(err error, request proto.Message) string {
 	switch why := line(err.Error()); {
 	case call.IsNoLeader(err):
 		return "no leader"
-	case ResultOf(err) == Denied && (request == nil || !repeats(why, request)):
+	case ResultOf(err) == Denied && (request == nil || !leaksRedacted(why, request)):
 		return why
 	}
 	return errdefs.Resolve(err).Error()
 }
 
-// repeats reports whether message contains part of a redacted string of the request: eight
+// leaksRedacted reports whether message contains part of a redacted string of the request: eight
 // consecutive bytes, or all of a shorter string. Fewer than four bytes match by chance too often.
-func repeats(message string, request proto.Message) (found bool) {
+func leaksRedacted(message string, request proto.Message) (found bool) {
 	const shortest, run = 4, 8
 	parts := make(map[string]bool)
 	for i := range message {

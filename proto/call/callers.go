@@ -19,11 +19,11 @@ const (
 	// Local callers came through the unix socket of a node's daemon, which only
 	// root can open.
 	Local
-	// Reader is a worker that has been granted read access ([GrantsRead]). It
-	// appears in rules only: its principal is a Worker.
+	// Reader is a worker that has been granted read access ([GrantsRead]). It is used only in rules. The
+	// principal of such a caller has the kind Worker.
 	Reader
-	// Person callers presented a user's credential. Rules do not list them and specify a
-	// [Rule.Permission] instead.
+	// Person callers presented a user's credential. A rule does not list Person among its callers. It
+	// specifies a [Rule.Permission] instead.
 	Person
 )
 
@@ -34,7 +34,7 @@ const (
 )
 
 // kinds maps each kind of caller to its proto enum value and display name.
-var kinds = []struct { //nolint:gochecknoglobals // a table that nobody changes
+var kinds = []struct { //nolint:gochecknoglobals // read-only table
 	set  Callers
 	word callpb.Caller
 	name string
@@ -47,8 +47,8 @@ var kinds = []struct { //nolint:gochecknoglobals // a table that nobody changes
 	{Person, callpb.Caller_CALLER_PERSON, "users"},
 }
 
-// setOf returns the set for one proto enum value. It is empty for values from a newer version.
-func setOf(word callpb.Caller) Callers {
+// callersFromProto returns the set for one proto enum value. It is empty for values from a newer version.
+func callersFromProto(word callpb.Caller) Callers {
 	for _, k := range kinds {
 		if k.word == word {
 			return k.set
@@ -57,8 +57,8 @@ func setOf(word callpb.Caller) Callers {
 	return 0
 }
 
-// wordOf returns the proto enum value of a single kind.
-func wordOf(c Callers) callpb.Caller {
+// callerToProto returns the proto enum value of a single kind.
+func callerToProto(c Callers) callpb.Caller {
 	for _, k := range kinds {
 		if k.set == c {
 			return k.word

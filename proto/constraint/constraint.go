@@ -32,14 +32,14 @@ var (
 
 // Constraint is one condition on a node.
 type Constraint struct {
-	// Key is one of the known keys; labels include their name.
+	// Key is one of the known keys. A label key includes the label's name.
 	Key string
 	// Not is true for != and false for ==.
 	Not bool
 	// Value is the value to compare with, without surrounding spaces.
 	Value string
 
-	prefix netip.Prefix // of node.ip
+	prefix netip.Prefix // the parsed Value if Key is node.ip
 }
 
 // String returns the constraint as it is written in a spec.
@@ -195,8 +195,8 @@ func Attribute(n *clusterpb.Node, key string) string {
 	return ""
 }
 
-// ParseSpread checks a key that replicas are spread over: a node label or an
-// engine label. An error is errdefs.ErrInvalidArgument.
+// ParseSpread validates the key of a spread preference, which must be a node label or an engine label.
+// Errors are errdefs.ErrInvalidArgument.
 func ParseSpread(key string) error {
 	if knownKey(key) && (strings.HasPrefix(key, nodeLabels) || strings.HasPrefix(key, engineLabels)) {
 		return nil
@@ -207,13 +207,13 @@ func ParseSpread(key string) error {
 // SameArchitecture reports whether two architectures are equal, accepting both Go and uname names.
 func SameArchitecture(a, b string) bool { return architecture(a) == architecture(b) }
 
-// unames returns pairs of an architecture's Go name and its uname(2) name.
-func unames() [][2]string { return [][2]string{{"amd64", "x86_64"}, {"arm64", "aarch64"}} }
+// archAliases returns pairs of an architecture's Go name and its uname(2) name.
+func archAliases() [][2]string { return [][2]string{{"amd64", "x86_64"}, {"arm64", "aarch64"}} }
 
 // Uname returns the uname(2) name of a Go architecture, which is the form that Docker nodes report.
 // An architecture without such an alias is returned unchanged.
 func Uname(arch string) string {
-	for _, pair := range unames() {
+	for _, pair := range archAliases() {
 		if arch == pair[0] {
 			return pair[1]
 		}
@@ -223,7 +223,7 @@ func Uname(arch string) string {
 
 func architecture(s string) string {
 	s = strings.ToLower(s)
-	for _, pair := range unames() {
+	for _, pair := range archAliases() {
 		if s == pair[1] {
 			return pair[0]
 		}

@@ -14,7 +14,7 @@ type Option struct {
 	Name string
 	// Short is an alias for Name, or "".
 	Short string
-	// Does completes "the network …" in help: "encrypts what its tasks send".
+	// Does describes the option in the help text. It completes the sentence "the network …".
 	Does string
 	// Values describes the allowed values, such as "a number from 1280 to 9000". Valid reports
 	// whether a value is allowed. "--opt NAME" alone has the value "".
@@ -29,12 +29,12 @@ var options = []Option{ //nolint:gochecknoglobals // a constant
 		Name: mtu, Short: "mtu", Does: "limits packets to this many bytes",
 		Values: "a number of bytes from 1280 to 65535", Valid: func(value string) bool {
 			n, err := strconv.ParseUint(value, 10, 16)
-			return err == nil && n >= leastMTU
+			return err == nil && n >= minMTU
 		},
 	},
 	{
 		Name: Encrypted, Does: "encrypts its traffic between nodes",
-		Values: "true or false", Valid: isSwitch,
+		Values: "true or false", Valid: isBoolValue,
 	},
 	{
 		Name: policy, Does: "rejects connections that a service does not allow (--allow-from)",
@@ -42,14 +42,14 @@ var options = []Option{ //nolint:gochecknoglobals // a constant
 	},
 	{
 		Name: hostAccess, Does: "lets its tasks connect to any port of their own node",
-		Values: "true or false", Valid: isSwitch,
+		Values: "true or false", Valid: isBoolValue,
 	},
 }
 
 const (
 	mtu = "com.docker.network.driver.mtu"
-	// leastMTU is the minimum link MTU for IPv6 (RFC 8200, 5).
-	leastMTU = 1280
+	// minMTU is the minimum link MTU for IPv6 (RFC 8200, 5).
+	minMTU = 1280
 
 	policy     = "policy"
 	policyDeny = "deny"
@@ -70,11 +70,11 @@ const Encrypted = "encrypted"
 // network is. See Network.encrypted.
 func IsEncrypted(n *clusterpb.NetworkSpec) bool { return isOn(n.GetOptions(), Encrypted) }
 
-// HasHostAccess reports whether tasks in a network with these options may call all
-// ports of their own node, and not only the published ones.
+// HasHostAccess reports whether tasks in a network with these options may connect to all ports of their
+// own node, not only to the published ones.
 func HasHostAccess(options map[string]string) bool { return isOn(options, hostAccess) }
 
-func isSwitch(value string) bool {
+func isBoolValue(value string) bool {
 	_, ok := on(value)
 	return ok
 }

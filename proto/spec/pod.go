@@ -15,7 +15,7 @@ import (
 
 const (
 	maxContainers = 16
-	// maxContainerName keeps TASK.NAME within the 76 bytes that containerd allows an id.
+	// maxContainerName keeps TASK.NAME within containerd's limit of 76 bytes for an ID.
 	maxContainerName = 40
 )
 
@@ -30,7 +30,7 @@ func validatePod(t *clusterpb.TaskSpec) error {
 	if main.GetRole() != clusterpb.ContainerSpec_ROLE_UNSPECIFIED || main.GetName() != "" || main.GetLimits() != nil || main.GetReservations() != nil {
 		return invalid("the first container is the main one: it has no role and no name, and its resources are set on the task")
 	}
-	return cmp.Or(validateNames(t), validateContainer(main))
+	return cmp.Or(validateHostSettings(t), validateContainer(main))
 }
 
 // validateAuxContainers checks the init containers and sidecars of a service.
@@ -60,7 +60,7 @@ func validatePodName(what, name string) error {
 	return validatePattern(what, containerName, maxContainerName, "1 to 40 lower-case letters and digits, with single hyphens between them", name)
 }
 
-// narrow returns the service with only container i in its task.
+// narrow returns the service spec reduced to container i of its task.
 func narrow(s *clusterpb.ServiceSpec, i int) *clusterpb.ServiceSpec {
 	one := proto.CloneOf(s)
 	one.Task = pod.NarrowSpec(s.GetTask(), i)

@@ -29,14 +29,14 @@ type EnvFile struct {
 	InvalidLine int
 }
 
-// assignment matches a comment or an assignment of a file that compose-go has accepted. The
-// groups are the name, a quoted value, the rest of its line, and an unquoted value.
+// assignment matches a comment or an assignment in an env file that compose-go has accepted. The
+// groups are the name, a quoted value, the text after the closing quote, and an unquoted value.
 var assignment = regexp.MustCompile(`#.*|(?:export\s+)?([^\s=:#]+)[^\S\n]*[=:][^\S\n]*` +
 	`(?:((?s:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'))(.*)|(.*))`)
 
-// ReadEnvFile parses the file at path and refers to it as name in errors. Values can refer to the
-// variables from lookup and to earlier lines. It warns, with remedy, about each value that loses
-// text.
+// ReadEnvFile parses the file at path. Errors use name as the file name. Values can refer to the
+// variables from lookup and to earlier lines. It warns about each value that loses text during
+// parsing, and appends remedy to the warning.
 func (m *Model) ReadEnvFile(path, name string, lookup dotenv.LookupFn, remedy string) (EnvFile, error) {
 	content, err := ReadFile(path)
 	if err != nil {
@@ -61,7 +61,7 @@ func (m *Model) ReadEnvFile(path, name string, lookup dotenv.LookupFn, remedy st
 		if key == "" {
 			continue
 		}
-		for _, loss := range losses(match, either(lookup, defined.Resolve)) {
+		for _, loss := range describeLostText(match, chainLookups(lookup, defined.Resolve)) {
 			m.warn(at, fmt.Sprintf("the value of %s %s; %s", key, loss, remedy))
 		}
 		if defined[key] = f.Variables[key]; !utf8.ValidString(defined[key]) {
@@ -71,10 +71,10 @@ func (m *Model) ReadEnvFile(path, name string, lookup dotenv.LookupFn, remedy st
 	return f, nil
 }
 
-// losses describes the text that the parser silently drops from an [assignment]. The descriptions
+// describeLostText describes the text that the parser silently drops from an [assignment]. The descriptions
 // never quote the value. They name a variable only if it is in braces, because in pa$word the
 // variable name is part of the password.
-func losses(match []string, lookup dotenv.LookupFn) (found []string) {
+func describeLostText(match []string, lookup dotenv.LookupFn) (found []string) {
 	quoted, rest := match[2], strings.TrimSpace(match[3])
 	unquoted, comment, _ := strings.Cut(match[4], " #")
 	if rest != "" && rest[0] != '#' {
@@ -98,7 +98,7 @@ func losses(match []string, lookup dotenv.LookupFn) (found []string) {
 	return found
 }
 
-func either(first, second dotenv.LookupFn) dotenv.LookupFn {
+func chainLookups(first, second dotenv.LookupFn) dotenv.LookupFn {
 	return func(name string) (string, bool) {
 		if value, ok := first(name); ok {
 			return value, true
@@ -112,7 +112,7 @@ func either(first, second dotenv.LookupFn) dotenv.LookupFn {
 func (m *Model) addVariables(environment types.Mapping, paths []string) error {
 	fromFiles := make(types.Mapping)
 	for _, path := range paths {
-		f, err := m.ReadEnvFile(path, path, either(environment.Resolve, fromFiles.Resolve), QuoteRemedy)
+		f, err := m.ReadEnvFile(path, path, chainLookups(environment.Resolve, fromFiles.Resolve), QuoteRemedy)
 		if err != nil {
 			return errtext.Invalidf("%w", err)
 		}
@@ -122,9 +122,9 @@ func (m *Model) addVariables(environment types.Mapping, paths []string) error {
 	return nil
 }
 
-// checkIncludedEnvFiles adds warnings for the env files of included projects, which compose-go
-// reads itself. dir is the project directory of docs, and parents are the documents that include
-// docs.
+// checkIncludedEnvFiles adds warnings for the env files of included projects, which compose-go reads
+// itself. docs are the documents to check, dir is their project directory, and parents are the
+// documents that include them.
 func (m *Model) checkIncludedEnvFiles(docs, parents []node, dir string, environment types.Mapping) {
 	for _, doc := range docs {
 		if slices.Contains(parents, doc) {

@@ -20,15 +20,16 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// Logs shows the last lines of a service or a task. The parameters "q", "since", "until"
-// and "tail" are --grep and so on of "service logs", but tail counts all tasks together.
+// Logs shows the last log lines of a service or a task. The parameters "q", "since", "until" and "tail"
+// correspond to --grep, --since, --until and --tail of "service logs". Unlike --tail, "tail" limits the
+// total over all tasks.
 var Logs = Content{template: "logs", load: loadLogs, Refresh: refreshFast}
 
 // maxLine is the maximum number of characters shown per line.
 const maxLine = 2000
 
-// colours matches the escape sequences that color terminal output.
-var colours = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\x1b\[[0-9;]*m`) })
+// colorEscapes matches the escape sequences that color terminal output.
+var colorEscapes = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\x1b\[[0-9;]*m`) })
 
 type logs struct {
 	Lines    []logLine
@@ -52,8 +53,8 @@ func loadLogs(ctx context.Context, r *Request, s *Subject) (any, error) {
 	if err != nil {
 		return data, err
 	}
-	// Each task sends its own tail. Skip lines older than the last full page, which cannot appear on
-	// the next.
+	// Each task sends its own tail. If the previous load filled the page, older lines cannot appear
+	// on it, so do not request them.
 	if r.oldestLine.AsTime().After(asked.since.AsTime()) {
 		asked.since, r.oldestLine = r.oldestLine, nil
 	}
@@ -101,7 +102,7 @@ func logLines(messages []*logspb.LogMessage, tasks []*clusterpb.Task) (lines []l
 
 // printableLine converts arbitrary bytes to a printable line of limited length.
 func printableLine(data []byte) string {
-	line := strings.ToValidUTF8(colours().ReplaceAllString(string(data), ""), "\uFFFD")
+	line := strings.ToValidUTF8(colorEscapes().ReplaceAllString(string(data), ""), "\uFFFD")
 	line = strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    ")
 	return human.Ellipsis(human.Printable(line), maxLine)
 }

@@ -34,7 +34,7 @@ func example(tb testing.TB) view {
 	return v
 }
 
-func TestShapes(t *testing.T) {
+func TestSummaryAndInspectJSON(t *testing.T) {
 	v := example(t)
 	for name, shape := range map[string]any{"summary": summaryOf(v, time.Unix(1310, 0)), "details": detailsOf(v)} {
 		data, err := json.MarshalIndent(shape, "", "  ")
@@ -76,7 +76,7 @@ func TestCPULoad(t *testing.T) {
 	}
 }
 
-// filterCases holds space-separated filters, keyed by their result for the example.
+// filterCases maps an expected result to space-separated filters for the example container.
 var filterCases = map[string][]string{
 	"true": {
 		"", "ancestor=nginx:1.29", "ancestor=abcd", "since=older", "expose=50-60/udp", "publish=8080", "health=healthy", "id=task0", "is-task=true",
@@ -149,7 +149,7 @@ func FuzzExec(f *testing.F) {
 	})
 }
 
-func TestRegistryForgetsOnlyWhatDoesNotRun(t *testing.T) {
+func TestRegistryNeverEvictsRunningExecs(t *testing.T) {
 	var r registry
 	third := &insidepb.Command{Args: []string{strings.Repeat("x", registryBytes/3)}}
 	run := func(name string) (*exec, error) {

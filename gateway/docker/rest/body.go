@@ -19,8 +19,8 @@ import (
 // maxBody limits a JSON body, in bytes. The largest bodies are base64-encoded configs.
 const maxBody = 4 << 20
 
-// maxValues limits the number of values in a body, counted by commas and opening brackets. The
-// three bytes "{}," can decode to a large struct.
+// maxValues limits the number of JSON values in a body, estimated by counting commas and opening
+// brackets. maxBody alone is not enough, because the three bytes "{}," can decode to a large struct.
 const maxValues = 100_000
 
 // Decode reads the JSON body into the struct that v points to; see [Unmarshal]. Without a body it
@@ -77,7 +77,7 @@ func Unmarshal(data []byte, v any) error {
 		// The path contains names of embedded Go structs, so only its last element is the client's
 		// field.
 		field := wrong.Field[strings.LastIndex(wrong.Field, ".")+1:]
-		return Invalidf("invalid JSON: %s: expected %s, got %s", cmp.Or(field, "the body"), expected(wrong.Type), wrong.Value)
+		return Invalidf("invalid JSON: %s: expected %s, got %s", cmp.Or(field, "the body"), describeJSONType(wrong.Type), wrong.Value)
 	}
 	if err != nil {
 		return Invalidf("invalid JSON: %s", strings.TrimPrefix(err.Error(), "json: "))
@@ -85,11 +85,11 @@ func Unmarshal(data []byte, v any) error {
 	return nil
 }
 
-// expected describes the JSON representation of type t.
-func expected(t reflect.Type) string {
+// describeJSONType describes the JSON representation of type t.
+func describeJSONType(t reflect.Type) string {
 	switch v := reflect.Zero(t); {
 	case t.Kind() == reflect.Pointer:
-		return expected(t.Elem())
+		return describeJSONType(t.Elem())
 	case t.Kind() == reflect.String, reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]()):
 		return "a string"
 	case t == reflect.TypeFor[[]byte]():
@@ -109,7 +109,8 @@ func expected(t reflect.Type) string {
 	}
 }
 
-// checkFields strictly decodes the non-empty fields of data a second time.
+// checkFields rejects unknown fields that have non-empty values. It drops the empty fields and decodes
+// the rest again in strict mode.
 func checkFields(data []byte, t reflect.Type) error {
 	var fields map[string]any
 	loose := json.NewDecoder(bytes.NewReader(data))

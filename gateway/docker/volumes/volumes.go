@@ -75,7 +75,7 @@ func satisfies(v *clusterpb.Volume, r *controlpb.CreateVolumeRequest) bool {
 
 func (a api) update(ctx context.Context, c *rest.Call) error {
 	var body struct{ Spec volume.ClusterVolumeSpec }
-	// Not ObjectVersion: a volume that is only referenced by a service has version 0.
+	// ObjectVersion would reject 0, the version of a volume that only a service's spec references.
 	version, err := c.Int("version", 0)
 	if err := cmp.Or(err, c.Decode(&body)); err != nil {
 		return err
@@ -140,7 +140,7 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 	if !named {
 		return c.JSON(http.StatusOK, report)
 	}
-	all, err := a.ownVolumes(ctx)
+	all, err := a.localOnlyVolumes(ctx)
 	if err != nil {
 		return err
 	}
@@ -159,9 +159,9 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 	return c.JSON(http.StatusOK, report)
 }
 
-// ownVolumes returns the volumes that have no copy on another node. On a worker it returns none.
+// localOnlyVolumes returns the volumes that have no copy on another node. On a worker it returns none.
 // Docker users expect a prune to affect only one node's data.
-func (a api) ownVolumes(ctx context.Context) ([]*controlpb.VolumeView, error) {
+func (a api) localOnlyVolumes(ctx context.Context) ([]*controlpb.VolumeView, error) {
 	self, err := a.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
 	if err != nil {
 		return nil, err

@@ -12,26 +12,26 @@ import (
 	"github.com/miekg/dns"
 )
 
-func TestChoose(t *testing.T) {
+func TestSelectServers(t *testing.T) {
 	for name, tt := range map[string]struct{ conf, resolved, want string }{
-		"as listed":         {"search a.example\n# comment\nnameserver 192.0.2.1\nnameserver\t2001:db8::1\n", "", "[192.0.2.1:53 [2001:db8::1]:53]"},
-		"twice":             {"nameserver 192.0.2.1\nnameserver 192.0.2.1", "", "[192.0.2.1:53]"},
-		"zone":              {"nameserver fe80::1%eth0", "", "[[fe80::1%eth0]:53]"},
-		"stub":              {"nameserver 127.0.0.53\noptions edns0", "nameserver 192.0.2.7\nnameserver 192.0.2.8", "[192.0.2.7:53 192.0.2.8:53]"},
-		"stub without file": {"nameserver 127.0.0.53", "", "[127.0.0.53:53]"},
-		"stub and another":  {"nameserver 127.0.0.53\nnameserver 192.0.2.1", "nameserver 192.0.2.7", "[192.0.2.1:53 192.0.2.7:53]"},
-		"of the node's own": {"nameserver 127.0.0.1", "nameserver 192.0.2.7", "[127.0.0.1:53]"},
-		"none":              {"nameserver nonsense\nnameserver", "nameserver 192.0.2.7", "[8.8.8.8:53 8.8.4.4:53]"},
+		"as listed":                {"search a.example\n# comment\nnameserver 192.0.2.1\nnameserver\t2001:db8::1\n", "", "[192.0.2.1:53 [2001:db8::1]:53]"},
+		"twice":                    {"nameserver 192.0.2.1\nnameserver 192.0.2.1", "", "[192.0.2.1:53]"},
+		"zone":                     {"nameserver fe80::1%eth0", "", "[[fe80::1%eth0]:53]"},
+		"stub":                     {"nameserver 127.0.0.53\noptions edns0", "nameserver 192.0.2.7\nnameserver 192.0.2.8", "[192.0.2.7:53 192.0.2.8:53]"},
+		"stub without file":        {"nameserver 127.0.0.53", "", "[127.0.0.53:53]"},
+		"stub and another server":  {"nameserver 127.0.0.53\nnameserver 192.0.2.1", "nameserver 192.0.2.7", "[192.0.2.1:53 192.0.2.7:53]"},
+		"local server on loopback": {"nameserver 127.0.0.1", "nameserver 192.0.2.7", "[127.0.0.1:53]"},
+		"none":                     {"nameserver nonsense\nnameserver", "nameserver 192.0.2.7", "[8.8.8.8:53 8.8.4.4:53]"},
 	} {
-		if got := fmt.Sprint(choose(tt.conf, tt.resolved)); got != tt.want {
+		if got := fmt.Sprint(selectServers(tt.conf, tt.resolved)); got != tt.want {
 			t.Errorf("%s: %s, want %s", name, got, tt.want)
 		}
 	}
 }
 
-// TestNodesServers checks that a client without its own servers uses the node's current servers,
+// TestNodeServersAreDefault checks that a client without its own servers uses the node's current servers,
 // from the node's namespace.
-func TestNodesServers(t *testing.T) {
+func TestNodeServersAreDefault(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "resolv.conf")
 	write := func(content string) {
@@ -50,7 +50,7 @@ func TestNodesServers(t *testing.T) {
 		expect(first)
 		write("nameserver 192.0.2.2\n")
 		expect(first) // the file is checked once a second
-		time.Sleep(lookPeriod)
+		time.Sleep(recheckInterval)
 		expect(second)
 	})
 	s := &servers{says: map[string]func(string, *dns.Msg) []*dns.Msg{second: always(dns.RcodeSuccess, "example.com. 60 A 192.0.2.9")}}
@@ -60,7 +60,7 @@ func TestNodesServers(t *testing.T) {
 				t.Errorf("answer %v", m)
 			}
 		}
-		if asked := s.took(); len(asked) != 1 || asked[0] != " "+second+" udp" {
+		if asked := s.takeQueried(); len(asked) != 1 || asked[0] != " "+second+" udp" {
 			t.Errorf("queried %q, want one query to the second server from the node's namespace", asked)
 		}
 	})

@@ -11,8 +11,9 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// FreeSubnet tries the pools in order and returns the lowest subnet that overlaps neither taken,
-// the subnets of the cluster's networks, nor avoid, the host networks of its nodes.
+// FreeSubnet tries the pools in order and returns the lowest subnet that does not overlap any prefix in
+// taken or avoid. taken lists the subnets of the cluster's networks, and avoid lists the host networks
+// of its nodes.
 //
 // It returns errdefs.ErrInvalidArgument if a pool cannot hold a subnet of its configured length. It
 // returns errdefs.ErrResourceExhausted if no subnet is free; that error names the pools and counts
@@ -27,7 +28,7 @@ func FreeSubnet(pools []*clusterpb.AddrPool, taken, avoid []netip.Prefix) (netip
 			return netip.Prefix{}, fmt.Errorf("cannot allocate /%d subnets from %q: %w", bits, p.GetPrefix(), errdefs.ErrInvalidArgument)
 		}
 		pool = pool.Masked()
-		if subnet := cut(pool, bits, within(pool, used)); subnet.IsValid() {
+		if subnet := lowestFreeSubnet(pool, bits, overlapping(pool, used)); subnet.IsValid() {
 			return subnet, nil
 		}
 		all = append(all, pool)
@@ -39,8 +40,9 @@ func FreeSubnet(pools []*clusterpb.AddrPool, taken, avoid []netip.Prefix) (netip
 // ingressBits is the prefix length of the ingress network, enough for 65,533 tasks.
 const ingressBits = 16
 
-// ForIngress returns the IPv4 pools, each with the subnet size for the ingress network. Every task
-// is in that network, so it is larger than other networks, but it leaves them half of the pool.
+// ForIngress returns the IPv4 pools, each with the subnet size for the ingress network. Every task is
+// in that network, so it is larger than other networks. It takes at most half of the pool, unless
+// the configured subnet size is already larger.
 func ForIngress(pools []*clusterpb.AddrPool) (sized []*clusterpb.AddrPool) {
 	for _, p := range pools {
 		bits := uint32(ingressBits)
@@ -52,9 +54,9 @@ func ForIngress(pools []*clusterpb.AddrPool) (sized []*clusterpb.AddrPool) {
 	return sized
 }
 
-// cut returns the lowest subnet of pool that overlaps none of used, or the zero Prefix. used is
-// sorted by first address, so one pass is enough.
-func cut(pool netip.Prefix, bits int, used []netip.Prefix) netip.Prefix {
+// lowestFreeSubnet returns the lowest subnet of pool that does not overlap any prefix in used, or the
+// zero Prefix. The prefixes are sorted by first address, so one pass is enough.
+func lowestFreeSubnet(pool netip.Prefix, bits int, used []netip.Prefix) netip.Prefix {
 	candidate := netip.PrefixFrom(pool.Addr(), bits)
 	for _, u := range used {
 		if !u.Overlaps(candidate) {
@@ -68,7 +70,7 @@ func cut(pool netip.Prefix, bits int, used []netip.Prefix) netip.Prefix {
 		if u.Bits() < candidate.Bits() {
 			behind = u
 		}
-		next := last(behind).Next()
+		next := lastAddr(behind).Next()
 		if !next.IsValid() || !pool.Contains(next) {
 			return netip.Prefix{}
 		}
@@ -77,8 +79,8 @@ func cut(pool netip.Prefix, bits int, used []netip.Prefix) netip.Prefix {
 	return candidate
 }
 
-// within returns the prefixes that overlap pool, sorted by first address.
-func within(pool netip.Prefix, list []netip.Prefix) (in []netip.Prefix) {
+// overlapping returns the prefixes that overlap pool, sorted by first address.
+func overlapping(pool netip.Prefix, list []netip.Prefix) (in []netip.Prefix) {
 	for _, p := range list {
 		if p.Overlaps(pool) {
 			in = append(in, p.Masked())
@@ -106,8 +108,8 @@ func describe(pools []*clusterpb.AddrPool) string {
 	return strings.Join(texts, " and ")
 }
 
-// last returns the highest address of p.
-func last(p netip.Prefix) netip.Addr {
+// lastAddr returns the highest address of p.
+func lastAddr(p netip.Prefix) netip.Addr {
 	b := p.Masked().Addr().AsSlice()
 	for i := p.Bits(); i < len(b)*8; i++ {
 		b[i/8] |= 0x80 >> (i % 8)

@@ -21,8 +21,8 @@ func inZone(zone string) func(*clusterpb.Node) {
 	return func(n *clusterpb.Node) { n.Spec.Labels = map[string]string{"zone": zone} }
 }
 
-// whereabouts lists the tasks as SLOT@NODE, with ! if their desired state is shutdown or later.
-func whereabouts(w *controltest.World) string {
+// listTasks lists the tasks as SLOT@NODE, with ! if their desired state is shutdown or later.
+func listTasks(w *controltest.World) string {
 	var out []string
 	for _, s := range slot.Group(w.State.TasksOf("web")) {
 		for _, t := range slices.Backward(s.Tasks) {
@@ -49,7 +49,7 @@ func TestConstraints(t *testing.T) {
 			w.Settle(Controller(w.ID), scheduler.Controller())
 		}
 		settle()
-		if got := whereabouts(w); got != "1@a" {
+		if got := listTasks(w); got != "1@a" {
 			t.Fatalf("placed %s, want 1@a", got)
 		}
 		return w, settle
@@ -58,29 +58,29 @@ func TestConstraints(t *testing.T) {
 		w.EditNode(node, func(n *clusterpb.NodeSpec) { n.Labels = map[string]string{"zone": zone} })
 	}
 
-	t.Run("a broken label moves the task", func(t *testing.T) {
+	t.Run("label change moves the task", func(t *testing.T) {
 		w, settle := setup(t)
 		relabel(w, "b", "x")
 		relabel(w, "a", "z")
 		settle()
-		if got := whereabouts(w); got != "1@a! 1@b" {
+		if got := listTasks(w); got != "1@a! 1@b" {
 			t.Errorf("tasks %s, want it moved to b", got)
 		}
 	})
-	t.Run("without another node it waits", func(t *testing.T) {
+	t.Run("waits if no other node matches", func(t *testing.T) {
 		w, settle := setup(t)
 		relabel(w, "a", "z")
 		settle()
-		if got := whereabouts(w); got != "1@a! 1@" {
+		if got := listTasks(w); got != "1@a! 1@" {
 			t.Errorf("tasks %s, want a waiting one", got)
 		}
 	})
-	t.Run("what serves stays until its replacement does", func(t *testing.T) {
+	t.Run("serving task stays until its replacement serves", func(t *testing.T) {
 		w, settle := setup(t)
 		expect := func(want string) {
 			t.Helper()
 			settle()
-			if got := whereabouts(w); got != want {
+			if got := listTasks(w); got != want {
 				t.Fatalf("tasks %s, want %s", got, want)
 			}
 		}
@@ -96,41 +96,41 @@ func TestConstraints(t *testing.T) {
 		serve()
 		expect("1@a! 1@b")
 	})
-	t.Run("what is not ready stays until its replacement has a node", func(t *testing.T) {
+	t.Run("unready task stays until its replacement has a node", func(t *testing.T) {
 		w, settle := setup(t)
 		w.Unready(slices.Collect(w.State.TasksOf("web"))[0])
 		relabel(w, "a", "z")
 		settle()
-		if got := whereabouts(w); got != "1@a 1@" {
+		if got := listTasks(w); got != "1@a 1@" {
 			t.Fatalf("tasks %s, want it kept", got)
 		}
 		relabel(w, "b", "x")
 		settle()
-		if got := whereabouts(w); got != "1@a! 1@b" {
+		if got := listTasks(w); got != "1@a! 1@b" {
 			t.Errorf("tasks %s, want it moved to b", got)
 		}
 	})
-	t.Run("a paused node keeps it", func(t *testing.T) {
+	t.Run("paused node keeps its task", func(t *testing.T) {
 		w, settle := setup(t)
 		w.EditNode("a", func(n *clusterpb.NodeSpec) {
 			n.Labels, n.Availability = nil, clusterpb.NodeSpec_AVAILABILITY_PAUSE
 		})
 		settle()
-		if got := whereabouts(w); got != "1@a" {
+		if got := listTasks(w); got != "1@a" {
 			t.Errorf("tasks %s, want it left alone", got)
 		}
 	})
-	t.Run("new constraints are for the rollout", func(t *testing.T) {
+	t.Run("new constraints are left to the rollout", func(t *testing.T) {
 		w, settle := setup(t)
 		w.Put("web", func(s *clusterpb.ServiceSpec) {
 			s.Task.Placement = &clusterpb.Placement{Constraints: []string{"node.labels.zone==y"}}
 		})
 		settle()
-		if got := whereabouts(w); got != "1@a" {
+		if got := listTasks(w); got != "1@a" {
 			t.Errorf("tasks %s, want it left to the updater", got)
 		}
 	})
-	t.Run("a slot with two tasks gets no third", func(t *testing.T) {
+	t.Run("slot with two tasks gets no third", func(t *testing.T) {
 		w, settle := setup(t)
 		old := slices.Collect(w.State.TasksOf("web"))[0]
 		next := proto.CloneOf(old)
@@ -140,7 +140,7 @@ func TestConstraints(t *testing.T) {
 		relabel(w, "b", "x")
 		relabel(w, "a", "z")
 		settle()
-		if got := whereabouts(w); got != "1@a! 1@b" {
+		if got := listTasks(w); got != "1@a! 1@b" {
 			t.Errorf("tasks %s, want the old one stopped only", got)
 		}
 	})

@@ -33,7 +33,7 @@ func newScene(t *testing.T, edit func(*clusterpb.ServiceSpec)) scene {
 	return s
 }
 
-func asItIs(*clusterpb.ServiceSpec) {}
+func unchanged(*clusterpb.ServiceSpec) {}
 
 func (s scene) settle() {
 	s.Settle(fill.Controller(s.ID), restart.Controller(), Controller(s.ID), scheduler.Controller())
@@ -78,8 +78,8 @@ func (s scene) expect(want string) {
 	}
 }
 
-func TestOneAtATimeAfterTheMonitorPeriod(t *testing.T) {
-	s := newScene(t, asItIs)
+func TestMovesOneTaskPerMonitorPeriod(t *testing.T) {
+	s := newScene(t, unchanged)
 	s.expect("a a a a")
 	s.begin()
 	s.pass(spec.DefaultMonitor - time.Second)
@@ -117,7 +117,7 @@ func TestFailedMoveLeavesTheOldTask(t *testing.T) {
 		"not available":            func(s scene) { s.Turn(Controller(s.ID)); s.SetNode("b", clusterpb.NodeStatus_STATE_UNWELL) },
 	} {
 		t.Run(want, func(t *testing.T) {
-			s := newScene(t, asItIs)
+			s := newScene(t, unchanged)
 			s.begin()
 			harm(s)
 			s.expect("a a a a")
@@ -129,7 +129,7 @@ func TestFailedMoveLeavesTheOldTask(t *testing.T) {
 }
 
 func TestOldTaskFailsMeanwhile(t *testing.T) {
-	s := newScene(t, asItIs)
+	s := newScene(t, unchanged)
 	s.begin()
 	old, _ := s.State.Task(s.mover().GetPredecessor())
 	s.Observe(old, lifecycle.Failed)
@@ -138,9 +138,9 @@ func TestOldTaskFailsMeanwhile(t *testing.T) {
 	s.expect("b b a a")
 }
 
-// TestMaximumYieldsToADrain checks that a drain may exceed the per-node maximum by one, and that
+// TestDrainMayExceedMaxPerNode checks that a drain may exceed the per-node maximum by one, and that
 // the maximum is restored afterwards.
-func TestMaximumYieldsToADrain(t *testing.T) {
+func TestDrainMayExceedMaxPerNode(t *testing.T) {
 	s := newScene(t, func(web *clusterpb.ServiceSpec) { web.Task.Placement = &clusterpb.Placement{MaxPerNode: 2} })
 	set := func(a clusterpb.NodeSpec_Availability) {
 		s.EditNode("b", func(n *clusterpb.NodeSpec) { n.Availability = a })

@@ -59,9 +59,9 @@ func Expelled(t *clusterpb.Task, svc *clusterpb.Service, nodes Nodes) string {
 	if !ok || len(n.GetSpec().GetTaints()) == 0 {
 		return ""
 	}
-	expelled := expelling(n, svc.GetSpec().GetTask().GetPlacement())
+	expelled := evictingTaints(n, svc.GetSpec().GetTask().GetPlacement())
 	if len(expelled) > 0 && !rollout.IsOver(svc.GetUpdate().GetState()) {
-		expelled = expelling(n, t.GetSpec().GetPlacement())
+		expelled = evictingTaints(n, t.GetSpec().GetPlacement())
 	}
 	if len(expelled) == 0 {
 		return ""
@@ -84,8 +84,8 @@ func Misplaced(t *clusterpb.Task, svc *clusterpb.Service, nodes Nodes) string {
 	return "its node no longer meets its constraints"
 }
 
-// expelling returns the node's taints that evict tasks with placement p.
-func expelling(n *clusterpb.Node, p *clusterpb.Placement) []constraint.Taint {
+// evictingTaints returns the node's taints that evict tasks with placement p.
+func evictingTaints(n *clusterpb.Node, p *clusterpb.Placement) []constraint.Taint {
 	return constraint.Expelling(constraint.Taints(n), constraint.Tolerations(p))
 }
 
@@ -94,9 +94,9 @@ func expelling(n *clusterpb.Node, p *clusterpb.Placement) []constraint.Taint {
 // ports. A job's work must not run twice concurrently. See also [HandsOver].
 func Overlaps(svc *clusterpb.Service) bool { return allowsOverlap(svc) && !HandsOver(svc) }
 
-// HandsOver reports whether only the service's storage rules out an overlap: it has a single
-// writer and did not request start-first. A task that has to leave its node then runs until
-// its replacement is assigned, and stops before that starts.
+// HandsOver reports whether the service's storage is the only reason why tasks must not overlap. That
+// is the case if it has a single writer and did not request start-first. A task that has to leave its
+// node then runs until its replacement is assigned, and stops before the replacement starts.
 func HandsOver(svc *clusterpb.Service) bool {
 	requested := svc.GetSpec().GetUpdate().GetOrder() == clusterpb.UpdateConfig_ORDER_START_FIRST
 	return allowsOverlap(svc) && !requested && len(spec.SingleWriterStorage(svc.GetSpec())) > 0
@@ -154,15 +154,15 @@ func Fits(p *clusterpb.Placement, images []*clusterpb.ResolvedImage, n *clusterp
 // RunsOn reports whether all images support the node's platform.
 func RunsOn(images []*clusterpb.ResolvedImage, n *clusterpb.Node) bool {
 	for _, i := range images {
-		if !oneOf(i.GetPlatforms(), n) {
+		if !matchesPlatform(i.GetPlatforms(), n) {
 			return false
 		}
 	}
 	return true
 }
 
-// oneOf reports whether the node matches one of the platforms. An empty list matches any node.
-func oneOf(platforms []*clusterpb.Platform, n *clusterpb.Node) bool {
+// matchesPlatform reports whether the node matches one of the platforms. An empty list matches any node.
+func matchesPlatform(platforms []*clusterpb.Platform, n *clusterpb.Node) bool {
 	if len(platforms) == 0 {
 		return true
 	}

@@ -12,16 +12,16 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-// taken records the slots that the rollout to a spec version has taken so far.
+// taken records the slots that the rollout of one spec version has started so far.
 type taken struct {
 	version uint64
 	slots   map[uint32]bool
-	// free is set if the service had no slots, so the rollout had nothing to take.
+	// free is set if the service had no slots, so the rollout had nothing to update.
 	free bool
 }
 
-// look updates w from the current service and slots.
-func (w *taken) look(svc *clusterpb.Service, slots []slot.Slot) {
+// refresh updates w from the current service and slots.
+func (w *taken) refresh(svc *clusterpb.Service, slots []slot.Slot) {
 	if w.version != svc.GetSpecVersion() {
 		*w = taken{version: svc.GetSpecVersion()}
 	}
@@ -33,12 +33,12 @@ func (w *taken) look(svc *clusterpb.Service, slots []slot.Slot) {
 	w.free = len(slots) == 0 && !rollout.IsHeld(svc)
 }
 
-// spread returns a message if the new spec has spread beyond the rollout, or "". Until the rollout
-// is over, only slots that it has taken may run the new spec. Until promotion, only canaries may. A
+// spread returns a message if the new spec runs in a slot where it must not, or "". Until the rollout
+// is over, only slots that it has started may run the new spec. Until promotion, only canaries may. A
 // rollback targets a proven spec, so slots that are not serving need not wait for it.
 func (s *story) spread() string {
 	svc, slots := s.Service("web"), slot.Group(s.State.TasksOf("web"))
-	s.taken.look(svc, slots)
+	s.taken.refresh(svc, slots)
 	is := svc.GetUpdate().GetState()
 	if rollout.IsOver(is) || rollout.IsRollback(is) {
 		return ""
@@ -115,19 +115,19 @@ func (s *story) scale(replicas uint32) {
 	})
 }
 
-// TestSlotsThatWereNotTakenKeepTheirSpec checks that while a rollout is running or held, only the
+// TestUnstartedSlotsKeepTheirSpec checks that while a rollout is running or held, only the
 // rollout introduces the new spec, whichever controller creates a task.
-func TestSlotsThatWereNotTakenKeepTheirSpec(t *testing.T) {
+func TestUnstartedSlotsKeepTheirSpec(t *testing.T) {
 	held := map[string]struct {
 		cfg  *clusterpb.UpdateConfig
 		hold func(s *story)
 		want clusterpb.UpdateStatus_State
 	}{
-		"under way":          {&clusterpb.UpdateConfig{Monitor: seconds(60)}, func(*story) {}, updating},
-		"paused":             {&clusterpb.UpdateConfig{Monitor: seconds(60)}, func(s *story) { s.steer(pause) }, paused},
-		"at canaries":        {&clusterpb.UpdateConfig{Canary: 1, Monitor: seconds(5)}, func(*story) {}, canaryWaits},
-		"at canaries of all": {&clusterpb.UpdateConfig{Canary: 6, Monitor: seconds(5)}, func(*story) {}, canaryWaits},
-		"paused at canaries": {&clusterpb.UpdateConfig{Canary: 1, Monitor: seconds(5)}, func(s *story) { s.steer(pause) }, paused},
+		"under way":                  {&clusterpb.UpdateConfig{Monitor: seconds(60)}, func(*story) {}, updating},
+		"paused":                     {&clusterpb.UpdateConfig{Monitor: seconds(60)}, func(s *story) { s.changeStatus(pause) }, paused},
+		"canaries waiting":           {&clusterpb.UpdateConfig{Canary: 1, Monitor: seconds(5)}, func(*story) {}, canaryWaits},
+		"blue-green waiting":         {&clusterpb.UpdateConfig{Canary: 6, Monitor: seconds(5)}, func(*story) {}, canaryWaits},
+		"paused in the canary phase": {&clusterpb.UpdateConfig{Canary: 1, Monitor: seconds(5)}, func(s *story) { s.changeStatus(pause) }, paused},
 	}
 	for when, h := range held {
 		for what, disturb := range disturbances {
@@ -153,11 +153,11 @@ func TestSlotsThatWereNotTakenKeepTheirSpec(t *testing.T) {
 					t.Errorf("%d slots serve, want %d; the rollout is %v", got, want, s.status())
 				}
 				if when == "paused at canaries" || when == "paused" {
-					s.steer(s.resume)
+					s.changeStatus(s.resume)
 				}
 				s.run()
 				if s.status().GetState() == canaryWaits {
-					s.steer(promote)
+					s.changeStatus(promote)
 					s.run()
 				}
 				s.expect(completed, fmt.Sprintf("%d v2", want), "update completed")

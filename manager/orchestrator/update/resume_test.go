@@ -6,9 +6,9 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// TestResumeTriesGivenUpSlotsAgain checks that resuming a rollout retries a slot even if the
+// TestResumeRetriesSlotsWithoutRestartsLeft checks that resuming a rollout retries a slot even if the
 // restart policy would not restart its task.
-func TestResumeTriesGivenUpSlotsAgain(t *testing.T) {
+func TestResumeRetriesSlotsWithoutRestartsLeft(t *testing.T) {
 	for name, policy := range map[string]*clusterpb.RestartPolicy{
 		"attempts used up": {MaxAttempts: 1},
 		"never restarted":  {Condition: clusterpb.RestartPolicy_CONDITION_NONE},
@@ -23,7 +23,7 @@ func TestResumeTriesGivenUpSlotsAgain(t *testing.T) {
 					t.Fatalf("the rollout is %v", got)
 				}
 				s.behave = nil // the fault has been fixed
-				s.steer(s.resume)
+				s.changeStatus(s.resume)
 				s.run()
 				s.expect(completed, "2 bad", "update completed")
 			})

@@ -20,9 +20,9 @@ func (p *planner) outdated(s slot.Slot) (out []*clusterpb.Task) {
 	return out
 }
 
-// present returns the slot's wanted, up-to-date task, or nil. If there are two, it prefers the
-// serving one. The task of a down node yields to its standby.
-func (p *planner) present(s slot.Slot) (found *clusterpb.Task) {
+// upToDateTask returns the slot's wanted, up-to-date task, or nil. If there are two, it prefers the serving
+// one. It prefers a standby to the task on a down node.
+func (p *planner) upToDateTask(s slot.Slot) (found *clusterpb.Task) {
 	for _, t := range s.Wanted() {
 		if !p.dates.OutOfDate(t) && (found == nil || lifecycle.Serving(t) && slot.Lost(t, p.nodes.Node) == "") {
 			found = t
@@ -48,12 +48,12 @@ func (p *planner) givenUp(s slot.Slot) bool {
 	return len(s.Tasks) > 0 && lifecycle.EndedByItself(s.Newest().GetStatus().GetState()) && !restart.Decide(slot.TemplateFor(p.svc, s), s).Again
 }
 
-// unproven reports whether the slot got the new spec outside of the rollout and is not serving.
-// This applies to a new slot of a service that had none, and to a slot whose failure the user
-// accepted, even if it is not restarted automatically. It is monitored like a slot that the rollout
-// started.
+// unproven reports whether the slot got the new spec outside of the rollout and is not serving. There
+// are two such cases. One is a new slot of a service that had none. The other is a slot whose failure
+// the user accepted, even if it is not restarted automatically. Such a slot is monitored like one that
+// the rollout started.
 func (p *planner) unproven(s slot.Slot) bool {
-	t := p.present(s)
+	t := p.upToDateTask(s)
 	if own := s.WithoutCanaries(); t == nil && len(s.Wanted()) == 0 && p.givenUp(s) {
 		t = own.Newest()
 	}
@@ -70,7 +70,7 @@ func (p *planner) waiting() (out []slot.Slot) {
 		case rollout.Progress(p.status, s.Number) != nil || !p.dirty(s) && !p.unproven(s):
 		case slices.ContainsFunc(withoutLost(s.Tasks, p.nodes.Node), lifecycle.Serving):
 			serving = append(serving, s)
-		case slices.ContainsFunc(s.Wanted(), slot.Unplaceable) && p.canarying():
+		case slices.ContainsFunc(s.Wanted(), slot.Unplaceable) && p.inCanaryPhase():
 			unplaced = append(unplaced, s)
 		default:
 			out = append(out, s)
@@ -79,13 +79,14 @@ func (p *planner) waiting() (out []slot.Slot) {
 	return slices.Concat(out, serving, unplaced)
 }
 
-// canarying reports whether the rollout is in its canary phase.
-func (p *planner) canarying() bool { return rollout.IsAtCanaries(p.next()) }
+// inCanaryPhase reports whether the rollout is in its canary phase.
+func (p *planner) inCanaryPhase() bool { return rollout.IsAtCanaries(p.next()) }
 
 // blueGreen reports whether the canaries cover all slots that the rollout changes.
 func (p *planner) blueGreen() bool { return rollout.IsBlueGreen(p.next()) }
 
-// next returns the service fields that the rollout rules read, including the progress of this step.
+// next returns a service with only the fields that package rollout reads, including the progress made
+// in this step.
 func (p *planner) next() *clusterpb.Service {
 	return &clusterpb.Service{Spec: p.svc.GetSpec(), Update: p.status}
 }

@@ -5,7 +5,7 @@
 // the container, and exits with the command's status.
 //
 // It is a separate binary rather than a muster subcommand because it runs in every such container.
-// It is a twentieth of muster's size and counts correspondingly less against the task's limits.
+// It is a twentieth of muster's size, so it uses less of the task's resource limits.
 //
 // Deprecated: build github.com/muster/muster/cmd/muster-init instead.
 package main
@@ -31,7 +31,7 @@ func run(args []string) int {
 	}
 	// Subscribe before starting the command, so that no signal is lost. One pending SIGCHLD is
 	// enough, because reap collects every exited process.
-	passed := toPass()
+	passed := forwardedSignals()
 	signals, ended := make(chan os.Signal, len(passed)), make(chan os.Signal, 1)
 	signal.Notify(signals, passed...)
 	signal.Notify(ended, syscall.SIGCHLD)
@@ -42,7 +42,7 @@ func run(args []string) int {
 	for {
 		select {
 		case s := <-signals:
-			pass(pid, s)
+			forwardSignal(pid, s)
 		case <-ended:
 			if status, over := reap(pid); over {
 				return status

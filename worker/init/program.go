@@ -18,9 +18,9 @@ import (
 func start(argv []string) (pid, status int) {
 	path, err := exec.LookPath(argv[0])
 	if err == nil || errors.Is(err, exec.ErrDot) {
-		pid, err = syscall.ForkExec(path, argv, &syscall.ProcAttr{ //nolint:gosec // running what it is given is what it is for
+		pid, err = syscall.ForkExec(path, argv, &syscall.ProcAttr{ //nolint:gosec // the purpose of an init is to run the given command
 			Env: os.Environ(), Files: []uintptr{0, 1, 2},
-			Sys: &syscall.SysProcAttr{Setpgid: true, Foreground: terminal(0), Ctty: 0},
+			Sys: &syscall.SysProcAttr{Setpgid: true, Foreground: isTerminal(0), Ctty: 0},
 		})
 	}
 	if err == nil {
@@ -36,14 +36,14 @@ func start(argv []string) (pid, status int) {
 	return 0, fail(126, why)
 }
 
-func terminal(fd int) bool {
+func isTerminal(fd int) bool {
 	_, err := unix.IoctlGetTermios(fd, unix.TCGETS)
 	return err == nil
 }
 
-// toPass returns the signals to forward to the command: all except those that concern the init
-// process itself.
-func toPass() (signals []os.Signal) {
+// forwardedSignals returns the signals to forward to the command: all except those that concern the
+// init process itself.
+func forwardedSignals() (signals []os.Signal) {
 	for s := syscall.Signal(1); s <= 64; s++ {
 		switch s {
 		case syscall.SIGCHLD, syscall.SIGTTIN, syscall.SIGTTOU:
@@ -55,8 +55,8 @@ func toPass() (signals []os.Signal) {
 	return signals
 }
 
-// pass forwards a signal to the command.
-func pass(pid int, s os.Signal) {
+// forwardSignal forwards a signal to the command.
+func forwardSignal(pid int, s os.Signal) {
 	if number, ok := s.(syscall.Signal); ok {
 		_ = syscall.Kill(pid, number) // may fail if it switched to another user
 	}

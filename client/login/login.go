@@ -176,17 +176,17 @@ func run(ctx context.Context, helper, key string) (string, error) {
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
-	return out.String(), err
+	return out.kept.String(), err
 }
 
 // limitedBuffer keeps the first bytes written to it and discards the rest.
 type limitedBuffer struct {
-	bytes.Buffer
+	kept bytes.Buffer // not embedded: io.Copy would use its ReadFrom and bypass the limit
 	left int
 }
 
 func (b *limitedBuffer) Write(p []byte) (int, error) {
-	n, _ := b.Buffer.Write(p[:min(len(p), b.left)]) // never fails
+	n, _ := b.kept.Write(p[:min(len(p), b.left)]) // never fails
 	b.left -= n
 	return len(p), nil
 }

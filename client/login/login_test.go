@@ -3,6 +3,7 @@ package login
 import (
 	"encoding/base64"
 	"encoding/json"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -149,5 +150,12 @@ func write(t *testing.T, path, text string, mode os.FileMode) {
 	t.Helper()
 	if err := os.WriteFile(path, []byte(text), mode); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestLimitAppliesToCopy(t *testing.T) {
+	b := &limitedBuffer{left: 3}
+	if _, err := io.Copy(b, io.LimitReader(strings.NewReader("abcdef"), 6)); err != nil || b.kept.String() != "abc" {
+		t.Errorf("kept %q, %v; want the first 3 bytes", b.kept.String(), err)
 	}
 }

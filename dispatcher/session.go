@@ -36,13 +36,14 @@ type session struct {
 
 	mu  sync.Mutex
 	out outbox
-	due due // the plan may have changes for this node
+	due due // the assignments that may have changed since the last send
 	// working is set while the sender computes or sends the changes.
 	working bool
 	// sent is the index of the last assignments sent. acked is the highest index that the node
 	// acknowledged in this session.
 	sent, acked uint64
-	// awaited are the desired indexes of tasks that wait for the low-water mark.
+	// awaited holds the DesiredIndex of each stopping task. The node is notified when the low-water mark reaches
+	// one of them.
 	awaited []uint64
 	// goodbye is closed once the node's graceful disconnect is recorded. It is nil if the node has
 	// not sent a Goodbye.
@@ -163,8 +164,9 @@ func (t *term) awaitDisconnect(ctx context.Context, s *session) error {
 // finalSendTimeout is how long a node has to read the final messages of a session.
 const finalSendTimeout = time.Second
 
-// awaitSender waits until the session is over. A send to a node that does not read blocks until the
-// stream closes, and returning closes it.
+// awaitSender waits until the session is over. If the node stops reading, Send blocks until the stream
+// closes. awaitSender therefore gives up after finalSendTimeout, so that the handler returns and closes the
+// stream.
 func (t *term) awaitSender(s *session, sent <-chan error) error {
 	select {
 	case err := <-sent:

@@ -77,7 +77,7 @@ func (s scenario) send(ts *testscript.TestScript, e *exchange) {
 	body, input := e.body, ""
 	if e.header.Get("Upgrade") != "" {
 		var first json.RawMessage
-		_ = json.NewDecoder(strings.NewReader(body)).Decode(&first) // attach has only input
+		_ = json.NewDecoder(strings.NewReader(body)).Decode(&first) // an attach request has no JSON body, only stdin
 		body, input = string(first), strings.TrimPrefix(body[len(first):], "\n")
 	}
 	request, err := http.NewRequest(e.method, "http://docker"+escaped(e.target), strings.NewReader(body))

@@ -85,7 +85,7 @@ func FuzzOpen(f *testing.F) {
 	f.Add(key.Seal("here", []byte("genuine")))
 	f.Add(stream(f, []byte("genuine")))
 	f.Fuzz(func(t *testing.T, sealed []byte) {
-		if got, _, err := keys.Open("here", sealed); err == nil && string(got) != "genuine" && len(got) != 16 { // or a stream's file key
+		if got, _, err := keys.Open("here", sealed); err == nil && string(got) != "genuine" && len(got) != 16 { // a 16-byte result is a stream's file key, not a forgery
 			t.Errorf("forged record %q", got)
 		}
 		if got, _, err := openStream(keys, "here", sealed); err == nil && string(got) != "genuine" {

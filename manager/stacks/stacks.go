@@ -28,7 +28,8 @@ func Controller() *control.Controller {
 	}
 }
 
-// keysOf returns all stacks for a deleted object, which may have been the last one of any stack.
+// keysOf returns the stacks to reconcile after ref changes. If ref was deleted, it returns all stacks,
+// because the deletion may have left one empty.
 // Other changes only affect stacks with pending removals, and usually there are none.
 func keysOf(s *state.State, ref state.Ref) []string {
 	exists := true

@@ -78,8 +78,8 @@ func (s *Store) install(next directory, name string, how uint) error {
 }
 
 // checkPresent returns an error if a volume with data has disappeared from the disk, so that the volume is
-// not silently recreated empty. If managers have not recorded the loss yet, it fails once and makes the
-// node report the loss. For a writable mount, it keeps failing as long as the loss is on record. The store
+// not silently recreated empty. The first call after the loss fails and triggers a report to the managers.
+// Later calls fail only for writable mounts, and only while the managers list the copy as missing. The store
 // must be locked.
 func checkPresent(s *Store, name string, writable bool) error {
 	if exists(s.named(name).specFile()) {

@@ -13,8 +13,8 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
-// specUpdate is a swarm.Spec that records whether autolock was specified. Docker disables autolock when
-// the field is omitted, so there a script that changes another setting also unlocks all managers.
+// specUpdate is a swarm.Spec that records whether autolock was specified. Docker treats an omitted field as
+// false, so a script that changes another setting also disables autolock. muster keeps the current value.
 type specUpdate struct {
 	swarm.Spec
 	EncryptionConfig struct{ AutoLockManagers *bool }
@@ -40,7 +40,8 @@ func (h handlers) turnAutolockOn(ctx context.Context) error {
 	return err
 }
 
-// unlockKey waits for the managers, because clients request the key right after changing it.
+// unlockKey returns the unlock key. It waits a few seconds for all managers to adopt the key, because clients
+// request it right after changing it.
 func (h handlers) unlockKey(ctx context.Context, c *rest.Call) error {
 	r, err := h.cluster.GetUnlockKey(ctx, &controlpb.GetUnlockKeyRequest{Confirm: true})
 	if err != nil {

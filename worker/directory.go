@@ -27,11 +27,11 @@ type directory struct {
 	// used are the networks that clients are in. No client on this node queries names in other
 	// networks.
 	used map[string]bool
-	// stacks are the clients' stacks. Their services are needed in all networks, because their
-	// aliases shadow those of other stacks.
+	// stacks are the stacks that clients belong to. The resolver needs the services of these stacks in all
+	// networks, because their aliases shadow the aliases of other stacks.
 	stacks map[string]bool
 	// services contains all services that managers sent, by state.ServiceKey. An entry in the serving map
-	// replaces a service with a copy that has fewer endpoints.
+	// overrides the service with the same key, for example with a copy that has fewer endpoints.
 	services sharded.Map[*service]
 	serving  map[string]*service
 }
@@ -39,9 +39,8 @@ type directory struct {
 // hostNames are the DNS names by which tasks reach their node: Docker's and muster's.
 var hostNames = []string{"host.docker.internal", "host.muster.internal"} //nolint:gochecknoglobals // a constant
 
-// directoryOf returns the names that tasks can resolve. It combines the data from managers with the
-// node's more current view of its own tasks. It returns nil for a node that also has no data plane
-// (see wantOf).
+// directoryOf returns the names that tasks can resolve. It combines the data from managers with the node's
+// more current view of its own tasks. Like wantOf, it returns nil if the node has no node index.
 func directoryOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAddr string, netns func(taskID string) string) *directory {
 	if h.settings.GetSelfIndex() == 0 {
 		return nil

@@ -20,16 +20,18 @@ type Names interface {
 }
 
 const (
-	// lagLimit is how long the acknowledgment of an index waits for the resolver. It equals the time that
-	// a stopping task waits for a node (leaveTimeout in worker/task). After that, an index is acknowledged
-	// as soon as the kernel has applied it, until the resolver catches up.
+	// lagLimit is how long the worker waits for the resolver before it acknowledges an index to the
+	// managers. It equals the time that a stopping task waits for a node (leaveTimeout in worker/task).
+	// Once the resolver lags by more than this, each index is acknowledged as soon as the kernel has
+	// applied it, until the resolver catches up.
 	lagLimit = 5 * time.Second
 	// resolverTimeout limits how long a task's start waits for the resolver.
 	resolverTimeout = 5 * time.Second
 )
 
-// dnsSync is the worker's interface to the resolver of the node's tasks. It numbers its updates, and
-// the resolver acknowledges each number as the update's index.
+// dnsSync is the worker's interface to the resolver of the node's tasks. It numbers its updates
+// sequentially and sends each number in the update's index field, which the resolver acknowledges. These
+// numbers are distinct from the indexes of the desired state.
 type dnsSync struct {
 	resolver Names // nil if tasks have no resolver
 	log      *slog.Logger
@@ -39,8 +41,8 @@ type dnsSync struct {
 	sent     *directory // nil before the first update
 	lastSent uint64     // the number of the last update
 	acked    uint64     // the number of the last update that the resolver applied
-	// open lists the updates that the resolver has not applied yet. index is the index of the last
-	// state that it has fully applied.
+	// open lists the updates that the resolver has not applied yet. index is the index of the last desired
+	// state that the resolver has fully applied.
 	open  []pendingUpdate
 	index uint64
 	// since maps each task to the update that first included it.

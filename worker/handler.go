@@ -52,8 +52,8 @@ func (h *handler) refused(why error) {
 	h.refusal = why
 }
 
-// failed records why an attempt to register failed. An invalid description also counts as a
-// rejection of the node.
+// failed records why an attempt to register failed. FailedPrecondition means that the manager rejected the
+// node. InvalidArgument (an invalid node description) also counts as a rejection.
 func (h *handler) failed(err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -101,8 +101,8 @@ func (h *handler) acknowledged() (index uint64, news bool) {
 
 // Assignments implements agent.Handler.
 func (h *handler) Assignments(a *dispatchpb.Assignments) error {
-	// A manager from before the recovery rejects the session, unless it runs an older version or the
-	// session already existed.
+	// Reject assignments that predate the cluster's recovery. A manager from before the recovery normally
+	// rejects the session itself, but not if it runs an older version or the session already existed.
 	if epoch, _ := (*Worker)(h).recovery(); a.GetSettings().GetEpoch() < epoch {
 		return fmt.Errorf("the assignments predate the cluster's recovery: %w", errdefs.ErrFailedPrecondition)
 	}

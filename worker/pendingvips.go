@@ -9,8 +9,8 @@ import (
 )
 
 // pendingVIPs keeps a new VIP out of DNS until it is programmed in the kernel. Otherwise a client could
-// resolve it and find no route. Until then, the service's name resolves as before. Only the waits field
-// may be accessed concurrently.
+// resolve the VIP and find no route. While the VIP is pending, the service's name resolves as before. Only
+// the waits field may be accessed concurrently.
 type pendingVIPs struct {
 	services sharded.Map[*service]      // as sent by managers, at the last check
 	index    uint64                     // index of the last check

@@ -35,8 +35,8 @@ type volumeReporter struct {
 	pendingReport *dispatchpb.ReportVolumes // not reported yet
 }
 
-// list lists the volumes. An error must not be reported as an empty list: managers would
-// start their tasks on other nodes, without the data.
+// list lists the volumes. An error must not be reported as an empty list, because managers would then start
+// the tasks that use these volumes on other nodes, without their data.
 func (r *volumeReporter) list() ([]*clusterpb.NodeVolume, error) {
 	if r.volumes == nil {
 		return nil, nil

@@ -13,9 +13,9 @@ import (
 	"github.com/muster/muster/worker/task"
 )
 
-// wantOf returns the desired state of the node's kernel. It combines the data from managers with the
-// node's more current view of its own tasks. It returns nil if the node has no index, which is the case
-// before a manager has assigned one and after the node is removed from the cluster. The parameter own
+// wantOf returns the desired state of the node's kernel. It combines the data from managers with the node's
+// more current view of its own tasks. It returns nil if the node has no node index (SelfIndex). That is the
+// case before a manager has assigned one and after the node is removed from the cluster. The parameter own
 // lists the node's cluster ports, except for the data path port.
 func wantOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAddr string, own ...port.Key) *ingress.Want {
 	if h.settings.GetSelfIndex() == 0 {

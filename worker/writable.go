@@ -29,7 +29,8 @@ type writable struct {
 	// paths lists every path that refers to the mounted tree. A path that is not on the node's own file
 	// system starts with a scheme instead of a slash, as in "nfs:server/export".
 	paths []string
-	// info identifies a directory that the host has mounted at several paths. It may be nil.
+	// info identifies the directory itself, in case the host has mounted it at several paths. It may be
+	// nil.
 	info os.FileInfo
 }
 

@@ -234,12 +234,13 @@ func TestDeliberateSharingDoesNotWait(t *testing.T) {
 		const run, stop = lifecycle.Running, lifecycle.Shutdown
 		m.assign(dataTask("a", "web", run), dataTask("b", "web", run), dataTask("x", "other", run))
 		m.wantRunning(0, "a b x")
-		// A start-first update does not wait for the replica that it replaced before.
+		// In a start-first update, the new task does not wait for a replica that the update replaced
+		// earlier.
 		next := dataTask("c", "web", run)
 		next.Predecessor = "b"
 		m.assign(dataTask("a", "web", stop), dataTask("b", "web", run), next, dataTask("x", "other", run))
 		m.wantRunning(0, "a b c x")
-		// A running writer of another service does not lift the wait.
+		// Task y must wait for x, even though tasks of another service keep writing to the volume.
 		m.assign(dataTask("b", "web", run), next, dataTask("x", "other", stop), dataTask("y", "other", run))
 		m.wantRunning(stopDelay/2, "a b c x")
 		m.wantRunning(stopDelay, "b c y")

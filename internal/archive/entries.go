@@ -84,7 +84,8 @@ func (r eofAsError) Read(p []byte) (int, error) {
 // holeSize bytes.
 func writeSparse(ctx context.Context, f *os.File, size int64, content io.Reader, buf []byte) error {
 	for offset := int64(0); offset < size; offset += holeSize {
-		// A sparse entry can yield exabytes of zeros without a read from the archive.
+		// A sparse entry can yield exabytes of zeros without reading from the archive, so check for
+		// cancellation here.
 		if err := ctx.Err(); err != nil {
 			return err
 		}

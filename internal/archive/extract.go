@@ -140,7 +140,8 @@ func (x *extractor) create(ctx context.Context, at string, h *tar.Header, conten
 	return fmt.Errorf("its type %q is not supported", h.Typeflag)
 }
 
-// takeFromBase links rather than renames, so that an interrupted pass can be repeated.
+// takeFromBase places the first pass's file with the given stamp at the path at. It creates a hard link
+// instead of renaming the file, so that an interrupted pass can be repeated.
 func (x *extractor) takeFromBase(stamp, at string) error {
 	if x.base == "" || strings.Contains(stamp, "/") {
 		return ErrNoBase
@@ -174,7 +175,8 @@ func (x *extractor) finishDirs() error {
 	return nil
 }
 
-// setAttributes sets the owner first, as that clears set-id bits and capabilities.
+// setAttributes applies the attributes in h to a file. It sets the owner first, because changing the owner
+// clears set-ID bits and capabilities.
 func setAttributes(at string, h *tar.Header) error {
 	if err := os.Lchown(at, h.Uid, h.Gid); err != nil {
 		return err
@@ -186,7 +188,7 @@ func setAttributes(at string, h *tar.Header) error {
 			}
 		}
 	}
-	if h.Typeflag != tar.TypeSymlink { // chmod would follow it
+	if h.Typeflag != tar.TypeSymlink { // chmod would follow a symbolic link
 		if err := unix.Chmod(at, uint32(h.Mode&0o7777)); err != nil {
 			return err
 		}

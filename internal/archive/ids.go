@@ -42,7 +42,8 @@ func (r IDRange) asRoot(f func() error) error {
 	}
 	return thread.Disposable(func() error {
 		header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
-		var caps [2]unix.CapUserData // setfsuid drops the file-related capabilities
+		// Save the capabilities and restore them afterward, because setfsuid drops the file-related ones.
+		var caps [2]unix.CapUserData
 		err := cmp.Or(unix.Capget(&header, &caps[0]), unix.Setfsgid(r.First), unix.Setfsuid(r.First), unix.Capset(&header, &caps[0]))
 		if err != nil {
 			return fmt.Errorf("become root of the user namespace: %w", err)

@@ -73,8 +73,8 @@ func packFile(out *tar.Writer, at, name string, info fs.FileInfo) (err error) {
 	return err
 }
 
-// UnpackPortable is [Root.Unpack] for any system. It also omits FIFOs, set-ID bits and the times of
-// directories, and leaves new directories writable for their owner.
+// UnpackPortable is like [Root.Unpack], but works on any system. Unlike Unpack, it omits FIFOs, set-ID bits
+// and the times of directories, and it leaves new directories writable for their owner.
 func UnpackPortable(ctx context.Context, in io.Reader, dir string, opts UnpackOptions) error {
 	top, err := os.OpenRoot(dir)
 	if err != nil {
@@ -187,7 +187,8 @@ func (u portableUnpacker) writeFile(ctx context.Context, parent *os.Root, name s
 		return err
 	}
 	err = writeSparse(ctx, f, h.Size, content, u.buf)
-	if runtime.GOOS != "windows" { // there, a later copy could not replace a read-only file
+	// On Windows, a later copy could not replace a read-only file.
+	if runtime.GOOS != "windows" {
 		err = cmp.Or(err, f.Chmod(h.FileInfo().Mode().Perm()))
 	}
 	return cmp.Or(err, f.Close(), parent.Chtimes(name, h.ModTime, h.ModTime))

@@ -30,7 +30,8 @@ const resolveInRoot = unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS
 
 // openPath returns an O_PATH descriptor, which does not open a device or block on a FIFO.
 func openPath(dir int, name string, flags, resolve uint64) (fd int, err error) {
-	const attempts = 64 // the kernel gives up when anything is renamed while it resolves ".."
+	// The kernel returns EAGAIN if anything is renamed while it resolves "..", so retry.
+	const attempts = 64
 	for range attempts {
 		fd, err = unix.Openat2(dir, name, &unix.OpenHow{Flags: flags | unix.O_PATH | unix.O_CLOEXEC, Resolve: resolve})
 		if !errors.Is(err, unix.EAGAIN) {
@@ -82,8 +83,8 @@ func (r Root) ReadFile(path string, limit int64) ([]byte, error) {
 
 var errKernelFile = errors.New("files of /proc and /sys are not copied")
 
-// isKernelFile reports whether a file is a kernel interface. Through such files, the node's root user
-// would have more access than the container is allowed.
+// isKernelFile reports whether a file belongs to procfs, sysfs or a cgroup file system. The daemon runs as
+// the node's root user, so through such a file it would have more access than the container is allowed.
 func isKernelFile(fd int) bool {
 	var st unix.Statfs_t
 	if unix.Fstatfs(fd, &st) != nil {

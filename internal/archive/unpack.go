@@ -37,8 +37,8 @@ type unpacker struct {
 	UnpackOptions
 	ids IDRange
 	top int // the destination directory
-	// pendingDirs holds the new directories above the current entry. Their attributes are set when the
-	// archive leaves them, because they may be read-only and new entries change their times.
+	// pendingDirs holds the newly created ancestors of the current entry. A directory gets its attributes
+	// only after its last entry, because its mode may be read-only and adding entries changes its times.
 	pendingDirs []newDir
 	buf         []byte
 }
@@ -183,7 +183,8 @@ func (u *unpacker) finish(parent int, name string, kind uint32, h *tar.Header) e
 	return u.setAttributes(fd, h)
 }
 
-// setAttributes sets the owner first, as that clears set-id bits.
+// setAttributes applies the attributes in h to an open file. It sets the owner first, because changing the
+// owner clears set-ID bits.
 func (u *unpacker) setAttributes(fd int, h *tar.Header) error {
 	if u.KeepOwners {
 		uid, errUser := u.ids.outer(h.Uid)

@@ -43,7 +43,7 @@ func walk(dir string, visit func(*entry) error) error {
 }
 
 func walkAt(parent int, base, name string, visit func(*entry) error) error {
-	if len(name) >= unix.PathMax { // this also limits the open descriptors
+	if len(name) >= unix.PathMax { // this also limits the number of open descriptors
 		return entryError(name, unix.ENAMETOOLONG)
 	}
 	fd, err := unix.Openat(parent, base, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)

@@ -85,8 +85,8 @@ func (w *writer) all(dir string, visit func(*entry) error) error {
 	return w.tar.Close()
 }
 
-// stamp identifies the content of a file. It is valid only until a reboot, because a power failure
-// can keep a write but lose its change time.
+// stamp returns a string that identifies the content of a file. The stamp includes the boot ID and is valid
+// only until a reboot, because a power failure can preserve a write but lose the file's new change time.
 func (w *writer) stamp(e *entry) string {
 	return fmt.Sprintf("%.8s-%x-%x-%x-%x", w.boot, e.stat.Dev, e.stat.Ino, e.stat.Ctim.Nano(), e.stat.Size)
 }

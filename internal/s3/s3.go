@@ -90,8 +90,9 @@ func (b Bucket) List(ctx context.Context, prefix string) (objects []Object, err 
 
 func (b Bucket) region() string { return cmp.Or(b.Region, "us-east-1") }
 
-// url uses path-style addressing for custom endpoints, which all other servers support. Amazon
-// prefers the bucket in the hostname, but its certificate does not cover bucket names with a dot.
+// url returns the URL of an object. For a custom endpoint it uses path-style addressing, which every
+// S3-compatible server supports. Amazon prefers the bucket in the hostname, but Amazon's certificate does
+// not cover bucket names that contain a dot.
 func (b Bucket) url(key string) string {
 	switch {
 	case b.Endpoint != "":
@@ -120,7 +121,8 @@ func (b Bucket) do(ctx context.Context, method, key string, query url.Values, bo
 	answer, err := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
 	if response.StatusCode/100 != 2 {
 		r := &responseError{host: request.URL.Host, status: response.StatusCode}
-		_ = xml.Unmarshal(answer, r) // a proxy uses another format; the status code is then sufficient
+		// A proxy's error response may not be XML. The status code is then sufficient.
+		_ = xml.Unmarshal(answer, r)
 		return nil, r
 	}
 	if err != nil {

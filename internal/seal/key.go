@@ -67,7 +67,7 @@ func (k *Key) Secret() []byte {
 	return slices.Clone(k.secret[:])
 }
 
-// String keeps the secret out of logs.
+// String returns a placeholder, so that the secret never appears in logs.
 func (*Key) String() string { return "[key]" }
 
 // Equal reports whether two keys have the same secret, or are both nil.

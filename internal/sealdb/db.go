@@ -99,7 +99,8 @@ func (db *DB) Update(do func(*Tx) error) error { return db.transact((*bbolt.DB).
 // Batch is like Update, but shares one sync with concurrent calls. It may call the function more than once.
 func (db *DB) Batch(do func(*Tx) error) error { return db.transact((*bbolt.DB).Batch, do) }
 
-// transact retries if Reseal replaced the file before the transaction began.
+// transact runs a transaction on the current file. It retries if Reseal replaced the file before the
+// transaction began.
 func (db *DB) transact(begin func(*bbolt.DB, func(*bbolt.Tx) error) error, do func(*Tx) error) error {
 	for {
 		f := db.file.Load()

@@ -21,7 +21,8 @@ const copyBytes = 8 << 20
 func (db *DB) Reseal() error {
 	old := db.file.Load()
 	if old.key.Equal(db.keys.Current()) {
-		return atomicfile.SyncDir(filepath.Dir(db.path)) // in case that failed last time
+		// The previous call may have failed to sync the directory.
+		return atomicfile.SyncDir(filepath.Dir(db.path))
 	}
 	tx, err := old.bolt.Begin(true) // blocks other writers
 	if err == nil {
@@ -40,7 +41,7 @@ func (db *DB) draft() string { return db.path + ".resealing" }
 
 // replace replaces the file with a copy of the records in the given transaction.
 func (db *DB) replace(from *Tx) error {
-	defer os.Remove(db.draft()) // exists only after a failure
+	defer os.Remove(db.draft()) // the draft still exists only after a failure
 	next, err := openFile(db.draft(), db.keys)
 	if err != nil {
 		return err

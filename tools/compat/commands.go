@@ -12,14 +12,15 @@ import (
 // declaration is a top-level function, method or variable.
 type declaration struct {
 	pkg *packages.Package
-	// commands are the paths of the commands that it constructs, such as "muster service ls".
+	// commands are the paths of the commands that this declaration constructs, such as "muster service ls".
 	commands []string
 	output   featureSet
 	uses     []types.Object
 }
 
-// addOutput adds the columns, fields and filters of each command: those that are declared by its constructor or by
-// the code that the constructor references. Output that no command reaches is listed under the name of its package.
+// addOutput adds the columns, fields and filters of each command to s. They are declared by the command's
+// constructor or by code that the constructor references. Output that is not reachable from any command is
+// listed under the name of its package.
 func addOutput(s featureSet, pkgs []*packages.Package, probe probeReport) {
 	all := declarations(pkgs, probe)
 	add := func(d *declaration, owner string) {

@@ -136,7 +136,8 @@ func (m *merger) named(t *types.Named) types.Type {
 func (m *merger) method(f *types.Func) *types.Func {
 	receiver := f.Signature().Recv()
 	if _, unnamed := receiver.Type().(*types.Interface); unnamed {
-		receiver = nil // it is the interface that is being copied; NewInterfaceType sets it
+		// The receiver is the interface that is being copied. NewInterfaceType sets it later.
+		receiver = nil
 	}
 	return types.NewFunc(token.NoPos, m.packageOf(f), f.Name(), m.signature(f.Signature(), receiver))
 }

@@ -33,7 +33,7 @@ func addLiteral(s featureSet, p *packages.Package, literal *ast.CompositeLit) {
 	case "render.Column":
 		field := "." + stringOf(p, fieldOf(literal, "Field"))
 		s.add(kindColumn, field)
-		// Hidden may depend on a flag; such a column is still shown in some table.
+		// If Hidden is not a constant, it may depend on a flag, so the column counts as shown.
 		if hidden := p.TypesInfo.Types[fieldOf(literal, "Hidden")].Value; hidden == nil || !constant.BoolVal(hidden) {
 			s.add(kindColumn, field+" shown as "+strconv.Quote(stringOf(p, fieldOf(literal, "Header"))))
 		}

@@ -67,7 +67,7 @@ func generate(ctx context.Context, root string, moves moveTable, releases []stri
 
 func write(files map[string][]byte, check bool) (err error) {
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		switch old, _ := os.ReadFile(name); { // a missing file differs
+		switch old, _ := os.ReadFile(name); { // a missing file counts as out of date
 		case bytes.Equal(old, files[name]):
 		case check:
 			err = errors.Join(err, fmt.Errorf(`%s is out of date: run "make forward"`, name))

@@ -91,7 +91,8 @@ type file struct {
 	body    strings.Builder
 }
 
-// qualifier imports a package. The underscore keeps parameters from shadowing its name.
+// qualifier imports a package and returns its local name. The name starts with an underscore, so that a
+// parameter cannot shadow it.
 func (f *file) qualifier(p *types.Package) string {
 	if f.imports[p.Path()] == "" {
 		name := "_" + p.Name()

@@ -65,8 +65,8 @@ var markup = regexp.MustCompile("[\\\\`*_<>\\[\\]]")
 
 func escape(text string) string { return markup.ReplaceAllString(text, `\$0`) }
 
-// toMarkdown rewrites the help of cmd and its subcommands. It is plain text, but cobra reads it as
-// Markdown, which would drop asterisks and merge the rows of tables.
+// toMarkdown converts the help text of cmd and its subcommands to Markdown. The help is plain text, but
+// cobra parses it as Markdown. Without the conversion, asterisks would be dropped and table rows merged.
 func toMarkdown(cmd *cobra.Command) {
 	paragraphs := strings.Split(cmd.Long, "\n\n")
 	for i, p := range paragraphs {

@@ -58,7 +58,8 @@ func (s *Server) MeasureContainer(_ context.Context, r *containerspb.MeasureCont
 	return &containerspb.MeasureContainerResponse{Sample: sample, NodeCpus: uint32(runtime.NumCPU()), NodeMemoryBytes: s.Meter.NodeMemory()}, nil
 }
 
-// measure returns fs.ErrNotExist for a container without a process, as the meter does.
+// measure samples a container's resource usage. Like the meter, it returns fs.ErrNotExist for a container
+// without a process.
 func (s *Server) measure(c container) (*statspb.Sample, error) {
 	if !c.started() || c.ended() {
 		return nil, fs.ErrNotExist

@@ -41,7 +41,8 @@ func (c Catalog) Check(context.Context) error {
 }
 
 // Describe returns the node's devices, for NodeDescription.devices, and its generic resources. The generic
-// resources are the given ones, plus each additional kind of CDI device that fits within the limits.
+// resources are the given ones, plus one for each kind of CDI device. A kind is omitted if
+// resource.CheckOffer rejects it.
 func (c Catalog) Describe(given []*clusterpb.GenericResource) (names []string, offer []*clusterpb.GenericResource) {
 	cache := c.read()
 	names = slices.Concat(paths(os.DirFS("/")), cache.ListDevices())
@@ -57,7 +58,7 @@ func (c Catalog) Describe(given []*clusterpb.GenericResource) (names []string, o
 }
 
 // reservable returns one name for each CDI device, by kind. NVIDIA's specs list each GPU three times: by
-// index, by UUID and as part of "all". It must be counted only once.
+// index, by UUID and as part of "all". Each GPU must be counted only once.
 func reservable(cache *cdi.Cache) map[string][]string {
 	byKind, seen := make(map[string][]string), make(map[string]bool)
 	for _, name := range cache.ListDevices() {

@@ -123,7 +123,8 @@ func start(ctx context.Context, name string, fill part, r *whypb.ExamineRequest)
 		if err := fill(ctx, r, resp); err != nil {
 			resp.Incomplete = []string{name + ": " + err.Error()}
 		}
-		if ctx.Err() == nil { // an aborted probe reports everything as unresponsive
+		// Discard the result after cancellation: an aborted probe reports everything as unresponsive.
+		if ctx.Err() == nil {
 			done <- resp
 		}
 	}()
@@ -159,7 +160,7 @@ func (s *Server) lastLines(ctx context.Context, r *whypb.ExamineRequest, resp *w
 		return nil
 	}
 	return s.Logs.Read(ctx, r.GetContainerId(), &logspb.LogOptions{Tail: tail}, func(m *logspb.LogMessage) error {
-		// A long line arrives in many pieces.
+		// Keep only the last messages. A long line arrives in many pieces, so there may be more than tail.
 		resp.LastLines = append(resp.LastLines[max(0, len(resp.LastLines)+1-tail):], strings.TrimRight(string(m.GetData()), "\r\n"))
 		return nil
 	})

@@ -19,8 +19,8 @@ type Trace interface {
 	// Listening returns the addresses on which a task listens on a port. The unspecified address
 	// means all addresses.
 	Listening(ctx context.Context, taskID string, protocol uint8, number uint16) ([]netip.Addr, error)
-	// Ways lists problems with the tunnels to the given nodes, and any cause of drops in the traffic
-	// that this node forwards.
+	// Ways lists problems with the tunnels to the given nodes. It also lists anything that causes this node
+	// to drop forwarded traffic.
 	Ways(ctx context.Context, nodeIDs []string) []string
 }
 

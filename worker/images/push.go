@@ -116,15 +116,16 @@ func push(ctx context.Context, cfg Config, record images.Image, login credential
 	return manifest, fmt.Errorf("image %q: %w", ref.Familiar(), err)
 }
 
-// upload pushes a tag and returns the descriptor that it now resolves to. If the repository already
-// has the complete index, that is used, so the tag keeps its other platforms. Otherwise this node's
-// manifest is used.
+// upload pushes a tag and returns the descriptor that the tag now resolves to. If the repository already
+// has the image's complete index, the tag points to that index and keeps its other platforms. Otherwise the
+// tag points to the manifest for this node's platform.
 func upload(ctx context.Context, registry remotes.Resolver, source content.Provider, tag image.Ref, whole, own ocispec.Descriptor) (ocispec.Descriptor, error) {
 	if images.IsIndexType(whole.MediaType) {
 		_, _, err := registry.Resolve(ctx, tag.Pin(whole.Digest).Exact())
 		if err == nil {
 			own = whole
-		} else if !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(registryError(tag, err)) { // a new repository may return either
+			// A repository that does not exist yet may return NotFound or PermissionDenied.
+		} else if !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(registryError(tag, err)) {
 			return own, err
 		}
 	}

@@ -29,7 +29,8 @@ func (rs records) bind(ctx context.Context, r image.Ref, target ocispec.Descript
 	if err := rs.ensureDigestRecord(ctx, kept.Name, target, labels[loadedLabel]); err != nil {
 		return images.Image{}, err
 	}
-	// Release c45c217 stored only the tag, so its content has no record by digest yet.
+	// Keep the tag's previous content. Release c45c217 stored only the tag, so that content may have no
+	// digest record yet.
 	if old, err := rs.Get(ctx, r.Name()); err == nil {
 		if err := rs.ensureDigestRecord(ctx, digestName(old), old.Target, old.Labels[loadedLabel]); err != nil {
 			return images.Image{}, err

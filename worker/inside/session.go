@@ -97,7 +97,8 @@ func (s *session) open(ctx context.Context) (_ <-chan error, err error) {
 
 func (s *session) attaches() bool { return s.start.GetAttach() != nil }
 
-// recordStart records only the command name, because arguments and variables may contain passwords.
+// recordStart emits the event for the start of a session. It records only the command name, because
+// arguments and variables may contain passwords.
 func (s *session) recordStart(ctx context.Context) {
 	cmd, attributes := commandOf(s.start), []string{"execID", s.id}
 	if cmd.GetUser() != "" {
@@ -143,7 +144,7 @@ func (s *session) serveClient(stream insidepb.InsideService_OpenSessionServer, e
 	case err = <-ended:
 		return err
 	case err = <-left:
-	case <-stream.Context().Done(): // feed may be waiting for the process to read
+	case <-stream.Context().Done(): // feed may be blocked writing to the process
 		err = stream.Context().Err()
 	}
 	if err != nil || s.attaches() {

@@ -29,8 +29,8 @@ type openLine struct {
 	Pieces uint32
 }
 
-// loadCheckpoint returns the start of the log if no checkpoint can be read, so lines are duplicated
-// rather than lost.
+// loadCheckpoint reads the checkpoint in dir. If that fails, it returns the start of the log, so that lines
+// are duplicated rather than lost.
 func loadCheckpoint(dir string) (c checkpoint) {
 	raw, _ := os.ReadFile(filepath.Join(dir, checkpointName))
 	if _, err := binary.Decode(raw, binary.LittleEndian, &c); err != nil {

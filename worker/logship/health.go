@@ -106,8 +106,8 @@ func (h *health) logDrops(service string, d *drops) {
 	}
 }
 
-// String gives only the order of magnitude, so that the node's warning seldom changes
-// while lines keep being dropped.
+// String describes the drops. It gives only the order of magnitude of their number, so that the node's
+// warning seldom changes while lines keep being dropped.
 func (d *drops) String() string {
 	least := uint64(1)
 	for least <= d.lines/10 {

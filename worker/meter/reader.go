@@ -66,8 +66,8 @@ func (r *reader) sum(text, key string) (sum uint64) {
 	}
 }
 
-// readFile needs fewer than half the system calls of os.ReadFile, which registers a cgroup file
-// with the poller and queries a size that the file does not have.
+// readFile reads a kernel file with fewer than half the system calls of os.ReadFile. os.ReadFile would
+// register a cgroup file with Go's poller and query its size, which such a file does not report.
 func readFile(path string) (string, error) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -82,7 +82,8 @@ func readFile(path string) (string, error) {
 			return "", err
 		}
 		text.Write(buf[:n])
-		if n < len(buf)/2 { // the kernel returns all lines that fit, so this is the end
+		// The kernel returns all lines that fit in the buffer, so a read this short means end of file.
+		if n < len(buf)/2 {
 			break
 		}
 	}

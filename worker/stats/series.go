@@ -21,7 +21,7 @@ type series struct {
 
 func newSeries(p point) *series { return &series{history: newRing(p), previous: p, latest: p} }
 
-// due reports whether a point at that time would add anything.
+// due reports whether the given time is at least minInterval after the latest point.
 func (s *series) due(at time.Duration) bool { return at-s.latest.at >= minInterval || s.lacks(at) }
 
 // lacks reports whether the history has no point yet for the period that contains the given time.

@@ -84,8 +84,8 @@ func (t *task) measure(m Meter, of *clusterpb.Task, status *clusterpb.TaskStatus
 	return errors.Join(errs...)
 }
 
-// recordExit records that a container has exited. Its cgroup is removed with it, so only its status
-// shows an OOM kill.
+// recordExit records that a container has exited. The container's cgroup is removed on exit, so an OOM kill
+// is visible only in the container's status.
 func (t *task) recordExit(part int, c *clusterpb.ContainerStatus) {
 	last := t.parts[part]
 	if last == nil {

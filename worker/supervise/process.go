@@ -123,8 +123,8 @@ func (p *process) signal(sig syscall.Signal) error {
 	return errors.Join(err, sent)
 }
 
-// close also reaps an adopted process that has exited, because a daemon that restarted by exec is
-// still its parent.
+// close closes the pidfd. It also reaps an adopted process that has exited, because a daemon that restarted
+// by exec is still the parent of that process.
 func (p *process) close() {
 	if raw, err := p.file.SyscallConn(); err == nil && p.adopted {
 		_ = raw.Control(func(fd uintptr) { _ = unix.Waitid(unix.P_PIDFD, int(fd), nil, unix.WEXITED|unix.WNOHANG, nil) })

@@ -28,11 +28,11 @@ func (c *Child) rotate(ctx context.Context) {
 	}
 }
 
-// rotateFile copies the last 2*size bytes of a file larger than size to PATH.1 and truncates the
-// file. Renaming does not work: the child has the file open, and outlives the daemon that could
-// make it reopen the file. The child appends, so it continues at the start. Output written between
-// the copy and the truncation is lost. The file is truncated even if the copy fails, so that a log
-// cannot keep the disk full.
+// rotateFile copies the last 2*size bytes of a file larger than size to PATH.1 and truncates the file.
+// Renaming does not work: the child has the file open, and outlives the daemon that could make it reopen
+// the file. The child writes in append mode, so after the truncation it continues at the start of the file.
+// Output written between the copy and the truncation is lost. The file is truncated even if the copy fails,
+// so that a log cannot keep the disk full.
 func rotateFile(path string, size int64) error {
 	stat, err := os.Stat(path)
 	if errors.Is(err, os.ErrNotExist) || (err == nil && stat.Size() <= size) {

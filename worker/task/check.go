@@ -143,8 +143,8 @@ func lastOutput(h *clusterpb.HealthStatus) string {
 	return ""
 }
 
-// exec runs a check's command. It waits for an unavailable runtime within the check's timeout,
-// because that does not reflect the task's health.
+// exec runs a check's command. If the runtime is unavailable, exec waits for it within the check's timeout,
+// because a runtime outage does not reflect the task's health.
 func (w *watcher) exec(ctx context.Context, id string, argv []string) (status int32, output string, err error) {
 	prober, ok := w.cfg.Executor.(executor.Prober)
 	if !ok {

@@ -51,8 +51,9 @@ func SetPaused(ctx context.Context, c *Controller, paused bool) error {
 	return refuse("stopping")
 }
 
-// setPaused must be called while no check is running. The status is paused whenever a process may
-// be frozen, so a restarted daemon neither health-checks a frozen process nor fails to thaw it.
+// setPaused freezes or thaws the task. It must be called while no check is running. The status is marked
+// paused before freezing and cleared only after thawing. A restarted daemon therefore never health-checks a
+// frozen process, and never forgets to thaw one.
 func (w *watcher) setPaused(ctx context.Context, paused bool) error {
 	if !paused {
 		err := eachRunning(ctx, w.Controller, w.cfg.Freezer.Thaw)

@@ -57,8 +57,9 @@ func unreadyReason(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) (message stri
 	return "", false
 }
 
-// summarize derives the state of a started task from its containers' states. The task becomes
-// running the first time there is no obstacle. After that, it is unready whenever there is one.
+// summarize derives the state of a started task from its containers' states. The task becomes running the
+// first time unreadyReason finds no reason. After that, the task is marked unready whenever there is a
+// reason.
 func summarize(t *clusterpb.TaskSpec, s *clusterpb.TaskStatus) {
 	message, found := unreadyReason(t, s)
 	switch {
@@ -93,8 +94,9 @@ func attributeError(t *clusterpb.TaskSpec, i int, err error) error {
 	return failed{pod.Describe(pod.At(t, i)) + ": " + err.Error(), failureOf(err)}
 }
 
-// recordedCause returns the saved reason why a pod has started to shut down on its own, or nil. Without
-// it, a restarted daemon would mistake the exits that the shutdown caused for the cause of the shutdown.
+// recordedCause returns the saved reason why a pod has started to shut down on its own, or nil. The
+// shutdown makes other containers exit. Without the saved reason, a restarted daemon would mistake one of
+// those exits for the cause.
 func recordedCause(s *clusterpb.TaskStatus) error {
 	for _, c := range s.GetContainers() {
 		if reason := c.GetErr(); reason != "" {

@@ -67,8 +67,8 @@ func (c *Controller) drain(ctx context.Context, t *clusterpb.Task, act action) {
 
 	limit := spec.DrainTimeout(pod.Main(t.GetSpec()))
 	if act == evict {
-		// Managers remove the task from the other nodes' meshes once they receive its health status.
-		// The index of that change is not known yet.
+		// Do not wait for the other nodes. Managers remove the task from their meshes only after receiving
+		// its health status, so there is no index to wait for yet.
 		limit = min(limit, unhealthyDrainTimeout)
 	} else {
 		left, done := context.WithTimeout(ctx, leaveTimeout)

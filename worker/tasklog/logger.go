@@ -135,8 +135,8 @@ func (l *logger) wake() {
 	_, _ = unix.Write(l.event, []byte{1, 0, 0, 0, 0, 0, 0, 0})
 }
 
-// loop serves ready file descriptors. New pipes are handled first, so that a task with one closed
-// stream is still tracked through its other stream.
+// loop serves ready file descriptors. It opens new pipes before it reads existing ones. That way, if one of
+// a task's streams has already closed, the task is still tracked through its other stream.
 func (l *logger) loop(ctx context.Context) error {
 	events := make([]unix.EpollEvent, 128)
 	looked := time.Now()

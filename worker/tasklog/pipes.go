@@ -40,9 +40,9 @@ func PipesOf(runDir, taskID string, tty bool) Pipes {
 	return p
 }
 
-// Nowhere returns the outputs for a process whose logs are discarded. The process writes directly
-// to the null device, unless the shim has to copy from a terminal or to stdin. In that case it
-// writes to a pipe that the shim copies to the null device.
+// Nowhere returns the outputs for a process whose logs are discarded. Normally the process writes directly
+// to the null device. If it has a terminal or stdin, the shim has to copy its streams. The shim then copies
+// the output to the null device.
 func Nowhere(tty, stdin bool) Pipes {
 	switch {
 	case tty:

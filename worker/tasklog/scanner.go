@@ -106,7 +106,7 @@ func (s *scanner) nextInFile() ([]byte, error) {
 	}
 }
 
-// open returns io.EOF for a file that was rotated away.
+// open opens the scanner's current file. It returns io.EOF if the file was rotated away.
 func (s *scanner) open() error {
 	file, err := os.Open(filePath(s.dir, s.at.File))
 	if errors.Is(err, os.ErrNotExist) {

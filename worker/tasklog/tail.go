@@ -42,8 +42,8 @@ func seekTail(dir string, o *logspb.LogOptions) (number uint64, offset int64, er
 	return numbers[0], 0, nil
 }
 
-// tailFile finds the start of a file's last n lines in o's time range. The result found is the number of
-// lines found, which may be less than n. If n is 0, the offset is after the last line in the range.
+// tailFile finds the start of a file's last n lines in o's time range. It also returns the number of lines
+// that it found, which may be less than n. If n is 0, the offset is after the last line in the range.
 func tailFile(path string, n int64, o *logspb.LogOptions) (offset, found int64, err error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -23,8 +23,9 @@ const (
 	// frameDropped is the only frame kind besides stdout and stderr.
 	frameDropped = 0xff
 
-	// tapSize is the pipe's capacity. tapBacklog is the limit on unread data in the pipe. The pipe's pages
-	// are at least half full, so there is always room for one more frame and no frame is torn.
+	// tapSize is the pipe's capacity. tapBacklog is the limit on unread data in the pipe. The kernel fills
+	// each of the pipe's pages at least halfway, so this limit always leaves room for one more frame. No
+	// frame is therefore written partially.
 	tapSize    = 1 << 20
 	tapBacklog = 384 << 10
 
@@ -143,7 +144,9 @@ func (all taps) write(p *pipe, data []byte) {
 
 func (t *tapEnd) write(kind byte, data []byte) error {
 	waiting, err := unix.IoctlGetInt(t.fd, unix.TIOCINQ)
-	if err != nil || t.dropping && waiting > 0 { // one long gap reads better than many short ones
+	// After a drop, keep dropping until the pipe is empty: one long gap is easier to read than many short
+	// ones.
+	if err != nil || t.dropping && waiting > 0 {
 		return err
 	}
 	if t.dropping = waiting > tapBacklog; t.dropping {

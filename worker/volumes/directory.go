@@ -57,7 +57,7 @@ func (v directory) touch() {
 }
 
 // markWritten updates the last-used time like touch, and marks the volume as written. The first mark is
-// synced to disk before the task starts, because an unmarked copy has no effect on task placement.
+// synced to disk before the task starts, because task placement ignores a copy that is not marked.
 func (v directory) markWritten() error {
 	info, err := os.Stat(string(v))
 	if errors.Is(err, fs.ErrNotExist) {

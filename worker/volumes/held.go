@@ -31,7 +31,8 @@ func (s *Store) Held() (list []*clusterpb.NodeVolume, err error) {
 			continue // being removed, or not a volume
 		}
 		if err != nil {
-			// Still report it: its tasks must fail here, not start empty on another node.
+			// Report the damaged volume anyway, so that its tasks fail here instead of starting without
+			// data on another node.
 			made = new(clusterpb.VolumeSpec)
 		}
 		used, errUsed := os.Stat(string(v))

@@ -33,7 +33,7 @@ type Store struct {
 	devices, fills singleflight.Group // by volume; a server may take minutes to respond
 	changed        wait.Signal        // signals changes to the volumes or their users
 
-	mu     sync.Mutex // guards volume claims, and unmounting and removing unclaimed volumes
+	mu     sync.Mutex // guards claims, and the unmounting and removal of unclaimed volumes
 	orders map[string]*clusterpb.Volume
 	listed map[string]*clusterpb.NodeVolume // the volumes with data that Held has returned, by name
 }
@@ -68,8 +68,9 @@ func (s *Store) Volume(ctx context.Context, taskID string, n int, m *clusterpb.V
 	return s.acquire(ctx, taskID, n, m, true)
 }
 
-// ReadOnlyVolume is Volume for a read-only mount, which does not count as a use of the
-// volume's data: a copy that it creates is reported as never written.
+// ReadOnlyVolume is like Volume, but for a read-only mount. Such a mount does not count as a use of the
+// volume's data. If the call creates this node's copy of the volume, that copy is reported as never
+// written.
 func (s *Store) ReadOnlyVolume(ctx context.Context, taskID string, n int, m *clusterpb.VolumeMount) (string, error) {
 	return s.acquire(ctx, taskID, n, m, false)
 }

@@ -133,8 +133,8 @@ func (t *transfer) work(ctx context.Context) error {
 	if err != nil && !errors.Is(err, archive.ErrNoBase) && !errors.Is(err, unix.ENOSPC) && !errors.Is(err, unix.EDQUOT) {
 		return err
 	}
-	// Remove the base: the delta pass succeeded, found it incomplete, or ran out of space. If the delta
-	// pass succeeded, the full pass has nothing left to do.
+	// The delta pass has succeeded, found the base incomplete, or run out of space. Remove the base in each
+	// case. The full pass below is the fallback, and does nothing if the delta pass succeeded.
 	if err := os.RemoveAll(base); err != nil {
 		return err
 	}

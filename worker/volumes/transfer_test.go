@@ -48,8 +48,9 @@ func serve(t *testing.T, s *Store) func(_, _ string) (*grpc.ClientConn, error) {
 	}
 }
 
-// TestTransfer checks that data from the first pass is not resent while tasks are stopped, even
-// with a new daemon in each phase. A change hidden by the clock causes a full pass.
+// TestTransfer checks that data from the first pass is not resent while tasks are stopped, even with a new
+// daemon in each phase. If a wrong clock makes a late write look older than the move, the transfer falls
+// back to a full pass.
 func TestTransfer(t *testing.T) {
 	if !stampsMappedWrites(t.TempDir()) {
 		t.Skip("two passes need TMPDIR on ext4, XFS or Btrfs")

@@ -21,8 +21,8 @@ const Namespace = "muster"
 const (
 	// readyTimeout is how long a call waits for containerd to restart.
 	readyTimeout = 15 * time.Second
-	// A killed containerd is back within a second. gRPC's default backoff of 1 s to 120 s would
-	// dominate the outage.
+	// reconnectFirst and reconnectLast are the first and the maximum reconnect delay. A killed containerd
+	// is back within a second, so gRPC's default backoff of 1 s to 120 s would dominate the outage.
 	reconnectFirst = 50 * time.Millisecond
 	reconnectLast  = time.Second
 )
@@ -30,7 +30,7 @@ const (
 // Connect returns a client for the containerd at address, a Unix socket. It does not wait for the
 // connection; each call waits for up to 15 s.
 func Connect(address, namespace string) (*client.Client, error) {
-	// containerd's packages also log the errors they return to a process-wide logger.
+	// containerd's packages write errors to a process-wide logger in addition to returning them.
 	if err := log.SetLevel("fatal"); err != nil { //nolint:forbidigo // this turns the log off
 		return nil, fmt.Errorf("silence containerd's client: %w", err)
 	}

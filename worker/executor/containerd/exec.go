@@ -128,8 +128,8 @@ func (x *Executor) execSpec(ctx context.Context, taskID string, argv []string) (
 // startAndWait starts the process and waits for it to exit. It subscribes to the exit first, because
 // the process may exit before Start returns.
 func startAndWait(ctx context.Context, p client.Process) (int32, error) {
-	// Drop ctx's deadline. containerd would enforce it too and report it just before ctx does, so the
-	// timeout would be mistaken for a normal exit.
+	// Wait without ctx's deadline. containerd would enforce the deadline too, and end the wait just before
+	// ctx expires. The timeout would then be mistaken for a normal exit.
 	waiting, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	ended, err := p.Wait(waiting)

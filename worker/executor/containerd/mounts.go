@@ -290,8 +290,8 @@ func (m resolvedMount) options(h host, stateDir string) ([]string, error) {
 		bind = "bind"
 	}
 	if b != nil && propagationName(b.GetPropagation()) == "" && strings.HasPrefix(stateDir+"/", strings.TrimSuffix(m.at, "/")+"/") {
-		// The source contains other tasks' file systems. This mount must not pin them after those tasks
-		// exit.
+		// The source contains the state directory, and therefore other tasks' file systems. With rslave,
+		// this mount does not keep them mounted after those tasks exit.
 		propagation = "rslave"
 	}
 	options := []string{bind, propagation}

@@ -70,8 +70,8 @@ func TasksWithCgroup(parent string) (taskIDs []string, err error) {
 	return slices.Compact(taskIDs), nil
 }
 
-// Lost returns an error if there are running tasks that containerd does not track. The error includes
-// their number. The start parameter is the time that starting a task may take; younger tasks are ignored.
+// Lost returns an error if there are running tasks that containerd does not track. The error reports how
+// many there are. The start parameter is the time that starting a task may take; younger tasks are ignored.
 func Lost(ctx context.Context, x *Executor, start time.Duration) error {
 	ids, err := TasksWithCgroup(x.cfg.CgroupParent)
 	if err != nil || len(ids) == 0 {

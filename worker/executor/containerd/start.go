@@ -109,8 +109,8 @@ func runcOptionsOf(x *Executor, t *clusterpb.Task) (*anypb.Any, error) {
 	return typeurl.MarshalAnyToProto(&options.Options{Root: runcRoot(x), IoUid: root, IoGid: root})
 }
 
-// openInput creates the pipe from which the shim forwards the input of attached users, if the spec
-// keeps stdin open. The shim keeps the pipe open, so it never reaches EOF.
+// openInput creates the stdin pipe of a container whose spec keeps stdin open. The shim forwards the input
+// of attached users from this pipe. The shim holds the pipe open, so the input never reaches EOF.
 func openInput(x *Executor, t *clusterpb.Task) (path string, err error) {
 	if !pod.Main(t.GetSpec()).GetStdin() {
 		return "", nil

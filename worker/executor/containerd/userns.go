@@ -54,8 +54,8 @@ func userNamespace(ctx context.Context, x *Executor, taskID string, attached boo
 	})
 }
 
-// unmapped returns the mounts that keep host IDs in a user namespace: the init binary, which any
-// user may run, and images, because the kernel cannot idmap an overlay.
+// unmapped returns the paths of the mounts that are not idmapped in a user namespace. The init binary needs
+// no mapping, because any user may run it. Image mounts are overlays, which the kernel cannot idmap.
 func unmapped(mounts []resolvedMount) []string {
 	paths := []string{initPath}
 	for _, m := range mounts {

@@ -85,7 +85,8 @@ func (c *command) start(ctx context.Context) error {
 	if c.leader, err = os.FindProcess(c.pid); err != nil || paths.Stdin == "" {
 		return err
 	}
-	// This blocks until the shim opens its end. Input written and closed before that would be lost.
+	// The open blocks until the shim has opened the read end. Input would be lost if the pipe were written
+	// and closed before that.
 	if c.pipe, err = fifo.OpenFifo(ctx, paths.Stdin, unix.O_WRONLY, 0); err != nil {
 		return errors.Join(fmt.Errorf("open stdin: %w", err), c.Signal(ctx, unix.SIGKILL))
 	}
@@ -106,7 +107,7 @@ func classify(err error) error {
 
 // CloseStdin implements executor.Process.
 func (c *command) CloseStdin(ctx context.Context) error {
-	if c.TTY || c.pipe == nil { // the shim would close the whole terminal
+	if c.TTY || c.pipe == nil { // with a TTY, the shim would close the whole terminal
 		return nil
 	}
 	c.close()

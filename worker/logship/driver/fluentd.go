@@ -69,7 +69,8 @@ func (f *fluentd) awaitAck(chunk string) error {
 	return nil
 }
 
-// eventTime is whole seconds, or the extension type 0 with seconds and nanoseconds.
+// eventTime encodes t as whole seconds. With the SubSecond option, it encodes t as msgpack extension type
+// 0, which holds seconds and nanoseconds.
 func (f *fluentd) eventTime(t time.Time) any {
 	if !f.cfg.SubSecond {
 		return uint64(t.Unix())

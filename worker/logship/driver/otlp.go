@@ -61,8 +61,8 @@ func (o *otlp) Send(ctx context.Context, lines []Line) error {
 	case status == http.StatusBadRequest, status == http.StatusRequestEntityTooLarge, status == http.StatusUnprocessableEntity:
 		return &RejectedError{Lines: len(lines), Reason: reason, TooLarge: status == http.StatusRequestEntityTooLarge}
 	case status/100 != 2:
-		// The OTLP spec would also drop the lines on 401, 404 or 500. The lines do not cause those errors,
-		// and waiting for a fix costs nothing here.
+		// Retry the batch. The OTLP spec calls for dropping it on 401, 404 or 500, but the lines are not
+		// the cause of those errors, and waiting for a fix costs nothing here.
 		return fmt.Errorf("the receiver returned %s", reason)
 	}
 	var response collector.ExportLogsServiceResponse

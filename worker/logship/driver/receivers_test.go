@@ -129,7 +129,8 @@ func TestJournald(t *testing.T) {
 	const program = "/lib/systemd/systemd-journald"
 	needs.Root(t, "a mount namespace")
 	needs.Programs(t, program, "journalctl", "unshare")
-	// The journal namespace avoids the kernel log, and the mounts protect the host's journal.
+	// With a journal namespace, journald does not read the kernel log. The mounts protect the host's
+	// journal.
 	dir := t.TempDir()
 	must(t, os.Mkdir(dir+"/etc", 0o755))
 	must(t, os.WriteFile(dir+"/etc/machine-id", []byte(strings.Repeat("1", 32)+"\n"), 0o644))

@@ -12,7 +12,8 @@ import (
 // maxPEM limits the size of a PEM file, in bytes.
 const maxPEM = 4 << 20
 
-// tlsConfig reads the files each time, so that a new connection uses a renewed certificate.
+// tlsConfig builds a TLS configuration. It reads the PEM files on each call, so that a new connection uses
+// a renewed certificate.
 func tlsConfig(o logdriver.TLS) (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: o.SkipVerify} //nolint:gosec // only if the user asks for it
 	if o.CAFile != "" {
@@ -43,7 +44,8 @@ func tlsConfig(o logdriver.TLS) (*tls.Config, error) {
 	return config, nil
 }
 
-// readPEM rejects devices and pipes, which could hang the daemon or exhaust its memory.
+// readPEM reads a PEM file. It rejects devices and pipes, which could hang the daemon or exhaust its
+// memory.
 func readPEM(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil {

@@ -79,7 +79,8 @@ func (c *compactor) step() error {
 	if err != nil || len(metas) == 0 {
 		return errors.Join(err, errors.New("the new snapshot is missing"))
 	}
-	// Snapshots must not write more bytes than the log does.
+	// Let the log grow by at least the size of this snapshot before taking the next one. Snapshots then never
+	// write more bytes to disk than the log does.
 	c.due = c.log.bytes() + max(c.keep, int(metas[0].Size))
 	return nil
 }

@@ -78,7 +78,7 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 			panic(fmt.Sprintf("raftstore: entry %d is not a command: %v", l.Index, err))
 		}
 		if err := format.CheckReadable(formatSetBy(cmd)); err != nil {
-			// Ignoring fields of later entries would also make this replica diverge.
+			// Later entries may use fields of the new format. Ignoring them would make this replica diverge.
 			panic(fmt.Sprintf("raftstore: entry %d: %v", l.Index, err))
 		}
 		after, out := next.Apply(l.Index, cmd)

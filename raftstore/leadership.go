@@ -72,7 +72,7 @@ func (s *Store) AwaitLeadership(ctx context.Context) error {
 // hangs, so that the member can still forward calls.
 func (s *Store) Leader() (id, addr string) {
 	if id, addr, ok := s.observedTransport.leaderAfter(s.raft.CurrentTerm()); ok {
-		return id, addr // raft enters that term only after persisting it
+		return id, addr // a newer term than raft's, which advances only once the term is on disk
 	}
 	a, i := s.raft.LeaderWithID()
 	if s.stall.mustStepDown() && string(i) == s.id {
@@ -127,7 +127,7 @@ func (s *Store) begin(ctx context.Context) (end func(), err error) {
 	s.log.InfoContext(ctx, "this manager is now the leader", "node", s.id)
 	term, cancel := context.WithCancel(ctx)
 	select {
-	case <-s.lead.terms: // ended before it was received
+	case <-s.lead.terms: // discard an ended term that was never received
 	default:
 	}
 	s.lead.set(raftTerm)
@@ -142,12 +142,13 @@ func (s *Store) begin(ctx context.Context) (end func(), err error) {
 // waits without a timeout to wake a replication goroutine, which may have exited with its term.
 const maxTransferTime = 3 * rpcTimeout
 
-// catchUp waits until a barrier has passed, leadership is lost, or ctx is done. The wait is
-// unbounded: a follower that cannot write still responds to heartbeats, so the leader keeps its
-// leadership.
+// catchUp waits until a raft barrier has been applied, leadership is lost, or ctx is done. The wait can last
+// indefinitely: a follower that cannot write still responds to heartbeats, so the leader keeps its leadership
+// even if it cannot commit the barrier.
 //
-// Raft rejects barriers during a leadership transfer, even one from an earlier term, and does not
-// report when the transfer ends. catchUp returns this error only after maxTransferTime.
+// Raft rejects barriers during a leadership transfer, even a transfer from an earlier term, and does not
+// report when the transfer ends. catchUp therefore retries, and returns raft.ErrLeadershipTransferInProgress
+// only after maxTransferTime.
 func (s *Store) catchUp(ctx context.Context) error {
 	slow := time.AfterFunc(callTimeout, func() {
 		s.log.WarnContext(ctx, `this manager is elected and waits for its first entry to be committed: see "muster swarm health"`, "for", callTimeout)

@@ -94,8 +94,8 @@ func TestLeadershipRegainedDuringPendingTransfer(t *testing.T) {
 	})
 }
 
-// TestStuckLeadershipTransfer checks that after a stuck leadership transfer only a new raft instance
-// accepts entries.
+// TestStuckLeadershipTransfer checks that a member whose leadership transfer is stuck stops with an error,
+// and accepts entries again after a restart.
 func TestStuckLeadershipTransfer(t *testing.T) {
 	run(t, 2, func(b *bubble) {
 		m1 := b.members[0]
@@ -111,7 +111,8 @@ func TestStuckLeadershipTransfer(t *testing.T) {
 }
 
 // TestNoTransferToMemberThatCannotWrite checks that leadership is not transferred to a member that cannot
-// write. That member has every committed entry only because commits have stopped.
+// write. That member looks up to date, because it has every committed entry, but only because nothing can be
+// committed without it.
 func TestNoTransferToMemberThatCannotWrite(t *testing.T) {
 	run(t, 2, func(b *bubble) {
 		m1, m2 := b.members[0], b.members[1]

@@ -43,8 +43,8 @@ func measure(log raft.LogStore) (*measuredLog, error) {
 	}
 	for i := max(first, 1); i <= last; i++ {
 		var entry raft.Log
-		// A snapshot received from the leader leaves a gap before it. Raft itself detects any gap that
-		// matters.
+		// Skip missing entries: installing a snapshot from the leader leaves a gap in the log. Raft itself
+		// detects any gap that matters.
 		if log.GetLog(i, &entry) == nil {
 			if err := checkReadable(&entry); err != nil {
 				return nil, err

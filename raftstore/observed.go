@@ -136,10 +136,10 @@ func (l *observedTransport) AppendEntries(id raft.ServerID, target raft.ServerAd
 	return err
 }
 
-// awaitReconnect waits until a failed member responds to a heartbeat again, is removed, or the term
-// ends. Raft doubles its backoff with each replication failure, up to ten seconds, and a recovered
-// member would not contribute to the quorum during that time. With this wait, raft sees only one
-// failure.
+// awaitReconnect waits until a failed member responds to a heartbeat again, the member is removed, or the
+// term ends. Raft doubles its backoff with each replication failure, up to ten seconds, and a recovered
+// member would not contribute to the quorum until the backoff expires. Because AppendEntries blocks here,
+// raft sees only one failure per outage.
 func (l *observedTransport) awaitReconnect(id raft.ServerID, term uint64) {
 	failed, r := time.Now(), l.raft.Load()
 	isMember := func() bool {
@@ -160,10 +160,10 @@ func prefixWithin(entries []*raft.Log, limit int) []*raft.Log {
 	return entries
 }
 
-// SetHeartbeatHandler implements raft.Transport. Heartbeats bypass the request queue, unless they
-// change this member's term or role. Raft would make that change outside its main loop. A deposed
-// leader would then keep writing entries under its successor's term, and apply those entries
-// instead of the successor's.
+// SetHeartbeatHandler implements raft.Transport. Most heartbeats go directly to handle, which runs outside
+// raft's main loop. A heartbeat that changes this member's term or role goes through the request queue
+// instead, so that the main loop makes the change. Otherwise a deposed leader would keep writing entries
+// under its successor's term, and would apply those entries instead of the successor's.
 func (l *observedTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	l.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {

@@ -136,7 +136,7 @@ func (s *Store) call(ctx context.Context, what string, f func(ctx context.Contex
 	case errors.Is(hangs, errStalled):
 		s.calls.leave()
 		return fmt.Errorf("%s: %w: %w", what, hangs, errdefs.ErrUnavailable)
-	case hangs != nil: // the only voter: wait up to maxWrite, as no other manager can take over
+	case hangs != nil: // this is the only voter, so no other manager can take over: wait up to maxWrite for the disk
 		ctx, cancel = context.WithTimeoutCause(ctx, maxWrite, hangs)
 		defer cancel()
 		stalled = nil

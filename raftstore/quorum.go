@@ -36,8 +36,9 @@ func (g *Group) RemoveMember(ctx context.Context, id string) error {
 	})
 }
 
-// Removable returns FailedPrecondition unless a majority of the remaining voters responds now. A
-// rejection takes one second.
+// Removable checks whether the members with the given IDs can be removed. It returns FailedPrecondition
+// unless a majority of the remaining voters responds now. It waits one second for responses before it returns
+// that error.
 func (g *Group) Removable(ctx context.Context, ids ...string) error {
 	return g.probe(ctx, "check the quorum", func(answered map[string]bool) error {
 		return checkRemoval(g.Members(), answered, ids, g.name)

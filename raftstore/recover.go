@@ -69,7 +69,8 @@ func (r *Recovered) load(fsm *FSM, d *disk) bool {
 func Campaign(s *Store) error { return s.elect.expire() }
 
 func recoverOn(ctx context.Context, d *disk, c Config, r Recovery) (*Recovered, error) {
-	// Entries that were not known to be committed take effect here, and are never applied again.
+	// Collect the audit records during the replay. Entries that were not known to be committed take effect
+	// here, and are never applied again.
 	var records [][]*auditpb.Record
 	fsm, last, err := d.replay(func(ofEntry []*auditpb.Record) { records = append(records, ofEntry) })
 	if err != nil {
@@ -109,7 +110,8 @@ func recoverOn(ctx context.Context, d *disk, c Config, r Recovery) (*Recovered, 
 
 // saveRecoverySnapshot writes the recovery snapshot, which takes effect once it is complete.
 func (d *disk) saveRecoverySnapshot(s snapshot, index uint64, id, addr string) error {
-	// Snapshots are ordered by term first. Raft's next term is at least this one.
+	// Use the last term on disk, because snapshots are ordered by term first. Raft's next term is at least as
+	// high, so later snapshots still sort after this one.
 	term, err := d.lastTerm()
 	if err != nil {
 		return err

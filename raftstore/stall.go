@@ -11,8 +11,9 @@ import (
 	"github.com/muster/muster/internal/wait"
 )
 
-// maxWrite is how long a leader may take to write its log. A hung disk blocks only raft's main
-// loop. Heartbeats continue, so no follower starts an election even though no write succeeds.
+// maxWrite is how long a write to the log may take before the leader steps down. The limit is needed because
+// a hung disk blocks only raft's main loop. Heartbeats continue, so no follower would start an election even
+// though no write succeeds.
 const maxWrite = 1250 * time.Millisecond
 
 var (
@@ -37,8 +38,8 @@ func (l watchedLog) StoreLogs(entries []*raft.Log) error {
 
 // stall tracks whether the disk hangs.
 type stall struct {
-	// onlyVoter reports whether no other member could take over. Such a leader does not step down,
-	// because that would only add to its load.
+	// onlyVoter reports whether this member is the only voter, so that no other member could take over. Such
+	// a leader does not step down, because stepping down would only add to its load.
 	onlyVoter func() bool
 
 	mu      sync.Mutex
@@ -64,7 +65,7 @@ func (s *stall) watch() (done func()) {
 	})
 	return func() {
 		if !timer.Stop() {
-			<-told // otherwise a write that ends just now would count as hung forever
+			<-told // wait for the timer's function; otherwise it could set the error after it is cleared
 			s.set(nil)
 		}
 	}

@@ -60,9 +60,9 @@ type Store struct {
 // Additional proposals wait.
 const maxInFlightBytes = 8 << 20
 
-// Open recovers a member from disk and starts it. A member without state waits until it is
-// bootstrapped or added by a leader. Call Run next: the member cannot become the leader without it,
-// and it closes the store.
+// Open recovers a member from disk and starts it. A member without state waits until it is bootstrapped or
+// added by a leader. Call Run next. The member cannot become the leader without Run, and Run closes the store
+// when it returns.
 func Open(ctx context.Context, c Config) (*Store, error) {
 	notify := make(chan bool, 16)
 	rc, err := c.raftConfig(notify)
@@ -166,8 +166,8 @@ func (s *Store) close(ctx context.Context) error {
 	if !s.calls.close(drainTimeout) {
 		s.log.Warn("stopping with proposals pending", "in", drainTimeout)
 	}
-	// Raft waits for in-flight sends before it closes the connections. For a snapshot that the peer
-	// does not read, that takes 40 s per MiB.
+	// Raft waits for in-flight sends before it closes the connections. Sending a snapshot that the peer does
+	// not read blocks for 40 s per MiB, so close the connections after sendTimeout.
 	hangUp := time.AfterFunc(sendTimeout, func() { _ = s.observedTransport.Close() })
 	defer hangUp.Stop()
 	err := s.raft.Shutdown().Error()

@@ -38,8 +38,8 @@ func ObjectOf(kind string, s Spec) Object {
 
 const stackKind = "stack"
 
-// Stack returns the Object for an entire stack. A scope covers it only if it covers every object
-// that the stack could contain.
+// Stack returns the Object for an entire stack. A scope covers this Object only if the scope covers every
+// object that the stack could contain.
 func Stack(name string) Object {
 	return Object{Kind: stackKind, Name: name, Labels: map[string]string{stack.Label: name}}
 }

@@ -127,7 +127,8 @@ func NodeSetting(old, next *clusterpb.Node) string {
 }
 
 // ServiceSetting names an admin-only setting that an update from old to next introduces. old may be nil.
-// These settings give a service's code no privileges, so other users may keep existing ones.
+// These settings give a service's code no privileges, so a user who is not an admin may update a service that
+// already has them.
 func ServiceSetting(old, next *clusterpb.Service) string {
 	for _, p := range next.GetSpec().GetPorts() {
 		kept := slices.ContainsFunc(old.GetSpec().GetPorts(), func(was *clusterpb.Port) bool { return proto.Equal(was, p) })
@@ -147,9 +148,9 @@ func ServiceSetting(old, next *clusterpb.Service) string {
 	return ""
 }
 
-// isSystemPort reports whether publishing a port could shadow a host daemon such as sshd. This includes
-// 2375 to 2378, where users expect Docker's API and the dashboard. The cluster does not track the
-// loopback port that "muster dashboard" listens on.
+// isSystemPort reports whether publishing a port could shadow a host daemon such as sshd. This includes 2375
+// to 2378, where users expect Docker's API and the dashboard. The loopback port that "muster dashboard"
+// actually listens on cannot be checked, because the cluster does not track it.
 func isSystemPort(n uint32) bool {
 	return 0 < n && n < 1024 && n != 80 && n != 443 || 2375 <= n && n <= 2378
 }

@@ -36,7 +36,7 @@ func ValidateUser(u *clusterpb.User) error {
 		return invalid("user name %s is reserved: events use it for callers that are not users", text.Quote(name))
 	case strings.HasPrefix(name, ProviderPrefix) != (u.GetIdentity() != nil):
 		return invalid("user name %s: %s is reserved for users who log in through an identity provider", text.Quote(name), text.Quote(ProviderPrefix))
-	case len(u.GetGrants()) > maxGrants && u.GetIdentity() == nil: // the provider's settings limit the grants of its users
+	case len(u.GetGrants()) > maxGrants && u.GetIdentity() == nil: // for an OIDC user, the OIDC settings limit the number of grants
 		return invalid("user %s would have %d roles: at most %d are allowed", name, len(u.GetGrants()), maxGrants)
 	}
 	for _, g := range u.GetGrants() {

@@ -100,7 +100,7 @@ func TestNoteRoundTrip(t *testing.T) {
 	if got := FromNote(ToNote(r)); !proto.Equal(got, r) {
 		t.Errorf("got %v", got)
 	}
-	r.Id = "12-18a" // a forged ID of a committed change, which it could otherwise hide
+	r.Id = "12-18a" // a node forges the ID of a committed change, in order to hide that change's record
 	if got := FromNote(ToNote(r)); got != nil {
 		t.Errorf("got %v", got)
 	}

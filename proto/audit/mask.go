@@ -48,8 +48,8 @@ func Shown(f protoreflect.FieldDescriptor) bool {
 		(slices.Contains(shownFields, name) || slices.Contains(shownFields, string(f.Parent().Name())+"."+name))
 }
 
-// Changes returns the fields that differ between two stored messages of the same type. For most
-// strings that are not [Shown] it reports only that they are set.
+// Changes returns the fields that differ between two stored messages of the same type. For a string field
+// that is neither [Shown] nor in storedFields, it hides the value and reports only whether the field is set.
 func Changes(from, to proto.Message) (changes []*auditpb.Change) {
 	shown := func(f protoreflect.FieldDescriptor) bool {
 		return Shown(f) || slices.Contains(storedFields, f.FullName())

@@ -57,8 +57,8 @@ func NextAttemptIn(c *clusterpb.Cluster) time.Time {
 // Outdated returns the reason why the cluster's nodes would reject a restore of the last scheduled
 // backup, or "" if they would accept it.
 //
-// Setting a schedule clears its last success. A backup that is older than the schedule's version can
-// therefore only result from a completed CA rotation.
+// Setting a schedule clears the record of the last successful backup. If that backup is older than the
+// schedule's version, the version must therefore have been raised by a completed CA rotation.
 func Outdated(c *clusterpb.Cluster) string {
 	// A backup's file name ends with the raft log index of its state.
 	name := strings.TrimSuffix(c.GetBackups().GetLastSuccess().GetName(), ".age")

@@ -18,7 +18,8 @@ const maxLocation = 900
 
 var (
 	bucketName = regexp.MustCompile(`^[a-zA-Z0-9][\w.-]{1,253}[a-zA-Z0-9]$`)
-	// keyPrefix allows only characters that servers and proxies do not escape inconsistently.
+	// keyPrefix matches a valid S3 key prefix. It excludes the characters that servers and proxies escape
+	// inconsistently.
 	keyPrefix  = regexp.MustCompile(`^([\w-][\w.-]*/)*$`)
 	regionName = regexp.MustCompile(`^[\w-]{0,63}$`)
 )

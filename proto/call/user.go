@@ -52,9 +52,9 @@ func User(ctx context.Context) (string, error) {
 // personKey is the metadata key of the credential that a caller on the local socket acts with.
 const personKey = "muster-person"
 
-// AsPerson returns a context whose calls over the local socket use the permissions of a credential
-// instead of root's. The caller has verified that a client at addr holds the credential. It has an
-// effect only on the local socket.
+// AsPerson returns a context whose calls over the local socket use the permissions of a credential instead of
+// root's. The caller must have verified that the client at addr holds the credential. AsPerson has no effect
+// on calls over other connections.
 func AsPerson(ctx context.Context, credentialID, addr string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, personKey, credentialID+" "+addr)
 }

@@ -59,13 +59,13 @@ func isMet(d *clusterpb.Dependency, svc *clusterpb.Service, c Cluster) bool {
 	if done := run.GetState() == job.Completed; done || d.GetCondition() == Completed {
 		return done
 	}
-	if autoscale.Asleep(svc) { // the dependent's first connection wakes the service and waits for it
+	if autoscale.Asleep(svc) { // scaled to zero: the dependent's first connection starts a replica and is held until then
 		return true
 	}
 	if svc.GetPausedToZero() {
 		return false
 	}
-	if hasNoReplicas(svc) { // as in Compose
+	if hasNoReplicas(svc) { // as in Compose, a dependency on a service with 0 replicas is met
 		return true
 	}
 	for t := range c.TasksOf(svc.GetId()) {

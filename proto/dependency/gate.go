@@ -14,7 +14,7 @@ func Gates(t *clusterpb.Task, byID func(string) (*clusterpb.Task, bool)) bool {
 	for run := t.GetRun(); t.GetPredecessor() != ""; {
 		old, ok := byID(t.GetPredecessor())
 		switch {
-		case !ok: // pruned from the history; in a job it may have belonged to an earlier run
+		case !ok: // the predecessor was pruned; in a job it may have belonged to an earlier run, so t waits
 			return run != 0
 		case old.GetRun() != run:
 			return true

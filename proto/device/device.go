@@ -52,8 +52,8 @@ func Missing(t *clusterpb.TaskSpec, n *clusterpb.Node) []string {
 	return slices.DeleteFunc(Named(t), func(name string) bool { return mayHave(n.GetDescription().GetDevices(), name) })
 }
 
-// mayHave looks a device up in NodeDescription.devices. If the list is inconclusive, the node
-// checks when it prepares the task.
+// mayHave reports whether a node may have the named device, given the node's NodeDescription.devices. It
+// returns true if that list is inconclusive. The node then checks for the device when it prepares the task.
 func mayHave(listed []string, name string) bool {
 	return len(listed) == 0 || slices.ContainsFunc(listed, func(have string) bool {
 		rest, begins := strings.CutPrefix(have, name)

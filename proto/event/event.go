@@ -67,8 +67,8 @@ const (
 	Unpause      = "unpause"
 )
 
-// Reportable reports whether a node may report an action. None of these actions is derived from a
-// task change, so a node cannot forge an event that appears to come from the managers.
+// Reportable reports whether a node may report an action. The managers derive none of the reportable actions
+// from task changes, so a node cannot forge an event that appears to come from the managers.
 func Reportable(action string) bool {
 	switch verb, _, _ := strings.Cut(action, ":"); verb {
 	case ArchivePath, Attach, Debug, Detach, ExecDetach, ExecDie, ExecStart, ExtractToDir, Kill, Pause, PortForward, Top, Unpause:

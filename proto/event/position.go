@@ -20,7 +20,7 @@ func Before(a, b *eventspb.Position) bool {
 	return cmp.Or(a.GetNumber(), math.MaxUint32) < cmp.Or(b.GetNumber(), math.MaxUint32)
 }
 
-// FormatPosition returns INDEX.NUMBER, or INDEX for the position after a complete log entry.
+// FormatPosition returns INDEX.NUMBER, or only INDEX for the position after all events of that log entry.
 func FormatPosition(p *eventspb.Position) string {
 	if p.GetNumber() == 0 {
 		return strconv.FormatUint(p.GetIndex(), 10)

@@ -35,8 +35,8 @@ func TakesConnections(t *clusterpb.Task, n *clusterpb.Node) bool {
 	return Serving(t) && t.GetStatus().GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY && n != nil && !Down(n)
 }
 
-// Asked reports whether a stop was requested before the task was observed to end. For example, this is
-// true for the tasks of a lost node that reconnects without them.
+// Asked reports whether a stop was requested before the task was observed to end. For example, it is true if
+// the managers stopped the task because its node was lost, and the node later reconnects without the task.
 func Asked(t *clusterpb.Task) bool {
 	return t.GetDesired() > Running && t.GetDesiredAt().AsTime().Before(t.GetStatus().GetAppliedAt().AsTime())
 }

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	minSize  = 16 << 10 // shorter lines are never cut
+	minSize  = 16 << 10 // the smallest max-size; a line shorter than this is never cut
 	maxSize  = 1 << 50
 	maxFiles = 1000
 )

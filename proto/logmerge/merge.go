@@ -58,8 +58,8 @@ type Source struct {
 type line struct {
 	*logspb.LogMessage
 	at int64 // the message's time in Unix nanoseconds, which are cheap to compare
-	// from is the start of the line's wait: its timestamp, or its arrival time if the clock of its
-	// node is ahead.
+	// from is the time from which the line's hold-back is measured. It is the line's timestamp, or the line's
+	// arrival time if the clock of its node is ahead.
 	from time.Time
 }
 
@@ -124,8 +124,8 @@ func (s *Source) add(messages []*logspb.LogMessage, now time.Time) bool {
 	return true
 }
 
-// Searching signals that a source without lines is still searching for some. It restarts the wait
-// for that source.
+// Searching signals that a source has no lines yet but is still searching for matching ones. It resets the
+// source's idle time, so that the merge keeps waiting for the source.
 func (s *Source) Searching() {
 	s.merge.mu.Lock()
 	defer s.merge.mu.Unlock()
@@ -237,7 +237,7 @@ func (s *Source) pop(now time.Time) *logspb.LogMessage {
 	if len(s.lines) == 0 {
 		s.empty = now
 	}
-	if s.size < maxBufferedBytes/2 { // waking the source for every line would cost more than the line
+	if s.size < maxBufferedBytes/2 { // wait until the buffer is half empty: waking the source for every line is too expensive
 		s.space.Notify()
 	}
 	return m

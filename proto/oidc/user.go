@@ -42,7 +42,7 @@ func Login(c *clusterpb.Cluster, users iter.Seq[*clusterpb.User], claimed *clust
 		return nil, errUnauthenticated("user %s is disabled", u.GetName())
 	}
 	if u.GetIdentity().GetSettings() != identity.GetSettings() {
-		u.Credentials = nil // the old credentials may belong to a different person
+		u.Credentials = nil // the OIDC settings changed, so the old logins may belong to a different person
 	}
 	u.Identity, u.Grants = identity, nil
 	u.Credentials = u.GetCredentials()[max(0, len(u.GetCredentials())+1-maxLogins):]
@@ -50,9 +50,9 @@ func Login(c *clusterpb.Cluster, users iter.Seq[*clusterpb.User], claimed *clust
 	return access.WithCredential(u, login, TTL(c.GetSpec().GetOidc()), now)
 }
 
-// checkBinding keeps a name bound to one subject for as long as the user exists. Only the subject
-// is unique at the provider. Without the binding, an account that took over a name would share its
-// owner's roles, and a renamed account would no longer be disabled.
+// checkBinding keeps a user name bound to one OIDC subject for as long as the user exists. Only the subject
+// is unique at the provider. Without the binding, an account that took over a name would get the roles of the
+// name's previous owner, and a disabled user could log in again under a new name.
 func checkBinding(known, claimed *clusterpb.User) error {
 	was, is := known.GetIdentity(), claimed.GetIdentity()
 	sameName, sameSubject := known.GetName() == claimed.GetName(), was.GetSubject() == is.GetSubject()

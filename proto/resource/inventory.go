@@ -8,16 +8,16 @@ import (
 
 // Stock tracks a node's free generic resources by kind.
 //
-// A node's offer may have changed since its tasks were allocated. A task's named instance consumes
-// nothing if the node no longer offers it. If a kind changed from an amount to named instances, a task's
-// amount consumes that many instances.
+// A node's offer may have changed since resources were allocated to its tasks. If a task holds a named
+// instance that the node no longer offers, that instance is not counted. If a task holds an amount of a kind
+// that the node now offers as named instances, the task counts as using that many instances.
 type Stock map[string]*kindInventory
 
 // kindInventory is the inventory of one kind.
 type kindInventory struct {
 	amount int64          // unnamed amount offered, minus the amount held
 	names  []string       // names that the node offers
-	held   map[string]int // tasks per name; 2 only while a task waits for another to stop
+	held   map[string]int // number of tasks that hold each name; 2 only while a task waits for another to stop
 	taken  int            // number of names that are held
 }
 

@@ -19,7 +19,7 @@ func IsOnTrial(svc *clusterpb.Service, t *clusterpb.Task) bool {
 // If a canary is not serving right now, its old task is left to the updater. In a blue-green
 // rollout all old tasks stop together instead, provided that at least one canary is serving.
 func TakeOver(svc *clusterpb.Service, tasks []*clusterpb.Task) (promoted, replaced []*clusterpb.Task) {
-	taken, serves := make(map[uint32]bool), false // by slot: whether the old tasks stop
+	taken, serves := make(map[uint32]bool), false // taken records, by slot, whether the old tasks stop
 	for _, t := range tasks {
 		if !t.GetCanary() || t.GetSpecVersion() != svc.GetSpecVersion() {
 			continue

@@ -84,9 +84,9 @@ func GiveUp(u *clusterpb.UpdateStatus, why string) *clusterpb.UpdateStatus {
 	return pause(u, what+" paused: "+why)
 }
 
-// The status message of an automatic rollback contains the failure that caused it. Initially the failure
-// follows the prefix rollbackPrefix. When a later step replaces the message, it appends the failure after the
-// separator causeSeparator. The stored state has no other record that a rollback was automatic.
+// The status message of an automatic rollback contains the failure that caused it. Initially the message is
+// rollbackPrefix followed by the failure. A later step that replaces the message appends causeSeparator and
+// the failure. The stored state has no other record that a rollback was automatic.
 const (
 	rollbackPrefix = "rolled back: "
 	causeSeparator = ", after: "

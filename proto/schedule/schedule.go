@@ -75,7 +75,7 @@ func parse(expression string) (Schedule, error) {
 	if !ok {
 		return Schedule{}, fmt.Errorf("%w; %s", err, forms)
 	}
-	// The library searches only five years ahead. Starting at the Unix epoch, that includes a leap day.
+	// The library searches only five years ahead. The five years after the Unix epoch include a leap day.
 	if fields.Minute == 0 || fields.Next(time.Unix(0, 0).UTC()).IsZero() {
 		return Schedule{}, errors.New("there is no such date")
 	}

@@ -18,9 +18,9 @@ const maxNetworks = 32
 // minHosts is the minimum capacity of a network: one service and its task.
 const minHosts = 2
 
-// The size limits for subnets and pools: a /8 for IPv4, like 10.0.0.0/8, and the size of a provider's
-// allocation for IPv6. Any address in a subnet or pool is unreachable unless it belongs to a cluster
-// task.
+// The shortest allowed prefixes of subnets and pools: a /8 for IPv4, like 10.0.0.0/8, and a /32 for IPv6, the
+// size of a provider's allocation. The size is limited because an address in a subnet or pool becomes
+// unreachable unless it belongs to a cluster task.
 const (
 	minBits4 = 8
 	minBits6 = 32

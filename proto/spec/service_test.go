@@ -292,7 +292,7 @@ func TestValidateService(t *testing.T) {
 		"valid log limits":                 {withLogDriver("json-file", "max-size", "16k", "max-file", "1"), ""},
 		"log driver none":                  {withLogDriver("none"), ""},
 		"more canaries than replicas": {
-			func(s *clusterpb.ServiceSpec) { s.Update = &clusterpb.UpdateConfig{Canary: 4} }, "", // blue-green at any scale
+			func(s *clusterpb.ServiceSpec) { s.Update = &clusterpb.UpdateConfig{Canary: 4} }, "", // valid: such a rollout is blue-green
 		},
 	}
 	for name, tt := range tests {

@@ -43,7 +43,7 @@ func isFreeText(fd protoreflect.FieldDescriptor) bool {
 		"cluster.v1.HealthCheck.test", "cluster.v1.ContainerSpec.labels", "cluster.v1.ServiceSpec.labels", "cluster.v1.NetworkSpec.labels",
 		"cluster.v1.FileSpec.labels", "cluster.v1.VolumeSpec.labels":
 		return true
-	case "cluster.v1.LogDriver.credentials": // checked by proto/logdriver, which does not quote them
+	case "cluster.v1.LogDriver.credentials": // proto/logdriver validates these, and its errors do not quote them
 		return true
 	}
 	return false

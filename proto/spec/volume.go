@@ -137,9 +137,9 @@ func NextTasks(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task], nodes it
 	}
 }
 
-// additionalSlots returns a placeholder task for each slot after the first. A scheduled global job may
-// have no tasks between its runs, so each node counts as one of its slots. An autoscaled service has all
-// slots up to its maximum, because it may scale up again.
+// additionalSlots returns a placeholder task for each slot after the first. A scheduled global job may have
+// no tasks between its runs, so each node counts as one of its slots. For an autoscaled service, every slot
+// up to the policy's maximum counts, because the service may scale up again.
 func additionalSlots(svc *clusterpb.Service, nodes iter.Seq[*clusterpb.Node]) (slots []*clusterpb.Task) {
 	s := svc.GetSpec()
 	for slot := uint32(2); slot <= max(Replicas(s), svc.GetAutoscale().GetPolicy().GetMax()); slot++ {
@@ -153,8 +153,8 @@ func additionalSlots(svc *clusterpb.Service, nodes iter.Seq[*clusterpb.Node]) (s
 	return slots
 }
 
-// Covers reports whether one of the mounts is at or above a clean path. A volume that the image
-// declares at that path is then omitted.
+// Covers reports whether the target of one of the mounts is the clean path at, or a parent directory of it.
+// If the image declares a volume at a covered path, that volume is not created.
 func Covers(mounts []*clusterpb.Mount, at string) bool {
 	return slices.ContainsFunc(mounts, func(m *clusterpb.Mount) bool { return within(at, MountPath(m)) })
 }

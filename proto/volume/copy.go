@@ -11,7 +11,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// NeverWritten returns the used_at of a copy that has only been mounted read-only.
+// NeverWritten returns the sentinel used_at value of a volume copy that has only been mounted read-only.
 func NeverWritten() time.Time { return time.Unix(0, 0) }
 
 // Unwritten reports whether a copy has only been mounted read-only.

@@ -39,17 +39,17 @@ type Recorder struct {
 	digests Set
 }
 
-// Applied is called for each command and is cheap. The first state of each Period is a checkpoint.
-// Its time comes from the log, so it is the same on every replica.
+// Applied is called for each command and is cheap. It keeps the first state of each Period as a checkpoint. A
+// state's time comes from the log, so every replica chooses the same checkpoints.
 func (r *Recorder) Applied(before, after *state.State) {
 	if !before.Time.Truncate(Period).Equal(after.Time.Truncate(Period)) {
 		r.checkpoint.Store(after)
 	}
 }
 
-// Update hashes the latest checkpoint. If none is pending, it hashes the current state, but only if
-// that is unchanged since the last call. This works because idle replicas all reach the same index.
-// No state is hashed twice. Call Update twice per Period.
+// Update hashes the latest checkpoint. If no checkpoint is pending, it hashes the current state, but only if
+// the state has not changed since the last call. Such digests are comparable too, because idle replicas all
+// reach the same index. No state is hashed twice. Call Update twice per Period.
 func (r *Recorder) Update(current *state.State) error {
 	s := r.due(current)
 	if s == nil {

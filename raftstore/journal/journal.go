@@ -31,7 +31,8 @@ func (j *Journal) View() View {
 	return j.view
 }
 
-// Changed returns a channel that is closed by the next change. Call it before View.
+// Changed returns a channel that is closed by the next change. Call it before View, so that a change between
+// the two calls is not missed.
 func (j *Journal) Changed() <-chan struct{} {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -20,7 +20,7 @@ func TestAutoscaleGolden(t *testing.T) {
 	for n := uint32(1); n <= 12; n++ {
 		log = append(log, decide(uint64(n), n))
 	}
-	log = append(log, put(13), decide(13, 20)) // the spec keeps the replica count; the decision is stale
+	log = append(log, put(13), decide(13, 20)) // put keeps the autoscaled replica count and makes the decision stale
 	svc, _ := restoreGolden(t, "autoscale", commands(log)).Service("web")
 	decisions := svc.GetAutoscale().GetDecisions()
 	if spec.Replicas(svc.GetSpec()) != 12 || len(decisions) != 10 || decisions[9].GetFrom() != 11 || len(svc.GetHistory()) != 0 || svc.GetSpecVersion() != 1 {

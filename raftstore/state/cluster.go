@@ -203,9 +203,9 @@ func (tx *tx) revoked(nodeID string) bool {
 	})
 }
 
-// maxRemovedNodes limits the list of removed nodes. Anyone with the join token can join and leave
-// repeatedly, and certificates are valid for months. A node that is dropped from the list is still
-// not a cluster member, because the leader checks the list of existing nodes.
+// maxRemovedNodes limits the list of removed nodes. Anyone with the join token can join and leave repeatedly,
+// and certificates are valid for months. Dropping a node from this list does not make it a cluster member
+// again, because the leader also checks that a node exists in the state.
 const maxRemovedNodes = 4_000
 
 // revoke blocks a removed node until its certificate expires. It also prunes expired entries, so

@@ -48,9 +48,10 @@ func volumeCopies(o *objects, name string) (copies []*clusterpb.VolumeCopy) {
 	return append(copies, volume.Missing(v)...)
 }
 
-// hasRejoined reports whether a node that joined later has n's copy of a volume. That happens when
-// a host leaves without reaching a manager and then rejoins. If n stayed connected after that node
-// joined, the later node is a clone, and its copy is out of date.
+// hasRejoined reports whether the host of node n has rejoined the cluster as a new node, which now reports
+// n's copy of a volume. That happens when a host leaves without reaching a manager and then rejoins. If n
+// stayed connected after the new node joined, the new node is a clone of the host instead. The clone's copy
+// is out of date, and hasRejoined returns false.
 func hasRejoined(n *clusterpb.Node, name string, holders []*clusterpb.Node) bool {
 	if lifecycle.Connected(n) {
 		return false
@@ -154,7 +155,7 @@ func recordLostCopies(tx *tx, old, next *clusterpb.Node) {
 		c.Missing, c.Superseded = true, volume.Superseded(v, old.GetId()) || !volume.Allows(v.GetMove(), old.GetId())
 		kept := slices.DeleteFunc(slices.Clone(v.GetCopies()), presentOn(old.GetId()))
 		needed := slices.ContainsFunc(copies, presentOn(old.GetId())) && (!perNode[name] || len(copies) == 1)
-		// A superseded copy on a removed node must still be recognized when it returns.
+		// Also record a superseded copy on a removed node, so that it is recognized if the host rejoins.
 		if needed || c.GetSuperseded() && next == nil {
 			kept = append(kept, c)
 		} else if len(kept) == len(v.GetCopies()) {

@@ -170,9 +170,9 @@ func DeleteFile(id string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_DeleteFile{DeleteFile: &raftpb.DeleteFile{Id: id}}}
 }
 
-// putFile creates the secret or config if the version is 0, or replaces its spec and content at the
-// given version. Identical content creates no new revision. Such a write still updates the services
-// that use an earlier revision, unless it changes the labels.
+// putFile creates the secret or config if the version is 0, or replaces its spec and content at the given
+// version. A write with identical content creates no new revision, but still moves services from earlier
+// revisions to the current one. If that write also changes the labels, it leaves the services unchanged.
 func (tx *tx) putFile(p *raftpb.PutFile) error {
 	old, _ := tx.files.get(p.GetId())
 	f, err := storeFile(tx, p)

@@ -53,7 +53,7 @@ func jobAfterPut(tx *tx, old, svc *clusterpb.Service, rollback bool) *clusterpb.
 	case svc.GetSpecVersion() != old.GetSpecVersion():
 		job.Begin(status, &clusterpb.JobRun{Trigger: clusterpb.JobRun_TRIGGER_UPDATE}, tx.now)
 	case job.IsOpen(svc) && spec.Replicas(svc.GetSpec()) != spec.Replicas(old.GetSpec()):
-		// Set in the same write, so that no reader mistakes the old outcome for the new one.
+		// Reopen the run in the same write, so that no reader mistakes its old outcome for the new one.
 		job.SetState(job.Current(status), job.Running, tx.now)
 	}
 	return status

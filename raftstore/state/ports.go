@@ -123,9 +123,10 @@ func (o *objects) checkPorts(serviceID string, ports []*clusterpb.Port, own map[
 	return nil
 }
 
-// copyPortRestrictions copies the current host IP and allow list of a service's ports to its tasks.
-// Changing these settings replaces no task. A task keeps a port for a while after the service drops
-// it, and without the copy that port would become open to all clients again.
+// copyPortRestrictions copies the current host IP and allow list of a service's ports to its tasks. The tasks
+// would otherwise keep their old values, because changing these settings replaces no task. The tasks' values
+// matter after the service drops a port: its tasks keep serving the port for a while, and their old values
+// could open it to all clients again.
 func copyPortRestrictions(tx *tx, serviceID string, ports []*clusterpb.Port) {
 	// Collect first, because the table must not be written during iteration.
 	for _, old := range slices.Collect(tx.tasks.with(taskByService, serviceID)) {
@@ -178,9 +179,9 @@ func portIndex(s *clusterpb.Service) (texts []string) {
 // use. A service that published one would disconnect the nodes from the cluster, and could then not
 // be removed.
 //
-// Ports that old already publishes are omitted, unless next changes their mode. A node that later
-// started to listen on such a port is excluded from the routing mesh for that port, which affects
-// no other node.
+// Ports that old already publishes are omitted, unless next changes their mode. Such an overlap means that a
+// node started to listen on the port after it was published. That node is excluded from the routing mesh for
+// that port, and no other node is affected.
 func (o *objects) ownPorts(old *clusterpb.Service, next *clusterpb.ServiceSpec) map[port.Key]string {
 	own := make(map[port.Key]string)
 	for n := range o.nodes.all() {

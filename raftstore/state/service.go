@@ -189,7 +189,7 @@ func (tx *tx) putService(p *raftpb.PutService) error {
 		svc.Job = jobAfterPut(tx, old, svc, p.GetRollback())
 	case exists && svc.GetSpecVersion() != old.GetSpecVersion():
 		svc.Update = rollout.Begin(p.GetRollback(), p.GetMessage(), tx.now)
-		if isStopped(tx, svc) { // no tasks to replace: it resumes with this spec
+		if isStopped(tx, svc) { // no tasks to replace: the service uses the new spec when it resumes
 			svc.Update = rollout.Complete(svc.GetUpdate(), tx.now)
 		}
 		svc.Update.Version = tx.index

@@ -199,7 +199,8 @@ func stageServices(tx *tx, puts []*raftpb.PutService) map[string]*clusterpb.Serv
 	for _, p := range puts {
 		old, _ := tx.services.get(p.GetId())
 		before[p.GetId()] = old
-		// A port that was chosen for the service must not be chosen for another.
+		// Keep the service's allocated ports in the placeholder, so that they are not allocated to another
+		// service.
 		kept := slices.DeleteFunc(slices.Clone(old.GetPorts()), func(had *clusterpb.Port) bool { return claimed[port.Of(had)] })
 		tx.services.put(&clusterpb.Service{
 			Id: p.GetId(), Spec: p.GetSpec(), Virtual: old.GetVirtual(), Ports: append(kept, p.GetSpec().GetPorts()...),

@@ -57,9 +57,9 @@ func sweepStack(tx *tx, name string) (waiting []string) {
 	return waiting
 }
 
-// sweepObject removes a retired object, or returns the reason why it has to wait. An object that a
-// service references again is kept and stops waiting. s lists the objects found to be waiting so
-// far.
+// sweepObject removes a retired object, or returns the reason why the removal has to wait. If a service
+// references the object again, sweepObject keeps the object and returns nil. The Retired field of s lists the
+// objects that this sweep has found to be waiting so far.
 func sweepObject(tx *tx, s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
 	switch ref.GetKind() {
 	case stack.Service:
@@ -79,7 +79,8 @@ func sweepObject(tx *tx, s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
 }
 
 func sweepVolume(tx *tx, s *clusterpb.Stack, name string) error {
-	// If it was removed manually, a later volume with the same name is a different volume.
+	// Stop waiting if the volume was already removed manually. A volume that is created later with the same
+	// name is a different volume and must not be swept.
 	if v, _ := tx.Volume(name); v.GetRemoved() || !isKnown(tx, name) {
 		return nil
 	}
@@ -137,8 +138,8 @@ func sweepFile(tx *tx, s *clusterpb.Stack, fileID string) error {
 	return nil
 }
 
-// isDismantled reports whether a stack's objects were removed one by one, as "docker stack rm"
-// does. That command keeps volumes, so this cannot be detected for a stack that has only volumes.
+// isDismantled reports whether a stack's objects were removed one by one, as "docker stack rm" does. That
+// command keeps volumes, so isDismantled always returns false for a stack that declares only volumes.
 func isDismantled(tx *tx, s *clusterpb.Stack) bool {
 	declared := stack.Present(s).GetObjects()
 	if tx.services.has(serviceByStack, s.GetId()) || declared != nil && stack.Len(declared) == len(declared.GetVolumes()) {

@@ -153,7 +153,7 @@ func (t *table[T]) commit() {
 		return
 	}
 	t.rows = t.txn.rows.CommitOnly()
-	t.indexes = nil // shared with the previous State
+	t.indexes = nil // start a new slice, because the old one is shared with the previous State
 	for _, index := range t.txn.indexes {
 		t.indexes = append(t.indexes, index.CommitOnly())
 	}

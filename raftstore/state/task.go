@@ -168,8 +168,8 @@ func (tx *tx) createTask(c *raftpb.CreateTask) error {
 	tx.shareSpec(t)
 	now := timestamppb.New(tx.now)
 	if t.GetCreatedAt() == nil {
-		// Orchestrators normally set CreatedAt, so that it is later than that of the slot's other tasks
-		// even if this leader's clock is behind the previous leader's.
+		// This is only a fallback. Orchestrators normally set CreatedAt themselves, to keep it later than
+		// that of the slot's other tasks even if this leader's clock is behind the previous leader's.
 		t.CreatedAt = now
 	}
 	t.DesiredIndex, t.DesiredAt = tx.index, now

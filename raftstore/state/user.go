@@ -91,9 +91,9 @@ func putUser(tx *tx, next *clusterpb.User) error {
 	return nil
 }
 
-// applyOIDCSettings applies the OIDC settings to an identity provider's user. Doing this in the
-// state machine makes a settings change effective with its own log entry, even for a login that was
-// authorized before it.
+// applyOIDCSettings applies the OIDC settings to an identity provider's user. Because the state machine does
+// this, a settings change takes effect with the log entry that contains it. The new settings also apply to a
+// login that was authorized before the change but is committed after it.
 func applyOIDCSettings(tx *tx, u *clusterpb.User) *clusterpb.User {
 	return oidc.Conform(u, tx.cluster.one().GetSpec().GetOidc(), tx.now)
 }
@@ -125,7 +125,8 @@ func deleteUser(tx *tx, name string) error {
 		return refuse(notFound, "no user %q", name)
 	}
 	remove(tx, &tx.users, u)
-	// The user record was the only protection against a replay of the user's ID token.
+	// The user record prevented a replay of the user's last ID token. Record the token's issue time in the
+	// cluster instead.
 	if issued := u.GetIdentity().GetIssuedAt(); oidc.Replayable(u, tx.now) && issued.AsTime().After(tx.cluster.one().GetSpentIdTokens().AsTime()) {
 		c := shallow(tx.cluster.one())
 		c.SpentIdTokens = issued

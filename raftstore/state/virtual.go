@@ -13,12 +13,12 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// virtualAddresses returns the VIPs of a service whose spec becomes next. Clients may cache an
-// address for as long as they run, regardless of DNS. A service therefore keeps VIPs that its name
-// no longer resolves to. In a network that the spec lists, it keeps the previous VIP, ordered after
-// the current one. In other networks it keeps all VIPs until its last task there has ended.
+// virtualAddresses returns the VIPs of a service whose spec becomes next. Clients may cache an address for as
+// long as they run, regardless of DNS. A service therefore keeps VIPs that its name no longer resolves to. In
+// a network that the spec lists, the service keeps its previous VIP, ordered after the current one. In a
+// network that the spec no longer lists, the service keeps all its VIPs until its last task there has ended.
 //
-// It rejects unknown networks, and names and addresses that are already in use in them.
+// virtualAddresses rejects an unknown network, and a name or address that is already in use in a network.
 func virtualAddresses(tx *tx, old *clusterpb.Service, next *clusterpb.ServiceSpec) (virtual []*clusterpb.Attachment, err error) {
 	var former []*clusterpb.Attachment
 	for _, a := range next.GetTask().GetNetworks() {

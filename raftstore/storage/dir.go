@@ -56,9 +56,9 @@ func lostLog(path string) bool {
 	return snapshotsErr == nil && (errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0)
 }
 
-// checkNewestSnapshot returns an error if the newest snapshot is damaged and the log does not reach
-// its index. The log is that short after a leader has sent a snapshot. Raft would otherwise fall
-// back to an older snapshot.
+// checkNewestSnapshot returns an error if the newest snapshot is damaged and the log ends before the
+// snapshot's index. The log ends that early if the snapshot was received from a leader. Without this check,
+// raft would fall back to an older snapshot and lose the entries in between.
 func (d *Dir) checkNewestSnapshot() error {
 	metas, unlisted, err := d.Snapshots.scan()
 	if err != nil || len(metas) == 0 {
@@ -83,9 +83,10 @@ func (d *Dir) checkNewestSnapshot() error {
 	return nil
 }
 
-// dropDamagedSnapshots removes the newest snapshots if they are damaged and an older snapshot plus
-// the log cover them. Raft itself could start from the older snapshot. But it sends only the newest
-// snapshot to followers, and a damaged snapshot would keep a key rotation from finishing.
+// dropDamagedSnapshots removes the newest snapshots if they are damaged and an older snapshot plus the log
+// contain all of their data. Raft could start from the older snapshot without this removal, but it would
+// still send the newest, damaged snapshot to followers. A damaged snapshot would also keep a key rotation
+// from finishing.
 func (d *Dir) dropDamagedSnapshots(log hclog.Logger) error {
 	metas, err := d.Snapshots.List()
 	if err != nil || len(metas) < 2 {

@@ -72,8 +72,8 @@ func (l *Layer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, 
 	return l.track(c)
 }
 
-// Close closes the listener and every connection. Raft leaves its connections open when it stops,
-// and a demoted node keeps running.
+// Close closes the listener and every connection. Raft leaves its connections open when it stops. They would
+// leak on a demoted node, whose process keeps running.
 func (l *Layer) Close() error {
 	l.mu.Lock()
 	l.closed = true

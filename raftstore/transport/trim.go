@@ -10,10 +10,10 @@ import (
 // arguments are the follower's term and applied index. If nothing is left for raft to do, Trim
 // responds and returns false.
 //
-// Raft compares such entries with its log, from which a snapshot may have removed them. It then
-// rejects them, receives a snapshot, rejects the following entries, and loops forever. The
-// comparison is unnecessary: committed entries are the same for every later leader, and raft
-// rejects earlier leaders by their term.
+// Without Trim, raft would compare such entries with the follower's log, from which a snapshot may have
+// removed them. The follower would then reject them, receive a snapshot, reject the following entries, and
+// loop forever. The comparison is unnecessary: committed entries are the same for every later leader, and
+// raft rejects earlier leaders by their term.
 func Trim(rpc raft.RPC, term, applied uint64) (raft.RPC, bool) {
 	switch r := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:

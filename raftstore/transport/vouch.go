@@ -6,9 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Vouch rewrites a vote request so that raft evaluates only its term and log, if the receiver may
-// have missed that the candidate became a voter. members is the receiver's configuration, and last
-// is the index of its last entry.
+// Vouch rewrites a vote request so that raft evaluates only the candidate's term and log, not its membership.
+// It does so only if the receiver may have missed the candidate's promotion to voter. members is the
+// receiver's configuration, and last is the index of the receiver's last entry.
 //
 // Raft rejects a candidate that is not a voter in its configuration. If the leader was lost before
 // the configuration change arrived, and the candidate has the longest log, no member can ever win.

@@ -6,8 +6,9 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// backupEvents adds events for changes to the backup schedule and for each attempt. Attempts are
-// not compared by their times, which move when the clock is set back.
+// backupEvents adds events for changes to the backup schedule and for each attempt. It detects a new attempt
+// by the failure count and the file name. It does not compare the attempt times, because those also change
+// when the clock is set back.
 func backupEvents(d *diff, s subject, old, now *clusterpb.BackupSchedule, rotated bool) {
 	a := attributes{"destination": now.GetSpec().GetDestination()}
 	switch {

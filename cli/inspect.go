@@ -65,8 +65,8 @@ type match struct {
 	kind string
 }
 
-// find prefers any name match to an ID prefix match: "db" must not resolve to a task whose ID
-// happens to start with "db".
+// find returns the object that name identifies. It prefers any name match to an ID prefix match: "db" must
+// not resolve to a task whose ID happens to start with "db".
 func (s search) find(ctx context.Context, name string) (noun.Object, error) {
 	found, err := s.inCluster(ctx, name)
 	// Images are local to the node: the lookup also works on a worker, but not through a remote host.

@@ -188,7 +188,7 @@ func readTests(t *testing.T) (all []source) {
 
 var (
 	pageCommand   = regexp.MustCompile(`^[#$] `)
-	scriptCommand = regexp.MustCompile(`^muster (@\w+ )?[^2@]`) // status 2 is a usage error
+	scriptCommand = regexp.MustCompile(`^muster (@\w+ )?[^2@]`) // skips usage errors (status 2)
 )
 
 // executedLines returns the lines of a file that a test executes. It skips prose, script comments, and

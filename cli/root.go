@@ -60,8 +60,8 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return makeRepeatable(cmd, env) }
 	root.SetFlagErrorFunc(command.BadFlag)
 	fs := root.PersistentFlags()
-	// These flags default to empty because environment variables take precedence over the real
-	// defaults.
+	// These flags default to empty, so that an omitted flag can be detected. An environment variable then
+	// takes precedence over the built-in default.
 	fs.StringVarP(&env.Host, "host", "H", env.Host, "daemon to connect to: unix:///PATH, tcp://HOST[:PORT] or ssh://[USER@]HOST [$MUSTER_HOST]")
 	flags.Default(fs.Lookup("host"), client.DefaultHost)
 	fs.StringVar(&env.Context, "context", env.Context, "context to use instead of the current one [$MUSTER_CONTEXT]")

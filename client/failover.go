@@ -49,9 +49,9 @@ func stateOf(hosts ...[]endpoint.Endpoint) (s resolver.State) {
 	return s
 }
 
-// observe updates the address list after a call fails. A host that had no leader is left out of the
-// list until the next host fails. In-flight calls on its connection continue. The from address is nil
-// if no host was reached.
+// observe updates the address list after a call fails as unavailable. The from address is the host that
+// responded, or nil if no host was reached. A host that had no leader is left out of the list until a call
+// to another host fails. Calls already in flight to the omitted host continue.
 func (f failover) observe(method string, from net.Addr, err error) {
 	if !errdefs.IsUnavailable(err) || len(f.hosts) == 1 {
 		return

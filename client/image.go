@@ -52,7 +52,7 @@ func DescribeImage(ctx context.Context, node controlpb.ImageServiceClient, name 
 // Steps returns the steps that built the image, the last one first. A layer that the
 // image's history does not mention is a step too.
 func (d ImageDescription) Steps() (steps []dockerimage.HistoryResponseItem) {
-	const noID = "<missing>" // as in Docker: only the last step is an image
+	const noID = "<missing>" // as in Docker, only the last step has an image ID
 	layers := d.LayerBytes
 	for _, h := range d.History {
 		step := dockerimage.HistoryResponseItem{ID: noID, CreatedBy: h.CreatedBy, Comment: h.Comment}

@@ -33,11 +33,14 @@ var errIdle = errors.New("no data received from the managers for " + logsIdleTim
 // TaskLookup reads a task by its ID.
 type TaskLookup func(ctx context.Context, id string) (*clusterpb.Task, error)
 
-// FollowLogs streams the logs that request selects and calls the each callback for every response. It returns
-// when the logs end, ctx is done or the callback fails. With the Follow option, it resumes on another manager
-// after the last message that it received. A gap is reported as a response that contains only a warning. The
-// lookup function, which may be nil, is used to detect tasks that were removed during an interruption. interrupted, which may also be nil, is called
-// whenever the stream breaks; the next message then does not continue a partial line.
+// FollowLogs streams the logs that request selects and calls the each callback for every response. It
+// returns when the logs end, ctx is done or the callback fails. With the Follow option, a broken stream
+// resumes on another manager, after the last message received. A gap is reported as a response that
+// contains only a warning.
+//
+// The lookup function is used to detect tasks that were removed during an interruption. The interrupted
+// callback is called whenever the stream breaks; the next message then does not continue a partial line.
+// Both may be nil.
 func FollowLogs(
 	ctx context.Context, api controlpb.LogServiceClient, request *controlpb.SubscribeLogsRequest, lookup TaskLookup,
 	each func(*controlpb.SubscribeLogsResponse) error, interrupted func(error),

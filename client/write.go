@@ -68,11 +68,12 @@ func (o *outcome) explain(ctx context.Context, err error) error {
 	s, repeatable := ctx.Value(requestIDSequenceKey{}).(*requestIDSequence)
 	switch {
 	case repeatable && call.ReasonOf(err) == call.ReasonRequestIDReused:
-		// The rerun sent a different request under the same ID. An update is built from the object's
-		// current state, which the first run has already changed.
+		// The rerun sent a different request under the same request ID. This happens with updates: the
+		// request is built from the object's current state, which the first run has already changed.
 		return fmt.Errorf("nothing was repeated: the cluster has already handled the command identified by %s=%s: %w", retryVariable, s.id, errdefs.ErrAlreadyExists)
 	case o.unknown && (errdefs.IsPermissionDenied(err) || call.IsOnWorker(err)):
-		// The caller has since lost its permissions or its role, possibly through this write.
+		// An earlier attempt may have succeeded: the write itself may have removed the caller's permissions
+		// or the node's manager role. So report the outcome as unknown.
 	case !isUnanswered(err):
 		return err
 	case !o.unknown:

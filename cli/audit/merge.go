@@ -114,8 +114,8 @@ func (m *merger) printWarnings(s *source) {
 	}
 }
 
-// showLast prints the last n merged records. The nodes send more than n, because each node sends the
-// last n records of each series of its log files.
+// showLast prints the last n merged records. The nodes may send more than n in total, because a node's log
+// can consist of several file series, and the node sends the last n records of each.
 func (m *merger) showLast(ctx context.Context, n int) error {
 	var last []*auditpb.Record
 	err := m.each(ctx, func(r *auditpb.Record) error {

@@ -71,7 +71,8 @@ func (d *Decryption) decrypt(ctx context.Context, env *command.Env, file *bufio.
 	case err != nil && !errors.Is(err, io.EOF):
 		return nil, err
 	case plain && (len(d.identityFiles) > 0 || d.passphraseFile != ""):
-		// A user who provides a passphrase relies on it to authenticate the file.
+		// Reject the unencrypted file: a user who provides a passphrase relies on decryption to
+		// authenticate the backup.
 		return nil, command.Misusef("the backup is not encrypted: if you decrypted it yourself, omit the key and passphrase")
 	case plain:
 		return file, nil

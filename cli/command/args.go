@@ -137,7 +137,8 @@ func suggestions(cmd *cobra.Command, name string) []string {
 	if _, ok := unimplementedCommandMessage(cmd, name); ok {
 		return nil
 	}
-	near := cmd.SuggestionsFor(name) // must come first: listing the commands sorts them
+	// Get the suggestions first, because findInSubcommands calls cmd.Commands, which sorts the commands.
+	near := cmd.SuggestionsFor(name)
 	if same := findInSubcommands(cmd, name); len(same) > 0 {
 		return same
 	}

@@ -137,8 +137,8 @@ func NewEnv(in io.Reader, out, err *os.File, version string) (env *Env, closeCon
 // supportsRedraw reports whether a terminal type supports cursor movement.
 func supportsRedraw(kind string) bool { return kind != "" && kind != "dumb" }
 
-// Client returns a function that connects to the managers and creates a typed gRPC client with
-// newClient.
+// Client returns a function that connects to the managers and creates a typed gRPC client by calling the
+// newClient argument.
 func Client[C any](env *Env, newClient func(grpc.ClientConnInterface) C) (connect func() (C, error)) {
 	return func() (client C, err error) {
 		conn, err := env.Control()

@@ -125,7 +125,8 @@ func unimplementedFlagMessage(path string, err error) (text string, known bool) 
 	return notImplementedMessage(flagReasons[trimBinaryName(path)+" "+dashes+name]), known
 }
 
-// dockerRunFlags maps "docker run" flags to their names on services, which match Docker's.
+// dockerRunFlags maps "docker run" flags to the equivalent "service create" flags. Docker's "service
+// create" uses the same names.
 var dockerRunFlags = map[string]string{
 	"add-host": "host", "cpus": "limit-cpu", "group-add": "group", "memory": "limit-memory", "memory-reservation": "reserve-memory",
 	"net": "network", "pids-limit": "limit-pids", "restart": "restart-condition", "stop-timeout": "stop-grace-period",

@@ -24,7 +24,7 @@ func ReadSecret(ctx context.Context, env *Env, prompt string) (string, error) {
 			fmt.Fprint(env.Err, prompt)
 			read = func() ([]byte, error) { return term.ReadPassword(fd) }
 			defer func() {
-				_ = term.Restore(fd, before) // after an interrupt, echo is still off
+				_ = term.Restore(fd, before) // an interrupted ReadPassword leaves echo off
 				fmt.Fprintln(env.Err)
 			}()
 		}

@@ -52,7 +52,9 @@ func (g group) runUpdate(ctx context.Context, name, path string, noRoll bool) er
 	fmt.Fprintln(g.env.Out, name)
 	present := file.Present(r.GetFile().GetFile()).GetNumber()
 	var rolling []string
-	earlier := make(map[string]bool) // services with tasks on an earlier revision, which are listed first
+	// earlier holds the services that have tasks on an earlier revision. The response lists earlier
+	// revisions before the current one, so one pass is enough.
+	earlier := make(map[string]bool)
 	for _, u := range r.GetFile().GetUsers() {
 		if u.GetRevision() != present {
 			earlier[u.GetServiceId()] = true

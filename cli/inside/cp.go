@@ -94,7 +94,8 @@ func runCopy(ctx context.Context, env *command.Env, src, dst location, opts copy
 		in.Reader = r
 	}
 	how := archive.UnpackOptions{KeepOwners: opts.keepOwners}
-	if src.target != "" { // neither a container nor its node is trusted
+	// Confine the extraction, because neither a container nor its node is trusted.
+	if src.target != "" {
 		how.Confine = at.name
 	}
 	err = to.unpack(ctx, in, at.dir, how)
@@ -114,7 +115,7 @@ func locate(ctx context.Context, from, to tree, src, dst string, follow bool) (d
 	if source.IsDir() && copiesIntoItself(from, to, src, dst) {
 		return destination{}, command.Misusef("cannot copy the directory %q into itself, to %q", src, dst)
 	}
-	// An earlier copy may have left a container-controlled symlink on this host.
+	// Do not follow a symlink at a local destination: an earlier copy from a container may have created it.
 	_, isLocal := to.(localTree)
 	there, err := to.stat(ctx, dst, !isLocal)
 	missing := errdefs.IsNotFound(err) || errors.Is(err, fs.ErrNotExist)

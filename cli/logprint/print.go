@@ -58,7 +58,8 @@ type Printer struct {
 	width int // width of the widest prefix so far, to align messages
 	// origins caches the prefix name of each stream.
 	origins map[stream]string
-	// current is the stream of the last message. open is set while its line is unterminated.
+	// current is the stream of the last message. open is set while that stream's last line has no newline
+	// yet.
 	current stream
 	open    bool
 	pending []byte // output buffered for the current stream

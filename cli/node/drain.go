@@ -40,7 +40,9 @@ func waitEmpty(
 		if err == nil && look%reasonPollCount == 0 {
 			waits, err = pendingReason(ctx, tasks, names, left)
 		}
-		if err != nil && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) { // the deadline may expire on the manager first
+		// A timeout is not a listing error. The manager may report DeadlineExceeded just before ctx expires
+		// here.
+		if err != nil && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) {
 			return fmt.Errorf("list the tasks left: %w", err)
 		}
 		if text := progressOf(len(left), waits); err == nil && text != told {

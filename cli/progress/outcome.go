@@ -117,8 +117,8 @@ func convergedMessage(r converge.Report) string {
 	}
 }
 
-// rollbackHint describes how to roll back a paused rollout. If the paused rollout is itself a
-// rollback, there is no earlier spec that is known to work.
+// rollbackHint describes how to roll back a paused rollout. If the paused rollout is itself a rollback, no
+// earlier spec is known to work, so the hint suggests choosing one from the history.
 func (f *follower) rollbackHint() string {
 	if rollout.IsRollback(f.report.Phase) {
 		return fmt.Sprintf(", or choose a spec from \"muster service history %s\" for \"muster service rollback --to\"", f.name)

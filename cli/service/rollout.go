@@ -94,7 +94,8 @@ func runRollout(ctx context.Context, env *command.Env, opts rolloutOptions) erro
 		if err != nil {
 			return err
 		}
-		// A restart, or resuming a service that was paused to zero, ignores how the last rollout ended.
+		// After a restart, or after resuming a service that was paused to zero, the wait must ignore how
+		// the previous rollout ended.
 		if opts.action == controlpb.ControlRolloutRequest_ACTION_RESTART || before.GetPausedToZero() {
 			goal.Before = before
 		}

@@ -55,7 +55,8 @@ func (o *changeOptions) reportAndWait(ctx context.Context, env *command.Env, nam
 	if err := await(ctx, env, name, targets(plan, services, o.rollback), o.Wait); err != nil {
 		return err
 	}
-	_, err = servicesAt(ctx, env, name, plan.GetRevision()) // another user's deploy may have converged instead
+	// Check the revision again: the services may have converged on another user's later deploy.
+	_, err = servicesAt(ctx, env, name, plan.GetRevision())
 	return err
 }
 

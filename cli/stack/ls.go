@@ -45,7 +45,7 @@ func listTable() render.Table {
 }
 
 func listRow(v *controlpb.StackView, now time.Time) render.Row {
-	s, revision := v.GetStack(), "" // Docker's tools create no revision
+	s, revision := v.GetStack(), "" // a stack deployed with Docker's tools has no revision
 	if s.GetRemoving() {
 		revision = "removing"
 	} else if present := stack.Present(s); present != nil {

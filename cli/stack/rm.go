@@ -116,9 +116,9 @@ func awaitRemoval(ctx context.Context, env *command.Env, name string, removed []
 	}
 }
 
-// pendingVolume describes a removed volume that a node has not deleted yet, or returns "" if there
-// is none. It does not wait for nodes that are down, but warns about them once no other node is
-// pending.
+// pendingVolume describes a removed volume that a node has not deleted yet, or returns "" if there is none.
+// Nodes that are down do not count as pending. Once all other nodes have deleted their copies,
+// pendingVolume prints a warning about the nodes that are down.
 func pendingVolume(ctx context.Context, env *command.Env, removed []*clusterpb.ObjectRef) (string, error) {
 	volumes, err := command.Client(env, controlpb.NewVolumeServiceClient)()
 	if err != nil {

@@ -81,7 +81,8 @@ func runInit(ctx context.Context, env *command.Env, opts *initOptions) error {
 	joinHelp(env.Out, "worker", r.GetWorkerToken(), r.GetControlAddr())
 	fmt.Fprintln(env.Out, "To add a manager, run \"muster swarm join-token manager\" and follow the instructions.")
 	switch {
-	case opts.request.GetForceNewCluster() && len(opts.settings) > 0: // the cluster has kept its settings
+	case opts.request.GetForceNewCluster() && len(opts.settings) > 0:
+		// A forced init keeps the old cluster's settings, so apply the flags as an update.
 		return runUpdate(ctx, env, opts.settings)
 	case opts.request.GetSpec().GetAutolock():
 		return confirmAutolock(ctx, env)

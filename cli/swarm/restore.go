@@ -77,7 +77,8 @@ func runRestore(ctx context.Context, env *command.Env, opts *restoreOptions, nam
 		fmt.Fprintf(env.Out, "Restored the cluster with node %s as its only manager.\n%s", r.GetNodeId(), afterRecoveryMessage)
 		fmt.Fprintln(env.Out, "Join tokens and credentials were restored from the backup: repeat any rotation or revocation made since.")
 	}
-	if r.GetAutolock() { // the backup's key may not be the latest one
+	// Show the unlock key, because the key restored from the backup may not be the user's latest one.
+	if r.GetAutolock() {
 		return confirmAutolock(ctx, env)
 	}
 	return nil

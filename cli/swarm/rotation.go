@@ -89,7 +89,9 @@ func progressOf(c *clusterpb.Cluster, views []*controlpb.NodeView) rotationProgr
 		switch name := lifecycle.NodeName(n); {
 		case rootca.UpToDate(c, n):
 		case lifecycle.Connected(n) && len(n.GetDescription().GetTrustedRoots()) == 0:
-			// A worker may be too old: the state format for rotations only requires upgraded managers.
+			// A node that reports no trusted roots runs a version without CA rotation. That can happen on a
+			// worker, because the state format that enables rotation requires only the managers to be
+			// upgraded.
 			p.behind = append(p.behind, name+" (version too old: upgrade it)")
 		case lifecycle.Connected(n):
 			p.behind = append(p.behind, name)

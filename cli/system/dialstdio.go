@@ -18,7 +18,8 @@ func newDialStdioCommand(env *command.Env) *cobra.Command {
 	}
 }
 
-// runDialStdio copies until either side closes, because gRPC does not use half-closed connections.
+// runDialStdio relays between the standard streams and the daemon's socket. It returns as soon as either
+// side closes, because gRPC does not use half-closed connections.
 func runDialStdio(ctx context.Context, env *command.Env) error {
 	conn, err := command.DialSocket(ctx, env)
 	if err != nil {
@@ -29,7 +30,7 @@ func runDialStdio(ctx context.Context, env *command.Env) error {
 	context.AfterFunc(ctx, func() { conn.Close() })
 	go func() {
 		defer cancel()
-		_, _ = io.Copy(conn, env.In) // the client notices the close, whatever its cause
+		_, _ = io.Copy(conn, env.In) // any error closes the connection, which the client notices
 	}()
 	if _, err := io.Copy(env.Out, conn); ctx.Err() == nil {
 		return err

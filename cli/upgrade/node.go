@@ -84,7 +84,8 @@ func (u *upgrader) restart(ctx context.Context, s step) error {
 		return err
 	}
 	if n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER && health.GetVoters() > 1 {
-		// A leader that does not support this call transfers leadership when it stops.
+		// An older leader does not support this call. That is harmless, because it transfers leadership
+		// when it stops.
 		_, err := u.leader.TransferLeadership(ctx, &quorumpb.TransferLeadershipRequest{From: n.GetId()})
 		if err != nil && !call.IsUnknownMethod(err) {
 			return err
@@ -118,7 +119,8 @@ func (u *upgrader) watch(ctx context.Context, n *clusterpb.Node) error {
 	})
 }
 
-// checkUpgraded returns the daemon's instance ID, or "" and the remaining problem.
+// checkUpgraded returns the daemon's instance ID if the node is ready, runs the target version and the
+// managers are healthy. Otherwise it returns an error that describes the problem.
 func (u *upgrader) checkUpgraded(ctx context.Context, id string) (instance string, err error) {
 	n, err := u.node(ctx, id)
 	if err != nil {

@@ -130,7 +130,8 @@ func newTokenRevokeCommand(env *command.Env) *cobra.Command {
 		Short:   "Revoke tokens or certificates and cancel their open requests",
 		Args:    command.MinArgs(1),
 		RunE: func(cmd *cobra.Command, ids []string) error {
-			for i, arg := range ids { // the caller may have only the leaked token, not its ID
+			// Also accept the token itself, because a user who revokes a leaked token may not have its ID.
+			for i, arg := range ids {
 				if token, err := userkey.ParseToken(arg); err == nil {
 					ids[i] = token.ID()
 				}

@@ -53,7 +53,8 @@ func evaluateJob(goal Goal, v *controlpb.FollowServiceResponse, now time.Time) R
 	return r
 }
 
-// nextRun reports when a job runs next, once the leader has computed that.
+// nextRun returns the verdict and a message that states when the job runs next. The verdict is Waiting
+// until the leader has computed that time.
 func nextRun(svc *clusterpb.Service) (Verdict, string) {
 	next := svc.GetJob().GetNextAt()
 	switch {

@@ -90,7 +90,7 @@ func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report
 			continue
 		}
 		if s.Deferred || r.Global && s.Before && !s.Done && rollout.IsOver(r.Phase) {
-			done++ // updated later, when the slot gets a node or its node returns
+			done++ // do not wait: the slot is updated later, when it gets a node or its node returns
 		}
 		if s.Done {
 			done++
@@ -149,7 +149,7 @@ func (t *Tracker) evaluate(svc *clusterpb.Service, full, gaveUp bool, ids string
 	case rollout.IsRollback(state) && !t.goal.Rollback:
 		return RolledBack, 0
 	case !rollout.HasNone(state) && rollout.Failed(svc.GetUpdate()) > 0:
-		return Flawed, 0 // the tasks now in those slots have failed before
+		return Flawed, 0 // the rollout counted failed slots, even if their tasks are running now
 	}
 	if !full {
 		t.running, t.since = "", time.Time{}
@@ -179,8 +179,8 @@ func (t *Tracker) rolloutPredatesCommand(svc *clusterpb.Service) bool {
 		before.GetStartedAt().AsTime().Equal(svc.GetUpdate().GetStartedAt().AsTime())
 }
 
-// current returns a predicate for tasks that run the desired spec. While an earlier rollout is
-// stopped, both its old and its new tasks qualify.
+// current returns a predicate for tasks that run the desired spec. If the command left the spec unchanged
+// and the last rollout had already stopped, every task qualifies, whether or not that rollout updated it.
 func (t *Tracker) current(svc *clusterpb.Service) func(*clusterpb.Task) bool {
 	if t.goal.Before != nil && svc.GetSpecVersion() == t.goal.Before.GetSpecVersion() && t.rolloutPredatesCommand(svc) {
 		return func(*clusterpb.Task) bool { return true }

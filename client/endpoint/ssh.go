@@ -64,7 +64,8 @@ func DialSSH(ctx context.Context, addr string) (net.Conn, error) {
 	conn := &sshConn{Conn: ours, in: bufio.NewReader(ours), cmd: cmd}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	first, err := conn.in.Peek(1)
-	if stop() && err == nil && first[0] == 0 { // the first length byte of the first HTTP/2 frame
+	// An HTTP/2 frame starts with its length, and the first byte of the daemon's first frame is 0.
+	if stop() && err == nil && first[0] == 0 {
 		return conn, nil
 	}
 	conn.Close()

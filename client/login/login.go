@@ -136,7 +136,8 @@ func (e *helperError) Error() string {
 // queryHelper runs "docker-credential-HELPER get", which reads the key and prints JSON.
 func queryHelper(ctx context.Context, helper, key string) (*auth, error) {
 	out, err := run(ctx, helper, key)
-	if err != nil && strings.Contains(out, "credentials not found") { // the helpers' protocol
+	// Credential helpers report a missing login with this message.
+	if err != nil && strings.Contains(out, "credentials not found") {
 		return nil, nil //nolint:nilnil // no login, as documented
 	}
 	if err != nil {

@@ -66,9 +66,9 @@ func Load(ctx context.Context, o Options) (*Stack, error) {
 	return s, nil
 }
 
-// Config merges compose files into a single file that can replace the first. It validates their
-// keys like [Load], but does not require the files that services refer to. It returns warnings for
-// the env files that exist.
+// Config merges compose files into a single file that can be used in place of the first input file. It
+// validates the keys like [Load], but does not require the files that services refer to. It also parses the
+// env files that exist, and returns their warnings.
 func Config(ctx context.Context, o Options) (merged []byte, warnings []string, err error) {
 	m, err := load(ctx, o, 0)
 	if err != nil {

@@ -143,7 +143,8 @@ func (e *exporter) volumeMount(m *clusterpb.VolumeMount) mapping {
 	v := m.GetVolume()
 	out := mapping{"type": "volume"}
 	if name := v.GetName(); name != "" {
-		// Templated volumes and volumes from docker stack deploy are described only by their mounts.
+		// The stack has no volume object for a templated volume or a volume from docker stack deploy.
+		// Declare such a volume from the spec in its mount.
 		if stack.Of(v) == e.name && e.key("volumes", name) == "" {
 			e.declareVolume(v, nil)
 		}

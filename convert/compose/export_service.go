@@ -107,7 +107,7 @@ func (e *exporter) attachments(t *clusterpb.TaskSpec, service string) mapping {
 		aliases := a.GetAliases()
 		entry := mapping{"aliases": aliases, "use_service_name_alias": when(!slices.Contains(aliases, service), false)}
 		if last := len(aliases) - 1; last >= 0 && aliases[last] == service {
-			entry["aliases"] = aliases[:last] // Load adds it again
+			entry["aliases"] = aliases[:last] // Load appends the service name as an alias again
 		}
 		for _, address := range a.GetAddresses() {
 			if strings.Contains(address, ":") {

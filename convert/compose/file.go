@@ -47,7 +47,8 @@ func readContent(p *project, v value, isTree bool) (content []byte, ok bool) {
 		}
 		return content, check(path, err)
 	}
-	// compose-go has stored the variable's value under one of these keys.
+	// If the content comes from an environment variable, compose-go has stored its value under one of these
+	// keys.
 	s := cmp.Or(v.Get("content").Text(), v.Get(types.SecretConfigXValue).Text())
 	if variable := v.Get("environment"); variable.IsSet() && s == "" {
 		variable.Errorf("variable %s has no value: export it, or add it to .env", variable.Text())
@@ -67,7 +68,9 @@ func addFiles(p *project, c *clusterpb.ContainerSpec, container value, kind clus
 			Uid:    get(v.Get("uid"), flags.Count),
 			Gid:    get(v.Get("gid"), flags.Count),
 		}
-		if kind == file.Secret { // undo compose-go's default, to match docker stack deploy
+		// Strip the default directory that compose-go adds, so that the target matches docker stack
+		// deploy's.
+		if kind == file.Secret {
 			ref.Target = strings.TrimPrefix(ref.GetTarget(), "/run/secrets/")
 		}
 		setOptional(&ref.Mode, v.Get("mode"), modeKind(v.Get("mode")))

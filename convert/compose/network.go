@@ -29,7 +29,8 @@ func declareNetworks(p *project) (networks []*clusterpb.NetworkSpec) {
 }
 
 func readNetwork(p *project, v value) *clusterpb.NetworkSpec {
-	// Also accept bridge: the author wants the services to reach each other, on whichever nodes they run.
+	// Accept the bridge driver, but ignore it: the file's author wants the services to reach each other, on
+	// whichever nodes they run.
 	get(v.Get("driver"), oneOf(docker.DriverOverlay, docker.DriverBridge))
 	n := &clusterpb.NetworkSpec{
 		Name:       p.objectName(v),

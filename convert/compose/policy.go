@@ -32,7 +32,8 @@ var restartKind = flags.Kind[*clusterpb.RestartPolicy]{Parse: func(s string) (r 
 func readRestart(v value) *clusterpb.RestartPolicy {
 	r := &clusterpb.RestartPolicy{}
 	switch short, long := v.Get("restart"), v.Get("deploy", "restart_policy"); {
-	case v.Has("triggers"): // endless retries of one run would block all later runs
+	case v.Has("triggers"):
+		// Do not restart a scheduled job: endless retries of one run would block all later runs.
 		r.Condition = clusterpb.RestartPolicy_CONDITION_NONE
 	case long.IsSet():
 		decode(r, long)

@@ -57,7 +57,7 @@ func ClusterInfoOf(c *clusterpb.Cluster) swarm.ClusterInfo {
 		},
 		TLSInfo: tlsInfo(rootca.Trusted(c)), RootRotationInProgress: c.GetRootRotation() != nil,
 	}
-	pools, _ := spec.AddrPools(c) // Docker has no IPv6 pools
+	pools, _ := spec.AddrPools(c) // omit the IPv6 pools, which Docker does not have
 	for _, pool := range pools {
 		if prefix, err := netip.ParsePrefix(pool.GetPrefix()); err == nil {
 			out.DefaultAddrPool, out.SubnetSize = append(out.DefaultAddrPool, prefix), pool.GetSubnetBits()

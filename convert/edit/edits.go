@@ -15,9 +15,9 @@ import (
 // Spec is short for the service spec that all edits change.
 type Spec = clusterpb.ServiceSpec
 
-// Edits holds the spec changes from the flags of one command line. Removals are applied first, then
-// files, then single values in the order given. "--env-rm A --env-add A=1" therefore has the same
-// effect in any order.
+// Edits holds the spec changes from the flags of one command line. Removals are applied first, then the
+// edits that others build on, such as env files, and then the remaining flags in the order given. "--env-rm
+// A --env-add A=1" therefore has the same effect in any order.
 type Edits struct {
 	fs     *pflag.FlagSet
 	update bool // true for "service update", false for "service create"

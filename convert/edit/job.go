@@ -21,7 +21,8 @@ var (
 
 // jobs defines when a job runs, and how long its runs are kept.
 func jobs(e *Edits) {
-	// Create rejects an empty schedule: an unset variable in a script must not start a job immediately.
+	// "service create" rejects an empty schedule. Otherwise an unset variable in a script would create a
+	// job that starts immediately.
 	kind, more := flags.Name, "implies --mode replicated-job"
 	if e.update {
 		kind, more = flags.Text, `"" removes the schedule`

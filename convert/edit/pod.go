@@ -43,7 +43,7 @@ func auxContainerFlags(e *Edits, role clusterpb.ContainerSpec_Role, l list) {
 				s.Task.Containers[i] = c // it keeps its place in the order
 				return
 			}
-			container(s) // the main one comes first
+			container(s) // create the main container if needed, because it must come first
 			s.Task.Containers = append(s.Task.Containers, c)
 		},
 		func(s *Spec, name string) {

@@ -13,7 +13,8 @@ import (
 // name=NETWORK,alias=NAME…. The long form can also set the service's address in that network.
 var Attachment = Kind[*clusterpb.AttachmentSpec]{"network", parseAttachment}
 
-// Caller is a client that may call a service: SERVICE, NETWORK or CIDR, and :PORT[/PROTOCOL].
+// Caller is a client that may call a service: a SERVICE, NETWORK or CIDR, optionally followed by
+// :PORT[/PROTOCOL].
 var Caller = Kind[*clusterpb.Caller]{"caller", func(s string) (*clusterpb.Caller, error) {
 	c, err := spec.ParseCaller(s)
 	if err != nil {

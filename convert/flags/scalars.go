@@ -18,7 +18,8 @@ import (
 
 func errorf(format string, args ...any) error { return fmt.Errorf(format, args...) }
 
-// reason returns an error's message without its error class, because a flag's error has its own.
+// reason returns an error's message without the "invalid argument" suffix, because the flag error that
+// quotes the message has its own error class.
 func reason(err error) string {
 	return strings.TrimSuffix(err.Error(), ": "+errdefs.ErrInvalidArgument.Error())
 }

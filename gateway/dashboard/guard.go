@@ -69,7 +69,8 @@ func (s *Server) guard(rt route) http.HandlerFunc {
 			} else {
 				ctx = call.AsUser(ctx, linkUser(who), r.RemoteAddr)
 			}
-			// Browser scripts cannot set custom headers on a WebSocket, so they send it as the subprotocol.
+			// Browser scripts cannot set custom headers on a WebSocket, so they send the CSRF token as the
+			// subprotocol.
 			verified := who.HasCSRF(cmp.Or(r.Header.Get("X-Csrf-Token"), r.Header.Get("Sec-WebSocket-Protocol")))
 			switch {
 			case isWrite(r) && !verified:
@@ -112,7 +113,8 @@ func (s *Server) audit(r *http.Request, who *session.Session, why string) {
 
 // admit serves a request that has passed every check, unless too many requests are in progress.
 func (s *Server) admit(w http.ResponseWriter, r *http.Request, rt route, who *session.Session, verified bool) {
-	// Count each role and each user's session separately, so that no one can lock out an admin.
+	// Requests are counted per role for link sessions, and per session for signed-in users, so that no one
+	// can lock out an admin.
 	open := &s.requests[who.Role]
 	if who.User != "" {
 		open = &who.Requests

@@ -24,7 +24,7 @@ func useGzip(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-// writeHTML sends a page. It ignores write errors, because the client is gone.
+// writeHTML sends a page. It ignores write errors, which only mean that the client has disconnected.
 func writeHTML(w http.ResponseWriter, r *http.Request, status int, body []byte) {
 	w.Header().Set("Content-Type", htmlType)
 	var out io.Writer = w
@@ -37,11 +37,11 @@ func writeHTML(w http.ResponseWriter, r *http.Request, status int, body []byte) 
 	_, _ = out.Write(body)
 }
 
-// writeNotice does not compress, because the compressed size could leak the secrets in a notice.
+// writeNotice sends a notice page uncompressed, because the compressed size could leak the secrets in it.
 func writeNotice(w http.ResponseWriter, status int, notice view.Notice) {
 	w.Header().Set("Content-Type", htmlType)
 	w.WriteHeader(status)
-	_ = notice.Write(w) // the client has disconnected
+	_ = notice.Write(w) // fails only if the client has disconnected
 }
 
 // writeRejection sends the reason for rejecting a request: as plain text to a script, or as a page to a
@@ -82,5 +82,5 @@ func serveAsset(w http.ResponseWriter, r *http.Request) {
 	if useGzip(w, r) {
 		content = asset.Gzip
 	}
-	_, _ = w.Write(content) // the client has disconnected
+	_, _ = w.Write(content) // fails only if the client has disconnected
 }

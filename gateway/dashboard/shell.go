@@ -106,9 +106,9 @@ func (t *terminal) show(ctx context.Context, output []byte) error {
 	}
 }
 
-// listen reads from the browser until the socket is closed. It never blocks on the command's input,
-// because the command may itself be waiting for an acknowledgment. The output reader handles errors
-// from the node.
+// listen reads from the browser until the socket is closed. It never blocks while sending input to the
+// command, because the command may itself be blocked until listen reads an "ack" for its output. Send
+// errors are ignored here; the loop that reads the output receives the node's error.
 func (t *terminal) listen(ctx context.Context, sessionID string) {
 	input := make(chan []byte, inputQueue)
 	defer close(input)

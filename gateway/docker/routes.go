@@ -18,8 +18,8 @@ import (
 	"github.com/muster/muster/gateway/docker/volumes"
 )
 
-// Routes returns every operation of the API, including the unsupported ones. The handlers call the
-// daemon over conn, which comes from command.NewConn.
+// Routes returns every operation of the API, including the unsupported ones. The handlers call the daemon
+// over conn, which comes from client.NewConn.
 func Routes(conn grpc.ClientConnInterface) []rest.Route {
 	return slices.Concat(
 		services.Routes(conn),

@@ -121,7 +121,8 @@ func (t TLS) guard(local nodepb.LocalServiceClient, next http.Handler) http.Hand
 func (t TLS) admit(ctx context.Context, local nodepb.LocalServiceClient, cs tls.ConnectionState, addr string) (context.Context, error) {
 	if credentialID, ok := mtls.UserKey(cs); ok {
 		ctx = call.AsPerson(ctx, credentialID, addr)
-		_, err := local.GetStatus(ctx, &nodepb.GetStatusRequest{}) // some routes make no call that authenticates the client
+		// Make one call to authenticate the user, because some routes make no call of their own that does.
+		_, err := local.GetStatus(ctx, &nodepb.GetStatusRequest{})
 		return ctx, err
 	}
 	certificate := cs.PeerCertificates[0]

@@ -42,7 +42,8 @@ type Model struct {
 // model can be built. Other problems are collected for [Model.Err], so that they are reported
 // together with the problems that the caller finds.
 func Load(ctx context.Context, o Options) (*Model, error) {
-	// compose-go logs to the global logger, whose level containerd's log package can set.
+	// Silence compose-go. It logs to the global logger, whose level is set here through containerd's log
+	// package.
 	if err := log.SetLevel("fatal"); err != nil {
 		return nil, err
 	}
@@ -118,7 +119,8 @@ func (m *Model) LookupEnv(name string) (string, bool) { return m.details.LookupE
 func (m *Model) Abs(path string) string { return join(m.details.WorkingDir, paths.ExpandUser(path)) }
 
 func join(dir, path string) string {
-	if filepath.IsAbs(path) || strings.HasPrefix(path, "/") { // a node's path is not absolute on Windows
+	// On a Windows client, filepath.IsAbs is false for a node's absolute path such as /data.
+	if filepath.IsAbs(path) || strings.HasPrefix(path, "/") {
 		return path
 	}
 	return filepath.Join(dir, path)

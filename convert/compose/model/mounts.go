@@ -22,11 +22,12 @@ func (m *Model) withoutGuesses(mount Value) any {
 	if !mount.IsMapping() {
 		return mount.raw
 	}
-	// Whether ${DATA}:/data is a bind or a volume is not known yet.
+	// Keep the short syntax: without interpolation, ${DATA}:/data could be either a bind or a volume.
 	if m.options.SkipInterpolation && strings.Contains(mount.Written(), "$") {
 		return mount.Written()
 	}
-	// As in Swarm, a node must not create an empty directory for a missing bind source.
+	// Remove create_host_path if compose-go added it. As in Swarm, a node must not create an empty
+	// directory for a missing bind source.
 	bind := mount.Get("bind")
 	if create := bind.Get("create_host_path"); create.IsSet() && !m.sources.has(create) {
 		create.remove()

@@ -136,7 +136,8 @@ func plainTaskSpec(t docker.TaskSpec, written *clusterpb.TaskSpec, defaults bool
 
 func plainContainerSpec(c docker.ContainerSpec, written *clusterpb.ContainerSpec, defaults bool) *swarm.ContainerSpec {
 	out := c.ContainerSpec
-	// Ansible compares the part before the @ with the name that it sent.
+	// Show the image name as it was written, because Ansible compares the part before the @ with the name
+	// that it sent.
 	if !strings.HasPrefix(out.Image, written.GetImage()+"@") {
 		out.Image = written.GetImage()
 	}

@@ -30,7 +30,8 @@ func UpdateService(old *clusterpb.Service, s ServiceSpec, minor int) (*controlpb
 	if sent.GetName() == "" {
 		sent.Name = read.GetName()
 	}
-	// A client that has not read the ForceUpdate counter sends 0.
+	// A changed ForceUpdate counter requests a restart. 0 does not, because a client that has not read the
+	// counter sends 0.
 	restarts := s.TaskTemplate.ForceUpdate
 	request := &controlpb.UpdateServiceRequest{
 		Service: old.GetId(), Version: old.GetVersion(), AllowUnresolved: true,
@@ -49,7 +50,8 @@ func UpdateService(old *clusterpb.Service, s ServiceSpec, minor int) (*controlpb
 		// Docker's nodes pull a tag for each new task, and deploy tools rely on that.
 		request.Resolve = controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS
 	}
-	// Ignore platforms that the client merely echoed, because they do not describe an unresolved image.
+	// Use the client's platforms only if it pinned the image or changed them. Platforms that it merely
+	// echoed do not describe an image that is yet to be resolved.
 	if ref.IsPinned() || !slices.Equal(orZero(s.TaskTemplate.Placement).Platforms, shown.TaskTemplate.Placement.Platforms) {
 		request.Platforms = platforms(s)
 	}
@@ -110,7 +112,8 @@ func mergeSpec(old, read, sent *clusterpb.ServiceSpec) *clusterpb.ServiceSpec {
 	if h := main.GetHealth(); len(h.GetTest()) > 0 {
 		h.Http, h.Tcp = "", 0 // a container has one kind of check
 	}
-	// A changed list was replaced entirely.
+	// merge replaces a changed list entirely, so restore the settings of list items that the client cannot
+	// see.
 	keepPortAccess(out.GetPorts(), old.GetPorts())
 	keepAddresses(out.GetTask().GetNetworks(), old.GetTask().GetNetworks())
 	return out
@@ -121,7 +124,7 @@ func mergeSpec(old, read, sent *clusterpb.ServiceSpec) *clusterpb.ServiceSpec {
 // restrictions, and its edit must not open the target to everyone.
 func keepPortAccess(next, old []*clusterpb.Port) {
 	if slices.ContainsFunc(next, isRestricted) {
-		return // the list was not replaced
+		return // only the old list can have restrictions, so the merge kept it
 	}
 	for _, p := range next {
 		i := indexOfPort(old, p)

@@ -23,8 +23,8 @@ import (
 // is not live, so the user applies exactly the plan that was displayed.
 var Plan = Content{template: "plan", load: loadPlan}
 
-// allowedFlags lists the "service update" flags that a browser may use. Each entry also covers the flags
-// that extend its name after a hyphen. It is an allow list because some other flags read files,
+// allowedFlags lists the "service update" flags that a browser may use. An entry also matches as a prefix
+// before a hyphen: "limit" allows --limit-cpu. It is an allow list because some other flags read files,
 // which would come from the host that serves the dashboard.
 var allowedFlags = []string{
 	"image", "args", "entrypoint", "replicas", "env-add", "env-rm", "label", "limit", "reserve", "constraint", "publish",

@@ -43,7 +43,7 @@ func loadSlots(_ context.Context, r *Request, s *Subject) (any, error) {
 	for i, row := range data.Rows {
 		if t := filling[row.TaskID]; t != nil {
 			data.Rows[i].Task, data.Rows[i].Others = new(s.taskRow(t)), others[t.GetSlot()]
-			delete(others, t.GetSlot()) // do not repeat them next to the canary
+			delete(others, t.GetSlot()) // do not list these tasks again in the slot's canary row
 		}
 	}
 	return data, nil

@@ -82,10 +82,11 @@ func gracePeriod(c *rest.Call, v view) (time.Duration, error) {
 func (a api) terminate(ctx context.Context, v view, signal string, patience time.Duration) error {
 	_, err := a.inside.KillContainer(ctx, &insidepb.KillContainerRequest{ContainerId: v.id(), Signal: signal})
 	if err == nil && v.state() == container.StatePaused {
-		// A frozen process does not handle signals. Thawing fails if SIGKILL has already killed it.
+		// Unpause the task, because a frozen process does not handle signals. The error is ignored: the
+		// call fails if SIGKILL has already killed the process.
 		_, _ = a.inside.PauseTask(ctx, &insidepb.PauseTaskRequest{TaskId: pod.TaskID(v.id()), Paused: false})
 	}
-	if err == nil || errdefs.IsFailedPrecondition(err) { // it may already be exiting
+	if err == nil || errdefs.IsFailedPrecondition(err) { // the container may already be exiting
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
 		_, err = a.containers.WaitContainer(ctx, &containerspb.WaitContainerRequest{ContainerId: v.id()})
@@ -132,7 +133,8 @@ func noContent(c *rest.Call, err error) error {
 	return c.Status(http.StatusNoContent)
 }
 
-// wait treats next-exit as not-running, because a task's container exits only once.
+// wait serves a container wait. It treats the condition "next-exit" as "not-running", because a task's
+// container exits only once.
 func (a api) wait(ctx context.Context, c *rest.Call, v view) error {
 	request := &containerspb.WaitContainerRequest{ContainerId: v.id()}
 	switch condition := c.Query.Get("condition"); container.WaitCondition(condition) {

@@ -28,7 +28,7 @@ type streams struct {
 	detachKeys []byte
 }
 
-// only discards the output streams that were not requested.
+// only returns a copy of client that discards the output streams that were not requested.
 func (s streams) only(client rest.Stdio) rest.Stdio {
 	if !s.stdout {
 		client.Out = io.Discard

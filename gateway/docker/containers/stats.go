@@ -60,13 +60,15 @@ func statsOf(v view, r *containerspb.MeasureContainerResponse, previous containe
 		ID: v.dockerID(), Name: v.name(), Read: s.GetAt().AsTime(), PreRead: previous.Read, PreCPUStats: previous.CPUStats,
 		CPUStats: container.CPUStats{
 			CPUUsage: container.CPUUsage{TotalUsage: s.GetCpuNanos()},
-			// CPU time of all cores. Clients use only differences, so it can start at the container's start.
+			// SystemUsage is the elapsed CPU time of all cores. Clients use only the difference between two
+			// samples, so it can be counted from the container's start.
 			SystemUsage: uint64(uptime) * uint64(r.GetNodeCpus()), OnlineCPUs: r.GetNodeCpus(),
 			ThrottlingData: container.ThrottlingData{Periods: s.GetCpuPeriods(), ThrottledPeriods: s.GetThrottledPeriods(), ThrottledTime: s.GetThrottledNanos()},
 		},
 		MemoryStats: container.MemoryStats{
 			Usage: s.GetMemoryBytes(), Limit: uint64(cmp.Or(limits.GetMemoryBytes(), r.GetNodeMemoryBytes())),
-			// Clients subtract one of these to get the working set, but Usage already is the working set.
+			// Clients subtract one of these from Usage to get the working set. They are 0 because Usage
+			// already is the working set.
 			Stats: map[string]uint64{"cache": 0, "inactive_file": 0},
 		},
 		PidsStats: container.PidsStats{Current: s.GetPids(), Limit: uint64(max(0, limits.GetPids()))},

@@ -73,7 +73,9 @@ func dockerAction(kind, action string) (word, scope string) {
 
 func containerAction(action string) string {
 	switch verb, _, _ := strings.Cut(action, ":"); verb {
-	case "assigned": // the last event before "start" that is sent even for a fast task
+	case "assigned":
+		// Report "assigned" as Docker's "create". Of the events before "start", it is the last one that is
+		// sent even for a task that starts quickly.
 		return event.Create
 	case "start", "restart", "health_status", "oom", event.Kill, event.Pause, event.Unpause, event.Die, event.Destroy,
 		event.Attach, event.Detach, event.ExecStart, event.ExecDetach, event.ExecDie, event.ArchivePath, event.ExtractToDir, event.Top:

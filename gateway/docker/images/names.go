@@ -67,7 +67,9 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 		}
 		name := i.ID
 		if keepTagged {
-			name = i.RepoDigests[0] // the node rejects this if the image has since been tagged
+			// Remove the image by digest reference, which the node rejects if the image has since been
+			// tagged.
+			name = i.RepoDigests[0]
 		}
 		switch r, err := a.node.RemoveImage(ctx, &controlpb.RemoveImageRequest{Image: name}); {
 		case err == nil:

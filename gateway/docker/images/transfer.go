@@ -107,9 +107,9 @@ func progressOf[R interface {
 	}
 }
 
-// relay forwards a transfer's progress to the client. It sends the progress bar message, unless that is
-// empty, with the byte counts of each report. At the end it sends the result for each image. It sends
-// nothing until bytes are transferred, so that a missing or denied image gets an HTTP error status.
+// relay forwards a transfer's progress to the client. For each report it sends bar with the current byte
+// counts, unless bar has no status text. At the end it sends the result for each image. It sends nothing
+// until bytes are transferred, so that a missing or denied image gets an HTTP error status.
 func relay(c *rest.Call, next nextProgressFunc, bar jsonstream.Message, result func(*clusterpb.NodeImage) []jsonstream.Message) error {
 	for {
 		p, err := next()

@@ -81,7 +81,8 @@ func ErrorOf(err error) *Error {
 	case call.IsLocked(err):
 		return &Error{http.StatusServiceUnavailable, locked}
 	case errdefs.IsConflict(err):
-		// Do not use 409, which clients treat as a name conflict. They retry on this response instead.
+		// Do not use 409, which clients treat as a name conflict. Clients retry the update on a 500 with
+		// this message.
 		return &Error{http.StatusInternalServerError, stale + ": " + message}
 	case errdefs.IsAlreadyExists(err):
 		return &Error{http.StatusConflict, nameTaken + ": " + message}

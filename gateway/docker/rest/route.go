@@ -34,9 +34,9 @@ func Refuse(reason string, patterns ...string) []Route {
 	return routes
 }
 
-// Find returns the route of a request and the value of its placeholder. The path may start with a
-// version. The value may contain slashes, as image names do, so http.ServeMux cannot be used. If
-// several routes match, the most literal one wins.
+// Find returns the route of a request and the value of its placeholder. The path may start with a version.
+// The value may contain slashes, as image names do, so http.ServeMux cannot be used. If several routes
+// match, the route with the shortest placeholder value wins.
 func Find(routes []Route, method, path string) (found Route, name string, err error) {
 	_, path = cutVersion(path)
 	request := method + " " + path

@@ -47,7 +47,8 @@ func (a *api) cached(list func(context.Context, *rest.Call, io.Writer) error) fu
 		if err := list(ctx, c, io.MultiWriter(w, &answer)); err != nil {
 			return err
 		}
-		// If the cluster has changed meanwhile, no later request uses this etag.
+		// The response may be newer than etag if the cluster changed meanwhile. Caching it is harmless,
+		// because no later request uses that etag.
 		if !answer.tooLong {
 			a.lists.put(etag, key, answer.data)
 		}

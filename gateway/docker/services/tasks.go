@@ -48,8 +48,8 @@ func (a *api) listTasks(ctx context.Context, c *rest.Call, w io.Writer) error {
 	return array.Close()
 }
 
-// isWithdrawn reports whether the managers have stopped a task of a global service, as on a node
-// that is drained or down. Docker's CLI would wait for that node forever.
+// isWithdrawn reports whether the managers have stopped a task of a global service, as on a node that is
+// drained or down. If Docker's CLI saw such a task during a rollout, it would wait for that node forever.
 func isWithdrawn(t *clusterpb.Task) bool {
 	state := t.GetStatus().GetState()
 	return t.GetSlotNodeId() != "" && !lifecycle.Wanted(t) &&

@@ -18,8 +18,8 @@ import (
 // every change.
 const maxDescription = 128 << 10
 
-// checkDescription rejects a node description that is too large or has an invalid address or key.
-// Other nodes would send the traffic for the node's tasks to that address.
+// checkDescription rejects a node description that is too large or has an invalid address or key. The address
+// matters because other nodes send the traffic for this node's tasks to it.
 func (t *term) checkDescription(nodeID string, d *clusterpb.NodeDescription) error {
 	err := checkDescriptionLimits(d)
 	if err == nil {

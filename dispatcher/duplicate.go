@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	// duplicateProbeTimeout is how long the daemon with a node's session has to respond when another daemon
-	// connects with the same identity. A host that reconnects after a power loss waits this long.
+	// duplicateProbeTimeout is how long the daemon that holds a node's session has to respond to a probe when
+	// another daemon connects with the same identity. A host that reconnects after a power loss waits this long,
+	// because its old session is still open.
 	duplicateProbeTimeout = time.Second
 	// reconnectGracePeriod is how long the session's previous daemon has to reconnect before a daemon at
 	// another address gets the session. A live daemon retries more often than this; see
@@ -34,8 +35,8 @@ func (t *term) checkDuplicate(ctx context.Context, nodeID string, by daemon) err
 		"empty that directory and join with a token, or stop the other host: %w", nodeID, rival.by.addr, by.addr, errdefs.ErrFailedPrecondition)
 }
 
-// findDuplicate returns the session of another daemon with the node's identity, or nil. A daemon
-// that is recorded in the state gets a short time to reconnect.
+// findDuplicate returns the session of another daemon with the node's identity, or nil. If the state records
+// a different daemon on another host, findDuplicate first gives that daemon a short time to reconnect.
 func (t *term) findDuplicate(ctx context.Context, nodeID string, by daemon) *session {
 	n, _ := t.cfg.Store.State().Node(nodeID)
 	was := n.GetStatus()

@@ -11,8 +11,8 @@ import (
 // wait for.
 type due struct{ tasks, shared, lowWater bool }
 
-// sendAssignments sends the changes relative to the set base, and returns the new base. base is nil on
-// the first call.
+// sendAssignments sends the node the changes since base, which is the last set that it was sent. It returns
+// the new base. base is nil on the first call.
 func (t *term) sendAssignments(str stream, s *session, base *plan.Set) (*plan.Set, error) {
 	d := s.takeDue()
 	if d == (due{}) {
@@ -62,8 +62,8 @@ func (s *session) takeDue() due {
 	return d
 }
 
-// decide completes the work in progress and reports whether the assignments must be sent. They must if
-// they contain a change, or a low-water mark that a task leaving the mesh waits for.
+// decide ends the work that takeDue started and reports whether the assignments must be sent. They must be
+// sent if they contain a change, or if they carry a low-water mark that a stopping task is waiting for.
 func (s *session) decide(a *dispatchpb.Assignments, leaving []uint64, changed, lowWaterDue bool) (send bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -6,9 +6,9 @@ import (
 	"github.com/muster/muster/dispatcher/lease"
 )
 
-// raiseLowWaterMark computes the low-water mark and wakes the sessions whose tasks wait for it. The
-// mark never decreases within a term: a node that reconnects later does not affect anything that
-// was already dropped.
+// raiseLowWaterMark computes the low-water mark and wakes the sessions whose tasks wait for it. The mark
+// never decreases within a term, even if a node that is behind reconnects later. That node cannot affect
+// anything that was already dropped because of the earlier mark.
 func (r *sessionTable) raiseLowWaterMark(index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -230,7 +230,7 @@ func receive(str stream, in chan<- *dispatchpb.SessionRequest) error {
 // later heartbeats are processed in time.
 func (t *term) handle(s *session, msg *dispatchpb.SessionRequest) {
 	if s.format != format.Of(t.cfg.Store.State().Cluster()) {
-		s.kick() // the state format changed: register again, with the fields that the old format omits
+		s.kick() // the state format changed; registering again stores the fields that the old format omits
 	}
 	// Any message shows that the node is alive.
 	t.nodes.heard(s.nodeID)

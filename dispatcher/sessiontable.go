@@ -64,8 +64,8 @@ func (r *sessionTable) admit(s *session, status *clusterpb.NodeStatus) {
 	close(r.arrived)
 	r.arrived = make(chan struct{})
 	if r.leases.Connect(s.nodeID, status.GetSince().AsTime()) || r.ownExpired && s.nodeID == r.leases.Leader() {
-		// A write that marks the node as disconnected or unwell may still be pending. The
-		// registration then found nothing to change, so the status is written again.
+		// A write that marks the node as disconnected or unwell may still be pending. In that case the registration
+		// found the node ready and wrote nothing, so queue the status after that write.
 		r.statuses.putNode(&raftpb.ObserveNode{Id: s.nodeID, Status: status})
 	}
 	r.mu.Unlock()

@@ -126,7 +126,8 @@ func (q *statusQueue) putNode(o *raftpb.ObserveNode) (written <-chan struct{}) {
 	return n.written
 }
 
-// leave drops the sequence of a closed session, which needs no confirmation.
+// leave drops the pending sequence number of a closed session, because its reports no longer need to be
+// confirmed.
 func (q *statusQueue) leave(s *session) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

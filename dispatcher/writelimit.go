@@ -2,9 +2,9 @@ package dispatcher
 
 import "time"
 
-// Rate limit for the writes of one node other than task state changes: node updates, and status
-// details of a task whose state is unchanged. Healthy nodes send few of either. Each write goes to
-// the disks of all managers.
+// These constants set the rate limit for one node's writes. The limit covers node updates and the status
+// details of a task whose state is unchanged. Healthy nodes send few of either. Task state changes are
+// exempt. The limit exists because each write goes to the disks of all managers.
 const (
 	// writeBurst is the burst size, in writes.
 	writeBurst = 20

@@ -29,7 +29,7 @@ func TestAcknowledgedWritesAreKept(t *testing.T) {
 				var all sync.WaitGroup
 				for i := range 5 {
 					r := random(seed, uint64(i))
-					scaling := r.Uint64() // the other writer owns r from here on
+					scaling := r.Uint64() // draw the seed now, because w.create owns r from here on
 					all.Go(func() { w.create(ctx, fmt.Sprintf("c%d", i), r) })
 					all.Go(func() { w.scale(ctx, i, scaling) })
 				}
@@ -118,7 +118,7 @@ func (w *writers) scale(ctx context.Context, client int, seed uint64) {
 		})
 		w.mu.Unlock()
 		if !ok {
-			return // a client has at most one operation in flight
+			return // the write is still pending, and a client may have only one operation in flight
 		}
 	}
 }

@@ -137,7 +137,7 @@ func TestAuditIdentifiesEveryKindOfCaller(t *testing.T) {
 		stranger := dialAs(c, follower, certificateOf(t, userkey.NewToken()))
 		defer stranger.Close()
 		refusals := 0
-		c.Eventually("30 refusals", func() bool { // its connection is closed repeatedly, losing responses
+		c.Eventually("30 refusals", func() bool { // retry, because closed connections lose responses
 			for refusals < 30 && strings.Contains(readToEnd(stranger.open(ctx, "ListServices")), "unknown to this cluster") {
 				refusals++
 			}

@@ -85,7 +85,7 @@ func TestScheduledBackupsSurviveLeaderCrashes(t *testing.T) {
 		if got := c.Nodes["m2"].Muster(c.T().Context(), "swarm", "backup", "schedule", "set", "-R", "key.pub", "--schedule", "@every 10s", c.WorkDir+"/shared"); got.Status != 0 {
 			c.T().Fatalf("%+v", got)
 		}
-		// The leader dies just before a due time, while it records the backup, and just after.
+		// One leader dies just before a backup is due, one while recording the backup, and one just after.
 		for i, offset := range []time.Duration{-time.Millisecond, 500 * time.Microsecond, time.Second} {
 			leader := c.Leader()
 			until(start.Add(time.Duration(i+1)*10*time.Second + offset))

@@ -84,8 +84,9 @@ func (c *routedImages) expect(r *rollout, want ...string) {
 	}
 }
 
-// expectOneColour fails the test if any state since the start routes to two images or to none.
-// Kernels are too slow to show a state that lasts for one log entry.
+// expectOneColour fails the test if any state since the start routes to two images or to none. It checks the
+// cluster states instead of the kernels, which are too slow to show a state that lasts for only one log
+// entry.
 func (r *rollout) expectOneColour() {
 	r.t.Helper()
 	for s := range r.History() {

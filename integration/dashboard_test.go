@@ -185,7 +185,7 @@ func TestDashboardPages(t *testing.T) {
 
 		lines := viewer.follow("/services/web/logs?tail=1")
 		lines.await(time.Second, "Dec 31 .* hello")
-		lines.await(time.Minute, `Jan 01 \S+ web\.\d hello`) // a later line: each is a minute old, and the clock started on Jan 1
+		lines.await(time.Minute, `Jan 01 \S+ web\.\d hello`) // lines are dated a minute ago, so only a later line shows Jan 1
 		runOnM1(ctx, c, "service update -d --env-add KEY=s3cret stuck")
 		viewer.expect("GET /services/stuck/events", 200, "service stuck update", "!s3cret")
 

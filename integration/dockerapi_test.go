@@ -144,7 +144,7 @@ func TestLogsAndStatsAreFollowed(t *testing.T) {
 		}
 		expectLine("a later task")
 
-		time.Sleep(5 * time.Second) // the output can only be read after the command exits
+		time.Sleep(5 * time.Second) // use a fixed wait, because the output is readable only after the command exits
 		interrupt()
 		if out := <-stackLogs; strings.Count(out.Out, "hello from m1") != 4 {
 			t.Errorf("stack logs -f: want one line from each of the four tasks, got %+v", out)
@@ -178,7 +178,7 @@ func TestWorkerReadAccessIsLimited(t *testing.T) {
 		if len(list) != 1 || len(tasks) != 3 || strings.Contains(list[0].String()+tasks[0].String(), login) {
 			t.Errorf("want the service and its tasks without registry credentials, got %v, %v", list, tasks)
 		}
-		// Values for one key are ORed, so this also requests the manager's events.
+		// Filters with the same key are ORed, so this command also requests the manager's events.
 		out := w1.Muster(ctx, "events", "--until", "0s", "--filter", "node="+w1.ID, "--filter", "node=m1", "--format", `{{.Type}} {{index .Actor.Attributes "node.name"}}`)
 		if out.Out == "" || strings.ReplaceAll(out.Out, "task w1\n", "") != "" {
 			t.Errorf("want only the events of the worker's own tasks, got %+v", out)

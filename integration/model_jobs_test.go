@@ -73,8 +73,8 @@ func (m jobModel) depend() string {
 	return "let " + name + " depend on tick"
 }
 
-// end resumes paused services and ends the schedule. Each scheduled time must have had one run, unless
-// that time passed before the previous run could start.
+// end resumes paused services and ends the schedule. It checks that each scheduled time had one run. A
+// scheduled time is skipped only if it passed before the previous run could start.
 func (m jobModel) end() {
 	m.t.Helper()
 	for name, w := range m.services {

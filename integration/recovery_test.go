@@ -94,7 +94,7 @@ func TestRecover(t *testing.T) {
 
 		c.PowerOff(m2)
 		c.PowerOff(m3)
-		m1.Readdress(netip.MustParseAddr("198.51.100.77")) // too far to move automatically
+		m1.Readdress(netip.MustParseAddr("198.51.100.77")) // another network, so m1 does not move automatically
 		o.runWithInput("m1", "", "swarm recover --dry-run", 0, `(?s)m2 .*manager +unreachable.*w1 .*worker +reachable.*Any later write is lost.*Nothing was changed`)
 		o.run(m1, "swarm recover --advertise-addr 203.0.113.1", 2, "not assigned to an interface of this host")
 		o.run(m1, "swarm health", 1, "quorum")
@@ -105,7 +105,7 @@ func TestRecover(t *testing.T) {
 		c.Crash(m1)
 		c.Restart(m2)
 		c.Restart(m3)
-		c.Crash(c.Nodes["w1"]) // the notification is persisted
+		c.Crash(c.Nodes["w1"]) // w1 must have persisted the recovery notification
 		c.Restart(c.Nodes["w1"])
 		o.run(m2, "service rm web", 0, "web")
 		undisturbed()
@@ -259,7 +259,7 @@ func TestRestore(t *testing.T) {
 			`(?s)m1 .*unreachable.*i2 .*joined later.*w1 .*has seen later writes.*w3 .*is removed.*3 of late.*Nothing was changed`)
 		o.runWithInput("i1", "", "info", 0, "Swarm: inactive")
 
-		// The second pass simulates a crash: nodes have followed a manager that is gone.
+		// The second pass simulates a crash: the nodes already follow the first restored manager, which is gone.
 		for range 2 {
 			c.Crash(i1)
 			i1.Wipe()
@@ -334,8 +334,8 @@ func TestIsolatedRestoreAndInvalidArchives(t *testing.T) {
 	})
 }
 
-// TestRestoreFromBackupOfHaltedClone covers a host that halted as a copy of the only manager, which is then
-// lost.
+// TestRestoreFromBackupOfHaltedClone covers a host that halted because it is a clone of the only manager. The
+// original manager is then lost.
 func TestRestoreFromBackupOfHaltedClone(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1}, func(_ context.Context, c *cluster.Cluster) {
 		o, m1, i1 := operator{c}, c.Nodes["m1"], c.Nodes["i1"]

@@ -220,8 +220,8 @@ func invalidRequests(empty protoreflect.Message) map[string]protoreflect.Message
 	return bad
 }
 
-// within calls f with the path to each nested message and to each enum field in them. It follows
-// recursive paths only to a fixed depth.
+// within calls f once for each nested message of d, with the path to that message, and once more for each
+// enum field of the message. It follows recursive paths only to a fixed depth.
 func within(d protoreflect.MessageDescriptor, path []protoreflect.FieldDescriptor, f func(path []protoreflect.FieldDescriptor, word protoreflect.FieldDescriptor)) {
 	f(path, nil)
 	for i := range d.Fields().Len() {

@@ -67,7 +67,7 @@ func TestPromoteAndDemote(t *testing.T) {
 		o.awaitVoters("w2")
 
 		o.run(w2, "node promote -d m1", 0, "")
-		cluster.CrashWhen(m1, func(st *state.State) bool { // as it restarts with its new certificate
+		cluster.CrashWhen(m1, func(st *state.State) bool { // crash m1 as it restarts with its new certificate
 			n, _ := st.Node(m1.ID)
 			return !lifecycle.Connected(n)
 		})

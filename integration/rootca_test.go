@@ -123,7 +123,7 @@ func TestRootRotationUnderFaults(t *testing.T) {
 		}
 
 		abandoned := identityOf(c, leader)
-		c.Crash(i1) // with a certificate from the abandoned root
+		c.Crash(i1) // i1 has a certificate from the root that is about to be abandoned
 		swarmOn(ctx, c, m, "ca", "--rotate", "--detach")
 		c.Crash(leader)
 		c.Leader()

@@ -158,7 +158,7 @@ func TestDryRunsFailLikeRealCalls(t *testing.T) {
 		"RebalanceService": {`service:"a_lent"`, `service:"none"`},
 		"FinalizeUpgrade":  {""},
 	}
-	// Only root calls these, on a socket. Their dry run returns the rejection in its preview: see
+	// Only root calls these methods, on the local socket. Their dry runs report a rejection in the preview; see
 	// TestRecover and TestRestore.
 	local := []string{"Recover"}
 	dryRunField := make(map[string]string)

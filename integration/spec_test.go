@@ -25,8 +25,8 @@ func declare(ctx context.Context, t *testing.T, c *cluster.Cluster, s *clusterpb
 	}
 }
 
-// TestSpecIsReadAsItWasWritten checks that values the cluster resolves or allocates are stored
-// outside the spec, so that a declared file compares equal.
+// TestSpecIsReadAsItWasWritten checks that resolved and allocated values are stored outside the spec. The
+// stored spec then stays equal to the spec that a declarative client wrote.
 func TestSpecIsReadAsItWasWritten(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		c.Registry.MoveTag("v1", "v1@1")

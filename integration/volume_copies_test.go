@@ -300,8 +300,8 @@ volumes: {data: {}}`
 	})
 }
 
-// A volume that is written on every node has no authoritative copy, and a reader modifies none of
-// them.
+// A volume that is written on every node has no authoritative copy. A service that only reads it modifies
+// none of the copies, so it does not have to wait.
 func TestReaderOfPerNodeVolumeDoesNotWait(t *testing.T) {
 	withData(t, 1, func(o volumeOperator) {
 		o.do("service create -q --name agent --mode global --mount source=logs,target=/d redis")

@@ -15,8 +15,8 @@ import (
 type Handler interface {
 	// Register returns the node's registration at the start of a session.
 	Register(ctx context.Context) (*dispatchpb.Register, error)
-	// Connected is called when a manager accepts the session. Everything that is not yet recorded
-	// must be sent again. conn is open until ctx is done.
+	// Connected is called when a manager accepts the session. The handler must resend every report that has not
+	// been confirmed by Recorded. conn is open until ctx is done.
 	Connected(ctx context.Context, conn grpc.ClientConnInterface)
 	// Outgoing returns the messages to send now, in order. It is called whenever Due is signaled.
 	Outgoing() []*dispatchpb.SessionRequest

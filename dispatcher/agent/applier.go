@@ -9,8 +9,8 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// maxQueuedAssignments is the maximum number of assignments queued for a handler. For a node that is further
-// behind, it is better to resend the full set.
+// maxQueuedAssignments is the maximum number of assignments queued for a handler. If a node falls further
+// behind, it is better for the manager to resend the full set.
 const maxQueuedAssignments = 16
 
 // applier passes assignments to the handler in order, from its own goroutine, which outlives
@@ -23,7 +23,7 @@ type applier struct {
 
 // applyRequest holds assignments and the channel for the handler's error.
 type applyRequest struct {
-	assignments *dispatchpb.Assignments // nil only probes whether the applier is idle
+	assignments *dispatchpb.Assignments // if nil, the request only probes whether the applier is idle
 	failed      chan<- error
 	over        <-chan struct{} // closed when the session ends; the next session resends everything
 }

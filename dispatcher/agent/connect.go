@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// connectTimeout limits a connection attempt. A dead host does not refuse connections, and there
-	// may be another manager to try before this node is considered lost.
+	// connectTimeout limits a connection attempt. A dead host does not refuse connections, so the attempt would
+	// hang. The node needs time to try another manager before it is considered lost.
 	connectTimeout = 1500 * time.Millisecond
 	// registerTimeout limits the time to register and receive the first response.
 	registerTimeout = 5 * time.Second

@@ -10,9 +10,9 @@ import (
 	"github.com/muster/muster/internal/wait"
 )
 
-// retryMin and retryMax limit the interval between rounds over all managers, before a jitter of
-// 50%. A new leader waits two leases (6 s) before it considers a silent node lost. The managers are
-// tried twice in that time, no matter which of them are unreachable.
+// retryMin and retryMax limit the interval between rounds over all managers, before a jitter of 50%. A new
+// leader waits two leases (6 s) before it considers a silent node lost. With these limits, the node tries
+// every manager twice in that time, no matter which of them are unreachable.
 const retryMin, retryMax = 100 * time.Millisecond, 2 * time.Second
 
 // Run keeps a session open until ctx is done, and then returns nil. If the node has ever had a session,
@@ -54,8 +54,8 @@ const (
 	// disconnectTimeout limits how long a stopping daemon searches for a manager to record its Goodbye.
 	disconnectTimeout = 2 * time.Second
 	// electionTimeout replaces disconnectTimeout once a manager has responded with a redirect. It exceeds
-	// lease.Outage, because after a longer election the new leader assumes that a silent node has
-	// stopped.
+	// lease.Outage, so the Goodbye gets through after any shorter election. After a longer election no Goodbye
+	// is needed, because the new leader assumes that a silent node has stopped on purpose.
 	electionTimeout = 5 * time.Second
 )
 

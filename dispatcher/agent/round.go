@@ -38,7 +38,7 @@ func (f *finder) round(ctx context.Context) (ok bool, err error) {
 	err = errNoManager
 	for a := range Beside(dialing, order(f.cfg.Local, f.silent, f.cfg.Managers()), connect, (*managerStream).close) {
 		if ok, err = f.follow(ctx, a, settle); ok {
-			return true, err // the managers may have changed
+			return true, err // start a new round, because the managers may have changed
 		}
 	}
 	if ctx.Err() != nil {

@@ -12,8 +12,8 @@ import (
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// sender sends from its own goroutine. Flow control may block a send, and reading must continue
-// meanwhile, or the two sides would deadlock. The handler's output bounds the queue.
+// sender sends messages from its own goroutine. Flow control may block a send, and reading must continue
+// meanwhile, or the two sides would deadlock. The queue holds only as many messages as the handler produces.
 type sender struct {
 	stream client
 	log    *slog.Logger

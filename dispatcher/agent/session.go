@@ -17,8 +17,8 @@ import (
 // goodbyeTimeout limits how long a stopping daemon waits for a manager to record its Goodbye.
 const goodbyeTimeout = time.Second
 
-// KeepaliveParams returns the dial option that detects a dead manager at the transport level, which
-// gRPC's default never does. Servers must allow pings this often
+// KeepaliveParams returns the dial option that detects a dead manager at the transport level. By default,
+// gRPC never detects one. Servers must allow the pings that this option sends
 // (keepalive.EnforcementPolicy{MinTime: 5 s, PermitWithoutStream: true}).
 func KeepaliveParams() grpc.DialOption {
 	return grpc.WithKeepaliveParams(keepalive.ClientParameters{

@@ -396,7 +396,7 @@ func TestGoodbye(t *testing.T) {
 		min, max time.Duration // bounds on the time to stop
 	}{
 		"recorded immediately": {&manager{}, false, true, 0, 0},
-		// One second for the session, and two to find a manager that records the disconnect.
+		// The node waits 1 s in the session, then searches 2 s for a manager that records the Goodbye.
 		"received but not recorded": {&manager{stubborn: true}, false, true, 3 * time.Second, 3 * time.Second},
 		// gRPC gives a connection whose writes block 5 s more to close.
 		"stalled link": {&manager{}, true, false, time.Second, 8 * time.Second},

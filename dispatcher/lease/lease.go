@@ -14,10 +14,11 @@ const (
 	// GoodbyeGrace is how long a node that announced a restart of its daemon
 	// keeps its tasks.
 	GoodbyeGrace = 30 * time.Second
-	// termLeases is how many lease durations a new leader waits for nodes that have not connected yet.
-	// They must first detect that the old leader is gone.
+	// termLeases is how many lease durations a new leader waits for nodes that have not connected yet. The nodes
+	// need the extra time to detect that the old leader is gone.
 	termLeases = 2
-	// suspectedLease is the remaining lease of a node whose stream broke, once gossip also suspects it.
+	// suspectedLease is how much time a node's lease has left once its stream has broken and gossip also
+	// suspects the node.
 	suspectedLease = time.Second
 )
 
@@ -93,15 +94,15 @@ func (l *Table) Heard(id string, now time.Time) {
 	switch {
 	case id == l.leader.id:
 		n.until, l.leader.heardSelf, l.leader.rejected = later(n.until, now.Add(leaderNodeLease)), now, false
-	case l.leader.recovers(now): // the message may be stale and the session closed since
+	case l.leader.recovers(now): // after a stall, the message may be old and its session already closed
 		n.until = later(n.until, l.leader.recovered)
 	default:
 		n.excused = time.Time{}
 	}
 }
 
-// Expect starts a lease for a node that the state lists as connected, unless it has one. A
-// registration can be committed after its session has ended.
+// Expect starts a lease for a node that the state lists as connected, unless the node already has a lease. It
+// is needed because a registration can be committed after its session has ended.
 func (l *Table) Expect(id string, now time.Time) {
 	if l.nodes[id] == nil && id != l.leader.id {
 		l.nodes[id] = &lease{until: now.Add(termLeases * l.Silence())}
@@ -132,7 +133,7 @@ func (l *Table) Suspect(id string, now time.Time) (connected bool) {
 	if id == l.leader.id || l.leader.recovers(now) { // a stalled process suspects all its peers
 		return false
 	}
-	n.excused = time.Time{} // a stopped daemon leaves gossip and is not suspected
+	n.excused = time.Time{} // not a planned stop: a stopped daemon leaves gossip and is never suspected
 	if soon := now.Add(suspectedLease); soon.Before(n.until) {
 		n.until = soon
 	}

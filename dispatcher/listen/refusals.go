@@ -45,8 +45,8 @@ func LogRefusals(log *slog.Logger) []grpc.ServerOption {
 	}
 }
 
-// rejectionLoggingStream observes the rejection of an oversized message, which gRPC sends
-// automatically.
+// rejectionLoggingStream logs the rejection of an oversized message. gRPC sends that rejection to the client
+// automatically, during RecvMsg.
 type rejectionLoggingStream struct {
 	grpc.ServerStream
 	noted func(error) error
@@ -55,9 +55,9 @@ type rejectionLoggingStream struct {
 // RecvMsg implements grpc.ServerStream.
 func (s rejectionLoggingStream) RecvMsg(m any) error { return s.noted(s.ServerStream.RecvMsg(m)) }
 
-// isRefusal reports whether an error is a rejection worth logging. Invalid requests from users are
-// typos and are not logged, even if a manager forwards them. A daemon never originates an invalid
-// request.
+// isRefusal reports whether an error is a rejection worth logging. Invalid requests from users are typos and
+// are not logged, even if a manager forwards them. Invalid requests from workers and anonymous peers are
+// logged, because a working daemon never originates one.
 func isRefusal(code codes.Code, peer call.Callers) bool {
 	switch code {
 	case codes.PermissionDenied, codes.Unauthenticated:

@@ -14,9 +14,9 @@ import (
 )
 
 // Standing returns a node's effective role in the cluster. The effective role overrides the role in the
-// certificate, which dates from the time of issue. kind is the role that the caller presents. The
-// result is the role that the caller is allowed: one kind, plus call.Reader if that was granted. A
-// PermissionDenied error explains why the node is not a cluster member.
+// certificate, which may have changed since the certificate was issued. kind is the role that the caller
+// presents. The result is a single role, combined with call.Reader if the node was granted read access. If
+// the node is not a cluster member, Standing returns a PermissionDenied error with the reason.
 type Standing func(nodeID string, kind call.Callers) (call.Callers, error)
 
 // Gate identifies the caller and admits a call if the method's rule allows that caller (package

@@ -31,10 +31,10 @@ const (
 	joinRetry       = 250 * time.Millisecond
 )
 
-// Join uses a join token to get a certificate from the manager at addr (HOST or HOST:PORT). It waits 10
-// s for a manager and 30 s for a leader. It changes nothing on this node, so the caller must save the
-// result. The second result has the other cluster information that the manager returned. opts are added
-// to the dial options.
+// Join uses a join token to get a certificate from the manager at addr (HOST or HOST:PORT). It waits up to
+// 10 s for a manager and 30 s for a leader. It changes nothing on this node, so the caller must save the
+// credentials. The second result is the manager's response, which contains additional cluster information.
+// opts are added to the dial options.
 func Join(ctx context.Context, addr, token string, opts ...grpc.DialOption) (c *Credentials, answer *capb.IssueNodeCertificateResponse, err error) {
 	return join(ctx, addr, token, nil, opts)
 }

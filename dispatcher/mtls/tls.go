@@ -126,7 +126,7 @@ func ClientTLS(credentials func() *Credentials, want Peer, protocol string) *tls
 			if c == nil {
 				return nil, errNoCredentials()
 			}
-			// Otherwise this side would get only "bad certificate" from TLS.
+			// Check the validity period here. Otherwise TLS would report only "bad certificate" to this client.
 			if err := c.Check(time.Now()); err != nil {
 				return nil, err
 			}

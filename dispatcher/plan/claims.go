@@ -83,7 +83,8 @@ func compareClaims(a, b claim) int {
 	return cmp.Compare(a.port.GetServiceId(), b.port.GetServiceId())
 }
 
-// owner returns the port of the first claim, or nil.
+// owner returns the mesh port of the winning claim, which is the first. It returns nil if there are no
+// claims.
 func owner(claims []claim) *dispatchpb.MeshPort {
 	if len(claims) == 0 {
 		return nil

@@ -70,8 +70,8 @@ func movesAddresses(before, now View, taskID string) bool {
 		!sameAttachments(b.GetAttachments(), t.GetAttachments())
 }
 
-// node marks the parts that a node change affects. Usually the node only pulled an image or was
-// seen again, which affects few others.
+// node marks the parts of the plan that a node change affects. Usually the node only pulled an image or was
+// seen again, and such a change affects few other nodes.
 func (d *dirty) node(id string, before, now View) {
 	d.nodes[id], d.peers[id] = struct{}{}, struct{}{}
 	b, _ := before.Node(id)

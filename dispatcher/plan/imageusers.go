@@ -9,7 +9,7 @@ import (
 // ImageUsers returns the sorted, unique names of the services that need an image. A service needs
 // it if its spec, its history or an unfinished task references the digest or one of the names.
 func ImageUsers(v View, digest string, names []string) (users []string) {
-	called := make(map[string]string) // names by ID, including services with only tasks left
+	called := make(map[string]string) // service names by ID; includes removed services that still have tasks
 	for t := range v.Tasks() {
 		called[t.GetServiceId()] = t.GetServiceName()
 	}
@@ -25,8 +25,8 @@ func ImageUsers(v View, digest string, names []string) (users []string) {
 	return slices.Compact(users)
 }
 
-// GivenElsewhere reports whether a user supplied the image to other nodes and not to this one,
-// which has at most a replica.
+// GivenElsewhere reports whether a user supplied the image to other nodes but not to the node nodeID. If so,
+// any copy on that node is only a replica.
 func GivenElsewhere(v View, nodeID, digest string) bool {
 	elsewhere := false
 	for node := range v.Nodes() {

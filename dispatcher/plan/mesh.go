@@ -23,8 +23,8 @@ type mesh struct {
 	// services holds the services in user-defined networks, by ID, with one entry per network.
 	services sharded.Map[[]*dispatchpb.MeshService]
 
-	// deltas caches differences by the serial of the older mesh, because most nodes have the same
-	// one.
+	// deltas caches the difference from each older mesh, keyed by that mesh's serial. Most nodes have the same
+	// older mesh, so they share an entry.
 	mu     sync.Mutex
 	deltas map[uint64]*meshDelta
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// referencedImages is the set of images that services, their histories and tasks reference: digests, or full
-// names for unresolved images. It is immutable.
+// referencedImages is the set of images that are referenced by services, their histories or their tasks. An
+// image is identified by its digest, or by its full name if it is unresolved. The set is immutable.
 type referencedImages struct {
 	byService map[string][]string
 	count     map[string]int // number of referencing services

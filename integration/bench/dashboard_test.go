@@ -63,7 +63,8 @@ func BenchmarkDashboard(b *testing.B) {
 		}
 		report(b, name+"-paint-s", painted)
 		report(b, name+"-answer-s", answered)
-		// The open event stream has no performance entry. It first resends the page, so count the page twice.
+		// The open event stream has no performance entry. The stream starts by resending the page, so the page is
+		// counted twice.
 		const fetched = `performance.getEntries().reduce((sum, e) => sum + (e.transferSize ?? 0) * (e.entryType == "navigation" ? 2 : 1), 0)`
 		b.ReportMetric(tab.Eval(fetched).(float64)/1000, name+"-KB")
 		tab.Screenshots("500-" + name)

@@ -33,7 +33,7 @@ import (
 const (
 	manyServices = 10_000 // each has three tasks
 	realNodes    = 3      // each has a kernel, a resolver and one task
-	otherNodes   = 100    // these have the other tasks and exist only in the state
+	otherNodes   = 100    // these hold the remaining tasks and exist only in the cluster state
 )
 
 // BenchmarkEndpointToKernels measures the latency of one endpoint change among 10,000 services of

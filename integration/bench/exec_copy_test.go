@@ -54,7 +54,7 @@ func BenchmarkCopy(b *testing.B) {
 		{"out", "box:/file0", file + ".by-cp", remote + "0", file + ".by-scp"},
 	} {
 		var ours, theirs []time.Duration
-		for _, n := range []string{"0", "1", "2"} { // new files: cp and scp overwrite differently
+		for _, n := range []string{"0", "1", "2"} { // use new file names, because cp and scp overwrite differently
 			ours = append(ours, timed(func() { manager.MustMuster("cp", way.from, way.to+n) }))
 			theirs = append(theirs, timed(func() { scp(way.scpFrom, way.scpTo+n) }))
 		}

@@ -21,8 +21,9 @@ import (
 	"github.com/muster/muster/raftstore/storetest"
 )
 
-// BenchmarkRestore restores 100,000 tasks on a real node, and measures the time to the first
-// acknowledged write. None of the backup's nodes responds, so this includes the full wait for them.
+// BenchmarkRestore restores 100,000 tasks on a real node, and measures the time to the first acknowledged
+// write. None of the nodes in the backup responds, so the result includes the full timeout for contacting
+// them.
 func BenchmarkRestore(b *testing.B) {
 	rack := nodes.Build(b, nodes.Config{Nodes: 1})
 	rack.Start()

@@ -37,8 +37,9 @@ func writeComposeFile(b *testing.B) string {
 	return path
 }
 
-// BenchmarkStackDeploy compares the deploy of 20 services, 5 networks and 10 configs
-// with one service of 20 such tasks, and times the same deploy again.
+// BenchmarkStackDeploy times the deploy of a stack with 20 services, 5 networks and 10 configs. As a
+// baseline, it times the creation of one service with 20 similar tasks. It also times a redeploy of the
+// unchanged stack.
 func BenchmarkStackDeploy(b *testing.B) {
 	c := fleet.Start(b, 1, 1)
 	c.Load(pack.Nginx("nginx:latest"))

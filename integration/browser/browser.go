@@ -35,7 +35,7 @@ type Browser struct {
 // Start runs a browser in a network namespace until the test ends.
 func Start(t testing.TB, in *nodes.Namespace) *Browser {
 	t.Helper()
-	// Chromium aborts its requests when the host gains an address.
+	// Wait until no address is tentative, because Chromium aborts its requests when the host gains an address.
 	nodes.Eventually(t, "the link-local address", waitTimeout, func() error {
 		addrs, err := in.Output(t.Context(), "ip", "address", "show", "tentative")
 		if addrs != "" {
@@ -50,7 +50,7 @@ func Start(t testing.TB, in *nodes.Namespace) *Browser {
 		"--ignore-certificate-errors", "--no-proxy-server", "--no-first-run", "--disable-gpu", "--disable-extensions",
 		"--disable-background-networking", "--disable-component-update", "--disable-dev-shm-usage", "--no-startup-window")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID}
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + home, "TMPDIR=."} // a socket's path must be short
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + home, "TMPDIR=."} // "." keeps socket paths short
 	cmd.Dir = home
 	b := &Browser{t: t}
 	t.Cleanup(kill)

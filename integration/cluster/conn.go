@@ -23,15 +23,15 @@ type end struct {
 	reading deadline
 	writing deadline
 
-	// The channel closed signals that this end was closed. The channel gone signals that the other end
-	// was notified of that. The channel over is the other end's gone channel.
+	// closed is closed when this end is closed. gone is closed once the other end has been notified of that,
+	// which a partition delays. over is the other end's gone channel.
 	closed     chan struct{}
 	close      func()
 	gone, over chan struct{}
 	left       bool // closed while partitioned; guarded by network.mu
 
-	// broken is closed when a writer gets a reset. As with TCP, no reader blocks after that. gRPC
-	// retries without a delay until its reader fails too, which would stop the fake clock.
+	// broken is closed when a writer gets a reset. As with TCP, no read blocks after that. This matters because
+	// gRPC retries without a delay until its reader fails too, and that busy loop would stop the fake clock.
 	broken chan struct{}
 	reset  func() error
 }

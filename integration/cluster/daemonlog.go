@@ -34,7 +34,7 @@ func (l *life) logger() *slog.Logger {
 	n := l.of
 	log := n.cluster.log.With("on", n.Name)
 	if n.cluster.cfg.Faults {
-		// Go's HTTP servers report the panics that they recover from at the debug level here.
+		// The daemon's HTTP servers log recovered panics at the debug level, so watch that level too.
 		watch := slog.NewTextHandler(panicWatch{n}, &slog.HandlerOptions{Level: slog.LevelDebug})
 		log = slog.New(slog.NewMultiHandler(log.Handler(), watch))
 	}

@@ -233,8 +233,8 @@ func backwardTransitions(old, t *clusterpb.Task) (problems []string) {
 	return problems
 }
 
-// mustBeOnlyTaskInSlot reports whether t must be the only task desired to run in its slot. That is the
-// case if its service exists and stops a task before starting its replacement.
+// mustBeOnlyTaskInSlot reports whether t must be the only task desired to run in its slot. That is the case
+// if t's service exists and uses stop-first order.
 func (c *checker) mustBeOnlyTaskInSlot(t *clusterpb.Task) bool {
 	svc, ok := c.before.Service(t.GetServiceId())
 	if !ok || !lifecycle.Wanted(t) || t.GetCanary() {

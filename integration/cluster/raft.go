@@ -26,7 +26,8 @@ func (l *life) raftConfig() raftstore.Config {
 	return c
 }
 
-// awaitDisk blocks for the duration of a write and returns the condition that applies to it.
+// awaitDisk blocks for the duration of a simulated disk write. It returns the fault condition that applies to
+// the write.
 func (l *life) awaitDisk() Condition {
 	for {
 		c, changed := l.of.Faults.get()

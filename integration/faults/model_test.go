@@ -9,7 +9,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Clients share two numbers, each kept in the service of that name.
+// Clients share two numbers, the register and the counter. Each is stored in the service of the same name.
 const (
 	register = "register" // a label; no value is written twice
 	counter  = "counter"  // the restart count, which exposes a write applied twice
@@ -74,8 +74,8 @@ func (h *history) begin() (end func(operation)) {
 	}
 }
 
-// check verifies that the operations are linearizable, and starts a new history whose initial value is
-// final. No call may be in flight.
+// check verifies that the operations are linearizable. It then starts a new history, using the final argument
+// as its initial value. No call may be in flight.
 func (h *history) check(final uint64) error {
 	initial, operations := h.initial, h.operations
 	h.initial, h.operations = final, nil

@@ -43,8 +43,8 @@ func WriteSkewed(path, original string, by time.Duration) error {
 	if err != nil {
 		return err
 	}
-	// time.now returns the seconds in AX (runtime/time_linux_amd64.s). Only the fallback for kernels
-	// without a vDSO follows its return, so that space can be overwritten.
+	// time.now returns the seconds in AX (runtime/time_linux_amd64.s). The only code after its RET is the
+	// fallback for kernels without a vDSO, so the patch can overwrite that code.
 	ret := []byte{0x5d, 0xc3} // POPQ BP; RET
 	if bytes.Count(now, ret) != 1 {
 		return errors.New("time.now of this version of Go does not have exactly one return")

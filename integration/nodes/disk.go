@@ -59,7 +59,7 @@ func (d *Disk) Fill() error {
 		return err
 	}
 	chunk := make([]byte, 1<<20)
-	for size := len(chunk); size > 0; { // the last page too
+	for size := len(chunk); size > 0; { // halve the write size until even the last page is full
 		if _, err := f.Write(chunk[:size]); errors.Is(err, unix.ENOSPC) {
 			size /= 2
 		} else if err != nil {

@@ -5,8 +5,9 @@ import (
 	"path/filepath"
 )
 
-// Install sets the muster binary that the node's daemon runs from its next start. Also call it
-// before the first start; otherwise the daemon does not see later installs.
+// Install sets the muster binary that the daemons of the given nodes run from their next start. To upgrade a
+// node, also call Install before the node's first start. Otherwise its running daemon does not see later
+// installs.
 func (r *Rack) Install(program string, on ...*Node) {
 	r.t.Helper()
 	for _, n := range on {

@@ -42,16 +42,16 @@ func (inv Inventory) OfTasks() (found Inventory) {
 	return found
 }
 
-// Beyond lists the kinds of resources that are more numerous in inv than in the other inventory. It
-// compares only counts, because rules, routes and elements refer to the cluster's nodes and differ
-// when those are new.
+// Beyond lists the kinds of resources that are more numerous in inv than in the other inventory. It compares
+// only counts. Rules, routes and nftables set elements refer to the cluster's nodes, so their text changes
+// when a node is replaced.
 func (inv Inventory) Beyond(other Inventory) (more Inventory) {
 	count := func(inv Inventory) map[string]int {
 		n := make(map[string]int)
 		for _, thing := range inv {
 			words := strings.Fields(thing)
 			if words[0] == "nft" {
-				n[strings.Join(words[:min(5, len(words))], " ")]++ // such as the elements of one set
+				n[strings.Join(words[:min(5, len(words))], " ")]++ // one count per nftables object, such as a set
 				continue
 			}
 			n[words[0]]++
@@ -116,8 +116,8 @@ func (n *Node) inventory() (Inventory, error) {
 		return nil, err
 	}
 	for _, c := range cgroups {
-		// The parent of the containers' cgroups is created with the first container and stays, as
-		// configured.
+		// Skip the configured parent of the containers' cgroups. It is created with the first container and is
+		// never removed.
 		if !strings.HasSuffix(c, n.Cgroup()) {
 			inv = append(inv, "cgroup "+c)
 		}

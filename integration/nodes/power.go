@@ -57,8 +57,8 @@ func (n *Node) destroy() error {
 		}
 	}
 	if n.exists() {
-		// The kernel destroys a namespace asynchronously. Without this, the veth could still exist when
-		// the node boots again.
+		// Delete the veth explicitly. The kernel destroys a namespace asynchronously, so the veth could otherwise
+		// still exist when the node boots again.
 		errs = append(errs, n.port.remove())
 		_, del := output(exec.Command("ip", "netns", "del", n.Namespace.Name))
 		errs = append(errs, del)

@@ -83,7 +83,7 @@ func download(ctx context.Context, dir string, packages []string) ([]string, err
 		return run(ctx, "apt-get", append([]string{
 			"-o", "Dir::State::status=" + status,
 			"-o", "Dir::Cache::archives=" + archives + "/",
-			"-o", "Debug::NoLocking=1", // dir has our own lock, and the system's state is only read
+			"-o", "Debug::NoLocking=1", // we lock dir ourselves, and apt only reads the system's state
 			"-o", "APT::Sandbox::User=root", // the sandbox's user may not reach dir
 			"--yes", "--quiet", "--no-install-recommends", action, "install",
 		}, packages...)...)

@@ -118,7 +118,7 @@ func Postgres(ref string) Image {
 	return Image{
 		Name:     ref,
 		Packages: []string{"postgresql", "dash", "coreutils"},
-		Without:  []string{"libllvm", "libz3", "libperl", "perl", "locales"}, // only for its JIT and Debian's wrappers; over half the size
+		Without:  []string{"libllvm", "libz3", "libperl", "perl", "locales"}, // used only by the JIT and Debian's wrappers; over half of the image
 		Files: append(accounts("postgres"),
 			File{Path: data, Mode: fs.ModeDir | 0o700, UID: 900, GID: 900},
 			File{Path: "/usr/local/bin/start", Mode: 0o755, Content: postgresStart},

@@ -102,9 +102,9 @@ func permissions(mode fs.FileMode) int64 {
 	return bits
 }
 
-// writeTar writes members sorted by name and timestamped with the epoch, so that the same members
-// produce the same bytes. A hard link sorts after its target, which was found first in the same
-// order.
+// writeTar writes members sorted by name and timestamped with the epoch, so that the same members produce the
+// same bytes. A hard link always sorts after its target, because tree walks the files in the same order and
+// uses the first name as the target.
 func writeTar(path string, members []entry) error {
 	f, err := os.Create(path)
 	if err != nil {

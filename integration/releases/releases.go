@@ -54,8 +54,8 @@ func All(t testing.TB) []Release {
 	return all
 }
 
-// Numbered returns the releases that have a state format. The older one is migrated, and has tests of
-// its own.
+// Numbered returns the releases that have a state format number. The one release that predates these numbers
+// is migrated instead, and has tests of its own.
 func Numbered(t testing.TB) []Release {
 	t.Helper()
 	return slices.DeleteFunc(All(t), func(r Release) bool { return r.Format == 0 })

@@ -28,7 +28,7 @@ func TestEveryReleaseHasGoldenFiles(t *testing.T) {
 			t.Errorf(`release %s has no golden files; run "make golden": %v`, r.Name(), err)
 		}
 	}
-	// TestGolden starts nodes on these.
+	// TestGolden starts nodes from these files.
 	for _, r := range releases.Numbered(t) {
 		for _, name := range []string{"node1.tar.gz", "node2.tar.gz", "contents.json", "contexts/current"} {
 			read(t, r, name)

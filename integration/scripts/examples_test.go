@@ -244,7 +244,7 @@ type reader struct {
 	files   map[string]string // redirected output, by file name
 }
 
-// redirection splits any line into a command, "<", ">" or nothing, and a file.
+// redirection matches every line. Its groups are the command, an optional "<" or ">", and the file name.
 var redirection = regexp.MustCompile(`^(.*?)(?: ([<>]) ([\w.]+))?$`)
 
 // joinCommandPattern matches a printed join command.

@@ -46,8 +46,8 @@ func churn(s *soak, n *nodes.Node) {
 	})
 }
 
-// changeAnything tries one change and reports whether it succeeded. Many target objects that are
-// missing or in use.
+// changeAnything tries one random change and reports whether it succeeded. Many changes fail, because their
+// target object is missing or in use.
 func changeAnything(s *soak, by, n *nodes.Node) bool {
 	service, network := fmt.Sprint("churn", s.rand.IntN(3)), fmt.Sprint("churned", s.rand.IntN(3))
 	commands := []string{

@@ -36,7 +36,7 @@ func fillDisk(s *soak, n *nodes.Node) {
 	s.pause(0, 10*time.Second)
 	_, ended := n.Process("muster", "daemon")
 	if ended == nil && s.rand.IntN(2) == 0 {
-		s.awaitDiskProblem(n, n.Disk.Fill) // a wiped node frees some space once it has its images
+		s.awaitDiskProblem(n, n.Disk.Fill) // keep filling: a wiped node frees some space once it has its images
 	}
 	stays()
 	s.must(n.Disk.Free())

@@ -32,8 +32,8 @@ func (s jobs) checkGlobalService() error {
 	return nil
 }
 
-// checkScheduledRuns returns nil if a scheduled run completed recently and no scheduled time has two
-// runs. The history is longer than any wait.
+// checkScheduledRuns returns nil if a scheduled run completed recently and no scheduled time has two runs.
+// The job's run history covers a longer time than any wait in the test.
 func (s jobs) checkScheduledRuns() error {
 	r := s.Nodes[0].Muster("service", "runs", "--format", "{{.ScheduledAt}} {{.State}}", "tick")
 	seen, lately := make(map[string]bool), false

@@ -8,8 +8,9 @@ import (
 	"github.com/muster/muster/integration/nodes"
 )
 
-// growth limits the daemons' memory at the end, relative to the second quarter of the run. While
-// they warm up, it may grow by 50%.
+// growth is the maximum ratio of the daemons' memory in the last quarter of the run to their memory in the
+// second quarter. In a run shorter than warmUpTime the daemons are still warming up, so warmUpGrowth applies
+// instead.
 const (
 	growth       = 1.10
 	warmUpGrowth = 1.50

@@ -40,7 +40,8 @@ func rebalance(s *soak, n *nodes.Node) {
 	for _, t := range s.Running(by, "web") {
 		copies[t.Node]++
 	}
-	// When nodes differ by one task, other services' tasks break the tie, and those keep changing.
+	// Allow moves between nodes that differ by one task. Other services' tasks break that tie, and they keep
+	// changing.
 	left := by.MustMuster("service", "rebalance", "--plan", "web")
 	for line := range strings.Lines(left) {
 		if move := strings.Fields(line); copies[move[2]] > copies[move[3]]+1 {

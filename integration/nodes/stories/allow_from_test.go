@@ -62,7 +62,7 @@ func TestAllowFromRestrictsCallers(t *testing.T) {
 	if after := c.Running(first, "db")[0].ID; after != before {
 		t.Errorf("task %s of db was replaced by %s", before, after)
 	}
-	// Any further output is from after all the updates.
+	// Any log line beyond this count was written after all the updates.
 	heard := len(logs("app"))
 	c.Eventually("app to continue on its connection", fleet.Converge, func() error {
 		said := logs("app")

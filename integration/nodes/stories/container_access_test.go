@@ -19,7 +19,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// accessScenario has a user on one manager and tasks on another. The third is the initial leader.
+// accessScenario has three managers. The user works on one, the tasks run on another, and the third is the
+// initial leader.
 type accessScenario struct {
 	*fleet.Fleet
 	user, host *nodes.Node

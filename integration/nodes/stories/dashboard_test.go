@@ -50,7 +50,7 @@ func TestDashboardInABrowser(t *testing.T) {
 	b.Eval(`window.row = $("#slot-2"); $("[name=replicas]").value = 7`)
 	b.Click("#do-Promote button")
 	b.AwaitText("#rollout", "2 of 2 up to date .*completed")
-	b.Await(`row.isConnected && $("[name=replicas]").value == 7`) // changed in place
+	b.Await(`row.isConnected && $("[name=replicas]").value == 7`) // the page was updated in place
 
 	t.Log("logs, stats and why fit a narrow screen")
 	for tab, want := range map[string]string{"logs": "<b>version 2</b>", "stats": `web\.2 .*iB / `, "events": "service web update", "why": "Diagnose again"} {

@@ -27,8 +27,8 @@ func TestDatabasesKeepTheirData(t *testing.T) {
 	muster("service create -d --name db --mount source=db,target=/var/lib/postgresql/data postgres:latest")
 	muster("service create -d --name cache --keep-image-volumes redis:latest redis-server --appendonly yes --appendfsync always")
 
-	// Each step is written to both, which must then have all steps so far. The write is idempotent,
-	// so it is retried until they are up.
+	// Each step is written to both databases, which must then contain all steps so far. The write is idempotent,
+	// so it is retried until the databases are up.
 	var steps []string
 	survived := func(step string, on *nodes.Node) {
 		t.Helper()

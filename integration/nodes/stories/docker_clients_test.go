@@ -43,7 +43,7 @@ func TestDockerClients(t *testing.T) {
 		docker service create -q --name web --with-registry-auth --replicas 2 --network proxy --update-monitor 100ms \
 			--label prometheus=true --label traefik.enable=true --label 'traefik.http.routers.web.rule=PathPrefix("/")' \
 			--label traefik.http.services.web.loadbalancer.server.port=80 $REGISTRY/app:1`)
-	for _, n := range s.Nodes { // one path for the directories of all nodes, see deploy
+	for _, n := range s.Nodes { // link each node's directory by hostname, for the path template in deploy
 		if err := os.Symlink(n.Dir, filepath.Join(s.client.Dir, n.Name)); err != nil {
 			t.Fatal(err)
 		}
@@ -91,8 +91,9 @@ func findProgram(t *testing.T, program string) string {
 	return ""
 }
 
-// deploy deploys a recipe. Tests cannot pull its images, so the host's binary of the same name runs
-// instead, with the host's libraries. Without a program, the services only sleep.
+// deploy deploys a stack file from docs/clients. Tests cannot pull its images, so the services run program
+// instead, which is a binary of the host and uses the host's libraries. If program is empty, the services
+// only sleep.
 func (s clientsScenario) deploy(t *testing.T, name, program string) {
 	t.Helper()
 	standIn := "image: " + s.registry + "/app:1\n    entrypoint: [sh, -c, sleep 1d]"

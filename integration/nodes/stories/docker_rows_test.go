@@ -33,7 +33,7 @@ var swarmRows = []dockerRow{
 		prints $new muster swarm unlock-key -q
 		docker swarm update --autolock=false
 		fails 'no unlock key is set' docker swarm unlock-key`},
-	// TestEncryptionAtRest runs it on a manager that is locked.
+	// TestEncryptionAtRest covers this command on a manager that is locked.
 	{command: "swarm unlock", script: `
 		fails 'not locked' docker swarm unlock`},
 	{command: "swarm ca", want: `^-----BEGIN CERTIFICATE-----\n[^-]+-----END CERTIFICATE-----\n$`, script: `docker swarm ca`},

@@ -12,8 +12,8 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// probe is a shell command that runs in a task. It has "service create" flags with the output expected
-// after them, and "service update" flags with the output expected after those.
+// probe is a shell command that runs in a task. create holds "service create" flags, and created is the
+// command's expected output with those flags. update and updated are the same for "service update".
 type probe struct{ command, create, created, update, updated string }
 
 func probes() []probe {

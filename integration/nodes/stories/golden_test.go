@@ -85,8 +85,8 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// awaitNewBackup waits for the scheduled backup that a restore triggers. That backup replaces
-// the recorded last success, which is therefore removed from the queries.
+// awaitNewBackup waits for the scheduled backup that a restore triggers. That backup changes the schedule's
+// LastSuccess field, so awaitNewBackup removes the field from the expected output in queries.
 func awaitNewBackup(t *testing.T, c *fleet.Fleet, n *nodes.Node, queries []goldenQuery) {
 	t.Helper()
 	q := queries[slices.IndexFunc(queries, func(q goldenQuery) bool { return slices.Contains(q.Args, "backup") })]

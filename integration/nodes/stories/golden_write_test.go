@@ -88,7 +88,8 @@ muster swarm backup schedule set -R "$GOLDEN/backup.key.pub" --schedule '0 0 29 
 muster swarm update --autolock
 `
 
-// The commands whose output is recorded. The first group shows objects that a backup holds too.
+// These are the commands whose output is recorded. goldenStateQueries shows only objects that a backup also
+// contains.
 const (
 	goldenStateQueries = `service inspect web agent pod migrate sweep yearly paused shop_app
 		service history --format json web

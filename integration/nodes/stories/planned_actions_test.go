@@ -39,7 +39,7 @@ type step struct {
 // duration.
 func clients() (single, kept load.Config) {
 	if minRequests() > 0 {
-		// With this ratio both finish their requests at about the same time.
+		// With this ratio, both groups of clients finish their requests at about the same time.
 		return load.Config{Clients: 128}, load.Config{Clients: 80}
 	}
 	return load.Config{Clients: 8}, load.Config{Clients: 4}

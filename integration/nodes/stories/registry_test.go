@@ -130,7 +130,7 @@ func push(t *testing.T, host *nodes.Client, image v1.Image, ref string) {
 	}
 }
 
-// configureRegistryHost configures the nodes to pull a registry name's images from addr. The last
+// configureRegistryHost configures the nodes to pull the images of the named registry from addr. The last
 // argument is appended to the configuration.
 func configureRegistryHost(t *testing.T, dir, of, addr, more string) {
 	t.Helper()

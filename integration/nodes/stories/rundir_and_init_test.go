@@ -18,9 +18,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
-// emptyRunDir deletes the contents of a node's run directory, as a temp file cleaner or a mistaken
-// command would. Without mountsToo, mounts stay and the contents of the tasks' root file systems
-// are deleted.
+// emptyRunDir deletes the contents of a node's run directory, as a temp file cleaner or a mistaken command
+// would. If mountsToo is set, it first unmounts everything there. Otherwise the mounts stay, and the deletion
+// reaches into the tasks' root file systems.
 func emptyRunDir(t *testing.T, n *nodes.Node, mountsToo bool) {
 	t.Helper()
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
